@@ -10,6 +10,7 @@ import { memberDc } from '../datacenter.ts'
 import type { MemberRecord } from '../member.ts'
 import type { Courier, Message, Sender } from '../messages.ts'
 import type { RandomSource, Timing } from '../ports.ts'
+import { isAbandoned, isFirstToEnter } from './abandoned-mesh.ts'
 import { Candidates } from './candidates.ts'
 import { AGREEMENT_DEFAULTS, type AgreementConfig } from './config.ts'
 import { isConvergedBy } from './convergence.ts'
@@ -20,7 +21,6 @@ import { Farewells } from './farewells.ts'
 import { firstState } from './first-state.ts'
 import type { Peer } from './gossip-target.ts'
 import { History } from './history.ts'
-import { isAbandoned, isFirstToEnter } from './inheritance.ts'
 import { leaderBy } from './leader.ts'
 import { admit, leaderActions, weaklyUpActions } from './leader-actions.ts'
 import { LeaderHandover } from './leader-handover.ts'
@@ -157,7 +157,7 @@ export class Agreement {
 
   /**
    * Enters a mesh whose members will all never come back, without being admitted: an operator's last resort. It happens by
-   * itself where that is provable (inheritance.ts). False if this node is a member already.
+   * itself where that is provable (abandoned-mesh.ts). False if this node is a member already.
    */
   takeOver(): boolean {
     if (this.isMember || this.state.members.size === 0 || this.#end !== 'none') return false

@@ -8,8 +8,8 @@
 import type { Message } from '../messages.ts'
 import type { SwimContext } from './context.ts'
 import { transmitsMax } from './lifeguard.ts'
+import type { Oneself } from './local-member.ts'
 import type { Member } from './members.ts'
-import type { Oneself } from './oneself.ts'
 
 /** Interval between turns of a leaving node: its process ends after the last one. */
 const FAREWELL_INTERVAL_MS = 20

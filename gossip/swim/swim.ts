@@ -16,6 +16,7 @@ import type { SwimContext } from './context.ts'
 import { SwimCounters, type SwimEvents } from './events.ts'
 import { Gossiper } from './gossiper.ts'
 import { lagDelta } from './lifeguard.ts'
+import { Oneself, type SelfUpdate } from './local-member.ts'
 import { Members, type MemberView } from './members.ts'
 import {
   ACK,
@@ -32,7 +33,6 @@ import {
   type SwimMessage,
   SYNC,
 } from './messages.ts'
-import { Oneself, type SelfUpdate } from './oneself.ts'
 import { Prober } from './prober.ts'
 import { PushPullExchange } from './push-pull.ts'
 import { Relays } from './relays.ts'

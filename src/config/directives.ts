@@ -3,11 +3,11 @@
  * The names of numbers, booleans, texts and lists have separate types, so that a misspelt or misused name does not compile.
  */
 import type { Directive } from './directive.ts'
-import { healingRows } from './healing-rows.ts'
 import { manyProcessRows } from './many-process-rows.ts'
 import { membershipRows } from './membership-rows.ts'
 import { memoryRows } from './memory-rows.ts'
 import { meshRows } from './mesh-rows.ts'
+import { healingRows } from './repair-rows.ts'
 import { serverRows } from './server-rows.ts'
 import { singleProcessRows } from './single-process-rows.ts'
 

@@ -10,7 +10,7 @@ import type { AddressInfo, Socket } from 'node:net'
 import { ConnectionPlaces, type ConnectionPlacesLimits } from '../transport/connection-places.ts'
 import { isOwnAddress } from '../transport/own-addresses.ts'
 import type { HttpHead } from './http-admission.ts'
-import { answerOf, type HttpAnswer, type HttpDesk, INTERNAL } from './http-desk.ts'
+import { answerOf, type HttpAnswer, type HttpDesk, INTERNAL } from './http-router.ts'
 import { overloaded, problem } from './item-port.ts'
 
 export interface HttpLimits {

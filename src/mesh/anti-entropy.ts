@@ -12,7 +12,7 @@ import { RECOVERING, type SlotRoles } from '../replication/ownership/slot-roles.
 import type { SlotRecovery } from '../replication/recovery/slot-recovery.ts'
 import type { Transfers } from '../replication/writes/transfers.ts'
 import type { Clock } from '../scheduling/clock.ts'
-import type { RepairState } from '../session/mesh-face.ts'
+import type { RepairState } from '../session/mesh-interface.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
 
 export interface MeshAntiEntropyParts {

@@ -3,7 +3,7 @@
  */
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import type { Pressure } from '../scheduling/pressure.ts'
-import type { MeshInterface } from '../session/mesh-face.ts'
+import type { MeshInterface } from '../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Pool } from '../transport/pool.ts'
 import { limitLines } from './limits.ts'

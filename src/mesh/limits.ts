@@ -4,7 +4,7 @@
  *
  * A row without a limit does not exist. State that can grow and is missing here is a defect.
  */
-import type { Bound } from '../session/mesh-face.ts'
+import type { Bound } from '../session/mesh-interface.ts'
 import type { MeshNode } from './node.ts'
 
 /** Present size, limit, number of refusals. */

@@ -9,7 +9,7 @@ import {
   type SlotRoles,
 } from '../replication/ownership/slot-roles.ts'
 import type { Decommission } from '../replication/rebalance/decommission.ts'
-import type { HandOffFacts, SlotState } from '../session/mesh-face.ts'
+import type { HandOffFacts, SlotState } from '../session/mesh-interface.ts'
 import type { MeshReplication } from './replication.ts'
 
 export function slotStateOf(

@@ -16,7 +16,7 @@ import type {
   SlotRange,
   SlotState,
   SlotStatus,
-} from '../session/mesh-face.ts'
+} from '../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Faults } from '../transport/fault-injection.ts'
 import { figuresOf, slotsIn } from './figures.ts'

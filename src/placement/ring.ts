@@ -11,6 +11,7 @@
  * The choice of a slot's primary moves no copy. So adjacent slots can share their primary, and CLUSTER NODES stays short.
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
+import { settle } from './balance.ts'
 import { type Circle, circleOf } from './circle.ts'
 import { evenOutPrimaries } from './even-out.ts'
 import { fairShares, sharesByWeight } from './fair-share.ts'
@@ -18,7 +19,6 @@ import { Placement, type PlacementMember } from './placement.ts'
 import { Primaries } from './primaries.ts'
 import { rankByPriority } from './priority.ts'
 import { Runs } from './runs.ts'
-import { settle } from './settle.ts'
 import { Spread } from './spread.ts'
 import { type Stretches, stretchesOf, undividedStretches } from './stretches.ts'
 import { Successors } from './successors.ts'

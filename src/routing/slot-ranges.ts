@@ -5,7 +5,7 @@
  */
 import { NO_MEMBER } from '../replication/ownership/owners-table.ts'
 import type { SlotRoles } from '../replication/ownership/slot-roles.ts'
-import type { SlotRange } from '../session/mesh-face.ts'
+import type { SlotRange } from '../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 
 export class SlotRanges {

@@ -9,7 +9,7 @@
 import type { Clock } from '../scheduling/clock.ts'
 import { hostIn, hostOf, isLoopbackHost } from './announced-address.ts'
 import type { Clients } from './clients.ts'
-import type { MeshInterface, MeshNode } from './mesh-face.ts'
+import type { MeshInterface, MeshNode } from './mesh-interface.ts'
 import type { MovingEndpoint, Session } from './session.ts'
 
 /** How long this node waits for clients to move; the notice tells the clients the same time. */

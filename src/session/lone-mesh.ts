@@ -15,7 +15,7 @@ import type {
   SlotRange,
   SlotState,
   SlotStatus,
-} from './mesh-face.ts'
+} from './mesh-interface.ts'
 
 const PORT_MAX = 65535
 const BUS_PORT_DISTANCE = 10000

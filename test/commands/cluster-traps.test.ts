@@ -8,7 +8,7 @@ import { reachableHost } from '../../src/mesh/doors.ts'
 import { placementOf } from '../../src/placement/ring.ts'
 import { SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
 import { SlotRanges } from '../../src/routing/slot-ranges.ts'
-import type { SlotRange } from '../../src/session/mesh-face.ts'
+import type { SlotRange } from '../../src/session/mesh-interface.ts'
 import type { Reply } from '../support/reply.ts'
 import { idOf, member, meshOf, Stage } from './mesh-double.ts'
 

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { MeshInterface, SlotStatus } from '../../src/session/mesh-face.ts'
+import type { MeshInterface, SlotStatus } from '../../src/session/mesh-interface.ts'
 import { idOf, member, meshOf, plain, Stage } from './mesh-double.ts'
 
 const NODES = [member('a', { roles: ['dc-north'] }), member('b', { health: 'suspect', isLinkUp: false })]

@@ -2,9 +2,15 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { BeatRounds } from '../../gossip/heartbeats/beat-rounds.ts'
-import { HeartbeatLadder } from '../../gossip/heartbeats/ladder.ts'
-import { beatsInRound, LADDER_DEFAULTS, RUNGS, rungOf, stepDown } from '../../gossip/heartbeats/rung.ts'
-import { SimulatedLuck } from '../support/simulated-luck.ts'
+import { HeartbeatLadder } from '../../gossip/heartbeats/heartbeat-monitor.ts'
+import {
+  beatsInRound,
+  LADDER_DEFAULTS,
+  RUNGS,
+  rungOf,
+  stepDown,
+} from '../../gossip/heartbeats/heartbeat-stages.ts'
+import { SimulatedLuck } from '../support/simulated-random.ts'
 import { SimulatedWorld } from '../support/simulated-world.ts'
 
 const roundsOf = (count: number, seed: number) => {

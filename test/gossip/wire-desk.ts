@@ -16,8 +16,8 @@ import {
 } from '../../gossip/messages.ts'
 import type { GossipPorts } from '../../gossip/ports.ts'
 import { Codec } from '../../gossip/wire/codec.ts'
-import { WireCourier } from '../../gossip/wire/courier.ts'
 import { Keyring } from '../../gossip/wire/keyring.ts'
+import { WireCourier } from '../../gossip/wire/messenger.ts'
 import { COURIER_LIMITS, type CourierCounters, type CourierLimits } from '../../gossip/wire/wire-ports.ts'
 
 export const ASK = 1

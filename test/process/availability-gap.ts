@@ -6,8 +6,8 @@
  */
 import assert from 'node:assert/strict'
 import type { MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
-import { keysActedForBy } from './acting.ts'
 import { Counting } from './mesh-counting.ts'
+import { keysActedForBy } from './primaries.ts'
 
 const COUNTERS = 60
 /** Increments on each key, before and after the failure. */

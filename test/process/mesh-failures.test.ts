@@ -9,9 +9,9 @@ import test from 'node:test'
 import { figuresOf, MeshProcesses, until, withMesh } from '../support/mesh-processes.ts'
 import { show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { keysActedForBy } from './acting.ts'
 import { eventually, figure } from './attended.ts'
 import { Counting } from './mesh-counting.ts'
+import { keysActedForBy } from './primaries.ts'
 
 const COUNTERS = 60
 const WRITE_ROUNDS_MAX = 100

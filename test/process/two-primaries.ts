@@ -9,7 +9,7 @@ import { loadConfig } from '../../src/config/index.ts'
 import { Log } from '../../src/log/log.ts'
 import { Node } from '../../src/node/node.ts'
 import { systemPorts } from '../../src/process/system.ts'
-import type { MeshNode } from '../../src/session/mesh-face.ts'
+import type { MeshNode } from '../../src/session/mesh-interface.ts'
 import { idOf, member, meshOf } from '../commands/mesh-double.ts'
 
 export const LAST_OF_FIRST = 8000

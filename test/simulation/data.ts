@@ -6,7 +6,7 @@
  *
  * Everything follows from the seed - sizes, faults, requests, latencies - so one number describes a failure.
  */
-import { SimulatedLuck } from '../support/simulated-luck.ts'
+import { SimulatedLuck } from '../support/simulated-random.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
 import { lineOf, type Operation } from './history.ts'

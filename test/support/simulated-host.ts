@@ -6,7 +6,7 @@
  * and SIGCONT.
  */
 import type { Address } from '../../gossip/ports.ts'
-import type { SimulatedLuck } from './simulated-luck.ts'
+import type { SimulatedLuck } from './simulated-random.ts'
 
 export interface SimulatedHandlers {
   /** The receiver owns the bytes. */

@@ -6,7 +6,7 @@
  * direction) and partitions (isolated sides). Every packet draws its own latency, so packets can overtake each other.
  */
 import type { SimulatedHost } from './simulated-host.ts'
-import type { SimulatedLuck } from './simulated-luck.ts'
+import type { SimulatedLuck } from './simulated-random.ts'
 
 export interface LinkHabits {
   /** Latency of one direction; each packet draws its own between these two. */

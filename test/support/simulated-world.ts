@@ -19,9 +19,9 @@ import {
   SimulatedHost,
   SimulatedLife,
 } from './simulated-host.ts'
-import { SimulatedLuck } from './simulated-luck.ts'
 import { type LinkHabits, SimulatedNetwork } from './simulated-network.ts'
 import { SimulatedQueue } from './simulated-queue.ts'
+import { SimulatedLuck } from './simulated-random.ts'
 import {
   crash,
   resume,

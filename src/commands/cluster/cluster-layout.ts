@@ -3,7 +3,7 @@
  * replica of one primary. Here a node can be both, slot by slot. A node that is primary of any slot is shown as a
  * primary; a node with copies only is shown as the replica of the first primary whose slots it copies.
  */
-import type { MeshInterface, MeshNode } from '../../session/mesh-face.ts'
+import type { MeshInterface, MeshNode } from '../../session/mesh-interface.ts'
 
 export interface Part {
   readonly node: MeshNode

@@ -4,7 +4,7 @@
  * nodes.
  */
 import { hostOf } from '../../session/announced-address.ts'
-import type { MeshInterface } from '../../session/mesh-face.ts'
+import type { MeshInterface } from '../../session/mesh-interface.ts'
 import type { Session } from '../../session/session.ts'
 import { isNewcomer, layoutOf, NOBODY, type Part } from './cluster-layout.ts'
 

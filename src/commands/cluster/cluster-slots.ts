@@ -4,7 +4,7 @@
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
 import { hostOf } from '../../session/announced-address.ts'
-import type { MeshInterface, MeshNode, NodeHealth } from '../../session/mesh-face.ts'
+import type { MeshInterface, MeshNode, NodeHealth } from '../../session/mesh-interface.ts'
 import type { Session } from '../../session/session.ts'
 import { isNewcomer, layoutOf, NOBODY, type Part } from './cluster-layout.ts'
 

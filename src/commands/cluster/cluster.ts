@@ -4,7 +4,7 @@
  * any node serves any key. The ring places slots, so sub-commands that place slots by hand are refused.
  */
 import { hexIdOf } from '../../session/hex-id.ts'
-import type { MeshNode } from '../../session/mesh-face.ts'
+import type { MeshNode } from '../../session/mesh-interface.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, FAST, LOADING, NO_ASYNC_LOADING, NOSCRIPT, STALE } from '../command.ts'

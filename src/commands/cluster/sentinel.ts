@@ -9,7 +9,7 @@
 import type { ReplyWriter } from '../../../resp/index.ts'
 import { hostOf } from '../../session/announced-address.ts'
 import { isStaying } from '../../session/client-handoff.ts'
-import type { MeshNode } from '../../session/mesh-face.ts'
+import type { MeshNode } from '../../session/mesh-interface.ts'
 import type { Call } from '../call.ts'
 import { type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 

@@ -2,7 +2,7 @@
  * Mesh slots [Table]: MESH REBALANCE STATUS and MESH SLOTS: the progress of slots that move to or from this node, and
  * the state of each slot here. Neither moves slots: the ring places them by the members and their weights.
  */
-import { SLOT_STATES, type SlotState } from '../../session/mesh-face.ts'
+import { SLOT_STATES, type SlotState } from '../../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'

@@ -6,7 +6,7 @@
 import type { ReplyWriter } from '../../../resp/index.ts'
 import { hostOf } from '../../session/announced-address.ts'
 import { LEVELS, type Level } from '../../session/consistency-level.ts'
-import type { SlotStatus } from '../../session/mesh-face.ts'
+import type { SlotStatus } from '../../session/mesh-interface.ts'
 import { slotOf } from '../../store/index/hash-slot.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'

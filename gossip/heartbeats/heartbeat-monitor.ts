@@ -12,7 +12,14 @@ import { isId } from '../messages.ts'
 import type { RandomSource, Timing } from '../ports.ts'
 import { nextRoundMs } from '../rounds.ts'
 import { BeatRounds, type Rounded } from './beat-rounds.ts'
-import { beatsInRound, type LadderConfig, ladderProblem, type Rung, rungOf, stepDown } from './rung.ts'
+import {
+  beatsInRound,
+  type LadderConfig,
+  ladderProblem,
+  type Rung,
+  rungOf,
+  stepDown,
+} from './heartbeat-stages.ts'
 
 export interface LadderSelf {
   readonly clusterName: string

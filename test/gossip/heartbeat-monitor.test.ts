@@ -11,8 +11,8 @@ import {
   type LadderPeer,
   type LadderPorts,
   type ReplicaPort,
-} from '../../gossip/heartbeats/ladder.ts'
-import { LADDER_DEFAULTS, type LadderConfig } from '../../gossip/heartbeats/rung.ts'
+} from '../../gossip/heartbeats/heartbeat-monitor.ts'
+import { LADDER_DEFAULTS, type LadderConfig } from '../../gossip/heartbeats/heartbeat-stages.ts'
 import { SimulatedWorld } from '../support/simulated-world.ts'
 
 const A = { clusterName: 'c1', nodeId: 'a' }
