@@ -19,9 +19,9 @@ export type { AgreementSnapshot } from './agreement/snapshot.ts'
 export { monotonicMs } from './clock.ts'
 export * from './datacenter.ts'
 export { EventBus, type MembershipEvent, type Subscription } from './events.ts'
-export { HeartbeatLadder, heartbeatChannel, type LadderPeer } from './heartbeats/heartbeat-monitor.ts'
+export { HeartbeatMonitor, heartbeatChannel, type MonitorPeer } from './heartbeats/heartbeat-monitor.ts'
 export { HeartbeatSender } from './heartbeats/heartbeat-sender.ts'
-export { LADDER_DEFAULTS, type LadderConfig } from './heartbeats/heartbeat-stages.ts'
+export { MONITOR_DEFAULTS, type MonitorConfig } from './heartbeats/heartbeat-stages.ts'
 export { type Liveness, type MemberRecord, ROLES_COUNT_MAX } from './member.ts'
 export {
   Membership,

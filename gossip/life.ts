@@ -14,7 +14,7 @@ import { isAllReachable } from './agreement/reachability.ts'
 import type { MembershipEvent, MembershipEventType } from './events.ts'
 import type { MemberRecord } from './member.ts'
 import type { GossipEvent } from './membership-events.ts'
-import { answer, type Courier, type Message, type Sender } from './messages.ts'
+import { answer, type Message, type Messenger, type Sender } from './messages.ts'
 import type { Address, RandomSource, Timing } from './ports.ts'
 import type { Decision } from './split-brain/decision.ts'
 import type { LeasePort } from './split-brain/lease.ts'
@@ -23,7 +23,7 @@ import type { SplitBrainSettings } from './split-brain/settings.ts'
 import { ViewTaker } from './split-brain/view.ts'
 import type { SwimConfig } from './swim/config.ts'
 import type { SwimEvents } from './swim/events.ts'
-import type { PackingCourier } from './swim/messages.ts'
+import type { PackingMessenger } from './swim/messages.ts'
 import { Swim } from './swim/swim.ts'
 
 export interface LifeSettings {
@@ -54,7 +54,7 @@ export class Life {
   readonly #ports: Timing & RandomSource
   readonly #hooks: LifeHooks
   readonly #views: ViewTaker
-  /** Node id by address, for the courier; members known to this life only. */
+  /** Node id by address, for the messenger; members known to this life only. */
   readonly #idByAddress: Map<Address, string>
   /**
    * Members that are dead or have left, also those that SWIM has forgotten since. Nearly always empty, so look-ups are
@@ -78,7 +78,7 @@ export class Life {
     record: MemberRecord,
     settings: LifeSettings,
     ports: Timing & RandomSource,
-    courier: PackingCourier,
+    messenger: PackingMessenger,
     hooks: LifeHooks,
   ) {
     this.#ports = ports
@@ -87,10 +87,10 @@ export class Life {
     this.#silent = new Set()
     this.#farewells = new Set()
     this.#isOver = false
-    this.swim = new Swim(record, settings.swim, ports, courier, this.#swimEvents())
-    const byAnyWay: Courier = {
-      send: (to, message) => answer(courier, { address: to, isStream: this.#isUdpBlocked(to) }, message),
-      sendReliably: (to, message) => courier.sendReliably(to, message),
+    this.swim = new Swim(record, settings.swim, ports, messenger, this.#swimEvents())
+    const byAnyWay: Messenger = {
+      send: (to, message) => answer(messenger, { address: to, isStream: this.#isUdpBlocked(to) }, message),
+      sendReliably: (to, message) => messenger.sendReliably(to, message),
     }
     this.agreement = new Agreement(record, settings.agreement, ports, byAnyWay, {
       emit: (event) => this.#onAgreed(event),

@@ -1,7 +1,7 @@
 /**
  * Membership [Machine]: the main class of the library: which nodes are alive, which are members, and messages to them.
  *
- * This object outlives the single lives of its node. It owns what stays (the courier with its keys, the event bus, the
+ * This object outlives the single lives of its node. It owns what stays (the messenger with its keys, the event bus, the
  * seeds, the sink) and starts a new life when the mesh has downed or removed the old one. Bytes go in and out through
  * ports, and every change is an event on the bus.
  */
@@ -12,8 +12,8 @@ import type { AgreementSnapshot } from './agreement/snapshot.ts'
 import { isSameDc } from './datacenter.ts'
 import { EventBus } from './events.ts'
 import { BEAT, BEAT_ROWS, type Beat } from './heartbeats/beat.ts'
-import { HeartbeatLadder, type LadderPeer } from './heartbeats/heartbeat-monitor.ts'
-import { LADDER_DEFAULTS, type LadderConfig } from './heartbeats/heartbeat-stages.ts'
+import { HeartbeatMonitor, type MonitorPeer } from './heartbeats/heartbeat-monitor.ts'
+import { MONITOR_DEFAULTS, type MonitorConfig } from './heartbeats/heartbeat-stages.ts'
 import { Life, type LifeSettings } from './life.ts'
 import type { MemberRecord } from './member.ts'
 import type { GossipEvent } from './membership-events.ts'
@@ -32,7 +32,7 @@ import { SWIM_ROWS } from './swim/messages.ts'
 import { TELL, TELL_ROWS, type TellSink, tellOf, toldOf } from './user-messages.ts'
 import { Codec } from './wire/codec.ts'
 import { Keyring } from './wire/keyring.ts'
-import { WireCourier } from './wire/messenger.ts'
+import { WireMessenger } from './wire/messenger.ts'
 
 export interface MembershipOptions {
   /** The name of the mesh: packets of other meshes are ignored. */
@@ -42,12 +42,12 @@ export interface MembershipOptions {
   readonly splitBrain?: SplitBrainSettings
   readonly lease?: LifeSettings['lease']
   /** Direct heartbeats beside the probes, to all peers or to `sampleCount` peers at a time. Default: none. */
-  readonly heartbeats?: Partial<LadderConfig>
-  /** See LadderPorts.onMissed. */
+  readonly heartbeats?: Partial<MonitorConfig>
+  /** See MonitorPorts.onMissed. */
   readonly onHeartbeatMissed?: (id: string) => void
   /** Keys of 16, 24 or 32 bytes, the sealing key first. Without keys only the mesh name keeps strangers out. */
   readonly keys?: readonly Uint8Array[]
-  /** See CourierHooks. */
+  /** See MessengerHooks. */
   readonly receiverAt?: (address: Address) => string | undefined
   readonly sink?: TellSink
   /**
@@ -89,9 +89,9 @@ const ALL_ROWS = [...SWIM_ROWS, ...AGREEMENT_ROWS, ...TELL_ROWS, ...BEAT_ROWS]
 
 export class Membership {
   readonly events: EventBus<GossipEvent>
-  readonly courier: WireCourier
+  readonly messenger: WireMessenger
   readonly keyring: Keyring
-  readonly heartbeats: HeartbeatLadder | undefined
+  readonly heartbeats: HeartbeatMonitor | undefined
   readonly timings: MembershipTimings
   readonly counters = { tells: 0, tellsReceived: 0, tellsRefused: 0, rebirths: 0, messagesUnknown: 0 }
   readonly #cluster: string
@@ -122,7 +122,7 @@ export class Membership {
       const answer = this.keyring.install(key)
       if (!answer.isDone) throw new Error(answer.why)
     }
-    this.courier = new WireCourier(
+    this.messenger = new WireMessenger(
       { selfId: self.id, label: options.cluster },
       new Codec(ALL_ROWS),
       ports,
@@ -241,16 +241,16 @@ export class Membership {
       return false
     }
     this.counters.tells++
-    this.courier.sendReliably(member.record.address, message)
+    this.messenger.sendReliably(member.record.address, message)
     return true
   }
 
   onDatagram(from: Address, bytes: Uint8Array): void {
-    if (this.isRunning) this.courier.onDatagram(from, bytes)
+    if (this.isRunning) this.messenger.onDatagram(from, bytes)
   }
 
   onStream(from: Address, bytes: Uint8Array): void {
-    if (this.isRunning) this.courier.onStream(from, bytes)
+    if (this.isRunning) this.messenger.onStream(from, bytes)
   }
 
   onStreamFailed(to: Address): void {
@@ -259,7 +259,7 @@ export class Membership {
 
   /** Called before the first datagram of an event loop turn. */
   onTurn(): void {
-    this.courier.onTurn()
+    this.messenger.onTurn()
   }
 
   /** How late the event loop was: a pause of this node, such as garbage collection, must not make it declare peers dead. */
@@ -328,7 +328,7 @@ export class Membership {
   }
 
   #newLife(record: MemberRecord): Life {
-    const life: Life = new Life(record, this.#settings, this.#ports, this.courier, {
+    const life: Life = new Life(record, this.#settings, this.#ports, this.messenger, {
       emit: (event) => this.#emit(event),
       isOver: (state) => this.#seeking.founding.hasEnded(state),
       onNothingHeld: (id) => this.#seeking.founding.onIdle(id, this.#ports.monotonicMs()),
@@ -387,16 +387,16 @@ export class Membership {
   #makeHeartbeats(
     nodeId: string,
     options: MembershipOptions,
-    config: Partial<LadderConfig>,
-  ): HeartbeatLadder {
+    config: Partial<MonitorConfig>,
+  ): HeartbeatMonitor {
     const ports = {
       monotonicMs: () => this.#ports.monotonicMs(),
       wallMs: () => this.#ports.wallMs(),
       after: (delayMs: number, run: () => void) => this.#ports.after(delayMs, run),
       random: () => this.#ports.random(),
-      beat: (_channel: string, to: readonly LadderPeer[]) => {
+      beat: (_channel: string, to: readonly MonitorPeer[]) => {
         const { birth, incarnation } = this.self
-        for (const peer of to) this.courier.send(peer.endpoint, [BEAT, birth, incarnation])
+        for (const peer of to) this.messenger.send(peer.endpoint, [BEAT, birth, incarnation])
       },
       isCrossDc: (id: string) => {
         const record = this.#life.swim.get(id)?.record
@@ -404,16 +404,16 @@ export class Membership {
       },
       onMissed: (id: string) => options.onHeartbeatMissed?.(id),
     }
-    const ladder = new HeartbeatLadder(
+    const monitor = new HeartbeatMonitor(
       { clusterName: options.cluster, nodeId },
-      { ...LADDER_DEFAULTS, ...config },
+      { ...MONITOR_DEFAULTS, ...config },
       ports,
     )
     // Silence only triggers a probe: SWIM asks other members before it suspects.
-    ladder.events.subscribe((event) => {
+    monitor.events.subscribe((event) => {
       if (event.type === 'peer_suspect') this.#life.swim.onLinkDown(event.id)
     })
-    return ladder
+    return monitor
   }
 
   /**
@@ -426,7 +426,7 @@ export class Membership {
     const nowMs = this.#ports.monotonicMs()
     if (nowMs - this.#strangeBeatMs < STRANGE_BEATS_GAP_MS) return
     this.#strangeBeatMs = nowMs
-    this.courier.send(sender.address, [BEAT, this.self.birth, this.self.incarnation])
+    this.messenger.send(sender.address, [BEAT, this.self.birth, this.self.incarnation])
   }
 
   #onBeat(sender: Sender, [, birth, incarnation]: Beat): void {

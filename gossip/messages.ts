@@ -77,7 +77,7 @@ export const isRoles: FieldCheck = isListOf(isName(ROLE_BYTES_MAX), ROLES_COUNT_
 export const isMeta: FieldCheck = isBytes(META_BYTES_MAX)
 
 /** Sends messages: encodes, seals and packs them, and chooses between datagram and stream. */
-export interface Courier {
+export interface Messenger {
   /** One datagram if the message fits, else a stream. May be lost. */
   send(to: string, message: Message): void
   /** Always a stream: delivered complete and in order, or not at all. */
@@ -96,7 +96,7 @@ export interface Sender extends Way {
 }
 
 /** Replies by the transport of the request: where only streams get through, a datagram would be lost. */
-export function answer(courier: Courier, way: Way, message: Message): void {
-  if (way.isStream) courier.sendReliably(way.address, message)
-  else courier.send(way.address, message)
+export function answer(messenger: Messenger, way: Way, message: Message): void {
+  if (way.isStream) messenger.sendReliably(way.address, message)
+  else messenger.send(way.address, message)
 }

@@ -1,5 +1,5 @@
 /**
- * Inheritance [Rule]: what happens to a mesh without any living member.
+ * Abandoned mesh [Rule]: what happens to a mesh without any living member.
  *
  * If all members restart before one of their new lives was admitted, the state is still passed on, but no node may change
  * it. This is provable: every life in the state is down, exiting, or was followed by a later one. Then the first alive node

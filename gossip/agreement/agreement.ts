@@ -8,7 +8,7 @@
  */
 import { memberDc } from '../datacenter.ts'
 import type { MemberRecord } from '../member.ts'
-import type { Courier, Message, Sender } from '../messages.ts'
+import type { Message, Messenger, Sender } from '../messages.ts'
 import type { RandomSource, Timing } from '../ports.ts'
 import { isAbandoned, isFirstToEnter } from './abandoned-mesh.ts'
 import { Candidates } from './candidates.ts'
@@ -49,7 +49,7 @@ export interface AgreementHooks {
 }
 
 /** Ticks between two purges of expired tombstones. */
-const BURIAL_TICKS = 60
+const PURGE_TICKS = 60
 /** While the mesh is converged and unchanged, only every n-th tick runs in full, to find a node that differs nevertheless. */
 const SETTLED_TICKS = 5
 
@@ -83,7 +83,7 @@ export class Agreement {
     self: MemberRecord,
     config: Partial<AgreementConfig>,
     ports: Timing & RandomSource,
-    courier: Courier,
+    messenger: Messenger,
     hooks: AgreementHooks,
   ) {
     this.counters = newCounters()
@@ -95,7 +95,7 @@ export class Agreement {
     this.#hooks = hooks
     this.#history = new History(this.#config.pool)
     const adopt = (envelope: Envelope): void => this.#onEnvelope(envelope)
-    this.#exchange = new Exchange(self.id, this.#history, courier, this.counters, adopt, {
+    this.#exchange = new Exchange(self.id, this.#history, messenger, this.counters, adopt, {
       onNewlySeen: () => this.#farewells.look(),
       onNothingHeld: (peerId) => hooks.onNothingHeld?.(peerId),
     })
@@ -233,7 +233,7 @@ export class Agreement {
     const { state } = this
     const isFull = this.#ticks % SETTLED_TICKS === 0
     if (isRecovered && !isFull && state === this.#restingState && this.#candidates.byId.size === 0) return
-    if (this.#ticks % BURIAL_TICKS === 0) this.#forgetBuried()
+    if (this.#ticks % PURGE_TICKS === 0) this.#purgeTombstones()
     if (!this.isMember && isAbandoned(this.state, this.#self, this.#candidates.byId)) {
       if (isFirstToEnter(this.#self, this.#candidates.byId)) this.takeOver()
     }
@@ -336,7 +336,7 @@ export class Agreement {
 
   // The tick
 
-  #forgetBuried(): void {
+  #purgeTombstones(): void {
     const kept = expireTombstones(this.state.tombstones, this.#ports.wallMs())
     this.counters.tombstonesExpired += this.state.tombstones.size - kept.size
     this.#history.advance({ ...this.state, tombstones: kept }, { members: [], tombstones: [], observers: [] })

@@ -15,7 +15,7 @@
  * Replies use the transport of the request. A stream proves the sender's address and a datagram does not, so a state is
  * requested by stream. A node reachable by streams only is answered by stream.
  */
-import { answer, type Courier, type Message, type Sender, type Way } from '../messages.ts'
+import { answer, type Message, type Messenger, type Sender, type Way } from '../messages.ts'
 import type { AgreementCounters } from './counters.ts'
 import { gossipDecide } from './gossip-decision.ts'
 import type { History, Lack } from './history.ts'
@@ -52,7 +52,7 @@ export class Exchange {
   readonly #counters: AgreementCounters
   readonly #selfId: string
   readonly #history: History
-  readonly #courier: Courier
+  readonly #messenger: Messenger
   readonly #adopt: (envelope: Envelope) => void
   readonly #hooks: ExchangeHooks
   /** Cached envelopes for the current version, by base digest. */
@@ -62,7 +62,7 @@ export class Exchange {
   constructor(
     selfId: string,
     history: History,
-    courier: Courier,
+    messenger: Messenger,
     counters: AgreementCounters,
     adopt: (envelope: Envelope) => void,
     hooks: ExchangeHooks = {},
@@ -70,7 +70,7 @@ export class Exchange {
     this.#counters = counters
     this.#selfId = selfId
     this.#history = history
-    this.#courier = courier
+    this.#messenger = messenger
     this.#adopt = adopt
     this.#hooks = hooks
     this.#envelopes = new Map()
@@ -79,8 +79,8 @@ export class Exchange {
 
   sendStatus(to: string): void {
     const message = this.#status(false)
-    if (message[1] === EMPTY_DIGEST) this.#courier.sendReliably(to, message)
-    else this.#courier.send(to, message)
+    if (message[1] === EMPTY_DIGEST) this.#messenger.sendReliably(to, message)
+    else this.#messenger.send(to, message)
   }
 
   onMessage(sender: Sender, message: Message): void {
@@ -115,17 +115,17 @@ export class Exchange {
     if (digest === history.digest) {
       if (digest === EMPTY_DIGEST) {
         this.#hooks.onNothingHeld?.(from.id)
-        if (!isReply) answer(this.#courier, from, this.#status(true))
+        if (!isReply) answer(this.#messenger, from, this.#status(true))
       } else if (seenDigest !== history.seen.digest) this.#sendSeen(from, false)
       return
     }
     const lack = history.lackSince(digest)
     if (digest === EMPTY_DIGEST) this.#sendWhole(from.address)
     else if (lack !== undefined) this.#sendLack(from, digest, lack)
-    else if (!isReply) answer(this.#courier, from, this.#status(true))
+    else if (!isReply) answer(this.#messenger, from, this.#status(true))
     else {
       this.#counters.clocksSent++
-      this.#courier.sendReliably(from.address, [CLOCK, history.digest, encodeClock(history.state.version)])
+      this.#messenger.sendReliably(from.address, [CLOCK, history.digest, encodeClock(history.state.version)])
     }
   }
 
@@ -187,12 +187,12 @@ export class Exchange {
 
   #sendSeen(to: Sender, isReply: boolean): void {
     this.#counters.seenSent++
-    answer(this.#courier, to, [SEEN, this.#history.digest, this.#history.seen.bits, isReply])
+    answer(this.#messenger, to, [SEEN, this.#history.digest, this.#history.seen.bits, isReply])
   }
 
   #askMerge(to: string, clock: VectorClock): void {
     this.#counters.mergesAsked++
-    this.#courier.sendReliably(to, [MERGE, this.#history.digest, encodeClock(clock)])
+    this.#messenger.sendReliably(to, [MERGE, this.#history.digest, encodeClock(clock)])
   }
 
   #sendBehind(to: string, digest: number, clock: VectorClock): void {
@@ -210,7 +210,7 @@ export class Exchange {
       this.#envelopes.set(base, envelope)
     }
     this.#counters.envelopesSent++
-    answer(this.#courier, to, envelope)
+    answer(this.#messenger, to, envelope)
   }
 
   /** A complete state goes by stream: it does not fit into a datagram, and no part of it may be lost. */
@@ -222,7 +222,7 @@ export class Exchange {
     }
     this.#counters.envelopesSent++
     this.#counters.fullStatesSent++
-    this.#courier.sendReliably(to, envelope)
+    this.#messenger.sendReliably(to, envelope)
   }
 
   #envelopesNow(): Map<number, EnvelopeMessage> {

@@ -39,15 +39,14 @@ export function pickGossipTarget(peers: readonly string[], self: string, cursor:
  */
 export function chooseTarget(
   state: MeshState,
-  luck: RandomSource,
+  rng: RandomSource,
   drawPeer: () => Peer | undefined,
   isReachable: (id: string) => boolean,
   settings: TargetSettings,
 ): Peer | undefined {
   const dcs = membersByDc(state.members)
-  const wantsOther = dcs.size > 1 && luck.random() < settings.crossDcProbability
-  const wantsUnseen =
-    state.seen.size < state.members.size && luck.random() < settings.differentViewProbability
+  const wantsOther = dcs.size > 1 && rng.random() < settings.crossDcProbability
+  const wantsUnseen = state.seen.size < state.members.size && rng.random() < settings.differentViewProbability
   let fallback: Peer | undefined
   let isFallbackRight = false
   for (let draw = 0; draw < DRAWS_MAX; draw++) {
@@ -62,21 +61,21 @@ export function chooseTarget(
     }
   }
   if (fallback === undefined || isFallbackRight) return fallback
-  return drawMember(state, luck, isReachable, settings, wantsOther) ?? fallback
+  return drawMember(state, rng, isReachable, settings, wantsOther) ?? fallback
 }
 
 function drawMember(
   state: MeshState,
-  luck: RandomSource,
+  rng: RandomSource,
   isReachable: (id: string) => boolean,
   settings: TargetSettings,
   wantsOther: boolean,
 ): Peer | undefined {
   const others = [...membersByDc(state.members).keys()].filter((dc) => dc !== settings.dc)
-  const dc = wantsOther ? others[Math.floor(luck.random() * others.length)]! : settings.dc
+  const dc = wantsOther ? others[Math.floor(rng.random() * others.length)]! : settings.dc
   const members = membersOfDc(state.members, dc)
   for (let draw = 0; draw < DRAWS_MAX && members.length > 0; draw++) {
-    const member = members[Math.floor(luck.random() * members.length)]!
+    const member = members[Math.floor(rng.random() * members.length)]!
     if (member.id === settings.selfId || !isReachable(member.id)) continue
     return { id: member.id, address: member.address }
   }

@@ -168,7 +168,7 @@ export function admit(
     if (former !== undefined) {
       const isReplaced = former.birth < record.birth && canMove(former.status, 'down')
       if (isReplaced && isOurs(former)) put.push({ ...former, status: 'down' })
-    } else if (room > 0 && !isBuried(state, record) && isOurs(record)) {
+    } else if (room > 0 && !hasTombstone(state, record) && isOurs(record)) {
       const { id, birth, address, roles } = record
       const member: StateMember = { id, birth, address, roles, status: 'joining', upNumber: 0 }
       byAddress.set(address, member)
@@ -179,6 +179,6 @@ export function admit(
   return put.length === 0 ? undefined : withMembers(state, put, [])
 }
 
-function isBuried(state: MeshState, life: Life): boolean {
+function hasTombstone(state: MeshState, life: Life): boolean {
   return (state.tombstones.get(life.id)?.birth ?? -1) >= life.birth
 }

@@ -37,10 +37,10 @@ export function leaderOfDc(
  */
 export function leaderOfAll(state: MeshState, isOver = (_id: string) => false): string | undefined {
   const isDown = (id: string) => state.members.get(id)?.status === 'down' || isOver(id)
-  const doubted = silentSubjects(state.reachability, (record) => !isDown(record.observerId))
+  const suspected = silentSubjects(state.reachability, (record) => !isDown(record.observerId))
   const silent = silentSubjects(
     state.reachability,
-    ({ observerId }) => !isDown(observerId) && !doubted.has(observerId),
+    ({ observerId }) => !isDown(observerId) && !suspected.has(observerId),
   )
   const isReachable = (id: string) => !silent.has(id) && !isOver(id)
   for (const members of membersByDc(state.members).values()) {

@@ -134,11 +134,11 @@ function mergeMembers(
   if (tombstones !== a.tombstones) {
     for (const id of b.tombstones.keys()) {
       const member = a.members.get(id)
-      if (member !== undefined && isBuried(member, tombstones)) drop.push(id)
+      if (member !== undefined && hasTombstone(member, tombstones)) drop.push(id)
     }
   }
   for (const member of b.members.values()) {
-    if (isBuried(member, tombstones)) continue
+    if (hasTombstone(member, tombstones)) continue
     const known = a.members.get(member.id)
     const merged = known === undefined ? member : mergeMember(known, member)
     if (merged !== known) put.push(merged)
@@ -150,7 +150,7 @@ function mergeMembers(
   return changeMembers(a.members, put, drop, pool)
 }
 
-function isBuried(life: Life, tombstones: Tombstones): boolean {
+function hasTombstone(life: Life, tombstones: Tombstones): boolean {
   return (tombstones.get(life.id)?.birth ?? -1) >= life.birth
 }
 

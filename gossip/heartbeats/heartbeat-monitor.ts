@@ -1,8 +1,8 @@
 /**
- * Heartbeat ladder [Machine]: membership by heartbeats alone: a silent peer becomes suspect, dead and evicted.
+ * Heartbeat monitor [Machine]: membership by heartbeats alone: a silent peer becomes suspect, dead and evicted.
  *
  * Every node sends heartbeats on its own channel. For each peer it stores the time of the last heartbeat by its own clock,
- * never by the sender's. A scan after each heartbeat moves silent peers down one rung at a time, so that even after a long
+ * never by the sender's. A scan after each heartbeat moves silent peers down one stage at a time, so that even after a long
  * pause the events suspect, dead and evicted come in this order. A heartbeat makes a peer alive again. No probes and no
  * agreement are needed.
  */
@@ -14,30 +14,30 @@ import { nextRoundMs } from '../rounds.ts'
 import { BeatRounds, type Rounded } from './beat-rounds.ts'
 import {
   beatsInRound,
-  type LadderConfig,
-  ladderProblem,
-  type Rung,
-  rungOf,
+  type MonitorConfig,
+  monitorProblem,
+  type Stage,
+  stageOf,
   stepDown,
 } from './heartbeat-stages.ts'
 
-export interface LadderSelf {
+export interface MonitorSelf {
   readonly clusterName: string
   readonly nodeId: string
 }
 
-export interface LadderPeer {
+export interface MonitorPeer {
   readonly id: string
   /** The peer's address; empty while only its heartbeats are known. */
   readonly endpoint: string
   /** By this node's monotonic clock. */
   readonly heardMs: number
-  readonly rung: Rung
+  readonly stage: Stage
 }
 
-export interface LadderPorts extends Timing, Pick<RandomSource, 'random'> {
+export interface MonitorPorts extends Timing, Pick<RandomSource, 'random'> {
   /** Publishes one heartbeat of this node. `to` is valid during the call only. */
-  beat(channel: string, to: readonly LadderPeer[]): void
+  beat(channel: string, to: readonly MonitorPeer[]): void
   /** Is the peer in another data centre? Default: no. */
   isCrossDc?(id: string): boolean
   /** A heartbeat of this peer is overdue: the first sign of a failure. */
@@ -59,7 +59,7 @@ export function heartbeatChannel(clusterName: string, nodeId: string): string {
   return `__system.membership.${clusterName}.${nodeId}`
 }
 
-export class HeartbeatLadder {
+export class HeartbeatMonitor {
   readonly counters = {
     heartbeatsSent: 0,
     /** Copies of these heartbeats, one per receiving peer. */
@@ -81,10 +81,10 @@ export class HeartbeatLadder {
   }
   readonly channel: string
   readonly events: EventBus<MembershipEvent>
-  private readonly self: LadderSelf
-  private readonly ports: LadderPorts
+  private readonly self: MonitorSelf
+  private readonly ports: MonitorPorts
   private readonly replica: ReplicaPort
-  private current: LadderConfig
+  private current: MonitorConfig
   private readonly entries = new Map<string, Entry>()
   private readonly rounds: BeatRounds<Entry>
   private readonly callbacks = new Map<number, Subscription>()
@@ -93,9 +93,14 @@ export class HeartbeatLadder {
   private run = 0
   private runLast = 0
 
-  /** Throws if `config` has a ladderProblem. */
-  constructor(self: LadderSelf, config: LadderConfig, ports: LadderPorts, replica: ReplicaPort = NO_REPLICA) {
-    const problem = ladderProblem(config)
+  /** Throws if `config` has a monitorProblem. */
+  constructor(
+    self: MonitorSelf,
+    config: MonitorConfig,
+    ports: MonitorPorts,
+    replica: ReplicaPort = NO_REPLICA,
+  ) {
+    const problem = monitorProblem(config)
     if (problem !== undefined) throw new Error(problem)
     this.self = self
     this.current = config
@@ -106,7 +111,7 @@ export class HeartbeatLadder {
     this.rounds = new BeatRounds(() => ports.random())
   }
 
-  get config(): LadderConfig {
+  get config(): MonitorConfig {
     return this.current
   }
 
@@ -118,11 +123,11 @@ export class HeartbeatLadder {
     return this.entries.size
   }
 
-  peer(id: string): LadderPeer | undefined {
+  peer(id: string): MonitorPeer | undefined {
     return this.entries.get(id)
   }
 
-  peers(): IterableIterator<LadderPeer> {
+  peers(): IterableIterator<MonitorPeer> {
     return this.entries.values()
   }
 
@@ -139,9 +144,9 @@ export class HeartbeatLadder {
   }
 
   /** Takes effect at once. Returns the problem of the new config, if any; then nothing has changed. */
-  configure(changes: Partial<LadderConfig>): string | undefined {
+  configure(changes: Partial<MonitorConfig>): string | undefined {
     const next = { ...this.current, ...changes }
-    const problem = ladderProblem(next)
+    const problem = monitorProblem(next)
     if (problem !== undefined) return problem
     const isNewRhythm = next.heartbeatMs !== this.current.heartbeatMs
     this.current = next
@@ -197,8 +202,8 @@ export class HeartbeatLadder {
     entry.heardMs = this.ports.monotonicMs()
     entry.missedCount = 0
     if (endpoint !== '') entry.endpoint = endpoint
-    const wasSilent = entry.rung !== 'alive'
-    entry.rung = 'alive'
+    const wasSilent = entry.stage !== 'alive'
+    entry.stage = 'alive'
     this.replica.markAlive(nodeId, true)
     if (!wasSilent) return 'refreshed'
     this.counters.peersRevived++
@@ -206,16 +211,16 @@ export class HeartbeatLadder {
     return 'revived'
   }
 
-  /** Checks all peers: each moves down as far as its silence requires, with one event per rung. */
+  /** Checks all peers: each moves down as far as its silence requires, with one event per stage. */
   scan(nowMs: number): void {
     const rounds = beatsInRound(this.entries.size, this.current.sampleCount)
     for (const entry of this.entries.values()) {
       const patience = rounds * this.unstableLimitFor(entry)
       this.noteMissed(entry, nowMs, rounds)
-      // A callback may revive or remove the peer, so check again at each step; there are only three rungs below alive.
+      // A callback may revive or remove the peer, so check again at each step; there are only three stages below alive.
       for (let step = 0; step < 3; step++) {
         const ageMs = Math.max(0, nowMs - entry.heardMs) / patience
-        const next = stepDown(entry.rung, rungOf(ageMs, this.current))
+        const next = stepDown(entry.stage, stageOf(ageMs, this.current))
         if (next === undefined || this.entries.get(entry.id) !== entry) break
         this.goDown(entry, next)
       }
@@ -273,12 +278,12 @@ export class HeartbeatLadder {
     this.ports.after(nextRoundMs(nowMs, this.current.heartbeatMs) - nowMs, () => this.onBeatDue(run))
   }
 
-  private goDown(entry: Entry, rung: Rung): void {
-    entry.rung = rung
-    if (rung === 'suspect') {
+  private goDown(entry: Entry, stage: Stage): void {
+    entry.stage = stage
+    if (stage === 'suspect') {
       this.counters.peersSuspected++
       this.tell('peer_suspect', entry.id)
-    } else if (rung === 'dead') {
+    } else if (stage === 'dead') {
       this.counters.peersDead++
       this.tell('peer_dead', entry.id)
     } else {
@@ -312,11 +317,11 @@ export class HeartbeatLadder {
   }
 }
 
-class Entry implements LadderPeer, Rounded {
+class Entry implements MonitorPeer, Rounded {
   readonly id: string
   endpoint: string
   heardMs: number
-  rung: Rung = 'alive'
+  stage: Stage = 'alive'
   at = 0
   /** When this node last sent a heartbeat to the peer. */
   beatMs = Number.NEGATIVE_INFINITY

@@ -1,15 +1,15 @@
 /**
- * Rungs [Data + rule]: the steps alive, suspect, dead and evicted, by the time since the last heartbeat of a peer. Three
+ * Heartbeat stages [Data + rule]: the steps alive, suspect, dead and evicted, by the time since the last heartbeat of a peer. Three
  * timeouts (3, 5 and 10 heartbeat intervals by default) define the steps.
  */
 import { CROSS_DC_DEFAULTS } from '../datacenter.ts'
 
-export type Rung = 'alive' | 'suspect' | 'dead' | 'evicted'
+export type Stage = 'alive' | 'suspect' | 'dead' | 'evicted'
 
 /** From the top down. */
-export const RUNGS: readonly Rung[] = ['alive', 'suspect', 'dead', 'evicted']
+export const STAGES: readonly Stage[] = ['alive', 'suspect', 'dead', 'evicted']
 
-export interface LadderConfig {
+export interface MonitorConfig {
   /** Interval of this node's heartbeats, and of its scans. */
   readonly heartbeatMs: number
   /** Must exceed heartbeatMs, preferably by two intervals: one lost heartbeat is not suspicious. */
@@ -31,7 +31,7 @@ export interface LadderConfig {
   readonly peersCountMax: number
 }
 
-export const LADDER_DEFAULTS: LadderConfig = {
+export const MONITOR_DEFAULTS: MonitorConfig = {
   heartbeatMs: 1000,
   suspectMs: 3000,
   deadMs: 5000,
@@ -46,7 +46,7 @@ export const LADDER_DEFAULTS: LadderConfig = {
 const TIMEOUT_MS_MAX = 86_400_000
 
 /** Describes what is wrong with a config; undefined if it is valid. */
-export function ladderProblem(config: LadderConfig): string | undefined {
+export function monitorProblem(config: MonitorConfig): string | undefined {
   for (const name of ['heartbeatMs', 'suspectMs', 'deadMs', 'evictMs'] as const) {
     const valueMs = config[name]
     if (!(valueMs > 0 && valueMs <= TIMEOUT_MS_MAX)) return `${name} must be above 0 and at most a day`
@@ -63,18 +63,21 @@ export function ladderProblem(config: LadderConfig): string | undefined {
   return undefined
 }
 
-/** The rung for a silence of this length. A limit counts as soon as it is reached. */
-export function rungOf(ageMs: number, config: Pick<LadderConfig, 'suspectMs' | 'deadMs' | 'evictMs'>): Rung {
+/** The stage for a silence of this length. A limit counts as soon as it is reached. */
+export function stageOf(
+  ageMs: number,
+  config: Pick<MonitorConfig, 'suspectMs' | 'deadMs' | 'evictMs'>,
+): Stage {
   if (ageMs >= config.evictMs) return 'evicted'
   if (ageMs >= config.deadMs) return 'dead'
   if (ageMs >= config.suspectMs) return 'suspect'
   return 'alive'
 }
 
-/** The next rung below `from` on the way to `to`; undefined if `to` is not below. */
-export function stepDown(from: Rung, to: Rung): Rung | undefined {
-  const at = RUNGS.indexOf(from)
-  return RUNGS.indexOf(to) > at ? RUNGS[at + 1] : undefined
+/** The next stage below `from` on the way to `to`; undefined if `to` is not below. */
+export function stepDown(from: Stage, to: Stage): Stage | undefined {
+  const at = STAGES.indexOf(from)
+  return STAGES.indexOf(to) > at ? STAGES[at + 1] : undefined
 }
 
 /** Number of heartbeats until every peer has had one. */

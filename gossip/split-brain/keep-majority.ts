@@ -31,22 +31,22 @@ export function keepMajority(partition: Partition): Verdict {
   // The other side may know a later act of the leader. So count again: the fewest possible members here against the most
   // possible there. In a tie, joining members there count too: the one with the lowest address may be up by now and win the
   // tie. (Pekko leaves them out. With a role that the leader does not have, two sides could then survive.)
-  const doubted = majority(partition, tally(partition, AT_LEAST, AT_MOST), AT_LEAST, AFTER_ACT)
-  if (doubted.action === 'down-unreachable') return known
-  return downAll(`${known.reason}, but if members join or leave on the other side now, ${doubted.reason}`)
+  const worstCase = majority(partition, tally(partition, AT_LEAST, AT_MOST), AT_LEAST, AFTER_ACT)
+  if (worstCase.action === 'down-unreachable') return known
+  return downAll(`${known.reason}, but if members join or leave on the other side now, ${worstCase.reason}`)
 }
 
 /** A tie is decided by the lowest address among the members counted. */
 function majority(
   partition: Partition,
   { here, there }: Tally,
-  doubtHere: Assumption,
-  doubtThere: Assumption,
+  assumedHere: Assumption,
+  assumedThere: Assumption,
 ): Verdict {
   const count = `${here} reachable against ${there}`
   if (here > there) return downUnreachable(`the majority is on this side: ${count}`)
   if (here < there) return downReachable(`the majority is on the other side: ${count}`)
-  const lowest = firstMember(partition, compareByAddress, doubtHere, doubtThere)
+  const lowest = firstMember(partition, compareByAddress, assumedHere, assumedThere)
   if (lowest === undefined) return downReachable('no member is left that counts')
   return partition.unreachable.has(lowest.id)
     ? downReachable(`a tie, and ${lowest.address}, the lowest address, is on the other side: ${count}`)

@@ -41,9 +41,9 @@ export function keepOldest(partition: Partition, settings: SplitBrainSettings): 
   const heir = firstMember(partition, compareByAge, AT_LEAST)
   if (heir === undefined) return downAll(`${known.reason}, but all members that count are leaving`)
   const counts = tally(partition, { countsJoining: downIfAlone, countsLeaving: false })
-  const doubted = sideOfOldest(partition, heir, counts, downIfAlone)
-  if (doubted.action === 'down-unreachable') return known
-  return downAll(`${known.reason}, but if members join or leave on the other side now, ${doubted.reason}`)
+  const worstCase = sideOfOldest(partition, heir, counts, downIfAlone)
+  if (worstCase.action === 'down-unreachable') return known
+  return downAll(`${known.reason}, but if members join or leave on the other side now, ${worstCase.reason}`)
 }
 
 function sideOfOldest(

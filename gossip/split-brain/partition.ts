@@ -3,7 +3,7 @@
  *
  * Members that are joining, weakly up, exiting or down have no vote. But the other side may have seen a last act of the
  * leader that this side has not: there a joining member may be up, and a leaving one exiting. So every count can be
- * repeated under such an assumption (`Doubt`). Unreachable members of other data centres are no split. (Pekko,
+ * repeated under such an assumption (`Assumption`). Unreachable members of other data centres are no split. (Pekko,
  * cluster/sbr/DowningStrategy.)
  */
 import type { ReachabilityRecord, StateMember } from '../agreement/mesh-state.ts'
@@ -56,16 +56,16 @@ export const AT_MOST: Assumption = { countsJoining: true, countsLeaving: true }
 /** The statuses after the leader's next act. */
 export const AFTER_ACT: Assumption = { countsJoining: true, countsLeaving: false }
 
-export function isCounted(member: StateMember, role: string | undefined, doubt: Assumption): boolean {
+export function isCounted(member: StateMember, role: string | undefined, assumption: Assumption): boolean {
   if (role !== undefined && !member.roles.includes(role)) return false
   switch (member.status) {
     case 'up':
       return true
     case 'leaving':
-      return doubt.countsLeaving
+      return assumption.countsLeaving
     case 'joining':
     case 'weakly-up':
-      return doubt.countsJoining
+      return assumption.countsJoining
     default:
       return false
   }
@@ -81,15 +81,15 @@ export interface Tally {
 /** Each side can be counted under its own assumption. */
 export function tally(
   partition: Partition,
-  doubtHere: Assumption,
-  doubtThere: Assumption = doubtHere,
+  assumedHere: Assumption,
+  assumedThere: Assumption = assumedHere,
 ): Tally {
   let here = 0
   let there = 0
   for (const member of partition.members) {
     if (partition.unreachable.has(member.id)) {
-      if (isCounted(member, partition.role, doubtThere)) there++
-    } else if (isCounted(member, partition.role, doubtHere)) here++
+      if (isCounted(member, partition.role, assumedThere)) there++
+    } else if (isCounted(member, partition.role, assumedHere)) here++
   }
   return { here, there }
 }
@@ -98,13 +98,13 @@ export function tally(
 export function firstMember(
   partition: Partition,
   compare: (a: StateMember, b: StateMember) => number,
-  doubtHere: Assumption,
-  doubtThere: Assumption = doubtHere,
+  assumedHere: Assumption,
+  assumedThere: Assumption = assumedHere,
 ): StateMember | undefined {
   let first: StateMember | undefined
   for (const member of partition.members) {
-    const doubt = partition.unreachable.has(member.id) ? doubtThere : doubtHere
-    if (!isCounted(member, partition.role, doubt)) continue
+    const assumption = partition.unreachable.has(member.id) ? assumedThere : assumedHere
+    if (!isCounted(member, partition.role, assumption)) continue
     if (first === undefined || compare(member, first) < 0) first = member
   }
   return first

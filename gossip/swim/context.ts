@@ -8,7 +8,7 @@ import type { Broadcasts } from './broadcasts.ts'
 import type { SwimConfig } from './config.ts'
 import type { SwimCounters, SwimEvents } from './events.ts'
 import type { Members } from './members.ts'
-import type { PackingCourier } from './messages.ts'
+import type { PackingMessenger } from './messages.ts'
 import type { Timers } from './timers.ts'
 import type { UdpPaths } from './udp-paths.ts'
 
@@ -20,8 +20,8 @@ export interface SwimContext {
   readonly awareness: Awareness
   readonly udpPaths: UdpPaths
   readonly timers: Timers
-  readonly luck: RandomSource
-  readonly courier: PackingCourier
+  readonly rng: RandomSource
+  readonly messenger: PackingMessenger
   readonly events: SwimEvents
   readonly counters: SwimCounters
 }

@@ -8,7 +8,7 @@
 import type { Message } from '../messages.ts'
 import type { SwimContext } from './context.ts'
 import { transmitsMax } from './lifeguard.ts'
-import type { Oneself } from './local-member.ts'
+import type { LocalMember } from './local-member.ts'
 import type { Member } from './members.ts'
 
 /** Interval between turns of a leaving node: its process ends after the last one. */
@@ -17,14 +17,14 @@ const FAREWELL_INTERVAL_MS = 20
 export class Gossiper {
   hasLeft = false
   readonly #context: SwimContext
-  readonly #oneself: Oneself
+  readonly #localMember: LocalMember
   #isRunning = false
   #isArmed = false
   #turnMs = 0
 
-  constructor(context: SwimContext, oneself: Oneself) {
+  constructor(context: SwimContext, localMember: LocalMember) {
     this.#context = context
-    this.#oneself = oneself
+    this.#localMember = localMember
   }
 
   start(): void {
@@ -42,8 +42,8 @@ export class Gossiper {
    */
   onNews(): void {
     if (!this.#isRunning || this.#isArmed || this.#context.broadcasts.size === 0) return
-    const { config, luck } = this.#context
-    this.#arm(this.#oneself.isLeaving ? 0 : luck.random() * config.gossipIntervalMs)
+    const { config, rng } = this.#context
+    this.#arm(this.#localMember.isLeaving ? 0 : rng.random() * config.gossipIntervalMs)
   }
 
   take(bytesLeft: number): readonly Message[] {
@@ -67,10 +67,10 @@ export class Gossiper {
       if (messages.length === 0) break
       this.#deliver(target.record.address, target.record.id, messages)
     }
-    if (this.#oneself.isLeaving) this.#onFarewellTurn(targets.length)
-    const isWaiting = broadcasts.size > 0 || (this.#oneself.isLeaving && !this.hasLeft)
+    if (this.#localMember.isLeaving) this.#onFarewellTurn(targets.length)
+    const isWaiting = broadcasts.size > 0 || (this.#localMember.isLeaving && !this.hasLeft)
     if (!isWaiting || !this.#isRunning || this.#isArmed) return
-    this.#arm(this.#oneself.isLeaving ? FAREWELL_INTERVAL_MS : config.gossipIntervalMs)
+    this.#arm(this.#localMember.isLeaving ? FAREWELL_INTERVAL_MS : config.gossipIntervalMs)
   }
 
   #isWorthTelling = (member: Member): boolean => {
@@ -79,14 +79,14 @@ export class Gossiper {
   }
 
   #deliver(address: string, id: string, messages: readonly Message[]): void {
-    const { courier, udpPaths } = this.#context
-    if (!udpPaths.isBlocked(id)) courier.sendPacked(address, messages)
-    else for (const message of messages) courier.sendReliably(address, message)
+    const { messenger, udpPaths } = this.#context
+    if (!udpPaths.isBlocked(id)) messenger.sendPacked(address, messages)
+    else for (const message of messages) messenger.sendReliably(address, message)
   }
 
   #onFarewellTurn(hearers: number): void {
     const { broadcasts, events } = this.#context
-    if (this.hasLeft || (hearers > 0 && broadcasts.has(this.#oneself.record.id))) return
+    if (this.hasLeft || (hearers > 0 && broadcasts.has(this.#localMember.record.id))) return
     this.hasLeft = true
     events.onSelfLeft()
   }

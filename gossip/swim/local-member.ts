@@ -1,5 +1,5 @@
 /**
- * Oneself [Machine]: this node's own record, which only this node may raise.
+ * Local member [Machine]: this node's own record, which only this node may raise.
  *
  * A rumour that we are suspect or dead is refuted with a higher incarnation, and a memory of a later life of ours with a
  * higher birth. The refutation is broadcast, and also sent directly to the sender of the rumour. Two processes with one id
@@ -16,7 +16,7 @@ import { BIRTH_MAX, INCARNATION_MAX, isJump } from './precedence.ts'
 /** What a member may change in its record while it lives. */
 export type SelfUpdate = Partial<Pick<MemberRecord, 'roles' | 'meta' | 'address'>>
 
-export class Oneself {
+export class LocalMember {
   isLeaving = false
   /** Another process has precedence for our id. */
   isSuperseded = false
@@ -68,7 +68,7 @@ export class Oneself {
   /** A peer says that we are suspect or dead. Its sender, `bearer`, gets a direct reply. */
   onAccused(isSuspicion: boolean, birth: number, incarnation: number, bearer: Sender | undefined): void {
     if (this.isLeaving) return
-    const { counters, courier } = this.#context
+    const { counters, messenger } = this.#context
     const { record } = this
     // A suspect with a later birth may be a rival that still lives; only its death would free the id.
     if (birth > record.birth && isSuspicion) return
@@ -80,7 +80,7 @@ export class Oneself {
     else if (this.isSuperseded) return
     else if (birth === record.birth && incarnation >= record.incarnation) this.#refuteRumour(incarnation)
     else counters.rumoursStale++
-    if (bearer !== undefined) answer(courier, bearer, aliveOf(this.record))
+    if (bearer !== undefined) answer(messenger, bearer, aliveOf(this.record))
   }
 
   /** An `alive` message about our id, which may come from another process. */
@@ -94,7 +94,7 @@ export class Oneself {
     } else if (heard.birth === record.birth) {
       this.#onAliveInThisLife(heard, isHere)
     } else if (bearer !== undefined && !this.isSuperseded && bearer.id !== record.id) {
-      answer(this.#context.courier, bearer, aliveOf(record))
+      answer(this.#context.messenger, bearer, aliveOf(record))
     }
   }
 
@@ -102,7 +102,7 @@ export class Oneself {
   onTwin(twin: Sender): void {
     this.#context.counters.idConflicts++
     if (this.isSuperseded || this.isLeaving) return
-    answer(this.#context.courier, twin, aliveOf(this.record))
+    answer(this.#context.messenger, twin, aliveOf(this.record))
   }
 
   #onAliveInThisLife(heard: MemberRecord, isHere: boolean): void {

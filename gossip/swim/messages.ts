@@ -7,7 +7,6 @@
  */
 import type { MemberRecord } from '../member.ts'
 import {
-  type Courier,
   type FieldCheck,
   isAddress,
   isCount,
@@ -21,6 +20,7 @@ import {
   isU32,
   type Message,
   type MessageRow,
+  type Messenger,
 } from '../messages.ts'
 import { BUCKET_COUNT } from './digest.ts'
 import { BIRTH_MAX } from './precedence.ts'
@@ -69,8 +69,8 @@ export type Entry = readonly [...RecordFields, livenessRank: number]
 
 export type SwimMessage = Ping | Ack | Relay | Nack | Alive | Suspect | Dead | Sync | PushPull
 
-/** A courier that can also pack several messages into one datagram, without adding broadcasts. */
-export interface PackingCourier extends Courier {
+/** A messenger that can also pack several messages into one datagram, without adding broadcasts. */
+export interface PackingMessenger extends Messenger {
   sendPacked(to: string, messages: readonly Message[]): void
 }
 

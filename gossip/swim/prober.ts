@@ -135,32 +135,32 @@ export class Prober {
   }
 
   #pingFirst(probe: Probe, member: Member): void {
-    const { courier, udpPaths, config, members } = this.#context
+    const { messenger, udpPaths, config, members } = this.#context
     const { record } = member
     const ping = pingOf(probe)
     const accuserId = this.#rumours.suspicions.accuserOf(record.id) ?? members.self.record.id
     if (probe.isStreamFirst) {
-      if (member.liveness === 'suspect') courier.sendReliably(record.address, suspectOf(record, accuserId))
-      courier.sendReliably(record.address, ping)
-      if (udpPaths.isRetryDue(record.id, config.udpRetryEvery)) courier.send(record.address, ping)
+      if (member.liveness === 'suspect') messenger.sendReliably(record.address, suspectOf(record, accuserId))
+      messenger.sendReliably(record.address, ping)
+      if (udpPaths.isRetryDue(record.id, config.udpRetryEvery)) messenger.send(record.address, ping)
     } else if (member.liveness === 'suspect') {
-      courier.sendPacked(record.address, [suspectOf(record, accuserId), ping])
+      messenger.sendPacked(record.address, [suspectOf(record, accuserId), ping])
     } else {
-      courier.send(record.address, ping)
+      messenger.send(record.address, ping)
     }
   }
 
   #onPingTimeout(probe: Probe): void {
     if (this.#probes.get(probe.sequence) !== probe) return
-    const { config, members, courier, timers } = this.#context
+    const { config, members, messenger, timers } = this.#context
     const { id, address } = probe.target
     const relays = members.pick(
       config.relayCount,
       (member) => member.liveness === 'alive' && member.record.id !== id,
     )
     probe.askRelays(relays.map((relay) => relay.record.id))
-    for (const relay of relays) courier.send(relay.record.address, [RELAY, probe.sequence, id])
-    if (!probe.isStreamFirst) courier.sendReliably(address, pingOf(probe))
+    for (const relay of relays) messenger.send(relay.record.address, [RELAY, probe.sequence, id])
+    if (!probe.isStreamFirst) messenger.sendReliably(address, pingOf(probe))
     timers.after(Math.max(0, probe.deadlineMs - timers.nowMs()), () => this.#onDeadline(probe))
   }
 

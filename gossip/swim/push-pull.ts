@@ -63,13 +63,13 @@ export class PushPullExchange {
 
   /** Asks one random member, and one seed at which we know no living member: it may belong to a mesh split from this one. */
   askAround(): void {
-    const { members, luck } = this.#context
+    const { members, rng } = this.#context
     this.#ticksWaited = 0
     this.#hasNews = false
     const [partner] = members.pick(1, isAlive)
     if (partner !== undefined) this.ask(partner.record.address)
     if (this.#seeds.length === 0) return
-    const seed = this.#seeds[Math.floor(luck.random() * this.#seeds.length)]!
+    const seed = this.#seeds[Math.floor(rng.random() * this.#seeds.length)]!
     if (this.#isSilent(seed)) this.ask(seed)
   }
 
@@ -118,10 +118,10 @@ export class PushPullExchange {
 
   /** Compares lists with one member, preferably one that knows more than we do. */
   ask(address: Address): void {
-    const { courier, members, counters } = this.#context
+    const { messenger, members, counters } = this.#context
     const isLonely = members.aliveCount <= 1
     if (isLonely) counters.joinsTried++
-    courier.sendReliably(address, [SYNC, isLonely, [...members.sums]])
+    messenger.sendReliably(address, [SYNC, isLonely, [...members.sums]])
   }
 
   /** Allocates nothing for an entry that is known already. */
@@ -187,7 +187,7 @@ export class PushPullExchange {
   }
 
   #send(to: Address, message: Message): void {
-    this.#context.courier.sendReliably(to, message)
+    this.#context.messenger.sendReliably(to, message)
   }
 
   /** Limits the replies per second; a node without a reply asks again later. */

@@ -20,7 +20,7 @@ interface RelayedPing {
 export class Relays {
   readonly #context: SwimContext
   readonly #nextSequence: () => number
-  readonly #errands = new Map<number, RelayedPing>()
+  readonly #pings = new Map<number, RelayedPing>()
 
   constructor(context: SwimContext, nextSequence: () => number) {
     this.#context = context
@@ -28,46 +28,46 @@ export class Relays {
   }
 
   get inFlight(): number {
-    return this.#errands.size
+    return this.#pings.size
   }
 
   onRelay(asker: Sender, askerSequence: number, targetId: string): void {
-    const { members, courier, config, counters, timers } = this.#context
+    const { members, messenger, config, counters, timers } = this.#context
     const target = members.get(targetId)
     if (target === undefined || target === members.self || isGone(target.liveness)) {
-      courier.send(asker.address, [NACK, askerSequence])
+      messenger.send(asker.address, [NACK, askerSequence])
       return
     }
-    if (this.#errands.size >= config.relaysMax) {
+    if (this.#pings.size >= config.relaysMax) {
       counters.relaysRefused++
       return
     }
     counters.relaysServed++
     const sequence = this.#nextSequence()
     const request: RelayedPing = { askerAddress: asker.address, askerSequence, targetId }
-    this.#errands.set(sequence, request)
-    courier.send(target.record.address, [PING, sequence, targetId, target.record.birth])
+    this.#pings.set(sequence, request)
+    messenger.send(target.record.address, [PING, sequence, targetId, target.record.birth])
     timers.after(nackAfterMs(config.pingTimeoutMs), () => this.#onSilence(sequence))
   }
 
   /** False if no relayed ping has this sequence, or if the sender is not its target. */
   onAck(sender: Sender, sequence: number): boolean {
-    const request = this.#errands.get(sequence)
+    const request = this.#pings.get(sequence)
     if (request === undefined || request.targetId !== sender.id) return false
-    this.#errands.delete(sequence)
-    this.#context.courier.send(request.askerAddress, [ACK, request.askerSequence])
+    this.#pings.delete(sequence)
+    this.#context.messenger.send(request.askerAddress, [ACK, request.askerSequence])
     return true
   }
 
   clear(): void {
-    this.#errands.clear()
+    this.#pings.clear()
   }
 
   #onSilence(sequence: number): void {
-    const request = this.#errands.get(sequence)
+    const request = this.#pings.get(sequence)
     if (request === undefined) return
-    const { courier, timers, config } = this.#context
-    courier.send(request.askerAddress, [NACK, request.askerSequence])
-    timers.after(config.pingTimeoutMs, () => this.#errands.delete(sequence))
+    const { messenger, timers, config } = this.#context
+    messenger.send(request.askerAddress, [NACK, request.askerSequence])
+    timers.after(config.pingTimeoutMs, () => this.#pings.delete(sequence))
   }
 }

@@ -2,14 +2,14 @@
  * Rumours [Machine]: processes every message about any member, and updates the belief about that member.
  *
  * Alive, suspect and dead messages come from gossip, push/pull and our own probes, and all pass here. If a message wins by
- * precedence it is broadcast, otherwise it is dropped, so that gossip ends. Messages about this node go to `Oneself`.
+ * precedence it is broadcast, otherwise it is dropped, so that gossip ends. Messages about this node go to `LocalMember`.
  */
 import type { MemberRecord } from '../member.ts'
 import { answer, type Message, type Sender, type Way } from '../messages.ts'
 import type { Address } from '../ports.ts'
 import type { SwimContext } from './context.ts'
 import { Departed } from './departed.ts'
-import type { Oneself } from './local-member.ts'
+import type { LocalMember } from './local-member.ts'
 import type { Member } from './members.ts'
 import { aliveOf, DEAD, deadOf, suspectOf } from './messages.ts'
 import { isJump, supersedes } from './precedence.ts'
@@ -24,11 +24,11 @@ export class Rumours {
   /** Set by the prober: probes a suspect once more through relays and by stream, since our datagrams may not reach it. */
   lookAgain: (id: string) => void = () => {}
   readonly #context: SwimContext
-  readonly #oneself: Oneself
+  readonly #localMember: LocalMember
 
-  constructor(context: SwimContext, oneself: Oneself) {
+  constructor(context: SwimContext, localMember: LocalMember) {
     this.#context = context
-    this.#oneself = oneself
+    this.#localMember = localMember
     this.suspicions = new Suspicions(context, {
       onLastCall: (id, accuserId, isFirst) => this.#onLastCall(id, accuserId, isFirst),
       onExpired: (id) => this.endSuspicion(id),
@@ -50,7 +50,7 @@ export class Rumours {
     if (known === undefined) {
       this.#meet(recordOf(id, birth, incarnation, address, roles, meta, members.self.record), bearer)
     } else if (known === members.self) {
-      this.#oneself.onAlive(recordOf(id, birth, incarnation, address, roles, meta, known.record), bearer)
+      this.#localMember.onAlive(recordOf(id, birth, incarnation, address, roles, meta, known.record), bearer)
     } else if (isJump(birth, incarnation, known)) {
       counters.jumpsRefused++
     } else if (supersedes('alive', birth, incarnation, known)) {
@@ -75,7 +75,7 @@ export class Rumours {
     const known = members.get(id)
     if (known === undefined || accuserId === id) return
     if (known === members.self) {
-      this.#oneself.onAccused(true, birth, incarnation, bearer)
+      this.#localMember.onAccused(true, birth, incarnation, bearer)
     } else if (isJump(birth, incarnation, known)) {
       counters.jumpsRefused++
     } else if (supersedes('suspect', birth, incarnation, known)) {
@@ -98,7 +98,7 @@ export class Rumours {
     if (known === undefined) return
     const liveness = accuserId === id ? 'left' : 'dead'
     if (known === members.self) {
-      this.#oneself.onAccused(false, birth, incarnation, bearer)
+      this.#localMember.onAccused(false, birth, incarnation, bearer)
     } else if (isJump(birth, incarnation, known)) {
       counters.jumpsRefused++
     } else if (supersedes(liveness, birth, incarnation, known)) {
@@ -111,12 +111,12 @@ export class Rumours {
    * transport of a message just received from the member; by default the one known to reach it.
    */
   accuse(member: Member, way = this.#wayTo(member.record.id, member.record.address)): void {
-    const { timers, config, counters, courier, members } = this.#context
+    const { timers, config, counters, messenger, members } = this.#context
     const nowMs = timers.nowMs()
     if (member.accusedMs >= 0 && nowMs - member.accusedMs < config.probeIntervalMs) return
     member.accusedMs = nowMs
     counters.accusationsSent++
-    answer(courier, way, deadOf(member.record, members.self.record.id))
+    answer(messenger, way, deadOf(member.record, members.self.record.id))
   }
 
   /** The time to refute is over, or the members agreed that this one is down. */
@@ -180,13 +180,13 @@ export class Rumours {
   }
 
   #accuseDeparted(record: MemberRecord, bearer: Sender | undefined): void {
-    const { timers, config, counters, courier, members } = this.#context
+    const { timers, config, counters, messenger, members } = this.#context
     const { id, birth } = record
     const incarnation = this.departed.incarnationToRefute(id, birth, timers.nowMs(), config.probeIntervalMs)
     if (incarnation === undefined) return
     counters.accusationsSent++
     const way = bearer?.id === id ? bearer : this.#wayTo(id, record.address)
-    answer(courier, way, [DEAD, id, birth, incarnation, members.self.record.id])
+    answer(messenger, way, [DEAD, id, birth, incarnation, members.self.record.id])
   }
 
   /** By stream if datagrams are known not to arrive. */
@@ -252,11 +252,11 @@ export class Rumours {
   }
 
   #onLastCall(id: string, accuserId: string, isFirst: boolean): void {
-    const { members, courier, counters } = this.#context
+    const { members, messenger, counters } = this.#context
     const { record } = members.get(id)!
     counters.lastCalls++
     if (isFirst) this.lookAgain(id)
-    answer(courier, this.#wayTo(id, record.address), suspectOf(record, accuserId))
+    answer(messenger, this.#wayTo(id, record.address), suspectOf(record, accuserId))
   }
 
   #forget(member: Member, isForGood: boolean): void {

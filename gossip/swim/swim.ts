@@ -16,7 +16,7 @@ import type { SwimContext } from './context.ts'
 import { SwimCounters, type SwimEvents } from './events.ts'
 import { Gossiper } from './gossiper.ts'
 import { lagDelta } from './lifeguard.ts'
-import { Oneself, type SelfUpdate } from './local-member.ts'
+import { LocalMember, type SelfUpdate } from './local-member.ts'
 import { Members, type MemberView } from './members.ts'
 import {
   ACK,
@@ -24,7 +24,7 @@ import {
   aliveOf,
   DEAD,
   NACK,
-  type PackingCourier,
+  type PackingMessenger,
   PING,
   type Ping,
   PUSH_PULL,
@@ -46,7 +46,7 @@ const STREAMS_ONLY_TIMES = 6
 export class Swim {
   readonly counters = new SwimCounters()
   readonly #context: SwimContext
-  readonly #oneself: Oneself
+  readonly #localMember: LocalMember
   readonly #rumours: Rumours
   readonly #prober: Prober
   readonly #relays: Relays
@@ -61,7 +61,7 @@ export class Swim {
     self: MemberRecord,
     config: SwimConfig,
     ports: Timing & RandomSource,
-    courier: PackingCourier,
+    messenger: PackingMessenger,
     events: SwimEvents,
   ) {
     const problems = problemsOf(config)
@@ -74,8 +74,8 @@ export class Swim {
       awareness: new Awareness(),
       udpPaths: new UdpPaths(),
       timers,
-      luck: ports,
-      courier,
+      rng: ports,
+      messenger,
       events,
       counters: this.counters,
     }
@@ -85,16 +85,16 @@ export class Swim {
     }
     // Starts at a random number: an ack to a former life must not match a probe of this one.
     this.#sequence = Math.floor(ports.random() * 0xffffffff)
-    this.#oneself = new Oneself(this.#context)
-    this.#rumours = new Rumours(this.#context, this.#oneself)
+    this.#localMember = new LocalMember(this.#context)
+    this.#rumours = new Rumours(this.#context, this.#localMember)
     this.#prober = new Prober(this.#context, this.#rumours, nextSequence)
     this.#relays = new Relays(this.#context, nextSequence)
-    this.#gossiper = new Gossiper(this.#context, this.#oneself)
+    this.#gossiper = new Gossiper(this.#context, this.#localMember)
     this.#pushPull = new PushPullExchange(this.#context, this.#rumours)
   }
 
   get self(): MemberRecord {
-    return this.#oneself.record
+    return this.#localMember.record
   }
 
   get config(): SwimConfig {
@@ -162,12 +162,12 @@ export class Swim {
   start(): void {
     if (this.#phase !== 'new') return
     this.#phase = 'running'
-    const { timers, luck, config } = this.#context
+    const { timers, rng, config } = this.#context
     this.#awaitProbeTick(config.probeIntervalMs)
     // The first comparison is at a random time of the long interval, so that members started together do not compare lists
     // at the same time.
-    timers.after(luck.random() * config.pushPullIntervalMs, () => this.#onPushPullTick())
-    this.#oneself.announce()
+    timers.after(rng.random() * config.pushPullIntervalMs, () => this.#onPushPullTick())
+    this.#localMember.announce()
     this.#gossiper.start()
   }
 
@@ -209,7 +209,7 @@ export class Swim {
 
   /** Sends the leave message; `onSelfLeft` follows. This node still answers pings until `stop`. */
   leave(): void {
-    if (this.#phase === 'running' && !this.#oneself.isLeaving) this.#oneself.leave()
+    if (this.#phase === 'running' && !this.#localMember.isLeaving) this.#localMember.leave()
   }
 
   /** False, without a change, if the new record is invalid. */
@@ -217,7 +217,7 @@ export class Swim {
     const roles = [...new Set(update.roles ?? this.self.roles)].sort()
     const { address, meta } = { ...this.self, ...update }
     if (!isRoles(roles) || !isAddress(address) || !isMeta(meta)) return false
-    this.#oneself.update({ roles, address, meta: Uint8Array.from(meta) })
+    this.#localMember.update({ roles, address, meta: Uint8Array.from(meta) })
     return true
   }
 
@@ -241,7 +241,7 @@ export class Swim {
     return problems
   }
 
-  /** Broadcasts that the courier appends to a datagram with free space. */
+  /** Broadcasts that the messenger appends to a datagram with free space. */
   takeBroadcasts(bytesLeft: number): readonly Message[] {
     return this.#gossiper.take(bytesLeft)
   }
@@ -337,19 +337,19 @@ export class Swim {
 
   /** Replies by the transport of the ping. A sender that knows another life of this node also gets our record. */
   #onPing(sender: Sender, [, sequence, targetId, targetBirth]: Ping): void {
-    const { courier } = this.#context
+    const { messenger } = this.#context
     const { id, birth } = this.self
     if (targetId !== id) {
       this.counters.pingsMisdirected++
       return
     }
-    if (targetBirth > birth) this.#oneself.outlive(targetBirth)
+    if (targetBirth > birth) this.#localMember.outlive(targetBirth)
     const answers: Message[] = [[ACK, sequence]]
-    const isSilent = this.#oneself.isLeaving || this.#oneself.isSuperseded
+    const isSilent = this.#localMember.isLeaving || this.#localMember.isSuperseded
     if (targetBirth !== birth && !isSilent) answers.push(aliveOf(this.self))
-    if (sender.isStream) for (const answer of answers) courier.sendReliably(sender.address, answer)
-    else if (answers.length === 1) courier.send(sender.address, answers[0]!)
-    else courier.sendPacked(sender.address, answers)
+    if (sender.isStream) for (const answer of answers) messenger.sendReliably(sender.address, answer)
+    else if (answers.length === 1) messenger.send(sender.address, answers[0]!)
+    else messenger.sendPacked(sender.address, answers)
   }
 
   #onAck(sender: Sender, sequence: number): void {
@@ -361,7 +361,7 @@ export class Swim {
   #onOwnName(sender: Sender, message: SwimMessage): void {
     if (sender.address === this.self.address) return
     if (message[0] === ALIVE && message[1] === this.self.id) this.#dispatch(sender, message)
-    else this.#oneself.onTwin(sender)
+    else this.#localMember.onTwin(sender)
   }
 
   /** A node that we do not know has us in its list: our own list is incomplete, so compare lists with that node. */
@@ -398,11 +398,11 @@ export class Swim {
   }
 
   #armJoinRetry(): void {
-    const { timers, luck, config } = this.#context
+    const { timers, rng, config } = this.#context
     const backedOffMs = Math.min(config.joinRetryMs * 2 ** this.#joinTries, config.pushPullIntervalMs)
     this.#joinTries = Math.min(this.#joinTries + 1, 30)
-    timers.after(backedOffMs * (0.5 + luck.random() / 2), () => {
-      if (this.aliveCount <= 1 && !this.#oneself.isLeaving) this.#pushPull.callSeeds()
+    timers.after(backedOffMs * (0.5 + rng.random() / 2), () => {
+      if (this.aliveCount <= 1 && !this.#localMember.isLeaving) this.#pushPull.callSeeds()
       this.#armJoinRetry()
     })
   }
@@ -414,7 +414,7 @@ export class Swim {
     this.#prober.cancelAll()
     this.#relays.clear()
     this.#rumours.suspicions.extendAll(lateMs)
-    this.#oneself.reassure()
+    this.#localMember.reassure()
     this.#pushPull.askAround()
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Courier [Machine]: sends messages as packets, and turns received packets into messages.
+ * Messenger [Machine]: sends messages as packets, and turns received packets into messages.
  *
  * All checks of foreign bytes are here, the cheapest first: size, magic, rate, budget, header, seal, freshness, fields.
  * Each stage drops and counts. An outgoing message goes by datagram if it fits, with broadcasts in the free space,
@@ -7,7 +7,7 @@
  * they sent.
  */
 import { Buffer } from 'node:buffer'
-import { type Courier, isId, type Message } from '../messages.ts'
+import { isId, type Message, type Messenger } from '../messages.ts'
 import type { Address, GossipPorts } from '../ports.ts'
 import { type Codec, ENVELOPE_BYTES_MAX } from './codec.ts'
 import type { Keyring } from './keyring.ts'
@@ -31,18 +31,18 @@ import { SEAL_BYTES, SEAL_FRONT_BYTES } from './sealed-packet.ts'
 import { Sealing } from './sealing.ts'
 import { StrangerCredit } from './stranger-credit.ts'
 import {
-  COURIER_LIMITS,
-  type CourierCounters,
-  type CourierHooks,
-  type CourierLimits,
   DATAGRAM_BYTES_ACCEPTED_MAX,
   DATAGRAM_BYTES_MAX,
   type DropReason,
   freshCounters,
+  MESSENGER_LIMITS,
+  type MessengerCounters,
+  type MessengerHooks,
+  type MessengerLimits,
   STREAM_BYTES_MAX,
 } from './wire-ports.ts'
 
-export interface CourierIdentity {
+export interface MessengerIdentity {
   readonly selfId: string
   /** The name of the mesh: packets of other meshes are dropped. */
   readonly label: string
@@ -58,15 +58,15 @@ export interface Verification {
 
 const NO_MESSAGES: readonly Message[] = []
 
-export class WireCourier implements Courier {
-  readonly counters: CourierCounters
+export class WireMessenger implements Messenger {
+  readonly counters: MessengerCounters
   readonly rateLimit: RateLimit
   readonly #selfId: string
   readonly #label: PacketLabel
   readonly #ports: GossipPorts
   readonly #keyring: Keyring
-  readonly #hooks: CourierHooks
-  readonly #limits: CourierLimits
+  readonly #hooks: MessengerHooks
+  readonly #limits: MessengerLimits
   readonly #codec: Codec
   readonly #sealing: Sealing
   readonly #strangers: StrangerCredit
@@ -78,12 +78,12 @@ export class WireCourier implements Courier {
   #unknownSender: Address | ''
 
   constructor(
-    identity: CourierIdentity,
+    identity: MessengerIdentity,
     codec: Codec,
     ports: GossipPorts,
     keyring: Keyring,
-    hooks: CourierHooks,
-    limits: CourierLimits = COURIER_LIMITS,
+    hooks: MessengerHooks,
+    limits: MessengerLimits = MESSENGER_LIMITS,
   ) {
     if (!isId(identity.selfId)) throw new Error(`${identity.selfId} is not a valid member id`)
     this.counters = freshCounters()

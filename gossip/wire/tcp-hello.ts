@@ -5,7 +5,7 @@
  *   'HMG1' | label length 1 | label | address length 2 | address
  *
  * Frames go in one direction only, so a reply needs a connection of its own and an address. The hello proves nothing; the
- * courier authenticates the frames that follow.
+ * messenger authenticates the frames that follow.
  */
 import { Buffer } from 'node:buffer'
 import { ADDRESS_BYTES_MAX } from '../member.ts'

@@ -3,7 +3,7 @@
  *
  * The sender dials, sends a hello and then length-prefixed frames; replies use a connection in the other direction. So a
  * frame never waits for another peer's frames, and the cost of an unknown peer is limited before its hello. With a keyring
- * each frame is a sealed packet, handled by the courier.
+ * each frame is a sealed packet, handled by the messenger.
  */
 import type { Buffer } from 'node:buffer'
 import net from 'node:net'

@@ -1,5 +1,5 @@
 /**
- * Wire ports [Data]: the hooks, limits and counters of the courier. Every received packet increments exactly one counter,
+ * Wire ports [Data]: the hooks, limits and counters of the messenger. Every received packet increments exactly one counter,
  * either `packetsOpened` or a reason for dropping it, so the figures add up.
  */
 import type { Message, Sender } from '../messages.ts'
@@ -12,7 +12,7 @@ export const DATAGRAM_BYTES_MAX = 1400
 export const DATAGRAM_BYTES_ACCEPTED_MAX = 1500
 export const STREAM_BYTES_MAX = 16 * 1024 * 1024
 
-export interface CourierHooks {
+export interface MessengerHooks {
   receive(sender: Sender, message: Message): void
   /**
    * Further messages for the datagram, at most `bytesLeft` as measured by `sizeOf`. Called once for each datagram with free
@@ -25,7 +25,7 @@ export interface CourierHooks {
   receiverAt?(to: Address): string | undefined
 }
 
-export interface CourierLimits {
+export interface MessengerLimits {
   readonly rates: RateLimits
   /** After this much work in one turn of the event loop, the other datagrams of the turn are dropped. */
   readonly turnBudgetMs: number
@@ -38,7 +38,7 @@ export interface CourierLimits {
   readonly strangersCountMax: number
 }
 
-export const COURIER_LIMITS: CourierLimits = {
+export const MESSENGER_LIMITS: MessengerLimits = {
   rates: RATE_LIMITS,
   turnBudgetMs: 2,
   turnDatagramsMin: 16,
@@ -59,7 +59,7 @@ export type DropReason =
   | 'replayed'
   | 'decode'
 
-export interface CourierCounters {
+export interface MessengerCounters {
   datagramsReceived: number
   datagramBytesReceived: number
   streamsReceived: number
@@ -81,7 +81,7 @@ export interface CourierCounters {
   messagesTooLong: number
 }
 
-export function freshCounters(): CourierCounters {
+export function freshCounters(): MessengerCounters {
   return {
     datagramsReceived: 0,
     datagramBytesReceived: 0,

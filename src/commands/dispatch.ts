@@ -108,7 +108,7 @@ export class Dispatch {
   #runRouted(router: RequestRouter, session: Session, row: CommandRow, args: Args): boolean {
     const { length } = session.writer
     const { transaction } = session
-    if (!router.admits(session, row, args)) {
+    if (!router.route(session, row, args)) {
       const isShown = this.#node.monitors.count !== 0 && router.hasTakenOver(session, length)
       if (isShown) this.#show(session, row, args, transaction)
       return false

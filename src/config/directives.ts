@@ -7,7 +7,7 @@ import { manyProcessRows } from './many-process-rows.ts'
 import { membershipRows } from './membership-rows.ts'
 import { memoryRows } from './memory-rows.ts'
 import { meshRows } from './mesh-rows.ts'
-import { healingRows } from './repair-rows.ts'
+import { repairRows } from './repair-rows.ts'
 import { serverRows } from './server-rows.ts'
 import { singleProcessRows } from './single-process-rows.ts'
 
@@ -15,7 +15,7 @@ type Row = (
   | typeof serverRows
   | typeof memoryRows
   | typeof meshRows
-  | typeof healingRows
+  | typeof repairRows
   | typeof membershipRows
 )[number]
 type Named<T> = Extract<Row, { readonly type: T }>['name']
@@ -29,7 +29,7 @@ export type DirectiveName = Row['name']
 /** In the order in which CONFIG GET and the documentation list them. */
 export const meaningfulDirectives: readonly Directive[] = [
   ...[...serverRows, ...memoryRows],
-  ...[...meshRows, ...healingRows, ...membershipRows],
+  ...[...meshRows, ...repairRows, ...membershipRows],
 ]
 export const directives: readonly Directive[] = [
   ...meaningfulDirectives,

@@ -1,5 +1,5 @@
 /**
- * Healing rows [Table]: how owners of the same keys repair differences (hinted handoff, read repair,
+ * Repair rows [Table]: how owners of the same keys repair differences (hinted handoff, read repair,
  * anti-entropy, rebalance), a switch for each way, and how long missed changes and tombstones are remembered.
  */
 import type { Directive } from './directive.ts'
@@ -8,7 +8,7 @@ const toggle = { type: 'bool', default: 'yes', isMutable: true } as const
 const count = { type: 'int', min: 1, max: 100_000_000, isMutable: true } as const
 const bytes = { type: 'bytes', min: 1024, max: 2 ** 40, isMutable: true } as const
 
-export const healingRows = [
+export const repairRows = [
   {
     ...toggle,
     name: 'hinted-handoff',

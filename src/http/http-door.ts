@@ -10,7 +10,7 @@ import type { AddressInfo, Socket } from 'node:net'
 import { ConnectionPlaces, type ConnectionPlacesLimits } from '../transport/connection-places.ts'
 import { isOwnAddress } from '../transport/own-addresses.ts'
 import type { HttpHead } from './http-admission.ts'
-import { answerOf, type HttpAnswer, type HttpDesk, INTERNAL } from './http-router.ts'
+import { answerOf, type HttpAnswer, type HttpRouter, INTERNAL } from './http-router.ts'
 import { overloaded, problem } from './item-port.ts'
 
 export interface HttpLimits {
@@ -53,7 +53,7 @@ export interface HttpOptions {
   readonly hosts: readonly string[]
   /** 0 takes any free port, the same for all hosts. */
   readonly port: number
-  readonly desk: HttpDesk
+  readonly router: HttpRouter
   readonly limits: HttpLimits
   onError(error: unknown): void
 }
@@ -71,7 +71,7 @@ const CLOSE_GRACE_MS = 1000
 const TOO_LARGE = problem(413, 'TOO_LARGE', 'the body is too large')
 
 export async function openHttp(options: HttpOptions): Promise<RunningHttp> {
-  const { desk, hosts, onError } = options
+  const { router, hosts, onError } = options
   const reception = new Reception(options)
   const servers: Server[] = []
   const close = (): Promise<unknown> => Promise.all(servers.map(closeServer))
@@ -91,14 +91,14 @@ export async function openHttp(options: HttpOptions): Promise<RunningHttp> {
     port,
     places: reception.places.counters,
     drain: () => {
-      desk.isDraining = true
+      router.isDraining = true
     },
     close: async () => void (await close()),
   }
 }
 
 class Reception {
-  readonly #desk: HttpDesk
+  readonly #router: HttpRouter
   readonly #limits: HttpLimits
   readonly #onError: (error: unknown) => void
   readonly places: ConnectionPlaces<Socket>
@@ -107,13 +107,13 @@ class Reception {
   #bodiesBytes = 0
   #served = 0
 
-  constructor({ desk, limits, onError }: HttpOptions) {
+  constructor({ router, limits, onError }: HttpOptions) {
     this.places = new ConnectionPlaces(
       limits.connections,
       (socket) => !this.#awaiting.has(socket),
       (socket) => socket.destroy(),
     )
-    this.#desk = desk
+    this.#router = router
     this.#limits = limits
     this.#onError = onError
   }
@@ -160,7 +160,7 @@ class Reception {
     request.on('error', () => {})
     response.on('error', () => {})
     const head = headOf(request)
-    const refusal = this.#desk.refuses(head) ?? this.#refusesSize(request)
+    const refusal = this.#router.refuses(head) ?? this.#refusesSize(request)
     if (refusal !== undefined) return end(request, response, refusal)
     if (this.#served >= this.#limits.servedMax) return end(request, response, answerOf(overloaded))
     if (request.headers.expect !== undefined) response.writeContinue()
@@ -196,7 +196,7 @@ class Reception {
       this.places.rest(socket)
     })
     try {
-      this.#desk.serve(head, body, (answer) => end(request, response, answer))
+      this.#router.serve(head, body, (answer) => end(request, response, answer))
     } catch (error) {
       this.#onError(error)
       end(request, response, answerOf(INTERNAL))

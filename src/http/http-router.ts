@@ -1,5 +1,5 @@
 /**
- * HTTP desk [Machine + table]: routes HTTP requests, with one row per path. A request is first checked by its head, so that
+ * HTTP router [Machine + table]: routes HTTP requests, with one row per path. A request is first checked by its head, so that
  * no client sends a body for nothing, and then served by the function of its row.
  */
 import type { Buffer } from 'node:buffer'
@@ -33,7 +33,7 @@ interface Route {
   /** Health is open to everyone. Figures and keys are not, and keys are served only if the operator has enabled that. */
   readonly isAbout: 'health' | 'figures' | 'keys'
   readonly hasBody: boolean
-  readonly serve: (desk: HttpDesk, visit: Visit, answered: Answered) => void
+  readonly serve: (router: HttpRouter, visit: Visit, answered: Answered) => void
 }
 
 const ROUTES: readonly Route[] = [
@@ -54,7 +54,7 @@ const NOT_FOUND = problem(404, 'NOT_FOUND', 'not found')
 export const INTERNAL = problem(500, 'INTERNAL', 'internal error')
 const NOT_JSON = problem(415, 'UNSUPPORTED_MEDIA_TYPE', 'send Content-Type: application/json')
 
-export interface HttpDeskSettings {
+export interface HttpRouterSettings {
   readonly servesItems: boolean
   /** The host announced to peers and clients: if it is a name, requests may use it. */
   readonly advertised: string
@@ -62,14 +62,14 @@ export interface HttpDeskSettings {
   readonly scrape: (told: (exposition: Exposition | undefined) => void) => void
 }
 
-export class HttpDesk {
+export class HttpRouter {
   /** The node is shutting down: load balancers should use other nodes. */
   isDraining = false
   readonly node: NodeState
   readonly items: NodeItems
-  readonly settings: HttpDeskSettings
+  readonly settings: HttpRouterSettings
 
-  constructor(node: NodeState, items: NodeItems, settings: HttpDeskSettings) {
+  constructor(node: NodeState, items: NodeItems, settings: HttpRouterSettings) {
     this.node = node
     this.items = items
     this.settings = settings
@@ -116,38 +116,38 @@ export function answerOf({ code, error, status }: Problem): HttpAnswer {
   return { status, json: { error, code } }
 }
 
-function health(_desk: HttpDesk, _visit: Visit, answered: Answered): void {
+function health(_router: HttpRouter, _visit: Visit, answered: Answered): void {
   answered({ status: 200, json: { status: 'ok' } })
 }
 
 /** True if load balancers may send client requests to this node. */
-function readiness({ isDraining, node }: HttpDesk, _visit: Visit, answered: Answered): void {
+function readiness({ isDraining, node }: HttpRouter, _visit: Visit, answered: Answered): void {
   const { state } = node.mesh
   if (isDraining || node.isShuttingDown) answered({ status: 503, json: { status: 'draining' } })
   else if (state !== 'ok') answered({ status: 503, json: { status: 'not ready' } })
   else answered({ status: 200, json: { status: 'ready' } })
 }
 
-function metrics({ settings }: HttpDesk, _visit: Visit, answered: Answered): void {
+function metrics({ settings }: HttpRouter, _visit: Visit, answered: Answered): void {
   settings.scrape((told) => {
     if (told === undefined) answered(answerOf(INTERNAL))
     else answered({ status: 200, text: told.text, headers: { 'content-type': told.contentType } })
   })
 }
 
-function set({ items }: HttpDesk, { body, head }: Visit, answered: Answered): void {
+function set({ items }: HttpRouter, { body, head }: Visit, answered: Answered): void {
   const order = readSet(parsed(body))
   if (isProblem(order)) return answered(answerOf(order))
   items.portFor(head.remoteAddress).set(order, (outcome) => answered(outcomeAnswer(outcome, order)))
 }
 
-function get({ items }: HttpDesk, { head, query }: Visit, answered: Answered): void {
+function get({ items }: HttpRouter, { head, query }: Visit, answered: Answered): void {
   const order = readGet(query)
   if (isProblem(order)) return answered(answerOf(order))
   items.portFor(head.remoteAddress).get(order, (outcome) => answered(outcomeAnswer(outcome, order)))
 }
 
-function remove({ items }: HttpDesk, { head, query }: Visit, answered: Answered): void {
+function remove({ items }: HttpRouter, { head, query }: Visit, answered: Answered): void {
   const order = readRemove(query)
   if (isProblem(order)) return answered(answerOf(order))
   items.portFor(head.remoteAddress).remove(order, (outcome) => answered(outcomeAnswer(outcome, order)))

@@ -94,7 +94,7 @@ export async function openMesh(
       port: settings.busPort,
       accept: faults?.wrapAccept(accept) ?? accept,
       mayEnter,
-      refusalFor: (remote) => refusalFor(mesh.pool.room, remote),
+      refusalFor: (remote) => refusalFor(mesh.pool.context, remote),
     })
     .catch(async (error: unknown) => {
       await udp?.close()

@@ -30,7 +30,7 @@ export class MeshEventLog implements OperatorLog {
   /** Datagrams from machines that may not connect. */
   strangersCount = 0
   readonly names: NodeNames
-  readonly story: MemberMessages = new MemberMessages(this)
+  readonly memberMessages: MemberMessages = new MemberMessages(this)
   readonly #dropped = new DroppedPackets(this)
   readonly #mesh: MeshParts
   readonly #events: { atMs: number; text: string }[] = []
@@ -87,17 +87,17 @@ export class MeshEventLog implements OperatorLog {
 
   /** Gossip packets that this node dropped, by reason. */
   get dropCounts(): DropCounts {
-    return { ...this.#mesh.membership.courier.counters.dropped, stranger: this.strangersCount }
+    return { ...this.#mesh.membership.messenger.counters.dropped, stranger: this.strangersCount }
   }
 
   onTick(nowMs: number): void {
     this.#dropped.onTick(() => this.dropCounts, nowMs)
-    const isDue = this.#hasNews || (nowMs - this.#lookedMs >= LOOK_MS && this.story.isWaiting)
+    const isDue = this.#hasNews || (nowMs - this.#lookedMs >= LOOK_MS && this.memberMessages.isWaiting)
     // For a node that is leaving, changes of the other members are no news.
     if (!isDue || this.#mesh.members.decommission.state !== 'staying') return
     this.#hasNews = false
     this.#lookedMs = nowMs
-    this.story.look(this.#sight(), nowMs)
+    this.memberMessages.look(this.#sight(), nowMs)
   }
 
   /** Keys sent since the process started, to nodes that missed them or own them now. */
@@ -119,7 +119,7 @@ export class MeshEventLog implements OperatorLog {
       for (const id of event.decision.ids) this.#givenUpHere.set(id, this.#mesh.settings.name)
     }
     if (event.type === 'member_downed')
-      this.story.onRemoved(event.member.id, this.#deciderOf(event.member.id))
+      this.memberMessages.onRemoved(event.member.id, this.#deciderOf(event.member.id))
     if (event.type === 'member_removed') this.#givenUpHere.delete(event.member.id)
     if ('record' in event && event.record !== undefined) this.names.learn(event.record.id)
     const text = gossipText(event, this.names)

@@ -21,7 +21,7 @@ const PIECE_BYTES_MAX = 2 ** 20
 const PIECE_SHARE = 1 / 128
 const DEADLINE_MS = 1000
 /** Pause before a primary that evicted nothing, or did not reply, is asked again. */
-const REST_MS = 100
+const RETRY_MS = 100
 
 const NOTHING = Buffer.alloc(0)
 
@@ -29,7 +29,7 @@ interface Debt {
   /** Bytes still to be requested, and bytes in the request under way. */
   dueBytes: number
   askedBytes: number
-  restsUntilMs: number
+  retryAtMs: number
 }
 
 export interface EvictionPorts {
@@ -72,7 +72,7 @@ export class MeshEviction implements EvictionElsewhere {
     const id = this.#ports.roles.primaryId(slot)
     if (id === undefined) return false
     const debt = this.#debtOf(id)
-    if (this.#ports.clock.monotonicMs() < debt.restsUntilMs) return false
+    if (this.#ports.clock.monotonicMs() < debt.retryAtMs) return false
     debt.dueBytes += bytes
     this.awaitedBytes += bytes
     this.#ports.wake()
@@ -137,17 +137,17 @@ export class MeshEviction implements EvictionElsewhere {
     this.counters.requested++
     this.#ports.pool().ask(id, verbs.evict, [bytes], NOTHING, DEADLINE_MS, (outcome) => {
       const hasEvicted = outcome.kind === 'answer' && (outcome.fields[0] as number) > 0
-      this.#settle(debt, hasEvicted)
+      this.#endRequest(debt, hasEvicted)
     })
   }
 
   /** The primary has replied to the request, or the request has failed. */
-  #settle(debt: Debt, hasEvicted: boolean): void {
+  #endRequest(debt: Debt, hasEvicted: boolean): void {
     this.awaitedBytes -= debt.askedBytes
     debt.askedBytes = 0
     if (!hasEvicted) {
       this.#drop(debt)
-      debt.restsUntilMs = this.#ports.clock.monotonicMs() + REST_MS
+      debt.retryAtMs = this.#ports.clock.monotonicMs() + RETRY_MS
     }
     this.#ports.wake()
   }
@@ -160,7 +160,7 @@ export class MeshEviction implements EvictionElsewhere {
   #debtOf(id: string): Debt {
     let debt = this.#debts.get(id)
     if (debt === undefined) {
-      debt = { dueBytes: 0, askedBytes: 0, restsUntilMs: 0 }
+      debt = { dueBytes: 0, askedBytes: 0, retryAtMs: 0 }
       this.#debts.set(id, debt)
     }
     return debt

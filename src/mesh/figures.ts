@@ -13,18 +13,18 @@ import { handOffLines } from './rebalance-status.ts'
 type Figure = readonly [name: string, value: string | number]
 
 export function figuresOf(mesh: MeshNode, status: MeshInterface): readonly Figure[] {
-  const { batches, peerStatuses, effects, forwards, membership, pool, service } = mesh
+  const { batches, peerStatuses, writes, forwards, membership, pool, readiness } = mesh
   const { replica, roles, routing, settings } = mesh
   const { unconfirmed } = mesh.replication
   const snapshot = membership.snapshot()
-  const { counters: messages } = mesh.messages.relay
+  const { counters: messages } = mesh.pubsub.relay
   return [
     ['mesh_enabled', 1],
     ['mesh_state', status.state],
     ['mesh_name', settings.cluster],
     ['mesh_node_id', settings.id],
     ['mesh_node_name', settings.name],
-    ['mesh_ready', service.isReady ? 1 : 0],
+    ['mesh_ready', readiness.isReady ? 1 : 0],
     ['mesh_nodes', snapshot.members.length],
     ['mesh_nodes_alive', [...peerStatuses.all()].filter(({ isAlive }) => isAlive).length + 1],
     ['mesh_leader', snapshot.leader ?? ''],
@@ -58,8 +58,8 @@ export function figuresOf(mesh: MeshNode, status: MeshInterface): readonly Figur
     ['mesh_requests_parked', routing.parking.count],
     ['mesh_waits_elsewhere', routing.waits.remote.count],
     ['mesh_waits_served', routing.waits.served.count],
-    ['mesh_evictions_requested', effects.eviction.counters.requested],
-    ['mesh_nodes_full', effects.eviction.fullCount],
+    ['mesh_evictions_requested', writes.eviction.counters.requested],
+    ['mesh_nodes_full', writes.eviction.fullCount],
     ['mesh_messages_sent', messages.sent + messages.shardSent],
     ['mesh_messages_received', messages.received + messages.shardReceived],
     ['mesh_messages_dropped', messages.dropped],
@@ -114,8 +114,8 @@ function pressureLines({ counters, lagMs, lagMsMax }: Pressure): readonly Figure
   ]
 }
 
-function linkFigures({ openCircuitsCount, room }: Pool): readonly Figure[] {
-  const { answersRepeated, asksFailed, circuitsOpened, silentLinks } = room.counters
+function linkFigures({ openCircuitsCount, context }: Pool): readonly Figure[] {
+  const { answersRepeated, asksFailed, circuitsOpened, silentLinks } = context.counters
   return [
     ['mesh_circuits_open', openCircuitsCount],
     ['mesh_circuits_opened', circuitsOpened],

@@ -77,14 +77,14 @@ const ROWS: readonly Row[] = [
     name: 'link-output-bytes',
     beyond: 'effects become hints, messages are dropped, requests fail: -TRYAGAIN',
     read: (mesh) => {
-      const { counters, limits } = mesh.pool.room
+      const { counters, limits } = mesh.pool.context
       return [worst(mesh, ({ queuedBytes }) => queuedBytes), limits.outputBytesMax, counters.framesShed]
     },
   },
   {
     name: 'message-bytes-per-peer',
     beyond: 'dropped for this peer; clients that publish faster than messages can be sent wait earlier',
-    read: ({ messages: { relay } }) => [
+    read: ({ pubsub: { relay } }) => [
       relay.queues.queuedBytes,
       relay.queues.limits.queueBytes,
       relay.counters.dropped,
@@ -94,7 +94,7 @@ const ROWS: readonly Row[] = [
     name: 'link-asks',
     beyond: 'they fail without having run: forwards with -TRYAGAIN, repair pauses',
     read: (mesh) => {
-      const { counters, limits } = mesh.pool.room
+      const { counters, limits } = mesh.pool.context
       return [worst(mesh, ({ waitingCount }) => waitingCount), limits.asksCountMax, counters.asksShed]
     },
   },
@@ -109,7 +109,7 @@ const ROWS: readonly Row[] = [
     read: ({ pool }) => [
       pool.strangersCount,
       pool.limits.strangersCountMax,
-      pool.room.counters.refusals.capacity,
+      pool.context.counters.refusals.capacity,
     ],
   },
   {

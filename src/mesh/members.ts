@@ -17,7 +17,7 @@ import { KnownPlacements } from '../placement/known-placements.ts'
 import { Placement } from '../placement/placement.ts'
 import { type Plan, planOf } from '../placement/plan.ts'
 import { Decommission } from '../replication/rebalance/decommission.ts'
-import { encodeSheet, type NodeSheet, PeerStatuses } from '../routing/peer-status.ts'
+import { encodeNodeMeta, type NodeMeta, PeerStatuses } from '../routing/peer-status.ts'
 import { hostOf } from '../session/announced-address.ts'
 import type { Session } from '../session/session.ts'
 import { dcOf, knowsLongRanges, type MeshSettings, priorityOf, weightOf, zoneOf } from './settings.ts'
@@ -76,7 +76,7 @@ export class MeshMembers {
     this.#hooks = hooks
     const { cluster, gossipKeys, id, membership, roles } = settings
     this.membership = new Membership(
-      { id, address, roles, meta: this.#sheet() },
+      { id, address, roles, meta: this.#nodeMeta() },
       {
         cluster,
         keys: gossipKeys,
@@ -120,21 +120,21 @@ export class MeshMembers {
   becomeReady(): boolean {
     if (this.isReady || !this.isUp) return this.isReady
     this.isReady = true
-    this.membership.updateSelf({ meta: this.#sheet() })
+    this.membership.updateSelf({ meta: this.#nodeMeta() })
     this.#hooks.onChanged(false)
     return true
   }
 
   /** The address `host:port` at which clients reach the node. */
   clientAddressOf(id: string, session: Session): string | undefined {
-    const sheet = this.peerStatuses.get(id)?.sheet
-    if (sheet === undefined || sheet.clientPort === 0) return undefined
-    const { host } = sheet
-    return `${hostOf({ host, listensOnAll: this.listensOnAll(sheet) }, session)}:${sheet.clientPort}`
+    const nodeMeta = this.peerStatuses.get(id)?.nodeMeta
+    if (nodeMeta === undefined || nodeMeta.clientPort === 0) return undefined
+    const { host } = nodeMeta
+    return `${hostOf({ host, listensOnAll: this.listensOnAll(nodeMeta) }, session)}:${nodeMeta.clientPort}`
   }
 
   /** 0 for a node on another machine, whose addresses are not those of this machine. */
-  listensOnAll({ host, listensOnAll = 0 }: NodeSheet): number {
+  listensOnAll({ host, listensOnAll = 0 }: NodeMeta): number {
     return listensOnAll !== 0 && this.#hooks.isThisMachine(host) ? listensOnAll : 0
   }
 
@@ -157,9 +157,9 @@ export class MeshMembers {
     return Math.max(this.beatMs(id), this.#hooks.linkHeardMs(id))
   }
 
-  #sheet(): Buffer {
+  #nodeMeta(): Buffer {
     const { client, httpPort, marks, name } = this.#settings
-    return encodeSheet({
+    return encodeNodeMeta({
       clientPort: this.#hooks.clientPort(),
       httpPort,
       isReady: this.isReady,
@@ -172,7 +172,7 @@ export class MeshMembers {
   }
 
   #compareSettings(id: string): void {
-    const { marks, name } = this.peerStatuses.get(id)!.sheet
+    const { marks, name } = this.peerStatuses.get(id)!.nodeMeta
     if (marks === undefined || marks === (this.#marksSeen.get(id) ?? this.#settings.marks)) return
     this.#marksSeen.set(id, marks)
     const directives = differingDirectives(this.#settings.marks, marks)
@@ -224,7 +224,7 @@ export class MeshMembers {
         this.#hooks.onOut()
         return this.#onAgreed()
       case 'self_reborn':
-        this.membership.updateSelf({ meta: this.#sheet() })
+        this.membership.updateSelf({ meta: this.#nodeMeta() })
         return this.#onAgreed()
       default:
     }

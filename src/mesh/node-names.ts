@@ -29,10 +29,10 @@ export class NodeNames {
     if (id === this.#settings.id) return this.#settings.name
     const belief = this.#peerStatuses.get(id)
     if (belief === undefined) return this.#told.get(id) ?? `node ${id.slice(0, 8)}`
-    const { record, sheet } = belief
+    const { record, nodeMeta } = belief
     // The previous build announces the node id as the name if the operator gave none.
-    if (sheet.name !== '' && sheet.name !== id) return sheet.name
-    if (sheet.host !== '') return `${sheet.host}:${sheet.clientPort}`
+    if (nodeMeta.name !== '' && nodeMeta.name !== id) return nodeMeta.name
+    if (nodeMeta.host !== '') return `${nodeMeta.host}:${nodeMeta.clientPort}`
     return splitAddress(record.address).host
   }
 

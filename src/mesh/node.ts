@@ -58,8 +58,8 @@ export interface MeshNodePorts extends Omit<GossipPorts, 'sendStream'> {
 
 const TICK_MS = 50
 /** An idle mesh has little to check, and each tick wakes the process. */
-const REST_TICK_MS = 200
-const REST_AFTER_MS = 1000
+const IDLE_TICK_MS = 200
+const IDLE_AFTER_MS = 1000
 
 export class MeshNode implements MeshParts {
   readonly node: Node
@@ -70,13 +70,13 @@ export class MeshNode implements MeshParts {
   readonly roles: SlotRoles
   readonly replication: MeshReplication
   readonly routing: MeshRouting
-  readonly messages: MeshPubsub
+  readonly pubsub: MeshPubsub
   readonly eventLog: MeshEventLog
-  readonly service: MeshReadiness
+  readonly readiness: MeshReadiness
   readonly clock: PatientClock
   readonly #ports: MeshNodePorts
   readonly #bound = new Verbs()
-  readonly effects: MeshWrites
+  readonly writes: MeshWrites
   readonly requests: MeshRequests
   readonly tombstones: Tombstones
   #isFlushAsked = false
@@ -101,17 +101,17 @@ export class MeshNode implements MeshParts {
     this.members = this.#makeMembers()
     this.roles = new SlotRoles(settings.id, this.peerStatuses, this.#roleEvents(), () => PRESENCE_MS)
     this.busy = this.#makeBusy()
-    this.effects = this.#makeWrites()
+    this.writes = this.#makeWrites()
     this.pool = this.#makePool()
     this.replication = this.#makeReplication()
     this.replication.follow(node.state.config)
     this.requests = this.#makeRequests()
     this.routing = this.#makeRouting()
-    this.messages = this.#makePubsub()
+    this.pubsub = this.#makePubsub()
     this.eventLog = new MeshEventLog(this)
     this.#bindVerbs()
     const { replication, members, roles, routing } = this
-    this.service = new MeshReadiness(
+    this.readiness = new MeshReadiness(
       { members, roles, routing },
       {
         log: node.state.log,
@@ -121,9 +121,9 @@ export class MeshNode implements MeshParts {
     )
     // From here on requests pass the router, because other nodes may own slots.
     this.#route()
-    const { rest } = node.state
-    rest.mayBegin = () => this.#isIdle && isCalm(this, this.eventLog.story.isWaiting)
-    rest.onEnd(() => {
+    const { idleMode } = node.state
+    idleMode.mayBegin = () => this.#isIdle && isCalm(this, this.eventLog.memberMessages.isWaiting)
+    idleMode.onEnd(() => {
       this.#isIdle = false
       this.#expectTick(TICK_MS)
     })
@@ -150,11 +150,11 @@ export class MeshNode implements MeshParts {
   }
 
   get batches(): Batches {
-    return this.effects.batches
+    return this.writes.batches
   }
 
   get replica(): Replica {
-    return this.effects.replica
+    return this.writes.replica
   }
 
   get forwards(): Forwards {
@@ -187,13 +187,13 @@ export class MeshNode implements MeshParts {
   /** Called at the end of each round of the event loop. */
   flush(): void {
     this.#isFlushAsked = false
-    if (this.node.state.rest.isOn) this.#lookWhileIdle()
-    this.pool.room.expectFlush()
+    if (this.node.state.idleMode.isOn) this.#lookWhileIdle()
+    this.pool.context.expectFlush()
     this.forwards.flush()
-    this.effects.flush()
+    this.writes.flush()
     this.requests.flush()
     this.replication.flush()
-    this.messages.flush()
+    this.pubsub.flush()
     this.pool.flush()
     if (!this.#isIdle || !this.#hasWorked) return
     this.#isIdle = false
@@ -202,8 +202,8 @@ export class MeshNode implements MeshParts {
 
   /** Ends idle mode if there is work, or brings the next tick forward for a running comparison. */
   #lookWhileIdle(): void {
-    if (this.#hasWorked || isAwaited(this)) this.node.state.rest.end()
-    else if (this.#isTickFar && this.replication.repair.isAtWork) this.#expectTick(REST_TICK_MS)
+    if (this.#hasWorked || isAwaited(this)) this.node.state.idleMode.end()
+    else if (this.#isTickFar && this.replication.repair.isAtWork) this.#expectTick(IDLE_TICK_MS)
   }
 
   #tick(): void {
@@ -222,26 +222,26 @@ export class MeshNode implements MeshParts {
     this.batches.onTick(this.clock.patientMs())
     this.replication.onTick(nowMs, this.node.state.pressure.share)
     this.members.decommission.onTick(nowMs)
-    this.messages.onTick(nowMs)
+    this.pubsub.onTick(nowMs)
     this.eventLog.onTick(nowMs)
-    this.service.look()
+    this.readiness.look()
     this.flush()
     if (this.#hasWorked) this.#workedMs = nowMs
-    this.#workFrames = this.pool.room.counters.workFrames
-    this.#isIdle = nowMs - this.#workedMs >= REST_AFTER_MS
-    this.#expectTick(this.#isIdle ? REST_TICK_MS : TICK_MS)
+    this.#workFrames = this.pool.context.counters.workFrames
+    this.#isIdle = nowMs - this.#workedMs >= IDLE_AFTER_MS
+    this.#expectTick(this.#isIdle ? IDLE_TICK_MS : TICK_MS)
   }
 
   #expectTick(shortMs: number): void {
     const nowMs = this.clock.monotonicMs()
-    const { isOn } = this.node.state.rest
+    const { isOn } = this.node.state.idleMode
     // Most anti-entropy runs find no difference and end after one or two ticks, so they do not end idle mode.
     this.#isTickFar = isOn && !this.replication.repair.isAtWork
     const tickMs = dueMs(nowMs, this.#isTickFar ? IDLE_INTERVAL_MS : shortMs)
     this.#tickMs = tickMs
     this.#awaitedMs = Math.min(this.#awaitedMs, tickMs)
-    this.pool.room.tickDueMs = this.#awaitedMs
-    this.pool.room.isIdle = isOn
+    this.pool.context.tickDueMs = this.#awaitedMs
+    this.pool.context.isIdle = isOn
     this.replication.repair.antiEntropy.tickDueMs = this.#awaitedMs
     this.busy.expectTick(this.#awaitedMs)
     // Ignore the timer of a tick that was rescheduled.
@@ -250,7 +250,7 @@ export class MeshNode implements MeshParts {
 
   /** True if the links carried more than routine signs of life since the last tick. */
   get #hasWorked(): boolean {
-    return this.pool.room.counters.workFrames !== this.#workFrames
+    return this.pool.context.counters.workFrames !== this.#workFrames
   }
 
   #wake(): void {
@@ -276,13 +276,13 @@ export class MeshNode implements MeshParts {
         this.replication.onPlaced(plan)
       },
       onGone: (id) => {
-        this.effects.forget(id)
+        this.writes.forget(id)
         this.busy.peers.forget(id)
         this.replication.onGone(id)
       },
       onExited: (id) => this.replication.markDataLost(id),
       onOut: () => this.replication.onOut(),
-      onHeartbeatMissed: () => this.node.state.rest.end(),
+      onHeartbeatMissed: () => this.node.state.idleMode.end(),
       linkHeardMs: (id) => this.pool.to(id)?.heardAtMs ?? Number.NEGATIVE_INFINITY,
       gossipReceiverAt: (address) => this.pool.idAt(address, SEALED_FOR_ONE),
       clientPort: () => this.settings.client.port || this.node.state.port,
@@ -309,10 +309,11 @@ export class MeshNode implements MeshParts {
       this.replication.onOwners()
     }
     this.replication.repair.antiEntropy.onMembers()
-    this.messages.onMembers()
+    this.pubsub.onMembers()
     this.eventLog.onNews()
-    this.service.look()
-    if (this.node.state.rest.isOn && !isCalm(this, this.eventLog.story.isWaiting)) this.node.state.rest.end()
+    this.readiness.look()
+    if (this.node.state.idleMode.isOn && !isCalm(this, this.eventLog.memberMessages.isWaiting))
+      this.node.state.idleMode.end()
     this.#route()
     this.#wake()
   }
@@ -368,11 +369,11 @@ export class MeshNode implements MeshParts {
     this.#bound.bind('gossip', (from, arrival) => {
       this.membership.onStream(from.peer.address, arrival.body)
     })
-    this.effects.bind(this.#bound)
+    this.writes.bind(this.#bound)
     this.requests.bind(this.#bound)
     this.replication.bind(this.#bound)
     this.routing.bind(this.#bound)
-    this.messages.bind(this.#bound)
+    this.pubsub.bind(this.#bound)
   }
 
   #roleEvents(): RoleEvents {
@@ -477,7 +478,7 @@ export class MeshNode implements MeshParts {
         forwards,
         host: this.requests.host,
         peers: pool,
-        eviction: this.effects.eviction,
+        eviction: this.writes.eviction,
         clientAddressOf: (peerId, session) => members.clientAddressOf(peerId, session),
         reachablePeers: () => members.reachableIds,
       },

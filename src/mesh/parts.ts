@@ -28,13 +28,13 @@ export interface MeshParts {
   readonly peerStatuses: PeerStatuses
   readonly roles: SlotRoles
   readonly busy: MeshBusy
-  readonly effects: MeshWrites
+  readonly writes: MeshWrites
   readonly batches: Batches
   readonly replication: MeshReplication
   readonly requests: MeshRequests
   readonly routing: MeshRouting
   readonly forwards: Forwards
-  readonly service: MeshReadiness
+  readonly readiness: MeshReadiness
   readonly isReady: boolean
   readonly clock: Clock
 }
@@ -50,12 +50,12 @@ export function linkEvents(mesh: MeshParts, onMembers: () => void): PoolEvents {
       mesh.peerStatuses.onLinkUp(peerId, mesh.clock.monotonicMs())
       onMembers()
       mesh.replication.hints.onPeerUp(peerId)
-      mesh.effects.eviction.onLinkUp(peerId)
+      mesh.writes.eviction.onLinkUp(peerId)
       mesh.routing.onLinkUp(peerId)
     },
     onLinkDown: (peerId, isLost) => {
       mesh.peerStatuses.onLinkDown(peerId, isLost)
-      mesh.effects.onPeerGone(peerId)
+      mesh.writes.onPeerGone(peerId)
       mesh.replication.hints.onPeerDown(peerId)
       mesh.requests.onLinkDown(peerId)
       mesh.routing.onLinkDown(peerId)
@@ -77,14 +77,14 @@ export function linkEvents(mesh: MeshParts, onMembers: () => void): PoolEvents {
  * changes its owners. Then one tick a second is enough (idle-mode.ts). `isTelling`: a message to the operator is pending.
  */
 export function isCalm(mesh: MeshParts, isTelling: boolean): boolean {
-  const { peerStatuses, replication, members, service } = mesh
+  const { peerStatuses, replication, members, readiness } = mesh
   if (isAwaited(mesh) || isTelling) return false
   for (const { id, isAlive, isLinkUp } of peerStatuses.all()) {
     const isThere =
       isAlive && isLinkUp && mesh.clock.monotonicMs() - peerStatuses.heardMs(id) < HEARD_WHILE_IDLE_MS
     if (!isThere || !peerStatuses.mayBePrimary(id)) return false
   }
-  return members.decommission.state === 'staying' && replication.hasRecovered && service.isReady
+  return members.decommission.state === 'staying' && replication.hasRecovered && readiness.isReady
 }
 
 /** True if a request, a client or a reply waits for other nodes. */

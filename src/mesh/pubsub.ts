@@ -3,7 +3,7 @@
  * nodes, and tells the subscribers of the membership channels what this node sees of each member.
  */
 import { type GossipEvent, heartbeatChannel, type Membership } from '../../gossip/index.ts'
-import { decodeSheet, type PeerStatuses } from '../routing/peer-status.ts'
+import { decodeNodeMeta, type PeerStatuses } from '../routing/peer-status.ts'
 import type { Counted, Hearing } from '../routing/pubsub/message-queue.ts'
 import { PubsubRelay } from '../routing/pubsub/pubsub-relay.ts'
 import type { Clock } from '../scheduling/clock.ts'
@@ -51,7 +51,7 @@ export class MeshPubsub {
       selfId: settings.id,
       channels,
       membership,
-      nameOf: (id) => (id === settings.id ? settings.name : peerStatuses.get(id)?.sheet.name || id),
+      nameOf: (id) => (id === settings.id ? settings.name : peerStatuses.get(id)?.nodeMeta.name || id),
       clock: ports.clock,
     })
   }
@@ -183,7 +183,7 @@ export class MeshChannel {
       this.#tell(event.type, id, { birth, status: event.type === 'member_removed' ? 'removed' : status })
     } else if ('record' in event && event.record !== undefined) {
       const { id, birth, meta } = event.record
-      this.#tell(event.type, id, { birth, name: decodeSheet(meta).name || this.#parts.nameOf(id) })
+      this.#tell(event.type, id, { birth, name: decodeNodeMeta(meta).name || this.#parts.nameOf(id) })
     } else if ('id' in event) {
       this.#tell(event.type, event.id)
     } else if (event.type === 'leader_changed') {

@@ -9,7 +9,7 @@ import {
   type SlotRoles,
 } from '../replication/ownership/slot-roles.ts'
 import type { Decommission } from '../replication/rebalance/decommission.ts'
-import type { HandOffFacts, SlotState } from '../session/mesh-interface.ts'
+import type { RebalanceStatus, SlotState } from '../session/mesh-interface.ts'
 import type { MeshReplication } from './replication.ts'
 
 export function slotStateOf(
@@ -30,14 +30,14 @@ export function handOffOf(
   replication: MeshReplication,
   decommission: Decommission,
   nameOf: (id: string) => string,
-): HandOffFacts {
+): RebalanceStatus {
   const { migrating, rebalance } = replication
   const progress = rebalance.progress()
   const isMoving = progress.slotsDone < progress.slotsPlanned
   const isBusy = isMoving || migrating.pendingCount + migrating.droppingCount > 0
-  const resting = isBusy ? 'moving' : 'idle'
+  const activity = isBusy ? 'moving' : 'idle'
   return {
-    state: decommission.state === 'staying' ? resting : 'leaving',
+    state: decommission.state === 'staying' ? activity : 'leaving',
     figures: [
       ['slots-planned', progress.slotsPlanned],
       ['slots-done', progress.slotsDone],
@@ -66,7 +66,7 @@ function queueFigures({ importing, migrating, recovery }: MeshReplication): [nam
     ['under-way', importing.underWayCount],
     ['succeeded', counters.succeeded],
     ['failed', counters.failed],
-    ['retries', recovery.counters.rests],
+    ['retries', recovery.counters.retries],
     ['dropped', counters.dropped],
     ['rate-limit', importing.throttle.bytesPerSecond],
     ['throttled-ms', Math.round(importing.throttle.waitedMs)],
@@ -97,7 +97,7 @@ export function handOffLines(replication: MeshReplication): [name: string, value
     ['mesh_rebalance_bytes_out', contents.counters.bytes],
     ['mesh_rebalance_succeeded', importing.counters.succeeded],
     ['mesh_rebalance_failed', importing.counters.failed],
-    ['mesh_rebalance_retries', recovery.counters.rests],
+    ['mesh_rebalance_retries', recovery.counters.retries],
     ['mesh_rebalance_dropped', importing.counters.dropped],
     ['mesh_rebalance_throttled_ms', Math.round(importing.throttle.waitedMs)],
     ['mesh_rebalance_yielded_ms', Math.round(importing.yieldedMs)],

@@ -134,8 +134,8 @@ export class MeshReplication {
     })
     const mayAnswer = (peerId: string): boolean => ports.mayAnswer(peerId)
     const monotonicUs = (): number => monotonicMs() * 1000
-    const leftoverPorts = { monotonicMs, monotonicUs, fingerprint, mayAnswer, after, isServing }
-    this.migrating = new MigratingSlots({ roles, transfers, exchange }, leftoverPorts)
+    const migratingPorts = { monotonicMs, monotonicUs, fingerprint, mayAnswer, after, isServing }
+    this.migrating = new MigratingSlots({ roles, transfers, exchange }, migratingPorts)
     this.rebalance = this.#makeRebalance(selfId, monotonicMs)
     const { importing, past, repairs } = this
     this.recovery = new SlotRecovery(

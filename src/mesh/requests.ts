@@ -154,7 +154,7 @@ export class MeshRequests {
     const { id } = from.peer
     let number = 0
     const respond: RespondForwarded = (replies, length) => {
-      if (number !== 0) return this.#early.settle(number, replies, length)
+      if (number !== 0) return this.#early.complete(number, replies, length)
       if (replies === undefined) from.fail(correlation, 'malformed forward frame', true)
       else from.answer(correlation, [], replies, 0, length)
       this.#ports.wake()

@@ -4,7 +4,7 @@
  */
 import {
   joinAddress,
-  type LadderConfig,
+  type MonitorConfig,
   ROLES_COUNT_MAX,
   type SplitBrainSettings,
   type SwimConfig,
@@ -35,7 +35,7 @@ export interface ClientAddress extends Announced {
 /** Settings of the failure detector and the split-brain strategy. */
 export interface MembershipSettings {
   readonly swim: Partial<SwimConfig>
-  readonly heartbeats: Partial<LadderConfig>
+  readonly heartbeats: Partial<MonitorConfig>
   readonly splitBrain: SplitBrainSettings
 }
 

@@ -7,11 +7,11 @@ import { NOBODY, RECOVERING, SERVING } from '../replication/ownership/slot-roles
 import { SlotRanges } from '../routing/slot-ranges.ts'
 import { hostnameOf } from '../session/announced-address.ts'
 import type {
-  HandOffFacts,
-  LinkFacts,
+  LinkStatus,
   MeshInterface,
   MeshNode,
   NodeHealth,
+  RebalanceStatus,
   RepairState,
   SlotRange,
   SlotState,
@@ -43,7 +43,7 @@ export class MeshStatus implements MeshInterface {
 
   /** `fail` until this node has caught up, as Redis reports while it loads. */
   get state(): 'ok' | 'fail' {
-    return this.#mesh.service.isReady ? 'ok' : 'fail'
+    return this.#mesh.readiness.isReady ? 'ok' : 'fail'
   }
 
   get slotsServed(): number {
@@ -78,7 +78,7 @@ export class MeshStatus implements MeshInterface {
     return this.#ranges.of(this.nodes().map(({ id }) => id))
   }
 
-  links(): readonly LinkFacts[] {
+  links(): readonly LinkStatus[] {
     return this.#mesh.pool.describe().map((link) => ({
       direction: link.direction,
       nodeId: link.id,
@@ -91,9 +91,9 @@ export class MeshStatus implements MeshInterface {
 
   messageCounts(): ReturnType<MeshInterface['messageCounts']> {
     const { swim } = this.#mesh.membership.life
-    const { counters: wire } = this.#mesh.membership.courier
-    const { counters: links } = this.#mesh.pool.room
-    const { counters: messages } = this.#mesh.messages.relay
+    const { counters: wire } = this.#mesh.membership.messenger
+    const { counters: links } = this.#mesh.pool.context
+    const { counters: messages } = this.#mesh.pubsub.relay
     return [
       { kind: 'ping', sent: swim.counters.probes, received: 0 },
       { kind: 'pong', sent: 0, received: swim.counters.acks },
@@ -115,14 +115,14 @@ export class MeshStatus implements MeshInterface {
       const id = placement.members[owner]!
       return { id, name: this.#nameOf(id), health: this.#healthOf(id) }
     })
-    const actingPrimary = roles.primaryId(slot)
+    const primaryId = roles.primaryId(slot)
     const role = roles.roles[slot]!
     return {
       slot,
       owners,
-      actingPrimary,
+      primaryId,
       isServedHere: role === SERVING && !roles.isLapsed(slot),
-      explanation: this.#explain(slot, role, actingPrimary),
+      explanation: this.#explain(slot, role, primaryId),
     }
   }
 
@@ -130,7 +130,7 @@ export class MeshStatus implements MeshInterface {
     return slotStateOf(this.#mesh.roles, this.#mesh.replication, slot)
   }
 
-  handOff(): HandOffFacts {
+  rebalanceStatus(): RebalanceStatus {
     const { decommission } = this.#mesh.members
     return handOffOf(this.#mesh.replication, decommission, (id) => this.#nameOf(id))
   }
@@ -230,8 +230,8 @@ export class MeshStatus implements MeshInterface {
   }): MeshNode {
     const belief = this.#mesh.peerStatuses.get(member.id)
     const bus = splitAddress(member.address)
-    const host = belief?.sheet.host || bus.host
-    const port = belief?.sheet.clientPort || Math.max(0, bus.port - 10_000)
+    const host = belief?.nodeMeta.host || bus.host
+    const port = belief?.nodeMeta.clientPort || Math.max(0, bus.port - 10_000)
     const nowMs = this.#mesh.clock.monotonicMs()
     const heardMs = this.#mesh.peerStatuses.heardMs(member.id)
     const isHeard = Number.isFinite(heardMs)
@@ -240,12 +240,12 @@ export class MeshStatus implements MeshInterface {
       id: member.id,
       name: this.#nameOf(member.id),
       host,
-      listensOnAll: belief === undefined ? 0 : this.#mesh.members.listensOnAll(belief.sheet),
-      hostname: belief?.sheet.hostname || hostnameOf(host),
+      listensOnAll: belief === undefined ? 0 : this.#mesh.members.listensOnAll(belief.nodeMeta),
+      hostname: belief?.nodeMeta.hostname || hostnameOf(host),
       port,
       busHost: bus.host,
       busPort: bus.port,
-      httpPort: belief?.sheet.httpPort || port + HTTP_OFFSET,
+      httpPort: belief?.nodeMeta.httpPort || port + HTTP_OFFSET,
       roles: member.roles,
       status: member.status,
       health: this.#healthOf(member.id),
@@ -266,22 +266,22 @@ export class MeshStatus implements MeshInterface {
     const liveness = this.#mesh.membership.life.swim.get(id)?.liveness
     if (belief === undefined || liveness === 'dead' || liveness === 'left') return 'failed'
     if (liveness === 'suspect' || belief.isLost) return 'suspect'
-    return belief.sheet.isReady ? 'online' : 'loading'
+    return belief.nodeMeta.isReady ? 'online' : 'loading'
   }
 
   #nameOf(id: string): string {
     return this.#mesh.eventLog.names.of(id)
   }
 
-  #explain(slot: number, role: number, actingPrimary: string | undefined): string {
+  #explain(slot: number, role: number, primaryId: string | undefined): string {
     const { roles } = this.#mesh
     if (role === SERVING && roles.isLapsed(slot))
       return 'this node is the primary of the slot, but too few other owners answer for a quorum'
     if (role === SERVING) return 'this node is the primary of the slot and has recovered it'
     if (role === RECOVERING)
       return 'this node is the primary of the slot and is recovering it from the other owners: requests wait'
-    if (actingPrimary === undefined)
+    if (primaryId === undefined)
       return 'no owner of the slot can be its primary: all are unreachable or not ready'
-    return `requests are forwarded to ${this.#nameOf(actingPrimary)}, the primary of the slot`
+    return `requests are forwarded to ${this.#nameOf(primaryId)}, the primary of the slot`
   }
 }

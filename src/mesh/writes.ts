@@ -115,11 +115,11 @@ export class MeshWrites {
 
   #send(peerId: string, frame: EffectFrame): boolean {
     const { bytes, floor, isAwaited, isHurried, length, number, previous } = frame
-    const { room } = this.#ports.pool()
+    const { context } = this.#ports.pool()
     const link = this.#ports.pool().to(peerId)
-    room.isUnhurried = !isHurried
+    context.isUnhurried = !isHurried
     const isSent = link?.send(verbs.effects, [number, previous, floor, isAwaited], bytes, 0, length) ?? false
-    room.isUnhurried = false
+    context.isUnhurried = false
     if (isSent && !isHurried) {
       this.#unsent.add(peerId)
       this.#endLeisure()
@@ -151,7 +151,7 @@ export class MeshWrites {
   #sendUnsent(): void {
     for (const peerId of this.#unsent) {
       const link = this.#ports.pool().to(peerId)
-      if (link !== undefined && link.queuedBytes > 0) this.#ports.pool().room.onOutput(link)
+      if (link !== undefined && link.queuedBytes > 0) this.#ports.pool().context.onOutput(link)
     }
     this.#unsent.clear()
   }

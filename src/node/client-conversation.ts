@@ -40,7 +40,7 @@ export class ClientConversation implements Conversation {
   }
 
   onTurnStart(nowMs: number): void {
-    this.#state.rest.end()
+    this.#state.idleMode.end()
     this.#session.lastActiveMs = nowMs
     this.#timer.onTurnStart()
     this.#executor.firstUs = 0

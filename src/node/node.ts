@@ -109,7 +109,7 @@ export class Node {
       () => steps.restMs(),
       () => steps.run(),
     )
-    this.state.rest.onEnd(() => {
+    this.state.idleMode.onEnd(() => {
       this.#cycleGapMs = this.cycleMs
       steps.hasten()
       this.state.pressure.hastenCycle(this.#nextCycleMs())
@@ -189,12 +189,12 @@ export class Node {
 
   /** Longer if no command ran since the last cycle, no client waits, and nothing expires before the next cycle. */
   #gapAfter(nowMs: number): number {
-    const { clients, pausedUntilMs, ports, rest, statistics, waiters } = this.state
+    const { clients, pausedUntilMs, ports, idleMode, statistics, waiters } = this.state
     const hasWork = statistics.commandsProcessed !== this.#commandsSeen || waiters.count !== 0
     const isPaused = pausedUntilMs !== 0 || clients.heldCount !== 0
     const calmMs = hasWork || isPaused ? 0 : this.space.expiries.earliestMs - nowMs
-    rest.look(calmMs > IDLE_CYCLE_MS, ports.monotonicUs() / 1000)
-    if (rest.isOn) return Math.max(IDLE_CYCLE_MS, this.cycleMs)
+    idleMode.look(calmMs > IDLE_CYCLE_MS, ports.monotonicUs() / 1000)
+    if (idleMode.isOn) return Math.max(IDLE_CYCLE_MS, this.cycleMs)
     return calmMs > this.cycleMs * 2 ? this.cycleMs * 2 : this.cycleMs
   }
 

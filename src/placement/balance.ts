@@ -1,5 +1,5 @@
 /**
- * Settle [Rule]: finds the factors at which every member has its fair share of slots, or nearly.
+ * Balance [Rule]: finds the factors at which every member has its fair share of slots, or nearly.
  *
  * A member with too many slots gets a larger factor and seems farther away; a member with too few gets a smaller one. A
  * member within the bound drifts back to 1, the pure ring. The factors hold for the whole circle and are computed from
@@ -34,7 +34,7 @@ export interface Scales {
 }
 
 /** Returns once `loads` holds the best distribution found. */
-export function settle(scales: Scales): Float64Array {
+export function balance(scales: Scales): Float64Array {
   const { loads } = scales
   const factors = new Float64Array(loads.length).fill(1)
   const best = new Float64Array(factors)

@@ -11,7 +11,7 @@
  * The choice of a slot's primary moves no copy. So adjacent slots can share their primary, and CLUSTER NODES stays short.
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
-import { settle } from './balance.ts'
+import { balance } from './balance.ts'
 import { type Circle, circleOf } from './circle.ts'
 import { evenOutPrimaries } from './even-out.ts'
 import { fairShares, sharesByWeight } from './fair-share.ts'
@@ -61,7 +61,7 @@ export function placementOf(members: readonly PlacementMember[], options: RingOp
   if (options.hasLongRanges === true && copies === topology.ids.length)
     return rankedInRuns(undividedStretches(copies), topology)
   const circle = circleOf(topology, copies, virtualNodes)
-  const spread = settledSpread(circle, topology, copies, copies === 1 ? PRIMARY_BOUND : loadBound)
+  const spread = balancedSpread(circle, topology, copies, copies === 1 ? PRIMARY_BOUND : loadBound)
   if (options.hasLongRanges === true)
     return rankedInRuns(stretchesOf(circle, spread.owners, copies), topology)
   const table = rankedByDistance(circle, topology, spread, copies)
@@ -80,19 +80,19 @@ function rankedInRuns(stretches: Stretches, topology: Topology): Placement {
 
 function rankedByDistance(circle: Circle, topology: Topology, spread: Spread, copies: number): Uint16Array {
   const shares = primaryShares(topology, spread)
-  const primaries = settledPrimaries(circle, spread, shares, copies)
+  const primaries = balancedPrimaries(circle, spread, shares, copies)
   const table = tableOf(circle, spread, primaries, copies)
   evenOutPrimaries(table, copies, primaries.loads, shares, PRIMARY_BOUND)
   return table
 }
 
-function settledSpread(circle: Circle, topology: Topology, copies: number, loadBound: number): Spread {
+function balancedSpread(circle: Circle, topology: Topology, copies: number, loadBound: number): Spread {
   const spread = new Spread(circle, topology, copies)
   const shares = fairShares(topology, copies)
   // Distances are nearly exponential. So when the factor of a member grows by 1 %, its load falls by about
   // (1 - p)(1 + p/2 + p^2/3) %, where p is the fraction of all slots that the member owns.
   const slopes = shares.map((share) => Math.max(0.04, (1 - share) * (1 + share / 2 + (share * share) / 3)))
-  settle({
+  balance({
     shares: shares.map((share) => share * SLOT_COUNT),
     loads: spread.loads,
     weigh: (factors) => spread.choose(factors),
@@ -108,9 +108,9 @@ function primaryShares(topology: Topology, spread: Spread): Float64Array {
   return sharesByWeight(topology.weights, new Float64Array(spread.loads.length), spread.loads, SLOT_COUNT)
 }
 
-function settledPrimaries(circle: Circle, spread: Spread, shares: Float64Array, copies: number): Primaries {
+function balancedPrimaries(circle: Circle, spread: Spread, shares: Float64Array, copies: number): Primaries {
   const primaries = new Primaries(circle, spread, copies)
-  settle({
+  balance({
     shares,
     loads: primaries.loads,
     weigh: (factors) => primaries.choose(factors),

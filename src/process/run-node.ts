@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type RunningServer, startServer } from '../../resp/index.ts'
 import { VERSION } from '../config/version.ts'
 import { defaultHttpLimits, openHttp, type RunningHttp } from '../http/http-door.ts'
-import { HttpDesk } from '../http/http-router.ts'
+import { HttpRouter } from '../http/http-router.ts'
 import { NodeItems } from '../http/node-items.ts'
 import { OwnClient } from '../http/own-client.ts'
 import { lostLinesText } from '../log/line-outlet.ts'
@@ -72,7 +72,7 @@ export async function runNode(argv: readonly string[]): Promise<void> {
     process.send?.(READY)
   }
   if (mesh === undefined) tellReady()
-  else mesh.mesh.service.whenReady(tellReady)
+  else mesh.mesh.readiness.whenReady(tellReady)
 }
 
 /**
@@ -128,7 +128,7 @@ async function answerHttp(node: Node, mesh: RunningMesh | undefined): Promise<Ru
   const items = new NodeItems(node, client, copies)
   const onError = (error: unknown): void =>
     log.warning('unexpected error', { what: 'http', error: `${error}` })
-  const desk = new HttpDesk(node.state, items, {
+  const router = new HttpRouter(node.state, items, {
     servesItems: config.is('http-items'),
     advertised: config.text('advertise'),
     scrape: (told) =>
@@ -139,7 +139,7 @@ async function answerHttp(node: Node, mesh: RunningMesh | undefined): Promise<Ru
   })
   const hosts = bindHosts(config.words('bind'))
   try {
-    const http = await openHttp({ hosts, port, desk, limits: defaultHttpLimits(), onError })
+    const http = await openHttp({ hosts, port, router, limits: defaultHttpLimits(), onError })
     node.state.httpPlaces = http.places
     return http
   } catch (error) {

@@ -111,13 +111,13 @@ export class Forwards {
       frameOf: (number) => this.#sent.get(number),
       onReply: (frame, item, bytes, start, end) => {
         this.#fill(frame, item, bytes, start, end)
-        this.#settle(item, frame)
+        this.#complete(item, frame)
         this.#finish(frame)
       },
       onLost: (frame, item, outcome) => {
         if (outcome === undefined) this.#fail(item, UNREACHABLE)
         else this.#onSilence(frame, item, outcome)
-        this.#settle(item, frame)
+        this.#complete(item, frame)
         this.#finish(frame)
       },
     })
@@ -240,7 +240,7 @@ export class Forwards {
       for (const item of items) {
         if (item.isDone) continue
         this.#onSilence(frame, item, outcome)
-        this.#settle(item, frame)
+        this.#complete(item, frame)
       }
       return this.#finish(frame)
     }
@@ -254,14 +254,14 @@ export class Forwards {
         continue
       }
       this.#fill(frame, item, own, ends[at]! - ends[0]!, ends[at + 1]! - ends[0]!)
-      this.#settle(item, frame)
+      this.#complete(item, frame)
     }
     this.#finish(frame)
     this.fetcher.go()
   }
 
   /** The item has its reply, or was sent again. */
-  #settle(item: ForwardItem, frame: Frame): void {
+  #complete(item: ForwardItem, frame: Frame): void {
     item.isDone = true
     this.count--
     const bytes = item.end - item.start

@@ -8,7 +8,7 @@
 import type { MemberRecord } from '../../gossip/index.ts'
 import { areMarks } from '../config/index.ts'
 
-export interface NodeSheet {
+export interface NodeMeta {
   readonly clientPort: number
   readonly httpPort: number
   readonly isReady: boolean
@@ -22,11 +22,11 @@ export interface NodeSheet {
   readonly hostname?: string
 }
 
-const NO_SHEET: NodeSheet = { clientPort: 0, httpPort: 0, isReady: false, host: '', name: '' }
+const NO_NODE_META: NodeMeta = { clientPort: 0, httpPort: 0, isReady: false, host: '', name: '' }
 
-/** An array without field names: the sheet must fit into one datagram with the rest of the record. */
-export function encodeSheet(sheet: NodeSheet): Buffer {
-  const { clientPort, host, hostname = '', httpPort, isReady, listensOnAll = 0, marks, name } = sheet
+/** An array without field names: the meta must fit into one datagram with the rest of the record. */
+export function encodeNodeMeta(nodeMeta: NodeMeta): Buffer {
+  const { clientPort, host, hostname = '', httpPort, isReady, listensOnAll = 0, marks, name } = nodeMeta
   const fields = [1, clientPort, httpPort, isReady ? 1 : 0, host, name, marks ?? '', listensOnAll, hostname]
   // Empty marks mean default directives, missing marks mean an older build: an empty field must stay.
   const countMin = marks === undefined ? 6 : 7
@@ -34,15 +34,15 @@ export function encodeSheet(sheet: NodeSheet): Buffer {
   return Buffer.from(JSON.stringify(fields), 'utf8')
 }
 
-/** Malformed bytes give an empty sheet. */
-export function decodeSheet(meta: Uint8Array): NodeSheet {
+/** Malformed bytes give an empty meta. */
+export function decodeNodeMeta(meta: Uint8Array): NodeMeta {
   try {
     const fields: unknown = JSON.parse(Buffer.from(meta).toString('utf8'))
-    if (!Array.isArray(fields) || fields[0] !== 1) return NO_SHEET
+    if (!Array.isArray(fields) || fields[0] !== 1) return NO_NODE_META
     const [, clientPort, httpPort, ready, host, name, marks, all, hostname] = fields as unknown[]
     const isSound =
       isPort(clientPort) && isPort(httpPort) && typeof host === 'string' && typeof name === 'string'
-    if (!isSound) return NO_SHEET
+    if (!isSound) return NO_NODE_META
     return {
       clientPort,
       httpPort,
@@ -54,7 +54,7 @@ export function decodeSheet(meta: Uint8Array): NodeSheet {
       hostname: typeof hostname === 'string' ? hostname : '',
     }
   } catch {
-    return NO_SHEET
+    return NO_NODE_META
   }
 }
 
@@ -65,7 +65,7 @@ function isPort(value: unknown): value is number {
 export interface PeerStatus {
   readonly id: string
   record: MemberRecord
-  sheet: NodeSheet
+  nodeMeta: NodeMeta
   isAlive: boolean
   isLinkUp: boolean
   /** The peer has fallen silent, or its address replied that the peer is gone: true until a link to the peer is up again. */
@@ -99,15 +99,15 @@ export class PeerStatuses {
   /** Gossip reports this record, and whether the peer is alive. */
   onGossip(record: MemberRecord, isAlive: boolean): void {
     const known = this.#byId.get(record.id)
-    const sheet = decodeSheet(record.meta)
+    const nodeMeta = decodeNodeMeta(record.meta)
     if (known === undefined) {
       const fresh = { isLinkUp: false, isLost: false, heardMs: Number.NEGATIVE_INFINITY, readyRecord: null }
-      this.#byId.set(record.id, { id: record.id, record, sheet, isAlive, ...fresh })
+      this.#byId.set(record.id, { id: record.id, record, nodeMeta, isAlive, ...fresh })
       return
     }
     if (known.record.birth !== record.birth) known.isLost = false
     known.record = record
-    known.sheet = sheet
+    known.nodeMeta = nodeMeta
     known.isAlive = isAlive
   }
 
@@ -147,9 +147,9 @@ export class PeerStatuses {
   mayBePrimary(id: string): boolean {
     if (id === this.#selfId) return this.#isSelfReady()
     if (!this.mayHold(id)) return false
-    const { readyRecord, record, sheet } = this.#byId.get(id)!
+    const { readyRecord, record, nodeMeta } = this.#byId.get(id)!
     const isRecordOld = readyRecord?.birth === record.birth && record.incarnation <= readyRecord.incarnation
-    return sheet.isReady || isRecordOld
+    return nodeMeta.isReady || isRecordOld
   }
 
   heardMs(id: string): number {

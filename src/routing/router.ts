@@ -114,7 +114,7 @@ export class Router implements RequestRouter {
     this.#unchanged = args
   }
 
-  admits(session: Session, row: CommandRow, args: Args): boolean {
+  route(session: Session, row: CommandRow, args: Args): boolean {
     if (args.requestEnd - args.requestStart > carriedBytesMax) return this.#refuse(session, TOO_LONG)
     if (this.isClosed && needsOwners(row) && !session.isProxied) return this.#park(session, args, NO_OWNERS)
     if (this.settings.policy !== null) this.#obey(this.settings.policy, session, row, args)
@@ -257,14 +257,14 @@ export class Router implements RequestRouter {
   }
 
   #admitKeyless(session: Session, row: CommandRow, args: Args): boolean {
-    if (row.name === 'exec') return this.#parts.scatterGather.admitsExec(session, row, args)
+    if (row.name === 'exec') return this.#parts.scatterGather.routeExec(session, row, args)
     if (row.spread !== 'all-nodes') return true
     return this.#parts.scatterGather.onAllNodes(session, row, args)
   }
 
   /** Several keys: their primary is this node, or one other node, or they have several primaries. */
   #admitKeys(session: Session, row: CommandRow, args: Args): boolean {
-    if (row.name === 'watch') return this.#parts.scatterGather.admitsWatch(session, row, args)
+    if (row.name === 'watch') return this.#parts.scatterGather.routeWatch(session, row, args)
     if ((row.flags & PUBSUB) !== 0) return this.#admitChannels(session, row, args)
     const keys = this.#keys
     keys.read(row, args)

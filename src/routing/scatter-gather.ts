@@ -112,17 +112,17 @@ export class ScatterGather {
     return this.#transactions.refusesQueued(session, row, args)
   }
 
-  admitsExec(session: Session, _row: CommandRow, args: Args): boolean {
-    return this.#transactions.admitsExec(session, args)
+  routeExec(session: Session, _row: CommandRow, args: Args): boolean {
+    return this.#transactions.routeExec(session, args)
   }
 
-  admitsWatch(session: Session, row: CommandRow, args: Args): boolean {
-    return this.#transactions.admitsWatch(session, row, args)
+  routeWatch(session: Session, row: CommandRow, args: Args): boolean {
+    return this.#transactions.routeWatch(session, row, args)
   }
 
   /** Requests forwarded by a coordinator come here too: this node's part of the result waits until its slots are recovered. */
   onAllNodes(session: Session, row: CommandRow, args: Args): boolean {
-    if ((row.flags & WRITE) === 0) return this.#allNodes.admits(session, row, args)
+    if ((row.flags & WRITE) === 0) return this.#allNodes.route(session, row, args)
     if (row.name === 'swapdb') return this.databases.swap(session, args)
     return this.databases.flush(session, row, args)
   }

@@ -46,7 +46,7 @@ export function freshState(
     expiry,
     defragmentation,
     pressure: new Pressure(),
-    rest: new IdleMode(),
+    idleMode: new IdleMode(),
     channels,
     clients,
     handoff: new ClientHandoff(clients, () => state.mesh, ports),

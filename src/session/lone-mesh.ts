@@ -7,10 +7,10 @@ import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { hostnameOf } from './announced-address.ts'
 import { hexIdOf } from './hex-id.ts'
 import type {
-  HandOffFacts,
-  LinkFacts,
+  LinkStatus,
   MeshInterface,
   MeshNode,
+  RebalanceStatus,
   RepairState,
   SlotRange,
   SlotState,
@@ -56,7 +56,7 @@ export class SingleNodeMesh implements MeshInterface {
     return EVERY_SLOT
   }
 
-  links(): readonly LinkFacts[] {
+  links(): readonly LinkStatus[] {
     return NOTHING
   }
 
@@ -72,7 +72,7 @@ export class SingleNodeMesh implements MeshInterface {
     return {
       slot,
       owners: [{ id: this.selfId, name: this.#name, health: 'online' }],
-      actingPrimary: this.selfId,
+      primaryId: this.selfId,
       isServedHere: true,
       explanation: `${ALONE} and serves every slot`,
     }
@@ -82,7 +82,7 @@ export class SingleNodeMesh implements MeshInterface {
     return 'serving'
   }
 
-  handOff(): HandOffFacts {
+  rebalanceStatus(): RebalanceStatus {
     return { state: 'idle', figures: [], ranges: NOTHING }
   }
 

@@ -53,7 +53,7 @@ export interface SlotRange {
   readonly owners: readonly number[]
 }
 
-export interface LinkFacts {
+export interface LinkStatus {
   readonly direction: 'to' | 'from'
   readonly nodeId: string
   readonly createdMs: number
@@ -66,7 +66,7 @@ export interface SlotStatus {
   readonly slot: number
   /** In rank order. */
   readonly owners: readonly { readonly id: string; readonly name: string; readonly health: NodeHealth }[]
-  readonly actingPrimary: string | undefined
+  readonly primaryId: string | undefined
   readonly isServedHere: boolean
   /** Why the slot is not served on this node, or what it is waiting for. */
   readonly explanation: string
@@ -93,7 +93,7 @@ export const SLOT_STATES = [
 export type SlotState = (typeof SLOT_STATES)[number]
 
 /** Slots that this node imports or migrates since their owners last changed. */
-export interface HandOffFacts {
+export interface RebalanceStatus {
   readonly state: 'idle' | 'moving' | 'leaving'
   /** In order, with the names that MESH REBALANCE STATUS uses. */
   readonly figures: readonly (readonly [name: string, value: number])[]
@@ -148,13 +148,13 @@ export interface MeshInterface {
   nodes(): readonly MeshNode[]
   /** All 16384 slots in order; empty when no node owns any. */
   ranges(): readonly SlotRange[]
-  links(): readonly LinkFacts[]
+  links(): readonly LinkStatus[]
   /** Messages by kind, sent and received, for CLUSTER INFO. */
   messageCounts(): readonly { readonly kind: string; readonly sent: number; readonly received: number }[]
   failureReports(nodeId: string): number | undefined
   explainSlot(slot: number): SlotStatus
   slotState(slot: number): SlotState
-  handOff(): HandOffFacts
+  rebalanceStatus(): RebalanceStatus
   /** Fingerprint of the placement, as 16 hex characters. */
   readonly fingerprint: string
   readonly epoch: number

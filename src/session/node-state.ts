@@ -96,7 +96,7 @@ export interface NodeState {
   readonly defragmentation: Defragmentation
   /** How far this process lags behind; background work slows down accordingly. */
   readonly pressure: Pressure
-  readonly rest: IdleMode
+  readonly idleMode: IdleMode
   /** The mesh as commands see it; on a single node, a mesh of one. */
   mesh: MeshInterface
   /** Decides on which node a request runs; null on a single node. */

@@ -18,9 +18,9 @@ export interface RoutedRow {
 
 export interface RequestRouter {
   /** True: run the request here and now. False: the router has forwarded, parked, split or refused it. */
-  admits(session: Session, row: RoutedRow, args: Args): boolean
+  route(session: Session, row: RoutedRow, args: Args): boolean
   /**
-   * For a request that was not admitted. True: it runs on another node or in steps. False: it was
+   * For a request for which `route` returned false. True: it runs on another node or in steps. False: it was
    * refused (error at `replyPlace`) or parked.
    */
   hasTakenOver(session: Session, replyPlace: number): boolean

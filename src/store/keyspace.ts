@@ -232,7 +232,7 @@ export class Keyspace {
   vanish(ref: number, reason: RemoveReason): void {
     if (reason === 'expired') this.stats.expired++
     else if (reason === 'evicted') this.stats.evicted++
-    if (this.tombstones !== null) this.tombstones.onVanish(this, ref, reason)
+    if (this.tombstones !== null) this.tombstones.onEntryRemoved(this, ref, reason)
     this.#find(ref)
     this.index.locate(this.#foundSlot, this.#foundHash, ref)
     this.index.removeFound()
@@ -356,7 +356,7 @@ export class Keyspace {
     this.newTerm = term
     this.newSlot = slot
     if (base !== 0) this.digest.subtract(slot, u32, word)
-    else if (this.tombstones !== null) this.tombstones.onBorn(this, ref)
+    else if (this.tombstones !== null) this.tombstones.onEntryCreated(this, ref)
     this.arena.f64[ref >>> SEGMENT_SHIFT]![word >> 1] = version
     u32[word + 4] = term
     this.digest.add(slot, u32, word)

@@ -4,7 +4,7 @@
  */
 interface Reusable {
   /** Drops its references until it is filled again. */
-  rest(): void
+  release(): void
 }
 
 const objects: Reusable[] = []
@@ -17,5 +17,5 @@ export function reusable<Kind extends Reusable>(object: Kind): Kind {
 
 /** Between commands only. */
 export function releaseAll(): void {
-  for (const object of objects) object.rest()
+  for (const object of objects) object.release()
 }

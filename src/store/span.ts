@@ -19,7 +19,7 @@ export class Span {
     return this.end - this.start
   }
 
-  rest(): void {
+  release(): void {
     this.set(NOTHING, 0, 0)
   }
 

@@ -10,7 +10,7 @@
  * A key has an entry or a tombstone, never both. A flush leaves one mark per database instead of tombstones: all versions
  * up to the mark are deleted. Tombstones over a limit are dropped, the oldest first, and counted. `purgedUpTo` is the
  * newest version of all purged tombstones: at or below it, a missing tombstone does not prove that a key was never
- * removed. `mayForget` tells when every owner knows of a removal.
+ * removed. `mayPurge` tells when every owner knows of a removal.
  */
 import { supersedes } from './conflict-rule.ts'
 import { Entries } from './entries.ts'
@@ -24,7 +24,7 @@ import { Arena, SEGMENT_MASK, SEGMENT_SHIFT } from './memory/arena.ts'
 const NEWER_WORD = 5
 const OLDER_WORD = 6
 /** `collect` starts a new pass over all tombstones at most this often. */
-const ROUND_PAUSE_MS = 10_000
+const PASS_PAUSE_MS = 10_000
 const VISITS_PER_CLOCK_READING = 128
 /** Added to the expiry time in a tombstone once the expiry was replicated to the other owners. */
 const REPLICATED_MS = 0.5
@@ -32,7 +32,7 @@ const REPLICATED_MS = 0.5
 const EXPIRED_TTL_MS = 30_000
 
 /** True if every owner that may hold an older value knows of this removal or expiry. */
-export type MayForget = (slot: number, removedMs: number, hasExpired: boolean) => boolean
+export type MayPurge = (slot: number, removedMs: number, hasExpired: boolean) => boolean
 
 /** Longer than hints are kept, and longer than owners need to compare their keys. */
 export const TOMBSTONE_AGE_MS = 4 * 3_600_000
@@ -45,7 +45,7 @@ export interface TombstoneLimits {
 }
 
 /** The part of a keyspace that tombstones read, and the fields in which they note its latest change. */
-interface Removing {
+interface ChangingKeyspace {
   readonly entries: Entries
   readonly hlc: Hlc
   readonly nowMs: number
@@ -88,7 +88,7 @@ export class Tombstones {
   #versionMax = 0
   /** Where `collect` continues; 0 between two passes. */
   #cursor = 0
-  #roundEndedMs = Number.NEGATIVE_INFINITY
+  #passEndedMs = Number.NEGATIVE_INFINITY
 
   constructor(secret: HashSecret, monotonicUs: () => number) {
     this.#secret = secret
@@ -142,7 +142,7 @@ export class Tombstones {
    * Gives a removal a new version under the current term and notes it as the latest change of `space`. Returns the time
    * of the expiry, 0 for a removal. A replicated expiry ends in half a millisecond, which no command can set.
    */
-  renew(space: Removing, database: number, key: Uint8Array, start: number, end: number): number {
+  renew(space: ChangingKeyspace, database: number, key: Uint8Array, start: number, end: number): number {
     const ref = this.find(database, key, start, end)
     const hasExpired = this.hasExpired(ref)
     space.baseVersion = this.entries.versionOf(ref)
@@ -168,7 +168,7 @@ export class Tombstones {
     const slot = slotOf(key, start, end)
     const hash = hashOf(this.#secret, key, start, end)
     let ref = this.#find(slot, hash, database, key, start, end)
-    if (ref !== 0 && !this.#isNews(ref, version, term, removedMs)) return
+    if (ref !== 0 && !this.#isNewer(ref, version, term, removedMs)) return
     if (ref !== 0) {
       this.sums[slot]! -= this.#addendOf(ref)
       this.#unlink(ref)
@@ -183,13 +183,13 @@ export class Tombstones {
     this.#link(ref)
     while (this.count > this.limits.countMax || (this.count > 0 && this.usedBytes() > this.limits.bytesMax)) {
       this.counters.dropped++
-      this.noteForgotten(this.entries.versionOf(this.#oldest))
+      this.notePurged(this.entries.versionOf(this.#oldest))
       this.#remove(this.#oldest)
     }
   }
 
   /** The keyspace removes an entry; called while the entry is still readable. */
-  onVanish(space: Removing, ref: number, reason: RemoveReason): void {
+  onEntryRemoved(space: ChangingKeyspace, ref: number, reason: RemoveReason): void {
     const entries = space.entries
     const own = entries.versionOf(ref)
     // An entry without a version was never visible, and a moved entry still exists elsewhere.
@@ -205,7 +205,7 @@ export class Tombstones {
   }
 
   /** An entry got its first version: drop the tombstone of its key. */
-  onBorn(space: Removing, ref: number): void {
+  onEntryCreated(space: ChangingKeyspace, ref: number): void {
     if (this.count === 0) return
     const entries = space.entries
     const start = entries.keyStart(ref)
@@ -217,7 +217,7 @@ export class Tombstones {
   }
 
   /** Tombstones up to this version were purged, on this node or on an owner that it compares with. */
-  noteForgotten(version: number): void {
+  notePurged(version: number): void {
     if (version > this.purgedUpTo) this.purgedUpTo = version
   }
 
@@ -228,7 +228,7 @@ export class Tombstones {
       if ((database === -1 || database === other) && version > marks[other]!) marks[other] = version
     // If the marks cover every tombstone, drop all at once; otherwise `collect` finds the covered ones.
     if (database === -1 && version >= this.#versionMax) this.#reset()
-    else this.#sumAnew()
+    else this.#recomputeSums()
   }
 
   countIn(slot: number): number {
@@ -252,13 +252,13 @@ export class Tombstones {
   }
 
   /**
-   * Purges tombstones older than `ttlMs` that `mayForget` allows, for at most `budgetUs`; the next call continues where
+   * Purges tombstones older than `ttlMs` that `mayPurge` allows, for at most `budgetUs`; the next call continues where
    * this one stopped. Returns the number purged.
    */
-  collect(nowMs: number, ttlMs: number, budgetUs: number, mayForget: MayForget): number {
+  collect(nowMs: number, ttlMs: number, budgetUs: number, mayPurge: MayPurge): number {
     if (this.count === 0) return 0
     if (this.#cursor === 0) {
-      if (Math.abs(nowMs - this.#roundEndedMs) < ROUND_PAUSE_MS) return 0
+      if (Math.abs(nowMs - this.#passEndedMs) < PASS_PAUSE_MS) return 0
       this.#cursor = this.#oldest
     }
     const startUs = this.#monotonicUs()
@@ -266,14 +266,14 @@ export class Tombstones {
     for (let visits = 1; this.#cursor !== 0; visits++) {
       const ref = this.#cursor
       this.#cursor = this.#words(ref)[at(ref, NEWER_WORD)]!
-      if (this.isFlushed(ref)) this.#forget(ref)
-      else if (this.#isOver(ref, nowMs, nowMs - ttlMs, mayForget)) {
-        if (!this.hasExpired(ref)) this.noteForgotten(this.entries.versionOf(ref))
-        this.#forget(ref)
+      if (this.isFlushed(ref)) this.#purge(ref)
+      else if (this.#isPurgeable(ref, nowMs, nowMs - ttlMs, mayPurge)) {
+        if (!this.hasExpired(ref)) this.notePurged(this.entries.versionOf(ref))
+        this.#purge(ref)
       }
       if (visits % VISITS_PER_CLOCK_READING === 0 && this.#monotonicUs() - startUs > budgetUs) break
     }
-    if (this.#cursor === 0) this.#roundEndedMs = nowMs
+    if (this.#cursor === 0) this.#passEndedMs = nowMs
     return this.counters.collected - before
   }
 
@@ -287,14 +287,14 @@ export class Tombstones {
     return this.entries.versionOf(ref) <= this.flushVersion[this.entries.databaseOf(ref)]!
   }
 
-  #isOver(ref: number, nowMs: number, untilMs: number, mayForget: MayForget): boolean {
+  #isPurgeable(ref: number, nowMs: number, untilMs: number, mayPurge: MayPurge): boolean {
     const removedMs = this.removedMsOf(ref)
     const hasExpired = this.hasExpired(ref)
     const isOld = removedMs <= untilMs || (hasExpired && removedMs <= nowMs - EXPIRED_TTL_MS)
-    return isOld && mayForget(this.slotOfRef(ref), removedMs, hasExpired)
+    return isOld && mayPurge(this.slotOfRef(ref), removedMs, hasExpired)
   }
 
-  #forget(ref: number): void {
+  #purge(ref: number): void {
     this.counters.collected++
     this.#remove(ref)
   }
@@ -307,14 +307,14 @@ export class Tombstones {
     return (Math.imul(word ^ (word >>> 15), 0x85ebca6b) + Math.floor(version / 0x100000000)) >>> 0
   }
 
-  #sumAnew(): void {
+  #recomputeSums(): void {
     this.sums.fill(0)
     for (let ref = this.#oldest; ref !== 0; ref = this.#words(ref)[at(ref, NEWER_WORD)]!)
       this.sums[this.slotOfRef(ref)]! += this.#addendOf(ref)
   }
 
   /** True for a newer version, or for the same one when the removal turns out to be an expiry. */
-  #isNews(ref: number, version: number, term: number, removedMs: number): boolean {
+  #isNewer(ref: number, version: number, term: number, removedMs: number): boolean {
     const [ownVersion, ownTerm] = [this.entries.versionOf(ref), this.entries.termOf(ref)]
     if (version === ownVersion && term === ownTerm) return removedMs > this.removedMsOf(ref)
     return supersedes(version, term, ownVersion, ownTerm)

@@ -36,7 +36,7 @@ export class Breaker {
   }
 
   /** May a request be sent now? While the circuit is open, true means: send this request as the probe. */
-  admits(nowMs: number): boolean {
+  tryAcquire(nowMs: number): boolean {
     if (this.circuit === 'closed') return true
     if (nowMs < this.#probeAtMs) return false
     this.circuit = 'probing'

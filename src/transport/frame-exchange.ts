@@ -31,7 +31,7 @@ const ANSWER_SHARE = 1 / 16
 const FAILURES: readonly FailReason[] = ['refused', 'overload', 'unanswered']
 
 export class Exchange {
-  readonly room: LinkContext
+  readonly context: LinkContext
   readonly output: Output
   readonly asks: Asks
   readonly breaker: Breaker
@@ -45,11 +45,11 @@ export class Exchange {
   readonly #link: FlushableLink
   #isAnnounced: boolean
 
-  constructor(room: LinkContext, link: FlushableLink) {
-    this.room = room
-    this.output = new Output(room.slabs)
+  constructor(context: LinkContext, link: FlushableLink) {
+    this.context = context
+    this.output = new Output(context.slabs)
     this.asks = new Asks()
-    const { limits, ports } = room
+    const { limits, ports } = context
     this.breaker = new Breaker(limits.breaker, () => ports.random(), ports.monotonicMs())
     this.owed = new Set()
     this.inquiries = new Inquiries(this)
@@ -62,11 +62,11 @@ export class Exchange {
   send(verb: VerbRow, fields: readonly unknown[], body: Buffer, start: number, end: number): boolean {
     requireShape(verb, fields, false)
     const bytes = end - start
-    const { outputBytesMax } = this.room.limits
+    const { outputBytesMax } = this.context.limits
     const hasRoom = hasRoomFor(bytes, this.output.queuedBytes, outputBytesMax)
     if (!this.isAccepting || !hasRoom || bytes > verb.bodyBytesMax) {
-      this.room.counters.framesDropped++
-      if (!hasRoom) this.room.counters.framesShed++
+      this.context.counters.framesDropped++
+      if (!hasRoom) this.context.counters.framesShed++
       return false
     }
     this.put(verb, 0, fields, body, start, end)
@@ -83,15 +83,15 @@ export class Exchange {
     end: number,
   ): void {
     requireShape(verb, fields, true)
-    this.room.counters.asks++
+    this.context.counters.asks++
     if (!this.isAccepting) {
-      this.room.fail(answered, 'closed', 'the link is gone')
+      this.context.fail(answered, 'closed', 'the link is gone')
       return
     }
     const bytes = end - start + askOverheadBytes
     const complaint = this.#complaint(verb, bytes, deadlineMs)
     if (complaint !== '') {
-      this.room.fail(answered, 'overload', complaint)
+      this.context.fail(answered, 'overload', complaint)
       return
     }
     const correlation = this.#awaitAnswer(verb, bytes, deadlineMs, answered)
@@ -112,12 +112,12 @@ export class Exchange {
   }
 
   answer(correlation: number, fields: readonly unknown[], body: Buffer, start: number, end: number): void {
-    this.#settle(correlation)
+    this.#markAnswered(correlation)
     const bytes = end - start
     if (bytes > longBodyBytesMax) {
       this.#putFailure(correlation, 'unanswered', 'the reply is too long')
-    } else if (!hasRoomFor(bytes, this.output.queuedBytes, this.room.limits.answersBytesMax)) {
-      this.room.counters.repliesWithheld++
+    } else if (!hasRoomFor(bytes, this.output.queuedBytes, this.context.limits.answersBytesMax)) {
+      this.context.counters.repliesWithheld++
       this.#putFailure(correlation, 'unanswered', 'the peer does not read its replies')
     } else {
       this.inquiries.keep(
@@ -131,7 +131,7 @@ export class Exchange {
   }
 
   fail(correlation: number, detail: string, isOpen: boolean): void {
-    this.#settle(correlation)
+    this.#markAnswered(correlation)
     this.#putFailure(correlation, isOpen ? 'unanswered' : 'refused', detail)
   }
 
@@ -144,14 +144,14 @@ export class Exchange {
     start: number,
     end: number,
   ): Uint8Array {
-    if (verb.number > ownNumberMax && verb.isRoutine !== true) this.room.counters.workFrames++
-    const header = this.room.headers.encode(verb.number, correlation, fields)
+    if (verb.number > ownNumberMax && verb.isRoutine !== true) this.context.counters.workFrames++
+    const header = this.context.headers.encode(verb.number, correlation, fields)
     this.putEncoded(header, body, start, end)
     return header
   }
 
   putEncoded(header: Uint8Array, body: Buffer, start: number, end: number): void {
-    const { counters } = this.room
+    const { counters } = this.context
     this.output.append(header, body, start, end)
     counters.framesOut++
     counters.bytesOut += prefixBytes + header.length + end - start
@@ -160,9 +160,9 @@ export class Exchange {
 
   /** Registers the link for the flush of this turn, unless its output may wait for more frames. */
   announce(): void {
-    if (this.#isAnnounced || (this.room.isUnhurried && this.output.queuedBytes < slabBytes)) return
+    if (this.#isAnnounced || (this.context.isUnhurried && this.output.queuedBytes < slabBytes)) return
     this.#isAnnounced = true
-    this.room.onOutput(this.#link)
+    this.context.onOutput(this.#link)
   }
 
   onFlush(): void {
@@ -187,10 +187,10 @@ export class Exchange {
     end: number,
   ): string {
     if (number === verbs.answer.number) return this.#onAnswer(correlation, fields, bytes, bodyAt, end)
-    const row = this.room.verbs.rowOf(number)
+    const row = this.context.verbs.rowOf(number)
     const isOwn = number <= ownNumberMax
-    if (row === undefined || (!isOwn && this.room.verbs.handlerOf(number) === undefined)) {
-      this.room.counters.unknownVerbs++
+    if (row === undefined || (!isOwn && this.context.verbs.handlerOf(number) === undefined)) {
+      this.context.counters.unknownVerbs++
       if (correlation !== 0) this.#putFailure(correlation, 'refused', 'unknown verb')
       return ''
     }
@@ -200,8 +200,8 @@ export class Exchange {
     if (!isOwn) return this.#serve(from, row, correlation, fields, bytes, bodyAt, end)
     if (number === verbs.failure.number) {
       const ask = this.#takeAnswered(correlation)
-      if (ask === undefined) this.room.counters.lateAnswers++
-      else this.room.failAsk(ask, FAILURES[fields[0] as number] ?? 'unanswered', fields[1] as string)
+      if (ask === undefined) this.context.counters.lateAnswers++
+      else this.context.failAsk(ask, FAILURES[fields[0] as number] ?? 'unanswered', fields[1] as string)
       return ''
     }
     if (row.answer === undefined) return `${row.name} frame after the handshake`
@@ -212,16 +212,16 @@ export class Exchange {
 
   /** `isBusy`: the peer has reported that it is busy, so missed deadlines do not count for the circuit breaker. */
   onTick(nowMs: number, isBusy: boolean): void {
-    this.asks.takeExpired(nowMs, this.room.patientMs(), (ask) => {
-      if (!isBusy && this.breaker.onDeadline(nowMs)) this.room.counters.circuitsOpened++
-      this.room.failAsk(ask, 'deadline', 'no reply in time')
+    this.asks.takeExpired(nowMs, this.context.patientMs(), (ask) => {
+      if (!isBusy && this.breaker.onDeadline(nowMs)) this.context.counters.circuitsOpened++
+      this.context.failAsk(ask, 'deadline', 'no reply in time')
     })
   }
 
   onClosed(reason: string): void {
     this.isAccepting = false
-    this.room.counters.framesDropped += this.output.drop()
-    this.asks.takeAll((ask) => this.room.failAsk(ask, 'closed', reason))
+    this.context.counters.framesDropped += this.output.drop()
+    this.asks.takeAll((ask) => this.context.failAsk(ask, 'closed', reason))
     this.owed.clear()
   }
 
@@ -234,15 +234,15 @@ export class Exchange {
   ): string {
     const ask = this.#takeAnswered(correlation)
     if (ask === undefined) {
-      this.room.counters.lateAnswers++
+      this.context.counters.lateAnswers++
       return ''
     }
     const shape = ask.verb.answer!
     if (!areFields(shape.fields, fields) || end - bodyAt > shape.bodyBytesMax) {
-      this.room.failAsk(ask, 'closed', 'the reply is malformed')
+      this.context.failAsk(ask, 'closed', 'the reply is malformed')
       return `malformed reply to ${ask.verb.name}`
     }
-    const { reply } = this.room
+    const { reply } = this.context
     reply.set(correlation, fields, bytes, bodyAt, end)
     ask.answered(reply)
     reply.clear()
@@ -258,7 +258,7 @@ export class Exchange {
     bodyAt: number,
     end: number,
   ): string {
-    const { arrival, limits, counters } = this.room
+    const { arrival, limits, counters } = this.context
     if (row.isRoutine !== true) counters.workFrames++
     if (correlation !== 0) {
       if (this.owed.has(correlation)) return 'duplicate number of a request that is still open'
@@ -270,7 +270,7 @@ export class Exchange {
       this.owed.add(correlation)
     }
     arrival.set(correlation, fields, bytes, bodyAt, end)
-    this.room.verbs.handlerOf(row.number)!(from, arrival)
+    this.context.verbs.handlerOf(row.number)!(from, arrival)
     arrival.clear()
     return ''
   }
@@ -283,26 +283,26 @@ export class Exchange {
   /** The peer reports that this request never arrived. */
   lose(correlation: number): void {
     const ask = this.asks.take(correlation)
-    if (ask !== undefined) this.room.failAsk(ask, 'lost', 'the request did not arrive')
+    if (ask !== undefined) this.context.failAsk(ask, 'lost', 'the request did not arrive')
   }
 
   /** Undefined: the ask has failed before. Replies to pings do not close the circuit: they only show a living process. */
   #takeAnswered(correlation: number): Ask | undefined {
     const ask = this.asks.take(correlation)
     if (ask === undefined) return undefined
-    const nowMs = this.room.ports.monotonicMs()
+    const nowMs = this.context.ports.monotonicMs()
     this.answerMs += (nowMs - ask.sentAtMs - this.answerMs) * ANSWER_SHARE
     if (ask.verb.number > ownNumberMax) this.breaker.onAnswer(nowMs)
     return ask
   }
 
   #complaint(verb: VerbRow, bytes: number, deadlineMs: number): string {
-    const { limits, ports } = this.room
+    const { limits, ports } = this.context
     if (bytes - askOverheadBytes > verb.bodyBytesMax) return 'the body is too long'
     const fullness = this.#fullness(bytes, limits)
-    if (fullness !== '') this.room.counters.asksShed++
+    if (fullness !== '') this.context.counters.asksShed++
     if (fullness !== '' || deadlineMs === Number.POSITIVE_INFINITY) return fullness
-    return this.breaker.admits(ports.monotonicMs()) ? '' : 'the peer does not reply'
+    return this.breaker.tryAcquire(ports.monotonicMs()) ? '' : 'the peer does not reply'
   }
 
   #fullness(bytes: number, limits: LinkLimits): string {
@@ -314,10 +314,10 @@ export class Exchange {
   }
 
   #awaitAnswer(verb: VerbRow, bytes: number, deadlineMs: number, answered: Answered): number {
-    const correlation = this.room.correlations.next()
+    const correlation = this.context.correlations.next()
     if (this.asks.has(correlation)) throw new Error('a request is still open after four billion others')
-    const sentAtMs = this.room.ports.monotonicMs()
-    const fromMs = verb.isPatient === true ? this.room.patientMs() : sentAtMs
+    const sentAtMs = this.context.ports.monotonicMs()
+    const fromMs = verb.isPatient === true ? this.context.patientMs() : sentAtMs
     const deadlineAtMs = fromMs + deadlineMs + bytes / slowestBytesPerMs
     this.asks.add({ correlation, verb, bytes, sentAtMs, deadlineAtMs, answered })
     return correlation
@@ -329,7 +329,7 @@ export class Exchange {
     this.inquiries.keep(correlation, header, nothing, 0, 0)
   }
 
-  #settle(correlation: number): void {
+  #markAnswered(correlation: number): void {
     if (!this.owed.delete(correlation)) throw new Error(`no open request has the number ${correlation}`)
   }
 }

@@ -85,8 +85,8 @@ export class LinkLog {
  * accepted. Returns the refusal to send before closing, or undefined. Both the log line and the
  * refusal are rare, so that neither operator is told too often.
  */
-export function refusalFor(room: LinkContext, remote: string): Buffer | undefined {
-  const { counters, headers, log, ports, told } = room
+export function refusalFor(context: LinkContext, remote: string): Buffer | undefined {
+  const { counters, headers, log, ports, told } = context
   const { host } = splitAddress(remote)
   counters.refusals.secret++
   if (!told.noteIfDue(`stranger ${host}`, ports.monotonicMs())) return undefined

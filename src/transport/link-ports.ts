@@ -115,7 +115,7 @@ export interface Correspondent {
 /** The object that a link reports to. */
 export interface LinkOwner<Link> {
   /** The final decision on a peer whose introduction is valid; undefined accepts it. */
-  admits(link: Link, peer: PeerIdentity): Refusal | undefined
+  refusalOf(link: Link, peer: PeerIdentity): Refusal | undefined
   onReady(link: Link): void
   /** The peer starts no new requests on this link. */
   onGoodbye(link: Link, reason: FarewellReason): void

@@ -31,7 +31,7 @@ import type { Wire, WireEnd, WireEvents } from './wires.ts'
 export type LinkState = 'opening' | 'greeting' | 'up' | 'closed'
 
 export class Link implements Correspondent, WireEvents {
-  readonly room: LinkContext
+  readonly context: LinkContext
   /** Who dialled: this node (`to`) or the peer (`from`). */
   readonly direction: 'to' | 'from'
   /** Unique among all links of this node. */
@@ -56,31 +56,31 @@ export class Link implements Correspondent, WireEvents {
   #pingCorrelation: number
 
   constructor(
-    room: LinkContext,
+    context: LinkContext,
     owner: LinkOwner<Link>,
     direction: 'to' | 'from',
     remote: string,
     expectedId = '',
   ) {
-    const nowMs = room.ports.monotonicMs()
-    this.room = room
+    const nowMs = context.ports.monotonicMs()
+    this.context = context
     this.direction = direction
-    this.serial = room.nextSerial()
-    this.createdMs = room.ports.wallMs()
+    this.serial = context.nextSerial()
+    this.createdMs = context.ports.wallMs()
     this.remote = remote
     this.owner = owner
     this.peer = noPeer
     this.state = direction === 'to' ? 'opening' : 'greeting'
     this.farewell = new LinkClose()
     this.#isCorked = false
-    this.#exchange = new Exchange(room, this)
-    this.#reader = new FrameReader(room.limits.greetingFrameBytesMax)
+    this.#exchange = new Exchange(context, this)
+    this.#reader = new FrameReader(context.limits.greetingFrameBytesMax)
     const side = direction === 'to' ? 'dialler' : 'acceptor'
-    const mine = { side, expectedId, serial: this.serial, nonce: room.nonce(nonceBytes) } as const
-    this.#handshake = new Handshake(room.identity, mine, (peer) => this.owner.admits(this, peer))
-    this.#log = new LinkLog(room, direction, remote)
+    const mine = { side, expectedId, serial: this.serial, nonce: context.nonce(nonceBytes) } as const
+    this.#handshake = new Handshake(context.identity, mine, (peer) => this.owner.refusalOf(this, peer))
+    this.#log = new LinkLog(context, direction, remote)
     this.#wire = undefined
-    this.deadline = new HandshakeDeadline(nowMs, room.limits, direction === 'from')
+    this.deadline = new HandshakeDeadline(nowMs, context.limits, direction === 'from')
     this.#patience = new Patience(nowMs)
     this.#tickedAtMs = nowMs
     this.#pingCorrelation = 0
@@ -172,7 +172,7 @@ export class Link implements Correspondent, WireEvents {
   }
 
   #sayGoodbye(reason: FarewellReason): void {
-    this.#exchange.askAnyway(verbs.goodbye, [reason], this.room.limits.farewellMs, (outcome) => {
+    this.#exchange.askAnyway(verbs.goodbye, [reason], this.context.limits.farewellMs, (outcome) => {
       if (outcome.kind === 'failed') {
         if (outcome.reason === 'lost' && this.state === 'up') return this.#sayGoodbye(reason)
         this.close('silent')
@@ -191,7 +191,7 @@ export class Link implements Correspondent, WireEvents {
   uncork(): void {
     if (!this.#isCorked) return
     this.#isCorked = false
-    this.#patience.heardAtMs = this.room.ports.monotonicMs()
+    this.#patience.heardAtMs = this.context.ports.monotonicMs()
     if (this.state !== 'closed') this.#exchange.announce()
   }
 
@@ -224,8 +224,8 @@ export class Link implements Correspondent, WireEvents {
   }
 
   onTick(nowMs: number): void {
-    const { limits, counters } = this.room
-    const gapMs = nowMs - Math.max(this.#tickedAtMs, this.room.tickDueMs)
+    const { limits, counters } = this.context
+    const gapMs = nowMs - Math.max(this.#tickedAtMs, this.context.tickDueMs)
     this.#tickedAtMs = nowMs
     if (gapMs > limits.tickGapMs) {
       this.#patience.onPause(gapMs)
@@ -234,7 +234,7 @@ export class Link implements Correspondent, WireEvents {
     const { pendingBytes } = this.#reader
     // A long reply may take longer than its deadline to arrive: while its bytes come in, no ask expires.
     if (!this.#patience.isReceivingLong(nowMs, pendingBytes, limits.pingIdleMs)) {
-      this.#exchange.onTick(nowMs, this.room.isBusy(this.peer.id))
+      this.#exchange.onTick(nowMs, this.context.isBusy(this.peer.id))
     }
     if (this.farewell.isSaid && this.state === 'up') this.#exchange.announce()
     if (this.state === 'up') {
@@ -253,21 +253,21 @@ export class Link implements Correspondent, WireEvents {
 
   onBytes(chunk: Buffer): void {
     if (this.state === 'closed') return
-    this.#patience.heardAtMs = this.room.ports.monotonicMs()
+    this.#patience.heardAtMs = this.context.ports.monotonicMs()
     this.deadline.onBytes()
-    this.room.counters.bytesIn += chunk.length
+    this.context.counters.bytesIn += chunk.length
     try {
       if (!this.#reader.onBytes(chunk, this)) this.#refuseBytes('invalid frame length')
     } catch (error) {
       this.close('fault')
-      this.room.onFault(error)
+      this.context.onFault(error)
     }
   }
 
   onDrain(): void {
     if (this.state === 'closed') return
     const takenBytes = this.#exchange.output.onDrain()
-    this.#patience.onTaken(takenBytes, this.room.ports.monotonicMs())
+    this.#patience.onTaken(takenBytes, this.context.ports.monotonicMs())
     this.#write()
   }
 
@@ -280,10 +280,10 @@ export class Link implements Correspondent, WireEvents {
 
   /** One frame, from the reader. */
   onFrame(bytes: Buffer, start: number, end: number): boolean {
-    this.room.counters.framesIn++
+    this.context.counters.framesIn++
     const headerAt = start + headerLengthBytes
     const bodyAt = headerAt + bytes.readUInt16BE(start)
-    const fields = bodyAt <= end ? this.room.headers.decode(bytes, headerAt, bodyAt) : undefined
+    const fields = bodyAt <= end ? this.context.headers.decode(bytes, headerAt, bodyAt) : undefined
     if (fields === undefined) {
       this.#refuseBytes('unreadable header')
       return false
@@ -316,7 +316,7 @@ export class Link implements Correspondent, WireEvents {
   #onGreeting(number: number, fields: readonly unknown[], header: Buffer): void {
     const step = this.#handshake.onGreeting(number, fields, () => Buffer.from(header))
     if (step.turnedAway !== undefined) {
-      this.room.counters.turnedAway++
+      this.context.counters.turnedAway++
       this.#log.turnedAway(step.turnedAway)
       this.close('turned-away')
     } else if (step.refusal !== undefined) {
@@ -332,7 +332,7 @@ export class Link implements Correspondent, WireEvents {
     this.state = 'up'
     this.#reader.bytesMax = frameBytesMax
     this.#exchange.inquiries.isOn = this.peer.features.has('inquiry')
-    this.room.counters.linksReady++
+    this.context.counters.linksReady++
     this.#wire!.onNamed?.(this.peer.address)
     this.#log.ready()
     this.#exchange.announce()
@@ -340,7 +340,7 @@ export class Link implements Correspondent, WireEvents {
   }
 
   #refuse(refusal: Refusal): void {
-    this.room.counters.refusals[refusal]++
+    this.context.counters.refusals[refusal]++
     this.#log.refused(refusal, this.#handshake.theirMajor)
     // Not our protocol: close without a reply.
     if (refusal !== 'malformed') this.#greet({ verb: verbs.refusal, fields: [refusal] })
@@ -350,7 +350,7 @@ export class Link implements Correspondent, WireEvents {
   /** Sent ahead of everything queued, which may leave only when the peer is identified. */
   #greet(greeting: Greeting): void {
     const { verb, fields } = greeting
-    const { counters, headers } = this.room
+    const { counters, headers } = this.context
     const header = Buffer.from(headers.encode(verb.number, 0, fields))
     const frame = frameOf(header)
     this.#handshake.onSent(verb, header)
@@ -367,9 +367,9 @@ export class Link implements Correspondent, WireEvents {
 
   /** Inquires about asks without a reply, pings a quiet peer, and closes the link if a peer owes a reply and stays silent. */
   #listen(nowMs: number): void {
-    const { counters, isIdle, limits } = this.room
+    const { counters, isIdle, limits } = this.context
     const pingIdleMs = isIdle ? limits.pingIdleAtRestMs : limits.pingIdleMs
-    this.#exchange.inquiries.onTick(nowMs, this.room.isBusy(this.peer.id))
+    this.#exchange.inquiries.onTick(nowMs, this.context.isBusy(this.peer.id))
     const { asks } = this.#exchange
     if (isIdle && asks.count === 0 && this.#isHeardByBeats(nowMs))
       this.#patience.limitSilence(nowMs, limits.pingIdleMs)
@@ -384,12 +384,12 @@ export class Link implements Correspondent, WireEvents {
 
   /** The peer is alive, and the connection has worked recently. */
   #isHeardByBeats(nowMs: number): boolean {
-    const { limits } = this.room
-    return nowMs - this.#patience.heardAtMs < limits.pingBesideBeatsMs && this.room.isBeating(this.peer.id)
+    const { limits } = this.context
+    return nowMs - this.#patience.heardAtMs < limits.pingBesideBeatsMs && this.context.isBeating(this.peer.id)
   }
 
   #refuseBytes(why: string): void {
-    this.room.counters.badFrames++
+    this.context.counters.badFrames++
     this.#log.badFrame(why)
     this.close('bad-frame')
   }
@@ -406,7 +406,7 @@ export class Link implements Correspondent, WireEvents {
   #end(reason: CloseReason): void {
     this.state = 'closed'
     this.#wire = undefined
-    this.room.counters.linksClosed++
+    this.context.counters.linksClosed++
     this.#exchange.onClosed(reason)
     this.#log.closed(reason)
     this.owner.onClosed(this, reason)

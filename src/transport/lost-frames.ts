@@ -29,7 +29,7 @@ export interface Inquirer {
   readonly answerMs: number
   readonly asks: Asks
   readonly owed: ReadonlySet<number>
-  readonly room: LinkContext
+  readonly context: LinkContext
   askAnyway(
     verb: VerbRow,
     fields: readonly unknown[],
@@ -66,22 +66,22 @@ export class Inquiries {
   /** Remembers a reply that was just sent. */
   keep(correlation: number, header: Uint8Array, body: Buffer, start: number, end: number): void {
     if (!this.isOn) return
-    this.memory.keep(correlation, header, body, start, end, this.#exchange.room.ports.monotonicMs())
+    this.memory.keep(correlation, header, body, start, end, this.#exchange.context.ports.monotonicMs())
   }
 
   /** `isBusy`: the peer has reported that it is busy, which explains missing replies. */
   onTick(nowMs: number, isBusy: boolean): void {
     this.memory.onTick(nowMs)
-    const { answerMs, asks, room } = this.#exchange
+    const { answerMs, asks, context } = this.#exchange
     if (!this.isOn || isBusy || asks.count === 0 || nowMs < this.#dueMs) return
-    const { inquiryMs } = room.limits
+    const { inquiryMs } = context.limits
     // The previous inquiry was lost or is late: at most one is valid at a time.
     asks.take(this.#correlation)
     const numbers = asks.sentBefore(nowMs - Math.max(inquiryMs, USUAL_TIMES * answerMs), inquiryCountMax)
     if (numbers.length === 0) return
     const body = Buffer.allocUnsafe(NUMBER_BYTES * numbers.length)
     for (const [at, number] of numbers.entries()) body.writeUInt32LE(number, NUMBER_BYTES * at)
-    room.counters.inquiries++
+    context.counters.inquiries++
     this.#dueMs = nowMs + inquiryMs * this.#waits
     this.#waits = Math.min(WAITS_MAX, 2 * this.#waits)
     this.#correlation = this.#exchange.askAnyway(
@@ -95,7 +95,7 @@ export class Inquiries {
 
   /** Sends remembered replies again, then reports which of the asks never arrived. */
   answer(correlation: number, bytes: Buffer, start: number, end: number): void {
-    const { owed, room } = this.#exchange
+    const { owed, context } = this.#exchange
     const wanted = new Set<number>()
     for (let at = start; at + NUMBER_BYTES <= end; at += NUMBER_BYTES) {
       const number = bytes.readUInt32LE(at)
@@ -103,7 +103,7 @@ export class Inquiries {
     }
     this.memory.find(wanted, (number, header, body) => {
       wanted.delete(number)
-      room.counters.answersRepeated++
+      context.counters.answersRepeated++
       if (body === undefined) this.#exchange.failOpen(number, 'the reply was too long to be kept')
       else this.#exchange.putEncoded(header, body, 0, body.length)
     })

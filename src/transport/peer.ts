@@ -106,7 +106,7 @@ export class Peer implements LinkOwner<Link> {
     else current?.close('dropped')
   }
 
-  admits(_link: Link, peer: PeerIdentity): Refusal | undefined {
+  refusalOf(_link: Link, peer: PeerIdentity): Refusal | undefined {
     const { current } = this
     return current?.isUp && current.peer.birth > peer.birth ? 'identity' : undefined
   }

@@ -58,7 +58,7 @@ export interface PoolOptions {
 const deaf: WireEvents = { onOpen() {}, onBytes() {}, onDrain() {}, onClosed() {} }
 
 export class Pool implements PeerHost, LinkOwner<Link> {
-  readonly room: LinkContext
+  readonly context: LinkContext
   readonly selfId: string
   readonly limits: PoolLimits
   readonly ports: MeshPorts
@@ -74,7 +74,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
 
   constructor(options: PoolOptions) {
     const { identity, ports, verbs, log } = options
-    this.room = new LinkContext({
+    this.context = new LinkContext({
       identity,
       ports,
       verbs,
@@ -134,7 +134,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
       return deaf
     }
     this.counters.accepted++
-    const link = new Link(this.room, this, 'from', remote)
+    const link = new Link(this.context, this, 'from', remote)
     this.#links.add(link)
     this.greetings.take(link, host)
     link.start(wire)
@@ -181,7 +181,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   ): boolean {
     const link = this.#linkTo(id)
     if (link !== undefined) return link.send(verb, fields, body, start, end)
-    this.room.counters.framesDropped++
+    this.context.counters.framesDropped++
     return false
   }
 
@@ -197,7 +197,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     end = body.length,
   ): void {
     const link = this.#linkTo(id)
-    if (link === undefined) this.room.fail(answered, 'closed', 'the peer is unreachable')
+    if (link === undefined) this.context.fail(answered, 'closed', 'the peer is unreachable')
     else link.ask(verb, fields, body, deadlineMs, answered, start, end)
   }
 
@@ -213,7 +213,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     const peer = this.#byAddress.get(address) ?? this.#meetAt(address)
     const link = this.#isLeaving ? undefined : peer?.patientLink()
     if (link !== undefined) return link.send(verb, fields, body, start, end)
-    this.room.counters.framesDropped++
+    this.context.counters.framesDropped++
     return false
   }
 
@@ -234,7 +234,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
 
   /** Called at the end of a turn. */
   flush(): void {
-    this.room.flush()
+    this.context.flush()
   }
 
   /** Says goodbye to all peers and starts nothing new; `linksCount` is 0 when all open requests have ended. */
@@ -266,17 +266,17 @@ export class Pool implements PeerHost, LinkOwner<Link> {
 
   // The pool as link owner: for accepted links, until their peers have identified themselves.
 
-  admits(link: Link, peer: PeerIdentity): Refusal | undefined {
+  refusalOf(link: Link, peer: PeerIdentity): Refusal | undefined {
     const known = this.#peers.get(peer.id)
-    if (known !== undefined) return known.admits(link, peer)
+    if (known !== undefined) return known.refusalOf(link, peer)
     return this.strangersCount >= this.limits.strangersCountMax ? 'capacity' : undefined
   }
 
   onReady(link: Link): void {
     const { id, address } = link.peer
     // Several links may have been admitted at the same moment.
-    if (!this.#peers.has(id) && this.admits(link, link.peer) !== undefined) {
-      this.room.counters.refusals.capacity++
+    if (!this.#peers.has(id) && this.refusalOf(link, link.peer) !== undefined) {
+      this.context.counters.refusals.capacity++
       link.close('capacity')
       return
     }
@@ -304,7 +304,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
 
   dial(peer: Peer): Link {
     this.counters.dials++
-    const link = new Link(this.room, peer, 'to', peer.address, peer.id)
+    const link = new Link(this.context, peer, 'to', peer.address, peer.id)
     this.#links.add(link)
     link.start(this.#wires.dial(peer.address, link))
     return link

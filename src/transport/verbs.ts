@@ -200,7 +200,13 @@ export const verbs = {
    * Stale primary notice, to the primary of these slots: the sender has promised them to another
    * node. Fingerprint of the placement. Body: { u16 slot | u32 term }*.
    */
-  stalePrimaries: { number: 51, name: 'dissent', fields: [isFingerprint], bodyBytesMax, answer: empty },
+  stalePrimaries: {
+    number: 51,
+    name: 'stale-primaries',
+    fields: [isFingerprint],
+    bodyBytesMax,
+    answer: empty,
+  },
   /**
    * Is the sender still the primary of these slots (read-index.ts)? Field: whether flush marks come first. Body: { u16
    * slot | u32 term }*. The reply names the slots for which the owner does not vote: { u16 index | u32 promised term }*.
@@ -256,7 +262,13 @@ export const verbs = {
     answer: bytesOnly,
   },
   /** Digests of the buckets of some slots, at one moment: fingerprint. */
-  sketch: { number: 30, name: 'sketch', fields: [isFingerprint], bodyBytesMax, answer: bytesOnly },
+  bucketDigests: {
+    number: 30,
+    name: 'bucket-digests',
+    fields: [isFingerprint],
+    bodyBytesMax,
+    answer: bytesOnly,
+  },
   /** Versions in some buckets. Reply: which of them are new to the receiver, and its own versions in those buckets. */
   compare: { number: 31, name: 'compare', fields: [isFingerprint], bodyBytesMax, answer: bytesOnly },
   /**

@@ -182,7 +182,7 @@ function load(row: string, [ours, theirs]: readonly Figures[]): Finding {
 
 const ratioOf = ({ ours, theirs }: Finding): number => ours / theirs
 
-/** Of an even number, the slower one in the middle. */
+/** The attempt with the median ratio. With an even count, the slower of the two in the middle. */
 function middleOf(attempts: readonly Finding[]): Finding {
   const sorted = [...attempts].sort((a, b) => ratioOf(a) - ratioOf(b))
   return sorted[Math.floor(sorted.length / 2)]!

@@ -1,35 +1,34 @@
-/*
- * A client of our own, for what redis-benchmark cannot send: several lanes at once, each with one batch of requests on
- * its way, the next one when all of it is answered.
+/**
+ * Closed loop [Door]: the bench's own client, for loads that redis-benchmark cannot send. Each lane is one connection with one
+ * batch of requests in flight. A lane sends its next batch when all replies have arrived.
  *
- * The idea: the requests are made beforehand and the answers are only counted, so that it takes little of the machine
- * and the same of it whomever it asks. Every answer of a lane has the same length; anything else, an error above all, ends
- * the run. Shape: door (bench only).
+ * Requests are encoded in advance and reply bytes are counted, not parsed, so the client uses little CPU, and the same for every
+ * server. An error, a nil or too many reply bytes end the run.
  */
 import net from 'node:net'
 
 export interface Lane {
   readonly port: number
-  /** Said once after connecting, and answered with OK. */
+  /** A request that is sent once after connecting. The reply must be OK. */
   readonly greeting?: Buffer | undefined
-  /** Sent in turn. */
+  /** The lane sends these batches round-robin. */
   readonly batches: readonly Buffer[]
-  /** Of the answer to one batch. */
+  /** The length of all replies to one batch. */
   readonly answerBytes: number
 }
 
 export interface Course {
   readonly seconds: number
-  /** Of every batch, in ascending order. */
+  /** The latency of every batch, in ascending order. */
   readonly waitsMs: Float64Array
 }
 
 const OK = '+OK\r\n'
-/** What no answer holds unless it is an error or a nil. */
+/** In these loads, only an error or a nil reply contains this byte. */
 const MINUS = 45
 const READ_BYTES = 65_536
 
-/** Has the lanes send so many batches together. */
+/** Sends `batchCount` batches in total over all lanes. */
 export async function runLanes(lanes: readonly Lane[], batchCount: number): Promise<Course> {
   const waitsMs = new Float64Array(batchCount)
   let sent = 0
@@ -67,7 +66,7 @@ export function percentile(sorted: Float64Array, share: number): number {
 class Runner {
   onAnswered: (runner: Runner, waitMs: number) => void = () => {}
   onFailed: (error: Error) => void = () => {}
-  /** Connected, and greeted if that was asked for. */
+  /** Resolves when the lane is connected and its greeting, if any, is answered. */
   readonly ready: Promise<void>
   readonly #lane: Lane
   readonly #socket: net.Socket

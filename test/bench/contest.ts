@@ -1,8 +1,8 @@
-/*
- * A contest: the same work for several, in turn, round by round; the medians.
+/**
+ * Contest [Door]: runs the same load on several contestants for some rounds, and returns the medians.
  *
- * The idea: all are up, one is under load, and who comes first changes every round. Before each turn and before the
- * processor time is read all that was begun has ended. Shape: door (bench only).
+ * All servers are running, but only one contestant is under load at a time, and the order changes every round. CPU time is read
+ * before and after each run, when replication has finished.
  */
 import type { ChildServer } from '../support/child-server.ts'
 import { percentile, runLanes } from './closed-loop.ts'
@@ -14,16 +14,16 @@ import type { Run } from './workloads.ts'
 
 export interface Contestant {
   readonly side: Side
-  /** Answers what is measured, by name. */
+  /** Returns the measured figures by name. */
   run(requests: number): Promise<Record<string, number>>
 }
 
 export type Figures = Readonly<Record<string, number>>
 
-/** Before the first round, so that nobody is measured while it warms up. */
+/** This share of the requests runs before the first round, so that warm-up is not measured. */
 const WARM_UP_SHARE = 0.5
 
-/** In the order of the contestants; `cpuPerMillion` is of all processes of a side. */
+/** Returns figures in the order of the contestants. `cpuPerMillion` counts all processes of a side. */
 export async function contest(
   contestants: readonly Contestant[],
   requests: number,

@@ -1,9 +1,9 @@
-/*
- * Errors that clients were told, counted by their text. Shape: data and rule (measurements only).
+/**
+ * Errors [Data, Rule]: counts the errors that clients received, by their text.
  */
 export type Errors = Map<string, number>
 
-/** Texts that differ only in a number or an address are one. */
+/** Texts that differ only in their numbers count as the same error. */
 export function countError(errors: Errors, text: string): void {
   const known = text.replace(/\d+/g, '#')
   errors.set(known, (errors.get(known) ?? 0) + 1)

@@ -1,9 +1,9 @@
-/*
- * in-process-mesh PORT PORT ...: a mesh of whole nodes in one process, each with clients of its own at its port, joined by
- * wires that are no sockets. What the transport costs is what the mesh of processes takes longer.
+/**
+ * In-process mesh [Door]: in-process-mesh PORT PORT ...: runs several nodes in one process, each with its own client port. The
+ * difference to a mesh of separate processes shows the cost of the transport.
  *
- * The idea: the nodes are built as main builds them; only datagrams and wires between them stay in memory. It runs until it
- * is killed. Shape: door (bench only).
+ * The nodes are built as in production, but their datagrams and links go through memory, not through sockets. The process runs
+ * until it is killed.
  */
 import { randomBytes } from 'node:crypto'
 import { startServer } from '../../resp/index.ts'

@@ -1,8 +1,8 @@
-/*
- * Lanes for the client of our own: which connection asks whom for which keys.
+/**
+ * Lanes [Rule]: builds the requests for closed-loop.ts: which connection asks which node for which keys.
  *
- * The idea: keys are drawn beforehand from those that loadKeys has put there, and where a lane knows the map of slots, only
- * those that belong - or do not belong - to the node it asks. Shape: rule (bench only).
+ * Keys are chosen at random, in advance, from the keys that loadKeys has written. A lane can be limited to keys whose primary is
+ * the connected node, or to keys whose primary is another node.
  */
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { encodeRequest, type Reply } from '../support/reply.ts'
@@ -10,10 +10,10 @@ import { RespSocket } from '../support/resp-socket.ts'
 import type { Lane } from './closed-loop.ts'
 import { KEY_SPACE } from './load.ts'
 
-/** By slot: the port of the node that acts for it. */
+/** For each slot, the port of its primary. */
 export type SlotMap = readonly number[]
 
-/** Who asks whom: any node for any key, the node that acts for the key, or one that does not. */
+/** Where a request goes: to any node, to the primary of the key, or to a node that is not the primary. */
 export type Manner = 'any' | 'direct' | 'proxied'
 
 export interface Asking {
@@ -27,7 +27,7 @@ export interface Asking {
 }
 
 const BATCHES = 64
-/** One of three fits, or two of three. */
+/** Far more than needed: with three nodes, about one random key in three fits, or more. */
 const DRAWS_MAX = 1000
 const VALUE = 'xxx'
 const ANSWER_BYTES = { SET: '+OK\r\n'.length, GET: `$3\r\n${VALUE}\r\n`.length }
@@ -40,14 +40,14 @@ export async function slotMapOf(port: number): Promise<SlotMap> {
   client.destroy()
   const ports: number[] = []
   for (const { value } of ranges) {
-    const [first, last, acting] = value as readonly Reply[]
-    const portOfActing = Number((acting!.value as readonly Reply[])[1]!.value)
-    for (let slot = Number(first!.value); slot <= Number(last!.value); slot++) ports[slot] = portOfActing
+    const [first, last, primary] = value as readonly Reply[]
+    const portOfPrimary = Number((primary!.value as readonly Reply[])[1]!.value)
+    for (let slot = Number(first!.value); slot <= Number(last!.value); slot++) ports[slot] = portOfPrimary
   }
   return ports
 }
 
-/** `ports` are asked by turns. */
+/** Assigns the connections to `ports` round-robin. */
 export function lanesOf(ports: readonly number[], map: SlotMap, asking: Asking): Lane[] {
   const { command, connections, greeting, pipeline, waitEvery = 0 } = asking
   const waits = waitEvery === 0 ? 0 : pipeline / waitEvery

@@ -1,6 +1,5 @@
-/*
- * Load for the bench: redis-benchmark as a child process, and a loader that fills a server with keys.
- * Shape: door (bench only).
+/**
+ * Load [Door]: runs redis-benchmark as a child process, and fills a server with keys.
  */
 import { spawn } from 'node:child_process'
 import net from 'node:net'
@@ -10,7 +9,7 @@ import type { Run } from './workloads.ts'
 export const KEY_SPACE = 100_000
 export const CONNECTIONS = 50
 
-/** Runs redis-benchmark to its end; answers requests per second. */
+/** Runs redis-benchmark to its end; returns requests per second. */
 export async function benchmark(server: ChildServer, run: Run, requests: number): Promise<number> {
   const { workload, valueSize, pipeline } = run
   const what = workload.test === undefined ? (workload.command ?? []) : ['-t', workload.test]
@@ -18,7 +17,7 @@ export async function benchmark(server: ChildServer, run: Run, requests: number)
   return redisBenchmark(server.port, requests, flags, what)
 }
 
-/** Puts there what the workload reads. Keys are named as redis-benchmark names them. */
+/** Writes the keys that the workload reads. Keys are named as redis-benchmark names them. */
 export async function prepare(server: ChildServer, run: Run): Promise<void> {
   if (run.workload.readsKeys) await loadKeys(server.port, KEY_SPACE, run.valueSize)
   const socket = await server.connect()
@@ -26,7 +25,7 @@ export async function prepare(server: ChildServer, run: Run): Promise<void> {
   socket.destroy()
 }
 
-/** `flags` by their letters, `what` as redis-benchmark takes it at its end; answers requests per second. */
+/** `flags` are one-letter options of redis-benchmark, `what` its last arguments. Returns requests per second. */
 export async function redisBenchmark(
   port: number,
   requests: number,
@@ -59,7 +58,7 @@ const BATCH = 100
 const BATCHES_IN_FLIGHT = 10
 const OK_BYTES = '+OK\r\n'.length
 
-/** SETs keys 0 to count - 1, twelve digits after the prefix, with values of `valueBytes`; answers seconds. */
+/** SETs keys 0 to count - 1, twelve digits after the prefix, with values of `valueBytes`; returns the seconds taken. */
 export function loadKeys(port: number, count: number, valueBytes: number, prefix = 'key:'): Promise<number> {
   const { promise, resolve, reject } = withResolvers<number>()
   const started = performance.now()

@@ -1,11 +1,10 @@
-/*
- * node --import tsx test/bench/many-keys.ts [--keys 24000000] [--sample 1000000] [--only load,evict]: how the built
- * server bears very many small keys, and whether memory stays where maxmemory puts it. Not part of CI. Build first.
+/**
+ * Many keys [Door]: node --import tsx test/bench/many-keys.ts [--keys 24000000] [--sample 1000000] [--only load,evict]: measures
+ * the compiled server with very many small keys, and checks that maxmemory is respected. Not part of CI. Build first.
  *
- * The idea: keys are k + seven to nine digits, values eight digits that follow from the key, so every sampled read is
- * checked. While they get longer, memory kept for short ones has to serve the long ones: evict shows how far resident
- * memory runs ahead. Exits with 1 when a value is missing or wrong, or used_memory, which is what maxmemory is held
- * against, is out of bounds. Shape: door (bench only).
+ * A key is k and seven or more digits. Its value is eight digits computed from the key, so every sampled read is checked. Keys
+ * get longer during the run, so the memory of short keys must be reused for long keys: `evict` shows how far RSS exceeds the
+ * limit. Exits with 1 when a value is missing or wrong, or when used_memory exceeds maxmemory by more than 5 %.
  */
 import net from 'node:net'
 import { ChildServer } from '../support/child-server.ts'
@@ -62,7 +61,7 @@ interface Pipeline {
   request(i: number): string
   /** Bytes of the i-th reply; the reply itself is checked by `check`. */
   readonly replyBytes: number
-  /** Told of each whole reply in order. */
+  /** Called for each complete reply, in order. */
   check(i: number, chunk: Buffer, at: number): void
 }
 
@@ -103,7 +102,7 @@ function run(port: number, pipeline: Pipeline): Promise<void> {
   })
 }
 
-/** SETs the keys `from` to `from + count - 1`; answers seconds. */
+/** SETs the keys `from` to `from + count - 1`; returns the seconds taken. */
 async function load(server: ChildServer, from: number, count: number): Promise<number> {
   const started = performance.now()
   const share = Math.ceil(count / CONNECTIONS)
@@ -127,7 +126,7 @@ async function load(server: ChildServer, from: number, count: number): Promise<n
   return (performance.now() - started) / 1000
 }
 
-/** GETs a random sample and checks every value; answers seconds. */
+/** GETs a random sample and checks every value; returns the seconds taken. */
 async function readSample(server: ChildServer): Promise<number> {
   const started = performance.now()
   const prng = new Prng(1)

@@ -1,7 +1,6 @@
-/*
- * What is measured of a server besides throughput: memory a key costs, the longest stall while it grows,
- * start-up, and what it takes when idle. Every measure starts a server of its own and stops it.
- * Shape: door (bench only).
+/**
+ * Measures [Door]: measurements other than throughput: memory per key, the longest stall while keys are loaded, start-up time and
+ * idle memory. Every measurement starts and stops its own server.
  */
 import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -71,7 +70,7 @@ export interface Stall {
   readonly ownLatenessMs: number
 }
 
-/** What a prober saw while `count` keys were loaded. */
+/** The PING latencies that prober.ts measures while `count` keys are loaded. */
 export async function stallWhileLoading(
   start: Starter,
   count: number,

@@ -1,10 +1,9 @@
-/*
- * npm run bench -- --mesh [--quick] [--only set,wait,get,latency] [--rounds 3] [--json file]: three of our nodes (three
- * copies, quorum writes) and redis-server with two replicas, in turn, in one run.
+/**
+ * Mesh bench [Door]: npm run bench -- --mesh [--quick] [--only set,wait,get,latency] [--rounds 3] [--json file]: compares three
+ * of our nodes (three copies, quorum writes) with redis-server and two replicas, in one run.
  *
- * The idea: each comparison uses one client program for both, with the same words, as many connections and as many keys.
- * With two cores and four processes the processor is what everybody waits for, so its time is a row of its own. What
- * the targets are is written here and nowhere else. Shape: door (bench only).
+ * Each comparison uses the same client program and the same number of connections and keys on both sides. With two cores and four
+ * processes the CPU is the bottleneck, so CPU time has its own rows. The targets are constants in this file.
  */
 import type { Reply } from '../support/reply.ts'
 import { RespSocket } from '../support/resp-socket.ts'
@@ -21,13 +20,13 @@ export interface MeshBenchOptions {
 }
 
 const NODES = 3
-/** Sent word by word by redis-benchmark, which knows what to put in place of {tag} when it is aware of the cluster. */
+/** With --cluster, redis-benchmark replaces {tag} by a hash tag for each node. Otherwise the prefix is sent unchanged. */
 const TAGGED = 'key:{tag}:'
-/** Of each of the three slots. */
+/** The number of keys in each of the three slots. */
 const TAGGED_KEYS = Math.floor(KEY_SPACE / NODES)
 const TAGGED_KEY = `${TAGGED}__rand_int__`
 const TAGGED_COMMANDS = { SET: ['SET', TAGGED_KEY, 'xxx'], GET: ['GET', TAGGED_KEY] }
-/** A lane to each node: what the nodes take is seen, not how long the lines before them are. */
+/** One connection to each node, so that the latency shows service time and not queueing. */
 const LATENCY_CONNECTIONS = NODES
 const QUICK_SHARE = 0.25
 const ASYNC = 'SET of redis-server, unconfirmed'
@@ -49,12 +48,12 @@ const LATENCY_REQUESTS = 10_000
 export async function measureMesh(report: Report, options: MeshBenchOptions): Promise<void> {
   const [mesh, redis] = [await startMesh(), await startRedis()]
   try {
-    const scratch = new MeshBench(report, options, mesh, redis, await slotMapOf(mesh.ports[0]!))
-    await scratch.prepare()
-    if (options.isWanted('set')) await scratch.sets()
-    if (options.isWanted('wait')) await scratch.confirmedSets()
-    if (options.isWanted('get')) await scratch.gets()
-    if (options.isWanted('latency')) await scratch.latencies()
+    const bench = new MeshBench(report, options, mesh, redis, await slotMapOf(mesh.ports[0]!))
+    await bench.prepare()
+    if (options.isWanted('set')) await bench.sets()
+    if (options.isWanted('wait')) await bench.confirmedSets()
+    if (options.isWanted('get')) await bench.gets()
+    if (options.isWanted('latency')) await bench.latencies()
   } finally {
     await Promise.all([mesh.kill(), redis.kill()])
   }
@@ -75,7 +74,7 @@ class MeshBench {
     this.#map = map
   }
 
-  /** As many keys on both sides: those without a tag, and as many with the tags that redis-benchmark chooses. */
+  /** Loads equally many keys on both sides: half without a tag, half with the tags that redis-benchmark uses. */
   async prepare(): Promise<void> {
     await this.#aware('SET', 16).run(10_000)
     const tagged = await tagsChosen(this.#mesh.ports[0]!)
@@ -151,7 +150,7 @@ class MeshBench {
         })
       })
       const [direct, proxied] = await this.#contest(contestants, LATENCY_REQUESTS)
-      const what = `${command} asked of the node that acts for its key`
+      const what = `${command} sent to the primary of its key`
       this.#latency(what, 'p50', direct!, proxied!, 'asked of another node', DIRECT_SHARE)
       this.#latency(what, 'p95', direct!, proxied!, 'asked of another node', DIRECT_SHARE)
     }
@@ -162,9 +161,9 @@ class MeshBench {
     return contest(contestants, Math.ceil(requests * (isQuick ? QUICK_SHARE : 1)), rounds)
   }
 
-  // Who takes part
+  // Contestants
 
-  /** redis-benchmark, aware of the cluster: it draws from a slot of each node. */
+  /** redis-benchmark --cluster, which uses the keys of one slot of each node. */
   #aware(command: 'SET' | 'GET', pipeline: number): Contestant {
     const flags = { P: pipeline, r: TAGGED_KEYS }
     return redisBenchmarkOf(this.#mesh, flags, ['--cluster', ...TAGGED_COMMANDS[command]])
@@ -174,13 +173,13 @@ class MeshBench {
     return redisBenchmarkOf(this.#redis, { P: pipeline, r: KEY_SPACE }, TAGGED_COMMANDS[command])
   }
 
-  /** redis-benchmark as it asks any server: two thirds of the keys are acted for elsewhere. */
+  /** redis-benchmark connected to one node: two thirds of the keys have another node as primary. */
   #oneNode(command: 'SET' | 'GET', pipeline: number): Contestant {
     const flags = { P: pipeline, r: KEY_SPACE }
     return redisBenchmarkOf(this.#mesh, flags, ['-t', command.toLowerCase()])
   }
 
-  /** Levels are QUORUM for both. */
+  /** One request in flight per node; reads and writes at QUORUM. */
   #one(side: Side, command: 'SET' | 'GET', manner: Manner, map = this.#map): Contestant {
     const greeting = ['MESH', 'CONSISTENCY', 'READ', 'QUORUM', 'WRITE', 'QUORUM']
     const asking = { command, connections: LATENCY_CONNECTIONS, pipeline: 1, manner, greeting }
@@ -191,7 +190,7 @@ class MeshBench {
     return contestantOfLanes(side, map, asking)
   }
 
-  // What is reported
+  // Report
 
   #rate(what: string, a: Figures, b: Figures, against: string, target?: number): void {
     this.#add({
@@ -247,7 +246,7 @@ function redisBenchmarkOf(
   }
 }
 
-/** What keys begin with that redis-benchmark writes when it is aware of the cluster. */
+/** The prefixes of the keys that redis-benchmark --cluster has written. */
 async function tagsChosen(port: number): Promise<string[]> {
   const client = await RespSocket.connect(port)
   const { value } = await client.call('KEYS', `${TAGGED.replace('tag', '???')}*`)

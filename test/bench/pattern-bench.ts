@@ -1,10 +1,10 @@
-/*
- * npm run bench -- --patterns [--rounds 3] [--seconds 2] [--only name,name] [--side ours] [--early]: patterns of real
- * applications on hot keys, our three nodes beside redis-server with two replicas.
+/**
+ * Pattern bench [Door]: npm run bench -- --patterns [--rounds 3] [--seconds 2] [--only name,name] [--side ours] [--early]: runs
+ * application patterns on hot keys, on our three nodes and on redis-server with two replicas.
  *
- * The idea: a round is one turn of every pattern on each side, so noise of the machine meets all of them; medians of
- * rounds are compared. Errors are counted, never fatal, and make the exit code 1. With --early the load begins in
- * the moment `hypercache mesh` says that the mesh is ready. Shape: door (bench only).
+ * A round runs every pattern once on each side, so machine noise affects both sides alike. The medians of the rounds are
+ * compared. Errors do not stop the run, but make the exit code 1. With --early the load begins as soon as `hypercache mesh`
+ * reports that the mesh is ready.
  */
 import { countOf, type Errors, textOf } from './errors.ts'
 import { geometricMean, median } from './measures.ts'
@@ -29,7 +29,7 @@ const NODES = 3
 /** Patterns that share a fresh mesh. */
 const EARLY_GROUP = 5
 const QUIET_MS = 10_000
-/** A side that answers nothing would make the geometric mean 0, whatever the others do. */
+/** A lower bound: one pattern without any reply would otherwise make the geometric mean 0. */
 const RATIO_MIN = 0.001
 
 interface Found {
@@ -38,7 +38,7 @@ interface Found {
   readonly theirs: Outcome[]
 }
 
-/** Answers whether no command has failed. */
+/** Returns true if no error occurred. */
 export async function measurePatterns(options: PatternBenchOptions): Promise<boolean> {
   const names = PATTERNS.map(({ name }) => name)
   const strangers = options.only.filter((name) => !names.includes(name))
@@ -61,7 +61,7 @@ async function measureInTurn(found: readonly Found[], options: PatternBenchOptio
     if (!options.isOursOnly) sides.push(await startRedis())
     for (let round = 0; round < options.rounds; round++) {
       for (const [i, one] of found.entries()) {
-        // Who comes first changes with every pattern and every round.
+        // The order of the sides changes with every pattern and every round.
         const order = (round + i) % 2 === 0 ? sides : [...sides].reverse()
         for (const side of order) await measure(one, side, options.seconds)
       }
@@ -86,7 +86,7 @@ async function measure({ ours, pattern, theirs }: Found, side: Side, seconds: nu
   say(pattern, side.name, outcome!, cpu)
 }
 
-/** NaN once a server has died: its clients tell of that. */
+/** NaN if a server has died. The clients of that server report the error. */
 function cpuSecondsOf(side: Side): number {
   try {
     return side.cpuSeconds
@@ -95,7 +95,7 @@ function cpuSecondsOf(side: Side): number {
   }
 }
 
-/** Has every copy what was confirmed? A side that is never done must not hang the bench. */
+/** True if all confirmed writes reach all replicas within QUIET_MS. A stuck side must not hang the bench. */
 function isQuiet(side: Side): Promise<boolean> {
   const late = new Promise<boolean>((resolve) => setTimeout(resolve, QUIET_MS, false))
   const quiet = side.quiet().then(
@@ -125,7 +125,7 @@ function failed(message: string): Outcome {
   return { perSecond: 0, p99Ms: Number.NaN, errors: new Map([[message, 1]]) }
 }
 
-// What is reported
+// Report
 
 function say({ name }: Pattern, side: string, { errors, p99Ms, perSecond }: Outcome, more = ''): void {
   const rate = `${Math.round(perSecond)} commands/s, p99 ${p99Ms.toFixed(1)} ms`
@@ -172,7 +172,7 @@ function report(found: readonly Found[]): void {
   conclude('errors', errorCount, errorCount === 0, '0')
 }
 
-/** Patterns on a fresh mesh share it, so that there is nothing to compare. */
+/** Compares reads at QUORUM with reads at ONE. Not used with --early, where several patterns run at the same time. */
 function concludeReads(found: readonly Found[]): void {
   const [quorum, one] = ['reads-at-quorum', 'reads-at-one'].map((name) => {
     return mediansOf(found.find(({ pattern }) => pattern.name === name)?.ours ?? []).perSecond

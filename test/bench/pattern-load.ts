@@ -1,8 +1,9 @@
-/*
- * A turn of patterns: a hundred loops of ioredis clients over a few connections, for some seconds, and what came of it.
+/**
+ * Pattern load [Door]: runs patterns for some seconds in a hundred loops over a few ioredis connections, and returns throughput,
+ * p99 latency and errors.
  *
- * The idea: nothing that fails ends a turn. Errors are counted by their text, and a command that is never answered is
- * an error after a while. Both sides get the same loops on as many connections. Shape: door (bench only).
+ * A failure does not end the run. Errors are counted by their text, and a timeout counts as an error. Both sides get the same
+ * loops and the same number of connections.
  */
 import { Redis } from 'ioredis'
 import { percentile } from './closed-loop.ts'
@@ -104,7 +105,7 @@ class PatternLoad {
       return answer
     } catch (error) {
       this.#fail(error as Error)
-      // Where everything fails at once the loops would leave no time for anything else.
+      // Without this pause, commands that fail immediately would starve the event loop.
       await new Promise((resolve) => setTimeout(resolve, BREATH_MS))
       return undefined
     } finally {

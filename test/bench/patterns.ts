@@ -1,14 +1,14 @@
-/*
- * Twenty patterns of real applications on hot keys: locks, counters, feeds, queues, sessions, rate limiters ...
+/**
+ * Patterns [Table]: twenty patterns of real applications on hot keys: locks, counters, feeds, queues, sessions, rate limiters ...
  *
- * The idea: a row is a pattern. `prepare` runs before each turn, so that every turn begins with the same data; `turn` is
- * what one client does over and over. All keys of a pattern begin with its name. Shape: table (bench only).
+ * Each row is a pattern. `prepare` runs before each measurement, so that every measurement begins with the same data. Each client
+ * calls `turn` in a loop. No two patterns share a key.
  */
 export type Word = string | number
 export type Command = readonly [name: string, ...args: Word[]]
 
 export interface Client {
-  /** Answers undefined when the command has failed: the failure is counted, and the pattern goes on. */
+  /** Returns undefined when the command has failed: the failure is counted, and the pattern goes on. */
   ask(...command: Command): Promise<unknown>
   /** MULTI, the commands, EXEC. */
   transaction(...commands: readonly Command[]): Promise<unknown>
@@ -29,7 +29,7 @@ const KNOWN_TAGS = 1000
 const KEY_SPACE = 10_000
 const FILL_BATCH = 1000
 
-/** One command for each thousand of the words, so that no request is huge. */
+/** Splits the elements into commands of a thousand each, so that no request is huge. */
 function filled(command: Command, count: number, wordsOf: (i: number) => readonly Word[]): Command[] {
   return Array.from({ length: Math.ceil(count / FILL_BATCH) }, (_, batch): Command => {
     const size = Math.min(FILL_BATCH, count - batch * FILL_BATCH)
@@ -50,7 +50,7 @@ export const PATTERNS: readonly Pattern[] = [
     prepare: [['DEL', 'locks']],
     async turn({ ask }, n) {
       const isHeld = (await ask('SET', 'locks', `owner ${n}`, 'NX', 'PX', 5)) === 'OK'
-      // Every other owner lets its lock expire.
+      // About half of the lock holders let the lock expire.
       if (isHeld && n % 2 === 0) await ask('DEL', 'locks')
     },
   },

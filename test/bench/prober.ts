@@ -1,9 +1,8 @@
-/*
- * A prober in a process of its own: PING a thousand times a second, how long was the longest wait?
+/**
+ * Prober [Door]: prober PORT: a separate process that sends a PING every millisecond and measures the latencies.
  *
- * The idea: it sends whether or not the last answer came (a stalled server does not slow it down), and it
- * also reports how late its own timer was at worst, because that is the noise of the machine.
- * Usage: prober PORT; ends with one line of JSON when its standard input ends. Shape: door (bench only).
+ * The prober does not wait for replies, so a stalled server does not lower the rate. The prober also reports the longest delay of
+ * its own timer, which shows the noise of the machine. When standard input ends, the prober prints one line of JSON and exits.
  */
 import net from 'node:net'
 

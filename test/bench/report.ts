@@ -1,7 +1,7 @@
-/*
- * The table of the bench: what was measured of two, side by side, line by line as it comes; Markdown, and JSON at the end.
+/**
+ * Report [Door]: prints the results of two sides as a Markdown table, row by row, and can write the rows to a JSON file.
  *
- * The idea: the ratio is what counts, and a row that has a target says whether it holds. Shape: door (bench only).
+ * Each row shows the ratio of the two sides. A row with a target also shows whether the ratio meets the target.
  */
 import { writeFileSync } from 'node:fs'
 
@@ -12,9 +12,9 @@ export interface Row {
   readonly theirs: number
   /** Is a bigger number better? */
   readonly isRate: boolean
-  /** What ours is held against, where that is not the same for all rows. */
+  /** The name of the baseline, if the rows have different baselines. */
   readonly against?: string
-  /** The least the ratio may be of a rate, else the most. */
+  /** The minimum ratio for a rate; the maximum ratio for any other figure. */
   readonly target?: number | undefined
 }
 
@@ -42,7 +42,7 @@ export class Report {
     console.log(this.#line(row))
   }
 
-  /** All rows, with whatever else is known of the run. */
+  /** Writes all rows and the `facts` about the run as JSON. */
   write(file: string, facts: object): void {
     const rows = this.rows.map((row) => ({ ...row, holds: holds(row) }))
     writeFileSync(file, `${JSON.stringify({ ...facts, rows }, null, 2)}\n`)

@@ -1,11 +1,11 @@
-/*
- * npm run bench [-- --quick] [--only set,get,memory] [--json file]: ours and redis-server in turn, in one run, on this machine.
- * Prints Markdown. With --mesh three nodes are measured instead (mesh.ts), with --patterns what applications do with them
- * (pattern-bench.ts), with --against this checkout and another one (against.ts).
+/**
+ * Bench [Door]: npm run bench [-- --quick] [--only set,get,memory] [--json file]: compares one node with redis-server on this
+ * machine, and prints Markdown. --mesh measures three nodes (mesh.ts), --patterns measures application patterns
+ * (pattern-bench.ts), and --against compares this checkout with another one (against.ts).
  *
- * The idea: a figure means something only next to redis-server's, taken in the same minute. Both are
- * up, only one is under load; the order changes every round; medians of rounds are compared.
- * Ends with 1 after an error, or when a node is so slow that something must be broken. Shape: door (bench only).
+ * A figure is useful only next to the figure of redis-server from the same minute. Both servers are running, but only one is
+ * under load at a time. The order changes every round, and the medians of the rounds are compared. Exits with 1 after an error,
+ * or when the node is so slow that something must be broken.
  */
 import { cpus, totalmem } from 'node:os'
 import type { ChildServer } from '../support/child-server.ts'
@@ -27,7 +27,7 @@ import { Report } from './report.ts'
 import { startNode } from './sides.ts'
 import { nameOf, type Run, requestsOf, runsOf } from './workloads.ts'
 
-/** Of the requests per second of redis-server: less is no noise of the machine. */
+/** Throughput below this share of redis-server's is a defect, not machine noise. */
 const BROKEN_SHARE = 0.05
 
 const words = process.argv.slice(2)
@@ -102,7 +102,7 @@ async function others(): Promise<void> {
   }
 }
 
-// On the way out all servers are killed, so also on this way.
+// The exit handlers kill all servers, so SIGTERM must go through process.exit.
 process.once('SIGTERM', () => process.exit(143))
 const version = process.version
 console.log(

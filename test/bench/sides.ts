@@ -1,10 +1,9 @@
-/*
- * What the bench of the mesh sets side by side: our three nodes, redis-server with two replicas, and three of our nodes
- * in one process.
+/**
+ * Sides [Door]: starts the systems that the bench compares: one node, a mesh of three nodes, redis-server with two replicas, and
+ * three nodes in one process.
  *
- * The idea: a side is what a client sees of it, the processor time all its processes have taken, and a way to wait until
- * they have nothing left to do, so that what one was given to do is not done on the time of the next.
- * Shape: door (bench only).
+ * A side gives its client ports, the CPU time of all its processes, and a way to wait until replication has finished, so that the
+ * work of one run is not counted in the next run.
  */
 import { spawn } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -21,12 +20,12 @@ import { loadKeys } from './load.ts'
 
 export interface Side {
   readonly name: string
-  /** Where clients may knock; those of redis-server at its primary only. */
+  /** The client ports. For redis-server, only the port of the primary. */
   readonly ports: readonly number[]
   readonly cpuSeconds: number
-  /** What its largest process holds. */
+  /** The RSS of the largest process. */
   readonly residentBytes: number
-  /** All that was confirmed to clients has reached all copies. */
+  /** Resolves when all confirmed writes have reached all replicas. */
   quiet(): Promise<void>
   kill(): Promise<void>
 }
@@ -38,7 +37,7 @@ const COPIES = 3
 const DEADLINE_MS = 30_000
 const READY_MS = 60_000
 const LOOK_MS = 50
-/** Through these every node has written to every other. */
+/** Enough keys that every node is the primary of some, and so replicates to every other node. */
 const PROBES = 64
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
@@ -98,14 +97,14 @@ export async function withFreshMesh<T>(
     })
     return await run(Array.from({ length: COPIES }, (_, i) => port + i))
   } finally {
-    // Its nodes end by themselves when it is gone.
+    // The nodes exit by themselves when their supervisor is gone.
     kill()
     await ended
     process.off('exit', kill)
   }
 }
 
-/** Nothing on disk, on either side of the replication. */
+/** redis-server with two replicas. Replication is diskless on the primary and on the replicas. */
 export async function startRedis(flags: readonly string[] = []): Promise<Side> {
   const diskless = ['--repl-diskless-sync', 'yes', '--repl-diskless-sync-delay', '0']
   const primary = await startRealRedis([...diskless, ...flags])
@@ -126,7 +125,7 @@ export async function startRedis(flags: readonly string[] = []): Promise<Side> {
   })
 }
 
-/** The same nodes in one process, joined by src/transport/in-process.ts; built as they are. */
+/** Three nodes in one process, connected by src/transport/in-process.ts and bundled like the real program. */
 export async function startInProcess(): Promise<Side> {
   const script = buildInProcess()
   const others = [await freePort(), await freePort()]
@@ -196,7 +195,7 @@ function cpuSecondsOf(pid: number): number {
   return nanoseconds.reduce((sum, one) => sum + one, 0) / 1e9
 }
 
-/** Writes that every owner confirms come after all that was written before. */
+/** Replication keeps the order of writes: when writes at ALL are confirmed, all owners have the earlier writes too. */
 async function quietMesh(ports: readonly number[]): Promise<void> {
   for (const port of ports) {
     const client = await RespSocket.connect(port)
@@ -211,7 +210,7 @@ async function quietMesh(ports: readonly number[]): Promise<void> {
   }
 }
 
-/** A throw is a no, until it is too late. */
+/** Polls until the condition is true; an exception counts as false. Throws after the deadline. */
 async function until(claim: () => Promise<boolean>, complaint: string): Promise<void> {
   const deadlineMs = performance.now() + DEADLINE_MS
   for (let reason = ''; ; await pause(LOOK_MS)) {
@@ -224,7 +223,7 @@ async function until(claim: () => Promise<boolean>, complaint: string): Promise<
   }
 }
 
-/** Puts the keys there that the runs draw from. */
+/** Writes the keys that the runs use. */
 export async function fill({ ports }: Side, count: number, prefixes: readonly string[]): Promise<void> {
   for (const prefix of prefixes) await loadKeys(ports[0]!, count, 3, prefix)
 }

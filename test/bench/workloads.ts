@@ -1,8 +1,8 @@
-/*
- * What the bench measures: one row a workload, for redis-benchmark.
+/**
+ * Workloads [Table]: the workloads for redis-benchmark, one in each row.
  *
- * The idea: `-t` names redis-benchmark's own test where it has one; else `command` is sent as it stands,
- * `__rand_int__` drawn by redis-benchmark. `readsKeys` and `prepare` say what must be there before. Shape: table.
+ * `test` names a built-in test of redis-benchmark (-t). A row without `test` sends its `command`, in which redis-benchmark
+ * replaces `__rand_int__` by a random number. `readsKeys` and `prepare` declare the data that must exist before the run.
  */
 export interface Workload {
   readonly name: string

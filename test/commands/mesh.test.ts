@@ -19,7 +19,7 @@ function standing(slot: number): SlotStatus {
       { id: idOf('b'), name: 'node-b', health: 'suspect' },
       { id: idOf('a'), name: 'node-a', health: 'online' },
     ],
-    actingPrimary: idOf('a'),
+    primaryId: idOf('a'),
     isServedHere: true,
     explanation: 'node-b is suspected',
   }
@@ -69,7 +69,7 @@ test('MESH OWNERS and EXPLAIN return the owners of a key, and which node serves 
     'slot', 12182, 'state', 'elsewhere', 'owners', ['node-b', 'node-a'], 'acting-primary', 'node-a', 'served-here', 'yes',
     'explanation', 'node-b is suspected',
   ])
-  const unserved = stageOf({ explainSlot: (slot) => ({ ...standing(slot), actingPrimary: undefined }) })
+  const unserved = stageOf({ explainSlot: (slot) => ({ ...standing(slot), primaryId: undefined }) })
   assert.equal((plain(unserved.say('MESH EXPLAIN foo')) as unknown[])[7], 'none')
   assert.equal(stage.text('MESH EXPLAIN SPLIT'), 'nothing is split')
   assert.equal(stage.text('MESH EXPLAIN split'), 'nothing is split')

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { digestOfAll } from '../../src/commands/server/data-digest.ts'
 import { dropIdleSegments } from '../../src/store/memory/held-memory.ts'
-import { Prng as Luck, type Prng, seedOfRun } from '../support/prng.ts'
+import { Prng, seedOfRun } from '../support/prng.ts'
 import { NodeStage } from './node-stage.ts'
 
 const SETTINGS = {
@@ -58,7 +58,7 @@ const passersBy = (number: number, value: (size: number) => string[]): string[] 
 
 test('replies do not change, whatever defragmentation moves while commands run', () => {
   const seed = seedOfRun()
-  const random = new Luck(seed)
+  const random = new Prng(seed)
   const moving = new NodeStage({ ...SETTINGS })
   const resting = new NodeStage({ ...SETTINGS, activedefrag: 'no' })
   const both = (...words: string[]): void =>

@@ -58,7 +58,7 @@ const DIFFERENT: readonly (readonly [pattern: RegExp, why: string])[] = [
   [/over several keys when memory is full/, 'what turns out to keep nothing needs no room'],
   [
     /inside a transaction when memory is full/,
-    'who queues does not know whether there is room where EXEC runs',
+    'the coordinator does not know whether the primary that runs EXEC has memory left',
   ],
 ]
 

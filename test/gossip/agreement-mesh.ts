@@ -48,7 +48,7 @@ export class AgreementMesh {
   /** Which member changed which version of which data centre: one each, otherwise `violations` has an entry. */
   readonly actors = new Map<string, string>()
   readonly violations: string[] = []
-  readonly luck: Prng
+  readonly rng: Prng
   nowMs = 0
   lossShare = 0
   /** A process that has ended is followed by a new one, as in the real composition. */
@@ -63,7 +63,7 @@ export class AgreementMesh {
   #isRecording = false
 
   constructor(seed: number, config: Partial<AgreementConfig> = {}) {
-    this.luck = new Prng(seed)
+    this.rng = new Prng(seed)
     this.#config = config
   }
 
@@ -86,10 +86,10 @@ export class AgreementMesh {
       after: (delayMs: number, run: () => void) => {
         this.#timers.push({ atMs: this.nowMs + delayMs, node, run })
       },
-      random: () => this.luck.fraction(),
-      randomBytes: (count: number) => this.luck.bytes(count),
+      random: () => this.rng.fraction(),
+      randomBytes: (count: number) => this.rng.bytes(count),
     }
-    const courier = {
+    const messenger = {
       send: (to: string, message: Message) => this.#send(node, to, message, false),
       sendReliably: (to: string, message: Message) => this.#send(node, to, message, true),
     }
@@ -102,7 +102,7 @@ export class AgreementMesh {
       pickPeer: () => this.#pickPeer(node),
       isOver: () => false,
     }
-    const agreement = new Agreement(record, this.#config, ports, courier, hooks)
+    const agreement = new Agreement(record, this.#config, ports, messenger, hooks)
     const node: MeshNode = {
       record,
       agreement,
@@ -232,7 +232,7 @@ export class AgreementMesh {
     const peers = [...this.nodes.values()].filter(
       (peer) => peer !== node && this.#believesReachable(node, peer.record.id),
     )
-    return peers.length === 0 ? undefined : this.luck.pick(peers).record
+    return peers.length === 0 ? undefined : this.rng.pick(peers).record
   }
 
   #isLinked(a: MeshNode, b: MeshNode): boolean {
@@ -246,8 +246,8 @@ export class AgreementMesh {
     this.messagesSent++
     this.bytesSent += bytes.length
     if (this.#isRecording && message[0] === 23) this.recorded.push({ from: from.record.id, bytes })
-    if (!isStream && this.luck.chance(this.lossShare)) return
-    const atMs = this.nowMs + this.luck.between(1, 80)
+    if (!isStream && this.rng.chance(this.lossShare)) return
+    const atMs = this.nowMs + this.rng.between(1, 80)
     this.#queue.push({ atMs, order: this.#order++, from, to, bytes, isStream })
   }
 

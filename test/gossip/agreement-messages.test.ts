@@ -227,11 +227,11 @@ function pair(): { left: Side; right: Side; said: string[]; streamed: string[] }
         inbox.shift()
       }
     }
-    const courier = {
+    const messenger = {
       send: (_to: string, message: Message) => deliver(message, false),
       sendReliably: (_to: string, message: Message) => deliver(message, true),
     }
-    const exchange = new Exchange(id, history, courier, counters, ({ state, seenBits, digest }) => {
+    const exchange = new Exchange(id, history, messenger, counters, ({ state, seenBits, digest }) => {
       const merged = mergeContent(history.state, state)
       history.advance(merged.state, merged.touched)
       const seen = history.digest === digest ? SeenSet.ofBits(history.state.members, seenBits) : undefined
@@ -321,14 +321,14 @@ test('a state is requested and sent over a stream, because a datagram proves no 
 test('every reply uses the path of its request, so that a peer without datagrams gets streams', () => {
   const { left, right } = agreed()
   const heard: [way: string, kind: number][] = []
-  const courier = {
+  const messenger = {
     send: (_to: string, [kind]: Message) => void heard.push(['datagram', kind]),
     sendReliably: (_to: string, [kind]: Message) => void heard.push(['stream', kind]),
   }
   const before = left.history.digest
   grow(left.history, 'b1', 'a1')
   left.history.seen = left.history.seen.with('a1')
-  const exchange = new Exchange('l1', left.history, courier, newCounters(), () => {})
+  const exchange = new Exchange('l1', left.history, messenger, newCounters(), () => {})
   for (const isStream of [true, false]) {
     const sender = { id: 'r1', address: 'r1', isStream }
     exchange.onMessage(sender, [STATUS, before, right.history.seen.digest, false])
@@ -362,8 +362,8 @@ test('peers that lack the same changes share one envelope', () => {
   const before = left.history.digest
   grow(left.history, 'b1', 'a0')
   const sent: Message[] = []
-  const courier = { send: (_to: string, one: Message) => void sent.push(one), sendReliably: () => {} }
-  const exchange = new Exchange('l1', left.history, courier, newCounters(), () => {})
+  const messenger = { send: (_to: string, one: Message) => void sent.push(one), sendReliably: () => {} }
+  const exchange = new Exchange('l1', left.history, messenger, newCounters(), () => {})
   for (const id of ['x1', 'x2']) {
     exchange.onMessage({ id, address: addressOf(id), isStream: false }, [STATUS, before, 0, false])
   }
@@ -382,7 +382,7 @@ test('an envelope that builds on an unknown version is refused', () => {
 
 // Strangers
 
-function hostileMessages(luck: Prng): Message {
+function hostileMessages(rng: Prng): Message {
   const kinds = [STATUS, CLOCK, MERGE, ENVELOPE, SEEN, 0, 19, 25, -1, Number.NaN]
   const atoms = [
     0,
@@ -401,15 +401,15 @@ function hostileMessages(luck: Prng): Message {
     1n,
   ]
   const value = (depth: number): unknown => {
-    if (depth > 3 || luck.chance(0.6)) return luck.pick(atoms)
-    return Array.from({ length: luck.below(5) }, () => value(depth + 1))
+    if (depth > 3 || rng.chance(0.6)) return rng.pick(atoms)
+    return Array.from({ length: rng.below(5) }, () => value(depth + 1))
   }
-  return [luck.pick(kinds), ...Array.from({ length: luck.below(9) }, () => value(0))]
+  return [rng.pick(kinds), ...Array.from({ length: rng.below(9) }, () => value(0))]
 }
 
 test('a hundred thousand malformed messages throw nothing, change nothing and are counted', () => {
   const seed = seedOfRun()
-  const luck = new Prng(seed)
+  const rng = new Prng(seed)
   const { left } = agreed()
   const before = left.history.state
   const silent = { send: () => {}, sendReliably: () => {} }
@@ -418,25 +418,25 @@ test('a hundred thousand malformed messages throw nothing, change nothing and ar
     assert.fail(`adopted, SEED=${seed}`),
   )
   const sender = { id: 'x1', address: 'x:1', isStream: false }
-  for (let at = 0; at < 100_000; at++) exchange.onMessage(sender, hostileMessages(luck))
+  for (let at = 0; at < 100_000; at++) exchange.onMessage(sender, hostileMessages(rng))
   assert.equal(left.history.state, before, `SEED=${seed}`)
   assert.ok(counters.messagesRefused > 90_000, `SEED=${seed}: ${counters.messagesRefused}`)
 })
 
 test('corrupted envelopes throw nothing, and an accepted one is always a valid state', () => {
   const seed = seedOfRun()
-  const luck = new Prng(seed)
+  const rng = new Prng(seed)
   const good = envelopeOf(fullState())
   const atoms = [0, -1, 2 ** 53, 'a1', 'z9', true, null, [], new Uint8Array(1)]
   for (let at = 0; at < 20_000; at++) {
     const copy = structuredClone(good) as unknown as unknown[]
     let place: unknown[] = copy
-    let index = 3 + luck.below(4)
-    while (Array.isArray(place[index]) && (place[index] as unknown[]).length > 0 && luck.chance(0.85)) {
+    let index = 3 + rng.below(4)
+    while (Array.isArray(place[index]) && (place[index] as unknown[]).length > 0 && rng.chance(0.85)) {
       place = place[index] as unknown[]
-      index = luck.below(place.length)
+      index = rng.below(place.length)
     }
-    place[index] = luck.pick(atoms)
+    place[index] = rng.pick(atoms)
     if (!Array.isArray(copy[3]) || !Array.isArray(copy[4])) continue
     if (!Array.isArray(copy[5]) || !Array.isArray(copy[6])) continue
     const read = decodeEnvelope(copy as unknown as EnvelopeMessage)

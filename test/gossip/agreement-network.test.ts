@@ -241,25 +241,25 @@ test('sixty members agree within half a minute, and a stable mesh sends little',
 })
 
 /** One round of faults: partition, crash, restart, downing, loss, and their consequences. */
-function trouble(mesh: AgreementMesh, luck: Prng, ids: readonly string[], centres: readonly string[]): void {
+function trouble(mesh: AgreementMesh, rng: Prng, ids: readonly string[], centres: readonly string[]): void {
   const isRunning = (id: string) => mesh.nodes.get(id)!.isRunning
-  mesh.lossShare = luck.pick([0, 0.1, 0.4])
-  const kind = luck.below(5)
+  mesh.lossShare = rng.pick([0, 0.1, 0.4])
+  const kind = rng.below(5)
   if (kind === 0) mesh.partition()
   else if (kind === 1) {
     const sides: string[][] = [[], [], []]
-    for (const id of ids) luck.pick(sides).push(id)
+    for (const id of ids) rng.pick(sides).push(id)
     mesh.partition(...sides)
   } else if (kind === 2) {
     const victims = ids.filter(isRunning)
-    if (victims.length > 2) mesh.crash(luck.pick(victims))
-  } else if (kind === 3) mesh.start(luck.pick(ids), [luck.pick(centres)])
+    if (victims.length > 2) mesh.crash(rng.pick(victims))
+  } else if (kind === 3) mesh.start(rng.pick(ids), [rng.pick(centres)])
   else {
-    const judge = mesh.agreementOf(luck.pick(ids.filter(isRunning)))
+    const judge = mesh.agreementOf(rng.pick(ids.filter(isRunning)))
     const silent = judge.snapshot().members.filter((member) => member.reachability !== 'reachable')
     if (silent.length * 2 < judge.state.members.size) judge.down(silent.map((member) => member.id))
   }
-  mesh.run(luck.between(1, 15) * 1000)
+  mesh.run(rng.between(1, 15) * 1000)
 }
 
 /** The state of each node, one line per node. */
@@ -281,16 +281,16 @@ test('after any fault the mesh agrees again, and no version ever has two active 
   const seedOfAll = seedOfRun()
   for (let run = 0; run < 25; run++) {
     const seed = seedOf(seedOfAll, run)
-    const luck = new Prng(seed)
-    const ids = idsOf(luck.between(3, 8))
-    const centres = luck.pick([['dc-east'], ['dc-east'], ['dc-east', 'dc-west']])
-    const mesh = meshOf(seed, ids, () => [luck.pick(centres)])
+    const rng = new Prng(seed)
+    const ids = idsOf(rng.between(3, 8))
+    const centres = rng.pick([['dc-east'], ['dc-east'], ['dc-east', 'dc-west']])
+    const mesh = meshOf(seed, ids, () => [rng.pick(centres)])
     mesh.isReborn = true
     mesh.run(20_000)
-    for (let round = 0; round < 12; round++) trouble(mesh, luck, ids, centres)
+    for (let round = 0; round < 12; round++) trouble(mesh, rng, ids, centres)
     mesh.partition()
     mesh.lossShare = 0
-    for (const id of ids) if (!mesh.nodes.get(id)!.isRunning) mesh.start(id, [luck.pick(centres)])
+    for (const id of ids) if (!mesh.nodes.get(id)!.isRunning) mesh.start(id, [rng.pick(centres)])
     const hasState = mesh.running().some((node) => node.agreement.state.members.size > 0)
     if (!hasState) mesh.agreementOf(ids[0]!).form()
     const isAgreed = mesh.runUntil(() => mesh.isAgreedOn(ids), 300_000)

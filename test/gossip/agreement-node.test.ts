@@ -45,8 +45,8 @@ class Stage {
       pickPeer: () => this.peers.map((peer) => ({ id: peer, address: addressOf(peer) }))[0],
       isOver: () => false,
     }
-    const courier = { send, sendReliably: send }
-    this.agreement = new Agreement(recordOf(id, birth, { roles }), config, ports, courier, hooks)
+    const messenger = { send, sendReliably: send }
+    this.agreement = new Agreement(recordOf(id, birth, { roles }), config, ports, messenger, hooks)
   }
 
   tick(count = 1): void {

@@ -423,9 +423,9 @@ function shareOf(
   settings: object,
   isWanted: (id: string) => boolean,
 ) {
-  const luck = new Prng(11)
-  const ports = { random: () => luck.fraction(), randomBytes: (count: number) => luck.bytes(count) }
-  const draw = () => recordOf(luck.pick(peers))
+  const rng = new Prng(11)
+  const ports = { random: () => rng.fraction(), randomBytes: (count: number) => rng.bytes(count) }
+  const draw = () => recordOf(rng.pick(peers))
   const own = {
     selfId: 'a1',
     dc: DEFAULT_DC,

@@ -2,23 +2,23 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { BeatRounds } from '../../gossip/heartbeats/beat-rounds.ts'
-import { HeartbeatLadder } from '../../gossip/heartbeats/heartbeat-monitor.ts'
+import { HeartbeatMonitor } from '../../gossip/heartbeats/heartbeat-monitor.ts'
 import {
   beatsInRound,
-  LADDER_DEFAULTS,
-  RUNGS,
-  rungOf,
+  MONITOR_DEFAULTS,
+  STAGES,
+  stageOf,
   stepDown,
 } from '../../gossip/heartbeats/heartbeat-stages.ts'
-import { SimulatedLuck } from '../support/simulated-random.ts'
+import { SimulatedRandom } from '../support/simulated-random.ts'
 import { SimulatedWorld } from '../support/simulated-world.ts'
 
 const roundsOf = (count: number, seed: number) => {
-  const luck = new SimulatedLuck(seed)
-  const rounds = new BeatRounds<{ name: number; at: number }>(() => luck.random())
+  const rng = new SimulatedRandom(seed)
+  const rounds = new BeatRounds<{ name: number; at: number }>(() => rng.random())
   const peers = Array.from({ length: count }, (_, name) => ({ name, at: 0 }))
   for (const peer of peers) rounds.add(peer)
-  return { rounds, peers, luck }
+  return { rounds, peers, rng }
 }
 
 test('in one round each peer gets exactly one heartbeat, in an order that differs between rounds', () => {
@@ -34,14 +34,14 @@ test('in one round each peer gets exactly one heartbeat, in an order that differ
 
 test('peers can be added and removed during a round without a second or a missing heartbeat', () => {
   for (let seed = 0; seed < 200; seed++) {
-    const { rounds, peers, luck } = roundsOf(12, seed)
+    const { rounds, peers, rng } = roundsOf(12, seed)
     const served = new Map(rounds.next(5).map((peer) => [peer, 1]))
     const present = new Set(peers)
     for (let change = 0; change < 6; change++) {
-      const gone = [...present][luck.below(present.size)]!
+      const gone = [...present][rng.below(present.size)]!
       rounds.remove(gone)
       present.delete(gone)
-      if (luck.chance(0.5)) {
+      if (rng.chance(0.5)) {
         const newcomer = { name: 100 + change, at: 0 }
         rounds.add(newcomer)
         present.add(newcomer)
@@ -63,24 +63,24 @@ test('a round without peers is empty, and an unknown peer cannot be removed', ()
 
 test('each level is reached at its timeout, and silence only lowers the level', () => {
   assert.deepEqual(
-    [0, 2999, 3000, 4999, 5000, 9999, 10_000, 1e9].map((ageMs) => rungOf(ageMs, LADDER_DEFAULTS)),
+    [0, 2999, 3000, 4999, 5000, 9999, 10_000, 1e9].map((ageMs) => stageOf(ageMs, MONITOR_DEFAULTS)),
     ['alive', 'alive', 'suspect', 'suspect', 'dead', 'dead', 'evicted', 'evicted'],
   )
-  for (const [high, from] of RUNGS.entries())
-    for (const [low, to] of RUNGS.entries())
-      assert.equal(stepDown(from, to), low > high ? RUNGS[high + 1] : undefined)
+  for (const [high, from] of STAGES.entries())
+    for (const [low, to] of STAGES.entries())
+      assert.equal(stepDown(from, to), low > high ? STAGES[high + 1] : undefined)
   assert.deepEqual([beatsInRound(0, 3), beatsInRound(7, 3), beatsInRound(7, 0)], [1, 3, 1])
 })
 
-test('thirty ladders that send to three peers each stay alive, and still detect a crashed one', () => {
+test('thirty monitors that send to three peers each stay alive, and still detect a crashed one', () => {
   const world = new SimulatedWorld({ seed: 3 })
   const addresses = Array.from({ length: 30 }, (_, at) => `10.0.0.${at}:1`)
   const events: string[] = []
-  const ladders = addresses.map((address, index) => {
+  const monitors = addresses.map((address, index) => {
     const ports = world.portsFor(address)
-    const ladder = new HeartbeatLadder(
+    const monitor = new HeartbeatMonitor(
       { clusterName: 'c', nodeId: `n${index}` },
-      { ...LADDER_DEFAULTS, sampleCount: 3 },
+      { ...MONITOR_DEFAULTS, sampleCount: 3 },
       {
         ...ports,
         beat(_channel, to) {
@@ -90,20 +90,20 @@ test('thirty ladders that send to three peers each stay alive, and still detect 
       },
     )
     world.attach(address, {
-      onDatagram: (from, bytes) => ladder.onHeartbeat('c', Buffer.from(bytes).toString('latin1'), from),
+      onDatagram: (from, bytes) => monitor.onHeartbeat('c', Buffer.from(bytes).toString('latin1'), from),
       onStream() {},
       onStreamFailed() {},
     })
-    for (const [other, endpoint] of addresses.entries()) ladder.registerPeer(`n${other}`, endpoint)
-    ladder.addCallback((event) => events.push(`${event.type} ${event.id}`))
-    ladder.start()
-    return ladder
+    for (const [other, endpoint] of addresses.entries()) monitor.registerPeer(`n${other}`, endpoint)
+    monitor.addCallback((event) => events.push(`${event.type} ${event.id}`))
+    monitor.start()
+    return monitor
   })
   world.runFor(300_000)
   assert.equal(events.length, 0)
   world.crash(addresses[0]!)
   // Ten heartbeats are one round; a peer is evicted after ten rounds.
-  const isFound = () => ladders.slice(1).every((ladder) => ladder.peer('n0') === undefined)
+  const isFound = () => monitors.slice(1).every((monitor) => monitor.peer('n0') === undefined)
   assert.ok(world.runUntil(isFound, 10 * 10_000 + 20_000, 1000))
   assert.equal(events.filter((event) => !event.endsWith(' n0')).length, 0)
 })

@@ -203,7 +203,7 @@ table('down-all and none know no sides', { strategy: 'down-all' }, [['a b c | d'
 table('none never decides', { strategy: 'none' }, [['a | b c d', 'stay']])
 
 table(
-  'beyond Pekko: a tie in doubt looks at joining members over there, who may have won it by now',
+  'beyond Pekko: a possible tie counts the joining members of the other side, which may be up by now',
   majority,
   [
     ['b c | d a/joining', 'down-all c d a b'],

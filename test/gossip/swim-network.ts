@@ -2,13 +2,13 @@
  * SWIM network: many SWIM members in virtual time, with latency, loss, cuts, blocked UDP, and frozen and crashed
  * processes.
  *
- * One seed gives one run. Datagrams carry broadcasts in their free space, as those of the real courier; every
+ * One seed gives one run. Datagrams carry broadcasts in their free space, as those of the real messenger; every
  * received message is checked against its row. Streams arrive completely or fail at the sender.
  */
 import type { MemberRecord } from '../../gossip/member.ts'
 import type { Message } from '../../gossip/messages.ts'
 import { LAN_CONFIG, type SwimConfig } from '../../gossip/swim/config.ts'
-import { bytesOf, type PackingCourier } from '../../gossip/swim/messages.ts'
+import { bytesOf, type PackingMessenger } from '../../gossip/swim/messages.ts'
 import { Swim } from '../../gossip/swim/swim.ts'
 import { Prng } from '../support/prng.ts'
 import { eventsInto, isWellFormed, recordOf } from './swim-stage.ts'
@@ -41,7 +41,7 @@ export class Node {
       record,
       config,
       network.portsOf(this),
-      network.courierOf(this),
+      network.messengerOf(this),
       eventsInto(this.events),
     )
   }
@@ -135,7 +135,7 @@ export class Network {
     }
   }
 
-  courierOf(node: Node): PackingCourier {
+  messengerOf(node: Node): PackingMessenger {
     return {
       send: (to, message) => {
         const left = DATAGRAM_BYTES - HEADER_BYTES - LIST_BYTES - bytesOf(message)

@@ -179,7 +179,7 @@ test('the own leave is sent as often as any broadcast; until it is stopped the m
   const goodbyes = stage.sent(DEAD)
   assert.equal(goodbyes.length, 4)
   assert.ok(goodbyes.every(({ message }) => message[4] === 'n0'))
-  assert.equal(stage.swim.self.incarnation, 0, 'who leaves does not refute')
+  assert.equal(stage.swim.self.incarnation, 0, 'a leaving member does not refute')
   stage.hear('n1', [PING, 7, 'n0', 1000])
   assert.equal(stage.sent(ACK).length, 1)
 })

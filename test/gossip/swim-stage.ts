@@ -1,5 +1,5 @@
 /*
- * SWIM stage: one SWIM member with a virtual clock, seeded random numbers, a courier that records sent messages, and
+ * SWIM stage: one SWIM member with a virtual clock, seeded random numbers, a messenger that records sent messages, and
  * a list of events.
  *
  * A test delivers messages and lets time pass, then reads the sent messages and the events.
@@ -8,7 +8,7 @@ import type { MemberRecord } from '../../gossip/member.ts'
 import type { Message, Sender } from '../../gossip/messages.ts'
 import { LAN_CONFIG, type SwimConfig } from '../../gossip/swim/config.ts'
 import type { SwimEvents } from '../../gossip/swim/events.ts'
-import { ALIVE, type PackingCourier, SWIM_ROWS } from '../../gossip/swim/messages.ts'
+import { ALIVE, type PackingMessenger, SWIM_ROWS } from '../../gossip/swim/messages.ts'
 import { Swim } from '../../gossip/swim/swim.ts'
 import { Prng } from '../support/prng.ts'
 
@@ -24,7 +24,7 @@ export function recordOf(id: string, changes: Partial<MemberRecord> = {}): Membe
   }
 }
 
-/** The checks that the real courier makes before it delivers a message. */
+/** The checks that the real messenger makes before it delivers a message. */
 export function isWellFormed(message: Message): boolean {
   const row = SWIM_ROWS.find(({ kind }) => kind === message[0])
   if (row === undefined || message.length !== row.fields.length + 1) return false
@@ -74,7 +74,7 @@ export class Stage {
       }
       this.letters.push({ atMs: this.nowMs, to, way, messages })
     }
-    const courier: PackingCourier = {
+    const messenger: PackingMessenger = {
       send: (to, message) => write('datagram', to, [message]),
       sendReliably: (to, message) => write('stream', to, [message]),
       sendPacked: (to, messages) => write('packed', to, messages),
@@ -88,7 +88,7 @@ export class Stage {
       random: () => this.#prng.fraction(),
       randomBytes: (count: number) => this.#prng.bytes(count),
     }
-    this.swim = new Swim(self, { ...LAN_CONFIG, ...changes }, ports, courier, eventsInto(this.events))
+    this.swim = new Swim(self, { ...LAN_CONFIG, ...changes }, ports, messenger, eventsInto(this.events))
   }
 
   /** Started, with the known members n1 to n<count>, and without the messages and events so far. */

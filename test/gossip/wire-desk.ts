@@ -1,5 +1,5 @@
 /*
- * Wire desk: a courier whose ports are lists, whose clock is a field, and whose random numbers come from a seed.
+ * Wire desk: a messenger whose ports are lists, whose clock is a field, and whose random numbers come from a seed.
  *
  * Sent packets are kept, so that a test can examine and change them, and deliver them to another desk.
  */
@@ -17,8 +17,12 @@ import {
 import type { GossipPorts } from '../../gossip/ports.ts'
 import { Codec } from '../../gossip/wire/codec.ts'
 import { Keyring } from '../../gossip/wire/keyring.ts'
-import { WireCourier } from '../../gossip/wire/messenger.ts'
-import { COURIER_LIMITS, type CourierCounters, type CourierLimits } from '../../gossip/wire/wire-ports.ts'
+import { WireMessenger } from '../../gossip/wire/messenger.ts'
+import {
+  MESSENGER_LIMITS,
+  type MessengerCounters,
+  type MessengerLimits,
+} from '../../gossip/wire/wire-ports.ts'
 
 export const ASK = 1
 export const SAY = 2
@@ -39,7 +43,7 @@ export function keyOf(byte: number, length = 32): Uint8Array {
 }
 
 /** A small fast generator: xorshift32. */
-export function luckOf(seed: number): () => number {
+export function rngOf(seed: number): () => number {
   let state = seed | 0 || 1
   return () => {
     state ^= state << 13
@@ -59,11 +63,11 @@ export class Desk implements GossipPorts {
   readonly id: string
   readonly address: string
   readonly keyring: Keyring
-  readonly courier: WireCourier
+  readonly messenger: WireMessenger
   readonly packets: Packet[] = []
   readonly heard: { sender: Sender; message: Message }[] = []
   readonly wornKeys: string[] = []
-  readonly #luck: () => number
+  readonly #rng: () => number
   broadcasts: Message[] = []
   knownAddresses: Set<string> | undefined
   /** By address: the members that alone can open packets sealed for them. */
@@ -78,8 +82,8 @@ export class Desk implements GossipPorts {
     this.wallNowMs = options.wallMs ?? 1_700_000_000_000
     this.keyring = new Keyring({ onKeyWorn: (keyId) => this.wornKeys.push(keyId) }, options.packetsPerKeyMax)
     for (const key of options.keys ?? []) this.keyring.install(key)
-    this.#luck = luckOf(id.length * 7919 + id.charCodeAt(0))
-    this.courier = new WireCourier(
+    this.#rng = rngOf(id.length * 7919 + id.charCodeAt(0))
+    this.messenger = new WireMessenger(
       { selfId: id, label: options.label ?? 'mesh' },
       codec,
       this,
@@ -93,7 +97,7 @@ export class Desk implements GossipPorts {
         isKnownAddress: (address) => this.knownAddresses?.has(address) ?? true,
         receiverAt: (address) => this.receivers.get(address),
       },
-      { ...COURIER_LIMITS, ...options.limits },
+      { ...MESSENGER_LIMITS, ...options.limits },
     )
   }
 
@@ -117,15 +121,15 @@ export class Desk implements GossipPorts {
   }
 
   after(): void {
-    throw new Error('the courier needs no timers')
+    throw new Error('the messenger needs no timers')
   }
 
   random(): number {
-    return this.#luck() / 2 ** 32
+    return this.#rng() / 2 ** 32
   }
 
   randomBytes(count: number): Uint8Array {
-    return Uint8Array.from({ length: count }, () => this.#luck() & 0xff)
+    return Uint8Array.from({ length: count }, () => this.#rng() & 0xff)
   }
 
   sendDatagram(to: string, bytes: Uint8Array): void {
@@ -143,15 +147,15 @@ export class Desk implements GossipPorts {
 
   /** The result of one send: exactly one packet. */
   packetOf(message: Message): Packet {
-    this.courier.send('elsewhere.example:1', message)
+    this.messenger.send('elsewhere.example:1', message)
     const packets = this.sent()
     if (packets.length !== 1) throw new Error(`${packets.length} packets instead of one`)
     return packets[0]!
   }
 
   take(from: string, { bytes, isStream }: Packet): void {
-    if (isStream) this.courier.onStream(from, bytes)
-    else this.courier.onDatagram(from, bytes)
+    if (isStream) this.messenger.onStream(from, bytes)
+    else this.messenger.onDatagram(from, bytes)
   }
 
   /** The messages received since the last call. */
@@ -163,16 +167,16 @@ export class Desk implements GossipPorts {
 export interface DeskOptions {
   readonly label?: string
   readonly keys?: readonly Uint8Array[]
-  readonly limits?: Partial<CourierLimits>
+  readonly limits?: Partial<MessengerLimits>
   readonly wallMs?: number
   readonly packetsPerKeyMax?: number
 }
 
-export function droppedCount(counters: CourierCounters): number {
+export function droppedCount(counters: MessengerCounters): number {
   return Object.values(counters.dropped).reduce((sum, count) => sum + count, 0)
 }
 
 /** Only the reasons with a count. */
 export function dropsOf(desk: Desk): Record<string, number> {
-  return Object.fromEntries(Object.entries(desk.courier.counters.dropped).filter(([, count]) => count > 0))
+  return Object.fromEntries(Object.entries(desk.messenger.counters.dropped).filter(([, count]) => count > 0))
 }

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { Message } from '../../gossip/messages.ts'
 import { RATE_LIMITS } from '../../gossip/wire/rate-limit.ts'
-import { COURIER_LIMITS } from '../../gossip/wire/wire-ports.ts'
-import { ASK, Desk, droppedCount, dropsOf, keyOf, LIST, luckOf, NOTE, SAY } from './wire-desk.ts'
+import { MESSENGER_LIMITS } from '../../gossip/wire/wire-ports.ts'
+import { ASK, Desk, droppedCount, dropsOf, keyOf, LIST, NOTE, rngOf, SAY } from './wire-desk.ts'
 
 /** No packet may be refused because of limits before it was examined. */
 const UNRATED = {
-  ...COURIER_LIMITS,
+  ...MESSENGER_LIMITS,
   rates: {
     ...RATE_LIMITS,
     perSourcePerSecond: 1e9,
@@ -19,68 +19,68 @@ const UNRATED = {
 
 const seed = Number(process.env.SEED ?? Date.now() % 2 ** 31)
 
-type Luck = () => number
+type Rng = () => number
 
 /** Every way to corrupt a packet, each on a copy. */
-const SPOILERS: readonly ((good: Uint8Array, luck: Luck) => Uint8Array)[] = [
-  (_good, luck) => junk(luck() % 200, luck),
-  (_good, luck) => junk(luck() % 1600, luck),
-  (good, luck) => junkBehind(good, 2, luck),
-  (good, luck) => junkBehind(good, 12, luck),
-  (good, luck) => junkBehind(good, 14, luck),
-  (good, luck) => good.slice(0, luck() % good.length),
-  (good, luck) => Uint8Array.from([...good, ...junk((luck() % 8) + 1, luck)]),
-  (good, luck) => flipped(good, 1, luck),
-  (good, luck) => flipped(good, (luck() % 16) + 1, luck),
-  (good, luck) => spliced(good, luck),
+const SPOILERS: readonly ((good: Uint8Array, rng: Rng) => Uint8Array)[] = [
+  (_good, rng) => junk(rng() % 200, rng),
+  (_good, rng) => junk(rng() % 1600, rng),
+  (good, rng) => junkBehind(good, 2, rng),
+  (good, rng) => junkBehind(good, 12, rng),
+  (good, rng) => junkBehind(good, 14, rng),
+  (good, rng) => good.slice(0, rng() % good.length),
+  (good, rng) => Uint8Array.from([...good, ...junk((rng() % 8) + 1, rng)]),
+  (good, rng) => flipped(good, 1, rng),
+  (good, rng) => flipped(good, (rng() % 16) + 1, rng),
+  (good, rng) => spliced(good, rng),
 ]
 
-function junk(length: number, luck: Luck): Uint8Array {
+function junk(length: number, rng: Rng): Uint8Array {
   const bytes = new Uint8Array(length)
-  for (let at = 0; at < length; at++) bytes[at] = luck() >>> 11
+  for (let at = 0; at < length; at++) bytes[at] = rng() >>> 11
   return bytes
 }
 
-function junkBehind(good: Uint8Array, keptBytes: number, luck: Luck): Uint8Array {
-  const bytes = junk(keptBytes + (luck() % 80), luck)
+function junkBehind(good: Uint8Array, keptBytes: number, rng: Rng): Uint8Array {
+  const bytes = junk(keptBytes + (rng() % 80), rng)
   bytes.set(good.subarray(0, Math.min(keptBytes, bytes.length)))
   return bytes
 }
 
-function flipped(good: Uint8Array, count: number, luck: Luck): Uint8Array {
+function flipped(good: Uint8Array, count: number, rng: Rng): Uint8Array {
   const bytes = good.slice()
-  for (let flip = 0; flip < count; flip++) bytes[luck() % bytes.length]! ^= 1 << (luck() & 7)
-  return isSame(bytes, good) ? junk(40, luck) : bytes
+  for (let flip = 0; flip < count; flip++) bytes[rng() % bytes.length]! ^= 1 << (rng() & 7)
+  return isSame(bytes, good) ? junk(40, rng) : bytes
 }
 
 /** Copies some of its bytes to another position. */
-function spliced(good: Uint8Array, luck: Luck): Uint8Array {
+function spliced(good: Uint8Array, rng: Rng): Uint8Array {
   const bytes = good.slice()
-  const from = luck() % bytes.length
-  bytes.copyWithin(luck() % bytes.length, from, from + (luck() % 20))
-  return isSame(bytes, good) ? junk(40, luck) : bytes
+  const from = rng() % bytes.length
+  bytes.copyWithin(rng() % bytes.length, from, from + (rng() % 20))
+  return isSame(bytes, good) ? junk(40, rng) : bytes
 }
 
 function isSame(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && a.every((byte, at) => byte === b[at])
 }
 
-function anyMessage(luck: Luck): Message {
-  switch (luck() % 4) {
+function anyMessage(rng: Rng): Message {
+  switch (rng() % 4) {
     case 0:
-      return [ASK, luck() >>> 0, 'b']
+      return [ASK, rng() >>> 0, 'b']
     case 1:
-      return [SAY, junk(luck() % 60, luck)]
+      return [SAY, junk(rng() % 60, rng)]
     case 2:
-      return [NOTE, 'name', luck() * 1024]
+      return [NOTE, 'name', rng() * 1024]
     default:
-      return [LIST, [luck() >>> 0, luck() & 0xff, 0]]
+      return [LIST, [rng() >>> 0, rng() & 0xff, 0]]
   }
 }
 
 test('of a million junk, cut, altered, repeated and wrongly keyed packets none is heard, and every one is counted', (t) => {
   t.diagnostic(`SEED=${seed}`)
-  const luck = luckOf(seed)
+  const rng = rngOf(seed)
   const receiver = new Desk('b', { keys: [keyOf(1), keyOf(2)], limits: UNRATED })
   const honest = new Desk('a', { keys: [keyOf(1)] })
   const foreign = ['a', 'x', 'y'].map((id, at) => new Desk(id, { keys: [keyOf(50 + at)] }))
@@ -89,27 +89,27 @@ test('of a million junk, cut, altered, repeated and wrongly keyed packets none i
   let [fedCount, honestCount] = [0, 0]
   const feed = (bytes: Uint8Array) => {
     fedCount++
-    receiver.courier.onDatagram('10.0.0.1:7946', bytes)
+    receiver.messenger.onDatagram('10.0.0.1:7946', bytes)
   }
 
   while (fedCount < 1_000_000) {
     receiver.nowMs += 1
-    const message = anyMessage(luck)
+    const message = anyMessage(rng)
     const good = honest.packetOf(message).bytes
-    for (let count = 0; count < 60; count++) feed(SPOILERS[luck() % SPOILERS.length]!(good, luck))
-    feed(foreign[luck() % foreign.length]!.packetOf(message).bytes)
+    for (let count = 0; count < 60; count++) feed(SPOILERS[rng() % SPOILERS.length]!(good, rng))
+    feed(foreign[rng() % foreign.length]!.packetOf(message).bytes)
     feed(plain.packetOf(message).bytes)
-    if (replays.length > 0) for (let count = 0; count < 4; count++) feed(replays[luck() % replays.length]!)
+    if (replays.length > 0) for (let count = 0; count < 4; count++) feed(replays[rng() % replays.length]!)
     assert.equal(receiver.heard.length, 0, `SEED=${seed}: something was heard that nobody said`)
 
     feed(good)
     assert.deepEqual(receiver.messages(), [message])
     honestCount++
     if (replays.length < 3000) replays.push(good)
-    else replays[luck() % replays.length] = good
+    else replays[rng() % replays.length] = good
   }
 
-  const { counters } = receiver.courier
+  const { counters } = receiver.messenger
   assert.equal(counters.datagramsReceived, fedCount)
   assert.equal(counters.packetsOpened, honestCount)
   assert.equal(droppedCount(counters) + counters.packetsOpened, fedCount)
@@ -121,27 +121,27 @@ test('of a million junk, cut, altered, repeated and wrongly keyed packets none i
 
 test('spoiled plain packets and frames never throw, and what is heard of them was declared', (t) => {
   t.diagnostic(`SEED=${seed}`)
-  const luck = luckOf(seed ^ 0x5bd1e995)
+  const rng = rngOf(seed ^ 0x5bd1e995)
   const receiver = new Desk('b', { limits: UNRATED })
   const honest = new Desk('a')
   let fedCount = 0
   while (fedCount < 300_000) {
-    honest.courier.sendPacked('b:1', [anyMessage(luck), anyMessage(luck)])
+    honest.messenger.sendPacked('b:1', [anyMessage(rng), anyMessage(rng)])
     const { bytes } = honest.sent()[0]!
     for (let count = 0; count < 50; count++) {
-      const spoiled = SPOILERS[luck() % SPOILERS.length]!(bytes, luck)
+      const spoiled = SPOILERS[rng() % SPOILERS.length]!(bytes, rng)
       fedCount++
       if (count % 5 > 0) {
-        receiver.courier.onDatagram('10.0.0.1:1', spoiled)
+        receiver.messenger.onDatagram('10.0.0.1:1', spoiled)
       } else {
         if (spoiled.length > 2) spoiled[2] = 2
-        receiver.courier.onStream('10.0.0.1:1', spoiled)
+        receiver.messenger.onStream('10.0.0.1:1', spoiled)
       }
     }
     for (const message of receiver.messages())
       assert.ok(message.length === (message[0] >= SAY && message[0] !== NOTE ? 2 : 3))
   }
-  const { counters } = receiver.courier
+  const { counters } = receiver.messenger
   assert.equal(counters.datagramsReceived + counters.streamsReceived, fedCount)
   assert.equal(droppedCount(counters) + counters.packetsOpened, fedCount)
   assert.ok(counters.dropped.decode > 10_000)

@@ -57,7 +57,7 @@ test('the bytes belong to the sender again after the call, also those of a Buffe
   )
 })
 
-test('who shares the registry can be discovered, and an address belongs to one', () => {
+test('nodes that share the registry discover each other, and an address belongs to one node', () => {
   const scratch = new ScratchStore()
   const { transport } = scratch.transport('a:1')
   scratch.transport('b:1')

@@ -112,7 +112,7 @@ test('nothing of a sealed message can be read on the wire', () => {
   assert.equal(new TextDecoder('latin1').decode(bytes).includes('very-secret'), false)
 })
 
-test('keys are rotated among three couriers without losing a packet between any two', () => {
+test('keys are rotated among three messengers without losing a packet between any two', () => {
   const desks = ['a', 'b', 'c'].map((id) => new Desk(id, { keys: [keyOf(1)] }))
   let exchanged = 0
   const exchange = () => {
@@ -163,7 +163,7 @@ test('encryption is switched on in a running mesh by two changes, each taken nod
   exchange()
   for (const verification of changes) {
     for (const desk of desks) {
-      desk.courier.verify(verification)
+      desk.messenger.verify(verification)
       desk.keyring.install(keyOf(7))
       exchange()
     }
@@ -171,7 +171,7 @@ test('encryption is switched on in a running mesh by two changes, each taken nod
   for (const desk of desks) assert.deepEqual(dropsOf(desk), {})
   desks[0]!.take('x:1', new Desk('x').packetOf([NOTE, 'x', 0]))
   assert.deepEqual(dropsOf(desks[0]!), { plain: 1 })
-  assert.deepEqual(desks[0]!.courier.verification, changes[2])
+  assert.deepEqual(desks[0]!.messenger.verification, changes[2])
 })
 
 test('a packet of another key, mesh, sender or path does not open', () => {
@@ -208,11 +208,11 @@ test('no single flipped bit of a sealed packet gets through', () => {
     const altered = bytes.slice()
     altered[bit >> 3]! ^= 1 << (bit & 7)
     receiver.nowMs += 10
-    receiver.courier.onDatagram('a:1', altered)
+    receiver.messenger.onDatagram('a:1', altered)
   }
   assert.equal(receiver.heard.length, 0)
-  assert.equal(receiver.courier.counters.dropped.rate, 0)
-  receiver.courier.onDatagram('a:1', bytes)
+  assert.equal(receiver.messenger.counters.dropped.rate, 0)
+  receiver.messenger.onDatagram('a:1', bytes)
   assert.equal(receiver.heard.length, 1)
 })
 
@@ -229,7 +229,7 @@ test('a packet is heard once however often it is sent', () => {
 test('a stream frame is heard once and does not share its window with datagrams', () => {
   const receiver = new Desk('b', { keys: [keyOf(1)] })
   const sender = new Desk('a', { keys: [keyOf(1)] })
-  sender.courier.sendReliably('b:1', [NOTE, 'slow', 0])
+  sender.messenger.sendReliably('b:1', [NOTE, 'slow', 0])
   const [frame] = sender.sent()
   for (let count = 0; count < 3 * WINDOW_COUNT; count++) {
     receiver.nowMs += 10
@@ -256,7 +256,7 @@ test('a packet of a stranger whose clock is more than 30 s off is stale, whichev
   assert.equal(receiver.heard.length, 1)
 })
 
-test('who has been heard goes on being heard when its clock jumps by a minute, and nothing of it can be played back', () => {
+test('packets of a known peer are accepted after its clock jumps by a minute, and none can be replayed', () => {
   for (const jumpMs of [60_000, -60_000]) {
     const receiver = new Desk('b', { keys: [keyOf(1)] })
     const sender = new Desk('a', { keys: [keyOf(1)] })
@@ -334,15 +334,15 @@ test('a packet that is sealed for one member is noise to every other, and older 
   const keys = [keyOf(1)]
   const [a, b, c] = ['a', 'b', 'c'].map((id) => new Desk(id, { keys })) as [Desk, Desk, Desk]
   a.receivers.set('b:1', 'b')
-  a.courier.send('b:1', [ASK, 1, 'b'])
-  a.courier.sendReliably('b:1', [ASK, 2, 'b'])
-  a.courier.send('older:1', [ASK, 3, 'b'])
+  a.messenger.send('b:1', [ASK, 1, 'b'])
+  a.messenger.sendReliably('b:1', [ASK, 2, 'b'])
+  a.messenger.send('older:1', [ASK, 3, 'b'])
   const [datagram, stream, forOlder] = a.sent()
   for (const packet of [datagram!, stream!]) c.take('x:1', packet)
   assert.deepEqual([c.messages(), dropsOf(c)], [[], { sealed: 2 }])
   const unmarked = datagram!.bytes.slice()
   unmarked[2]! &= ~FLAG_FOR_ONE
-  c.courier.onDatagram('x:1', unmarked)
+  c.messenger.onDatagram('x:1', unmarked)
   assert.deepEqual(dropsOf(c), { sealed: 3 })
   for (const packet of [datagram!, stream!, forOlder!]) b.take('a:1', packet)
   assert.deepEqual(

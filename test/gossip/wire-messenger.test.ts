@@ -22,8 +22,8 @@ function sized(bytes: number): Message {
 
 test('a message arrives with the id of its sender, the address it came from, and its path', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
-  a.courier.send(b.address, [ASK, 1, 'b'])
-  a.courier.sendReliably(b.address, [ASK, 2, 'b'])
+  a.messenger.send(b.address, [ASK, 1, 'b'])
+  a.messenger.sendReliably(b.address, [ASK, 2, 'b'])
   for (const packet of a.sent()) b.take('10.0.0.9:5', packet)
   assert.deepEqual(b.heard, [
     { sender: { id: 'a', address: '10.0.0.9:5', isStream: false }, message: [ASK, 1, 'b'] },
@@ -40,11 +40,11 @@ for (const keys of [[], [keyOf(1)]]) {
 
   test(`a ${mode} message goes by datagram as long as all of it fits into 1400 bytes, else by stream`, () => {
     const [a, b] = [new Desk('a', { keys }), new Desk('b', { keys })]
-    const fitting = sized(a.courier.messageBytesMax)
+    const fitting = sized(a.messenger.messageBytesMax)
     const packet = a.packetOf(fitting)
     assert.equal(packet.isStream, false)
     assert.equal(packet.bytes.length, DATAGRAM_BYTES_MAX - 2)
-    const larger = a.packetOf(sized(a.courier.messageBytesMax + 1))
+    const larger = a.packetOf(sized(a.messenger.messageBytesMax + 1))
     assert.equal(larger.isStream, true)
     b.take('a:1', packet)
     b.take('a:1', larger)
@@ -64,18 +64,18 @@ for (const keys of [[], [keyOf(1)]]) {
     }
     assert.equal(rounds, 2)
     assert.equal(b.messages().length, 42)
-    assert.equal(a.courier.counters.broadcastsSent, 40)
-    assert.equal(a.courier.counters.messagesSent, 42)
+    assert.equal(a.messenger.counters.broadcastsSent, 40)
+    assert.equal(a.messenger.counters.messagesSent, 42)
   })
 
   test(`many messages are packed into as few ${mode} datagrams as they fit in, in order`, () => {
     const [a, b] = [new Desk('a', { keys }), new Desk('b', { keys })]
     a.broadcasts = [[NOTE, 'not-asked-for', 0]]
     const notes = Array.from({ length: 200 }, (_, at): Message => [NOTE, `note-${at}`, 10 ** 12 + at])
-    a.courier.sendPacked(b.address, notes)
+    a.messenger.sendPacked(b.address, notes)
     const packets = a.sent()
     const messageBytes = notes.reduce((sum, note) => sum + codec.sizeOf(note), 0)
-    assert.equal(packets.length, Math.ceil(messageBytes / (a.courier.messageBytesMax - 25)))
+    assert.equal(packets.length, Math.ceil(messageBytes / (a.messenger.messageBytesMax - 25)))
     for (const packet of packets) {
       assert.ok(packet.bytes.length <= DATAGRAM_BYTES_MAX)
       b.take('a:1', packet)
@@ -89,28 +89,28 @@ test('broadcasts that do not fit into the room they were offered are a fault of 
   const a = new Desk('a')
   a.broadcasts = [[NOTE, 'x', 1]]
   Object.assign(a.broadcasts, { filter: () => [say(1300)] })
-  assert.throws(() => a.courier.send('b:1', say(500)), /a datagram of 1\d\d\d bytes was packed/)
+  assert.throws(() => a.messenger.send('b:1', say(500)), /a datagram of 1\d\d\d bytes was packed/)
 })
 
 test('of many messages the one that no datagram holds goes by stream, the others do not', () => {
   const a = new Desk('a')
-  a.courier.sendPacked('b:1', [[NOTE, 'x', 1], say(5000), [NOTE, 'y', 2]])
+  a.messenger.sendPacked('b:1', [[NOTE, 'x', 1], say(5000), [NOTE, 'y', 2]])
   assert.deepEqual(
     a.sent().map(({ isStream }) => isStream),
     [true, false],
   )
-  a.courier.sendPacked('b:1', [])
+  a.messenger.sendPacked('b:1', [])
   assert.deepEqual(a.sent(), [])
 })
 
 test('a message that no stream holds is not sent, and counted', () => {
   const a = new Desk('a')
-  a.courier.sendReliably('b:1', say(STREAM_BYTES_MAX))
+  a.messenger.sendReliably('b:1', say(STREAM_BYTES_MAX))
   assert.deepEqual(a.sent(), [])
-  assert.equal(a.courier.counters.messagesTooLong, 1)
+  assert.equal(a.messenger.counters.messagesTooLong, 1)
   const b = new Desk('b', { keys: [keyOf(1)] })
   const c = new Desk('c', { keys: [keyOf(1)] })
-  b.courier.send('c:1', sized(STREAM_BYTES_MAX - 55))
+  b.messenger.send('c:1', sized(STREAM_BYTES_MAX - 55))
   const [packet] = b.sent()
   assert.ok(packet!.isStream && packet!.bytes.length === STREAM_BYTES_MAX - 2)
   c.take('b:1', packet!)
@@ -156,23 +156,23 @@ test('each kind of bad packet is dropped for its own reason and reaches nobody',
   ]
   const expected: Record<string, number> = {}
   for (const [reason, bytes] of cases) {
-    b.courier.onDatagram('a:1', bytes)
+    b.messenger.onDatagram('a:1', bytes)
     expected[reason] = (expected[reason] ?? 0) + 1
     assert.deepEqual(dropsOf(b), expected, reason)
   }
   assert.deepEqual(b.heard, [])
-  assert.equal(droppedCount(b.courier.counters), cases.length)
-  b.courier.onDatagram('a:1', good)
+  assert.equal(droppedCount(b.messenger.counters), cases.length)
+  b.messenger.onDatagram('a:1', good)
   assert.deepEqual(b.messages(), [[ASK, 1, 'b']])
 })
 
 test('bad frames of a stream are dropped and counted like datagrams', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
-  b.courier.onStream('a:1', new Uint8Array(STREAM_BYTES_MAX + 1))
-  b.courier.onStream('a:1', new Uint8Array(100))
-  b.courier.onStream('a:1', a.packetOf([ASK, 1, 'b']).bytes)
+  b.messenger.onStream('a:1', new Uint8Array(STREAM_BYTES_MAX + 1))
+  b.messenger.onStream('a:1', new Uint8Array(100))
+  b.messenger.onStream('a:1', a.packetOf([ASK, 1, 'b']).bytes)
   assert.deepEqual(dropsOf(b), { oversize: 1, magic: 1, header: 1 })
-  assert.equal(b.courier.counters.streamsReceived, 3)
+  assert.equal(b.messenger.counters.streamsReceived, 3)
 })
 
 test('an id that no packet could carry is refused at once', () => {
@@ -207,13 +207,13 @@ test('a flood from ever new addresses leaves members their part of the whole', (
   assert.equal(b.heard.length, 15_000)
   b.take('member:1', packet)
   assert.equal(b.heard.length, 15_001)
-  assert.ok(b.courier.rateLimit.sourcesCount <= 16_384)
+  assert.ok(b.messenger.rateLimit.sourcesCount <= 16_384)
 })
 
 test('streams of members are not rated, those of strangers are', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
   b.knownAddresses = new Set(['member:1'])
-  a.courier.sendReliably('b:1', [ASK, 1, 'b'])
+  a.messenger.sendReliably('b:1', [ASK, 1, 'b'])
   const [frame] = a.sent()
   for (let count = 0; count < 1000; count++) b.take('member:1', frame!)
   for (let count = 0; count < 1000; count++) b.take('stranger:1', frame!)
@@ -227,7 +227,7 @@ test('after two milliseconds of work the rest of a turn is dropped, and the next
     b.nowMs += 0.5
   }
   for (let turn = 0; turn < 3; turn++) {
-    b.courier.onTurn()
+    b.messenger.onTurn()
     for (let count = 0; count < 20; count++) b.take('a:1', packet)
     assert.equal(b.heard.length, 5 * (turn + 1))
   }
@@ -240,18 +240,18 @@ test('a slow machine loses no heartbeat: the first 16 datagrams of a turn are re
   b.onMessage = () => {
     b.nowMs += 5
   }
-  b.courier.onTurn()
+  b.messenger.onTurn()
   for (let count = 0; count < 32; count++) b.take('a:1', packet)
   assert.deepEqual([b.heard.length, dropsOf(b)], [16, { budget: 16 }])
 })
 
-test('a receiver that throws leaves the courier in order', () => {
+test('a receiver that throws leaves the messenger in order', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
   b.knownAddresses = new Set()
   const packet = a.packetOf([ASK, 1, 'b'])
   b.onMessage = () => assert.fail('on purpose')
   assert.throws(() => b.take('a:1', packet), /on purpose/)
-  b.courier.sendReliably('a:1', say(3000))
+  b.messenger.sendReliably('a:1', say(3000))
   assert.equal(b.sent().length, 1)
 })
 
@@ -262,15 +262,15 @@ test('strangers are answered with no more bytes than they sent, and without broa
   b.broadcasts = [[NOTE, 'gossip', 1]]
   const question = a.packetOf([ASK, 1, 'b'])
   b.onMessage = (sender) => {
-    b.courier.send(sender.address, [ASK, 2, 'b'])
-    b.courier.send(sender.address, [ASK, 3, 'b'])
-    b.courier.sendPacked(sender.address, [
+    b.messenger.send(sender.address, [ASK, 2, 'b'])
+    b.messenger.send(sender.address, [ASK, 3, 'b'])
+    b.messenger.sendPacked(sender.address, [
       [ASK, 4, 'b'],
       [ASK, 5, 'b'],
     ])
-    b.courier.send(sender.address, say(5000))
-    b.courier.sendReliably(sender.address, [ASK, 6, 'b'])
-    b.courier.send('other:1', [ASK, 7, 'b'])
+    b.messenger.send(sender.address, say(5000))
+    b.messenger.sendReliably(sender.address, [ASK, 6, 'b'])
+    b.messenger.send('other:1', [ASK, 7, 'b'])
   }
   b.take('forged:1', question)
   const answers = b.sent()
@@ -279,14 +279,14 @@ test('strangers are answered with no more bytes than they sent, and without broa
     ['forged:1', 'other:1'],
   )
   assert.ok(answers[0]!.bytes.length <= question.bytes.length)
-  assert.equal(b.courier.counters.repliesWithheld, 5)
+  assert.equal(b.messenger.counters.repliesWithheld, 5)
   assert.equal(b.broadcasts.length, 1)
 
   b.onMessage = undefined
-  b.courier.send('forged:1', [ASK, 8, 'b'])
+  b.messenger.send('forged:1', [ASK, 8, 'b'])
   assert.deepEqual(b.sent(), [])
   b.nowMs += 60_000
-  b.courier.send('forged:1', [ASK, 9, 'b'])
+  b.messenger.send('forged:1', [ASK, 9, 'b'])
   assert.equal(b.sent().length, 1)
 })
 
@@ -296,8 +296,8 @@ test('whatever a stranger asks, what it is sent back never exceeds what it sent'
   b.knownAddresses = new Set()
   let [askedBytes, answeredBytes] = [0, 0]
   b.onMessage = (sender) => {
-    b.courier.send(sender.address, say((b.heard.length * 37) % 200))
-    if (b.heard.length % 3 === 0) b.courier.send(sender.address, [ASK, 1, 'b'])
+    b.messenger.send(sender.address, say((b.heard.length * 37) % 200))
+    if (b.heard.length % 3 === 0) b.messenger.send(sender.address, [ASK, 1, 'b'])
   }
   for (let count = 0; count < 2000; count++) {
     b.nowMs += 10
@@ -314,9 +314,9 @@ test('whatever a stranger asks, what it is sent back never exceeds what it sent'
 test('members, streams and holders of a key are answered in full', () => {
   const answers = (asker: Desk, answerer: Desk, isReliable: boolean) => {
     answerer.broadcasts = [[NOTE, 'gossip', 1]]
-    answerer.onMessage = (sender) => answerer.courier.send(sender.address, say(1000))
-    if (isReliable) asker.courier.sendReliably('b:1', [ASK, 1, 'b'])
-    else asker.courier.send('b:1', [ASK, 1, 'b'])
+    answerer.onMessage = (sender) => answerer.messenger.send(sender.address, say(1000))
+    if (isReliable) asker.messenger.sendReliably('b:1', [ASK, 1, 'b'])
+    else asker.messenger.send('b:1', [ASK, 1, 'b'])
     for (const packet of asker.sent()) answerer.take('a:1', packet)
     return answerer.sent().length
   }
@@ -343,14 +343,14 @@ test('the memory of strangers is bounded', () => {
 
 test('the figures of what was sent and what arrived agree', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
-  a.courier.send('b:1', [ASK, 1, 'b'])
-  a.courier.send('b:1', [LIST, new Array(3000).fill(70_000)])
-  a.courier.sendPacked('b:1', [
+  a.messenger.send('b:1', [ASK, 1, 'b'])
+  a.messenger.send('b:1', [LIST, new Array(3000).fill(70_000)])
+  a.messenger.sendPacked('b:1', [
     [ASK, 2, 'b'],
     [ASK, 3, 'b'],
   ])
   for (const packet of a.sent()) b.take('a:1', packet)
-  const [out, into] = [a.courier.counters, b.courier.counters]
+  const [out, into] = [a.messenger.counters, b.messenger.counters]
   assert.equal(out.datagramsSent, 2)
   assert.equal(out.streamsSent, 1)
   assert.equal(out.messagesSent, 4)

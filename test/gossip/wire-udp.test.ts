@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import test, { type TestContext } from 'node:test'
 import type { Message, Sender } from '../../gossip/messages.ts'
 import { Keyring } from '../../gossip/wire/keyring.ts'
-import { WireCourier } from '../../gossip/wire/messenger.ts'
+import { WireMessenger } from '../../gossip/wire/messenger.ts'
 import { openUdp, type UdpDoor, type UdpOptions } from '../../gossip/wire/udp.ts'
 import { ASK, codec, Desk, droppedCount, keyOf, NOTE } from './wire-desk.ts'
 
@@ -38,18 +38,18 @@ async function open(t: TestContext, options: Partial<UdpOptions> = {}): Promise<
   return { door, address: `${LOOPBACK}:${door.port}`, heard, hasHeard }
 }
 
-/** A courier on a real socket; it answers every request, without a limit for known members. */
-async function openCourier(t: TestContext, id: string, keys: readonly Uint8Array[], known?: string) {
+/** A messenger on a real socket; it answers every request, without a limit for known members. */
+async function openMessenger(t: TestContext, id: string, keys: readonly Uint8Array[], known?: string) {
   const keyring = new Keyring({ onKeyWorn: () => undefined })
   for (const key of keys) keyring.install(key)
   const heard: { sender: Sender; message: Message }[] = []
   let wake = () => {}
   const opened = await open(t, {
-    onTurn: () => courier.onTurn(),
-    onDatagram: (from, bytes) => courier.onDatagram(from, bytes),
+    onTurn: () => messenger.onTurn(),
+    onDatagram: (from, bytes) => messenger.onDatagram(from, bytes),
   })
   const { door } = opened
-  const courier: WireCourier = new WireCourier(
+  const messenger: WireMessenger = new WireMessenger(
     { selfId: id, label: 'mesh' },
     codec,
     {
@@ -65,7 +65,7 @@ async function openCourier(t: TestContext, id: string, keys: readonly Uint8Array
     {
       receive: (sender, message) => {
         heard.push({ sender, message })
-        if (message[0] === ASK) courier.send(sender.address, [NOTE, 'answer', message[1]])
+        if (message[0] === ASK) messenger.send(sender.address, [NOTE, 'answer', message[1]])
         wake()
       },
       takeBroadcasts: () => [],
@@ -73,7 +73,7 @@ async function openCourier(t: TestContext, id: string, keys: readonly Uint8Array
     },
   )
   const nextHeard = () => new Promise<void>((resolve) => (wake = resolve))
-  return { ...opened, courier, messages: heard, nextHeard }
+  return { ...opened, messenger, messages: heard, nextHeard }
 }
 
 test('a datagram arrives with the address of its sender', async (t) => {
@@ -231,8 +231,8 @@ for (const keys of [[], [keyOf(1)]]) {
   const mode = keys.length === 0 ? 'without' : 'with'
 
   test(`a node ${mode} keys survives 20,000 bad datagrams a second and answers an honest one among them`, async (t) => {
-    const server = await openCourier(t, 'server', keys)
-    const client = await openCourier(t, 'client', keys, server.address)
+    const server = await openMessenger(t, 'server', keys)
+    const client = await openMessenger(t, 'client', keys, server.address)
     const good = new Desk('client', { keys }).packetOf([ASK, 1, 'server']).bytes
     const foreign = new Desk('client', { keys: [keyOf(9)] }).packetOf([ASK, 1, 'server']).bytes
     const packets = [
@@ -249,7 +249,7 @@ for (const keys of [[], [keyOf(1)]]) {
       const hasAnswer = () => client.messages.some(({ message }) => (message[2] as number) >= first)
       // A datagram may be lost, so the client asks again.
       for (; !hasAnswer() && mayGoOn(); sequence++) {
-        client.courier.send(server.address, [ASK, sequence, 'server'])
+        client.messenger.send(server.address, [ASK, sequence, 'server'])
         await Promise.race([client.nextHeard(), new Promise((resolve) => setTimeout(resolve, 20))])
       }
       return hasAnswer()
@@ -262,7 +262,7 @@ for (const keys of [[], [keyOf(1)]]) {
     const sentCount = await flooding
     assert.ok(await isAnswered(() => true))
 
-    const { counters } = server.courier
+    const { counters } = server.messenger
     assert.equal(counters.datagramsReceived, server.door.counters.received)
     assert.equal(droppedCount(counters) + counters.packetsOpened, counters.datagramsReceived)
     assert.ok(server.messages.every(({ sender }) => sender.address === client.address))

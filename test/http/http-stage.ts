@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import net from 'node:net'
 import { loadConfig } from '../../src/config/index.ts'
 import { defaultHttpLimits, type HttpLimits, openHttp, type RunningHttp } from '../../src/http/http-door.ts'
-import { HttpDesk } from '../../src/http/http-router.ts'
+import { HttpRouter } from '../../src/http/http-router.ts'
 import { NodeItems } from '../../src/http/node-items.ts'
 import { OwnClient } from '../../src/http/own-client.ts'
 import { Log } from '../../src/log/log.ts'
@@ -53,7 +53,7 @@ export class HttpStage {
     stage.http = await openHttp({
       hosts: ['127.0.0.1'],
       port: 0,
-      desk: new HttpDesk(stage.node.state, stage.items, {
+      router: new HttpRouter(stage.node.state, stage.items, {
         servesItems: true,
         advertised: '',
         scrape: (told) => void scrape(stage.node.state, stage.node.table).then(told),

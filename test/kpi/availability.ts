@@ -1,10 +1,10 @@
-/*
- * The rows of availability: how long keys cannot be written when the node that acts for them stops, and what share of
- * QUORUM operations fails while one of three nodes is down, or the network loses every tenth packet.
+/**
+ * Availability [Door]: measures how long keys cannot be written after their primary stops, and which share of QUORUM operations
+ * fails while one of three nodes is down or the network loses 10 % of the packets.
  *
- * The idea: gaps are the longest wait of any key, and are measured several times, the worst counts; shares count every
- * request from the moment of the accident on. Packets are lost by the kernel, in networks of the nodes' own (root,
- * iproute2 and iptables are needed). Shape: door (measurements only).
+ * A gap is the longest wait of any key; the worst of several runs counts. A share counts every request from the start of the
+ * fault. For packet loss each node runs in its own network namespace, and the kernel drops the packets (needs root, iproute2 and
+ * iptables).
  */
 import { Namespaces } from '../namespaces/namespaces.ts'
 import { gapAfter } from '../process/availability-gap.ts'
@@ -52,7 +52,7 @@ async function gaps(
   }
 }
 
-/** The share of operations that fail from the accident on, as all reachable nodes answer them. */
+/** The share of operations that fail from the start of the fault, over all reachable nodes. */
 async function failing(
   { isQuick, seed }: Task,
   mesh: MeshProcesses,

@@ -1,9 +1,8 @@
-/*
- * Clients that want little while somebody else asks for much: one SET or GET of a few bytes every 5 ms at each port.
+/**
+ * Bystanders [Machine]: light clients that run beside a heavy load: one small SET or GET every 5 ms at each port.
  *
- * The idea: an error is counted by its text, a connection that ends is an error and is opened again, and a request that
- * is never answered is one after a while. Time in which this process itself stood still is nobody's wait.
- * Shape: machine (measurements only).
+ * Errors are counted by their text. A closed connection or a timeout counts as an error, and the client reconnects. Stalls of
+ * this process are subtracted from the latencies.
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { countError, type Errors } from '../bench/errors.ts'
@@ -19,7 +18,7 @@ export class Bystanders {
   readonly #errors: Errors
   readonly #waitsMs: number[] = []
   #isOver = false
-  /** For how long this process has stood still, all together. */
+  /** The total time for which this process was stalled. */
   #stoodMs = 0
   #tickedMs = performance.now()
   readonly #ticker = setInterval(() => this.#tick(), TICK_MS)
@@ -30,7 +29,7 @@ export class Bystanders {
     this.#running = Promise.all(ports.map((port, number) => this.#run(port, number)))
   }
 
-  /** Answers how long they waited, in ascending order. */
+  /** Stops the clients and returns their latencies in ascending order. */
   async end(): Promise<readonly number[]> {
     this.#isOver = true
     await this.#running
@@ -44,7 +43,7 @@ export class Bystanders {
     this.#tickedMs = nowMs
   }
 
-  /** By a clock that stands still when this process does. */
+  /** The current time, minus the stalls of this process. */
   #nowMs(): number {
     this.#tick()
     return this.#tickedMs - this.#stoodMs

@@ -1,9 +1,9 @@
-/*
- * Ordinary use that once brought a healthy mesh down, scene by scene; each is played on our three nodes and on redis-server
- * with two replicas.
+/**
+ * Collapse scenes [Table]: ordinary workloads that once made a healthy mesh fail. Each scene runs on our three nodes and on
+ * redis-server with two replicas.
  *
- * The idea: a scene does what an application does and says what it was told that it should not have been. How long others
- * wait meanwhile is measured beside it (bystanders.ts). Shape: table (measurements only).
+ * A scene sends the requests of an application and reports every error. Meanwhile bystanders.ts measures the latency of other
+ * clients.
  */
 import net from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -12,24 +12,24 @@ import { encodeRequest } from '../support/reply.ts'
 import { RespSocket } from '../support/resp-socket.ts'
 
 export interface Stage {
-  /** Three; those of redis-server are its primary's. */
+  /** Three client ports. For redis-server, all three are the port of the primary. */
   readonly ports: readonly [number, number, number]
-  /** So much of the work is done: 1, or less to see that the measurement works. */
+  /** The share of the work to do: 1, or less to check that the measurement works. */
   readonly share: number
   fail(text: string): void
-  /** How long something took, in milliseconds; both sides are compared. */
+  /** Records a duration in milliseconds, which is printed for both sides. */
   took(what: string, ms: number): void
-  /** Anything else worth reading beside the other side's. */
+  /** Records a remark, which is printed with the result of this side. */
   note(text: string): void
-  /** Of the largest process of this side. */
+  /** The RSS of the largest process of this side. */
   residentBytes(): number
 }
 
 export interface Scene {
   readonly name: string
-  /** For the nodes, and for redis-server. */
+  /** Command-line flags for our nodes and for redis-server. */
   readonly flags?: readonly string[]
-  /** Before anybody else is there. */
+  /** Runs before the bystanders start. */
   prepare?(stage: Stage): Promise<void>
   play(stage: Stage): Promise<void>
 }
@@ -38,10 +38,10 @@ type Words = readonly string[]
 
 const MILLION = 1_000_000
 const ANSWER_MS = 120_000
-/** Two replies in a row of a value of x never hold this, errors begin with it. */
+/** An error reply begins with this byte. Replies whose values consist of "x" never contain the byte. */
 const MINUS = 45
 
-/** Sends requests in portions, the next when one is answered; whatever is an error is told. */
+/** Sends `count` requests in pipelines of `depth`, one pipeline at a time, and reports every error. */
 export async function ask(
   { fail }: Stage,
   port: number,
@@ -63,7 +63,7 @@ export async function ask(
   socket.destroy()
 }
 
-/** The request alone, on a connection that is there. */
+/** Measures the latency of one request, without the time to connect. */
 async function timed(stage: Stage, what: string, port: number, ...words: string[]): Promise<void> {
   const socket = await RespSocket.connect(port)
   await socket.call('PING')
@@ -75,7 +75,7 @@ async function timed(stage: Stage, what: string, port: number, ...words: string[
   socket.destroy()
 }
 
-/** Sends all of it at once and reads so many bytes; `leaveMs`: it does not wait for them. */
+/** Sends all requests at once and reads `bytes` bytes. With `leaveMs`, the client disconnects after that time. */
 function read({ fail }: Stage, port: number, requests: Buffer, bytes: number, leaveMs = 0): Promise<void> {
   return new Promise((resolve) => {
     const socket = net.connect({ port, host: '127.0.0.1' })
@@ -103,14 +103,14 @@ function repeated(count: number, ...words: string[]): Buffer {
   return Buffer.concat(new Array<Buffer>(count).fill(encodeRequest(words)))
 }
 
-/** Of a reply with a value of so many bytes. */
+/** The length of a bulk reply with a value of `value` bytes. */
 const replyBytes = (value: number): number => value + String(value).length + 5
 
 async function together(count: number, run: (i: number) => Promise<void>): Promise<void> {
   await Promise.all(Array.from({ length: count }, (_, i) => run(i)))
 }
 
-/** A collection of so many members, `{z}` their common tag. */
+/** Fills the set or sorted set `key` with `count` members. */
 async function collect(stage: Stage, command: string, key: string, count: number): Promise<void> {
   const each = 100
   await ask(stage, stage.ports[0], count / each, 50, (i) => {
@@ -123,7 +123,7 @@ async function collect(stage: Stage, command: string, key: string, count: number
   })
 }
 
-/** The memory of a cache is full as a rule, so both of these are played once before anybody looks. */
+/** The memory of a cache is usually full, so both eviction scenes run once before the measurement. */
 async function evictOneSlot(stage: Stage): Promise<void> {
   const [port] = stage.ports
   const value = 'x'.repeat(600)
@@ -146,7 +146,7 @@ function long(name: string, prepared: string, ...words: string[]): Scene {
   return {
     name,
     prepare: (stage) => collect(stage, prepared, '{z}a', MILLION * stage.share),
-    // Through another node than the one that has the keys, whichever that is.
+    // Two nodes are asked, so at least one coordinator is not the primary of the keys.
     play: async (stage) => {
       for (const port of stage.ports.slice(0, 2)) await timed(stage, name, port, ...words)
     },
@@ -262,7 +262,7 @@ async function publish(stage: Stage): Promise<void> {
   const [greeting, arrival] = ['subscribe', 'message'].map(
     (word) => encodeRequest([word, channelOf(0), '']).length,
   )
-  // The third word of a greeting is a number: `:1`.
+  // The third element of a SUBSCRIBE reply is an integer: `:1`.
   const greetingBytes = Array.from({ length: CHANNELS }, (_, i) => greeting! - 3 + String(i + 1).length)
   const before = greetingBytes.reduce((sum, bytes) => sum + bytes, 0)
   const each = arrival! - replyBytes(0) + replyBytes(message.length)
@@ -283,7 +283,7 @@ async function publish(stage: Stage): Promise<void> {
   for (const socket of sockets) socket.destroy()
 }
 
-/** Waits for so many bytes, as long as some come. */
+/** Waits for `wanted` bytes. Gives up after ten seconds without progress. */
 async function arrives(count: () => number, wanted: number): Promise<void> {
   for (let [last, idle] = [-1, 0]; count() < wanted && idle < 100; idle = count() === last ? idle + 1 : 0) {
     last = count()

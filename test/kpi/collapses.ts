@@ -1,9 +1,9 @@
-/*
- * Does ordinary heavy use of a healthy mesh give errors, or make others wait, where redis-server does not?
+/**
+ * Collapses [Door]: checks whether heavy but ordinary use of a healthy mesh causes errors or delays that redis-server does not
+ * have.
  *
- * The idea: each scene is played on fresh nodes of ours and on a fresh redis-server with two replicas, beside clients that
- * want little; what is compared is what clients were told and how long they waited. `SCENES=rename,unlink` plays only these.
- * Shape: door (measurements only).
+ * Each scene runs on a fresh mesh and on a fresh redis-server with two replicas, beside light clients (bystanders.ts). Errors and
+ * the longest latencies are compared. `SCENES=rename,unlink` runs only these scenes.
  */
 import { countError, type Errors, textOf } from '../bench/errors.ts'
 import { type Side, startMesh, startRedis } from '../bench/sides.ts'
@@ -13,9 +13,9 @@ import { MEMORY_SCENES } from './memory-scenes.ts'
 import { RACES, race } from './races.ts'
 import type { Finding, Row, Task } from './row.ts'
 
-/** Others wait at most so many times as long as with redis-server. */
+/** Bystanders may wait at most this many times as long as with redis-server. */
 const WAIT_RATIO_MAX = 2
-/** What is shorter is no wait. */
+/** Shorter waits are rounded up to this value before the comparison. */
 const WAIT_MS = 50
 const SHARE_QUICK = 0.1
 
@@ -67,7 +67,7 @@ async function measure({ isQuick, say }: Task): Promise<Finding> {
     const theirs = await playOn(startRedis, scene, share)
     const ratio = Math.max(ours.longestMs, WAIT_MS) / Math.max(theirs.longestMs, WAIT_MS)
     worst = Math.max(worst, ratio)
-    // What redis-server says as well is no error of ours.
+    // An error does not count if redis-server gives the same error.
     for (const [text, count] of ours.errors) if (!theirs.errors.has(text)) failed += count
     say(`${scene.name}: ours ${lineOf(ours)}; redis-server ${lineOf(theirs)}`)
   }

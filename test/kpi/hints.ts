@@ -1,10 +1,10 @@
-/*
- * The row of hints: an owner is away while the others take writes at a steady rate; how long after its return does it have all?
+/**
+ * Hints [Door]: one owner is absent while the other owners take writes at a steady rate. Measures how long the owner needs after
+ * its return to get all missed writes.
  *
- * The idea: every write is to a key of its own, so that nothing is spared; the owner is frozen, not killed, so that it keeps
- * what it had. When it is away for so long that the mesh gives it up, hints for it go, and it gets all it owns anew.
- * It counts until nobody keeps hints, all slots are settled, and the returned node, asked for its own copy,
- * has the last key of every thousand. Shape: door (measurements only).
+ * Every write has its own key, so no hints are merged. The owner is frozen, not killed, so it keeps its data. If the mesh removes
+ * the owner meanwhile, its hints are dropped and its slots are copied again. The time runs until no node keeps hints, all slots
+ * are recovered, and every thousandth key has been looked up in the local copy of the returned node.
  */
 import { type MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
 import { type Reply, show } from '../support/reply.ts'
@@ -24,7 +24,7 @@ function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
 }
 
-/** Writes new keys at the rate until the time is up; answers how many, each of them acknowledged. */
+/** Writes new keys at RATE for `forMs`, and retries failed writes. Returns the number of keys, all acknowledged. */
 async function write(client: RespSocket, forMs: number): Promise<number> {
   const startMs = performance.now()
   let written = 0
@@ -54,7 +54,7 @@ async function hintsAt(member: MeshMember): Promise<number> {
   return count
 }
 
-/** How many of the keys this node lacks in its own copy. */
+/** How many of the sampled keys are missing in the local copy of this node. */
 async function lacking(member: MeshMember, written: number): Promise<number> {
   const client = await member.connect()
   await client.call('READONLY')

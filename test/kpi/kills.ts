@@ -1,8 +1,7 @@
-/*
- * The row of the kills: nodes killed with SIGKILL one after the other under load; what clients were told must be so.
+/**
+ * Kills [Door]: kills and restarts one node after the other under load (SIGKILL), and checks that no acknowledged write is lost.
  *
- * The idea: each node in turn, never two memories empty at once, since three copies promise to survive the loss of one.
- * Shape: door (measurements only).
+ * The next kill waits until the mesh has recovered, because three copies guarantee only to survive the loss of one copy.
  */
 import { Ledger } from '../soak/ledger.ts'
 import { pause, Workload } from '../soak/workload.ts'

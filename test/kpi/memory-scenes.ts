@@ -1,9 +1,9 @@
-/*
- * Does the memory of deleted data come back? A node is filled and emptied again and again, and what its process keeps is looked at.
+/**
+ * Memory scenes [Table]: check that the memory of deleted data returns to the system. A scene fills a server and deletes keys
+ * several times, and reads the RSS after each cycle.
  *
- * The idea: the sizes that an application mixes are written side by side, so that what is left in the end lies between what has
- * gone. A process may hold twice its data and as much as it holds when it is empty. In a mesh the names of removed keys are data too:
- * they stay for hours, and `allocator_allocated` counts them. Shape: table (measurements only).
+ * Values of different sizes are interleaved, so that the remaining values lie between freed values. The RSS may be twice the data
+ * plus a fixed allowance. In a mesh, tombstones are data too: they stay for hours, and `allocator_allocated` counts them.
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { Prng } from '../support/prng.ts'
@@ -13,20 +13,20 @@ import { ask, type Scene, type Stage } from './collapse-scenes.ts'
 const MEGABYTE = 2 ** 20
 const FILL_BYTES = 150 * MEGABYTE
 const CYCLES = 3
-/** What a process may hold besides twice its data. */
+/** The RSS that a process may have in addition to twice its data. */
 const REST_BYTES = 130 * MEGABYTE
 const WAIT_MS = 60_000
 const LOOK_MS = 1000
-/** Of each kind, one behind the other on one connection. */
+/** At least this many bytes of one kind are written before the next kind follows. */
 const TURN_BYTES_MIN = 6_000_000
-/** Sent at once. */
+/** The approximate amount of data in one pipeline. */
 const PORTION_BYTES = 300_000
 const ELEMENTS = 100_000
 const ELEMENTS_EACH = 100
 
 type Request = readonly string[]
 
-/** About so many bytes each, in the memory of a server. */
+/** A kind of value. `bytes` is the approximate memory that one key takes in a server. */
 interface Kind {
   readonly bytes: number
   requests(key: string): Request[]
@@ -59,7 +59,7 @@ const MIXED = [
   collection('RPUSH', (i) => [`element:${i}`]),
 ]
 
-/** Writes about so many bytes, as many of each kind, in turns; answers the keys. */
+/** Writes about `bytes` bytes, alternating between the kinds in equal shares. Returns the keys. */
 async function fill(stage: Stage, kinds: readonly Kind[], bytes: number, cycle: number): Promise<string[]> {
   const keys: string[] = []
   const turnBytes = Math.max(TURN_BYTES_MIN, ...kinds.map((kind) => kind.bytes))
@@ -90,7 +90,7 @@ async function allocatedBytes({ ports }: Stage): Promise<number> {
   return Math.max(...all)
 }
 
-/** Waits until what the processes hold is little enough, a minute at most; answers what they hold and whether it is. */
+/** Waits up to a minute for the RSS to fall to the limit. Returns the RSS, and whether the limit is met. */
 async function settle(stage: Stage): Promise<readonly [residentBytes: number, isLittle: boolean]> {
   const endMs = performance.now() + WAIT_MS
   for (;;) {

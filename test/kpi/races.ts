@@ -1,9 +1,9 @@
-/*
- * Ordinary use that was once many times slower than with redis-server: clients that come for one request, and few clients that wait
- * for each answer.
+/**
+ * Races [Door]: ordinary workloads that were once many times slower than on redis-server: a new connection for each request, and
+ * a few clients without pipelining.
  *
- * The idea: both sides are up and run in turns, so that a machine that is now slow and now quick is so for both. redis-server
- * confirms as our nodes do: with a WAIT 1 behind each SET, sent together with it. Shape: door (measurements only).
+ * Both sides are running and take the load in turn, so machine noise affects both alike. For redis-server, a WAIT 1 is pipelined
+ * after each SET, to match our quorum writes.
  */
 import { runLanes } from '../bench/closed-loop.ts'
 import { contest } from '../bench/contest.ts'
@@ -13,12 +13,12 @@ import { type Side, startMesh, startRedis } from '../bench/sides.ts'
 
 export interface Race {
   readonly name: string
-  /** For the first of our nodes, which is the one that is asked. */
+  /** Flags for our first node, to which the clients connect. */
   readonly firstFlags?: readonly string[]
-  /** Ours takes at most so many times as long; without it, that is only told. */
+  /** The mesh may take at most this many times as long as redis-server. Without a limit, the times are only printed. */
   readonly slowerMax?: number
   readonly requests: number
-  /** Answers seconds. */
+  /** Returns the seconds taken. */
   run(side: Side, requests: number): Promise<number>
 }
 
@@ -26,7 +26,7 @@ const CONNECTIONS = 5000
 const REQUESTS = 30_000
 const CLIENTS = 10
 const ROUNDS = 10
-/** They do not count. */
+/** The results of these rounds are dropped. */
 const WARM_UP_ROUNDS = 6
 
 /** Each client opens a connection, asks once and closes it. */
@@ -56,7 +56,7 @@ export interface Times {
   readonly theirsMs: number
 }
 
-/** Medians. */
+/** Returns the median time of each side. */
 export async function race({ firstFlags, requests, run }: Race, share: number): Promise<Times> {
   const sides: Side[] = []
   try {

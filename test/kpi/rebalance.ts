@@ -1,9 +1,9 @@
-/*
- * The rows of a join: a fourth node comes to three with many keys. One join, beside clients who ask as fast as they are answered,
- * gives all figures but one: how fast keys come when nobody else has anything to do is read off another, without clients.
+/**
+ * Rebalance [Door]: a fourth node joins three nodes that hold many keys. One join under client load gives all figures except the
+ * transfer speed of an idle mesh, which comes from a second join without clients.
  *
- * The idea: clients read and write whatever happens; no key is ever removed, so whatever is not found is a wrong nil.
- * How fast keys came is what the newcomer says of itself. Shape: door (measurements only).
+ * Clients read and write all the time. No key is ever deleted, so every nil reply is wrong. The transfer speed comes from MESH
+ * REBALANCE STATUS of the new node.
  */
 import { loadKeys } from '../bench/load.ts'
 import { figuresOf, type MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
@@ -27,7 +27,7 @@ const COPIES = 3
 const [SPEED_MIN, P99_RATIO_MAX] = [200_000, 3]
 const SLOT_COUNT = 16_384
 
-/** What clients were told in a while. */
+/** The throughput and latency of the clients during one period. */
 interface Answers {
   readonly perSecond: number
   readonly p99Ms: number
@@ -40,13 +40,13 @@ interface Join {
   readonly before: Answers
   readonly during: Answers
   readonly keysPerSecond: number
-  /** Of the primaries of one node, from an equal share, in percent. */
+  /** The largest deviation of a node from an equal share of primary slots, in percent. */
   readonly imbalance: number
-  /** Copies that moved, against the fewest that could have. */
+  /** The number of slot copies that moved, divided by the minimum possible. */
   readonly movedRatio: number
 }
 
-/** One conversation: the next request follows the last reply. */
+/** One connection with one request in flight. */
 class Client {
   readonly complaints: string[] = []
   latenciesMs: number[] = []
@@ -91,7 +91,7 @@ function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
 }
 
-/** While something goes on. */
+/** Measures the clients until `goingOn` resolves. */
 async function answersDuring(clients: readonly Client[], goingOn: Promise<unknown>): Promise<Answers> {
   for (const client of clients) client.latenciesMs = []
   const startMs = performance.now()
@@ -148,7 +148,7 @@ async function measureJoin({ isQuick, say, seed }: Task, clientCount: number): P
     const status = await joining
     const gained = await figureOfAll(mesh, 'mesh_rebalance_places_gained')
     const moved = gained.reduce((sum, count, i) => sum + count - (gainedBefore[i] ?? 0), 0)
-    const acting = await figureOfAll(mesh, 'mesh_slots_acting')
+    const slotCounts = await figureOfAll(mesh, 'mesh_slots_acting')
     for (const client of clients) await client.stop()
     for (const { complaints } of clients) for (const complaint of complaints) say(complaint)
     const share = SLOT_COUNT / 4
@@ -158,7 +158,7 @@ async function measureJoin({ isQuick, say, seed }: Task, clientCount: number): P
       before,
       during,
       keysPerSecond: (Number(status.get('keys')) / Number(status.get('elapsed-ms'))) * 1000,
-      imbalance: (Math.max(...acting.map((count) => Math.abs(count - share))) / share) * 100,
+      imbalance: (Math.max(...slotCounts.map((count) => Math.abs(count - share))) / share) * 100,
       movedRatio: moved / ((COPIES * SLOT_COUNT) / 4),
     }
   } finally {
@@ -166,7 +166,7 @@ async function measureJoin({ isQuick, say, seed }: Task, clientCount: number): P
   }
 }
 
-/** The rows are read off the same join, if nothing else was asked for in between. */
+/** The last join is cached, so that rows with the same seed and size share one measurement. */
 let known: { readonly seed: number; readonly isQuick: boolean; readonly join: Promise<Join> } | undefined
 
 function joinOf(task: Task): Promise<Join> {

@@ -1,9 +1,8 @@
-/*
- * The rows that comparing owners answers: what it costs when nothing differs, and how soon owners that differ are equal.
+/**
+ * Repair [Door]: measures anti-entropy: the cost of a cycle when the owners are equal, and the time to repair owners that differ.
  *
- * The idea: two built nodes that own every key; one loses a share of them without a trace (DEBUG LOSE), and MESH REPAIR
- * is timed until a comparison finds nothing any more. The digests of both are then compared for themselves. Shape:
- * door (measurements only).
+ * Two compiled nodes own every key. One node drops a share of its keys without tombstones (DEBUG LOSE). MESH REPAIR is then
+ * repeated and timed until a cycle finds no difference. DEBUG DIGEST on both nodes checks the result independently.
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { loadKeys } from '../bench/load.ts'
@@ -40,7 +39,7 @@ async function countersOf(client: RespSocket): Promise<Counters> {
   }
 }
 
-/** Compares once; answers what had been counted when that was over. */
+/** Runs one repair cycle and returns the counters after its end. */
 async function compared(client: RespSocket): Promise<Counters> {
   const { cycles } = await countersOf(client)
   await client.call('MESH', 'REPAIR')
@@ -53,7 +52,7 @@ async function compared(client: RespSocket): Promise<Counters> {
   }
 }
 
-/** Compares until nothing differs. */
+/** Runs repair cycles until a cycle finds no difference. */
 async function untilClean(client: RespSocket): Promise<Counters> {
   for (let before = await countersOf(client); ; ) {
     const now = await compared(client)
@@ -135,7 +134,7 @@ function clean(task: Task): Promise<Finding> {
     const tookMs = performance.now() - startMs
     const after = await countersOf(client)
     const idleMs = await cpuMs(mesh)
-    // The same questions of the client, and everything a mesh does by itself, without comparisons.
+    // Baseline: the same polling and the background work of the mesh, without repair cycles.
     for (const endMs = performance.now() + tookMs; performance.now() < endMs; await pause(LOOK_MS)) {
       await countersOf(client)
     }

@@ -1,5 +1,5 @@
-/*
- * The page of figures keeps what was found before, and names every row there is.
+/**
+ * Tests that the page of figures keeps earlier results and lists every row.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'

@@ -1,8 +1,8 @@
-/*
- * What was measured, as a line for people, as a record for machines, and as the table of docs/inside/figures.md.
+/**
+ * Report [Rule]: formats results as a line of text, as a JSON record, and as the table of docs/inside/figures.md.
  *
- * The idea: the page keeps the last figure of every row, so that one row can be measured anew without the others; what
- * stands between the marks is written by nobody else. Shape: rule (measurements only).
+ * The page keeps the last result of every row, so one row can be measured again without the other rows. The text between the kpi
+ * markers is generated: do not edit that text by hand.
  */
 import type { Finding, Row } from './row.ts'
 
@@ -29,7 +29,7 @@ export function tableOf(measured: readonly Measured[]): string {
   return [...HEAD, ...measured.map((one) => lineOfTable(one.row, cellOf(one.finding)))].join('\n')
 }
 
-/** The page with these figures; rows that were not measured now keep what was found before. */
+/** Returns the page with the new results. Rows that were not measured keep their earlier results. */
 export function pageWith(page: string, rows: readonly Row[], measured: readonly Measured[]): string {
   const [before, inside, after] = partsOf(page)
   const old = new Map(inside.split('\n').map((line) => [nameIn(line), foundIn(line)]))
@@ -40,7 +40,7 @@ export function pageWith(page: string, rows: readonly Row[], measured: readonly 
   return `${before}${BEGIN}\n${[...HEAD, ...lines].join('\n')}\n${END}${after}`
 }
 
-/** What the page says of each row: its definition, not its figures. */
+/** The name, question and target of each row on the page, without the results. */
 export function definitionsOn(page: string): string[] {
   const lines = partsOf(page)[1].split('\n')
   return lines.filter((line) => nameIn(line) !== '').map((line) => cellsOf(line).slice(0, 3).join(' | '))

@@ -1,16 +1,15 @@
-/*
- * A row of the table of proof: what is asked of a mesh, what is good enough, and how it is found out.
+/**
+ * Row [Data]: one row of the KPI table: a question about the mesh, a target, and the function that measures the answer.
  *
- * The idea: a file of this directory that exports `rows` is in the table (run.ts finds it), so a figure and the way
- * it was measured never part. Nodes are the built ones. A row starts what it needs, ends it whatever happens, and
- * says itself whether it holds. Shape: data (measurements only).
+ * table.ts collects the `rows` that the files of this directory export, so a target stays next to its measurement. Rows run
+ * compiled nodes. A row starts its own processes, stops them even after a failure, and decides whether its target is met.
  */
 
 export interface Task {
   /** A fraction of the work, to see that the measurement itself works: never written into the docs. */
   readonly isQuick: boolean
   readonly seed: number
-  /** A line for whoever watches. */
+  /** Prints a progress line. */
   say(line: string): void
 }
 
@@ -23,10 +22,10 @@ export interface Finding {
 }
 
 export interface Row {
-  /** What `--only` takes: kebab-case, unique. */
+  /** The name for `--only`: kebab-case, unique. */
   readonly name: string
   readonly question: string
-  /** As people read it; whether it was met is `holds`. */
+  /** The target as text. `Finding.holds` says whether the target was met. */
   readonly target: string
   measure(task: Task): Promise<Finding>
 }

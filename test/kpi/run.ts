@@ -1,9 +1,9 @@
-/*
- * npm run kpi [-- --only row,...] [--quick] [--seed n] [--list] [--write]: is what the mesh promises so, on this machine?
+/**
+ * KPI [Door]: npm run kpi [-- --only row,...] [--quick] [--seed n] [--list] [--write]: checks whether the mesh meets its targets
+ * on this machine.
  *
- * The idea: each row measures for itself; this prints a line a row as it ends, then a table, then one line of JSON,
- * and ends with 1 when a row does not hold. --write puts the figures into docs/inside/figures.md, --list measures nothing.
- * Shape: door (measurements only).
+ * Prints one line after each row, then a table, then one line of JSON. Exits with 1 when a row misses its target. --write puts
+ * the figures into docs/inside/figures.md. --list prints the rows and measures nothing.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
@@ -63,5 +63,5 @@ else {
   console.log(JSON.stringify({ ...machine, isQuick: flags.quick, rows: done.map(recordOf) }))
 }
 if (flags.write && !flags.quick) writeFileSync(PAGE, pageWith(readFileSync(PAGE, 'utf8'), rows, done))
-// Whatever a row that broke has left behind must not keep this from ending.
+// Exit explicitly: a failed row may have left sockets or timers that keep the process alive.
 process.exit(done.every(({ finding }) => finding.holds) ? 0 : 1)

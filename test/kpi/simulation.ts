@@ -1,8 +1,8 @@
-/*
- * The rows that simulated meshes answer: partitions of random shape, in virtual time, judged by every history.
+/**
+ * Simulation [Door]: the KPI rows that run simulated meshes through random network partitions, in virtual time.
  *
- * The idea: the data simulator with nothing but troubles of the network, each run a seed; a complaint of any kind -
- * a write lost, a delete undone, an order nobody can explain - counts against its row. Shape: door (measurements only).
+ * The data simulator runs with network faults only, with one seed for each run. Any violation fails the row: a lost write, an
+ * undone delete, or a history without a valid order.
  */
 import { type RunOptions, type RunReport, runData } from '../simulation/data.ts'
 import { LASTING, type TroubleKind } from '../simulation/troubles.ts'
@@ -10,7 +10,7 @@ import type { Finding, Row, Task } from './row.ts'
 
 const PARTITIONS = 200
 const PARTITIONS_QUICK = 10
-/** What a line of the simulator's log begins with when a partition of some shape begins. */
+/** Matches a line of the simulator's log that reports the start of a partition. */
 const BEGINNING = /^\d+ (?:split|cut|bridge|flapping) /
 const SHAPES: readonly TroubleKind[] = ['split', 'alone', 'one-way', 'bridge', 'flapping']
 

@@ -1,5 +1,5 @@
-/*
- * The row of the soak: half an hour under load and faults. Shape: door (measurements only).
+/**
+ * Soak [Door]: the KPI row that runs a mesh for half an hour under load and faults.
  */
 import { holds, lineOf } from '../soak/report.ts'
 import { soak } from '../soak/soak.ts'

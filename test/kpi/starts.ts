@@ -1,8 +1,8 @@
-/*
- * The row of the first writes: three nodes started at one moment, twenty times, half of them beside busy processes.
+/**
+ * Starts [Door]: starts three nodes at the same moment, twenty times. Half of the starts run beside processes that keep the CPU
+ * busy.
  *
- * The idea: "ready" in a log is a promise to clients, and it is kept or not by what they are answered from then on.
- * Shape: door (measurements only).
+ * After a node has logged "ready", no write of a client may fail.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { freshStart } from '../process/fresh-meshes.ts'

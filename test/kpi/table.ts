@@ -1,7 +1,5 @@
-/*
- * The rows of the table of proof, found: whatever file of this directory exports `rows` has its rows in it.
- *
- * Shape: door (measurements only).
+/**
+ * KPI table [Door]: collects the rows of all files in this directory that export `rows`.
  */
 import { readdirSync } from 'node:fs'
 import type { Row } from './row.ts'

@@ -6,7 +6,7 @@ import type { MemberRecord } from '../../gossip/index.ts'
 import { Config } from '../../src/config/index.ts'
 import { NAMES_MAX, NodeNames } from '../../src/mesh/node-names.ts'
 import { meshSettings } from '../../src/mesh/settings.ts'
-import { encodeSheet, PeerStatuses } from '../../src/routing/peer-status.ts'
+import { encodeNodeMeta, PeerStatuses } from '../../src/routing/peer-status.ts'
 
 const SELF = 'a'.repeat(40)
 
@@ -27,8 +27,15 @@ function stage(): { readonly names: NodeNames; readonly peerStatuses: PeerStatus
 }
 
 function recordOf(id: string, name: string): MemberRecord {
-  const sheet = { clientPort: 6379, httpPort: 8379, isReady: true, host: '10.0.0.2', name }
-  return { id, birth: 1, incarnation: 0, address: '10.0.0.2:16379', roles: [], meta: encodeSheet(sheet) }
+  const nodeMeta = { clientPort: 6379, httpPort: 8379, isReady: true, host: '10.0.0.2', name }
+  return {
+    id,
+    birth: 1,
+    incarnation: 0,
+    address: '10.0.0.2:16379',
+    roles: [],
+    meta: encodeNodeMeta(nodeMeta),
+  }
 }
 
 test('a node without a name is shown by its client address, even if its name is its id', () => {

@@ -7,10 +7,10 @@ import { Prng } from '../support/prng.ts'
 
 /** Members with random ids, drawn from the seed. */
 export function membersOf(count: number, seed: number, shape: Partial<Shape> = {}): PlacementMember[] {
-  const luck = new Prng(seed)
+  const rng = new Prng(seed)
   const { weights = [1], zones = 1, dcs = 1 } = shape
   return Array.from({ length: count }, (_, at) => ({
-    id: luck.bytes(20).toString('hex'),
+    id: rng.bytes(20).toString('hex'),
     weight: weights[at % weights.length]!,
     zone: zones === 1 ? '' : `zone-${at % zones}`,
     dc: dcs === 1 ? '' : `dc-${at % dcs}`,

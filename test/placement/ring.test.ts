@@ -128,9 +128,9 @@ test('the placement does not depend on the order of the members', () => {
       (count, zones, seed) => {
         const members = membersOf(count, seed, { zones, weights: [1, 2, 0] })
         const shuffled = [...members]
-        const luck = new Prng(seed + 1)
+        const rng = new Prng(seed + 1)
         for (let at = count - 1; at > 0; at--) {
-          const other = luck.below(at + 1)
+          const other = rng.below(at + 1)
           ;[shuffled[at], shuffled[other]] = [shuffled[other]!, shuffled[at]!]
         }
         const one = placementOf(members, THREE)

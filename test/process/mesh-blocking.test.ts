@@ -125,8 +125,9 @@ async function clientsOfAllKindsWait({ members }: MeshProcesses): Promise<void> 
 
 test('clients can block at any node on keys of any other', { timeout: 90_000 }, async (context) => {
   await withMesh(3, [], async (mesh) => {
-    await context.test('one waits, one acts, one pushes, and who came first is served first', () =>
-      threeNodesTakePart(mesh),
+    await context.test(
+      'waiter, primary and pusher are at three nodes, and the first waiter is served first',
+      () => threeNodesTakePart(mesh),
     )
     await context.test('timeouts, CLIENT UNBLOCK and clients that leave end their waits', () =>
       timesEnd(mesh),

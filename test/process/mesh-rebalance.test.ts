@@ -58,12 +58,12 @@ function load(client: RespSocket, seed: number): () => Promise<{ done: number; c
   }
 }
 
-/** Errors that match `isExcused` do not count: an unknown outcome is not a wrong reply. */
+/** Errors that match `allowedErrors` do not count: an unknown outcome is not a wrong reply. */
 async function underLoad(
   mesh: MeshProcesses,
   members: readonly MeshMember[],
   run: () => Promise<void>,
-  isExcused?: RegExp,
+  allowedErrors?: RegExp,
 ) {
   const clients = await Promise.all([...members, ...members].map((member) => member.connect()))
   const stops = clients.map((client, i) => load(client, i + 1))
@@ -71,7 +71,7 @@ async function underLoad(
   const found = await Promise.all(stops.map((stop) => stop()))
   assert.ok(found.every(({ done }) => done > 10))
   assert.deepEqual(
-    found.flatMap(({ complaints }) => complaints).filter((one) => isExcused?.test(one) !== true),
+    found.flatMap(({ complaints }) => complaints).filter((one) => allowedErrors?.test(one) !== true),
     [],
   )
   for (const member of mesh.running) assert.deepEqual(await missingAt(member), [], member.name)

@@ -61,7 +61,7 @@ const WAYS: Readonly<Record<string, (name: string) => { argvs: string[][]; answe
     ],
     answer: [name],
   }),
-  'a key picked by luck': (name) => ({ argvs: [['SET', name, 'v'], ['RANDOMKEY']], answer: name }),
+  'a key picked by rng': (name) => ({ argvs: [['SET', name, 'v'], ['RANDOMKEY']], answer: name }),
   'a new key': (name) => ({
     argvs: [
       ['SET', 'a', 'v'],

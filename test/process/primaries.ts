@@ -5,7 +5,7 @@ import type { MeshMember } from '../support/mesh-processes.ts'
 import type { Reply } from '../support/reply.ts'
 
 /** The name of the primary of each key. */
-export async function actingFor(member: MeshMember, keys: readonly string[]): Promise<string[]> {
+export async function primariesOf(member: MeshMember, keys: readonly string[]): Promise<string[]> {
   const client = await member.connect()
   const names: string[] = []
   for (const key of keys) {
@@ -22,6 +22,6 @@ export async function keysActedForBy(
   keys: readonly string[],
   asker: MeshMember,
 ): Promise<string[]> {
-  const names = await actingFor(asker, keys)
+  const names = await primariesOf(asker, keys)
   return keys.filter((_, i) => names[i] === member.name)
 }

@@ -40,7 +40,7 @@ describe('side by side', { concurrency: true, timeout: 60_000 }, () => {
       clearInterval(drip)
       assert.ok(Date.now() - started > 5000, 'but not at once')
       assert.equal(await figure(witness, 'slow_request_disconnections'), 2)
-      assert.equal(show(await known.call('PING')), '+PONG', 'who is known may be silent')
+      assert.equal(show(await known.call('PING')), '+PONG', 'an authenticated client may be silent')
       known.destroy()
     })
   })

@@ -70,9 +70,13 @@ function digestsOf({ space }: WorldNode, isCounted: (slot: number) => boolean): 
 }
 
 /** A keyspace with all keys in one slot, and its tombstones. */
-function grave(): { tombstones: Tombstones; set: (key: string) => void; remove: (key: string) => void } {
-  const luck = new Prng(5)
-  const space = new Keyspace(hashSecret(() => luck.bits()))
+function storeWithTombstones(): {
+  tombstones: Tombstones
+  set: (key: string) => void
+  remove: (key: string) => void
+} {
+  const rng = new Prng(5)
+  const space = new Keyspace(hashSecret(() => rng.bits()))
   space.nowMs = 1_800_000_000_000
   const tombstones = new Tombstones(space.secret, () => 0)
   space.tombstones = tombstones
@@ -92,7 +96,7 @@ function grave(): { tombstones: Tombstones; set: (key: string) => void; remove: 
 
 // With one thread nothing runs during a step of a scan. Between the steps anything may run.
 test('defect 5: a scan of tombstones misses none that existed all the time, even if others are added and purged between its steps', () => {
-  const { remove, set, tombstones } = grave()
+  const { remove, set, tombstones } = storeWithTombstones()
   const names = Array.from({ length: 600 }, (_, i) => `k${i}`)
   for (const name of names) set(name)
   for (const name of names) remove(name)
@@ -141,8 +145,8 @@ test('defect 7: a node considered dead is no longer primary, but stays an owner 
     mayHold: (id: string) => !dead.has(id),
     heardMs: () => 0,
   }
-  const unsettled: number[] = []
-  const events = { onRecovering: (slots: readonly number[]) => void unsettled.push(...slots), onLost() {} }
+  const recovering: number[] = []
+  const events = { onRecovering: (slots: readonly number[]) => void recovering.push(...slots), onLost() {} }
   const roles = new SlotRoles('a', belief, events, () => 3000)
   const owners = new Uint16Array(SLOT_COUNT * 2)
   for (let slot = 0; slot < SLOT_COUNT; slot++) owners.set([1, 0], slot * 2)
@@ -154,7 +158,7 @@ test('defect 7: a node considered dead is no longer primary, but stays an owner 
   assert.equal(roles.primaryId(7), 'b')
   roles.update(table, 1)
   assert.equal(roles.primaryId(7), 'a')
-  assert.deepEqual([roles.ownersOf(7), unsettled.length], [['b', 'a'], SLOT_COUNT])
+  assert.deepEqual([roles.ownersOf(7), recovering.length], [['b', 'a'], SLOT_COUNT])
 })
 
 test('defect 10: a quorum read of a key that no owner has returns nil, and not that too few owners have replied', () => {

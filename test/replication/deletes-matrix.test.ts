@@ -84,7 +84,7 @@ class Matrix {
     const made = this.#hlc.last
     this.world.run(4000)
     // As old as all tombstones that have been purged by now.
-    if (this.#isCollecting) for (const { tombstones } of this.world.nodes) tombstones.noteForgotten(made)
+    if (this.#isCollecting) for (const { tombstones } of this.world.nodes) tombstones.notePurged(made)
     for (const { isSeen, key } of all) if (isSeen) for (const node of this.world.nodes) node.look(key)
     this.#hint(all, 'before')
     this.#repair(repair)

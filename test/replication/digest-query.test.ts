@@ -15,7 +15,7 @@ interface Question {
 }
 
 /** A digest query for one slot, sent to these owners at time 0, with its requests and results. */
-function surveyOf(...ids: string[]) {
+function queryOf(...ids: string[]) {
   const asked: Question[] = []
   const ended: boolean[] = []
   const peers = {
@@ -37,7 +37,7 @@ function surveyOf(...ids: string[]) {
   } as unknown as ExchangeParts
   const events = {
     onAnswer() {},
-    onEnd: (_survey: DigestQuery, isComplete: boolean) => ended.push(isComplete),
+    onEnd: (_query: DigestQuery, isComplete: boolean) => ended.push(isComplete),
   }
   const query = new DigestQuery(parts, events, 1)
   query.add(7, 0, ids)
@@ -49,7 +49,7 @@ const REFUSED = { kind: 'failed', reason: 'refused', detail: 'placement differs'
 const SILENT = { kind: 'failed', reason: 'deadline', detail: '' } as const
 
 test('an owner that refuses is asked again with exponential backoff, within the deadline of the query', () => {
-  const { asked, ended, query } = surveyOf('a', 'b')
+  const { asked, ended, query } = queryOf('a', 'b')
   const times: number[] = []
   asked.shift()!.answered(REFUSED)
   asked.shift()
@@ -66,7 +66,7 @@ test('an owner that refuses is asked again with exponential backoff, within the 
 })
 
 test('a digest query ends when all owners have refused, without further requests', () => {
-  const { asked, ended, query } = surveyOf('a', 'b')
+  const { asked, ended, query } = queryOf('a', 'b')
   for (const { answered } of asked.splice(0)) answered(REFUSED)
   assert.deepEqual([ended, query.isOver], [[false], true])
   query.askAgain(500)
@@ -74,7 +74,7 @@ test('a digest query ends when all owners have refused, without further requests
 })
 
 test('an owner that is silent or unreachable is not asked again', () => {
-  const { asked, query } = surveyOf('a', 'b')
+  const { asked, query } = queryOf('a', 'b')
   asked[0]!.answered(SILENT)
   query.askAgain(500)
   assert.equal(asked.length, 2)

@@ -107,7 +107,7 @@ test('a quorum read returns nil for a removed key that one owner still has, alth
   const key = keyIn(world, ['SET KEY v'])
   for (const node of [second, third]) {
     lose(node, key)
-    node.tombstones.noteForgotten(node.space.hlc.last)
+    node.tombstones.notePurged(node.space.hlc.last)
   }
   leap(world, TOMBSTONE_AGE_MS + 1000)
   // The first node has claimed the slot again since, so entries it wrote under a former term prove nothing.
@@ -127,7 +127,7 @@ test('a value as old as purged tombstones is accepted when a quorum holds it', (
   const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
   const key = keyIn(world, ['SET KEY v'])
   lose(third, key)
-  for (const { tombstones, space } of world.nodes) tombstones.noteForgotten(space.hlc.last)
+  for (const { tombstones, space } of world.nodes) tombstones.notePurged(space.hlc.last)
   repairBy(world, first)
   assert.deepEqual([first.has(key), second.has(key), third.has(key)], [true, true, true])
   assert.equal(first.repair.zombieCheck.counters.confirmed, 1)
@@ -138,7 +138,7 @@ test('a possibly deleted value is neither sent nor dropped while owners that may
   const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
   const key = keyIn(world, ['SET KEY v'])
   lose(third, key)
-  for (const { tombstones, space } of world.nodes) tombstones.noteForgotten(space.hlc.last)
+  for (const { tombstones, space } of world.nodes) tombstones.notePurged(space.hlc.last)
   world.cut(0, 1)
   first.repair.antiEntropy.order(-1)
   world.run(60_000)
@@ -153,7 +153,7 @@ test('a node that restarted empty accepts possibly deleted values, because it ha
   const world = OwnersWorld.noteRecovered(3)
   const [first] = world.nodes as [WorldNode]
   const key = keyIn(world, ['SET KEY v'])
-  first.tombstones.noteForgotten(first.space.hlc.last)
+  first.tombstones.notePurged(first.space.hlc.last)
   world.kill(2)
   const third = world.restart(2)
   world.run(3000)

@@ -101,7 +101,7 @@ export class WorldNode implements PeerPort {
   /** The nodes that this node considers dead. */
   readonly buried = new Set<string>()
   readonly waiting = new Set<number>()
-  readonly settledSlots: number[] = []
+  readonly recoveredSlots: number[] = []
   /** Slots for which this node reports that effects wait for full entries. */
   readonly pulling = new Set<number>()
   /** Requests sent, by verb. */
@@ -158,8 +158,8 @@ export class WorldNode implements PeerPort {
     const monotonicUs = () => ports.monotonicUs() + this.lookUs * this.looks++
     const after = (delayMs: number, run: () => void) => world.clock.after(delayMs, run)
     this.importing = new ImportingSlots(exchange, { monotonicMs, after, waitingSlots: () => this.waiting })
-    const leftoverPorts = { monotonicMs, monotonicUs, fingerprint, mayAnswer, after, isServing }
-    this.migrating = new MigratingSlots({ roles, transfers, exchange }, leftoverPorts)
+    const migratingPorts = { monotonicMs, monotonicUs, fingerprint, mayAnswer, after, isServing }
+    this.migrating = new MigratingSlots({ roles, transfers, exchange }, migratingPorts)
     const { importing, past, repairs } = this
     claims.onInformed = (slot, term) => replica.onInformed(slot, term)
     const takenOver: number[] = []
@@ -176,7 +176,7 @@ export class WorldNode implements PeerPort {
         waitingSlots: () => this.waiting,
         onRecovered: (slots) => {
           for (const slot of slots) roles.noteRecovered(slot)
-          this.settledSlots.push(...slots)
+          this.recoveredSlots.push(...slots)
         },
         onAllComplete: () => {
           if (this.isMember) world.clock.after(1, () => world.announce(this))
@@ -413,7 +413,7 @@ export class OwnersWorld {
     for (const node of world.nodes) {
       if (!node.isReady || node.recovery.pendingCount > 0) throw new Error(`${node.id} has not settled`)
       node.asked.length = 0
-      node.settledSlots.length = 0
+      node.recoveredSlots.length = 0
     }
     return world
   }

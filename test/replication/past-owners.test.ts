@@ -120,7 +120,7 @@ test('former owners no longer count once an owner has lost what it confirmed aft
   assert.deepEqual([past.beforeChange(SLOT), past.beforeChange(SLOT + 1)], [[], ['b', 'c', 'd']])
   past.onOwners(first, NO_TABLE)
   past.onOwners(NO_TABLE, second)
-  assert.deepEqual(past.beforeChange(SLOT), [], 'who was no member may have missed changes')
+  assert.deepEqual(past.beforeChange(SLOT), [], 'a node that was no member may have missed changes')
 })
 
 test('recovery does not wait for a node that left cleanly or was marked as lost', () => {

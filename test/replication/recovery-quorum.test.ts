@@ -96,7 +96,7 @@ test('a slot waits for its former owner, its neighbour does not', () => {
 test('a claim waits for the primary of its own slot, not for that of the adjacent slot', () => {
   const stage = new Stage([1, 2, 3], true)
   stage.say('b', [OWNED | COMPLETE, OWNED | COMPLETE, OWNED | COMPLETE])
-  // The survey is not over: c has yet to answer.
+  // The digest query is not over: c has yet to answer.
   Object.defineProperty(stage.query, 'isOver', { value: false })
   stage.pending.holders[2] = 'c'
   assert.deepEqual(stage.mayGoOn([1, 2, 3]), [true, false, true])

@@ -21,7 +21,7 @@ test('empty nodes that start together recover every slot and become ready, a sin
       assert.equal(node.isReady, true)
       assert.deepEqual([node.recovery.pendingCount, node.recovery.missingCount], [0, 0])
       if (count === 1) assert.deepEqual(node.asked, [])
-      served += node.settledSlots.length
+      served += node.recoveredSlots.length
     }
     assert.equal(served, 16384)
   }
@@ -37,7 +37,7 @@ test('a new primary has every write it missed before it serves the slot', () => 
   world.run(50)
   assert.equal(second.serves(key), true)
   assert.equal(second.get(key), 'confirmed')
-  assert.equal(second.settledSlots.includes(slotOfKey(key)), true)
+  assert.equal(second.recoveredSlots.includes(slotOfKey(key)), true)
 })
 
 test('a new primary learns of a removal it missed, even if the entries of the slot are the same', () => {
@@ -97,8 +97,8 @@ test('no slot recovers without a quorum, and all do as soon as there is one', ()
   world.cut(1, 2)
   world.run(2000)
   assert.equal(second.serves(key), false)
-  assert.deepEqual(second.settledSlots, [])
-  assert.equal(second.counters.rests > 0, true)
+  assert.deepEqual(second.recoveredSlots, [])
+  assert.equal(second.counters.retries > 0, true)
   world.mend()
   world.run(1000)
   assert.equal(second.serves(key), true)
@@ -310,8 +310,8 @@ test('slots that requests wait for recover first', () => {
   second.waiting.add(last)
   world.kill(0)
   world.run(8)
-  assert.equal(second.settledSlots.length < 400, true)
-  assert.equal(second.settledSlots[0], last)
+  assert.equal(second.recoveredSlots.length < 400, true)
+  assert.equal(second.recoveredSlots[0], last)
 })
 
 /** Slots in a question, behind its marks. */

@@ -18,7 +18,7 @@ function house(self: string, members = ['a', 'b', 'c']) {
   const unable = new Set<string>()
   const gone = new Set<string>()
   const heardMs = new Map<string, number>()
-  const unsettled: number[] = []
+  const recovering: number[] = []
   const lost: number[] = []
   const roles = new SlotRoles(
     self,
@@ -27,38 +27,38 @@ function house(self: string, members = ['a', 'b', 'c']) {
       mayHold: (id) => !gone.has(id),
       heardMs: (id) => heardMs.get(id) ?? 0,
     },
-    { onRecovering: (slots) => void unsettled.push(...slots), onLost: (slots) => void lost.push(...slots) },
+    { onRecovering: (slots) => void recovering.push(...slots), onLost: (slots) => void lost.push(...slots) },
     () => 3000,
   )
   const table = ownersInTurn(members)
   const update = (nowMs = 0) => {
-    unsettled.length = 0
+    recovering.length = 0
     lost.length = 0
     roles.update(table, nowMs)
   }
-  return { roles, unable, gone, heardMs, unsettled, lost, update, table }
+  return { roles, unable, gone, heardMs, recovering, lost, update, table }
 }
 
 test('the first ready owner is the primary, and starts in recovery', () => {
-  const { roles, unsettled, update } = house('a')
+  const { roles, recovering, update } = house('a')
   update()
   assert.equal(roles.roles[0], RECOVERING)
   assert.equal(roles.roles[1], ELSEWHERE)
   assert.equal(roles.primaryId(1), 'b')
-  assert.equal(unsettled.length, Math.ceil(SLOTS / 3))
+  assert.equal(recovering.length, Math.ceil(SLOTS / 3))
   roles.noteRecovered(0)
   assert.equal(roles.roles[0], SERVING)
 })
 
 test('when the first owner fails the next one takes over, recovers the slot, and hands it back later', () => {
-  const { roles, unable, lost, unsettled, update } = house('b')
+  const { roles, unable, lost, recovering, update } = house('b')
   update()
-  for (const slot of unsettled) roles.noteRecovered(slot)
+  for (const slot of recovering) roles.noteRecovered(slot)
   unable.add('a')
   update()
   assert.equal(roles.roles[0], RECOVERING)
   assert.equal(roles.roles[1], SERVING)
-  assert.ok(unsettled.every((slot) => slot % 3 === 0))
+  assert.ok(recovering.every((slot) => slot % 3 === 0))
   unable.delete('a')
   update()
   assert.equal(roles.roles[0], ELSEWHERE)
@@ -82,7 +82,7 @@ test('effects are accepted only from the primary, as this node sees it', () => {
   unable.add('a')
   update()
   assert.ok(roles.acceptsFrom(0, 'b'))
-  assert.ok(roles.acceptsFrom(0, 'a'), 'who is ranked first is never outranked')
+  assert.ok(roles.acceptsFrom(0, 'a'), 'the owner that is ranked first is never outranked')
 })
 
 test('a primary that reaches too few owners for a quorum notices that before it serves', () => {
@@ -101,20 +101,20 @@ test('a primary that reaches too few owners for a quorum notices that before it 
 })
 
 test('a primary that had lost its quorum recovers its slots again before it serves them', () => {
-  const { roles, heardMs, unsettled, update } = house('a')
+  const { roles, heardMs, recovering, update } = house('a')
   heardMs.set('b', 1000)
   update(1000)
-  for (const slot of unsettled.splice(0)) roles.noteRecovered(slot)
+  for (const slot of recovering.splice(0)) roles.noteRecovered(slot)
   roles.look(4100)
   assert.equal(
     roles.roles[0],
     SERVING,
-    'while it lapses, its copy may be read by those who allow stale reads',
+    'while it lapses, its copy may be read by clients that allow stale reads',
   )
   heardMs.set('c', 5000)
   roles.look(5000)
   assert.equal(roles.roles[0], RECOVERING)
-  assert.equal(unsettled.length, Math.ceil(SLOTS / 3))
+  assert.equal(recovering.length, Math.ceil(SLOTS / 3))
   assert.equal(roles.hasLapses, false)
 })
 
@@ -149,7 +149,7 @@ test('a quorum is two of two owners, three of four and three of five', () => {
 })
 
 test('a node that does not know the owners yet may have been out of the mesh', () => {
-  const { roles, unsettled } = house('a')
+  const { roles, recovering } = house('a')
   roles.recoverAll()
-  assert.deepEqual(unsettled, [])
+  assert.deepEqual(recovering, [])
 })

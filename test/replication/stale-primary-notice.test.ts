@@ -80,7 +80,7 @@ test('a notice that could not be delivered is sent again, and a delivered one is
   world.refresh(false)
   world.run(2000)
   assert.ok(first.claims.termOf(slot) < 7)
-  assert.ok(third.countAsked('dissent') > 0)
+  assert.ok(third.countAsked('stale-primaries') > 0)
   world.mend()
   world.run(2000)
   assert.deepEqual([first.claims.termOf(slot), third.claims.termOf(slot)], [8, 8])
@@ -88,12 +88,12 @@ test('a notice that could not be delivered is sent again, and a delivered one is
   third.claims.promise(slot, third.id, 5)
   world.refresh(false)
   world.run(100)
-  const told = third.countAsked('dissent')
+  const told = third.countAsked('stale-primaries')
   for (let i = 0; i < 10; i++) {
     world.refresh(false)
     world.run(100)
   }
-  assert.equal(third.countAsked('dissent'), told)
+  assert.equal(third.countAsked('stale-primaries'), told)
 })
 
 test('no notice is sent while promises match the primaries', () => {
@@ -105,7 +105,7 @@ test('no notice is sent while promises match the primaries', () => {
   for (const node of nodes) node.asked.length = 0
   world.refresh(false)
   world.run(1000)
-  for (const node of nodes) assert.equal(node.countAsked('dissent'), 0)
+  for (const node of nodes) assert.equal(node.countAsked('stale-primaries'), 0)
 })
 
 test('notices with another placement, malformed terms or impossible terms are ignored', () => {

@@ -59,8 +59,8 @@ test('an owner that still waits for former owners does not count towards the rec
   assert.equal(fourth.recovery.isComplete(slotOfKey(key)), false)
   for (const number of [0, 1]) world.revive(number)
   world.run(3000)
-  const [acting] = [third, fourth].filter((node) => node.serves(key))
-  assert.deepEqual([acting?.get(key), fourth.recovery.isComplete(slotOfKey(key))], ['confirmed', true])
+  const [primary] = [third, fourth].filter((node) => node.serves(key))
+  assert.deepEqual([primary?.get(key), fourth.recovery.isComplete(slotOfKey(key))], ['confirmed', true])
 })
 
 test('a former primary may never have served, so the owners before it must reply as well', () => {
@@ -81,8 +81,8 @@ test('a former primary may never have served, so the owners before it must reply
   )
   for (const number of [0, 1]) world.revive(number)
   world.run(3000)
-  const [acting] = newcomers.filter((node) => node.serves(key))
-  assert.equal(acting?.get(key), 'confirmed')
+  const [primary] = newcomers.filter((node) => node.serves(key))
+  assert.equal(primary?.get(key), 'confirmed')
 })
 
 test('a node that is no longer primary keeps querying the former owners, because other owners wait for it', () => {
@@ -96,8 +96,8 @@ test('a node that is no longer primary keeps querying the former owners, because
   for (const number of [0, 1]) world.revive(number)
   world.run(3000)
   assert.equal(third.past.areNeeded(slotOfKey(key)), false)
-  const [acting] = [third, fourth].filter((node) => node.serves(key))
-  assert.equal(acting?.get(key), 'confirmed')
+  const [primary] = [third, fourth].filter((node) => node.serves(key))
+  assert.equal(primary?.get(key), 'confirmed')
 })
 
 test('recovery continues without former owners whose data was marked as lost', () => {

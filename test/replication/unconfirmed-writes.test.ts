@@ -91,7 +91,7 @@ test('the outcome is unknown when this node does not serve the slot again in tim
   const all = scene()
   const { client, primary, stage } = all
   lose(all, `SET ${KEY} v`)
-  stage.isSettlingHeld = true
+  stage.isRecoveryHeld = true
   primary.roles.demote(SLOT)
   pass(stage, 1500)
   assert.equal(client.read(), '')

@@ -126,13 +126,13 @@ test('a random key may be any node\u2019s, and nil when there is none', () => {
 
 test('DBSIZE waits for a node that is recovering, instead of omitting its keys', () => {
   const { stage } = filled()
-  stage.isSettlingHeld = true
+  stage.isRecoveryHeld = true
   stage.kill(1)
   const client = stage.nodes[0]!.client()
   client.send('DBSIZE')
   stage.settle(() => true)
   assert.equal(client.read(), '')
-  for (const number of [0, 2]) stage.nodes[number]!.settleSlots(Array.from({ length: 16384 }, (_, at) => at))
+  for (const number of [0, 2]) stage.nodes[number]!.recoverSlots(Array.from({ length: 16384 }, (_, at) => at))
   stage.settle(() => client.isAnswered)
   assert.equal(client.read(), `:${COUNT}\r\n`)
 })

@@ -166,11 +166,11 @@ test('a single node keeps the order of its blocked clients when the roles of its
 test('a blocked client gets an element that arrived while its node recovered the slot', () => {
   const stage = new MeshStage(3)
   const clients = [1, 0].map((number) => begin(stage, number, `BLPOP ${B} 0`))
-  stage.isSettlingHeld = true
+  stage.isRecoveryHeld = true
   stage.nodes[1]!.roles.recoverAll()
   stage.settle(() => stage.nodes[1]!.parking.count === 2)
-  stage.isSettlingHeld = false
-  stage.nodes[1]!.settleSlots([...Array(16384).keys()])
+  stage.isRecoveryHeld = false
+  stage.nodes[1]!.recoverSlots([...Array(16384).keys()])
   assert.equal(stage.nodes[1]!.client().ask(`RPUSH ${B} x y`), ':2\r\n')
   assert.deepEqual(after(stage, ...clients).sort(), [POPPED(B, 'x'), POPPED(B, 'y')])
 })
@@ -233,7 +233,7 @@ test('a node that never recovers does not block its clients for ever', () => {
   const stage = new MeshStage(3)
   const startMs = stage.nowMs
   const waiting = begin(stage, 0, `BLPOP ${B} 0`)
-  stage.isSettlingHeld = true
+  stage.isRecoveryHeld = true
   stage.nodes[1]!.roles.recoverAll()
   assert.match(after(stage, waiting)[0]!, /^-CLUSTERDOWN /)
   assert.ok(stage.nowMs - startMs >= 10_000, 'it is tried for a while')

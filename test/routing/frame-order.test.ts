@@ -8,7 +8,7 @@ import { Args } from '../../resp/index.ts'
 import { frameNumberOf, rawsAt } from '../../src/routing/forwarding/forward-codec.ts'
 import { FrameOrder } from '../../src/routing/forwarding/frame-order.ts'
 import { Forwards } from '../../src/routing/forwarding.ts'
-import { Clock, luckOf } from '../transport/mesh-world.ts'
+import { Clock, rngOf } from '../transport/mesh-world.ts'
 
 const BIRTH = 1
 /** How long it takes to detect that the last frame was lost. */
@@ -19,15 +19,15 @@ const INQUIRY_MS = 100
  */
 function lossyPair(lossShare: number, seed: number) {
   const clock = new Clock()
-  const luck = luckOf(seed)
+  const rng = rngOf(seed)
   const order = new FrameOrder(() => true)
   const ran: number[] = []
   const replies: string[] = []
   const forwards: Forwards = new Forwards({
     ask: (_peerId, previous, body, length, answered) => {
       const own = Buffer.from(body.subarray(0, length))
-      const isLost = luck() < lossShare
-      const answerMs = luck() < lossShare ? INQUIRY_MS : 1
+      const isLost = rng() < lossShare
+      const answerMs = rng() < lossShare ? INQUIRY_MS : 1
       if (isLost) return clock.after(INQUIRY_MS, () => answered({ kind: 'lost', lastTaken: undefined }))
       clock.after(1, () => {
         if (order.takes('a', BIRTH, previous, frameNumberOf(own))) {

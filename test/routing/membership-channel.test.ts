@@ -1,15 +1,15 @@
 /* Heartbeats and events of members, published to the node's own clients. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { EventBus, type GossipEvent, type LadderPeer, type Membership } from '../../gossip/index.ts'
+import { EventBus, type GossipEvent, type Membership, type MonitorPeer } from '../../gossip/index.ts'
 import { type MembershipMessage, MeshChannel } from '../../src/mesh/pubsub.ts'
-import { encodeSheet } from '../../src/routing/peer-status.ts'
+import { encodeNodeMeta } from '../../src/routing/peer-status.ts'
 import { Channels } from '../../src/session/channels.ts'
 
 const SELF = 'a'.repeat(40)
 const PEER = 'b'.repeat(40)
 const TICK_MS = 50
-const meta = encodeSheet({ clientPort: 1, httpPort: 2, isReady: true, host: 'h', name: 'node-b' })
+const meta = encodeNodeMeta({ clientPort: 1, httpPort: 2, isReady: true, host: 'h', name: 'node-b' })
 const record = { id: PEER, birth: 7, incarnation: 0, address: 'h:1', roles: [], meta }
 const member = { id: PEER, birth: 7, address: 'h:1', roles: [], status: 'up' as const, upNumber: 2 }
 
@@ -25,13 +25,13 @@ class Stage {
   constructor() {
     Object.defineProperty(this.#channels, 'hasListeners', { get: () => this.isListening })
     this.#channels.publish = (channel, bytes, start, end, prefix) => {
-      assert.equal(prefix, '__system.', 'who listens to all that clients publish does not hear it')
+      assert.equal(prefix, '__system.', 'a subscriber of all client channels does not get the message')
       const text = Buffer.from(bytes.subarray(start, end)).toString('utf8')
       return this.told.push([channel, JSON.parse(text) as MembershipMessage])
     }
     const membership = {
       events: this.events,
-      heartbeats: { isRunning: true, peers: () => this.peers.values() as IterableIterator<LadderPeer> },
+      heartbeats: { isRunning: true, peers: () => this.peers.values() as IterableIterator<MonitorPeer> },
       life: {
         swim: { get: (id: string) => (id === PEER ? { record, liveness: 'suspect' } : undefined) },
         agreement: { state: { members: new Map([[PEER, member]]) } },

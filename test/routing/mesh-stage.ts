@@ -57,7 +57,7 @@ export class MeshStage {
   readonly nodes: StageNode[] = []
   readonly alive = new Set<string>()
   /** Slots with a new primary stay in recovery until the test releases them. */
-  isSettlingHeld = false
+  isRecoveryHeld = false
   table: OwnersTable
   readonly #queue: (() => void)[] = []
   readonly #timers: { readonly atMs: number; readonly run: () => void }[] = []
@@ -306,7 +306,7 @@ export class StageNode {
   }
 
   /** Recovers the slots of which it is the primary, and runs parked requests. */
-  settleSlots(slots: readonly number[]): void {
+  recoverSlots(slots: readonly number[]): void {
     for (const slot of slots) this.roles.noteRecovered(slot)
     this.#host.onTurnStart()
     this.parking.release(new Set(slots))
@@ -368,7 +368,7 @@ export class StageNode {
       belief,
       {
         onRecovering: (slots) => {
-          if (!stage.isSettlingHeld) for (const slot of slots) this.roles.noteRecovered(slot)
+          if (!stage.isRecoveryHeld) for (const slot of slots) this.roles.noteRecovered(slot)
           this.waits?.onSlots(slots)
         },
         onLost: (slots) => {

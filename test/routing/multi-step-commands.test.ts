@@ -322,10 +322,10 @@ test('a stored result wakes blocked clients, fails transactions that watch the k
 test('no result is stored from an unconfirmed source', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  const acting = stage.nodes[1]!
-  acting.deafTo.add('node-0')
-  acting.deafTo.add('node-2')
-  const writer = acting.client()
+  const primary = stage.nodes[1]!
+  primary.deafTo.add('node-0')
+  primary.deafTo.add('node-2')
+  const writer = primary.client()
   writer.send(`SADD ${B} unconfirmed`)
   stage.settle(() => true)
   assert.match(client.ask(`SUNIONSTORE ${C} ${A} ${B}`), /^-TRYAGAIN /)
@@ -377,13 +377,13 @@ test('SORT with patterns in the hash tag of its key runs at their primary, also 
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   client.ask('RPUSH {t}l 1 2', 'MSET {t}w1 2 {t}w2 1')
-  const errands = stage.nodes.map(({ scatterGather }) => scatterGather.counters.bySlot)
+  const splitCounts = stage.nodes.map(({ scatterGather }) => scatterGather.counters.bySlot)
   const sorted = '*2\r\n$1\r\n2\r\n$1\r\n1\r\n'
   assert.equal(client.ask('SORT {t}l BY {t}w*'), sorted)
   assert.ok(client.ask('MULTI', 'SORT {t}l BY {t}w*', 'EXEC').endsWith(`*1\r\n${sorted}`))
   assert.deepEqual(
     stage.nodes.map(({ scatterGather }) => scatterGather.counters.bySlot),
-    errands,
+    splitCounts,
   )
 })
 

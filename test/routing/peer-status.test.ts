@@ -3,12 +3,19 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { MemberRecord } from '../../gossip/index.ts'
-import { encodeSheet, PeerStatuses } from '../../src/routing/peer-status.ts'
+import { encodeNodeMeta, PeerStatuses } from '../../src/routing/peer-status.ts'
 
-const SHEET = { clientPort: 6379, httpPort: 8379, isReady: true, host: 'b', name: 'b' }
+const NODE_META = { clientPort: 6379, httpPort: 8379, isReady: true, host: 'b', name: 'b' }
 
 function recordOf(birth: number): MemberRecord {
-  const record = { id: 'b', address: 'b:7000', roles: [], meta: encodeSheet(SHEET), birth, incarnation: 0 }
+  const record = {
+    id: 'b',
+    address: 'b:7000',
+    roles: [],
+    meta: encodeNodeMeta(NODE_META),
+    birth,
+    incarnation: 0,
+  }
   return record as unknown as MemberRecord
 }
 

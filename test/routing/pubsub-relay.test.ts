@@ -126,13 +126,13 @@ test("with redirects on, SSUBSCRIBE replies -MOVED with the primary of the chann
   assert.match(client.ask(`SSUBSCRIBE ${A} ${B}`), /^-CROSSSLOT /)
   assert.match(client.ask(`SSUBSCRIBE ${A}`), /:1\r\n$/)
   assert.equal(node.client().ask('PUBLISH any x'), ':0\r\n')
-  assert.match(client.ask(`SUNSUBSCRIBE ${A} ${B}`), /:0\r\n$/, 'who listens here may cease to')
+  assert.match(client.ask(`SUNSUBSCRIBE ${A} ${B}`), /:0\r\n$/, 'a subscriber of this node may unsubscribe')
   assert.equal(node.node.state.channels.shardChannelCount, 0)
 })
 
 test('shard channels work at once, even if their slots are recovering', () => {
   const stage = new MeshStage(2)
-  stage.isSettlingHeld = true
+  stage.isRecoveryHeld = true
   stage.kill(1)
   const client = stage.nodes[0]!.client()
   assert.match(client.ask(`SSUBSCRIBE ${B}`), /:1\r\n$/)

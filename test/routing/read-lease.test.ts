@@ -46,7 +46,7 @@ test('a primary that was blocked for long answers reads once the other owners ha
 
 test('a primary that was replaced while it was blocked recovers the slot before it answers reads', () => {
   const { client, others, primary, stage } = scene(true)
-  stage.isSettlingHeld = true
+  stage.isRecoveryHeld = true
   for (const owner of others) owner.promised.set(SLOT, 99)
   stage.nowMs += PAUSE_MS
   client.send(`GET ${KEY}`)
@@ -57,7 +57,7 @@ test('a primary that was replaced while it was blocked recovers the slot before 
 
 test('a primary whose process was stopped recovers its slots before it answers reads', () => {
   const { client, primary, stage } = scene(false)
-  stage.isSettlingHeld = true
+  stage.isRecoveryHeld = true
   stage.nowMs += PAUSE_MS
   client.send(`GET ${KEY}`)
   assert.equal(primary.roles.roles[SLOT], RECOVERING)

@@ -38,7 +38,7 @@ test('MONITOR shows a forwarded transaction: the queued commands, then EXEC', ()
 
 test('MONITOR shows no refused requests, and parked requests only once', () => {
   const stage = new MeshStage(3)
-  stage.isSettlingHeld = true
+  stage.isRecoveryHeld = true
   const shown = watching(stage, 1)
   const client = stage.nodes[1]!.client()
   client.ask(`BLPOP ${A} ${B} 0`)
@@ -46,7 +46,7 @@ test('MONITOR shows no refused requests, and parked requests only once', () => {
   client.send(`GET ${A}`)
   assert.deepEqual(shown(), [], 'it waits')
   const primaries = stage.nodes[1]!.roles.primaries
-  stage.nodes[1]!.settleSlots([...primaries.keys()])
+  stage.nodes[1]!.recoverSlots([...primaries.keys()])
   client.ask('DBSIZE')
   assert.deepEqual(shown(), [`GET ${A}`, 'DBSIZE'])
 })

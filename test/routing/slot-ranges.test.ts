@@ -33,7 +33,7 @@ test('ranges name the nodes by their index in the list, with the primary first',
   ])
   gone.add('b')
   roles.update(table, 1)
-  assert.deepEqual(told.of(IDS).at(-1)!.owners, [0, 2], 'c acts for b')
+  assert.deepEqual(told.of(IDS).at(-1)!.owners, [0, 2], 'c is the primary in place of b')
   assert.deepEqual(told.of(['a', 'b']).at(-1)!.owners, [1], 'a node nobody is told of is left out')
 })
 

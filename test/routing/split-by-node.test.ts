@@ -52,7 +52,7 @@ test('a request is not overtaken by those the client sent behind it', () => {
 
 test('a parked part makes the client wait, and no later request overtakes it', () => {
   const stage = new MeshStage(3)
-  stage.isSettlingHeld = true
+  stage.isRecoveryHeld = true
   const node = stage.nodes[0]!
   const slot = [...node.roles.roles.keys()].find((at) => at % 3 === 0)!
   const client = node.client()
@@ -62,7 +62,7 @@ test('a parked part makes the client wait, and no later request overtakes it', (
   assert.equal(client.read(), '')
   stage.settle(() => true)
   assert.equal(client.isAnswered, false)
-  node.settleSlots(Array.from({ length: 16384 }, (_, at) => at))
+  node.recoverSlots(Array.from({ length: 16384 }, (_, at) => at))
   stage.settle(() => client.isAnswered)
   assert.equal(client.read(), '*2\r\n$1\r\n1\r\n$1\r\n1\r\n+OK\r\n')
 })

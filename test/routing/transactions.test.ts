@@ -162,13 +162,13 @@ test('a transaction waits until its slot has recovered', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   client.ask(`WATCH ${B}`)
-  stage.isSettlingHeld = true
+  stage.isRecoveryHeld = true
   const all = Array.from({ length: 16384 }, (_, at) => at)
   for (const slot of all) stage.nodes[1]!.roles.demote(slot)
   client.send('MULTI', `INCR ${B}`, `INCR ${B}`, 'EXEC')
   stage.settle(() => true)
   assert.equal(client.isAnswered, false)
-  stage.nodes[1]!.settleSlots(all)
+  stage.nodes[1]!.recoverSlots(all)
   stage.settle(() => client.isAnswered)
   assert.equal(client.read(), '+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:2\r\n')
 })

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { loadConfig } from '../../src/config/index.ts'
 import { meshSettings } from '../../src/mesh/settings.ts'
-import { decodeSheet, encodeSheet } from '../../src/routing/peer-status.ts'
+import { decodeNodeMeta, encodeNodeMeta } from '../../src/routing/peer-status.ts'
 import { ALL_IPV4, ALL_IPV6, hostOf, listensOnAllOf } from '../../src/session/announced-address.ts'
 import { World } from './conversation.ts'
 
@@ -53,8 +53,11 @@ test('cluster-announce-ip and its ports take precedence over advertise for clien
 })
 
 test('nodes exchange these addresses in a form that older builds can read', () => {
-  const sheet = { clientPort: 7001, httpPort: 9000, isReady: true, host: '10.0.0.1', name: 'node-1' }
-  assert.equal(String(encodeSheet(sheet)), '[1,7001,9000,1,"10.0.0.1","node-1"]')
-  const full = { ...sheet, listensOnAll: listensOnAllOf(['::']), hostname: 'a.example' }
-  assert.deepEqual({ ...decodeSheet(encodeSheet(full)), marks: undefined }, { ...full, marks: undefined })
+  const nodeMeta = { clientPort: 7001, httpPort: 9000, isReady: true, host: '10.0.0.1', name: 'node-1' }
+  assert.equal(String(encodeNodeMeta(nodeMeta)), '[1,7001,9000,1,"10.0.0.1","node-1"]')
+  const full = { ...nodeMeta, listensOnAll: listensOnAllOf(['::']), hostname: 'a.example' }
+  assert.deepEqual(
+    { ...decodeNodeMeta(encodeNodeMeta(full)), marks: undefined },
+    { ...full, marks: undefined },
+  )
 })

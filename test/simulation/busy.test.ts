@@ -18,4 +18,4 @@ function runWith(kinds: readonly TroubleKind[]): (seed: number) => void {
 
 seeded('while nodes are busy for seconds all promises are kept', SEEDS, runWith(['busy']))
 seeded('so they are when others die and links break meanwhile', SEEDS, runWith(HELD_UP))
-seeded('so they are from seeds nobody has seen', freshSeeds(SEEDS_FRESH), runWith(HELD_UP))
+seeded('all promises are kept for new random seeds', freshSeeds(SEEDS_FRESH), runWith(HELD_UP))

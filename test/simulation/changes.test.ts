@@ -21,10 +21,10 @@ function runWith(kinds: readonly TroubleKind[]): (seed: number) => void {
 }
 
 seeded(
-  'no more: those who were reborn joined what a mesh without anybody up had left, for ever',
+  'no more: restarted nodes waited for ever to join a mesh in which no member was up',
   [35],
   runWith(FEW),
 )
 seeded('while nodes join and leave all promises are kept', [1, 2, 3], runWith(['join', 'leave']))
 seeded('so they are when others die and links break meanwhile', [1, 2, 3, 4], runWith(CHANGES))
-seeded('so they are from seeds nobody has seen', freshSeeds(SEEDS_FRESH), runWith(CHANGES))
+seeded('all promises are kept for new random seeds', freshSeeds(SEEDS_FRESH), runWith(CHANGES))

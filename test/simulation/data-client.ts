@@ -64,7 +64,7 @@ export class DataClient {
 
   #thinkMs(): number {
     const { thinkMsMax, thinkMsMin } = this.#options
-    return this.#life.luck.between(thinkMsMin, thinkMsMax)
+    return this.#life.rng.between(thinkMsMin, thinkMsMax)
   }
 
   #after(delayMs: number, run: () => void): void {
@@ -75,7 +75,7 @@ export class DataClient {
     if (this.isStopped) return
     const { addresses } = this.#options
     const serial = ++this.#serial
-    this.#address = addresses[this.#life.luck.below(addresses.length)]!
+    this.#address = addresses[this.#life.rng.below(addresses.length)]!
     this.#parser = new ReplyParser()
     this.#isGreeted = false
     const isCurrent = (): boolean => serial === this.#serial
@@ -133,10 +133,10 @@ export class DataClient {
   #ask(): void {
     // Requests of a connection that has ended are sent on the next one, once its consistency levels are set.
     if (this.isStopped || !this.#isGreeted || this.#wire === undefined || this.#waiting.length > 0) return
-    const { luck } = this.#life
-    const count = this.#options.pipeline ?? (luck.chance(PIPELINE_SHARE) ? 1 + luck.below(PIPELINE_MAX) : 1)
+    const { rng } = this.#life
+    const count = this.#options.pipeline ?? (rng.chance(PIPELINE_SHARE) ? 1 + rng.below(PIPELINE_MAX) : 1)
     const requests: Buffer[] = []
-    for (let i = 0; i < count; i++) requests.push(this.#begin(this.#options.next(() => luck.random())))
+    for (let i = 0; i < count; i++) requests.push(this.#begin(this.#options.next(() => rng.random())))
     const serial = this.#serial
     const last = this.#waiting.at(-1)!
     this.#wire.write(Buffer.concat(requests))

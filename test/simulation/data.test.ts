@@ -17,32 +17,32 @@ const SEEDS_FRESH = Number(process.env.SIM ?? 0)
 const PINNED: readonly (readonly [seed: number, defect: string])[] = [
   [14, 'a node that had caught up before it was a member again never said that it was ready'],
   [23, 'a deposed primary took the slot back and its unconfirmed increment beat a confirmed one'],
-  [30, 'an owner that had claimed alone, again and again, refused the writes of who acted next one by one'],
+  [30, 'an owner that had claimed alone, again and again, refused the writes of the next primary one by one'],
   [40, 'an owner that was cut off for two seconds brought back the value before one that had expired'],
   [63, 'where only streams arrive a mesh did not form, since states were answered by datagram'],
   [68, 'where only streams arrive nobody belonged to the mesh in the end'],
-  [187, 'a key that had expired on the clock of who acted was back on the clock of the next'],
-  [283, 'an empty node founded a mesh anew, alone, and spoke for what the others held'],
-  [300, 'a node that was left alone ran writes in slots it had not settled, and they were lost'],
+  [187, 'a key that had expired on the clock of one primary was back on the clock of the next'],
+  [283, 'an empty node founded a mesh anew, alone, and served slots that the others held'],
+  [300, 'a node that was left alone ran writes in slots it had not recovered, and they were lost'],
   [315, 'nodes that had all lost each other began anew around one that had not heard the others'],
   [
     1201,
-    'a mesh that had given everybody up was founded by nobody, since its first seed called on the others by then',
+    'no node founded a new mesh after all members were removed, because the first seed was asking the others by then',
   ],
   [1369, 'SREM found nothing, because of an SREM that was never confirmed, and the member came back'],
-  [4319, 'an empty node took the word of one who waited himself for owners that it did not know of'],
+  [4319, 'an empty node recovered a slot from an owner that was still waiting for past owners'],
   [3805, 'where only streams arrive one node did not hear for a minute that another was ready'],
-  [1095, 'an increment confirmed at last lost to one made under a term between, by who did not know of it'],
+  [
+    1095,
+    'an increment that was confirmed late lost to the increment of a primary in between, which did not know of it',
+  ],
   [
     2700,
-    'who alone had owned a slot once spoke for it, with an owner that had lost what it had confirmed since',
+    'the former only owner of a slot recovered it together with an owner that had lost what it had confirmed since',
   ],
-  [
-    2932,
-    'who was heard by nobody any more answered that a member was not there which another had added since',
-  ],
-  [1171, 'reborn nodes that had been given up helped who had not heard of that to go on beside the survivor'],
-  [3339, 'an increment replaced before it was in doubt was told as done'],
+  [2932, 'an isolated primary replied that a set member was missing, which the next primary had added'],
+  [1171, 'removed nodes restarted and formed a second mesh with a node that did not know of their removal'],
+  [3339, 'an increment that was overwritten before it counted as unconfirmed was reported as done'],
 ]
 
 function run(seed: number): void {
@@ -59,4 +59,4 @@ test('one seed is one run', () => {
 
 for (const [seed, defect] of PINNED) seeded(`no more: ${defect}`, [seed], run)
 seeded('all promises are kept under every trouble', SEEDS_FIXED, run)
-seeded('so they are from seeds nobody has seen', freshSeeds(SEEDS_FRESH), run)
+seeded('all promises are kept for new random seeds', freshSeeds(SEEDS_FRESH), run)

@@ -6,7 +6,7 @@
  *
  * Everything follows from the seed - sizes, faults, requests, latencies - so one number describes a failure.
  */
-import { SimulatedLuck } from '../support/simulated-random.ts'
+import { SimulatedRandom } from '../support/simulated-random.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
 import { lineOf, type Operation } from './history.ts'
@@ -85,10 +85,10 @@ class DataRun {
 
   constructor(options: RunOptions) {
     this.#options = options
-    const luck = new SimulatedLuck(options.seed, SETUP_SALT)
-    const size = options.size ?? [3, 3, 3, 4, 5][luck.below(5)]!
-    const replicationFactor = options.replicationFactor ?? (size === 5 && luck.chance(0.5) ? 5 : 3)
-    const areDatagramsBlocked = luck.chance(BLOCKED_SHARE) && options.scenario === undefined
+    const rng = new SimulatedRandom(options.seed, SETUP_SALT)
+    const size = options.size ?? [3, 3, 3, 4, 5][rng.below(5)]!
+    const replicationFactor = options.replicationFactor ?? (size === 5 && rng.chance(0.5) ? 5 : 3)
+    const areDatagramsBlocked = rng.chance(BLOCKED_SHARE) && options.scenario === undefined
     const { hasFormerBuilds, onLine, seed, strategy } = options
     const directives = strategy && directivesFor(strategy, size)
     const directivesOf = directives && (() => directives)
@@ -140,8 +140,8 @@ class DataRun {
 
   /** A selection of all faults: each mix tests something else. */
   #kinds(): readonly TroubleKind[] {
-    const { luck } = this.#world
-    const some = TROUBLES.filter(() => luck.chance(0.5))
+    const { rng } = this.#world
+    const some = TROUBLES.filter(() => rng.chance(0.5))
     return some.length === 0 ? TROUBLES : some
   }
 

@@ -17,7 +17,7 @@ function run(offsetMs: number): (seed: number) => void {
 
 // With these seeds writes in flight were refused because their owners flushed one after the other: their clients
 // waited for half a second, and some got -TIMEOUT.
-seeded('nobody who writes hears or waits for anything while databases are emptied', SEEDS, run(0))
+seeded('writers get no error and do not wait while databases are flushed', SEEDS, run(0))
 seeded('nor when the clock of one node is ahead', SEEDS, run(30))
 seeded('nor when it is behind by seconds', SEEDS, run(-3000))
 

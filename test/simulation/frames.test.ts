@@ -26,4 +26,4 @@ seeded(
   runWith(['frames']),
 )
 seeded('so they are when others die and links break meanwhile', SEEDS, runWith(LOST_FRAMES))
-seeded('so they are from seeds nobody has seen', freshSeeds(SEEDS_FRESH), runWith(LOST_FRAMES))
+seeded('all promises are kept for new random seeds', freshSeeds(SEEDS_FRESH), runWith(LOST_FRAMES))

@@ -14,7 +14,7 @@ const SLOT_STEP = 64
 
 function restingMesh(seed: number): DataMesh {
   const mesh = new DataMesh({ seed, size: SIZE, replicationFactor: 3, areDatagramsBlocked: false })
-  const areAtRest = (): boolean => mesh.isCalm && mesh.up.every(({ node }) => node.state.rest.isOn)
+  const areAtRest = (): boolean => mesh.isCalm && mesh.up.every(({ node }) => node.state.idleMode.isOn)
   assert.ok(
     mesh.world.runUntil(() => areAtRest(), 120_000, 250),
     mesh.describe(),

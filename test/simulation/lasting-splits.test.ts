@@ -14,7 +14,7 @@ const CHAOS_MS = 60_000
 const PINNED: readonly (readonly [seed: number, defect: string])[] = [
   [19, 'two sides buried each other, as one believed what the other had said before it was cut off'],
   [8, 'an owner that acted no longer stopped waiting for former owners, and all waited for it'],
-  [53, 'a value came back with who had been given up, as what replaced it had expired and was forgotten'],
+  [53, 'a removed node brought back an old value, because the newer value had expired without a tombstone'],
 ]
 
 const SEEDS = [3]

@@ -71,11 +71,11 @@ seeded('keys are rotated - install, use, remove - while the mesh goes on without
       one.keyring.list().map(({ id, isPrimary }) => [id, isPrimary]),
       [[nextId, true]],
     )
-    assert.equal(one.courier.counters.dropped.sealed, 0)
+    assert.equal(one.messenger.counters.dropped.sealed, 0)
   }
 })
 
-seeded('who has another key, none, or another label stays outside', [1], (seed) => {
+seeded('a node with another key, no key, or another label cannot join', [1], (seed) => {
   const membershipOf = (index: number) => {
     if (index === 3) return { keys: [new Uint8Array(32).fill(9)] }
     if (index === 4) return { keys: [] }
@@ -145,17 +145,17 @@ seeded(
   (seed) => {
     const mesh = formed(seed, 5, { membership: { heartbeats: {} } })
     mesh.world.runFor(5000)
-    const ladders = mesh.awake.map((one) => one.heartbeats!)
-    for (const ladder of ladders) {
-      assert.equal(ladder.peersCount, 4)
-      assert.equal(ladder.counters.heartbeatsReceived > 10, true)
-      assert.equal(ladder.counters.peersSuspected, 0)
+    const monitors = mesh.awake.map((one) => one.heartbeats!)
+    for (const monitor of monitors) {
+      assert.equal(monitor.peersCount, 4)
+      assert.equal(monitor.counters.heartbeatsReceived > 10, true)
+      assert.equal(monitor.counters.peersSuspected, 0)
     }
     const probes = mesh.at(0).life.swim.counters.probes
     const silentFromMs = mesh.world.nowMs
     mesh.crash(3)
-    const isSuspected = (): boolean => mesh.at(0).heartbeats!.peer(idOf(3))?.rung === 'suspect'
-    awaitThat(mesh, 'the ladder suspects it', isSuspected, 10_000)
+    const isSuspected = (): boolean => mesh.at(0).heartbeats!.peer(idOf(3))?.stage === 'suspect'
+    awaitThat(mesh, 'the monitor suspects it', isSuspected, 10_000)
     mesh.world.runFor(1)
     const intervals = Math.ceil((mesh.world.nowMs - silentFromMs) / 1000)
     assert.equal(mesh.at(0).life.swim.counters.probes >= probes + 1 && intervals <= 5, true)

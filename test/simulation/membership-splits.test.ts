@@ -165,7 +165,7 @@ seeded('a member that only one other reaches may cost a place or two, never the 
 })
 
 seeded(
-  'who was removed behind its back, and has removed others itself, hears of it as a stranger and comes back',
+  'a node that was removed without notice, and has removed others itself, learns of its removal and joins again',
   [1, 2, 3],
   (seed) => {
     const mesh = grown(seed, 4, { membership: { splitBrain: settings({ strategy: 'none' }) } })
@@ -226,7 +226,7 @@ seeded(
 )
 
 seeded(
-  'a mesh without any datagrams forms, buries the dead, and who was given up or is restarted comes back',
+  'a mesh without any datagrams forms, removes dead members, and admits removed or restarted nodes again',
   [1, 2, 3, 4, 5, 6],
   (seed) => {
     const mesh = formed(seed, 3, { links: { areDatagramsBlocked: true } })
@@ -309,16 +309,16 @@ seeded('sealed packets with flipped bits, doubled and late, change nothing', [1]
   mesh.world.runFor(120_000)
   assert.equal(count(mesh, 'peer_dead', 'member_downed', 'peer_updated', 'id_conflict'), 0)
   assert.equal(mesh.isWhole, true)
-  const { dropped } = mesh.at(0).courier.counters
+  const { dropped } = mesh.at(0).messenger.counters
   assert.ok(dropped.sealed > 0 && dropped.replayed > 0, JSON.stringify(dropped))
 })
 
 seeded('links clogged one by one and cleared in another order leave the mesh whole', [1, 2, 3], (seed) => {
   const mesh = grown(seed, 7)
-  const { luck } = mesh.world
-  const order = Array.from({ length: 7 }, (_, index) => [luck.random(), index] as const).sort()
+  const { rng } = mesh.world
+  const order = Array.from({ length: 7 }, (_, index) => [rng.random(), index] as const).sort()
   for (const [, index] of order) {
-    for (let other = 0; other < 7; other++) if (other !== index && luck.chance(0.5)) mesh.cut(index, other)
+    for (let other = 0; other < 7; other++) if (other !== index && rng.chance(0.5)) mesh.cut(index, other)
     mesh.world.runFor(3000)
   }
   for (const [, index] of order.reverse()) {

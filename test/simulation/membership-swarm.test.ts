@@ -28,18 +28,18 @@ class Swarm {
   }
 
   trouble(): void {
-    const { luck } = this.mesh.world
-    const index = luck.below(this.size)
+    const { rng } = this.mesh.world
+    const index = rng.below(this.size)
     const address = addressOf(index)
-    const kind = ['crash', 'restart', 'pause', 'split', 'cut', 'loss', 'heal', 'clock'][luck.below(8)]!
+    const kind = ['crash', 'restart', 'pause', 'split', 'cut', 'loss', 'heal', 'clock'][rng.below(8)]!
     this.log.push(`${this.mesh.world.nowMs} ${kind} ${index}`)
     if (kind === 'crash') this.mesh.crash(index)
     else if (kind === 'restart') this.mesh.start(index)
     else if (kind === 'pause') this.pause(index)
     else if (kind === 'split') this.split()
-    else if (kind === 'cut') this.mesh.world.cut(address, addressOf(luck.below(this.size)))
-    else if (kind === 'loss') this.mesh.world.setLinks({ lossRate: luck.below(4) / 10 })
-    else if (kind === 'clock') this.mesh.world.stepWallClock(address, luck.between(-600_000, 600_000))
+    else if (kind === 'cut') this.mesh.world.cut(address, addressOf(rng.below(this.size)))
+    else if (kind === 'loss') this.mesh.world.setLinks({ lossRate: rng.below(4) / 10 })
+    else if (kind === 'clock') this.mesh.world.stepWallClock(address, rng.between(-600_000, 600_000))
     else this.mesh.world.heal()
   }
 
@@ -50,9 +50,9 @@ class Swarm {
   }
 
   private split(): void {
-    const { luck } = this.mesh.world
+    const { rng } = this.mesh.world
     const sides: number[][] = [[], []]
-    for (let index = 0; index < this.size; index++) sides[luck.below(2)]!.push(index)
+    for (let index = 0; index < this.size; index++) sides[rng.below(2)]!.push(index)
     this.mesh.partition(...sides)
   }
 
@@ -92,7 +92,7 @@ function run(seed: number): void {
   mesh.world.runFor(15_000)
   for (let count = 0; count < TROUBLES; count++) {
     swarm.trouble()
-    for (let second = mesh.world.luck.below(25); second >= 0; second--) {
+    for (let second = mesh.world.rng.below(25); second >= 0; second--) {
       mesh.world.runFor(1000)
       assert.equal(swarm.rivals(), undefined, swarm.log.join(', '))
     }

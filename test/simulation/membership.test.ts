@@ -111,7 +111,7 @@ seeded('the leader crashes: the next one takes over, removes it and lets newcome
   awaitWhole(mesh, 5, 30_000)
 })
 
-seeded('who leaves is let go without a doubt, and hears so last', [1, 2], (seed) => {
+seeded('a leaving member is removed without suspicion, and learns of its removal last', [1, 2], (seed) => {
   for (const leaver of [0, 3]) {
     const mesh = formed(seed, 6)
     mesh.heard.length = 0
@@ -178,18 +178,22 @@ seeded('a process that restarts at once is a new life for all, its former one re
   }
 })
 
-seeded('who comes back after it was removed is alive and up again under a higher birth', [1, 2], (seed) => {
-  const mesh = formed(seed, 5)
-  const { birth } = mesh.at(4).self
-  mesh.crash(4)
-  awaitWhole(mesh, mesh.awake.length, 60_000)
-  mesh.start(4)
-  awaitWhole(mesh, 5, 30_000)
-  for (const one of mesh.awake) {
-    assert.equal(one.life.swim.get(idOf(4))!.record.birth > birth, true)
-    assert.equal(one.life.agreement.state.members.get(idOf(4))!.birth > birth, true)
-  }
-})
+seeded(
+  'a node that comes back after it was removed is alive and up again under a higher birth',
+  [1, 2],
+  (seed) => {
+    const mesh = formed(seed, 5)
+    const { birth } = mesh.at(4).self
+    mesh.crash(4)
+    awaitWhole(mesh, mesh.awake.length, 60_000)
+    mesh.start(4)
+    awaitWhole(mesh, 5, 30_000)
+    for (const one of mesh.awake) {
+      assert.equal(one.life.swim.get(idOf(4))!.record.birth > birth, true)
+      assert.equal(one.life.agreement.state.members.get(idOf(4))!.birth > birth, true)
+    }
+  },
+)
 
 seeded('all but one restart in the same instant, and the mesh is whole again', [1, 2, 3], (seed) => {
   for (const survivor of [0, 5]) {
@@ -253,7 +257,7 @@ seeded('a process that stood still until it was evicted comes back as somebody n
   )
 })
 
-seeded('who is not to be reborn falls silent when the mesh has given it up', [1], (seed) => {
+seeded('a node that must not join again stops sending when the mesh has removed it', [1], (seed) => {
   const mesh = formed(seed, 5, { membership: { isReborn: false } })
   mesh.pause(3)
   awaitWhole(mesh, 4, 60_000)

@@ -116,8 +116,8 @@ export function measureLoss(size: number, lossRate: number, minutes: number, see
 /** A mesh of `size` in which one process is paused for a while. */
 export function measurePause(size: number, pauseMs: number, seed: number): TroubleFigures {
   const mesh = new SimulatedMesh({ seed, size, isGrown: true, pool: new MembersPool() })
-  const index = 1 + mesh.world.luck.below(size - 1)
-  mesh.world.runFor(20_000 + mesh.world.luck.below(1000))
+  const index = 1 + mesh.world.rng.below(size - 1)
+  mesh.world.runFor(20_000 + mesh.world.rng.below(1000))
   mesh.pause(index)
   mesh.world.runFor(pauseMs)
   mesh.resume(index)

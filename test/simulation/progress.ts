@@ -79,9 +79,9 @@ export function runJoin(seed: number): ProgressReport {
   const isReady = ({ mesh }: DataNode): boolean => mesh.isReady && mesh.placement.members.length === SIZE
   run.await('all nodes are ready', () => mesh.up.every(isReady), 1)
   const loads = Object.values(HOT_LOADS)
-  const acting = (): (string | undefined)[] =>
+  const primaries = (): (string | undefined)[] =>
     loads.map(({ key }) => mesh.up[0]!.mesh.roles.primaryId(slotOf(Buffer.from(key), 0, key.length)))
-  const actedBefore = acting()
+  const primariesBefore = primaries()
   run.begin()
   run.addClients(loads, { thinkMsMax: THINK_MS_MAX }, Number.POSITIVE_INFINITY)
   mesh.grow()
@@ -90,7 +90,7 @@ export function runJoin(seed: number): ProgressReport {
   run.stopClients()
   run.awaitClients()
   const report = run.end()
-  if (acting().some((id, at) => id !== actedBefore[at])) return report
+  if (primaries().some((id, at) => id !== primariesBefore[at])) return report
   return { ...report, complaints: [...report.complaints, 'no key has changed hands: this run shows nothing'] }
 }
 
@@ -160,7 +160,7 @@ class ProgressRun {
   #soFar(): { operations: number; frames: number; bytes: number } {
     const total = { operations: this.#history.length, frames: 0, bytes: 0 }
     for (const { mesh } of this.mesh.up) {
-      const { bytesOut, framesOut } = mesh.pool.room.counters
+      const { bytesOut, framesOut } = mesh.pool.context.counters
       total.frames += framesOut
       total.bytes += bytesOut
     }

@@ -26,14 +26,14 @@ class Stage {
   }
 
   between(low: number, high: number): number {
-    return this.mesh.world.luck.between(low, high)
+    return this.mesh.world.rng.between(low, high)
   }
 
   /** In random order. */
   shuffled(numbers: readonly number[] = this.numbers): number[] {
-    const { luck } = this.mesh.world
+    const { rng } = this.mesh.world
     return numbers
-      .map((number) => ({ number, place: luck.between(0, 1) }))
+      .map((number) => ({ number, place: rng.between(0, 1) }))
       .sort((a, b) => a.place - b.place)
       .map(({ number }) => number)
   }

@@ -25,7 +25,7 @@ test('packets recorded on their way to one node are refused by others, whatever 
     take(from, bytes)
   }
   assert.ok(mesh.world.runUntil(() => recorded.length >= PACKETS, 60_000, 250))
-  const { counters } = other!.membership.courier
+  const { counters } = other!.membership.messenger
   const { datagramsSent, packetsOpened } = counters
   other!.membership.onTurn()
   for (const bytes of recorded) other!.onDatagram('10.9.9.9:1', bytes)

@@ -102,10 +102,10 @@ export class Troubles {
   }
 
   #next(): void {
-    const { luck } = this.#world
-    this.#world.at(this.#world.nowMs + luck.between(50, this.#pace.gapMsMax), () => {
+    const { rng } = this.#world
+    this.#world.at(this.#world.nowMs + rng.between(50, this.#pace.gapMsMax), () => {
       if (this.#isOver) return
-      this.#begin(this.#kinds[luck.below(this.#kinds.length)]!)
+      this.#begin(this.#kinds[rng.below(this.#kinds.length)]!)
       this.#next()
     })
   }
@@ -116,13 +116,13 @@ export class Troubles {
       if (this.#undo.delete(once)) undo()
     }
     this.#undo.add(once)
-    const lastMs = this.#world.luck.between(this.#pace.lastMsMin, limitMs)
+    const lastMs = this.#world.rng.between(this.#pace.lastMsMin, limitMs)
     this.#world.at(this.#world.nowMs + lastMs, once)
   }
 
   #begin(kind: TroubleKind): void {
-    const { luck } = this.#world
-    const number = luck.below(this.#mesh.addresses.length)
+    const { rng } = this.#world
+    const number = rng.below(this.#mesh.addresses.length)
     if (kind === 'kill' || kind === 'power') this.#crash(number, kind === 'power')
     else if (kind === 'freeze' || kind === 'busy') this.#freeze(number, kind === 'busy')
     else if (kind === 'clock') this.#shiftClock(number)
@@ -138,8 +138,8 @@ export class Troubles {
   }
 
   #someNumbers(): number[] {
-    const { luck } = this.#world
-    return this.#mesh.addresses.map((_, number) => number).filter(() => luck.chance(0.5))
+    const { rng } = this.#world
+    return this.#mesh.addresses.map((_, number) => number).filter(() => rng.chance(0.5))
   }
 
   #crash(number: number, isPowerLost: boolean): void {
@@ -166,7 +166,7 @@ export class Troubles {
   #leave(number: number): void {
     const staying = this.#mesh.addresses.filter((_, other) => this.#mesh.stays(other))
     if (!this.#mesh.stays(number) || staying.length <= STAYING_MIN || !this.#maySpare) return
-    const patienceMs = this.#world.luck.between(5000, 40_000)
+    const patienceMs = this.#world.rng.between(5000, 40_000)
     this.#note(`leave ${nameOf(number)} within ${patienceMs.toFixed(0)}`)
     this.#mesh.leave(number, patienceMs)
   }
@@ -203,15 +203,15 @@ export class Troubles {
   }
 
   #shiftClock(number: number): void {
-    const { luck } = this.#world
-    const offsetMs = luck.between(-SKEW_MS_MAX, SKEW_MS_MAX) * (luck.chance(0.5) ? 1 : 0.05)
+    const { rng } = this.#world
+    const offsetMs = rng.between(-SKEW_MS_MAX, SKEW_MS_MAX) * (rng.chance(0.5) ? 1 : 0.05)
     this.#note(`clock of ${nameOf(number)} ${offsetMs.toFixed(0)}`)
-    this.#world.setSkew(this.#mesh.addresses[number]!, { offsetMs, driftPpm: luck.between(-500, 500) })
+    this.#world.setSkew(this.#mesh.addresses[number]!, { offsetMs, driftPpm: rng.between(-500, 500) })
   }
 
   #slow(number: number): void {
-    const { luck } = this.#world
-    const latencyMsMax = luck.between(20, 500)
+    const { rng } = this.#world
+    const latencyMsMax = rng.between(20, 500)
     this.#note(`slow ${nameOf(number)} ${latencyMsMax.toFixed(0)}`)
     const habits = { latencyMsMin: latencyMsMax / 4, latencyMsMax, lossRate: 0 }
     this.#eachLinkOf(number, (from, to) => this.#world.setLink(from, to, habits))
@@ -232,9 +232,9 @@ export class Troubles {
   }
 
   #spoilLinks(kind: 'loss' | 'delay'): void {
-    const { luck } = this.#world
-    const lossRate = kind === 'loss' ? luck.between(0.02, 0.4) : 0
-    const latencyMsMax = kind === 'delay' ? luck.between(5, 300) : 2
+    const { rng } = this.#world
+    const lossRate = kind === 'loss' ? rng.between(0.02, 0.4) : 0
+    const latencyMsMax = kind === 'delay' ? rng.between(5, 300) : 2
     this.#note(`${kind} ${lossRate.toFixed(2)} ${latencyMsMax.toFixed(0)}`)
     this.#world.setLinks({ lossRate, latencyMsMax })
     this.#last(this.#pace.lastMsMax, () => {
@@ -244,7 +244,7 @@ export class Troubles {
   }
 
   #loseFrames(): void {
-    const dropShare = this.#world.luck.between(0.02, 0.2)
+    const dropShare = this.#world.rng.between(0.02, 0.2)
     this.#note(`frames lost ${dropShare.toFixed(2)}`)
     for (const { chaos } of this.#mesh.up) chaos.setAll({ dropShare })
     this.#last(this.#pace.lastMsMax, () => {
@@ -302,7 +302,7 @@ export class Troubles {
     const { addresses } = this.#mesh
     let isOver = false
     let isCut = false
-    const everyMs = this.#world.luck.between(200, 2500)
+    const everyMs = this.#world.rng.between(200, 2500)
     const turn = (): void => {
       if (isOver) return
       isCut = !isCut

@@ -4,7 +4,7 @@ import test from 'node:test'
 import fc from 'fast-check'
 import type { GossipPorts } from '../../gossip/ports.ts'
 import { SimulatedQueue } from '../support/simulated-queue.ts'
-import { SimulatedLuck } from '../support/simulated-random.ts'
+import { SimulatedRandom } from '../support/simulated-random.ts'
 import { SimulatedWires } from '../support/simulated-wires.ts'
 import { SimulatedWorld, type WorldOptions } from '../support/simulated-world.ts'
 
@@ -67,8 +67,8 @@ test('events run in the order of their times, and at equal times in the order of
 
 test('the queue grows past its first size and keeps its order', () => {
   const queue = new SimulatedQueue<number>()
-  const luck = new SimulatedLuck(5)
-  const times = Array.from({ length: 10_000 }, () => luck.below(1000))
+  const rng = new SimulatedRandom(5)
+  const times = Array.from({ length: 10_000 }, () => rng.below(1000))
   for (const timeMs of times) queue.push(timeMs, timeMs)
   const popped = times.map(() => queue.pop())
   assert.deepEqual(
@@ -113,17 +113,17 @@ test('one seed is one run, another seed another', () => {
 })
 
 test('random numbers are uniform, in range, and different for every salt', () => {
-  const luck = new SimulatedLuck(9)
+  const rng = new SimulatedRandom(9)
   const buckets = new Array<number>(10).fill(0)
   for (let draw = 0; draw < 100_000; draw++) {
-    const x = luck.random()
+    const x = rng.random()
     assert.ok(x >= 0 && x < 1)
     buckets[Math.floor(x * 10)]!++
   }
   for (const count of buckets) assert.ok(Math.abs(count - 10_000) < 500)
-  const firsts = new Set(Array.from({ length: 1000 }, (_, salt) => new SimulatedLuck(9, salt, 1).bits()))
+  const firsts = new Set(Array.from({ length: 1000 }, (_, salt) => new SimulatedRandom(9, salt, 1).bits()))
   assert.ok(firsts.size > 998)
-  assert.notDeepEqual(luck.randomBytes(16), luck.randomBytes(16))
+  assert.notDeepEqual(rng.randomBytes(16), rng.randomBytes(16))
 })
 
 // Time

@@ -266,9 +266,9 @@ function isFormed(
     const isReady = view.get('mesh_state') === 'ok' && view.get('mesh_ready') === '1'
     return isReady && view.get('mesh_slots_unsettled') === '0'
   })
-  const acting = views.map((view) => Number(view.get('mesh_slots_acting')))
-  const sum = acting.reduce((total, one) => total + one, 0)
-  const isDivided = primaries.every((i) => acting[i]! > 0) && sum === SLOT_COUNT
+  const slotCounts = views.map((view) => Number(view.get('mesh_slots_acting')))
+  const sum = slotCounts.reduce((total, one) => total + one, 0)
+  const isDivided = primaries.every((i) => slotCounts[i]! > 0) && sum === SLOT_COUNT
   return isOne && areAll && areOk && isDivided
 }
 

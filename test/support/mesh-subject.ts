@@ -41,7 +41,7 @@ async function startSubjectWith(flags: readonly string[], brokerCount: number): 
   const mesh = await MeshProcesses.start(NODES, flags, brokers)
   for (const key of WARM_UP) await until(mesh.at(0), ['SET', key, 'x'], ({ type }) => type !== 'error')
   const farKeys = await findFarKeys(mesh)
-  assert.equal(farKeys.length, NODES - brokerCount, 'each node that keeps data acts for some keys')
+  assert.equal(farKeys.length, NODES - brokerCount, 'each node that keeps data is the primary of some keys')
   await assertShared(mesh, farKeys[0]!)
   return {
     name: 'a mesh of three',

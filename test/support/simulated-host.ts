@@ -6,7 +6,7 @@
  * and SIGCONT.
  */
 import type { Address } from '../../gossip/ports.ts'
-import type { SimulatedLuck } from './simulated-random.ts'
+import type { SimulatedRandom } from './simulated-random.ts'
 
 export interface SimulatedHandlers {
   /** The receiver owns the bytes. */
@@ -73,7 +73,7 @@ export class SimulatedHost {
 
 export class SimulatedLife {
   readonly host: SimulatedHost
-  readonly luck: SimulatedLuck
+  readonly rng: SimulatedRandom
   /** Monotonic clocks of different processes are unrelated. */
   readonly monotonicZeroMs: number
   handlers: SimulatedHandlers | undefined = undefined
@@ -87,10 +87,10 @@ export class SimulatedLife {
   private heldDatagramBytes = 0
   private heldStreamBytes = 0
 
-  constructor(host: SimulatedHost, luck: SimulatedLuck) {
+  constructor(host: SimulatedHost, rng: SimulatedRandom) {
     this.host = host
-    this.luck = luck
-    this.monotonicZeroMs = Math.floor(luck.random() * 1e6)
+    this.rng = rng
+    this.monotonicZeroMs = Math.floor(rng.random() * 1e6)
   }
 
   /** Fails the streams that no process will read: their senders are notified. */

@@ -6,7 +6,7 @@
  * direction) and partitions (isolated sides). Every packet draws its own latency, so packets can overtake each other.
  */
 import type { SimulatedHost } from './simulated-host.ts'
-import type { SimulatedLuck } from './simulated-random.ts'
+import type { SimulatedRandom } from './simulated-random.ts'
 
 export interface LinkHabits {
   /** Latency of one direction; each packet draws its own between these two. */
@@ -36,14 +36,14 @@ const RETRANSMITS_COUNT_MAX = 6
 
 export class SimulatedNetwork {
   readonly counters = { lost: 0, duplicated: 0, corrupted: 0, blocked: 0 }
-  private readonly luck: SimulatedLuck
+  private readonly rng: SimulatedRandom
   private habits: LinkHabits
   private readonly habitsOfLinks = new Map<number, LinkHabits>()
   private readonly cuts = new Set<number>()
   private readonly sides = new Map<SimulatedHost, number>()
 
-  constructor(luck: SimulatedLuck, habits: Partial<LinkHabits>) {
-    this.luck = luck
+  constructor(rng: SimulatedRandom, habits: Partial<LinkHabits>) {
+    this.rng = rng
     this.habits = { ...LAN_HABITS, ...habits }
   }
 
@@ -92,7 +92,7 @@ export class SimulatedNetwork {
   }
 
   latencyMs(habits: LinkHabits): number {
-    return this.luck.between(habits.latencyMsMin, habits.latencyMsMax)
+    return this.rng.between(habits.latencyMsMin, habits.latencyMsMax)
   }
 
   /** How often a datagram will arrive: 0, 1 or 2 times. */
@@ -101,11 +101,11 @@ export class SimulatedNetwork {
       this.counters.blocked++
       return 0
     }
-    if (this.luck.chance(habits.lossRate)) {
+    if (this.rng.chance(habits.lossRate)) {
       this.counters.lost++
       return 0
     }
-    if (!this.luck.chance(habits.duplicateRate)) return 1
+    if (!this.rng.chance(habits.duplicateRate)) return 1
     this.counters.duplicated++
     return 2
   }
@@ -114,9 +114,9 @@ export class SimulatedNetwork {
   carry(bytes: Uint8Array, habits: LinkHabits): Uint8Array {
     const copy = Buffer.allocUnsafe(bytes.length)
     copy.set(bytes)
-    if (copy.length > 0 && this.luck.chance(habits.corruptRate)) {
-      const at = this.luck.below(copy.length)
-      copy[at] = copy[at]! ^ (1 << this.luck.below(8))
+    if (copy.length > 0 && this.rng.chance(habits.corruptRate)) {
+      const at = this.rng.below(copy.length)
+      copy[at] = copy[at]! ^ (1 << this.rng.below(8))
       this.counters.corrupted++
     }
     return copy
@@ -130,7 +130,7 @@ export class SimulatedNetwork {
   /** How often in a row a part of a stream is lost if the link does not change. */
   lossesCount(habits: LinkHabits): number {
     let count = 0
-    while (count < RETRANSMITS_COUNT_MAX && this.luck.chance(habits.lossRate)) count++
+    while (count < RETRANSMITS_COUNT_MAX && this.rng.chance(habits.lossRate)) count++
     return count
   }
 }

@@ -1,10 +1,10 @@
 /*
- * Simulated luck: random numbers from a seed, with sfc32, which is fast and good enough for networks of thousands.
+ * Simulated random: random numbers from a seed, with sfc32, which is fast and good enough for networks of thousands.
  *
  * Every part of a simulation has its own stream of numbers, distinguished by a salt. So one more draw in one part
  * does not change the others, and one seed still gives one run.
  */
-export class SimulatedLuck {
+export class SimulatedRandom {
   private a: number
   private b: number
   private c: number

@@ -21,7 +21,7 @@ import {
 } from './simulated-host.ts'
 import { type LinkHabits, SimulatedNetwork } from './simulated-network.ts'
 import { SimulatedQueue } from './simulated-queue.ts'
-import { SimulatedLuck } from './simulated-random.ts'
+import { SimulatedRandom } from './simulated-random.ts'
 import {
   crash,
   resume,
@@ -58,7 +58,7 @@ export class SimulatedWorld implements Stage {
   readonly network: SimulatedNetwork
   readonly limits: TrafficLimits
   /** Random numbers for the script of the run, separate from those of network and hosts. */
-  readonly luck: SimulatedLuck
+  readonly rng: SimulatedRandom
   nowMs = 0
   happeningsCount = 0
   private readonly wallStartMs: number
@@ -72,11 +72,11 @@ export class SimulatedWorld implements Stage {
 
   constructor(options: WorldOptions) {
     this.seed = options.seed
-    this.network = new SimulatedNetwork(new SimulatedLuck(options.seed, NETWORK_SALT), options.links ?? {})
+    this.network = new SimulatedNetwork(new SimulatedRandom(options.seed, NETWORK_SALT), options.links ?? {})
     this.limits = { ...TRAFFIC_LIMITS, ...options.limits }
     this.wallStartMs = options.wallStartMs ?? WALL_START_MS
-    this.luck = new SimulatedLuck(options.seed, SCRIPT_SALT)
-    this.script = new SimulatedLife(new SimulatedHost('script', SCRIPT_SALT), this.luck)
+    this.rng = new SimulatedRandom(options.seed, SCRIPT_SALT)
+    this.script = new SimulatedLife(new SimulatedHost('script', SCRIPT_SALT), this.rng)
   }
 
   /** Depends on the type, place, time and size of all events; unsigned 32 bits. */
@@ -96,8 +96,8 @@ export class SimulatedWorld implements Stage {
       monotonicMs: () => this.nowMs + life.monotonicZeroMs,
       wallMs: () => Math.floor(this.wallStartMs + this.nowMs + host.skewMs(this.nowMs)),
       after: (delayMs, run) => setTimer(this, life, delayMs, run),
-      random: () => life.luck.random(),
-      randomBytes: (count) => life.luck.randomBytes(count),
+      random: () => life.rng.random(),
+      randomBytes: (count) => life.rng.randomBytes(count),
       sendDatagram: (to, bytes) => sendDatagram(this, life, this.hosts.get(to), bytes),
       sendStream: (to, bytes) => sendStream(this, life, this.hosts.get(to), to, bytes),
     }
@@ -274,7 +274,7 @@ export class SimulatedWorld implements Stage {
   private lifeOf(host: SimulatedHost): SimulatedLife {
     if (host.life === undefined) {
       host.livesCount++
-      host.life = new SimulatedLife(host, new SimulatedLuck(this.seed, host.index, host.livesCount))
+      host.life = new SimulatedLife(host, new SimulatedRandom(this.seed, host.index, host.livesCount))
     }
     return host.life
   }

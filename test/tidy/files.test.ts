@@ -1,5 +1,5 @@
-/*
- * Files fit in a head, say what they are, lie where they belong, and hold nothing of the machine they were written on.
+/**
+ * Tests the length, head comment, name and place of files, their banned texts, and the links in documents.
  */
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync } from 'node:fs'
@@ -40,7 +40,7 @@ function lineCount(text: string): number {
   return text.split('\n').length - (text.endsWith('\n') ? 1 : 0)
 }
 
-test('the top level holds what it should and nothing else', () => {
+test('the top level has only the listed files and folders', () => {
   const strangers = readdirSync(ROOT).filter(
     (name) => !TOP_LEVEL.includes(name) && !NOT_IN_A_CLONE.test(name),
   )
@@ -55,7 +55,7 @@ test(`a source file has at most ${SOURCE_LINES_MAX} lines, a test file ${TEST_LI
   assert.deepEqual([...tooLong(sources, SOURCE_LINES_MAX), ...tooLong(tests, TEST_LINES_MAX)], [])
 })
 
-test('a concept is found by its name: among the first files whose path has the word is the one that does it', () => {
+test('the file that implements a concept is among the first three paths that contain its name', () => {
   const files = textFiles().sort()
   const hidden = CONCEPTS.filter(([word, file]) => {
     const found = files.filter((path) => new RegExp(word, 'i').test(path))
@@ -73,7 +73,7 @@ test(`a function has at most ${FUNCTION_LINES_MAX} lines`, () => {
   assert.deepEqual(tooLong, [])
 })
 
-test('no script relies on one that npm runs before or after it: .npmrc lets it run only what was asked for', () => {
+test('no npm script has a pre or post script, because .npmrc disables them', () => {
   const { scripts } = JSON.parse(readText('package.json')) as { scripts: Record<string, string> }
   const around = Object.keys(scripts).filter((name) => {
     const other = name.replace(/^(?:pre|post)/, '')
@@ -87,7 +87,7 @@ function headOf(text: string): string {
   return /^(?:#!.*\n)?(\/\*[\s\S]*?\*\/|(?:\/\/.*\n)+)/.exec(text)?.[1] ?? ''
 }
 
-test('every file but a test opens with a comment that says what it is', () => {
+test('every file except a test begins with a head comment', () => {
   const silent = all.filter(({ path, text }) => {
     const wordCount = headOf(text).match(/[A-Za-z']+/g)?.length ?? 0
     return !path.endsWith('.test.ts') && wordCount < HEAD_WORDS_MIN
@@ -106,7 +106,7 @@ test('the comment of a source file names its shape', () => {
   )
 })
 
-test('names are kebab-case, and no drawer is without a label', () => {
+test('names are kebab-case, and no name is generic like utils or helpers', () => {
   const odd = all.filter(({ path }) =>
     path
       .replace(/(?:\.test|\.bench|\.d)?\.ts$/, '')
@@ -131,7 +131,7 @@ test('no file holds unfinished notes, package registries or paths of one machine
   assert.deepEqual(complaints, [])
 })
 
-/** As GitHub makes them from headings. */
+/** The anchors that GitHub generates from the headings of a file. */
 function anchorsOf(file: string): string[] {
   const headings = readText(file).match(/^#+ .+$/gm) ?? []
   return headings.map((heading) =>
@@ -143,7 +143,7 @@ function anchorsOf(file: string): string[] {
   )
 }
 
-test('links between documents lead somewhere, to the heading they name', () => {
+test('links between documents point to existing files and headings', () => {
   const complaints: string[] = []
   for (const file of textFiles().filter((name) => name.endsWith('.md'))) {
     const prose = readText(file).replace(/```[\s\S]*?```/g, '')
@@ -159,7 +159,7 @@ test('links between documents lead somewhere, to the heading they name', () => {
   assert.deepEqual(complaints, [])
 })
 
-test('files and folders that documents name are there', () => {
+test('files and folders named in documents exist', () => {
   const named = /(?<![[\w/.-])(?:src|resp|gossip|test|examples|docs)\/[\w./-]*[\w/]/g
   const missing = textFiles()
     .filter((file) => file.endsWith('.md'))

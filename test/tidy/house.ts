@@ -1,13 +1,12 @@
-/*
- * The house as data: who may import whom, which files are doors, what may lie where.
+/**
+ * House [Table]: the structure rules of the repository as data: allowed imports, doors, size limits and allowed files.
  *
- * The idea: a rule is a row, and an exception is a row with its reason. Change the rules here and nowhere else.
- * Shape: table (tests only).
+ * Each rule is a row, and each exception is a row with its reason. Change the rules only in this file.
  */
 
 /**
- * From the bottom up. A place - a directory, a file, or files that belong together - may import itself and what
- * stands on an earlier line, types included.
+ * The layers, lowest first. A place is a directory, a file, or a group of them. A file may import only from its own place and
+ * from places on earlier lines. This rule includes type imports.
  */
 export const LAYERS: readonly (readonly string[])[] = [
   ['resp/', 'gossip/'],
@@ -36,50 +35,50 @@ export const LAYERS: readonly (readonly string[])[] = [
   ['src/main.ts'],
 ]
 
-/** Entered by their index only: they could be packages of their own. */
+/** Other folders import only the index.ts of these folders, which could be separate packages. */
 export const ROOMS_WITH_A_FACE: readonly string[] = ['resp/', 'gossip/']
 
-/** The files that touch Node: sockets, timers, clock, luck, files, the process. They decide nothing. */
+/** The files that may use Node.js: sockets, timers, clocks, random numbers, files, the process. */
 export const DOORS: Readonly<Record<string, string>> = {
-  'resp/server.ts': 'listens and accepts',
-  'resp/accepting.ts': 'takes clients from a listener as what the kernel gave',
-  'resp/socket-outlet.ts': 'one accepted socket: bytes out, reading on and off, the end',
-  'resp/client.ts': 'connects, and gives its callers promises',
-  'src/store/xxhash.ts': 'loads the hash functions, which takes a moment once',
-  'src/transport/own-addresses.ts': 'which addresses are this machine',
-  'src/transport/tcp.ts': 'wires to peers: dials, listens, bytes',
-  'src/transport/busy-thread.ts': 'a thread that speaks for a busy node',
-  'src/mesh/doors.ts': 'the bus port of a node, names of seeds',
+  'resp/server.ts': 'listens for client connections',
+  'resp/accepting.ts': 'accepts client connections as raw handles',
+  'resp/socket-outlet.ts': 'one accepted socket: writes, pauses and resumes reading, closes',
+  'resp/client.ts': 'connects to a server and returns replies as promises',
+  'src/store/xxhash.ts': 'loads the hash functions asynchronously, once',
+  'src/transport/own-addresses.ts': 'reads the network addresses of this machine',
+  'src/transport/tcp.ts': 'TCP connections to peers: connects, listens, reads and writes',
+  'src/transport/busy-thread.ts': 'a thread that tells peers that a busy node is alive',
+  'src/mesh/doors.ts': 'opens the bus port of a node and resolves seed names',
   'gossip/clock.ts': 'the monotonic clock of the process',
-  'gossip/system.ts': 'a membership on real sockets, clocks and luck',
+  'gossip/system.ts': 'a membership on real sockets, clocks and random numbers',
   'gossip/wire/udp.ts': 'the UDP socket of gossip',
-  'gossip/wire/tcp.ts': 'listens for streams of gossip, and dials',
-  'gossip/wire/tcp-inbound.ts': 'one accepted stream of gossip',
-  'gossip/wire/tcp-outbound.ts': 'one dialled stream of gossip',
+  'gossip/wire/tcp.ts': 'accepts and opens TCP connections for gossip',
+  'gossip/wire/tcp-inbound.ts': 'one inbound gossip connection',
+  'gossip/wire/tcp-outbound.ts': 'one outbound gossip connection',
   'gossip/split-brain/etcd-lease.ts': 'the lease that etcd keeps',
-  'src/http/http-door.ts': 'listens for HTTP: bodies in, answers out',
-  'src/http/http-items.ts': 'asks a node elsewhere over HTTP',
+  'src/http/http-door.ts': 'listens for HTTP: reads requests, writes responses',
+  'src/http/http-items.ts': 'sends HTTP requests to a remote node',
   'src/process/supervise.ts': 'a mesh of processes on one machine: starts, watches and ends them',
-  'src/metrics/metrics.ts': 'writes metrics for who scrapes, by a package that answers in promises',
-  'src/main.ts': 'the process: which program it is, exit code',
-  'src/process/arguments.ts': 'arguments of the process, answers to people',
-  'src/process/command-line.ts': 'commands for people, whose answers take a while',
+  'src/metrics/metrics.ts': 'renders Prometheus metrics with a package that returns promises',
+  'src/main.ts': 'chooses the program to run and sets the exit code',
+  'src/process/arguments.ts': 'reads the process arguments and prints messages for the user',
+  'src/process/command-line.ts': 'asynchronous commands of the command line',
   'src/process/run-node.ts': 'the process of one node: ports, signals',
   'src/process/standard-output.ts': 'lines to standard output and standard error, without waiting',
-  'src/process/system.ts': 'clock, luck and figures of the process',
+  'src/process/system.ts': 'clock, random numbers and statistics of the process',
   'src/scheduling/timers.ts': 'timers that share a wake-up',
 }
 
-/** Modules of Node that are only data and arithmetic, open to every file; luck is caught by its words. */
+/** Node.js modules without I/O, which every file may import. DOOR_WORDS catches their random functions. */
 export const HARMLESS_MODULES: readonly string[] = ['node:buffer', 'node:crypto']
 
-/** What only doors may say, and how to recognise it once comments and strings are gone. */
+/** Constructs that only doors may use. The patterns are matched against code without comments and strings. */
 export const DOOR_WORDS: readonly (readonly [name: string, pattern: RegExp])[] = [
   ['Date.now', /\bDate\.now\b/],
   ['new Date()', /\bnew Date\(\s*\)/],
   ['performance', /(?<![.\w])performance\b\s*\./],
   ['Math.random', /\bMath\.random\b/],
-  // The functions of node:crypto; a port's method of that name is asked for, not imported.
+  // Matches the functions of node:crypto, but not a method of a port with the same name.
   [
     'random bytes',
     /\b(?:random(?:Int|UUID|Fill\w*)|getRandomValues)\b|\brandomBytes\b(?=[^(;]*\bfrom\b)|(?<![.\w])randomBytes\((?!\w+:)/,
@@ -98,8 +97,8 @@ export const DOOR_WORDS: readonly (readonly [name: string, pattern: RegExp])[] =
 ]
 
 /**
- * What people who know Cassandra, Redis Cluster, Raft or Dynamo look for, and the file that does it: one of the first three that
- * `git ls-files | grep -i WORD` shows.
+ * Terms from Cassandra, Redis Cluster, Raft and Dynamo, each with the file that implements the concept. The file must be among
+ * the first three results of `git ls-files | grep -i WORD`.
  */
 export const CONCEPTS: readonly (readonly [word: string, file: string])[] = [
   ['merkle', 'src/replication/anti-entropy/merkle-tree.ts'],
@@ -114,11 +113,11 @@ export const CONCEPTS: readonly (readonly [word: string, file: string])[] = [
   ['slot.recovery', 'src/replication/recovery/slot-recovery.ts'],
 ]
 
-/** Drawers without a label: the second home of a concept is born there. */
+/** Generic names for files and folders: such places collect unrelated and duplicate code. */
 export const BANNED_NAMES = /^(?:utils?|helpers?|managers?|common|misc|core|lib|shared)$/
 
 export const SOURCE_LINES_MAX = 400
-/** Files that read better whole than in pieces: each is one idea. */
+/** Files that may be longer, because each covers one subject and would be harder to read if split. */
 export const LONG_FILES: Readonly<Record<string, { readonly linesMax: number; readonly reason: string }>> = {
   'src/mesh/node.ts': { linesMax: 500, reason: 'the order in which the parts of a node are connected' },
   'gossip/membership.ts': {
@@ -132,26 +131,26 @@ export const LONG_FILES: Readonly<Record<string, { readonly linesMax: number; re
   },
   'src/replication/recovery/slot-recovery.ts': {
     linesMax: 500,
-    reason: 'what a new primary has to learn before it serves a slot, explained in one place',
+    reason: 'all steps of a new primary before it serves a slot, explained in one place',
   },
-  'resp/connection.ts': { linesMax: 430, reason: 'the whole life of one byte stream' },
-  'src/transport/link.ts': { linesMax: 450, reason: 'the whole life of one link' },
+  'resp/connection.ts': { linesMax: 430, reason: 'the life cycle of one connection' },
+  'src/transport/link.ts': { linesMax: 450, reason: 'the life cycle of one link' },
 }
 export const TEST_LINES_MAX = 600
 export const FUNCTION_LINES_MAX = 60
 export const HEAD_WORDS_MIN = 10
 
-/** Files nobody imports because somebody starts them, or imports them from outside. */
+/** Entry points: no source file has to import these files, which are started directly or imported by other programs. */
 export const ENTRANCES: readonly string[] = [
   'src/main.ts',
-  // Named by main.ts as they are called when compiled.
+  // main.ts loads these files by their compiled names.
   'src/process/run-node.ts',
   'src/process/command-line.ts',
   'resp/index.ts',
   'gossip/index.ts',
-  // Wires that are no sockets: for simulations and for programs that embed nodes.
+  // In-memory transport: for simulations and for programs that embed nodes.
   'src/transport/in-process.ts',
-  // Keys of a node over HTTP: for programs that reach it by nothing else.
+  // A client for keys over HTTP: for programs that can reach a node only by HTTP.
   'src/http/http-items.ts',
 ]
 
@@ -163,7 +162,7 @@ export const TOP_LEVEL: readonly string[] = [
 /** Present on a working machine, absent from a clone. */
 export const NOT_IN_A_CLONE = /^(?:\.git|node_modules|dist|.*\.log|.*\.cpuprofile)$/
 
-/** What no file of ours may hold. Written in pieces so that this file does not hold it. */
+/** Texts that no file may contain. The patterns are written in pieces so that this file does not match. */
 export const BANNED_TEXTS: readonly (readonly [name: string, pattern: RegExp])[] = [
   ['an unfinished note', new RegExp(`\\b(?:TO${'DO'}|FIX${'ME'}|XX${'X'})\\b`)],
   [

@@ -1,5 +1,5 @@
-/*
- * Imports point down, doors are few, packages are declared. The rules are rows in house.ts.
+/**
+ * Tests that imports follow the layers, only doors use Node.js, and packages are declared. The rules are rows in house.ts.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -11,7 +11,7 @@ const sources: readonly SourceFile[] = ['src', 'resp', 'gossip']
   .map(readSource)
 const paths = new Set(sources.map(({ path }) => path))
 
-/** Every complaint at once, so that one run shows them all. */
+/** Compares the full list, so that one run shows all violations. */
 function expectNone(complaints: readonly string[]): void {
   assert.deepEqual(complaints, [])
 }
@@ -32,7 +32,7 @@ test('every file has its place in the table of layers', () => {
   expectNone([...paths].filter((path) => layerOf(path) === undefined))
 })
 
-test('imports point down, type imports too', () => {
+test('imports stay in their place or go to a lower layer, including type imports', () => {
   const complaints: string[] = []
   for (const { path, imports } of sources) {
     for (const { specifier, target } of imports) {
@@ -47,7 +47,7 @@ test('imports point down, type imports too', () => {
   expectNone(complaints)
 })
 
-/** Files that import each other, however far around; each circle once, by its first file (Tarjan). */
+/** Finds import cycles, direct or indirect. Each group of files is reported once (Tarjan's algorithm). */
 function importCircles(): string[] {
   const importsOf = new Map(sources.map(({ imports, path }) => [path, imports.map(({ target }) => target)]))
   const order = new Map<string, number>()
@@ -71,11 +71,11 @@ function importCircles(): string[] {
   return circles
 }
 
-test('no file imports itself by way of others, type imports too', () => {
+test('there are no import cycles, including type imports', () => {
   expectNone(importCircles())
 })
 
-test('every relative import names an existing file with its ending', () => {
+test('every relative import names an existing file with its extension', () => {
   const complaints: string[] = []
   for (const { path, imports } of sources) {
     for (const { specifier, target } of imports) {
@@ -85,7 +85,7 @@ test('every relative import names an existing file with its ending', () => {
   expectNone(complaints)
 })
 
-test('resp and gossip are entered by their index', () => {
+test('resp and gossip are imported only through their index.ts', () => {
   const complaints: string[] = []
   for (const { path, imports } of sources) {
     for (const { target } of imports) {
@@ -110,7 +110,7 @@ test('every package imported is a dependency', () => {
   expectNone(complaints)
 })
 
-test('only doors touch Node, clocks, timers, luck and promises', () => {
+test('only doors use Node.js, clocks, timers, random numbers and promises', () => {
   const complaints: string[] = []
   for (const { path, imports, code } of sources) {
     if (DOORS[path] !== undefined) continue

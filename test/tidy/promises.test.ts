@@ -1,5 +1,5 @@
-/*
- * What docs/inside/promises.md promises is shown by tests that exist, under the names it gives them.
+/**
+ * Tests that every guarantee in docs/inside/promises.md names a test, and that this test exists.
  */
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
@@ -8,7 +8,7 @@ import test from 'node:test'
 import { ROOT, readText } from './source.ts'
 
 const PAGE = 'docs/inside/promises.md'
-/** `file` "name", which may go on in the next line. */
+/** Matches `file` "test name". The name may continue on the next line. */
 const NAMED = /`(test\/[a-z0-9/-]+\.test\.ts)`\s+"([^"]+)"/g
 
 function withoutBreaks(text: string): string {
@@ -26,7 +26,7 @@ test('every promise of consistency names its test', () => {
   )
 })
 
-test('every test that consistency names exists', () => {
+test('every test named in promises.md exists', () => {
   const named = [...readText(PAGE).matchAll(NAMED)]
   const missing = named.filter(([, file, name]) => {
     const text = existsSync(path.join(ROOT, file!)) ? withoutBreaks(readText(file!)) : ''

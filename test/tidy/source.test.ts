@@ -1,5 +1,5 @@
-/*
- * The tidy tests rest on a small lexer; these keep it honest.
+/**
+ * Tests for the small lexer in source.ts, on which the tidy tests depend.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -22,13 +22,13 @@ test('comments, strings, templates and regular expressions are blanked, code is 
   for (const [text, code] of rows) assert.equal(words(blank(text, true)), code, text)
 })
 
-test('blanking keeps every line where it was', () => {
+test('blanking keeps the number of lines', () => {
   // biome-ignore lint/suspicious/noTemplateCurlyInString: source text under test
   const text = "/*\n * x\n */\nconst a = `\n${1}\n`\nconst b = 'x'\n"
   assert.equal(blank(text, true).split('\n').length, text.split('\n').length)
 })
 
-test('a function is as long as from its first line to its closing brace', () => {
+test('the length of a function is counted from its first line to its closing brace', () => {
   const code = [
     'function a(',
     '  x: number,',

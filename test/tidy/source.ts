@@ -1,8 +1,9 @@
-/*
- * Reading source files: which there are, their text without comments and strings, their imports and functions.
+/**
+ * Source [Rule]: lists and reads source files, and finds their imports, their functions, and their code without comments and
+ * strings.
  *
- * The idea: no parser. The formatter has already put every function's end under its beginning, so indentation tells
- * how long it is; comments, strings and regular expressions are blanked by a small lexer. Shape: rule (tests only).
+ * No parser is needed. The formatter gives the first and the last line of a function the same indentation, which shows the length
+ * of the function. A small lexer blanks comments, strings and regular expressions.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
@@ -109,7 +110,7 @@ function endOfQuoted(text: string, start: number): number {
   return Math.min(at + 1, text.length)
 }
 
-/** Behind the closing backtick or behind the next `${`. */
+/** The offset after the closing backtick or after the next `${`. */
 function endOfTemplatePart(text: string, start: number): number {
   let at = start
   while (at < text.length && text[at] !== '`') {

@@ -4,7 +4,7 @@ import { Buffer } from 'node:buffer'
 import test from 'node:test'
 import { supersedes } from '../../src/transport/link-precedence.ts'
 import { verbs } from '../../src/transport/verbs.ts'
-import { Clock, luckOf, type MeshNode, MeshWorld } from './mesh-world.ts'
+import { Clock, type MeshNode, MeshWorld, rngOf } from './mesh-world.ts'
 
 /** Time does not pass; the next event is chosen from all possible ones. */
 class Choices extends Clock {
@@ -70,8 +70,8 @@ function play(choose: (count: number) => number): void {
     )
     assert.equal(pool.linksCount, 1)
     assert.deepEqual(events, [`up ${side.peerId}`], 'the peer was never out of reach')
-    assert.equal(pool.room.counters.framesDropped, 0)
-    assert.equal(pool.room.counters.badFrames, 0)
+    assert.equal(pool.context.counters.framesDropped, 0)
+    assert.equal(pool.context.counters.badFrames, 0)
   }
 }
 
@@ -82,10 +82,10 @@ test('in every order of the first events, no frame is lost, repeated or reordere
   for (;;) {
     const widths: number[] = []
     const path: number[] = []
-    const luck = luckOf(count++)
+    const rng = rngOf(count++)
     play((width) => {
       const at = path.length
-      if (at >= depth) return Math.floor(luck() * width)
+      if (at >= depth) return Math.floor(rng() * width)
       widths.push(width)
       path.push(prefix[at] ?? 0)
       return path[at]!
@@ -100,10 +100,10 @@ test('in every order of the first events, no frame is lost, repeated or reordere
 
 test('in many orders of all events, no frame is lost, repeated or reordered', () => {
   for (let seed = 1; seed <= 1500; seed++) {
-    const luck = luckOf(seed * 7919)
+    const rng = rngOf(seed * 7919)
     // Some histories prefer one part of the world, so that the other part is late for a long time.
-    const bias = 0.3 + luck() * 3
-    play((width) => Math.min(width - 1, Math.floor(luck() ** bias * width)))
+    const bias = 0.3 + rng() * 3
+    play((width) => Math.min(width - 1, Math.floor(rng() ** bias * width)))
   }
 })
 

@@ -27,7 +27,7 @@ test('the circuit opens after several missed deadlines in a row, and reports it 
   const one = breaker()
   const opens = Array.from({ length: 7 }, () => one.onDeadline(3000))
   assert.deepEqual(opens, [false, false, false, false, true, false, false])
-  assert.equal(one.admits(3000), false)
+  assert.equal(one.tryAcquire(3000), false)
 })
 
 test('any reply resets the count of missed deadlines', () => {
@@ -52,9 +52,9 @@ test('an open circuit lets single requests through, at intervals that double up 
   const one = opened(3000)
   const admitted: number[] = []
   for (let nowMs = 3000; nowMs < 20_000; nowMs += 100) {
-    if (!one.admits(nowMs)) continue
+    if (!one.tryAcquire(nowMs)) continue
     admitted.push(nowMs - 3000)
-    assert.equal(one.admits(nowMs), false)
+    assert.equal(one.tryAcquire(nowMs), false)
     one.onDeadline(nowMs)
   }
   assert.deepEqual(admitted, [400, 1200, 2800, 6000, 9200, 12_400, 15_600])
@@ -62,11 +62,11 @@ test('an open circuit lets single requests through, at intervals that double up 
 
 test('the first reply closes the circuit and resets its interval', () => {
   const one = opened(3000)
-  for (const nowMs of [3400, 4200, 5800]) assert.equal(one.admits(nowMs), true)
+  for (const nowMs of [3400, 4200, 5800]) assert.equal(one.tryAcquire(nowMs), true)
   one.onAnswer(5900)
-  assert.deepEqual([one.circuit, one.admits(5900)], ['closed', true])
+  assert.deepEqual([one.circuit, one.tryAcquire(5900)], ['closed', true])
   for (let i = 0; i < LIMITS.deadlinesMax; i++) one.onDeadline(8000)
-  assert.deepEqual([one.admits(8399), one.admits(8400)], [false, true])
+  assert.deepEqual([one.tryAcquire(8399), one.tryAcquire(8400)], [false, true])
 })
 
 test('a peer that replies only to pings gets single requests, and all requests once it replies to one', () => {
@@ -93,7 +93,7 @@ test('a peer that replies only to pings gets single requests, and all requests o
   assert.equal(outcomes.length, 200)
   assert.ok(heard < 50, `${heard} of 200 were sent`)
   assert.equal(outcomes.at(-1), 'overload: the peer does not reply')
-  assert.deepEqual([a.pool.room.counters.circuitsOpened, a.pool.linkHealth('b')?.circuit], [1, 'open'])
+  assert.deepEqual([a.pool.context.counters.circuitsOpened, a.pool.linkHealth('b')?.circuit], [1, 'open'])
   isDeaf = false
   for (let i = 0; i < 11; i++) {
     ask()

@@ -3,13 +3,13 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { DatagramFaults } from '../../src/transport/datagram-faults.ts'
 import { Faults } from '../../src/transport/fault-injection.ts'
-import { Clock, luckOf } from './mesh-world.ts'
+import { Clock, rngOf } from './mesh-world.ts'
 
 function stageOf() {
   const clock = new Clock()
   const ports = {
     monotonicMs: () => clock.nowMs,
-    random: luckOf(5),
+    random: rngOf(5),
     after: (ms: number, run: () => void) => clock.after(ms, run),
   }
   const faults = new Faults(ports)

@@ -68,7 +68,7 @@ test('frames arrive after a short interruption', () => {
   a.faults.heal()
   world.run(10)
   assert.equal(got.a!.length, 2)
-  assert.equal(a.pool.room.counters.linksClosed, 0)
+  assert.equal(a.pool.context.counters.linksClosed, 0)
 })
 
 test('both sides notice a partition, and both reconnect after it', () => {
@@ -99,7 +99,7 @@ test('a paused node continues where it stopped', () => {
   world.run(20)
   assert.deepEqual([got.a!.length, got.b!.length], [1, 1])
   assert.equal(a.faults.isOn, false)
-  assert.equal(a.pool.room.counters.linksClosed, 0)
+  assert.equal(a.pool.context.counters.linksClosed, 0)
 })
 
 test('only whole frames are dropped, so that the rest of the stream stays readable', () => {
@@ -113,7 +113,7 @@ test('only whole frames are dropped, so that the rest of the stream stays readab
     if (at % 7 === 0) world.run(1)
   }
   world.run(1000)
-  assert.equal(b.pool.room.counters.badFrames, 0)
+  assert.equal(b.pool.context.counters.badFrames, 0)
   assert.ok(got.b!.length > 170 && got.b!.length < 250, `${got.b!.length}`)
   assert.ok(outcomes.failed! > 50 && outcomes.failed! < 130, `${outcomes.failed}`)
   assert.equal(outcomes.answer! + outcomes.failed!, 300)

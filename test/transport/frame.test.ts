@@ -5,7 +5,7 @@ import test from 'node:test'
 import { Packr } from 'msgpackr'
 import { FrameReader, frameBytesMax, prefixBytes, writeFrameHead } from '../../src/transport/frame.ts'
 import { HeaderCodec } from '../../src/transport/frame-header.ts'
-import { luckOf } from './mesh-world.ts'
+import { rngOf } from './mesh-world.ts'
 
 const codec = new HeaderCodec()
 
@@ -28,7 +28,7 @@ function collector() {
 }
 
 test('a stream of frames is read the same, however it is cut into chunks', () => {
-  const random = luckOf(7)
+  const random = rngOf(7)
   const sizes = [0, 1, 5, 300, 70000, 3, 400000, 2, 0, 1500000, 9]
   const frames = sizes.map((size, at) => frameOf(16, at, ['x', at], Buffer.alloc(size, at)))
   const stream = Buffer.concat(frames)
@@ -116,7 +116,7 @@ test('only a flat array of plain values is a header', () => {
 })
 
 test('the decoder never throws on garbage', () => {
-  const random = luckOf(99)
+  const random = rngOf(99)
   const good = Buffer.from(codec.encode(18, 77, ['name', 2 ** 40, Buffer.from('bytes'), [1, 2, [3]]]))
   for (let round = 0; round < 60000; round++) {
     const bytes = round % 2 === 0 ? Buffer.from(good) : Buffer.alloc(1 + Math.floor(random() * 40))

@@ -9,10 +9,10 @@ import { HeaderCodec } from '../../src/transport/frame-header.ts'
 import { Handshake, type HandshakeStep } from '../../src/transport/handshake.ts'
 import type { MeshIdentity, Refusal } from '../../src/transport/link-ports.ts'
 import { ownNumberMax, protocolMajor, type VerbRow, verbs } from '../../src/transport/verbs.ts'
-import { identityOf, luckOf, MeshWorld, type NodeOptions } from './mesh-world.ts'
+import { identityOf, MeshWorld, type NodeOptions, rngOf } from './mesh-world.ts'
 
 const codec = new HeaderCodec()
-const random = luckOf(5)
+const random = rngOf(5)
 let serial = 0
 
 function partOf(side: 'dialler' | 'acceptor', expectedId = '') {
@@ -172,8 +172,8 @@ test('links open between compatible nodes, and refusals are counted, reported an
   ]
   for (const [a, b, refusal, line] of cases) {
     const { left, right } = meetingOf(a, b)
-    assert.ok(right.pool.room.counters.refusals[refusal] > 0)
-    assert.ok(left.pool.room.counters.turnedAway > 0)
+    assert.ok(right.pool.context.counters.refusals[refusal] > 0)
+    assert.ok(left.pool.context.counters.turnedAway > 0)
     assert.match(right.logLines.join('\n'), line)
     assert.match(left.logLines.join('\n'), /has refused this node/)
     assert.ok(!left.events.includes('up b') && !right.events.includes('up a'))
@@ -188,7 +188,7 @@ test('the log names the protocol version of a refused peer', () => {
   world.run(10)
   wire.say(verbs.hello.number, 0, [9, 'something new'])
   world.run(10)
-  assert.equal(node.pool.room.counters.refusals.version, 1)
+  assert.equal(node.pool.context.counters.refusals.version, 1)
   assert.match(
     node.logLines.join('\n'),
     /speaks version 9 of the protocol between nodes, this node version \d. Upgrade this node/,
@@ -207,10 +207,10 @@ test('a connection that sends nothing or too much before the end of the handshak
   browser.write(Buffer.from('GET / HTTP/1.1\r\n\r\n'))
   world.run(100)
   assert.deepEqual([silent.isClosed(), loud.isClosed(), browser.isClosed()], [false, true, true])
-  assert.equal(node.pool.room.counters.badFrames, 2)
+  assert.equal(node.pool.context.counters.badFrames, 2)
   world.run(6000)
   assert.ok(silent.isClosed())
-  assert.equal(node.pool.room.counters.greetingsLate, 1)
+  assert.equal(node.pool.context.counters.greetingsLate, 1)
   assert.equal(node.pool.linksCount, 0)
 })
 

@@ -87,7 +87,7 @@ test('a refusal, an unknown verb and an unbound verb fail the request and keep t
     'bound refused: not the primary',
     'tomorrow refused: unknown verb',
   ])
-  assert.equal(b.pool.room.counters.unknownVerbs, 3)
+  assert.equal(b.pool.context.counters.unknownVerbs, 3)
   assert.ok(a.pool.isUp('b'))
 })
 
@@ -104,8 +104,8 @@ test('a request fails at its deadline, and a later reply is only counted', () =>
   assert.deepEqual(outcomes, ['short deadline: no reply in time'])
   world.run(300)
   assert.equal(outcomes[1], 'long answer hello')
-  assert.equal(a.pool.room.counters.lateAnswers, 1)
-  assert.equal(a.pool.room.counters.asksFailed.deadline, 1)
+  assert.equal(a.pool.context.counters.lateAnswers, 1)
+  assert.equal(a.pool.context.counters.asksFailed.deadline, 1)
 })
 
 test('when the link closes, every open request fails once', () => {
@@ -146,7 +146,7 @@ test('the number and the bytes of open requests are limited', () => {
     'yyyyyyyy overload: too many bytes are waiting',
     'xxxxxxxx answer hello',
   ])
-  const { asksFailed, asksShed } = a.pool.room.counters
+  const { asksFailed, asksShed } = a.pool.context.counters
   assert.deepEqual([asksFailed.overload, asksShed], [2, 2])
 })
 
@@ -179,7 +179,7 @@ test('output for a peer that does not read is limited', () => {
   ask('x')
   world.run(1)
   assert.ok(sentCount >= 3 && sentCount <= 5, `${sentCount}`)
-  const { framesDropped, framesShed } = a.pool.room.counters
+  const { framesDropped, framesShed } = a.pool.context.counters
   assert.deepEqual([framesDropped, framesShed], [10 - sentCount, 10 - sentCount])
   assert.ok(a.pool.to('b')!.queuedBytes <= 3000000 + 100)
   a.faults.heal()
@@ -197,12 +197,12 @@ test('requests above the limit of open replies fail, and so do replies that the 
   for (const text of ['1', '2', '3']) ask(text)
   world.run(5)
   assert.deepEqual(outcomes.splice(0), ['3 overload: too many requests are waiting'])
-  assert.equal(b.pool.room.counters.asksRefused, 1)
+  assert.equal(b.pool.context.counters.asksRefused, 1)
   for (const answer of owed) answer()
   world.run(5)
   assert.equal(outcomes.length, 2)
   assert.ok(outcomes.includes('2 unanswered: the peer does not read its replies'))
-  assert.equal(b.pool.room.counters.repliesWithheld, 1)
+  assert.equal(b.pool.context.counters.repliesWithheld, 1)
   assert.ok(a.pool.isUp('b'))
 })
 
@@ -210,7 +210,7 @@ test('an idle link is pinged and stays open; a silent one is closed if requests 
   const { world, a, b, outcomes, ask } = pairOf()
   world.run(20000)
   assert.ok(a.pool.isUp('b') && b.pool.isUp('a'))
-  assert.equal(a.pool.room.counters.linksReady, 1)
+  assert.equal(a.pool.context.counters.linksReady, 1)
   b.verbs.bind('forward', () => {})
   ask('blocking', Number.POSITIVE_INFINITY)
   world.run(20000)
@@ -219,21 +219,21 @@ test('an idle link is pinged and stays open; a silent one is closed if requests 
   world.nodes.delete('b')
   world.run(4000)
   assert.deepEqual(outcomes, ['blocking closed: silent'])
-  assert.equal(a.pool.room.counters.silentLinks, 1)
+  assert.equal(a.pool.context.counters.silentLinks, 1)
   assert.ok(a.events.includes('down b lost'))
   ask('after')
   world.run(100)
-  assert.deepEqual(outcomes[1], 'after closed: the peer is unreachable', 'nothing waits for who was silent')
+  assert.deepEqual(outcomes[1], 'after closed: the peer is unreachable', 'no request waits for a silent peer')
 })
 
 test('an idle link pings every ten seconds while heartbeats arrive, and a later request does not close it', () => {
   let isBeating = true
   const { world, a, b, outcomes, ask } = pairOf({}, () => isBeating)
   world.run(1000)
-  for (const { pool } of [a, b]) pool.room.isIdle = true
-  const framesBefore = a.pool.room.counters.framesOut
+  for (const { pool } of [a, b]) pool.context.isIdle = true
+  const framesBefore = a.pool.context.counters.framesOut
   world.run(35_000)
-  const framesCount = a.pool.room.counters.framesOut - framesBefore
+  const framesCount = a.pool.context.counters.framesOut - framesBefore
   assert.ok(framesCount >= 3 && framesCount <= 6, `${framesCount} frames`)
   world.run(8000)
   b.verbs.bind('forward', () => {})
@@ -266,7 +266,7 @@ test('a handler that throws closes only its own link', () => {
   a.pool.send('b', verbs.publish, [0], body)
   world.run(200)
   assert.equal((b.faultsSeen[0] as Error).message, 'impossible')
-  assert.equal(b.pool.room.counters.faults, 1)
+  assert.equal(b.pool.context.counters.faults, 1)
   assert.deepEqual(a.events.slice(0, 2), ['up b', 'down b'])
   assert.ok(a.pool.isUp('b'), 'it was dialled again')
 })
@@ -295,7 +295,7 @@ test('malformed frames of a known verb close the link and are counted', () => {
     act(stranger)
     world.run(10)
     assert.ok(stranger.isClosed, name)
-    assert.equal(node.pool.room.counters.badFrames, 1, name)
+    assert.equal(node.pool.context.counters.badFrames, 1, name)
   }
 })
 
@@ -307,7 +307,7 @@ test('replies without a request are only counted', () => {
   stranger.say(verbs.answer.number, 12345, [], body)
   stranger.say(verbs.failure.number, 12345, [0, 'so there'])
   world.run(10)
-  assert.equal(node.pool.room.counters.lateAnswers, 2)
+  assert.equal(node.pool.context.counters.lateAnswers, 2)
   assert.ok(!stranger.isClosed)
 })
 

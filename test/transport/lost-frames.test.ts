@@ -51,8 +51,8 @@ test('with lost frames every request is answered or known to be lost, long befor
   assert.equal(new Set(served).size, served.length, 'nothing is served twice')
   for (const [number, outcome] of told)
     assert.equal(outcome, served.includes(number) ? `done ${number}` : 'lost')
-  const { answersRepeated, asksFailed, inquiries } = a.pool.room.counters
-  assert.ok(asksFailed.lost > 50 && b.pool.room.counters.answersRepeated > 50, `${answersRepeated}`)
+  const { answersRepeated, asksFailed, inquiries } = a.pool.context.counters
+  assert.ok(asksFailed.lost > 50 && b.pool.context.counters.answersRepeated > 50, `${answersRepeated}`)
   assert.ok(inquiries < 60, `${inquiries} questions about 200 frames`)
 })
 
@@ -61,11 +61,11 @@ test('a slow peer gets fewer and fewer inquiries, and no request is repeated', (
   for (let number = 0; number < 50; number++) ask(number)
   world.run(1800)
   assert.equal(told.size, 0)
-  assert.ok(a.pool.room.counters.inquiries <= 20, `${a.pool.room.counters.inquiries}`)
+  assert.ok(a.pool.context.counters.inquiries <= 20, `${a.pool.context.counters.inquiries}`)
   world.run(200)
   assert.equal(served.length, 50)
   assert.ok([...told].every(([number, outcome]) => outcome === `done ${number}`))
-  assert.equal(b.pool.room.counters.answersRepeated, 0)
+  assert.equal(b.pool.context.counters.answersRepeated, 0)
 })
 
 test('a frozen peer gets a few inquiries, and a peer of an older build none', () => {
@@ -73,12 +73,12 @@ test('a frozen peer gets a few inquiries, and a peer of an older build none', ()
   frozen.b.faults.pause(true)
   for (let number = 0; number < 100; number++) frozen.ask(number)
   frozen.world.run(1500)
-  assert.ok(frozen.a.pool.room.counters.inquiries <= 5, `${frozen.a.pool.room.counters.inquiries}`)
+  assert.ok(frozen.a.pool.context.counters.inquiries <= 5, `${frozen.a.pool.context.counters.inquiries}`)
   const old = pair({ features: [] })
   old.a.faults.set('b:7000', { dropShare: 1 })
   old.ask(1)
   old.world.run(1500)
-  assert.equal(old.a.pool.room.counters.inquiries, 0)
+  assert.equal(old.a.pool.context.counters.inquiries, 0)
 })
 
 test('the circuit opens for a peer that answers inquiries but no requests', () => {
@@ -88,7 +88,7 @@ test('the circuit opens for a peer that answers inquiries but no requests', () =
     world.run(500)
   }
   world.run(4000)
-  assert.ok(a.pool.room.counters.inquiries > 5)
+  assert.ok(a.pool.context.counters.inquiries > 5)
   assert.equal(told.get(0), 'deadline')
   assert.equal(a.pool.linkHealth('b')?.circuit, 'open')
 })

@@ -60,7 +60,7 @@ export class Clock {
   }
 }
 
-export function luckOf(seed: number): () => number {
+export function rngOf(seed: number): () => number {
   let state = seed >>> 0
   return () => {
     state = (Math.imul(state, 1664525) + 1013904223) >>> 0
@@ -136,7 +136,7 @@ export class MeshWorld {
 
   constructor(hooks?: InProcessHooks, seed = 1, clock = new Clock()) {
     this.clock = clock
-    this.random = luckOf(seed)
+    this.random = rngOf(seed)
     const later = { after: (delayMs: number, run: () => void) => this.clock.after(delayMs, run) }
     this.network = new InProcessNetwork(later, hooks)
   }

@@ -97,7 +97,7 @@ test('a connection from the former process of a connected peer is refused', () =
   ghost.pool.onMembers([{ id: 'a', address: 'a:7000' }])
   ghost.pool.to('a')
   world.run(200)
-  assert.ok(a.pool.room.counters.refusals.identity > 0)
+  assert.ok(a.pool.context.counters.refusals.identity > 0)
   assert.equal(a.pool.to('b')!.peer.birth, 2)
 })
 
@@ -178,7 +178,7 @@ test('a member that is also dialled by its address ends up with one link', () =>
     assert.equal(gotCount, 2)
     assert.equal(a.pool.linksCount, 1)
     assert.equal(b.pool.linksCount, 1)
-    assert.equal(a.pool.room.counters.framesDropped + b.pool.room.counters.framesDropped, 0)
+    assert.equal(a.pool.context.counters.framesDropped + b.pool.context.counters.framesDropped, 0)
   }
 })
 
@@ -192,7 +192,7 @@ test('the numbers of unknown nodes and of links are limited', () => {
   }
   world.run(40)
   assert.equal(a.pool.describe().length, 2)
-  assert.ok(a.pool.room.counters.refusals.capacity > 0)
+  assert.ok(a.pool.context.counters.refusals.capacity > 0)
   assert.ok(a.pool.counters.turnedDown > 0)
   for (let at = 0; at < 10; at++) a.pool.sendToAddress(`x${at}:1`, verbs.gossip, [], body)
   assert.ok(a.pool.linksCount <= 3)

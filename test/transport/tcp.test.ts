@@ -167,7 +167,7 @@ test('a connection to an invalid address ends, and connections of other programs
     socket.on('error', () => {})
     socket.write('SET key value\r\n')
     await new Promise((resolve) => socket.on('close', resolve))
-    assert.equal(a.pool.room.counters.badFrames, 1)
+    assert.equal(a.pool.context.counters.badFrames, 1)
     assert.equal(a.pool.linksCount, 0)
   } finally {
     a.stop()

@@ -83,7 +83,7 @@ export function infoText(mesh: MeshInterface): string {
 
 /** Redis Cluster does not have these lines; they appear only while slots move. */
 function handOffLines(mesh: MeshInterface): string[] {
-  const { figures, state } = mesh.handOff()
+  const { figures, state } = mesh.rebalanceStatus()
   if (state === 'idle') return []
   const shown = ['slots-planned', 'slots-done', 'keys', 'keys-per-second', 'eta-ms', 'slots-handing-over']
   const lines = figures.filter(([name]) => shown.includes(name))

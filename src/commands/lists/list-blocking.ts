@@ -70,7 +70,7 @@ function move(call: Call, fromHead: boolean, toHead: boolean, timeoutMs: number)
   const length = cursor.end - cursor.start
   const element = length <= CARRIER_BYTES ? carrier : Buffer.allocUnsafeSlow(length)
   cursor.buffer.copy(element, 0, cursor.start, cursor.end)
-  cursor.rest()
+  cursor.release()
   if (isSameKey) rotate(call, source, fromHead, toHead, element, length)
   else {
     pushMoved(call, target, toHead, element, length)

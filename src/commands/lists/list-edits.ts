@@ -52,12 +52,12 @@ function indexOf(call: Call, ref: number, i: number): number {
   cursor.seek(call.space, ref, 0)
   while (!cursor.isEqual(args.bytes, args.starts[i]!, args.ends[i]!)) {
     if (!cursor.next()) {
-      cursor.rest()
+      cursor.release()
       return -1
     }
     index++
   }
-  cursor.rest()
+  cursor.release()
   return index
 }
 
@@ -123,7 +123,7 @@ function replyMatches(call: Call, ref: number, countMax: number): number {
     if (fromTail) cursor.previous()
     else cursor.next()
   }
-  cursor.rest()
+  cursor.release()
   return found
 }
 

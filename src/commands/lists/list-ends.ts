@@ -17,7 +17,7 @@ export function takeFromEnd(call: Call, ref: number, i: number, atHead: boolean,
     if (atHead) cursor.next()
     else cursor.previous()
   }
-  cursor.rest()
+  cursor.release()
   dropFromEnd(call, ref, i, atHead, count)
 }
 

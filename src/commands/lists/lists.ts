@@ -93,7 +93,7 @@ function lindex(call: Call): void {
   if (index < 0 || index >= length) return call.reply.nil()
   cursor.seek(call.space, ref, index)
   call.reply.bulk(cursor.buffer, cursor.start, cursor.end)
-  cursor.rest()
+  cursor.release()
 }
 
 function lrange(call: Call): void {
@@ -114,7 +114,7 @@ function lrange(call: Call): void {
     reply.bulk(cursor.buffer, cursor.start, cursor.end)
     cursor.next()
   }
-  cursor.rest()
+  cursor.release()
 }
 
 function ltrim(call: Call): void {

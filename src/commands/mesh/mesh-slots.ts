@@ -9,7 +9,7 @@ import type { Call } from '../call.ts'
 import { type Command, LOADING, STALE } from '../command.ts'
 import { misusedSubcommand } from '../help-lines.ts'
 
-export const HAND_OFF_HELP: readonly string[] = [
+export const REBALANCE_HELP: readonly string[] = [
   'REBALANCE STATUS',
   '    Return the progress of the slots that this node imports and migrates.',
 ]
@@ -25,7 +25,7 @@ function rebalance(call: Call): void {
     reply.error(SYNTAX_ERROR)
     return
   }
-  const { figures, ranges, state } = node.mesh.handOff()
+  const { figures, ranges, state } = node.mesh.rebalanceStatus()
   reply.map(figures.length + 2)
   reply.bulkText('state')
   reply.bulkText(state)

@@ -16,7 +16,7 @@ import { misusedSubcommand, writeHelp } from '../help-lines.ts'
 import { CHAOS_HELP, CHAOS_SYNTAX, chaos } from './mesh-chaos.ts'
 import { itemCommand } from './mesh-item.ts'
 import { REPAIR_HELP, repairCommand } from './mesh-repair.ts'
-import { HAND_OFF_HELP, rebalanceCommand, SLOTS_HELP, slotsCommand } from './mesh-slots.ts'
+import { REBALANCE_HELP, rebalanceCommand, SLOTS_HELP, slotsCommand } from './mesh-slots.ts'
 
 const EVENTS_DEFAULT = 20
 const EVENTS_MAX = 1000
@@ -44,7 +44,7 @@ const HELP: readonly string[] = [
   '    Return the nodes of the mesh and their health.',
   'OWNERS <key>',
   '    Return the owners of <key> in order of rank.',
-  ...HAND_OFF_HELP,
+  ...REBALANCE_HELP,
   ...REPAIR_HELP,
   'RING',
   '    Return which nodes own which slots.',
@@ -118,7 +118,7 @@ function owners(call: Call): void {
     writeValue(reply, 'name', name)
     writeValue(reply, 'id', id)
     writeValue(reply, 'health', health)
-    writeValue(reply, 'acts-as', id === standing.actingPrimary ? 'primary' : 'replica')
+    writeValue(reply, 'acts-as', id === standing.primaryId ? 'primary' : 'replica')
   }
 }
 
@@ -129,7 +129,7 @@ function explain(call: Call): void {
     return
   }
   const standing = standingOf(call)
-  const primary = standing.owners.find((owner) => owner.id === standing.actingPrimary)
+  const primary = standing.owners.find((owner) => owner.id === standing.primaryId)
   reply.map(6)
   writeValue(reply, 'slot', standing.slot)
   writeValue(reply, 'state', node.mesh.slotState(standing.slot))
@@ -138,7 +138,7 @@ function explain(call: Call): void {
     'owners',
     standing.owners.map((owner) => owner.name),
   )
-  writeValue(reply, 'acting-primary', primary?.name ?? standing.actingPrimary ?? 'none')
+  writeValue(reply, 'acting-primary', primary?.name ?? standing.primaryId ?? 'none')
   writeValue(reply, 'served-here', standing.isServedHere ? 'yes' : 'no')
   writeValue(reply, 'explanation', standing.explanation)
 }

@@ -124,7 +124,7 @@ export class SortElements {
     cursor.seek(space, ref, isReverse ? count - 1 : 0)
     do this.#add(cursor.buffer, cursor.start, cursor.end)
     while (isReverse ? cursor.previous() : cursor.next())
-    cursor.rest()
+    cursor.release()
   }
 
   #loadSortedSet(space: Keyspace, ref: number, isReverse: boolean): void {

@@ -192,16 +192,16 @@ export class Comparison {
   #compare(buckets: KeyBuckets): void {
     const { exchange, scans } = this.#parts
     this.#asOfMs = exchange.wallMs() + (this.#parts.isUrgent ? FRESH_MS : 0)
-    const sketched = () => {
+    const onDigested = () => {
       const body = new ByteWriter()
       body.f64(this.#asOfMs)
       buckets.writeQuery(body)
-      this.#ask(verbs.sketch, NO_FIELDS, body, (input) => this.#onSketch(buckets, input))
+      this.#ask(verbs.bucketDigests, NO_FIELDS, body, (input) => this.#onBucketDigests(buckets, input))
     }
-    if (!scans.start(bucketDigestOf(exchange.space, buckets, this.#asOfMs, sketched))) this.#fail()
+    if (!scans.start(bucketDigestOf(exchange.space, buckets, this.#asOfMs, onDigested))) this.#fail()
   }
 
-  #onSketch(buckets: KeyBuckets, input: ByteReader): boolean {
+  #onBucketDigests(buckets: KeyBuckets, input: ByteReader): boolean {
     const chosen = buckets.choose(input)
     if (chosen < 0) return false
     if (chosen === 0) this.#passOver(buckets.slots.length)
@@ -236,19 +236,20 @@ export class Comparison {
     if (input.isBroken) return false
     const pushes = new Map<string, KeyName>()
     const pulls = new Map<string, KeyName>()
-    const doubtful: KeyName[] = []
+    const possiblyDeleted: KeyName[] = []
     const mine = new VersionList(new ByteReader(list.out.bytes, 0, list.out.length))
     for (let index = 0; mine.next(); index++) {
       this.result.keysListed++
       if (wanted.has(index)) note(pushes, mine)
       else if (older.has(index)) note(pulls, mine)
-      else if (late.has(index)) doubtful.push(nameIn(mine))
+      else if (late.has(index)) possiblyDeleted.push(nameIn(mine))
     }
     if (!this.#readTheirs(new VersionList(input), pushes, pulls)) return false
-    this.result.keysPossiblyDeleted += doubtful.length
-    for (const { key } of doubtful) this.open.add(slotOf(key, 0, key.length))
-    if (doubtful.length > 0) this.#parts.onPossiblyDeleted(doubtful)
-    if (pushes.size + pulls.size + doubtful.length === 0 && !isCut) this.#passOver(buckets.slots.length)
+    this.result.keysPossiblyDeleted += possiblyDeleted.length
+    for (const { key } of possiblyDeleted) this.open.add(slotOf(key, 0, key.length))
+    if (possiblyDeleted.length > 0) this.#parts.onPossiblyDeleted(possiblyDeleted)
+    if (pushes.size + pulls.size + possiblyDeleted.length === 0 && !isCut)
+      this.#passOver(buckets.slots.length)
     else this.#exchange(buckets, isCut, [...pushes.values()], [...pulls.values()])
     return true
   }

@@ -4,7 +4,8 @@
  *
  *   tree     16 f64 flush marks | f64 forgotten up to | { u16 parent }*
  *            -> the same head | { i32 | i32 }* of all children, or of slots { u8 comparable | summary | u32 keys }*
- *   sketch   f64 as of | request of key-buckets.ts                               -> their sums
+ *   bucket-digests
+ *            f64 as of | request of key-buckets.ts                               -> their sums
  *   compare  f64 as of | chosen buckets | list of versions
  *            -> { u32 count | { u32 number }* }: wanted, older than here, possibly deleted | u8 cut short | list of versions
  *
@@ -54,7 +55,7 @@ export function takeHead(input: ByteReader, space: Keyspace, replica: Replica, n
   const purgedUpTo = input.f64()
   if (input.isBroken || !Number.isSafeInteger(purgedUpTo)) return false
   if (wallMsOf(purgedUpTo) > nowMs + replica.limits.driftMsMax) return false
-  space.tombstones?.noteForgotten(purgedUpTo)
+  space.tombstones?.notePurged(purgedUpTo)
   return true
 }
 
@@ -74,7 +75,7 @@ export class MerkleReplies {
 
   bind(table: Verbs): void {
     table.bind('tree', (from, arrival) => this.#onTree(from, arrival))
-    table.bind('sketch', (from, arrival) => this.#onSketch(from, arrival))
+    table.bind('bucket-digests', (from, arrival) => this.#onBucketDigests(from, arrival))
     table.bind('compare', (from, arrival) => this.#onCompare(from, arrival))
   }
 
@@ -119,7 +120,7 @@ export class MerkleReplies {
     this.#out.u32(keysIn(this.#parts.space, slot))
   }
 
-  #onSketch(from: Correspondent, { correlation, fields, bytes, start, end }: Arrival): void {
+  #onBucketDigests(from: Correspondent, { correlation, fields, bytes, start, end }: Arrival): void {
     if (fields[0] !== this.#ports.fingerprint()) return from.fail(correlation, 'placement differs')
     const input = new ByteReader(bytes, start, end)
     const asOfMs = input.f64()

@@ -84,7 +84,7 @@ export class SlotRoles {
     this.#mayBePrimary = mayBePrimary
     this.onNews(nowMs)
     const self = members.indexOf(this.#selfId)
-    const unsettled: number[] = []
+    const recovering: number[] = []
     const lost: number[] = []
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const primary = firstPrimary(owners, slot * copies, copies, mayBePrimary)
@@ -94,17 +94,17 @@ export class SlotRoles {
       if (isOurs && !hasNewOwners && (before === SERVING || before === RECOVERING)) continue
       if (isOurs) {
         this.roles[slot] = RECOVERING
-        unsettled.push(slot)
+        recovering.push(slot)
       } else {
         if (before === SERVING || before === RECOVERING) lost.push(slot)
         this.roles[slot] = primary === NO_MEMBER ? NOBODY : ELSEWHERE
       }
     }
-    this.counters.primariesGained += unsettled.length
+    this.counters.primariesGained += recovering.length
     this.counters.primariesLost += lost.length
     this.look(nowMs)
     if (lost.length > 0) this.#events.onLost(lost)
-    if (unsettled.length > 0) this.#events.onRecovering(unsettled)
+    if (recovering.length > 0) this.#events.onRecovering(recovering)
   }
 
   /** Called before each turn: are enough owners still heard? */
@@ -132,7 +132,7 @@ export class SlotRoles {
     this.hasLapses = hasLapses
     this.isInFlux = nowMs - this.#newsMs < FLUX_MS
     // The owners that were out of reach may have followed another primary meanwhile.
-    if (recovered.size > 0) this.#unsettleWhere((slot) => recovered.has(this.groupOf[slot]!))
+    if (recovered.size > 0) this.#recoverWhere((slot) => recovered.has(this.groupOf[slot]!))
   }
 
   /** A node came, went or fell silent. */
@@ -186,7 +186,7 @@ export class SlotRoles {
 
   /** This node was away: its slots may have had another primary meanwhile. */
   recoverAll(): void {
-    this.#unsettleWhere((slot) => this.peersOf(slot).length > 0)
+    this.#recoverWhere((slot) => this.peersOf(slot).length > 0)
   }
 
   /** Recovers the slot again: an owner refused this node's writes, or promised the slot under a higher term. */
@@ -203,7 +203,7 @@ export class SlotRoles {
     if (served.length > 0) this.#events.onRecovering(served)
   }
 
-  #unsettleWhere(isConcerned: (slot: number) => boolean): void {
+  #recoverWhere(isConcerned: (slot: number) => boolean): void {
     const slots: number[] = []
     for (let slot = 0; slot < SLOT_COUNT; slot++) if (isConcerned(slot)) slots.push(slot)
     this.demoteEach(slots)

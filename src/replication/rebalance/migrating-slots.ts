@@ -43,8 +43,8 @@ export interface MigrationLimits {
   /** The same while this node serves clients: no request waits for these pushes. */
   pushesBesideClientsMax: number
   /** Pause before the owners of a slot are queried again; it doubles. */
-  restMsMin: number
-  restMsMax: number
+  backoffMsMin: number
+  backoffMsMax: number
   /** The same while an owner of the slot is still catching up: until then it can seldom report a complete copy. */
   newcomerMs: number
   /** Interval of the search for slots that are not owned but hold something all the same, such as an entry that came late. */
@@ -77,8 +77,8 @@ export class MigratingSlots {
     slotsPerQuery: 512,
     pushesMax: 8,
     pushesBesideClientsMax: 1,
-    restMsMin: 50,
-    restMsMax: 2000,
+    backoffMsMin: 50,
+    backoffMsMax: 2000,
     newcomerMs: 30_000,
     sweepMs: 5000,
     dropBudgetUs: 500,
@@ -208,7 +208,7 @@ export class MigratingSlots {
     if (this.#parts.roles.ownersOf(slot).length === 0) return
     this.#pending.begin(slot, false, '', 0)
     // A new owner has nothing yet: query it after a short pause.
-    this.#restFor(slot, this.limits.restMsMin)
+    this.#restFor(slot, this.limits.backoffMsMin)
   }
 
   /** Removes the slot from every queue. */
@@ -224,11 +224,11 @@ export class MigratingSlots {
     this.#take(slot)
   }
 
-  #rest(slot: number): void {
-    const { restMsMax, restMsMin } = this.limits
+  #backOff(slot: number): void {
+    const { backoffMsMax, backoffMsMin } = this.limits
     const { attempts } = this.#pending
     this.counters.retries++
-    this.#restFor(slot, Math.min(restMsMax, restMsMin * 2 ** attempts[slot]!))
+    this.#restFor(slot, Math.min(backoffMsMax, backoffMsMin * 2 ** attempts[slot]!))
     attempts[slot] = Math.min(attempts[slot]! + 1, DOUBLINGS_MAX)
   }
 
@@ -259,7 +259,7 @@ export class MigratingSlots {
       },
       onEnd: (from: DigestQuery) => {
         this.#queriesUnderWay--
-        for (const slot of from.slots) this.#onSurveyed(from, slot)
+        for (const slot of from.slots) this.#onDigests(from, slot)
         this.#pump()
       },
     }
@@ -286,11 +286,11 @@ export class MigratingSlots {
     else behind.push(answer.peerId)
   }
 
-  #onSurveyed(query: DigestQuery, slot: number): void {
+  #onDigests(query: DigestQuery, slot: number): void {
     const { phases, queries } = this.#pending
     if (queries[slot] !== query || phases[slot] !== ASKED) return
     // No owner has replied: most likely they have not heard of the change of owners yet, and will in a moment.
-    if (this.#isLeaving && query.answers.length === 0) return this.#restFor(slot, this.limits.restMsMin)
+    if (this.#isLeaving && query.answers.length === 0) return this.#restFor(slot, this.limits.backoffMsMin)
     const question = this.#questions.get(slot)!
     // Push only when all reachable owners have complete copies: nothing is dropped before, and by then more may differ.
     const isBehind = question.behind.length > 0 && this.#haveAllSaid(slot, question)
@@ -327,7 +327,7 @@ export class MigratingSlots {
       agreed.size > owners.length >> 1 &&
       owners.every((id) => agreed.has(id) || !this.#ports.mayAnswer(id)) &&
       this.#isUnchanged(slot, own)
-    if (!isSafe) return this.#rest(slot)
+    if (!isSafe) return this.#backOff(slot)
     this.#take(slot)
     this.#dropping.set(slot, own)
   }

@@ -109,7 +109,7 @@ export class PendingSlots {
   }
 
   /** Pauses the slot after a failure; the pause doubles after the first few failures. */
-  rest(slot: number, nowMs: number, leastMs: number, mostMs: number): void {
+  backOff(slot: number, nowMs: number, leastMs: number, mostMs: number): void {
     const doublings = Math.max(0, this.attempts[slot]! - EARLY_ATTEMPTS)
     if (this.attempts[slot]! < ATTEMPTS_COUNTED) this.attempts[slot]!++
     this.restUntil(slot, nowMs + Math.min(mostMs, leastMs * 2 ** doublings))

@@ -38,8 +38,8 @@ export interface RecoveryLimits {
   /** The same for a silent owner that probably has the whole slot, before the slot is pushed to an incomplete one. */
   copyAttemptsMax: number
   /** Pause before a slot is tried again after a failure; it doubles. */
-  restMsMin: number
-  restMsMax: number
+  backoffMsMin: number
+  backoffMsMax: number
   /**
    * Least time between two claims of a slot. Two owners that believe each other dead claim it in turn. The pause lets
    * each of them serve for a while, until they have heard of each other.
@@ -53,8 +53,8 @@ export const RECOVERY_LIMITS: RecoveryLimits = {
   pullsMax: SLOT_COUNT,
   formerAttemptsMax: 14,
   copyAttemptsMax: 2,
-  restMsMin: 20,
-  restMsMax: 500,
+  backoffMsMin: 20,
+  backoffMsMax: 500,
   reclaimMs: 100,
 }
 

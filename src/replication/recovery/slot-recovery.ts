@@ -39,7 +39,7 @@
  *
  *   due -> queried -> enough replies -> newer entries pulled, unconfirmed ones pushed -> recovered
  *    ^        |  too few replies, or a pull failed
- *    +----- resting
+ *    +----- backoff
  *
  * A replica with an incomplete copy recovers in the same way, but it makes no claim and pushes nothing on the way. After a
  * recovery, the push queue repairs the complete owners whose digests still differ.
@@ -69,7 +69,7 @@ export class SlotRecovery implements DigestQueryEvents {
     pulls: 0,
     pushes: 0,
     exchangesFailed: 0,
-    rests: 0,
+    retries: 0,
   }
   readonly #parts: RecoveryParts
   readonly #ports: RecoveryPorts
@@ -216,7 +216,7 @@ export class SlotRecovery implements DigestQueryEvents {
     for (const slot of query.slots) {
       if (queries[slot] !== query || phases[slot] !== ASKED) continue
       if (this.#concludeQuery(slot)) this.#pending.turnTo(slot, READY)
-      else this.#rest(slot, nowMs)
+      else this.#backOff(slot, nowMs)
     }
     this.#pump()
   }
@@ -232,16 +232,16 @@ export class SlotRecovery implements DigestQueryEvents {
     const dueMs = isClaim ? this.#claimedMs[slot]! + this.limits.reclaimMs : 0
     const holder = this.#parts.claims.holderOf(slot)
     this.#pending.begin(slot, isClaim, holder, change)
-    if (isAlone) return this.#rest(slot, nowMs)
+    if (isAlone) return this.#backOff(slot, nowMs)
     if (dueMs > nowMs) return this.#pending.restUntil(slot, dueMs)
     this.#pending.restUntil(slot, nowMs + TAKE_OVER_MS)
     this.#ports.takeOver(slot, this.#recoveryQuorum.serversOf(slot, holder))
   }
 
-  #rest(slot: number, nowMs = this.#ports.monotonicMs()): void {
-    const { restMsMax, restMsMin } = this.limits
-    this.counters.rests++
-    this.#pending.rest(slot, nowMs, restMsMin, restMsMax)
+  #backOff(slot: number, nowMs = this.#ports.monotonicMs()): void {
+    const { backoffMsMax, backoffMsMin } = this.limits
+    this.counters.retries++
+    this.#pending.backOff(slot, nowMs, backoffMsMin, backoffMsMax)
   }
 
   /** The number of the latest change of owners. Recoveries that began before it start again. */
@@ -333,7 +333,7 @@ export class SlotRecovery implements DigestQueryEvents {
       : undefined
     if (behind === undefined) this.#finish(slot)
     else if (behind.isCompleteOwner(place) || !this.#isCopyAwaited(slot, isHot)) this.#push(slot, behind)
-    else if (queries[slot]!.isOver) this.#rest(slot)
+    else if (queries[slot]!.isOver) this.#backOff(slot)
     else this.#pending.turnTo(slot, ASKED)
   }
 
@@ -383,7 +383,7 @@ export class SlotRecovery implements DigestQueryEvents {
     if (isDone) onDone()
     else answer.flags[places[slot]!] = 0
     if (this.#concludeQuery(slot)) this.#pending.turnTo(slot, READY)
-    else if (queries[slot]!.isOver) this.#rest(slot)
+    else if (queries[slot]!.isOver) this.#backOff(slot)
     else this.#pending.turnTo(slot, ASKED)
   }
 
@@ -393,7 +393,7 @@ export class SlotRecovery implements DigestQueryEvents {
     const term = terms[slot]!
     const { answers } = queries[slot]!
     const isHeld = claims.holderOf(slot) === selfId && claims.termOf(slot) === term
-    if (isClaim[slot] === 1 && !isHeld) return this.#rest(slot)
+    if (isClaim[slot] === 1 && !isHeld) return this.#backOff(slot)
     const wasComplete = this.isComplete(slot)
     this.#pending.drop(slot)
     this.#noteRecovered(slot, term)

@@ -44,14 +44,14 @@ export class StalePrimaryNotices {
   /** `roles.counters.updates` when the slots were last checked. */
   #updates = 0
   #isDue = false
-  #restsUntilMs = 0
+  #retryAtMs = 0
 
   constructor(parts: StalePrimaryParts) {
     this.#parts = parts
   }
 
   bind(table: Verbs): void {
-    table.bind('dissent', (from, { correlation, bytes, end, fields, start }) => {
+    table.bind('stale-primaries', (from, { correlation, bytes, end, fields, start }) => {
       if (fields[0] !== this.#parts.fingerprint()) from.fail(correlation, 'placement differs')
       else if (this.#onNotice(new ByteReader(bytes, start, end))) from.answer(correlation, [])
       else from.fail(correlation, 'not a list of terms')
@@ -64,7 +64,7 @@ export class StalePrimaryNotices {
       this.#updates = counters.updates
       this.#isDue = true
     }
-    if (!this.#isDue || nowMs < this.#restsUntilMs) return
+    if (!this.#isDue || nowMs < this.#retryAtMs) return
     this.#isDue = false
     if (table !== this.#table) {
       this.#table = table
@@ -112,7 +112,7 @@ export class StalePrimaryNotices {
       if (outcome.kind === 'answer' || table !== this.#table) return
       for (const slot of slots) if (this.#toldTo[slot] === primary) this.#toldTo[slot] = NO_MEMBER
       this.#isDue = true
-      this.#restsUntilMs = nowMs + this.limits.restMs
+      this.#retryAtMs = nowMs + this.limits.restMs
     }
     const peerId = table.members[primary]!
     const { answerMs } = this.limits

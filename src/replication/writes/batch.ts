@@ -24,7 +24,7 @@ export class Batch {
   #nays = 0
   #quorumBarriers: Barrier[] = []
   #allBarriers: Barrier[] = []
-  #doubtful: Barrier[] = []
+  #unconfirmed: Barrier[] = []
 
   constructor(number: number, writer: ByteWriter, group: Group) {
     this.number = number
@@ -87,25 +87,25 @@ export class Batch {
 
   /** Removes and returns the barriers that the outstanding peers can no longer satisfy. */
   takeUnconfirmed(): readonly Barrier[] {
-    if (this.#doubtful.length === 0) return NOBODY
-    const doubtful = this.#doubtful
-    this.#doubtful = []
-    return doubtful
+    if (this.#unconfirmed.length === 0) return NOBODY
+    const unconfirmed = this.#unconfirmed
+    this.#unconfirmed = []
+    return unconfirmed
   }
 
   #judge(): void {
     if (this.#acks >= this.group.acksForQuorum) this.#confirm('quorum')
-    else if (!this.mayBeConfirmed) this.#doubt('quorum')
+    else if (!this.mayBeConfirmed) this.#markUnconfirmed('quorum')
     if (this.#acks >= this.group.peerIds.length) this.#confirm('all')
-    else if (this.#nays > 0) this.#doubt('all')
+    else if (this.#nays > 0) this.#markUnconfirmed('all')
   }
 
   #confirm(level: 'quorum' | 'all'): void {
     for (const barrier of this.#take(level)) barrier.onBatchConfirmed()
   }
 
-  #doubt(level: 'quorum' | 'all'): void {
-    this.#doubtful.push(...this.#take(level))
+  #markUnconfirmed(level: 'quorum' | 'all'): void {
+    this.#unconfirmed.push(...this.#take(level))
   }
 
   #take(level: 'quorum' | 'all'): readonly Barrier[] {

@@ -324,9 +324,9 @@ export class Batches {
     batch.onNay()
     const { bytes, length } = batch.writer
     if (mayBeConfirmed && !batch.mayBeConfirmed) this.#ports.onLost(bytes, length)
-    const doubtful = batch.takeUnconfirmed()
-    if (doubtful.length === 0) return
-    this.#ports.onUnconfirmed(doubtful, bytes, length, this.#deadlineOf(batch))
+    const unconfirmed = batch.takeUnconfirmed()
+    if (unconfirmed.length === 0) return
+    this.#ports.onUnconfirmed(unconfirmed, bytes, length, this.#deadlineOf(batch))
   }
 
   /** Until when barriers wait for this batch. Long batches get more time, for the transfer. */

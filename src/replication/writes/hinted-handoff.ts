@@ -268,12 +268,12 @@ export class Hints {
     if (absence.portion !== portion) return
     absence.portion = []
     absence.bytesLeft -= result.bytes
-    if (result.isDone) this.#settle(absence, portion, result.refused)
+    if (result.isDone) this.#onReplayed(absence, portion, result.refused)
     else this.#keep(absence, portion)
     if (result.isDone) this.#replay(absence)
   }
 
-  #settle(absence: Absence, portion: readonly string[], refused: number): void {
+  #onReplayed(absence: Absence, portion: readonly string[], refused: number): void {
     let bytes = 0
     for (const name of portion) bytes += name.length + HINT_OVERHEAD_BYTES
     absence.bytes -= bytes

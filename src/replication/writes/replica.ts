@@ -140,7 +140,7 @@ export class Replica {
 
   /** This owner now knows what it has promised in the slot: it confirms effects under no lower term. */
   onInformed(slot: number, promisedTerm: number): void {
-    this.#withheld.settle(slot, promisedTerm, this.#told)
+    this.#withheld.onPromiseKnown(slot, promisedTerm, this.#told)
     this.#tell('')
   }
 
@@ -179,7 +179,7 @@ export class Replica {
       isAnswered = this.#takeTransfer(bytes, nowMs, false).refusals.every(({ reason }) => reason === 'ahead')
     } else if (bytes !== null && pull !== undefined) this.#takeAbsence(pull, nowMs)
     if (!isAnswered) this.counters.pullsFailed++
-    if (pull !== undefined) this.#settle(pull, !isAnswered, nowMs)
+    if (pull !== undefined) this.#afterPull(pull, !isAnswered, nowMs)
     this.#tell('')
   }
 
@@ -366,7 +366,7 @@ export class Replica {
   }
 
   /** After a reply, or none: asks again for an entry that effects still wait for, or refuses these effects. */
-  #settle(pull: Pull, hasFailed: boolean, nowMs: number): void {
+  #afterPull(pull: Pull, hasFailed: boolean, nowMs: number): void {
     const standing = this.#standing
     this.#space.nowMs = nowMs
     standing.look(pull.database, pull.key, 0, pull.key.length)

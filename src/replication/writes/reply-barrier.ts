@@ -36,12 +36,12 @@ export class Barrier {
   /** Nothing more will be added. A barrier never reports before this call. */
   seal(): void {
     this.#isSealed = true
-    if (this.#waitingFor === 0) this.#settle()
+    if (this.#waitingFor === 0) this.#open()
   }
 
   onBatchConfirmed(): void {
     this.#waitingFor--
-    if (this.#isSealed && this.#waitingFor === 0) this.#settle()
+    if (this.#isSealed && this.#waitingFor === 0) this.#open()
   }
 
   onBatchFailed(): void {
@@ -54,7 +54,7 @@ export class Barrier {
     this.onBatchConfirmed()
   }
 
-  #settle(): void {
+  #open(): void {
     if (this.hasOpenWrites || this.hasRefusedReads) this.#owner.onUnconfirmed()
     else this.#owner.onConfirmed()
   }

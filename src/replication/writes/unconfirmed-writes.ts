@@ -60,36 +60,37 @@ export class UnconfirmedWrites {
     const writes = writesIn(bytes, length)
     // A barrier that has waited for another unconfirmed write does not wait longer for this one.
     const deadlinesMs = barriers.map((barrier) => this.#deadlinesMs.get(barrier) ?? deadlineMs)
-    const doubt = { writes, barriers, deadlineMs: Math.min(deadlineMs, ...deadlinesMs) }
-    for (const barrier of barriers) this.#deadlinesMs.set(barrier, doubt.deadlineMs)
-    this.#unconfirmed.add(doubt)
+    const pending = { writes, barriers, deadlineMs: Math.min(deadlineMs, ...deadlinesMs) }
+    for (const barrier of barriers) this.#deadlinesMs.set(barrier, pending.deadlineMs)
+    this.#unconfirmed.add(pending)
     this.size += writes.length
-    if (this.size > this.limits.keysMax) this.#fail(doubt, 'dropped')
+    if (this.size > this.limits.keysMax) this.#fail(pending, 'dropped')
   }
 
   /** Also called when this node serves some slots again, before any client reads there. */
   onTick(nowMs: number): void {
     const { roles } = this.#parts
-    for (const doubt of this.#unconfirmed) {
-      if (nowMs >= doubt.deadlineMs) this.#fail(doubt, 'leftOpen')
-      else if (doubt.writes.every(({ slot }) => roles.roles[slot] === SERVING && !roles.isLapsed(slot)))
-        this.#renew(doubt)
+    for (const pending of this.#unconfirmed) {
+      if (nowMs >= pending.deadlineMs) this.#fail(pending, 'leftOpen')
+      else if (pending.writes.every(({ slot }) => roles.roles[slot] === SERVING && !roles.isLapsed(slot)))
+        this.#renew(pending)
     }
   }
 
-  #renew(doubt: Unconfirmed): void {
+  #renew(pending: Unconfirmed): void {
     const { batches, effects } = this.#parts
-    if (!doubt.writes.every((write) => this.#isInWhatStands(write))) return this.#fail(doubt, 'overwritten')
-    this.#end(doubt)
+    if (!pending.writes.every((write) => this.#isInWhatStands(write)))
+      return this.#fail(pending, 'overwritten')
+    this.#end(pending)
     this.counters.renewed++
     batches.forgetTouched()
-    for (const write of doubt.writes) {
+    for (const write of pending.writes) {
       this.#isInWhatStands(write)
       const { database, key } = write
       if (this.#standing.here === 'entry') effects.renew(this.#standing.ref)
       else if (this.#standing.here === 'tombstone') effects.renewRemoval(database, key, 0, key.length)
     }
-    for (const barrier of doubt.barriers) {
+    for (const barrier of pending.barriers) {
       batches.joinTouched(barrier, false)
       barrier.onBatchConfirmed()
     }
@@ -103,15 +104,15 @@ export class UnconfirmedWrites {
     return version <= standing.flushed || (standing.term === term && standing.version >= version)
   }
 
-  #fail(doubt: Unconfirmed, reason: 'leftOpen' | 'overwritten' | 'dropped'): void {
-    this.#end(doubt)
+  #fail(pending: Unconfirmed, reason: 'leftOpen' | 'overwritten' | 'dropped'): void {
+    this.#end(pending)
     this.counters[reason]++
-    for (const barrier of doubt.barriers) barrier.onBatchFailed()
+    for (const barrier of pending.barriers) barrier.onBatchFailed()
   }
 
-  #end(doubt: Unconfirmed): void {
-    this.#unconfirmed.delete(doubt)
-    this.size -= doubt.writes.length
+  #end(pending: Unconfirmed): void {
+    this.#unconfirmed.delete(pending)
+    this.size -= pending.writes.length
   }
 }
 

@@ -31,7 +31,7 @@ export class WithheldAcknowledgements {
   }
 
   /** What is promised in the slot is known. Adds the senders that now get an acknowledgement to `told`. */
-  settle(slot: number, promisedTerm: number, told: Set<string>): void {
+  onPromiseKnown(slot: number, promisedTerm: number, told: Set<string>): void {
     const owed = this.#bySlot.get(slot)
     if (owed === undefined) return
     this.#bySlot.delete(slot)

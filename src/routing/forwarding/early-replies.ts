@@ -35,7 +35,7 @@ export class EarlyReplies {
   }
 
   /** An empty body: the early replies were right. Undefined: the outcome is unknown. */
-  settle(number: number, body: Buffer | undefined, length: number): void {
+  complete(number: number, body: Buffer | undefined, length: number): void {
     const respond = this.#open.get(number)
     this.#open.delete(number)
     if (respond) return respond(body, length)

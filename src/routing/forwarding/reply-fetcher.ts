@@ -88,7 +88,7 @@ export class ReplyFetcher {
   readonly #ports: FetcherPorts
   readonly #byClient = new Map<number, Fetch[]>()
   #wanted: Fetch[] = []
-  #resting: Fetch[] = []
+  #delayed: Fetch[] = []
   #askedCount = 0
   #isAwake = false
 
@@ -124,7 +124,7 @@ export class ReplyFetcher {
     const { pieceBytesMax, pieceBytesMin, totalBytes } = this.limits
     const link = client === NO_CLIENT ? undefined : this.#ports.linkOf(client)
     const hasLeft = client !== NO_CLIENT && link === undefined
-    if (link !== undefined && !this.#isTaking(fetch, link)) return this.#rest(fetch)
+    if (link !== undefined && !this.#isTaking(fetch, link)) return this.#backOff(fetch)
     this.#askedCount++
     const share = totalBytes / Math.min(this.limits.askedCountMax, this.#askedCount + this.#wanted.length)
     const bytes = Math.floor(Math.max(pieceBytesMin, Math.min(pieceBytesMax, share)))
@@ -133,7 +133,7 @@ export class ReplyFetcher {
       const hasCome = outcome.kind === 'answer' && outcome.end > outcome.start
       if (hasCome) this.#onPieces(fetch, outcome.bytes, outcome.start, outcome.end)
       else if (!hasLeft && wasNotHeard(outcome) && ++fetch.unheardCount <= UNHEARD_MAX) {
-        this.#rest(fetch)
+        this.#backOff(fetch)
         return this.go()
       } else this.#lose(fetch, hasLeft ? undefined : MAYBE_RUN)
       fetch.unheardCount = 0
@@ -153,14 +153,14 @@ export class ReplyFetcher {
     return this.#byClient.get(fetch.client)!.every((other) => firstOrderOf(other) >= order)
   }
 
-  #rest(fetch: Fetch): void {
-    this.#resting.push(fetch)
+  #backOff(fetch: Fetch): void {
+    this.#delayed.push(fetch)
     if (this.#isAwake) return
     this.#isAwake = true
     this.#ports.clock.after(LOOK_AGAIN_MS, () => {
       this.#isAwake = false
-      this.#wanted.push(...this.#resting)
-      this.#resting = []
+      this.#wanted.push(...this.#delayed)
+      this.#delayed = []
       this.go()
     })
   }

@@ -55,13 +55,13 @@ export class AllNodes {
   }
 
   /** True: run it here, over the slots served here. */
-  admits(session: Session, row: CommandRow, args: Args): boolean {
+  route(session: Session, row: CommandRow, args: Args): boolean {
     const { gather } = row
     const cursor = gather === 'cursor' ? readCursor(args.bytes, args.starts[1]!, args.ends[1]!) : -1
     // An invalid cursor: the command itself replies with the error.
     if (gather === 'cursor' && !(cursor < SLOT_COUNT * HASH_RANGE)) return true
     if (session.isProxied || this.#isAlone()) {
-      return gather === 'cursor' ? this.#admitsScan(session, args, cursor) : this.#admitsWhole(session, args)
+      return gather === 'cursor' ? this.#routeScan(session, args, cursor) : this.#routeWhole(session, args)
     }
     if (gather === 'cursor') this.#scan(session, args, cursor)
     else if (gather === 'any') this.#draw(session)
@@ -74,14 +74,14 @@ export class AllNodes {
     return nodes.length === 1 && nodes[0]!.id === this.#parts.selfId && this.#parts.primaries.isComplete
   }
 
-  #admitsWhole(session: Session, args: Args): boolean {
+  #routeWhole(session: Session, args: Args): boolean {
     const { primaries, roles, settings } = this.#parts
     const slot = primaries.recoveringSlot
     if (slot >= 0) return this.#park(session, args, slot)
     return !roles.hasLapses || settings.allowsStaleReads || refuse(session, DOWN)
   }
 
-  #admitsScan(session: Session, args: Args, cursor: number): boolean {
+  #routeScan(session: Session, args: Args, cursor: number): boolean {
     const { roles, settings } = this.#parts
     const slot = Math.floor(cursor / HASH_RANGE)
     const role = roles.roles[slot]!

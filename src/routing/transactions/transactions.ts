@@ -76,7 +76,7 @@ export class Transactions {
   }
 
   /** True: EXEC runs here and now. */
-  admitsExec(session: Session, args: Args): boolean {
+  routeExec(session: Session, args: Args): boolean {
     const { remote, node, queued, roles, selfId } = this.#parts
     const { transaction } = session
     if (transaction === null || transaction.hasError || session.isProxied) return true
@@ -104,7 +104,7 @@ export class Transactions {
   }
 
   /** True: all keys can be watched on this node. */
-  admitsWatch(session: Session, row: CommandRow, args: Args): boolean {
+  routeWatch(session: Session, row: CommandRow, args: Args): boolean {
     const { keys, node, roles } = this.#parts
     if (session.transaction !== null || session.isProxied) return true
     keys.read(row, args)

@@ -217,7 +217,7 @@ export class ListCursor {
   }
 
   /** Drops the references to the list, so that a cursor that is kept does not keep a deleted list in memory. */
-  rest(): void {
+  release(): void {
     this.#node = null
     this.buffer = NO_BYTES
   }
@@ -321,7 +321,7 @@ export const listValueType: ValueType = {
       out.sized(written.buffer, written.start, written.end)
       written.next()
     }
-    written.rest()
+    written.release()
   },
   read(space, database, key, start, end, input): number {
     const count = input.u32()

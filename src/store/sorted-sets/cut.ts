@@ -20,7 +20,7 @@ export class Cut {
     this.#set(false, 0, false, nothing, 0, 0, false)
   }
 
-  rest(): void {
+  release(): void {
     this.atFront()
   }
 

@@ -68,7 +68,7 @@ export class SortedSetWalk {
     this.#place = large.tree.position
   }
 
-  rest(): void {
+  release(): void {
     this.buffer = nothing
     this.#tree = null
     this.#elements = null

@@ -40,7 +40,7 @@ const HELLO_FIELDS = ['server', 'version', 'proto', 'id', 'mode', 'role', 'modul
 export const cases: readonly Case[] = [
   { name: 'PING, ECHO and QUIT', run: ['PING', 'PING hello', 'PING ""', 'PING a b', 'ECHO hi', 'ECHO', 'ECHO a b', 'ping', 'PiNg', 'QUIT', 'await c1'] },
   { name: 'QUIT ends the conversation, whatever was sent after it', run: ['c2> QUIT', 'await c2', 'c2> PING', 'await c2', 'c3> QUIT now', 'await c3', 'await c3'] },
-  { name: 'HELLO switches the protocol and tells who answers', run: [fields('HELLO 3', ...HELLO_FIELDS), fields('HELLO 2', ...HELLO_FIELDS), fields('HELLO', ...HELLO_FIELDS), fields('HELLO 3 SETNAME me', ...HELLO_FIELDS), 'CLIENT GETNAME', 'HGETALL none', 'GET none', 'SMEMBERS none', fields('hello 2', ...HELLO_FIELDS), 'GET none'] },
+  { name: 'HELLO switches the protocol and describes the server', run: [fields('HELLO 3', ...HELLO_FIELDS), fields('HELLO 2', ...HELLO_FIELDS), fields('HELLO', ...HELLO_FIELDS), fields('HELLO 3 SETNAME me', ...HELLO_FIELDS), 'CLIENT GETNAME', 'HGETALL none', 'GET none', 'SMEMBERS none', fields('hello 2', ...HELLO_FIELDS), 'GET none'] },
   { name: 'HELLO answers in the new protocol and the same order', run: [shape('HELLO 2'), shape('HELLO 3'), shape('HELLO')] },
   { name: 'HELLO refuses what it does not know', run: ['HELLO 1', 'HELLO 4', 'HELLO x', 'HELLO 99999999999999999999', 'HELLO 3 BOGUS', 'HELLO 3 SETNAME', 'HELLO 3 SETNAME "a b"', 'HELLO 3 AUTH', 'HELLO 3 AUTH user', 'HELLO 3 AUTH user wrong', 'HELLO 3 AUTH default anything SETNAME "x y"', 'CLIENT GETNAME', 'PING'] },
   { name: 'AUTH without a password set', run: ['AUTH', 'AUTH x', 'AUTH default x', 'AUTH nobody x', 'AUTH a b c', 'auth default ""', 'HELLO 2 AUTH default whatever x'] },

@@ -6,7 +6,7 @@ import { type Case, unordered } from '../script.ts'
 
 // biome-ignore format: a case a line
 export const cases: readonly Case[] = [
-  { name: 'a message reaches who subscribed', run: ['c2> SUBSCRIBE a b', 'PUBLISH a hello', 'PUBLISH b ""', 'PUBLISH c lost', 'c2> UNSUBSCRIBE a', 'PUBLISH a lost', 'PUBLISH b "\\x00\\xff\\r\\n"'] },
+  { name: 'a message reaches the subscribers of its channel', run: ['c2> SUBSCRIBE a b', 'PUBLISH a hello', 'PUBLISH b ""', 'PUBLISH c lost', 'c2> UNSUBSCRIBE a', 'PUBLISH a lost', 'PUBLISH b "\\x00\\xff\\r\\n"'] },
   { name: 'subscribing twice counts once', run: ['c2> SUBSCRIBE a a', 'c2> SUBSCRIBE a', 'PUBLISH a x', 'c2> UNSUBSCRIBE a a', 'PUBLISH a y', 'PUBSUB NUMSUB a'] },
   { name: 'a pattern gets what it matches', run: ['c2> PSUBSCRIBE n*s h?llo [ab]x', 'PUBLISH news 1', 'PUBLISH hello 2', 'PUBLISH hxllo 3', 'PUBLISH ax 4', 'PUBLISH cx 5', 'c2> PUNSUBSCRIBE n*s', 'PUBLISH news 6'] },
   { name: 'channel and pattern both deliver', run: ['c2> SUBSCRIBE abc', 'c2> PSUBSCRIBE a*', 'c3> PSUBSCRIBE *c', 'PUBLISH abc x', 'PUBSUB NUMPAT', 'PUBSUB NUMSUB abc a*'] },
@@ -20,7 +20,7 @@ export const cases: readonly Case[] = [
   { name: 'pub/sub commands need their arguments', run: ['SUBSCRIBE', 'PSUBSCRIBE', 'PUBLISH', 'PUBLISH a', 'PUBLISH a b c', 'SSUBSCRIBE', 'SPUBLISH a'] },
   { name: 'pub/sub ignores databases', run: ['c2> SELECT 1', 'c2> SUBSCRIBE a', 'SELECT 2', 'PUBLISH a x'] },
   { name: 'messages come in order and to everybody', run: ['c2> SUBSCRIBE a', 'c3> SUBSCRIBE a', 'c4> PSUBSCRIBE *', 'PUBLISH a 1', 'PUBLISH a 2', 'PUBLISH a 3'] },
-  { name: 'who publishes may subscribe to it too', run: ['c2> SUBSCRIBE a', 'c2> PUBLISH a self', 'PUBLISH a other'] },
+  { name: 'a client may publish to a channel that it subscribes to', run: ['c2> SUBSCRIBE a', 'c2> PUBLISH a self', 'PUBLISH a other'] },
   { name: 'a subscriber that is gone is not counted', run: ['c2> SUBSCRIBE a', 'PUBLISH a x', 'CLIENT KILL TYPE pubsub', 'await c2', 'PUBLISH a y', 'PUBSUB CHANNELS'] },
   { name: 'subscribing inside MULTI', run: ['c2> MULTI', 'c2> SUBSCRIBE a', 'c2> PING', 'c2> EXEC', 'PUBLISH a x'] },
   { name: 'channel names are bytes', run: ['c2> SUBSCRIBE "\\xff\\x00" ""', 'PUBLISH "\\xff\\x00" x', 'PUBLISH "" y', unordered('PUBSUB CHANNELS'), 'c2> PSUBSCRIBE "\\xff*"', 'PUBLISH "\\xff\\x01" z'] },
