@@ -6,17 +6,18 @@
 export const DC_ROLE_PREFIX = 'dc-'
 export const DEFAULT_DC = 'default'
 
+export interface HasRoles {
+  readonly roles: readonly string[]
+}
+
 /** The name in the first `dc-` role; `default` without one. */
-export function memberDc(member: { readonly roles: readonly string[] }): string {
+export function memberDc(member: HasRoles): string {
   if (member.roles.length === 0) return DEFAULT_DC
   const role = member.roles.find((one) => one.startsWith(DC_ROLE_PREFIX))
   return role === undefined ? DEFAULT_DC : role.slice(DC_ROLE_PREFIX.length)
 }
 
-export function isSameDc(
-  a: { readonly roles: readonly string[] },
-  b: { readonly roles: readonly string[] },
-): boolean {
+export function isSameDc(a: HasRoles, b: HasRoles): boolean {
   return memberDc(a) === memberDc(b)
 }
 
@@ -25,10 +26,7 @@ export interface PartitionByDc<M> {
   readonly crossDc: readonly M[]
 }
 
-export function partitionByDc<M extends { readonly roles: readonly string[] }>(
-  members: readonly M[],
-  local: { readonly roles: readonly string[] },
-): PartitionByDc<M> {
+export function partitionByDc<M extends HasRoles>(members: readonly M[], local: HasRoles): PartitionByDc<M> {
   const inDc: M[] = []
   const crossDc: M[] = []
   for (const member of members) (isSameDc(member, local) ? inDc : crossDc).push(member)
@@ -46,7 +44,7 @@ export interface CrossDcSettings {
   readonly gossipProbability: number
 }
 
-/** Pekko's reference values (its multi-data-center section). */
+/** Pekko's reference values (its multi-data-center section). atomr has 5 s and 30 s for the two times. */
 export const CROSS_DC_DEFAULTS: CrossDcSettings = {
   heartbeatMs: 3000,
   acceptablePauseMs: 10_000,
@@ -54,19 +52,11 @@ export const CROSS_DC_DEFAULTS: CrossDcSettings = {
   gossipProbability: 0.2,
 }
 
-/** atomr's values. */
-export const CROSS_DC_ATOMR: CrossDcSettings = {
-  heartbeatMs: 5000,
-  acceptablePauseMs: 30_000,
-  monitoredCount: 5,
-  gossipProbability: 0.2,
-}
-
 export function heartbeatIntervalFor(
-  local: { readonly roles: readonly string[] },
-  peer: { readonly roles: readonly string[] },
+  local: HasRoles,
+  peer: HasRoles,
   localMs: number,
-  cross: CrossDcSettings,
+  cross: Pick<CrossDcSettings, 'heartbeatMs'>,
 ): number {
   return isSameDc(local, peer) ? localMs : cross.heartbeatMs
 }

@@ -9,7 +9,6 @@ import { latestBirthOf } from './agreement/merge.ts'
 import type { MeshState } from './agreement/mesh-state.ts'
 import { AGREEMENT_ROWS } from './agreement/messages.ts'
 import type { AgreementSnapshot } from './agreement/snapshot.ts'
-import { isSameDc } from './datacenter.ts'
 import { EventBus } from './events.ts'
 import { BEAT, BEAT_ROWS, type Beat } from './heartbeats/beat.ts'
 import { HeartbeatMonitor, type MonitorPeer } from './heartbeats/heartbeat-monitor.ts'
@@ -398,10 +397,7 @@ export class Membership {
         const { birth, incarnation } = this.self
         for (const peer of to) this.messenger.send(peer.endpoint, [BEAT, birth, incarnation])
       },
-      isCrossDc: (id: string) => {
-        const record = this.#life.swim.get(id)?.record
-        return record !== undefined && !isSameDc(record, this.self)
-      },
+      memberOf: (id: string) => this.#life.swim.get(id)?.record ?? this.self,
       onMissed: (id: string) => options.onHeartbeatMissed?.(id),
     }
     const monitor = new HeartbeatMonitor(

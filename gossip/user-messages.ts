@@ -9,8 +9,8 @@ import { isBytes, isName, type Message, type MessageRow } from './messages.ts'
 
 export const TELL = 40
 
-export const TELL_PATH_BYTES_MAX = 256
-export const TELL_PAYLOAD_BYTES_MAX = 4 * 1024 * 1024
+const TELL_PATH_BYTES_MAX = 256
+const TELL_PAYLOAD_BYTES_MAX = 4 * 1024 * 1024
 
 const isPath = isName(TELL_PATH_BYTES_MAX)
 /** Printable like a path, or empty: no reply path, no manifest. */

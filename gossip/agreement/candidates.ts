@@ -21,7 +21,7 @@ export class Candidates {
     const known = state.members.get(record.id)
     if (known !== undefined && known.birth >= record.birth) return
     if (isLifeOver(state, record)) {
-      this.#counters.candidatesBuried++
+      this.#counters.candidatesTombstoned++
       return
     }
     const former = this.byId.get(record.id)

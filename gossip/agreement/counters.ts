@@ -24,7 +24,7 @@ export interface AgreementCounters {
   /** Candidates beyond the limit. */
   candidatesDropped: number
   /** Alive nodes whose life has a tombstone: they have to come back with a new one. */
-  candidatesBuried: number
+  candidatesTombstoned: number
   tombstonesExpired: number
 }
 
@@ -43,7 +43,7 @@ export function newCounters(): AgreementCounters {
     changesMerged: 0,
     refusedFull: 0,
     candidatesDropped: 0,
-    candidatesBuried: 0,
+    candidatesTombstoned: 0,
     tombstonesExpired: 0,
   }
 }

@@ -132,12 +132,7 @@ export function weaklyUpActions(state: MeshState, selfId: string, dc: string): M
  * Does this node admit the nodes of data centre `dc`, and down their former lives? Each node uses its own knowledge of
  * ended lives: if two nodes admit the same node, both make the same change.
  */
-export function mayAdmit(
-  state: MeshState,
-  selfId: string,
-  dc: string,
-  isOver: (id: string) => boolean,
-): boolean {
+function mayAdmit(state: MeshState, selfId: string, dc: string, isOver: (id: string) => boolean): boolean {
   const silent = silentInDc(state, dc)
   const isReachable = (id: string) => id === selfId || (!silent.has(id) && !isOver(id))
   const leader = firstToLead(membersOfDc(state.members, dc), isReachable)

@@ -31,7 +31,7 @@ export function statusRank(status: MemberStatus): number {
 }
 
 /** Pekko's Member.allowedTransitions. */
-export const TRANSITIONS: Readonly<Record<MemberStatus, readonly MemberStatus[]>> = {
+const TRANSITIONS: Readonly<Record<MemberStatus, readonly MemberStatus[]>> = {
   joining: ['weakly-up', 'up', 'leaving', 'down', 'removed'],
   'weakly-up': ['up', 'leaving', 'down', 'removed'],
   up: ['leaving', 'down', 'removed'],

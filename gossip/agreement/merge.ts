@@ -24,7 +24,7 @@ import { EMPTY_CLOCK, mergeClocks, prune } from './vector-clock.ts'
 
 export type Tombstones = ReadonlyMap<string, Tombstone>
 
-export const TOMBSTONES_COUNT_MAX = 16_384
+const TOMBSTONES_COUNT_MAX = 16_384
 
 /** Longer than any partition should last: Pekko's prune-gossip-tombstones-after. */
 export const TOMBSTONE_KEPT_MS = 24 * 3600 * 1000
@@ -71,7 +71,7 @@ export function mergeContent(local: MeshState, remote: MeshState, pool?: Members
 }
 
 /** Keeps only the clock entries of current members: changes of an ended life are missing on no node any more. */
-export function clockOf(version: VectorClock, members: Members): VectorClock {
+function clockOf(version: VectorClock, members: Members): VectorClock {
   return prune(version, (life) => members.get(life.id)?.birth !== life.birth)
 }
 

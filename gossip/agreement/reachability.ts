@@ -10,17 +10,17 @@ import type { ReachabilityRecord, ReachabilityStatus } from './mesh-state.ts'
 
 export type Records = readonly ReachabilityRecord[]
 
-export const NO_RECORDS: Records = []
+const NO_RECORDS: Records = []
 
 /** Terminated is final, so it wins over unreachable; unreachable wins over reachable. */
 const WEIGHTS: Readonly<Record<ReachabilityStatus, number>> = { reachable: 0, unreachable: 1, terminated: 2 }
 
-export function worseStatus(a: ReachabilityStatus, b: ReachabilityStatus): ReachabilityStatus {
+function worseStatus(a: ReachabilityStatus, b: ReachabilityStatus): ReachabilityStatus {
   return WEIGHTS[a] >= WEIGHTS[b] ? a : b
 }
 
 /** The start of the observer's row, or the place where it would be inserted. */
-export function rowStart(records: Records, observerId: string): number {
+function rowStart(records: Records, observerId: string): number {
   let low = 0
   let high = records.length
   while (low < high) {

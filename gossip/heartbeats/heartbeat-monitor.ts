@@ -6,6 +6,7 @@
  * pause the events suspect, dead and evicted come in this order. A heartbeat makes a peer alive again. No probes and no
  * agreement are needed.
  */
+import { type HasRoles, heartbeatIntervalFor, isSameDc } from '../datacenter.ts'
 import { EventBus, type MembershipEvent, type MembershipEventType, type Subscription } from '../events.ts'
 import { ADDRESS_BYTES_MAX } from '../member.ts'
 import { isId } from '../messages.ts'
@@ -20,6 +21,8 @@ import {
   stageOf,
   stepDown,
 } from './heartbeat-stages.ts'
+
+const NO_ROLES: HasRoles = { roles: [] }
 
 export interface MonitorSelf {
   readonly clusterName: string
@@ -38,8 +41,8 @@ export interface MonitorPeer {
 export interface MonitorPorts extends Timing, Pick<RandomSource, 'random'> {
   /** Publishes one heartbeat of this node. `to` is valid during the call only. */
   beat(channel: string, to: readonly MonitorPeer[]): void
-  /** Is the peer in another data centre? Default: no. */
-  isCrossDc?(id: string): boolean
+  /** This node or a peer; the roles name its data centre. Default: all are in one data centre. */
+  memberOf?(id: string): HasRoles
   /** A heartbeat of this peer is overdue: the first sign of a failure. */
   onMissed?(id: string): void
 }
@@ -215,7 +218,7 @@ export class HeartbeatMonitor {
   scan(nowMs: number): void {
     const rounds = beatsInRound(this.entries.size, this.current.sampleCount)
     for (const entry of this.entries.values()) {
-      const patience = rounds * this.unstableLimitFor(entry)
+      const patience = rounds * this.timeoutFactorFor(entry)
       this.noteMissed(entry, nowMs, rounds)
       // A callback may revive or remove the peer, so check again at each step; there are only three stages below alive.
       for (let step = 0; step < 3; step++) {
@@ -246,20 +249,22 @@ export class HeartbeatMonitor {
     return nowMs - entry.beatMs > this.intervalFor(entry) - heartbeatMs / 2
   }
 
-  private isCrossDc(entry: Entry): boolean {
-    return this.ports.isCrossDc?.(entry.id) ?? false
+  private memberOf(id: string): HasRoles {
+    return this.ports.memberOf?.(id) ?? NO_ROLES
   }
 
   /** Interval of heartbeats to this peer, and of its heartbeats to us. */
   private intervalFor(entry: Entry): number {
     const { crossDcHeartbeatMs, heartbeatMs } = this.current
-    return this.isCrossDc(entry) ? Math.max(crossDcHeartbeatMs, heartbeatMs) : heartbeatMs
+    const cross = { heartbeatMs: Math.max(crossDcHeartbeatMs, heartbeatMs) }
+    return heartbeatIntervalFor(this.memberOf(this.self.nodeId), this.memberOf(entry.id), heartbeatMs, cross)
   }
 
   /** Factor for the timeouts of this peer: above 1 for other data centres. */
-  private unstableLimitFor(entry: Entry): number {
+  private timeoutFactorFor(entry: Entry): number {
     const { crossDcPauseMs, suspectMs } = this.current
-    return this.isCrossDc(entry) ? Math.max(1, crossDcPauseMs / suspectMs) : 1
+    const isLocal = isSameDc(this.memberOf(this.self.nodeId), this.memberOf(entry.id))
+    return isLocal ? 1 : Math.max(1, crossDcPauseMs / suspectMs)
   }
 
   /** With sampling a peer sends to us once per round, at a random time within it. */

@@ -25,10 +25,10 @@ export interface OptionRow {
   read(value: unknown): Partial<SplitBrainSettings> | undefined
 }
 
-export const DURATION_MS_MAX = 24 * 3600 * 1000
-export const QUORUM_SIZE_MAX = 100_000
-export const ROLE_WEIGHT_MAX = 1_000_000
-export const ROLE_WEIGHTS_COUNT_MAX = 64
+const DURATION_MS_MAX = 24 * 3600 * 1000
+const QUORUM_SIZE_MAX = 100_000
+const ROLE_WEIGHT_MAX = 1_000_000
+const ROLE_WEIGHTS_COUNT_MAX = 64
 
 const A_DURATION = 'a duration such as 20s, 500ms or 2m, or a number of milliseconds, at most a day'
 const A_COUNT = `a whole number from 1 to ${QUORUM_SIZE_MAX}`

@@ -18,10 +18,10 @@ export interface EtcdLeaseOptions {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-export const ENDPOINTS_COUNT_MAX = 9
+const ENDPOINTS_COUNT_MAX = 9
 export const ANSWER_BYTES_MAX = 64 * 1024
 /** With more operations than this waiting, a new one gets `not held` at once. */
-export const QUESTIONS_COUNT_MAX = 8
+const QUESTIONS_COUNT_MAX = 8
 
 const REQUEST_MS_MAX = 1500
 const NOT_HELD: LeaseAnswer = { isHeld: false, epoch: 0 }

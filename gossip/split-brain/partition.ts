@@ -7,7 +7,7 @@
  * cluster/sbr/DowningStrategy.)
  */
 import type { ReachabilityRecord, StateMember } from '../agreement/mesh-state.ts'
-import { memberDc } from '../datacenter.ts'
+import { partitionByDc } from '../datacenter.ts'
 import { compareAddresses } from '../member.ts'
 import type { PartitionView } from './view.ts'
 
@@ -27,12 +27,11 @@ export interface Partition {
 export function partitionOf(view: PartitionView, role: string | undefined): Partition | undefined {
   const self = view.members.find((member) => member.id === view.selfId)
   if (self === undefined) return undefined
-  const dc = memberDc(self)
   const members: StateMember[] = []
   const unreachable = new Set<string>()
   const ids = new Set<string>()
-  for (const member of view.members) {
-    if (member.status === 'removed' || memberDc(member) !== dc) continue
+  for (const member of partitionByDc(view.members, self).inDc) {
+    if (member.status === 'removed') continue
     members.push(member)
     ids.add(member.id)
     if (!member.isReachable && member.id !== view.selfId) unreachable.add(member.id)

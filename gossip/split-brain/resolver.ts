@@ -22,7 +22,7 @@ import { hangsOnUnheard } from './unheard.ts'
 import type { PartitionView, ViewedMember } from './view.ts'
 
 /** After this time the decision no longer waits for unheard members, unless the split has become unstable before. */
-export const UNHEARD_WAIT_MS_MAX = 30_000
+const UNHEARD_WAIT_MS_MAX = 30_000
 
 export interface ResolverPorts {
   /** Required by lease-majority. */

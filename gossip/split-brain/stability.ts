@@ -11,7 +11,7 @@ import type { SplitBrainSettings } from './settings.ts'
 import type { PartitionView, ViewedMember } from './view.ts'
 
 /** The larger the mesh, the longer news takes to reach all members. */
-export const STABLE_AFTER_BY_SIZE: readonly (readonly [countMax: number, stableAfterMs: number])[] = [
+const STABLE_AFTER_BY_SIZE: readonly (readonly [countMax: number, stableAfterMs: number])[] = [
   [5, 7000],
   [10, 10_000],
   [20, 13_000],
@@ -20,7 +20,7 @@ export const STABLE_AFTER_BY_SIZE: readonly (readonly [countMax: number, stableA
   [Number.POSITIVE_INFINITY, 30_000],
 ]
 
-export const UNSTABLE_MS_MIN = 4000
+const UNSTABLE_MS_MIN = 4000
 
 export function stableAfterFor(memberCount: number, settings: SplitBrainSettings): number {
   if (settings.stableAfterMs !== undefined) return settings.stableAfterMs

@@ -7,18 +7,17 @@
  * decision is due may really be on the other side. The decision waits for such members only if they change it.
  */
 import { mustHaveSeen } from '../agreement/convergence.ts'
-import { memberDc } from '../datacenter.ts'
+import { partitionByDc } from '../datacenter.ts'
 import { decide } from './decide.ts'
 import type { Decision } from './decision.ts'
 import type { SplitBrainSettings } from './settings.ts'
 import type { PartitionView, ViewedMember } from './view.ts'
 
 export function unheardIn(view: PartitionView, self: ViewedMember): string[] {
-  const dc = memberDc(self)
   const unheard: string[] = []
-  for (const member of view.members) {
+  for (const member of partitionByDc(view.members, self).inDc) {
     if (!member.isReachable || !mustHaveSeen(member.status) || view.seen.has(member.id)) continue
-    if (member.id !== self.id && memberDc(member) === dc) unheard.push(member.id)
+    if (member.id !== self.id) unheard.push(member.id)
   }
   return unheard
 }

@@ -75,7 +75,7 @@ export interface PackingMessenger extends Messenger {
 }
 
 /** No honest node sends more records in one push/pull. */
-export const ENTRIES_MAX = 65_536
+const ENTRIES_MAX = 65_536
 
 const isBirth: FieldCheck = (value) => isCount(value) && (value as number) <= BIRTH_MAX
 

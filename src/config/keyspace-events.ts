@@ -14,7 +14,7 @@ export const EVENT_EXPIRED = 1 << 8
 export const EVENT_EVICTED = 1 << 9
 export const EVENT_STREAM = 1 << 10
 export const EVENT_KEY_MISS = 1 << 11
-export const EVENT_MODULE = 1 << 13
+const EVENT_MODULE = 1 << 13
 export const EVENT_NEW = 1 << 14
 
 const CLASSES: readonly (readonly [letter: string, bit: number])[] = [
@@ -39,7 +39,7 @@ const EXTRAS: readonly (readonly [letter: string, bit: number])[] = [
 ]
 
 /** The classes that `A` stands for. */
-export const EVENT_ALL = CLASSES.reduce((bits, [, bit]) => bits | bit, 0)
+const EVENT_ALL = CLASSES.reduce((bits, [, bit]) => bits | bit, 0)
 
 const BITS: ReadonlyMap<string, number> = new Map([...CLASSES, ...EXTRAS, ['A', EVENT_ALL]])
 

@@ -22,7 +22,7 @@ const CANDIDATES_PER_COPY = 4
 /** Hash units in a slot. */
 const SLOT_SPAN = 2 ** 32 / SLOT_COUNT
 /** All points of all members; beyond it every member has proportionally fewer. */
-export const POINTS_MAX = 2 ** 20
+const POINTS_MAX = 2 ** 20
 
 export interface Circle {
   readonly pieceCount: number

@@ -51,16 +51,6 @@ export function planOf(before: Placement, after: Placement): Plan {
   return { ranges, placesGained, placesLost, primariesChanged }
 }
 
-/** The ranges of a plan in which this member has to fetch copies. */
-export function gainsOf(plan: Plan, id: string): PlanRange[] {
-  return plan.ranges.filter(({ gained }) => gained.includes(id))
-}
-
-/** The ranges of a plan in which this member's copies are no longer needed. */
-export function lossesOf(plan: Plan, id: string): PlanRange[] {
-  return plan.ranges.filter(({ lost }) => lost.includes(id))
-}
-
 function rangeOf(before: Placement, after: Placement, start: number, end: number): PlanRange {
   const ownersBefore = Array.from(before.ownersOf(start), (member) => before.members[member]!)
   const ownersAfter = Array.from(after.ownersOf(start), (member) => after.members[member]!)

@@ -132,7 +132,7 @@ interface Held {
 }
 
 /** Sits between a wire and its listener. */
-export class FaultyWire implements Wire, WireEvents {
+class FaultyWire implements Wire, WireEvents {
   readonly faults: Faults
   inner!: Wire
   events: WireEvents | undefined

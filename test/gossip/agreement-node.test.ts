@@ -381,7 +381,7 @@ test('a removed process that is still alive is counted and not admitted', () => 
   stage.agreement.onAlive(recordOf('b1', 5))
   stage.tick(3)
   assert.equal(stage.statusOf('b1'), undefined)
-  assert.equal(stage.agreement.counters.candidatesBuried, 1)
+  assert.equal(stage.agreement.counters.candidatesTombstoned, 1)
 })
 
 test('tombstones expire after a day, and expired ones are not accepted again', () => {

@@ -36,8 +36,8 @@ class HandClock implements MonitorPorts {
     return 0.5
   }
 
-  isCrossDc(id: string): boolean {
-    return id.startsWith('far')
+  memberOf(id: string): { roles: string[] } {
+    return { roles: id.startsWith('far') ? ['dc-far'] : [] }
   }
 
   after(delayMs: number, run: () => void): void {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import fc from 'fast-check'
 import { Placement } from '../../src/placement/placement.ts'
-import { gainsOf, lossesOf, planOf } from '../../src/placement/plan.ts'
+import { planOf } from '../../src/placement/plan.ts'
 import { placementOf } from '../../src/placement/ring.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 
@@ -137,8 +137,8 @@ test('the plan shows each member the slots to import and the slots to drop', () 
   const before = placed(['a', 'b'], [0])
   const after = placed(['a', 'b'], [0], { 3: [1] })
   const plan = planOf(before, after)
-  assert.deepEqual(gainsOf(plan, 'b'), plan.ranges)
-  assert.deepEqual(lossesOf(plan, 'a'), plan.ranges)
-  assert.deepEqual(gainsOf(plan, 'a'), [])
-  assert.deepEqual(lossesOf(plan, 'c'), [])
+  assert.deepEqual(
+    plan.ranges.map(({ gained, lost }) => ({ gained, lost })),
+    [{ gained: ['b'], lost: ['a'] }],
+  )
 })

@@ -214,10 +214,11 @@ test('the hints of a removed member are deleted', () => {
 
 test('a failed repair is requested again', () => {
   const { world, first, second } = pair()
-  first.run('SET k v')
+  first.hints.limits.isOn = false
+  miss(first, 'SET k v')
+  assert.equal(first.hints.needsRepair('n1'), true)
   world.cut(0, 1)
   first.hints.onPeerUp('n1')
-  first.hints.requireRepair('n1')
   world.run(1000)
   assert.equal(second.has('k'), false)
   world.mend()

@@ -13,6 +13,7 @@ import {
   HEAD_WORDS_MIN,
   LONG_FILES,
   NOT_IN_A_CLONE,
+  RETIRED_WORDS,
   SOURCE_LINES_MAX,
   TEST_LINES_MAX,
   TOP_LEVEL,
@@ -62,6 +63,15 @@ test('the file that implements a concept is among the first three paths that con
     return !found.slice(0, 3).includes(file)
   })
   assert.deepEqual(hidden, [])
+})
+
+test('no source file uses a retired word', () => {
+  const found = sources.flatMap(({ path: file, text }) =>
+    RETIRED_WORDS.filter(([pattern]) => pattern.test(text)).map(
+      ([pattern, instead]) => `${file}: say "${instead}" instead of ${pattern}`,
+    ),
+  )
+  assert.deepEqual(found, [])
 })
 
 test(`a function has at most ${FUNCTION_LINES_MAX} lines`, () => {

@@ -116,6 +116,20 @@ export const CONCEPTS: readonly (readonly [word: string, file: string])[] = [
 /** Generic names for files and folders: such places collect unrelated and duplicate code. */
 export const BANNED_NAMES = /^(?:utils?|helpers?|managers?|common|misc|core|lib|shared)$/
 
+/** Words that this project once invented, and the field's word for each. Source files must not use them again. */
+export const RETIRED_WORDS: readonly (readonly [pattern: RegExp, instead: string])[] = [
+  [/errand/i, 'multi-step command'],
+  [/bereft|heritage/i, 'past owners'],
+  [/dissent/i, 'stale primary notice'],
+  [/manners/i, 'client flags'],
+  [/intake/i, 'importing slots'],
+  [/survey/i, 'digest query'],
+  [/courier/i, 'messenger'],
+  [/\bluck\b/i, 'random'],
+  [/\bgraves?\b|buried/i, 'tombstone'],
+  [/\bacts for\b|\bacting node/i, 'primary'],
+]
+
 export const SOURCE_LINES_MAX = 400
 /** Files that may be longer, because each covers one subject and would be harder to read if split. */
 export const LONG_FILES: Readonly<Record<string, { readonly linesMax: number; readonly reason: string }>> = {

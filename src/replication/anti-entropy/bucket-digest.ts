@@ -13,7 +13,7 @@ import type { Tombstones } from '../../store/tombstones.ts'
 /** Younger versions are left to their effects and hints. */
 export const FRESH_MS = 2000
 /** Entries that expire within this time are left out. */
-export const EXPIRING_MS = 5000
+const EXPIRING_MS = 5000
 export const BITS_MAX = 16
 const KEYS_PER_BUCKET = 4
 const REMOVED = 0x2545f491

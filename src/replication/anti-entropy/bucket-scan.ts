@@ -12,7 +12,7 @@ import type { KeyBuckets } from './key-buckets.ts'
 import type { SlotScan } from './slot-scan.ts'
 
 /** Bytes in one list of versions. The rest is found again once these versions have been exchanged. */
-export const LIST_BYTES_MAX = 4 * 1024 * 1024
+const LIST_BYTES_MAX = 4 * 1024 * 1024
 
 /** One of the two owners may have forgotten older removals already. */
 function oldestRemovalMs(space: Keyspace, asOfMs: number): number {

@@ -11,7 +11,7 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { addToDigest, BITS_MAX, bucketOf, keyHash } from './bucket-digest.ts'
 
 /** In one request: half a megabyte of sums. */
-export const BUCKETS_MAX = 1 << BITS_MAX
+const BUCKETS_MAX = 1 << BITS_MAX
 
 export class KeyBuckets {
   readonly slots: number[] = []

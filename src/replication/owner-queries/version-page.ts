@@ -8,7 +8,7 @@ import type { Keyspace } from '../../store/keyspace.ts'
 import { listEntries, listRemovals } from '../writes/entry-transfer.ts'
 
 /** A page takes about a millisecond to write. */
-export const PAGE_KEYS = 1024
+const PAGE_KEYS = 1024
 export const PAGE_BYTES = 1024 * 1024
 /** A key longer than this is listed nowhere: no frame could carry it. */
 const LISTED_BYTES_MAX = 48 * 1024 * 1024

@@ -9,7 +9,7 @@
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { DigestQuery } from '../owner-queries/digest-query.ts'
 
-export const NOT_PENDING = 0
+const NOT_PENDING = 0
 export const RESTING = 1
 export const DUE = 2
 export const ASKED = 3

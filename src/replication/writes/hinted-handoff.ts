@@ -34,7 +34,7 @@ export interface HintLimits {
   keysPerTick: number
 }
 
-export const HINT_LIMITS: HintLimits = {
+const HINT_LIMITS: HintLimits = {
   isOn: true,
   countPerPeerMax: 1_000_000,
   bytesPerPeerMax: 128 * 2 ** 20,
@@ -142,13 +142,6 @@ export class Hints {
 
   needsRepair(peerId: string): boolean {
     return this.#absences.get(peerId)?.needsRepair ?? false
-  }
-
-  /** The owner's hints are incomplete: compare its slots when it is up. */
-  requireRepair(peerId: string): void {
-    const absence = this.#absenceOf(peerId)
-    absence.needsRepair = true
-    this.#replay(absence)
   }
 
   /** Has the owner missed anything that it was not sent yet? */

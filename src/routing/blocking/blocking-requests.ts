@@ -39,7 +39,7 @@ export interface BlockingRequestsParts {
   readonly clock: Clock
 }
 
-export const TOO_MANY_WAITS =
+const TOO_MANY_WAITS =
   'TRYAGAIN too many clients of this node are blocked on keys of other nodes: nothing was run'
 
 export class BlockingRequests {

@@ -18,7 +18,7 @@ const PREFIX_BYTES = 8
 const HEAD_BYTES = 5
 /** Flag in the database byte: the request changes nothing, so it may run again or not at all. */
 const IS_READ = 128
-export const DEFERRED = 0xffffffff
+const DEFERRED = 0xffffffff
 
 const PROTOCOL_3 = 1
 const NO_TOUCH = 2
