@@ -2,9 +2,9 @@
  * Circuit breaker [Machine]: whether to send requests to a peer that is alive but no longer
  * replies to them. (A link on which the peer is silent is closed instead.)
  *
- * The circuit opens after several missed deadlines in a row with no reply of any kind for a while.
+ * The circuit opens after several missed deadlines in a row with no reply in time for a while.
  * Then requests fail at once, so that no client waits for the full deadline. Only a probe goes out
- * now and then, after longer and longer waits. Any reply closes the circuit.
+ * now and then, after longer and longer waits. Any reply in time closes the circuit.
  */
 import { type BackoffLimits, backoffMs } from './backoff.ts'
 
@@ -35,7 +35,7 @@ export class Breaker {
     this.#answeredAtMs = nowMs
   }
 
-  /** May a request be sent now? While the circuit is open, true means: send this request as the probe. */
+  /** Takes the permission to send one request. While the circuit is open, that request is the probe. */
   tryAcquire(nowMs: number): boolean {
     if (this.circuit === 'closed') return true
     if (nowMs < this.#probeAtMs) return false
@@ -50,6 +50,12 @@ export class Breaker {
     this.#deadlinesCount = 0
     this.#opensCount = 0
     this.circuit = 'closed'
+  }
+
+  /** A reply came after its deadline. The peer is slow but working, and may be fast again at any moment: probe it soon. */
+  onLateAnswer(nowMs: number): void {
+    this.#opensCount = 0
+    this.#probeAtMs = Math.min(this.#probeAtMs, nowMs + this.#limits.backoff.firstMs)
   }
 
   /** A reply missed its deadline. True: the circuit has just opened. */

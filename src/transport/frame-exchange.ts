@@ -200,8 +200,8 @@ export class Exchange {
     if (!isOwn) return this.#serve(from, row, correlation, fields, bytes, bodyAt, end)
     if (number === verbs.failure.number) {
       const ask = this.#takeAnswered(correlation)
-      if (ask === undefined) this.context.counters.lateAnswers++
-      else this.context.failAsk(ask, FAILURES[fields[0] as number] ?? 'unanswered', fields[1] as string)
+      if (ask !== undefined)
+        this.context.failAsk(ask, FAILURES[fields[0] as number] ?? 'unanswered', fields[1] as string)
       return ''
     }
     if (row.answer === undefined) return `${row.name} frame after the handshake`
@@ -233,10 +233,7 @@ export class Exchange {
     end: number,
   ): string {
     const ask = this.#takeAnswered(correlation)
-    if (ask === undefined) {
-      this.context.counters.lateAnswers++
-      return ''
-    }
+    if (ask === undefined) return ''
     const shape = ask.verb.answer!
     if (!areFields(shape.fields, fields) || end - bodyAt > shape.bodyBytesMax) {
       this.context.failAsk(ask, 'closed', 'the reply is malformed')
@@ -289,8 +286,12 @@ export class Exchange {
   /** Undefined: the ask has failed before. Replies to pings do not close the circuit: they only show a living process. */
   #takeAnswered(correlation: number): Ask | undefined {
     const ask = this.asks.take(correlation)
-    if (ask === undefined) return undefined
     const nowMs = this.context.ports.monotonicMs()
+    if (ask === undefined) {
+      this.context.counters.lateAnswers++
+      this.breaker.onLateAnswer(nowMs)
+      return undefined
+    }
     this.answerMs += (nowMs - ask.sentAtMs - this.answerMs) * ANSWER_SHARE
     if (ask.verb.number > ownNumberMax) this.breaker.onAnswer(nowMs)
     return ask

@@ -124,3 +124,33 @@ test('requests without a deadline are sent even if the circuit is open', () => {
   world.run(10)
   assert.equal(heard, before + 1)
 })
+
+// Seed 500289 of the data simulator with 1,024 slots: a healthy primary got no requests for up to 10 s.
+test('a peer that replied too late for a long time gets all requests within a second after it is fast again', () => {
+  const world = new MeshWorld()
+  const a = world.node('a')
+  const b = world.node('b')
+  world.meet()
+  a.pool.to('b')
+  world.run(10)
+  let [step, delaySteps] = [0, 0]
+  let owed: { readonly step: number; readonly reply: () => void }[] = []
+  b.verbs.bind('forward', (from, { correlation }) => {
+    owed.push({ step, reply: () => from.answer(correlation, []) })
+  })
+  const circuitAfter = (steps: number) => {
+    for (const end = step + steps; step < end; step++) {
+      a.pool.ask('b', verbs.forward, [1], Buffer.alloc(1), 500, () => {})
+      world.run(100)
+      for (const one of owed) if (one.step + delaySteps <= step) one.reply()
+      owed = owed.filter((one) => one.step + delaySteps > step)
+    }
+    return a.pool.linkHealth('b')?.circuit
+  }
+  for (const slowSteps of [200, 230, 260]) {
+    delaySteps = 8
+    assert.notEqual(circuitAfter(slowSteps), 'closed')
+    delaySteps = 0
+    assert.equal(circuitAfter(10), 'closed')
+  }
+})
