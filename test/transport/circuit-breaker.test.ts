@@ -16,6 +16,16 @@ function breaker(): Breaker {
   return new Breaker(LIMITS, () => 1, 0)
 }
 
+function linkedPair() {
+  const world = new MeshWorld()
+  const a = world.node('a')
+  const b = world.node('b')
+  world.meet()
+  a.pool.to('b')
+  world.run(10)
+  return { a, b, world }
+}
+
 function opened(nowMs = 3000): Breaker {
   const one = breaker()
   for (let i = 0; i < LIMITS.deadlinesMax; i++) one.onDeadline(nowMs)
@@ -70,12 +80,7 @@ test('the first reply closes the circuit and resets its interval', () => {
 })
 
 test('a peer that replies only to pings gets single requests, and all requests once it replies to one', () => {
-  const world = new MeshWorld()
-  const a = world.node('a')
-  const b = world.node('b')
-  world.meet()
-  a.pool.to('b')
-  world.run(10)
+  const { a, b, world } = linkedPair()
   let [isDeaf, heard] = [true, 0]
   b.verbs.bind('forward', (from, { correlation }) => {
     heard++
@@ -104,12 +109,7 @@ test('a peer that replies only to pings gets single requests, and all requests o
 })
 
 test('requests without a deadline are sent even if the circuit is open', () => {
-  const world = new MeshWorld()
-  const a = world.node('a')
-  const b = world.node('b')
-  world.meet()
-  a.pool.to('b')
-  world.run(10)
+  const { a, b, world } = linkedPair()
   let heard = 0
   b.verbs.bind('forward', () => void heard++)
   const ask = (deadlineMs: number) =>
@@ -127,12 +127,7 @@ test('requests without a deadline are sent even if the circuit is open', () => {
 
 // Seed 500289 of the data simulator with 1,024 slots: a healthy primary got no requests for up to 10 s.
 test('a peer that replied too late for a long time gets all requests within a second after it is fast again', () => {
-  const world = new MeshWorld()
-  const a = world.node('a')
-  const b = world.node('b')
-  world.meet()
-  a.pool.to('b')
-  world.run(10)
+  const { a, b, world } = linkedPair()
   let [step, delaySteps] = [0, 0]
   let owed: { readonly step: number; readonly reply: () => void }[] = []
   b.verbs.bind('forward', (from, { correlation }) => {
