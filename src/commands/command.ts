@@ -93,9 +93,18 @@ export type Group =
 /**
  * How a command runs over keys of several nodes, or over all nodes. by-slot, all-nodes: split, and the replies are
  * joined. to-first, to-last: the result is stored under the first or last key. rename, element: a value or an element
- * moves from the first key to the second. first-of: the keys are tried one after the other.
+ * moves from the first key to the second. first-of: the keys are tried one after the other. one-slot: the command
+ * must see all keys at one moment, so it is refused unless they lie in one slot or all slots lie together.
  */
-export type Spread = 'by-slot' | 'all-nodes' | 'to-first' | 'to-last' | 'rename' | 'element' | 'first-of'
+export type Spread =
+  | 'by-slot'
+  | 'all-nodes'
+  | 'to-first'
+  | 'to-last'
+  | 'rename'
+  | 'element'
+  | 'first-of'
+  | 'one-slot'
 export type Gather = 'sum' | 'all-ok' | 'in-order' | 'concat' | 'any' | 'cursor'
 
 export interface Command {

@@ -149,6 +149,14 @@ export const meshRows = [
     doc: 'How many nodes keep each key. With 3 and quorum, any one node may fail.',
   },
   {
+    name: 'placement',
+    type: 'enum',
+    values: ['spread', 'together'],
+    default: 'spread',
+    isMutable: false,
+    doc: 'spread: the slots are divided among all nodes, and the keys of a transaction or script must lie in one slot. together: one node is the primary of all keys and the others hold copies, so transactions and scripts may use any keys. A node with another value than its mesh is refused.',
+  },
+  {
     ...level,
     name: 'write-consistency',
     default: 'quorum',

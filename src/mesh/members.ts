@@ -239,6 +239,8 @@ export class MeshMembers {
     const owning = [...state.members.values()].filter(({ birth, id, status }) => {
       return statuses.includes(status) && (id !== self.id || birth === self.birth)
     })
+    const { isTogether, replicationFactor } = this.#settings
+    if (isTogether) owning.sort((a, b) => a.upNumber - b.upNumber || (a.id < b.id ? -1 : 1))
     const members = owning.map(({ id, roles }) => ({
       id,
       weight: weightOf(roles),
@@ -248,7 +250,7 @@ export class MeshMembers {
     }))
     // All members compute the same table, also joining and leaving ones and those without slots: each must know long ranges.
     const hasLongRanges = [...state.members.values()].every(({ roles }) => knowsLongRanges(roles))
-    return placements.of(members, { replicationFactor: this.#settings.replicationFactor, hasLongRanges })
+    return placements.of(members, { replicationFactor, hasLongRanges, isTogether })
   }
 
   /** The agreed members have changed, and with them perhaps the slot owners. */
@@ -259,7 +261,7 @@ export class MeshMembers {
       this.placement = placement
     }
     // A node without slots has nothing to catch up with.
-    if (weightOf(this.#settings.roles) === 0 && placement.copies > 0) this.becomeReady()
+    if (placement.numberOf(this.#settings.id) === -1 && placement.copies > 0) this.becomeReady()
     this.#hooks.onChanged(true)
   }
 }

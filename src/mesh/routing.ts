@@ -95,6 +95,7 @@ export class MeshRouting {
     )
     const { parking } = this
     const settings: RouterSettings = {
+      isTogether: state.config.text('placement') === 'together',
       redirects: false,
       allowsStaleReads: false,
       replyBytesMax: 0,

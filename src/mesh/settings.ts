@@ -54,6 +54,8 @@ export interface MeshSettings extends MeshSecret {
   readonly httpPort: number
   readonly roles: readonly string[]
   readonly replicationFactor: number
+  /** `placement together`. */
+  readonly isTogether: boolean
   readonly membership: MembershipSettings
   /** Hashes of the directives that must be equal on all nodes. */
   readonly marks: string
@@ -89,6 +91,7 @@ export function meshSettings(
     roles: withLongRanges([...config.words('roles'), ...weightRole, ...priorityRole]),
     ...meshSecret(config),
     replicationFactor: config.number('replication-factor'),
+    isTogether: config.text('placement') === 'together',
     membership: membershipSettings(config),
     marks: meshWideMarks(config),
   }

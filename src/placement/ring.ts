@@ -22,6 +22,7 @@ import { Runs } from './runs.ts'
 import { Spread } from './spread.ts'
 import { type Stretches, stretchesOf, undividedStretches } from './stretches.ts'
 import { Successors } from './successors.ts'
+import { togetherPlacement } from './together.ts'
 import { type Topology, topologyOf } from './topology.ts'
 
 export interface RingOptions {
@@ -33,6 +34,8 @@ export interface RingOptions {
   readonly loadBound?: number
   /** Adjacent slots share their primary where they can (runs.ts); builds up to 7f0564b cannot. The same on every node. */
   readonly hasLongRanges?: boolean
+  /** All slots have the same owners (together.ts). The members must then be given by age, the oldest first. */
+  readonly isTogether?: boolean
 }
 
 export const REPLICATION_MAX = 7
@@ -54,6 +57,7 @@ export function placementOf(members: readonly PlacementMember[], options: RingOp
     throw new Error(`a replication factor is a whole number from 1 to ${REPLICATION_MAX}`)
   }
   if (!(virtualNodes >= 1)) throw new Error('a member has at least one point')
+  if (options.isTogether === true) return togetherPlacement(members, replicationFactor)
   const topology = topologyOf(members)
   const copies = Math.min(replicationFactor, topology.ids.length)
   if (copies === 0) return new Placement([], 0, new Uint16Array(0))

@@ -7,29 +7,21 @@
  *   no primary, or the primary reaches no quorum    -> refused before anything is touched
  *
  * Dispatch also reports each request that wrote, or whose reply depends on a quorum (read-index.ts). The router adds that
- * reply to the turn's barrier.
+ * reply to the turn's barrier (turn-barriers.ts).
  */
 import type { Args } from '../../resp/index.ts'
-import type { Call } from '../commands/call.ts'
 import { BLOCKING, PUBSUB, READONLY, WRITE } from '../commands/command.ts'
 import type { CommandRow } from '../commands/command-row.ts'
 import { ELSEWHERE, NOBODY, SERVING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
-import type { ReadIndex } from '../replication/reads/read-index.ts'
-import type { Batches } from '../replication/writes/batches.ts'
-import type { Barrier } from '../replication/writes/reply-barrier.ts'
 import { stricter } from '../session/consistency-level.ts'
 import type { ConsistencyPolicy } from '../session/consistency-policy.ts'
 import type { RequestRouter } from '../session/request-router.ts'
 import type { Session } from '../session/session.ts'
-import type { Keyspace } from '../store/keyspace.ts'
 import { carriedBytesMax } from '../transport/frame.ts'
 import type { BlockingRequests } from './blocking/blocking-requests.ts'
-import { clientFlagsOf } from './forwarding/forward-codec.ts'
-import type { ForwardItem, ReplyTaker } from './forwarding/forward-frame.ts'
-import { Forwarded } from './forwarding/forwarded-requests.ts'
-import { HeldReplies, type RunAgain } from './forwarding/held-replies.ts'
 import { NO_OWNERS, NO_ROOM, type Parking } from './forwarding/parking.ts'
 import {
+  CROSS_SLOT,
   DOWN,
   NOT_PRIMARY,
   NOT_SERVED,
@@ -40,17 +32,13 @@ import {
 } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
 import type { RouterSettings } from './forwarding/router-settings.ts'
-import type { Forwards } from './forwarding.ts'
+import { isOneSlot, isTogether, needsOneSlot } from './forwarding/slot-rule.ts'
+import { itemOf, TurnBarriers, type TurnBarriersParts, UNHEARD } from './forwarding/turn-barriers.ts'
 import { refusesShardChannels } from './pubsub/shard-channels.ts'
+import { namesOtherSlots } from './scatter/gather-and-run.ts'
 import type { ScatterGather } from './scatter-gather.ts'
 
 const ERROR_MARK = 45
-
-/** Longer requests that changed nothing are not kept for a second run, which is rarely needed. */
-const REPEATED_BYTES_MAX = 16_384
-
-/** For clients that turned their replies off (CLIENT REPLY). */
-const UNHEARD: ReplyTaker = { fillSlot() {} }
 
 export interface FullOwners {
   /** Number of peers that are out of memory and can evict nothing. */
@@ -59,17 +47,10 @@ export interface FullOwners {
   isFullAt(slot: number): boolean
 }
 
-export interface RouterParts {
+export interface RouterParts extends TurnBarriersParts {
   readonly selfId: string
-  readonly space: Keyspace
-  readonly call: Call
   readonly roles: SlotRoles
-  readonly batches: Batches
-  readonly readIndex: ReadIndex
-  /** `isOver`: even reads at level ONE need votes of other owners. `look` checks that before each turn. */
-  readonly lease: { readonly isOver: boolean; look(): void }
   readonly eviction: FullOwners
-  readonly forwards: Forwards
   readonly parking: Parking
   readonly scatterGather: ScatterGather
   readonly waits: BlockingRequests
@@ -81,13 +62,12 @@ export class Router implements RequestRouter {
   isClosed = false
   readonly #parts: RouterParts
   readonly #keys: RequestKeys
-  readonly #turns = new Map<Session, HeldReplies>()
-  /** The last request that changed nothing. */
-  #unchanged: Args | null = null
+  readonly #barriers: TurnBarriers
 
   constructor(parts: RouterParts, settings: RouterSettings) {
     this.#parts = parts
     this.#keys = new RequestKeys(parts.call)
+    this.#barriers = new TurnBarriers(parts)
     this.settings = settings
   }
 
@@ -95,23 +75,17 @@ export class Router implements RequestRouter {
     return this.#parts.batches.hasTouched || this.#parts.readIndex.hasNoted
   }
 
+  /** One node is the primary of all slots, and that does not depend on chance (slot-rule.ts). */
+  get isTogether(): boolean {
+    return isTogether(this.#parts.roles, this.settings)
+  }
+
   get confirmsReads(): boolean {
     return this.#parts.lease.isOver
   }
 
   onUnchanged(session: Session, row: CommandRow, args: Args): void {
-    const isWrite = (row.flags & WRITE) !== 0
-    const level = isWrite ? session.writeLevel : session.readLevel
-    const { lease, readIndex, space } = this.#parts
-    if ((level === 'one' && !lease.isOver) || (!isWrite && (row.flags & READONLY) === 0)) return
-    const keys = this.#keys
-    keys.read(row, args)
-    const database = space.databaseMap[session.database]!
-    for (let i = 0; i < keys.count; i++) {
-      const at = keys.positions[i]!
-      readIndex.note(database, args.bytes, args.starts[at]!, args.ends[at]!, keys.slots[i]!, level === 'all')
-    }
-    this.#unchanged = args
+    this.#barriers.onUnchanged(session, row, args)
   }
 
   route(session: Session, row: CommandRow, args: Args): boolean {
@@ -172,55 +146,12 @@ export class Router implements RequestRouter {
     this.forgetWritten()
   }
 
-  /** All writes of the turn are known: seal the barrier, so that it can be confirmed. */
   onTurnEnd(session: Session): void {
-    const turn = this.#turns.get(session)
-    if (turn === undefined) return
-    this.#turns.delete(session)
-    turn.barrier.seal()
+    this.#barriers.onTurnEnd(session)
   }
 
   onWritten(session: Session, length: number): void {
-    const { batches, readIndex } = this.#parts
-    if (session.writeLevel === 'one') batches.forgetTouched()
-    const isWrite = batches.hasTouched
-    if (!isWrite && !readIndex.hasNoted) return
-    const barrier = this.#barrierOf(session, length, isWrite)
-    if (isWrite) batches.joinTouched(barrier)
-    if (readIndex.hasNoted) readIndex.join(barrier)
-  }
-
-  #barrierOf(session: Session, length: number, isWrite: boolean): Barrier {
-    const { link } = session
-    const wantsAll = session.writeLevel === 'all'
-    if (link instanceof Forwarded) {
-      const { batches, readIndex } = this.#parts
-      const batch = wantsAll || readIndex.hasNoted ? 0 : batches.lastSharedWith(link.remoteAddress)
-      return link.barrierFor(wantsAll, isWrite, batch)
-    }
-    let turn = this.#turns.get(session)
-    if (turn === undefined) {
-      turn = new HeldReplies(link, length, wantsAll, isWrite ? null : this.#repeat(session))
-      this.#turns.set(session, turn)
-    }
-    turn.hold(length, isWrite)
-    return turn.barrier
-  }
-
-  /** Keeps the request that has just run and changed nothing, so that it can run again at the slot's new primary. */
-  #repeat(session: Session): RunAgain | null {
-    const { call, forwards } = this.#parts
-    const args = this.#unchanged
-    // A command of a transaction cannot run again without the transaction.
-    if (args === null || args !== call.args || args.requestEnd - args.requestStart > REPEATED_BYTES_MAX)
-      return null
-    const raw = Buffer.from(args.bytes.subarray(args.requestStart, args.requestEnd))
-    const item = itemOf(session, this.#keys.slots[0]!, call.row.mayWrite(args), UNHEARD, 0)
-    return (turn) => {
-      if (session.requestCount !== item.request) return false
-      forwards.retry({ ...item, link: turn }, raw, 0, raw.length)
-      return true
-    }
+    this.#barriers.onWritten(session, length)
   }
 
   forget(session: Session): void {
@@ -269,23 +200,29 @@ export class Router implements RequestRouter {
     const keys = this.#keys
     keys.read(row, args)
     if (keys.count === 0) return true
-    const { roles } = this.#parts
+    const { call, roles, scatterGather } = this.#parts
     const first = keys.slots[0]!
-    let hasOnePrimary = true
-    for (let i = 1; i < keys.count; i++) {
-      const slot = keys.slots[i]!
-      if (slot === first) continue
-      hasOnePrimary &&= roles.primaries[slot] === roles.primaries[first]
-    }
-    if (!hasOnePrimary || this.#parts.scatterGather.namesKeysElsewhere(row, args, first)) {
-      if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)
-      return this.#parts.scatterGather.onManyNodes(session, row, args, keys)
+    const namesOthers = namesOtherSlots(row, call, args, first)
+    if (!namesOthers && isOneSlot(keys.slots, first)) return this.#admitSlot(session, row, args, first)
+    if (!this.isTogether) {
+      if (needsOneSlot(session, row, keys)) return this.#refuse(session, CROSS_SLOT)
+      if (namesOthers || !this.#hasOnePrimary(keys.slots)) {
+        if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)
+        return scatterGather.onManyNodes(session, row, args, keys)
+      }
     }
     for (let i = 0; i < keys.count; i++) {
       const slot = keys.slots[i]!
       if (i > 0 && slot === keys.slots[i - 1]) continue
       if (!this.#admitSlot(session, row, args, slot)) return false
     }
+    // The keys that values name may lie in any slot.
+    return !namesOthers || roles.recoveringSlot === -1 || this.#park(session, args, roles.recoveringSlot)
+  }
+
+  #hasOnePrimary(slots: readonly number[]): boolean {
+    const { primaries } = this.#parts.roles
+    for (let i = 1; i < slots.length; i++) if (primaries[slots[i]!] !== primaries[slots[0]!]) return false
     return true
   }
 
@@ -370,28 +307,4 @@ export class Router implements RequestRouter {
 /** False for commands without keys, such as PING, INFO and CONFIG. */
 function needsOwners({ findKeys, keys, name, spread }: CommandRow): boolean {
   return keys.first !== 0 || findKeys !== undefined || name === 'exec' || spread === 'all-nodes'
-}
-
-function itemOf(
-  session: Session,
-  slot: number,
-  isWrite: boolean,
-  link: ReplyTaker,
-  place: number,
-): ForwardItem {
-  return {
-    link,
-    place,
-    slot,
-    isWrite,
-    database: session.database,
-    clientFlags: clientFlagsOf(session),
-    tries: 0,
-    asker: session,
-    request: session.requestCount,
-    order: 0,
-    isDone: false,
-    start: 0,
-    end: 0,
-  }
 }

@@ -9,11 +9,11 @@
  *   whole databases            flush-and-swap        FLUSHDB FLUSHALL SWAPDB
  *   transactions               transactions          WATCH MULTI EXEC
  *
- * All other commands over keys of several nodes are refused (-CROSSSLOT).
+ * The router refuses all other commands over several slots before they come here (slot-rule.ts).
  */
 import type { Args } from '../../resp/index.ts'
 import type { Call } from '../commands/call.ts'
-import { READONLY, WRITE } from '../commands/command.ts'
+import { WRITE } from '../commands/command.ts'
 import type { CommandRow } from '../commands/command-row.ts'
 import { commandTableOf } from '../commands/command-table.ts'
 import type { Dispatch } from '../commands/dispatch.ts'
@@ -21,14 +21,15 @@ import { NO_MEMBER } from '../replication/ownership/owners-table.ts'
 import type { Session } from '../session/session.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
 import type { MultiStepParts } from './cross-slot/multi-step.ts'
-import { isMultiStep, runInSteps } from './cross-slot/multi-step-commands.ts'
+import { runInSteps } from './cross-slot/multi-step-commands.ts'
 import type { ForwardedHost } from './forwarding/forwarded-requests.ts'
 import type { Parking } from './forwarding/parking.ts'
 import { Primaries } from './forwarding/primaries.ts'
-import { CROSS_SLOT, NOT_SERVED } from './forwarding/refusals.ts'
+import { NOT_SERVED } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
 import { RequestWriter } from './forwarding/request-writer.ts'
 import type { RouterSettings } from './forwarding/router-settings.ts'
+import { isReadOf } from './forwarding/slot-rule.ts'
 import {
   type AskingParts,
   SubRequestSender,
@@ -39,7 +40,7 @@ import { InternalCommands } from './internal-commands/internal-commands.ts'
 import { QueuedKeys } from './internal-commands/queued-keys.ts'
 import { AllNodes } from './scatter/all-nodes.ts'
 import { FlushAndSwap, type FlushAndSwapParts } from './scatter/flush-and-swap.ts'
-import { gatherAndRun, namesOtherSlots } from './scatter/gather-and-run.ts'
+import { gatherAndRun } from './scatter/gather-and-run.ts'
 import { ScratchStore } from './scatter/scratch-store.ts'
 import { runBySlot } from './scatter/split-by-node.ts'
 import { Transactions } from './transactions/transactions.ts'
@@ -62,7 +63,6 @@ export class ScatterGather {
   readonly #multiStep: MultiStepParts
   readonly #remote: InternalCommands
   readonly #transactions: Transactions
-  readonly #primaries: Primaries
 
   constructor(parts: ScatterGatherParts) {
     const { call, clock, dispatch, node, roles, settings } = parts
@@ -78,7 +78,6 @@ export class ScatterGather {
       keys: new RequestKeys(call),
     }
     this.#parts = parts
-    this.#primaries = primaries
     this.#asking = { roles, sender, writer, settings }
     this.#allNodes = new AllNodes(shared)
     this.#multiStep = withScratchStore(
@@ -127,18 +126,10 @@ export class ScatterGather {
     return this.databases.flush(session, row, args)
   }
 
-  /** Do values of the request name keys (SORT BY, GET) that may have another primary than this slot? */
-  namesKeysElsewhere(row: CommandRow, args: Args, slot: number): boolean {
-    return namesOtherSlots(row, this.#parts.call, args, slot) && this.#primaries.all().length > 1
-  }
-
   onManyNodes(session: Session, row: CommandRow, args: Args, keys: RequestKeys): boolean {
     const { roles, selfId } = this.#parts
     const isRead = isReadOf(row, keys)
     const isSplit = row.spread === 'by-slot'
-    if (!isSplit && !(isMultiStep(row) && !isRead) && !(isRead && session.readLevel === 'one')) {
-      return refuse(session, CROSS_SLOT)
-    }
     // An incomplete key-value pair: the command itself replies with the error.
     if (isSplit && (args.count - 1) % row.keys.step !== 0) return true
     const isHere = session.isReadonly && isRead && row.namedByValues === undefined
@@ -157,11 +148,6 @@ export class ScatterGather {
       gatherAndRun(this.#multiStep, session, row, args, keys)
     } else runInSteps(this.#multiStep, session, row, args, keys)
   }
-}
-
-/** SORT without STORE has one key argument, beside the keys that values name. */
-function isReadOf(row: CommandRow, keys: RequestKeys): boolean {
-  return (row.flags & READONLY) !== 0 || (row.namedByValues !== undefined && keys.count === 1)
 }
 
 /** Creates the scratch store on first use: it takes memory, and most nodes never need it. */

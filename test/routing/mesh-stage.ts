@@ -145,7 +145,8 @@ export class StageNode {
   readonly scatterGather: ScatterGather
   readonly waits: BlockingRequests
   readonly router: Router
-  readonly settings: RouterSettings = {
+  readonly settings: RouterSettings & { isTogether: boolean } = {
+    isTogether: false,
     replyBytesMax: 2 ** 29,
     redirects: false,
     allowsStaleReads: false,

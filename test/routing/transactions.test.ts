@@ -4,8 +4,9 @@ import test from 'node:test'
 import { keyOf, MeshStage } from './mesh-stage.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key'))
-const B2 = keyOf(1, 'other')
-const CROSS = "-CROSSSLOT Keys in request don't hash to the same slot\r\n"
+const B2 = `{${B}}other`
+const CROSS =
+  "-CROSSSLOT Keys in request don't hash to the same slot; give them a common {tag}, a key-groups rule, or run the mesh with placement together\r\n"
 const ABORTED = '-EXECABORT Transaction discarded because of previous errors.\r\n'
 
 test('a transaction runs at the primary of its keys, and returns one reply', () => {

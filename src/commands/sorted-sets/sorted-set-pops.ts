@@ -177,6 +177,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     keys: KEYS_BUT_LAST,
     group: 'sorted-set',
     effect: 'declared',
+    spread: 'one-slot',
     run: bzpopmin,
     summary:
       'Removes and returns the member with the lowest score of the first sorted set that has any, or waits for one',
@@ -192,6 +193,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     keys: KEYS_BUT_LAST,
     group: 'sorted-set',
     effect: 'declared',
+    spread: 'one-slot',
     run: bzpopmax,
     summary:
       'Removes and returns the member with the highest score of the first sorted set that has any, or waits for one',
@@ -221,6 +223,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     group: 'sorted-set',
     effect: 'declared',
     findKeys: (call, into) => keysAfterCount(call, 2, into),
+    spread: 'one-slot',
     run: bzmpop,
     summary: 'Removes and returns members from an end of the first sorted set that has any, or waits for one',
     since: '7.0.0',

@@ -356,6 +356,7 @@ const wholeValueCommands: readonly Command[] = [
     keys: PAIRS,
     group: 'string',
     effect: 'declared',
+    spread: 'one-slot',
     run: msetnx,
     summary: 'Sets several keys to strings if none of them exists',
     since: '1.0.1',

@@ -53,6 +53,8 @@ export class SlotRoles {
   /** Nodes come, go or fall silent: slots may soon have another primary. */
   isInFlux = false
   #newsMs = Number.NEGATIVE_INFINITY
+  /** No slot below this one is recovering. */
+  #recoveringFrom = 0
   #lapsed = new Uint8Array(0)
   /** By number of the member, as of the last update. */
   #mayBePrimary: readonly boolean[] = []
@@ -100,6 +102,7 @@ export class SlotRoles {
         this.roles[slot] = primary === NO_MEMBER ? NOBODY : ELSEWHERE
       }
     }
+    this.#recoveringFrom = 0
     this.counters.primariesGained += recovering.length
     this.counters.primariesLost += lost.length
     this.look(nowMs)
@@ -180,6 +183,14 @@ export class SlotRoles {
     )
   }
 
+  /** A slot that this node is still recovering, or -1. Cheap enough for each request. */
+  get recoveringSlot(): number {
+    if (this.#recoveringFrom === SLOT_COUNT) return -1
+    const slot = this.roles.indexOf(RECOVERING, this.#recoveringFrom)
+    this.#recoveringFrom = slot === -1 ? SLOT_COUNT : slot
+    return slot
+  }
+
   noteRecovered(slot: number): void {
     if (this.roles[slot] === RECOVERING) this.roles[slot] = SERVING
   }
@@ -193,6 +204,7 @@ export class SlotRoles {
   demote(slot: number): void {
     if (this.roles[slot] !== SERVING) return
     this.roles[slot] = RECOVERING
+    this.#recoveringFrom = 0
     this.#events.onRecovering([slot])
   }
 
@@ -200,6 +212,7 @@ export class SlotRoles {
   demoteEach(slots: readonly number[]): void {
     const served = slots.filter((slot) => this.roles[slot] === SERVING)
     for (const slot of served) this.roles[slot] = RECOVERING
+    this.#recoveringFrom = 0
     if (served.length > 0) this.#events.onRecovering(served)
   }
 

@@ -6,7 +6,7 @@
  * When slots get another primary, or are recovering, the clients blocked on their keys are taken out of the line, and their
  * requests start again in the same order: keys that changed by effects of other nodes meanwhile have woken no client.
  *
- * Requests over keys with several primaries are refused before they come here: no node could wait for all keys at once.
+ * Requests over keys that may have several primaries are refused before they come here: no node could wait for all keys at once.
  */
 import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'

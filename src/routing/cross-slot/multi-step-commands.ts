@@ -25,10 +25,6 @@ const BY_SPREAD: Partial<Record<Spread, Begin>> = {
   'first-of': popFromFirst,
 }
 
-export function isMultiStep(row: CommandRow): boolean {
-  return row.spread !== undefined && BY_SPREAD[row.spread] !== undefined
-}
-
 export function runInSteps(
   parts: MultiStepParts,
   session: Session,

@@ -3,7 +3,7 @@
  * when the roles have changed. Requests over all slots also ask here whether every slot is served.
  */
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
-import { NOBODY, RECOVERING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
+import { NOBODY, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 
 export interface Primary {
@@ -36,10 +36,5 @@ export class Primaries {
   /** Does every slot have a primary? */
   get isComplete(): boolean {
     return this.#roles.roles.indexOf(NOBODY) === -1
-  }
-
-  /** A slot whose primary is this node and that is still recovering, or -1. */
-  get recoveringSlot(): number {
-    return this.#roles.roles.indexOf(RECOVERING)
   }
 }

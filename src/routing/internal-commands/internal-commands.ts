@@ -26,8 +26,17 @@ import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { Forwarded } from '../forwarding/forwarded-requests.ts'
 import type { Parking } from '../forwarding/parking.ts'
-import { DOWN, NOT_PRIMARY, TOO_FEW_OWNERS, TOO_MANY_WAITING } from '../forwarding/refusals.ts'
+import {
+  ALL_NODES,
+  CROSS_SLOT,
+  DOWN,
+  NOT_PRIMARY,
+  SWAP_QUEUED,
+  TOO_FEW_OWNERS,
+  TOO_MANY_WAITING,
+} from '../forwarding/refusals.ts'
 import type { RouterSettings } from '../forwarding/router-settings.ts'
+import { isTogether } from '../forwarding/slot-rule.ts'
 import { type ConditionalStore, STORE, TAKE } from './conditional-store.ts'
 import type { QueuedKeys } from './queued-keys.ts'
 
@@ -97,6 +106,23 @@ export class InternalCommands {
       if (isWrite && session.writeLevel === 'all' && !roles.hasAll(slot)) return TOO_FEW_OWNERS
     }
     return undefined
+  }
+
+  /** The slot rule for the transaction that `queued` has read; `slots` includes those of watched keys. */
+  refusesSlots(slots: ReadonlySet<number>): string | undefined {
+    const { queued, roles, settings } = this.#parts
+    // The order of the databases does not travel with the effects, so other owners could not apply it as one with them.
+    if (isTogether(roles, settings)) return queued.hasSwap && roles.table.copies > 1 ? SWAP_QUEUED : undefined
+    if (queued.hasAllNodes) return ALL_NODES
+    return slots.size > 1 ? CROSS_SLOT : undefined
+  }
+
+  /** `obstacle` for the same transaction. If it may touch keys that it does not name, it waits for all slots. */
+  obstacleOfExec(session: Session, args: Args, slots: ReadonlySet<number>): string | 'parked' | undefined {
+    const { queued, roles, settings } = this.#parts
+    const needsAll = queued.hasUnnamedKeys && isTogether(roles, settings)
+    const needed = needsAll ? [Math.max(0, roles.recoveringSlot)] : slots
+    return this.obstacle(session, args, needed, (session.transaction!.flags & WRITE) !== 0)
   }
 
   /** Has the key changed since it had this version word? `database` is a logical one. */
@@ -188,7 +214,7 @@ export class InternalCommands {
     for (let i = 1; i < requestsAt; i += WORDS_PER_WATCH) {
       slots.add(slotOf(args.bytes, args.starts[i + 1]!, args.ends[i + 1]!))
     }
-    const obstacle = this.obstacle(session, args, slots, (transaction.flags & WRITE) !== 0)
+    const obstacle = this.refusesSlots(slots) ?? this.obstacleOfExec(session, args, slots)
     if (obstacle !== undefined || this.#isAnyTouched(args, requestsAt)) session.transaction = null
     if (obstacle === 'parked') return
     if (obstacle !== undefined) return writer.error(refusalOfExec(obstacle))

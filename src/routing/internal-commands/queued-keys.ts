@@ -13,6 +13,9 @@ export class QueuedKeys {
   readonly slots = new Set<number>()
   /** Some request concerns the keys of all nodes. */
   hasAllNodes = false
+  hasSwap = false
+  /** Some request may touch keys that are not among its arguments. */
+  hasUnnamedKeys = false
   /** A queued command that may run only at the client's node, if there is one. */
   staying: string | undefined = undefined
   /** The logical database that SELECTs in the queue lead to; -1: there are none. */
@@ -26,6 +29,8 @@ export class QueuedKeys {
   read(transaction: Transaction): void {
     this.slots.clear()
     this.hasAllNodes = false
+    this.hasSwap = false
+    this.hasUnnamedKeys = false
     this.staying = undefined
     this.selected = -1
     const keys = this.#keys
@@ -34,6 +39,8 @@ export class QueuedKeys {
       const row = queued.row as CommandRow
       const { args } = queued
       if (row.spread === 'all-nodes') this.hasAllNodes = true
+      if (row.spread === 'all-nodes' || row.namedByValues !== undefined) this.hasUnnamedKeys = true
+      if (row.name === 'swapdb') this.hasSwap = true
       if (row.name === 'select') this.#noteSelected(readInteger(args.bytes, args.starts[1]!, args.ends[1]!))
       if (!row.travels) this.staying = row.fullName
       // Their arguments are channels, not keys.

@@ -75,8 +75,8 @@ export class AllNodes {
   }
 
   #routeWhole(session: Session, args: Args): boolean {
-    const { primaries, roles, settings } = this.#parts
-    const slot = primaries.recoveringSlot
+    const { roles, settings } = this.#parts
+    const slot = roles.recoveringSlot
     if (slot >= 0) return this.#park(session, args, slot)
     return !roles.hasLapses || settings.allowsStaleReads || refuse(session, DOWN)
   }

@@ -4,7 +4,7 @@
  *
  *   this node          -> EXEC runs here, as on a standalone node
  *   another node       -> the whole queue is forwarded as one request; its reply is EXEC's
- *   several nodes      -> -CROSSSLOT, already when the request is queued
+ *   several slots      -> -CROSSSLOT, already when the request is queued, unless all slots lie together (slot-rule.ts)
  *
  * For a watched key with another primary, WATCH asks that primary for the key's version. EXEC sends the version along, and
  * the node that runs EXEC compares it. Of the session commands, only those whose rows allow it run at another node
@@ -12,7 +12,6 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
-import { WRITE } from '../../commands/command.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
 import { SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
@@ -22,12 +21,12 @@ import type { Transaction } from '../../session/transaction.ts'
 import { slotOf } from '../../store/index/hash-slot.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { OK } from '../forwarding/merge-replies.ts'
-import type { Primaries } from '../forwarding/primaries.ts'
-import { CROSS_SLOT, NOT_SERVED } from '../forwarding/refusals.ts'
+import { ALL_NODES, CROSS_SLOT, NOT_SERVED } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
 import type { RouterSettings } from '../forwarding/router-settings.ts'
+import { isOneSlot, isTogether } from '../forwarding/slot-rule.ts'
 import type { SubRequestSender } from '../forwarding/sub-request-sender.ts'
 import { askAboutKeys } from '../internal-commands/fetch-keys.ts'
 import { type InternalCommands, refusalOfExec, VERSIONS } from '../internal-commands/internal-commands.ts'
@@ -36,14 +35,11 @@ import { isSubscribing } from '../pubsub/shard-channels.ts'
 import { namesOtherSlots } from '../scatter/gather-and-run.ts'
 import { ForwardedTransaction } from './forwarded-transaction.ts'
 
-const ALL_NODES = 'CROSSSLOT a command over the keys of all nodes cannot be part of a transaction'
-
 export interface TransactionsParts {
   readonly selfId: string
   readonly node: NodeState
   readonly call: Call
   readonly roles: SlotRoles
-  readonly primaries: Primaries
   readonly sender: SubRequestSender
   readonly writer: RequestWriter
   readonly queued: QueuedKeys
@@ -61,16 +57,16 @@ export class Transactions {
 
   /** Why a request cannot join the transaction, or undefined. */
   refusesQueued(session: Session, row: CommandRow, args: Args): string | undefined {
-    const { primaries, call, keys, roles } = this.#parts
+    const { call, keys, roles, settings } = this.#parts
     if (session.isProxied || isSubscribing(row)) return undefined
-    if (row.spread === 'all-nodes') return primaries.all().length > 1 ? ALL_NODES : undefined
+    const isSpread = !isTogether(roles, settings)
+    if (row.spread === 'all-nodes') return isSpread ? ALL_NODES : undefined
     keys.read(row, args)
     if (keys.count === 0) return undefined
     const transaction = session.transaction!
     const first = transaction.slot === -1 ? keys.slots[0]! : transaction.slot
-    const number = roles.primaries[first]
-    for (const slot of keys.slots) if (roles.primaries[slot] !== number) return CROSS_SLOT
-    if (primaries.all().length > 1 && namesOtherSlots(row, call, args, first)) return CROSS_SLOT
+    if (isSpread && (!isOneSlot(keys.slots, first) || namesOtherSlots(row, call, args, first)))
+      return CROSS_SLOT
     transaction.slot = first
     return this.#redirection(session, first)
   }
@@ -86,17 +82,18 @@ export class Transactions {
     for (const [, key] of node.watches.keysOf(session)) slots.add(slotOf(key, 0, key.length))
     const watched = session.watches?.remote ?? []
     for (const { key } of watched) slots.add(slotOf(key, 0, key.length))
+    // Such a command runs only where all slots have one primary, so any slot leads to it.
+    if (queued.hasAllNodes) slots.add(0)
+    const refusal = remote.refusesSlots(slots)
+    if (refusal !== undefined) return this.#discard(session, refusal)
     const [first] = slots
     if (first === undefined) return true
-    const isSpread = [...slots].some((slot) => roles.primaries[slot] !== roles.primaries[first])
-    if (isSpread) return this.#discard(session, CROSS_SLOT)
     if (roles.primaries[first] === NO_MEMBER) return this.#discard(session, NOT_SERVED)
-    if (queued.hasAllNodes && this.#parts.primaries.all().length > 1) return this.#discard(session, ALL_NODES)
     if (roles.primaryId(first) !== selfId) {
       if (queued.staying !== undefined) return this.#discard(session, staysHere(queued.staying))
       return this.#sendOn(session, transaction, slots)
     }
-    const obstacle = remote.obstacle(session, args, slots, (transaction.flags & WRITE) !== 0)
+    const obstacle = remote.obstacleOfExec(session, args, slots)
     if (obstacle === 'parked') return false
     if (obstacle !== undefined) return this.#discard(session, refusalOfExec(obstacle))
     const isTouched = watched.some(({ database, key, standing }) => remote.isTouched(database, key, standing))

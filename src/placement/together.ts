@@ -1,0 +1,37 @@
+/**
+ * Together [Rule]: the placement in which every slot has the same owners in the same order (`placement together`).
+ *
+ * A change of owners moves all data, so the oldest members are the owners: a node that joins or returns replaces none, and
+ * does not become the primary. There are two exceptions, both set by the operator: the node has a better replica-priority,
+ * or it is in a data centre or zone that has too few copies. Weights do not count, as each owner holds everything. The other
+ * members stand by: they hold no data and forward requests, until an owner is removed.
+ */
+import { SLOT_COUNT } from '../store/index/hash-slot.ts'
+import { Placement, type PlacementMember } from './placement.ts'
+
+/** `members`: the oldest first. */
+export function togetherPlacement(members: readonly PlacementMember[], replicationFactor: number): Placement {
+  const ranked = members.filter(({ weight }) => weight > 0).sort((a, b) => priorityOf(a) - priorityOf(b))
+  const copies = Math.min(replicationFactor, ranked.length)
+  const chosen: PlacementMember[] = []
+  while (chosen.length < copies) chosen.push(nextOwner(ranked, chosen))
+  const ids = chosen.map(({ id }) => id).sort()
+  const owners = ranked.filter((member) => chosen.includes(member)).map(({ id }) => ids.indexOf(id))
+  const table = new Uint16Array(SLOT_COUNT * copies)
+  for (let at = 0; at < table.length; at++) table[at] = owners[at % copies]!
+  return new Placement(ids, copies, table)
+}
+
+function priorityOf({ priority = 1 }: PlacementMember): number {
+  return priority || Number.MAX_SAFE_INTEGER
+}
+
+/** The first member in a data centre with the fewest copies, and there in a zone with the fewest. */
+function nextOwner(ranked: readonly PlacementMember[], chosen: readonly PlacementMember[]): PlacementMember {
+  const scoreOf = ({ dc, zone }: PlacementMember): number => {
+    const near = chosen.filter((owner) => owner.dc === dc)
+    return near.length * ranked.length + near.filter((owner) => owner.zone === zone).length
+  }
+  const free = ranked.filter((member) => !chosen.includes(member))
+  return free.reduce((best, member) => (scoreOf(member) < scoreOf(best) ? member : best))
+}

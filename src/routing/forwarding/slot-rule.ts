@@ -1,0 +1,33 @@
+/**
+ * Slot rule [Rule]: when a request that must see all its keys at one moment may run. With `placement together`, or while
+ * only one node holds data, it always runs. Otherwise all its keys must lie in one slot. Two slots that have the same
+ * primary today are not enough: the application would stop working when a node joins.
+ */
+import { READONLY } from '../../commands/command.ts'
+import type { CommandRow } from '../../commands/command-row.ts'
+import type { SlotRoles } from '../../replication/ownership/slot-roles.ts'
+import type { Session } from '../../session/session.ts'
+import type { RequestKeys } from './request-keys.ts'
+import type { RouterSettings } from './router-settings.ts'
+
+/** All slots have the same owners in the same order, so they have one primary at every moment. */
+export function isTogether(roles: SlotRoles, settings: RouterSettings): boolean {
+  return settings.isTogether || roles.table.members.length <= 1
+}
+
+export function isOneSlot(slots: readonly number[], slot: number): boolean {
+  for (let i = 0; i < slots.length; i++) if (slots[i] !== slot) return false
+  return true
+}
+
+/** True: the request can neither be split by node nor run in steps. Values are fetched from other nodes only at level ONE. */
+export function needsOneSlot(session: Session, row: CommandRow, keys: RequestKeys): boolean {
+  if (row.spread === 'one-slot') return true
+  if (row.spread === 'by-slot') return false
+  return isReadOf(row, keys) ? session.readLevel !== 'one' : row.spread === undefined
+}
+
+/** SORT without STORE has one key argument, beside the keys that values name. */
+export function isReadOf(row: CommandRow, keys: RequestKeys): boolean {
+  return (row.flags & READONLY) !== 0 || (row.namedByValues !== undefined && keys.count === 1)
+}

@@ -1,0 +1,138 @@
+/**
+ * Turn barriers [Machine]: holds back the replies of requests that ran on this node until a quorum has confirmed their
+ * writes, or has voted for their reads (read-index.ts). All such replies of one turn of a client share one barrier.
+ */
+import type { Args } from '../../../resp/index.ts'
+import type { Call } from '../../commands/call.ts'
+import { READONLY, WRITE } from '../../commands/command.ts'
+import type { CommandRow } from '../../commands/command-row.ts'
+import type { ReadIndex } from '../../replication/reads/read-index.ts'
+import type { Batches } from '../../replication/writes/batches.ts'
+import type { Barrier } from '../../replication/writes/reply-barrier.ts'
+import type { Session } from '../../session/session.ts'
+import type { Keyspace } from '../../store/keyspace.ts'
+import type { Forwards } from '../forwarding.ts'
+import { clientFlagsOf } from './forward-codec.ts'
+import type { ForwardItem, ReplyTaker } from './forward-frame.ts'
+import { Forwarded } from './forwarded-requests.ts'
+import { HeldReplies, type RunAgain } from './held-replies.ts'
+import { RequestKeys } from './request-keys.ts'
+
+/** Longer requests that changed nothing are not kept for a second run, which is rarely needed. */
+const REPEATED_BYTES_MAX = 16_384
+
+/** For clients that turned their replies off (CLIENT REPLY). */
+export const UNHEARD: ReplyTaker = { fillSlot() {} }
+
+export interface TurnBarriersParts {
+  readonly space: Keyspace
+  readonly call: Call
+  readonly batches: Batches
+  readonly readIndex: ReadIndex
+  /** `isOver`: even reads at level ONE need votes of other owners. `look` checks that before each turn. */
+  readonly lease: { readonly isOver: boolean; look(): void }
+  readonly forwards: Forwards
+}
+
+export class TurnBarriers {
+  readonly #parts: TurnBarriersParts
+  readonly #keys: RequestKeys
+  readonly #turns = new Map<Session, HeldReplies>()
+  /** The last request that changed nothing. */
+  #unchanged: Args | null = null
+
+  constructor(parts: TurnBarriersParts) {
+    this.#parts = parts
+    this.#keys = new RequestKeys(parts.call)
+  }
+
+  onUnchanged(session: Session, row: CommandRow, args: Args): void {
+    const isWrite = (row.flags & WRITE) !== 0
+    const level = isWrite ? session.writeLevel : session.readLevel
+    const { lease, readIndex, space } = this.#parts
+    if ((level === 'one' && !lease.isOver) || (!isWrite && (row.flags & READONLY) === 0)) return
+    const keys = this.#keys
+    keys.read(row, args)
+    const database = space.databaseMap[session.database]!
+    for (let i = 0; i < keys.count; i++) {
+      const at = keys.positions[i]!
+      readIndex.note(database, args.bytes, args.starts[at]!, args.ends[at]!, keys.slots[i]!, level === 'all')
+    }
+    this.#unchanged = args
+  }
+
+  /** All writes of the turn are known: seal the barrier, so that it can be confirmed. */
+  onTurnEnd(session: Session): void {
+    const turn = this.#turns.get(session)
+    if (turn === undefined) return
+    this.#turns.delete(session)
+    turn.barrier.seal()
+  }
+
+  onWritten(session: Session, length: number): void {
+    const { batches, readIndex } = this.#parts
+    if (session.writeLevel === 'one') batches.forgetTouched()
+    const isWrite = batches.hasTouched
+    if (!isWrite && !readIndex.hasNoted) return
+    const barrier = this.#barrierOf(session, length, isWrite)
+    if (isWrite) batches.joinTouched(barrier)
+    if (readIndex.hasNoted) readIndex.join(barrier)
+  }
+
+  #barrierOf(session: Session, length: number, isWrite: boolean): Barrier {
+    const { link } = session
+    const wantsAll = session.writeLevel === 'all'
+    if (link instanceof Forwarded) {
+      const { batches, readIndex } = this.#parts
+      const batch = wantsAll || readIndex.hasNoted ? 0 : batches.lastSharedWith(link.remoteAddress)
+      return link.barrierFor(wantsAll, isWrite, batch)
+    }
+    let turn = this.#turns.get(session)
+    if (turn === undefined) {
+      turn = new HeldReplies(link, length, wantsAll, isWrite ? null : this.#repeat(session))
+      this.#turns.set(session, turn)
+    }
+    turn.hold(length, isWrite)
+    return turn.barrier
+  }
+
+  /** Keeps the request that has just run and changed nothing, so that it can run again at the slot's new primary. */
+  #repeat(session: Session): RunAgain | null {
+    const { call, forwards } = this.#parts
+    const args = this.#unchanged
+    // A command of a transaction cannot run again without the transaction.
+    if (args === null || args !== call.args || args.requestEnd - args.requestStart > REPEATED_BYTES_MAX)
+      return null
+    const raw = Buffer.from(args.bytes.subarray(args.requestStart, args.requestEnd))
+    const item = itemOf(session, this.#keys.slots[0]!, call.row.mayWrite(args), UNHEARD, 0)
+    return (turn) => {
+      if (session.requestCount !== item.request) return false
+      forwards.retry({ ...item, link: turn }, raw, 0, raw.length)
+      return true
+    }
+  }
+}
+
+export function itemOf(
+  session: Session,
+  slot: number,
+  isWrite: boolean,
+  link: ReplyTaker,
+  place: number,
+): ForwardItem {
+  return {
+    link,
+    place,
+    slot,
+    isWrite,
+    database: session.database,
+    clientFlags: clientFlagsOf(session),
+    tries: 0,
+    asker: session,
+    request: session.requestCount,
+    order: 0,
+    isDone: false,
+    start: 0,
+    end: 0,
+  }
+}
