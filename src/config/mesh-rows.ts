@@ -3,6 +3,7 @@
  * levels and rebalancing. Redis does not have most of these directives. Most are fixed at start.
  */
 import type { Directive } from './directive.ts'
+import { GROUP_PATTERN, PATTERNS_MAX, PRESETS, PRESETS_WORD } from './key-groups.ts'
 
 const level = { type: 'enum', values: ['one', 'quorum', 'all'], isMutable: false } as const
 const HOST = /^(|\[[0-9a-fA-F:.]+\]|[0-9a-fA-F:]+|[A-Za-z0-9._-]{1,255})$/
@@ -155,6 +156,17 @@ export const meshRows = [
     default: 'spread',
     isMutable: false,
     doc: 'spread: the slots are divided among all nodes, and the keys of a transaction or script must lie in one slot. together: one node is the primary of all keys and the others hold copies, so transactions and scripts may use any keys. A node with another value than its mesh is refused.',
+  },
+  {
+    name: 'key-groups',
+    type: 'list',
+    default: PRESETS_WORD,
+    wordsMax: PATTERNS_MAX,
+    pattern: GROUP_PATTERN,
+    patternText:
+      'each pattern must be 1 to 64 printable characters without braces, must not begin with * and must not contain **',
+    isMutable: false,
+    doc: `Up to ${PATTERNS_MAX} patterns for keys that belong in one slot. If a key has no hash tag and begins with a match, only the matched part is hashed (see docs/use/several-keys.md). The word presets stands for the patterns of known libraries: \`${PRESETS.join(' ')}\`. Empty: no rules. A node with another value than its mesh is refused.`,
   },
   {
     ...level,

@@ -8,7 +8,6 @@ import type { Node } from '../node/node.ts'
 import { writeRemoval, writeStringEntry } from '../replication/writes/entry-transfer.ts'
 import type { Verdict } from '../replication/writes/replica.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
-import { slotOf } from '../store/index/hash-slot.ts'
 import { KeyState } from '../store/key-state.ts'
 import {
   badRequest,
@@ -118,7 +117,7 @@ export class NodeItems {
   ): Stamp | Problem {
     if (this.#copies === undefined) return ALONE
     // A copy with a term that no primary was granted would win against every later write.
-    if (stamp.term > this.#copies.termOf(slotOf(key, 0, key.length))) return FOREIGN
+    if (stamp.term > this.#copies.termOf(this.#node.space.groups.slotOf(key, 0, key.length))) return FOREIGN
     const physical = this.#node.space.databaseMap[database]
     if (physical === undefined) return badRequest('no such database')
     this.#bytes.clear()

@@ -13,7 +13,7 @@ const REASONS: Readonly<Record<string, string>> = {
   stranger: 'from other machines, and this node has no mesh-secret',
   sealed: 'sealed with another mesh-secret, or damaged',
   plain: 'not sealed, so from a node without a mesh-secret',
-  label: 'from a mesh of another name',
+  label: 'from a mesh of another name, placement or key-groups',
   replayed: 'seen before: repeated by the network, or by an attacker',
   stale: 'too old: delayed, or from a node whose clock is wrong',
   rate: 'above the limit for one sender',

@@ -5,6 +5,7 @@
  * Ownership follows from agreed membership, so it is equal on all nodes. The choice of the primary follows from what this
  * node itself believes of its peers.
  */
+
 import {
   type GossipEvent,
   type GossipPorts,
@@ -13,6 +14,7 @@ import {
   Membership,
 } from '../../gossip/index.ts'
 import { differingDirectives } from '../config/index.ts'
+import { groupPatterns } from '../config/key-groups.ts'
 import { KnownPlacements } from '../placement/known-placements.ts'
 import { Placement } from '../placement/placement.ts'
 import { type Plan, planOf } from '../placement/plan.ts'
@@ -20,6 +22,7 @@ import { Decommission } from '../replication/rebalance/decommission.ts'
 import { encodeNodeMeta, type NodeMeta, PeerStatuses } from '../routing/peer-status.ts'
 import { hostOf } from '../session/announced-address.ts'
 import type { Session } from '../session/session.ts'
+import { gossipLabel } from './key-layout.ts'
 import { dcOf, knowsLongRanges, type MeshSettings, priorityOf, weightOf, zoneOf } from './settings.ts'
 
 export interface MembersPorts extends GossipPorts {
@@ -70,15 +73,19 @@ export class MeshMembers {
   readonly #hooks: MembersHooks
   /** Marks of the peers whose marks differed from ours, so that each difference is reported once. */
   readonly #marksSeen = new Map<string, string>()
+  #keyGroups: readonly string[]
+  /** The agreed members at the last tick. */
+  #membersSeen: unknown
 
   constructor(settings: MeshSettings, address: string, ports: MembersPorts, hooks: MembersHooks) {
     this.#settings = settings
     this.#hooks = hooks
-    const { cluster, gossipKeys, id, membership, roles } = settings
+    this.#keyGroups = groupPatterns(settings.keyGroups, settings.presets)
+    const { gossipKeys, id, membership, roles } = settings
     this.membership = new Membership(
       { id, address, roles, meta: this.#nodeMeta() },
       {
-        cluster,
+        cluster: gossipLabel(settings),
         keys: gossipKeys,
         lease: ports.lease,
         receiverAt: (peerAddress) => hooks.gossipReceiverAt(peerAddress),
@@ -114,6 +121,28 @@ export class MeshMembers {
   get isAlone(): boolean {
     const { members } = this.placement
     return this.isReady && this.isUp && members.length === 1 && members[0] === this.#settings.id
+  }
+
+  get hasOthers(): boolean {
+    return [...this.membership.life.agreement.state.members.keys()].some((id) => id !== this.#settings.id)
+  }
+
+  /** This node has taken over the presets of its mesh. */
+  onKeyGroups(patterns: readonly string[]): void {
+    this.#keyGroups = patterns
+    this.#placeIfChanged()
+  }
+
+  onTick(nowMs: number): void {
+    this.decommission.onTick(nowMs)
+    const { members } = this.membership.life.agreement.state
+    // With `together` ages decide the owners, and no event tells when a merge of two states changes an age.
+    if (this.#settings.isTogether && members !== this.#membersSeen) this.#placeIfChanged()
+    this.#membersSeen = members
+  }
+
+  #placeIfChanged(): void {
+    if (this.#placementOf('up').fingerprint !== this.placement.fingerprint) this.#onAgreed()
   }
 
   /** Announces that this node has caught up with the owners of its slots. False: it is not a member yet. */
@@ -205,8 +234,7 @@ export class MeshMembers {
         // The new member will soon own slots. Compute that placement now, so that requests wait less at the change.
         this.#placementOf('up', 'joining')
         // A member of a build without long slot ranges ends them for all nodes.
-        if (this.#placementOf('up').fingerprint !== this.placement.fingerprint) this.#onAgreed()
-        return
+        return this.#placeIfChanged()
       case 'member_up':
       case 'member_left':
       case 'member_downed':
@@ -250,7 +278,12 @@ export class MeshMembers {
     }))
     // All members compute the same table, also joining and leaving ones and those without slots: each must know long ranges.
     const hasLongRanges = [...state.members.values()].every(({ roles }) => knowsLongRanges(roles))
-    return placements.of(members, { replicationFactor, hasLongRanges, isTogether })
+    return placements.of(members, {
+      replicationFactor,
+      hasLongRanges,
+      isTogether,
+      keyGroups: this.#keyGroups,
+    })
   }
 
   /** The agreed members have changed, and with them perhaps the slot owners. */

@@ -8,6 +8,7 @@
  * Each round of the event loop ends with `flush`, which sends batches, forwards and acknowledgements. The simulator and main
  * build the same mesh node.
  */
+
 import {
   type Address,
   type GossipPorts,
@@ -33,6 +34,7 @@ import { protocolFeatures, SEALED_FOR_ONE, verbs } from '../transport/verbs.ts'
 import type { Wires } from '../transport/wires.ts'
 import { type BusyPort, MeshBusy } from './busy.ts'
 import { MeshEventLog } from './event-log.ts'
+import { KeyLayout } from './key-layout.ts'
 import { MeshMembers } from './members.ts'
 import { isAwaited, isCalm, linkEvents, type MeshParts } from './parts.ts'
 import { MeshPubsub } from './pubsub.ts'
@@ -95,7 +97,7 @@ export class MeshNode implements MeshParts {
     this.#ports = ports
     const { after, monotonicMs, wallMs } = ports
     this.clock = { after, monotonicMs, wallMs, patientMs: () => this.busy.clock.nowMs() }
-    this.tombstones = new Tombstones(node.space.secret, () => monotonicMs() * 1000)
+    this.tombstones = new Tombstones(node.space, () => monotonicMs() * 1000)
     this.tombstones.keepsExpired = true
     this.tombstones.limits.ageMsMin = node.state.config.number('tombstones-min-age') * 1000
     this.members = this.#makeMembers()
@@ -221,7 +223,7 @@ export class MeshNode implements MeshParts {
     }
     this.batches.onTick(this.clock.patientMs())
     this.replication.onTick(nowMs, this.node.state.pressure.share)
-    this.members.decommission.onTick(nowMs)
+    this.members.onTick(nowMs)
     this.pubsub.onTick(nowMs)
     this.eventLog.onTick(nowMs)
     this.readiness.look()
@@ -349,6 +351,7 @@ export class MeshNode implements MeshParts {
         address: this.busAddress,
         features: protocolFeatures,
         secret,
+        layout: new KeyLayout(this),
       },
       wires: this.#ports.wires,
       ports: this.#ports,

@@ -2,6 +2,7 @@
  * Mesh settings [Rule]: reads the directives of the mesh and derives the identity of the node. The directives of a standalone
  * node are in node/settings.ts.
  */
+
 import {
   joinAddress,
   type MonitorConfig,
@@ -10,6 +11,7 @@ import {
   type SwimConfig,
 } from '../../gossip/index.ts'
 import { type Config, meshWideMarks } from '../config/index.ts'
+import { PRESETS } from '../config/key-groups.ts'
 import { splitBrainSettings } from '../config/split-brain.ts'
 import { type Announced, hostnameOf, listensOnAllOf } from '../session/announced-address.ts'
 import { hexIdOf } from '../session/hex-id.ts'
@@ -56,6 +58,9 @@ export interface MeshSettings extends MeshSecret {
   readonly replicationFactor: number
   /** `placement together`. */
   readonly isTogether: boolean
+  /** The words of `key-groups`, and the patterns that `presets` stands for in this release. */
+  readonly keyGroups: readonly string[]
+  readonly presets: readonly string[]
   readonly membership: MembershipSettings
   /** Hashes of the directives that must be equal on all nodes. */
   readonly marks: string
@@ -92,6 +97,8 @@ export function meshSettings(
     ...meshSecret(config),
     replicationFactor: config.number('replication-factor'),
     isTogether: config.text('placement') === 'together',
+    keyGroups: config.words('key-groups'),
+    presets: PRESETS,
     membership: membershipSettings(config),
     marks: meshWideMarks(config),
   }

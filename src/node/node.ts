@@ -2,6 +2,7 @@
  * Node [Machine]: builds all parts of one node from its configuration and its ports, and connects them in a fixed order. The
  * simulator and main build the same node.
  */
+
 import {
   type Connection,
   defaultServerLimits,
@@ -17,6 +18,7 @@ import { families } from '../commands/families.ts'
 import { isServed } from '../commands/keys/served-slots.ts'
 import { Replay } from '../commands/replay.ts'
 import { type Config, EVENT_EVICTED, EVENT_EXPIRED, EVENT_NEW } from '../config/index.ts'
+import { groupPatterns } from '../config/key-groups.ts'
 import type { Log } from '../log/log.ts'
 import { MemoryMessages } from '../log/memory-messages.ts'
 import { type BackgroundStep, BackgroundSteps, dueMs } from '../scheduling/background-steps.ts'
@@ -31,7 +33,7 @@ import { Session } from '../session/session.ts'
 import { EffectLog } from '../store/effects/effect-log.ts'
 import { Eviction } from '../store/eviction/eviction.ts'
 import { ExpiryCycle } from '../store/eviction/expiry.ts'
-import { hashSecret, slotOf } from '../store/index/hash-slot.ts'
+import { hashSecret } from '../store/index/hash-slot.ts'
 import { Keyspace } from '../store/keyspace.ts'
 import { DEFRAGMENTATION_MS, Defragmentation } from '../store/memory/defragmentation.ts'
 import { dropIdleSegments, reservedBytes } from '../store/memory/held-memory.ts'
@@ -73,6 +75,7 @@ export class Node {
 
   constructor(config: Config, log: Log, ports: NodePorts, runId: string) {
     this.space = new Keyspace(hashSecret(ports.secret32))
+    this.space.groups.use(groupPatterns(config.words('key-groups')))
     this.effects = new EffectLog(this.space)
     this.table = new CommandTable(families)
     this.eviction = new Eviction(this.space, this.effects, ports.random32, () => this.state.servedSlots)
@@ -227,9 +230,7 @@ export class Node {
         if (watches.keyCount !== 0) watches.onEntryTouched(database, ref)
         if (reason === 'command' || reason === 'moved' || state.notifyFlags === 0) return
         // If a key expires or is evicted, only its primary publishes the event, not every owner of a copy.
-        const { entries } = space
-        const start = entries.keyStart(ref)
-        const slot = slotOf(entries.keyBuffer(ref), start, start + entries.keyLength(ref))
+        const slot = space.slotOfRef(ref)
         if (!isServed(state.servedSlots, slot)) return
         this.#tell(reason === 'expired' ? EVENT_EXPIRED : EVENT_EVICTED, reason, database, ref)
       },

@@ -2,7 +2,7 @@
  * Placement [Data]: which members own each of the 16384 slots, in rank order: rank 0 is the primary, the others hold
  * the copies. Members that hold no data do not appear; whether a member is alive does not matter. A member's number is
  * its index among the sorted ids, valid within one placement only. Two nodes with equal fingerprints agree on every
- * owner of every slot.
+ * owner of every key.
  */
 import { Buffer } from 'node:buffer'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
@@ -36,17 +36,28 @@ export class Placement {
   readonly copies: number
   /** Member numbers: the owner of rank r of slot s is at s * copies + r. */
   readonly owners: Uint16Array
-  /** Hash of the ids and the table, below 2^53. */
-  readonly fingerprint: number
+  readonly #keyGroups: readonly string[]
+  #fingerprint: number | undefined
   readonly #numbers: ReadonlyMap<string, number>
 
-  constructor(members: readonly string[], copies: number, owners: Uint16Array) {
+  constructor(
+    members: readonly string[],
+    copies: number,
+    owners: Uint16Array,
+    keyGroups: readonly string[] = [],
+  ) {
     if (owners.length !== SLOT_COUNT * copies) throw new Error('a placement covers every slot')
     this.members = members
     this.copies = copies
     this.owners = owners
-    this.fingerprint = fingerprint(members, copies, owners)
+    this.#keyGroups = keyGroups
     this.#numbers = new Map(members.map((id, number) => [id, number]))
+  }
+
+  /** Hash of the ids, the table and the key groups, below 2^53. */
+  get fingerprint(): number {
+    this.#fingerprint ??= fingerprint(this, this.#keyGroups)
+    return this.#fingerprint
   }
 
   get isEmpty(): boolean {
@@ -99,7 +110,7 @@ export class Placement {
 }
 
 /** Ids are written with their lengths and the table in little-endian order: the same bytes on every machine. */
-function fingerprint(members: readonly string[], copies: number, owners: Uint16Array): number {
+function fingerprint({ copies, members, owners }: Placement, keyGroups: readonly string[]): number {
   const parts: Uint8Array[] = [Uint8Array.of(copies)]
   for (const id of members) {
     const bytes = Buffer.from(id, 'utf8')
@@ -110,6 +121,6 @@ function fingerprint(members: readonly string[], copies: number, owners: Uint16A
     table[at * 2] = owners[at]! & 255
     table[at * 2 + 1] = owners[at]! >>> 8
   }
-  parts.push(table)
+  parts.push(table, Buffer.from(keyGroups.join(' '), 'latin1'))
   return fingerprintOf(Buffer.concat(parts))
 }

@@ -36,6 +36,8 @@ export interface RingOptions {
   readonly hasLongRanges?: boolean
   /** All slots have the same owners (together.ts). The members must then be given by age, the oldest first. */
   readonly isTogether?: boolean
+  /** The patterns of `key-groups`. They change no owner, only the fingerprint. */
+  readonly keyGroups?: readonly string[]
 }
 
 export const REPLICATION_MAX = 7
@@ -51,6 +53,11 @@ export function defaultVirtualNodes(replicationFactor: number): number {
 }
 
 export function placementOf(members: readonly PlacementMember[], options: RingOptions): Placement {
+  const plain = plainPlacementOf(members, options)
+  return plain.isEmpty ? plain : new Placement(plain.members, plain.copies, plain.owners, options.keyGroups)
+}
+
+function plainPlacementOf(members: readonly PlacementMember[], options: RingOptions): Placement {
   const { replicationFactor, loadBound = LOAD_BOUND } = options
   const virtualNodes = options.virtualNodes ?? defaultVirtualNodes(replicationFactor)
   if (!(replicationFactor >= 1 && replicationFactor <= REPLICATION_MAX && replicationFactor % 1 === 0)) {

@@ -33,6 +33,8 @@ export interface PlannedNode {
   readonly host: string
   readonly port: number
   readonly argv: readonly string[]
+  /** How many primaries the node sees once the mesh has formed. */
+  readonly primaryCount: number
 }
 
 export interface LocalMesh {
@@ -56,13 +58,14 @@ export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTermina
   const outer = config.words('seeds')
   const { words, environment } = withoutSecrets(withoutDivided(argv))
   const shared = [...words, ...defaultFlags(config, isTerminal)]
+  const primaryCount = config.text('placement') === 'together' ? 1 : count
   const nodes = buses.map((bus, i): PlannedNode => {
     const name = `${config.text('id') || 'node'}-${i + 1}`
     const ports = ['--port', `${first.port + i}`, '--bus-port', `${first.bus + i}`]
     const own = ['--id', name, ...ports, '--http-port', `${first.http + i}`, '--mesh', 'yes']
     const seeds = outer.length === 0 ? buses : [...outer, ...buses.filter((one) => one !== bus)]
     const argv = ['start', ...shared, ...own, '--seeds', seeds.join(',')]
-    return { name, host, port: first.port + i, argv }
+    return { name, host, port: first.port + i, argv, primaryCount }
   })
   return { nodes, environment, errors }
 }
@@ -151,12 +154,12 @@ export function isShortLife(livedMs: number): boolean {
   return livedMs < PROBATION_MS
 }
 
-/** True if this reply to CLUSTER INFO reports state ok, and at least `count` nodes that are known and serve slots. */
-export function isWhole(clusterInfo: string, count: number): boolean {
+/** True if this reply to CLUSTER INFO reports state ok, and at least so many known nodes and primaries. */
+export function isWhole(clusterInfo: string, count: number, primaryCount: number): boolean {
   const figure = (name: string): number =>
     Number(new RegExp(`^${name}:(\\d+)`, 'm').exec(clusterInfo)?.[1] ?? 0)
   const isOk = /^cluster_state:ok\r?$/m.test(clusterInfo)
-  return isOk && figure('cluster_known_nodes') >= count && figure('cluster_size') >= count
+  return isOk && figure('cluster_known_nodes') >= count && figure('cluster_size') >= primaryCount
 }
 
 export function readyText(nodes: readonly PlannedNode[]): string {

@@ -183,7 +183,9 @@ class Supervisor {
   async #isMeshWhole(): Promise<boolean> {
     if (!this.#children.every(({ isReady }) => isReady)) return false
     const answers = this.#children.map(({ node }) => clusterInfo(node, this.#credentials))
-    const whole = (await Promise.all(answers)).map((answer) => isWhole(answer, this.#children.length))
+    const whole = (await Promise.all(answers)).map((answer, i) =>
+      isWhole(answer, this.#children.length, this.#children[i]!.node.primaryCount),
+    )
     return whole.every((isOne) => isOne)
   }
 }

@@ -244,9 +244,16 @@ export class Router implements RequestRouter {
   }
 
   #admitChannels(session: Session, row: CommandRow, args: Args): boolean {
-    this.#keys.read(row, args)
+    if (!this.#redirects(row, args)) return true
     const refusal = refusesShardChannels(row, this.#keys.slots, this.#parts.roles, this.settings, session)
     return refusal === undefined || this.#refuse(session, refusal)
+  }
+
+  /** May the client be sent to another node? If so, the keys of the request have been read. */
+  #redirects(row: CommandRow, args: Args): boolean {
+    if (!this.settings.redirects) return false
+    this.#keys.read(row, args)
+    return !this.#keys.hasGrouped(args)
   }
 
   #admitServed(session: Session, args: Args, slot: number, isWrite: boolean): boolean {
@@ -278,7 +285,7 @@ export class Router implements RequestRouter {
   #sendOn(session: Session, row: CommandRow, args: Args, slot: number): boolean {
     const { forwards, parking, roles, waits } = this.#parts
     const peerId = roles.primaryId(slot)!
-    if (this.settings.redirects) {
+    if (this.#redirects(row, args)) {
       const address = this.settings.clientAddressOf(peerId, session)
       if (address !== undefined) return this.#refuse(session, `MOVED ${slot} ${address}`)
     }

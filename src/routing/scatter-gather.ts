@@ -66,11 +66,13 @@ export class ScatterGather {
 
   constructor(parts: ScatterGatherParts) {
     const { call, clock, dispatch, node, roles, settings } = parts
+    const { groups } = call.space
     const writer = new RequestWriter()
     const sender = new SubRequestSender(parts)
     const primaries = new Primaries(roles)
     const shared = {
       ...parts,
+      groups,
       writer,
       sender,
       primaries,
@@ -78,7 +80,7 @@ export class ScatterGather {
       keys: new RequestKeys(call),
     }
     this.#parts = parts
-    this.#asking = { roles, sender, writer, settings }
+    this.#asking = { groups, roles, sender, writer, settings }
     this.#allNodes = new AllNodes(shared)
     this.#multiStep = withScratchStore(
       { ...this.#asking, clock },

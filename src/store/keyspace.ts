@@ -7,6 +7,7 @@
  * effect names. Refs are valid until the next call that may move or remove that entry. To be notified of changes, set
  * `observer`.
  */
+
 import { defaultEncodingLimits, type EncodingLimits } from './collections/encoding-limits.ts'
 import type { LargeValue } from './collections/large-value.ts'
 import { Entries } from './entries.ts'
@@ -15,7 +16,8 @@ import { DATABASE_COUNT } from './entry.ts'
 import { SlotExpiries } from './eviction/slot-expiries.ts'
 import { Hlc } from './hybrid-logical-clock.ts'
 import { HashIndex } from './index/hash-index.ts'
-import { type HashSecret, SLOT_COUNT, slotOf } from './index/hash-slot.ts'
+import { type HashSecret, SLOT_COUNT } from './index/hash-slot.ts'
+import { KeyGroups } from './index/key-groups.ts'
 import { LookAhead } from './index/look-ahead.ts'
 import type { KeyspaceObserver, RemoveReason } from './keyspace-observer.ts'
 import { freshKeyspaceStats } from './keyspace-stats.ts'
@@ -30,8 +32,9 @@ const FIXED_BYTES = SLOT_COUNT * (2 * 16 + 8 + 4 + 8 + 4)
 export class Keyspace {
   readonly entries: Entries
   readonly index: HashIndex
-  readonly arena: Arena
+  readonly arena = new Arena()
   readonly secret: HashSecret
+  readonly groups = new KeyGroups()
   readonly digest = new SlotDigest()
   readonly hlc = new Hlc()
   readonly stats = freshKeyspaceStats()
@@ -75,10 +78,9 @@ export class Keyspace {
 
   constructor(secret: HashSecret) {
     this.secret = secret
-    this.arena = new Arena()
     this.entries = new Entries(this.arena)
     this.index = new HashIndex(new Arena(), SLOT_COUNT)
-    this.ahead = new LookAhead(this.index, this.entries, secret)
+    this.ahead = new LookAhead(this.index, this.entries, secret, this.groups)
   }
 
   /** Bytes the store uses. Includes its fixed tables, so a maxmemory smaller than those refuses writes. */
@@ -300,7 +302,7 @@ export class Keyspace {
 
   slotOfRef(ref: number): number {
     const start = this.entries.keyStart(ref)
-    return slotOf(this.entries.keyBuffer(ref), start, start + this.entries.keyLength(ref))
+    return this.groups.slotOf(this.entries.keyBuffer(ref), start, start + this.entries.keyLength(ref))
   }
 
   #reset(): void {

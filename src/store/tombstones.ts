@@ -12,12 +12,14 @@
  * newest version of all purged tombstones: at or below it, a missing tombstone does not prove that a key was never
  * removed. `mayPurge` tells when every owner knows of a removal.
  */
+
 import { supersedes } from './conflict-rule.ts'
 import { Entries } from './entries.ts'
 import { DATABASE_COUNT, TYPE_TOMBSTONE } from './entry.ts'
 import { type Hlc, wallMsOf } from './hybrid-logical-clock.ts'
 import { HashIndex } from './index/hash-index.ts'
-import { type HashSecret, hashOf, SLOT_COUNT, slotOf } from './index/hash-slot.ts'
+import { type HashSecret, hashOf, SLOT_COUNT } from './index/hash-slot.ts'
+import type { KeyGroups } from './index/key-groups.ts'
 import type { RemoveReason } from './keyspace-observer.ts'
 import { Arena, SEGMENT_MASK, SEGMENT_SHIFT } from './memory/arena.ts'
 
@@ -81,6 +83,7 @@ export class Tombstones {
   readonly arena = new Arena()
   readonly #index: HashIndex
   readonly #secret: HashSecret
+  readonly #groups: KeyGroups
   readonly #monotonicUs: () => number
   #oldest = 0
   #newest = 0
@@ -90,8 +93,9 @@ export class Tombstones {
   #cursor = 0
   #passEndedMs = Number.NEGATIVE_INFINITY
 
-  constructor(secret: HashSecret, monotonicUs: () => number) {
+  constructor({ groups, secret }: { groups: KeyGroups; secret: HashSecret }, monotonicUs: () => number) {
     this.#secret = secret
+    this.#groups = groups
     this.#monotonicUs = monotonicUs
     this.entries = new Entries(this.arena)
     this.#index = new HashIndex(this.arena, SLOT_COUNT)
@@ -127,7 +131,7 @@ export class Tombstones {
   /** The key's tombstone, or 0. Valid until the next change of any tombstone. */
   find(database: number, key: Uint8Array, start: number, end: number): number {
     if (this.count === 0) return 0
-    const slot = slotOf(key, start, end)
+    const slot = this.#groups.slotOf(key, start, end)
     if (this.countIn(slot) === 0) return 0
     return this.#find(slot, hashOf(this.#secret, key, start, end), database, key, start, end)
   }
@@ -148,7 +152,7 @@ export class Tombstones {
     space.baseVersion = this.entries.versionOf(ref)
     space.baseTerm = this.entries.termOf(ref)
     space.newVersion = space.hlc.next(space.nowMs, space.baseVersion)
-    space.newTerm = space.terms[slotOf(key, start, end)]!
+    space.newTerm = space.terms[this.#groups.slotOf(key, start, end)]!
     const expiredMs = hasExpired ? wallMsOf(space.newVersion) + REPLICATED_MS : 0
     this.addTombstone(database, key, start, end, space.newVersion, space.newTerm, expiredMs || space.nowMs)
     return expiredMs
@@ -165,7 +169,7 @@ export class Tombstones {
     removedMs: number,
   ): void {
     if (version <= this.flushVersion[database]!) return
-    const slot = slotOf(key, start, end)
+    const slot = this.#groups.slotOf(key, start, end)
     const hash = hashOf(this.#secret, key, start, end)
     let ref = this.#find(slot, hash, database, key, start, end)
     if (ref !== 0 && !this.#isNewer(ref, version, term, removedMs)) return
@@ -279,7 +283,7 @@ export class Tombstones {
 
   slotOfRef(ref: number): number {
     const start = this.entries.keyStart(ref)
-    return slotOf(this.entries.keyBuffer(ref), start, start + this.entries.keyLength(ref))
+    return this.#groups.slotOf(this.entries.keyBuffer(ref), start, start + this.entries.keyLength(ref))
   }
 
   /** True if a flush mark covers this tombstone. */
@@ -346,7 +350,7 @@ export class Tombstones {
     const start = this.entries.keyStart(ref)
     const end = start + this.entries.keyLength(ref)
     const key = this.entries.keyBuffer(ref)
-    const slot = slotOf(key, start, end)
+    const slot = this.#groups.slotOf(key, start, end)
     this.sums[slot]! -= this.#addendOf(ref)
     this.#unlink(ref)
     this.#index.locate(slot, hashOf(this.#secret, key, start, end), ref)

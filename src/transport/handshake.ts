@@ -9,11 +9,14 @@
  * Each frame is accepted in one state only, and any error ends the handshake. The refused side is
  * told the reason in one word, the same word for every kind of wrong proof. The acceptor sends its
  * names and addresses only to diallers of the same mesh.
+ *
+ * The key layouts travel with the proofs: a node may take over presets only from a peer that knows the secret, and older
+ * builds accept no further field in `hello`.
  */
 import { areFields } from '../../gossip/index.ts'
-import { type MeshIdentity, nothing, type PeerIdentity, type Refusal } from './link-ports.ts'
+import { type Layout, type MeshIdentity, nothing, type PeerIdentity, type Refusal } from './link-ports.ts'
 import { isProof, proofOf, type Side } from './secret-proof.ts'
-import { protocolMajor, protocolMinor, type VerbRow, verbs } from './verbs.ts'
+import { KEY_LAYOUT, layoutFields, protocolMajor, protocolMinor, type VerbRow, verbs } from './verbs.ts'
 
 export interface Greeting {
   readonly verb: VerbRow
@@ -25,6 +28,8 @@ export interface HandshakeStep {
   /** The link is ready after `send`. */
   readonly isDone?: true
   readonly refusal?: Refusal
+  /** More about the refusal, for the log of this node. */
+  readonly detail?: string
   /** The reason given by the other side, if the other side refuses. */
   readonly turnedAway?: string
 }
@@ -70,7 +75,7 @@ export class Handshake {
   constructor(self: MeshIdentity, part: HandshakePart, admits: (peer: PeerIdentity) => Refusal | undefined) {
     this.peer = undefined
     this.theirMajor = protocolMajor
-    this.#self = self
+    this.#self = self.layout === undefined ? self : { ...self, features: [...self.features, KEY_LAYOUT] }
     this.#part = part
     this.#admits = admits
     this.#hello = nothing
@@ -104,11 +109,26 @@ export class Handshake {
       else this.#challenge = header()
       return awaited === verbs.hello ? this.#challengeThem() : this.#prove()
     }
-    if (!areFields(awaited.fields, fields)) return malformed
-    if (!isProof(this.#proof(awaited === verbs.proof ? 'dialler' : 'acceptor'), fields[0] as Uint8Array))
+    return this.#onProof(awaited, fields)
+  }
+
+  #onProof(awaited: VerbRow, fields: readonly unknown[]): HandshakeStep {
+    const isAcceptor = awaited === verbs.proof
+    const hasLayout = this.peer!.features.has(KEY_LAYOUT)
+    if (!areFields(hasLayout ? [...awaited.fields, ...layoutFields] : awaited.fields, fields))
+      return malformed
+    if (!isProof(this.#proof(isAcceptor ? 'dialler' : 'acceptor'), fields[0] as Uint8Array))
       return { refusal: 'secret' }
-    if (awaited === verbs.welcome) return { isDone: true }
-    return { send: { verb: verbs.welcome, fields: [this.#proof('acceptor')] }, isDone: true }
+    const theirs = hasLayout ? (fields.slice(1) as unknown as Layout) : undefined
+    const detail = this.#self.layout?.agree(theirs, isAcceptor)
+    const step: HandshakeStep = detail === undefined ? { isDone: true } : { refusal: 'layout', detail }
+    // A refused dialler gets the welcome too, if it can compare layouts: it needs ours for its log.
+    if (!isAcceptor || (detail !== undefined && !hasLayout)) return step
+    return { ...step, send: { verb: verbs.welcome, fields: this.#proofFields('acceptor') } }
+  }
+
+  #proofFields(side: Side): unknown[] {
+    return [this.#proof(side), ...(this.peer!.features.has(KEY_LAYOUT) ? this.#self.layout!.own() : [])]
   }
 
   #challengeThem(): HandshakeStep {
@@ -118,7 +138,7 @@ export class Handshake {
 
   #prove(): HandshakeStep {
     this.#awaited = verbs.welcome
-    return { send: { verb: verbs.proof, fields: [this.#proof('dialler')] } }
+    return { send: { verb: verbs.proof, fields: this.#proofFields('dialler') } }
   }
 
   #meet(awaited: VerbRow, fields: readonly unknown[]): Refusal | undefined {

@@ -10,7 +10,24 @@ import type { VerbRow } from './verbs.ts'
 import type { Address } from './wires.ts'
 
 /** How this node introduces itself in every handshake. */
+/** What decides where keys lie: the directives `placement` and `key-groups`, and the patterns that `presets` stands for. */
+export type Layout = readonly [
+  placement: string,
+  groups: readonly string[],
+  presets: readonly string[],
+  isFixed: boolean,
+]
+
+/** Two nodes link only if they put each key in the same place (mesh/key-layout.ts). */
+export interface LayoutPort {
+  own(): Layout
+  /** Undefined: the nodes agree now. Else both layouts, for the log. `theirs` is undefined for a build without layouts. */
+  agree(theirs: Layout | undefined, mayTheyChange: boolean): string | undefined
+}
+
 export interface MeshIdentity {
+  /** If given, the node announces the feature KEY_LAYOUT. */
+  readonly layout?: LayoutPort
   readonly cluster: string
   readonly id: string
   /** When the process of this node started: tells a restarted node from its former process. */
@@ -126,7 +143,7 @@ export interface LinkOwner<Link> {
 }
 
 /** Why a peer was not accepted; sent to the peer. */
-export type Refusal = 'version' | 'cluster' | 'identity' | 'secret' | 'capacity' | 'malformed'
+export type Refusal = 'version' | 'cluster' | 'identity' | 'secret' | 'layout' | 'capacity' | 'malformed'
 
 export type CloseReason =
   | Refusal
@@ -259,7 +276,7 @@ export function newLinkCounters(): LinkCounters {
     bytesOut: 0,
     linksReady: 0,
     linksClosed: 0,
-    refusals: { version: 0, cluster: 0, identity: 0, secret: 0, capacity: 0, malformed: 0 },
+    refusals: { version: 0, cluster: 0, identity: 0, secret: 0, layout: 0, capacity: 0, malformed: 0 },
     turnedAway: 0,
     greetingsLate: 0,
     silentLinks: 0,

@@ -315,16 +315,14 @@ export class Link implements Correspondent, WireEvents {
 
   #onGreeting(number: number, fields: readonly unknown[], header: Buffer): void {
     const step = this.#handshake.onGreeting(number, fields, () => Buffer.from(header))
+    if (step.send !== undefined) this.#greet(step.send)
     if (step.turnedAway !== undefined) {
       this.context.counters.turnedAway++
       this.#log.turnedAway(step.turnedAway)
       this.close('turned-away')
     } else if (step.refusal !== undefined) {
-      this.#refuse(step.refusal)
-    } else {
-      if (step.send !== undefined) this.#greet(step.send)
-      if (step.isDone) this.#becomeUp()
-    }
+      this.#refuse(step.refusal, step.detail)
+    } else if (step.isDone) this.#becomeUp()
   }
 
   #becomeUp(): void {
@@ -339,9 +337,9 @@ export class Link implements Correspondent, WireEvents {
     this.owner.onReady(this)
   }
 
-  #refuse(refusal: Refusal): void {
+  #refuse(refusal: Refusal, detail = ''): void {
     this.context.counters.refusals[refusal]++
-    this.#log.refused(refusal, this.#handshake.theirMajor)
+    this.#log.refused(refusal, this.#handshake.theirMajor, detail)
     // Not our protocol: close without a reply.
     if (refusal !== 'malformed') this.#greet({ verb: verbs.refusal, fields: [refusal] })
     this.close(refusal)

@@ -245,6 +245,11 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     this.flush()
   }
 
+  /** Closes the links that are up, so that their peers go through the handshake again. */
+  relink(): void {
+    for (const link of [...this.#links]) if (link.isUp) link.close('dropped')
+  }
+
   /** Closes all links at once. */
   close(): void {
     this.#isLeaving = true

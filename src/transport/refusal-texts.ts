@@ -10,10 +10,13 @@ import { protocolMajor } from './verbs.ts'
 const SAME_SECRET =
   'Give all nodes the same --mesh-secret (on one machine, and without one, the same --requirepass).'
 
+const OTHER_LAYOUT = 'it puts keys in other places. Give all nodes the same --placement and --key-groups.'
+
 const OF_OTHERS: Readonly<Record<Exclude<Refusal, 'version'>, string>> = {
   cluster: 'it belongs to a mesh with another name. Give all nodes the same --mesh-name.',
   identity: 'it has the same name as this node, or is not the expected node. Give each node its own --id.',
   secret: `its mesh-secret differs from that of this node, or one of them has none. ${SAME_SECRET}`,
+  layout: OTHER_LAYOUT,
   capacity: 'this node has no room for more nodes.',
   malformed: 'it does not speak the protocol between nodes. Does a client or a port check use the bus port?',
 }
@@ -22,6 +25,7 @@ const OF_THIS_NODE: Readonly<Record<string, string>> = {
   version: 'it speaks another version of the protocol between nodes. Run the same release on all nodes.',
   cluster: 'it belongs to a mesh with another name. Give all nodes the same --mesh-name.',
   secret: `its mesh-secret differs from that of this node, or one of them has none. ${SAME_SECRET}`,
+  layout: OTHER_LAYOUT,
   capacity: 'it has no room for more nodes.',
 }
 

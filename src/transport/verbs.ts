@@ -48,6 +48,8 @@ export const protocolMajor = 3
 export const protocolMinor = 0
 /** Feature: the peer can decrypt gossip packets that are encrypted for a single receiver. */
 export const SEALED_FOR_ONE = 'gossip-for-one'
+/** Feature of nodes with a store: `proof` and `welcome` also carry `layoutFields`. */
+export const KEY_LAYOUT = 'key-layout'
 /**
  * What this build supports beyond the protocol of its major version. A peer of an older build does not list these
  * features, and is sent only what it understands (`PeerIdentity.features` holds the features of both ends).
@@ -85,6 +87,9 @@ const introduction: readonly FieldCheck[] = [
   isFlag, // whether it has a secret
   isNonce,
 ]
+
+const isPatterns = isListOf(isName(64), 64)
+export const layoutFields: readonly FieldCheck[] = [isName(32), isPatterns, isPatterns, isFlag]
 
 export const verbs = {
   hello: { number: 1, name: 'hello', fields: introduction, bodyBytesMax: 0, answer: undefined },

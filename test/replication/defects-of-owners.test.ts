@@ -78,7 +78,7 @@ function storeWithTombstones(): {
   const rng = new Prng(5)
   const space = new Keyspace(hashSecret(() => rng.bits()))
   space.nowMs = 1_800_000_000_000
-  const tombstones = new Tombstones(space.secret, () => 0)
+  const tombstones = new Tombstones(space, () => 0)
   space.tombstones = tombstones
   const bytesOf = (key: string): Buffer => Buffer.from(`{t}${key}`, 'latin1')
   return {

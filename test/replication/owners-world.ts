@@ -123,7 +123,7 @@ export class WorldNode implements PeerPort {
     this.node = new Node(new Config(), log, ports as unknown as NodePorts, '0'.repeat(40))
     this.space = this.node.space
     this.node.effects.isOn = true
-    this.tombstones = new Tombstones(this.space.secret, ports.monotonicUs)
+    this.tombstones = new Tombstones(this.space, ports.monotonicUs)
     this.space.tombstones = this.tombstones
     this.standing = new KeyState(this.space)
     this.roles = this.#makeRoles()

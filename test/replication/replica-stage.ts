@@ -67,7 +67,7 @@ export class Owner {
     this.space = this.node.space
     this.space.terms.fill(number + 1)
     this.node.effects.isOn = true
-    this.tombstones = new Tombstones(this.space.secret, ports.monotonicUs)
+    this.tombstones = new Tombstones(this.space, ports.monotonicUs)
     this.space.tombstones = this.tombstones
     this.standing = new KeyState(this.space)
     this.replica = new Replica(this.space, this.node.replay, {

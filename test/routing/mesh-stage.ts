@@ -191,7 +191,7 @@ export class StageNode {
     this.node = new Node(new Config(), log, ports as unknown as NodePorts, '0'.repeat(40))
     const { space, effects, executor, state } = this.node
     space.terms.fill(seed)
-    space.tombstones = new Tombstones(space.secret, ports.monotonicUs)
+    space.tombstones = new Tombstones(space, ports.monotonicUs)
     effects.isOn = true
     this.roles = this.#makeRoles()
     this.batches = this.#makeBatches(monotonicMs)

@@ -29,6 +29,8 @@ export interface DataMeshOptions {
   readonly onLine?: ((node: string, line: string) => void) | undefined
   /** The directives of each node. */
   readonly directivesOf?: ((number: number) => Readonly<Record<string, string>>) | undefined
+  /** The key group presets of each node, as if it were of another release. */
+  readonly presetsOf?: (number: number) => readonly string[]
   /** Every second node starts as the former build; each restart of a node changes its build. */
   readonly hasFormerBuilds?: boolean | undefined
 }
@@ -91,6 +93,7 @@ export class DataMesh {
       host: hostOf(number),
       replicationFactor,
       directives,
+      presets: this.options.presetsOf?.(number),
       isOfFormerBuild: hasFormerBuilds === true && (number + starts) % 2 === 1,
       lease: directives?.['split-brain-strategy'] === 'lease-majority' ? this.#lease : undefined,
       isFlowTight: this.options.seed % TIGHT_FLOW_EVERY === 0,
@@ -171,7 +174,9 @@ export class DataMesh {
     if (up.length !== this.size) return false
     const [first] = up
     for (const { mesh } of up) {
-      if (!mesh.isReady || mesh.roles.hasLapses || mesh.placement.members.length !== up.length) return false
+      const { isTogether, replicationFactor } = mesh.settings
+      const ownerCount = isTogether ? Math.min(replicationFactor, up.length) : up.length
+      if (!mesh.isReady || mesh.roles.hasLapses || mesh.placement.members.length !== ownerCount) return false
       if (mesh.placement.fingerprint !== first!.mesh.placement.fingerprint) return false
       if (mesh.placement !== mesh.roles.table || mesh.replication.recovery.pendingCount > 0) return false
     }

@@ -34,6 +34,7 @@ export interface DataNodeOptions {
   readonly seeds: readonly Address[]
   /** The directives of the node. */
   readonly directives?: Readonly<Record<string, string>> | undefined
+  readonly presets?: readonly string[] | undefined
   readonly lease?: LeasePort | undefined
   /** The node does not announce support for long slot ranges, like builds up to 7f0564b. */
   readonly isOfFormerBuild?: boolean
@@ -92,6 +93,7 @@ export class DataNode {
     const usual = meshSettings(config, hexIdOf(name), CLIENT_PORT, host)
     const settings: MeshSettings = {
       ...usual,
+      presets: options.presets ?? usual.presets,
       name,
       roles: usual.roles.filter((role) => options.isOfFormerBuild !== true || !knowsLongRanges([role])),
       busPort: BUS_PORT,

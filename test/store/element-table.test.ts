@@ -4,6 +4,7 @@ import { ElementTable } from '../../src/store/collections/element-table.ts'
 import { Entries } from '../../src/store/entries.ts'
 import { HashIndex } from '../../src/store/index/hash-index.ts'
 import { hashSecret } from '../../src/store/index/hash-slot.ts'
+import { KeyGroups } from '../../src/store/index/key-groups.ts'
 import { LookAhead } from '../../src/store/index/look-ahead.ts'
 import { Arena } from '../../src/store/memory/arena.ts'
 import { Prng } from '../support/prng.ts'
@@ -22,7 +23,7 @@ class World {
   constructor(seed: number) {
     this.prng = new Prng(seed)
     const secret = hashSecret(() => this.prng.bits())
-    const ahead = new LookAhead(this.index, new Entries(this.arena), secret)
+    const ahead = new LookAhead(this.index, new Entries(this.arena), secret, new KeyGroups())
     this.table = new ElementTable(this.arena, this.index, ahead)
   }
 

@@ -14,7 +14,7 @@ const VERSION = 4096 * 1_000_000
 function freshSpace(): Keyspace {
   const random = new Prng(1)
   const space = new Keyspace(hashSecret(() => random.bits()))
-  space.tombstones = new Tombstones(space.secret, () => 0)
+  space.tombstones = new Tombstones(space, () => 0)
   space.nowMs = NOW_MS
   space.accessClock = 77
   return space

@@ -22,7 +22,7 @@ class Store {
     this.space = new Keyspace(hashSecret(() => random.bits()))
     this.space.nowMs = NOW
     this.space.terms.fill(7)
-    this.tombstones = new Tombstones(this.space.secret, () => this.clockUs++)
+    this.tombstones = new Tombstones(this.space, () => this.clockUs++)
     this.space.tombstones = this.tombstones
   }
 

@@ -222,7 +222,7 @@ export class MeshProcesses {
       const owners = running.flatMap(({ isBroker }, i) => (isBroker ? [] : [i]))
       const preferred = owners.filter((i) => running[i]!.isPreferred)
       const primaries = preferred.length > 0 ? preferred : owners
-      if (isFormed(views, count, owners, primaries)) break
+      if (isFormed(views, count, owners, this.#flags.includes('together') ? [] : primaries)) break
       if (Date.now() > deadline) {
         const shown = views.map((view) => JSON.stringify([...view])).join('\n')
         assert.fail(

@@ -47,6 +47,11 @@ test('imports stay in their place or go to a lower layer, including type imports
   expectNone(complaints)
 })
 
+test('only the key groups use the plain hash slot: all other code asks them for the slot of a key', () => {
+  const users = [...paths].filter((path) => /import \{[^}]*\bslotOf\b/.test(readText(path)))
+  assert.deepEqual(users, ['src/store/index/key-groups.ts'])
+})
+
 /** Finds import cycles, direct or indirect. Each group of files is reported once (Tarjan's algorithm). */
 function importCircles(): string[] {
   const importsOf = new Map(sources.map(({ imports, path }) => [path, imports.map(({ target }) => target)]))

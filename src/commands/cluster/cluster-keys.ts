@@ -2,7 +2,7 @@
  * Cluster keys [Rule]: the sub-commands of CLUSTER about keys and their slots. They see the keys of the session's
  * database that this node holds. An expired key counts until it is removed, as in Redis.
  */
-import { SLOT_COUNT, slotOf } from '../../store/index/hash-slot.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { NOT_AN_INTEGER } from '../arguments.ts'
 import type { Call } from '../call.ts'
 
@@ -11,7 +11,7 @@ const PORTION = 512
 
 export function keySlot(call: Call): void {
   const { args, reply } = call
-  reply.integer(slotOf(args.bytes, args.starts[2]!, args.ends[2]!))
+  reply.integer(call.space.groups.slotOf(args.bytes, args.starts[2]!, args.ends[2]!))
 }
 
 export function countKeysInSlot(call: Call): void {

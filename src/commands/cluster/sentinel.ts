@@ -1,7 +1,8 @@
 /**
  * Sentinel [Table]: the SENTINEL sub-commands by which clients find the primary to connect to. Any node serves any key,
  * so each node names itself, whatever master name the client asks for. A node that is leaving names one that stays.
- * When a node fails, its clients ask the next address of their list.
+ * When a node fails, its clients ask the next address of their list. With `placement together` a node names the one
+ * primary while that is healthy, so that no request is forwarded.
  *
  * The other nodes are listed as sentinels, so that clients learn their addresses. None is listed as a replica, because
  * clients expect replicas to refuse writes.
@@ -19,6 +20,9 @@ const QUORUM = 1
 function primaryOf({ node }: Call): MeshNode {
   const nodes = node.mesh.nodes()
   const self = nodes.find(({ isSelf }) => isSelf)!
+  const isTogether = node.config.text('placement') === 'together'
+  const primary = isTogether ? nodes[node.mesh.ranges()[0]?.owners[0] ?? -1] : undefined
+  if (primary !== undefined && !primary.isSelf && isStaying(primary)) return primary
   return node.handoff.isLeaving ? (nodes.find(isStaying) ?? self) : self
 }
 

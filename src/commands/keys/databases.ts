@@ -1,16 +1,22 @@
 /**
  * Databases [Table]: commands on whole databases: count the keys, flush one or all, swap two. Every node runs them on
- * the keys it holds, so they record no effects.
+ * the keys it holds, so they record no effects; only a flush inside a transaction or script does.
  */
+
 import type { Args } from '../../../resp/index.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { type Command, FAST, READONLY, WRITE } from '../command.ts'
-import { servedKeyCount } from './served-slots.ts'
+import { isServed, servedKeyCount } from './served-slots.ts'
 
 const ALL_DATABASES = -1
 const NO_INDEX = Number.NEGATIVE_INFINITY
+/** Limit for the effects of a flush that removes keys one by one: they travel in one frame. */
+const REMOVALS_BYTES_MAX = 32 * 2 ** 20
+const BYTES_PER_REMOVAL = 48
+const TOO_MANY_KEYS = 'ERR too many keys to flush inside a transaction or script: send the command on its own'
 
 function size(call: Call): void {
   call.reply.integer(servedKeyCount(call))
@@ -35,9 +41,37 @@ function flush(call: Call, logical: number, physical: number): void {
     call.reply.error(SYNTAX_ERROR)
     return
   }
+  if (node.router !== null && call.effects.isOn) return removeEach(call, physical)
   node.watches.onClearing(logical)
   space.clear(physical)
   call.reply.ok()
+}
+
+/**
+ * The router sends a flush to all nodes, unless it is part of a transaction or script. Then the other owners must apply it as
+ * one with the writes around it, so it travels as removals.
+ */
+function removeEach({ effects, node, reply, space }: Call, physical: number): void {
+  const { entries } = space
+  const refs: number[] = []
+  let bytes = 0
+  const collect = (_hash: number, ref: number): void => {
+    if (physical !== ALL_DATABASES && entries.databaseOf(ref) !== physical) return
+    bytes += BYTES_PER_REMOVAL + entries.keyLength(ref)
+    if (bytes <= REMOVALS_BYTES_MAX) refs.push(ref)
+  }
+  for (let slot = 0; slot < SLOT_COUNT; slot++) {
+    if (isServed(node.servedSlots, slot)) space.index.each(slot, collect)
+    if (bytes > REMOVALS_BYTES_MAX) return reply.error(TOO_MANY_KEYS)
+  }
+  for (const ref of refs) {
+    const start = entries.keyStart(ref)
+    const key = Buffer.from(entries.keyBuffer(ref).subarray(start, start + entries.keyLength(ref)))
+    const database = entries.databaseOf(ref)
+    space.remove(ref)
+    effects.remove(database, key, 0, key.length)
+  }
+  reply.ok()
 }
 
 function swap(call: Call): void {

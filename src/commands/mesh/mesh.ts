@@ -7,7 +7,6 @@ import type { ReplyWriter } from '../../../resp/index.ts'
 import { hostOf } from '../../session/announced-address.ts'
 import { LEVELS, type Level } from '../../session/consistency-level.ts'
 import type { SlotStatus } from '../../session/mesh-interface.ts'
-import { slotOf } from '../../store/index/hash-slot.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { layoutOf } from '../cluster/cluster-layout.ts'
@@ -106,7 +105,7 @@ function ring(call: Call): void {
 
 function standingOf(call: Call): SlotStatus {
   const { args, node } = call
-  return node.mesh.explainSlot(slotOf(args.bytes, args.starts[2]!, args.ends[2]!))
+  return node.mesh.explainSlot(call.space.groups.slotOf(args.bytes, args.starts[2]!, args.ends[2]!))
 }
 
 function owners(call: Call): void {
@@ -130,8 +129,10 @@ function explain(call: Call): void {
   }
   const standing = standingOf(call)
   const primary = standing.owners.find((owner) => owner.id === standing.primaryId)
-  reply.map(6)
+  const pattern = call.space.groups.patternOf(args.bytes, args.starts[2]!, args.ends[2]!)
+  reply.map(pattern === undefined ? 6 : 7)
   writeValue(reply, 'slot', standing.slot)
+  if (pattern !== undefined) writeValue(reply, 'key-group', pattern)
   writeValue(reply, 'state', node.mesh.slotState(standing.slot))
   writeWords(
     reply,

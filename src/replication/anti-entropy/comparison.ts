@@ -8,7 +8,6 @@
  * deleted is not pushed on this node's word alone: the zombie check asks all owners about it (zombie-check.ts).
  */
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
-import { slotOf } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
 import { type VerbRow, verbs } from '../../transport/verbs.ts'
@@ -246,7 +245,8 @@ export class Comparison {
     }
     if (!this.#readTheirs(new VersionList(input), pushes, pulls)) return false
     this.result.keysPossiblyDeleted += possiblyDeleted.length
-    for (const { key } of possiblyDeleted) this.open.add(slotOf(key, 0, key.length))
+    for (const { key } of possiblyDeleted)
+      this.open.add(this.#parts.exchange.space.groups.slotOf(key, 0, key.length))
     if (possiblyDeleted.length > 0) this.#parts.onPossiblyDeleted(possiblyDeleted)
     if (pushes.size + pulls.size + possiblyDeleted.length === 0 && !isCut)
       this.#passOver(buckets.slots.length)

@@ -14,7 +14,6 @@
 import type { Clock } from '../../scheduling/clock.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
-import { slotOf } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
@@ -164,7 +163,7 @@ export class MerkleReplies {
     const late: number[] = []
     space.nowMs = this.#ports.wallMs()
     for (let index = 0; list.next(); index++) {
-      const slot = slotOf(list.bytes, list.start, list.end)
+      const slot = space.groups.slotOf(list.bytes, list.start, list.end)
       if (!roles.owns(slot)) continue
       if (!list.isNewerThanHere(standing)) {
         if (list.isOlderThanHere(standing) && isOldEnough(standing.version, asOfMs)) older.push(index)

@@ -8,7 +8,6 @@
  *   else                            some owner cannot be reached: the entry stays, and the next comparison finds it again
  */
 import { supersedes } from '../../store/conflict-rule.ts'
-import { slotOf } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { type ExchangeParts, pullKeys } from '../owner-queries/key-pull.ts'
 import { askVersions, type OwnedKey, pushTo } from '../owner-queries/key-versions.ts'
@@ -69,7 +68,7 @@ export class ZombieCheck {
 
   #lateKey(name: KeyName): PossibleZombie | undefined {
     const { roles } = this.#parts
-    const slot = slotOf(name.key, 0, name.key.length)
+    const slot = this.#parts.exchange.space.groups.slotOf(name.key, 0, name.key.length)
     const group = roles.groups[roles.groupOf[slot]!]
     if (!this.#look(name) || group === undefined || group.peerIds.length === 0) return undefined
     const { term, version } = this.#standing

@@ -8,7 +8,7 @@
  */
 import type { Clock } from '../../scheduling/clock.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
-import { SLOT_COUNT, slotOf } from '../../store/index/hash-slot.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { carriedBytesMax } from '../../transport/frame.ts'
@@ -191,7 +191,7 @@ export class OwnerReplies {
 
   #isWanted({ bytes, end, start, isEntry, version }: VersionList): boolean {
     const { roles, space } = this.#parts
-    const slot = slotOf(bytes, start, end)
+    const slot = this.#parts.space.groups.slotOf(bytes, start, end)
     if (!roles.owns(slot)) return false
     return !isEntry || !isPossiblyDeleted(space, this.#standing, version) || !this.#ports.isComplete(slot)
   }
@@ -213,7 +213,7 @@ export class OwnerReplies {
   }
 
   #isKnown(names: KeyNames): boolean {
-    const slot = slotOf(names.bytes, names.start, names.end)
+    const slot = this.#parts.space.groups.slotOf(names.bytes, names.start, names.end)
     return (this.#ownershipOf(slot) & COMPLETE) !== 0
   }
 

@@ -15,7 +15,7 @@ import { supersedes } from '../../store/conflict-rule.ts'
 import { EFFECT_PUT, EFFECT_REMOVE } from '../../store/effects/effect-header.ts'
 import { EffectScan } from '../../store/effects/effect-scan.ts'
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
-import { SLOT_COUNT, slotOf } from '../../store/index/hash-slot.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { writeRemoval } from './entry-transfer.ts'
@@ -284,7 +284,7 @@ export class Replica {
     let pull = this.pulls.find(database, bytes, keyStart, keyEnd) ?? null
     const isNew = pull === null
     if (pull === null) {
-      const slot = slotOf(bytes, keyStart, keyEnd)
+      const slot = this.#space.groups.slotOf(bytes, keyStart, keyEnd)
       pull = this.pulls.open(sender, slot, database, bytes, keyStart, keyEnd)
     }
     if (pull === null) return false
@@ -305,7 +305,14 @@ export class Replica {
     this.counters.refused[reason]++
     if (keyEnd < 0) return { batch: batch.number, index, slot: -1, database: 0, key: NO_KEY, reason }
     const key = Buffer.from(batch.bytes.subarray(keyStart, keyEnd))
-    return { batch: batch.number, index, slot: slotOf(key, 0, key.length), database, key, reason }
+    return {
+      batch: batch.number,
+      index,
+      slot: this.#space.groups.slotOf(key, 0, key.length),
+      database,
+      key,
+      reason,
+    }
   }
 
   #takeTransfer(bytes: Buffer, nowMs: number, mayBeLate: boolean): Verdict {

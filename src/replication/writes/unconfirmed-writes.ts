@@ -10,7 +10,6 @@
  * node has replaced the write.
  */
 import type { EffectLog } from '../../store/effects/effect-log.ts'
-import { slotOf } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { SERVING, type SlotRoles } from '../ownership/slot-roles.ts'
@@ -57,7 +56,7 @@ export class UnconfirmedWrites {
   /** No quorum will confirm these effects of ours as they are. The barriers wait here, until `deadlineMs` at most. */
   open(barriers: readonly Barrier[], bytes: Buffer, length: number, deadlineMs: number): void {
     this.counters.opened++
-    const writes = writesIn(bytes, length)
+    const writes = writesIn(this.#parts.space, bytes, length)
     // A barrier that has waited for another unconfirmed write does not wait longer for this one.
     const deadlinesMs = barriers.map((barrier) => this.#deadlinesMs.get(barrier) ?? deadlineMs)
     const pending = { writes, barriers, deadlineMs: Math.min(deadlineMs, ...deadlinesMs) }
@@ -116,13 +115,13 @@ export class UnconfirmedWrites {
   }
 }
 
-function writesIn(bytes: Buffer, length: number): UnconfirmedWrite[] {
+function writesIn(space: Keyspace, bytes: Buffer, length: number): UnconfirmedWrite[] {
   const writes = new Map<string, UnconfirmedWrite>()
   const effects = new EffectReader(bytes, length)
   while (effects.next()) {
     const { database, keyEnd, keyStart, term, version } = effects
     const key = Buffer.from(bytes.subarray(keyStart, keyEnd))
-    const slot = slotOf(bytes, keyStart, keyEnd)
+    const slot = space.groups.slotOf(bytes, keyStart, keyEnd)
     writes.set(nameOf(database, bytes, keyStart, keyEnd), { database, key, slot, term, version })
   }
   return [...writes.values()]

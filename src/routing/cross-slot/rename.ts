@@ -10,7 +10,6 @@
  * outcome is open (-TIMEOUT) and the value may stay under both.
  */
 import { NOTIFY_GENERIC } from '../../commands/call.ts'
-import { slotOf } from '../../store/index/hash-slot.ts'
 import { isError, isNil, textOf } from '../forwarding/merge-replies.ts'
 import { askSubRequest } from '../forwarding/sub-request-sender.ts'
 import { ABSENT, ANY, STORE, TAKE } from '../internal-commands/conditional-store.ts'
@@ -64,7 +63,7 @@ export class RenamedKey {
   #haveSameOwners(): boolean {
     const { roles } = this.#parts
     const [source, target] = this.#request.keys.map((key) =>
-      [...roles.ownersOf(slotOf(key, 0, key.length))].sort().join(),
+      [...roles.ownersOf(this.#parts.groups.slotOf(key, 0, key.length))].sort().join(),
     )
     return source === target
   }

@@ -4,7 +4,6 @@
 import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
-import { slotOf } from '../../store/index/hash-slot.ts'
 
 export class RequestKeys {
   count = 0
@@ -32,7 +31,14 @@ export class RequestKeys {
       const end = last < 0 ? args.count + last : last
       for (let i = first; i <= end; i += step) this.positions.push(i)
     }
-    for (const i of this.positions) this.slots.push(slotOf(args.bytes, args.starts[i]!, args.ends[i]!))
+    const { groups } = this.#call.space
+    for (const i of this.positions) this.slots.push(groups.slotOf(args.bytes, args.starts[i]!, args.ends[i]!))
     this.count = this.positions.length
+  }
+
+  /** Does a key group decide the slot of a key that was read? Clients cannot compute that slot, so they get no -MOVED. */
+  hasGrouped({ bytes, ends, starts }: Args): boolean {
+    const { groups } = this.#call.space
+    return this.positions.some((i) => groups.patternOf(bytes, starts[i]!, ends[i]!) !== undefined)
   }
 }

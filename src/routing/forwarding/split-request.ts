@@ -10,7 +10,6 @@
  */
 import { type Args, replyEnd } from '../../../resp/index.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
-import { slotOf } from '../../store/index/hash-slot.ts'
 import { arrayHead, errorAmong, isError } from './merge-replies.ts'
 import { UNREACHABLE } from './refusals.ts'
 import { type AskingParts, type PartTaker, wordsOf } from './sub-request-sender.ts'
@@ -128,7 +127,10 @@ export class SplitRequest implements PartTaker {
     let at = 1
     for (let key = 0; key < this.#pieceOf.length; key++) {
       if (this.#pieceOf[key] !== from) continue
-      this.#pieceOf[key] = this.#pieceFor(slotOf(args.bytes, args.starts[at]!, args.ends[at]!), first)
+      this.#pieceOf[key] = this.#pieceFor(
+        this.#parts.groups.slotOf(args.bytes, args.starts[at]!, args.ends[at]!),
+        first,
+      )
       at += this.#nature.step
     }
     const end = this.#pieces.length

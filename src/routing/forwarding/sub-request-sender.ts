@@ -3,10 +3,11 @@
  * any forwarded request. On this node it runs at once, as if a peer had forwarded it. So slot recovery, confirmation and
  * refusal work the same wherever a part runs, and the client's next request cannot overtake the part.
  */
+
 import { Args, defaultParserLimits, READY, RequestParser } from '../../../resp/index.ts'
 import type { SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import type { Clock } from '../../scheduling/clock.ts'
-import { slotOf } from '../../store/index/hash-slot.ts'
+import type { KeyGroups } from '../../store/index/key-groups.ts'
 import { type Forwards, isNotPrimary } from '../forwarding.ts'
 import { rawsAt, replyOf, requestBody } from './forward-codec.ts'
 import type { ReplyTaker } from './forward-frame.ts'
@@ -26,6 +27,7 @@ export interface Part {
 
 /** What is needed to send sub-requests. */
 export interface AskingParts {
+  readonly groups: KeyGroups
   readonly roles: SlotRoles
   readonly sender: SubRequestSender
   readonly writer: RequestWriter
@@ -115,7 +117,7 @@ export function askSubRequest(
     if (typeof word === 'string') writer.text(word)
     else writer.bytes(word, 0, word.length)
   }
-  const slot = slotOf(key, 0, key.length)
+  const slot = parts.groups.slotOf(key, 0, key.length)
   const part = { raw: writer.end(), slot, isWrite, ...asker }
   const send = (tries: number): void => {
     const nodeId = roles.primaryId(slot)

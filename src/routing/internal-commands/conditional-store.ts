@@ -15,7 +15,6 @@ import type { Dispatch } from '../../commands/dispatch.ts'
 import type { Session } from '../../session/session.ts'
 import { ByteReader } from '../../store/byte-writer.ts'
 import { readEntry } from '../../store/entry-codec.ts'
-import { slotOf } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { buildTakenTombstone } from '../../store/taken-entry.ts'
 
@@ -49,7 +48,7 @@ export class ConditionalStore {
   store(session: Session, args: Args): void {
     const { writer } = session
     const isRemoval = args.length(ENTRY) === 0
-    const slot = slotOf(args.bytes, args.starts[KEY]!, args.ends[KEY]!)
+    const slot = this.#call.space.groups.slotOf(args.bytes, args.starts[KEY]!, args.ends[KEY]!)
     const refusal = isRemoval ? undefined : this.#dispatch.refusesMemory(slot)
     if (refusal !== undefined) return writer.error(refusal)
     const database = this.#call.space.databaseMap[session.database]!

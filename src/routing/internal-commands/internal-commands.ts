@@ -21,7 +21,6 @@ import { writeLiving } from '../../replication/writes/entry-transfer.ts'
 import type { Session } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { SENT_BYTES_MAX } from '../../store/effects/effect-log.ts'
-import { slotOf } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { Forwarded } from '../forwarding/forwarded-requests.ts'
@@ -148,7 +147,7 @@ export class InternalCommands {
   }
 
   #write(session: Session, args: Args, write: () => void): void {
-    const slot = slotOf(args.bytes, args.starts[1]!, args.ends[1]!)
+    const slot = this.#parts.space.groups.slotOf(args.bytes, args.starts[1]!, args.ends[1]!)
     const obstacle = this.obstacle(session, args, [slot], true)
     if (obstacle === 'parked') return
     if (obstacle !== undefined) session.writer.error(obstacle)
@@ -169,7 +168,8 @@ export class InternalCommands {
     longBytes = Number.POSITIVE_INFINITY,
   ): boolean {
     const slots: number[] = []
-    for (let i = 1; i < args.count; i++) slots.push(slotOf(args.bytes, args.starts[i]!, args.ends[i]!))
+    for (let i = 1; i < args.count; i++)
+      slots.push(this.#parts.space.groups.slotOf(args.bytes, args.starts[i]!, args.ends[i]!))
     const obstacle = this.obstacle(session, args, slots, false)
     const { writer } = session
     if (obstacle !== undefined && obstacle !== 'parked') writer.error(obstacle)
@@ -212,7 +212,7 @@ export class InternalCommands {
     queued.read(transaction)
     const slots = new Set(queued.slots)
     for (let i = 1; i < requestsAt; i += WORDS_PER_WATCH) {
-      slots.add(slotOf(args.bytes, args.starts[i + 1]!, args.ends[i + 1]!))
+      slots.add(this.#parts.space.groups.slotOf(args.bytes, args.starts[i + 1]!, args.ends[i + 1]!))
     }
     const obstacle = this.refusesSlots(slots) ?? this.obstacleOfExec(session, args, slots)
     if (obstacle !== undefined || this.#isAnyTouched(args, requestsAt)) session.transaction = null

@@ -3,19 +3,21 @@
  * to, whichever node owns the channel's slot: messages reach subscribers at every node. Only clients that want redirections
  * are sent to the slot's primary, as by Redis.
  */
+
 import { PUBSUB } from '../../commands/command.ts'
 import { ELSEWHERE, NOBODY, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import type { RoutedRow } from '../../session/request-router.ts'
 import type { Session } from '../../session/session.ts'
 import { CROSS_SLOT, NOT_SERVED } from '../forwarding/refusals.ts'
 import type { RouterSettings } from '../forwarding/router-settings.ts'
+import { isOneSlot, isTogether } from '../forwarding/slot-rule.ts'
 
 /** Does the command begin or end a subscription? It affects only its own client, and its channels are no keys. */
 export function isSubscribing(row: RoutedRow): boolean {
   return (row.flags & PUBSUB) !== 0 && row.fullName.endsWith('subscribe')
 }
 
-/** `slots`: the slots of the channels. Returns the error, or undefined. SUNSUBSCRIBE is always allowed. */
+/** For clients that get redirections. `slots`: those of the channels. Returns the error, or undefined. SUNSUBSCRIBE is always allowed. */
 export function refusesShardChannels(
   row: RoutedRow,
   slots: readonly number[],
@@ -24,9 +26,9 @@ export function refusesShardChannels(
   session: Session,
 ): string | undefined {
   const [slot] = slots
-  if (!settings.redirects || slot === undefined || row.fullName === 'sunsubscribe') return undefined
+  if (slot === undefined || row.fullName === 'sunsubscribe') return undefined
   if (roles.roles[slot] === NOBODY) return NOT_SERVED
-  if (slots.some((other) => other !== slot)) return CROSS_SLOT
+  if (!isOneSlot(slots, slot) && !isTogether(roles, settings)) return CROSS_SLOT
   if (roles.roles[slot] !== ELSEWHERE) return undefined
   const address = settings.clientAddressOf(roles.primaryId(slot)!, session)
   return address === undefined ? undefined : `MOVED ${slot} ${address}`

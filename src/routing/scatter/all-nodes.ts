@@ -3,6 +3,7 @@
  * own slots, once they are all recovered; until then the request waits. So a count during a failover is late rather than
  * wrong.
  */
+
 import type { Args } from '../../../resp/index.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { readCursor } from '../../commands/element-scan.ts'
@@ -11,6 +12,7 @@ import type { NodeState } from '../../session/node-state.ts'
 import type { Session } from '../../session/session.ts'
 import { randomIndex } from '../../store/collections/random-choice.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import type { KeyGroups } from '../../store/index/key-groups.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import {
   concatOf,
@@ -39,6 +41,7 @@ const NIL_3 = Buffer.from('_\r\n', 'latin1')
 export interface AllNodesParts {
   readonly selfId: string
   readonly node: NodeState
+  readonly groups: KeyGroups
   readonly roles: SlotRoles
   readonly primaries: Primaries
   readonly parking: Parking

@@ -13,7 +13,6 @@ import type { Call } from '../../commands/call.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { keepArgs } from '../../session/kept-args.ts'
 import type { Session } from '../../session/session.ts'
-import { slotOf } from '../../store/index/hash-slot.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { errorReply } from '../forwarding/merge-replies.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
@@ -95,16 +94,19 @@ export function namesOtherSlots(row: CommandRow, call: Call, args: Args, slot: n
   call.args = args
   row.namedByValues.patterns(call, patterns)
   call.args = kept
-  return patterns.some((i) => slotOfPattern(args, i) !== slot)
+  return patterns.some((i) => slotOfPattern(call, args, i) !== slot)
 }
 
-/** With a complete hash tag before the star, all keys of the pattern are in one slot; -1: they may be anywhere. */
-function slotOfPattern(args: Args, i: number): number {
+/**
+ * With a complete hash tag before the star, all keys of the pattern are in one slot; -1: they may be anywhere. A key group
+ * is not enough: the element that replaces the star may contain a hash tag.
+ */
+function slotOfPattern(call: Call, args: Args, i: number): number {
   const { bytes } = args
   const start = args.starts[i]!
   const end = args.ends[i]!
   const opened = bytes.subarray(start, end).indexOf(OPENING_BRACE)
   const closed = opened === -1 ? -1 : bytes.subarray(start, end).indexOf(CLOSING_BRACE, opened + 1)
   const star = bytes.subarray(start, end).indexOf(STAR)
-  return closed > opened + 1 && closed < star ? slotOf(bytes, start, end) : -1
+  return closed > opened + 1 && closed < star ? call.space.groups.slotOf(bytes, start, end) : -1
 }

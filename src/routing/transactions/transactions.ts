@@ -10,6 +10,7 @@
  * the node that runs EXEC compares it. Of the session commands, only those whose rows allow it run at another node
  * (Command.travels): subscriptions and administration stay at the client's node.
  */
+
 import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
@@ -18,7 +19,7 @@ import { SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.
 import type { NodeState } from '../../session/node-state.ts'
 import type { Session } from '../../session/session.ts'
 import type { Transaction } from '../../session/transaction.ts'
-import { slotOf } from '../../store/index/hash-slot.ts'
+import type { KeyGroups } from '../../store/index/key-groups.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { OK } from '../forwarding/merge-replies.ts'
 import { ALL_NODES, CROSS_SLOT, NOT_SERVED } from '../forwarding/refusals.ts'
@@ -38,6 +39,7 @@ import { ForwardedTransaction } from './forwarded-transaction.ts'
 export interface TransactionsParts {
   readonly selfId: string
   readonly node: NodeState
+  readonly groups: KeyGroups
   readonly call: Call
   readonly roles: SlotRoles
   readonly sender: SubRequestSender
@@ -68,20 +70,20 @@ export class Transactions {
     if (isSpread && (!isOneSlot(keys.slots, first) || namesOtherSlots(row, call, args, first)))
       return CROSS_SLOT
     transaction.slot = first
-    return this.#redirection(session, first)
+    return settings.redirects && !keys.hasGrouped(args) ? this.#redirection(session, first) : undefined
   }
 
   /** True: EXEC runs here and now. */
   routeExec(session: Session, args: Args): boolean {
-    const { remote, node, queued, roles, selfId } = this.#parts
+    const { groups, remote, node, queued, roles, selfId } = this.#parts
     const { transaction } = session
     if (transaction === null || transaction.hasError || session.isProxied) return true
     if (node.watches.isTouched(session)) return true
     queued.read(transaction)
     const slots = new Set(queued.slots)
-    for (const [, key] of node.watches.keysOf(session)) slots.add(slotOf(key, 0, key.length))
+    for (const [, key] of node.watches.keysOf(session)) slots.add(groups.slotOf(key, 0, key.length))
     const watched = session.watches?.remote ?? []
-    for (const { key } of watched) slots.add(slotOf(key, 0, key.length))
+    for (const { key } of watched) slots.add(groups.slotOf(key, 0, key.length))
     // Such a command runs only where all slots have one primary, so any slot leads to it.
     if (queued.hasAllNodes) slots.add(0)
     const refusal = remote.refusesSlots(slots)
@@ -118,7 +120,7 @@ export class Transactions {
   #redirection(session: Session, slot: number): string | undefined {
     const { roles, selfId, settings } = this.#parts
     const id = roles.primaryId(slot)
-    if (!settings.redirects || id === undefined || id === selfId) return undefined
+    if (id === undefined || id === selfId) return undefined
     const address = settings.clientAddressOf(id, session)
     return address === undefined ? undefined : `MOVED ${slot} ${address}`
   }
@@ -159,7 +161,8 @@ function watchRemote(parts: TransactionsParts, session: Session, args: Args): vo
   const own: Buffer[] = []
   const keys: Buffer[] = []
   for (let i = 1; i < args.count; i++) {
-    const isOwn = parts.roles.roles[slotOf(args.bytes, args.starts[i]!, args.ends[i]!)] === SERVING
+    const isOwn =
+      parts.roles.roles[parts.groups.slotOf(args.bytes, args.starts[i]!, args.ends[i]!)] === SERVING
     if (isOwn) own.push(args.copy(i))
     else keys.push(args.copy(i))
   }

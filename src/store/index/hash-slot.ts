@@ -36,6 +36,7 @@ function shiftedTable(table: Uint16Array): Uint16Array {
 const OPEN = 123
 const CLOSE = 125
 
+/** The slot that clients compute. A node asks its key groups instead (key-groups.ts). */
 export function slotOf(bytes: Uint8Array, start: number, end: number): number {
   let crc = 0
   let at = start
@@ -57,12 +58,26 @@ export function slotOf(bytes: Uint8Array, start: number, end: number): number {
 }
 
 function taggedSlotOf(bytes: Uint8Array, start: number, end: number): number {
-  let open = start
-  while (bytes[open] !== OPEN) open++
-  let close = open + 1
-  while (close < end && bytes[close] !== CLOSE) close++
-  if (close < end && close > open + 1) return crcSlot(bytes, open + 1, close)
-  return crcSlot(bytes, start, end)
+  const open = indexOf(OPEN, bytes, start, end)
+  const close = tagEnd(bytes, open, end)
+  return close === -1 ? crcSlot(bytes, start, end) : crcSlot(bytes, open + 1, close)
+}
+
+export function hasTag(bytes: Uint8Array, start: number, end: number): boolean {
+  return tagEnd(bytes, indexOf(OPEN, bytes, start, end), end) !== -1
+}
+
+/** -1: the brace is not closed, or the tag is empty. */
+function tagEnd(bytes: Uint8Array, open: number, end: number): number {
+  const close = indexOf(CLOSE, bytes, open + 1, end)
+  return close < end && close > open + 1 ? close : -1
+}
+
+/** At least `end` if the byte is not there. */
+function indexOf(byte: number, bytes: Uint8Array, start: number, end: number): number {
+  let at = start
+  while (at < end && bytes[at] !== byte) at++
+  return at
 }
 
 function crcSlot(bytes: Uint8Array, start: number, end: number): number {

@@ -7,12 +7,14 @@
  * consecutive requests on one large collection, its elements are prefetched likewise. The computed slots and hashes are
  * kept for the lookups that follow. Results are hints only: entries that moved meanwhile are looked up as usual.
  */
+
 import type { ElementTable } from '../collections/element-table.ts'
 import type { Entries } from '../entries.ts'
 import { SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
 import { EXPECTED_SPANS_MAX, ExpectedSpans } from './expected-spans.ts'
 import type { HashIndex } from './hash-index.ts'
-import { type HashSecret, hashOf, placeAll, slotOf } from './hash-slot.ts'
+import { type HashSecret, hashOf, placeAll } from './hash-slot.ts'
+import type { KeyGroups } from './key-groups.ts'
 
 const CACHED_BYTES = 1 << 18
 /** A longer request is slow for other reasons, and its buffer should not be kept alive. */
@@ -47,6 +49,7 @@ export class LookAhead {
   readonly #index: HashIndex
   readonly #entries: Entries
   readonly #secret: HashSecret
+  readonly #groups: KeyGroups
   /** The keys of the next requests. */
   readonly keys = new ExpectedSpans()
   readonly #elements = new ExpectedSpans()
@@ -56,10 +59,11 @@ export class LookAhead {
   slot = 0
   hash = 0
 
-  constructor(index: HashIndex, entries: Entries, secret: HashSecret) {
+  constructor(index: HashIndex, entries: Entries, secret: HashSecret, groups: KeyGroups) {
     this.#index = index
     this.#entries = entries
     this.#secret = secret
+    this.#groups = groups
   }
 
   expect(requests: ExpectedRequests): void {
@@ -96,7 +100,7 @@ export class LookAhead {
       this.hash = keys.hashes[at]!
       return
     }
-    this.slot = slotOf(key, start, end)
+    this.slot = this.#groups.slotOf(key, start, end)
     this.hash = hashOf(this.#secret, key, start, end)
   }
 
@@ -109,6 +113,7 @@ export class LookAhead {
   #readEntries(bytes: Uint8Array): void {
     const { count, hashes, slots, tables, view } = this.keys
     placeAll(this.#secret, bytes, view, this.keys, count)
+    this.#groups.correct(bytes, this.keys, count)
     for (let i = 0; i < count; i++) tables[i] = this.#index.tableOf(slots[i]!, hashes[i]!)
     this.#read(this.keys, ENTRY_WORD, ENTRY_VALUE_WORD)
   }

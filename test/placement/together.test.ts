@@ -1,0 +1,45 @@
+/* Placement together: which members own all slots, and in which order. */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import type { PlacementMember } from '../../src/placement/placement.ts'
+import { placementOf } from '../../src/placement/ring.ts'
+
+type Traits = Readonly<Record<string, Partial<PlacementMember>>>
+
+/** `ids`: one letter for each member, the oldest first. */
+function placed(ids: string, traits: Traits = {}, keyGroups: string[] = []) {
+  const members = [...ids].map((id) => ({ id, weight: 1, priority: 100, zone: '', dc: '', ...traits[id] }))
+  return placementOf(members, { replicationFactor: 3, isTogether: true, keyGroups })
+}
+
+/** One word for each range of slots. */
+function ownersOf(ids: string, traits: Traits = {}): string {
+  const placement = placed(ids, traits)
+  return placement
+    .ranges()
+    .map(({ owners }) => owners.map((owner) => placement.members[owner]).join(''))
+    .join(' ')
+}
+
+test('the oldest members own all slots, and a further member changes nothing, whatever its weight', () => {
+  assert.deepEqual(
+    ['', 'd', 'db', 'dbc', 'dbca', 'bcad'].map((ids) => ownersOf(ids)),
+    ['', 'd', 'db', 'dbc', 'dbc', 'bca'],
+  )
+  assert.equal(placed('dbca', { a: { weight: 8 } }).fingerprint, placed('dbc').fingerprint)
+})
+
+test('a member without data owns nothing, and replica-priority comes before age', () => {
+  assert.equal(ownersOf('abc', { a: { weight: 0 } }), 'bc')
+  assert.equal(ownersOf('abcd', { d: { priority: 1 } }), 'dab')
+  assert.equal(ownersOf('abc', { a: { priority: 0 } }), 'bca')
+})
+
+test('the copies lie in different data centres first, then in different zones', () => {
+  assert.equal(ownersOf('abcde', { e: { zone: 'x' } }), 'abe')
+  assert.equal(ownersOf('abcde', { c: { zone: 'x' }, d: { zone: 'y' }, e: { dc: 'far' } }), 'ace')
+})
+
+test('the key groups are part of the fingerprint', () => {
+  assert.notEqual(placed('abc', {}, ['a:*']).fingerprint, placed('abc', {}, ['b:*']).fingerprint)
+})

@@ -1,0 +1,127 @@
+/* The one rule for requests that must see all their keys at one moment, with placement spread and together. */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { togetherPlacement } from '../../src/placement/together.ts'
+import { SLOT_COUNT, slotOf } from '../../src/store/index/hash-slot.ts'
+import { keyOf, MeshStage } from './mesh-stage.ts'
+
+const ALL_SLOTS = Array.from({ length: SLOT_COUNT }, (_, slot) => slot)
+const MAIL_SLOT = slotOf(Buffer.from('bull:mail'), 0, 9)
+
+function togetherStage(): MeshStage {
+  const stage = new MeshStage(4, 3)
+  stage.table = togetherPlacement(
+    stage.nodes.map(({ id }) => ({ id, weight: 1, zone: '', dc: '' })),
+    3,
+  )
+  for (const { settings } of stage.nodes) settings.isTogether = true
+  stage.update()
+  return stage
+}
+
+/** The replies to each kind of such a request, through each node. */
+function repliesOver(stage: MeshStage, a: string, b: string): string[] {
+  const requests = [
+    [`MSETNX ${a} 1 ${b} 2`],
+    ['MULTI', `SET ${a} 1`, `SET ${b} 1`, 'EXEC'],
+    [`WATCH ${a}`, 'MULTI', `SET ${b} 1`, 'EXEC'],
+    [`RPUSH ${b} x`, `BLPOP ${a} ${b} 0`],
+    [`RPUSH ${a} x`, `BLMOVE ${a} ${b} LEFT LEFT 0`],
+    [`ZADD ${b} 1 x`, `BZMPOP 0 2 ${a} ${b} MIN`],
+    ['MESH CONSISTENCY READ quorum', `SINTER ${a} ${b}`],
+  ]
+  return stage.nodes.flatMap((node) => requests.map((lines) => node.client().ask(`DEL ${a} ${b}`, ...lines)))
+}
+
+test('with spread two slots are refused although they have the same primary', () => {
+  for (const reply of repliesOver(new MeshStage(3), keyOf(1, 'a'), keyOf(1, 'b')))
+    assert.match(reply, /^-CROSSSLOT .*placement together/m)
+})
+
+for (const [when, make, a, b] of [
+  ['over the keys of one group', () => new MeshStage(3), 'bull:mail:wait', 'bull:mail:17'],
+  ['over any keys on one node alone', () => new MeshStage(1), 'a', 'b'],
+  ['over any keys with together', togetherStage, 'a', 'b'],
+] as const) {
+  test(`transactions, MSETNX and blocking commands run ${when}`, () => {
+    for (const reply of repliesOver(make(), a, b)) assert.doesNotMatch(reply, /-/)
+  })
+}
+
+test('with together a request waits until the new primary has recovered every slot that it touches', () => {
+  const last = slotOf(Buffer.from('w:x'), 0, 3)
+  for (const [lines, ending] of [
+    [['RENAME w:x b', 'GET b'], '$1\r\n7\r\n'],
+    [['MGET a w:x'], '$1\r\n7\r\n'],
+    [['MULTI', 'SET a 1', 'INCR w:x', 'EXEC'], ':8\r\n'],
+    [['SORT list BY nosort GET w:*'], '$1\r\n7\r\n'],
+    [['MULTI', 'SORT list BY nosort GET w:*', 'EXEC'], '$1\r\n7\r\n'],
+    [['MULTI', 'DBSIZE', 'EXEC'], ':2\r\n'],
+  ] as const) {
+    for (const entry of [1, 3]) {
+      const stage = togetherStage()
+      const client = stage.nodes[entry]!.client()
+      client.ask('SET w:x 7', 'RPUSH list x')
+      stage.isRecoveryHeld = true
+      stage.kill(0)
+      stage.nodes[1]!.recoverSlots(ALL_SLOTS.filter((slot) => slot !== last))
+      client.send(...lines)
+      stage.settle(() => true)
+      assert.equal(client.isAnswered, false, lines.join())
+      stage.nodes[1]!.recoverSlots([last])
+      stage.settle(() => client.isAnswered)
+      assert.equal(client.read().slice(-ending.length), ending, lines.join())
+      assert.equal(stage.nodes[entry]!.scatterGather.counters.bySlot, 0)
+    }
+  }
+})
+
+test('with together a flush in a transaction reaches all owners, and SWAPDB in one is refused', () => {
+  const stage = togetherStage()
+  const client = stage.nodes[3]!.client()
+  const keyCounts = () => stage.nodes.map(({ keyCount }) => keyCount)
+  client.ask('MSET a 1 b 2 c 3', 'SELECT 1', 'MSET a 1 b 2', 'MULTI', 'FLUSHDB', 'SET d 4', 'EXEC')
+  assert.deepEqual(keyCounts(), [4, 4, 4, 0])
+  client.ask('MULTI', 'FLUSHALL', 'EXEC')
+  assert.deepEqual(keyCounts(), [0, 0, 0, 0])
+  assert.match(client.ask('MULTI', 'SWAPDB 0 1', 'EXEC'), /-ERR SWAPDB cannot/)
+})
+
+test('a flush in a transaction removes nothing if the names of the keys are too long together', () => {
+  const [primary] = togetherStage().nodes
+  const client = primary!.client()
+  for (let i = 0; i < 33; i++) client.ask(`SET ${'k'.repeat(2 ** 20)}${i} 1`)
+  assert.match(client.ask('MULTI', 'FLUSHALL', 'EXEC'), /-ERR too many keys to flush/)
+  assert.equal(primary!.keyCount, 33)
+})
+
+test('CLUSTER and MESH EXPLAIN tell the slot of the group', () => {
+  const client = new MeshStage(3).nodes[0]!.client()
+  client.ask('MSET bull:mail:1 a bull:video:1 b')
+  assert.equal(client.ask('CLUSTER KEYSLOT bull:mail:1'), `:${MAIL_SLOT}\r\n`)
+  assert.equal(client.ask(`CLUSTER COUNTKEYSINSLOT ${MAIL_SLOT}`), ':1\r\n')
+  assert.equal(client.ask(`CLUSTER GETKEYSINSLOT ${MAIL_SLOT} 9`), '*1\r\n$11\r\nbull:mail:1\r\n')
+  assert.ok(
+    client.ask('MESH EXPLAIN bull:mail:1').includes(`:${MAIL_SLOT}\r\n$9\r\nkey-group\r\n$6\r\nbull:*\r\n`),
+  )
+})
+
+test('keys of a group that were written one by one are found by the look-ahead of a large store', () => {
+  const client = new MeshStage(1).nodes[0]!.client()
+  for (let i = 0; i < 500; i++) client.ask(`SET bull:mail:${i} ${'v'.repeat(1000)}`)
+  assert.equal(client.ask('EXISTS bull:mail:1 bull:mail:2 bull:mail:3'), ':3\r\n')
+})
+
+test('a client gets no -MOVED for a key whose slot it cannot compute', () => {
+  const node = new MeshStage(3).nodes[(MAIL_SLOT + 1) % 3]!
+  node.settings.redirects = true
+  const lines = [
+    'RPUSH bull:mail:1 a',
+    'BLPOP bull:mail:2 bull:mail:1 0',
+    'MULTI',
+    'INCR bull:mail:id',
+    'EXEC',
+  ]
+  assert.doesNotMatch(node.client().ask(...lines, 'SSUBSCRIBE bull:mail:news'), /-/)
+  assert.match(node.client().ask('GET {bull:mail}1'), /^-MOVED /)
+})

@@ -1,0 +1,99 @@
+/* Nodes agree on where keys lie: they take over presets, refuse other rules, and keep one primary with together. */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
+
+const OLDER = ['bull:*']
+const NEWER = ['bull:*', 'new:*']
+
+function awaitCalm(mesh: DataMesh): DataMesh {
+  assert.ok(
+    mesh.world.runUntil(() => mesh.isCalm, 120_000, 250),
+    mesh.describe(),
+  )
+  assert.deepEqual(mesh.faults, [])
+  return mesh
+}
+
+function formed(options: Partial<DataMeshOptions>): DataMesh {
+  return awaitCalm(
+    new DataMesh({ seed: 1, size: 3, replicationFactor: 3, areDatagramsBlocked: false, ...options }),
+  )
+}
+
+function assertPatterns(mesh: DataMesh, patterns: readonly string[]): void {
+  for (const { node } of mesh.up) assert.deepEqual(node.space.groups.patterns, patterns)
+}
+
+test('nodes of another release that join at the same time take over the presets of the mesh', () => {
+  for (const [ofMesh, ofNewcomers] of [
+    [OLDER, NEWER],
+    [NEWER, OLDER],
+  ] as const) {
+    const mesh = formed({ size: 2, presetsOf: (number) => (number < 2 ? ofMesh : ofNewcomers) })
+    mesh.grow()
+    mesh.grow()
+    assertPatterns(awaitCalm(mesh), ofMesh)
+  }
+})
+
+test('nodes of two releases that found a mesh use the presets of the older one', () => {
+  for (const older of [0, 2])
+    assertPatterns(formed({ presetsOf: (number) => (number === older ? OLDER : NEWER) }), OLDER)
+})
+
+test('the longest key-groups fit into the handshake', () => {
+  const patterns = Array.from({ length: 31 }, (_, i) => `${i}:*`.padStart(64, 'k'))
+  formed({ size: 2, directivesOf: () => ({ 'key-groups': `presets ${patterns.join(' ')}` }) })
+})
+
+for (const [name, value, own] of [
+  ['key-groups', 'cart:*', "placement spread and key-groups 'cart:*'"],
+  ['placement', 'together', "placement together and key-groups 'presets'"],
+] as const) {
+  test(`a node that restarts with another value of ${name} stays outside, and logs both values`, () => {
+    let directives = {}
+    const lines: string[] = []
+    const onLine = (node: string, line: string) => node === 'n2' && lines.push(line)
+    const mesh = formed({ directivesOf: () => directives, presetsOf: () => OLDER, onLine })
+    const restart = (given: object): void => {
+      directives = given
+      mesh.crash(2, false)
+      mesh.start(2)
+    }
+    restart({ [name]: value })
+    mesh.world.runFor(90_000)
+    assert.deepEqual(
+      mesh.up.map((node) => node.mesh.membership.life.agreement.state.members.size),
+      [2, 2, 0],
+    )
+    const both = `That node has placement spread and key-groups 'presets' (presets: bull:*); this node has ${own}`
+    assert.ok(
+      lines.some((line) => line.includes(both)),
+      lines.slice(0, 80).join('\n'),
+    )
+    restart({})
+    awaitCalm(mesh)
+  })
+}
+
+test('with together a join moves nothing, a standby replaces an owner, and a returning node stays behind', () => {
+  const mesh = formed({ directivesOf: () => ({ placement: 'together' }) })
+  const owners = (): number[] =>
+    mesh.up[0]!.mesh.roles.ownersOf(0).map((id) =>
+      mesh.nodes.findIndex((node) => node?.mesh.settings.id === id),
+    )
+  const [first, second, third] = owners()
+  const { placement } = mesh.up[0]!.mesh
+  const standby = mesh.grow()
+  assert.equal(awaitCalm(mesh).up[0]!.mesh.placement, placement)
+  assert.ok(mesh.nodes[standby]!.mesh.readiness.isReady)
+  mesh.crash(first!, false)
+  mesh.start(first!)
+  awaitCalm(mesh)
+  assert.deepEqual(owners(), [second, third, standby])
+  mesh.leave(second!, 30_000)
+  assert.ok(mesh.world.runUntil(() => mesh.size === 3, 60_000, 250))
+  awaitCalm(mesh)
+  assert.deepEqual(owners(), [third, standby, first])
+})
