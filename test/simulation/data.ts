@@ -29,6 +29,8 @@ export interface RunOptions {
   readonly strategy?: SimulatedStrategyName
   /** Nodes of the former build among them. */
   readonly hasFormerBuilds?: boolean
+  /** `placement together`. */
+  readonly isTogether?: boolean
   readonly onLine?: (node: string, line: string) => void
 }
 
@@ -91,7 +93,7 @@ class DataRun {
     const areDatagramsBlocked = rng.chance(BLOCKED_SHARE) && options.scenario === undefined
     const { hasFormerBuilds, onLine, seed, strategy } = options
     const directives = strategy && directivesFor(strategy, size)
-    const directivesOf = directives && (() => directives)
+    const directivesOf = () => ({ ...directives, placement: options.isTogether ? 'together' : 'spread' })
     const shape = { seed, size, replicationFactor, hasFormerBuilds }
     this.mesh = new DataMesh({ ...shape, areDatagramsBlocked, onLine, directivesOf })
   }

@@ -3,7 +3,7 @@
  *
  *   npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]
  *   npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]
- *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--mixed] [--brief] [--json] [--workers 2] [--slots 1024]
+ *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--mixed] [--together] [--brief] [--json] [--workers 2] [--slots 1024]
  *   npm run sim -- progress [--from 1] [--seeds 1]
  *
  * Each measurement runs in a separate process, so that it does not pay for the garbage of others and a mesh of
@@ -155,6 +155,7 @@ function runDataMany(args: readonly string[]): void {
       chaos: { type: 'string', default: '20' },
       lasting: { type: 'boolean', default: false },
       mixed: { type: 'boolean', default: false },
+      together: { type: 'boolean', default: false },
       strategy: { type: 'string' },
       scenario: { type: 'string' },
       json: { type: 'boolean', default: false },
@@ -182,6 +183,7 @@ function runDataMany(args: readonly string[]): void {
       ...(isSimulatedStrategy(strategy) ? { strategy } : {}),
       ...(values.lasting ? { pace: LASTING } : {}),
       hasFormerBuilds: values.mixed,
+      isTogether: values.together,
       ...(size === undefined ? {} : { size: Number(size) }),
       ...(kinds === undefined ? {} : { kinds }),
       ...(copies === undefined ? {} : { replicationFactor: Number(copies) }),
@@ -249,7 +251,7 @@ else if (what === 'measure') {
   print(
     'npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]\n' +
       'npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]\n' +
-      '                      [--scenario swizzle-clog] [--mixed] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
+      '                      [--scenario swizzle-clog] [--mixed] [--together] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
       'npm run sim -- progress [--from 1] [--seeds 1]',
   )
   process.exitCode = 1
