@@ -32,6 +32,11 @@ export class Args {
 
   /** Builds a new request, encoded as a client would send it. */
   static from(...parts: (string | Buffer | number)[]): Args {
+    return Args.fromList(parts)
+  }
+
+  /** The same for more words than a call can take as arguments. */
+  static fromList(parts: readonly (string | Buffer | number)[]): Args {
     const args = new Args()
     const pieces: Buffer[] = [Buffer.from(`*${parts.length}\r\n`, 'latin1')]
     let at = pieces[0]!.length

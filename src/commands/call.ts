@@ -10,6 +10,7 @@ import {
 } from '../config/keyspace-events.ts'
 import type { NodeState } from '../session/node-state.ts'
 import type { Session } from '../session/session.ts'
+import type { WaitOptions } from '../session/waiters.ts'
 import type { EffectLog } from '../store/effects/effect-log.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import { readBigInteger, readFloat, readInteger, WRONG_TYPE } from './arguments.ts'
@@ -21,6 +22,7 @@ export {
   EVENT_LIST as NOTIFY_LIST,
   EVENT_SET as NOTIFY_SET,
   EVENT_SORTED_SET as NOTIFY_SORTED_SET,
+  EVENT_STREAM as NOTIFY_STREAM,
   EVENT_STRING as NOTIFY_STRING,
 } from '../config/keyspace-events.ts'
 
@@ -34,6 +36,7 @@ export interface RunningRow {
   readonly effect: 'self' | 'declared' | undefined
   handler(call: Call): void
   mayWrite(args: Args): boolean
+  mayWait(args: Args): boolean
 }
 
 export interface RowTable {
@@ -144,7 +147,14 @@ export class Call {
    * Blocks the client until one of the keys at arguments first..last (step 1) holds `type` and the command, run again,
    * replies. After `timeoutMs` (0 = never) the client gets `onTimeout`.
    */
-  block(first: number, last: number, type: number, timeoutMs: number, onTimeout: 'nil' | 'nil-array'): void {
+  block(
+    first: number,
+    last: number,
+    type: number,
+    timeoutMs: number,
+    onTimeout: 'nil' | 'nil-array',
+    options?: WaitOptions,
+  ): void {
     this.isBlocked = true
     this.node.waiters.park(
       this.session,
@@ -156,6 +166,7 @@ export class Call {
       type,
       timeoutMs,
       onTimeout,
+      options,
     )
   }
 

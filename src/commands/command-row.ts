@@ -38,8 +38,9 @@ export class CommandRow {
   readonly onlyReads: ((args: Args) => boolean) | undefined
   readonly spread: Spread | undefined
   readonly gather: Gather | undefined
-  /** The argument with the timeout, negative from the end; 0: the command does not block. */
+  /** The argument with the timeout, negative from the end; 0: it has no fixed place. */
   readonly timeout: number
+  readonly findTimeoutMs: ((args: Args) => number) | undefined
   readonly run: ((call: Call) => void) | undefined
   readonly serve: ((call: Call) => void) | undefined
   /** May also run for a client of another node. All other rows are for clients of this node only. */
@@ -72,6 +73,7 @@ export class CommandRow {
     this.spread = command.spread
     this.gather = command.gather
     this.timeout = command.timeout ?? 0
+    this.findTimeoutMs = command.findTimeoutMs
     this.run = command.run
     this.serve = command.serve
     this.travels = command.run !== undefined || command.travels === true
@@ -90,6 +92,11 @@ export class CommandRow {
   /** True if this request may have changed data. */
   mayWrite(args: Args): boolean {
     return (this.flags & WRITE) !== 0 && this.onlyReads?.(args) !== true
+  }
+
+  /** True if this request may block its client. */
+  mayWait(args: Args): boolean {
+    return (this.flags & BLOCKING) !== 0 && this.findTimeoutMs?.(args) !== 0
   }
 
   #refuseImpossible(): void {
@@ -115,7 +122,8 @@ export class CommandRow {
       refuse('effect self needs one key')
     if ((this.flags & MOVABLE_KEYS) !== 0 && this.findKeys === undefined)
       refuse('movable keys without a key finder')
-    if (((this.flags & BLOCKING) !== 0) !== (this.timeout !== 0)) refuse('waits without a timeout')
+    if (((this.flags & BLOCKING) !== 0) !== (this.timeout !== 0 || this.findTimeoutMs !== undefined))
+      refuse('waits without a timeout')
     if (this.flags & NO_MANDATORY_KEYS && !hasKeys) refuse('optional keys without a key finder')
   }
 }

@@ -71,6 +71,7 @@ export interface NamedByValues {
 
 export const NO_KEYS: KeyRange = { first: 0, last: 0, step: 0 }
 export const FIRST_KEY: KeyRange = { first: 1, last: 1, step: 1 }
+export const SECOND_KEY: KeyRange = { first: 2, last: 2, step: 1 }
 export const TWO_KEYS: KeyRange = { first: 1, last: 2, step: 1 }
 export const ALL_KEYS: KeyRange = { first: 1, last: -1, step: 1 }
 export const KEYS_BUT_LAST: KeyRange = { first: 1, last: -2, step: 1 }
@@ -83,6 +84,7 @@ export type Group =
   | 'set'
   | 'sorted-set'
   | 'hash'
+  | 'stream'
   | 'pubsub'
   | 'transactions'
   | 'connection'
@@ -126,6 +128,8 @@ export interface Command {
   readonly gather?: Gather
   /** Blocking rows: the argument with the timeout; negative = from the end. */
   readonly timeout?: number
+  /** Rows that block only with an option: finds the argument with the timeout in milliseconds; 0 = there is none. */
+  readonly findTimeoutMs?: (args: Args) => number
   readonly run?: (call: Call) => void
   readonly serve?: (call: Call) => void
   /** Session rows: may run at another node inside a transaction. Peers may send these and data rows only. */

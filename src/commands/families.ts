@@ -15,6 +15,7 @@ import { pubSubCommands } from './pubsub/pub-sub.ts'
 import { serverCommands } from './server/server.ts'
 import { setCommands } from './sets/sets.ts'
 import { sortedSetCommands } from './sorted-sets/sorted-sets.ts'
+import { streamCommands } from './streams/streams.ts'
 import { stringCommands } from './strings/strings.ts'
 import { transactionCommands } from './transactions/transactions.ts'
 
@@ -27,6 +28,7 @@ export const families: readonly (readonly Command[])[] = [
   listCommands,
   setCommands,
   sortedSetCommands,
+  streamCommands,
   pubSubCommands,
   transactionCommands,
   connectionCommands,

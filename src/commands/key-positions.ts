@@ -46,7 +46,11 @@ function keysOfSpec(args: Args, spec: KeySpec): number[] | undefined {
   const keys: number[] = []
   let first = spec.index
   let last = spec.last < 0 ? args.count + spec.last : first + spec.last
-  if (spec.kind === 'counted') {
+  if (spec.keyword !== undefined) {
+    while (first < args.count && !args.is(first, spec.keyword)) first++
+    last = first + ((args.count - first - 1) >> 1)
+    first++
+  } else if (spec.kind === 'counted') {
     const count = readInteger(args.bytes, args.starts[first]!, args.ends[first]!)
     if (!(count >= 1) || first + count >= args.count) return undefined
     last = first + count

@@ -15,6 +15,7 @@ import { ownSession } from '../session/own-session.ts'
 import { ByteReader } from '../store/byte-writer.ts'
 import { decide, type Incoming } from '../store/conflict-rule.ts'
 import {
+  EFFECT_EDIT,
   EFFECT_EXPIRE,
   EFFECT_HEADER_BYTES,
   EFFECT_PUT,
@@ -32,6 +33,7 @@ import { KeyState } from '../store/key-state.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { KeyspaceObserver } from '../store/keyspace-observer.ts'
 import { applyPlain, createPlain } from '../store/plain-string.ts'
+import { addsEntry, applyEdits, areEdits } from '../store/streams/stream-codec.ts'
 import { STRING_FLAGS, writeString } from '../store/strings/string.ts'
 import { buildTakenTombstone } from '../store/taken-entry.ts'
 import { Call } from './call.ts'
@@ -54,6 +56,7 @@ const STAGING_MARK = Buffer.from('\0staging', 'latin1')
 /** The kind of change for conflict-rule.ts, by verb. */
 const INCOMING: Incoming[] = []
 INCOMING[EFFECT_RUN] = 'run'
+INCOMING[EFFECT_EDIT] = 'run'
 INCOMING[EFFECT_PUT] = 'put'
 INCOMING[EFFECT_REMOVE] = 'remove'
 INCOMING[EFFECT_EXPIRE] = 'expire'
@@ -112,6 +115,7 @@ export class Replay {
   /** True if the effect read last may need more memory. */
   get isGrowth(): boolean {
     if (this.verb === EFFECT_RUN) return ((this.#table.find(this.#args)?.flags ?? 0) & DENYOOM) !== 0
+    if (this.verb === EFFECT_EDIT) return addsEntry(this.#args)
     return this.verb === EFFECT_PUT || (this.verb === EFFECT_TAKE && this.#staysAtOrigin)
   }
 
@@ -191,6 +195,7 @@ export class Replay {
       Number.isSafeInteger(this.#base)
     if (!isSound) return 0
     this.#keyArgument = keyArgumentOf(verb)
+    if (verb === EFFECT_EDIT) return areEdits(args) ? verb : 0
     if (verb === EFFECT_RUN) return count >= 2 ? verb : 0
     if (verb === EFFECT_PUT || verb === EFFECT_EXPIRE) return count === 2 ? verb : 0
     if (verb === EFFECT_TAKE) return count === 3 && this.#args.length(2) === ORIGIN_BYTES ? verb : 0
@@ -215,6 +220,8 @@ export class Replay {
     if (verb === EFFECT_PUT) return this.#put(ref)
     if (verb === EFFECT_TAKE) return this.#take(ref)
     if (verb === EFFECT_RUN) return this.#run()
+    if (verb === EFFECT_EDIT)
+      return applyEdits(this.#space, this.database, ref, this.#args) ? 'applied' : this.#refuse('gap')
     if (verb === EFFECT_EXPIRE) this.#space.setExpiry(ref, this.#expiryAt(0))
     else if (ref === 0) this.#addTombstone()
     else if (this.version !== version || this.term !== term) {

@@ -228,6 +228,7 @@ export class Node {
       },
       onRemoved: (database, ref, reason) => {
         if (watches.keyCount !== 0) watches.onEntryTouched(database, ref)
+        if (reason !== 'moved') waiters.onKeyRemoved(database, ref)
         if (reason === 'command' || reason === 'moved' || state.notifyFlags === 0) return
         // If a key expires or is evicted, only its primary publishes the event, not every owner of a copy.
         const slot = space.slotOfRef(ref)

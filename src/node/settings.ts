@@ -71,6 +71,8 @@ const SETTINGS: readonly Setting[] = [
       'list-max-listpack-size',
       'zset-max-listpack-entries',
       'zset-max-listpack-value',
+      'stream-node-max-bytes',
+      'stream-node-max-entries',
     ],
     apply: (node, config) => {
       const limits = node.space.limits
@@ -80,6 +82,8 @@ const SETTINGS: readonly Setting[] = [
       limits.listListpackSize = config.number('list-max-listpack-size')
       limits.sortedSetListpackEntries = config.number('zset-max-listpack-entries')
       limits.sortedSetListpackValueBytes = config.number('zset-max-listpack-value')
+      limits.streamNodeBytes = config.number('stream-node-max-bytes')
+      limits.streamNodeEntries = config.number('stream-node-max-entries')
     },
   },
   {

@@ -10,7 +10,7 @@
  * reply to the turn's barrier (turn-barriers.ts).
  */
 import type { Args } from '../../resp/index.ts'
-import { BLOCKING, PUBSUB, READONLY, WRITE } from '../commands/command.ts'
+import { PUBSUB, READONLY, WRITE } from '../commands/command.ts'
 import type { CommandRow } from '../commands/command-row.ts'
 import { ELSEWHERE, NOBODY, SERVING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
 import { stricter } from '../session/consistency-level.ts'
@@ -233,7 +233,7 @@ export class Router implements RequestRouter {
     if ((row.flags & PUBSUB) !== 0) return this.#admitChannels(session, row, args)
     if (role === SERVING) return this.#admitServed(session, args, slot, isWrite)
     if (session.isReadonly && !isWrite && (row.flags & READONLY) !== 0 && !session.isProxied) {
-      if (roles.rankOf(slot, this.#parts.selfId) >= 0) return true
+      if (roles.rankOf(slot, this.#parts.selfId) >= 0 && !row.mayWait(args)) return true
     }
     if (role === ELSEWHERE) {
       if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)
@@ -292,8 +292,7 @@ export class Router implements RequestRouter {
     if (!forwards.hasRoom(args.requestEnd - args.requestStart)) {
       return parking.park(session, args, NO_ROOM) ? false : this.#refuse(session, OVERLOADED)
     }
-    const isWaiting = (row.flags & BLOCKING) !== 0
-    if (isWaiting && waits.beginElsewhere(session, row, args, this.#keys.slots)) return false
+    if (row.mayWait(args) && waits.beginElsewhere(session, row, args, this.#keys.slots)) return false
     const isMuted = session.replyMode !== 'on'
     const isWrite = row.mayWrite(args)
     const place = isMuted ? 0 : session.link.openSlot()

@@ -1,5 +1,5 @@
 /**
- * Waiters [Machine]: the clients that wait for a key (BLPOP, BLMOVE, BZPOPMIN ...), in order of arrival.
+ * Waiters [Machine]: the clients that wait for a key (BLPOP, BLMOVE, BZPOPMIN, XREAD ...), in order of arrival.
  *
  * A blocking command that finds nothing parks its session with a copy of its arguments. A change of a key with waiters
  * only marks that key as ready. After the command, `serveReady` runs the parked requests again: keys in the order in which
@@ -17,6 +17,18 @@ export const UNBLOCKED_ERROR = 'UNBLOCKED client unblocked via CLIENT UNBLOCK'
 /** Runs a parked request. True: it has replied. False: it would block again. */
 export type RunAgain<Row> = (session: Session, row: Row, args: Args, database: number) => boolean
 
+/** Should the request run again, now that one of its keys has this entry (0: none)? */
+export type WaitCondition = (ref: number) => boolean
+
+export interface WaitOptions {
+  /** The request that waits in place of the client's own. */
+  readonly rewritten: Args | null
+  /** Replaces the check of the type. It is also asked when the key is removed or gets another type. */
+  readonly condition: WaitCondition | null
+}
+
+const PLAIN_WAIT: WaitOptions = { rewritten: null, condition: null }
+
 /** A wait that ended without a reply. */
 export interface TakenOut<Row> {
   readonly session: Session
@@ -30,6 +42,7 @@ interface Waiter<Row> extends TakenOut<Row> {
   readonly first: number
   readonly last: number
   readonly type: number
+  readonly options: WaitOptions
   readonly onTimeout: 'nil' | 'nil-array'
   /** Physical database; SWAPDB changes it. */
   database: number
@@ -44,6 +57,8 @@ interface WaitedKey<Row> {
   /** The next key with the same hash. */
   next: WaitedKey<Row> | undefined
   isReady: boolean
+  /** A waiter with a condition has joined this line. */
+  hasConditions: boolean
 }
 
 export class Waiters<Row = unknown> {
@@ -57,6 +72,7 @@ export class Waiters<Row = unknown> {
   readonly #bySession = new Map<Session, Waiter<Row>>()
   readonly #byHash = new Map<number, WaitedKey<Row>>()
   readonly #countOfType = new Uint32Array(16)
+  #conditionCount = 0
   #ready: WaitedKey<Row>[] = []
   #offered: WaitedKey<Row> | null = null
   #isServing = false
@@ -82,15 +98,17 @@ export class Waiters<Row = unknown> {
     type: number,
     timeoutMs: number,
     onTimeout: 'nil' | 'nil-array',
+    options = PLAIN_WAIT,
   ): void {
     if (this.#bySession.has(session)) return
     const deadlineMs = timeoutMs > 0 ? this.#space.nowMs + timeoutMs : Number.POSITIVE_INFINITY
-    const own = keepArgs(args)
-    const waiter = { session, row, args: own, first, last, type, onTimeout, deadlineMs, database }
+    const own = keepArgs(options.rewritten ?? args)
+    const waiter = { session, row, args: own, first, last, type, options, onTimeout, deadlineMs, database }
     this.#bySession.set(session, waiter)
     this.count++
     this.#space.attention++
     this.#countOfType[type]!++
+    if (options.condition !== null) this.#conditionCount++
     this.#enlist(waiter, false)
     if (deadlineMs < this.#nextDeadlineMs) this.#nextDeadlineMs = deadlineMs
     session.isBlocked = true
@@ -101,9 +119,34 @@ export class Waiters<Row = unknown> {
     return this.#bySession.has(session)
   }
 
+  /** True while a request runs again because one of its keys is ready. */
+  get isWaking(): boolean {
+    return this.#offered !== null
+  }
+
+  /** The request that waits in place of the one that this session has sent, or null. */
+  rewrittenOf(session: Session): Args | null {
+    return this.#bySession.get(session)?.options.rewritten ?? null
+  }
+
   /** An entry of `type` changed: its key becomes ready if a client waits for it. Called in the middle of commands. */
   onKeyChanged(database: number, ref: number, type: number): void {
-    if (this.#countOfType[type] === 0) return
+    if (this.#countOfType[type] !== 0 || this.#conditionCount !== 0) this.#makeEntryReady(database, ref)
+  }
+
+  /** The entry is about to be removed. */
+  onKeyRemoved(database: number, ref: number): void {
+    if (this.#conditionCount !== 0) this.#makeEntryReady(database, ref)
+  }
+
+  /** A flush removes keys without naming them. */
+  onClearing(): void {
+    if (this.#conditionCount === 0) return
+    for (const waiter of this.#bySession.values())
+      if (waiter.options.condition !== null) this.#enlist(waiter, true)
+  }
+
+  #makeEntryReady(database: number, ref: number): void {
     const entries = this.#space.entries
     const start = entries.keyStart(ref)
     const bytes = entries.keyBuffer(ref)
@@ -179,14 +222,17 @@ export class Waiters<Row = unknown> {
   #serve(key: WaitedKey<Row>, runAgain: RunAgain<Row>): void {
     key.isReady = false
     const space = this.#space
+    let ref = space.peek(key.database, key.bytes, 0, key.bytes.length)
     for (const waiter of key.waiters) {
-      const ref = space.peek(key.database, key.bytes, 0, key.bytes.length)
-      if (ref === 0) return
-      if (space.entries.typeOf(ref) !== waiter.type) continue
+      if (ref === 0 && !key.hasConditions) return
+      const isDue =
+        waiter.options.condition?.(ref) ?? (ref !== 0 && space.entries.typeOf(ref) === waiter.type)
+      if (!isDue) continue
       this.#offered = key
       const hasReplied = runAgain(waiter.session, waiter.row, waiter.args, waiter.database)
       this.#offered = null
       if (hasReplied) this.#release(waiter)
+      ref = space.peek(key.database, key.bytes, 0, key.bytes.length)
     }
   }
 
@@ -213,6 +259,7 @@ export class Waiters<Row = unknown> {
     this.count--
     this.#space.attention--
     this.#countOfType[waiter.type]!--
+    if (waiter.options.condition !== null) this.#conditionCount--
     this.#delist(waiter)
     if (this.count === 0) this.#nextDeadlineMs = Number.POSITIVE_INFINITY
   }
@@ -226,11 +273,20 @@ export class Waiters<Row = unknown> {
       let key = this.#find(hash, database, args.bytes, start, end)
       if (key === undefined) {
         const next = this.#byHash.get(hash)
-        key = { database, hash, bytes: args.copy(i), waiters: new Set(), next, isReady: false }
+        key = {
+          database,
+          hash,
+          bytes: args.copy(i),
+          waiters: new Set(),
+          next,
+          isReady: false,
+          hasConditions: false,
+        }
         this.#byHash.set(hash, key)
         this.keyCount++
       }
       key.waiters.add(waiter)
+      key.hasConditions ||= waiter.options.condition !== null
       if (isReady) this.#makeReady(key)
     }
   }

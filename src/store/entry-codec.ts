@@ -11,6 +11,7 @@ import type { Keyspace } from './keyspace.ts'
 import { listValueType } from './lists/list.ts'
 import { setValueType } from './sets/set.ts'
 import { sortedSetValueType } from './sorted-sets/sorted-set.ts'
+import { streamValueType } from './streams/stream-codec.ts'
 import { stringValueType } from './strings/string.ts'
 
 const ALL: readonly ValueType[] = [
@@ -19,6 +20,7 @@ const ALL: readonly ValueType[] = [
   setValueType,
   sortedSetValueType,
   hashValueType,
+  streamValueType,
 ]
 
 const byNumber: (ValueType | undefined)[] = []

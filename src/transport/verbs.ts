@@ -335,7 +335,10 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: empty,
   },
-  /** The result of a wait: its number (0: all waits) and its reply. Before that, without a reply: the result is being confirmed. */
+  /**
+   * The result of a wait: its number (0: all waits) and its reply. Before that, without a body: the result is being confirmed;
+   * with a body: the request waits in this rewritten form.
+   */
   woken: {
     number: 46,
     name: 'woken',

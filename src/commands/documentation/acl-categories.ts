@@ -36,6 +36,7 @@ const OF_GROUP: Readonly<Partial<Record<Group, string>>> = {
   set: 'set',
   'sorted-set': 'sortedset',
   hash: 'hash',
+  stream: 'stream',
   bitmap: 'bitmap',
   connection: 'connection',
   transactions: 'transaction',

@@ -54,6 +54,11 @@ function writeKeySpec(reply: ReplyWriter, spec: KeySpec): void {
   writeWords(reply, spec.uses)
   reply.bulkText('begin_search')
   if (spec.kind === 'unknown') writeStep(reply, 'unknown', [])
+  else if (spec.keyword !== undefined)
+    writeStep(reply, 'keyword', [
+      ['keyword', spec.keyword],
+      ['startfrom', spec.index],
+    ])
   else writeStep(reply, 'index', [['index', spec.index]])
   reply.bulkText('find_keys')
   if (spec.kind === 'unknown') writeStep(reply, 'unknown', [])
@@ -67,18 +72,23 @@ function writeKeySpec(reply: ReplyWriter, spec: KeySpec): void {
     writeStep(reply, 'range', [
       ['lastkey', spec.last],
       ['keystep', spec.step],
-      ['limit', 0],
+      ['limit', spec.keyword === undefined ? 0 : 2],
     ])
 }
 
-function writeStep(reply: ReplyWriter, type: string, numbers: readonly (readonly [string, number])[]): void {
+function writeStep(
+  reply: ReplyWriter,
+  type: string,
+  fields: readonly (readonly [string, number | string])[],
+): void {
   reply.map(2)
   reply.bulkText('type')
   reply.bulkText(type)
   reply.bulkText('spec')
-  reply.map(numbers.length)
-  for (const [name, value] of numbers) {
+  reply.map(fields.length)
+  for (const [name, value] of fields) {
     reply.bulkText(name)
-    reply.integer(value)
+    if (typeof value === 'string') reply.bulkText(value)
+    else reply.integer(value)
   }
 }

@@ -9,7 +9,7 @@ const LINES: readonly (readonly [tip: string, names: string])[] = [
       'cluster|slaves cluster|slots cluster|getkeysinslot hrandfield hscan info latency|doctor latency|graph ' +
       'latency|histogram latency|history latency|latest memory|doctor memory|malloc-stats memory|stats ' +
       'object|encoding object|freq object|idletime object|refcount pttl randomkey scan slowlog|get slowlog|len spop ' +
-      'srandmember sscan time ttl zrandmember zscan',
+      'srandmember sscan time ttl xadd xautoclaim xclaim xinfo|consumers xpending xtrim zrandmember zscan',
   ],
   [
     'nondeterministic_output_order',

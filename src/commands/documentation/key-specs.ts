@@ -3,7 +3,8 @@
  *
  * A line has a list of specs, `place use use ...`, and the commands they apply to. Places: `1` argument 1, `1..-2` up
  * to the last but one, `1..1` argument 1 and one more, `1..-1/2` every second one, `2#` the keys after argument 2,
- * which is their number, `?` unknown without reading the arguments. A command that is not listed gets its specs from
+ * which is their number, `4>STREAMS` the first half of the arguments after that keyword, which is searched from argument 4
+ * on, `?` unknown without reading the arguments. A command that is not listed gets its specs from
  * the key range of its row.
  */
 import { READONLY } from '../command.ts'
@@ -16,6 +17,8 @@ export interface KeySpec {
   /** The last key, as Redis counts it: relative to the first key, or negative from the end. */
   readonly last: number
   readonly step: number
+  /** The keys are the first half of the arguments after this word; `index` is where the search for it begins. */
+  readonly keyword?: string
   readonly uses: readonly string[]
   readonly notes: string | undefined
 }
@@ -64,6 +67,14 @@ const LINES: readonly (readonly [specs: string, names: string])[] = [
   ['1..-1 not_key', 'ssubscribe sunsubscribe'],
   ['1 OW update, 2# RO access', 'zdiffstore zinterstore zunionstore'],
   ['1 OW update, 2 RO access', 'zrangestore'],
+  ['1 RW update', 'xack xadd xclaim xsetid'],
+  ['1 RW delete', 'xautoclaim xdel xtrim'],
+  ['1 RO', 'xlen'],
+  ['1>STREAMS RO access', 'xread'],
+  ['4>STREAMS RO access', 'xreadgroup'],
+  ['2 RW insert', 'xgroup|create xgroup|createconsumer'],
+  ['2 RW delete', 'xgroup|delconsumer xgroup|destroy'],
+  ['2 RW update', 'xgroup|setid'],
 ]
 
 const SORT_READS =
@@ -80,6 +91,7 @@ const NOTES: Readonly<Record<string, readonly (string | undefined)[]>> = {
       'array',
   ],
   sort_ro: [undefined, SORT_READS],
+  xadd: ['UPDATE instead of INSERT because of the optional trimming feature'],
 }
 
 const SPECS = new Map<string, readonly KeySpec[]>()
@@ -108,6 +120,9 @@ export function keySpecsOf(row: CommandRow): readonly KeySpec[] {
 function readSpec(text: string, notes: string | undefined): KeySpec {
   const [place, ...uses] = text.split(' ')
   if (place === '?') return { kind: 'unknown', index: 0, last: 0, step: 1, uses, notes }
+  const [from, keyword] = place!.split('>')
+  if (keyword !== undefined)
+    return { kind: 'range', index: Number(from), last: -1, step: 1, keyword, uses, notes }
   const parts = /^(\d+)(#)?(?:\.\.(-?\d+))?(?:\/(\d+))?$/.exec(place!)
   if (parts === null) throw new Error(`key spec '${text}' is not understood`)
   const [, index, counted, last, step] = parts

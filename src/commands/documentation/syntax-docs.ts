@@ -58,6 +58,8 @@ const INTEGERS = new Set([
   'columns',
   'rows',
   'version',
+  'entries-added',
+  'entries-read',
 ])
 const DOUBLES = new Set(['score', 'weight', 'timeout'])
 const TIMES = new Set(['unix-time-seconds', 'unix-time-milliseconds'])
@@ -69,7 +71,9 @@ const EXCEPTIONS: ReadonlyMap<string, ArgumentType> = new Map([
   ...exceptions('integer', 'value', 'setbit bitfield'),
   ...exceptions('double', 'min', 'zrangebyscore zrevrangebyscore zcount zremrangebyscore'),
   ...exceptions('double', 'max', 'zrangebyscore zrevrangebyscore zcount zremrangebyscore'),
-  ...exceptions('string', 'start', 'zrange'),
+  ...exceptions('string', 'start', 'zrange xrange xrevrange xpending xautoclaim'),
+  ...exceptions('string', 'end', 'xrange xrevrange xpending'),
+  ...exceptions('integer', 'min-idle-time', 'xpending'),
   ...exceptions('string', 'stop', 'zrange'),
   ...exceptions('integer', 'timeout', 'wait client|pause'),
 ])

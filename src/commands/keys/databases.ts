@@ -43,6 +43,7 @@ function flush(call: Call, logical: number, physical: number): void {
   }
   if (node.router !== null && call.effects.isOn) return removeEach(call, physical)
   node.watches.onClearing(logical)
+  node.waiters.onClearing()
   space.clear(physical)
   call.reply.ok()
 }

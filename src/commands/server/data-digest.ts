@@ -1,15 +1,25 @@
 /**
  * Data digest [Rule]: DEBUG DIGEST and DIGEST-VALUE: a fingerprint of keys and values, computed as in Redis. Equal data
- * has equal digests in both servers, whatever the insertion order or the encoding. Order counts within lists only;
+ * has equal digests in both servers, whatever the insertion order or the encoding. Order counts within lists and streams;
  * everything unordered is combined by XOR.
  */
 import { createHash } from 'node:crypto'
 import { formatDouble } from '../../../resp/index.ts'
 import { eachElement } from '../../store/collections/elements.ts'
-import { DATABASE_COUNT, TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } from '../../store/entry.ts'
+import {
+  DATABASE_COUNT,
+  TYPE_HASH,
+  TYPE_LIST,
+  TYPE_SET,
+  TYPE_SORTED_SET,
+  TYPE_STREAM,
+} from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { ListCursor, listLength } from '../../store/lists/list.ts'
+import { streamOf } from '../../store/streams/stream.ts'
+import { StreamCursor } from '../../store/streams/stream-cursor.ts'
+import { LOWEST_ID } from '../../store/streams/stream-id.ts'
 import { eachMember, sourceOf } from '../sorted-sets/sorted-set-sources.ts'
 
 const DIGEST_BYTES = 20
@@ -52,6 +62,7 @@ function mixValue(digest: Buffer, space: Keyspace, ref: number): void {
   else if (type === TYPE_SET)
     eachElement(space, ref, (bytes, start, end) => fold(digest, bytes.subarray(start, end)))
   else if (type === TYPE_SORTED_SET) mixSortedSet(digest, space, ref)
+  else if (type === TYPE_STREAM) mixStream(digest, space, ref)
   else if (type === TYPE_HASH) {
     eachElement(space, ref, (bytes, fieldStart, fieldEnd, valueStart, valueEnd) => {
       foldPair(digest, bytes.subarray(fieldStart, fieldEnd), bytes.subarray(valueStart, valueEnd))
@@ -70,6 +81,19 @@ function mixList(digest: Buffer, space: Keyspace, ref: number): void {
     if (i === 0) cursor.seek(space, ref, 0)
     else cursor.next()
     mix(digest, cursor.buffer.subarray(cursor.start, cursor.end))
+  }
+}
+
+/** As in Redis, consumer groups do not count. */
+function mixStream(digest: Buffer, space: Keyspace, ref: number): void {
+  const { nodes } = streamOf(space, ref)
+  const cursor = new StreamCursor()
+  for (let has = cursor.seekUp(nodes, LOWEST_ID); has; has = cursor.next(nodes)) {
+    mix(digest, Buffer.from(cursor.id.toString().replace('-', '.'), 'latin1'))
+    for (let left = cursor.openPairs(); left > 0; left--) {
+      mix(digest, cursor.field().copy())
+      mix(digest, cursor.value().copy())
+    }
   }
 }
 

@@ -4,9 +4,9 @@
  */
 import { ByteReader } from '../../store/byte-writer.ts'
 import {
+  EFFECT_EDIT,
   EFFECT_HEADER_BYTES,
   EFFECT_RUN,
-  EFFECT_TAKE,
   EffectHeader,
   keyArgumentOf,
 } from '../../store/effects/effect-header.ts'
@@ -46,7 +46,7 @@ export class EffectReader {
       this.keyStart = input.start
       this.keyEnd = input.stop
     }
-    const isSound = !input.isBroken && argumentCount > keyAt && verb >= EFFECT_RUN && verb <= EFFECT_TAKE
+    const isSound = !input.isBroken && argumentCount > keyAt && verb >= EFFECT_RUN && verb <= EFFECT_EDIT
     if (!isSound) throw new Error(BROKEN)
     return true
   }

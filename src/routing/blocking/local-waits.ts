@@ -2,12 +2,14 @@
  * Local waits [Machine]: blocking requests of other nodes' clients that wait here, at the primary of their keys.
  *
  *   wait n  ->  runs, or joins the line of its key   ->  (woken n: being confirmed)  ->  woken n: reply
+ *               (woken n: the request as it waits, if the command has rewritten it: XREAD with `$`)
  *   unwait  ->  leaves the line, with a nil reply
  *
  * The notice that a wait is being served leaves before the effects do. If the link ends without it, no other owner knows of
  * anything popped for the client, so its node may wait elsewhere. Waits end with the link of the client's node. If the reply
  * does not reach that node, the popped element is lost, as in Redis when a client has disconnected by then.
  */
+import type { Args } from '../../../resp/index.ts'
 import type { PeerPort } from '../../replication/peer-port.ts'
 import type { Barrier } from '../../replication/writes/reply-barrier.ts'
 import type { Clock } from '../../scheduling/clock.ts'
@@ -20,7 +22,7 @@ import { errorReply } from '../forwarding/merge-replies.ts'
 import type { Parking } from '../forwarding/parking.ts'
 import { NOT_PRIMARY, OUTCOME_OPEN } from '../forwarding/refusals.ts'
 
-/** Called when a wait is being served, and when it is over; `isOver`: with this reply. */
+/** Called when a wait is being served, and when it is over; `isOver`: with this reply. Earlier bytes are its rewritten request. */
 export type Woken = (number: number, isOver: boolean, reply: Buffer) => void
 
 export interface LocalWaitsParts {
@@ -43,6 +45,12 @@ const NOTHING = Buffer.alloc(0)
 /** One wait. Like all forwarded requests, it takes the place of a client's connection. */
 class ServedWait extends Forwarded {
   onServing: () => void = () => {}
+  onBlocked: () => void = () => {}
+
+  override block(): void {
+    super.block()
+    this.onBlocked()
+  }
 
   override barrierFor(wantsAll: boolean, isWrite: boolean): Barrier {
     this.onServing()
@@ -118,6 +126,8 @@ export class LocalWaits {
       },
     )
     wait.onServing = () => this.#tellServing(peerId, number)
+    wait.onBlocked = () =>
+      this.#tellRewritten(peerId, number, this.#parts.waiters.rewrittenOf(wait.session), 0)
     waits.set(number, wait)
     wait.run()
     return true
@@ -164,6 +174,17 @@ export class LocalWaits {
       this.#byPeer.set(peerId, waits)
     }
     return waits
+  }
+
+  /** The client's node needs the rewritten request if it has to send the wait to another primary. */
+  #tellRewritten(peerId: string, number: number, request: Args | null, tries: number): void {
+    const { clock, peers, selfId } = this.#parts
+    if (request === null) return
+    if (peerId === selfId) return this.#woken(number, false, request.bytes)
+    peers.ask(peerId, verbs.woken, [number, false], request.bytes, DEADLINE_MS, (outcome) => {
+      if (outcome.kind === 'answer' || outcome.reason === 'closed' || tries === TRIES_MAX) return
+      clock.after(RETRY_DELAY_MS, () => this.#tellRewritten(peerId, number, request, tries + 1))
+    })
   }
 
   #tellServing(peerId: string, number: number): void {

@@ -44,7 +44,10 @@ export interface RemoteWaitsParts {
 interface Wait {
   readonly session: Session
   readonly place: ReplyPlaceholder
-  readonly raw: Buffer
+  /** The request. The first primary at which it waits may rewrite it. */
+  raw: Buffer
+  /** A request that only reads takes nothing, so its outcome is never open. */
+  readonly isWrite: boolean
   readonly slots: readonly number[]
   readonly database: number
   readonly clientFlags: number
@@ -120,6 +123,7 @@ export class RemoteWaits {
       session,
       place,
       raw: withoutEnd(writer, row, args),
+      isWrite: row.mayWrite(args),
       slots: [...slots],
       database: session.database,
       clientFlags: clientFlagsOf(session),
@@ -239,7 +243,8 @@ export class RemoteWaits {
     const wait = this.#byNumber.get(number)
     if (wait === undefined || wait.peerId !== peerId) return
     if (!isOver) {
-      wait.isServed = true
+      if (reply.length > 0) wait.raw = reply
+      else wait.isServed = wait.isWrite
       return
     }
     this.#withdraw(wait)
@@ -279,6 +284,7 @@ export class RemoteWaits {
   }
 
   #leaveOpen(wait: Wait): void {
+    if (!wait.isWrite) return this.#onRefused(wait)
     this.#withdraw(wait)
     this.#answer(wait, OUTCOME_OPEN)
   }

@@ -3,7 +3,7 @@
  * the time, and the request may move from node to node.
  */
 import type { Args } from '../../../resp/index.ts'
-import { readFloat } from '../../commands/arguments.ts'
+import { readFloat, readInteger } from '../../commands/arguments.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
 
@@ -16,6 +16,8 @@ const NOT_RUN = [Buffer.from('-NOTPRIMARY ', 'latin1'), Buffer.from('-CLUSTERDOW
 /** How long the client waits; Infinity: for ever; undefined: invalid, and the command itself replies with the error. */
 export function readWaitMs(row: CommandRow, args: Args): number | undefined {
   const at = timeoutAt(row, args)
+  if (row.findTimeoutMs !== undefined)
+    return readInteger(args.bytes, args.starts[at]!, args.ends[at]!) || Number.POSITIVE_INFINITY
   const waitMs = Math.ceil(readFloat(args.bytes, args.starts[at]!, args.ends[at]!) * 1000)
   if (!(waitMs >= 0 && waitMs < INT64_LIMIT)) return undefined
   return waitMs === 0 ? Number.POSITIVE_INFINITY : waitMs
@@ -44,5 +46,6 @@ export function isNothing(reply: Buffer): boolean {
 }
 
 function timeoutAt(row: CommandRow, args: Args): number {
+  if (row.findTimeoutMs !== undefined) return row.findTimeoutMs(args)
   return row.timeout > 0 ? row.timeout : args.count + row.timeout
 }

@@ -192,6 +192,7 @@ export class FlushAndSwap {
     const { batches, node, replica, space } = this.#parts
     const nowMs = this.#parts.clock.wallMs()
     if (version === 0 || version > this.#markOf(database)) {
+      node.waiters.onClearing()
       node.watches.onClearing(database === ALL_DATABASES ? ALL_DATABASES : space.logicalDatabase(database))
       space.nowMs = nowMs
       batches.flush()

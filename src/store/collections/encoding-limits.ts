@@ -11,6 +11,9 @@ export interface EncodingLimits {
   sortedSetListpackValueBytes: number
   /** Positive: entries per node; -1..-5: 4, 8, 16, 32, 64 KiB per node. */
   listListpackSize: number
+  /** The size of a stream node; 0: no limit. */
+  streamNodeBytes: number
+  streamNodeEntries: number
 }
 
 export function defaultEncodingLimits(): EncodingLimits {
@@ -21,5 +24,7 @@ export function defaultEncodingLimits(): EncodingLimits {
     sortedSetListpackEntries: 128,
     sortedSetListpackValueBytes: 64,
     listListpackSize: -2,
+    streamNodeBytes: 4096,
+    streamNodeEntries: 100,
   }
 }

@@ -4,7 +4,7 @@ import type { ElementTable } from './element-table.ts'
 export interface LargeValue {
   /** Bytes outside the arena (buffers, and an estimate of its JS objects), always current. */
   readonly bytes: number
-  /** The table of its elements by name; null for lists. */
+  /** The table of its elements by name; null for lists and streams. */
   readonly elements: ElementTable | null
   /** Bytes of its cells in the arena, which accounts for them itself (MEMORY USAGE adds both). */
   readonly arenaBytes: number

@@ -13,6 +13,7 @@ export const EFFECT_PUT = 2
 export const EFFECT_REMOVE = 3
 export const EFFECT_EXPIRE = 4
 export const EFFECT_TAKE = 5
+export const EFFECT_EDIT = 6
 export const EFFECT_HEADER_BYTES = 30
 
 const COUNT_AT = 2

@@ -9,6 +9,7 @@
  *   REMOVE  the key is removed; with a time (f64) as second argument: the key expired then and was not removed
  *   EXPIRE  the key's absolute expiry (f64, 0 = never)
  *   TAKE    the key takes the value of another key with the same owners, or a copy of it (Origin)
+ *   EDIT    changes of a stream (key, edits as stream-edits.ts writes them)
  *
  * While the log is off (no replicas, no subscribers) every call returns at once. With a route, each effect goes to the
  * writer of its key's slot.
@@ -18,6 +19,7 @@ import { ByteWriter } from '../byte-writer.ts'
 import { writeEntry } from '../entry-codec.ts'
 import type { Keyspace } from '../keyspace.ts'
 import {
+  EFFECT_EDIT,
   EFFECT_EXPIRE,
   EFFECT_PUT,
   EFFECT_REMOVE,
@@ -87,10 +89,7 @@ export class EffectLog {
     if (!this.isOn) return
     if (this.route !== null) this.out = this.route.writerFor(this.#space.newSlot)
     if (this.#putPlain(ref)) return
-    const entries = this.#space.entries
-    const start = entries.keyStart(ref)
-    this.#header(EFFECT_PUT, entries.databaseOf(ref), 2)
-    this.out.sized(entries.keyBuffer(ref), start, start + entries.keyLength(ref))
+    this.#headerAndKey(EFFECT_PUT, ref, 2)
     const mark = this.out.beginSized()
     writeEntry(this.#space, ref, this.out)
     this.out.endSized(mark)
@@ -109,9 +108,7 @@ export class EffectLog {
     // Short values are sent: owners that lack the other key then need not query for the value.
     if (!isShared || entries.bytesOf(ref) < SENT_BYTES_MAX) return this.put(ref)
     if (this.route !== null) this.out = this.route.writerFor(newSlot)
-    this.#header(EFFECT_TAKE, entries.databaseOf(ref), 3)
-    const keyStart = entries.keyStart(ref)
-    this.out.sized(entries.keyBuffer(ref), keyStart, keyStart + entries.keyLength(ref))
+    this.#headerAndKey(EFFECT_TAKE, ref, 3)
     this.out.sized(key, start, end)
     const mark = this.out.beginSized()
     this.out.f64(version)
@@ -119,6 +116,14 @@ export class EffectLog {
     this.out.u8(database)
     this.out.u8(stays ? 1 : 0)
     this.out.endSized(mark)
+  }
+
+  /** Records the edits of a stream. Call after `changed`. */
+  edit(ref: number, edits: ByteWriter): void {
+    if (!this.isOn) return
+    if (this.route !== null) this.out = this.route.writerFor(this.#space.newSlot)
+    this.#headerAndKey(EFFECT_EDIT, ref, 2)
+    this.out.sized(edits.bytes, 0, edits.length)
   }
 
   /** Restamps the entry under the current term and replicates that. Only owners that lack the entry fetch the value. */
@@ -182,6 +187,13 @@ export class EffectLog {
     const { ahead } = this.#space
     ahead.place(key, start, end)
     this.out = this.route.writerFor(ahead.slot)
+  }
+
+  #headerAndKey(verb: number, ref: number, argumentCount: number): void {
+    const { entries } = this.#space
+    const start = entries.keyStart(ref)
+    this.#header(verb, entries.databaseOf(ref), argumentCount)
+    this.out.sized(entries.keyBuffer(ref), start, start + entries.keyLength(ref))
   }
 
   #header(verb: number, database: number, argumentCount: number): void {

@@ -1,0 +1,32 @@
+/** Group lookup [Rule]: finds the consumer group that a request names, with the two errors of Redis for a missing one. */
+import type { Args } from '../../../resp/index.ts'
+import type { ConsumerGroup } from '../../store/streams/consumer-group.ts'
+import { streamOf } from '../../store/streams/stream.ts'
+import { type Call, WRONG_TYPE_REF } from '../call.ts'
+import { nameAt, quoted } from './stream-arguments.ts'
+
+/** The group at argument i. `ref` is a stream, or 0. */
+export function groupAt(call: Call, ref: number, i: number): ConsumerGroup | undefined {
+  return ref === 0 ? undefined : streamOf(call.space, ref).groups.get(nameAt(call.args, i))
+}
+
+export function noKeyOrGroup(args: Args, keyAt: number, nameIndex: number): string {
+  return `NOGROUP No such key ${quoted(args, keyAt)} or consumer group ${quoted(args, nameIndex)}`
+}
+
+/** For `COMMAND key group`; `ref` is the result of `findTyped`. Undefined: the error is replied. */
+export function groupOfCommand(call: Call, ref: number): ConsumerGroup | undefined {
+  if (ref === WRONG_TYPE_REF) return undefined
+  const group = groupAt(call, ref, 2)
+  if (group === undefined) call.reply.error(noKeyOrGroup(call.args, 1, 2))
+  return group
+}
+
+/** For `COMMAND SUBCOMMAND key group`; `ref` is 0 if the key was refused. Undefined: the error is replied. */
+export function groupOfSubcommand(call: Call, ref: number): ConsumerGroup | undefined {
+  const { args, reply } = call
+  const group = groupAt(call, ref, 3)
+  if (ref !== 0 && group === undefined)
+    reply.error(`NOGROUP No such consumer group ${quoted(args, 3)} for key name ${quoted(args, 2)}`)
+  return group
+}

@@ -1,0 +1,226 @@
+/**
+ * Stream claims [Table]: XCLAIM and XAUTOCLAIM give pending entries to another consumer, usually because their consumer has
+ * died. Both also drop the pending entries that they find deleted from the stream.
+ */
+import { TYPE_STREAM } from '../../store/entry.ts'
+import {
+  type Consumer,
+  type ConsumerGroup,
+  DELIVERED_MS,
+  DELIVERY_COUNT,
+} from '../../store/streams/consumer-group.ts'
+import { streamOf } from '../../store/streams/stream.ts'
+import { LOWEST_ID, StreamId } from '../../store/streams/stream-id.ts'
+import { SYNTAX_ERROR } from '../arguments.ts'
+import type { Call } from '../call.ts'
+import { type Command, FAST, FIRST_KEY, WRITE } from '../command.ts'
+import { groupOfCommand } from './group-lookup.ts'
+import { checkName, isId, parseId, quoted, readBound, readId, refuse } from './stream-arguments.ts'
+import { assign, commitQuietly, editsOf, seeConsumer, wholeMs } from './stream-changes.ts'
+import { cursor, writeEntry, writeId } from './stream-replies.ts'
+
+const CONSUMER_AT = 3
+const DEFAULT_COUNT = 100
+const COUNT_LIMIT = 2n ** 59n
+/** XAUTOCLAIM looks at so many pending entries for each one that it may claim. */
+const ATTEMPTS_PER_ENTRY = 10
+
+/** One running claim: its options, and the changes it makes. */
+class Claim {
+  minIdleMs = 0
+  deliveredMs: number
+  /** Negative: the delivery count goes up by one. */
+  retryCount = -1
+  isForced = false
+  isJustId = false
+  readonly #call: Call
+  readonly #ref: number
+  readonly #group: ConsumerGroup
+  #consumer: Consumer | null = null
+  #hasChanged = false
+
+  constructor(call: Call, ref: number, group: ConsumerGroup) {
+    this.#call = call
+    this.#ref = ref
+    this.#group = group
+    this.deliveredMs = wholeMs(call)
+  }
+
+  /** Also moves the cursor to the entry. */
+  exists(id: StreamId): boolean {
+    return cursor.find(streamOf(this.#call.space, this.#ref).nodes, id)
+  }
+
+  /** Is the group's current pending entry idle for long enough? */
+  get isIdle(): boolean {
+    return Math.max(0, wholeMs(this.#call) - this.#group.pending.get(DELIVERED_MS)) >= this.minIdleMs
+  }
+
+  /** Gives the entry at the cursor to the consumer, and writes it. */
+  take(): void {
+    const call = this.#call
+    const group = this.#group
+    const before = group.pending.find(cursor.id) ? group.pending.get(DELIVERY_COUNT) : 1
+    const count = this.retryCount >= 0 ? this.retryCount : before + (this.isJustId ? 0 : 1)
+    this.noteGroup()
+    this.#consumer ??= seeConsumer(call, group, 1, CONSUMER_AT)
+    assign(call, group, this.#consumer, cursor.id, this.deliveredMs, count)
+    if (this.isJustId) writeId(call.reply, cursor.id)
+    else writeEntry(call.reply)
+  }
+
+  drop(id: StreamId): void {
+    if (!this.#group.acknowledge(id)) return
+    this.noteGroup()
+    editsOf(this.#call)?.acknowledge(id)
+  }
+
+  /** The first edit names the group and its position. */
+  noteGroup(): void {
+    if (!this.#hasChanged) editsOf(this.#call)?.group(this.#group)
+    this.#hasChanged = true
+  }
+
+  end(): void {
+    if (this.#hasChanged) commitQuietly(this.#call, this.#ref)
+  }
+}
+
+function xclaim(call: Call): void {
+  const { args, reply } = call
+  const ref = call.findTyped(1, TYPE_STREAM)
+  const group = groupOfCommand(call, ref)
+  if (group === undefined || !checkName(call, CONSUMER_AT)) return
+  const claim = new Claim(call, ref, group)
+  claim.minIdleMs = call.integer(4)
+  if (Number.isNaN(claim.minIdleMs)) return reply.error('ERR Invalid min-idle-time argument for XCLAIM')
+  const id = new StreamId()
+  let idsEnd = 5
+  while (idsEnd < args.count && isId(args, idsEnd, id)) idsEnd++
+  const lastId = new StreamId()
+  if (!readOptions(call, idsEnd, claim, lastId)) return
+  if (lastId.compare(group.lastId) > 0) {
+    group.lastId.copy(lastId)
+    claim.noteGroup()
+  }
+  const mark = reply.mark()
+  let count = 0
+  for (let i = 5; i < idsEnd; i++) {
+    parseId(args, i, id)
+    if (!claim.exists(id)) claim.drop(id)
+    else if (group.pending.find(id) ? claim.isIdle : claim.isForced) {
+      claim.take()
+      count++
+    }
+  }
+  reply.insertArray(mark, count)
+  claim.end()
+}
+
+const NUMBER_OPTIONS = ['IDLE', 'TIME', 'RETRYCOUNT'] as const
+
+function readOptions(call: Call, from: number, claim: Claim, lastId: StreamId): boolean {
+  const { args } = call
+  const nowMs = wholeMs(call)
+  for (let i = from; i < args.count; i++) {
+    const hasValue = i + 1 < args.count
+    const option = NUMBER_OPTIONS.find((name) => args.is(i, name))
+    if (args.is(i, 'FORCE')) claim.isForced = true
+    else if (args.is(i, 'JUSTID')) claim.isJustId = true
+    else if (hasValue && args.is(i, 'LASTID')) {
+      if (!readId(call, ++i, lastId)) return false
+    } else if (hasValue && option !== undefined) {
+      const value = call.integer(++i)
+      if (Number.isNaN(value)) return refuse(call, `ERR Invalid ${option} option argument for XCLAIM`)
+      if (option === 'RETRYCOUNT') claim.retryCount = value
+      else claim.deliveredMs = option === 'IDLE' ? nowMs - value : value
+    } else return refuse(call, `ERR Unrecognized XCLAIM option ${quoted(args, i)}`)
+  }
+  // The clock of the client may differ from ours: an impossible time is no error.
+  if (claim.deliveredMs < 0 || claim.deliveredMs > nowMs) claim.deliveredMs = nowMs
+  return true
+}
+
+function xautoclaim(call: Call): void {
+  const { args, reply } = call
+  const minIdleMs = call.integer(4)
+  if (Number.isNaN(minIdleMs)) return reply.error('ERR Invalid min-idle-time argument for XAUTOCLAIM')
+  const start = new StreamId()
+  if (!readBound(call, 5, 'start', start)) return
+  let count = DEFAULT_COUNT
+  let isJustId = false
+  for (let i = 6; i < args.count; i++) {
+    if (args.is(i, 'JUSTID')) isJustId = true
+    else if (args.is(i, 'COUNT') && i + 1 < args.count) {
+      const given = call.bigInteger(++i) ?? 0n
+      if (given < 1n || given >= COUNT_LIMIT) return reply.error('ERR COUNT must be > 0')
+      count = Number(given)
+    } else return reply.error(SYNTAX_ERROR)
+  }
+  const ref = call.findTyped(1, TYPE_STREAM)
+  const group = groupOfCommand(call, ref)
+  if (group === undefined || !checkName(call, CONSUMER_AT)) return
+  const claim = new Claim(call, ref, group)
+  claim.minIdleMs = minIdleMs
+  claim.isJustId = isJustId
+  claimFrom(call, claim, group, start, count)
+  claim.end()
+}
+
+/** The reply begins with the id at which the scan has stopped. So the scan comes first, and the changes follow. */
+function claimFrom(
+  { reply }: Call,
+  claim: Claim,
+  { pending }: ConsumerGroup,
+  start: StreamId,
+  count: number,
+): void {
+  const idle: StreamId[] = []
+  const deleted: StreamId[] = []
+  let has = pending.seek(start)
+  for (let attempts = 0; has && attempts < count * ATTEMPTS_PER_ENTRY; attempts++, has = pending.next()) {
+    if (idle.length + deleted.length === count) break
+    const id = pending.readId(new StreamId())
+    if (!claim.exists(id)) deleted.push(id)
+    else if (claim.isIdle) idle.push(id)
+  }
+  reply.array(3)
+  writeId(reply, has ? pending.readId(start) : LOWEST_ID)
+  reply.array(idle.length)
+  for (const id of idle) if (claim.exists(id)) claim.take()
+  reply.array(deleted.length)
+  for (const id of deleted) {
+    claim.drop(id)
+    writeId(reply, id)
+  }
+}
+
+export const streamClaimCommands: readonly Command[] = [
+  {
+    name: 'xclaim',
+    arity: -6,
+    flags: WRITE | FAST,
+    keys: FIRST_KEY,
+    group: 'stream',
+    effect: 'declared',
+    run: xclaim,
+    summary: 'Gives pending entries to another consumer',
+    since: '5.0.0',
+    complexity: 'O(log N) for each id',
+    syntax:
+      'key group consumer min-idle-time id [id ...] [IDLE milliseconds] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID last-id]',
+  },
+  {
+    name: 'xautoclaim',
+    arity: -6,
+    flags: WRITE | FAST,
+    keys: FIRST_KEY,
+    group: 'stream',
+    effect: 'declared',
+    run: xautoclaim,
+    summary: 'Finds idle pending entries and gives them to another consumer',
+    since: '6.2.0',
+    complexity: 'O(M log N) for a count of M',
+    syntax: 'key group consumer min-idle-time start [COUNT count] [JUSTID]',
+  },
+]

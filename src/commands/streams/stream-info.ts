@@ -1,0 +1,220 @@
+/** Stream info [Table]: XINFO and its sub-commands, which describe a stream, its consumer groups and their consumers. */
+import type { ReplyWriter } from '../../../resp/index.ts'
+import { TYPE_STREAM } from '../../store/entry.ts'
+import {
+  byName,
+  type ConsumerGroup,
+  DELIVERED_MS,
+  DELIVERY_COUNT,
+  UNKNOWN_COUNT,
+} from '../../store/streams/consumer-group.ts'
+import { lagOf } from '../../store/streams/group-lag.ts'
+import type { IdTable } from '../../store/streams/id-table.ts'
+import { type Stream, streamOf } from '../../store/streams/stream.ts'
+import { HIGHEST_ID, LOWEST_ID, StreamId } from '../../store/streams/stream-id.ts'
+import { NO_SUCH_KEY, NOT_AN_INTEGER } from '../arguments.ts'
+import { type Call, WRONG_TYPE_REF } from '../call.ts'
+import { type Command, LOADING, READONLY, SECOND_KEY, STALE } from '../command.ts'
+import { misusedSubcommand, writeHelp } from '../help-lines.ts'
+import { groupOfSubcommand } from './group-lookup.ts'
+import { wholeMs } from './stream-changes.ts'
+import { cursor, writeEntry, writeId, writeRange } from './stream-replies.ts'
+
+const DEFAULT_COUNT = 10
+
+const HELP: readonly string[] = [
+  'CONSUMERS <key> <groupname>',
+  '    Show consumers of <groupname>.',
+  'GROUPS <key>',
+  '    Show the stream consumer groups.',
+  'STREAM <key> [FULL [COUNT <count>]',
+  '    Show information about the stream.',
+]
+
+/** The fields of a map in the reply. A function writes its value itself. */
+type Fields = Readonly<Record<string, number | string | StreamId | null | (() => void)>>
+
+function describeStream(call: Call): void {
+  const { args, reply } = call
+  const ref = findStream(call)
+  if (ref === 0) return
+  const stream = streamOf(call.space, ref)
+  if (args.count === 3) {
+    return writeFields(reply, {
+      ...countersOf(stream),
+      groups: stream.groups.size,
+      'first-entry': () => (cursor.seekUp(stream.nodes, LOWEST_ID) ? writeEntry(reply) : reply.nil()),
+      'last-entry': () => (cursor.seekDown(stream.nodes, HIGHEST_ID) ? writeEntry(reply) : reply.nil()),
+    })
+  }
+  const hasCount = args.count === 6 && args.is(4, 'COUNT')
+  if (!args.is(3, 'FULL') || (args.count > 4 && !hasCount))
+    return reply.error(misusedSubcommand('XINFO', args.text(1)))
+  const given = hasCount ? call.integer(5) : DEFAULT_COUNT
+  if (Number.isNaN(given)) return reply.error(NOT_AN_INTEGER)
+  const count = given < 0 ? DEFAULT_COUNT : given
+  writeFields(reply, {
+    ...countersOf(stream),
+    entries: () => writeRange(reply, stream, LOWEST_ID, HIGHEST_ID, 1, count),
+    groups: () =>
+      writeEach(reply, stream.groups, (group) => ({
+        ...positionOf(stream, group),
+        ...pendingOf(reply, group, group.pending, count),
+        consumers: () =>
+          writeEach(reply, group.consumers, ({ pending, seenMs }) => ({
+            'seen-time': seenMs,
+            ...pendingOf(reply, group, pending, count),
+          })),
+      })),
+  })
+}
+
+function describeGroups(call: Call): void {
+  const ref = findStream(call)
+  if (ref === 0) return
+  const stream = streamOf(call.space, ref)
+  writeEach(call.reply, stream.groups, (group) => ({
+    consumers: group.consumers.size,
+    pending: group.pending.size,
+    ...positionOf(stream, group),
+  }))
+}
+
+function describeConsumers(call: Call): void {
+  const group = groupOfSubcommand(call, findStream(call))
+  if (group === undefined) return
+  writeEach(call.reply, group.consumers, ({ pending, seenMs }) => ({
+    pending: pending.size,
+    idle: Math.max(0, wholeMs(call) - seenMs),
+  }))
+}
+
+/** 0: the error is replied. */
+function findStream(call: Call): number {
+  const ref = call.findTyped(2, TYPE_STREAM)
+  if (ref === 0) call.reply.error(NO_SUCH_KEY)
+  return ref === WRONG_TYPE_REF ? 0 : ref
+}
+
+function countersOf(stream: Stream): Fields {
+  return {
+    length: stream.length,
+    'radix-tree-keys': stream.nodes.count,
+    // Our index is flat: one root above all nodes.
+    'radix-tree-nodes': stream.nodes.count + 1,
+    'last-generated-id': stream.lastId,
+    'max-deleted-entry-id': stream.maxDeletedId,
+    'entries-added': stream.entriesAdded,
+    'recorded-first-entry-id': stream.readFirstId(new StreamId()),
+  }
+}
+
+function positionOf(stream: Stream, group: ConsumerGroup): Fields {
+  return {
+    'last-delivered-id': group.lastId,
+    'entries-read': group.entriesRead === UNKNOWN_COUNT ? null : group.entriesRead,
+    lag: lagOf(stream, group),
+  }
+}
+
+/** `table` is that of the group, whose entries also name their consumer, or that of one consumer. `countMax` 0: all. */
+function pendingOf(reply: ReplyWriter, group: ConsumerGroup, table: IdTable, countMax: number): Fields {
+  const isOfGroup = table === group.pending
+  const count = Math.min(table.size, countMax || table.size)
+  const pending = (): void => {
+    const id = new StreamId()
+    reply.array(count)
+    table.seek(LOWEST_ID)
+    for (let i = 0; i < count; i++, table.next()) {
+      reply.array(isOfGroup ? 4 : 3)
+      writeId(reply, table.readId(id))
+      if (isOfGroup) reply.bulkText(group.owner.name)
+      else group.pending.seek(id)
+      reply.integer(group.pending.get(DELIVERED_MS))
+      reply.integer(group.pending.get(DELIVERY_COUNT))
+    }
+  }
+  return { 'pel-count': table.size, pending }
+}
+
+function writeEach<Named extends { name: string }>(
+  reply: ReplyWriter,
+  all: ReadonlyMap<string, Named>,
+  fieldsOf: (one: Named) => Fields,
+): void {
+  reply.array(all.size)
+  for (const one of byName(all)) writeFields(reply, { name: one.name, ...fieldsOf(one) })
+}
+
+function writeFields(reply: ReplyWriter, fields: Fields): void {
+  reply.map(Object.keys(fields).length)
+  for (const [name, value] of Object.entries(fields)) {
+    reply.bulkText(name)
+    if (value === null) reply.nil()
+    else if (typeof value === 'function') value()
+    else if (typeof value === 'number') reply.integer(value)
+    else reply.bulkText(value.toString())
+  }
+}
+
+export const streamInfoCommands: readonly Command[] = [
+  {
+    name: 'xinfo',
+    arity: -2,
+    flags: 0,
+    group: 'stream',
+    summary: 'Describes a stream, its groups and their consumers',
+    since: '5.0.0',
+    complexity: 'Depends on the sub-command',
+    syntax: '',
+    subcommands: [
+      {
+        name: 'stream',
+        arity: -3,
+        flags: READONLY,
+        keys: SECOND_KEY,
+        group: 'stream',
+        run: describeStream,
+        summary: 'Returns the counters of a stream; with FULL also its entries and groups',
+        since: '5.0.0',
+        complexity: 'O(1); with FULL O(N) for N items returned',
+        syntax: 'key [FULL [COUNT count]]',
+      },
+      {
+        name: 'groups',
+        arity: 3,
+        flags: READONLY,
+        keys: SECOND_KEY,
+        group: 'stream',
+        run: describeGroups,
+        summary: 'Lists the consumer groups of a stream',
+        since: '5.0.0',
+        complexity: 'O(N log N) for N groups',
+        syntax: 'key',
+      },
+      {
+        name: 'consumers',
+        arity: 4,
+        flags: READONLY,
+        keys: SECOND_KEY,
+        group: 'stream',
+        run: describeConsumers,
+        summary: 'Lists the consumers of a group',
+        since: '5.0.0',
+        complexity: 'O(N log N) for N consumers',
+        syntax: 'key group',
+      },
+      {
+        name: 'help',
+        arity: 2,
+        flags: LOADING | STALE,
+        group: 'stream',
+        serve: (call) => writeHelp(call.reply, 'XINFO', HELP),
+        summary: 'Lists the sub-commands of XINFO',
+        since: '5.0.0',
+        complexity: 'O(1)',
+        syntax: '',
+      },
+    ],
+  },
+]

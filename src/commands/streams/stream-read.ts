@@ -1,0 +1,209 @@
+/**
+ * Stream read [Table]: XREAD and XREADGROUP, which read several streams and may wait for new entries.
+ *
+ * A waiting request runs again when one of its keys changes, and at the next primary after a failover. `$` would then mean a
+ * later id, and the client would miss entries. So the request waits with each `$` replaced by the id that it meant at first.
+ */
+import { Args } from '../../../resp/index.ts'
+import type { WaitCondition } from '../../session/waiters.ts'
+import { TYPE_STREAM } from '../../store/entry.ts'
+import type { Keyspace } from '../../store/keyspace.ts'
+import { type Consumer, type ConsumerGroup, DELIVERY_COUNT } from '../../store/streams/consumer-group.ts'
+import { advance } from '../../store/streams/group-lag.ts'
+import { type Stream, streamOf } from '../../store/streams/stream.ts'
+import { HIGHEST_ID, StreamId } from '../../store/streams/stream-id.ts'
+import { type Call, WRONG_TYPE_REF } from '../call.ts'
+import { BLOCKING, type Command, MOVABLE_KEYS, READONLY, WRITE } from '../command.ts'
+import { groupAt, noKeyOrGroup } from './group-lookup.ts'
+import { findBlockTime, findStreamKeys, ReadOptions } from './read-options.ts'
+import { checkName, nameAt, parseId, readId, refuse } from './stream-arguments.ts'
+import { assign, commitQuietly, editsOf, seeConsumer, wholeMs } from './stream-changes.ts'
+import { cursor, writeEntry, writeId, writeRange } from './stream-replies.ts'
+
+const DOLLAR_IN_GROUP =
+  'ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by ' +
+  'specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.'
+const NEW_WITHOUT_GROUP =
+  'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.'
+/** A client that has waited without COUNT gets at most so many entries. */
+const WOKEN_COUNT = 1000
+
+const options = new ReadOptions()
+const id = new StreamId()
+
+function read(call: Call, isGroupRead: boolean): void {
+  const { args, reply } = call
+  const error = options.parse(args, isGroupRead)
+  if (error !== undefined) return reply.error(error)
+  if (call.node.waiters.isWaking) return readWoken(call)
+  const end = options.firstKey + options.keyCount
+  for (let i = options.firstKey; i < end; i++) if (!checkKey(call, i)) return
+  if (isGroupRead && !checkName(call, options.groupAt + 1)) return
+  const mark = reply.mark()
+  let count = 0
+  for (let i = options.firstKey; i < end; i++) if (readKey(call, call.find(i), i)) count++
+  finish(call, mark, count)
+}
+
+/** Replies only for the key that has woken the client. */
+function readWoken(call: Call): void {
+  const { args, node, reply, space } = call
+  let i = options.firstKey
+  while (!node.waiters.offers(args, i)) i++
+  const ref = call.findForWrite(i)
+  if (!isStream(space, ref)) return reply.error('UNBLOCKED the stream key no longer exists')
+  if (options.groupAt !== 0 && groupAt(call, ref, options.groupAt) === undefined)
+    return reply.error('NOGROUP the consumer group this client was blocked on no longer exists')
+  options.count ||= WOKEN_COUNT
+  const mark = reply.mark()
+  finish(call, mark, readKey(call, ref, i) ? 1 : 0)
+}
+
+function finish(call: Call, mark: number, streamCount: number): void {
+  const { reply } = call
+  if (streamCount > 0 && reply.protocol === 2) reply.insertArray(mark, streamCount)
+  else if (streamCount > 0) reply.insertMap(mark, streamCount)
+  else if (options.timeoutAt !== 0 && call.mayBlock) wait(call)
+  else reply.nilArray()
+}
+
+function checkKey(call: Call, i: number): boolean {
+  const { args } = call
+  const isGroupRead = options.groupAt !== 0
+  const ref = call.findTyped(i, TYPE_STREAM)
+  if (ref === WRONG_TYPE_REF) return false
+  if (isGroupRead && groupAt(call, ref, options.groupAt) === undefined)
+    return refuse(call, `${noKeyOrGroup(args, i, options.groupAt)} in XREADGROUP with GROUP option`)
+  const idAt = i + options.keyCount
+  if (args.is(idAt, '$')) return !isGroupRead || refuse(call, DOLLAR_IN_GROUP)
+  if (args.is(idAt, '>')) return isGroupRead || refuse(call, NEW_WITHOUT_GROUP)
+  return readId(call, idAt, id)
+}
+
+/** Writes the key at argument i with its entries. False: it has nothing for the client. */
+function readKey(call: Call, ref: number, i: number): boolean {
+  const { args, reply } = call
+  const idAt = i + options.keyCount
+  if (ref === 0 || args.is(idAt, '$')) return false
+  const stream = streamOf(call.space, ref)
+  const group = options.groupAt === 0 ? undefined : groupAt(call, ref, options.groupAt)
+  // In Redis, `>` is another name for the highest id.
+  if (args.is(idAt, '>')) id.copy(HIGHEST_ID)
+  else parseId(args, idAt, id)
+  const isHistory = group !== undefined && !id.isHighest
+  if (group !== undefined && !isHistory) id.copy(group.lastId)
+  if (!isHistory && stream.topId.compare(id) <= 0) return false
+  id.increment()
+  if (reply.protocol === 2) reply.array(2)
+  reply.bulk(args.bytes, args.starts[i]!, args.ends[i]!)
+  if (group === undefined) writeRange(reply, stream, id, HIGHEST_ID, 1, options.count)
+  else {
+    editsOf(call)?.group(group)
+    const consumer = seeConsumer(call, group, i, options.groupAt + 1)
+    const mark = reply.mark()
+    reply.insertArray(mark, (isHistory ? deliverPending : deliverNew)(call, stream, group, consumer))
+    commitQuietly(call, ref)
+  }
+  return true
+}
+
+/** Writes the entries from `id` on, and returns their number. */
+function deliverNew(call: Call, stream: Stream, group: ConsumerGroup, consumer: Consumer): number {
+  let count = 0
+  for (let has = cursor.seekUp(stream.nodes, id); has; has = cursor.next(stream.nodes)) {
+    writeEntry(call.reply)
+    advance(stream, group, cursor.id)
+    if (!options.isNoAck) assign(call, group, consumer, cursor.id, wholeMs(call), 1)
+    if (++count === options.count) break
+  }
+  editsOf(call)?.group(group)
+  return count
+}
+
+/** Writes the consumer's pending entries from `id` on, and returns their number. A deleted entry has nil for its fields. */
+function deliverPending(call: Call, stream: Stream, group: ConsumerGroup, consumer: Consumer): number {
+  const { reply } = call
+  let count = 0
+  for (let has = consumer.pending.seek(id); has; has = consumer.pending.next()) {
+    if (cursor.find(stream.nodes, consumer.pending.readId(id))) {
+      writeEntry(reply)
+      group.pending.seek(id)
+      assign(call, group, consumer, id, wholeMs(call), group.pending.get(DELIVERY_COUNT) + 1)
+    } else {
+      reply.array(2)
+      writeId(reply, id)
+      reply.nilArray()
+    }
+    if (++count === options.count) break
+  }
+  return count
+}
+
+function wait(call: Call): void {
+  const { firstKey, keyCount, timeoutAt } = options
+  const isGroupRead = options.groupAt !== 0
+  call.block(firstKey, firstKey + keyCount - 1, TYPE_STREAM, call.integer(timeoutAt), 'nil-array', {
+    rewritten: withoutDollars(call),
+    condition: isGroupRead ? groupCondition(call.space, nameAt(call.args, options.groupAt)) : null,
+  })
+}
+
+/** Null: the request has no `$`. */
+function withoutDollars(call: Call): Args | null {
+  const { args, space } = call
+  let words: (Buffer | string)[] | undefined
+  for (let i = options.firstKey + options.keyCount; i < args.count; i++) {
+    if (!args.is(i, '$')) continue
+    words ??= Array.from({ length: args.count }, (_, at) =>
+      args.bytes.subarray(args.starts[at], args.ends[at]),
+    )
+    const ref = call.peek(i - options.keyCount)
+    words[i] = ref === 0 ? '0-0' : streamOf(space, ref).lastId.toString()
+  }
+  return words === undefined ? null : Args.fromList(words)
+}
+
+/** A new entry goes to one consumer of a group. The requests of all other consumers need not run again. */
+function groupCondition(space: Keyspace, name: string): WaitCondition {
+  return (ref) => {
+    if (!isStream(space, ref)) return true
+    const stream = streamOf(space, ref)
+    const group = stream.groups.get(name)
+    return group === undefined || stream.topId.compare(group.lastId) > 0
+  }
+}
+
+function isStream(space: Keyspace, ref: number): boolean {
+  return ref !== 0 && space.entries.typeOf(ref) === TYPE_STREAM
+}
+
+export const streamReadCommands: readonly Command[] = [
+  {
+    name: 'xread',
+    arity: -4,
+    flags: READONLY | BLOCKING | MOVABLE_KEYS,
+    findKeys: findStreamKeys,
+    findTimeoutMs: findBlockTime,
+    group: 'stream',
+    run: (call) => read(call, false),
+    summary: 'Returns the entries of streams after the given ids, and may wait for them',
+    since: '5.0.0',
+    complexity: 'O(log N + M) for M entries returned',
+    syntax: '[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]',
+  },
+  {
+    name: 'xreadgroup',
+    arity: -7,
+    flags: WRITE | BLOCKING | MOVABLE_KEYS,
+    findKeys: findStreamKeys,
+    findTimeoutMs: findBlockTime,
+    group: 'stream',
+    effect: 'declared',
+    run: (call) => read(call, true),
+    summary: 'Delivers new or pending entries to a consumer of a group, and may wait for them',
+    since: '5.0.0',
+    complexity: 'O(M log N) for M entries returned',
+    syntax:
+      'GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]',
+  },
+]

@@ -1,0 +1,233 @@
+/**
+ * Stream codec [Table + machine]: reads and applies the edits of stream-edits.ts, for effects and for whole streams. The bytes
+ * come from peers. All edits are parsed before the first is applied, and each one checks that it fits the stream. So no bytes
+ * can make a stream that commands cannot read.
+ */
+import { Args } from '../../../resp/index.ts'
+import { ByteReader } from '../byte-writer.ts'
+import type { ValueType } from '../collections/value-type.ts'
+import { TYPE_STREAM } from '../entry.ts'
+import type { Keyspace } from '../keyspace.ts'
+import { reusable } from '../reusable.ts'
+import {
+  byName,
+  type Consumer,
+  type ConsumerGroup,
+  DELIVERED_MS,
+  DELIVERY_COUNT,
+  NAME_BYTES_MAX,
+  UNKNOWN_COUNT,
+} from './consumer-group.ts'
+import { Stream, storeStream, streamOf } from './stream.ts'
+import { EDIT, EditWriter } from './stream-edits.ts'
+import { LOWEST_ID, StreamId } from './stream-id.ts'
+
+/** The operands of the edit read last, and the group and consumer that earlier edits have chosen. */
+class Edit {
+  readonly id = new StreamId()
+  readonly otherId = new StreamId()
+  number = 0
+  otherNumber = 0
+  readonly words = new Args()
+  group: ConsumerGroup | null = null
+  consumer: Consumer | null = null
+
+  release(): void {
+    this.words.clear()
+    this.group = this.consumer = null
+  }
+}
+
+const edit = reusable(new Edit())
+
+interface EditKind {
+  /** Reads the operands into `edit`; false if they are malformed. */
+  read(input: ByteReader): boolean
+  /** False: the edit does not fit the stream, and has changed nothing. */
+  apply(stream: Stream): boolean
+}
+
+const KINDS: Readonly<Record<number, EditKind>> = {
+  [EDIT.append]: {
+    read: (input) =>
+      readId(input) &&
+      readCounts(input.u32(), input.u32()) &&
+      edit.otherNumber % 2 === 0 &&
+      readWords(input, edit.otherNumber),
+    apply(stream) {
+      if (edit.id.compare(stream.lastId) <= 0) return false
+      stream.append(edit.id, edit.words, 0, edit.number !== 0)
+      return true
+    },
+  },
+  [EDIT.node]: {
+    read: (input) => readId(input) && readCounts(input.u32()) && readWords(input, 1),
+    apply(stream) {
+      const { bytes, ends, starts } = edit.words
+      return stream.appendNode(edit.id, edit.number, bytes.subarray(starts[0], ends[0]))
+    },
+  },
+  [EDIT.delete]: { read: readId, apply: (stream) => stream.delete(edit.id) },
+  [EDIT.trim]: {
+    read: (input) => readCounts(input.u32(), input.u32()),
+    apply: (stream) => stream.trim(edit.number, edit.otherNumber),
+  },
+  [EDIT.counters]: {
+    read: (input) => readId(input) && readId(input, edit.otherId) && readCounts(input.f64()),
+    apply(stream) {
+      if (edit.id.compare(stream.topId) < 0 || edit.number < stream.length) return false
+      stream.setCounters(edit.id, edit.otherId, edit.number)
+      return true
+    },
+  },
+  [EDIT.group]: {
+    read: (input) =>
+      readId(input) && (readCounts(input.f64()) || edit.number === UNKNOWN_COUNT) && readName(input),
+    apply: (stream) => choose(stream.setGroup(edit.words.text(0), edit.id, edit.number), null),
+  },
+  [EDIT.removeGroup]: {
+    read: () => true,
+    apply(stream) {
+      if (edit.group === null) return false
+      stream.removeGroup(edit.group)
+      return choose(null, null)
+    },
+  },
+  [EDIT.consumer]: {
+    read: (input) => readCounts(input.f64()) && readName(input),
+    apply: () => edit.group !== null && choose(edit.group, edit.group.see(edit.words.text(0), edit.number)),
+  },
+  [EDIT.removeConsumer]: {
+    read: () => true,
+    apply() {
+      if (edit.consumer === null) return false
+      edit.group!.removeConsumer(edit.consumer)
+      return choose(edit.group, null)
+    },
+  },
+  [EDIT.assign]: {
+    read: (input) => readId(input) && readCounts(input.f64(), input.f64()),
+    apply() {
+      if (edit.consumer === null) return false
+      edit.group!.assign(edit.id, edit.consumer, edit.number, edit.otherNumber)
+      return true
+    },
+  },
+  [EDIT.acknowledge]: { read: readId, apply: () => edit.group?.acknowledge(edit.id) === true },
+}
+
+function choose(group: ConsumerGroup | null, consumer: Consumer | null): true {
+  edit.group = group
+  edit.consumer = consumer
+  return true
+}
+
+function readId(input: ByteReader, into = edit.id): boolean {
+  return into.set(input.u16(), input.f64(), input.u16(), input.f64()).isValid
+}
+
+function readCounts(number: number, otherNumber = 0): boolean {
+  edit.number = number
+  edit.otherNumber = otherNumber
+  return Number.isSafeInteger(number) && Number.isSafeInteger(otherNumber) && number >= 0 && otherNumber >= 0
+}
+
+function readWords(input: ByteReader, count: number): boolean {
+  const { words } = edit
+  words.reuse()
+  words.bytes = input.bytes
+  for (let i = 0; i < count && !input.isBroken; i++) {
+    input.sized()
+    words.push(input.start, input.stop)
+  }
+  return count > 0
+}
+
+function readName(input: ByteReader): boolean {
+  return readWords(input, 1) && edit.words.length(0) <= NAME_BYTES_MAX
+}
+
+/** Reads all edits, and applies them if there is a stream. Stops with false at the first one that fails. */
+function runEdits(stream: Stream | null, bytes: Buffer, start: number, end: number): boolean {
+  const input = new ByteReader(bytes, start, end)
+  choose(null, null)
+  while (!input.isAtEnd) {
+    const kind = KINDS[input.u8()]
+    if (kind === undefined || !kind.read(input) || input.isBroken) return false
+    if (stream !== null && !kind.apply(stream)) return false
+  }
+  return true
+}
+
+/** The stream that the edits make from nothing; null if one of them fails. */
+function build(space: Keyspace, bytes: Buffer, start: number, end: number): Stream | null {
+  const stream = new Stream(space.arena)
+  if (runEdits(stream, bytes, start, end)) return stream
+  stream.release()
+  return null
+}
+
+/** Are the arguments of an EDIT effect, the key and the edits, well-formed? */
+export function areEdits({ bytes, count, ends, starts }: Args): boolean {
+  return count === 2 && runEdits(null, bytes, starts[1]!, ends[1]!)
+}
+
+/** Does the EDIT effect add an entry? Other edits must pass when memory is full, so that consumers can empty a stream. */
+export function addsEntry({ bytes, starts }: Args): boolean {
+  return bytes[starts[1]!] === EDIT.append
+}
+
+/**
+ * Applies an EDIT effect to the entry of its key (0: none yet), and stamps the change. False: the value here is not the one
+ * that the primary had. It keeps its old version, so that the whole entry replaces it.
+ */
+export function applyEdits(
+  space: Keyspace,
+  database: number,
+  ref: number,
+  { bytes, ends, starts }: Args,
+): boolean {
+  if (ref === 0) {
+    const stream = build(space, bytes, starts[1]!, ends[1]!)
+    if (stream !== null) space.changed(storeStream(space, database, bytes, starts[0]!, ends[0]!, stream))
+    return stream !== null
+  }
+  if (space.entries.typeOf(ref) !== TYPE_STREAM) return false
+  const fits = runEdits(streamOf(space, ref), bytes, starts[1]!, ends[1]!)
+  if (fits) space.changed(ref)
+  else space.entries.account(ref)
+  return fits
+}
+
+function writeGroup(edits: EditWriter, group: ConsumerGroup): void {
+  const id = new StreamId()
+  edits.group(group)
+  for (const consumer of byName(group.consumers)) {
+    edits.consumer(consumer)
+    for (let has = consumer.pending.seek(LOWEST_ID); has; has = consumer.pending.next()) {
+      group.pending.seek(consumer.pending.readId(id))
+      edits.assign(id, group.pending.get(DELIVERED_MS), group.pending.get(DELIVERY_COUNT))
+    }
+  }
+}
+
+export const streamValueType: ValueType = {
+  type: TYPE_STREAM,
+  /** u32 length | edits. Nodes travel as they are: later edits count them. */
+  write(space, ref, out): void {
+    const stream = streamOf(space, ref)
+    const edits = new EditWriter(out)
+    const mark = out.beginSized()
+    for (let index = 0; index < stream.nodes.count; index++) edits.node(stream.nodes.at(index))
+    edits.counters(stream)
+    for (const group of byName(stream.groups)) writeGroup(edits, group)
+    out.endSized(mark)
+  },
+  read(space, database, key, start, end, input): number {
+    input.sized()
+    const stream = input.isBroken ? null : build(space, input.bytes, input.start, input.stop)
+    return stream === null ? 0 : storeStream(space, database, key, start, end, stream)
+  },
+  length: (space, ref) => streamOf(space, ref).length,
+  encoding: () => 'stream',
+}

@@ -1,0 +1,115 @@
+/**
+ * Stream nodes [Machine]: the nodes of one stream in the order of their ids, and their memory. New nodes come at the end and
+ * old ones mostly leave at the front, so a sorted array with a moving start is enough as an index.
+ */
+import { APART_OVERHEAD_BYTES } from '../memory/apart-values.ts'
+import { type Arena, CELL_BYTES_MAX, classOf, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
+import type { StreamId } from './stream-id.ts'
+import { NO_NODE, StreamNode } from './stream-node.ts'
+
+/** Heap cost of a node with its first id. */
+const NODE_OVERHEAD_BYTES = 216
+
+/** The arena, and the bytes that all parts of one stream take in it and outside of it. */
+export interface StreamMemory {
+  readonly arena: Arena
+  bytes: number
+  arenaBytes: number
+}
+
+export class StreamNodes {
+  count = 0
+  readonly #memory: StreamMemory
+  #nodes: StreamNode[] = []
+  #start = 0
+
+  constructor(memory: StreamMemory) {
+    this.#memory = memory
+  }
+
+  at(index: number): StreamNode {
+    return this.#nodes[this.#start + index]!
+  }
+
+  /** NO_NODE if there is none. */
+  get last(): StreamNode {
+    return this.count === 0 ? NO_NODE : this.at(this.count - 1)
+  }
+
+  /** The last node that begins at or before the id, or else 0. */
+  indexOf(id: StreamId): number {
+    let low = 0
+    for (let high = this.count - 1; low < high; ) {
+      const middle = (low + high + 1) >>> 1
+      if (this.at(middle).first.compare(id) <= 0) low = middle
+      else high = middle - 1
+    }
+    return low
+  }
+
+  /** Appends an empty node. The node before it gives up its spare room. */
+  push(first: StreamId, capacity: number): StreamNode {
+    const { last } = this
+    if (this.count > 0 && classOf(last.length) !== classOf(last.capacity)) this.resize(last, last.length)
+    const node = new StreamNode()
+    node.first.copy(first)
+    this.resize(node, capacity)
+    this.#memory.bytes += NODE_OVERHEAD_BYTES
+    this.#nodes.push(node)
+    this.count++
+    return node
+  }
+
+  remove(index: number): void {
+    const { capacity, ref } = this.at(index)
+    this.#free(ref, capacity)
+    this.#memory.bytes -= NODE_OVERHEAD_BYTES
+    this.count--
+    if (index === 0) this.#nodes[this.#start++] = NO_NODE
+    else this.#nodes.splice(this.#start + index, 1)
+    if (this.#start <= this.count) return
+    this.#nodes = this.#nodes.slice(this.#start)
+    this.#start = 0
+  }
+
+  /** Moves the node to new memory of at least `byteCount` bytes. */
+  resize(node: StreamNode, byteCount: number): void {
+    const memory = this.#memory
+    const { base, buffer, capacity, ref } = node
+    if (byteCount <= CELL_BYTES_MAX) {
+      this.#place(node, memory.arena.allocate(byteCount))
+      memory.arenaBytes += node.capacity
+    } else {
+      node.ref = node.base = 0
+      node.buffer = Buffer.allocUnsafeSlow(byteCount)
+      node.capacity = byteCount
+      memory.bytes += byteCount + APART_OVERHEAD_BYTES
+    }
+    if (capacity === 0) return
+    buffer.copy(node.buffer, node.base, base, base + node.length)
+    this.#free(ref, capacity)
+  }
+
+  /** Moves the node if its page is set aside. */
+  vacate(index: number): void {
+    const { arena } = this.#memory
+    const node = this.at(index)
+    if (node.ref !== 0 && arena.isLeaving(node.ref)) this.#place(node, arena.move(node.ref))
+  }
+
+  #place(node: StreamNode, ref: number): void {
+    const { arena } = this.#memory
+    node.ref = ref
+    node.buffer = arena.bytes[ref >>> SEGMENT_SHIFT]!
+    node.base = (ref & SEGMENT_MASK) << 4
+    node.capacity = arena.capacityOf(ref)
+  }
+
+  #free(ref: number, capacity: number): void {
+    if (ref === 0) this.#memory.bytes -= capacity + APART_OVERHEAD_BYTES
+    else {
+      this.#memory.arena.free(ref)
+      this.#memory.arenaBytes -= capacity
+    }
+  }
+}

@@ -1,0 +1,213 @@
+/**
+ * Stream [Machine]: the value of a stream key: entries in nodes, counters, and consumer groups. Unlike other collections, a
+ * stream may be empty, and it is always an object. Nothing here reads a clock or a directive: the primary decides
+ * (stream-layout.ts), and all owners make the same changes (stream-edits.ts).
+ */
+import type { Args } from '../../../resp/index.ts'
+import type { LargeValue } from '../collections/large-value.ts'
+import { TYPE_STREAM } from '../entry.ts'
+import type { Keyspace } from '../keyspace.ts'
+import type { Arena } from '../memory/arena.ts'
+import { reusable } from '../reusable.ts'
+import { ConsumerGroup } from './consumer-group.ts'
+import type { IdTable } from './id-table.ts'
+import { listpackEntryBytes, listpackHeadBytes, listpackIdBytes } from './listpack-size.ts'
+import { StreamCursor } from './stream-cursor.ts'
+import { HIGHEST_ID, LOWEST_ID, StreamId } from './stream-id.ts'
+import { bodySize, ENTRY_HEAD_BYTES_MAX, putEntry, StreamNode } from './stream-node.ts'
+import { type StreamMemory, StreamNodes } from './stream-nodes.ts'
+
+/** Heap cost of a stream without nodes and groups. */
+const STREAM_OVERHEAD_BYTES = 760
+/** A new node expects to become as long as the one before it, up to this size. */
+const EXPECTED_BYTES_MAX = 4096
+const VACATED_AT_ONCE = 256
+
+const cursor = reusable(new StreamCursor())
+
+export class Stream implements LargeValue, StreamMemory {
+  readonly elements = null
+  readonly arena: Arena
+  bytes = STREAM_OVERHEAD_BYTES
+  arenaBytes = 0
+  readonly nodes = new StreamNodes(this)
+  readonly groups = new Map<string, ConsumerGroup>()
+  length = 0
+  entriesAdded = 0
+  /** New entries need a higher id than this. */
+  readonly lastId = new StreamId()
+  /** The id of the last live entry; 0-0 if there is none. */
+  readonly topId = new StreamId()
+  /** The highest id that XDEL has deleted. */
+  readonly maxDeletedId = new StreamId()
+  #vacating: Iterator<void> | null = null
+  #releasing: Iterator<void> | null = null
+
+  constructor(arena: Arena) {
+    this.arena = arena
+  }
+
+  /** The id of the first live entry; 0-0 if there is none. */
+  readFirstId(into: StreamId): StreamId {
+    return into.copy(cursor.seekUp(this.nodes, LOWEST_ID) ? cursor.id : LOWEST_ID)
+  }
+
+  /** Appends the fields and values from argument `from` on, under an id above `lastId`. */
+  append(id: StreamId, args: Args, from: number, opensNode: boolean): void {
+    const { nodes } = this
+    // After XSETID, a node that has only deleted entries may begin above the new id.
+    while (nodes.count > 0 && nodes.last.first.compare(id) >= 0) nodes.remove(nodes.count - 1)
+    let node = nodes.last
+    const isFirst = opensNode || nodes.count === 0
+    const sharesFields = !isFirst && cursor.hasFields(node, args, from)
+    const size = bodySize(args, from, sharesFields)
+    const needed = ENTRY_HEAD_BYTES_MAX + size
+    if (isFirst) {
+      node = nodes.push(
+        id,
+        Math.max(needed, Math.min(node.length + ENTRY_HEAD_BYTES_MAX, EXPECTED_BYTES_MAX)),
+      )
+      node.listpackBytes = listpackHeadBytes(args, from)
+    } else if (node.length + needed > node.capacity)
+      nodes.resize(node, node.length + needed + (node.length >> 1))
+    putEntry(node, id, args, from, sharesFields, size)
+    node.listpackBytes +=
+      listpackIdBytes(id, node.first) + listpackEntryBytes(args, from, isFirst || sharesFields)
+    this.length++
+    if (this.entriesAdded < Number.MAX_SAFE_INTEGER) this.entriesAdded++
+    this.lastId.copy(id)
+    this.topId.copy(id)
+  }
+
+  /** Appends a copy of a whole node from a peer. False: the bytes are no node that can follow here. */
+  appendNode(first: StreamId, listpackBytes: number, bytes: Buffer): boolean {
+    if (first.compare(this.topId) <= 0 || first.compare(this.nodes.last.first) <= 0) return false
+    const given = new StreamNode()
+    given.first.copy(first)
+    given.buffer = bytes
+    given.length = bytes.length
+    const top = new StreamId().copy(this.topId)
+    if (!cursor.verify(given, top)) return false
+    const { deletedCount, fieldsAt, lastAt, length, liveCount } = given
+    const node = this.nodes.push(first, length)
+    Object.assign(node, { deletedCount, fieldsAt, lastAt, length, listpackBytes, liveCount })
+    node.buffer.set(bytes, node.base)
+    this.length += liveCount
+    this.topId.copy(top)
+    if (top.compare(this.lastId) > 0) this.lastId.copy(top)
+    return true
+  }
+
+  /** False: there is no such entry. */
+  delete(id: StreamId): boolean {
+    const { nodes } = this
+    if (!cursor.find(nodes, id)) return false
+    cursor.markDeleted()
+    if (cursor.node.liveCount === 0) nodes.remove(cursor.nodeIndex)
+    this.length--
+    if (id.compare(this.maxDeletedId) > 0) this.maxDeletedId.copy(id)
+    if (id.compare(this.topId) === 0)
+      this.topId.copy(cursor.seekDown(nodes, HIGHEST_ID) ? cursor.id : LOWEST_ID)
+    return true
+  }
+
+  /** Removes the first nodes, and then the first entries of the next node. False: there are not so many. */
+  trim(nodeCount: number, entryCount: number): boolean {
+    const { nodes } = this
+    if (nodeCount > nodes.count) return false
+    if (entryCount > (nodeCount < nodes.count ? nodes.at(nodeCount).liveCount : 0)) return false
+    for (let i = 0; i < nodeCount; i++) {
+      this.length -= nodes.at(0).liveCount
+      nodes.remove(0)
+    }
+    for (let i = 0; i < entryCount; i++) {
+      const node = nodes.at(0)
+      do {
+        cursor.read(node, node.liveAt)
+        node.liveAt = cursor.nextAt
+      } while (cursor.isDeleted)
+      cursor.markDeleted()
+    }
+    this.length -= entryCount
+    if (this.length === 0) this.topId.copy(LOWEST_ID)
+    return true
+  }
+
+  /** `lastId` must not be below `topId`. */
+  setCounters(lastId: StreamId, maxDeletedId: StreamId, entriesAdded: number): void {
+    this.lastId.copy(lastId)
+    this.maxDeletedId.copy(maxDeletedId)
+    this.entriesAdded = entriesAdded
+  }
+
+  /** Sets how far the group has read; creates it if it is new. */
+  setGroup(name: string, lastId: StreamId, entriesRead: number): ConsumerGroup {
+    const group = this.groups.get(name) ?? new ConsumerGroup(this, name)
+    this.groups.set(name, group)
+    group.lastId.copy(lastId)
+    group.entriesRead = entriesRead
+    return group
+  }
+
+  removeGroup(group: ConsumerGroup): void {
+    group.release()
+    this.groups.delete(group.name)
+  }
+
+  release(countMax = Number.POSITIVE_INFINITY): boolean {
+    this.#releasing ??= this.#releaseSteps()
+    return finishes(this.#releasing, countMax)
+  }
+
+  /** A number cannot name a place among groups and consumers that come and go, so the stream keeps the place itself. */
+  vacate(place: number): number {
+    if (place === 0 || this.#vacating === null) this.#vacating = this.#vacateSteps()
+    if (!finishes(this.#vacating, VACATED_AT_ONCE)) return place + 1
+    this.#vacating = null
+    return 0
+  }
+
+  *#releaseSteps(): Generator<void> {
+    while (this.nodes.count > 0) yield this.nodes.remove(0)
+    for (const table of this.#tables()) {
+      while (table.size > 0) yield table.dropBlock()
+      yield
+    }
+  }
+
+  *#vacateSteps(): Generator<void> {
+    for (let index = 0; index < this.nodes.count; index++) yield this.nodes.vacate(index)
+    for (const table of this.#tables()) {
+      for (let block = 0; block < table.blockCount; block++) yield table.vacate(block)
+      yield
+    }
+  }
+
+  *#tables(): Generator<IdTable> {
+    for (const group of this.groups.values()) {
+      yield group.pending
+      for (const consumer of group.consumers.values()) yield consumer.pending
+    }
+  }
+}
+
+function finishes(steps: Iterator<void>, countMax: number): boolean {
+  for (let i = 0; i < countMax; i++) if (steps.next().done) return true
+  return false
+}
+
+export function streamOf(space: Keyspace, ref: number): Stream {
+  return space.entries.objectOf(ref) as Stream
+}
+
+/** Stores the stream under a key that has no entry. The caller calls `changed`. */
+export function storeStream(
+  space: Keyspace,
+  database: number,
+  key: Uint8Array,
+  start: number,
+  end: number,
+  stream: Stream,
+): number {
+  return space.becomeObject(space.create(database, TYPE_STREAM, key, start, end, 0), stream)
+}

@@ -1,0 +1,65 @@
+/*
+ * Stream grammar: the stream commands of the fuzzer. They have sequences of their own, which begin with filled streams and
+ * groups: among all other commands, a claim would hardly ever meet a pending entry. No id comes from the clock.
+ */
+import type { Prng } from '../support/prng.ts'
+import type { Argument } from '../support/reply.ts'
+import { GENERATORS } from './generators.ts'
+import type { Row } from './grammar.ts'
+import { compile, type Generator } from './template.ts'
+
+const MAX = '18446744073709551615'
+const ODD_IDS = ['0', '-', '+', 'x', '', '3-', '9-5000', '9-4294967296', '9-18446744073709550000', '70000', '1000000000000000', MAX, `${MAX}-${MAX}`]
+export const STREAM_KEYS: readonly string[] = ['x1', 'x2']
+
+function id(random: Prng): string {
+  if (random.chance(0.04)) return random.pick(ODD_IDS)
+  return random.chance(0.3) ? String(random.between(1, 9)) : `${random.between(1, 9)}-${random.below(3)}`
+}
+
+const generators: Readonly<Record<string, Generator>> = {
+  ...GENERATORS,
+  stream: (random) => [random.chance(0.85) ? 'x1' : 'x2'],
+  group: (random) => [random.chance(0.85) ? 'g' : random.pick(['h', '\xff\x00g'])],
+  consumer: (random) => [random.pick(['ann', 'bob', '', '\xff'])],
+  id: (random) => [id(random)],
+  edge: (random) => [(random.chance(0.3) ? '(' : '') + id(random)],
+  size: (random) => [String(random.between(-1, 20))],
+}
+
+const row = (text: string, weight = 2): Row => ({ template: compile(text, generators), weight, comparison: { how: 'stream-state' } })
+
+const FIELDS = '(f :value|f :value|f :int 10 :float|:pairs)'
+const TRIM = '(MAXLEN [=] :size|MINID [=] :id|(MAXLEN ~ :size|MINID ~ :id) [LIMIT :size])'
+
+export const STREAM_GRAMMAR: readonly Row[] = [
+  row(`XADD :stream (9-*|9-*|:id) ${FIELDS}`, 8),
+  row(`XADD :stream [NOMKSTREAM] ${TRIM} 9-* ${FIELDS}`, 1),
+  row(`XTRIM :stream ${TRIM}`),
+  row('XLEN :stream', 1),
+  row('XRANGE :stream (-|:edge) (+|:edge) [COUNT :count]'),
+  row('XREVRANGE :stream (+|:edge) (-|:edge) [COUNT :count]'),
+  row('XDEL :stream {:id}', 4),
+  row('XSETID :stream (9-50|9-99) [ENTRIESADDED :size] [MAXDELETEDID :id]', 0.5),
+  row('XREAD [COUNT :count] STREAMS (:stream :id|:stream :stream :id ($|:id))'),
+  row('XREADGROUP GROUP :group :consumer COUNT :count STREAMS :stream >', 6),
+  row('XREADGROUP GROUP :group :consumer [COUNT :count] [NOACK] STREAMS (:stream (0|:id)|:stream :stream > (>|:id))', 3),
+  row('XACK :stream :group {:id}', 3),
+  row('XPENDING :stream :group [[IDLE (0|300000)] (-|:edge) (+|:edge) :size [:consumer]]', 4),
+  row('XCLAIM :stream :group :consumer (0|300000) {:id} [IDLE (500000|-5)|TIME 7] [RETRYCOUNT :size] [FORCE] [JUSTID] [[LASTID :id]]', 4),
+  row('XAUTOCLAIM :stream :group :consumer (0|300000) (-|:edge) [COUNT :count] [JUSTID]', 3),
+  row('XGROUP CREATE :stream :group ($|0|:id) [MKSTREAM] [ENTRIESREAD :size]'),
+  row('XGROUP SETID :stream :group ($|0|:id) [ENTRIESREAD :size]'),
+  row('XGROUP DESTROY :stream :group', 0.3),
+  row('XGROUP (CREATECONSUMER|DELCONSUMER) :stream :group :consumer'),
+  row('XINFO (STREAM :stream [FULL [COUNT :count]]|GROUPS :stream|CONSUMERS :stream :group)', 6),
+  row('(COPY x1 x2 REPLACE|COPY x2 x1 REPLACE|RENAME x2 x1|DEL x2|SET x2 v)', 1),
+]
+
+const fields = compile(FIELDS, generators)
+
+/** The commands that fill a stream and create its group. */
+export function streamOpening(random: Prng): Argument[][] {
+  const times = Array.from({ length: random.below(25) }, () => random.between(1, 8)).sort()
+  return [['XGROUP', 'CREATE', 'x1', 'g', '0', 'MKSTREAM'], ...times.map((ms) => ['XADD', 'x1', `${ms}-*`, ...fields.draw(random)])]
+}
