@@ -233,6 +233,7 @@ export class Router implements RequestRouter {
     if ((row.flags & PUBSUB) !== 0) return this.#admitChannels(session, row, args)
     if (role === SERVING) return this.#admitServed(session, args, slot, isWrite)
     if (session.isReadonly && !isWrite && (row.flags & READONLY) !== 0 && !session.isProxied) {
+      // Effects wake no client, so a read that may wait goes to the primary.
       if (roles.rankOf(slot, this.#parts.selfId) >= 0 && !row.mayWait(args)) return true
     }
     if (role === ELSEWHERE) {

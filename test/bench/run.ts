@@ -25,6 +25,7 @@ import { measureMesh } from './mesh.ts'
 import { measurePatterns } from './pattern-bench.ts'
 import { Report } from './report.ts'
 import { startNode } from './sides.ts'
+import { bytesPerEntry, STREAM_ENTRIES, STREAM_RUNS } from './streams.ts'
 import { nameOf, type Run, requestsOf, runsOf } from './workloads.ts'
 
 /** Throughput below this share of redis-server's is a defect, not machine noise. */
@@ -39,6 +40,7 @@ const only = (wordAfter('--only') ?? '').split(',').filter((name) => name !== ''
 const other = wordAfter('--against')
 const rounds = Number(wordAfter('--rounds') ?? (other === undefined ? 3 : 9))
 const isWanted = (name: string): boolean => only.length === 0 || only.includes(name)
+const hasStreams = isQuick ? only.includes('streams') : isWanted('streams')
 
 const startOurs: Starter = () => startNode()
 const startTheirs: Starter = () => startRealRedis()
@@ -55,13 +57,24 @@ async function compareThroughput(ours: ChildServer, theirs: ChildServer, run: Ru
 }
 
 async function throughput(): Promise<void> {
-  const runs = runsOf(isQuick, only)
+  const runs = [...runsOf(isQuick, only), ...(hasStreams ? STREAM_RUNS : [])]
   if (runs.length === 0) return
   const [ours, theirs] = [await startOurs(), await startTheirs()]
   try {
     for (const run of runs) await compareThroughput(ours, theirs, run)
   } finally {
     await Promise.all([ours.kill(), theirs.kill()])
+  }
+}
+
+async function streamMemory(): Promise<void> {
+  const count = isQuick ? 1_000_000 : 3_000_000
+  for (const [name, fields] of Object.entries(STREAM_ENTRIES)) {
+    const { ours, theirs } = await inTurn(1, startOurs, startTheirs, (start) =>
+      bytesPerEntry(start, fields, count),
+    )
+    add(`stream entry of ${name}: resident`, 'bytes per entry', ours[0]!.resident, theirs[0]!.resident)
+    add(`stream entry of ${name}: used_memory`, 'bytes per entry', ours[0]!.used, theirs[0]!.used)
   }
 }
 
@@ -128,6 +141,7 @@ if (other !== undefined) {
 else {
   await throughput()
   await others()
+  if (hasStreams) await streamMemory()
   const broken = report.rows.filter(({ isRate, ours, theirs }) => isRate && ours < theirs * BROKEN_SHARE)
   for (const { what } of broken) console.error(`${what}: too slow to be noise`)
   if (broken.length > 0) process.exitCode = 1

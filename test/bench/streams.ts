@@ -9,14 +9,23 @@ import type { Run, Workload } from './workloads.ts'
 const EVENT = ['event', 'completed', 'jobId', '1234567', 'prev', 'active']
 
 function runOf(name: string, command: string, share: number, prepare: Workload['prepare'] = []): Run {
-  return { workload: { name, command: command.split(' '), prepare, valueSizes: [3], share }, valueSize: 3, pipeline: 16 }
+  return {
+    workload: { name, command: command.split(' '), prepare, valueSizes: [3], share },
+    valueSize: 3,
+    pipeline: 16,
+  }
 }
 
 export const STREAM_RUNS: readonly Run[] = [
   runOf('xadd', 'XADD mystream * field xxx', 0.8),
   runOf('xadd maxlen ~', 'XADD mystream MAXLEN ~ 10000 * event xxx jobId 123 prev xxx', 0.6),
   // Each entry has another millisecond: such ids take longest to print.
-  runOf('xread of 100', 'XREAD COUNT 100 STREAMS mystream 0', 0.02, Array.from({ length: 200 }, (_, i) => ['XADD', 'mystream', `${1_800_000_000_000 + i}`, 'field', 'xxx'])),
+  runOf(
+    'xread of 100',
+    'XREAD COUNT 100 STREAMS mystream 0',
+    0.02,
+    Array.from({ length: 200 }, (_, i) => ['XADD', 'mystream', `${1_800_000_000_000 + i}`, 'field', 'xxx']),
+  ),
 ]
 
 export const STREAM_ENTRIES: Readonly<Record<string, readonly string[]>> = {
@@ -26,12 +35,25 @@ export const STREAM_ENTRIES: Readonly<Record<string, readonly string[]>> = {
 }
 
 /** The growth of a fresh server for each entry of one long stream. A capped stream runs first, so that warm-up is not counted. */
-export async function bytesPerEntry(start: Starter, fields: readonly string[], count: number): Promise<{ resident: number; used: number }> {
+export async function bytesPerEntry(
+  start: Starter,
+  fields: readonly string[],
+  count: number,
+): Promise<{ resident: number; used: number }> {
   const server = await start()
   try {
     const socket = await server.connect()
-    const usedBytes = async (): Promise<number> => Number(/used_memory:(\d+)/.exec(String((await socket.call('INFO', 'memory')).value))![1])
-    await redisBenchmark(server.port, 200_000, { P: 16 }, ['XADD', 'capped', 'MAXLEN', '~', '100', '*', ...fields])
+    const usedBytes = async (): Promise<number> =>
+      Number(/used_memory:(\d+)/.exec(String((await socket.call('INFO', 'memory')).value))![1])
+    await redisBenchmark(server.port, 200_000, { P: 16 }, [
+      'XADD',
+      'capped',
+      'MAXLEN',
+      '~',
+      '100',
+      '*',
+      ...fields,
+    ])
     const [used, resident] = [await usedBytes(), server.residentBytes]
     await redisBenchmark(server.port, count, { P: 16 }, ['XADD', 'long', '*', ...fields])
     return { used: ((await usedBytes()) - used) / count, resident: (server.residentBytes - resident) / count }

@@ -14,6 +14,7 @@ const TITLES: readonly (readonly [group: Group, title: string])[] = [
   ['list', 'Lists'],
   ['set', 'Sets'],
   ['sorted-set', 'Sorted sets'],
+  ['stream', 'Streams'],
   ['generic', 'Keys'],
   ['pubsub', 'Publish and subscribe'],
   ['transactions', 'Transactions'],

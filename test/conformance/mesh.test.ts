@@ -27,6 +27,7 @@ import { cases as server } from './scripts/server.ts'
 import { cases as sets } from './scripts/sets.ts'
 import { cases as sortedSetRanges } from './scripts/sorted-set-ranges.ts'
 import { cases as sortedSets } from './scripts/sorted-sets.ts'
+import { cases as streams } from './scripts/streams.ts'
 import { cases as strings } from './scripts/strings.ts'
 import { cases as transactions } from './scripts/transactions.ts'
 import { cases as wrongTypes } from './scripts/wrong-types.ts'
@@ -54,6 +55,10 @@ const DIFFERENT: readonly (readonly [pattern: RegExp, why: string])[] = [
   [
     /INFO (counts|keyspace)|SLOWLOG shortens|LATENCY answers/,
     'INFO, SLOWLOG and LATENCY tell of what has run at the node they are asked of',
+  ],
+  [
+    /WATCH ignores changes of consumer/,
+    'WATCH compares versions, and each change of a group makes a new one',
   ],
   [/over several keys when memory is full/, 'what turns out to keep nothing needs no room'],
   [
@@ -107,6 +112,7 @@ conformance(
       sets,
       'sorted set ranges': sortedSetRanges,
       'sorted sets': sortedSets,
+      streams,
       strings,
       'wrong types': wrongTypes,
     }),

@@ -35,6 +35,7 @@ export const scanPairs = (command: Command): Compared => ({ command, comparison:
 export const typeOnly = (command: Command): Compared => ({ command, comparison: { how: 'type' } })
 export const shape = (command: Command): Compared => ({ command, comparison: { how: 'shape' } })
 export const masked = (command: Command): Compared => ({ command, comparison: { how: 'masked' } })
+export const streamState = (command: Command): Compared => ({ command, comparison: { how: 'stream-state' } })
 export const errorCode = (command: Command): Compared => ({ command, comparison: { how: 'error-code' } })
 export const ignore = (command: Command): Compared => ({ command, comparison: { how: 'ignore' } })
 export const near = (command: Command, tolerance: number): Compared => ({

@@ -13,6 +13,7 @@ import type { RespSocket } from '../support/resp-socket.ts'
 import { ALLOWED } from './allowed.ts'
 import { KEYS_STORED, LEX_KEYS } from './generators.ts'
 import { GRAMMAR, type Row } from './grammar.ts'
+import { STREAM_GRAMMAR, STREAM_KEYS, streamOpening } from './stream-grammar.ts'
 
 export interface Command {
   readonly argv: readonly Argument[]
@@ -29,6 +30,7 @@ export interface Finding {
 const COMMANDS_MIN = 20
 const COMMANDS_MAX = 60
 const MUTATION_CHANCE = 0.03
+const STREAMS_CHANCE = 0.15
 
 /**
  * Set on both servers: encoding limits low enough for short sequences to exceed them, and a high `hz`, because
@@ -42,6 +44,8 @@ export const DIRECTIVES: readonly (readonly [name: string, value: string])[] = [
   ['zset-max-listpack-entries', '8'],
   ['zset-max-listpack-value', '16'],
   ['list-max-listpack-size', '4'],
+  ['stream-node-max-entries', '5'],
+  ['stream-node-max-bytes', '110'],
 ]
 
 /**
@@ -50,23 +54,38 @@ export const DIRECTIVES: readonly (readonly [name: string, value: string])[] = [
  */
 const FORGET_RANGE_ERROR: Command = { argv: ['ZADD', 'no-such-key', 'XX', '1', 'm'], comparison: EXACT }
 
-const totalWeight = GRAMMAR.reduce((sum, row) => sum + row.weight, 0)
-
-function pickRow(random: Prng): Row {
-  let left = random.fraction() * totalWeight
-  for (const row of GRAMMAR) {
+function pickRow(random: Prng, rows: readonly Row[]): Row {
+  let left = random.fraction() * rows.reduce((sum, row) => sum + row.weight, 0)
+  for (const row of rows) {
     left -= row.weight
     if (left < 0) return row
   }
-  return GRAMMAR.at(-1)!
+  return rows.at(-1)!
 }
 
 /** The commands of one sequence: a pure function of its seed. */
 export function sequenceOf(seed: number): Command[] {
   const random = new Prng(seed)
+  return random.chance(STREAMS_CHANCE) ? streamSequence(random) : drawCommands(random, GRAMMAR)
+}
+
+export function streamSequence(random: Prng): Command[] {
+  return [
+    ...streamOpening(random).map((argv) => ({ argv, comparison: EXACT })),
+    ...drawCommands(random, STREAM_GRAMMAR),
+    ...STREAM_KEYS.map(
+      (key): Command => ({
+        argv: ['XINFO', 'STREAM', key, 'FULL', 'COUNT', '0'],
+        comparison: { how: 'stream-state' },
+      }),
+    ),
+  ]
+}
+
+function drawCommands(random: Prng, rows: readonly Row[]): Command[] {
   const commands: Command[] = []
   for (let left = random.between(COMMANDS_MIN, COMMANDS_MAX); left > 0; left--) {
-    const row = pickRow(random)
+    const row = pickRow(random, rows)
     const argv = row.template.draw(random)
     if (/^SORT/.test(String(argv[0]))) commands.push(FORGET_RANGE_ERROR)
     const isMutated = random.chance(MUTATION_CHANCE) && isBreakable(argv, row.comparison)
@@ -78,6 +97,8 @@ export function sequenceOf(seed: number): Command[] {
 /** A random result must never be stored, and no command may wait for ever. */
 function isBreakable(argv: readonly Argument[], comparison: Comparison): boolean {
   const name = String(argv[0])
+  // A small number in the place of an idle time would make the reply depend on the clock.
+  if (comparison.how === 'stream-state') return !/CLAIM|PENDING/.test(name)
   const isLex = LEX_KEYS.includes(String(argv[1]))
   return comparison.how === 'exact' && !isLex && name !== 'SPOP' && !/^B[LRZ]/.test(name)
 }

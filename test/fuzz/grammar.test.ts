@@ -11,7 +11,7 @@ import { compareReplies, encode, sequenceOf } from './differential.ts'
 import { GENERATORS } from './generators.ts'
 import { compile } from './template.ts'
 
-const DATA_GROUPS = ['string', 'bitmap', 'hash', 'list', 'set', 'sorted-set', 'sorted_set']
+const DATA_GROUPS = ['string', 'bitmap', 'hash', 'list', 'set', 'sorted-set', 'stream']
 
 test('the same seed gives the same sequence, another seed another one', () => {
   assert.deepEqual(encode(sequenceOf(42)), encode(sequenceOf(42)))

@@ -9,7 +9,21 @@ import type { Row } from './grammar.ts'
 import { compile, type Generator } from './template.ts'
 
 const MAX = '18446744073709551615'
-const ODD_IDS = ['0', '-', '+', 'x', '', '3-', '9-5000', '9-4294967296', '9-18446744073709550000', '70000', '1000000000000000', MAX, `${MAX}-${MAX}`]
+const ODD_IDS = [
+  '0',
+  '-',
+  '+',
+  'x',
+  '',
+  '3-',
+  '9-5000',
+  '9-4294967296',
+  '9-18446744073709550000',
+  '70000',
+  '1000000000000000',
+  MAX,
+  `${MAX}-${MAX}`,
+]
 export const STREAM_KEYS: readonly string[] = ['x1', 'x2']
 
 function id(random: Prng): string {
@@ -27,7 +41,11 @@ const generators: Readonly<Record<string, Generator>> = {
   size: (random) => [String(random.between(-1, 20))],
 }
 
-const row = (text: string, weight = 2): Row => ({ template: compile(text, generators), weight, comparison: { how: 'stream-state' } })
+const row = (text: string, weight = 2): Row => ({
+  template: compile(text, generators),
+  weight,
+  comparison: { how: 'stream-state' },
+})
 
 const FIELDS = '(f :value|f :value|f :int 10 :float|:pairs)'
 const TRIM = '(MAXLEN [=] :size|MINID [=] :id|(MAXLEN ~ :size|MINID ~ :id) [LIMIT :size])'
@@ -43,10 +61,16 @@ export const STREAM_GRAMMAR: readonly Row[] = [
   row('XSETID :stream (9-50|9-99) [ENTRIESADDED :size] [MAXDELETEDID :id]', 0.5),
   row('XREAD [COUNT :count] STREAMS (:stream :id|:stream :stream :id ($|:id))'),
   row('XREADGROUP GROUP :group :consumer COUNT :count STREAMS :stream >', 6),
-  row('XREADGROUP GROUP :group :consumer [COUNT :count] [NOACK] STREAMS (:stream (0|:id)|:stream :stream > (>|:id))', 3),
+  row(
+    'XREADGROUP GROUP :group :consumer [COUNT :count] [NOACK] STREAMS (:stream (0|:id)|:stream :stream > (>|:id))',
+    3,
+  ),
   row('XACK :stream :group {:id}', 3),
   row('XPENDING :stream :group [[IDLE (0|300000)] (-|:edge) (+|:edge) :size [:consumer]]', 4),
-  row('XCLAIM :stream :group :consumer (0|300000) {:id} [IDLE (500000|-5)|TIME 7] [RETRYCOUNT :size] [FORCE] [JUSTID] [[LASTID :id]]', 4),
+  row(
+    'XCLAIM :stream :group :consumer (0|300000) {:id} [IDLE (500000|-5)|TIME 7] [RETRYCOUNT :size] [FORCE] [JUSTID] [[LASTID :id]]',
+    4,
+  ),
   row('XAUTOCLAIM :stream :group :consumer (0|300000) (-|:edge) [COUNT :count] [JUSTID]', 3),
   row('XGROUP CREATE :stream :group ($|0|:id) [MKSTREAM] [ENTRIESREAD :size]'),
   row('XGROUP SETID :stream :group ($|0|:id) [ENTRIESREAD :size]'),
@@ -61,5 +85,8 @@ const fields = compile(FIELDS, generators)
 /** The commands that fill a stream and create its group. */
 export function streamOpening(random: Prng): Argument[][] {
   const times = Array.from({ length: random.below(25) }, () => random.between(1, 8)).sort()
-  return [['XGROUP', 'CREATE', 'x1', 'g', '0', 'MKSTREAM'], ...times.map((ms) => ['XADD', 'x1', `${ms}-*`, ...fields.draw(random)])]
+  return [
+    ['XGROUP', 'CREATE', 'x1', 'g', '0', 'MKSTREAM'],
+    ...times.map((ms) => ['XADD', 'x1', `${ms}-*`, ...fields.draw(random)]),
+  ]
 }

@@ -28,6 +28,8 @@ export type Comparison =
   | { readonly how: 'round'; readonly digits: number }
   /** Like exact, after all ids of 40 hex characters and all numbers were replaced. */
   | { readonly how: 'masked' }
+  /** Like exact, but the times of consumers and pending entries only roughly, and without `radix-tree-nodes`. */
+  | { readonly how: 'stream-state' }
   /** Only the first word of an error. */
   | { readonly how: 'error-code' }
   /** Both texts have these `name:value`, `name=value` fields or words. */
@@ -62,6 +64,8 @@ function canonical(reply: Reply, comparison: Comparison): string {
       return head(reply, comparison.count)
     case 'masked':
       return masked(reply)
+    case 'stream-state':
+      return streamState(reply)
     case 'round':
       return rounded(reply, comparison.digits)
     case 'unordered':
@@ -104,6 +108,22 @@ function head(reply: Reply, count: number): string {
 function masked({ type, value }: Reply): string {
   if (typeof value !== 'string') return `${type}[${value.map(masked).join(',')}]`
   return `${type}:${value.replace(/[0-9a-f]{40}/g, 'ID').replace(/\d+/g, 'N')}`
+}
+
+function streamState(reply: Reply): string {
+  const { type, value } = reply
+  if (typeof value === 'string') return exact(reply)
+  const isPendingEntry = /^\d+-\d+$/.test(String(value[0]?.value))
+  const members = value.map((member, at) => {
+    if (member.type !== 'integer') return streamState(member)
+    const name = value[at - 1]?.value
+    if (name === 'radix-tree-nodes') return 'any'
+    const isTime = name === 'idle' || name === 'seen-time' || (isPendingEntry && at === value.length - 2)
+    if (!isTime) return exact(member)
+    const ms = Number(member.value)
+    return `about ${Math.round((ms > 1e12 ? Date.now() - ms : ms) / 100_000)}`
+  })
+  return `${type}[${members.join(',')}]`
 }
 
 function sorted(texts: string[]): string {

@@ -246,7 +246,7 @@ function optional(one: ArgumentDocs): ArgumentDocs {
 }
 
 function isToken(piece: string): boolean {
-  return /^[A-Z][A-Z0-9_-]*$/.test(piece)
+  return /^(?:[A-Z][A-Z0-9_-]*|[*$=~])$/.test(piece)
 }
 
 function isWord(piece: string | undefined): boolean {

@@ -103,6 +103,8 @@ export class TurnBarriers {
     // A command of a transaction cannot run again without the transaction.
     if (args === null || args !== call.args || args.requestEnd - args.requestStart > REPEATED_BYTES_MAX)
       return null
+    // A forwarded request that blocks would hold up all others in its frame.
+    if (call.row.mayWait(args)) return null
     const raw = Buffer.from(args.bytes.subarray(args.requestStart, args.requestEnd))
     const item = itemOf(session, this.#keys.slots[0]!, call.row.mayWrite(args), UNHEARD, 0)
     return (turn) => {

@@ -55,6 +55,10 @@ export const COMMANDS: readonly string[] = [
    zrandmember -2, zrange -4, zrangebylex -4, zrangebyscore -4, zrangestore -5, zrank 3, zrem -3,
    zremrangebylex 4, zremrangebyrank 4, zremrangebyscore 4, zrevrange -4, zrevrangebylex -4,
    zrevrangebyscore -4, zrevrank 3, zscan -3, zscore 3, zunion -3, zunionstore -4`,
+  // stream
+  `xack -4, xadd -5, xautoclaim -6, xclaim -6, xdel -3, xgroup -2, xgroup|create -5, xgroup|createconsumer 5,
+   xgroup|delconsumer 5, xgroup|destroy 4, xgroup|help 2, xgroup|setid -5, xinfo -2, xinfo|consumers 4, xinfo|groups 3,
+   xinfo|help 2, xinfo|stream -3, xlen 2, xpending -3, xrange -4, xread -4, xreadgroup -7, xrevrange -4, xsetid -3, xtrim -4`,
   // string
   `append 3, decr 2, decrby 3, get 2, getdel 2, getex -2, getrange 4, getset 3, incr 2, incrby 3,
    incrbyfloat 3, lcs -3, mget -2, mset -3, msetnx -3, psetex 4, set -3, setex 4, setnx 3, setrange 4,

@@ -11,13 +11,24 @@ const IDS = ['0', '0-0', '0-1', '0-*', '5', '5-', '-5', '5-*', '*-5', '5-5-5', '
 const VALUES = ['', '0', '-0', '127', '128', '-1', '4095', '4096', '-4097', '32768', '8388608', '2147483648', '9223372036854775807', '9223372036854775808', '-9223372036854775808', '-9223372036854775809', '007', '21.5', '12:30', '1'.repeat(40), '1'.repeat(41), 'x'.repeat(63), 'x'.repeat(64), 'x'.repeat(126), '\x00\xff', 'x'.repeat(5000), 'x'.repeat(40_000)]
 // biome-ignore format: many short calls
 const CALLS = ['XADD k 9 f v', 'XADD k NOMKSTREAM 9 f v', 'XLEN k', 'XRANGE k - +', 'XREVRANGE k + - COUNT 0', 'XDEL k 1', 'XDEL k x', 'XTRIM k MAXLEN 0', 'XSETID k 9', 'XREAD STREAMS k 0', 'XREAD BLOCK 1 STREAMS k $', 'XREADGROUP GROUP g c STREAMS k >', 'XACK k g x', 'XPENDING k g', 'XPENDING k g - + 1', 'XCLAIM k g c 0 1', 'XAUTOCLAIM k g c 0 0', 'XGROUP CREATE k g $', 'XGROUP CREATE k g $ MKSTREAM', 'XGROUP SETID k g 0', 'XGROUP DESTROY k g', 'XGROUP CREATECONSUMER k g c', 'XGROUP DELCONSUMER k g c', 'XINFO STREAM k', 'XINFO GROUPS k', 'XINFO CONSUMERS k g']
-const NAMES = 'xadd xlen xrange xrevrange xdel xtrim xsetid xread xreadgroup xack xpending xclaim xautoclaim xgroup|create xgroup|setid xgroup|destroy xgroup|createconsumer xgroup|delconsumer xinfo|stream xinfo|groups xinfo|consumers'
+const NAMES =
+  'xadd xlen xrange xrevrange xdel xtrim xsetid xread xreadgroup xack xpending xclaim xautoclaim xgroup|create xgroup|setid xgroup|destroy xgroup|createconsumer xgroup|delconsumer xinfo|stream xinfo|groups xinfo|consumers'
 
-const filled = (count: number, value = 'v'): Step[] => Array.from({ length: count }, (_, i) => ['XADD', 's', `${i + 1}-1`, 'f', value])
+const filled = (count: number, value = 'v'): Step[] =>
+  Array.from({ length: count }, (_, i) => ['XADD', 's', `${i + 1}-1`, 'f', value])
 const all = streamState('XINFO STREAM s FULL COUNT 0')
 const checked = (...steps: Step[]): Step[] => steps.flatMap((step) => [step, all])
-const delivered = [...filled(6), 'XGROUP CREATE s g 0', 'XREADGROUP GROUP g bob COUNT 3 STREAMS s >', 'XREADGROUP GROUP g ann COUNT 2 STREAMS s >']
-const waiting = ['XGROUP CREATE s g $ MKSTREAM', 'c2> XREADGROUP GROUP g c BLOCK 0 STREAMS s >', 'c3> XREAD BLOCK 0 STREAMS s $']
+const delivered = [
+  ...filled(6),
+  'XGROUP CREATE s g 0',
+  'XREADGROUP GROUP g bob COUNT 3 STREAMS s >',
+  'XREADGROUP GROUP g ann COUNT 2 STREAMS s >',
+]
+const waiting = [
+  'XGROUP CREATE s g $ MKSTREAM',
+  'c2> XREADGROUP GROUP g c BLOCK 0 STREAMS s >',
+  'c3> XREAD BLOCK 0 STREAMS s $',
+]
 
 // biome-ignore format: a case a line
 export const cases: readonly Case[] = [
@@ -33,7 +44,7 @@ export const cases: readonly Case[] = [
   { name: 'options of XREAD and XREADGROUP', run: [...delivered, ...['COUNT 1 STREAMS s 0', 'COUNT -1 STREAMS s 2', 'COUNT x STREAMS s 0', 'BLOCK -1 STREAMS s 0', 'BLOCK 0.5 STREAMS s 0', 'BLOCK 0 STREAMS s 0', 'BLOCK 1 STREAMS s $', 'NOACK STREAMS s >', 'BLOCK 1 STREAMS s >', 'STREAMS s {s}2 0', 'STREAMS s {s}2 s 0 0 4', 'COUNT 1 STREAMS', 'COUNT 1 COUNT 2', 'GROUP g c STREAMS s 0'].flatMap((rest) => [`XREAD ${rest}`, `XREADGROUP GROUP g bob ${rest}`]), 'XREADGROUP COUNT 1 NOACK STREAMS s >', all] },
   { name: 'XGROUP manages groups and consumers', run: [...delivered, ...checked(...['CREATE s g 0', 'CREATE s __proto__ $ ENTRIESREAD 3', 'CREATE s h -', 'CREATE s h 0 ENTRIESREAD -2', 'create s h 0 BOGUS', 'CREATE s h 0 MKSTREAM MKSTREAM MKSTREAM MKSTREAM', 'SETID s g +', 'SETID s g 1 ENTRIESREAD 1', 'SETID s g $ MKSTREAM', 'CREATECONSUMER s g ""', 'CREATECONSUMER s g bob', 'DELCONSUMER s g bob', 'DELCONSUMER s g bob', 'DESTROY s g', 'DESTROY s g'].map((rest) => `XGROUP ${rest}`)), 'XGROUP HELP', 'XINFO HELP'] },
   { name: 'pending entries are listed, read again and acknowledged', run: [...delivered, 'XDEL s 2-1', 'XREADGROUP GROUP g bob STREAMS s 0', ...['', '- + 10', '(1-1 4 2', '- + 10 ann', '- + 10 nobody', '- + -1', 'IDLE 100000 - + 10', 'IDLE 0 - + 10 bob', 'IDLE 0 -', '- +'].map((rest) => streamState(`XPENDING s g ${rest}`)), 'XACK s g 1-1 x', 'XACK s g 1-1 1-1 2-1 9', 'XGROUP SETID s g 0', 'XREADGROUP GROUP g eve STREAMS s >', all] },
-  { name: 'pending entries are claimed', run: [...delivered, 'XDEL s 2-1 4-1', ...checked(...['100000 1-1', '0 1-1 2-1 6-1', '0 6-1 FORCE JUSTID', '0 3-1 IDLE 500000 RETRYCOUNT 7', '0 5-1 TIME 5 LASTID 8', 'x 1', '0 1 IDLE x', '0 1 FORCE 2'].map((rest) => `XCLAIM s g eve ${rest}`), ...['100000 - COUNT 1', '100000 (3-1 JUSTID', '0 0', '0 0 COUNT 0', '0 0 COUNT 576460752303423487', '0 0 COUNT 576460752303423488', '0 0 BOGUS'].map((rest) => `XAUTOCLAIM s g joe ${rest}`))] },
+  { name: 'pending entries are claimed', run: [...delivered, 'XDEL s 2-1 4-1', ...checked(...['100000 1-1', '0 1-1 2-1 6-1', '0 6-1 FORCE JUSTID', '0 3-1 IDLE 500000 RETRYCOUNT 7', '0 5-1 TIME 5 LASTID 8', 'x 1', '0 1 IDLE x', '0 1 FORCE 2'].map((rest) => `XCLAIM s g eve ${rest}`), ...['100000 - COUNT 1', '100000 (3-1 JUSTID', '0 0', '0 0 COUNT 0', '0 0 COUNT 576460752303423488', '0 0 BOGUS'].map((rest) => `XAUTOCLAIM s g joe ${rest}`))] },
   { name: 'XINFO describes streams, groups and consumers', run: [...delivered, 'XINFO STREAM s', 'XINFO GROUPS s', 'XDEL s 6-1', 'XINFO GROUPS s', streamState('XINFO CONSUMERS s g'), ...['FULL', 'FULL COUNT 1', 'FULL COUNT -1', 'FULL COUNT x', 'FULL COUNT', 'BOGUS'].map((rest) => streamState(`XINFO STREAM s ${rest}`))] },
   { name: 'stream commands on a missing key, a string, and a stream without groups', run: CALLS.flatMap((call) => ['DEL k', call, 'EXISTS k', 'SET k v', call, 'DEL k', 'XADD k 1 f v', call]) },
   { name: 'commands of keys and of other types on a stream', run: [...delivered, 'TYPE s', 'OBJECT ENCODING s', typeOnly('MEMORY USAGE s'), 'GET s', 'LPUSH s a', 'SORT s', 'ZUNION 1 s', 'HLEN s', 'COPY s a', 'RENAME a b', 'RENAME b c', 'DEL s', 'RENAME c s', 'MOVE s 1', 'SELECT 1', all, 'SET s v', 'GET s'] },
