@@ -175,6 +175,12 @@ export class ReplyWriter {
     this.length = at + end - start
   }
 
+  /** Makes room for `count` bytes at `length`, and returns the buffer. The caller writes them and advances `length`. */
+  reserve(count: number): Buffer {
+    this.#room(count)
+    return this.bytes
+  }
+
   /** Announces about `count` more bytes: copying a long reply from buffer to buffer would cost more than all else. */
   expect(count: number): void {
     if (count > longBytesMin) this.#room(Math.min(count, expectedBytesMax))

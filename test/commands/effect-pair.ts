@@ -9,7 +9,7 @@ import { Log } from '../../src/log/log.ts'
 import { Node } from '../../src/node/node.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
 import { ownSession } from '../../src/session/own-session.ts'
-import { ByteReader } from '../../src/store/byte-writer.ts'
+import { ByteReader, ByteWriter } from '../../src/store/byte-writer.ts'
 import { eachElement } from '../../src/store/collections/elements.ts'
 import {
   TYPE_HASH,
@@ -17,6 +17,7 @@ import {
   TYPE_NAMES,
   TYPE_SET,
   TYPE_SORTED_SET,
+  TYPE_STREAM,
   TYPE_STRING,
 } from '../../src/store/entry.ts'
 import { valueTypeOf } from '../../src/store/entry-codec.ts'
@@ -160,6 +161,10 @@ function wordsOf(space: Keyspace, ref: number): string[] {
       words.push(text(cursor.buffer, cursor.start, cursor.end))
       cursor.next()
     }
+  } else if (type === TYPE_STREAM) {
+    const out = new ByteWriter()
+    valueTypeOf(space, ref).write(space, ref, out)
+    words.push(text(out.bytes, 0, out.length))
   } else if (type === TYPE_SET) {
     eachElement(space, ref, (bytes, start, end) => words.push(text(bytes, start, end)))
     words.sort()

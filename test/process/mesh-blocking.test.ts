@@ -157,6 +157,37 @@ test('clients blocked on keys of a killed primary are served by the next one', {
   })
 })
 
+test('a stream with its group and its blocked readers outlives the kill of every node in turn', { timeout: 120_000 }, async () => {
+  await withMesh(3, [], async (mesh) => {
+    const key = await keyActedForBy(mesh.at(0), 'events')
+    const callAt = async (member: MeshMember, line: string): Promise<string> => {
+      const client = await member.connect()
+      const reply = await client.call(...line.split(' '))
+      client.destroy()
+      return show(reply, 10_000)
+    }
+    await callAt(mesh.at(1), `XGROUP CREATE ${key} g $ MKSTREAM`)
+    for (const [round, victim] of mesh.members.entries()) {
+      const entry = mesh.at((round + 1) % 3)
+      const reader = await begin(entry, key, 'XREAD', 'BLOCK', '0', 'STREAMS', key, '$')
+      const consumer = await begin(entry, key, 'XREADGROUP', 'GROUP', 'g', `c${round}`, 'BLOCK', '0', 'STREAMS', key, '>')
+      const before = await callAt(entry, `XINFO STREAM ${key} FULL`)
+      await victim.kill()
+      await push(entry, `{${key}}other`, 'x')
+      assert.equal(await callAt(entry, `XINFO STREAM ${key} FULL`), before)
+      const id = await callAt(entry, `XADD ${key} * round ${round}`)
+      for (const client of [reader, consumer]) {
+        assert.equal(show(await client.next(PATIENT_MS)), `[["${key}", [[${id}, ["round", "${round}"]]]]]`)
+        client.destroy()
+      }
+      if (round === 2) return assert.match(await callAt(entry, `XPENDING ${key} g`), /^\[:3, /)
+      await mesh.restart(victim)
+      await mesh.formed(3)
+      await push(victim, `{${key}}other`, 'x')
+    }
+  })
+})
+
 test('a frozen primary delays no client beyond its timeout, and pops nothing when it continues', {
   timeout: 90_000,
 }, async () => {

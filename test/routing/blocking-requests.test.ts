@@ -175,6 +175,62 @@ test('a blocked client gets an element that arrived while its node recovered the
   assert.deepEqual(after(stage, ...clients).sort(), [POPPED(B, 'x'), POPPED(B, 'y')])
 })
 
+const FIRST_ENTRY = /^\*1\r\n\*2\r\n.*\r\n\*1\r\n\*2\r\n\$3\r\n2-0\r\n/s
+
+const MOVES: readonly (readonly [what: string, entries: number[], move: (stage: MeshStage) => void])[] = [
+  ['its primary fails', [0, 2], (stage) => stage.kill(1)],
+  ['its link closes', [0], (stage) => stage.relink(0, 1)],
+  ['its slot moves', [0, 1, 2], (stage) => {
+    stage.table = ownersInTurn(['node-2', 'node-0', 'node-1'], 3)
+    stage.update()
+  }],
+]
+
+for (const [what, entries, move] of MOVES) {
+  test(`XREAD with $ misses no entry when ${what}`, () => {
+    const stage = new MeshStage(3)
+    stage.nodes[2]!.client().ask(`XADD ${B} 1 f old`)
+    const readers = entries.map((number) => begin(stage, number, `XREAD BLOCK 0 STREAMS ${B} $`))
+    move(stage)
+    stage.nodes[2]!.client().ask(`XADD ${B} 2 f new`)
+    for (const reply of after(stage, ...readers)) assert.match(reply, FIRST_ENTRY)
+  })
+}
+
+test('a READONLY client at a replica waits for a stream at the primary, and BLOCK counts milliseconds', () => {
+  const stage = new MeshStage(3)
+  const startMs = stage.nowMs
+  const reader = stage.nodes[0]!.client()
+  reader.session.isReadonly = true
+  reader.send(`XREAD BLOCK 9223372036854775807 STREAMS ${B} $`)
+  assert.deepEqual(after(stage, begin(stage, 0, `XREAD BLOCK 1500 STREAMS ${B} $`)), ['*-1\r\n'])
+  assert.ok(stage.nowMs - startMs >= 1500 && stage.nowMs - startMs < 3000)
+  stage.nodes[0]!.client().ask(`XADD ${B} 2 f v`)
+  assert.match(after(stage, reader)[0]!, FIRST_ENTRY)
+})
+
+test('XREAD takes nothing, so a silent primary gives it nil and not an unknown outcome', () => {
+  const stage = new MeshStage(3)
+  stage.nodes[0]!.deafTo.add('node-1')
+  assert.deepEqual(after(stage, begin(stage, 0, `XREAD BLOCK 100 STREAMS ${B} $`)), ['*-1\r\n'])
+})
+
+test('streams of several slots cannot be read in one request', () => {
+  const client = new MeshStage(3).nodes[0]!.client()
+  for (const start of ['XREAD', 'XREAD BLOCK 0', 'XREADGROUP GROUP g c']) assert.match(client.ask(`${start} STREAMS ${A} ${B} 0 0`), /^-CROSSSLOT /)
+})
+
+test('of a thousand waiting consumers each gets one entry, and only its request runs again', (context) => {
+  const stage = new MeshStage(3)
+  const producer = stage.nodes[1]!.client()
+  producer.ask(`XGROUP CREATE ${B} g $ MKSTREAM`)
+  const consumers = Array.from({ length: 1000 }, (_, i) => begin(stage, i % 3, `XREADGROUP GROUP g c${i} BLOCK 0 STREAMS ${B} >`))
+  const execute = context.mock.method(stage.nodes[1]!.node.executor, 'execute')
+  producer.ask(...consumers.map((_, i) => `XADD ${B} * to c${i}`))
+  for (const [i, reply] of after(stage, ...consumers).entries()) assert.ok(reply.endsWith(`\nc${i}\r\n`), reply)
+  assert.equal(execute.mock.callCount(), 2000)
+})
+
 test('a wait from a closed link pops nothing', () => {
   const stage = new MeshStage(3)
   const waiting = begin(stage, 0, `BLPOP ${B} 0`)

@@ -90,10 +90,8 @@ function mixStream(digest: Buffer, space: Keyspace, ref: number): void {
   const cursor = new StreamCursor()
   for (let has = cursor.seekUp(nodes, LOWEST_ID); has; has = cursor.next(nodes)) {
     mix(digest, Buffer.from(cursor.id.toString().replace('-', '.'), 'latin1'))
-    for (let left = cursor.openPairs(); left > 0; left--) {
-      mix(digest, cursor.field().copy())
-      mix(digest, cursor.value().copy())
-    }
+    const count = cursor.openPairs() * 2
+    for (let i = 0; i < count; i++) mix(digest, cursor.wordAt(i).word())
   }
 }
 

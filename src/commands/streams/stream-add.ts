@@ -97,6 +97,7 @@ function readOptions(call: Call, isAdd: boolean): boolean {
   options.createsStream = true
   for (options.at = 2; options.at < args.count; options.at++) {
     const { at } = options
+    if (args.length(at) === 1) break
     let isValid = true
     if (isAdd && args.is(at, 'NOMKSTREAM')) options.createsStream = false
     else if (at + 1 === args.count) break

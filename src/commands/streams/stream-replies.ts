@@ -1,5 +1,8 @@
-/** Stream replies [Rule]: writes ids, entries and ranges of entries, as all stream commands reply with them. */
-import type { ReplyWriter } from '../../../resp/index.ts'
+/**
+ * Stream replies [Rule]: writes ids, entries and ranges of entries, as all stream commands reply with them. An entry has many
+ * short parts, which are the same in RESP2 and RESP3. They go straight into the output buffer.
+ */
+import { decimalWidth, type ReplyWriter, writeDecimal } from '../../../resp/index.ts'
 import { reusable } from '../../store/reusable.ts'
 import type { Stream } from '../../store/streams/stream.ts'
 import { StreamCursor } from '../../store/streams/stream-cursor.ts'
@@ -8,28 +11,74 @@ import { ID_TEXT_BYTES_MAX, StreamId } from '../../store/streams/stream-id.ts'
 /** The cursor of the running command. */
 export const cursor = reusable(new StreamCursor())
 
-// The id written last. The next one often has the same milliseconds, whose digits are the costly part.
+const ARRAY = 42
+const BULK = 36
+/** The line before an array or a bulk string, and the line end after the string. */
+const FRAME_BYTES_MAX = 16
+const STEP_MS_MAX = 1_000_000
+
+// The id written last. The next one is mostly a little later, so that only its last digits differ.
 const text = Buffer.alloc(ID_TEXT_BYTES_MAX)
 const printed = new StreamId()
 let sequenceAt = printed.printMs(text)
 
 export function writeId(reply: ReplyWriter, id: StreamId): void {
-  if (!id.hasSameMs(printed)) sequenceAt = printed.copy(id).printMs(text)
-  reply.bulk(text, 0, id.printSequence(text, sequenceAt))
+  reply.length = putId(reply.reserve(FRAME_BYTES_MAX + ID_TEXT_BYTES_MAX), reply.length, id)
 }
 
 /** Writes the entry at the cursor. */
 export function writeEntry(reply: ReplyWriter): void {
-  reply.array(2)
-  writeId(reply, cursor.id)
-  const pairs = cursor.openPairs()
-  reply.array(pairs * 2)
-  for (let i = 0; i < pairs; i++) {
-    const field = cursor.field()
-    reply.bulk(field.bytes, field.start, field.end)
-    const value = cursor.value()
-    reply.bulk(value.bytes, value.start, value.end)
+  const count = cursor.openPairs() * 2
+  const head = reply.reserve(3 * FRAME_BYTES_MAX + ID_TEXT_BYTES_MAX)
+  reply.length = putLine(head, putId(head, putLine(head, reply.length, ARRAY, 2), cursor.id), ARRAY, count)
+  for (let i = 0; i < count; i++) {
+    const words = cursor.wordAt(i)
+    const length = words.openWord()
+    const to = reply.reserve(FRAME_BYTES_MAX + length)
+    const at = putLine(to, reply.length, BULK, length)
+    words.copyWord(to, at)
+    reply.length = endLine(to, at + length)
   }
+}
+
+function putId(to: Buffer, at: number, id: StreamId): number {
+  if (!id.hasSameMs(printed)) printMs(id)
+  const from = text
+  const length = id.printSequence(from, sequenceAt)
+  at = putLine(to, at, BULK, length)
+  for (let i = 0; i < length; i++) to[at + i] = from[i]!
+  return endLine(to, at + length)
+}
+
+/** Adds a small step to the digits that are there: dividing a time of thirteen digits costs much more. */
+function printMs(id: StreamId): void {
+  const step = id.msLow - printed.msLow
+  let carry = id.msHigh === printed.msHigh && step > 0 && step < STEP_MS_MAX ? step | 0 : -1
+  for (let at = sequenceAt - 2; carry > 0 && at >= 0; at--) {
+    const sum = text[at]! - 48 + carry
+    carry = (sum / 10) | 0
+    text[at] = 48 + sum - carry * 10
+  }
+  if (carry !== 0) sequenceAt = id.printMs(text)
+  printed.copy(id)
+}
+
+function putLine(to: Buffer, at: number, marker: number, count: number): number {
+  to[at++] = marker
+  if (count >= 100) {
+    at += decimalWidth(count)
+    writeDecimal(to, at, count)
+  } else {
+    if (count >= 10) to[at++] = 48 + ((count / 10) | 0)
+    to[at++] = 48 + (count % 10)
+  }
+  return endLine(to, at)
+}
+
+function endLine(to: Buffer, at: number): number {
+  to[at] = 13
+  to[at + 1] = 10
+  return at + 2
 }
 
 /** Writes an array of the entries from one id to another, upwards (1) or downwards (-1). `countMax` 0: all. */

@@ -49,6 +49,7 @@ export function listpackIdBytes(id: StreamId, first: StreamId): number {
 
 /** A difference near 2^64 wraps around, and becomes small. */
 function differenceBytes(high: number, low: number): number {
+  if (high === 0) return listpackIntegerBytes(low)
   if (Math.abs(high) === HIGH_MAX) return listpackIntegerBytes(low - Math.sign(high) * (LOW_OF_MAX + 1))
   return listpackIntegerBytes(high * 1e15 + low)
 }

@@ -9,7 +9,6 @@
  * of live entries ascend. Those of deleted entries need not, because XSETID can lower the last id of a stream.
  */
 import type { Args } from '../../../resp/index.ts'
-import type { Span } from '../span.ts'
 import { StreamId } from './stream-id.ts'
 import { NO_BYTES, numberSize, putNumber, putWord, WordReader, wordSize } from './stream-words.ts'
 
@@ -106,17 +105,16 @@ export class EntryReader {
     this.nextAt = words.position - node.base + size
   }
 
-  /** Returns the number of pairs. Call it once after `read`, then `field` and `value` in turn. */
+  /** Returns the number of pairs. Call it once after `read`, then `wordAt` for each field and value. */
   openPairs(): number {
     return (this.#flags & SHARES_FIELDS) === 0 ? this.#words.number() : this.#openShared(this.node)
   }
 
-  field(): Span {
-    return (this.#flags & SHARES_FIELDS) === 0 ? this.#words.word() : this.#sharedField()
-  }
-
-  value(): Span {
-    return this.#words.word()
+  /** The reader whose next word is this one: 0 is the first field, 1 its value. Words must be read in order. */
+  wordAt(index: number): WordReader {
+    if ((index & 1) !== 0 || (this.#flags & SHARES_FIELDS) === 0) return this.#words
+    if (index > 0) this.#sharedFields.skipWord()
+    return this.#sharedFields
   }
 
   markDeleted(): void {
@@ -131,8 +129,8 @@ export class EntryReader {
   hasFields(node: StreamNode, args: Args, from: number): boolean {
     if (this.#openShared(node) * 2 !== args.count - from) return false
     for (let i = from; i < args.count; i += 2) {
-      const { bytes, end, start } = this.#sharedField()
-      if (!args.equals(i, bytes, start, end)) return false
+      if (i > from) this.#sharedFields.skipWord()
+      if (!this.#sharedFields.matches(args, i)) return false
     }
     return true
   }
@@ -174,11 +172,5 @@ export class EntryReader {
   #openShared(node: StreamNode): number {
     this.#sharedFields.moveTo(node.buffer, node.base + node.fieldsAt)
     return this.#sharedFields.number()
-  }
-
-  #sharedField(): Span {
-    const field = this.#sharedFields.word()
-    this.#sharedFields.skipWord()
-    return field
   }
 }

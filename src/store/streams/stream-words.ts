@@ -7,7 +7,7 @@
  * Short words of digits, `-` and `.` are packed, two characters a byte. Streams often hold measurements and times, which
  * would otherwise take more memory than in Redis.
  */
-import { Span } from '../span.ts'
+import type { Args } from '../../../resp/index.ts'
 
 const PACKED_LENGTH_MAX = 40
 /** The first of the sixteen characters that can be packed: `-`. */
@@ -26,9 +26,14 @@ export function numberSize(value: number): number {
 
 /** Returns where the number ends. */
 export function putNumber(to: Buffer, at: number, value: number): number {
-  for (; value >= 128; value = Math.floor(value / 128)) to[at++] = (value & 127) | 128
+  if (value >= 128) return putLongNumber(to, at, value)
   to[at] = value
   return at + 1
+}
+
+function putLongNumber(to: Buffer, at: number, value: number): number {
+  for (; value >= 128; value = Math.floor(value / 128)) to[at++] = (value & 127) | 128
+  return putNumber(to, at, value)
 }
 
 export function wordSize(bytes: Buffer, start: number, end: number): number {
@@ -57,10 +62,12 @@ function isPackable(bytes: Buffer, start: number, end: number): boolean {
   return true
 }
 
-/** Reads from `source` at `position`. As a span it is the word read last, valid until any reader reads another word. */
-export class WordReader extends Span {
+/** Reads from `source` at `position`. */
+export class WordReader {
   source = NO_BYTES
   position = 0
+  /** The number before the word that is open. */
+  #head = 0
 
   moveTo(source: Buffer, position: number): void {
     if (this.source !== source) this.source = source
@@ -72,23 +79,41 @@ export class WordReader extends Span {
     return first < 128 ? first : this.#longNumber(first)
   }
 
-  word(): Span {
-    const head = this.number()
-    const length = head >>> 1
-    const { source } = this
-    let at = this.position
-    if ((head & 1) === 0) {
-      this.set(source, at, at + length)
-      at += length
-    } else {
-      for (let i = 0; i < length; i += 2, at++) {
-        unpacked[i] = (source[at]! & 15) + PACKED_FIRST
-        unpacked[i + 1] = (source[at]! >> 4) + PACKED_FIRST
-      }
-      this.set(unpacked, 0, length)
+  /** Returns the length of the next word. `copyWord` must follow. */
+  openWord(): number {
+    this.#head = this.number() | 0
+    return this.#head >>> 1
+  }
+
+  copyWord(to: Buffer, at: number): void {
+    const { position, source } = this
+    const length = this.#head >>> 1
+    if ((this.#head & 1) !== 0) {
+      for (let i = 0; i < length; i++) to[at + i] = ((source[position + (i >> 1)]! >> ((i & 1) << 2)) & 15) + PACKED_FIRST
+      this.position += (length + 1) >> 1
+      return
     }
-    this.position = at
-    return this
+    if (length > LOOP_BYTES_MAX) source.copy(to, at, position, position + length)
+    else for (let i = 0; i < length; i++) to[at + i] = source[position + i]!
+    this.position += length
+  }
+
+  /** A copy of the next word. */
+  word(): Buffer {
+    const word = Buffer.allocUnsafe(this.openWord())
+    this.copyWord(word, 0)
+    return word
+  }
+
+  /** Is the next word equal to argument i? */
+  matches(args: Args, i: number): boolean {
+    const length = this.openWord()
+    if ((this.#head & 1) !== 0) {
+      this.copyWord(unpacked, 0)
+      return args.equals(i, unpacked, 0, length)
+    }
+    this.position += length
+    return args.equals(i, this.source, this.position - length, this.position)
   }
 
   /** False: `putWord` cannot have written this length. */
@@ -99,8 +124,7 @@ export class WordReader extends Span {
     return head <= (isPacked ? PACKED_LENGTH_MAX * 2 + 1 : 2 ** 31)
   }
 
-  override release(): void {
-    super.release()
+  release(): void {
     this.source = NO_BYTES
   }
 

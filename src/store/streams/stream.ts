@@ -56,8 +56,8 @@ export class Stream implements LargeValue, StreamMemory {
   append(id: StreamId, args: Args, from: number, opensNode: boolean): void {
     const { nodes } = this
     // After XSETID, a node that has only deleted entries may begin above the new id.
-    while (nodes.count > 0 && nodes.last.first.compare(id) >= 0) nodes.remove(nodes.count - 1)
     let node = nodes.last
+    for (; node.liveCount === 0 && node.first.compare(id) >= 0; node = nodes.last) nodes.remove(nodes.count - 1)
     const isFirst = opensNode || nodes.count === 0
     const sharesFields = !isFirst && cursor.hasFields(node, args, from)
     const size = bodySize(args, from, sharesFields)
