@@ -42,14 +42,31 @@ const COMMANDS: readonly Say[] = [
   (random) => ['LINSERT', key(random, 'l'), 'BEFORE', member(random), 'x'],
   (random) => ['LREM', key(random, 'l'), '1', member(random)],
   (random) => ['LRANGE', key(random, 'l'), place(random), place(random)],
-  (random) => ['XADD', key(random, 'x'), 'MAXLEN', '60', '1-*', ...many(random, () => ['field', long(random)])],
+  (random) => [
+    'XADD',
+    key(random, 'x'),
+    'MAXLEN',
+    '60',
+    '1-*',
+    ...many(random, () => ['field', long(random)]),
+  ],
   (random) => ['XGROUP', 'CREATE', key(random, 'x'), key(random, 'g'), '0'],
-  (random) => ['XREADGROUP', 'GROUP', key(random, 'g'), key(random, 'c'), 'STREAMS', key(random, 'x'), random.pick(['>', '0'])],
+  (random) => [
+    'XREADGROUP',
+    'GROUP',
+    key(random, 'g'),
+    key(random, 'c'),
+    'STREAMS',
+    key(random, 'x'),
+    random.pick(['>', '0']),
+  ],
   (random) => ['SET', key(random, 'k'), long(random)],
   (random) => ['GET', key(random, 'k')],
 ]
 
-const KEYS = ['h', 's', 'z', 'l', 'x', 'k'].flatMap((type) => [0, 1, 2, 3].map((number) => `${type}${number}`))
+const KEYS = ['h', 's', 'z', 'l', 'x', 'k'].flatMap((type) =>
+  [0, 1, 2, 3].map((number) => `${type}${number}`),
+)
 /**
  * Many keys are added and removed between the commands, so that the remaining ones use their pages and segments
  * sparsely.

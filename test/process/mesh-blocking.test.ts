@@ -43,14 +43,14 @@ async function begin(member: MeshMember, key: string, ...argv: string[]): Promis
 
 /**
  * Pushes as soon as a write is acknowledged: while a slot changes its primary, writes may be refused or have an
- * unknown outcome.
+ * unknown outcome. Without values it only waits for that.
  */
 async function push(member: MeshMember, key: string, ...values: string[]): Promise<void> {
   const client = await member.connect()
   await eventually('writes are acknowledged', async () => {
     return show(await client.call('SET', `{${key}}probe`, 'x')) === '+OK'
   })
-  assert.equal((await client.call('RPUSH', key, ...values)).type, 'integer')
+  if (values.length > 0) assert.equal((await client.call('RPUSH', key, ...values)).type, 'integer')
   client.destroy()
 }
 
@@ -157,7 +157,9 @@ test('clients blocked on keys of a killed primary are served by the next one', {
   })
 })
 
-test('a stream with its group and its blocked readers outlives the kill of every node in turn', { timeout: 120_000 }, async () => {
+test('a stream with its group and its blocked readers outlives the kill of every node in turn', {
+  timeout: 120_000,
+}, async () => {
   await withMesh(3, [], async (mesh) => {
     const key = await keyActedForBy(mesh.at(0), 'events')
     const callAt = async (member: MeshMember, line: string): Promise<string> => {
@@ -170,10 +172,22 @@ test('a stream with its group and its blocked readers outlives the kill of every
     for (const [round, victim] of mesh.members.entries()) {
       const entry = mesh.at((round + 1) % 3)
       const reader = await begin(entry, key, 'XREAD', 'BLOCK', '0', 'STREAMS', key, '$')
-      const consumer = await begin(entry, key, 'XREADGROUP', 'GROUP', 'g', `c${round}`, 'BLOCK', '0', 'STREAMS', key, '>')
+      const consumer = await begin(
+        entry,
+        key,
+        'XREADGROUP',
+        'GROUP',
+        'g',
+        `c${round}`,
+        'BLOCK',
+        '0',
+        'STREAMS',
+        key,
+        '>',
+      )
       const before = await callAt(entry, `XINFO STREAM ${key} FULL`)
       await victim.kill()
-      await push(entry, `{${key}}other`, 'x')
+      await push(entry, key)
       assert.equal(await callAt(entry, `XINFO STREAM ${key} FULL`), before)
       const id = await callAt(entry, `XADD ${key} * round ${round}`)
       for (const client of [reader, consumer]) {
@@ -183,7 +197,7 @@ test('a stream with its group and its blocked readers outlives the kill of every
       if (round === 2) return assert.match(await callAt(entry, `XPENDING ${key} g`), /^\[:3, /)
       await mesh.restart(victim)
       await mesh.formed(3)
-      await push(victim, `{${key}}other`, 'x')
+      await push(victim, key)
     }
   })
 })

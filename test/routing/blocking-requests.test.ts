@@ -180,10 +180,14 @@ const FIRST_ENTRY = /^\*1\r\n\*2\r\n.*\r\n\*1\r\n\*2\r\n\$3\r\n2-0\r\n/s
 const MOVES: readonly (readonly [what: string, entries: number[], move: (stage: MeshStage) => void])[] = [
   ['its primary fails', [0, 2], (stage) => stage.kill(1)],
   ['its link closes', [0], (stage) => stage.relink(0, 1)],
-  ['its slot moves', [0, 1, 2], (stage) => {
-    stage.table = ownersInTurn(['node-2', 'node-0', 'node-1'], 3)
-    stage.update()
-  }],
+  [
+    'its slot moves',
+    [0, 1, 2],
+    (stage) => {
+      stage.table = ownersInTurn(['node-2', 'node-0', 'node-1'], 3)
+      stage.update()
+    },
+  ],
 ]
 
 for (const [what, entries, move] of MOVES) {
@@ -217,17 +221,21 @@ test('XREAD takes nothing, so a silent primary gives it nil and not an unknown o
 
 test('streams of several slots cannot be read in one request', () => {
   const client = new MeshStage(3).nodes[0]!.client()
-  for (const start of ['XREAD', 'XREAD BLOCK 0', 'XREADGROUP GROUP g c']) assert.match(client.ask(`${start} STREAMS ${A} ${B} 0 0`), /^-CROSSSLOT /)
+  for (const start of ['XREAD', 'XREAD BLOCK 0', 'XREADGROUP GROUP g c'])
+    assert.match(client.ask(`${start} STREAMS ${A} ${B} 0 0`), /^-CROSSSLOT /)
 })
 
 test('of a thousand waiting consumers each gets one entry, and only its request runs again', (context) => {
   const stage = new MeshStage(3)
   const producer = stage.nodes[1]!.client()
   producer.ask(`XGROUP CREATE ${B} g $ MKSTREAM`)
-  const consumers = Array.from({ length: 1000 }, (_, i) => begin(stage, i % 3, `XREADGROUP GROUP g c${i} BLOCK 0 STREAMS ${B} >`))
+  const consumers = Array.from({ length: 1000 }, (_, i) =>
+    begin(stage, i % 3, `XREADGROUP GROUP g c${i} BLOCK 0 STREAMS ${B} >`),
+  )
   const execute = context.mock.method(stage.nodes[1]!.node.executor, 'execute')
   producer.ask(...consumers.map((_, i) => `XADD ${B} * to c${i}`))
-  for (const [i, reply] of after(stage, ...consumers).entries()) assert.ok(reply.endsWith(`\nc${i}\r\n`), reply)
+  for (const [i, reply] of after(stage, ...consumers).entries())
+    assert.ok(reply.endsWith(`\nc${i}\r\n`), reply)
   assert.equal(execute.mock.callCount(), 2000)
 })
 

@@ -19,7 +19,12 @@ const LOW = 10n ** 15n
 /** An id is one number of 128 bits here. */
 function idOf(number: bigint): StreamId {
   const [ms, sequence] = [number / WORD, number % WORD]
-  return new StreamId().set(Number(ms / LOW), Number(ms % LOW), Number(sequence / LOW), Number(sequence % LOW))
+  return new StreamId().set(
+    Number(ms / LOW),
+    Number(ms % LOW),
+    Number(sequence / LOW),
+    Number(sequence % LOW),
+  )
 }
 const textOf = (number: bigint): string => `${number / WORD}-${number % WORD}`
 
@@ -42,7 +47,8 @@ seeded('a stream holds the same entries as an array', [seedOfRun()], (seed) => {
   trimming.strategy = 'minid'
   let model: { id: bigint; words: string[] }[] = []
   let last = 0n
-  const word = (): string => random.pick(['7', 'x', '-1.', '\xff']).repeat(random.chance(0.003) ? 40_000 : random.below(50))
+  const word = (): string =>
+    random.pick(['7', 'x', '-1.', '\xff']).repeat(random.chance(0.003) ? 40_000 : random.below(50))
   for (let step = 0; step < 6000; step++) {
     const near = (random.pick(model)?.id ?? 1n) + BigInt(random.between(-1, 1))
     if (random.chance(0.6)) {
@@ -51,7 +57,10 @@ seeded('a stream holds the same entries as an array', [seedOfRun()], (seed) => {
       stream.append(idOf(last), Args.from(...words), 0, random.chance(0.1))
       model.push({ id: last, words })
     } else if (random.chance(0.98)) {
-      assert.equal(stream.delete(idOf(near)), model.some(({ id }) => id === near))
+      assert.equal(
+        stream.delete(idOf(near)),
+        model.some(({ id }) => id === near),
+      )
       model = model.filter(({ id }) => id !== near)
     } else {
       trimming.minId.copy(idOf(near))
@@ -60,11 +69,16 @@ seeded('a stream holds the same entries as an array', [seedOfRun()], (seed) => {
     }
     assert.deepEqual([stream.length, stream.topId.toString()], [model.length, textOf(model.at(-1)?.id ?? 0n)])
     const isUp = random.chance(0.5)
-    const expected = isUp ? model.filter(({ id }) => id >= near) : model.filter(({ id }) => id <= near).reverse()
+    const expected = isUp
+      ? model.filter(({ id }) => id >= near)
+      : model.filter(({ id }) => id <= near).reverse()
     let has = isUp ? cursor.seekUp(nodes, idOf(near)) : cursor.seekDown(nodes, idOf(near))
     for (const { id, words } of expected.slice(0, 5)) {
       assert.equal(has && cursor.id.toString(), textOf(id))
-      assert.deepEqual(Array.from({ length: cursor.openPairs() * 2 }, (_, i) => cursor.wordAt(i).word().toString('latin1')), words)
+      assert.deepEqual(
+        Array.from({ length: cursor.openPairs() * 2 }, (_, i) => cursor.wordAt(i).word().toString('latin1')),
+        words,
+      )
       has = isUp ? cursor.next(nodes) : cursor.previous(nodes)
     }
     assert.equal(has, expected.length > 5)
@@ -90,7 +104,8 @@ seeded('an id table holds the same rows as a map while it grows and shrinks', [s
       } else if (model.delete(number)) table.remove()
     }
     const ids: string[] = []
-    for (let has = table.seek(LOWEST_ID); has; has = table.next()) ids.push(table.readId(new StreamId()).toString())
+    for (let has = table.seek(LOWEST_ID); has; has = table.next())
+      ids.push(table.readId(new StreamId()).toString())
     assert.deepEqual(ids, [...model.keys()].sort((a, b) => (a < b ? -1 : 1)).map(textOf))
     assert.ok(table.blockCount <= 2 + table.size / 16, 'sparse blocks are joined')
     assert.equal(memory.arenaBytes, memory.arena.usedBytes)

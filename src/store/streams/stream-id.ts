@@ -84,7 +84,8 @@ export class StreamId {
   }
 
   printSequence(bytes: Uint8Array, at: number): number {
-    if (this.sequenceHigh !== 0 || this.sequenceLow >= 10_000) return print(bytes, at, this.sequenceHigh, this.sequenceLow)
+    if (this.sequenceHigh !== 0 || this.sequenceLow >= 10_000)
+      return print(bytes, at, this.sequenceHigh, this.sequenceLow)
     // Nearly all sequences are small, and integer arithmetic is much faster.
     let rest = this.sequenceLow | 0
     const end = at + (rest < 10 ? 1 : rest < 100 ? 2 : rest < 1000 ? 3 : 4)

@@ -89,7 +89,8 @@ export class WordReader {
     const { position, source } = this
     const length = this.#head >>> 1
     if ((this.#head & 1) !== 0) {
-      for (let i = 0; i < length; i++) to[at + i] = ((source[position + (i >> 1)]! >> ((i & 1) << 2)) & 15) + PACKED_FIRST
+      for (let i = 0; i < length; i++)
+        to[at + i] = ((source[position + (i >> 1)]! >> ((i & 1) << 2)) & 15) + PACKED_FIRST
       this.position += (length + 1) >> 1
       return
     }

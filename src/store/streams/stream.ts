@@ -57,7 +57,8 @@ export class Stream implements LargeValue, StreamMemory {
     const { nodes } = this
     // After XSETID, a node that has only deleted entries may begin above the new id.
     let node = nodes.last
-    for (; node.liveCount === 0 && node.first.compare(id) >= 0; node = nodes.last) nodes.remove(nodes.count - 1)
+    for (; node.liveCount === 0 && node.first.compare(id) >= 0; node = nodes.last)
+      nodes.remove(nodes.count - 1)
     const isFirst = opensNode || nodes.count === 0
     const sharesFields = !isFirst && cursor.hasFields(node, args, from)
     const size = bodySize(args, from, sharesFields)
