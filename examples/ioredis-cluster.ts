@@ -20,7 +20,7 @@ console.log(`primaries: ${primaries.sort().join(', ')}`)
 // These keys have different primaries. The mesh answers all the same, where Redis Cluster would refuse the command.
 console.log(`cities: ${(await cache.mget(cities.map((_, i) => `city:${i}`))).join(', ')}`)
 
-// The keys of a transaction need the same primary. Only the part in braces decides which one that is.
+// The keys of a transaction need the same slot. Only the part in braces decides which one that is.
 await cache.multi().hset('{cart:7}:items', 'apples', 3, 'pears', 2).set('{cart:7}:owner', 'Ada').exec()
 const items = await cache.hgetall('{cart:7}:items')
 console.log(`${await cache.get('{cart:7}:owner')} has ${items.apples} apples and ${items.pears} pears`)

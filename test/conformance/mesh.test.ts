@@ -6,7 +6,12 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { type Subject, startBrokeredSubject, startDividedSubject } from '../support/mesh-subject.ts'
+import {
+  type Subject,
+  startBrokeredSubject,
+  startDividedSubject,
+  startTogetherSubject,
+} from '../support/mesh-subject.ts'
 import { hasRealRedis, startRealCluster } from '../support/real-redis.ts'
 import { conformance } from './runner.ts'
 import type { Case } from './script.ts'
@@ -32,16 +37,16 @@ import { cases as strings } from './scripts/strings.ts'
 import { cases as transactions } from './scripts/transactions.ts'
 import { cases as wrongTypes } from './scripts/wrong-types.ts'
 
-/** Requests that need keys of several nodes at one moment are refused as in Redis Cluster (-CROSSSLOT). */
+/** Requests that need keys of several slots at one moment are refused as in Redis Cluster (-CROSSSLOT). */
 const REFUSED = [
   'BLMOVE',
   'BLMPOP',
   'BLPOP',
   'BRPOP',
   'BRPOPLPUSH',
-  'BZPOPMAX',
+  'BZMPOP',
   'MSETNX',
-  // A queued request has its reply already: MULTI accepts keys of one node.
+  // A queued request has its reply already: MULTI accepts keys of one slot.
   'MULTI',
 ]
 
@@ -132,6 +137,9 @@ conformance(
   casesOf({ transactions, blocking }).filter(({ name }) => !WITHOUT_COPIES.test(name)),
   { startOurs: startBrokeredSubject },
 )
+conformance('through a mesh with placement together', casesOf({ transactions }), {
+  startOurs: startTogetherSubject,
+})
 
 test('the requests refused because of keys on several nodes are exactly those listed here', () => {
   if (hasRealRedis()) assert.deepEqual([...refused].sort(), REFUSED)

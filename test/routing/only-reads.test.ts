@@ -3,11 +3,9 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { keyOf, MeshStage } from './mesh-stage.ts'
 
-const [LIST, TEXT, OTHER] = ['list', 'text', 'other'].map((name) => keyOf(1, name)) as [
-  string,
-  string,
-  string,
-]
+const LIST = keyOf(1, 'list')
+const TEXT = keyOf(1, 'text')
+const OTHER = `{${LIST}}other`
 const DEAF_MS = 5000
 
 /** The primary of the keys does not reply at first. */

@@ -36,12 +36,21 @@ export function startDividedSubject(flags: readonly string[] = []): Promise<Subj
   return startSubjectWith(['--replication-factor', '2', ...flags], 1)
 }
 
-async function startSubjectWith(flags: readonly string[], brokerCount: number): Promise<Subject> {
+/** One other node is the primary of every key, and a write needs its replica. */
+export function startTogetherSubject(flags: readonly string[] = []): Promise<Subject> {
+  return startSubjectWith(['--placement', 'together', ...flags], 1, 1)
+}
+
+async function startSubjectWith(
+  flags: readonly string[],
+  brokerCount: number,
+  primaryCount = NODES - brokerCount,
+): Promise<Subject> {
   const brokers = new Array<readonly string[]>(brokerCount).fill(BROKER_FLAGS)
   const mesh = await MeshProcesses.start(NODES, flags, brokers)
   for (const key of WARM_UP) await until(mesh.at(0), ['SET', key, 'x'], ({ type }) => type !== 'error')
   const farKeys = await findFarKeys(mesh)
-  assert.equal(farKeys.length, NODES - brokerCount, 'each node that keeps data is the primary of some keys')
+  assert.equal(farKeys.length, primaryCount, 'the keys are divided among the primaries')
   await assertShared(mesh, farKeys[0]!)
   return {
     name: 'a mesh of three',

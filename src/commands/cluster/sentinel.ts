@@ -85,7 +85,8 @@ const subcommands: readonly Command[] = [
     name: 'get-master-addr-by-name',
     serve: getMasterAddrByName,
     since: '2.8.4',
-    summary: 'Returns the address of a node for reads and writes: this node, unless it is leaving',
+    summary:
+      'Returns the address of a node for reads and writes: usually this node; with placement together the primary',
   },
   {
     ...ROW,
