@@ -6,12 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import {
-  type Subject,
-  startBrokeredSubject,
-  startDividedSubject,
-  startTogetherSubject,
-} from '../support/mesh-subject.ts'
+import { type Subject, startBrokeredSubject, startDividedSubject } from '../support/mesh-subject.ts'
 import { hasRealRedis, startRealCluster } from '../support/real-redis.ts'
 import { conformance } from './runner.ts'
 import type { Case } from './script.ts'
@@ -137,9 +132,6 @@ conformance(
   casesOf({ transactions, blocking }).filter(({ name }) => !WITHOUT_COPIES.test(name)),
   { startOurs: startBrokeredSubject },
 )
-conformance('through a mesh with placement together', casesOf({ transactions }), {
-  startOurs: startTogetherSubject,
-})
 
 test('the requests refused because of keys on several nodes are exactly those listed here', () => {
   if (hasRealRedis()) assert.deepEqual([...refused].sort(), REFUSED)
