@@ -15,21 +15,32 @@ import { conclude, type Operation } from './history.ts'
 export interface ClientOptions {
   readonly name: string
   readonly addresses: readonly Address[]
-  readonly readLevel: 'one' | 'quorum'
+  readonly readLevel: 'one' | 'quorum' | 'all'
+  /** The client sends READONLY, so that replicas may answer its reads. */
+  readonly isReadonly?: boolean
   readonly thinkMsMin: number
   readonly thinkMsMax: number
   /** The number of requests sent at once; by default mostly one, and sometimes a few. */
   readonly pipeline?: number
-  /** Returns the words of the next request; the second one is the key. */
+  /** Returns the words of the next request; the second one is the key. For a transaction see `transactionOf`. */
   next(draw: () => number): readonly string[]
 }
 
-const READS: ReadonlySet<string> = new Set(['GET', 'HGET', 'SMEMBERS', 'LRANGE'])
+const READS: ReadonlySet<string> = new Set(['GET', 'HGET', 'SMEMBERS', 'LRANGE', 'LLEN', 'MGET', 'EVAL_RO', 'MULTI', 'EXEC'])
 const PATIENCE_MS = 8000
 const CONNECT_MS = 1500
 const RECONNECT_MS = 60
 const PIPELINE_SHARE = 0.15
 const PIPELINE_MAX = 4
+
+/** A transaction as one request: each word is a whole command. Its reply is that of EXEC. */
+export function transactionOf(commands: readonly string[]): string[] {
+  return ['MULTI', ...commands, 'EXEC']
+}
+
+function commandsOf(words: readonly string[]): readonly (readonly string[])[] {
+  return words[0] === 'MULTI' ? words.map((command) => command.split(' ')) : [words]
+}
 
 export class DataClient {
   readonly name: string
@@ -45,6 +56,8 @@ export class DataClient {
   #address = ''
   #isGreeted = false
   #waiting: Operation[] = []
+  /** For each outstanding reply: is it the last one of its request? */
+  #areLast: boolean[] = []
   #serial = 0
 
   constructor(world: SimulatedWorld, wires: SimulatedWires, history: Operation[], options: ClientOptions) {
@@ -98,7 +111,13 @@ export class DataClient {
 
   #greet(): void {
     const words = ['MESH', 'CONSISTENCY', 'READ', this.#options.readLevel, 'WRITE', 'quorum']
-    this.#wire!.write(encodeRequest(words))
+    this.#areLast = []
+    this.#wire!.write(this.#encode(this.#options.isReadonly === true ? [['READONLY'], words] : [words]))
+  }
+
+  #encode(commands: readonly (readonly string[])[]): Buffer {
+    this.#areLast.push(...commands.map((_, at) => at === commands.length - 1))
+    return Buffer.concat(commands.map((words) => encodeRequest(words)))
   }
 
   /** Requests without a reply keep an unknown outcome. */
@@ -113,6 +132,7 @@ export class DataClient {
   #onBytes(chunk: Buffer): void {
     this.#parser.feed(chunk)
     for (let reply = this.#parser.next(); reply !== undefined; reply = this.#parser.next()) {
+      if (this.#areLast.shift() === false) continue
       if (!this.#isGreeted) {
         this.#isGreeted = true
         if (reply.type === 'error') this.defects.push(new Error(`greeted with ${reply.value as string}`))
@@ -146,13 +166,13 @@ export class DataClient {
   }
 
   #begin(words: readonly string[]): Buffer {
-    const isWrite = !READS.has(words[0]!)
+    const isWrite = commandsOf(words).some(([name]) => !READS.has(name!))
     const operation: Operation = {
       client: this.name,
       words,
       key: words[1]!,
       isWrite,
-      isOrdered: isWrite || this.#options.readLevel === 'quorum',
+      isOrdered: isWrite || this.#options.readLevel !== 'one',
       invokedMs: this.#world.nowMs,
       returnedMs: Number.POSITIVE_INFINITY,
       outcome: 'open',
@@ -161,6 +181,6 @@ export class DataClient {
     }
     this.history.push(operation)
     this.#waiting.push(operation)
-    return encodeRequest(words)
+    return this.#encode(commandsOf(words))
   }
 }

@@ -42,6 +42,8 @@ export class DataMesh {
   /** The nodes by number; undefined while one is down. */
   readonly nodes: (DataNode | undefined)[] = []
   readonly addresses: string[]
+  /** Called for each node that starts from now on. */
+  onStart: ((node: DataNode) => void) | undefined
   /** The numbers of nodes that are leaving, and of those that have left. */
   readonly #leaving = new Set<number>()
   readonly #departed = new Set<number>()
@@ -105,6 +107,7 @@ export class DataMesh {
           : this.addresses.filter((other) => other !== address),
       onLine: onLine && ((line) => onLine(name, line)),
     })
+    this.onStart?.(this.nodes[number])
   }
 
   /** Adds a new node; returns its number. */

@@ -10,11 +10,11 @@ import { SimulatedRandom } from '../support/simulated-random.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
 import { lineOf, type Operation } from './history.ts'
-import { readOf } from './models.ts'
+import type { DataNode } from './data-node.ts'
 import { type Scenario, Scripted } from './scenarios.ts'
 import { directivesFor, type SimulatedStrategyName } from './strategies.ts'
 import { type Pacing, RESTLESS, TROUBLES, type TroubleKind, Troubles } from './troubles.ts'
-import { verdictsOn } from './verdicts.ts'
+import { type Request, SingleKeys, type Workload } from './workload.ts'
 
 export interface RunOptions {
   readonly seed: number
@@ -65,12 +65,9 @@ const EQUAL_MS = 30_000
 const STEP_MS = 250
 /** The share of runs whose network drops all datagrams. */
 const BLOCKED_SHARE = 0.2
-const CLIENTS = 5
-const KEYS = ['r1', 'r2', 'd1', 'm1', 'c1', 'c2', 's1', 's2', 'l1']
-const MEMBERS = 8
 
-export function runData(options: RunOptions): RunReport {
-  return new DataRun(options).run()
+export function runData(options: RunOptions, workload: Workload = new SingleKeys()): RunReport {
+  return new DataRun(options, workload).run()
 }
 
 class DataRun {
@@ -81,11 +78,12 @@ class DataRun {
   readonly #complaints: string[] = []
   readonly #undecided: string[] = []
   #troubles: Troubles | Scripted | undefined
-  #values = 0
+  readonly #workload: Workload
   #calmMs = Number.NaN
   #equalMs = Number.NaN
 
-  constructor(options: RunOptions) {
+  constructor(options: RunOptions, workload: Workload) {
+ this.#workload = workload
     this.#options = options
     const rng = new SimulatedRandom(options.seed, SETUP_SALT)
     const size = options.size ?? [3, 3, 3, 4, 5][rng.below(5)]!
@@ -93,7 +91,7 @@ class DataRun {
     const areDatagramsBlocked = rng.chance(BLOCKED_SHARE) && options.scenario === undefined
     const { hasFormerBuilds, onLine, seed, strategy } = options
     const directives = strategy && directivesFor(strategy, size)
-    const directivesOf = () => ({ ...directives, placement: options.isTogether ? 'together' : 'spread' })
+    const directivesOf = () => ({ ...directives, placement: options.isTogether ? 'together' : 'spread', ...workload.directives })
     const shape = { seed, size, replicationFactor, hasFormerBuilds }
     this.mesh = new DataMesh({ ...shape, areDatagramsBlocked, onLine, directivesOf })
   }
@@ -122,7 +120,9 @@ class DataRun {
   }
 
   #chaos(): void {
-    for (let number = 0; number < CLIENTS; number++) this.#addClient(number)
+this.#askAt(this.mesh.up.slice(0, 1), 'writer', this.#workload.firstRequests)
+this.#workload.watch?.(this.mesh)
+this.#addClients()
     const { kinds, pace, scenario } = this.#options
     const troubles =
       scenario === undefined
@@ -174,72 +174,42 @@ class DataRun {
       )
     }
     this.#equalMs = this.#world.nowMs - startMs
-    this.#readAll()
+    this.#askAt(this.mesh.up, 'reader', this.#workload.lastRequests)
   }
 
-  /** Reads each key once more at every node. */
-  #readAll(): void {
-    const readers = this.mesh.up.map(({ address, name }) => {
+  /** Sends the requests through each of the nodes, and waits for the replies. */
+  #askAt(nodes: readonly DataNode[], role: string, requests: readonly Request[]): void {
+    if (requests.length === 0) return
+    const clients = nodes.map(({ address, name }) => {
       let at = 0
       const client: DataClient = new DataClient(this.#world, this.mesh.wires, this.#history, {
-        name: `reader-${name}`,
+        name: `${role}-${name}`,
         addresses: [address],
         readLevel: 'quorum',
         thinkMsMin: 1,
         thinkMsMax: 2,
+        pipeline: 1,
         next: () => {
-          const key = KEYS[Math.min(at++, KEYS.length - 1)]!
-          if (at >= KEYS.length) client.isStopped = true
-          return readOf(key)
+          client.isStopped = at === requests.length - 1
+          return requests[at++]!
         },
       })
       return client
     })
-    this.#clients.push(...readers)
-    this.#world.runUntil(() => readers.every(({ isDone }) => isDone), 10_000, 50)
+    this.#clients.push(...clients)
+    this.#world.runUntil(() => clients.every(({ isDone }) => isDone), 10_000, 50)
   }
 
-  #addClient(number: number): void {
-    const isStale = number === CLIENTS - 1
-    const client = new DataClient(this.#world, this.mesh.wires, this.#history, {
-      name: `c${number}`,
-      addresses: this.mesh.addresses,
-      readLevel: isStale ? 'one' : 'quorum',
-      thinkMsMin: 5,
-      thinkMsMax: 250,
-      next: (draw) => this.#request(draw),
-    })
-    this.#clients.push(client)
-  }
-
-  #request(draw: () => number): readonly string[] {
-    const key = KEYS[Math.floor(draw() * KEYS.length)]!
-    const isWrite = draw() < 0.6
-    const kind = draw()
-    if (!isWrite) return readOf(key)
-    const member = `m${Math.floor(draw() * MEMBERS)}`
-    const value = `v${++this.#values}`
-    switch (key[0]) {
-      case 'r':
-        return ['SET', key, value]
-      case 'd':
-        return kind < 0.35 ? ['DEL', key] : ['SET', key, value]
-      case 'm':
-        if (kind < 0.25) return ['DEL', key]
-        return kind < 0.6
-          ? ['SET', key, value, 'PX', String(50 + Math.floor(draw() * 3000))]
-          : ['SET', key, value]
-      case 'c':
-        return kind < 0.7 ? ['INCR', key] : ['INCRBY', key, '100']
-      case 's':
-        return [kind < 0.6 ? 'SADD' : 'SREM', key, member]
-      default:
-        return kind < 0.55 ? ['RPUSH', key, value] : ['LPOP', key]
+  #addClients(): void {
+    const { addresses, wires } = this.mesh
+    for (const [number, habits] of this.#workload.clients.entries()) {
+      const options = { name: `c${number}`, addresses, thinkMsMin: 5, thinkMsMax: 250, ...habits }
+      this.#clients.push(new DataClient(this.#world, wires, this.#history, options))
     }
   }
 
   #judge(): void {
-    const { complaints, undecided } = verdictsOn(this.#history)
+    const { complaints, undecided } = this.#workload.judge(this.#history)
     this.#complaints.push(...complaints)
     this.#undecided.push(...undecided)
   }

@@ -4,6 +4,7 @@
  *   npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]
  *   npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]
  *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--mixed] [--together] [--brief] [--json] [--workers 2] [--slots 1024]
+ *   npm run sim -- bank [the options of data]
  *   npm run sim -- progress [--from 1] [--seeds 1]
  *
  * Each measurement runs in a separate process, so that it does not pay for the garbage of others and a mesh of
@@ -12,7 +13,8 @@
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { type RunReport, runData } from './data.ts'
+import { runBank } from './bank.ts'
+import { type RunOptions, type RunReport, runData } from './data.ts'
 import { HEAD, lineOfRun, recordOf, sentenceOf, story, summaryOf } from './data-report.ts'
 import { HOT_LOADS } from './hot-loads.ts'
 import {
@@ -141,7 +143,7 @@ function runMembership(args: readonly string[]): void {
 }
 
 /** One line or one record for each run; for a failed run the whole history. */
-function runDataMany(args: readonly string[]): void {
+function runDataMany(args: readonly string[], runOne: (options: RunOptions) => RunReport): void {
   const { values } = parseArgs({
     args: [...args],
     options: {
@@ -176,7 +178,7 @@ function runDataMany(args: readonly string[]): void {
   for (let run = 0; run < runsCount; run++) {
     const seed = first + run
     const scenario = values.scenario === 'all' ? scenarioOf(seed) : values.scenario
-    const report = runData({
+    const report = runOne({
       seed,
       chaosMs: Number(values.chaos) * 1000,
       ...(isScenario(scenario) ? staged(scenario) : {}),
@@ -241,7 +243,8 @@ function runProgressMany(args: readonly string[]): void {
 
 const [what, ...args] = process.argv.slice(2)
 if (what === 'membership') runMembership(args)
-else if (what === 'data') runDataMany(args)
+else if (what === 'data') runDataMany(args, runData)
+else if (what === 'bank') runDataMany(args, runBank)
 else if (what === 'progress') runProgressMany(args)
 else if (what === 'measure') {
   const [name, ...figures] = args
@@ -252,6 +255,7 @@ else if (what === 'measure') {
     'npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]\n' +
       'npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]\n' +
       '                      [--scenario swizzle-clog] [--mixed] [--together] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
+      'npm run sim -- bank [the options of data]\n' +
       'npm run sim -- progress [--from 1] [--seeds 1]',
   )
   process.exitCode = 1

@@ -61,6 +61,8 @@ export class SimulatedWorld implements Stage {
   readonly rng: SimulatedRandom
   nowMs = 0
   happeningsCount = 0
+  /** Called after every event. */
+  afterStep: (() => void) | undefined
   private readonly wallStartMs: number
   private readonly hosts = new Map<Address, SimulatedHost>()
   /** The process that owns the timers of the script: it never ends. */
@@ -219,6 +221,7 @@ export class SimulatedWorld implements Stage {
     this.happeningsCount++
     this.remember(timeMs, happening.trace)
     happening.fire()
+    this.afterStep?.()
     return true
   }
 

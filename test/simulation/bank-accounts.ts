@@ -1,0 +1,152 @@
+/*
+ * Bank accounts: the keys of one simulated bank, the requests that move money between them, and the sums that must never
+ * change.
+ *
+ *   s0 ... s3   balances as strings; a script deletes one that is 0     sum 0
+ *   h0, h1      balances as hash fields                                 sum 0, together with t0
+ *   l0 ... l2   coins that move between lists                           COINS
+ *   p0, p1      a purse that is renamed                                 exactly one exists
+ *   g0 ... g2   ledgers: each transfer between balances adds `id/from/to/amount` to one
+ */
+import { createHash } from 'node:crypto'
+import type { Reply } from '../support/reply.ts'
+import { transactionOf } from './data-client.ts'
+import type { Request } from './workload.ts'
+
+const STRINGS = ['s0', 's1', 's2', 's3']
+const MIXED = ['h0', 'h1', 't0']
+const LISTS = ['l0', 'l1', 'l2']
+const PURSES = ['p0', 'p1']
+const LEDGERS = ['g0', 'g1', 'g2']
+const COINS = 4
+
+/** Accounts in the order in which they are read, and their sum. MGET reads the first two rows. */
+const SUMS: readonly (readonly [accounts: readonly string[], sum: number])[] = [
+  [STRINGS, 0],
+  [PURSES, 1],
+  [MIXED, 0],
+  [LISTS, COINS],
+]
+const ACCOUNTS = SUMS.flatMap(([accounts]) => accounts)
+
+const TRANSFER = `
+  for at, amount in ipairs({0 - ARGV[1], 0 + ARGV[1]}) do
+    local key = KEYS[at]
+    if key:sub(-2, -2) == 'h' then redis.call('HINCRBY', key, 'f', amount) else
+      local balance = (redis.call('GET', key) or 0) + amount
+      if balance == 0 then redis.call('DEL', key) else redis.call('SET', key, balance) end
+    end
+  end
+  return redis.call('RPUSH', KEYS[3], ARGV[2])`.replace(/\s+/g, ' ')
+const LIBRARY = `#!lua name=bank\nredis.register_function('transfer', function(KEYS, ARGV) ${TRANSFER} end)`
+const READ = `
+  local replies = {}
+  for at, command in ipairs(ARGV) do
+    local words = {}
+    for word in command:gmatch('%S+') do words[#words + 1] = word end
+    replies[at] = redis.call(unpack(words))
+  end
+  return replies`.replace(/\s+/g, ' ')
+
+export const LOAD_SCRIPTS: readonly Request[] = [
+  ['SCRIPT', 'LOAD', TRANSFER],
+  ['FUNCTION', 'LOAD', LIBRARY],
+]
+const SCRIPT_CALLS: readonly Request[] = [
+  ['EVAL', TRANSFER],
+  ['EVALSHA', createHash('sha1').update(TRANSFER).digest('hex')],
+  ['FCALL', 'transfer'],
+]
+
+export type Draw = () => number
+
+export function pick<Item>(items: readonly Item[], draw: Draw): Item {
+  return items[Math.floor(draw() * items.length)]!
+}
+
+function pickTwo(accounts: readonly string[], draw: Draw): [string, string] {
+  const first = pick(accounts, draw)
+  return [first, pick(accounts.filter((account) => account !== first), draw)]
+}
+
+export class Accounts {
+  readonly prefix: string
+  readonly keys: readonly string[]
+  /** Commands that read all accounts. */
+  readonly reads: readonly string[]
+  /** Reads all accounts and the ledgers. */
+  readonly audit: Request
+  readonly opening: Request
+  #transfers = 0
+
+  constructor(prefix: string) {
+    this.prefix = prefix
+    this.keys = ACCOUNTS.map((account) => prefix + account)
+    this.reads = ACCOUNTS.map((account) => {
+      if (account[0] === 'h') return `HGET ${prefix}${account} f`
+      return `${account[0] === 'l' ? 'LLEN' : 'GET'} ${prefix}${account}`
+    })
+    this.audit = transactionOf([...this.reads, ...LEDGERS.map((ledger) => `LRANGE ${prefix}${ledger} 0 -1`)])
+    this.opening = transactionOf([`RPUSH ${prefix}l0${' coin'.repeat(COINS)}`, `SET ${prefix}p0 1`])
+  }
+
+  read(draw: Draw): Request {
+    const kind = draw()
+    if (kind < 0.4) return ['MGET', ...this.keys.slice(0, STRINGS.length + PURSES.length)]
+    if (kind < 0.7 && process.env.NOLUA === undefined) return ['EVAL_RO', READ, '1', this.keys[0]!, ...this.reads]
+    return kind < 0.9 ? transactionOf(this.reads) : this.audit
+  }
+
+  write(draw: Draw): Request {
+    const kind = draw()
+    const twoKeysOf = (accounts: readonly string[]) => pickTwo(accounts, draw).map((name) => this.prefix + name)
+    if (kind < 0.15) return ['LMOVE', ...twoKeysOf(LISTS), 'LEFT', 'RIGHT']
+    if (kind < 0.25) return transactionOf([`RENAME ${twoKeysOf(PURSES).join(' ')}`])
+    // A write to one key, which builds on a transfer and must not outlive it.
+    if (kind < 0.35) return ['INCRBY', this.prefix + pick(STRINGS, draw), '0']
+    return this.transfer(...pickTwo(pick([STRINGS, MIXED], draw), draw), draw)
+  }
+
+  transfer(from: string, to: string, draw: Draw): Request {
+    const { prefix } = this
+    const amount = pick([1, 2, 3], draw)
+    const ledger = prefix + pick(LEDGERS, draw)
+    const line = [++this.#transfers, from, to, amount].join('/')
+    if (draw() < 0.5 && process.env.NOLUA === undefined)
+      return [...pick(SCRIPT_CALLS, draw), '3', prefix + from, prefix + to, ledger, String(amount), line]
+    const add = (account: string, change: number): string =>
+      account[0] === 'h' ? `HINCRBY ${prefix}${account} f ${change}` : `INCRBY ${prefix}${account} ${change}`
+    return transactionOf([add(from, -amount), add(to, amount), `RPUSH ${ledger} ${line}`])
+  }
+}
+
+/** The line that this request adds to a ledger. */
+export function ledgerLineOf(request: Request): string | undefined {
+  return /\d+\/\w+\/\w+\/\d+/.exec(request.slice(-2).join(' '))?.[0]
+}
+
+/** The lines of all ledgers, if these are the replies to an audit. */
+export function ledgerIn(replies: readonly Reply[]): string[] | undefined {
+  if (replies.length <= ACCOUNTS.length) return undefined
+  return replies.slice(ACCOUNTS.length).flatMap(({ value }) => (value as Reply[]).map((line) => line.value as string))
+}
+
+/** What is wrong with the replies to one read. */
+export function defectIn(replies: readonly Reply[]): string | undefined {
+  const balances = new Map(replies.slice(0, ACCOUNTS.length).map(({ value }, at) => [ACCOUNTS[at]!, Number(value)]))
+  for (const [accounts, sum] of SUMS) {
+    if (!balances.has(accounts[0]!)) break
+    const shown = accounts.map((account) => balances.get(account)!)
+    if (shown.reduce((a, b) => a + b) !== sum) return `${accounts.join(' + ')} is ${shown.join(' + ')}, not ${sum}`
+  }
+  const ledger = ledgerIn(replies)
+  if (ledger === undefined) return undefined
+  if (new Set(ledger).size < ledger.length) return 'a transfer was made twice'
+  for (const line of ledger) {
+    const [, from, to, amount] = line.split('/') as [string, string, string, string]
+    balances.set(from, balances.get(from)! + Number(amount))
+    balances.set(to, balances.get(to)! - Number(amount))
+  }
+  const wrong = [...STRINGS, ...MIXED].filter((account) => balances.get(account) !== 0)
+  return wrong.length === 0 ? undefined : `the ledgers do not explain ${wrong.join(' and ')}`
+}

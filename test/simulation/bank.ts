@@ -1,0 +1,110 @@
+/*
+ * Bank: a workload of the data simulator. Clients move money between keys by MULTI and by scripts, under all troubles.
+ *
+ * No reader and no owner may ever see a wrong sum. An audit at QUORUM must list every transfer that was confirmed, or listed
+ * by another such audit, before it began, and none that was refused.
+ */
+import type { Reply } from '../support/reply.ts'
+import { SimulatedRandom } from '../support/simulated-random.ts'
+import { Accounts, type Draw, defectIn, LOAD_SCRIPTS, ledgerIn, ledgerLineOf, pick } from './bank-accounts.ts'
+import { BankWatch } from './bank-watch.ts'
+import { type RunOptions, type RunReport, runData } from './data.ts'
+import type { DataMesh } from './data-mesh.ts'
+import type { DataNode } from './data-node.ts'
+import { lineOf, type Operation } from './history.ts'
+import { CHANGES, HELD_UP, LOST_FRAMES } from './troubles.ts'
+import type { Request, Workload } from './workload.ts'
+
+const SETUP_SALT = -11
+const TOGETHER_SHARE = 0.3
+const SMALL_FRAMES_SHARE = 0.5
+/** Undefined: a selection of the usual troubles. */
+const MIXES = [undefined, undefined, CHANGES, HELD_UP, LOST_FRAMES]
+
+export interface BankOptions {
+  readonly isTogether: boolean
+  /** Repair sends one key in a frame, as it does with large values. */
+  readonly hasSmallFrames: boolean
+}
+
+export function runBank(options: RunOptions): RunReport {
+  const rng = new SimulatedRandom(options.seed, SETUP_SALT)
+  const kinds = pick(MIXES, () => rng.random())
+  const bank = new Bank({ isTogether: rng.chance(TOGETHER_SHARE) || options.isTogether === true, hasSmallFrames: rng.chance(SMALL_FRAMES_SHARE) })
+  return runData({ ...(kinds && { kinds }), ...options }, bank)
+}
+
+export class Bank implements Workload {
+  readonly directives: Workload['directives']
+  readonly clients: Workload['clients']
+  readonly firstRequests: readonly Request[]
+  readonly lastRequests: readonly Request[]
+  readonly branches: readonly Accounts[]
+  watches: readonly BankWatch[] = []
+  readonly #options: BankOptions
+
+  constructor(options: BankOptions) {
+    const { isTogether } = options
+    this.#options = options
+    this.directives = isTogether ? { placement: 'together' } : { 'key-groups': 'bank:*' }
+    this.branches = ['bank:north:', isTogether ? 'south:' : '{south}:'].map((prefix) => new Accounts(prefix))
+    this.firstRequests = [...(process.env.NOLUA === undefined ? LOAD_SCRIPTS : []), ...this.branches.map(({ opening }) => opening)]
+    this.lastRequests = this.branches.map(({ audit }) => audit)
+    const read = (draw: Draw): Request => pick(this.branches, draw).read(draw)
+    const next = (draw: Draw): Request => (draw() < 0.8 ? pick(this.branches, draw).write(draw) : read(draw))
+    this.clients = [
+      ...(['quorum', 'quorum', 'all', 'one', 'one'] as const).map((readLevel) => ({ readLevel, next })),
+      { readLevel: 'one', isReadonly: true, next: read },
+    ]
+  }
+
+  watch(mesh: DataMesh): void {
+    this.watches = this.branches.map((accounts) => new BankWatch(mesh, accounts))
+    mesh.world.afterStep = () => {
+      for (const watch of this.watches) watch.check()
+    }
+    if (!this.#options.hasSmallFrames) return
+    mesh.onStart = shrinkFrames
+    mesh.up.forEach(shrinkFrames)
+  }
+
+  judge(history: readonly Operation[]): ReturnType<Workload['judge']> {
+    const ofClients = this.branches.map(({ prefix }) =>
+      complaintAbout(history.filter(({ words }) => words.some((word) => word.includes(prefix)))),
+    )
+    const all = [...this.watches.map(({ complaint }) => complaint), ...ofClients]
+    return { complaints: all.filter((complaint) => complaint !== undefined), undecided: [] }
+  }
+}
+
+function shrinkFrames({ mesh: { replication } }: DataNode): void {
+  replication.transfers.limits.frameBytes = 1
+  replication.answers.limits.entriesBytes = 1
+  replication.contents.limits.frameBytes = 1
+}
+
+/** The first broken promise in the history of one set of accounts, which ends with an audit. */
+export function complaintAbout(history: readonly Operation[]): string | undefined {
+  /** By ledger line: since when a client knows that the transfer was made. */
+  const knownMs = new Map<string, number>()
+  const refused = new Set<string>()
+  for (const operation of history) {
+    const { isOrdered, isWrite, invokedMs, outcome, reply, returnedMs, words } = operation
+    const made = ledgerLineOf(words)
+    if (made !== undefined && outcome === 'failed') refused.add(made)
+    else if (made !== undefined) knownMs.set(made, Math.min(returnedMs, knownMs.get(made) ?? returnedMs))
+    if (isWrite || outcome !== 'done') continue
+    const defect = defectIn(reply!.value as Reply[])
+    if (defect !== undefined) return `a reader sees that ${defect}: ${lineOf(operation)}`
+    const ledger = ledgerIn(reply!.value as Reply[])
+    if (ledger === undefined || !isOrdered) continue
+    const listed = new Set(ledger)
+    for (const [line, sinceMs] of knownMs)
+      if (sinceMs < invokedMs && !listed.has(line)) return `transfer ${line} of ${sinceMs} is lost: ${lineOf(operation)}`
+    for (const line of ledger) {
+      if (refused.has(line)) return `transfer ${line} was refused, and made: ${lineOf(operation)}`
+      knownMs.set(line, Math.min(returnedMs, knownMs.get(line) ?? returnedMs))
+    }
+  }
+  return history.at(-1)?.outcome === 'done' ? undefined : 'the last audit has no reply'
+}

@@ -1,0 +1,62 @@
+/*
+ * Workload: what the clients of a run of the data simulator ask, and how their replies are judged. The usual workload
+ * writes and reads single keys.
+ */
+import type { ClientOptions } from './data-client.ts'
+import type { DataMesh } from './data-mesh.ts'
+import type { Operation } from './history.ts'
+import { readOf } from './models.ts'
+import { verdictsOn } from './verdicts.ts'
+
+export type Request = readonly string[]
+
+export interface Workload {
+  readonly directives: Readonly<Record<string, string>>
+  readonly clients: readonly Pick<ClientOptions, 'readLevel' | 'isReadonly' | 'next'>[]
+  /** Sent once, before the troubles begin. */
+  readonly firstRequests: readonly Request[]
+  /** Sent to every node when all is calm again. */
+  readonly lastRequests: readonly Request[]
+  /** Called when the troubles begin. */
+  watch?(mesh: DataMesh): void
+  judge(history: readonly Operation[]): { complaints: readonly string[]; undecided: readonly string[] }
+}
+
+const KEYS = ['r1', 'r2', 'd1', 'm1', 'c1', 'c2', 's1', 's2', 'l1']
+const MEMBERS = 8
+const READ_LEVELS = ['quorum', 'quorum', 'quorum', 'quorum', 'one'] as const
+
+export class SingleKeys implements Workload {
+  readonly directives = {}
+  readonly clients = READ_LEVELS.map((readLevel) => ({ readLevel, next: (draw: () => number) => this.#request(draw) }))
+  readonly firstRequests = []
+  readonly lastRequests = KEYS.map(readOf)
+  readonly judge = verdictsOn
+  #values = 0
+
+  #request(draw: () => number): readonly string[] {
+    const key = KEYS[Math.floor(draw() * KEYS.length)]!
+    const isWrite = draw() < 0.6
+    const kind = draw()
+    if (!isWrite) return readOf(key)
+    const member = `m${Math.floor(draw() * MEMBERS)}`
+    const value = `v${++this.#values}`
+    switch (key[0]) {
+      case 'r':
+        return ['SET', key, value]
+      case 'd':
+        return kind < 0.35 ? ['DEL', key] : ['SET', key, value]
+      case 'm':
+        if (kind < 0.25) return ['DEL', key]
+        return kind < 0.6
+          ? ['SET', key, value, 'PX', String(50 + Math.floor(draw() * 3000))]
+          : ['SET', key, value]
+      case 'c':
+        return kind < 0.7 ? ['INCR', key] : ['INCRBY', key, '100']
+      case 's':
+        return [kind < 0.6 ? 'SADD' : 'SREM', key, member]
+      default:
+        return kind < 0.55 ? ['RPUSH', key, value] : ['LPOP', key]
+    }
+  }
+}
