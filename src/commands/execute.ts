@@ -145,11 +145,14 @@ export class Executor {
     const { reply } = call
     const before = reply.length
     const changesBefore = call.space.changes
+    const effectsBefore = call.effects.count
+    const versionBefore = call.space.hlc.last
     this.replyLimit.isRunning = true
     row.handler(call)
     this.replyLimit.isRunning = false
     if (call.space.changes !== changesBefore) {
       if (row.isSelfEffect && call.effects.isOn) call.effects.self(call.database, args)
+      else call.effects.endCommand(effectsBefore, versionBefore)
       return
     }
     const { router } = this.#node

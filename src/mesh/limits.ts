@@ -74,6 +74,21 @@ const ROWS: readonly Row[] = [
     },
   },
   {
+    name: 'uncommitted-keys',
+    beyond:
+      'the keys of a transaction or script are repaired one by one: if its primary fails just then, a part of it may last',
+    read: ({ atomic: { tails } }) => [tails.keyCount, tails.limits.keysMax, tails.counters.givenUp],
+  },
+  {
+    name: 'waiting-batch-bytes',
+    beyond: 'the batches count as lost, and become hints at their primary',
+    read: ({ atomic: { incoming } }) => [
+      incoming.waitingBytes,
+      incoming.limits.waitingBytesMax,
+      incoming.counters.lost,
+    ],
+  },
+  {
     name: 'link-output-bytes',
     beyond: 'effects become hints, messages are dropped, requests fail: -TRYAGAIN',
     read: (mesh) => {

@@ -32,6 +32,7 @@ import { Pool } from '../transport/pool.ts'
 import { Verbs } from '../transport/verb-handlers.ts'
 import { protocolFeatures, SEALED_FOR_ONE, verbs } from '../transport/verbs.ts'
 import type { Wires } from '../transport/wires.ts'
+import { MeshAtomicWrites } from './atomic-writes.ts'
 import { type BusyPort, MeshBusy } from './busy.ts'
 import { MeshEventLog } from './event-log.ts'
 import { KeyLayout } from './key-layout.ts'
@@ -71,6 +72,7 @@ export class MeshNode implements MeshParts {
   readonly pool: Pool
   readonly roles: SlotRoles
   readonly replication: MeshReplication
+  readonly atomic: MeshAtomicWrites
   readonly routing: MeshRouting
   readonly pubsub: MeshPubsub
   readonly eventLog: MeshEventLog
@@ -102,11 +104,13 @@ export class MeshNode implements MeshParts {
     this.tombstones.limits.ageMsMin = node.state.config.number('tombstones-min-age') * 1000
     this.members = this.#makeMembers()
     this.roles = new SlotRoles(settings.id, this.peerStatuses, this.#roleEvents(), () => PRESENCE_MS)
+    this.roles.isTogether = settings.isTogether
     this.busy = this.#makeBusy()
     this.writes = this.#makeWrites()
     this.pool = this.#makePool()
     this.replication = this.#makeReplication()
     this.replication.follow(node.state.config)
+    this.atomic = new MeshAtomicWrites(this)
     this.requests = this.#makeRequests()
     this.routing = this.#makeRouting()
     this.pubsub = this.#makePubsub()
@@ -223,6 +227,7 @@ export class MeshNode implements MeshParts {
     }
     this.batches.onTick(this.clock.patientMs())
     this.replication.onTick(nowMs, this.node.state.pressure.share)
+    this.atomic.onTick()
     this.members.onTick(nowMs)
     this.pubsub.onTick(nowMs)
     this.eventLog.onTick(nowMs)
@@ -308,6 +313,7 @@ export class MeshNode implements MeshParts {
       const hasPeers = this.roles.groups.some(({ peerIds }) => peerIds.length > 0)
       this.node.effects.isOn = hasPeers
       if (hasPeers) this.node.space.tombstones = this.tombstones
+      this.atomic.copies.forget()
       this.replication.onOwners()
     }
     this.replication.repair.antiEntropy.onMembers()
@@ -373,6 +379,7 @@ export class MeshNode implements MeshParts {
       this.membership.onStream(from.peer.address, arrival.body)
     })
     this.writes.bind(this.#bound)
+    this.atomic.bind(this.#bound)
     this.requests.bind(this.#bound)
     this.replication.bind(this.#bound)
     this.routing.bind(this.#bound)
@@ -399,9 +406,6 @@ export class MeshNode implements MeshParts {
       clock: this.clock,
       wake: () => this.#wake(),
       pool: () => this.pool,
-      admitEffects: (slot, sender, term) => {
-        return this.roles.owns(slot) && this.replication.admitEffects(slot, sender, term)
-      },
       onMissed: (peerId, bytes, length) => this.replication.hints.remember(peerId, bytes, length),
       onRefused: (peerId, refusal) => this.replication.onRefused(peerId, refusal),
       onUnconfirmed: (...words) => this.replication.unconfirmed.open(...words),
@@ -477,6 +481,7 @@ export class MeshNode implements MeshParts {
         roles,
         batches,
         readIndex: replication.readIndex,
+        copies: this.atomic.copies,
         replica,
         forwards,
         host: this.requests.host,

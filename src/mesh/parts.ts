@@ -11,6 +11,7 @@ import type { PeerStatuses } from '../routing/peer-status.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import { HEARD_WHILE_IDLE_MS } from '../scheduling/idle-mode.ts'
 import type { PoolEvents } from '../transport/pool-ports.ts'
+import type { MeshAtomicWrites } from './atomic-writes.ts'
 import type { MeshBusy } from './busy.ts'
 import type { MeshMembers } from './members.ts'
 import type { MeshReadiness } from './readiness.ts'
@@ -29,6 +30,7 @@ export interface MeshParts {
   readonly roles: SlotRoles
   readonly busy: MeshBusy
   readonly writes: MeshWrites
+  readonly atomic: MeshAtomicWrites
   readonly batches: Batches
   readonly replication: MeshReplication
   readonly requests: MeshRequests
@@ -56,6 +58,7 @@ export function linkEvents(mesh: MeshParts, onMembers: () => void): PoolEvents {
     onLinkDown: (peerId, isLost) => {
       mesh.peerStatuses.onLinkDown(peerId, isLost)
       mesh.writes.onPeerGone(peerId)
+      mesh.atomic.incoming.onPeerGone(peerId)
       mesh.replication.hints.onPeerDown(peerId)
       mesh.requests.onLinkDown(peerId)
       mesh.routing.onLinkDown(peerId)

@@ -100,6 +100,7 @@ export class MeshReplication {
   readonly unconfirmed: UnconfirmedWrites
   readonly answers: OwnerReplies
   readonly repair: MeshAntiEntropy
+  readonly exchange: ExchangeParts
   readonly exchangeCounters = { pages: 0, keysPulled: 0, keysPushed: 0, bytesPulled: 0 }
   readonly #parts: ReplicationParts
   readonly #ports: ReplicationPorts
@@ -118,13 +119,11 @@ export class MeshReplication {
     const isServing = (): boolean => ports.isServing()
     this.givenUp = new EvictedMembers(() => tombstoneAgeMs(space))
     this.stalePrimaries = new StalePrimaryNotices({ roles, claims, peers: { ask }, fingerprint })
-    this.transfers = new Transfers(space, replica, {
-      ask,
-      wallMs,
-    })
+    this.transfers = new Transfers(space, replica, { ask, wallMs })
     const { transfers } = this
     const deadlineMs = (): number => ASK_DEADLINE_MS
     const exchange = { space, replica, peers: { ask }, wallMs, deadlineMs, counters: this.exchangeCounters }
+    this.exchange = exchange
     this.repairs = new PushQueue(exchange, transfers)
     this.contents = new SlotStreamSource(space, { wallMs, isServing })
     this.importing = new ImportingSlots(exchange, {

@@ -14,6 +14,7 @@ import { BlockingRequests } from '../routing/blocking/blocking-requests.ts'
 import type { ForwardedHost } from '../routing/forwarding/forwarded-requests.ts'
 import { expiryOf, Parking } from '../routing/forwarding/parking.ts'
 import type { RouterSettings } from '../routing/forwarding/router-settings.ts'
+import type { ReplicaCopies } from '../routing/forwarding/slot-rule.ts'
 import type { Forwards } from '../routing/forwarding.ts'
 import { type FullOwners, Router } from '../routing/router.ts'
 import { ScatterGather } from '../routing/scatter-gather.ts'
@@ -36,6 +37,7 @@ export interface RoutingParts {
   readonly roles: SlotRoles
   readonly batches: Batches
   readonly readIndex: ReadIndex
+  readonly copies: ReplicaCopies
   readonly replica: Replica
   readonly forwards: Forwards
   readonly host: ForwardedHost

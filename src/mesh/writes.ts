@@ -14,7 +14,7 @@ import type { PatientClock } from '../scheduling/clock.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import type { Pool } from '../transport/pool.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
-import { verbs } from '../transport/verbs.ts'
+import { TAILS, verbs } from '../transport/verbs.ts'
 import { MeshEviction } from './eviction.ts'
 
 export interface MeshWritesPorts {
@@ -22,8 +22,6 @@ export interface MeshWritesPorts {
   readonly clock: PatientClock
   wake(): void
   pool(): Pool
-  /** True if effects of this sender, made under this term, may be applied to the slot. */
-  admitEffects(slot: number, senderId: string, term: number): boolean
   onMissed(peerId: string, bytes: Buffer, length: number): void
   onRefused(peerId: string, refusal: Refusal): void
   onUnconfirmed(barriers: readonly Barrier[], bytes: Buffer, length: number, deadlineMs: number): void
@@ -79,19 +77,16 @@ export class MeshWrites {
 
   bind(table: Verbs): void {
     this.eviction.bind(table)
-    table.bind('effects', (from, arrival) => {
-      const [number, previous, floor, isAwaited] = arrival.fields as [number, number, number, boolean]
-      const sender = from.peer.id
-      const admit = (slot: number, term: number): boolean => this.#ports.admitEffects(slot, sender, term)
-      const batch = { sender, number, previous, floor, bytes: arrival.body }
-      this.replica.onEffects(batch, admit, this.#ports.clock.wallMs())
-      if (isAwaited) this.#owe(sender)
-      else this.#oweLater(sender)
-    })
     table.bind('acknowledge', (from, { bytes, end, fields, start }) => {
       const acknowledgement = decodeAcknowledgement(fields[0] as number, bytes, start, end)
       if (acknowledgement !== undefined) this.batches.onAcknowledged(from.peer.id, acknowledgement)
     })
+  }
+
+  /** `isAwaited`: a reply at the sender waits for it. */
+  oweAcknowledgement(sender: string, isAwaited: boolean): void {
+    if (isAwaited) this.#owe(sender)
+    else this.#oweLater(sender)
   }
 
   onPeerGone(peerId: string): void {
@@ -114,11 +109,15 @@ export class MeshWrites {
   }
 
   #send(peerId: string, frame: EffectFrame): boolean {
-    const { bytes, floor, isAwaited, isHurried, length, number, previous } = frame
+    const { bytes, floor, isAwaited, isHurried, length, marksLength, number, previous } = frame
     const { context } = this.#ports.pool()
     const link = this.#ports.pool().to(peerId)
     context.isUnhurried = !isHurried
-    const isSent = link?.send(verbs.effects, [number, previous, floor, isAwaited], bytes, 0, length) ?? false
+    const fields = [number, previous, floor, isAwaited]
+    const isSent =
+      marksLength > 0 && link?.peer.features.has(TAILS) === true
+        ? link.send(verbs.markedEffects, [...fields, length], bytes, 0, length + marksLength)
+        : (link?.send(verbs.effects, fields, bytes, 0, length) ?? false)
     context.isUnhurried = false
     if (isSent && !isHurried) {
       this.#unsent.add(peerId)

@@ -38,6 +38,10 @@ export function nameOf(database: number, key: Buffer, start: number, end: number
   return String.fromCharCode(database) + key.toString('latin1', start, end)
 }
 
+export function keyNameOf(name: string): KeyName {
+  return { database: name.charCodeAt(0), key: Buffer.from(name.slice(1), 'latin1') }
+}
+
 export function writeKeyName(name: KeyName, out: ByteWriter): void {
   out.u8(name.database)
   out.sized(name.key, 0, name.key.length)

@@ -32,7 +32,13 @@ import {
 } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
 import type { RouterSettings } from './forwarding/router-settings.ts'
-import { isOneSlot, isTogether, needsOneSlot } from './forwarding/slot-rule.ts'
+import {
+  isOneSlot,
+  isTogether,
+  needsOneSlot,
+  type ReplicaCopies,
+  readsRelatedKeys,
+} from './forwarding/slot-rule.ts'
 import { itemOf, TurnBarriers, type TurnBarriersParts, UNHEARD } from './forwarding/turn-barriers.ts'
 import { refusesShardChannels } from './pubsub/shard-channels.ts'
 import { namesOtherSlots } from './scatter/gather-and-run.ts'
@@ -50,6 +56,7 @@ export interface FullOwners {
 export interface RouterParts extends TurnBarriersParts {
   readonly selfId: string
   readonly roles: SlotRoles
+  readonly copies: ReplicaCopies
   readonly eviction: FullOwners
   readonly parking: Parking
   readonly scatterGather: ScatterGather
@@ -203,7 +210,9 @@ export class Router implements RequestRouter {
     const { call, roles, scatterGather } = this.#parts
     const first = keys.slots[0]!
     const namesOthers = namesOtherSlots(row, call, args, first)
-    if (!namesOthers && isOneSlot(keys.slots, first)) return this.#admitSlot(session, row, args, first)
+    const isRelated = session.isReadonly && readsRelatedKeys(row, keys, this.settings)
+    if (!namesOthers && isOneSlot(keys.slots, first))
+      return this.#admitSlot(session, row, args, first, isRelated)
     if (!this.isTogether) {
       if (needsOneSlot(session, row, keys)) return this.#refuse(session, CROSS_SLOT)
       if (namesOthers || !this.#hasOnePrimary(keys.slots)) {
@@ -214,7 +223,7 @@ export class Router implements RequestRouter {
     for (let i = 0; i < keys.count; i++) {
       const slot = keys.slots[i]!
       if (i > 0 && slot === keys.slots[i - 1]) continue
-      if (!this.#admitSlot(session, row, args, slot)) return false
+      if (!this.#admitSlot(session, row, args, slot, isRelated)) return false
     }
     // The keys that values name may lie in any slot.
     return !namesOthers || roles.recoveringSlot === -1 || this.#park(session, args, roles.recoveringSlot)
@@ -226,7 +235,8 @@ export class Router implements RequestRouter {
     return true
   }
 
-  #admitSlot(session: Session, row: CommandRow, args: Args, slot: number): boolean {
+  /** `isRelated`: a replica needs a consistent copy to answer. */
+  #admitSlot(session: Session, row: CommandRow, args: Args, slot: number, isRelated = false): boolean {
     const { roles } = this.#parts
     const role = roles.roles[slot]!
     const isWrite = (row.flags & WRITE) !== 0
@@ -234,7 +244,8 @@ export class Router implements RequestRouter {
     if (role === SERVING) return this.#admitServed(session, args, slot, isWrite)
     if (session.isReadonly && !isWrite && (row.flags & READONLY) !== 0 && !session.isProxied) {
       // Effects wake no client, so a read that may wait goes to the primary.
-      if (roles.rankOf(slot, this.#parts.selfId) >= 0 && !row.mayWait(args)) return true
+      if (roles.owns(slot) && !row.mayWait(args) && (!isRelated || this.#parts.copies.admitRead(slot)))
+        return true
     }
     if (role === ELSEWHERE) {
       if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)

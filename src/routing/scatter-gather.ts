@@ -29,7 +29,7 @@ import { NOT_SERVED } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
 import { RequestWriter } from './forwarding/request-writer.ts'
 import type { RouterSettings } from './forwarding/router-settings.ts'
-import { isReadOf } from './forwarding/slot-rule.ts'
+import { isReadOf, readsRelatedKeys } from './forwarding/slot-rule.ts'
 import {
   type AskingParts,
   SubRequestSender,
@@ -134,7 +134,7 @@ export class ScatterGather {
     const isSplit = row.spread === 'by-slot'
     // An incomplete key-value pair: the command itself replies with the error.
     if (isSplit && (args.count - 1) % row.keys.step !== 0) return true
-    const isHere = session.isReadonly && isRead && row.namedByValues === undefined
+    const isHere = session.isReadonly && isRead && !readsRelatedKeys(row, keys, this.#parts.settings)
     if (isHere && keys.slots.every((slot) => roles.rankOf(slot, selfId) >= 0)) return true
     if (keys.slots.some((slot) => roles.primaries[slot] === NO_MEMBER)) return refuse(session, NOT_SERVED)
     this.#begin(session, row, args, keys)

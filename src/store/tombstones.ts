@@ -214,7 +214,11 @@ export class Tombstones {
     const entries = space.entries
     const start = entries.keyStart(ref)
     const end = start + entries.keyLength(ref)
-    const found = this.find(entries.databaseOf(ref), entries.keyBuffer(ref), start, end)
+    this.drop(entries.databaseOf(ref), entries.keyBuffer(ref), start, end)
+  }
+
+  drop(database: number, key: Uint8Array, start: number, end: number): void {
+    const found = this.find(database, key, start, end)
     if (found === 0) return
     this.counters.superseded++
     this.#remove(found)

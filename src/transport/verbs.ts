@@ -48,13 +48,15 @@ export const protocolMajor = 3
 export const protocolMinor = 0
 /** Feature: the peer can decrypt gossip packets that are encrypted for a single receiver. */
 export const SEALED_FOR_ONE = 'gossip-for-one'
+/** Feature: the peer keeps the keys of uncommitted writes together (replication/atomic/). */
+export const TAILS = 'tails'
 /** Feature of nodes with a store: `proof` and `welcome` also carry `layoutFields`. */
 export const KEY_LAYOUT = 'key-layout'
 /**
  * What this build supports beyond the protocol of its major version. A peer of an older build does not list these
  * features, and is sent only what it understands (`PeerIdentity.features` holds the features of both ends).
  */
-export const protocolFeatures: readonly string[] = ['inquiry', 'frame-order', SEALED_FOR_ONE]
+export const protocolFeatures: readonly string[] = ['inquiry', 'frame-order', TAILS, SEALED_FOR_ONE]
 
 /** The most asks in one inquiry. */
 export const inquiryCountMax = 1024
@@ -72,6 +74,9 @@ const isNonce: FieldCheck = (value) => value instanceof Uint8Array && value.leng
 const isFingerprint = isCount
 const empty: AnswerShape = { fields: [], bodyBytesMax: 0 }
 const bytesOnly: AnswerShape = { fields: [], bodyBytesMax }
+const digest: AnswerShape = { fields: [isU32, isU32], bodyBytesMax: 0 }
+const batch = [isCount, isCount, isCount, isFlag]
+const long = { bodyBytesMax: longBodyBytesMax, answer: undefined }
 const values: AnswerShape = { fields: [], bodyBytesMax: longBodyBytesMax }
 
 /** The identity of a node. `major` stays the first field for ever, so that later protocols can be told from malformed frames. */
@@ -171,13 +176,15 @@ export const verbs = {
     answer: values,
   },
   /** Effects of commands: number of this batch, the one before it on this link, the oldest awaited; does a reply wait? */
-  effects: {
-    number: 18,
-    name: 'effects',
-    fields: [isCount, isCount, isCount, isFlag],
-    bodyBytesMax: longBodyBytesMax,
-    answer: undefined,
-  },
+  effects: { ...long, number: 18, name: 'effects', fields: batch },
+  /** The same with marks (tail-codec.ts) behind the effects; the last field is the length of the effects. */
+  markedEffects: { ...long, number: 80, name: 'marked-effects', fields: [...batch, isU32] },
+  /** To the primary: are the tails of these marks committed? Field: if not, send them. Reply: snapshots. */
+  tails: { number: 81, name: 'tails', fields: [isFlag], bodyBytesMax, answer: values },
+  /** A new primary collects the tails of the slots that it has claimed (tail-recovery.ts). */
+  collectTails: { ...long, number: 82, name: 'collect-tails', fields: [], answer: values },
+  /** To the primary: the digest of a slot, or of all slots if they are together. */
+  scopeDigest: { number: 83, name: 'scope-digest', fields: [isU32], bodyBytesMax: 0, answer: digest },
   /** All batches up to this number are applied. Body: the exceptions. */
   acknowledge: { number: 19, name: 'acknowledge', fields: [isCount], bodyBytesMax, answer: undefined },
   /** Body: keys. Flags: 0 asks for their versions, anything else for whole entries. The reply says how many keys it covers. */
@@ -199,7 +206,7 @@ export const verbs = {
     name: 'stream',
     fields: [isCount],
     bodyBytesMax,
-    answer: { fields: [isU32, isCount, isFlag], bodyBytesMax },
+    answer: { fields: [isU32, isCount, isFlag], bodyBytesMax: longBodyBytesMax },
   },
   /**
    * Stale primary notice, to the primary of these slots: the sender has promised them to another
@@ -254,7 +261,7 @@ export const verbs = {
     number: 28,
     name: 'confirmed',
     fields: [isU32],
-    bodyBytesMax,
+    bodyBytesMax: longBodyBytesMax,
     answer: { fields: [isU32, isU32, isU32, isU32, isU32], bodyBytesMax: 0 },
   },
   /** Nodes of the Merkle tree over the slots that two owners share: fingerprint of the placement, level. Body: their parents. */

@@ -13,7 +13,8 @@ import {
   writeRemoval,
   writeStanding,
 } from '../../src/replication/writes/entry-transfer.ts'
-import { type EffectBatch, Replica, type Verdict } from '../../src/replication/writes/replica.ts'
+import { Replica } from '../../src/replication/writes/replica.ts'
+import type { EffectBatch, Verdict } from '../../src/replication/writes/replica-ports.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
 import { ownSession } from '../../src/session/own-session.ts'
 import { ByteReader, ByteWriter } from '../../src/store/byte-writer.ts'

@@ -6,7 +6,7 @@
  *   h0, h1      balances as hash fields                                 sum 0, together with t0
  *   l0 ... l2   coins that move between lists                           COINS
  *   p0, p1      a purse that is renamed                                 exactly one exists
- *   g0 ... g2   ledgers: each transfer between balances adds `id/from/to/amount` to one
+ *   g0, g1, x0  ledgers, two lists and a stream: each transfer between balances adds `id/from/to/amount` to one
  */
 import { createHash } from 'node:crypto'
 import type { Reply } from '../support/reply.ts'
@@ -17,7 +17,7 @@ const STRINGS = ['s0', 's1', 's2', 's3']
 const MIXED = ['h0', 'h1', 't0']
 const LISTS = ['l0', 'l1', 'l2']
 const PURSES = ['p0', 'p1']
-const LEDGERS = ['g0', 'g1', 'g2']
+const LEDGERS = ['g0', 'g1', 'x0']
 const COINS = 4
 
 /** Accounts in the order in which they are read, and their sum. MGET reads the first two rows. */
@@ -37,6 +37,7 @@ const TRANSFER = `
       if balance == 0 then redis.call('DEL', key) else redis.call('SET', key, balance) end
     end
   end
+  if KEYS[3]:sub(-2) == 'x0' then return redis.call('XADD', KEYS[3], '*', 'line', ARGV[2]) end
   return redis.call('RPUSH', KEYS[3], ARGV[2])`.replace(/\s+/g, ' ')
 const LIBRARY = `#!lua name=bank\nredis.register_function('transfer', function(KEYS, ARGV) ${TRANSFER} end)`
 const READ = `
@@ -66,7 +67,13 @@ export function pick<Item>(items: readonly Item[], draw: Draw): Item {
 
 function pickTwo(accounts: readonly string[], draw: Draw): [string, string] {
   const first = pick(accounts, draw)
-  return [first, pick(accounts.filter((account) => account !== first), draw)]
+  return [
+    first,
+    pick(
+      accounts.filter((account) => account !== first),
+      draw,
+    ),
+  ]
 }
 
 export class Accounts {
@@ -86,20 +93,27 @@ export class Accounts {
       if (account[0] === 'h') return `HGET ${prefix}${account} f`
       return `${account[0] === 'l' ? 'LLEN' : 'GET'} ${prefix}${account}`
     })
-    this.audit = transactionOf([...this.reads, ...LEDGERS.map((ledger) => `LRANGE ${prefix}${ledger} 0 -1`)])
+    this.audit = transactionOf([
+      ...this.reads,
+      ...LEDGERS.map((ledger) =>
+        ledger === 'x0' ? `XRANGE ${prefix}${ledger} - +` : `LRANGE ${prefix}${ledger} 0 -1`,
+      ),
+    ])
     this.opening = transactionOf([`RPUSH ${prefix}l0${' coin'.repeat(COINS)}`, `SET ${prefix}p0 1`])
   }
 
   read(draw: Draw): Request {
     const kind = draw()
     if (kind < 0.4) return ['MGET', ...this.keys.slice(0, STRINGS.length + PURSES.length)]
-    if (kind < 0.7 && process.env.NOLUA === undefined) return ['EVAL_RO', READ, '1', this.keys[0]!, ...this.reads]
+    if (kind < 0.7 && process.env.NOLUA === undefined)
+      return ['EVAL_RO', READ, '1', this.keys[0]!, ...this.reads]
     return kind < 0.9 ? transactionOf(this.reads) : this.audit
   }
 
   write(draw: Draw): Request {
     const kind = draw()
-    const twoKeysOf = (accounts: readonly string[]) => pickTwo(accounts, draw).map((name) => this.prefix + name)
+    const twoKeysOf = (accounts: readonly string[]) =>
+      pickTwo(accounts, draw).map((name) => this.prefix + name)
     if (kind < 0.15) return ['LMOVE', ...twoKeysOf(LISTS), 'LEFT', 'RIGHT']
     if (kind < 0.25) return transactionOf([`RENAME ${twoKeysOf(PURSES).join(' ')}`])
     // A write to one key, which builds on a transfer and must not outlive it.
@@ -116,7 +130,8 @@ export class Accounts {
       return [...pick(SCRIPT_CALLS, draw), '3', prefix + from, prefix + to, ledger, String(amount), line]
     const add = (account: string, change: number): string =>
       account[0] === 'h' ? `HINCRBY ${prefix}${account} f ${change}` : `INCRBY ${prefix}${account} ${change}`
-    return transactionOf([add(from, -amount), add(to, amount), `RPUSH ${ledger} ${line}`])
+    const note = ledger.endsWith('x0') ? `XADD ${ledger} * line` : `RPUSH ${ledger}`
+    return transactionOf([add(from, -amount), add(to, amount), `${note} ${line}`])
   }
 }
 
@@ -128,16 +143,23 @@ export function ledgerLineOf(request: Request): string | undefined {
 /** The lines of all ledgers, if these are the replies to an audit. */
 export function ledgerIn(replies: readonly Reply[]): string[] | undefined {
   if (replies.length <= ACCOUNTS.length) return undefined
-  return replies.slice(ACCOUNTS.length).flatMap(({ value }) => (value as Reply[]).map((line) => line.value as string))
+  return replies.slice(ACCOUNTS.length).flatMap(({ value }) => (value as Reply[]).map(lastTextOf))
+}
+
+function lastTextOf({ value }: Reply): string {
+  return typeof value === 'string' ? value : lastTextOf(value.at(-1)!)
 }
 
 /** What is wrong with the replies to one read. */
 export function defectIn(replies: readonly Reply[]): string | undefined {
-  const balances = new Map(replies.slice(0, ACCOUNTS.length).map(({ value }, at) => [ACCOUNTS[at]!, Number(value)]))
+  const balances = new Map(
+    replies.slice(0, ACCOUNTS.length).map(({ value }, at) => [ACCOUNTS[at]!, Number(value)]),
+  )
   for (const [accounts, sum] of SUMS) {
     if (!balances.has(accounts[0]!)) break
     const shown = accounts.map((account) => balances.get(account)!)
-    if (shown.reduce((a, b) => a + b) !== sum) return `${accounts.join(' + ')} is ${shown.join(' + ')}, not ${sum}`
+    if (shown.reduce((a, b) => a + b) !== sum)
+      return `${accounts.join(' + ')} is ${shown.join(' + ')}, not ${sum}`
   }
   const ledger = ledgerIn(replies)
   if (ledger === undefined) return undefined

@@ -30,7 +30,10 @@ export interface BankOptions {
 export function runBank(options: RunOptions): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
   const kinds = pick(MIXES, () => rng.random())
-  const bank = new Bank({ isTogether: rng.chance(TOGETHER_SHARE) || options.isTogether === true, hasSmallFrames: rng.chance(SMALL_FRAMES_SHARE) })
+  const bank = new Bank({
+    isTogether: rng.chance(TOGETHER_SHARE) || options.isTogether === true,
+    hasSmallFrames: rng.chance(SMALL_FRAMES_SHARE),
+  })
   return runData({ ...(kinds && { kinds }), ...options }, bank)
 }
 
@@ -48,7 +51,10 @@ export class Bank implements Workload {
     this.#options = options
     this.directives = isTogether ? { placement: 'together' } : { 'key-groups': 'bank:*' }
     this.branches = ['bank:north:', isTogether ? 'south:' : '{south}:'].map((prefix) => new Accounts(prefix))
-    this.firstRequests = [...(process.env.NOLUA === undefined ? LOAD_SCRIPTS : []), ...this.branches.map(({ opening }) => opening)]
+    this.firstRequests = [
+      ...(process.env.NOLUA === undefined ? LOAD_SCRIPTS : []),
+      ...this.branches.map(({ opening }) => opening),
+    ]
     this.lastRequests = this.branches.map(({ audit }) => audit)
     const read = (draw: Draw): Request => pick(this.branches, draw).read(draw)
     const next = (draw: Draw): Request => (draw() < 0.8 ? pick(this.branches, draw).write(draw) : read(draw))
@@ -100,7 +106,8 @@ export function complaintAbout(history: readonly Operation[]): string | undefine
     if (ledger === undefined || !isOrdered) continue
     const listed = new Set(ledger)
     for (const [line, sinceMs] of knownMs)
-      if (sinceMs < invokedMs && !listed.has(line)) return `transfer ${line} of ${sinceMs} is lost: ${lineOf(operation)}`
+      if (sinceMs < invokedMs && !listed.has(line))
+        return `transfer ${line} of ${sinceMs} is lost: ${lineOf(operation)}`
     for (const line of ledger) {
       if (refused.has(line)) return `transfer ${line} was refused, and made: ${lineOf(operation)}`
       knownMs.set(line, Math.min(returnedMs, knownMs.get(line) ?? returnedMs))

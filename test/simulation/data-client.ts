@@ -26,7 +26,18 @@ export interface ClientOptions {
   next(draw: () => number): readonly string[]
 }
 
-const READS: ReadonlySet<string> = new Set(['GET', 'HGET', 'SMEMBERS', 'LRANGE', 'LLEN', 'MGET', 'EVAL_RO', 'MULTI', 'EXEC'])
+const READS: ReadonlySet<string> = new Set([
+  'GET',
+  'HGET',
+  'SMEMBERS',
+  'LRANGE',
+  'XRANGE',
+  'LLEN',
+  'MGET',
+  'EVAL_RO',
+  'MULTI',
+  'EXEC',
+])
 const PATIENCE_MS = 8000
 const CONNECT_MS = 1500
 const RECONNECT_MS = 60

@@ -9,8 +9,8 @@
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
-import { lineOf, type Operation } from './history.ts'
 import type { DataNode } from './data-node.ts'
+import { lineOf, type Operation } from './history.ts'
 import { type Scenario, Scripted } from './scenarios.ts'
 import { directivesFor, type SimulatedStrategyName } from './strategies.ts'
 import { type Pacing, RESTLESS, TROUBLES, type TroubleKind, Troubles } from './troubles.ts'
@@ -83,7 +83,7 @@ class DataRun {
   #equalMs = Number.NaN
 
   constructor(options: RunOptions, workload: Workload) {
- this.#workload = workload
+    this.#workload = workload
     this.#options = options
     const rng = new SimulatedRandom(options.seed, SETUP_SALT)
     const size = options.size ?? [3, 3, 3, 4, 5][rng.below(5)]!
@@ -91,7 +91,11 @@ class DataRun {
     const areDatagramsBlocked = rng.chance(BLOCKED_SHARE) && options.scenario === undefined
     const { hasFormerBuilds, onLine, seed, strategy } = options
     const directives = strategy && directivesFor(strategy, size)
-    const directivesOf = () => ({ ...directives, placement: options.isTogether ? 'together' : 'spread', ...workload.directives })
+    const directivesOf = () => ({
+      ...directives,
+      placement: options.isTogether ? 'together' : 'spread',
+      ...workload.directives,
+    })
     const shape = { seed, size, replicationFactor, hasFormerBuilds }
     this.mesh = new DataMesh({ ...shape, areDatagramsBlocked, onLine, directivesOf })
   }
@@ -120,9 +124,9 @@ class DataRun {
   }
 
   #chaos(): void {
-this.#askAt(this.mesh.up.slice(0, 1), 'writer', this.#workload.firstRequests)
-this.#workload.watch?.(this.mesh)
-this.#addClients()
+    this.#askAt(this.mesh.up.slice(0, 1), 'writer', this.#workload.firstRequests)
+    this.#workload.watch?.(this.mesh)
+    this.#addClients()
     const { kinds, pace, scenario } = this.#options
     const troubles =
       scenario === undefined

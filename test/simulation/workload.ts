@@ -28,7 +28,10 @@ const READ_LEVELS = ['quorum', 'quorum', 'quorum', 'quorum', 'one'] as const
 
 export class SingleKeys implements Workload {
   readonly directives = {}
-  readonly clients = READ_LEVELS.map((readLevel) => ({ readLevel, next: (draw: () => number) => this.#request(draw) }))
+  readonly clients = READ_LEVELS.map((readLevel) => ({
+    readLevel,
+    next: (draw: () => number) => this.#request(draw),
+  }))
   readonly firstRequests = []
   readonly lastRequests = KEYS.map(readOf)
   readonly judge = verdictsOn

@@ -21,6 +21,7 @@ export const LAYERS: readonly (readonly string[])[] = [
   ['src/replication/owner-queries/'],
   ['src/replication/reads/', 'src/replication/rebalance/'],
   ['src/replication/recovery/', 'src/replication/anti-entropy/'],
+  ['src/replication/atomic/'],
   ['src/routing/forwarding.ts src/routing/forwarding/', 'src/routing/slot-ranges.ts'],
   ['src/routing/pubsub/', 'src/routing/blocking/'],
   ['src/routing/internal-commands/'],

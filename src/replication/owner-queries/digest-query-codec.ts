@@ -3,7 +3,7 @@
  * hundreds in a loaded one), so what adjacent slots have in common is sent once, and of empty slots nothing else.
  *
  *   query   { u16 first slot, the top bit: the asker claims them | u16 count | u32 term, of a claim }*
- *   reply   { u16 count | u8 flags (slot-summary.ts) | u32 promised term | unless EMPTY: a summary of each }*
+ *   reply   { u16 count | u8 flags (slot-summary.ts) | u32 promised term | with TAIL_STATE: u32 | unless EMPTY: a summary of each }*
  *
  * The reply goes through the queried slots in their order; its runs need not be those of the query.
  */
@@ -15,6 +15,8 @@ import { COMPLETE, EMPTY, HELD, OWNED, SlotSummary } from './slot-summary.ts'
 const HOLDS_ALL = 0x80
 /** Not sent either: the asker has pulled everything that the owner has. */
 const PULLED = 0x40
+/** Only as bytes: the served term follows, and whether there is a tail (tail-hooks.ts). Not sent to older builds. */
+const TAIL_STATE = 0x40
 const CLAIM = 0x8000
 const WORDS = 3
 
@@ -81,14 +83,16 @@ export class AnswerWriter {
   #count = 0
   #flags = 0
   #term = 0
+  #tailState: number | undefined
 
   constructor(out: ByteWriter) {
     this.#out = out
   }
 
-  add(flags: number, promisedTerm: number, summary: SlotSummary): void {
+  add(flags: number, promisedTerm: number, summary: SlotSummary, tailState?: number): void {
     const all = summary.isEmpty ? flags | EMPTY : flags
-    if (this.#mark < 0 || all !== this.#flags || promisedTerm !== this.#term) this.#begin(all, promisedTerm)
+    const isSame = all === this.#flags && promisedTerm === this.#term && tailState === this.#tailState
+    if (this.#mark < 0 || !isSame) this.#begin(all, promisedTerm, tailState)
     this.#count++
     if ((all & EMPTY) === 0) summary.write(this.#out)
   }
@@ -98,15 +102,17 @@ export class AnswerWriter {
     this.#mark = -1
   }
 
-  #begin(flags: number, term: number): void {
+  #begin(flags: number, term: number, tailState: number | undefined): void {
     this.end()
     this.#mark = this.#out.length
     this.#count = 0
     this.#flags = flags
     this.#term = term
+    this.#tailState = tailState
     this.#out.u16(0)
-    this.#out.u8(flags)
+    this.#out.u8(tailState === undefined ? flags : flags | TAIL_STATE)
     this.#out.u32(term)
+    if (tailState !== undefined) this.#out.u32(tailState)
   }
 }
 
@@ -117,6 +123,11 @@ export class DigestReply {
   readonly flags: Uint8Array
   /** By place: the highest term under which the owner has promised the slot. */
   readonly promisedTerms: Uint32Array
+  /** By place: the served term of the slot at the owner, and 1 if it has a tail there (atomic/tails.ts). */
+  readonly servedTerms: Uint32Array
+  readonly hasTail: Uint8Array
+  /** False for an owner of an older build. */
+  knowsTails = false
   /** Null as long as the owner has data in no slot. */
   #sums: Int32Array | null = null
 
@@ -124,6 +135,8 @@ export class DigestReply {
     this.peerId = peerId
     this.flags = new Uint8Array(count)
     this.promisedTerms = new Uint32Array(count)
+    this.servedTerms = new Uint32Array(count)
+    this.hasTail = new Uint8Array(count)
   }
 
   isOwner(place: number): boolean {
@@ -185,11 +198,15 @@ export class DigestReply {
       const count = input.u16()
       const flags = input.u8()
       const term = input.u32()
+      this.knowsTails = (flags & TAIL_STATE) !== 0
+      const tailState = this.knowsTails ? input.u32() : 0
       if (count === 0 || at + count > places.length) return false
       for (const end = at + count; at < end; at++) {
         const place = places[at]!
         this.flags[place] = flags & ~(HOLDS_ALL | PULLED)
         this.promisedTerms[place] = term
+        this.servedTerms[place] = tailState >>> 1
+        this.hasTail[place] = tailState & 1
         if ((flags & EMPTY) !== 0) continue
         summary.read(input)
         this.#note(place, summary)

@@ -15,6 +15,8 @@ import type { ExchangeParts } from './key-pull.ts'
 import { takeMarks, writeMarks } from './slot-summary.ts'
 
 export interface DigestQueryEvents {
+  /** One owner has replied, but the reply counts only after `done(true)`. */
+  prepare?(query: DigestQuery, answer: DigestReply, done: (isDone: boolean) => void): void
   /** One owner has replied. */
   onAnswer(query: DigestQuery, answer: DigestReply): void
   /** No replies are outstanding; `isComplete`: none failed. */
@@ -172,13 +174,18 @@ export class DigestQuery {
   #onOutcome(owner: Refuser, askedMs: number, outcome: Outcome): void {
     const { peerId, places } = owner
     const answer = outcome.kind === 'answer' ? this.#read(peerId, places, outcome) : undefined
+    if (outcome.kind === 'failed' && outcome.reason === 'refused') this.#onRefusal(owner, askedMs)
+    if (answer === undefined || this.#events.prepare === undefined) this.#conclude(answer)
+    else this.#events.prepare(this, answer, (isDone) => this.#conclude(isDone ? answer : undefined))
+  }
+
+  #conclude(answer: DigestReply | undefined): void {
     this.#asked--
     if (answer === undefined) this.#failed++
     else {
       this.answers.push(answer)
       this.#events.onAnswer(this, answer)
     }
-    if (outcome.kind === 'failed' && outcome.reason === 'refused') this.#onRefusal(owner, askedMs)
     if (this.#asked === 0) this.#events.onEnd(this, this.#failed === 0)
   }
 

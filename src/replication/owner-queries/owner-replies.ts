@@ -14,6 +14,7 @@ import type { Keyspace } from '../../store/keyspace.ts'
 import { carriedBytesMax } from '../../transport/frame.ts'
 import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
+import { TAILS } from '../../transport/verbs.ts'
 import type { Claims } from '../ownership/claims.ts'
 import type { SlotRoles } from '../ownership/slot-roles.ts'
 import { KeyNames } from '../peer-port.ts'
@@ -113,6 +114,7 @@ export class OwnerReplies {
     const outclaimed: number[] = []
     const question = new QueryReader(input)
     const answer = new AnswerWriter(this.#out)
+    const tails = replica.tails !== null && from.peer.features.has(TAILS) ? replica.tails : null
     while (question.next()) {
       const { claimTerm, slot } = question
       this.#endFormerPromise(slot)
@@ -120,7 +122,7 @@ export class OwnerReplies {
       if (flags === 0) flags = this.#formerOwnershipOf(slot)
       else if (claimTerm !== 0) flags |= this.#grant(slot, from.peer.id, claimTerm, outclaimed)
       this.#summary.measure(space, slot)
-      answer.add(flags, claims.termOf(slot), this.#summary)
+      answer.add(flags, claims.termOf(slot), this.#summary, tails?.stateOf(slot))
     }
     answer.end()
     if (question.isBroken) from.fail(correlation, 'not a list of slots')
@@ -209,6 +211,7 @@ export class OwnerReplies {
       else this.#writeEntryOf(names)
     }
     if (names.isBroken) return from.fail(correlation, 'not a list of keys')
+    if (flags !== READ_STANDINGS) this.#parts.replica.tails?.attach(from.peer.id, this.#out)
     from.answer(correlation, [count], this.#out.bytes, 0, this.#out.length)
   }
 

@@ -50,6 +50,11 @@ export class Claims {
     return true
   }
 
+  /** Raises all slots to the highest promised term, so that one term can claim them all. */
+  levelTerms(): void {
+    this.#terms.fill(this.#terms.reduce((highest, term) => Math.max(highest, term)))
+  }
+
   /** Does this owner know what it has promised in the slot, including promises before its restart? */
   isInformed(slot: number): boolean {
     return this.#isInformed[slot] === 1

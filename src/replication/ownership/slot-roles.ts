@@ -45,6 +45,8 @@ export class SlotRoles {
   readonly groupOf = new Uint16Array(SLOT_COUNT)
   readonly #isOwned = new Uint8Array(SLOT_COUNT)
   readonly counters = { updates: 0, primariesGained: 0, primariesLost: 0, lapses: 0 }
+  /** `placement together`: a transaction may use any slots, so the primary serves all of them or none. */
+  isTogether = false
   groups: readonly Group[] = []
   table: OwnersTable = NO_TABLE
   lists = new OwnerLists(NO_TABLE)
@@ -202,15 +204,15 @@ export class SlotRoles {
 
   /** Recovers the slot again: an owner refused this node's writes, or promised the slot under a higher term. */
   demote(slot: number): void {
-    if (this.roles[slot] !== SERVING) return
-    this.roles[slot] = RECOVERING
-    this.#recoveringFrom = 0
-    this.#events.onRecovering([slot])
+    if (this.roles[slot] === SERVING) this.demoteEach([slot])
   }
 
   /** The same for many slots at once. */
   demoteEach(slots: readonly number[]): void {
-    const served = slots.filter((slot) => this.roles[slot] === SERVING)
+    const isServing = (slot: number): boolean => this.roles[slot] === SERVING
+    const served = (this.isTogether && slots.some(isServing) ? [...this.roles.keys()] : slots).filter(
+      isServing,
+    )
     for (const slot of served) this.roles[slot] = RECOVERING
     this.#recoveringFrom = 0
     if (served.length > 0) this.#events.onRecovering(served)

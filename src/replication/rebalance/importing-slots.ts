@@ -77,6 +77,8 @@ export class ImportingSlots {
     isYielding: true,
   }
   readonly throttle = new Throttle()
+  /** Requests wait for all wanted slots: none is throttled, and none gives way to clients. */
+  isUrgent = false
   /** Total time that streams have paused for the sake of clients. */
   yieldedMs = 0
   readonly counters = { succeeded: 0, failed: 0, dropped: 0 }
@@ -137,7 +139,7 @@ export class ImportingSlots {
 
   #beginAll(): void {
     const hot = new Set(this.#ports.waitingSlots())
-    const mayBegin = this.limits.isOn && this.throttle.earn(this.#ports.monotonicMs())
+    const mayBegin = this.isUrgent || (this.limits.isOn && this.throttle.earn(this.#ports.monotonicMs()))
     for (const lane of this.#lanes.values()) {
       if (hot.size > 0) this.#beginHot(lane, hot)
       if (mayBegin) this.#beginComparisons(lane)
@@ -261,6 +263,7 @@ export class ImportingSlots {
     const { restMs } = course
     course.restMs = 0
     course.askedMs = this.#ports.monotonicMs()
+    if (this.isUrgent) return true
     this.yieldedMs += restMs
     if (restMs > 0) this.#ports.after(restMs, () => stream.goOn())
     else if (this.throttle.earn(course.askedMs)) return true

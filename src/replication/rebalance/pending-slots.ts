@@ -16,6 +16,8 @@ export const ASKED = 3
 export const READY = 4
 /** A slot pull, or push, is under way. */
 export const EXCHANGING = 5
+/** Recovered, but it waits for the other slots of a joint claim. */
+export const FINISHED = 6
 
 /** Attempts with a short pause only: other nodes hear of a change of owners a moment later. */
 const EARLY_ATTEMPTS = 5
@@ -41,14 +43,19 @@ export class PendingSlots {
   /** The number of the change of owners that the digest query is based on. */
   readonly changes = new Uint32Array(SLOT_COUNT)
   /** How many slots are in each phase. */
-  readonly counts = new Uint16Array(EXCHANGING + 1).fill(SLOT_COUNT, 0, 1)
+  readonly counts = new Uint16Array(FINISHED + 1).fill(SLOT_COUNT, 0, 1)
   /** By phase: no slot before this one is in it, so that repeated searches need not begin at slot 0. */
-  readonly #floors = new Uint16Array(EXCHANGING + 1)
+  readonly #floors = new Uint16Array(FINISHED + 1)
   readonly #dueMs = new Float64Array(SLOT_COUNT)
   #nextDueMs = Number.POSITIVE_INFINITY
 
   get count(): number {
     return SLOT_COUNT - this.counts[NOT_PENDING]!
+  }
+
+  /** All pending slots. */
+  get slots(): number[] {
+    return [...this.phases.keys()].filter((slot) => this.has(slot))
   }
 
   /** The first slot of this phase at or after `from`, or -1. */

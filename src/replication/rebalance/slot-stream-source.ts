@@ -16,6 +16,7 @@ import type { Keyspace } from '../../store/keyspace.ts'
 import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import { writeLiving, writeRemoval } from '../writes/entry-transfer.ts'
+import type { TailHooks } from '../writes/tail-hooks.ts'
 
 export interface StreamSourcePorts extends Pick<Clock, 'wallMs'> {
   /** Is this node serving clients, so that they would notice its background work? */
@@ -37,6 +38,7 @@ const STEP_KEYS = 32
 
 export class SlotStreamSource {
   limits: StreamSourceLimits = { frameBytes: 128 * 1024, frameSlots: 1024, entryBytesMax: 60 * 1024 * 1024 }
+  tails: TailHooks | null = null
   readonly counters = { entries: 0, bytes: 0 }
   readonly #space: Keyspace
   readonly #ports: StreamSourcePorts
@@ -66,6 +68,7 @@ export class SlotStreamSource {
       cursor = this.#write(slot, cursor)
       if (cursor === 0) told++
     }
+    this.tails?.attach(from.peer.id, out)
     this.counters.bytes += out.length
     from.answer(correlation, [told, cursor, this.#ports.isServing()], out.bytes, 0, out.length)
   }

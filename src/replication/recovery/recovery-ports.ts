@@ -3,6 +3,7 @@
  */
 import type { Clock } from '../../scheduling/clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
 import type { ExchangeParts } from '../owner-queries/key-pull.ts'
 import type { Claims } from '../ownership/claims.ts'
 import type { PastOwners } from '../ownership/past-owners.ts'
@@ -25,6 +26,21 @@ export interface RecoveryPorts extends Pick<Clock, 'monotonicMs'> {
    * member at the moment; the call is repeated.
    */
   onAllComplete(): boolean
+}
+
+/** The uncommitted tails of former primaries (atomic/tail-recovery.ts). */
+export interface RecoveredTails {
+  /** Fetches the owner's tails of the claimed slots. `done` follows once, perhaps within the call. */
+  collect(
+    slots: Uint16Array,
+    answer: DigestReply,
+    isClaimed: (slot: number) => boolean,
+    done: (isDone: boolean) => void,
+  ): void
+  /** False: the owners have to be asked again. */
+  mayAdopt(slot: number, answers: readonly DigestReply[]): boolean
+  /** This node is about to serve the slot under its new term; after a joint claim, all slots. */
+  adopt(slot: number, answers: readonly DigestReply[]): void
 }
 
 export interface RecoveryLimits {

@@ -43,16 +43,24 @@
  *
  * A replica with an incomplete copy recovers in the same way, but it makes no claim and pushes nothing on the way. After a
  * recovery, the push queue repairs the complete owners whose digests still differ.
+ *
+ * Uncommitted writes of several keys are adopted as a whole, in the last step (atomic/tail-recovery.ts). With `placement
+ * together` they span slots, so the primary makes a joint claim: one query and one term for all slots, which finish together.
  */
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { DigestQuery, type DigestQueryEvents } from '../owner-queries/digest-query.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
 import { GRANTED, SlotSummary } from '../owner-queries/slot-summary.ts'
 import { RECOVERING, SERVING } from '../ownership/slot-roles.ts'
-import { ASKED, DUE, PendingSlots, READY, RESTING } from '../rebalance/pending-slots.ts'
+import { ASKED, DUE, FINISHED, PendingSlots, READY, RESTING } from '../rebalance/pending-slots.ts'
 import { CompleteSlots } from './complete-slots.ts'
 import { TAKE_OVER_MS } from './leadership-transfer.ts'
-import { RECOVERY_LIMITS, type RecoveryParts, type RecoveryPorts } from './recovery-ports.ts'
+import {
+  RECOVERY_LIMITS,
+  type RecoveredTails,
+  type RecoveryParts,
+  type RecoveryPorts,
+} from './recovery-ports.ts'
 import { RecoveryQuorum } from './recovery-quorum.ts'
 
 interface Exchange {
@@ -62,6 +70,7 @@ interface Exchange {
 
 export class SlotRecovery implements DigestQueryEvents {
   limits = { ...RECOVERY_LIMITS }
+  tails: RecoveredTails | null = null
   readonly counters = {
     queries: 0,
     recovered: 0,
@@ -111,6 +120,21 @@ export class SlotRecovery implements DigestQueryEvents {
     return this.memory.isComplete(slot)
   }
 
+  /** Is this replica fetching the slot from owners of which none knows a primary after this term? */
+  isImporting(slot: number, term: number): boolean {
+    const { isClaim, places, queries } = this.#pending
+    const isLatest = ({ servedTerms }: DigestReply): boolean => servedTerms[places[slot]!]! <= term
+    return isClaim[slot] === 0 && queries[slot]?.answers.every(isLatest) === true
+  }
+
+  /** This node has forgotten keys of the slot, or of any slots if they are together: earlier comparisons are void. */
+  onRolledBack(slot: number): void {
+    const { roles } = this.#parts
+    for (const other of roles.isTogether ? this.#pending.slots : [slot])
+      if (this.#pending.has(other)) this.#pending.restUntil(other, 0)
+    roles.demote(slot)
+  }
+
   /** Owners have changed. Call this after `SlotRoles.update`. Slots that this node has gained begin to recover. */
   onOwners(): void {
     const { claims, roles } = this.#parts
@@ -151,11 +175,13 @@ export class SlotRecovery implements DigestQueryEvents {
    * but only after `reclaimMs`.
    */
   onOutclaimed(slots: readonly number[]): void {
-    for (const slot of slots) {
-      this.#claimedMs[slot] = this.#ports.monotonicMs()
-      if (this.#parts.roles.roles[slot] === RECOVERING) this.#begin(slot, true)
-      else this.#parts.roles.demote(slot)
+    const { roles } = this.#parts
+    const nowMs = this.#ports.monotonicMs()
+    for (const slot of roles.isTogether ? roles.roles.keys() : slots) {
+      this.#claimedMs[slot] = nowMs
+      if (roles.roles[slot] === RECOVERING) this.#begin(slot, true)
     }
+    roles.demoteEach(slots)
   }
 
   /** The old primary has finished its work on these slots, or does not reply: their owners can be queried. */
@@ -179,6 +205,12 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#pending.onTick(nowMs)
     for (const query of this.#queries) query.askAgain(nowMs)
     this.#pump()
+  }
+
+  prepare(query: DigestQuery, answer: DigestReply, done: (isDone: boolean) => void): void {
+    const { isClaim, queries } = this.#pending
+    if (this.tails === null) return done(true)
+    this.tails.collect(query.slots, answer, (slot) => queries[slot] === query && isClaim[slot] === 1, done)
   }
 
   onAnswer(query: DigestQuery, answer: DigestReply): void {
@@ -228,20 +260,31 @@ export class SlotRecovery implements DigestQueryEvents {
     const isHeard = isAlone && this.#recoveryQuorum.isPastKnown(slot, this.isComplete(slot), null, 0)
     const nowMs = this.#ports.monotonicMs()
     // No node is left to query: this copy is all there is.
-    if (isHeard) return this.#noteRecovered(slot, isClaim ? this.#claim(slot, nowMs) : 0)
+    if (isHeard) {
+      this.#noteRecovered(slot, isClaim ? this.#claim(slot, nowMs) : 0)
+      return isClaim ? this.tails?.adopt(slot, []) : undefined
+    }
     const dueMs = isClaim ? this.#claimedMs[slot]! + this.limits.reclaimMs : 0
     const holder = this.#parts.claims.holderOf(slot)
     this.#pending.begin(slot, isClaim, holder, change)
-    if (isAlone) return this.#backOff(slot, nowMs)
+    if (isAlone) return this.#backOff(slot, nowMs, [slot])
     if (dueMs > nowMs) return this.#pending.restUntil(slot, dueMs)
     this.#pending.restUntil(slot, nowMs + TAKE_OVER_MS)
     this.#ports.takeOver(slot, this.#recoveryQuorum.serversOf(slot, holder))
   }
 
-  #backOff(slot: number, nowMs = this.#ports.monotonicMs()): void {
+  get #isJoint(): boolean {
+    return this.#parts.roles.isTogether && this.#parts.roles.recoveringSlot !== -1
+  }
+
+  #backOff(
+    slot: number,
+    nowMs = this.#ports.monotonicMs(),
+    slots = this.#isJoint ? this.#pending.slots : [slot],
+  ): void {
     const { backoffMsMax, backoffMsMin } = this.limits
     this.counters.retries++
-    this.#pending.backOff(slot, nowMs, backoffMsMin, backoffMsMax)
+    for (const each of slots) this.#pending.backOff(each, nowMs, backoffMsMin, backoffMsMax)
   }
 
   /** The number of the latest change of owners. Recoveries that began before it start again. */
@@ -260,10 +303,12 @@ export class SlotRecovery implements DigestQueryEvents {
   #pump(): void {
     // An exchange without work ends within the call. The loop that began it then continues with its slot.
     if (this.#isAdvancing) return
-    while (this.#queries.size < this.limits.queriesMax && this.#pending.counts[DUE]! > 0) this.#query()
+    const dueMin = this.#isJoint ? Math.max(1, this.#pending.count) : 1
+    while (this.#queries.size < this.limits.queriesMax && this.#pending.counts[DUE]! >= dueMin) this.#query()
     this.#isAdvancing = true
     this.#advanceReady()
     this.#isAdvancing = false
+    this.#parts.importing.isUrgent = this.#isJoint
     this.#parts.importing.pump()
     if (this.#justRecovered.length > 0) this.#ports.onRecovered(this.#justRecovered.splice(0))
     if (this.memory.missing > 0 || this.memory.ownedCount === 0) this.#hasReportedReady = false
@@ -273,7 +318,8 @@ export class SlotRecovery implements DigestQueryEvents {
 
   #query(): void {
     const { counts, phases } = this.#pending
-    const slotsMax = Math.min(this.limits.slotsPerQuery, counts[DUE]!)
+    if (this.#isJoint) this.#parts.claims.levelTerms()
+    const slotsMax = Math.min(this.#isJoint ? SLOT_COUNT : this.limits.slotsPerQuery, counts[DUE]!)
     const query = new DigestQuery(this.#parts.exchange, this, slotsMax)
     const nowMs = this.#ports.monotonicMs()
     for (const slot of this.#ports.waitingSlots()) {
@@ -380,6 +426,8 @@ export class SlotRecovery implements DigestQueryEvents {
 
   #onExchanged(slot: number, answer: DigestReply, isDone: boolean, onDone: () => void): void {
     const { places, queries } = this.#pending
+    // Older tails of other owners were refused for the sake of this one.
+    if (!isDone && answer.hasTail[places[slot]!] === 1) return this.#backOff(slot)
     if (isDone) onDone()
     else answer.flags[places[slot]!] = 0
     if (this.#concludeQuery(slot)) this.#pending.turnTo(slot, READY)
@@ -389,11 +437,23 @@ export class SlotRecovery implements DigestQueryEvents {
 
   #finish(slot: number): void {
     const { claims, selfId } = this.#parts
-    const { isClaim, places, queries, terms } = this.#pending
-    const term = terms[slot]!
+    const { counts, isClaim, queries, terms } = this.#pending
     const { answers } = queries[slot]!
-    const isHeld = claims.holderOf(slot) === selfId && claims.termOf(slot) === term
-    if (isClaim[slot] === 1 && !isHeld) return this.#backOff(slot)
+    if (isClaim[slot] === 0) return this.#end(slot, answers)
+    this.#pending.turnTo(slot, FINISHED)
+    if (this.#isJoint && counts[FINISHED]! < this.#pending.count) return
+    const slots = this.#isJoint ? this.#pending.slots : [slot]
+    const areHeld = slots.every(
+      (each) => claims.holderOf(each) === selfId && claims.termOf(each) === terms[each],
+    )
+    if (!areHeld || this.tails?.mayAdopt(slot, answers) === false) return this.#backOff(slot)
+    for (const each of slots) this.#end(each, answers)
+    this.tails?.adopt(slot, answers)
+  }
+
+  #end(slot: number, answers: readonly DigestReply[]): void {
+    const { isClaim, places, terms } = this.#pending
+    const term = terms[slot]!
     const wasComplete = this.isComplete(slot)
     this.#pending.drop(slot)
     this.#noteRecovered(slot, term)

@@ -16,6 +16,8 @@ export interface EffectFrame {
   isHurried: boolean
   bytes: Buffer
   length: number
+  /** Bytes of marks behind the effects (atomic/tail-codec.ts). */
+  marksLength: number
 }
 
 export interface BatchPorts extends Pick<Clock, 'monotonicMs'> {

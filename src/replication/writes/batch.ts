@@ -20,6 +20,9 @@ export class Batch {
   readonly writer: ByteWriter
   readonly group: Group
   sentMs = 0
+  /** For the marker (batches.ts): how far it has read the effects, and its callback for when a quorum holds them. */
+  readBytes = 0
+  onCommitted: (() => void) | null = null
   #acks = 0
   #nays = 0
   #quorumBarriers: Barrier[] = []
@@ -70,7 +73,7 @@ export class Batch {
   }
 
   onAck(): void {
-    this.#acks++
+    if (++this.#acks === this.group.acksForQuorum) this.onCommitted?.()
     this.#judge()
   }
 

@@ -26,6 +26,14 @@ const SPARE_WRITERS_MAX = 64
 const CONFIRMED_KEPT = 256
 const NO_BATCHES: readonly Batch[] = []
 
+/** Marks the batches that replicas must apply as a whole (atomic/primary-tails.ts). */
+export interface BatchMarker {
+  /** Reads the latest effects of the open batches. */
+  update(): void
+  /** The batch is about to leave: writes its marks behind the effects. */
+  mark(batch: Batch): void
+}
+
 export class Batches {
   readonly counters = {
     batches: 0,
@@ -38,6 +46,7 @@ export class Batches {
     reminders: 0,
   }
   limits: BatchLimits
+  marker: BatchMarker | null = null
   readonly #ports: BatchPorts
   readonly #lanes = new Map<string, Lane>()
   readonly #waiting: Batch[] = []
@@ -57,6 +66,7 @@ export class Batches {
     ...{ number: 0, previous: 0, floor: 0, isAwaited: false, isHurried: false },
     bytes: Buffer.alloc(0),
     length: 0,
+    marksLength: 0,
   }
 
   constructor(ports: BatchPorts, limits: BatchLimits = { ...BATCH_LIMITS }) {
@@ -67,6 +77,11 @@ export class Batches {
   /** Batches sent and not yet confirmed, refused or missed by every peer. */
   get waitingCount(): number {
     return this.#waiting.length
+  }
+
+  /** By group: the batch of this round. */
+  get open(): readonly (Batch | null)[] {
+    return this.#open
   }
 
   /** Bytes that the slowest peer has yet to confirm. */
@@ -148,6 +163,7 @@ export class Batches {
   }
 
   #sendOpen(): void {
+    this.marker?.update()
     empty(this.#touched)
     const nowMs = this.#ports.monotonicMs()
     for (const group of this.#openGroups) {
@@ -226,6 +242,7 @@ export class Batches {
     frame.isAwaited = true
     frame.isHurried = true
     frame.length = 0
+    frame.marksLength = 0
     if (this.#ports.sendEffects(peerId, frame)) lane.last = frame.number
     this.counters.reminders++
   }
@@ -243,8 +260,11 @@ export class Batches {
     batch.sentMs = nowMs
     this.counters.batches++
     this.counters.bytes += batch.writer.length
-    const { bytes, length } = batch.writer
-    const { isAwaited } = batch
+    const { isAwaited, writer } = batch
+    const { length } = writer
+    this.marker?.mark(batch)
+    const marksLength = writer.length - length
+    writer.length = length
     for (const peerId of group.peerIds) {
       const lane = this.#laneOf(peerId)
       const hasRoom = hasRoomFor(length, lane.bytes, this.limits.unconfirmedBytesMax)
@@ -255,13 +275,18 @@ export class Batches {
       frame.floor = floorOf(lane, batch)
       frame.isAwaited = isAwaited
       frame.isHurried = isAwaited && (batch.wantsAll || this.#isQuick(peerId, group))
-      frame.bytes = bytes
+      frame.bytes = writer.bytes
+      frame.marksLength = marksLength
       frame.length = length
       if (hasRoom && this.#ports.sendEffects(peerId, frame)) {
         lane.batches.push(batch)
         lane.bytes += length
         lane.last = batch.number
-      } else this.#miss(peerId, batch)
+      } else {
+        // The next frame names this batch, so the peer learns that its copy has a hole.
+        if (lane.last !== 0) lane.last = batch.number
+        this.#miss(peerId, batch)
+      }
     }
     if (batch.isAnswered) return this.#recycle(batch)
     this.#waiting.push(batch)

@@ -1,6 +1,5 @@
 /**
- * Effect reader [Machine]: reads the key and the new version of each effect that this node recorded itself
- * (effect-log.ts), without applying it.
+ * Effect reader [Machine]: reads the key and the versions of each effect in some bytes (effect-log.ts), without applying it.
  */
 import { ByteReader } from '../../store/byte-writer.ts'
 import {
@@ -10,32 +9,78 @@ import {
   EffectHeader,
   keyArgumentOf,
 } from '../../store/effects/effect-header.ts'
-
-const BROKEN = 'own effects are malformed'
+import type { Origin } from '../../store/effects/effect-log.ts'
+import { DATABASE_COUNT } from '../../store/entry.ts'
+import { nameOf } from '../peer-port.ts'
 
 export class EffectReader {
+  readonly bytes: Buffer
+  readonly head = new EffectHeader()
   database = 0
   version = 0
   term = 0
-  /** Position of the key in the given bytes. */
+  /** Position of the effect in the bytes, and of its key. */
+  start = 0
+  end = 0
   keyStart = 0
   keyEnd = 0
+  isBroken = false
   readonly #input: ByteReader
-  readonly #head = new EffectHeader()
+  #name = ''
 
-  constructor(bytes: Buffer, length: number) {
-    this.#input = new ByteReader(bytes, 0, length)
+  constructor(bytes: Buffer, length: number, from = 0) {
+    this.bytes = bytes
+    this.#input = new ByteReader(bytes, from, length)
   }
 
-  /** False at the end. This node recorded the effects itself, so malformed ones are a bug: it throws. */
+  /** Database and key as one string. */
+  get name(): string {
+    if (this.#name === '') this.#name = nameOf(this.database, this.bytes, this.keyStart, this.keyEnd)
+    return this.#name
+  }
+
+  /** Of a TAKE effect. */
+  get origin(): Origin {
+    const input = new ByteReader(this.bytes, this.keyEnd, this.end)
+    input.sized()
+    input.u32()
+    const [version, term, database, stays] = [
+      input.f64(),
+      input.u32(),
+      input.u8() % DATABASE_COUNT,
+      input.u8() === 1,
+    ]
+    return { database, key: this.bytes, start: input.start, end: input.stop, version, term, stays }
+  }
+
+  hasKeyOf({ bytes, database, keyEnd, keyStart }: EffectReader): boolean {
+    const length = keyEnd - keyStart
+    if (database !== this.database || length !== this.keyEnd - this.keyStart) return false
+    for (let at = length - 1; at >= 0; at--)
+      if (bytes[keyStart + at] !== this.bytes[this.keyStart + at]) return false
+    return true
+  }
+
+  /** False at the end. For effects that this node has recorded itself: malformed ones are a bug, and it throws. */
   next(): boolean {
+    if (this.read()) return true
+    if (this.isBroken) throw new Error('own effects are malformed')
+    return false
+  }
+
+  readAt(start: number): void {
+    this.#input.position = start
+    this.next()
+  }
+
+  /** False at the end, and at malformed bytes: then `isBroken` is set. */
+  read(): boolean {
     const input = this.#input
     if (input.isAtEnd) return false
-    const head = this.#head
-    const headAt = input.position
-    if (!input.skip(EFFECT_HEADER_BYTES)) throw new Error(BROKEN)
-    head.read(input.bytes, headAt)
-    const { argumentCount, database, term, verb, version } = head
+    this.start = input.position
+    this.#name = ''
+    if (input.skip(EFFECT_HEADER_BYTES)) this.head.read(input.bytes, this.start)
+    const { argumentCount, database, term, verb, version } = this.head
     this.database = database
     this.version = version
     this.term = term
@@ -46,8 +91,9 @@ export class EffectReader {
       this.keyStart = input.start
       this.keyEnd = input.stop
     }
-    const isSound = !input.isBroken && argumentCount > keyAt && verb >= EFFECT_RUN && verb <= EFFECT_EDIT
-    if (!isSound) throw new Error(BROKEN)
-    return true
+    this.end = input.position
+    const isKnown = verb >= EFFECT_RUN && verb <= EFFECT_EDIT && database < DATABASE_COUNT
+    this.isBroken = input.isBroken || argumentCount <= keyAt || !isKnown
+    return !this.isBroken
   }
 }

@@ -9,7 +9,7 @@
  * once it is back and has received the hints that are left.
  */
 import type { Clock } from '../../scheduling/clock.ts'
-import { type KeyName, nameOf } from '../peer-port.ts'
+import { type KeyName, keyNameOf, nameOf } from '../peer-port.ts'
 import { EffectReader } from './effect-reader.ts'
 import type { TransferResult, Transfers } from './transfers.ts'
 
@@ -248,7 +248,7 @@ export class Hints {
     const countMax = Math.min(this.limits.portionKeys, absence.keysLeft)
     for (const name of absence.names) {
       portion.push(name)
-      keys.push({ database: name.charCodeAt(0), key: Buffer.from(name.slice(1), 'latin1') })
+      keys.push(keyNameOf(name))
       absence.names.delete(name)
       if (portion.length >= countMax) break
     }

@@ -26,56 +26,16 @@ import {
   type Refusal,
   type RefusalReason,
 } from './received-batches.ts'
+import type { AdmitSender, EffectBatch, ReplicaLimits, ReplicaPorts, Verdict } from './replica-ports.ts'
+import type { TailHooks } from './tail-hooks.ts'
 import { WithheldAcknowledgements } from './withheld-acknowledgements.ts'
 import { isPossiblyDeleted } from './zombie-rule.ts'
-
-export interface ReplicaPorts {
-  /** Ask this owner for the whole entry; exactly one `onPulled` follows, after this call has returned. */
-  pull(owner: string, slot: number, database: number, key: Buffer): void
-  /** A whole entry of this term arrives: a node was primary under it. False: the term is impossibly high. */
-  noteTerm(slot: number, term: number): boolean
-  /** The state of earlier batches has changed: send `acknowledgementFor(sender)` again. */
-  acknowledge(sender: string): void
-  /** Does this owner know what it has promised in the slot? Only then may it confirm effects. Default: true. */
-  isInformed?(slot: number): boolean
-  /** Does this node have a complete copy of the slot? Default: false. */
-  isComplete?(slot: number): boolean
-  /** Is there no memory left for more data? Default: false. */
-  isFull?(): boolean
-}
-
-export interface ReplicaLimits {
-  /** How far a version may be ahead of our clock: at least twice the largest clock error, as ours may lag. */
-  driftMsMax: number
-  /** Refusals, and ranges of lost batches, kept per sender. */
-  exceptionsMax: number
-}
-
-export interface EffectBatch {
-  readonly sender: string
-  readonly number: number
-  /** The batch sent to us before this one over the same link; 0: this is the first. */
-  readonly previous: number
-  /** The sender awaits nothing about batches below this one. */
-  readonly floor: number
-  readonly bytes: Buffer
-}
-
-export interface Verdict {
-  /** Effects applied now or before. */
-  applied: number
-  /** Effects whose whole entry was requested. */
-  waiting: number
-  refusals: Refusal[]
-}
-
-/** May the sender of a batch be the primary of this slot under this term? */
-export type AdmitSender = (slot: number, term: number) => boolean
 
 const NO_KEY = Buffer.alloc(0)
 
 export class Replica {
   readonly limits: ReplicaLimits = { driftMsMax: 120_000, exceptionsMax: 1024 }
+  tails: TailHooks | null = null
   readonly pulls = new MissingEntries()
   readonly counters = {
     applied: 0,
@@ -138,6 +98,13 @@ export class Replica {
     return verdict
   }
 
+  /** The batch has arrived, but nothing of it is applied. */
+  onLost(batch: EffectBatch): void {
+    const received = this.#receivedFrom(batch)
+    received.onBatch(batch.number, batch.previous)
+    received.lose(batch.number - 1, batch.number)
+  }
+
   /** This owner now knows what it has promised in the slot: it confirms effects under no lower term. */
   onInformed(slot: number, promisedTerm: number): void {
     this.#withheld.onPromiseKnown(slot, promisedTerm, this.#told)
@@ -189,7 +156,7 @@ export class Replica {
    */
   onFlush(database: number, version: number, nowMs: number): boolean {
     const space = this.#space
-    if (this.#isSkewed(version, nowMs)) return false
+    if (this.isSkewed(version, nowMs)) return false
     const coversAll = space.hlc.last <= version
     space.hlc.observe(version)
     space.nowMs = nowMs
@@ -256,7 +223,7 @@ export class Replica {
 
   #applyRead(bytes: Buffer, nowMs: number): RefusalReason | null {
     const replay = this.#replay
-    if (this.#isSkewed(replay.version, nowMs)) return 'skewed'
+    if (this.isSkewed(replay.version, nowMs)) return 'skewed'
     this.#space.hlc.observe(replay.version)
     const outcome: ReplayOutcome = replay.applyRead(nowMs)
     if (outcome === 'broken') return 'broken'
@@ -266,7 +233,7 @@ export class Replica {
     return null
   }
 
-  #isSkewed(version: number, nowMs: number): boolean {
+  isSkewed(version: number, nowMs: number): boolean {
     return wallMsOf(version) > nowMs + this.limits.driftMsMax
   }
 
@@ -315,7 +282,8 @@ export class Replica {
     }
   }
 
-  #takeTransfer(bytes: Buffer, nowMs: number, mayBeLate: boolean): Verdict {
+  #takeTransfer(frame: Buffer, nowMs: number, mayBeLate: boolean): Verdict {
+    const bytes = this.tails?.admit(frame) ?? frame
     const replay = this.#replay
     const verdict: Verdict = { applied: 0, waiting: 0, refusals: [] }
     const input = new ByteReader(bytes, 0, bytes.length)
@@ -336,6 +304,7 @@ export class Replica {
       if (reason === 'broken') break
     }
     ahead.forget()
+    this.tails?.onApplied()
     return verdict
   }
 
@@ -346,6 +315,7 @@ export class Replica {
     const { slot } = ahead
     if (mayBeLate && this.#isPossiblyDeleted(slot, bytes, nowMs)) return 'late'
     if (!this.#ports.noteTerm(slot, term)) return 'skewed'
+    this.tails?.onEntry(slot, term)
     return this.#applyRead(bytes, nowMs)
   }
 

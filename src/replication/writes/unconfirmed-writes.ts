@@ -13,7 +13,7 @@ import type { EffectLog } from '../../store/effects/effect-log.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { SERVING, type SlotRoles } from '../ownership/slot-roles.ts'
-import { nameOf, type SlottedKey } from '../peer-port.ts'
+import type { SlottedKey } from '../peer-port.ts'
 import type { Batches } from './batches.ts'
 import { EffectReader } from './effect-reader.ts'
 import type { Barrier } from './reply-barrier.ts'
@@ -28,7 +28,8 @@ export interface UnconfirmedWritesParts {
 /** The last write of a batch to one key; it includes the earlier ones. */
 interface UnconfirmedWrite extends SlottedKey {
   readonly version: number
-  readonly term: number
+  readonly name: string
+  term: number
 }
 
 interface Unconfirmed {
@@ -76,6 +77,12 @@ export class UnconfirmedWrites {
     }
   }
 
+  /** This primary is about to write these keys again under its new term: the writes that they include stay included. */
+  onRewriting(names: ReadonlySet<string>, term: number): void {
+    for (const { writes } of this.#unconfirmed)
+      for (const write of writes) if (names.has(write.name) && this.#isInWhatStands(write)) write.term = term
+  }
+
   #renew(pending: Unconfirmed): void {
     const { batches, effects } = this.#parts
     if (!pending.writes.every((write) => this.#isInWhatStands(write)))
@@ -119,10 +126,10 @@ function writesIn(space: Keyspace, bytes: Buffer, length: number): UnconfirmedWr
   const writes = new Map<string, UnconfirmedWrite>()
   const effects = new EffectReader(bytes, length)
   while (effects.next()) {
-    const { database, keyEnd, keyStart, term, version } = effects
+    const { database, keyEnd, keyStart, name, term, version } = effects
     const key = Buffer.from(bytes.subarray(keyStart, keyEnd))
     const slot = space.groups.slotOf(bytes, keyStart, keyEnd)
-    writes.set(nameOf(database, bytes, keyStart, keyEnd), { database, key, slot, term, version })
+    writes.set(name, { name, database, key, slot, term, version })
   }
   return [...writes.values()]
 }

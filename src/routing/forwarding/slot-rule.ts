@@ -31,3 +31,14 @@ export function needsOneSlot(session: Session, row: CommandRow, keys: RequestKey
 export function isReadOf(row: CommandRow, keys: RequestKeys): boolean {
   return (row.flags & READONLY) !== 0 || (row.namedByValues !== undefined && keys.count === 1)
 }
+
+export interface ReplicaCopies {
+  /** Is this replica's copy of the slot in a state that the primary once had? */
+  admitRead(slot: number): boolean
+}
+
+/** Could this read see half of a transaction? A script and SORT may read more keys than they name. */
+export function readsRelatedKeys(row: CommandRow, { slots }: RequestKeys, settings: RouterSettings): boolean {
+  if (row.spread === 'one-slot' || row.namedByValues !== undefined) return true
+  return slots.length > 1 && (settings.isTogether || new Set(slots).size < slots.length)
+}

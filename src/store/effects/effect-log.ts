@@ -56,11 +56,18 @@ export class EffectLog {
   out = new ByteWriter()
   /** Effects recorded since start. For commands of kind `self`, shows whether the handler recorded any. */
   count = 0
+  /** Is told of each command with several effects: they have the versions after `versionBefore`. */
+  onSeveral: ((versionBefore: number) => void) | null = null
   readonly #space: Keyspace
   readonly #head = new EffectHeader()
 
   constructor(space: Keyspace) {
     this.#space = space
+  }
+
+  /** A command, transaction or script has ended. The arguments are `count` and the clock's last version at its start. */
+  endCommand(countBefore: number, versionBefore: number): void {
+    if (this.count - countBefore > 1) this.onSeveral?.(versionBefore)
   }
 
   /** Records the request itself as the effect. */

@@ -1,0 +1,177 @@
+/**
+ * Primary tails [Machine]: the primary's side of uncommitted tails (tails.ts). It finds the commands that wrote several keys of
+ * one scope, marks their batches, and commits a tail when a quorum has confirmed a marked batch.
+ *
+ * A replica confirms a marked batch only if it has the whole tail before it. So one confirmed batch commits all earlier ones.
+ * Batches are read only while a tail is open, or after a command with several effects: other writes pay nothing.
+ */
+import { KeyState } from '../../store/key-state.ts'
+import { SERVING } from '../ownership/slot-roles.ts'
+import { keyNameOf } from '../peer-port.ts'
+import type { Batch } from '../writes/batch.ts'
+import type { BatchMarker } from '../writes/batches.ts'
+import { EffectReader } from '../writes/effect-reader.ts'
+import { writeMark } from './tail-codec.ts'
+import type { TailParts } from './tail-parts.ts'
+import type { Tail } from './tails.ts'
+
+/** A tail that stays uncommitted for so many ticks without a write is sent again. */
+const RETRY_TICKS = 10
+
+export class PrimaryTails implements BatchMarker {
+  readonly #parts: TailParts
+  readonly #standing: KeyState
+  /** Two versions for each command with several effects that has not been read yet: the one before it, and its last one. */
+  readonly #commands: number[] = []
+  readonly #own = new Set<Tail>()
+  /** The tails that each open batch continues. */
+  readonly #continued = new Map<Batch, Set<Tail>>()
+  /** The scopes in which the command that is being read has written. */
+  readonly #scopes = new Set<number>()
+
+  constructor(parts: TailParts) {
+    this.#parts = parts
+    this.#standing = new KeyState(parts.space)
+  }
+
+  /** One command has made all versions after `before`. */
+  onCommand(before: number): void {
+    const commands = this.#commands
+    // A transaction or script includes its inner commands.
+    while (commands.length > 0 && commands.at(-2)! >= before) commands.length -= 2
+    commands.push(before, this.#parts.space.hlc.last)
+  }
+
+  /** Adds the latest effects to the tails. Call it before any look at a tail. */
+  update(): void {
+    if (this.#commands.length === 0 && this.#own.size === 0) return
+    for (const batch of this.#parts.batches.open) {
+      if (batch === null || batch.readBytes === batch.writer.length) continue
+      if (this.#commands.length > 0) this.#openTails(batch)
+      if (this.#own.size > 0) this.#addKeys(batch)
+      batch.readBytes = batch.writer.length
+    }
+    this.#commands.length = 0
+  }
+
+  mark(batch: Batch): void {
+    const continued = this.#continued.get(batch)
+    if (continued === undefined) return
+    this.#continued.delete(batch)
+    const marked = [...continued].filter((tail) => tail.lastAtomic > tail.committed)
+    const versions = marked.map(({ last }) => last)
+    for (const tail of marked) {
+      const { committed, last, lastSent, scope, term } = tail
+      writeMark({ slot: scope, term, committed, previous: lastSent, last }, batch.writer)
+      tail.lastSent = last
+    }
+    batch.onCommitted = () => {
+      this.update()
+      for (let at = 0; at < marked.length; at++) this.#commit(marked[at]!, versions[at]!)
+    }
+  }
+
+  /** Writes the keys again under the term of this new primary, as one write. */
+  rewrite(scope: number, names: Iterable<string>): void {
+    const { space, tails } = this.#parts
+    const tail = tails.open(scope, space.terms[scope]!, space.hlc.last)
+    for (const name of names) this.#renew(name)
+    tail.lastAtomic = space.hlc.last
+    if (tail.lastAtomic === tail.committed) tails.forget(tail)
+    else this.#own.add(tail)
+  }
+
+  onTick(): void {
+    const { roles, tails } = this.#parts
+    this.update()
+    for (const tail of this.#own) {
+      if (tails.byScope.get(tail.scope) !== tail) this.#own.delete(tail)
+      else if (
+        tail.idleTicks >= RETRY_TICKS &&
+        roles.roles[tail.scope] === SERVING &&
+        !roles.isLapsed(tail.scope)
+      )
+        this.#retry(tail)
+    }
+  }
+
+  /** One more write is enough: replicas that lack the tail before it fetch it. */
+  #retry(tail: Tail): void {
+    for (const name of tail.keys.keys()) if (this.#renew(name)) return
+    this.#commit(tail, tail.last)
+  }
+
+  /** False: nothing is known of the key, because it was flushed. */
+  #renew(name: string): boolean {
+    const { batches, clock, effects, space } = this.#parts
+    const { database, key } = keyNameOf(name)
+    const standing = this.#standing
+    space.nowMs = clock.wallMs()
+    standing.look(database, key, 0, key.length)
+    if (standing.here === 'nothing') return false
+    if (standing.here === 'entry') effects.renew(standing.ref)
+    else effects.renewRemoval(database, key, 0, key.length)
+    batches.forgetTouched()
+    return true
+  }
+
+  #commit(tail: Tail, upTo: number): void {
+    // The writes after the last one of several keys need no tail.
+    const isOver = upTo >= tail.lastAtomic
+    this.#parts.tails.commit(tail, isOver ? tail.last : upTo)
+    if (isOver) this.#own.delete(tail)
+  }
+
+  #openTails({ readBytes, writer }: Batch): void {
+    const { tails } = this.#parts
+    const commands = this.#commands
+    const effects = new EffectReader(writer.bytes, writer.length, readBytes)
+    const first = new EffectReader(writer.bytes, writer.length)
+    let at = 0
+    let isFirst = true
+    let hasSeveralKeys = false
+    while (effects.next()) {
+      for (; at < commands.length && effects.version > commands[at + 1]!; at += 2) isFirst = true
+      if (at === commands.length) return
+      if (effects.version <= commands[at]!) continue
+      if (isFirst) {
+        first.readAt(effects.start)
+        isFirst = hasSeveralKeys = false
+        continue
+      }
+      // Many scripts write one key twice, as INCR and PEXPIRE do. They need no tail.
+      if (!hasSeveralKeys && effects.hasKeyOf(first)) continue
+      if (!hasSeveralKeys) {
+        hasSeveralKeys = true
+        this.#scopes.clear()
+        this.#scopes.add(tails.scopeOfKey(writer.bytes, first.keyStart, first.keyEnd))
+      }
+      this.#noteKey(effects, tails.scopeOfKey(writer.bytes, effects.keyStart, effects.keyEnd), commands[at]!)
+    }
+  }
+
+  /** Opens a tail at the second write of a command in one scope. `before`: the last version before the command. */
+  #noteKey(effect: EffectReader, scope: number, before: number): void {
+    const { tails } = this.#parts
+    if (effect.term !== tails.servedTerms[scope]) return
+    if (!this.#scopes.has(scope)) return void this.#scopes.add(scope)
+    const tail = tails.open(scope, effect.term, before)
+    tail.lastAtomic = Math.max(tail.lastAtomic, effect.version)
+    this.#own.add(tail)
+  }
+
+  #addKeys(batch: Batch): void {
+    const { tails } = this.#parts
+    const { bytes, length } = batch.writer
+    const effects = new EffectReader(bytes, length, batch.readBytes)
+    const continued = this.#continued.get(batch) ?? new Set()
+    while (effects.next()) {
+      const tail = tails.byScope.get(tails.scopeOfKey(bytes, effects.keyStart, effects.keyEnd))
+      if (tail?.term !== effects.term) continue
+      tail.last = Math.max(tail.last, effects.version)
+      tails.add(tail, effects.name, effects.version)
+      continued.add(tail)
+    }
+    if (continued.size > 0) this.#continued.set(batch, continued)
+  }
+}

@@ -1,0 +1,192 @@
+/**
+ * Replica tails [Machine]: the replica's side of uncommitted tails (tails.ts). Every batch passes here on its way to replica.ts.
+ * The writes of a marked batch are applied all at once, and only on top of the whole tail before them:
+ *
+ *   the tail is here, and all effects fit   -> applied
+ *   a later term is promised                -> all refused
+ *   else the batch waits, and all behind it -> the primary is asked -> committed meanwhile, or its snapshot is here: applied
+ *                                                                   -> no reply: the batches count as lost
+ */
+import { KeyState } from '../../store/key-state.ts'
+import { hasRoomFor } from '../../transport/frame.ts'
+import { EffectReader } from '../writes/effect-reader.ts'
+import type { EffectBatch } from '../writes/replica-ports.ts'
+import { fits } from './effect-fit.ts'
+import type { Mark } from './tail-codec.ts'
+import type { TailParts } from './tail-parts.ts'
+import type { TailSnapshots } from './tail-snapshots.ts'
+
+/** By then other replicas have mostly committed the tail, and the primary need not send its values. */
+const ASK_AFTER_MS = 10
+const NO_SCOPES: ReadonlySet<number> = new Set()
+
+export interface MarkedBatch extends EffectBatch {
+  readonly marks: readonly Mark[]
+  readonly isAwaited: boolean
+}
+
+export interface ReplicaTailPorts {
+  /** Applies and acknowledges the batch. Its effects in the scopes `refused` are outranked. */
+  apply(batch: MarkedBatch, refused: ReadonlySet<number>): void
+  /** Acknowledges the batch as lost. */
+  lose(batch: MarkedBatch): void
+  isFull(): boolean
+}
+
+interface Queue {
+  readonly batches: MarkedBatch[]
+  bytes: number
+}
+
+/** What a batch adds to one tail. */
+interface Addition {
+  readonly mark: Mark
+  /** By name of the key: the version. */
+  readonly written: Map<string, number>
+  isFitting: boolean
+}
+
+export class ReplicaTails {
+  /** Bytes of waiting batches of one primary; a single batch may be longer. */
+  readonly limits = { waitingBytesMax: 64 * 2 ** 20 }
+  readonly counters = { waited: 0, lost: 0 }
+  readonly #parts: TailParts
+  readonly #snapshots: TailSnapshots
+  readonly #ports: ReplicaTailPorts
+  readonly #standing: KeyState
+  readonly #queues = new Map<string, Queue>()
+
+  constructor(parts: TailParts, snapshots: TailSnapshots, ports: ReplicaTailPorts) {
+    this.#parts = parts
+    this.#snapshots = snapshots
+    this.#ports = ports
+    this.#standing = new KeyState(parts.space)
+  }
+
+  /** Of the primary with the most. */
+  get waitingBytes(): number {
+    return Math.max(0, ...[...this.#queues.values()].map(({ bytes }) => bytes))
+  }
+
+  /** Uses the bytes during the call only. */
+  onBatch(batch: MarkedBatch): void {
+    const { bytes, sender } = batch
+    let queue = this.#queues.get(sender)
+    if (
+      queue !== undefined &&
+      (batch.previous === 0 || !hasRoomFor(bytes.length, queue.bytes, this.limits.waitingBytesMax))
+    ) {
+      this.#lose(sender, queue)
+      queue = undefined
+    }
+    if (queue === undefined) {
+      if (this.#apply(batch)) return
+      this.#queues.set(sender, (queue = { batches: [], bytes: 0 }))
+      this.#askSoon(sender, queue)
+    }
+    queue.batches.push({ ...batch, bytes: Buffer.from(bytes) })
+    queue.bytes += bytes.length
+  }
+
+  /** The link has ended: the primary keeps hints for the batches that wait. */
+  onPeerGone(sender: string): void {
+    this.#queues.delete(sender)
+  }
+
+  #askSoon(sender: string, queue: Queue): void {
+    this.counters.waited++
+    this.#parts.clock.after(ASK_AFTER_MS, () => {
+      if (this.#queues.get(sender) !== queue) return
+      // Under load the latest batch is never committed yet, so ask about the first batch of each tail.
+      const marks = queue.batches.flatMap((batch) => batch.marks).reverse()
+      this.#snapshots.ask(sender, bySlot(marks).values(), true, (taken) => {
+        if (this.#queues.get(sender) === queue) this.#goOn(sender, queue, bySlot(taken))
+      })
+    })
+  }
+
+  #goOn(sender: string, queue: Queue, taken: ReadonlyMap<number, Mark>): void {
+    const { batches } = queue
+    for (const mark of batches.flatMap(({ marks }) => marks)) {
+      const news = taken.get(mark.slot)
+      if (news?.term === mark.term) mark.committed = Math.max(mark.committed, news.committed)
+    }
+    let count = 0
+    while (count < batches.length && this.#apply(batches[count]!))
+      queue.bytes -= batches[count++]!.bytes.length
+    batches.splice(0, count)
+    if (count === 0) this.#lose(sender, queue)
+    else if (batches.length > 0) this.#askSoon(sender, queue)
+    else this.#queues.delete(sender)
+  }
+
+  #lose(sender: string, { batches }: Queue): void {
+    this.#queues.delete(sender)
+    this.counters.lost += batches.length
+    for (const batch of batches) this.#ports.lose(batch)
+  }
+
+  /** False: the batch has to wait, and nothing has changed. */
+  #apply(batch: MarkedBatch): boolean {
+    if (batch.marks.length === 0) {
+      this.#ports.apply(batch, NO_SCOPES)
+      return true
+    }
+    const { tails } = this.#parts
+    const refused = new Set<number>()
+    const additions = this.#additionsOf(batch, refused)
+    if (additions === undefined || !additions.every((addition) => this.#mayAdd(addition))) return false
+    for (const { mark, written } of additions) {
+      const tail = tails.open(mark.slot, mark.term, 0)
+      tail.last = Math.max(tail.last, mark.last)
+      for (const [name, version] of written) tails.add(tail, name, version)
+      tails.commit(tail, mark.committed)
+    }
+    this.#ports.apply(batch, refused)
+    return true
+  }
+
+  /** Adds the outranked scopes to `refused`, and leaves them out. Undefined: the batch is malformed. */
+  #additionsOf({ bytes, marks }: MarkedBatch, refused: Set<number>): Addition[] | undefined {
+    const { space, tails } = this.#parts
+    const additions = new Map<number, Addition>()
+    for (const mark of marks) {
+      if (this.#isOutranked(mark.slot, mark.term)) refused.add(mark.slot)
+      else additions.set(mark.slot, { mark, written: new Map(), isFitting: true })
+    }
+    const effects = new EffectReader(bytes, bytes.length)
+    space.ignoresExpiry = true
+    while (effects.read()) {
+      const slot = space.groups.slotOf(bytes, effects.keyStart, effects.keyEnd)
+      const addition = additions.get(tails.scopeOf(slot))
+      if (addition === undefined) continue
+      if (this.#isOutranked(slot, effects.term)) refused.add(addition.mark.slot)
+      addition.isFitting &&= fits(space, this.#standing, effects, addition.written)
+      addition.written.set(effects.name, effects.version)
+    }
+    space.ignoresExpiry = false
+    return effects.isBroken
+      ? undefined
+      : [...additions.values()].filter(({ mark }) => !refused.has(mark.slot))
+  }
+
+  #isOutranked(slot: number, term: number): boolean {
+    const { claims, roles, tails } = this.#parts
+    if (term < claims.termOf(slot) || term < tails.servedTerms[tails.scopeOf(slot)]!) return true
+    return !roles.owns(slot) || !claims.isPossible(slot, term)
+  }
+
+  #mayAdd({ isFitting, mark }: Addition): boolean {
+    const { clock, replica, tails } = this.#parts
+    const tail = tails.byScope.get(mark.slot)
+    const heldUpTo = Math.max(mark.committed, tail?.term === mark.term ? tail.last : 0)
+    if (mark.last <= heldUpTo) return true
+    if (this.#ports.isFull() || replica.isSkewed(mark.last, clock.wallMs())) return false
+    return isFitting && mark.previous <= heldUpTo
+  }
+}
+
+/** The last mark of each slot. */
+function bySlot(marks: readonly Mark[]): Map<number, Mark> {
+  return new Map(marks.map((mark) => [mark.slot, mark]))
+}

@@ -1,0 +1,211 @@
+/**
+ * Tail recovery [Machine]: what a new primary does about the uncommitted tails (tails.ts) of former primaries. These are the two
+ * phases of Paxos, with the tail as the value:
+ *
+ *   collect   an owner's reply to the claim counts only when its tail is here. The tail is kept aside, not applied.
+ *   adopt     in the last step of slot recovery the tails of the latest served term are applied. Older ones are void.
+ *             The keys of all tails are written again under the new term, so no owner of the quorum has to roll them back.
+ *
+ *   request   { u16 scope | u32 served term | u8 1 = the asker's tail is outdated | u32 count | { f64 version | name }* }*
+ *   reply     two snapshots for each scope: the tail, and the committed entries for the keys of an outdated tail
+ */
+import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
+import { DATABASE_COUNT } from '../../store/entry.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { KeyState } from '../../store/key-state.ts'
+import type { Arrival, Correspondent, Outcome } from '../../transport/link-ports.ts'
+import { verbs } from '../../transport/verbs.ts'
+import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
+import { keyNameOf } from '../peer-port.ts'
+import type { RecoveredTails } from '../recovery/recovery-ports.ts'
+import { EffectReader } from '../writes/effect-reader.ts'
+import type { UnconfirmedWrites } from '../writes/unconfirmed-writes.ts'
+import type { PrimaryTails } from './primary-tails.ts'
+import { readSnapshots } from './tail-codec.ts'
+import { DEADLINE_MS, type TailParts } from './tail-parts.ts'
+import type { TailSnapshots } from './tail-snapshots.ts'
+import { Tail } from './tails.ts'
+
+/** What one owner is asked about one scope. */
+interface Question {
+  readonly scope: number
+  /** The served term that the owner has reported. */
+  readonly term: number
+  /** Of this node's own tail, at the time of the question. */
+  readonly names: readonly string[]
+  readonly isOutdated: boolean
+}
+
+interface Collected extends Question {
+  readonly uncommitted: Buffer
+  readonly committed: Buffer
+}
+
+export interface TailRecoveryParts extends TailParts {
+  readonly primary: PrimaryTails
+  readonly snapshots: TailSnapshots
+  readonly unconfirmed: UnconfirmedWrites
+}
+
+export class TailRecovery implements RecoveredTails {
+  readonly #parts: TailRecoveryParts
+  readonly #standing: KeyState
+  readonly #collected = new WeakMap<DigestReply, Map<number, Collected>>()
+
+  constructor(parts: TailRecoveryParts) {
+    this.#parts = parts
+    this.#standing = new KeyState(parts.space)
+  }
+
+  collect(
+    slots: Uint16Array,
+    answer: DigestReply,
+    isClaimed: (slot: number) => boolean,
+    done: (isDone: boolean) => void,
+  ): void {
+    const { claims, peers, primary, tails } = this.#parts
+    const { hasTail, peerId, servedTerms } = answer
+    primary.update()
+    const places: number[] = []
+    for (let place = 0; place < (tails.isTogether ? 1 : slots.length); place++) {
+      const scope = tails.scopeOf(slots[place]!)
+      if (answer.flags[place] === 0 || !claims.isPossible(scope, servedTerms[place]!)) continue
+      if (hasTail[place] === 0) tails.noteServed(scope, servedTerms[place]!)
+      if (hasTail[place] === 1 || tails.byScope.has(scope)) places.push(place)
+    }
+    tails.rollBack()
+    const claimed = places.filter((place) => isClaimed(slots[place]!))
+    if (claimed.length === 0 || !answer.knowsTails) return done(true)
+    const body = new ByteWriter()
+    const questions = claimed.map((place) =>
+      this.#writeQuestion(tails.scopeOf(slots[place]!), servedTerms[place]!, body),
+    )
+    const answered = (outcome: Outcome): void =>
+      done(outcome.kind === 'answer' && this.#keep(answer, questions, Buffer.from(outcome.body)))
+    peers.ask(peerId, verbs.collectTails, [], body.bytes, DEADLINE_MS, answered, 0, body.length)
+  }
+
+  onAsked(from: Correspondent, { bytes, correlation, end, start }: Arrival): void {
+    this.#parts.primary.update()
+    const input = new ByteReader(bytes, start, end)
+    const out = new ByteWriter()
+    let isAnswered = true
+    while (isAnswered && !input.isAtEnd) isAnswered = this.#answer(input, out)
+    if (isAnswered) from.answer(correlation, [], out.bytes, 0, out.length)
+    else from.fail(correlation, 'not a list of tails, or the tails are too long')
+    out.clear()
+  }
+
+  mayAdopt(slot: number, answers: readonly DigestReply[]): boolean {
+    const { tails } = this.#parts
+    const scope = tails.scopeOf(slot)
+    if (tails.byScope.get(scope)?.isOutdated !== true) return true
+    return this.#collectedOf(scope, answers).every(({ isOutdated }) => isOutdated)
+  }
+
+  adopt(slot: number, answers: readonly DigestReply[]): void {
+    const { primary, roles, space, tails, unconfirmed } = this.#parts
+    const scope = tails.scopeOf(slot)
+    const term = space.terms[slot]!
+    primary.update()
+    const hasTails =
+      tails.byScope.has(scope) || answers.some((answer) => this.#collected.get(answer)?.has(scope))
+    const names = hasTails ? this.#merge(scope, this.#collectedOf(scope, answers)) : undefined
+    // The terms of a node that is alone say nothing about the tails of a mesh that it joins later.
+    if (roles.peersOf(slot).length === 0) return
+    tails.noteServed(scope, term)
+    if (names === undefined) return
+    tails.counters.adopted++
+    unconfirmed.onRewriting(names, term)
+    primary.rewrite(scope, names)
+  }
+
+  /** Applies the tails of the latest term. Returns the names of the keys of all tails. */
+  #merge(scope: number, collected: readonly Collected[]): Set<string> {
+    const { clock, replica, tails } = this.#parts
+    const latest = Math.max(tails.servedTerms[scope]!, ...collected.map(({ term }) => term))
+    const own = tails.byScope.get(scope)
+    const all = new Set(own?.keys.keys())
+    if (own !== undefined) tails.forget(own)
+    if (own !== undefined && own.term < latest) tails.discardKeys(own)
+    for (const { committed, names, term, uncommitted } of collected) {
+      for (const name of names) all.add(name)
+      const entries = new EffectReader(uncommitted, uncommitted.length)
+      while (entries.read()) all.add(entries.name)
+      replica.onTransfer(committed, clock.wallMs())
+      if (term === latest) replica.onTransfer(uncommitted, clock.wallMs())
+    }
+    return all
+  }
+
+  #collectedOf(scope: number, answers: readonly DigestReply[]): Collected[] {
+    return answers.flatMap((answer) => this.#collected.get(answer)?.get(scope) ?? [])
+  }
+
+  #writeQuestion(scope: number, term: number, out: ByteWriter): Question {
+    const own = this.#tailOf(scope)
+    own.isOutdated ||= own.term < term
+    out.u16(scope)
+    out.u32(own.term)
+    out.u8(own.isOutdated ? 1 : 0)
+    out.u32(own.keys.size)
+    for (const [name, version] of own.keys) {
+      out.f64(version)
+      out.sizedText(name)
+    }
+    return { scope, term, names: [...own.keys.keys()], isOutdated: own.isOutdated }
+  }
+
+  /** An empty tail if there is none. */
+  #tailOf(scope: number): Tail {
+    const { tails } = this.#parts
+    return tails.byScope.get(scope) ?? new Tail(scope, tails.servedTerms[scope]!, 0)
+  }
+
+  #answer(input: ByteReader, out: ByteWriter): boolean {
+    const { snapshots } = this.#parts
+    const [scope, term, isOutdated] = [input.u16(), input.u32(), input.u8() === 1]
+    const theirs = new Map<string, number>()
+    for (let left = input.u32(); left > 0 && !input.isBroken; left--) {
+      const version = input.f64()
+      input.sized()
+      const isName = input.stop > input.start && input.bytes[input.start]! < DATABASE_COUNT
+      if (!isName || left > this.#parts.tails.limits.keysMax) return false
+      theirs.set(input.bytes.toString('latin1', input.start, input.stop), version)
+    }
+    if (input.isBroken || scope >= SLOT_COUNT) return false
+    const tail = this.#tailOf(scope)
+    // Mostly both have the same tail: then no value is sent.
+    const news = [...tail.keys.keys()].filter(
+      (name) => term !== tail.term || this.#versionOf(name) > (theirs.get(name) ?? 0),
+    )
+    const committed = isOutdated ? [...theirs.keys()].filter((name) => !tail.keys.has(name)) : []
+    return snapshots.write(scope, tail, news, out) && snapshots.write(scope, tail, committed, out)
+  }
+
+  /** It may be newer than the tail says: a replica hears later than the primary that a tail has ended. */
+  #versionOf(name: string): number {
+    const { database, key } = keyNameOf(name)
+    this.#standing.look(database, key, 0, key.length)
+    return this.#standing.version
+  }
+
+  /** False: the reply is malformed, or the owner has heard of a later primary since it reported its digests. */
+  #keep(answer: DigestReply, questions: readonly Question[], bytes: Buffer): boolean {
+    const { clock, replica } = this.#parts
+    const snapshots = readSnapshots(bytes)?.snapshots
+    if (snapshots?.length !== 2 * questions.length) return false
+    const collected = new Map<number, Collected>()
+    for (const [at, question] of questions.entries()) {
+      const { entries, last, term } = snapshots[2 * at]!
+      if (term !== question.term || replica.isSkewed(last, clock.wallMs())) return false
+      collected.set(question.scope, {
+        ...question,
+        uncommitted: entries,
+        committed: snapshots[2 * at + 1]!.entries,
+      })
+    }
+    this.#collected.set(answer, collected)
+    return true
+  }
+}

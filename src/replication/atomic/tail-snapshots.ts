@@ -1,0 +1,168 @@
+/**
+ * Tail snapshots [Machine]: moves an uncommitted tail (tails.ts) as whole entries, all in one frame.
+ *
+ * Hints, repair, rebalancing and pulls choose single keys. If one of them is in a tail, the whole tail replaces it in the frame,
+ * and the receiver takes all of it or nothing. An owner may also ask the primary about a tail: for its entries after a lost
+ * batch, or only whether it is committed, when no further batch has told that.
+ */
+import { ByteWriter } from '../../store/byte-writer.ts'
+import { KeyState } from '../../store/key-state.ts'
+import type { Arrival, Correspondent, Outcome } from '../../transport/link-ports.ts'
+import { verbs } from '../../transport/verbs.ts'
+import { keyNameOf } from '../peer-port.ts'
+import { EffectReader } from '../writes/effect-reader.ts'
+import { writeStanding } from '../writes/entry-transfer.ts'
+import type { PrimaryTails } from './primary-tails.ts'
+import {
+  beginSnapshot,
+  type Mark,
+  readMarks,
+  readSnapshots,
+  SNAPSHOT,
+  type Snapshot,
+  writeMark,
+} from './tail-codec.ts'
+import { DEADLINE_MS, type TailParts } from './tail-parts.ts'
+import type { Tail } from './tails.ts'
+
+export interface SnapshotPorts {
+  /** Is this replica importing the slot, and has no owner reported a later term? Then the tail may hold confirmed writes. */
+  isImporting(slot: number, term: number): boolean
+  /** Deposes a primary with a lower term. False: the term is impossibly high. */
+  noteTerm(slot: number, term: number): boolean
+}
+
+export class TailSnapshots {
+  readonly #parts: TailParts
+  readonly #primary: PrimaryTails
+  readonly #ports: SnapshotPorts
+  readonly #standing: KeyState
+
+  constructor(parts: TailParts, primary: PrimaryTails, ports: SnapshotPorts) {
+    this.#parts = parts
+    this.#primary = primary
+    this.#ports = ports
+    this.#standing = new KeyState(parts.space)
+  }
+
+  /** Replaces the entries of a frame that are in tails by snapshots of these tails. */
+  attach(peerId: string, frame: ByteWriter): void {
+    const { space, tails } = this.#parts
+    this.#primary.update()
+    if (tails.byScope.size === 0 || this.#parts.isOlderBuild(peerId)) return
+    const out = new ByteWriter()
+    const attached = new Set<Tail>()
+    const { bytes } = frame
+    const entries = new EffectReader(bytes, frame.length)
+    let keptBytes = 0
+    while (entries.next()) {
+      const slot = space.groups.slotOf(bytes, entries.keyStart, entries.keyEnd)
+      const tail = tails.byScope.get(tails.scopeOf(slot))
+      const isInTail = tail?.keys.has(entries.name) === true
+      if (isInTail && (attached.has(tail) || this.write(slot, tail, tail.keys.keys(), out, frame.length)))
+        attached.add(tail)
+      else if (attached.size === 0) keptBytes = entries.end
+      else keptBytes += bytes.copy(bytes, keptBytes, entries.start, entries.end)
+    }
+    if (attached.size === 0) return
+    out.raw(bytes, 0, keptBytes)
+    frame.length = 0
+    frame.raw(out.bytes, 0, out.length)
+    out.clear()
+  }
+
+  /** False: the frame would be too long, with `otherBytes` more. Nothing is written, and the tail is given up. */
+  write(slot: number, tail: Tail, names: Iterable<string>, out: ByteWriter, otherBytes = 0): boolean {
+    const { clock, space, tails } = this.#parts
+    const { committed, last, term } = tail
+    const start = out.length
+    const sized = beginSnapshot({ slot, term, committed, previous: 0, last }, out)
+    space.nowMs = clock.wallMs()
+    for (const name of names) {
+      const { database, key } = keyNameOf(name)
+      this.#standing.look(database, key, 0, key.length)
+      writeStanding(space, this.#standing, database, key, 0, key.length, out)
+      if (out.length + otherBytes <= tails.limits.bytesMax) continue
+      out.length = start
+      tails.giveUp(tail)
+      return false
+    }
+    out.endSized(sized)
+    return true
+  }
+
+  /** The entries of a received frame that are to be applied. Malformed bytes stay as they are: the replica refuses them. */
+  admit(bytes: Buffer): Buffer {
+    const frame = bytes[0] === SNAPSHOT ? readSnapshots(bytes) : undefined
+    if (frame === undefined) return bytes
+    const taken = frame.snapshots.filter((snapshot) => this.#take(snapshot))
+    return Buffer.concat([...taken.map(({ entries }) => entries), frame.rest])
+  }
+
+  /** Asks the primary about tails. `done` gets the marks of the snapshots that this node has taken. */
+  ask(
+    primaryId: string,
+    marks: Iterable<Mark>,
+    wantsEntries: boolean,
+    done: (taken: readonly Mark[]) => void,
+  ): void {
+    const { clock, peers, replica } = this.#parts
+    const body = new ByteWriter()
+    for (const mark of marks) writeMark(mark, body)
+    const answered = (outcome: Outcome): void => {
+      const frame = outcome.kind === 'answer' ? readSnapshots(outcome.body) : undefined
+      const taken = frame?.snapshots.filter((snapshot) => this.#take(snapshot)) ?? []
+      replica.onTransfer(Buffer.concat(taken.map(({ entries }) => entries)), clock.wallMs())
+      done(taken)
+    }
+    peers.ask(primaryId, verbs.tails, [wantsEntries], body.bytes, DEADLINE_MS, answered, 0, body.length)
+  }
+
+  onAsked(from: Correspondent, { body, correlation, fields }: Arrival): void {
+    const marks = readMarks(body)
+    if (marks === undefined) return from.fail(correlation, 'not a list of marks')
+    this.#primary.update()
+    const out = new ByteWriter()
+    for (const mark of marks) this.#answer(mark, fields[0] === true, out)
+    from.answer(correlation, [], out.bytes, 0, out.length)
+    out.clear()
+  }
+
+  #answer(asked: Mark, wantsEntries: boolean, out: ByteWriter): void {
+    const { space, tails } = this.#parts
+    const slot = tails.scopeOf(asked.slot)
+    const term = tails.servedTerms[slot]!
+    // Only the primary of a term knows what is committed.
+    if (term === 0 || term !== space.terms[slot]) return
+    const tail = tails.byScope.get(slot)
+    const isOpen = tail !== undefined && (asked.term !== term || asked.last > tail.committed)
+    if (isOpen && (!wantsEntries || this.write(slot, tail, tail.keys.keys(), out))) return
+    const committed = Math.min(tail?.committed ?? space.hlc.last, space.hlc.last)
+    out.endSized(beginSnapshot({ slot, term, committed, previous: 0, last: committed }, out))
+  }
+
+  /** Notes the keys of a snapshot; the caller applies its entries. False: it must not. */
+  #take(snapshot: Snapshot): boolean {
+    const { space, tails } = this.#parts
+    const { committed, last, slot, term } = snapshot
+    const scope = tails.scopeOf(slot)
+    if (term < tails.servedTerms[scope]! || (last > committed && !this.#mayTake(snapshot))) return false
+    // This node has made these writes itself.
+    if (term === space.terms[scope]) return true
+    if (!this.#ports.noteTerm(scope, term)) return false
+    const tail = tails.open(scope, term, 0)
+    const entries = new EffectReader(snapshot.entries, snapshot.entries.length)
+    tail.last = Math.max(tail.last, last)
+    tails.commit(tail, committed)
+    if (last > committed)
+      while (entries.read()) tails.add(tail, entries.name, Math.min(entries.version, last))
+    return true
+  }
+
+  /** An owner that has granted a later claim takes no tail: the claimant relies on the state that this owner has reported. */
+  #mayTake({ last, slot, term }: Mark): boolean {
+    const { claims, clock, replica, roles, tails } = this.#parts
+    if (!roles.owns(slot) || replica.isSkewed(last, clock.wallMs())) return false
+    return term >= claims.termOf(tails.scopeOf(slot)) || this.#ports.isImporting(slot, term)
+  }
+}

@@ -1,0 +1,152 @@
+/**
+ * Tails [Machine]: the uncommitted tail of each slot on this node: the keys of writes that must stay together, because a quorum
+ * may not hold them yet. docs/inside/atomic-writes.md explains the whole protocol.
+ *
+ * Owners merge their copies key by key. That is right for committed writes: a new primary finds all of their keys at a quorum.
+ * An uncommitted write of several keys could survive in part. So it opens a tail, and all later writes of the slot join the
+ * tail until that write is committed. A tail moves between nodes only as a whole, and it ends in one of three ways:
+ *
+ *   committed     a quorum holds it: its keys are ordinary keys again
+ *   adopted       the next primary finds it, and writes it again under its own term (tail-recovery.ts)
+ *   rolled back   a later primary has served without it: this node forgets the keys, and fetches them again
+ *
+ * The scope of a tail is one slot. With `placement together` all slots are one scope, which has the number 0.
+ */
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { KeyState } from '../../store/key-state.ts'
+import type { Keyspace } from '../../store/keyspace.ts'
+import { carriedBytesMax } from '../../transport/frame.ts'
+import { type KeyName, keyNameOf } from '../peer-port.ts'
+
+export class Tail {
+  readonly scope: number
+  readonly term: number
+  /** By name of the key (peer-port.ts): the version of its last write. */
+  readonly keys = new Map<string, number>()
+  /** The writes up to this version have left the tail. */
+  committed: number
+  /** This node has all writes of the tail up to this version. */
+  last = 0
+  /** At the primary: the version of the last write of several keys, and the last version that was sent. */
+  lastAtomic = 0
+  lastSent = 0
+  /** Ticks since the last write. */
+  idleTicks = 0
+  /** Another owner has a tail of a later term. */
+  isOutdated = false
+
+  constructor(scope: number, term: number, committed: number) {
+    this.scope = scope
+    this.term = term
+    this.committed = committed
+  }
+}
+
+export interface TailEvents {
+  /** A later primary has served the scope. Called before the tail of the former one ends. */
+  onNewTerm(scope: number): void
+  /** This node has forgotten these keys. */
+  onRolledBack(scope: number, keys: readonly KeyName[]): void
+}
+
+export class Tails {
+  /** Keys in all tails, and bytes of tails in one frame. A tail beyond a limit is given up: its keys move one by one. */
+  readonly limits = { keysMax: 1_000_000, bytesMax: carriedBytesMax }
+  readonly counters = { adopted: 0, rolledBack: 0, givenUp: 0 }
+  keyCount = 0
+  readonly byScope = new Map<number, Tail>()
+  /** By scope: the highest term under which a primary is known to have served. A claim alone does not count. */
+  readonly servedTerms = new Uint32Array(SLOT_COUNT)
+  readonly isTogether: boolean
+  readonly #space: Keyspace
+  readonly #events: TailEvents
+  readonly #standing: KeyState
+  readonly #superseded: Tail[] = []
+
+  constructor(space: Keyspace, isTogether: boolean, events: TailEvents) {
+    this.#space = space
+    this.isTogether = isTogether
+    this.#events = events
+    this.#standing = new KeyState(space)
+  }
+
+  scopeOf(slot: number): number {
+    return this.isTogether ? 0 : slot
+  }
+
+  scopeOfKey(bytes: Buffer, start: number, end: number): number {
+    return this.isTogether ? 0 : this.#space.groups.slotOf(bytes, start, end)
+  }
+
+  /** The tail of this term, which is not below the served term. */
+  open(scope: number, term: number, committed: number): Tail {
+    this.noteServed(scope, term)
+    let tail = this.byScope.get(scope)
+    if (tail === undefined) this.byScope.set(scope, (tail = new Tail(scope, term, committed)))
+    return tail
+  }
+
+  add(tail: Tail, name: string, version: number): void {
+    if (version <= tail.committed) return
+    const known = tail.keys.get(name)
+    if (known === undefined && this.keyCount >= this.limits.keysMax) return this.giveUp(tail)
+    if (known === undefined) this.keyCount++
+    if (known === undefined || known < version) tail.keys.set(name, version)
+    tail.idleTicks = 0
+  }
+
+  commit(tail: Tail, upTo: number): void {
+    if (upTo <= tail.committed || this.byScope.get(tail.scope) !== tail) return
+    tail.committed = upTo
+    if (upTo >= tail.last) return this.forget(tail)
+    const { keys } = tail
+    this.keyCount -= keys.size
+    for (const [name, version] of keys) if (version <= upTo) keys.delete(name)
+    this.keyCount += keys.size
+  }
+
+  giveUp(tail: Tail): void {
+    this.counters.givenUp++
+    this.commit(tail, Number.MAX_SAFE_INTEGER)
+  }
+
+  /** Ends the tail, and leaves its keys as they are. */
+  forget(tail: Tail): void {
+    this.byScope.delete(tail.scope)
+    this.keyCount -= tail.keys.size
+  }
+
+  /** Call `rollBack` after the writes that came with this news: they may build on the keys of the former tail. */
+  noteServed(scope: number, term: number): void {
+    if (term <= this.servedTerms[scope]!) return
+    this.#events.onNewTerm(scope)
+    this.servedTerms[scope] = term
+    const tail = this.byScope.get(scope)
+    if (tail === undefined) return
+    this.forget(tail)
+    this.#superseded.push(tail)
+  }
+
+  /** Nothing confirmed is lost: before the later primary served, it brought its own state of these keys to a quorum. */
+  rollBack(): void {
+    while (this.#superseded.length > 0) {
+      const tail = this.#superseded.pop()!
+      const keys = this.discardKeys(tail)
+      if (keys.length > 0) this.#events.onRolledBack(tail.scope, keys)
+    }
+  }
+
+  /** Removes the keys without a trace, except those that a later primary has written. */
+  discardKeys(tail: Tail): KeyName[] {
+    const standing = this.#standing
+    const discarded = [...tail.keys.keys()].map(keyNameOf).filter(({ database, key }) => {
+      standing.look(database, key, 0, key.length)
+      if (standing.term > tail.term) return false
+      if (standing.here === 'entry') this.#space.vanish(standing.ref, 'moved')
+      else this.#space.tombstones?.drop(database, key, 0, key.length)
+      return true
+    })
+    if (discarded.length > 0) this.counters.rolledBack++
+    return discarded
+  }
+}

@@ -1,0 +1,254 @@
+/*
+ * Writes of several keys on three simulated nodes, with faults at chosen frames. After every event the bank watch checks what
+ * each owner would show.
+ */
+import assert from 'node:assert/strict'
+import test, { type TestContext } from 'node:test'
+import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { Verbs } from '../../src/transport/verb-handlers.ts'
+import { verbs } from '../../src/transport/verbs.ts'
+import { Prng } from '../support/prng.ts'
+import { Bank, complaintAbout } from './bank.ts'
+import type { Accounts } from './bank-accounts.ts'
+import { DataClient, transactionOf } from './data-client.ts'
+import { DataMesh } from './data-mesh.ts'
+import type { DataNode } from './data-node.ts'
+import type { Operation } from './history.ts'
+import type { Request } from './workload.ts'
+
+class Scene {
+  readonly mesh: DataMesh
+  readonly bank: Bank
+  readonly accounts: Accounts
+  readonly history: Operation[] = []
+  readonly slot: number
+  /** Decides about each frame that a node is about to handle. */
+  isDropped: (verb: number) => boolean = () => false
+  readonly #random = new Prng(1)
+
+  constructor(t: TestContext, isTogether = false) {
+    const { handlerOf } = Verbs.prototype
+    const isDropped = (verb: number): boolean => this.isDropped(verb)
+    Verbs.prototype.handlerOf = function (this: Verbs, verb) {
+      const handler = handlerOf.call(this, verb)
+      return handler && ((...words) => (isDropped(verb) ? undefined : handler(...words)))
+    }
+    t.after(() => Object.assign(Verbs.prototype, { handlerOf }))
+    this.bank = new Bank({ isTogether, hasSmallFrames: true })
+    this.accounts = this.bank.branches[1]!
+    const directivesOf = () => this.bank.directives
+    this.mesh = new DataMesh({
+      seed: 1,
+      size: 3,
+      replicationFactor: 3,
+      areDatagramsBlocked: false,
+      directivesOf,
+    })
+    this.until(() => this.mesh.isCalm)
+    const key = Buffer.from(this.accounts.keys[0]!)
+    this.slot = this.mesh.up[0]!.node.space.groups.slotOf(key, 0, key.length)
+    this.ask(this.primary, this.bank.firstRequests, 500)
+    this.bank.watch(this.mesh)
+  }
+
+  get primary(): DataNode {
+    return this.mesh.up.find(({ mesh }) => mesh.roles.roles[this.slot] === SERVING)!
+  }
+
+  get replicas(): DataNode[] {
+    return this.mesh.up.filter((node) => node !== this.primary)
+  }
+
+  until(isSo: () => boolean): void {
+    assert.ok(this.mesh.world.runUntil(isSo, 120_000, 250), this.mesh.describe())
+  }
+
+  /** A new client sends the requests one after the other. Returns those that it has sent within the time. */
+  ask({ address }: DataNode, requests: readonly Request[], forMs = 30, isReadonly = false): Operation[] {
+    const name = `c${this.history.length}`
+    const left = [...requests]
+    const client: DataClient = new DataClient(this.mesh.world, this.mesh.wires, this.history, {
+      ...{ name, addresses: [address], thinkMsMin: 0, thinkMsMax: 1, pipeline: 1, isReadonly },
+      readLevel: isReadonly ? 'one' : 'quorum',
+      next: () => {
+        client.isStopped = left.length === 1
+        return left.shift()!
+      },
+    })
+    this.mesh.world.runFor(forMs)
+    return this.history.filter((operation) => operation.client === name)
+  }
+
+  transfer(node: DataNode, from: string, to: string, forMs?: number): Operation {
+    const draw = (): number => (this.#random.bits() >>> 0) / 2 ** 32
+    return this.ask(node, [this.accounts.transfer(from, to, draw)], forMs)[0]!
+  }
+
+  /** Both replicas miss a transfer. */
+  loseTransfer(from: string, to: string): void {
+    this.isDropped = (verb) => verb === verbs.markedEffects.number
+    this.transfer(this.primary, from, to, 20)
+    this.isDropped = () => false
+  }
+
+  /** Another node takes over from one that is cut off, and writes. Then the network heals. Returns a broken promise. */
+  failOver(old: DataNode): string | undefined {
+    const { mesh } = this
+    const next = () => mesh.up.find((node) => node !== old && node.mesh.roles.roles[this.slot] === SERVING)
+    this.until(() => next() !== undefined)
+    assert.equal(this.transfer(next()!, 's0', 's3', 200).outcome, 'done')
+    mesh.world.heal()
+    this.until(() => mesh.isCalm && mesh.slotsThatDiffer().length === 0)
+    this.ask(old, [this.accounts.audit], 500)
+    assert.deepEqual(mesh.faults, [])
+    return this.bank.watches[1]!.complaint ?? complaintAbout(this.history)
+  }
+}
+
+function transferWhileCutOff(scene: Scene): string | undefined {
+  const { primary } = scene
+  scene.mesh.world.partition([primary.address])
+  scene.transfer(primary, 's0', 's1')
+  return scene.failOver(primary)
+}
+
+for (const placement of ['spread', 'together']) {
+  const isTogether = placement === 'together'
+
+  test(`with the links of the primary cut at every frame, no owner shows half of a transfer: ${placement}`, (t) => {
+    const scene = new Scene(t, isTogether)
+    let framesBeforeCut = 0
+    for (let wasCut = true; wasCut; framesBeforeCut++) {
+      const { primary } = scene
+      // After a lost batch the frames include those of repair.
+      scene.loseTransfer('s0', 's1')
+      let left = framesBeforeCut
+      scene.isDropped = (verb) => {
+        if (verb !== verbs.gossip.number && left-- === 0) scene.mesh.world.partition([primary.address])
+        return left < 0
+      }
+      scene.transfer(primary, 's1', 's2', 50)
+      wasCut = left < 0
+      scene.mesh.world.partition([primary.address])
+      scene.isDropped = () => false
+      assert.equal(scene.failOver(primary), undefined, `cut after ${framesBeforeCut} frames`)
+    }
+    assert.ok(framesBeforeCut > 10, `${framesBeforeCut} frames`)
+    assert.ok(scene.mesh.up.some(({ mesh }) => mesh.atomic.tails.counters.adopted > 0))
+  })
+
+  test(`a deposed primary rolls back a transfer that its successor never heard of: ${placement}`, (t) => {
+    const scene = new Scene(t, isTogether)
+    const { tails } = scene.primary.mesh.atomic
+    assert.equal(transferWhileCutOff(scene), undefined)
+    assert.equal(tails.counters.rolledBack, 1)
+    for (const { mesh } of scene.mesh.up) assert.equal(mesh.atomic.tails.keyCount, 0)
+  })
+}
+
+test('beyond the limit of uncommitted keys half of a transfer can last, and both checks of the bank notice', (t) => {
+  const scene = new Scene(t)
+  const { tails } = scene.primary.mesh.atomic
+  tails.limits.keysMax = 2
+  assert.match(transferWhileCutOff(scene) ?? '', /shows half/)
+  assert.match(complaintAbout(scene.history) ?? '', /a reader sees that s0 \+ s1/)
+  assert.deepEqual([tails.counters.givenUp, tails.keyCount], [1, 0])
+})
+
+test('the bank notices a confirmed transfer that is lost, and a refused one that was made', (t) => {
+  const scene = new Scene(t)
+  const { accounts, primary } = scene
+  const [before] = scene.ask(primary, [accounts.audit])
+  const transfer = scene.transfer(primary, 'h0', 't0')
+  const [after] = scene.ask(primary, [accounts.audit])
+  assert.equal(complaintAbout([before!, transfer, after!]), undefined)
+  assert.match(complaintAbout([transfer, { ...after!, reply: before!.reply }])!, /is lost/)
+  assert.match(complaintAbout([{ ...transfer, outcome: 'failed' }, after!])!, /was refused, and made/)
+})
+
+test('writes are still confirmed when a tail is too long for a frame, or too many batches wait', (t) => {
+  const scene = new Scene(t)
+  const { primary, replicas } = scene
+  const { tails } = primary.mesh.atomic
+  for (const { mesh } of replicas) mesh.atomic.incoming.limits.waitingBytesMax = 200
+  tails.limits.bytesMax = 10
+  scene.loseTransfer('s0', 's1')
+  scene.isDropped = (verb) => verb === verbs.tails.number
+  for (let count = 0; count < 4; count++) scene.transfer(primary, 's1', 's2')
+  scene.isDropped = () => false
+  scene.until(() => scene.history.every(({ outcome }) => outcome === 'done'))
+  assert.ok(tails.counters.givenUp > 0)
+  assert.ok(replicas.some(({ mesh }) => mesh.atomic.incoming.counters.lost > 0))
+})
+
+test('a replica reads several keys for a READONLY client only while its copy is consistent', (t) => {
+  const scene = new Scene(t)
+  const replica = scene.replicas[0]!
+  const isForwarded = (request: Request): boolean => {
+    const { counters } = replica.mesh.forwards
+    const { forwarded } = counters
+    assert.equal(scene.ask(replica, [request], 100, true)[0]!.outcome, 'done')
+    return counters.forwarded > forwarded
+  }
+  const read = ['MGET', ...scene.accounts.keys.slice(0, 4)]
+  assert.deepEqual([['GET', read[1]!], read, read].map(isForwarded), [false, true, false])
+  scene.transfer(scene.primary, 's0', 's1')
+  assert.equal(isForwarded(read), false)
+  assert.ok(scene.bank.watches[1]!.checks.replica > 0)
+  scene.loseTransfer('s0', 's1')
+  scene.transfer(scene.primary, 's1', 's2', 500)
+  assert.deepEqual([read, read].map(isForwarded), [true, false])
+})
+
+test('writes of one key open no tail, and no batch of a healthy mesh waits', (t) => {
+  const scene = new Scene(t)
+  let marked = 0
+  scene.isDropped = (verb) => {
+    if (verb === verbs.markedEffects.number) marked++
+    return false
+  }
+  scene.ask(
+    scene.primary,
+    [transactionOf(['INCR {a}1', 'PEXPIRE {a}1 5']), ['SET', '{a}2', 'x'.repeat(50_000)]],
+    100,
+  )
+  assert.equal(marked, 0)
+  const commands = [
+    'RPUSH {a}1 x',
+    'RENAME {a}2 {a}3',
+    'RENAME {a}3 {a}4',
+    'DEL {a}1',
+    'SADD {a}1 x',
+    'EXPIRE {a}4 9',
+  ]
+  scene.ask(scene.primary, [transactionOf(commands)], 500)
+  assert.equal(marked, 2)
+  for (const { mesh } of scene.mesh.up)
+    assert.deepEqual([mesh.atomic.incoming.counters.waited, mesh.atomic.tails.byScope.size], [0, 0])
+})
+
+test('an EXEC that waits in vain for slot recovery ends its transaction', (t) => {
+  const scene = new Scene(t)
+  const { accounts, primary } = scene
+  scene.isDropped = (verb) => verb === verbs.digests.number
+  primary.mesh.roles.demote(scene.slot)
+  const [exec, ping] = scene.ask(primary, [accounts.opening, ['PING']], 4000)
+  assert.deepEqual([exec!.outcome, ping!.reply!.value], ['failed', 'PONG'])
+})
+
+test('malformed frames about tails change nothing', (t) => {
+  const scene = new Scene(t)
+  const { primary, replicas } = scene
+  const { id } = primary.mesh.settings
+  const { pool } = replicas[0]!.mesh
+  const outcomes = new Set<string>()
+  for (let length = 1; length < 100; length++) {
+    const body = Buffer.alloc(length, length % 2 === 0 ? 0x80 : 0xff)
+    pool.send(id, verbs.markedEffects, [1, 1, 0, false, 0], body)
+    pool.ask(id, verbs.transfer, [0], body, 1000, () => {})
+    pool.ask(id, verbs.tails, [true], body, 1000, ({ kind }) => outcomes.add(kind))
+    pool.ask(id, verbs.collectTails, [], body, 1000, ({ kind }) => outcomes.add(kind))
+  }
+  assert.equal(scene.transfer(primary, 's0', 's1', 500).outcome, 'done')
+  assert.deepEqual([[...outcomes], scene.mesh.faults, scene.mesh.slotsThatDiffer()], [['failed'], [], []])
+})
