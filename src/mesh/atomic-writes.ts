@@ -101,7 +101,7 @@ export class MeshAtomicWrites {
 
   bind(table: Verbs): void {
     table.bind('effects', (from, arrival) => this.#onBatch(from.peer.id, arrival, arrival.body, NO_MARKS))
-    table.bind('markedEffects', (from, arrival) => {
+    table.bind('marked-effects', (from, arrival) => {
       const { body, fields } = arrival
       const marks = readMarks(body.subarray(fields[4] as number))
       // A malformed batch is left out: the next one reveals it as lost.
@@ -109,8 +109,8 @@ export class MeshAtomicWrites {
         this.#onBatch(from.peer.id, arrival, body.subarray(0, fields[4] as number), marks)
     })
     table.bind('tails', (from, arrival) => this.#snapshots.onAsked(from, arrival))
-    table.bind('collectTails', (from, arrival) => this.#recovery.onAsked(from, arrival))
-    table.bind('scopeDigest', (from, arrival) => this.copies.onAsked(from, arrival))
+    table.bind('collect-tails', (from, arrival) => this.#recovery.onAsked(from, arrival))
+    table.bind('scope-digest', (from, arrival) => this.copies.onAsked(from, arrival))
   }
 
   onTick(): void {

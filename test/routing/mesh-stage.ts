@@ -249,6 +249,7 @@ export class StageNode {
     this.router = new Router(
       {
         selfId: id,
+        copies: { admitRead: () => true },
         space,
         call,
         roles,

@@ -100,6 +100,7 @@ export function complaintAbout(history: readonly Operation[]): string | undefine
     if (made !== undefined && outcome === 'failed') refused.add(made)
     else if (made !== undefined) knownMs.set(made, Math.min(returnedMs, knownMs.get(made) ?? returnedMs))
     if (isWrite || outcome !== 'done') continue
+    if (reply!.type !== 'array') return `a reader gets no balances: ${lineOf(operation)}`
     const defect = defectIn(reply!.value as Reply[])
     if (defect !== undefined) return `a reader sees that ${defect}: ${lineOf(operation)}`
     const ledger = ledgerIn(reply!.value as Reply[])

@@ -34,7 +34,7 @@ export function conclude(operation: Operation, reply: Reply, nowMs: number): voi
   operation.returnedMs = nowMs
   operation.outcome = 'done'
   if (reply.type !== 'error') return
-  const [word] = (reply.value as string).split(' ', 1)
+  const [word] = (reply.value as string).replace(/^EXECABORT .*? because of: /, '').split(' ', 1)
   if (word === 'TIMEOUT') {
     operation.outcome = 'open'
     operation.returnedMs = Number.POSITIVE_INFINITY
