@@ -92,6 +92,10 @@ export class MeshRouting {
       (session, slot, refusal) => {
         if (refusal !== undefined) roles.onGivenUp()
         session.writer.error(refusal ?? expiryOf(slot))
+        if (session.transaction === null) return
+        // The request was EXEC. Left open, its queue would run with the client's next transaction.
+        session.transaction = null
+        state.watches.unwatch(session)
       },
       clock.patientMs,
     )
