@@ -113,6 +113,15 @@ export class MeshAtomicWrites {
     table.bind('scope-digest', (from, arrival) => this.copies.onAsked(from, arrival))
   }
 
+  /** For INFO and MESH INFO. */
+  figures(): (readonly [name: string, value: number])[] {
+    return [
+      ['mesh_batches_waited', this.incoming.counters.waited],
+      ['mesh_tails_adopted', this.tails.counters.adopted],
+      ['mesh_tails_rolled_back', this.tails.counters.rolledBack],
+    ]
+  }
+
   onTick(): void {
     this.#primary.onTick()
     this.copies.onTick()

@@ -44,9 +44,7 @@ export function figuresOf(mesh: MeshNode, status: MeshInterface): readonly Figur
     ['mesh_promised', promisesOf(mesh)],
     ['mesh_batches_refused', batches.counters.refusals],
     ['mesh_batches_missed', batches.counters.missed],
-    ['mesh_batches_waited', mesh.atomic.incoming.counters.waited],
-    ['mesh_tails_adopted', mesh.atomic.tails.counters.adopted],
-    ['mesh_tails_rolled_back', mesh.atomic.tails.counters.rolledBack],
+    ...mesh.atomic.figures(),
     ['mesh_doubts_opened', unconfirmed.counters.opened],
     ['mesh_doubts_confirmed', unconfirmed.counters.renewed],
     [

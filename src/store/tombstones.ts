@@ -65,10 +65,7 @@ export class Tombstones {
    */
   keepsExpired = false
   count = 0
-  readonly limits: TombstoneLimits = {
-    ...{ countMax: 4_194_304, bytesMax: 256 * 1024 * 1024 },
-    ageMsMin: TOMBSTONE_AGE_MS,
-  }
+  readonly limits: TombstoneLimits = { countMax: 2 ** 22, bytesMax: 2 ** 28, ageMsMin: TOMBSTONE_AGE_MS }
   readonly counters = { added: 0, superseded: 0, collected: 0, dropped: 0 }
   /** Per physical database: the version of its last flush; everything up to it is deleted. */
   readonly flushVersion = new Float64Array(DATABASE_COUNT)
@@ -209,12 +206,10 @@ export class Tombstones {
   }
 
   /** An entry got its first version: drop the tombstone of its key. */
-  onEntryCreated(space: ChangingKeyspace, ref: number): void {
+  onEntryCreated({ entries }: ChangingKeyspace, ref: number): void {
     if (this.count === 0) return
-    const entries = space.entries
     const start = entries.keyStart(ref)
-    const end = start + entries.keyLength(ref)
-    this.drop(entries.databaseOf(ref), entries.keyBuffer(ref), start, end)
+    this.drop(entries.databaseOf(ref), entries.keyBuffer(ref), start, start + entries.keyLength(ref))
   }
 
   drop(database: number, key: Uint8Array, start: number, end: number): void {

@@ -105,7 +105,7 @@ export class Accounts {
   read(draw: Draw): Request {
     const kind = draw()
     if (kind < 0.4) return ['MGET', ...this.keys.slice(0, STRINGS.length + PURSES.length)]
-    if (kind < 0.7 && process.env.NOLUA === undefined)
+    if (kind < 0.7 && process.env.LUA !== undefined)
       return ['EVAL_RO', READ, '1', this.keys[0]!, ...this.reads]
     return kind < 0.9 ? transactionOf(this.reads) : this.audit
   }
@@ -126,7 +126,7 @@ export class Accounts {
     const amount = pick([1, 2, 3], draw)
     const ledger = prefix + pick(LEDGERS, draw)
     const line = [++this.#transfers, from, to, amount].join('/')
-    if (draw() < 0.5 && process.env.NOLUA === undefined)
+    if (draw() < 0.5 && process.env.LUA !== undefined)
       return [...pick(SCRIPT_CALLS, draw), '3', prefix + from, prefix + to, ledger, String(amount), line]
     const add = (account: string, change: number): string =>
       account[0] === 'h' ? `HINCRBY ${prefix}${account} f ${change}` : `INCRBY ${prefix}${account} ${change}`

@@ -52,7 +52,7 @@ export class Bank implements Workload {
     this.directives = isTogether ? { placement: 'together' } : { 'key-groups': 'bank:*' }
     this.branches = ['bank:north:', isTogether ? 'south:' : '{south}:'].map((prefix) => new Accounts(prefix))
     this.firstRequests = [
-      ...(process.env.NOLUA === undefined ? LOAD_SCRIPTS : []),
+      ...(process.env.LUA !== undefined ? LOAD_SCRIPTS : []),
       ...this.branches.map(({ opening }) => opening),
     ]
     this.lastRequests = this.branches.map(({ audit }) => audit)
