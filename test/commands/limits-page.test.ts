@@ -59,6 +59,14 @@ const REACHED: Readonly<Record<string, Reached>> = {
     'routing/blocking-requests',
     "blocking requests above the limits are refused, at the client's node and at the primary",
   ],
+  'uncommitted-keys': [
+    'simulation/atomic-writes',
+    'beyond the limit of uncommitted keys half of a transfer can last, and both checks of the bank notice',
+  ],
+  'waiting-batch-bytes': [
+    'simulation/atomic-writes',
+    'writes are still confirmed when a tail is too long for a frame, or too many batches wait',
+  ],
   'link-output-bytes': ['transport/link', 'output for a peer that does not read is limited'],
   'message-bytes-per-peer': [
     'routing/message-queues',
