@@ -34,6 +34,8 @@ export interface AtomicWritesParts {
   readonly replication: MeshReplication
 }
 
+/** Tails keep the bytes of a batch for at most so many ticks. */
+const COMPACT_TICKS = 4
 const NO_MARKS: readonly Mark[] = []
 
 export class MeshAtomicWrites {
@@ -47,6 +49,7 @@ export class MeshAtomicWrites {
   readonly #recovery: TailRecovery
   /** Primaries that are being asked whether tails are committed. */
   readonly #asked = new Set<string>()
+  #ticks = 0
 
   constructor(mesh: AtomicWritesParts) {
     const { clock, node, pool, replication, roles, writes } = mesh
@@ -125,7 +128,10 @@ export class MeshAtomicWrites {
   onTick(): void {
     this.#primary.onTick()
     this.copies.onTick()
-    if (this.tails.byScope.size > 0) this.#askAboutIdleTails()
+    if (this.tails.byScope.size === 0) return
+    if (++this.#ticks % COMPACT_TICKS === 0)
+      for (const tail of this.tails.byScope.values()) this.tails.compact(tail)
+    this.#askAboutIdleTails()
   }
 
   /** No batch follows the last write of a slot to tell that it is committed. */

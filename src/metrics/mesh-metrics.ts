@@ -364,6 +364,8 @@ export const notMetrics: Readonly<Record<string, string>> = {
   mesh_leader: 'words',
   mesh_fingerprint: 'words',
   mesh_promised: 'words',
+  mesh_batches_waited: 'a step of replication: see docs/inside/atomic-writes.md',
+  mesh_tails_: 'a rare part of failover: see docs/inside/atomic-writes.md',
   mesh_doubts_opened: 'the sum of how unconfirmed writes end',
   mesh_rebalance_plans: 'seen in the places gained and lost',
   mesh_slots_dropped: 'seen in the places lost',

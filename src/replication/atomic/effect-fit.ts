@@ -1,39 +1,81 @@
 /**
- * Effect fit [Rule]: tells beforehand whether replay.ts will find the version that an effect builds on. A replica applies a
- * write of several keys only if all of its effects fit.
+ * Effect fit [Machine]: tells beforehand whether replay.ts will find the versions that the effects of one batch on one scope build
+ * on. A replica applies a write of several keys only if all of its effects fit.
  */
 import { decide } from '../../store/conflict-rule.ts'
 import { EFFECT_EXPIRE, EFFECT_PUT, EFFECT_REMOVE, EFFECT_TAKE } from '../../store/effects/effect-header.ts'
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
 import type { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
-import { nameOf } from '../peer-port.ts'
-import type { EffectReader } from '../writes/effect-reader.ts'
+import { EffectReader } from '../writes/effect-reader.ts'
 
-/** `written`: the names of the keys of earlier effects, which will be applied first. Set `space.ignoresExpiry`, as replay does. */
-export function fits(
-  space: Keyspace,
-  standing: KeyState,
-  effect: EffectReader,
-  written: ReadonlyMap<string, unknown>,
-): boolean {
-  const { base, baseTerm, database, term, verb, version } = effect.head
-  if (verb === EFFECT_TAKE) return hasOrigin(standing, effect, written)
-  if (verb === EFFECT_PUT || verb === EFFECT_REMOVE || written.has(effect.name)) return true
-  standing.look(database, effect.bytes, effect.keyStart, effect.keyEnd)
-  const expiryMs = standing.ref === 0 ? 0 : space.entries.expiryOf(standing.ref)
-  const hadExpired =
-    base === 0 && expiryMs !== 0 && expiryMs <= wallMsOf(version) && standing.version < version
-  if (hadExpired || version <= standing.flushed) return true
-  const incoming = verb === EFFECT_EXPIRE ? 'expire' : 'run'
-  return (
-    decide(incoming, base, baseTerm, version, term, standing.here, standing.version, standing.term) !== 'gap'
-  )
-}
+export class EffectFit {
+  /** Where each effect so far begins. */
+  readonly starts: number[] = []
+  isFitting = true
+  readonly #space: Keyspace
+  readonly #standing: KeyState
+  #firstVersion = Number.POSITIVE_INFINITY
+  /** The keys of the first `#namedCount` effects; made on demand. */
+  #names: Set<string> | null = null
+  #namedCount = 0
 
-function hasOrigin(standing: KeyState, effect: EffectReader, written: ReadonlyMap<string, unknown>): boolean {
-  const { database, end, start, term, version } = effect.origin
-  if (written.has(nameOf(database, effect.bytes, start, end))) return true
-  standing.look(database, effect.bytes, start, end)
-  return standing.here === 'entry' && standing.version === version && standing.term === term
+  constructor(space: Keyspace, standing: KeyState) {
+    this.#space = space
+    this.#standing = standing
+  }
+
+  /** Set `space.ignoresExpiry` meanwhile, as replay does. */
+  add(effect: EffectReader): void {
+    this.isFitting &&= this.#fits(effect)
+    this.starts.push(effect.start)
+    this.#firstVersion = Math.min(this.#firstVersion, effect.version)
+  }
+
+  #fits(effect: EffectReader): boolean {
+    const { base, baseTerm, database, term, verb, version } = effect.head
+    if (verb === EFFECT_PUT || verb === EFFECT_REMOVE) return true
+    if (verb === EFFECT_TAKE) return this.#hasOrigin(effect)
+    // An earlier effect of this batch makes the base.
+    if (baseTerm === term && base >= this.#firstVersion) return true
+    const standing = this.#standing
+    standing.look(database, effect.bytes, effect.keyStart, effect.keyEnd)
+    const incoming = verb === EFFECT_EXPIRE ? 'expire' : 'run'
+    const decision = decide(
+      incoming,
+      base,
+      baseTerm,
+      version,
+      term,
+      standing.here,
+      standing.version,
+      standing.term,
+    )
+    if (decision !== 'gap' || version <= standing.flushed) return true
+    if (base !== 0 || standing.ref === 0) return false
+    // The effect creates a key that is still here: it has expired, or an earlier effect ends it.
+    const expiryMs = this.#space.entries.expiryOf(standing.ref)
+    return (
+      (expiryMs !== 0 && expiryMs <= wallMsOf(version) && standing.version < version) ||
+      this.#isWritten(effect)
+    )
+  }
+
+  #hasOrigin(effect: EffectReader): boolean {
+    const { database, end, start, term, version } = effect.origin
+    if (term === effect.term && version >= this.#firstVersion) return true
+    const standing = this.#standing
+    standing.look(database, effect.bytes, start, end)
+    return standing.here === 'entry' && standing.version === version && standing.term === term
+  }
+
+  #isWritten({ bytes, name }: EffectReader): boolean {
+    const earlier = new EffectReader(bytes, bytes.length)
+    this.#names ??= new Set()
+    while (this.#namedCount < this.starts.length) {
+      earlier.readAt(this.starts[this.#namedCount++]!)
+      this.#names.add(earlier.name)
+    }
+    return this.#names.has(name)
+  }
 }

@@ -11,9 +11,9 @@ import { keyNameOf } from '../peer-port.ts'
 import type { Batch } from '../writes/batch.ts'
 import type { BatchMarker } from '../writes/batches.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
+import { keepable, type Tail } from './tail.ts'
 import { writeMark } from './tail-codec.ts'
 import type { TailParts } from './tail-parts.ts'
-import type { Tail } from './tails.ts'
 
 /** A tail that stays uncommitted for so many ticks without a write is sent again. */
 const RETRY_TICKS = 10
@@ -26,8 +26,8 @@ export class PrimaryTails implements BatchMarker {
   readonly #own = new Set<Tail>()
   /** The tails that each open batch continues. */
   readonly #continued = new Map<Batch, Set<Tail>>()
-  /** The scopes in which the command that is being read has written. */
-  readonly #scopes = new Set<number>()
+  /** By scope: the last command that has written there, as the version before it. */
+  readonly #writers = new Map<number, number>()
 
   constructor(parts: TailParts) {
     this.#parts = parts
@@ -52,6 +52,7 @@ export class PrimaryTails implements BatchMarker {
       batch.readBytes = batch.writer.length
     }
     this.#commands.length = 0
+    if (this.#writers.size > 0) this.#writers.clear()
   }
 
   mark(batch: Batch): void {
@@ -143,8 +144,7 @@ export class PrimaryTails implements BatchMarker {
       if (!hasSeveralKeys && effects.hasKeyOf(first)) continue
       if (!hasSeveralKeys) {
         hasSeveralKeys = true
-        this.#scopes.clear()
-        this.#scopes.add(tails.scopeOfKey(writer.bytes, first.keyStart, first.keyEnd))
+        this.#writers.set(tails.scopeOfKey(writer.bytes, first.keyStart, first.keyEnd), commands[at]!)
       }
       this.#noteKey(effects, tails.scopeOfKey(writer.bytes, effects.keyStart, effects.keyEnd), commands[at]!)
     }
@@ -154,7 +154,7 @@ export class PrimaryTails implements BatchMarker {
   #noteKey(effect: EffectReader, scope: number, before: number): void {
     const { tails } = this.#parts
     if (effect.term !== tails.servedTerms[scope]) return
-    if (!this.#scopes.has(scope)) return void this.#scopes.add(scope)
+    if (this.#writers.get(scope) !== before) return void this.#writers.set(scope, before)
     const tail = tails.open(scope, effect.term, before)
     tail.lastAtomic = Math.max(tail.lastAtomic, effect.version)
     this.#own.add(tail)
@@ -162,16 +162,24 @@ export class PrimaryTails implements BatchMarker {
 
   #addKeys(batch: Batch): void {
     const { tails } = this.#parts
-    const { bytes, length } = batch.writer
-    const effects = new EffectReader(bytes, length, batch.readBytes)
-    const continued = this.#continued.get(batch) ?? new Set()
+    const bytes = batch.writer.bytes.subarray(batch.readBytes, batch.writer.length)
+    const effects = new EffectReader(bytes, bytes.length)
+    const startsOf = new Map<Tail, number[]>()
     while (effects.next()) {
       const tail = tails.byScope.get(tails.scopeOfKey(bytes, effects.keyStart, effects.keyEnd))
       if (tail?.term !== effects.term) continue
       tail.last = Math.max(tail.last, effects.version)
-      tails.add(tail, effects.name, effects.version)
+      const starts = startsOf.get(tail)
+      if (starts === undefined) startsOf.set(tail, [effects.start])
+      else starts.push(effects.start)
+    }
+    if (startsOf.size === 0) return
+    const kept = keepable(bytes)
+    const continued = this.#continued.get(batch) ?? new Set()
+    this.#continued.set(batch, continued)
+    for (const [tail, starts] of startsOf) {
+      tails.add(tail, { bytes: kept, starts, last: tail.last })
       continued.add(tail)
     }
-    if (continued.size > 0) this.#continued.set(batch, continued)
   }
 }

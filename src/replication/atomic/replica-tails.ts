@@ -11,7 +11,8 @@ import { KeyState } from '../../store/key-state.ts'
 import { hasRoomFor } from '../../transport/frame.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
 import type { EffectBatch } from '../writes/replica-ports.ts'
-import { fits } from './effect-fit.ts'
+import { EffectFit } from './effect-fit.ts'
+import { keepable } from './tail.ts'
 import type { Mark } from './tail-codec.ts'
 import type { TailParts } from './tail-parts.ts'
 import type { TailSnapshots } from './tail-snapshots.ts'
@@ -41,9 +42,7 @@ interface Queue {
 /** What a batch adds to one tail. */
 interface Addition {
   readonly mark: Mark
-  /** By name of the key: the version. */
-  readonly written: Map<string, number>
-  isFitting: boolean
+  readonly effects: EffectFit
 }
 
 export class ReplicaTails {
@@ -136,10 +135,10 @@ export class ReplicaTails {
     const refused = new Set<number>()
     const additions = this.#additionsOf(batch, refused)
     if (additions === undefined || !additions.every((addition) => this.#mayAdd(addition))) return false
-    for (const { mark, written } of additions) {
+    const bytes = keepable(batch.bytes)
+    for (const { effects, mark } of additions) {
       const tail = tails.open(mark.slot, mark.term, 0)
-      tail.last = Math.max(tail.last, mark.last)
-      for (const [name, version] of written) tails.add(tail, name, version)
+      tails.add(tail, { bytes, starts: effects.starts, last: mark.last })
       tails.commit(tail, mark.committed)
     }
     this.#ports.apply(batch, refused)
@@ -152,7 +151,7 @@ export class ReplicaTails {
     const additions = new Map<number, Addition>()
     for (const mark of marks) {
       if (this.#isOutranked(mark.slot, mark.term)) refused.add(mark.slot)
-      else additions.set(mark.slot, { mark, written: new Map(), isFitting: true })
+      else additions.set(mark.slot, { mark, effects: new EffectFit(space, this.#standing) })
     }
     const effects = new EffectReader(bytes, bytes.length)
     space.ignoresExpiry = true
@@ -161,8 +160,7 @@ export class ReplicaTails {
       const addition = additions.get(tails.scopeOf(slot))
       if (addition === undefined) continue
       if (this.#isOutranked(slot, effects.term)) refused.add(addition.mark.slot)
-      addition.isFitting &&= fits(space, this.#standing, effects, addition.written)
-      addition.written.set(effects.name, effects.version)
+      addition.effects.add(effects)
     }
     space.ignoresExpiry = false
     return effects.isBroken
@@ -176,13 +174,13 @@ export class ReplicaTails {
     return !roles.owns(slot) || !claims.isPossible(slot, term)
   }
 
-  #mayAdd({ isFitting, mark }: Addition): boolean {
+  #mayAdd({ effects, mark }: Addition): boolean {
     const { clock, replica, tails } = this.#parts
     const tail = tails.byScope.get(mark.slot)
     const heldUpTo = Math.max(mark.committed, tail?.term === mark.term ? tail.last : 0)
     if (mark.last <= heldUpTo) return true
     if (this.#ports.isFull() || replica.isSkewed(mark.last, clock.wallMs())) return false
-    return isFitting && mark.previous <= heldUpTo
+    return effects.isFitting && mark.previous <= heldUpTo
   }
 }
 

@@ -21,10 +21,10 @@ import type { RecoveredTails } from '../recovery/recovery-ports.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
 import type { UnconfirmedWrites } from '../writes/unconfirmed-writes.ts'
 import type { PrimaryTails } from './primary-tails.ts'
+import { Tail } from './tail.ts'
 import { readSnapshots } from './tail-codec.ts'
 import { DEADLINE_MS, type TailParts } from './tail-parts.ts'
 import type { TailSnapshots } from './tail-snapshots.ts'
-import { Tail } from './tails.ts'
 
 /** What one owner is asked about one scope. */
 interface Question {

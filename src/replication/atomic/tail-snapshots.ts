@@ -13,6 +13,7 @@ import { keyNameOf } from '../peer-port.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
 import { writeStanding } from '../writes/entry-transfer.ts'
 import type { PrimaryTails } from './primary-tails.ts'
+import { keepable, type Tail } from './tail.ts'
 import {
   beginSnapshot,
   type Mark,
@@ -23,7 +24,6 @@ import {
   writeMark,
 } from './tail-codec.ts'
 import { DEADLINE_MS, type TailParts } from './tail-parts.ts'
-import type { Tail } from './tails.ts'
 
 export interface SnapshotPorts {
   /** Is this replica importing the slot, and has no owner reported a later term? Then the tail may hold confirmed writes. */
@@ -152,10 +152,10 @@ export class TailSnapshots {
     if (!this.#ports.noteTerm(scope, term)) return false
     const tail = tails.open(scope, term, 0)
     const entries = new EffectReader(snapshot.entries, snapshot.entries.length)
-    tail.last = Math.max(tail.last, last)
+    const starts: number[] = []
+    while (entries.read()) starts.push(entries.start)
+    tails.add(tail, { bytes: keepable(snapshot.entries), starts, last })
     tails.commit(tail, committed)
-    if (last > committed)
-      while (entries.read()) tails.add(tail, entries.name, Math.min(entries.version, last))
     return true
   }
 

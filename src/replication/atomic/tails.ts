@@ -17,30 +17,7 @@ import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { carriedBytesMax } from '../../transport/frame.ts'
 import { type KeyName, keyNameOf } from '../peer-port.ts'
-
-export class Tail {
-  readonly scope: number
-  readonly term: number
-  /** By name of the key (peer-port.ts): the version of its last write. */
-  readonly keys = new Map<string, number>()
-  /** The writes up to this version have left the tail. */
-  committed: number
-  /** This node has all writes of the tail up to this version. */
-  last = 0
-  /** At the primary: the version of the last write of several keys, and the last version that was sent. */
-  lastAtomic = 0
-  lastSent = 0
-  /** Ticks since the last write. */
-  idleTicks = 0
-  /** Another owner has a tail of a later term. */
-  isOutdated = false
-
-  constructor(scope: number, term: number, committed: number) {
-    this.scope = scope
-    this.term = term
-    this.committed = committed
-  }
-}
+import { Tail, type Writes } from './tail.ts'
 
 export interface TailEvents {
   /** A later primary has served the scope. Called before the tail of the former one ends. */
@@ -86,23 +63,29 @@ export class Tails {
     return tail
   }
 
-  add(tail: Tail, name: string, version: number): void {
-    if (version <= tail.committed) return
-    const known = tail.keys.get(name)
-    if (known === undefined && this.keyCount >= this.limits.keysMax) return this.giveUp(tail)
-    if (known === undefined) this.keyCount++
-    if (known === undefined || known < version) tail.keys.set(name, version)
-    tail.idleTicks = 0
+  add(tail: Tail, writes: Writes): void {
+    tail.add(writes)
+    this.#count(tail, tail.size)
+    if (this.keyCount > this.limits.keysMax) this.compact(tail)
+    if (this.keyCount > this.limits.keysMax) this.giveUp(tail)
+  }
+
+  /** Frees the batches that the tail keeps. */
+  compact(tail: Tail): void {
+    tail.compact()
+    this.#count(tail, tail.size)
   }
 
   commit(tail: Tail, upTo: number): void {
     if (upTo <= tail.committed || this.byScope.get(tail.scope) !== tail) return
-    tail.committed = upTo
-    if (upTo >= tail.last) return this.forget(tail)
-    const { keys } = tail
-    this.keyCount -= keys.size
-    for (const [name, version] of keys) if (version <= upTo) keys.delete(name)
-    this.keyCount += keys.size
+    tail.commit(upTo)
+    if (upTo >= tail.last) this.forget(tail)
+    else this.#count(tail, tail.size)
+  }
+
+  #count(tail: Tail, count: number): void {
+    this.keyCount += count - tail.counted
+    tail.counted = count
   }
 
   giveUp(tail: Tail): void {
@@ -113,7 +96,7 @@ export class Tails {
   /** Ends the tail, and leaves its keys as they are. */
   forget(tail: Tail): void {
     this.byScope.delete(tail.scope)
-    this.keyCount -= tail.keys.size
+    this.#count(tail, 0)
   }
 
   /** Call `rollBack` after the writes that came with this news: they may build on the keys of the former tail. */
