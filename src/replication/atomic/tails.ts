@@ -77,7 +77,7 @@ export class Tails {
   }
 
   commit(tail: Tail, upTo: number): void {
-    if (upTo <= tail.committed || this.byScope.get(tail.scope) !== tail) return
+    if (upTo < tail.committed || this.byScope.get(tail.scope) !== tail) return
     tail.commit(upTo)
     if (upTo >= tail.last) this.forget(tail)
     else this.#count(tail, tail.size)
