@@ -3,6 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { Args } from '../../resp/index.ts'
+import { ownSession } from '../../src/session/own-session.ts'
 import { EFFECT_HEADER_BYTES } from '../../src/store/effects/effect-header.ts'
 import { NAME_BYTES_MAX } from '../../src/store/streams/consumer-group.ts'
 import { streamSequence } from '../fuzz/differential.ts'
@@ -72,6 +74,15 @@ test('a new primary whose clock is behind goes on with higher ids', () => {
   const expected = `$15\r\n${pair.nowMs}-1\r\n`
   pair.nowMs -= 5000
   assert.equal(pair.runOnB('XADD', 's', '*', 'f', 'v'), expected)
+})
+
+test('a client that has waited without COUNT gets at most a thousand entries', () => {
+  const stage = new NodeStage()
+  for (let i = 0; i < 1001; i++) stage.say('XADD', 'other', '*', 'f', 'v')
+  const reader = ownSession()
+  stage.node.dispatch.onRequest(reader, Args.from('XREAD', 'BLOCK', '0', 'STREAMS', 's', '$'))
+  stage.say('RENAME', 'other', 's')
+  assert.match(reader.writer.detach().toString('latin1', 0, 30), /s\r\n\*1000\r\n/)
 })
 
 test('a replica that has missed an edit refuses the next one', () => {

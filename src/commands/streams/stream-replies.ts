@@ -18,7 +18,8 @@ const FRAME_BYTES_MAX = 16
 const STEP_MS_MAX = 1_000_000
 
 // The id written last. The next one is mostly a little later, so that only its last digits differ.
-const text = Buffer.alloc(ID_TEXT_BYTES_MAX)
+const textWords = new Int32Array(Math.ceil(ID_TEXT_BYTES_MAX / 4))
+const text = Buffer.from(textWords.buffer)
 const printed = new StreamId()
 let sequenceAt = printed.printMs(text)
 
@@ -43,10 +44,16 @@ export function writeEntry(reply: ReplyWriter): void {
 
 function putId(to: Buffer, at: number, id: StreamId): number {
   if (!id.hasSameMs(printed)) printMs(id)
-  const from = text
-  const length = id.printSequence(from, sequenceAt)
+  const length = id.printSequence(text, sequenceAt)
   at = putLine(to, at, BULK, length)
-  for (let i = 0; i < length; i++) to[at + i] = from[i]!
+  // Four bytes a step (little endian). Up to three bytes too many land in reserved room.
+  for (let i = 0; i < length; i += 4) {
+    const word = textWords[i >> 2]!
+    to[at + i] = word
+    to[at + i + 1] = word >> 8
+    to[at + i + 2] = word >> 16
+    to[at + i + 3] = word >> 24
+  }
   return endLine(to, at + length)
 }
 

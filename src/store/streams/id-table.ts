@@ -39,12 +39,7 @@ export class IdTable {
   /** Moves to the first row whose id is not lower; false if there is none. */
   seek(id: StreamId): boolean {
     const counts = this.#counts
-    let block = 0
-    for (let end = counts.length; block < end; ) {
-      const middle = (block + end) >>> 1
-      if (this.#idAt(middle, counts[middle]! - 1, probed).compare(id) < 0) block = middle + 1
-      else end = middle
-    }
+    const block = this.#blockFor(id)
     this.#block = block
     this.#row = 0
     if (block === counts.length) return false
@@ -121,6 +116,25 @@ export class IdTable {
   vacate(block: number): void {
     const { arena } = this.#memory
     if (arena.isLeaving(this.#refs[block]!)) this.#refs[block] = arena.move(this.#refs[block]!)
+  }
+
+  /** The first block that does not end below the id. Most searches end behind all blocks, or in the current one. */
+  #blockFor(id: StreamId): number {
+    let end = this.#counts.length
+    if (this.#endsBelow(end - 1, id)) return end
+    const current = this.#block
+    if (current < end && !this.#endsBelow(current, id) && this.#endsBelow(current - 1, id)) return current
+    let block = 0
+    while (block < end) {
+      const middle = (block + end) >>> 1
+      if (this.#endsBelow(middle, id)) block = middle + 1
+      else end = middle
+    }
+    return block
+  }
+
+  #endsBelow(block: number, id: StreamId): boolean {
+    return block < 0 || this.#idAt(block, this.#counts[block]! - 1, probed).compare(id) < 0
   }
 
   /** Makes the current place one in a block that is not full. Rows that come in order fill their blocks completely. */

@@ -27,7 +27,11 @@ export class StreamId {
   }
 
   copy(other: StreamId): this {
-    return this.set(other.msHigh, other.msLow, other.sequenceHigh, other.sequenceLow)
+    this.msHigh = other.msHigh
+    this.msLow = other.msLow
+    this.sequenceHigh = other.sequenceHigh
+    this.sequenceLow = other.sequenceLow
+    return this
   }
 
   /** -1, 0 or 1: this id is lower than the other one, equal, or higher. */
@@ -48,7 +52,7 @@ export class StreamId {
   }
 
   get isHighest(): boolean {
-    return this.compare(HIGHEST_ID) === 0
+    return this.msHigh === HIGH_MAX && this.compare(HIGHEST_ID) === 0
   }
 
   /** Are both numbers within 64 bits? For ids from clients and peers. */

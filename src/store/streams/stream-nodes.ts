@@ -19,6 +19,8 @@ export interface StreamMemory {
 
 export class StreamNodes {
   count = 0
+  /** NO_NODE if there is none. */
+  last = NO_NODE
   readonly #memory: StreamMemory
   #nodes: StreamNode[] = []
   #start = 0
@@ -29,11 +31,6 @@ export class StreamNodes {
 
   at(index: number): StreamNode {
     return this.#nodes[this.#start + index]!
-  }
-
-  /** NO_NODE if there is none. */
-  get last(): StreamNode {
-    return this.count === 0 ? NO_NODE : this.at(this.count - 1)
   }
 
   /** The last node that begins at or before the id, or else 0. */
@@ -57,6 +54,7 @@ export class StreamNodes {
     this.#memory.bytes += NODE_OVERHEAD_BYTES
     this.#nodes.push(node)
     this.count++
+    this.last = node
     return node
   }
 
@@ -67,6 +65,7 @@ export class StreamNodes {
     this.count--
     if (index === 0) this.#nodes[this.#start++] = NO_NODE
     else this.#nodes.splice(this.#start + index, 1)
+    this.last = this.count === 0 ? NO_NODE : this.at(this.count - 1)
     if (this.#start <= this.count) return
     this.#nodes = this.#nodes.slice(this.#start)
     this.#start = 0
