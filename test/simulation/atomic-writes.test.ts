@@ -200,6 +200,19 @@ test('a replica reads several keys for a READONLY client only while its copy is 
   assert.deepEqual([read, read].map(isForwarded), [true, false])
 })
 
+test('a READONLY read that needs votes changes no version at the replica', (t) => {
+  const scene = new Scene(t)
+  scene.transfer(scene.primary, 's0', 's1')
+  const requests = [
+    ['MESH', 'CONSISTENCY', 'READ', 'quorum'],
+    ['GET', scene.accounts.keys[0]!],
+  ]
+  const replica = scene.replicas[0]!
+  const { count } = replica.node.effects
+  assert.equal(scene.ask(replica, requests, 100, true)[1]!.outcome, 'done')
+  assert.deepEqual([replica.node.effects.count, scene.mesh.slotsThatDiffer()], [count, []])
+})
+
 test('writes of one key open no tail, and no batch of a healthy mesh waits', (t) => {
   const scene = new Scene(t)
   let marked = 0

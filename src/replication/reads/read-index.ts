@@ -21,7 +21,7 @@ import { verbs } from '../../transport/verbs.ts'
 import { writeMarks } from '../owner-queries/slot-summary.ts'
 import type { Claims } from '../ownership/claims.ts'
 import type { Group } from '../ownership/owners-table.ts'
-import type { SlotRoles } from '../ownership/slot-roles.ts'
+import { SERVING, type SlotRoles } from '../ownership/slot-roles.ts'
 import type { KeyName, PeerPort } from '../peer-port.ts'
 import type { Batches } from '../writes/batches.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
@@ -139,7 +139,8 @@ export class ReadIndex {
     if (this.#slots.at(-1) !== slot) this.#slots.push(slot)
     this.#wantsAll ||= wantsAll
     const hadTouched = batches.hasTouched
-    this.#makeOwn(database, key, start, end, slot)
+    // A replica that answers a READONLY client has no term to write under.
+    if (roles.roles[slot] === SERVING) this.#makeOwn(database, key, start, end, slot)
     // The client has written nothing: its reply waits for votes, and the request for them covers this batch.
     if (!hadTouched) batches.forgetTouched()
   }
