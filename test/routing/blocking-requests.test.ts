@@ -22,6 +22,7 @@ function begin(stage: MeshStage, number: number, ...lines: string[]): StageClien
 
 function after(stage: MeshStage, ...clients: StageClient[]): string[] {
   stage.settle(() => clients.every((client) => client.isAnswered))
+  for (const client of clients) assert.ok(client.isAnswered, 'a client still waits')
   return clients.map((client) => client.read())
 }
 
