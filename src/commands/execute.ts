@@ -152,7 +152,8 @@ export class Executor {
     this.replyLimit.isRunning = false
     if (call.space.changes !== changesBefore) {
       if (row.isSelfEffect && call.effects.isOn) call.effects.self(call.database, args)
-      else call.effects.endCommand(effectsBefore, versionBefore)
+      // Passing a version allocates: commands with one effect skip the call.
+      else if (call.effects.count - effectsBefore > 1) call.effects.endCommand(effectsBefore, versionBefore)
       return
     }
     const { router } = this.#node
