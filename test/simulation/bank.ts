@@ -6,7 +6,16 @@
  */
 import type { Reply } from '../support/reply.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
-import { Accounts, type Draw, defectIn, LOAD_SCRIPTS, ledgerIn, ledgerLineOf, pick } from './bank-accounts.ts'
+import {
+  Accounts,
+  type Draw,
+  defectIn,
+  HAS_SCRIPTS,
+  LOAD_SCRIPTS,
+  ledgerIn,
+  ledgerLineOf,
+  pick,
+} from './bank-accounts.ts'
 import { BankWatch } from './bank-watch.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
 import type { DataMesh } from './data-mesh.ts'
@@ -52,7 +61,7 @@ export class Bank implements Workload {
     this.directives = isTogether ? { placement: 'together' } : { 'key-groups': 'bank:*' }
     this.branches = ['bank:north:', isTogether ? 'south:' : '{south}:'].map((prefix) => new Accounts(prefix))
     this.firstRequests = [
-      ...(process.env.LUA !== undefined ? LOAD_SCRIPTS : []),
+      ...(HAS_SCRIPTS ? LOAD_SCRIPTS : []),
       ...this.branches.map(({ opening }) => opening),
     ]
     this.lastRequests = this.branches.map(({ audit }) => audit)
