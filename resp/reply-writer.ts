@@ -155,16 +155,13 @@ export class ReplyWriter {
   }
 
   /** Text with a three-character format ('txt', 'mkd') that RESP2 leaves out. */
-  verbatim(format: string, text: string): void {
-    if (this.protocol === 2) {
-      this.bulkUtf8(text)
-      return
-    }
-    const length = Buffer.byteLength(text, 'utf8')
+  verbatim(format: string, text: string, encoding: 'utf8' | 'latin1' = 'utf8'): void {
+    if (this.protocol === 2) return encoding === 'utf8' ? this.bulkUtf8(text) : this.bulkText(text)
+    const length = Buffer.byteLength(text, encoding)
     const at = this.#bulkHeader(61, length + 4)
     writeLatin1(this.bytes, at, format)
     this.bytes[at + 3] = 58
-    this.bytes.write(text, at + 4, 'utf8')
+    this.bytes.write(text, at + 4, encoding)
     this.#lineEnd(at + 4 + length)
   }
 
@@ -207,6 +204,13 @@ export class ReplyWriter {
   /** Removes everything written after `length`: a reply that must not be sent, or not in this form. */
   truncate(length: number): void {
     if (length < this.length) this.length = length
+  }
+
+  /** Like `truncate`, and returns a copy of the removed bytes: a reply that is sent later. */
+  cut(length: number): Buffer {
+    const removed = Buffer.from(this.bytes.subarray(length, this.length))
+    this.truncate(length)
+    return removed
   }
 
   /** Removes the first bytes, which were sent by other means. */

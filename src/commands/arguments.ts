@@ -9,6 +9,7 @@ export const WRONG_TYPE = 'WRONGTYPE Operation against a key holding the wrong k
 export const NO_SUCH_KEY = 'ERR no such key'
 export const OUT_OF_RANGE = 'ERR value is out of range'
 export const MUST_BE_POSITIVE = 'ERR value is out of range, must be positive'
+export const OUT_OF_MEMORY = "OOM command not allowed when used memory > 'maxmemory'."
 export const INT64_MAX = 2n ** 63n - 1n
 export const INT64_MIN = -(2n ** 63n)
 

@@ -13,7 +13,9 @@ import {
   type Group,
   type KeyFinder,
   type KeyRange,
+  MAY_WRITE,
   MOVABLE_KEYS,
+  type ScriptName,
   type NamedByValues,
   NO_KEYS,
   NO_MANDATORY_KEYS,
@@ -38,6 +40,7 @@ export class CommandRow {
   readonly onlyReads: ((args: Args) => boolean) | undefined
   readonly spread: Spread | undefined
   readonly gather: Gather | undefined
+  readonly script: ScriptName | undefined
   /** The argument with the timeout, negative from the end; 0: it has no fixed place. */
   readonly timeout: number
   readonly findTimeoutMs: ((args: Args) => number) | undefined
@@ -72,6 +75,7 @@ export class CommandRow {
     this.onlyReads = command.onlyReads
     this.spread = command.spread
     this.gather = command.gather
+    this.script = command.script
     this.timeout = command.timeout ?? 0
     this.findTimeoutMs = command.findTimeoutMs
     this.run = command.run
@@ -89,9 +93,14 @@ export class CommandRow {
     this.#refuseImpossible()
   }
 
+  /** `count` includes the name. */
+  acceptsCount(count: number): boolean {
+    return this.arity > 0 ? count === this.arity : count >= -this.arity
+  }
+
   /** True if this request may have changed data. */
   mayWrite(args: Args): boolean {
-    return (this.flags & WRITE) !== 0 && this.onlyReads?.(args) !== true
+    return (this.flags & MAY_WRITE) !== 0 && this.onlyReads?.(args) !== true
   }
 
   /** True if this request may block its client. */
@@ -115,8 +124,10 @@ export class CommandRow {
       refuse('arity does not cover its first key')
     if (this.keys.last > 0 && Math.abs(this.arity) <= this.keys.last)
       refuse('arity does not cover its last key')
-    if ((this.flags & WRITE) !== 0 && this.effect === undefined) refuse('writes without an effect')
-    if ((this.flags & WRITE) !== 0 && !hasKeys && this.spread !== 'all-nodes') refuse('writes without keys')
+    // FUNCTION writes libraries, which are no keys.
+    const writesKeys = (this.flags & WRITE) !== 0 && this.group !== 'scripting'
+    if (writesKeys && this.effect === undefined) refuse('writes without an effect')
+    if (writesKeys && !hasKeys && this.spread !== 'all-nodes') refuse('writes without keys')
     if (this.onlyReads !== undefined && (this.flags & WRITE) === 0) refuse('reads anyway')
     if (this.isSelfEffect && (this.keys.first !== 1 || this.keys.last !== 1))
       refuse('effect self needs one key')

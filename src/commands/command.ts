@@ -29,6 +29,10 @@ export const MOVABLE_KEYS = 1 << 16
 export const ALLOW_BUSY = 1 << 17
 export const NO_MANDATORY_KEYS = 1 << 18
 export const NO_ASYNC_LOADING = 1 << 19
+/** Not a flag of Redis: the row runs a script that may write. */
+export const SCRIPT_MAY_WRITE = 1 << 20
+/** Requests that are routed and confirmed as writes. */
+export const MAY_WRITE = WRITE | SCRIPT_MAY_WRITE
 
 /** Bit number -> the flag's name in COMMAND replies. */
 export const FLAG_NAMES: readonly string[] = [
@@ -90,6 +94,7 @@ export type Group =
   | 'connection'
   | 'server'
   | 'cluster'
+  | 'scripting'
   | 'bitmap'
 
 /**
@@ -109,6 +114,9 @@ export type Spread =
   | 'one-slot'
 export type Gather = 'sum' | 'all-ok' | 'in-order' | 'concat' | 'any' | 'cursor'
 
+/** What the first argument of a request is: the text of a script, its SHA-1, or the name of a function. */
+export type ScriptName = 'source' | 'sha' | 'function'
+
 export interface Command {
   /** Lower case; a sub-command has only its own name here. */
   readonly name: string
@@ -126,6 +134,8 @@ export interface Command {
   readonly onlyReads?: (args: Args) => boolean
   readonly spread?: Spread
   readonly gather?: Gather
+  /** Rows that run a script. */
+  readonly script?: ScriptName
   /** Blocking rows: the argument with the timeout; negative = from the end. */
   readonly timeout?: number
   /** Rows that block only with an option: finds the argument with the timeout in milliseconds; 0 = there is none. */

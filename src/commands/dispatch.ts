@@ -9,7 +9,10 @@ import type { RequestRouter } from '../session/request-router.ts'
 import type { Session } from '../session/session.ts'
 import type { Transaction } from '../session/transaction.ts'
 import type { Eviction } from '../store/eviction/eviction.ts'
-import { DENYOOM, MAY_REPLICATE, NO_AUTH, NO_MULTI, PUBSUB, READONLY, WRITE } from './command.ts'
+import { OUT_OF_MEMORY } from './arguments.ts'
+import type { RunningScript } from '../session/scripting.ts'
+import { runQueue } from './transactions/transactions.ts'
+import { ALLOW_BUSY, DENYOOM, MAY_REPLICATE, NO_AUTH, NO_MULTI, PUBSUB, READONLY, WRITE } from './command.ts'
 import type { CommandRow } from './command-row.ts'
 import type { CommandTable } from './command-table.ts'
 import type { Executor } from './execute.ts'
@@ -18,7 +21,6 @@ const NO_AUTH_ERROR = 'NOAUTH Authentication required.'
 /** A linked peer has proved that it is a member, not that it may administer this node. */
 const NOT_FOR_PEERS = 'ERR this command is only for clients of this node, not for other nodes'
 const MONITOR_ERROR = "ERR Replica can't interact with the keyspace"
-const OUT_OF_MEMORY = "OOM command not allowed when used memory > 'maxmemory'."
 /** Commands that run at once inside MULTI instead of being queued. */
 const RUNS_INSIDE_MULTI = new Set(['exec', 'discard', 'multi', 'watch', 'quit', 'reset'])
 /** Queued commands need memory too. When memory is full, only these commands are accepted inside MULTI. */
@@ -29,6 +31,8 @@ export class Dispatch {
   readonly #table: CommandTable
   readonly #executor: Executor
   readonly #eviction: Eviction
+  /** The pause for a long script will release the held requests. */
+  #isReleaseAwaited = false
 
   constructor(node: NodeState, table: CommandTable, executor: Executor, eviction: Eviction) {
     this.#node = node
@@ -68,15 +72,28 @@ export class Dispatch {
   /** Ends CLIENT PAUSE and runs the requests it held back. */
   endPause(): void {
     this.#node.pausedUntilMs = 0
-    this.#node.clients.releaseHeld((session, args) => {
+    this.#releaseHeld(false)
+  }
+
+  /** Each held request is a turn of its own. */
+  #releaseHeld(maySuspend: boolean): void {
+    const node = this.#node
+    node.clients.releaseHeld((session, args) => {
+      this.#executor.beginTurn(node.ports.wallMs())
+      node.router?.onTurnStart()
+      session.maySuspend = maySuspend
       this.onRequest(session, args)
-      this.#node.router?.onTurnEnd(session)
+      session.maySuspend = false
+      this.#executor.endTurn()
+      node.router?.onTurnEnd(session)
     })
   }
 
   #run(session: Session, row: CommandRow, args: Args): void {
     const node = this.#node
     if (session.lastCommand !== row.fullName) session.lastCommand = row.fullName
+    // Only rows that touch no data get here while a script runs.
+    if (node.scripting.long !== null) return this.#executor.serve(session, row, args, true)
     if (node.pausedUntilMs !== 0 && this.#isHeldByPause(session, row)) {
       node.clients.hold(session, args)
       return
@@ -84,10 +101,46 @@ export class Dispatch {
     const space = this.#executor.call.space
     space.touchesAccess = !session.isNoTouch
     const { router } = node
-    if (router === null) this.#executor.serve(session, row, args, true)
-    else if (!this.#runRouted(router, session, row, args)) return
-    if (node.waiters.readyCount !== 0) this.serveWaiters()
+    const { length } = session.writer
+    if (router !== null && !this.#route(router, session, row, args)) return
+    this.#executor.serve(session, row, args, true)
+    this.#finish(session, length, session.replyMode === 'on')
     if (row.fullName === 'client|unpause') this.endPause()
+  }
+
+  /** A request has run, and its reply starts at `length`. `isHeard`: the client gets that reply. */
+  #finish(session: Session, length: number, isHeard: boolean): void {
+    const { router, scripting } = this.#node
+    if (scripting.long !== null) return this.#suspend(scripting.long, session, length, isHeard)
+    // Without a reply to hold back, nothing waits until the write is confirmed.
+    if (!isHeard) router?.forgetWritten()
+    this.onWritten(session, length)
+  }
+
+  /** The request goes on when its script has ended in the thread. The first replies of an EXEC wait with it. */
+  #suspend(script: RunningScript, session: Session, length: number, isHeard: boolean): void {
+    const node = this.#node
+    const { link, writer } = session
+    const begun = writer.cut(length)
+    session.isBlocked = true
+    link.block()
+    script.resume = (writeReply) => {
+      session.isBlocked = false
+      session.maySuspend = true
+      link.unblock()
+      const start = writer.mark()
+      writer.raw(begun, 0, begun.length)
+      writeReply()
+      if (session.transaction !== null) runQueue(node, session, session.transaction)
+      this.#executor.endTurn()
+      const isStillHeard = isHeard && (session.isProxied || node.clients.get(session.id) === session)
+      if (!isStillHeard) writer.truncate(start)
+      this.#finish(session, start, isStillHeard)
+      node.router?.onTurnEnd(session)
+      // A forwarded frame runs its next requests within this call.
+      link.markDirty()
+      session.maySuspend = false
+    }
   }
 
   /** The error if memory is full, else undefined. With `slot`, the memory of the slot's other owners counts too. */
@@ -105,20 +158,13 @@ export class Dispatch {
   }
 
   /** False: the request was forwarded, parked or refused. */
-  #runRouted(router: RequestRouter, session: Session, row: CommandRow, args: Args): boolean {
+  #route(router: RequestRouter, session: Session, row: CommandRow, args: Args): boolean {
     const { length } = session.writer
     const { transaction } = session
-    if (!router.route(session, row, args)) {
-      const isShown = this.#node.monitors.count !== 0 && router.hasTakenOver(session, length)
-      if (isShown) this.#show(session, row, args, transaction)
-      return false
-    }
-    this.#executor.serve(session, row, args, true)
-    if (!router.hasWritten) return true
-    // Without a reply to hold back, nothing waits until the write is confirmed.
-    if (session.replyMode === 'on') router.onWritten(session, length)
-    else router.forgetWritten()
-    return true
+    if (router.route(session, row, args)) return true
+    const isShown = this.#node.monitors.count !== 0 && router.hasTakenOver(session, length)
+    if (isShown) this.#show(session, row, args, transaction)
+    return false
   }
 
   /** Shows a request that another node runs to this node's monitors: first the queued commands, then the EXEC. */
@@ -141,7 +187,7 @@ export class Dispatch {
       if (sub === undefined) return this.#reject(session, row, unknownSubcommand(row, args))
       row = sub
     }
-    if (row.arity > 0 ? args.count !== row.arity : args.count < -row.arity) {
+    if (!row.acceptsCount(args.count)) {
       return this.#reject(session, row, `ERR wrong number of arguments for '${row.fullName}' command`)
     }
     const flags = row.flags
@@ -150,9 +196,11 @@ export class Dispatch {
     if ((flags & NO_MULTI) !== 0 && session.transaction !== null) {
       return this.#reject(session, row, 'ERR Command not allowed inside a transaction')
     }
-    const fullness = this.refusesMemory()
+    const { scripting } = this.#node
+    if (scripting.long !== null) return this.#admitDuringScript(scripting.long, session, row, args)
+    scripting.isMemoryFull = this.refusesMemory() !== undefined
     const isGrowth = (flags & DENYOOM) !== 0 || (session.transaction !== null && !ENDS_MULTI.has(row.name))
-    if (isGrowth && this.#lacksRoom(fullness !== undefined, row, args)) {
+    if (isGrowth && this.#lacksRoom(scripting.isMemoryFull, row, args)) {
       return this.#reject(session, row, OUT_OF_MEMORY)
     }
     if (session.subscriptions !== null) {
@@ -163,6 +211,23 @@ export class Dispatch {
       return this.#reject(session, row, MONITOR_ERROR)
     }
     return row
+  }
+
+  #admitDuringScript(script: RunningScript, session: Session, row: CommandRow, args: Args): CommandRow | null {
+    // A KILL need not wait for the threshold.
+    const isAllowed = (row.flags & ALLOW_BUSY) !== 0 && (script.isBusy || row.group === 'scripting')
+    if (isAllowed) return row
+    if (script.isBusy) return this.#reject(session, row, script.busyError)
+    this.#node.clients.hold(session, args)
+    // CLIENT REPLY SKIP is meant for this request, which has not run yet.
+    if (session.replyMode === 'skip') session.replyMode = 'skip-next'
+    if (this.#isReleaseAwaited) return null
+    this.#isReleaseAwaited = true
+    this.#node.pause.run('request', () => {
+      this.#isReleaseAwaited = false
+      this.#releaseHeld(true)
+    })
+    return null
   }
 
   /** The primary that runs the command needs memory. The primary also checks the slot's other owners. */

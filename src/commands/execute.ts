@@ -9,7 +9,7 @@ import type { Args } from '../../resp/index.ts'
 import type { NodeState } from '../session/node-state.ts'
 import type { Session } from '../session/session.ts'
 import type { Call } from './call.ts'
-import { ADMIN, SKIP_MONITOR, SKIP_SLOWLOG, WRITE } from './command.ts'
+import { ADMIN, MAY_WRITE, SKIP_MONITOR, SKIP_SLOWLOG } from './command.ts'
 import type { CommandRow } from './command-row.ts'
 import { ReplyLimit } from './reply-limit.ts'
 
@@ -29,6 +29,8 @@ export class Executor {
   #runStartUs = 0
   /** Nesting level: the commands that EXEC runs are timed one by one, never in runs. */
   #depth = 0
+  /** The script that has just ended replied with the error of one of its commands. */
+  #isErrorCounted = false
 
   constructor(node: NodeState, call: Call) {
     this.#node = node
@@ -38,6 +40,8 @@ export class Executor {
 
   beginTurn(nowMs: number): void {
     this.endTurn()
+    // Time stands still in a script: no key expires between two of its commands.
+    if (this.#node.scripting.long !== null) return
     this.call.nowMs = nowMs
     this.call.space.nowMs = nowMs
   }
@@ -60,12 +64,14 @@ export class Executor {
   /** Runs a client's request and shows it to the monitors. */
   serve(session: Session, row: CommandRow, args: Args, mayBlock: boolean): void {
     this.execute(session, row, args, mayBlock)
-    if (this.#node.monitors.count !== 0) this.show(session, row, args)
+    // A script shows itself, before its commands.
+    if (this.#node.monitors.count !== 0 && row.script === undefined) this.show(session, row, args)
   }
 
   /** Monitors see the requests of this node's own clients, whichever node runs them. */
   show(session: Session, row: CommandRow, args: Args): void {
-    if (session.isProxied || (row.flags & (SKIP_MONITOR | ADMIN)) !== 0 || row.name === 'quit') return
+    const isSkipped = (row.flags & (SKIP_MONITOR | ADMIN)) !== 0 && row.script === undefined
+    if (session.isProxied || isSkipped || row.name === 'quit') return
     this.#node.monitors.feed(session, args, this.call.nowMs)
   }
 
@@ -106,6 +112,34 @@ export class Executor {
     call.isBlocked = false
   }
 
+  /** Runs a command of a script. The monitors of the node that runs the script see it. */
+  executeForScript(session: Session, row: CommandRow, args: Args): void {
+    this.execute(session, row, args, false)
+    const { monitors } = this.#node
+    if (monitors.count !== 0 && (row.flags & ADMIN) === 0) monitors.feed(session, args, this.call.nowMs, 'lua')
+  }
+
+  /** Restores the call's fields for the request that ran the script. */
+  endScript(session: Session, row: CommandRow, args: Args, isErrorCounted: boolean): void {
+    const call = this.call
+    this.#isErrorCounted = isErrorCounted
+    if (call.args === args) return
+    call.session = session
+    call.reply = session.writer
+    call.args = args
+    call.row = row
+  }
+
+  /** After `endScript` of a script that has ended in a thread; its reply begins at `replyStart`. */
+  countResumed(row: CommandRow, startUs: number, replyStart: number): void {
+    const { args, reply, session } = this.call
+    this.endTurn()
+    const elapsedUs = this.#readUs() - startUs
+    this.#node.statistics.add(row.number, 1, elapsedUs)
+    this.#noteDuration(session, row, args, elapsedUs)
+    if (reply.bytes[replyStart] === ERROR_MARK) this.#countError(row, session, replyStart)
+  }
+
   /** False: time a cheap command on its own, as its arguments are large or the slow log wants to see every command. */
   #isSmall(args: Args): boolean {
     return args.requestEnd - args.requestStart < SMALL_REQUEST_BYTES && !this.#node.slowLog.wantsCheapCommands
@@ -133,12 +167,16 @@ export class Executor {
     }
     const elapsedUs = this.#readUs() - startUs
     if (!call.isBlocked) this.#node.statistics.add(row.number, 1, elapsedUs)
-    if ((row.flags & SKIP_SLOWLOG) === 0) this.#node.slowLog.consider(elapsedUs, session, args, call.nowMs)
-    if (elapsedUs > 1000) {
-      this.#node.latency.sample('command', elapsedUs / 1000, call.nowMs)
-      // The commands after a slow command must not see a stale clock.
-      if (this.#depth === 0) this.beginTurn(this.#node.ports.wallMs())
-    }
+    else if (row.script !== undefined) return
+    this.#noteDuration(session, row, args, elapsedUs)
+    // The commands after a slow command must not see a stale clock.
+    if (elapsedUs > 1000 && this.#depth === 0) this.beginTurn(this.#node.ports.wallMs())
+  }
+
+  #noteDuration(session: Session, row: CommandRow, args: Args, elapsedUs: number): void {
+    const { nowMs } = this.call
+    if ((row.flags & SKIP_SLOWLOG) === 0) this.#node.slowLog.consider(elapsedUs, session.caller ?? session, args, nowMs)
+    if (elapsedUs > 1000) this.#node.latency.sample('command', elapsedUs / 1000, nowMs)
   }
 
   #invoke(call: Call, row: CommandRow, args: Args): void {
@@ -158,7 +196,7 @@ export class Executor {
     }
     const { router } = this.#node
     if (router === null) return
-    if ((row.flags & WRITE) === 0 && call.session.readLevel === 'one' && !router.confirmsReads) return
+    if ((row.flags & MAY_WRITE) === 0 && call.session.readLevel === 'one' && !router.confirmsReads) return
     if (!call.isBlocked && reply.bytes[before] !== ERROR_MARK) router.onUnchanged(call.session, row, args)
   }
 
@@ -167,7 +205,8 @@ export class Executor {
     let end = at + 1
     const limit = Math.min(session.writer.length, at + 33)
     while (end < limit && bytes[end] !== 32 && bytes[end] !== 13) end++
-    this.#node.statistics.countError(bytes.toString('latin1', at + 1, end))
+    if (!this.#isErrorCounted) this.#node.statistics.countError(bytes.toString('latin1', at + 1, end))
+    this.#isErrorCounted = false
     this.#node.statistics.failedCalls[row.number]!++
   }
 }

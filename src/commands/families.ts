@@ -12,6 +12,9 @@ import { keyCommands } from './keys/keys.ts'
 import { listCommands } from './lists/lists.ts'
 import { meshCommands } from './mesh/mesh.ts'
 import { pubSubCommands } from './pubsub/pub-sub.ts'
+import { evalCommands } from './scripting/eval.ts'
+import { functionCommands } from './scripting/function.ts'
+import { scriptCommands } from './scripting/script.ts'
 import { serverCommands } from './server/server.ts'
 import { setCommands } from './sets/sets.ts'
 import { sortedSetCommands } from './sorted-sets/sorted-sets.ts'
@@ -31,6 +34,9 @@ export const families: readonly (readonly Command[])[] = [
   streamCommands,
   pubSubCommands,
   transactionCommands,
+  evalCommands,
+  scriptCommands,
+  functionCommands,
   connectionCommands,
   clientCommands,
   monitorCommands,

@@ -20,12 +20,15 @@ import { Placement } from '../placement/placement.ts'
 import { type Plan, planOf } from '../placement/plan.ts'
 import { Decommission } from '../replication/rebalance/decommission.ts'
 import { encodeNodeMeta, type NodeMeta, PeerStatuses } from '../routing/peer-status.ts'
+import type { Pause } from '../scheduling/pause.ts'
 import { hostOf } from '../session/announced-address.ts'
 import type { Session } from '../session/session.ts'
 import { gossipLabel } from './key-layout.ts'
 import { dcOf, knowsLongRanges, type MeshSettings, priorityOf, weightOf, zoneOf } from './settings.ts'
 
 export interface MembersPorts extends GossipPorts {
+  /** Gossip goes on during a long script, but its events change no owners before the script has ended. */
+  readonly pause: Pause
   /** Used by the split-brain strategy that needs a lease. */
   readonly lease?: LeasePort | undefined
   /** See MembershipOptions. */
@@ -107,7 +110,7 @@ export class MeshMembers {
       isOwner: () => this.placement.numberOf(id) >= 0,
       pendingCount: () => hooks.pendingCount(),
     })
-    this.membership.events.subscribe((event) => this.#onGossip(event))
+    this.membership.events.subscribe((event) => ports.pause.run('data', () => this.#onGossip(event)))
   }
 
   get isUp(): boolean {

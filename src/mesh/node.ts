@@ -43,6 +43,7 @@ import { MeshReadiness } from './readiness.ts'
 import { MeshReplication } from './replication.ts'
 import { MeshRequests } from './requests.ts'
 import { MeshRouting } from './routing.ts'
+import { MeshScripts } from './scripts.ts'
 import type { MeshSettings } from './settings.ts'
 import { MeshWrites } from './writes.ts'
 
@@ -75,6 +76,7 @@ export class MeshNode implements MeshParts {
   readonly atomic: MeshAtomicWrites
   readonly routing: MeshRouting
   readonly pubsub: MeshPubsub
+  readonly scripts: MeshScripts
   readonly eventLog: MeshEventLog
   readonly readiness: MeshReadiness
   readonly clock: PatientClock
@@ -97,7 +99,8 @@ export class MeshNode implements MeshParts {
     this.node = node
     this.settings = settings
     this.#ports = ports
-    const { after, monotonicMs, wallMs } = ports
+    const { monotonicMs, wallMs } = ports
+    const after = node.state.pause.timers('data', ports.after)
     this.clock = { after, monotonicMs, wallMs, patientMs: () => this.busy.clock.nowMs() }
     this.tombstones = new Tombstones(node.space, () => monotonicMs() * 1000)
     this.tombstones.keepsExpired = true
@@ -108,12 +111,15 @@ export class MeshNode implements MeshParts {
     this.busy = this.#makeBusy()
     this.writes = this.#makeWrites()
     this.pool = this.#makePool()
+    this.pool.context.pause = node.state.pause
+    node.state.pause.onEnd = () => this.flush()
     this.replication = this.#makeReplication()
     this.replication.follow(node.state.config)
     this.atomic = new MeshAtomicWrites(this)
     this.requests = this.#makeRequests()
     this.routing = this.#makeRouting()
     this.pubsub = this.#makePubsub()
+    this.scripts = new MeshScripts(this)
     this.eventLog = new MeshEventLog(this)
     this.#bindVerbs()
     const { replication, members, roles, routing } = this
@@ -172,6 +178,7 @@ export class MeshNode implements MeshParts {
   }
 
   onDatagram(from: Address, bytes: Uint8Array): void {
+    if (this.node.state.pause.holds('control')) return
     if (!this.busy.onDatagram(bytes)) this.membership.onDatagram(from, bytes)
   }
 
@@ -193,6 +200,8 @@ export class MeshNode implements MeshParts {
   /** Called at the end of each round of the event loop. */
   flush(): void {
     this.#isFlushAsked = false
+    // The effects of a long script leave together, when it has ended.
+    if (this.node.state.pause.isOn) return this.pool.flush()
     if (this.node.state.idleMode.isOn) this.#lookWhileIdle()
     this.pool.context.expectFlush()
     this.forwards.flush()
@@ -230,6 +239,7 @@ export class MeshNode implements MeshParts {
     this.atomic.onTick()
     this.members.onTick(nowMs)
     this.pubsub.onTick(nowMs)
+    this.scripts.onTick(nowMs)
     this.eventLog.onTick(nowMs)
     this.readiness.look()
     this.flush()
@@ -269,6 +279,8 @@ export class MeshNode implements MeshParts {
   #makeMembers(): MeshMembers {
     const ports = {
       ...this.#ports,
+      after: this.node.state.pause.timers('control', this.#ports.after),
+      pause: this.node.state.pause,
       sendStream: (to: Address, bytes: Uint8Array) => {
         // Copy the bytes: all packers share one buffer, and the frame header is packed before the body is read.
         this.pool.sendToAddress(to, verbs.gossip, [], Buffer.from(bytes))
@@ -384,6 +396,7 @@ export class MeshNode implements MeshParts {
     this.replication.bind(this.#bound)
     this.routing.bind(this.#bound)
     this.pubsub.bind(this.#bound)
+    this.scripts.bind(this.#bound)
   }
 
   #roleEvents(): RoleEvents {
@@ -460,7 +473,7 @@ export class MeshNode implements MeshParts {
   #makeRequests(): MeshRequests {
     return new MeshRequests(this.node, {
       clock: this.clock,
-      soon: this.#ports.soon,
+      soon: (run) => this.#ports.soon(() => this.node.state.pause.run('data', run)),
       selfId: this.settings.id,
       wake: () => this.#wake(),
       pool: () => this.pool,

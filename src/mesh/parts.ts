@@ -18,6 +18,7 @@ import type { MeshReadiness } from './readiness.ts'
 import type { MeshReplication } from './replication.ts'
 import type { MeshRequests } from './requests.ts'
 import type { MeshRouting } from './routing.ts'
+import type { MeshScripts } from './scripts.ts'
 import type { MeshSettings } from './settings.ts'
 import type { MeshWrites } from './writes.ts'
 
@@ -35,6 +36,7 @@ export interface MeshParts {
   readonly replication: MeshReplication
   readonly requests: MeshRequests
   readonly routing: MeshRouting
+  readonly scripts: MeshScripts
   readonly forwards: Forwards
   readonly readiness: MeshReadiness
   readonly isReady: boolean
@@ -48,6 +50,7 @@ export interface MeshParts {
 export function linkEvents(mesh: MeshParts, onMembers: () => void): PoolEvents {
   return {
     onLinkUp: (peerId, { peer }) => {
+      mesh.scripts.onLinkUp(peerId)
       mesh.replication.past.onBirth(peerId, peer.birth)
       mesh.peerStatuses.onLinkUp(peerId, mesh.clock.monotonicMs())
       onMembers()
@@ -62,6 +65,7 @@ export function linkEvents(mesh: MeshParts, onMembers: () => void): PoolEvents {
       mesh.replication.hints.onPeerDown(peerId)
       mesh.requests.onLinkDown(peerId)
       mesh.routing.onLinkDown(peerId)
+      mesh.scripts.onLinkDown(peerId)
       mesh.membership.onLinkDown(peerId)
       onMembers()
     },

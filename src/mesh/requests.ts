@@ -26,6 +26,7 @@ import type { ForwardOutcome } from '../routing/forwarding/reply-fetcher.ts'
 import { Forwards } from '../routing/forwarding.ts'
 import type { Router } from '../routing/router.ts'
 import type { ScatterGather } from '../routing/scatter-gather.ts'
+import { withScript } from '../routing/scripts.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import type { SessionLink } from '../session/session.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
@@ -87,12 +88,18 @@ export class MeshRequests {
       primaryId: (slot) => ports.primaryId(slot),
       clock: ports.clock,
       wake: () => ports.wake(),
+      withScript: (request) => withScript(node.state.scripting.cache, request),
       onRoom: () => ports.router().onRoom(),
     })
     const { executor, space } = node
     this.host = {
       slabs: new SlabPool(SLABS_MAX, SLAB_BYTES),
-      onRequest: (session, args) => ports.scatterGather().onRequest(session, args),
+      onRequest: (session, args) => {
+        // Forwarded frames wait for a long script, and get here only once it counts as busy.
+        const { long } = node.state.scripting
+        if (long === null) ports.scatterGather().onRequest(session, args)
+        else session.writer.error(long.busyError)
+      },
       onTurnStart: () => {
         executor.beginTurn(ports.clock.wallMs())
         ports.router().onTurnStart()
@@ -160,7 +167,7 @@ export class MeshRequests {
       this.#ports.wake()
     }
     if (rawsAt(body) < 0) return respond(undefined, 0)
-    const forwarded = this.#serve(id, body, respond, this.backlog.courseOf(id, frameNumberOf(body)))
+    const forwarded = this.#serve(id, body, respond, this.backlog.courseOf(id, frameNumberOf(body)), true)
     if (forwarded.sharedBatch === 0) return
     this.#toTell.push(() => {
       if (forwarded.sharedBatch === 0) return
@@ -243,10 +250,13 @@ export class MeshRequests {
     body: Buffer,
     respond: RespondForwarded,
     course: ReplyCourse | null = null,
+    maySuspend = false,
   ): Forwarded {
     const at = rawsAt(body)
     const forwarded = new Forwarded(this.host, from, body, at, this.#ports.clock.wallMs(), respond, course)
+    forwarded.session.maySuspend = maySuspend
     forwarded.run()
+    forwarded.session.maySuspend = false
     return forwarded
   }
 }

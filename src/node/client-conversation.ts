@@ -46,9 +46,11 @@ export class ClientConversation implements Conversation {
     this.#executor.firstUs = 0
     this.#executor.beginTurn(nowMs)
     this.#state.router?.onTurnStart()
+    this.#session.maySuspend = true
   }
 
   onTurnEnd(): void {
+    this.#session.maySuspend = false
     this.#executor.endTurn()
     this.#ahead.forget()
     this.#state.router?.onTurnEnd(this.#session)

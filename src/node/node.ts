@@ -17,6 +17,7 @@ import { Executor } from '../commands/execute.ts'
 import { families } from '../commands/families.ts'
 import { isServed } from '../commands/keys/served-slots.ts'
 import { Replay } from '../commands/replay.ts'
+import { ScriptRunner } from '../commands/scripting/script-runner.ts'
 import { type Config, EVENT_EVICTED, EVENT_EXPIRED, EVENT_NEW } from '../config/index.ts'
 import { groupPatterns } from '../config/key-groups.ts'
 import type { Log } from '../log/log.ts'
@@ -105,12 +106,14 @@ export class Node {
     this.dispatch = new Dispatch(this.state, this.table, this.executor, this.eviction)
     this.replay = new Replay(this.state, this.table)
     this.state.runRow = (session, row, args) => this.executor.executeQueued(session, row as CommandRow, args)
+    const scripts = new ScriptRunner(this.executor)
+    this.state.scripting.run = (script, keyCount) => scripts.run(script, keyCount)
     this.#observeKeys()
     applySettings(this)
     const steps = new BackgroundSteps(this.#backgroundSteps(), () => ports.monotonicUs() / 1000)
     const hasten = ports.every(
-      () => steps.restMs(),
-      () => steps.run(),
+      () => (this.state.pause.isOn ? this.cycleMs : steps.restMs()),
+      () => (this.state.pause.isOn ? this.#onPausedCycle() : steps.run()),
     )
     this.state.idleMode.onEnd(() => {
       this.#cycleGapMs = this.cycleMs
@@ -184,6 +187,13 @@ export class Node {
     this.#cycleGapMs = this.#gapAfter(nowMs)
     this.#commandsSeen = state.statistics.commandsProcessed
     pressure.expectCycle(this.#nextCycleMs())
+  }
+
+  /** Expiry, eviction and blocked clients wait for the end of a long script. That delay is no lag of the event loop. */
+  #onPausedCycle(): void {
+    const { log, ports, pressure } = this.state
+    log.onTick()
+    pressure.expectCycle(ports.monotonicUs() / 1000 + this.cycleMs)
   }
 
   #nextCycleMs(): number {

@@ -97,6 +97,16 @@ const SETTINGS: readonly Setting[] = [
     directives: ['proto-max-reply-len'],
     apply: (node, config) => {
       node.executor.replyLimit.bytesMax = config.number('proto-max-reply-len')
+      node.state.scripting.limits.replyBytesMax = config.number('proto-max-reply-len')
+    },
+  },
+  {
+    directives: ['busy-reply-threshold', 'lua-memory-limit', 'script-cache-limit'],
+    apply: ({ state: { scripting } }, config) => {
+      scripting.busyAfterMs = config.number('busy-reply-threshold') || Number.POSITIVE_INFINITY
+      scripting.limits.memoryBytesMax = config.number('lua-memory-limit')
+      scripting.cache.catalog.bytesMax = config.number('script-cache-limit')
+      scripting.libraries.catalog.bytesMax = config.number('script-cache-limit')
     },
   },
   {

@@ -87,12 +87,25 @@ async function drain(
 ): Promise<void> {
   const keysSentBefore = mesh?.mesh.eventLog.keysSent ?? 0
   http?.drain()
+  if (!(await endLongScript(node))) return
   await sendClientsOn(node)
   await mesh?.leave()
   await Promise.all([server?.close(GRACE_MS), http?.close()])
   await mesh?.close()
   if (mesh === undefined) node.state.log.tell('notice', 'goodbye', 'goodbye')
   else mesh.mesh.eventLog.sayGoodbye(keysSentBefore)
+}
+
+/**
+ * False: a script has written and does not end. The node must then exit without handing over its data, because half of the
+ * script is in it. The other owners have all writes before the script.
+ */
+async function endLongScript({ state: { isShuttingDown, log, scripting } }: Node): Promise<boolean> {
+  const endMs = performance.now() + (isShuttingDown ? 0 : GRACE_MS)
+  while (scripting.long !== null && (scripting.long.tryKill() || performance.now() < endMs)) await sleep(HANDOFF_LOOK_MS)
+  if (scripting.long === null) return true
+  log.warning('exiting in the middle of a script: its writes are discarded', { script: scripting.long.script.name })
+  return false
 }
 
 async function sendClientsOn({ state: { handoff, log } }: Node): Promise<void> {

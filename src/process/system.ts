@@ -19,6 +19,7 @@ import { runInNewContext } from 'node:vm'
 import { monotonicMs } from '../../gossip/index.ts'
 import { after, cancel } from '../scheduling/timers.ts'
 import type { NodePorts, ProcessFigures } from '../session/node-state.ts'
+import { luaPorts } from './lua.ts'
 
 /**
  * How much the V8 heap may grow over its live objects before a full collection. By default V8 lets it grow up to fourfold,
@@ -110,6 +111,7 @@ export function systemPorts(stop: (reason: string) => void): NodePorts {
     },
     collectGarbage: makeCollector(),
     stop,
+    lua: luaPorts(),
   }
 }
 

@@ -6,6 +6,7 @@
  * after a short delay. If no reply comes, reads are routed again; a write may have been run, and its client is told so.
  */
 import type { Args } from '../../resp/index.ts'
+import { NO_SCRIPT } from '../commands/scripting/script-lookup.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { Correlations, isAfter } from '../transport/asks.ts'
 import { FlowControl } from './forwarding/flow-control.ts'
@@ -26,6 +27,7 @@ import {
   ReplyFetcher,
 } from './forwarding/reply-fetcher.ts'
 
+const NO_SCRIPT_REPLY = Buffer.from(`-${NO_SCRIPT}\r\n`, 'latin1')
 const NOT_PRIMARY_BYTES = Buffer.from('-NOTPRIMARY ', 'latin1')
 
 export interface ForwardLimits {
@@ -52,6 +54,8 @@ export interface ForwardPorts extends Pick<FetcherPorts, 'askReplies' | 'clock' 
   keepsOrder(peerId: string): boolean
   /** The current primary of the slot, which may be this node; undefined: there is none. */
   primaryId(slot: number): string | undefined
+  /** The EVAL that does what this EVALSHA asks for; undefined: this node does not have the script either. */
+  withScript(request: Buffer): Buffer | undefined
   wake(): void
   /** There is room again, after `hasRoom` has returned false. */
   onRoom(): void
@@ -285,8 +289,17 @@ export class Forwards {
     const first = replies[start]
     if (first === PLUS && isOk(replies, start, end)) link.fillSlot(place, OK)
     else if (first === MINUS && this.#runsAgain(item, replies.subarray(start, end))) this.#again(frame, item)
+    else if (first === MINUS && this.#sendsScript(frame, item, replies.subarray(start, end))) return
     else if (link.fillSpan !== undefined) link.fillSpan(place, replies, start, end)
     else link.fillSlot(place, replies.subarray(start, end))
+  }
+
+  /** True: the primary lacks a script that this node has, and gets the request again with the text of that script. */
+  #sendsScript(frame: Frame, item: ForwardItem, reply: Buffer): boolean {
+    if (!reply.equals(NO_SCRIPT_REPLY)) return false
+    const raw = this.#ports.withScript(frame.raws.bytes.subarray(item.start, item.end))
+    if (raw !== undefined) this.#add(frame.peerId, { ...item, isDone: false }, raw, 0, raw.length)
+    return raw !== undefined
   }
 
   /** A command that ran and changed nothing may run again only if its client has sent no request since. */

@@ -5,6 +5,10 @@ import type { ConnectionStats } from '../../resp/index.ts'
 import type { Config } from '../config/index.ts'
 import type { Log } from '../log/log.ts'
 import { IdleMode } from '../scheduling/idle-mode.ts'
+import { Pause } from '../scheduling/pause.ts'
+import { FunctionLibraries } from '../scripting/function-libraries.ts'
+import { ScriptCache } from '../scripting/script-cache.ts'
+import type { Scripting } from './scripting.ts'
 import { Pressure } from '../scheduling/pressure.ts'
 import type { ExpiryCycle } from '../store/eviction/expiry.ts'
 import type { Keyspace } from '../store/keyspace.ts'
@@ -47,6 +51,8 @@ export function freshState(
     defragmentation,
     pressure: new Pressure(),
     idleMode: new IdleMode(),
+    scripting: freshScripting(ports, log),
+    pause: new Pause(),
     channels,
     clients,
     handoff: new ClientHandoff(clients, () => state.mesh, ports),
@@ -74,4 +80,19 @@ export function freshState(
     },
   }
   return state
+}
+
+/** The limits are set from the directives (node/settings.ts). */
+function freshScripting(ports: NodePorts, log: Log): Scripting {
+  const limits = { memoryBytesMax: 0, replyBytesMax: 0 }
+  return {
+    cache: new ScriptCache(ports.lua),
+    libraries: new FunctionLibraries(ports, limits, log),
+    limits,
+    busyAfterMs: 0,
+    isMemoryFull: false,
+    long: null,
+    peers: null,
+    run() {},
+  }
 }

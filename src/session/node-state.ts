@@ -7,6 +7,9 @@ import type { Config } from '../config/index.ts'
 import type { Log } from '../log/log.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import type { IdleMode } from '../scheduling/idle-mode.ts'
+import type { Pause } from '../scheduling/pause.ts'
+import type { LuaPorts } from '../scripting/script.ts'
+import type { Scripting } from './scripting.ts'
 import type { Pressure } from '../scheduling/pressure.ts'
 import type { ExpiryCycle } from '../store/eviction/expiry.ts'
 import type { Keyspace } from '../store/keyspace.ts'
@@ -52,6 +55,7 @@ export interface NodePorts extends Pick<Clock, 'wallMs'> {
   collectGarbage(freeBytesMax: number): void
   /** SHUTDOWN: ends the node. */
   stop(reason: string): void
+  readonly lua: LuaPorts
 }
 
 export interface ProcessFigures {
@@ -97,6 +101,9 @@ export interface NodeState {
   /** How far this process lags behind; background work slows down accordingly. */
   readonly pressure: Pressure
   readonly idleMode: IdleMode
+  readonly scripting: Scripting
+  /** Holds back other work while a long script runs. */
+  readonly pause: Pause
   /** The mesh as commands see it; on a single node, a mesh of one. */
   mesh: MeshInterface
   /** Decides on which node a request runs; null on a single node. */

@@ -16,7 +16,20 @@ export interface RoutedRow {
   readonly gather: string | undefined
 }
 
+/** What the router knows of a running script. */
+export interface ScriptScope {
+  readonly flags: number
+  /** The request has declared keys. */
+  readonly hasKeys: boolean
+  /** The slot of the first key that the script has used; -1: none yet. */
+  slot: number
+}
+
 export interface RequestRouter {
+  /** True if different slots may have different primaries. */
+  readonly isSharded: boolean
+  /** Why this command of a script cannot run here and now, or undefined. */
+  refusesInScript(session: Session, row: RoutedRow, args: Args, script: ScriptScope): string | undefined
   /** True: run the request here and now. False: the router has forwarded, parked, split or refused it. */
   route(session: Session, row: RoutedRow, args: Args): boolean
   /**

@@ -88,6 +88,13 @@ export class Session {
   /** The client has set its levels itself (MESH CONSISTENCY): the policy does not change them. */
   hasOwnLevels = false
   isClosing = false
+  /** For the session in which the commands of a script run: the client of that script. */
+  caller: Session | null = null
+  /**
+   * A script of the present request may move to a thread. False if the request was resumed in the middle of other work, such as
+   * slot recovery: that work would go on with half of the script's writes in the store.
+   */
+  maySuspend = false
   /** Open MULTI, or null. */
   transaction: Transaction | null = null
   watches: WatchList | null = null

@@ -9,6 +9,7 @@ import { Buffer } from 'node:buffer'
 import { SlabPool } from '../../resp/index.ts'
 import type { Log } from '../log/log.ts'
 import { RepeatLimit } from '../log/repeat-limit.ts'
+import { Pause } from '../scheduling/pause.ts'
 import { type Ask, Correlations } from './asks.ts'
 import { HeaderCodec } from './frame-header.ts'
 import {
@@ -75,6 +76,8 @@ export class LinkContext {
   tickDueMs = Number.NEGATIVE_INFINITY
   /** The node is idle, so ticks are rare. */
   isIdle = false
+  /** Holds back frames and the ends of links while a long script runs. */
+  pause = new Pause()
   readonly #options: LinkContextOptions
   #linksCount: number
   #dirty: FlushableLink[]
@@ -151,7 +154,8 @@ export class LinkContext {
   flush(): void {
     this.#isAwake = true
     const failures = this.#failures
-    if (failures.length > 0) {
+    const { isOn: isPaused } = this.pause
+    if (failures.length > 0 && !isPaused) {
       this.#failures = []
       for (const { answered, reason, detail } of failures) this.#tell(answered, reason, detail)
     }
@@ -161,7 +165,7 @@ export class LinkContext {
       for (const link of dirty) link.flush()
     }
     this.#isAwake = false
-    if (this.#failures.length > 0 || this.#dirty.length > 0) this.#wake()
+    if ((this.#failures.length > 0 && !isPaused) || this.#dirty.length > 0) this.#wake()
   }
 
   #tell(answered: Answered, reason: FailReason, detail: string): void {

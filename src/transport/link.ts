@@ -205,6 +205,10 @@ export class Link implements Correspondent, WireEvents {
   close(reason: CloseReason): void {
     if (this.state === 'closed') return
     const wire = this.#wire
+    if (this.#isEndHeld) {
+      wire?.pause()
+      return this.context.pause.run('data', () => this.close(reason))
+    }
     if (wire !== undefined) {
       if (this.state === 'up' && !this.#isCorked) this.#exchange.output.flush(wire)
       wire.close()
@@ -273,6 +277,7 @@ export class Link implements Correspondent, WireEvents {
 
   onClosed(end: WireEnd): void {
     if (this.state === 'closed') return
+    if (this.#isEndHeld) return this.context.pause.run('data', () => this.onClosed(end))
     this.#wire = undefined
     const isDrained = this.farewell.isSaid && this.farewell.isHeard && this.waitingCount === 0
     this.#end(end === 'closed' && isDrained ? 'retired' : end)
@@ -280,7 +285,6 @@ export class Link implements Correspondent, WireEvents {
 
   /** One frame, from the reader. */
   onFrame(bytes: Buffer, start: number, end: number): boolean {
-    this.context.counters.framesIn++
     const headerAt = start + headerLengthBytes
     const bodyAt = headerAt + bytes.readUInt16BE(start)
     const fields = bodyAt <= end ? this.context.headers.decode(bytes, headerAt, bodyAt) : undefined
@@ -290,9 +294,34 @@ export class Link implements Correspondent, WireEvents {
     }
     const number = fields.shift() as number
     const correlation = fields.shift() as number
+    if (this.context.pause.isOn && this.#holdFrame(number, bytes.subarray(start, end))) return this.#isOpen()
+    this.context.counters.framesIn++
     if (this.state === 'up') this.#onPeerFrame(number, correlation, fields, bytes, bodyAt, end)
     else this.#onGreeting(number, fields, bytes.subarray(headerAt, bodyAt))
     return this.#isOpen()
+  }
+
+  /** False: the frame need not wait for the end of the pause. */
+  #holdFrame(number: number, frame: Buffer): boolean {
+    const { pause } = this.context
+    const kind = (this.isUp ? this.context.verbs.rowOf(number)?.kind : undefined) ?? 'data'
+    if (!pause.holds(kind)) return false
+    // An unknown sender must not fill the queue. A peer dials again.
+    if (!this.#isEndHeld) this.close('deadline')
+    else {
+      const copy = Buffer.from(frame)
+      pause.run(kind, () => this.#isOpen() && this.onFrame(copy, 0, copy.length), copy.length)
+      if (pause.isFull) {
+        this.#wire?.pause()
+        pause.run('data', () => this.#wire?.resume())
+      }
+    }
+    return true
+  }
+
+  /** Replication reacts to the end of a link, so that end waits for a long script too. */
+  get #isEndHeld(): boolean {
+    return this.context.pause.isOn && (this.isUp || this.direction === 'to')
   }
 
   #onPeerFrame(

@@ -17,6 +17,7 @@ import {
   isName,
   isU32,
 } from '../../gossip/index.ts'
+import type { InputKind } from '../scheduling/pause.ts'
 import { bodyBytesMax, longBodyBytesMax } from './frame.ts'
 
 export interface AnswerShape {
@@ -34,6 +35,8 @@ export interface VerbRow {
   readonly isPatient?: boolean
   /** Sent periodically even when nothing happens: an idle node stays idle. */
   readonly isRoutine?: boolean
+  /** Decides whether the frame waits for the end of a long script. Default: `data`, it waits. */
+  readonly kind?: InputKind
   /** The shape of its reply; undefined: the verb has no reply. */
   readonly answer: AnswerShape | undefined
 }
@@ -78,6 +81,8 @@ const digest: AnswerShape = { fields: [isU32, isU32], bodyBytesMax: 0 }
 const batch = [isCount, isCount, isCount, isFlag]
 const long = { bodyBytesMax: longBodyBytesMax, answer: undefined }
 const values: AnswerShape = { fields: [], bodyBytesMax: longBodyBytesMax }
+/** Entries of a catalog (catalog-sync.ts): the version of its last flush. The reply holds the receiver's digest. */
+const catalog = { kind: 'control', fields: [isCount], bodyBytesMax: longBodyBytesMax, answer: { fields: [isU32], bodyBytesMax: 0 } } as const
 
 /** The identity of a node. `major` stays the first field for ever, so that later protocols can be told from malformed frames. */
 const introduction: readonly FieldCheck[] = [
@@ -132,11 +137,11 @@ export const verbs = {
   },
 
   /** Body: one gossip packet. */
-  gossip: { number: 16, name: 'gossip', isRoutine: true, fields: [], bodyBytesMax, answer: undefined },
+  gossip: { number: 16, name: 'gossip', kind: 'control', isRoutine: true, fields: [], bodyBytesMax, answer: undefined },
   /** Raw requests for the primary of their slots: fingerprint of the placement. Reply: raw replies, perhaps unconfirmed. */
   forward: {
     number: 17,
-    name: 'forward',
+    name: 'forward', kind: 'request',
     isPatient: true,
     fields: [isFingerprint],
     bodyBytesMax: longBodyBytesMax,
@@ -148,7 +153,7 @@ export const verbs = {
    */
   forwardInOrder: {
     number: 58,
-    name: 'forward-in-order',
+    name: 'forward-in-order', kind: 'request',
     isPatient: true,
     fields: [isFingerprint, isU32],
     bodyBytesMax: longBodyBytesMax,
@@ -354,4 +359,8 @@ export const verbs = {
     bodyBytesMax: longBodyBytesMax,
     answer: empty,
   },
+  scripts: { ...catalog, number: 70, name: 'scripts' },
+  libraries: { ...catalog, number: 71, name: 'libraries' },
+  /** A KILL or STATS command: its number, whether in RESP3. The reply is that of the command; empty: no script runs there. */
+  runningScript: { number: 72, name: 'running-script', kind: 'control', fields: [isU32, isFlag], bodyBytesMax: 0, answer: values },
 } as const satisfies Record<string, VerbRow>

@@ -40,6 +40,7 @@ const OF_GROUP: Readonly<Partial<Record<Group, string>>> = {
   bitmap: 'bitmap',
   connection: 'connection',
   transactions: 'transaction',
+  scripting: 'scripting',
 }
 
 const OF_FLAGS: readonly (readonly [flag: number, categories: readonly string[]])[] = [
@@ -58,6 +59,8 @@ export function categoriesOf(row: CommandRow): string[] {
   for (const [flag, categories] of OF_FLAGS) {
     if ((row.flags & flag) !== 0) for (const category of categories) found.add(category)
   }
+  // A user who may read keys may not run scripts for that reason alone.
+  if (row.group === 'scripting') found.delete('read')
   found.add((row.flags & FAST) === 0 ? 'slow' : 'fast')
   return ACL_CATEGORIES.filter((category) => found.has(category))
 }

@@ -9,33 +9,37 @@ const LINES: readonly (readonly [tip: string, names: string])[] = [
       'cluster|slaves cluster|slots cluster|getkeysinslot hrandfield hscan info latency|doctor latency|graph ' +
       'latency|histogram latency|history latency|latest memory|doctor memory|malloc-stats memory|stats ' +
       'object|encoding object|freq object|idletime object|refcount pttl randomkey scan slowlog|get slowlog|len spop ' +
-      'srandmember sscan time ttl xadd xautoclaim xclaim xinfo|consumers xpending xtrim zrandmember zscan',
+      'srandmember sscan time ttl xadd xautoclaim xclaim xinfo|consumers xpending xtrim zrandmember zscan function|stats',
   ],
   [
     'nondeterministic_output_order',
-    'command command|docs command|info command|list hgetall hkeys hvals keys module|list sdiff sinter smembers sunion',
+    'command command|docs command|info command|list function|list hgetall hkeys hvals keys module|list sdiff sinter smembers sunion',
   ],
   [
     'request_policy:all_nodes',
     'config|set latency|doctor latency|graph latency|histogram latency|history latency|latest latency|reset ' +
-      'slowlog|get slowlog|len slowlog|reset',
+      'script|flush script|load slowlog|get slowlog|len slowlog|reset',
   ],
   [
     'request_policy:all_shards',
-    'dbsize flushall flushdb info keys memory|doctor memory|malloc-stats memory|purge memory|stats ping randomkey wait',
+    'dbsize flushall flushdb info keys memory|doctor memory|malloc-stats memory|purge memory|stats ping randomkey wait ' +
+'function|delete function|flush function|kill function|load function|restore function|stats script|exists script|kill',
   ],
   ['request_policy:multi_shard', 'del exists mget mset msetnx touch unlink'],
   ['request_policy:special', 'scan'],
   [
     'response_policy:all_succeeded',
-    'config|set flushall flushdb latency|reset memory|purge mset ping slowlog|reset',
+    'config|set flushall flushdb latency|reset memory|purge mset ping slowlog|reset ' +
+'function|delete function|flush function|load function|restore script|flush script|load',
   ],
   ['response_policy:agg_sum', 'dbsize del exists slowlog|len touch unlink'],
+  ['response_policy:one_succeeded', 'function|kill script|kill'],
+  ['response_policy:agg_logical_and', 'script|exists'],
   ['response_policy:agg_min', 'msetnx wait'],
   [
     'response_policy:special',
     'info latency|doctor latency|graph latency|histogram latency|history latency|latest memory|doctor ' +
-      'memory|malloc-stats memory|stats',
+      'memory|malloc-stats memory|stats function|stats',
   ],
 ]
 

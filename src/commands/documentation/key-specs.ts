@@ -42,6 +42,8 @@ const LINES: readonly (readonly [specs: string, names: string])[] = [
     '1 RW access update',
     'decr decrby getex getset hincrby hincrbyfloat incr incrby incrbyfloat move setbit zincrby',
   ],
+  ['2# RW access update', 'eval evalsha fcall'],
+  ['2# RO access', 'eval_ro evalsha_ro fcall_ro'],
   ['1..-1 RM delete', 'del unlink'],
   ['1..-1 RO', 'exists touch watch'],
   ['1 RW update', 'expire expireat hmset hset lset persist pexpire pexpireat setrange zadd'],
@@ -80,8 +82,13 @@ const LINES: readonly (readonly [specs: string, names: string])[] = [
 const SORT_READS =
   "For the optional BY/GET keyword. It is marked 'unknown' because the key names derive from the content of the " +
   'key we sort'
+const WORST_CASE = 'We cannot tell how the keys will be used so we assume the worst'
 const NOTES: Readonly<Record<string, readonly (string | undefined)[]>> = {
   bitfield: ['This command allows both access and modification of the key'],
+  eval: [`${WORST_CASE}, RW and UPDATE`],
+  eval_ro: [`${WORST_CASE}, RO and ACCESS`],
+  fcall: [`${WORST_CASE}, RW and UPDATE`],
+  fcall_ro: [`${WORST_CASE}, RO and ACCESS`],
   getex: ['RW and UPDATE because it changes the TTL'],
   set: ['RW and ACCESS due to the optional `GET` argument'],
   sort: [

@@ -97,7 +97,8 @@ function unsubscribeFromShards(call: Call): void {
 }
 
 function publish(call: Call): void {
-  const { args, reply, session } = call
+  const { args, reply } = call
+  const session = call.session.caller ?? call.session
   const { channels, relay } = call.node
   if (relay !== null) relay.publish(session, args)
   if (!channels.hasListeners) {
@@ -109,7 +110,8 @@ function publish(call: Call): void {
 }
 
 function publishToShard(call: Call): void {
-  const { args, reply, session } = call
+  const { args, reply } = call
+  const session = call.session.caller ?? call.session
   const { channels, relay } = call.node
   const isAnyHere = channels.shardChannelCount !== 0
   const receivers = isAnyHere

@@ -1,10 +1,11 @@
 /**
  * Info sections [Table]: the sections and fields of INFO, in the order and by the names of Redis 7.0, because
- * dashboards read them. Every figure is true. Features this node does not have (persistence, forks, scripts, Redis
+ * dashboards read them. Every figure is true. Features this node does not have (persistence, forks, Redis
  * replicas) show the values that Redis shows when they are unused.
  */
 import { REDIS_VERSION, VERSION } from '../../config/version.ts'
 import { lruClock } from '../../store/eviction/access.ts'
+import type { Scripting } from '../../session/scripting.ts'
 import type { Call } from '../call.ts'
 import { commandTableOf } from '../command-table.ts'
 import { keyspaceLines } from './info-keyspace.ts'
@@ -88,7 +89,7 @@ function memory({ node }: Call): string[] {
     `allocator_resident:${held.residentBytes}`,
     `total_system_memory:${figures.systemBytes}`,
     `total_system_memory_human:${humanBytes(figures.systemBytes)}`,
-    ...scriptMemory(),
+    ...scriptMemory(node.scripting),
     `maxmemory:${maxmemory}`,
     `maxmemory_human:${humanBytes(maxmemory)}`,
     `maxmemory_policy:${node.config.text('maxmemory-policy')}`,
@@ -117,21 +118,23 @@ function memory({ node }: Call): string[] {
   ]
 }
 
-function scriptMemory(): string[] {
+/** Lua has no heap of its own: the values of a running script count in mem_heap_used. */
+function scriptMemory({ cache, libraries }: Scripting): string[] {
+  const bytes = cache.bytes + libraries.catalog.bytes
   return [
     'used_memory_lua:0',
     'used_memory_vm_eval:0',
     'used_memory_lua_human:0B',
-    'used_memory_scripts_eval:0',
-    'number_of_cached_scripts:0',
-    'number_of_functions:0',
-    'number_of_libraries:0',
+    `used_memory_scripts_eval:${cache.bytes}`,
+    `number_of_cached_scripts:${cache.count}`,
+    `number_of_functions:${libraries.functionCount}`,
+    `number_of_libraries:${libraries.count}`,
     'used_memory_vm_functions:0',
     'used_memory_vm_total:0',
     'used_memory_vm_total_human:0B',
-    'used_memory_functions:0',
-    'used_memory_scripts:0',
-    'used_memory_scripts_human:0B',
+    `used_memory_functions:${libraries.catalog.bytes}`,
+    `used_memory_scripts:${bytes}`,
+    `used_memory_scripts_human:${humanBytes(bytes)}`,
   ]
 }
 

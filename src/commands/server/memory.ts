@@ -74,8 +74,8 @@ function pairsBefore(figures: MemoryFigures): Pair[] {
     ['clients.normal', figures.clientBytes],
     ['cluster.links', 0],
     ['aof.buffer', 0],
-    ['lua.caches', 0],
-    ['functions.caches', 0],
+    ['lua.caches', call.node.scripting.cache.bytes],
+    ['functions.caches', call.node.scripting.libraries.catalog.bytes],
   ]
 }
 

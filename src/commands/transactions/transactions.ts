@@ -3,6 +3,7 @@
  * if a watched key was changed. No other command runs in between, because a turn is never interrupted. EXEC runs each
  * queued row through the node's `runRow` (execute.ts).
  */
+import type { NodeState } from '../../session/node-state.ts'
 import type { Session } from '../../session/session.ts'
 import { Transaction } from '../../session/transaction.ts'
 import type { Call } from '../call.ts'
@@ -45,21 +46,25 @@ function exec(call: Call): void {
   node.watches.unwatch(session)
   if (transaction.hasError) reply.error(EXECABORT)
   else if (isTouched) reply.nilArray()
-  else runQueue(call, session, transaction)
+  else {
+    reply.array(transaction.count)
+    return runQueue(node, session, transaction)
+  }
   session.transaction = null
 }
 
-/** The queued rows overwrite the call's fields: read nothing from the call after the first row has run. */
-function runQueue(call: Call, session: Session, transaction: Transaction): void {
-  const { node, reply } = call
-  reply.array(transaction.count)
+/** Stops at a script that moves to a thread. Dispatch calls it again for the rest when that script has ended. */
+export function runQueue(node: NodeState, session: Session, transaction: Transaction): void {
+  const reply = session.writer
   for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
     const before = reply.mark()
     const wasClosing = session.isClosing
     node.runRow(session, queued.row, queued.args)
     // A client that killed its own connection gets no more replies, but its transaction runs to the end.
     if (wasClosing) reply.truncate(before)
+    if (node.scripting.long !== null) return
   }
+  session.transaction = null
 }
 
 /** Drops the open transaction, its queue and its watched keys. */

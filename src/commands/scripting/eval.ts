@@ -1,0 +1,66 @@
+/** Eval [Table]: the commands that run a script or a function: EVAL, EVALSHA, FCALL and their read-only forms. */
+import { SHA_LENGTH } from '../../scripting/script-cache.ts'
+import { NOT_AN_INTEGER } from '../arguments.ts'
+import type { Call } from '../call.ts'
+import {
+  type Command,
+  MAY_REPLICATE,
+  MOVABLE_KEYS,
+  NO_MANDATORY_KEYS,
+  NOSCRIPT,
+  READONLY,
+  SCRIPT_MAY_WRITE,
+  type ScriptName,
+  SKIP_MONITOR,
+  STALE,
+} from '../command.ts'
+import { keysAfterCount } from '../counted-keys.ts'
+import { NO_SCRIPT, resolveScript } from './script-lookup.ts'
+
+const KEY_COUNT_AT = 2
+
+function run(call: Call, by: ScriptName): void {
+  const { args, node, reply, session } = call
+  // Monitors see the script before its commands.
+  if (node.monitors.count !== 0 && !session.isProxied) node.monitors.feed(session, args, call.nowMs)
+  const keyCount = call.integer(KEY_COUNT_AT)
+  if (!(keyCount >= 0 && keyCount < args.count - KEY_COUNT_AT)) return reply.error(keyCountError(call, by))
+  const script = resolveScript(node.scripting, by, args)
+  if (typeof script === 'string') reply.error(script)
+  else node.scripting.run(script, keyCount)
+}
+
+/** Redis reports an unknown function and a malformed SHA-1 before a wrong number of keys. */
+function keyCountError(call: Call, by: ScriptName): string {
+  if (by === 'sha' && call.args.length(1) !== SHA_LENGTH) return NO_SCRIPT
+  const found = by === 'function' ? resolveScript(call.node.scripting, by, call.args) : undefined
+  if (typeof found === 'string') return found
+  const keyCount = call.bigInteger(KEY_COUNT_AT)
+  if (keyCount === undefined) return by === 'function' ? 'ERR Bad number of keys provided' : NOT_AN_INTEGER
+  return `ERR Number of keys can't be ${keyCount < 0 ? 'negative' : 'greater than number of args'}`
+}
+
+/** A command and its read-only form. */
+function pair(name: string, by: ScriptName, first: string, since: string, summary: string): Command[] {
+  const flags = NOSCRIPT | STALE | SKIP_MONITOR | NO_MANDATORY_KEYS | MOVABLE_KEYS
+  const common = {
+    arity: -3,
+    group: 'scripting',
+    script: by,
+    spread: 'one-slot',
+    findKeys: (call, into) => keysAfterCount(call, KEY_COUNT_AT, into),
+    run: (call) => run(call, by),
+    complexity: 'Depends on the script',
+    syntax: `${first} numkeys [key [key ...]] [arg [arg ...]]`,
+  } satisfies Partial<Command>
+  return [
+    { ...common, name, flags: flags | MAY_REPLICATE | SCRIPT_MAY_WRITE, since, summary },
+    { ...common, name: `${name}_ro`, flags: flags | READONLY, since: '7.0.0', summary: `${summary}, and refuses its writes` },
+  ]
+}
+
+export const evalCommands: readonly Command[] = [
+  ...pair('eval', 'source', 'script', '2.6.0', 'Runs a Lua script'),
+  ...pair('evalsha', 'sha', 'sha1', '2.6.0', 'Runs a cached Lua script'),
+  ...pair('fcall', 'function', 'function', '7.0.0', 'Runs a function of a library'),
+]

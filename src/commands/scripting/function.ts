@@ -1,0 +1,186 @@
+/** Function [Table]: FUNCTION and its sub-commands, which manage the function libraries of all nodes. */
+import type { ReplyWriter } from '../../../resp/index.ts'
+import { matchesGlob } from '../../config/glob.ts'
+import { SCRIPT_FLAG_NAMES } from '../../lua/redis/script-flags.ts'
+import { decodeFunctionDump, encodeFunctionDump } from '../../scripting/function-dump.ts'
+import type { InstallPolicy, Library } from '../../scripting/function-libraries.ts'
+import { readLibraryShebang } from '../../scripting/shebang.ts'
+import type { RunningScript } from '../../session/scripting.ts'
+import type { Call } from '../call.ts'
+import { ALLOW_BUSY, type Command, DENYOOM, LOADING, NOSCRIPT, STALE, WRITE } from '../command.ts'
+import { writeWords } from '../documentation/command-info.ts'
+import { misusedSubcommand, writeHelp } from '../help-lines.ts'
+import { askOtherNodes, hasFlushMode, kill, replyWhenShared } from './mesh-wide.ts'
+
+const POLICIES: readonly InstallPolicy[] = ['APPEND', 'REPLACE', 'FLUSH']
+
+/** Libraries are state of the whole mesh, so a minority must not change them. */
+function withMajority(change: (call: Call) => void): (call: Call) => void {
+  return (call) => {
+    const refusal = call.node.scripting.peers?.refusesLibraryChange()
+    if (refusal === undefined) change(call)
+    else call.reply.error(refusal)
+  }
+}
+
+function load(call: Call): void {
+  const { args, node, reply } = call
+  for (let i = 2; i < args.count - 1; i++) {
+    if (!args.is(i, 'REPLACE')) return reply.error(`ERR Unknown option given: ${args.text(i)}`)
+  }
+  const source = args.text(args.count - 1)
+  const shebang = readLibraryShebang(source)
+  if (typeof shebang === 'string') return reply.error(shebang)
+  const { name } = shebang
+  if (args.count === 3 && node.scripting.libraries.has(name)) return reply.error(`ERR Library '${name}' already exists`)
+  install(call, [source], 'REPLACE', name)
+}
+
+function restore(call: Call): void {
+  const { args, node, reply } = call
+  if (args.count > 4) return reply.error(misusedSubcommand('FUNCTION', args.text(1)))
+  const policy = args.count === 3 ? 'APPEND' : POLICIES.find((word) => args.is(3, word))
+  if (policy === undefined) {
+    return reply.error('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.')
+  }
+  const payload = args.bytes.subarray(args.starts[2], args.ends[2])
+  const sources = decodeFunctionDump(payload, node.scripting.libraries.catalog.bytesMax)
+  if (typeof sources === 'string') reply.error(sources)
+  else install(call, sources, policy)
+}
+
+function install(call: Call, sources: readonly string[], policy: InstallPolicy, name?: string): void {
+  const { libraries } = call.node.scripting
+  const compiled: Library[] = []
+  for (const source of sources) {
+    const library = libraries.compile(source)
+    if (typeof library === 'string') return call.reply.error(library)
+    compiled.push(library)
+  }
+  const entries = libraries.install(compiled, policy, call.nowMs)
+  if (typeof entries === 'string') call.reply.error(entries)
+  else replyWhenShared(call, libraries.catalog, entries, name)
+}
+
+function remove(call: Call): void {
+  const { libraries } = call.node.scripting
+  const name = call.args.text(2)
+  if (!libraries.has(name)) return call.reply.error('ERR Library not found')
+  replyWhenShared(call, libraries.catalog, [libraries.catalog.put(name, null, call.nowMs)])
+}
+
+function flush(call: Call): void {
+  const { args, reply } = call
+  if (args.count > 3) return reply.error(misusedSubcommand('FUNCTION', args.text(1)))
+  if (!hasFlushMode(call)) return reply.error('ERR FUNCTION FLUSH only supports SYNC|ASYNC option')
+  const { catalog } = call.node.scripting.libraries
+  catalog.flush(call.nowMs)
+  replyWhenShared(call, catalog, [])
+}
+
+function dump({ node, reply }: Call): void {
+  reply.bulkBuffer(encodeFunctionDump(node.scripting.libraries.list().map(({ source }) => source)))
+}
+
+function list({ args, node, reply }: Call): void {
+  let withCode = false
+  let pattern: string | undefined
+  for (let i = 2; i < args.count; i++) {
+    if (!withCode && args.is(i, 'WITHCODE')) withCode = true
+    else if (pattern !== undefined || !args.is(i, 'LIBRARYNAME')) return reply.error(`ERR Unknown argument ${args.text(i)}`)
+    else if (++i === args.count) return reply.error('ERR library name argument was not given')
+    else pattern = args.text(i).toLowerCase()
+  }
+  const libraries = node.scripting.libraries.list().filter(({ name }) => matchesGlob(pattern ?? '*', name.toLowerCase()))
+  reply.array(libraries.length)
+  for (const library of libraries) writeLibrary(reply, library, withCode)
+}
+
+function writeLibrary(reply: ReplyWriter, library: Library, withCode: boolean): void {
+  reply.map(withCode ? 4 : 3)
+  writeTexts(reply, 'library_name', library.name, 'engine', 'LUA', 'functions')
+  reply.array(library.functions.length)
+  for (const { description, flags, name } of library.functions) {
+    reply.map(3)
+    writeTexts(reply, 'name', name, 'description', description, 'flags')
+    writeWords(reply, SCRIPT_FLAG_NAMES.filter((_, bit) => (flags & (1 << bit)) !== 0))
+  }
+  if (withCode) writeTexts(reply, 'library_code', library.source)
+}
+
+function stats(call: Call): void {
+  const { reply } = call
+  const { libraries, long } = call.node.scripting
+  if (long?.script.kind === 'SCRIPT' && long.isBusy) return reply.error(long.busyError)
+  libraries.compileAll()
+  const start = reply.mark()
+  reply.map(2)
+  reply.bulkText('running_script')
+  if (long?.script.kind === 'FUNCTION') writeRunning(reply, long)
+  else reply.nil()
+  reply.bulkText('engines')
+  reply.map(1)
+  reply.bulkText('LUA')
+  reply.map(2)
+  reply.bulkText('libraries_count')
+  reply.integer(libraries.count)
+  reply.bulkText('functions_count')
+  reply.integer(libraries.functionCount)
+  if (long === null) askOtherNodes(call, 'FUNCTION STATS', start)
+}
+
+function writeRunning(reply: ReplyWriter, { args, elapsedMs, script }: RunningScript): void {
+  reply.map(3)
+  writeTexts(reply, 'name', script.name, 'command')
+  reply.array(args.count)
+  for (let i = 0; i < args.count; i++) reply.bulk(args.bytes, args.starts[i]!, args.ends[i]!)
+  reply.bulkText('duration_ms')
+  reply.integer(Math.floor(elapsedMs))
+}
+
+function writeTexts(reply: ReplyWriter, ...texts: (string | undefined)[]): void {
+  for (const text of texts) {
+    if (text === undefined) reply.nil()
+    else reply.bulkText(text)
+  }
+}
+
+const HELP = [
+  'LOAD [REPLACE] <code>',
+  '    Create a library on all nodes. The code begins with "#!lua name=<library>".',
+  'DELETE <library>',
+  '    Remove a library from all nodes.',
+  'LIST [LIBRARYNAME <pattern>] [WITHCODE]',
+  '    List the libraries and their functions.',
+  'STATS',
+  '    Describe the running function, on whichever node it runs, and count the libraries.',
+  'KILL',
+  '    End the running function, on whichever node it runs, if it has not written.',
+  'FLUSH [ASYNC|SYNC]',
+  '    Remove all libraries from all nodes.',
+  'DUMP',
+  '    Return all libraries as a payload for RESTORE.',
+  'RESTORE <payload> [FLUSH|APPEND|REPLACE]',
+  '    Create the libraries of a payload. FLUSH removes all libraries first, REPLACE replaces',
+  '    those with the same names, and APPEND (the default) fails if a name is taken.',
+]
+
+const COMMON = { flags: NOSCRIPT, group: 'scripting', since: '7.0.0', complexity: 'O(1)', syntax: '' } as const
+const PER_FUNCTION = 'O(N) for N functions'
+
+// biome-ignore format: one row a line
+const SUBCOMMANDS: readonly Command[] = [
+  { ...COMMON, name: 'load', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: withMajority(load), complexity: 'O(N) for code of N bytes', syntax: '[REPLACE] function-code', summary: 'Creates a library on all nodes' },
+  { ...COMMON, name: 'delete', arity: 3, flags: WRITE | NOSCRIPT, serve: withMajority(remove), syntax: 'library-name', summary: 'Removes a library from all nodes' },
+  { ...COMMON, name: 'flush', arity: -2, flags: WRITE | NOSCRIPT, serve: withMajority(flush), complexity: PER_FUNCTION, syntax: '[ASYNC|SYNC]', summary: 'Removes all libraries from all nodes' },
+  { ...COMMON, name: 'restore', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: withMajority(restore), complexity: PER_FUNCTION, syntax: 'serialized-value [FLUSH|APPEND|REPLACE]', summary: 'Creates the libraries of a payload on all nodes' },
+  { ...COMMON, name: 'dump', arity: 2, serve: dump, complexity: PER_FUNCTION, summary: 'Returns all libraries as a payload that Redis can read too' },
+  { ...COMMON, name: 'list', arity: -2, serve: list, complexity: PER_FUNCTION, syntax: '[LIBRARYNAME library-name-pattern] [WITHCODE]', summary: 'Lists the libraries and their functions' },
+  { ...COMMON, name: 'stats', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: stats, summary: 'Describes the running function and counts the libraries' },
+  { ...COMMON, name: 'kill', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: (call) => kill(call, 'FUNCTION'), summary: 'Ends the running function if it has not written' },
+  { ...COMMON, name: 'help', arity: 2, flags: LOADING | STALE, serve: (call) => writeHelp(call.reply, 'FUNCTION', HELP), summary: 'Lists the sub-commands' },
+]
+
+export const functionCommands: readonly Command[] = [
+  { ...COMMON, name: 'function', arity: -2, flags: 0, subcommands: SUBCOMMANDS, complexity: 'Depends on subcommand.', summary: 'Manages function libraries' },
+]

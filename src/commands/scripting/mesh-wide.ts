@@ -1,0 +1,45 @@
+/** Mesh-wide [Rule]: the steps of SCRIPT and FUNCTION that concern all nodes: changes of a catalog, and the search for a long script. */
+import type { Catalog, CatalogEntry } from '../../scripting/catalog.ts'
+import type { ScriptKind } from '../../scripting/script.ts'
+import type { PendingReply } from '../../session/scripting.ts'
+import type { Call } from '../call.ts'
+
+const UNKILLABLE =
+  'UNKILLABLE Sorry the script already executed write commands against the dataset. You can either wait the script ' +
+  'termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.'
+
+/** Inside a transaction a reply cannot wait for other nodes. */
+function pendingReply({ mayBlock, session }: Call, start: number): PendingReply | null {
+  return mayBlock && !session.isProxied ? { session, start } : null
+}
+
+/** Replies with `name`, or OK, when the other nodes have the changes. */
+export function replyWhenShared(call: Call, catalog: Catalog, entries: readonly CatalogEntry[], name?: string): void {
+  const pending = pendingReply(call, call.reply.mark())
+  if (name === undefined) call.reply.ok()
+  else call.reply.bulkText(name)
+  call.node.scripting.peers?.share(catalog, entries, pending)
+}
+
+/** This node runs no script and has replied so, from `start` on. The script may run on another node. */
+export function askOtherNodes(call: Call, command: string, start: number): void {
+  const pending = pendingReply(call, start)
+  if (pending !== null) call.node.scripting.peers?.askRunning(command, pending)
+}
+
+export function kill(call: Call, kind: ScriptKind): void {
+  const { reply } = call
+  const { long } = call.node.scripting
+  if (long === null) {
+    const start = reply.mark()
+    reply.error('NOTBUSY No scripts in execution right now.')
+    askOtherNodes(call, `${kind} KILL`, start)
+  } else if (long.script.kind !== kind) reply.error(long.busyError)
+  else if (long.tryKill()) reply.ok()
+  else reply.error(UNKILLABLE)
+}
+
+/** True if the arguments of a FLUSH sub-command are valid. Both modes do the same. */
+export function hasFlushMode({ args }: Call): boolean {
+  return args.count === 2 || (args.count === 3 && (args.is(2, 'SYNC') || args.is(2, 'ASYNC')))
+}

@@ -1,0 +1,105 @@
+/**
+ * Script calls [Machine]: runs the commands of a script (`redis.call`), as dispatch does for a client. The checks and their order
+ * are those of Redis. A command of a script never waits and is never forwarded: it runs here and now, or it is refused.
+ */
+import type { Args, ReplyWriter } from '../../../resp/index.ts'
+import type { HostCall } from '../../lua/redis/host.ts'
+import { NO_SHEBANG, NO_WRITES } from '../../lua/redis/script-flags.ts'
+import { logForScript } from '../../scripting/script-log.ts'
+import type { NodeState } from '../../session/node-state.ts'
+import { ownSession } from '../../session/own-session.ts'
+import type { ScriptScope } from '../../session/request-router.ts'
+import type { Session } from '../../session/session.ts'
+import { OUT_OF_MEMORY } from '../arguments.ts'
+import { ADMIN, DENYOOM, MAY_REPLICATE, NOSCRIPT, WRITE } from '../command.ts'
+import type { CommandRow } from '../command-row.ts'
+import { type CommandTable, commandTableOf } from '../command-table.ts'
+import type { Executor } from '../execute.ts'
+
+
+export class ScriptCalls implements ScriptScope {
+  /** The replies of this run, one after the other. */
+  readonly replies: ReplyWriter
+  flags = 0
+  hasKeys = false
+  slot = -1
+  /** A write command has run, so the script can no longer be killed. */
+  hasWritten = false
+  readonly #node: NodeState
+  readonly #executor: Executor
+  readonly #table: CommandTable
+  /** A session of its own, so that SELECT in a script does not change the database of the client. */
+  readonly #session = ownSession()
+
+  constructor(executor: Executor) {
+    this.#node = executor.call.node
+    this.#executor = executor
+    this.#table = commandTableOf(executor.call)
+    this.replies = this.#session.writer
+  }
+
+  begin(caller: Session, flags: number, hasKeys: boolean): void {
+    const session = this.#session
+    if (session.caller !== caller) session.caller = caller
+    session.database = caller.database
+    session.readLevel = caller.readLevel
+    session.writeLevel = caller.writeLevel
+    session.isReadonly = caller.isReadonly
+    session.isProxied = caller.isProxied
+    this.flags = flags
+    this.hasKeys = hasKeys
+    this.slot = -1
+    this.hasWritten = false
+  }
+
+  /** Adds one reply to `replies`. */
+  run(kind: HostCall, args: Args): void {
+    if (kind === 'log') return this.#log(args)
+    const row = this.#rowOf(args)
+    if (kind === 'exists') return this.replies.integer(row === undefined ? 0 : 1)
+    if (row === undefined) return this.#refuse('ERR Unknown Redis command called from script')
+    const refusal = this.#refusalOf(row, args)
+    if (refusal !== undefined) {
+      this.#node.statistics.rejectedCalls[row.number]!++
+      return this.#refuse(refusal)
+    }
+    if ((row.flags & WRITE) !== 0) this.hasWritten = true
+    this.replies.protocol = kind === 'resp2' ? 2 : 3
+    this.#executor.executeForScript(this.#session, row, args)
+    // The look-ahead remembers the keys of MGET and MSET by their offsets, and the next command reuses these bytes.
+    if (row.keys.last < 0) this.#node.space.ahead.forget()
+  }
+
+  #rowOf(args: Args): CommandRow | undefined {
+    const row = this.#table.find(args)
+    if (row === undefined || row.subrows.size === 0 || args.count === 1) return row
+    return row.subrows.get(args.text(1).toLowerCase())
+  }
+
+  #refusalOf(row: CommandRow, args: Args): string | undefined {
+    const { flags } = row
+    if (!row.acceptsCount(args.count)) return 'ERR Wrong number of args calling Redis command from script'
+    // A peer may not administer this node, neither directly nor by a script.
+    if ((flags & NOSCRIPT) !== 0 || ((flags & ADMIN) !== 0 && this.#session.isProxied)) {
+      return 'ERR This Redis command is not allowed from script'
+    }
+    if ((this.flags & NO_WRITES) !== 0 && (flags & (WRITE | MAY_REPLICATE)) !== 0) {
+      return 'ERR Write commands are not allowed from read-only scripts.'
+    }
+    const { router, scripting } = this.#node
+    // After the first write, a refusal would leave the work of the script half done.
+    const needsMemory = (flags & DENYOOM) !== 0 && !this.hasWritten && (this.flags & NO_SHEBANG) !== 0
+    if (needsMemory && (scripting.isMemoryFull || router?.growsFullOwner(row, args))) return OUT_OF_MEMORY
+    return router?.refusesInScript(this.#session, row, args, this)
+  }
+
+  #refuse(error: string): void {
+    this.#node.statistics.countError(error.slice(0, error.indexOf(' ')))
+    this.replies.error(error)
+  }
+
+  #log(args: Args): void {
+    logForScript(this.#node.log, args)
+    this.replies.ok()
+  }
+}

@@ -1,0 +1,14 @@
+/** Script lookup [Rule]: finds the script that a request names in its first argument: by its text, its SHA-1 or its function name. */
+import type { Args } from '../../../resp/index.ts'
+import type { Script } from '../../scripting/script.ts'
+import type { Scripting } from '../../session/scripting.ts'
+import type { ScriptName } from '../command.ts'
+
+export const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.'
+
+/** Compiles and caches the script if necessary. A string result is an error reply. */
+export function resolveScript({ cache, libraries }: Scripting, by: ScriptName, args: Args): Script | string {
+  if (by === 'function') return libraries.findFunction(args.text(1)) ?? 'ERR Function not found'
+  const cached = by === 'sha' ? (cache.find(args, 1) ?? NO_SCRIPT) : cache.add(args.text(1))
+  return typeof cached === 'string' ? cached : cache.use(cached)
+}

@@ -1,0 +1,106 @@
+/**
+ * Script runner [Machine]: runs a script in the main thread, where nearly all scripts end.
+ *
+ * A script that takes long would block the event loop. So the runner gives up the run and starts it again in a thread
+ * (long-script.ts). The replies so far are the journal: the thread answers the first calls from it, and no command runs twice.
+ */
+import { type Args, type ReplyWriter, slabBytes } from '../../../resp/index.ts'
+import { ABANDONED, type HostCall, INTERRUPTED, type ScriptHost, type ScriptLimits } from '../../lua/redis/host.ts'
+import { ALLOW_OOM, NO_CLUSTER, NO_SHEBANG, NO_WRITES } from '../../lua/redis/script-flags.ts'
+import type { Script } from '../../scripting/script.ts'
+import type { NodeState } from '../../session/node-state.ts'
+import { OUT_OF_MEMORY } from '../arguments.ts'
+import { READONLY } from '../command.ts'
+import type { CommandRow } from '../command-row.ts'
+import type { Executor } from '../execute.ts'
+import { LongScript } from './long-script.ts'
+import { ScriptCalls } from './script-calls.ts'
+
+const MAIN_THREAD_MS = 100
+/** The process may have waited for a processor. A short script ends within this time after it was found overdue. */
+const GRACE_US = 5000
+/** A script with more replies moves at once: in the thread it needs no journal. */
+const JOURNAL_BYTES_MAX = 32 * 2 ** 20
+const TOO_SLOW = "ERR Script killed: it ran longer than 'busy-reply-threshold' and could not be moved to a thread"
+
+export class ScriptRunner implements ScriptHost {
+  readonly limits: ScriptLimits
+  readonly replies: ReplyWriter
+  readonly #node: NodeState
+  readonly #executor: Executor
+  readonly #calls: ScriptCalls
+  #canMove = false
+  #deadlineUs = 0
+  #isInGrace = false
+  #interruption: string | undefined
+  #fingerprint = 0
+
+  constructor(executor: Executor) {
+    this.#node = executor.call.node
+    this.#executor = executor
+    this.#calls = new ScriptCalls(executor)
+    this.limits = this.#node.scripting.limits
+    this.replies = this.#calls.replies
+  }
+
+  run(script: Script, keyCount: number): void {
+    const executor = this.#executor
+    const { args, reply, session } = executor.call
+    const row = executor.call.row as CommandRow
+    const refusal = (script.flags & NO_SHEBANG) === 0 ? this.#refusalOf(script.flags, row, args) : undefined
+    if (refusal !== undefined) return reply.error(refusal)
+    const { ports, scripting } = this.#node
+    const startUs = executor.lastUs
+    this.#canMove = session.maySuspend && ports.lua.thread !== null
+    this.#deadlineUs = startUs + 1000 * (this.#canMove ? Math.min(MAIN_THREAD_MS, scripting.busyAfterMs) : scripting.busyAfterMs)
+    this.#isInGrace = false
+    this.#interruption = undefined
+    this.#fingerprint = 0
+    this.replies.length = 0
+    this.#calls.begin(session, script.flags | ((row.flags & READONLY) === 0 ? 0 : NO_WRITES), keyCount > 0)
+    // The engine limits the reply itself, also after a write.
+    executor.replyLimit.isRunning = false
+    const isErrorCounted = script.program.run(this, args, keyCount, reply)
+    executor.endScript(session, row, args, isErrorCounted)
+    if (this.#interruption === ABANDONED) {
+new LongScript(executor, this.#calls, script, startUs).start(keyCount, this.#fingerprint)
+}
+    if (this.replies.bytes.length > slabBytes) this.replies.reset(true)
+  }
+
+  call(kind: HostCall, args: Args, fingerprint: number): number {
+    const { replies } = this
+    if (!this.#canMove) replies.length = 0
+    const start = replies.length
+    if (start > JOURNAL_BYTES_MAX) this.#interruption = ABANDONED
+    else this.#checkTime(this.#executor.lastUs)
+    if (this.#interruption !== undefined) return INTERRUPTED
+    this.#fingerprint = fingerprint
+    this.#calls.run(kind, args)
+    return start
+  }
+
+  interruption(): string | undefined {
+    this.#checkTime(this.#node.ports.monotonicUs())
+    return this.#interruption
+  }
+
+  #checkTime(nowUs: number): void {
+    if (nowUs < this.#deadlineUs) return
+    if (!this.#isInGrace) {
+      this.#isInGrace = true
+      this.#deadlineUs = nowUs + GRACE_US
+    } else if (this.#canMove) this.#interruption = ABANDONED
+    else if (!this.#calls.hasWritten) this.#interruption = TOO_SLOW
+  }
+
+  /** A script that declares its flags is checked before it starts. */
+  #refusalOf(flags: number, row: CommandRow, args: Args): string | undefined {
+    const { router, scripting } = this.#node
+    const needsMemory = (flags & (NO_WRITES | ALLOW_OOM)) === 0
+    if (needsMemory && (scripting.isMemoryFull || router?.growsFullOwner(row, args))) return OUT_OF_MEMORY
+    if ((flags & NO_CLUSTER) !== 0 && router?.isSharded) return "ERR Can not run script on cluster, 'no-cluster' flag is set."
+    const isMisused = (flags & NO_WRITES) === 0 && (row.flags & READONLY) !== 0
+    return isMisused ? 'ERR Can not execute a script with write flag using *_ro command.' : undefined
+  }
+}

@@ -1,0 +1,197 @@
+/** Lexer [Machine]: reads the tokens of Lua 5.1, one at a time. A token is its own text, or `<name>`, `<number>`, `<string>`, `<eof>`. */
+import { parseNumber } from '../runtime/numbers.ts'
+import { untilZero } from '../runtime/strings.ts'
+
+export class CompileError {
+  readonly line: number
+  readonly message: string
+
+  constructor(line: number, message: string) {
+    this.line = line
+    this.message = message
+  }
+}
+
+/** Compiling cannot be interrupted, and takes about a second for this many tokens. The largest script of BullMQ has 6,000. */
+export const TOKENS_MAX = 250_000
+const SHOWN_LENGTH_MAX = 1024
+
+const KEYWORDS = new Map(
+  'and break do else elseif end false for function if in local nil not or repeat return then true until while'.split(' ').map((word) => [word, word]),
+)
+const ESCAPES = new Map(Object.entries({ a: '\x07', b: '\b', f: '\f', n: '\n', r: '\r', t: '\t', v: '\v' }))
+const NAME = /\w+/y
+const NUMBER = /[\d.]+(?:[eE][+-]?)?\w*/y
+const SYMBOL = /[=~<>]=|\.{1,3}/y
+const BLANKS = /[ \t\v\f]+/y
+const REST_OF_LINE = /[^\r\n]*/y
+const LINE_BREAK = /\n\r?|\r\n?/y
+const LINE_BREAKS = /\n\r?|\r\n?/g
+const PLAIN_TEXT = /[^"'\\\r\n]*/y
+const DIGITS = /\d{1,3}/y
+const BRACKET = /\[=*/y
+const [LF, CR, SPACE, QUOTE, APOSTROPHE, MINUS, DOT, LEFT_BRACKET] = [10, 13, 32, 34, 39, 45, 46, 91]
+
+const isDigit = (code: number): boolean => code >= 48 && code <= 57
+
+export class Lexer {
+  token = ''
+  /** The text of a name or number, or the value of a string. */
+  text = ''
+  line = 1
+  /** The line of the token before. Lua gives an operation this line. */
+  lastLine = 1
+  count = 0
+  readonly #source: string
+  #at = 0
+  /** How the last string began. */
+  #opening = ''
+
+  constructor(source: string) {
+    this.#source = source
+  }
+
+  advance(): void {
+    if (++this.count > TOKENS_MAX) this.failHere(`chunk has more than ${TOKENS_MAX} tokens`)
+    this.lastLine = this.line
+    this.token = this.#read()
+  }
+
+  /** The token after the present one. */
+  peek(): string {
+    const { line, text } = this
+    const at = this.#at
+    const token = this.#read()
+    this.line = line
+    this.text = text
+    this.#at = at
+    return token
+  }
+
+  accept(token: string): boolean {
+    if (this.token !== token) return false
+    this.advance()
+    return true
+  }
+
+  /** Returns the text of the token. */
+  expect(token: string): string {
+    const { text } = this
+    return this.accept(token) ? text : this.fail(`'${token}' expected`)
+  }
+
+  expectClosing(token: string, opening: string, line: number): void {
+    if (this.token === token || line === this.line) this.expect(token)
+    else this.fail(`'${token}' expected (to close '${opening}' at line ${line})`)
+  }
+
+  fail(message: string, near = this.#shown()): never {
+    this.failHere(near === 'char(0)' ? message : `${message} near '${untilZero(near.slice(0, SHOWN_LENGTH_MAX))}'`)
+  }
+
+  failHere(message: string): never {
+    throw new CompileError(this.line, message)
+  }
+
+  #shown(): string {
+    const { text, token } = this
+    if (token === '<string>') return this.#opening + text + this.#opening.replaceAll('[', ']')
+    if (token === '<name>' || token === '<number>') return text
+    return token < ' ' || token === '\x7f' ? `char(${token.charCodeAt(0)})` : token
+  }
+
+  #read(): string {
+    const source = this.#source
+    while (this.#at < source.length) {
+      const code = source.charCodeAt(this.#at)
+      const letter = code | 32
+      if ((letter >= 97 && letter <= 122) || code === 95) {
+        this.text = this.#take(NAME)
+        return KEYWORDS.get(this.text) ?? '<name>'
+      }
+      if (code === LF || code === CR) this.#skipLineBreak()
+      else if (code === SPACE || (code >= 9 && code <= 12)) this.#skip(BLANKS)
+      else if (code === MINUS && source.startsWith('--', this.#at)) this.#skipComment()
+      else if (isDigit(code) || (code === DOT && isDigit(source.charCodeAt(this.#at + 1)))) return this.#readNumber()
+      else if (code === QUOTE || code === APOSTROPHE) return this.#readString()
+      else if (code === LEFT_BRACKET) return this.#readBracket()
+      else return (code >= DOT && this.#take(SYMBOL)) || source[this.#at++]!
+    }
+    return '<eof>'
+  }
+
+  #skip(pattern: RegExp): boolean {
+    pattern.lastIndex = this.#at
+    if (!pattern.test(this.#source)) return false
+    this.#at = pattern.lastIndex
+    return true
+  }
+
+  #take(pattern: RegExp): string {
+    const start = this.#at
+    return this.#skip(pattern) ? this.#source.slice(start, this.#at) : ''
+  }
+
+  #skipLineBreak(): boolean {
+    const isBreak = this.#skip(LINE_BREAK)
+    if (isBreak) this.line++
+    return isBreak
+  }
+
+  #skipComment(): void {
+    this.#at += 2
+    const bracket = this.#take(BRACKET)
+    if (bracket !== '' && this.#source[this.#at] === '[') this.#readLong(bracket, 'comment')
+    else this.#skip(REST_OF_LINE)
+  }
+
+  #readNumber(): string {
+    this.text = this.#take(NUMBER)
+    return parseNumber(this.text) === undefined ? this.fail('malformed number', this.text) : '<number>'
+  }
+
+  #readBracket(): string {
+    const bracket = this.#take(BRACKET)
+    if (this.#source[this.#at] !== '[') return bracket === '[' ? '[' : this.fail('invalid long string delimiter', bracket)
+    this.#opening = `${bracket}[`
+    this.text = this.#readLong(bracket, 'string')
+    return '<string>'
+  }
+
+  #readLong(bracket: string, kind: string): string {
+    this.#at++
+    this.#skipLineBreak()
+    const closing = `]${bracket.slice(1)}]`
+    const end = this.#source.indexOf(closing, this.#at)
+    const raw = this.#source.slice(this.#at, end === -1 ? undefined : end)
+    const nested = bracket === '[' ? raw.indexOf('[[') : -1
+    const read = nested === -1 ? raw : raw.slice(0, nested)
+    const text = read.includes('\r') ? read.replace(LINE_BREAKS, '\n') : read
+    for (let at = text.indexOf('\n'); at !== -1; at = text.indexOf('\n', at + 1)) this.line++
+    if (nested !== -1) this.fail('nesting of [[...]] is deprecated', '[')
+    if (end === -1) this.fail(`unfinished long ${kind}`, '<eof>')
+    this.#at = end + closing.length
+    return text
+  }
+
+  #readString(): string {
+    const quote = this.#source[this.#at++]!
+    this.#opening = quote
+    this.text = this.#take(PLAIN_TEXT)
+    for (let char = this.#source[this.#at++]; char !== quote; char = this.#source[this.#at++]) {
+      if (char === undefined) this.fail('unfinished string', '<eof>')
+      if (char === '\n' || char === '\r') this.fail('unfinished string', quote + this.text)
+      this.text += (char === '\\' ? this.#readEscape() : char) + this.#take(PLAIN_TEXT)
+    }
+    return '<string>'
+  }
+
+  #readEscape(): string {
+    if (this.#skipLineBreak()) return '\n'
+    const digits = this.#take(DIGITS)
+    if (Number(digits) > 255) this.fail('escape sequence too large', this.#opening + this.text)
+    if (digits !== '') return String.fromCharCode(Number(digits))
+    const char = this.#source[this.#at++] ?? ''
+    return ESCAPES.get(char) ?? char
+  }
+}

@@ -1,0 +1,92 @@
+/** Syntax tree [Data]: a parsed chunk. Names are resolved: a local variable is one object, shared by all its uses. */
+
+export interface Variable {
+  readonly name: string
+  /** Unique in the chunk. Generated code names the variable by this number alone. */
+  readonly id: number
+  /** How many functions enclose it. */
+  readonly depth: number
+  isUsed: boolean
+  /** Assigned after its declaration. */
+  isAssigned: boolean
+}
+
+export interface FunctionNode {
+  readonly kind: 'function'
+  readonly line: number
+  readonly parameters: readonly Variable[]
+  readonly usesVararg: boolean
+  /** The implicit `arg` of vararg functions. */
+  readonly arg: Variable | undefined
+  readonly body: Block
+}
+
+export interface CallNode {
+  readonly kind: 'call'
+  readonly line: number
+  readonly target: Expression
+  readonly method: string | undefined
+  readonly args: readonly Expression[]
+}
+
+export interface BinaryNode {
+  readonly kind: 'binary'
+  readonly line: number
+  readonly operator: string
+  readonly left: Expression
+  readonly right: Expression
+}
+
+export interface Field {
+  readonly line: number
+  readonly key: Expression | undefined
+  readonly value: Expression
+}
+
+/** An expression that can be assigned to. */
+export type Place =
+  | { readonly kind: 'local' | 'upvalue'; readonly variable: Variable }
+  | { readonly kind: 'global'; readonly line: number; readonly name: string }
+  | { readonly kind: 'index'; readonly line: number; readonly target: Expression; readonly key: Expression }
+
+export type Expression =
+  | Place
+  | FunctionNode
+  | CallNode
+  | BinaryNode
+  | { readonly kind: 'literal'; readonly value: undefined | boolean | number | string }
+  | { readonly kind: 'vararg' }
+  | { readonly kind: 'parentheses'; readonly inner: Expression }
+  | { readonly kind: 'unary'; readonly line: number; readonly operator: string; readonly operand: Expression }
+  | { readonly kind: 'table'; readonly fields: readonly Field[] }
+
+export interface Block {
+  readonly statements: readonly Statement[]
+  /** Tokens of the block and of its loop condition, without those of inner functions: a measure of one pass through it. */
+  readonly size: number
+}
+
+export interface ForNode {
+  readonly kind: 'numeric-for' | 'generic-for'
+  readonly line: number
+  readonly variables: readonly Variable[]
+  readonly values: readonly Expression[]
+  readonly body: Block
+}
+
+export interface Branch {
+  /** Undefined: the `else` branch. */
+  readonly condition: Expression | undefined
+  readonly body: Block
+}
+
+export type Statement =
+  | CallNode
+  | ForNode
+  | { readonly kind: 'declare'; readonly variables: readonly Variable[]; readonly values: readonly Expression[] }
+  | { readonly kind: 'assign'; readonly line: number; readonly places: readonly Place[]; readonly values: readonly Expression[] }
+  | { readonly kind: 'if'; readonly branches: readonly Branch[] }
+  | { readonly kind: 'while' | 'repeat'; readonly line: number; readonly condition: Expression; readonly body: Block }
+  | { readonly kind: 'do'; readonly body: Block }
+  | { readonly kind: 'return'; readonly values: readonly Expression[] }
+  | { readonly kind: 'break' }

@@ -1,0 +1,178 @@
+/**
+ * Lua engine [Machine]: compiles scripts and libraries, and runs them for a host (redis/host.ts). A node loads this file at its first
+ * script. docs/inside/lua.md explains the engine.
+ */
+import type { Args, ReplyWriter } from '../../resp/index.ts'
+import { compile } from './compiler/compile.ts'
+import { baseLibrary, describe } from './library/base.ts'
+import { bitLibrary } from './library/bit.ts'
+import { cjsonLibrary } from './library/cjson.ts'
+import { cmsgpackLibrary } from './library/cmsgpack.ts'
+import { coroutineLibrary } from './library/coroutine.ts'
+import { mathLibrary, random } from './library/math.ts'
+import { stringLibrary } from './library/string.ts'
+import { structLibrary } from './library/struct.ts'
+import { tableLibrary } from './library/table.ts'
+import { ABANDONED, type LibraryHost, type Program, type RegisteredFunction, type ScriptEngine, type ScriptHost } from './redis/host.ts'
+import { errorLine, writeLuaValue } from './redis/lua-to-reply.ts'
+import { connection, functionMembers, loadingMembers, raiseError, scriptMembers } from './redis/redis-library.ts'
+import { readRegistration } from './redis/register-function.ts'
+import { INVALID_NAME, isValidName } from './redis/script-flags.ts'
+import { libraryOf, type Members } from './runtime/arguments.ts'
+import { Abort, failureOf, type LuaError, NO_MEMORY } from './runtime/errors.ts'
+import { globals, strictTable } from './runtime/globals.ts'
+import { beginRun, charge, checkMemory, meter } from './runtime/limits.ts'
+import { numberText } from './runtime/numbers.ts'
+import { textOfBytes, untilZero } from './runtime/strings.ts'
+import { collectGarbage } from './runtime/v8.ts'
+import { first, isTrue, type LuaFunction, NONE, Table, type Value } from './runtime/values.ts'
+
+const FIRST_KEY_AT = 3
+const FUNCTIONS_PER_LIBRARY_MAX = 10_000
+/** A library can keep values from call to call. So the heap is checked now and then, even if each call is small. */
+const CALLS_PER_CHECK = 64
+
+function globalsWith(redis: Members): Table {
+  const table = strictTable({
+    ...baseLibrary,
+    ...{ coroutine: coroutineLibrary, math: mathLibrary, string: stringLibrary, table: tableLibrary },
+    ...{ bit: bitLibrary, cjson: cjsonLibrary, cmsgpack: cmsgpackLibrary, struct: structLibrary },
+    redis: libraryOf(redis),
+  })
+  table.set('_G', table)
+  return table
+}
+
+const scriptGlobals = globalsWith(scriptMembers)
+const functionGlobals = globalsWith(functionMembers)
+const lastRun = { randomState: random.state }
+let functionCalls = 0
+
+function begin(host: ScriptHost, table: Table): void {
+  beginRun(host)
+  if (connection.host !== host) connection.host = host
+  if (globals.table !== table) globals.table = table
+  connection.protocol = 'resp2'
+  connection.fingerprint = 0
+  lastRun.randomState = random.state
+}
+
+class LuaProgram implements Program {
+  readonly #name: string
+  readonly #main: LuaFunction
+  readonly #globals: Table
+
+  constructor(name: string, main: LuaFunction, table: Table) {
+    this.#name = name
+    this.#main = main
+    this.#globals = table
+  }
+
+  run(host: ScriptHost, args: Args, keyCount: number, reply: ReplyWriter): boolean {
+    begin(host, this.#globals)
+    // Known only after the script: it may publish a message to its own client.
+    let replyStart = -1
+    try {
+      const result = this.#call(args, FIRST_KEY_AT + keyCount)
+      const { memoryBytesMax, replyBytesMax } = host.limits
+      replyStart = reply.length
+      writeLuaValue(result, reply, connection.protocol === 'resp3', Math.min(memoryBytesMax, replyBytesMax))
+      return isCountedError(result)
+    } catch (thrown) {
+      if (replyStart !== -1) reply.truncate(replyStart)
+      return this.#report(failureOf(thrown), reply)
+    }
+  }
+
+  #call(args: Args, firstArgumentAt: number): Value {
+    const start = args.ends[FIRST_KEY_AT - 1]!
+    // One string for all arguments: slices of it cost less than strings of their own.
+    const text = textOfBytes(args.bytes, start, args.ends[args.count - 1]!)
+    const keys = tableOf(args, FIRST_KEY_AT, firstArgumentAt, text, start)
+    const others = tableOf(args, firstArgumentAt, args.count, text, start)
+    const main = this.#main
+    if (this.#globals === functionGlobals) {
+      if (++functionCalls % CALLS_PER_CHECK === 0) checkMemory(0)
+      return first(main(keys, others))
+    }
+    globals.KEYS = keys
+    globals.ARGV = others
+    try {
+      return first(main())
+    } finally {
+      globals.KEYS = globals.ARGV = undefined
+    }
+  }
+
+  #report(failure: LuaError | Abort, reply: ReplyWriter): boolean {
+    const message = messageOf(failure)
+    if (failure instanceof Abort && message === ABANDONED) return false
+    // The values of the script are garbage now, and must not count as the base of the next script.
+    if (failure instanceof Abort && message === NO_MEMORY && meter.baseBytes !== Infinity) collectGarbage()
+    const { position } = failure
+    const suffix = position === undefined ? '' : ` script: ${this.#name}, on ${position.source}:${position.line}.`
+    reply.error(errorLine(message + suffix))
+    return !(failure instanceof Abort) && isCountedError(failure.value as Value)
+  }
+}
+
+function tableOf({ ends, starts }: Args, from: number, to: number, text: string, textStart: number): Table {
+  const values: Value[] = []
+  charge(48 * (to - from))
+  for (let i = from; i < to; i++) values.push(text.slice(starts[i]! - textStart, ends[i]! - textStart))
+  return new Table(values)
+}
+
+function isCountedError(value: Value): boolean {
+  return value instanceof Table && typeof value.get('err') === 'string' && isTrue(value.get('ignore_error_stats_update'))
+}
+
+function messageOf(failure: LuaError | Abort): string {
+  if (failure instanceof Abort) return failure.message
+  const value = failure.value as Value
+  const shown = value instanceof Table ? (value.get('err') ?? 'ERR unknown error') : value
+  // The run is over, so nothing here may count steps.
+  const text = untilZero(typeof shown === 'number' ? numberText(shown) : describe(shown))
+  return value instanceof Table ? text : `ERR ${text}`
+}
+
+function loadLibrary(body: string, host: LibraryHost): RegisteredFunction[] | string {
+  const main = compile(body, '@user_function')
+  if (typeof main === 'string') return `ERR Error compiling function: ${main}`
+  const functions = new Map<string, RegisteredFunction>()
+  const register: LuaFunction = (...args) => {
+    if (globals.table !== table) raiseError('redis.register_function can only be called on FUNCTION LOAD command')
+    const { callback, description, flags, name } = readRegistration(args)
+    if (!isValidName(name)) raiseError(INVALID_NAME)
+    if (functions.has(name)) raiseError('Function already exists in the library')
+    if (functions.size >= FUNCTIONS_PER_LIBRARY_MAX) raiseError(`A library can have at most ${FUNCTIONS_PER_LIBRARY_MAX} functions`)
+    functions.set(name, { name, description, flags, program: new LuaProgram(name, callback, functionGlobals) })
+    return NONE
+  }
+  const table = strictTable({ redis: strictTable({ ...loadingMembers, register_function: register }) })
+  const bytes = Buffer.from('+OK\r\n')
+  const call: ScriptHost['call'] = (_kind, args) => {
+    host.log(args)
+    return 0
+  }
+  begin({ ...host, call, replies: { bytes, length: bytes.length } }, table)
+  try {
+    main()
+    checkMemory(0)
+    return [...functions.values()]
+  } catch (thrown) {
+    return `ERR Error registering functions: ${messageOf(failureOf(thrown))}`
+  }
+}
+
+export const scriptEngine: ScriptEngine = {
+  compileScript(sha, body) {
+    const main = compile(body, '@user_script', scriptGlobals)
+    return typeof main === 'string' ? `ERR Error compiling script (new function): ${main}` : new LuaProgram(sha, main, scriptGlobals)
+  },
+  loadLibrary,
+  randomStateOfLastRun: () => lastRun.randomState,
+  setRandomState(state) {
+    random.state = state
+  },
+}

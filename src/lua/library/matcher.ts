@@ -1,0 +1,155 @@
+/**
+ * Matcher [Machine]: matches a Lua pattern against a string by backtracking. It counts steps, so a pattern that would take years can
+ * be killed; JavaScript's regular expressions cannot.
+ */
+import { fail } from '../runtime/errors.ts'
+import { step } from '../runtime/limits.ts'
+import type { Value } from '../runtime/values.ts'
+import { type Item, itemsOf } from './pattern-items.ts'
+
+const NO_MATCH = -1
+/** In place of the end of a capture. */
+const [UNFINISHED, POSITION] = [-1, -2]
+const CAPTURES_MAX = 32
+const CARET = 94
+
+export class Matcher {
+  /** The bounds of the last match. */
+  start = 0
+  end = 0
+  captureCount = 0
+  readonly isAnchored: boolean
+  readonly #text: string
+  readonly #items: readonly Item[]
+  /** Start and end of each capture. */
+  readonly #bounds: number[] = []
+
+  /** `mayAnchor`: a leading `^` is an anchor, as everywhere but in `gmatch`. */
+  constructor(text: string, pattern: string, mayAnchor: boolean) {
+    this.isAnchored = mayAnchor && pattern !== '' && pattern.charCodeAt(0) === CARET
+    this.#text = text
+    this.#items = itemsOf(pattern, this.isAnchored)
+  }
+
+  /** Finds the first match that begins at `from` or later. */
+  search(from: number): boolean {
+    const text = this.#text
+    const head = this.#items[0]
+    const leading = !this.isAnchored && (head?.kind === 'one' || head?.kind === '+') ? head.members : undefined
+    for (let start = from; start <= text.length; start++) {
+      if (leading !== undefined) start = skip(text, start, leading, 0)
+      this.captureCount = 0
+      this.start = start
+      this.end = this.#match(start, 0)
+      if (this.end !== NO_MATCH) return true
+      if (this.isAnchored) break
+    }
+    return false
+  }
+
+  /** Without captures in the pattern, capture 0 is the whole match. */
+  capture(i: number): string | number {
+    if (i >= this.captureCount) return i === 0 ? this.#text.slice(this.start, this.end) : fail('invalid capture index')
+    const start = this.#bounds[2 * i]!
+    const end = this.#bounds[2 * i + 1]!
+    if (end === UNFINISHED) fail('unfinished capture')
+    return end === POSITION ? start + 1 : this.#text.slice(start, end)
+  }
+
+  captures(): Value[] {
+    const values: Value[] = [this.capture(0)]
+    for (let i = 1; i < this.captureCount; i++) values.push(this.capture(i))
+    return values
+  }
+
+  /** Where the match of the items from `firstItem` on ends. */
+  #match(from: number, firstItem: number): number {
+    const text = this.#text
+    const items = this.#items
+    let at = from
+    for (let i = firstItem; i < items.length && at !== NO_MATCH; i++) {
+      const item = items[i]!
+      const { kind, members } = item
+      step(1)
+      if (kind === 'one') at = isMember(text, at, members) ? at + 1 : NO_MATCH
+      else if (kind === '+') return this.#longest(at + 1, skip(text, at, members, 1), i + 1)
+      else if (kind === '*') return this.#longest(at, skip(text, at, members, 1), i + 1)
+      else if (kind === '?') return this.#longest(at, isMember(text, at, members) ? at + 1 : at, i + 1)
+      else if (kind === '-') return this.#shortest(at, members, i + 1)
+      else if (kind === 'open' || kind === 'position') return this.#open(at, kind === 'open' ? UNFINISHED : POSITION, i + 1)
+      else if (kind === 'close') return this.#close(at, i + 1)
+      else at = this.#special(at, item)
+    }
+    return at
+  }
+
+  #longest(least: number, most: number, nextItem: number): number {
+    let end = NO_MATCH
+    for (let at = most; at >= least && end === NO_MATCH; at--) end = this.#match(at, nextItem)
+    return end
+  }
+
+  #shortest(from: number, members: Uint8Array, nextItem: number): number {
+    for (let at = from; ; at++) {
+      const end = this.#match(at, nextItem)
+      if (end !== NO_MATCH || !isMember(this.#text, at, members)) return end
+    }
+  }
+
+  #open(at: number, state: number, nextItem: number): number {
+    if (this.captureCount >= CAPTURES_MAX) fail('too many captures')
+    this.#bounds[2 * this.captureCount] = at
+    this.#bounds[2 * this.captureCount++ + 1] = state
+    const end = this.#match(at, nextItem)
+    if (end === NO_MATCH) this.captureCount--
+    return end
+  }
+
+  #close(at: number, nextItem: number): number {
+    let place = 2 * this.captureCount - 1
+    while (place > 0 && this.#bounds[place] !== UNFINISHED) place -= 2
+    if (place < 0) fail('invalid pattern capture')
+    this.#bounds[place] = at
+    const end = this.#match(at, nextItem)
+    if (end === NO_MATCH) this.#bounds[place] = UNFINISHED
+    return end
+  }
+
+  #special(at: number, item: Item): number {
+    const text = this.#text
+    if (item.kind === 'malformed') fail(item.text)
+    if (item.kind === 'end') return at === text.length ? at : NO_MATCH
+    if (item.kind === 'balance') return balancedEnd(text, at, item.text)
+    // Lua takes the characters before and after the string for zeros.
+    if (item.kind === 'frontier') return item.members[text.charCodeAt(at - 1) || 0] === 0 && item.members[text.charCodeAt(at) || 0] === 1 ? at : NO_MATCH
+    const i = Number(item.text) - 1
+    if (i < 0 || i >= this.captureCount || this.#bounds[2 * i + 1] === UNFINISHED) fail('invalid capture index')
+    const captured = this.capture(i)
+    if (typeof captured === 'number') return NO_MATCH
+    step(captured.length >> 3)
+    return text.startsWith(captured, at) ? at + captured.length : NO_MATCH
+  }
+}
+
+function isMember(text: string, at: number, members: Uint8Array): boolean {
+  return at < text.length && members[text.charCodeAt(at)] === 1
+}
+
+/** The end of the characters that have this flag. */
+function skip(text: string, from: number, members: Uint8Array, flag: number): number {
+  let at = from
+  while (at < text.length && members[text.charCodeAt(at)] === flag) at++
+  step((at - from) >> 3)
+  return at
+}
+
+function balancedEnd(text: string, from: number, [opening, closing]: string): number {
+  if (text[from] !== opening) return NO_MATCH
+  for (let at = from + 1, depth = 1; at < text.length; at++) {
+    step(1)
+    if (text[at] === closing) depth--
+    else if (text[at] === opening) depth++
+    if (depth === 0) return at + 1
+  }
+  return NO_MATCH
+}

@@ -1,0 +1,155 @@
+/** String library [Table]: Lua's `string`, which is also the table of methods of every string. Positions count from 1. */
+import { failArgument, functionAt, intAt, integerAt, libraryOf, STACK_VALUES_MAX, textAt } from '../runtime/arguments.ts'
+import { callFromNative, native } from '../runtime/calls.ts'
+import { fail } from '../runtime/errors.ts'
+import { charge, step } from '../runtime/limits.ts'
+import { index } from '../runtime/operations.ts'
+import { joined, StringBuilder, textOfBytes, toText, untilZero } from '../runtime/strings.ts'
+import { first, isTrue, type LuaFunction, NONE, type Results, stringMetatable, Table, typeOf, type Value } from '../runtime/values.ts'
+import { format } from './format.ts'
+import { Matcher } from './matcher.ts'
+
+const SPECIALS = /[\^$*+?.([%-]/
+/** V8's search cannot be interrupted, and is quadratic for longer needles. */
+const NATIVE_NEEDLE_MAX = 64
+/** The header of a binary chunk. Redis refuses to load those, so nothing needs to follow. */
+const DUMP = '\x1bLuaQ\x00\x01\x04\x08\x04\x08\x00'
+
+/** A negative position counts from the end. */
+function positionAt(args: Value[], i: number, { length }: string, fallback?: number): number {
+  const position = integerAt(args, i, fallback)
+  return position >= 0 ? position : Math.max(0, length + position + 1)
+}
+
+function sub(...args: Value[]): string {
+  const text = textAt(args, 0)
+  return text.slice(Math.max(0, positionAt(args, 1, text) - 1), positionAt(args, 2, text, -1))
+}
+
+function byte(...args: Value[]): Results {
+  const text = textAt(args, 0)
+  const start = positionAt(args, 1, text, 1)
+  const part = text.slice(Math.max(0, start - 1), positionAt(args, 2, text, start))
+  if (part.length === 1) return part.charCodeAt(0)
+  if (part.length + args.length > STACK_VALUES_MAX) fail('stack overflow (string slice too long)')
+  step(part.length)
+  return Array.from(part, (char) => char.charCodeAt(0))
+}
+
+function char(...args: Value[]): string {
+  return String.fromCharCode(...args.map((_, i) => (intAt(args, i) >>> 8 === 0 ? intAt(args, i) : failArgument(i, 'invalid value'))))
+}
+
+function rep(...args: Value[]): string {
+  const [text, count] = [textAt(args, 0), intAt(args, 1)]
+  // `repeat` allocates nothing yet; `joined` charges the result and builds it.
+  return count <= 0 ? '' : joined(text.repeat(count - 1), text)
+}
+
+function changeBytes(text: string, change: (bytes: Buffer) => void): string {
+  charge(text.length)
+  const bytes = Buffer.from(text, 'latin1')
+  change(bytes)
+  return textOfBytes(bytes, 0, bytes.length)
+}
+
+/** Only the 26 letters from `firstCode` on change their case. JavaScript would change other bytes too. */
+const changeCase = (firstCode: number): LuaFunction => (...args) =>
+  changeBytes(textAt(args, 0), (bytes) => {
+    for (let at = 0; at < bytes.length; at++) if ((bytes[at]! - firstCode) >>> 0 < 26) bytes[at]! ^= 32
+  })
+
+function searchStart(args: Value[], text: string): number {
+  return Math.min(text.length, Math.max(0, positionAt(args, 2, text, 1) - 1))
+}
+
+function findPlain(text: string, needle: string, from: number): Results {
+  const head = needle.slice(0, NATIVE_NEEDLE_MAX)
+  for (let at = text.indexOf(head, from); at !== -1; at = text.indexOf(head, at + 1)) {
+    step((needle.length + at - from) >> 6)
+    if (text.startsWith(needle, at)) return [at + 1, at + needle.length]
+  }
+  step((text.length - from) >> 6)
+  return undefined
+}
+
+function find(...args: Value[]): Results {
+  const text = textAt(args, 0)
+  const pattern = textAt(args, 1)
+  const from = searchStart(args, text)
+  if (isTrue(args[3]) || !SPECIALS.test(untilZero(pattern))) return findPlain(text, pattern, from)
+  const matcher = new Matcher(text, pattern, true)
+  if (!matcher.search(from)) return undefined
+  return [matcher.start + 1, matcher.end, ...(matcher.captureCount === 0 ? NONE : matcher.captures())]
+}
+
+function match(...args: Value[]): Results {
+  const text = textAt(args, 0)
+  const matcher = new Matcher(text, textAt(args, 1), true)
+  return matcher.search(searchStart(args, text)) ? matcher.captures() : undefined
+}
+
+function gmatch(...args: Value[]): LuaFunction {
+  const matcher = new Matcher(textAt(args, 0), textAt(args, 1), false)
+  let from = 0
+  return native(() => {
+    if (!matcher.search(from)) return NONE
+    from = Math.max(matcher.end, matcher.start + 1)
+    return matcher.captures()
+  })
+}
+
+function gsub(...args: Value[]): Results {
+  const text = textAt(args, 0)
+  const matcher = new Matcher(text, textAt(args, 1), true)
+  const countMax = Math.min(intAt(args, 3, text.length + 1), matcher.isAnchored ? 1 : text.length + 1)
+  const replacement = toText(args[2]) ?? args[2]
+  if (typeof replacement !== 'string' && typeof replacement !== 'function' && !(replacement instanceof Table)) {
+    failArgument(2, 'string/function/table expected')
+  }
+  const isPlain = typeof replacement === 'string' && !replacement.includes('%')
+  const out = new StringBuilder()
+  let count = 0
+  let copied = 0
+  for (let from = 0; count < countMax && matcher.search(from); count++) {
+    const { end, start } = matcher
+    out.add(text.slice(copied, start))
+    out.add(isPlain ? replacement : replacementOf(replacement, matcher, text.slice(start, end)))
+    copied = end
+    from = Math.max(end, start + 1)
+  }
+  out.add(text.slice(copied))
+  return [out.text(), count]
+}
+
+function replacementOf(replacement: string | LuaFunction | Table, matcher: Matcher, matched: string): string {
+  if (typeof replacement !== 'string') {
+    const value = replacement instanceof Table ? index(replacement, matcher.capture(0)) : first(callFromNative(replacement, ...matcher.captures()))
+    return isTrue(value) ? (toText(value) ?? fail(`invalid replacement value (a ${typeOf(value)})`)) : matched
+  }
+  const out = new StringBuilder()
+  let at = 0
+  for (let mark = replacement.indexOf('%'); mark !== -1; mark = replacement.indexOf('%', at)) {
+    const next = replacement[mark + 1] ?? '\0'
+    out.add(replacement.slice(at, mark))
+    if (next >= '1' && next <= '9') out.add(String(matcher.capture(Number(next) - 1)))
+    else out.add(next === '0' ? matched : next)
+    at = mark + 2
+    step(1)
+  }
+  out.add(replacement.slice(at))
+  return out.text()
+}
+
+export const stringLibrary = libraryOf({
+  ...{ byte, char, find, format, gmatch, gsub, match, rep, sub },
+  dump: (...args) => (functionAt(args, 0).isNative ? fail('unable to dump given function') : DUMP),
+  gfind: gmatch,
+  len: (...args) => textAt(args, 0).length,
+  lower: changeCase(65),
+  reverse: (...args) => changeBytes(textAt(args, 0), (bytes) => bytes.reverse()),
+  upper: changeCase(97),
+})
+
+stringMetatable.set('__index', stringLibrary)
+stringMetatable.isReadonly = true

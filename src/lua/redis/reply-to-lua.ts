@@ -1,0 +1,92 @@
+/**
+ * Reply to Lua [Rule]: turns the reply of a command into a Lua value, by Redis' rules. The bytes are replies of this node, so they are
+ * well-formed.
+ */
+import { step } from '../runtime/limits.ts'
+import { parseNumber } from '../runtime/numbers.ts'
+import { textOfBytes } from '../runtime/strings.ts'
+import { Table, tableWith, type Value } from '../runtime/values.ts'
+
+const [CR, MINUS, ZERO] = [13, 45, 48]
+const [BULK, ARRAY, INTEGER] = [36, 42, 58]
+/** A reply up to this length becomes one string, and its elements slices of it: a slice costs less than a new string. */
+const SLICED_BYTES_MAX = 4096
+
+let at = 0
+let whole = ''
+let wholeStart = 0
+
+export function replyToLua(bytes: Buffer, start: number, end: number): Value {
+  at = start
+  wholeStart = start
+  whole = ''
+  return read(bytes, end)
+}
+
+/** An error as scripts see it. Redis marks errors of commands, because it has counted them already. */
+export function errorTable(text: string, isCounted: boolean): Table {
+  const table = tableWith('err', text)
+  if (isCounted) table.set('ignore_error_stats_update', true)
+  return table
+}
+
+function read(bytes: Buffer, end: number): Value {
+  const type = bytes[at++]!
+  if (type === INTEGER) return readInteger(bytes)
+  if (type !== BULK && type !== ARRAY) return readOther(String.fromCharCode(type), bytes, end)
+  const count = readInteger(bytes)
+  if (count < 0) return false
+  if (type === BULK) return readText(bytes, count, end)
+  const table = new Table()
+  for (let i = 0; i < count; i++) {
+    table.append(read(bytes, end))
+    step(1)
+  }
+  return table
+}
+
+function readInteger(bytes: Buffer): number {
+  const start = at
+  const isNegative = bytes[start] === MINUS
+  let value = 0
+  let next = isNegative ? start + 1 : start
+  for (; bytes[next] !== CR; next++) value = value * 10 + (bytes[next]! - ZERO)
+  at = next + 2
+  if (next - start > 15) return Number(textOfBytes(bytes, start, next))
+  return isNegative ? -value : value
+}
+
+function readText(bytes: Buffer, length: number, end: number): string {
+  const start = at
+  at += length + 2
+  if (whole === '') {
+    if (at === end || end - start > SLICED_BYTES_MAX) return textOfBytes(bytes, start, start + length)
+    whole = textOfBytes(bytes, start, end)
+    wholeStart = start
+  }
+  return whole.slice(start - wholeStart, start - wholeStart + length)
+}
+
+function readOther(type: string, bytes: Buffer, end: number): Value {
+  let length = 0
+  while (bytes[at + length] !== CR) length++
+  const line = readText(bytes, length, end)
+  if (type === '+') return tableWith('ok', line)
+  if (type === '-') return errorTable(line, true)
+  if (type === '_') return undefined
+  if (type === '#') return line === 't'
+  if (type === ',') return tableWith('double', parseNumber(line))
+  if (type === '(') return tableWith('big_number', line)
+  const table = new Table()
+  if (type === '=') {
+    const text = readText(bytes, Number(line), end)
+    table.set('string', text.slice(4))
+    table.set('format', text.slice(0, 3))
+    return tableWith('verbatim_string', table)
+  }
+  for (let left = Number(line); left > 0; left--) {
+    table.set(read(bytes, end), type === '%' ? read(bytes, end) : true)
+    step(1)
+  }
+  return tableWith(type === '%' ? 'map' : 'set', table)
+}

@@ -1,0 +1,107 @@
+/**
+ * Calls [Rule]: the calls that are more than a JavaScript call: `__call`, tail calls, calls from the library, and calls that can
+ * yield. positions.ts knows `callFromNative` and `runTailCalls` by their names.
+ */
+import { Abort, fail, failureOf } from './errors.ts'
+import { step, useStack } from './limits.ts'
+import { type LuaFunction, metamethod, type Results, type Resumable, typeOf, type Value } from './values.ts'
+
+const NATIVE_FRAME_BYTES = 1024
+/** Finding the position of an error takes about as long as this many steps. */
+const STEPS_PER_ERROR = 200
+
+export function native(run: LuaFunction): LuaFunction {
+  run.isNative = true
+  return run
+}
+
+/** `operand`: the number of the operand at the site, or -1 if the value is none of them. */
+export function failType(action: string, value: Value, operand: number): never {
+  const type = `a ${typeOf(value)} value`
+  // The hidden variable of a for loop is named only in errors about arguments.
+  fail(({ [operand]: name }) => `attempt to ${action} ${name && !name.startsWith("'") ? `${name} (${type})` : type}`)
+}
+
+/** The function that runs when this value is called. An error comes with the call: the arguments are evaluated first. */
+export function callee(value: Value, operand = 0): LuaFunction {
+  return typeof value === 'function' ? value : handlerOf(value, operand)
+}
+
+function handlerOf(value: Value, operand: number): LuaFunction {
+  return native((...args) => {
+    const handler = metamethod(value, '__call')
+    useStack(NATIVE_FRAME_BYTES + 16 * args.length)
+    return typeof handler === 'function' ? handler(value, ...args) : failType('call', value, operand)
+  })
+}
+
+export function callFromNative(value: Value, ...args: Value[]): Results {
+  useStack(NATIVE_FRAME_BYTES + 16 * args.length)
+  return callee(value)(...args)
+}
+
+/** The error value, for `pcall` and its like. An abort is thrown again. */
+export function caught(thrown: unknown): Value {
+  const failure = failureOf(thrown)
+  if (failure instanceof Abort) throw failure
+  step(STEPS_PER_ERROR)
+  return failure.value as Value
+}
+
+/** The result of a function that ends in a tail call, and the `this` of a function whose caller expects that result. */
+const TAIL_CALL: Value[] = []
+let nextFunction: LuaFunction | undefined
+let nextArgs = TAIL_CALL
+
+/**
+ * `return f(x)` must not grow the stack. The first function of a chain runs a loop; the later ones return to that loop.
+ * `receiver`: the `this` of the calling function.
+ */
+export function tailCall(receiver: unknown, value: Value, args: Value[]): Results {
+  const target = callee(value)
+  if (target.isNative) return target(...args)
+  nextFunction = target
+  nextArgs = args
+  return receiver === TAIL_CALL ? TAIL_CALL : runTailCalls()
+}
+
+function runTailCalls(): Results {
+  let results: Results = TAIL_CALL
+  while (results === TAIL_CALL) results = nextFunction!.apply(TAIL_CALL, nextArgs)
+  nextFunction = undefined
+  nextArgs = TAIL_CALL
+  return results
+}
+
+/** A call in a chunk that uses coroutines. */
+export function* resumableCall(value: Value, args: Value[], isTailCall = false): Resumable {
+  const handler = typeof value === 'function' ? undefined : metamethod(value, '__call')
+  if (typeof handler === 'function') return yield* resumableCall(handler, [value, ...args], isTailCall)
+  const target = callee(value)
+  useStack(NATIVE_FRAME_BYTES)
+  if (target.resumable === undefined) return target(...args)
+  nextFunction = target
+  nextArgs = args
+  let results: Results = TAIL_CALL
+  if (isTailCall && !target.isNative) return results
+  while (results === TAIL_CALL) results = yield* nextFunction.resumable!(...nextArgs)
+  return results
+}
+
+/** Makes a Lua function of a generator. When the library or a metamethod calls it, it cannot yield, as in Lua 5.1. */
+export function resumableFunction(generator: (...args: Value[]) => Resumable): LuaFunction {
+  const run: LuaFunction = (...args) => {
+    const wasAllowed = yielding.isAllowed
+    yielding.isAllowed = false
+    try {
+      return resumableCall(run, args).next().value
+    } finally {
+      yielding.isAllowed = wasAllowed
+    }
+  }
+  run.resumable = generator
+  return run
+}
+
+/** `isAllowed`: only resumable calls lie between the running function and `coroutine.resume`. */
+export const yielding = { isAllowed: false }

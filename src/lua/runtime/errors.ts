@@ -1,0 +1,53 @@
+/** Errors [Rule]: the two ways in which a script fails: a Lua error, which `pcall` catches, and an abort, which nothing in Lua catches. */
+import { callLevels, type Position, prefixOf } from './positions.ts'
+
+/** Not an `Error`: V8 would record the stack a second time. */
+export class LuaError {
+  /** Any Lua value. */
+  readonly value: unknown
+  /** The innermost Lua function. */
+  readonly position: Position | undefined
+
+  constructor(value: unknown, levels = callLevels(1)) {
+    this.value = value
+    this.position = levels.find((level) => level !== undefined)
+  }
+}
+
+/** The script was killed, or has passed a limit. */
+export class Abort {
+  /** An error reply. */
+  readonly message: string
+  readonly position = callLevels(1).at(-1)
+
+  constructor(message: string) {
+    this.message = message
+  }
+}
+
+export const NO_MEMORY = 'ERR not enough memory'
+
+/** Raises `message` after the position of the Lua code that is running, or that has called the running native function. */
+export function fail(message: string | ((names: readonly string[]) => string)): never {
+  const levels = callLevels(1)
+  const text = typeof message === 'string' ? message : message(levels[0]?.names ?? [])
+  throw new LuaError(prefixOf(levels[0]) + text, levels)
+}
+
+/** Raises a value without a position. */
+export function raise(value: unknown): never {
+  throw new LuaError(value)
+}
+
+/** V8 reports its own limits as RangeErrors. Any other exception is a defect, and is thrown again. */
+export function failureOf(thrown: unknown): LuaError | Abort {
+  if (thrown instanceof LuaError || thrown instanceof Abort) return thrown
+  if (!(thrown instanceof Error)) throw thrown
+  // A regular expression that is compiled at the end of the stack gives a SyntaxError.
+  if (thrown.message.includes('call stack') || thrown.message.endsWith('Stack overflow')) {
+    const levels = callLevels(1, thrown)
+    return new LuaError(`${prefixOf(levels.at(-1))}stack overflow`, levels)
+  }
+  if (thrown instanceof RangeError) return new Abort(NO_MEMORY)
+  throw thrown
+}

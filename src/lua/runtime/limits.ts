@@ -1,0 +1,130 @@
+/**
+ * Limits [Machine]: bounds the time, the memory and the stack of a run. Runs never nest, so there is one meter for each thread.
+ *
+ * Time: loops, calls and library functions count steps. Every few thousand steps the host is asked whether the run must end.
+ * Memory: code that allocates much calls `charge` before it allocates; small objects are estimated from the steps. Every few
+ * megabytes the heap is measured. Over the limit, a garbage collection decides.
+ */
+import { Abort, NO_MEMORY } from './errors.ts'
+import { collectGarbage, readHeap } from './v8.ts'
+
+export interface Supervisor {
+  readonly limits: { readonly memoryBytesMax: number }
+  interruption(): string | undefined
+}
+
+const STEPS_PER_TICK = 10_000
+/** The most that one step allocates without `charge`. */
+const BYTES_PER_STEP = 256
+const BYTES_PER_CHECK = 8 * 2 ** 20
+const LARGE_BYTES = 2 ** 14
+/** V8 ends the process when its heap is full. */
+const HEAP_SHARE_MAX = 0.6
+/** Garbage may exceed the limit by this factor. Without that, a script near its limit would collect at every check. */
+const GARBAGE_FACTOR = 1.125
+/** Calls may use this much stack between two probes, and as much again is left for a command. */
+const STACK_BYTES = 128 * 1024
+const STEPS_PER_STACK = 1000
+
+/** Generated code counts down `steps` and `stackBytes` itself. */
+class Meter {
+  steps = 0
+  /** Each call subtracts an upper bound of its frame. Returns add nothing, so this is an upper bound of the growth of the stack. */
+  stackBytes = 0
+  isStackUnknown = false
+  stepsPerTick = STEPS_PER_TICK
+  /** False as long as the run has been too small to change the fields below. */
+  isDirty = true
+  uncheckedBytes = 0
+  /** The smallest heap seen in this run. */
+  baseBytes = 0
+  /** The sum of the large charges. */
+  chargedBytes = 0
+  /** Counts the runs. Libraries compare it to drop state of earlier runs. */
+  run = 0
+  supervisor!: Supervisor
+}
+
+export const meter = new Meter()
+
+export function beginRun(supervisor: Supervisor): void {
+  if (meter.supervisor !== supervisor) meter.supervisor = supervisor
+  meter.run++
+  meter.steps = STEPS_PER_TICK
+  meter.stackBytes = STACK_BYTES
+  meter.isStackUnknown = false
+  if (!meter.isDirty) return
+  meter.isDirty = false
+  meter.stepsPerTick = STEPS_PER_TICK
+  meter.uncheckedBytes = meter.chargedBytes = 0
+  meter.baseBytes = Number.POSITIVE_INFINITY
+}
+
+export function step(count: number): void {
+  meter.steps -= count
+  if (meter.steps < 0) tick()
+}
+
+export function tick(): void {
+  meter.isDirty = true
+  meter.steps = meter.stepsPerTick
+  const interruption = meter.supervisor.interruption()
+  if (interruption !== undefined) throw new Abort(interruption)
+  meter.uncheckedBytes += meter.stepsPerTick * BYTES_PER_STEP
+  if (meter.uncheckedBytes > BYTES_PER_CHECK) checkMemory(0)
+}
+
+/** Call before allocating. */
+export function charge(bytes: number): void {
+  if (bytes >= LARGE_BYTES) chargeLarge(bytes)
+  else step(1 + (bytes >> 6))
+}
+
+function chargeLarge(bytes: number): void {
+  meter.isDirty = true
+  meter.chargedBytes += bytes
+  meter.uncheckedBytes += bytes
+  // From now on a single step, such as `a == b`, may read this many bytes.
+  meter.stepsPerTick = Math.min(meter.stepsPerTick, Math.ceil(2 ** 28 / bytes) | 0)
+  if (bytes > meter.supervisor.limits.memoryBytesMax) throw new Abort(NO_MEMORY)
+  if (meter.uncheckedBytes > BYTES_PER_CHECK) checkMemory(bytes)
+  tick()
+}
+
+/** Ends the run unless there is room for `wantedBytes` more. */
+export function checkMemory(wantedBytes: number): void {
+  meter.isDirty = true
+  meter.uncheckedBytes = 0
+  if (hasRoom(wantedBytes, GARBAGE_FACTOR)) return
+  collectGarbage()
+  if (!hasRoom(wantedBytes, 1)) throw new Abort(NO_MEMORY)
+}
+
+function hasRoom(wantedBytes: number, factor: number): boolean {
+  const { bytesMax, usedBytes } = readHeap()
+  meter.baseBytes = Math.min(meter.baseBytes, usedBytes)
+  const allowedBytes = Math.min(meter.baseBytes + meter.supervisor.limits.memoryBytesMax * factor, bytesMax * HEAP_SHARE_MAX * factor)
+  return usedBytes + wantedBytes <= allowedBytes
+}
+
+export function useStack(bytes: number): void {
+  meter.stackBytes -= bytes
+  if (meter.stackBytes < 0) onStackUsed()
+}
+
+export function onStackUsed(): void {
+  const steps = STEPS_PER_STACK - (meter.stackBytes >> 7)
+  meter.stackBytes = STACK_BYTES
+  meter.isStackUnknown = true
+  step(steps)
+}
+
+let probeArguments: number[] | undefined
+
+/** A stack overflow inside a command would leave the store half changed. So it must happen here, before the command. */
+export function requireStack(): void {
+  if (!meter.isStackUnknown) return
+  probeArguments ??= Array.from({ length: (2 * STACK_BYTES) / 8 }, () => 0)
+  Reflect.apply(Function.prototype, undefined, probeArguments)
+  meter.isStackUnknown = false
+}

@@ -1,0 +1,78 @@
+/**
+ * Positions [Rule]: finds the Lua line and the variable names for an error. That costs nothing before the error happens.
+ *
+ * The generator puts each operation that can fail (a site) on a JavaScript line of its own. The table of sites is the file name of
+ * the generated code, so a stack frame leads to its site, and the table is freed with the code.
+ */
+import { stackFrames } from './v8.ts'
+
+export interface Position {
+  /** The name of the chunk, as `@user_script`. */
+  readonly source: string
+  readonly line: number
+  /** For each operand, a text such as `local 'a'`; empty: the operand is no variable. */
+  readonly names: readonly string[]
+}
+
+type Site = readonly [line: number, ...names: string[]]
+/** Sites by JavaScript line, counted from 0. The first line has none. */
+type SiteTable = readonly [source: string, ...sites: Site[]]
+
+const FILE_PREFIX = 'lua:'
+/** The names of two functions in calls.ts. Each of their frames is a level without a position. */
+const [FROM_NATIVE, FROM_TAIL_CALL] = ['callFromNative', 'runTailCalls']
+const FRAMES_MIN = 12
+const FRAMES_MAX = 50_000
+/** LUA_IDSIZE. */
+const NAME_LENGTH_MAX = 60
+
+/** `sites`: each as JSON. */
+export function fileNameOf(source: string, sites: readonly string[]): string {
+  return `${FILE_PREFIX}[${JSON.stringify(source)},${sites.join()}]`
+}
+
+let lastFile = ''
+let lastTable: SiteTable = ['']
+
+function positionOf(frame: NodeJS.CallSite): Position | undefined {
+  const file = frame.getFileName()
+  if (!file?.startsWith(FILE_PREFIX)) return undefined
+  if (file !== lastFile) [lastTable, lastFile] = [JSON.parse(file.slice(FILE_PREFIX.length)), file]
+  const [line, ...names] = lastTable[Math.max(1, frame.getLineNumber()! - 1)] as Site
+  return { source: lastTable[0], line, names }
+}
+
+/**
+ * The levels of `error`, from level 1 on: at least `count`, and at least up to the first Lua function, if the stack has them.
+ * Undefined stands for a native function or a tail call.
+ */
+export function callLevels(count: number, error?: Error): (Position | undefined)[] {
+  for (let limit = FRAMES_MIN; ; limit *= 8) {
+    const frames = stackFrames(limit, error)
+    const levels: (Position | undefined)[] = []
+    let isReplaced = false
+    for (const frame of frames) {
+      const position = positionOf(frame)
+      if (position !== undefined) {
+        levels.push(isReplaced ? undefined : position)
+        if (!isReplaced && levels.length >= count) return levels
+        isReplaced = false
+      } else if (frame.getFunctionName() === FROM_NATIVE) levels.push(undefined)
+      else if (frame.getFunctionName() === FROM_TAIL_CALL) isReplaced = levels.length > 0
+    }
+    if (frames.length < limit || limit > FRAMES_MAX) return levels
+  }
+}
+
+/** `user_script:3: `, or nothing. */
+export function prefixOf(position: Position | undefined): string {
+  return position === undefined ? '' : `${shortSource(position.source, NAME_LENGTH_MAX)}:${position.line}: `
+}
+
+/** The name of a chunk in messages (luaO_chunkid). */
+export function shortSource(source: string, size: number): string {
+  if (source.startsWith('=')) return source.slice(1, size)
+  if (source.startsWith('@')) return source.length - 1 > size - 8 ? `...${source.slice(8 - size)}` : source.slice(1)
+  const shown = /^[^\r\n]*/.exec(source.slice(0, size - 17))![0]
+  return `[string "${shown}${shown.length < source.length ? '...' : ''}"]`
+}

@@ -1,0 +1,98 @@
+/** Strings [Machine]: makes Lua strings from pieces and from bytes. Every string is charged before it exists. */
+import { charge, step } from './limits.ts'
+import { numberText, parseNumber } from './numbers.ts'
+import type { Value } from './values.ts'
+
+/** V8 joins strings lazily, and allocates when the result is first read. Longer results are joined at once, where they are charged. */
+const LAZY_LENGTH_MAX = 256
+/** Node.js puts longer strings outside the heap, where the memory limit would not see them. */
+const PIECE_BYTES = 2 ** 19
+
+export function joined(a: string, b: string): string {
+  if (a.length + b.length <= LAZY_LENGTH_MAX) return a + b
+  charge(a.length + b.length)
+  return [a, b].join('')
+}
+
+export class StringBuilder {
+  length = 0
+  #pieces: string[] | undefined
+  #last = ''
+
+  add(text: string): void {
+    this.length += text.length
+    if (this.length <= LAZY_LENGTH_MAX) this.#last += text
+    else if (text !== '') {
+      charge(text.length)
+      this.#pieces ??= []
+      // Join short pieces now and then: each costs more memory than its text.
+      if (this.#pieces.push(text) > 1024 + (this.length >> 5)) this.#last = this.text()
+    }
+  }
+
+  text(): string {
+    const pieces = this.#pieces
+    if (pieces === undefined) return this.#last
+    charge(this.length)
+    this.#pieces = undefined
+    pieces.unshift(this.#last)
+    return pieces.join('')
+  }
+}
+
+/** The method behind `toString('latin1')`, without its checks. */
+interface Latin1Buffer {
+  latin1Slice(start: number, end: number): string
+}
+
+export function textOfBytes(bytes: Buffer, start: number, end: number): string {
+  const length = end - start
+  if (length <= 2) {
+    if (length === 2) return String.fromCharCode(bytes[start]!, bytes[start + 1]!)
+    return length === 0 ? '' : String.fromCharCode(bytes[start]!)
+  }
+  charge(length)
+  if (length <= PIECE_BYTES) return (bytes as unknown as Latin1Buffer).latin1Slice(start, end)
+  const pieces: string[] = []
+  for (let at = start; at < end; at += PIECE_BYTES) pieces.push(bytes.toString('latin1', at, Math.min(end, at + PIECE_BYTES)))
+  return pieces.join('')
+}
+
+/** What C functions see of a string. */
+export function untilZero(text: string): string {
+  const end = text.indexOf('\0')
+  return end === -1 ? text : text.slice(0, end)
+}
+
+/** Undefined: the value is neither a string nor a number. */
+export function toText(value: Value): string | undefined {
+  if (typeof value === 'string') return value
+  if (typeof value !== 'number') return undefined
+  if ((value | 0) === value && value !== 0) return `${value}`
+  step(10)
+  return numberText(value)
+}
+
+export function toNumber(value: Value): number | undefined {
+  if (typeof value === 'number') return value
+  if (typeof value !== 'string') return undefined
+  step(value.length >> 3)
+  return parseNumber(value)
+}
+
+/** Replaces each character that has an entry in `escapes`, a table by character code. */
+export function escaped(text: string, escapes: readonly (string | undefined)[]): string {
+  let out: StringBuilder | undefined
+  let start = 0
+  step(text.length >> 3)
+  for (let at = 0; at < text.length; at++) {
+    const replacement = escapes[text.charCodeAt(at)]
+    if (replacement === undefined) continue
+    out ??= new StringBuilder()
+    out.add(text.slice(start, at))
+    out.add(replacement)
+    start = at + 1
+  }
+  out?.add(text.slice(start))
+  return out?.text() ?? text
+}

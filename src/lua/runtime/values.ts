@@ -1,0 +1,258 @@
+/**
+ * Values [Machine]: how Lua values are represented, and the table.
+ *
+ * nil is undefined. A string has one character for each byte. Several values travel as a JavaScript array, which no Lua value ever
+ * is; one value travels bare. Keys of tables only reach an array index or a Map, never a JavaScript property.
+ */
+import { Abort, NO_MEMORY, raise } from './errors.ts'
+import { checkMemory, step, useStack } from './limits.ts'
+
+export type Value = undefined | boolean | number | string | Table | LuaFunction | Coroutine | typeof JSON_NULL
+export type Results = Value | Value[]
+/** Yields the arguments of `coroutine.yield`, and is resumed with its results. */
+export type Resumable<Result = Results> = Generator<Value[], Result, Value[]>
+
+export interface LuaFunction {
+  (...args: Value[]): Results
+  /** Part of the library, not compiled from Lua. */
+  isNative?: true
+  /** The form that can yield, in chunks that use coroutines. */
+  resumable?: (...args: Value[]) => Resumable
+}
+
+export class Coroutine {
+  status: 'suspended' | 'running' | 'normal' | 'dead' = 'suspended'
+  frames: Resumable | undefined
+  readonly body: LuaFunction
+
+  constructor(body: LuaFunction) {
+    this.body = body
+  }
+}
+
+/** `cjson.null`, the only userdata. */
+export const JSON_NULL = null
+/** No results. Results are never changed by their receiver. */
+export const NONE: Value[] = []
+
+/** The growth of a table is charged each time its size passes a multiple of this. */
+const GROWTH_MASK = 2 ** 16 - 1
+/** V8 ends the process if an array gets much longer. */
+const ARRAY_LENGTH_MAX = 2 ** 26
+const MAP_ENTRY_BYTES = 56
+
+export class Table {
+  /** The values of the keys 1 to `array.length`, which may be nil. The next key is never in `hash`. */
+  declare array: Value[]
+  declare hash: HashPart | null
+  declare metatable: Table | null
+  declare isReadonly: boolean
+
+  constructor(array: Value[] = []) {
+    this.array = array
+    this.hash = null
+    this.metatable = null
+    this.isReadonly = false
+  }
+
+  get(key: Value): Value {
+    const { array } = this
+    if (typeof key === 'number' && (key | 0) === key && key > 0 && key <= array.length) return array[key - 1]
+    return this.hash?.map.get(key)
+  }
+
+  /** The key is neither nil nor NaN. */
+  set(key: Value, value: Value): void {
+    const { array } = this
+    if (typeof key !== 'number' || (key | 0) !== key || key <= 0 || key > array.length + 1) this.setInHash(key, value)
+    else if (key <= array.length) array[key - 1] = value
+    else if (value !== undefined) {
+      array.push(value)
+      if (this.hash !== null) this.extendArray()
+      if ((key & GROWTH_MASK) === 0) this.onLongArray()
+    }
+  }
+
+  /** For a table that is being built and has no other keys. The value may be nil. */
+  append(value: Value): void {
+    if ((this.array.push(value) & GROWTH_MASK) === 0) chargeGrowth(this.array)
+  }
+
+  /** `highest` is -1 unless all keys are positive integers. */
+  countKeys(): { count: number; highest: number } {
+    let count = 0
+    let highest = 0
+    for (const cursor = new TableCursor(this); cursor.advance(); count++) {
+      const key = cursor.key as number
+      highest = highest >= 0 && Number.isInteger(key) && key > 0 ? Math.max(highest, key) : -1
+      step(1)
+    }
+    return { count, highest }
+  }
+
+  setInHash(key: Value, value: Value): void {
+    if (value === undefined) return this.hash?.remove(key)
+    this.hash ??= new HashPart()
+    this.hash.set(key, value)
+  }
+
+  /** Moves the keys that follow the array part out of the hash part. */
+  extendArray(): void {
+    const { array } = this
+    const { map } = this.hash!
+    for (let value = map.get(array.length + 1); value !== undefined; value = map.get(array.length + 1)) {
+      map.delete(array.push(value))
+    }
+  }
+
+  /** A queue removes keys at the front, and would grow without end: a nearly empty array part moves to the hash part. */
+  onLongArray(): void {
+    const { array } = this
+    chargeGrowth(array)
+    if (array[0] !== undefined || array[array.length >> 1] !== undefined) return
+    this.array = []
+    for (let i = 0; i < array.length; i++) this.setInHash(i + 1, array[i])
+  }
+
+  /** The operator `#`: an index with a value before a nil, found as in Lua. */
+  length(): number {
+    const { array } = this
+    let high = array.length
+    if (high === 0 || array[high - 1] !== undefined) return high
+    let low = 0
+    while (high - low > 1) {
+      const middle = (low + high) >>> 1
+      if (array[middle - 1] === undefined) high = middle
+      else low = middle
+    }
+    return low
+  }
+
+  /** A cursor that stands at `key`; nil: before the first key. */
+  cursorAt(key: Value): TableCursor {
+    const { array, hash } = this
+    if (key === undefined) return new TableCursor(this, 0)
+    if (typeof key === 'number' && (key | 0) === key && key > 0 && key <= array.length) return new TableCursor(this, key)
+    if (!hash?.map.has(key)) raise("invalid key to 'next'")
+    if (hash.cursor?.key !== key) {
+      const keys = hash.map.keys()
+      while (keys.next().value !== key) step(1)
+      hash.cursor = new TableCursor(this, array.length, keys)
+    }
+    return hash.cursor
+  }
+}
+
+/** V8 grows an array by copying it into one that is half as long again. */
+function chargeGrowth({ length }: Value[]): void {
+  if (length >= ARRAY_LENGTH_MAX) throw new Abort(NO_MEMORY)
+  checkMemory(length * 12)
+}
+
+/** A removed key stays with the value nil until a key is added, because `next` must still find its place. */
+class HashPart {
+  declare readonly map: Map<Value, Value>
+  declare removedCount: number
+  /** Where `next` has stopped. */
+  declare cursor: TableCursor | undefined
+
+  constructor() {
+    this.map = new Map()
+    this.removedCount = 0
+    this.cursor = undefined
+  }
+
+  set(key: Value, value: Value): void {
+    const { map } = this
+    const { size } = map
+    if (size > GROWTH_MASK && (size & (size - 1)) === 0 && !map.has(key)) checkMemory(size * MAP_ENTRY_BYTES)
+    map.set(key, value)
+    if (this.removedCount * 2 <= size || map.size === size) return
+    for (const [known, held] of map) if (held === undefined) map.delete(known)
+    this.removedCount = 0
+    this.cursor = undefined
+  }
+
+  remove(key: Value): void {
+    if (this.map.get(key) === undefined) return
+    this.map.set(key, undefined)
+    this.removedCount++
+  }
+}
+
+/** Walks the array part, then the other keys in the order of their insertion. */
+export class TableCursor {
+  declare key: Value
+  declare value: Value
+  declare readonly table: Table
+  declare index: number
+  declare keys: Iterator<Value> | undefined
+
+  constructor(table: Table, index = 0, keys?: Iterator<Value>) {
+    this.key = undefined
+    this.value = undefined
+    this.table = table
+    this.index = index
+    this.keys = keys
+  }
+
+  /** False: there is no further key. */
+  advance(): boolean {
+    const { array, hash } = this.table
+    while (this.keys === undefined && this.index < array.length) {
+      this.value = array[this.index++]
+      this.key = this.index
+      if (this.value !== undefined) return true
+      step(1)
+    }
+    if (hash === null) return false
+    this.keys ??= hash.map.keys()
+    for (this.key = this.keys.next().value; this.key !== undefined; this.key = this.keys.next().value) {
+      this.value = hash.map.get(this.key)
+      if (this.value !== undefined) return true
+      step(1)
+    }
+    return false
+  }
+}
+
+export function tableWith(key: string, value: Value): Table {
+  const table = new Table()
+  table.setInHash(key, value)
+  return table
+}
+
+export function typeOf(value: Value): string {
+  if (value === undefined) return 'nil'
+  if (value === JSON_NULL) return 'userdata'
+  if (typeof value !== 'object') return typeof value
+  return value instanceof Table ? 'table' : 'thread'
+}
+
+export function isTrue(value: Value): boolean {
+  return value !== undefined && value !== false
+}
+
+export function first(results: Results): Value {
+  if (!Array.isArray(results)) return results
+  return results.length === 0 ? undefined : results[0]
+}
+
+export function all(results: Results): Value[] {
+  if (!Array.isArray(results)) return [results]
+  // The values may become arguments, on the stack.
+  useStack(16 * results.length)
+  return results
+}
+
+/** The metatable of all strings. The string library fills it. */
+export const stringMetatable = new Table()
+
+export function metatableOf(value: Value): Table | null {
+  if (value instanceof Table) return value.metatable
+  return typeof value === 'string' ? stringMetatable : null
+}
+
+export function metamethod(value: Value, name: string): Value {
+  return metatableOf(value)?.hash?.map.get(name)
+}

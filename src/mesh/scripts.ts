@@ -1,0 +1,147 @@
+/**
+ * Mesh scripts [Machine]: makes SCRIPT and FUNCTION act on the whole mesh: every node knows the loaded scripts and the libraries,
+ * and KILL and STATS find the node that runs a long script. The run of a script needs nothing from here: its effects are
+ * replicated like those of any command.
+ */
+import { Args } from '../../resp/index.ts'
+import type { Node } from '../node/node.ts'
+import { CatalogSync } from '../replication/catalog-sync.ts'
+import type { PeerPort } from '../replication/peer-port.ts'
+import { errorReply, NOTHING } from '../routing/forwarding/merge-replies.ts'
+import { TOO_FEW_OWNERS, UNCONFIRMED } from '../routing/forwarding/refusals.ts'
+import { ReplyPlaceholder } from '../routing/forwarding/reply-placeholder.ts'
+import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
+import { shaOf } from '../scripting/script-cache.ts'
+import { readLibraryShebang } from '../scripting/shebang.ts'
+import { ownSession } from '../session/own-session.ts'
+import type { PendingReply, ScriptPeers } from '../session/scripting.ts'
+import type { Arrival, Correspondent } from '../transport/link-ports.ts'
+import type { Verbs } from '../transport/verb-handlers.ts'
+import { verbs } from '../transport/verbs.ts'
+import type { MeshBusy } from './busy.ts'
+import type { MeshMembers } from './members.ts'
+
+export interface MeshScriptsParts {
+  readonly node: Node
+  readonly settings: { readonly id: string }
+  readonly members: MeshMembers
+  readonly busy: MeshBusy
+  readonly pool: PeerPort
+}
+
+/** The only commands that a peer may run by the verb `running-script`, by number. */
+const RUNNING_SCRIPT_COMMANDS = ['SCRIPT KILL', 'FUNCTION KILL', 'FUNCTION STATS']
+const DEADLINE_MS = 2000
+const REPAIR_MS = 1000
+
+export class MeshScripts implements ScriptPeers {
+  readonly #parts: MeshScriptsParts
+  readonly #scripts: CatalogSync
+  readonly #libraries: CatalogSync
+  readonly #linked = new Set<string>()
+  #repairedMs = 0
+
+  constructor(parts: MeshScriptsParts) {
+    const { scripting } = parts.node.state
+    const peers = parts.pool
+    this.#parts = parts
+    this.#scripts = new CatalogSync(scripting.cache.catalog, { peers, verb: verbs.scripts, isValid: isScript })
+    this.#libraries = new CatalogSync(scripting.libraries.catalog, { peers, verb: verbs.libraries, isValid: isLibrary })
+    scripting.peers = this
+  }
+
+  bind(table: Verbs): void {
+    table.bind('scripts', (from, arrival) => this.#scripts.onEntries(from, arrival))
+    table.bind('libraries', (from, arrival) => this.#libraries.onEntries(from, arrival))
+    table.bind('running-script', (from, arrival) => this.#onRunningScript(from, arrival))
+  }
+
+  onLinkUp(peerId: string): void {
+    this.#linked.add(peerId)
+    for (const sync of [this.#libraries, this.#scripts]) sync.onLinkUp(peerId)
+  }
+
+  onLinkDown(peerId: string): void {
+    this.#linked.delete(peerId)
+    for (const sync of [this.#libraries, this.#scripts]) sync.onLinkDown(peerId)
+  }
+
+  onTick(nowMs: number): void {
+    if (nowMs - this.#repairedMs < REPAIR_MS) return
+    this.#repairedMs = nowMs
+    for (const sync of [this.#libraries, this.#scripts]) sync.repair()
+  }
+
+  refusesLibraryChange(): string | undefined {
+    return this.#isMajority(this.#linked) ? undefined : TOO_FEW_OWNERS
+  }
+
+  share(catalog: Catalog, entries: readonly CatalogEntry[], reply: PendingReply | null): void {
+    if (this.#linked.size === 0) return
+    const sync = catalog === this.#scripts.catalog ? this.#scripts : this.#libraries
+    const release = reply === null ? undefined : holdBack(reply)
+    const confirmed = new Set<string>()
+    let unanswered = this.#linked.size
+    for (const peerId of this.#linked) {
+      sync.send(peerId, entries, (digest) => {
+        if (digest !== undefined) confirmed.add(peerId)
+        if (--unanswered > 0) return
+        // Scripts are a cache: a client that gets -NOSCRIPT sends its script again.
+        release?.(sync === this.#scripts || this.#isMajority(confirmed) ? undefined : UNCONFIRMED)
+      })
+    }
+  }
+
+  askRunning(command: string, reply: PendingReply): void {
+    if (this.#linked.size === 0) return
+    const { busy, members, pool } = this.#parts
+    const fields = [RUNNING_SCRIPT_COMMANDS.indexOf(command), reply.session.protocol === 3]
+    const release = holdBack(reply)
+    let found: Buffer | undefined
+    let failure: Buffer | undefined
+    let unanswered = this.#linked.size
+    for (const peerId of this.#linked) {
+      pool.ask(peerId, verbs.runningScript, fields, NOTHING, DEADLINE_MS, (outcome) => {
+        if (outcome.kind === 'answer' && outcome.body.length > 0) found ??= Buffer.from(outcome.body)
+        else if (outcome.kind !== 'answer' && busy.isBusy(peerId)) {
+          const address = members.clientAddressOf(peerId, reply.session) ?? peerId
+          failure = errorReply(`TIMEOUT the busy node ${address} does not reply: send ${command} to that node`)
+        }
+        if (--unanswered === 0) release(found ?? failure)
+      })
+    }
+  }
+
+  #onRunningScript(from: Correspondent, { correlation, fields }: Arrival): void {
+    const { executor, state, table } = this.#parts.node
+    const words = RUNNING_SCRIPT_COMMANDS[fields[0] as number]?.split(' ')
+    if (words === undefined) return from.fail(correlation, 'unknown command')
+    const session = ownSession()
+    session.writer.protocol = fields[1] === true ? 3 : 2
+    if (state.scripting.long !== null) executor.execute(session, table.named(words.join('|'))!, Args.from(...words), false)
+    from.answer(correlation, [], session.writer.detach())
+  }
+
+  /** True if this node and these peers are more than half of the nodes that own slots. */
+  #isMajority(peerIds: ReadonlySet<string>): boolean {
+    const { members } = this.#parts.members.placement
+    return 2 * members.filter((id) => id === this.#parts.settings.id || peerIds.has(id)).length > members.length
+  }
+}
+
+/** Takes the reply out of the output and stops the client. The returned function sends that reply, or another one. */
+function holdBack({ session, start }: PendingReply): (instead: Buffer | undefined) => void {
+  const own = session.writer.cut(start)
+  const place = new ReplyPlaceholder(session)
+  place.hold()
+  return (instead) => place.fill(instead ?? own)
+}
+
+function isScript({ name, source }: CatalogEntry): boolean {
+  return source !== null && shaOf(source) === name
+}
+
+function isLibrary({ name, source }: CatalogEntry): boolean {
+  const shebang = source === null ? { name } : readLibraryShebang(source)
+  return typeof shebang !== 'string' && shebang.name === name
+}

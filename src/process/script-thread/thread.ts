@@ -1,0 +1,99 @@
+/**
+ * Script thread [Door]: the main thread's side of the worker for long scripts: starts the worker, serves its calls in slices of a
+ * few milliseconds, and ends the worker when no long script has come for a while.
+ */
+import { MessageChannel, Worker } from 'node:worker_threads'
+import { HOST_CALLS } from '../../lua/redis/host.ts'
+import type { ScriptJob, ScriptThread, ScriptThreadEvents } from '../../scripting/script.ts'
+import {
+  CHANNEL_BYTES,
+  decodeArgs,
+  ENDED,
+  ENDED_WITH_COUNTED_ERROR,
+  encodeArgs,
+  INTERRUPTION,
+  MAIN,
+  REPLY,
+  ScriptChannel,
+} from './channel.ts'
+
+/** The event loop gets a round after each slice. */
+const SLICE_MS = 2
+const IDLE_MS = 10_000
+
+interface Running {
+  readonly worker: Worker
+  readonly channel: ScriptChannel
+}
+
+export class WorkerScriptThread implements ScriptThread {
+  readonly #modules: () => readonly string[]
+  #running: Running | undefined
+  #idleTimer: NodeJS.Timeout | undefined
+  #interruption: string | undefined
+  /** Why the worker has ended. */
+  #failure: unknown
+
+  /** `modules`: the files that the worker loads. */
+  constructor(modules: () => readonly string[]) {
+    this.#modules = modules
+  }
+
+  start(job: ScriptJob, events: ScriptThreadEvents): void {
+    clearTimeout(this.#idleTimer)
+    this.#interruption = undefined
+    try {
+      this.#running ??= this.#spawn()
+      this.#running.channel.reset()
+      this.#running.worker.postMessage({ ...job, request: encodeArgs(job.request) })
+    } catch (error) {
+      this.#failure = error
+      this.#close()
+    }
+    setImmediate(() => this.#serve(events))
+  }
+
+  interrupt(error: string): void {
+    this.#interruption = error
+    this.#running?.channel.interrupt()
+  }
+
+  #serve(events: ScriptThreadEvents): void {
+    if (this.#running === undefined) {
+      const why = String(this.#failure).replace(/\s+/g, ' ')
+      return events.onEnd(Buffer.from(`-ERR the thread for long scripts has failed: ${why}\r\n`), false)
+    }
+    const { channel } = this.#running
+    const endMs = performance.now() + SLICE_MS
+    while (performance.now() < endMs && channel.waitForTurn(SLICE_MS)) {
+      const { tag } = channel
+      const bytes = channel.receive()
+      if (tag === ENDED || tag === ENDED_WITH_COUNTED_ERROR) {
+        this.#idleTimer = setTimeout(() => this.#close(), IDLE_MS).unref()
+        return events.onEnd(bytes, tag === ENDED_WITH_COUNTED_ERROR)
+      }
+      if (this.#interruption !== undefined) channel.send(INTERRUPTION, Buffer.from(this.#interruption))
+      else channel.send(REPLY, events.onCall(HOST_CALLS[tag]!, decodeArgs(bytes)))
+    }
+    events.onTick()
+    setImmediate(() => this.#serve(events))
+  }
+
+  #spawn(): Running {
+    const memory = new SharedArrayBuffer(CHANNEL_BYTES)
+    const { port1, port2 } = new MessageChannel()
+    const code = this.#modules().map((path) => `require(${JSON.stringify(path)})`).join(';')
+    const worker = new Worker(code, { eval: true, execArgv: [], workerData: { memory, port: port2 }, transferList: [port2] })
+    worker.on('error', (error) => {
+      this.#failure = error
+      if (this.#running?.worker === worker) this.#close()
+    })
+    worker.unref()
+    return { worker, channel: new ScriptChannel(MAIN, memory, port1) }
+  }
+
+  #close(): void {
+    void this.#running?.worker.terminate()
+    this.#running = undefined
+  }
+}

@@ -1,0 +1,113 @@
+/**
+ * Catalog sync [Machine]: keeps one catalog (loaded scripts, or function libraries) equal on all nodes.
+ *
+ * A node sends its own changes to all peers at once. For what that misses - a node that joins or was away, a sender that died
+ * halfway - each node compares digests with every peer that has not confirmed its latest change. If the digests differ, it sends
+ * the entries that have changed since that peer last confirmed. A catalog without changes causes no traffic.
+ *
+ *   { f64 version | u32 length | name | u8 0 = tombstone | u32 length | source }*
+ */
+import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
+import { ByteReader, ByteWriter } from '../store/byte-writer.ts'
+import type { Arrival, Correspondent } from '../transport/link-ports.ts'
+import type { VerbRow } from '../transport/verbs.ts'
+import type { PeerPort } from './peer-port.ts'
+
+export interface CatalogSyncPorts {
+  readonly peers: PeerPort
+  readonly verb: VerbRow
+  /** True if the name belongs to the source. */
+  isValid(entry: CatalogEntry): boolean
+}
+
+interface PeerProgress {
+  /** The peer has all changes of this node's catalog up to this count. */
+  changeCount: number
+  isAsked: boolean
+}
+
+const DEADLINE_MS = 4000
+
+export class CatalogSync {
+  readonly catalog: Catalog
+  readonly #ports: CatalogSyncPorts
+  readonly #progress = new Map<string, PeerProgress>()
+
+  constructor(catalog: Catalog, ports: CatalogSyncPorts) {
+    this.catalog = catalog
+    this.#ports = ports
+  }
+
+  onLinkUp(peerId: string): void {
+    const progress = { changeCount: 0, isAsked: false }
+    this.#progress.set(peerId, progress)
+    // Without a comparison first: the entries must be there before the first request that this node forwards.
+    if (this.catalog.changeCount > 0) this.#catchUp(peerId, progress, false)
+  }
+
+  onLinkDown(peerId: string): void {
+    this.#progress.delete(peerId)
+  }
+
+  /** Compares with the peers that may lack a change. */
+  repair(): void {
+    for (const [peerId, progress] of this.#progress) {
+      if (!progress.isAsked && progress.changeCount < this.catalog.changeCount) this.#catchUp(peerId, progress, true)
+    }
+  }
+
+  /** `answered` gets the peer's digest, or undefined if the peer has not taken the entries. */
+  send(peerId: string, entries: readonly CatalogEntry[], answered: (digest: number | undefined) => void): void {
+    const { peers, verb } = this.#ports
+    peers.ask(peerId, verb, [this.catalog.flushVersion], encodeEntries(entries), DEADLINE_MS, (outcome) =>
+      answered(outcome.kind === 'answer' ? (outcome.fields[0] as number) : undefined),
+    )
+  }
+
+  onEntries(from: Correspondent, { body, correlation, fields }: Arrival): void {
+    const { catalog } = this
+    const entries = decodeEntries(body)
+    if (!entries?.every(this.#ports.isValid)) return from.fail(correlation, 'malformed catalog entries')
+    catalog.mergeFlush(fields[0] as number)
+    const refused = entries.filter((entry) => !catalog.merge(entry))
+    if (refused.length === 0) from.answer(correlation, [catalog.digest])
+    else from.fail(correlation, 'script-cache-limit is reached')
+  }
+
+  #catchUp(peerId: string, progress: PeerProgress, comparesFirst: boolean): void {
+    const { changeCount, digest } = this.catalog
+    progress.isAsked = true
+    this.send(peerId, comparesFirst ? [] : this.catalog.changedSince(progress.changeCount), (theirs) => {
+      progress.isAsked = false
+      if (theirs === undefined) return
+      if (comparesFirst && theirs !== digest) this.#catchUp(peerId, progress, false)
+      else progress.changeCount = changeCount
+    })
+  }
+}
+
+function encodeEntries(entries: readonly CatalogEntry[]): Buffer {
+  const out = new ByteWriter()
+  for (const { name, source, version } of entries) {
+    out.f64(version)
+    out.sizedText(name)
+    out.u8(source === null ? 0 : 1)
+    out.sizedText(source ?? '')
+  }
+  return out.bytes.subarray(0, out.length)
+}
+
+function decodeEntries(body: Buffer): CatalogEntry[] | undefined {
+  const input = new ByteReader(body, 0, body.length)
+  const readText = (): string => {
+    input.sized()
+    return body.toString('latin1', input.start, input.stop)
+  }
+  const entries: CatalogEntry[] = []
+  while (!input.isAtEnd) {
+    const [version, name, hasSource, source] = [input.f64(), readText(), input.u8(), readText()]
+    if (input.isBroken || !Number.isSafeInteger(version)) return undefined
+    entries.push({ name, version, source: hasSource === 0 ? null : source })
+  }
+  return entries
+}

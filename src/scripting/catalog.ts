@@ -1,0 +1,134 @@
+/**
+ * Catalog [Machine]: source texts by name, of which every node of a mesh has a copy. A node has two: loaded scripts and function
+ * libraries. It is a last-writer-wins map: the highest version of a name wins, and a flush removes everything up to its version.
+ * So copies agree once they have seen the same changes, in any order.
+ */
+import { createHash } from 'node:crypto'
+import { Hlc } from '../store/hybrid-logical-clock.ts'
+
+export interface CatalogEntry {
+  readonly name: string
+  readonly version: number
+  /** Null: a tombstone. */
+  readonly source: string | null
+}
+
+interface StoredEntry extends CatalogEntry {
+  /** The value of `changeCount` when this node stored the entry. */
+  readonly change: number
+  readonly hash: number
+}
+
+export const CATALOG_FULL = "OOM command not allowed when scripts or functions would use more than 'script-cache-limit'."
+export const TOMBSTONES_MAX = 4096
+
+/** Estimates the memory of a source text with its compiled code. */
+export function memoryOf(source: string): number {
+  return 2560 + 3 * source.length
+}
+
+export class Catalog {
+  bytesMax = Number.POSITIVE_INFINITY
+  bytes = 0
+  /** Sources that were refused for lack of room. */
+  refusedCount = 0
+  flushVersion = 0
+  changeCount = 0
+  /** Equal digests: equal entries. */
+  digest = 0
+  readonly #entries = new Map<string, StoredEntry>()
+  /** Oldest first. */
+  readonly #tombstones = new Set<string>()
+  readonly #clock = new Hlc()
+  readonly #observer: CatalogObserver
+
+  constructor(observer: CatalogObserver) {
+    this.#observer = observer
+  }
+
+  get(name: string): CatalogEntry | undefined {
+    return this.#entries.get(name)
+  }
+
+  changedSince(changeCount: number): CatalogEntry[] {
+    return [...this.#entries.values()].filter(({ change }) => change > changeCount)
+  }
+
+  /** False: these bytes more would exceed the limit. */
+  tryReserve(bytes: number, bytesMax = this.bytesMax): boolean {
+    if (bytes <= 0 || this.bytes + bytes <= bytesMax) return true
+    this.refusedCount++
+    return false
+  }
+
+  /** A change by a client of this node. Returns the entry for the other nodes. */
+  put(name: string, source: string | null, nowMs: number): CatalogEntry {
+    const entry = { name, source, version: this.#clock.next(nowMs, 0) }
+    this.#store(entry)
+    return entry
+  }
+
+  flush(nowMs: number): void {
+    this.mergeFlush(this.#clock.next(nowMs, 0))
+  }
+
+  /** A change from another node. False: there is no room. Nodes that load at the same time may pass the limit together. */
+  merge(entry: CatalogEntry): boolean {
+    const known = this.#entries.get(entry.name)
+    if (entry.version <= this.flushVersion || (known !== undefined && !wins(entry, known))) return true
+    if (!this.tryReserve(bytesOf(entry) - bytesOf(known), 2 * this.bytesMax)) return false
+    this.#clock.observe(entry.version)
+    this.#store(entry)
+    return true
+  }
+
+  mergeFlush(version: number): void {
+    if (version <= this.flushVersion) return
+    this.#clock.observe(version)
+    this.flushVersion = version
+    this.changeCount++
+    for (const entry of this.#entries.values()) {
+      if (entry.version > version) continue
+      this.#remove(entry.name)
+      this.#observer.onChanged(entry.name, null)
+    }
+    this.#observer.onFlushed?.()
+  }
+
+  #store({ name, source, version }: CatalogEntry): void {
+    this.#remove(name)
+    const hash = createHash('sha1').update(`${name} ${version} ${source}`, 'latin1').digest().readUInt32LE(0)
+    const entry = { name, source, version, hash, change: ++this.changeCount }
+    this.#entries.set(name, entry)
+    this.bytes += bytesOf(entry)
+    this.digest = (this.digest ^ hash) >>> 0
+    if (source === null) this.#tombstones.add(name)
+    if (this.#tombstones.size > TOMBSTONES_MAX) this.#remove(this.#tombstones.values().next().value!)
+    this.#observer.onChanged(name, source)
+  }
+
+  #remove(name: string): void {
+    const entry = this.#entries.get(name)
+    if (entry === undefined) return
+    this.#entries.delete(name)
+    this.#tombstones.delete(name)
+    this.bytes -= bytesOf(entry)
+    this.digest = (this.digest ^ entry.hash) >>> 0
+  }
+}
+
+export interface CatalogObserver {
+  onChanged(name: string, source: string | null): void
+  onFlushed?(): void
+}
+
+function bytesOf(entry: CatalogEntry | undefined): number {
+  if (entry === undefined) return 0
+  return entry.source === null ? entry.name.length : memoryOf(entry.source)
+}
+
+/** Two nodes can give out the same version. Then the text decides, so that all nodes choose the same entry. */
+function wins(entry: CatalogEntry, other: CatalogEntry): boolean {
+  if (entry.version !== other.version) return entry.version > other.version
+  return (entry.source ?? '') > (other.source ?? '')
+}

@@ -1,0 +1,172 @@
+/**
+ * Scripts bench [Door]: npm run bench -- --only scripts: compares Lua scripts with redis-server, each row against its target.
+ *
+ * The time of a call is the server's own figure (INFO commandstats), so the client and the network do not count. The requests of
+ * BullMQ are recorded from the real library.
+ */
+import assert from 'node:assert/strict'
+import { Queue, Worker } from 'bullmq5'
+import { type Command, Redis } from 'ioredis5'
+import { shaOf } from '../../src/scripting/script-cache.ts'
+import type { ChildServer } from '../support/child-server.ts'
+import { startRealRedis } from '../support/real-redis.ts'
+import { type Argument, encodeRequest } from '../support/reply.ts'
+import { RespSocket } from '../support/resp-socket.ts'
+import { type Contestant, contest } from './contest.ts'
+import { CONNECTIONS, KEY_SPACE, redisBenchmark } from './load.ts'
+import { median } from './measures.ts'
+import type { Report } from './report.ts'
+import { type Side, sideOfOne, startMesh, startNode } from './sides.ts'
+
+/** The text of a script, then the number of keys, the keys and the arguments. */
+type ScriptCall = readonly [source: string, ...rest: Argument[]]
+
+interface ScriptRow {
+  readonly name: string
+  readonly call: ScriptCall
+  /** Runs once for each call, ahead of it, and is not measured. */
+  readonly before?: readonly Argument[]
+  readonly calls: number
+  /** The highest ratio to redis-server. */
+  readonly target: number
+}
+
+const BATCH = 200
+const RATE_LIMITER = "local n = redis.call('incr', KEYS[1]) redis.call('expire', KEYS[1], ARGV[1]) return n"
+const RELEASE = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end"
+const FIB = 'local function fib(n) if n < 2 then return n end return fib(n - 1) + fib(n - 2) end return fib(27)'
+const CONCAT = "local t = {} for i = 1, 20000 do t[#t + 1] = 'item' .. i end return #table.concat(t, ',')"
+const SORT = 'local t, x = {}, 1 for i = 1, 10000 do x = x * 16807 % 2147483647 t[i] = x end table.sort(t) return t[1]'
+const PATTERNS = `local n = 0 for i = 1, 2000 do
+  local s = 'user:' .. i .. ':session:abcdef'
+  local kind, id = s:match('^(%a+):(%d+):') n = n + #kind + #id + #s:gsub(':', '/') end return n`
+const TOKEN = 'f'.repeat(32)
+
+function rowsOf(add: ScriptCall, take: ScriptCall): ScriptRow[] {
+  return [
+    { name: 'empty', call: ['', '0'], calls: 100_000, target: 0.5 },
+    { name: 'rate limiter', call: [RATE_LIMITER, '1', 'rate:user:1', '60'], calls: 100_000, target: 1.1 },
+    { name: 'redlock release', call: [RELEASE, '1', 'lock:1', TOKEN], before: ['SET', 'lock:1', TOKEN], calls: 100_000, target: 1.1 },
+    { name: 'BullMQ addStandardJob', call: add, calls: 20_000, target: 0.9 },
+    // Takes the jobs that the row before has added.
+    { name: 'BullMQ moveToActive', call: take, calls: 20_000, target: 1 },
+    { name: 'fib(27)', call: [FIB, '0'], calls: 10, target: 0.3 },
+    { name: '20,000 strings, table.concat', call: [CONCAT, '0'], calls: 30, target: 0.5 },
+    { name: 'sort of 10,000 numbers', call: [SORT, '0'], calls: 50, target: 0.6 },
+    { name: '2,000 x match and gsub', call: [PATTERNS, '0'], calls: 50, target: 1.2 },
+  ]
+}
+
+export async function measureScripts(report: Report, rounds: number): Promise<void> {
+  const servers = [await startNode(), await startRealRedis()]
+  const [add, take] = await recordBullmq(servers[1]!)
+  for (const row of rowsOf(add, take)) {
+    const contestants = servers.map((server) => ({ side: sideOfOne(server), run: (calls: number) => timeCalls(server, row, calls) }))
+    const [ours, theirs] = await contest(contestants, row.calls, rounds * 3)
+    report.add({ what: row.name, unit: 'us a call', ours: ours!.us!, theirs: theirs!.us!, isRate: false, against: 'redis-server', target: row.target })
+  }
+  await Promise.all(servers.map((server) => server.kill()))
+  await measureFirstScripts(report, add[0])
+  await measureNetwork(report, rounds)
+}
+
+async function timeCalls(server: ChildServer, { before, call: [source, ...rest] }: ScriptRow, calls: number): Promise<{ us: number }> {
+  const client = await server.connect()
+  await client.call('SCRIPT', 'LOAD', source)
+  await client.call('CONFIG', 'RESETSTAT')
+  const requests = [...(before === undefined ? [] : [before]), ['EVALSHA', shaOf(source), ...rest]].map(encodeRequest)
+  const count = Math.min(BATCH, calls)
+  const batch = Buffer.concat(Array.from({ length: count }, () => requests).flat())
+  for (let done = 0; done < calls; done += count) {
+    client.send(batch)
+    await client.take(count * requests.length)
+  }
+  const us = await microsecondsOf(client, 'evalsha')
+  client.destroy()
+  return { us }
+}
+
+/** The mean time of a command since the statistics were reset. No call may have failed. */
+async function microsecondsOf(client: RespSocket, command: string): Promise<number> {
+  const lines = String((await client.call('INFO', 'commandstats')).value).split('\r\n')
+  const line = lines.find((one) => one.startsWith(`cmdstat_${command}:`)) ?? ''
+  const found = /:calls=(\d+),usec=(\d+),.*failed_calls=0/.exec(line)
+  assert.ok(found, `${command} has failed: ${line}`)
+  return Number(found[2]) / Number(found[1])
+}
+
+/** The calls with which BullMQ adds a job and takes it. ioredis sends the text of a script at its first use. */
+async function recordBullmq({ port }: ChildServer): Promise<[add: ScriptCall, take: ScriptCall]> {
+  const connection = new Redis({ port, maxRetriesPerRequest: null })
+  const sent: Command[] = []
+  const send = connection.sendCommand.bind(connection)
+  connection.sendCommand = (command, stream) => {
+    sent.push(command)
+    return send(command, stream)
+  }
+  const lastScript = (): ScriptCall => {
+    const [source, ...rest] = sent.findLast(({ name }) => name === 'eval')!.args
+    return [Buffer.from(String(source)).toString('latin1'), ...rest.map((arg) => (Buffer.isBuffer(arg) ? arg : String(arg)))]
+  }
+  const options = { connection: connection as never }
+  const queue = new Queue('mail', options)
+  await queue.add('send', { to: 'ada@example.com', subject: 'Welcome' })
+  const add = lastScript()
+  const worker = new Worker('mail', null, options)
+  assert.ok(await worker.getNextJob(TOKEN))
+  const take = lastScript()
+  await Promise.all([worker.close(true), queue.close()])
+  await connection.flushall()
+  connection.disconnect()
+  return [add, take]
+}
+
+/** Medians over fresh processes, as the client sees them. */
+async function measureFirstScripts(report: Report, bullmq: string): Promise<void> {
+  const rows = [
+    { what: 'first EVAL of a process', limitMs: 40, found: [] as number[] },
+    { what: 'first load of a BullMQ script', limitMs: 15, found: [] as number[] },
+    { what: 'later load of a BullMQ script', limitMs: 2, found: [] as number[] },
+  ]
+  for (let round = 0; round < 7; round++) {
+    const server = await startNode()
+    const client = await server.connect()
+    await client.call('GET', 'ready')
+    const times: number[] = []
+    const loads = Array.from({ length: 100 }, (_, i) => ['SCRIPT', 'LOAD', `local copy = ${i} ${bullmq}`])
+    for (const request of [['EVAL', RATE_LIMITER, '1', 'k', '60'], ...loads]) {
+      const startMs = performance.now()
+      assert.notEqual((await client.call(...request)).type, 'error')
+      times.push(performance.now() - startMs)
+    }
+    for (const [i, ms] of [times[0]!, times[1]!, median(times.slice(50))].entries()) rows[i]!.found.push(ms)
+    await server.kill()
+  }
+  for (const { found, limitMs, what } of rows) {
+    report.add({ what, unit: 'ms', ours: median(found), theirs: limitMs, isRate: false, against: 'the limit', target: 1 })
+  }
+}
+
+/** 50 connections with pipelines of 16, divided among the nodes; every node gets requests for all keys. */
+function overNetwork(side: Side, request: readonly string[]): Contestant {
+  const { length } = side.ports
+  const flags = { P: 16, r: KEY_SPACE, c: Math.round(CONNECTIONS / length) }
+  const run = async (requests: number): Promise<{ perSecond: number }> => {
+    const startMs = performance.now()
+    await Promise.all(side.ports.map((port) => redisBenchmark(port, Math.round(requests / length), flags, request)))
+    return { perSecond: (requests * 1000) / (performance.now() - startMs) }
+  }
+  return { side, run }
+}
+
+async function measureNetwork(report: Report, rounds: number): Promise<void> {
+  const [node, redis, mesh] = [sideOfOne(await startNode()), sideOfOne(await startRealRedis()), await startMesh()]
+  for (const { ports } of [node, redis, mesh]) await (await RespSocket.connect(ports[0]!)).call('SCRIPT', 'LOAD', RATE_LIMITER)
+  const limit = ['EVALSHA', shaOf(RATE_LIMITER), '1', 'rate:__rand_int__', '600']
+  const [ours, theirs] = await contest([overNetwork(node, limit), overNetwork(redis, limit)], 500_000, rounds * 2 + 1)
+  const what = 'rate limiter, 50 connections, pipeline 16'
+  report.add({ what, unit: 'scripts/s', ours: ours!.perSecond!, theirs: theirs!.perSecond!, isRate: true, against: 'redis-server', target: 1 })
+  const [scripts, incr] = await contest([overNetwork(mesh, limit), overNetwork(mesh, ['INCR', 'count:__rand_int__'])], 400_000, rounds * 2 + 1)
+  report.add({ what: `${what}, three nodes`, unit: 'commands/s', ours: 2 * scripts!.perSecond!, theirs: incr!.perSecond!, isRate: true, against: 'our INCR', target: 0.8 })
+  await Promise.all([node, redis, mesh].map((side) => side.kill()))
+}

@@ -1,0 +1,108 @@
+/* Scripts and functions in a mesh of real processes: every node knows them, and a long script neither splits nor stops the mesh. */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { HTTP_OFFSET } from '../../src/mesh/settings.ts'
+import { shaOf } from '../../src/scripting/script-cache.ts'
+import { type MeshProcesses, until, withMesh } from '../support/mesh-processes.ts'
+import type { RespSocket } from '../support/resp-socket.ts'
+import { ENDLESS, PATIENCE, plain, text, untilBusy, untilBusyReplies } from './long-scripts.ts'
+import { primariesOf } from './primaries.ts'
+
+const INCR = "return redis.call('incr', KEYS[1])"
+const library = (name: string, result: string): string => `#!lua name=${name}\nredis.register_function('${name}', function() return '${result}' end)`
+
+type Three<T> = [T, T, T]
+
+/** A client of each node, and for each node a tag of which it is the primary. */
+async function meet(mesh: MeshProcesses): Promise<{ clients: Three<RespSocket>; tags: Three<string> }> {
+  const candidates = Array.from({ length: 60 }, (_, i) => `{${i}}`)
+  const primaries = await primariesOf(mesh.at(0), candidates)
+  const clients = (await Promise.all(mesh.members.map((member) => member.connect()))) as Three<RespSocket>
+  return { clients, tags: mesh.members.map(({ name }) => candidates[primaries.indexOf(name)]) as Three<string> }
+}
+
+test('all nodes know scripts and functions, also a node that was away or joins later', PATIENCE, () =>
+  withMesh(3, [], async (mesh) => {
+    const { clients, tags } = await meet(mesh)
+    const [a, b] = clients
+    await a.call('SCRIPT', 'LOAD', INCR)
+    for (const name of ['kept', 'gone']) assert.equal(await text(b, 'FUNCTION', 'LOAD', library(name, 'old')), name)
+    for (const [i, client] of clients.entries()) {
+      for (const tag of tags) {
+        assert.equal(await text(client, 'EVALSHA', shaOf(INCR), '1', tag), String(i + 1))
+        assert.equal(await text(client, 'FCALL', 'kept', '1', tag), 'old')
+      }
+    }
+
+    // As ioredis does it: EVAL once on each connection, then EVALSHA, also in transactions.
+    await a.call('EVAL', 'return 7', '1', tags[1])
+    await a.call('MULTI')
+    await a.call('EVALSHA', shaOf('return 7'), '1', tags[2])
+    assert.equal(await text(a, 'EXEC'), '7')
+
+    mesh.at(2).freeze()
+    assert.equal(await text(a, 'FUNCTION', 'DELETE', 'gone'), 'OK')
+    assert.equal(await text(a, 'FUNCTION', 'LOAD', 'REPLACE', library('kept', 'new')), 'kept')
+    mesh.at(2).thaw()
+    await until(mesh.at(2), ['FCALL', 'kept', '0'], ({ value }) => value === 'new')
+    await mesh.add()
+    await mesh.formed(4)
+    for (const member of mesh.members) {
+      const client = await member.connect()
+      assert.equal(await text(client, 'SCRIPT', 'EXISTS', shaOf(INCR)), '1')
+      assert.equal(await text(client, 'FCALL', 'kept', '0'), 'new')
+      assert.equal(await text(client, 'FCALL', 'gone', '0'), 'ERR Function not found')
+    }
+    await b.call('SCRIPT', 'FLUSH')
+    for (const client of clients) assert.equal(await text(client, 'SCRIPT', 'EXISTS', shaOf(INCR), shaOf('return 7')), '0,0')
+
+    await Promise.all(mesh.members.slice(1).map((member) => member.kill()))
+    await until(mesh.at(0), ['FUNCTION', 'DELETE', 'nosuch'], ({ value }) => /^NOREPLICAS /.test(String(value)))
+  }))
+
+test('a long script can be killed at any node, and no owner shows half of it', PATIENCE, () =>
+  withMesh(3, ['--lua-time-limit', '10'], async (mesh) => {
+    const { clients, tags } = await meet(mesh)
+    const [a, primary, c] = clients
+    const [x, y] = [`${tags[1]}x`, `${tags[1]}y`]
+    a.command('EVAL', ENDLESS, '1', x)
+    await untilBusy(c, 'GET', x)
+    assert.equal(await text(c, 'SET', tags[0], 'other slots work'), 'OK')
+    assert.equal((await fetch(`http://127.0.0.1:${mesh.at(1).port + HTTP_OFFSET}/healthz`)).status, 200)
+    assert.equal(await text(c, 'SCRIPT', 'KILL'), 'OK')
+    assert.match(String((await a.next()).value), /killed by user/)
+
+    await a.call('MESH', 'CONSISTENCY', 'WRITE', 'ALL')
+    await a.call('MSET', x, '10', y, '10')
+    const replica = await mesh.at(2).connect()
+    await replica.call('READONLY')
+    a.command('EVAL', `redis.call('decr', KEYS[1]) ${untilBusyReplies(2)} return redis.call('incr', KEYS[2])`, '2', x, y)
+    a.command('GET', x)
+    await untilBusy(primary)
+    assert.match(await text(c, 'SCRIPT', 'KILL'), /^UNKILLABLE /)
+    for (let i = 0; i < 100; i++) {
+      assert.equal(await text(c, 'INCR', tags[2]), String(i + 1))
+      assert.equal(await text(replica, 'MGET', x, y), '10,10')
+    }
+    await untilBusy(primary)
+    assert.equal((await a.next()).value, '11')
+    assert.match(String((await a.next()).value), /^9$|^BUSY /)
+    assert.equal(await text(replica, 'MGET', x, y), '9,11')
+    await until(mesh.at(1), ['EVAL_RO', "return redis.call('get', KEYS[1])", '1', tags[2]], ({ value }) => value === '100')
+  }))
+
+test('after busy-timeout a reader is killed, and the slots of an endless writer fail over', PATIENCE, () =>
+  withMesh(3, ['--lua-time-limit', '10', '--busy-timeout', '2'], async (mesh) => {
+    const { clients, tags } = await meet(mesh)
+    const [a, primary] = clients
+    const key = tags[1]
+    await a.call('SET', key, 'before')
+    assert.match(await text(primary, 'EVAL', ENDLESS, '1', key), /longer than 'busy-timeout'/)
+    await mesh.formed(3)
+    assert.equal(await text(primary, 'GET', key), 'before')
+    primary.command('EVAL', `redis.call('set', KEYS[1], 'half') ${ENDLESS}`, '1', key)
+    await untilBusy(a, 'GET', key)
+    await until(mesh.at(0), ['GET', key], ({ type }) => type !== 'error')
+    assert.equal(plain(await a.call('GETSET', key, 'after')), 'before')
+    assert.equal((await fetch(`http://127.0.0.1:${mesh.at(1).port + HTTP_OFFSET}/readyz`)).status, 503)
+  }))
