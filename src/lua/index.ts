@@ -19,6 +19,7 @@ import { connection, functionMembers, loadingMembers, raiseError, scriptMembers 
 import { readRegistration } from './redis/register-function.ts'
 import { INVALID_NAME, isValidName } from './redis/script-flags.ts'
 import { libraryOf, type Members } from './runtime/arguments.ts'
+import { forgetTailCall } from './runtime/calls.ts'
 import { Abort, failureOf, type LuaError, NO_MEMORY } from './runtime/errors.ts'
 import { globals, strictTable } from './runtime/globals.ts'
 import { beginRun, charge, checkMemory, meter } from './runtime/limits.ts'
@@ -106,6 +107,7 @@ class LuaProgram implements Program {
 
   #report(failure: LuaError | Abort, reply: ReplyWriter): boolean {
     const message = messageOf(failure)
+    forgetTailCall()
     if (failure instanceof Abort && message === ABANDONED) return false
     // The values of the script are garbage now, and must not count as the base of the next script.
     if (failure instanceof Abort && message === NO_MEMORY && meter.baseBytes !== Infinity) collectGarbage()

@@ -32,9 +32,9 @@ export const RUNTIME = {
   ...{ globals, getGlobal, setGlobal, meter, tick, onStackUsed },
 }
 
-export function generate(source: string, fixedGlobals?: Table): { code: string; sites: string[]; constants: Value[] } {
+export function generate(source: string, fixedGlobals?: Table, isResumable = false): { code: string; sites: string[]; constants: Value[] } {
   if (source.length > SOURCE_BYTES_MAX) throw new CompileError(1, `chunk has more than ${SOURCE_BYTES_MAX} bytes`)
-  const statements = new Statements({ fixedGlobals, isResumable: source.includes('coroutine') })
+  const statements = new Statements({ fixedGlobals, isResumable: isResumable || source.includes('coroutine') })
   const main = statements.function(parse(source))
   const constants = [...statements.expressions.constants.keys()]
   const declarations = constants.map((_, i) => `const k${i}=constants[${i}];`).join('')
@@ -42,9 +42,9 @@ export function generate(source: string, fixedGlobals?: Table): { code: string; 
 }
 
 /** The main function of the chunk, or the text of the error. */
-export function compile(source: string, chunkName: string, fixedGlobals?: Table): LuaFunction | string {
+export function compile(source: string, chunkName: string, fixedGlobals?: Table, isResumable = false): LuaFunction | string {
   try {
-    const { code, constants, sites } = generate(source, fixedGlobals)
+    const { code, constants, sites } = generate(source, fixedGlobals, isResumable)
     return evaluate(code, fileNameOf(chunkName, sites), { ...RUNTIME, constants }) as LuaFunction
   } catch (thrown) {
     // Thousands of operators in a row overflow the stack of the generator or of V8.

@@ -3,7 +3,7 @@
  * (`v7` variable, `t0` temporary, `k2` constant, and the runtime functions), numbers, and strings escaped as JSON.
  */
 import { Table, type Value } from '../runtime/values.ts'
-import { nameOf, site } from './sites.ts'
+import { NAME_LENGTH_MAX, nameOf, site } from './sites.ts'
 import type { BinaryNode, CallNode, Expression, Field, FunctionNode, Variable } from './syntax-tree.ts'
 
 export interface GeneratorOptions {
@@ -33,6 +33,16 @@ export function hasManyValues({ kind }: Expression): boolean {
 /** True if the code can be repeated: evaluating it does nothing. */
 function isSimple({ kind }: Expression): boolean {
   return kind === 'literal' || kind === 'local' || kind === 'upvalue'
+}
+
+/** The local variable that this expression is, if a call can change it. */
+export function volatileLocalOf(node: Expression): Variable | undefined {
+  if (node.kind === 'parentheses') return volatileLocalOf(node.inner)
+  return node.kind === 'local' && node.variable.isVolatile ? node.variable : undefined
+}
+
+function isShortLiteral(node: Expression): boolean {
+  return node.kind === 'literal' && (typeof node.value !== 'string' || node.value.length <= INLINE_LENGTH_MAX)
 }
 
 export class Expressions {
@@ -74,6 +84,21 @@ export class Expressions {
     return code
   }
 
+  /** The code of an operation. As in Lua, a local variable is read after the other operands were evaluated. */
+  operation(operands: readonly Expression[], apply: (codes: string[]) => string): string {
+    if (!operands.some(volatileLocalOf)) return apply(operands.map((node) => this.value(node)))
+    const { count } = this.temporaries
+    let prelude = ''
+    const codes = operands.map((node) => {
+      if (volatileLocalOf(node)) return this.value(node)
+      const name = this.temporary()
+      prelude += `${name}=${this.value(node)},`
+      return name
+    })
+    this.temporaries.count = count
+    return `(${prelude}${apply(codes)})`
+  }
+
   /** The items of an argument list or array: the last expression gives all its values. */
   list(nodes: readonly Expression[]): string {
     return nodes.map((node, i) => (i === nodes.length - 1 && hasManyValues(node) ? `...${this.array(node)}` : this.value(node))).join()
@@ -105,7 +130,7 @@ export class Expressions {
       called = `${site(line, nameOf(target))}index(${self}=${called},${this.#literal(method)})`
     }
     const list = self === '' ? this.list(args) : `${self},${this.list(args)}`
-    const at = site(line, method === undefined ? nameOf(target) : `method '${method}'`)
+    const at = site(line, method === undefined ? nameOf(target) : `method '${method.slice(0, NAME_LENGTH_MAX)}'`)
     if (this.#options.isResumable) return `(${at}yield*resumableCall(${called},[${list}],${isTailCall}${at}))`
     if (self === '' && typeof this.#fixedValue(target) === 'function') return `${at}${called}(${list})`
     if (isTailCall) return `${at}tailCall(this,${called},[${list}])`
@@ -118,7 +143,7 @@ export class Expressions {
     if (fixed !== undefined) return this.#constant(fixed)
     switch (node.kind) {
       case 'index':
-        return `${site(node.line, nameOf(node.target))}index(${this.value(node.target)},${this.value(node.key)})`
+        return this.operation([node.target, node.key], (codes) => `${site(node.line, nameOf(node.target))}index(${codes.join()})`)
       case 'call':
         return `first(${this.call(node)})`
       case 'binary':
@@ -173,6 +198,7 @@ export class Expressions {
 
   #binary(node: BinaryNode): string {
     const { left, line, operator, right } = node
+    if (operator === '==' || operator === '~=') return this.#equality(node)
     const a = this.value(left)
     if (operator === 'and' || operator === 'or') {
       const b = this.value(right)
@@ -180,16 +206,21 @@ export class Expressions {
       return `((${kept}=${a})!==void 0&&${kept}!==false?${operator === 'and' ? `${b}:${kept}` : `${kept}:${b}`})`
     }
     if (operator === '..') return `${site(line, nameOf(left), nameOf(right))}concat(${a},${this.value(right)})`
-    if (operator !== '==' && operator !== '~=') return this.#numeric(node, a)
-    const b = this.value(right)
-    const mayBeTables = left.kind !== 'literal' && right.kind !== 'literal' && !this.isNumber(left) && !this.isNumber(right)
-    return `(${operator === '==' ? '' : '!'}${mayBeTables ? `${site(line)}equals(${a},${b})` : `(${a}===${b})`})`
+    return this.#numeric(node, a)
+  }
+
+  #equality({ left, line, operator, right }: BinaryNode): string {
+    return this.operation([left, right], ([a, b]) => {
+      const isPlain = isShortLiteral(left) || isShortLiteral(right) || this.isNumber(left) || this.isNumber(right)
+      return `(${operator === '==' ? '' : '!'}${isPlain ? `(${a}===${b})` : `${site(line)}equals(${a},${b})`})`
+    })
   }
 
   /** Arithmetic and order: inline for two numbers. As in Lua, a local variable is read after the other operand was evaluated. */
   #numeric(node: BinaryNode, leftCode: string): string {
     const { left, line, operator, right } = node
-    const a = isSimple(left) && (left.kind !== 'upvalue' || isSimple(right)) ? leftCode : this.temporary()
+    const isReadLate = isSimple(left) ? left.kind !== 'upvalue' || isSimple(right) : volatileLocalOf(left)
+    const a = isReadLate ? leftCode : this.temporary()
     const rightCode = this.value(right)
     const b = isSimple(right) ? rightCode : this.temporary()
     const prelude = (a === leftCode ? '' : `${a}=${leftCode},`) + (b === rightCode ? '' : `${b}=${rightCode},`)
@@ -209,7 +240,7 @@ export class Expressions {
     if (fields.every(({ key }) => key === undefined)) return `new Table([${this.list(fields.map(({ value }) => value))}])`
     const table = this.temporary()
     const steps = fields.map(({ key, line, value }, i) => {
-      if (key !== undefined) return `${site(line)}putField(${table},${this.value(key)},${this.value(value)})`
+      if (key !== undefined) return this.operation([key, value], (codes) => `${site(line)}putField(${table},${codes.join()})`)
       return `${table}.array.push(${i === fields.length - 1 ? this.list([value]) : this.value(value)})`
     })
     return `(${table}=new Table([]),${steps.join()},endTable(${table}))`

@@ -25,14 +25,15 @@ const NUMBER = /[\d.]+(?:[eE][+-]?)?\w*/y
 const SYMBOL = /[=~<>]=|\.{1,3}/y
 const BLANKS = /[ \t\v\f]+/y
 const REST_OF_LINE = /[^\r\n]*/y
-const LINE_BREAK = /\n\r?|\r\n?/y
-const LINE_BREAKS = /\n\r?|\r\n?/g
 const PLAIN_TEXT = /[^"'\\\r\n]*/y
-const DIGITS = /\d{1,3}/y
+const COMMENT_TEXT = /.[^\r\n\]]*/y
 const BRACKET = /\[=*/y
-const [LF, CR, SPACE, QUOTE, APOSTROPHE, MINUS, DOT, LEFT_BRACKET] = [10, 13, 32, 34, 39, 45, 46, 91]
+const [LF, CR, SPACE, QUOTE, APOSTROPHE, MINUS, DOT, LEFT_BRACKET, BACKSLASH] = [10, 13, 32, 34, 39, 45, 46, 91, 92]
 
 const isDigit = (code: number): boolean => code >= 48 && code <= 57
+
+/** Strings with escapes are collected here. A lazy join for each character would take 32 times the memory. */
+const piece = Buffer.alloc(4096)
 
 export class Lexer {
   token = ''
@@ -44,6 +45,7 @@ export class Lexer {
   count = 0
   readonly #source: string
   #at = 0
+  #pieceLength = 0
   /** How the last string began. */
   #opening = ''
 
@@ -133,9 +135,11 @@ export class Lexer {
   }
 
   #skipLineBreak(): boolean {
-    const isBreak = this.#skip(LINE_BREAK)
-    if (isBreak) this.line++
-    return isBreak
+    const code = this.#source.charCodeAt(this.#at)
+    if (code !== LF && code !== CR) return false
+    this.#at += code + this.#source.charCodeAt(this.#at + 1) === LF + CR ? 2 : 1
+    this.line++
+    return true
   }
 
   #skipComment(): void {
@@ -154,44 +158,62 @@ export class Lexer {
     const bracket = this.#take(BRACKET)
     if (this.#source[this.#at] !== '[') return bracket === '[' ? '[' : this.fail('invalid long string delimiter', bracket)
     this.#opening = `${bracket}[`
-    this.text = this.#readLong(bracket, 'string')
+    this.#readLong(bracket, 'string')
     return '<string>'
   }
 
-  #readLong(bracket: string, kind: string): string {
+  #append(code: number): void {
+    piece[this.#pieceLength++] = code
+    if (this.#pieceLength === piece.length) this.#flush()
+  }
+
+  /** Completes `text`, and returns it. */
+  #flush(): string {
+    if (this.#pieceLength > 0) this.text += piece.toString('latin1', 0, this.#pieceLength)
+    this.#pieceLength = 0
+    return this.text
+  }
+
+  #readLong(bracket: string, kind: string): void {
+    const source = this.#source
     this.#at++
     this.#skipLineBreak()
     const closing = `]${bracket.slice(1)}]`
-    const end = this.#source.indexOf(closing, this.#at)
-    const raw = this.#source.slice(this.#at, end === -1 ? undefined : end)
-    const nested = bracket === '[' ? raw.indexOf('[[') : -1
-    const read = nested === -1 ? raw : raw.slice(0, nested)
-    const text = read.includes('\r') ? read.replace(LINE_BREAKS, '\n') : read
-    for (let at = text.indexOf('\n'); at !== -1; at = text.indexOf('\n', at + 1)) this.line++
-    if (nested !== -1) this.fail('nesting of [[...]] is deprecated', '[')
-    if (end === -1) this.fail(`unfinished long ${kind}`, '<eof>')
+    const found = source.indexOf(closing, this.#at)
+    const end = found === -1 ? source.length : found
+    this.text = ''
+    while (this.#at < end) {
+      if (kind === 'string') this.#append(this.#skipLineBreak() ? LF : source.charCodeAt(this.#at++))
+      else if (!this.#skipLineBreak()) this.#skip(COMMENT_TEXT)
+    }
+    if (found === -1) this.fail(`unfinished long ${kind}`, '<eof>')
     this.#at = end + closing.length
-    return text
+    this.#flush()
   }
 
   #readString(): string {
-    const quote = this.#source[this.#at++]!
-    this.#opening = quote
+    const source = this.#source
+    const quote = source.charCodeAt(this.#at)
+    this.#opening = source[this.#at++]!
     this.text = this.#take(PLAIN_TEXT)
-    for (let char = this.#source[this.#at++]; char !== quote; char = this.#source[this.#at++]) {
-      if (char === undefined) this.fail('unfinished string', '<eof>')
-      if (char === '\n' || char === '\r') this.fail('unfinished string', quote + this.text)
-      this.text += (char === '\\' ? this.#readEscape() : char) + this.#take(PLAIN_TEXT)
+    for (let code = source.charCodeAt(this.#at++); code !== quote; code = source.charCodeAt(this.#at++)) {
+      if (this.#at > source.length) this.fail('unfinished string', '<eof>')
+      if (code === LF || code === CR) this.fail('unfinished string', this.#opening + this.#flush())
+      this.#append(code === BACKSLASH ? this.#readEscape() : code)
     }
+    this.#flush()
     return '<string>'
   }
 
-  #readEscape(): string {
-    if (this.#skipLineBreak()) return '\n'
-    const digits = this.#take(DIGITS)
-    if (Number(digits) > 255) this.fail('escape sequence too large', this.#opening + this.text)
-    if (digits !== '') return String.fromCharCode(Number(digits))
-    const char = this.#source[this.#at++] ?? ''
-    return ESCAPES.get(char) ?? char
+  #readEscape(): number {
+    if (this.#skipLineBreak()) return LF
+    const source = this.#source
+    const start = this.#at
+    let code = 0
+    while (this.#at < start + 3 && isDigit(source.charCodeAt(this.#at))) code = code * 10 + source.charCodeAt(this.#at++) - 48
+    if (code > 255) this.fail('escape sequence too large', this.#opening + this.#flush())
+    if (this.#at > start) return code
+    const char = source.charAt(this.#at++)
+    return (ESCAPES.get(char) ?? char).charCodeAt(0)
   }
 }

@@ -123,14 +123,16 @@ class Parser {
     const names = this.#names()
     const isNumeric = names.length === 1 && lexer.accept('=')
     if (!isNumeric && !lexer.accept('in')) lexer.fail(names.length === 1 ? "'=' or 'in' expected" : "'in' expected")
+    let errorLine = lexer.line
     const values = isNumeric ? [this.#expression()] : this.#list()
     if (isNumeric) {
       lexer.expect(',')
       values.push(this.#expression(), lexer.accept(',') ? this.#expression() : { kind: 'literal', value: 1 })
+      errorLine = lexer.line
     }
     const variables = names.map((name) => this.#scope.declare(name))
     const body = this.#loopBody('for', line, this.#size, names.length)
-    return { kind: isNumeric ? 'numeric-for' : 'generic-for', line, variables, values, body }
+    return { kind: isNumeric ? 'numeric-for' : 'generic-for', line: errorLine, variables, values, body }
   }
 
   #loopBody(keyword: string, line: number, startSize: number, variableCount: number): Block {
@@ -181,6 +183,7 @@ class Parser {
     if (node.kind === 'global' || node.kind === 'index') return node
     if (node.kind !== 'local' && node.kind !== 'upvalue') return this.#lexer.fail('syntax error')
     node.variable.isAssigned = true
+    if (node.kind === 'upvalue') node.variable.isVolatile = true
     return node
   }
 
@@ -208,7 +211,8 @@ class Parser {
   #list(): Expression[] {
     const values = [this.#expression()]
     while (this.#lexer.accept(',')) {
-      if (values.push(this.#expression()) >= LIST_LENGTH_MAX) this.#lexer.fail('function or expression too complex')
+      if (values.length + 1 >= LIST_LENGTH_MAX) this.#lexer.fail('function or expression too complex')
+      values.push(this.#expression())
     }
     return values
   }

@@ -7,7 +7,7 @@ import type { Expression } from './syntax-tree.ts'
 
 /** JSON escapes this character, so no text of a script can contain it. */
 const MARK = '\x01'
-const NAME_LENGTH_MAX = 256
+export const NAME_LENGTH_MAX = 256
 
 /** Put it directly before the name of the called function, or before the parenthesis if the function has no name. */
 export function site(line: number, first = '', second = ''): string {
@@ -16,8 +16,8 @@ export function site(line: number, first = '', second = ''): string {
 
 /** How an error message names the operand, escaped for JSON. */
 export function nameOf(node: Expression): string {
-  if (node.kind === 'local' || node.kind === 'upvalue') return `${node.kind} '${node.variable.name}'`
-  if (node.kind === 'global') return `global '${node.name}'`
+  if (node.kind === 'local' || node.kind === 'upvalue') return `${node.kind} '${node.variable.name.slice(0, NAME_LENGTH_MAX)}'`
+  if (node.kind === 'global') return `global '${node.name.slice(0, NAME_LENGTH_MAX)}'`
   if (node.kind === 'parentheses') return nameOf(node.inner)
   if (node.kind !== 'index') return ''
   let { key } = node

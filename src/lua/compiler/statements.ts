@@ -2,7 +2,7 @@
  * Statements [Machine]: generates JavaScript for Lua functions and statements. Each function and each loop begins with a count for
  * runtime/limits.ts, weighted by its size: no Lua code runs for long without being counted.
  */
-import { Expressions, type GeneratorOptions, hasManyValues } from './expressions.ts'
+import { Expressions, type GeneratorOptions, hasManyValues, volatileLocalOf } from './expressions.ts'
 import { nameOf, site } from './sites.ts'
 import type { Block, Expression, ForNode, FunctionNode, Place, Statement, Variable } from './syntax-tree.ts'
 
@@ -10,6 +10,17 @@ const TOKENS_PER_STEP = 8
 /** An upper bound for the stack of a call: a fixed part, and one slot for each token. */
 const [FRAME_BYTES, SLOT_BYTES] = [256, 8]
 const FOR_ROLES = ['initial value', 'limit', 'step']
+
+function operandsOf(place: Place): Expression[] {
+  return place.kind === 'index' ? [place.target, place.key] : []
+}
+
+/** `codes`: the operands of the place, and then the value. */
+function store(line: number, place: Place, codes: string[]): string {
+  if (place.kind === 'global') return `${site(line)}setGlobal(${codes.join()})`
+  if (place.kind === 'index') return `${site(line, nameOf(place.target))}assign(${codes.join()})`
+  return `v${place.variable.id}=(${codes.join()})`
+}
 
 export class Statements {
   readonly expressions: Expressions
@@ -110,24 +121,23 @@ export class Statements {
   /** Lua evaluates the tables and keys, then the values, and assigns from right to left. */
   #assign(line: number, places: readonly Place[], values: readonly Expression[]): string {
     const { expressions } = this
-    const isSingle = places.length === 1 && values.length === 1
+    if (places.length === 1 && values.length === 1) {
+      const place = places[0]!
+      return `${expressions.operation([...operandsOf(place), values[0]!], (codes) => store(line, place, codes))};`
+    }
     let prelude = ''
-    const evaluate = (node: Expression): string => {
+    const operands = places.map((place, i) => operandsOf(place).map((node) => {
       const code = expressions.value(node)
-      if (isSingle) return code
+      const variable = volatileLocalOf(node)
+      if (variable && !places.slice(i).some((later) => volatileLocalOf(later) === variable)) return code
       const name = expressions.temporary()
       prelude += `${name}=${code};`
       return name
-    }
-    const stores = places.map((place) => {
-      if (place.kind === 'global') return `${site(line)}setGlobal(`
-      if (place.kind !== 'index') return `v${place.variable.id}=(`
-      return `${site(line, nameOf(place.target))}assign(${evaluate(place.target)},${evaluate(place.key)},`
-    })
-    if (isSingle) return `${stores[0]}${evaluate(values[0]!)});`
+    }))
     const names = places.map(() => expressions.temporary())
     const loads = this.#adjusted(values, places.length).map((code, i) => (i < names.length ? `${names[i]}=${code};` : `(${code});`))
-    return prelude + loads.join('') + stores.map((store, i) => `${store}${names[i]});`).reverse().join('')
+    const stores = places.map((place, i) => `${store(line, place, [...operands[i]!, names[i]!])};`)
+    return prelude + loads.join('') + stores.reverse().join('')
   }
 
   #numericFor({ body, line, values, variables }: ForNode): string {

@@ -9,6 +9,8 @@ export interface Variable {
   isUsed: boolean
   /** Assigned after its declaration. */
   isAssigned: boolean
+  /** Assigned by an inner function, so that it can change in the middle of an expression. */
+  isVolatile: boolean
 }
 
 export interface FunctionNode {

@@ -2,17 +2,20 @@
 import { compile } from '../compiler/compile.ts'
 import { TOKENS_MAX } from '../compiler/lexer.ts'
 import { failArgument, functionAt, intAt, type Members, optionAt, STACK_VALUES_MAX, tableAt, textAt, valueAt, writable } from '../runtime/arguments.ts'
-import { callFromNative, caught } from '../runtime/calls.ts'
+import { callFromNative, caught, yielding } from '../runtime/calls.ts'
 import { fail, LuaError, raise } from '../runtime/errors.ts'
 import { charge, meter, step } from '../runtime/limits.ts'
 import { next, nextIndex } from '../runtime/loops.ts'
-import { checkedKey } from '../runtime/operations.ts'
+import { checkedKey, index, rawEquals } from '../runtime/operations.ts'
 import { callLevels, prefixOf } from '../runtime/positions.ts'
 import { joined, StringBuilder, toNumber, toText, untilZero } from '../runtime/strings.ts'
 import { all, first, isTrue, JSON_NULL, metamethod, metatableOf, type Results, Table, typeOf, type Value } from '../runtime/values.ts'
 
 /** An upper bound for the memory of compiling, for each byte of source up to the limit of tokens. */
 const COMPILE_BYTES = 200
+const STEPS_PER_LEVEL = 50
+/** Lua passes the error of a handler to the same handler, until its C stack is full. */
+const HANDLER_CALLS_MAX = 200
 const CHUNK_NAME_LENGTH_MAX = 1024
 /** What `collectgarbage` returns for each option. V8 collects when it sees fit. */
 const GARBAGE_OPTIONS = new Map<string, Value>(Object.entries({ stop: 0, restart: 0, collect: 0, step: true, setpause: 200, setstepmul: 200 }))
@@ -54,18 +57,23 @@ function tonumber(...args: Value[]): Value {
 function error(...args: Value[]): never {
   const level = intAt(args, 1, 1)
   const levels = callLevels(level)
+  step(STEPS_PER_LEVEL * levels.length)
   const text = level > 0 ? toText(args[0]) : undefined
   throw new LuaError(text === undefined ? args[0] : joined(prefixOf(levels[level - 1]), text), levels)
 }
 
-/** Redis turns an error table into its text here, as scripts from before Redis 7 expect. */
-function pcall(called: Value, ...args: Value[]): Results {
+/**
+ * Redis turns an error table into its text here, as scripts from before Redis 7 expect. Its code has two side effects: any other
+ * table is followed by its field `err`, and without arguments the value `true` is called.
+ */
+function pcall(...args: Value[]): Results {
   try {
-    return [true, ...all(callFromNative(called, ...args))]
+    return [true, ...all(callFromNative(args.length === 0 || args.shift(), ...args))]
   } catch (thrown) {
     const value = caught(thrown)
-    const text = value instanceof Table ? value.get('err') : undefined
-    return [false, toText(text) === undefined ? value : text]
+    if (!(value instanceof Table)) return [false, value]
+    const text = callFromNative(index, value, 'err') as Value
+    return toText(text) === undefined ? [false, value, text] : [false, text]
   }
 }
 
@@ -74,11 +82,13 @@ function xpcall(...args: Value[]): Results {
   try {
     return [true, ...all(callFromNative(args[0]))]
   } catch (thrown) {
-    const value = caught(thrown)
-    try {
-      if (typeof handler === 'function') return [false, first(callFromNative(handler, value))]
-    } catch (again) {
-      caught(again)
+    let value = caught(thrown)
+    for (let count = 0; count < HANDLER_CALLS_MAX && typeof handler === 'function'; count++) {
+      try {
+        return [false, first(callFromNative(handler, value))]
+      } catch (again) {
+        value = caught(again)
+      }
     }
     return [false, 'error in error handling']
   }
@@ -119,7 +129,7 @@ function rawset(...args: Value[]): Value {
 
 function loadChunk(source: string, name: string): Results {
   charge(2 * source.length + COMPILE_BYTES * Math.min(source.length + 100, TOKENS_MAX))
-  const chunk = compile(source, untilZero(name.slice(0, CHUNK_NAME_LENGTH_MAX)))
+  const chunk = compile(source, untilZero(name.slice(0, CHUNK_NAME_LENGTH_MAX)), undefined, yielding.lastRun === meter.run)
   return typeof chunk === 'string' ? [undefined, chunk] : chunk
 }
 
@@ -150,7 +160,7 @@ export const baseLibrary: Members = {
   ipairs: (...args) => [nextIndex, tableAt(args, 0), 0],
   loadstring: (...args) => loadChunk(textAt(args, 0), textAt(args, 1, textAt(args, 0))),
   pairs: (...args) => [next, tableAt(args, 0), undefined],
-  rawequal: (...args) => valueAt(args, 0) === valueAt(args, 1),
+  rawequal: (...args) => rawEquals(valueAt(args, 0), valueAt(args, 1)),
   rawget: (...args) => tableAt(args, 0).get(valueAt(args, 1)),
   tostring: (...args) => {
     const handler = metamethod(valueAt(args, 0), '__tostring')

@@ -119,7 +119,8 @@ class Decoder {
 }
 
 /** The offset of the rest (-1: none), then the values. Without limit and offset: all values, and nothing else. */
-function unpackFrom(text: string, limit: number, offset: number): Value[] {
+function unpackFrom(args: Value[], limit: number, offset: number): Value[] {
+  const text = textAt(args, 0)
   if (offset < 0 || limit < 0) fail(`Invalid request to unpack with offset of ${offset} and limit of ${text.length}.`)
   if (offset > text.length) fail(`Start offset ${offset} greater than input length ${text.length}.`)
   const decoder = new Decoder(text, offset)
@@ -137,7 +138,7 @@ export const cmsgpackLibrary = libraryOf({
     for (const value of args) encode(value, 0, out)
     return out.text()
   },
-  unpack: (...args) => unpackFrom(textAt(args, 0), 0, 0),
-  unpack_one: (...args) => unpackFrom(textAt(args, 0), 1, intAt(args, 1, 0)),
-  unpack_limit: (...args) => unpackFrom(textAt(args, 0), intAt(args, 1), intAt(args, 2, 0)),
+  unpack: (...args) => unpackFrom(args, 0, 0),
+  unpack_one: (...args) => unpackFrom(args, 1, intAt(args, 1, 0)),
+  unpack_limit: (...args) => unpackFrom(args, intAt(args, 1), intAt(args, 2, 0)),
 })

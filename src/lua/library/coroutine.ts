@@ -1,6 +1,6 @@
 /** Coroutine library [Machine]: coroutines as JavaScript generators. Only chunks that name `coroutine` are compiled to generators. */
 import { failArgument, libraryOf } from '../runtime/arguments.ts'
-import { caught, native, resumableCall, yielding } from '../runtime/calls.ts'
+import { caught, native, resumableCall, resumeFrames, yielding } from '../runtime/calls.ts'
 import { fail, raise } from '../runtime/errors.ts'
 import { charge, meter } from '../runtime/limits.ts'
 import { toText } from '../runtime/strings.ts'
@@ -32,7 +32,7 @@ function resume(coroutine: Coroutine, args: Value[]): Value[] {
     // All frames of the coroutine come back to the stack at once.
     meter.isStackUnknown = true
     coroutine.frames ??= resumableCall(coroutine.body, args)
-    const { done, value } = coroutine.frames.next(args)
+    const { done, value } = resumeFrames(coroutine.frames, args)
     isDone = done === true
     return [true, ...all(value)]
   } catch (thrown) {

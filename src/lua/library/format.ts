@@ -30,6 +30,12 @@ export function format(...args: Value[]): string {
     at = mark + 2
     if (isPercent) continue
     if (i >= args.length) failArgument(i, 'no value')
+    const plain = plainText(template[mark + 1], args[i])
+    if (plain !== undefined) {
+      out.add(plain)
+      i++
+      continue
+    }
     CONVERSION.lastIndex = mark + 1
     const [, flags = '', width, precision, letter = ''] = CONVERSION.exec(template)!
     at = CONVERSION.lastIndex
@@ -40,6 +46,12 @@ export function format(...args: Value[]): string {
   }
   out.add(template.slice(at))
   return out.text()
+}
+
+/** The fast path for most uses of `%s` and `%d`. */
+function plainText(letter: string | undefined, value: Value): string | undefined {
+  if (letter === 'd') return Number.isSafeInteger(value) ? `${value}` : undefined
+  return letter === 's' && typeof value === 'string' && !value.includes('\0') ? value : undefined
 }
 
 function convert(conversion: Conversion, args: Value[], i: number): string {

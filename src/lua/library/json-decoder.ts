@@ -15,6 +15,7 @@ const NOT_JSON_NUMBER = /^(?:\+|-?(?:0[x\d]|inf|nan))/i
 /** A surrogate pair, or a code unit that is no surrogate. */
 const UNICODE_ESCAPE = /^\\u(?:([dD][89abAB][\da-fA-F]{2})\\u([dD][c-fC-F][\da-fA-F]{2})|(?![dD][89a-fA-F])([\da-fA-F]{4}))/
 const PLAIN_TEXT = /[^"\\\0]*/y
+const PLAIN_INTEGER = /(?:0|[1-9]\d{0,14})(?![\w.])/y
 
 export class JsonDecoder {
   readonly #text: string
@@ -82,7 +83,14 @@ export class JsonDecoder {
   }
 
   #readWord(char: string): string {
-    const rest = this.#text.slice(--this.#at)
+    PLAIN_INTEGER.lastIndex = --this.#at
+    if (PLAIN_INTEGER.test(this.#text)) {
+      let value = 0
+      while (this.#at < PLAIN_INTEGER.lastIndex) value = value * 10 + (this.#text.charCodeAt(this.#at++) - 48)
+      this.#scalar = value
+      return 'T_NUMBER'
+    }
+    const rest = this.#text.slice(this.#at)
     const looksNumeric = char === '-' || (char >= '0' && char <= '9')
     const word = looksNumeric ? undefined : WORDS.find(([text]) => rest.startsWith(text))
     if (word !== undefined) {
@@ -95,6 +103,7 @@ export class JsonDecoder {
     if (number === undefined) return 'invalid number'
     this.#scalar = number[0]
     this.#at += number[1]
+    step(number[1] >> 3)
     return 'T_NUMBER'
   }
 

@@ -138,8 +138,7 @@ function isMember(text: string, at: number, members: Uint8Array): boolean {
 /** The end of the characters that have this flag. */
 function skip(text: string, from: number, members: Uint8Array, flag: number): number {
   let at = from
-  while (at < text.length && members[text.charCodeAt(at)] === flag) at++
-  step((at - from) >> 3)
+  while (at < text.length && members[text.charCodeAt(at)] === flag) if ((++at & 63) === 0) step(8)
   return at
 }
 

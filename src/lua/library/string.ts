@@ -9,6 +9,7 @@ import { first, isTrue, type LuaFunction, NONE, type Results, stringMetatable, T
 import { format } from './format.ts'
 import { Matcher } from './matcher.ts'
 
+const SHORT_ASCII = /^[\0-\x7f]{0,128}$/
 const SPECIALS = /[\^$*+?.([%-]/
 /** V8's search cannot be interrupted, and is quadratic for longer needles. */
 const NATIVE_NEEDLE_MAX = 64
@@ -54,10 +55,13 @@ function changeBytes(text: string, change: (bytes: Buffer) => void): string {
 }
 
 /** Only the 26 letters from `firstCode` on change their case. JavaScript would change other bytes too. */
-const changeCase = (firstCode: number): LuaFunction => (...args) =>
-  changeBytes(textAt(args, 0), (bytes) => {
+const changeCase = (firstCode: number, changeAscii: (text: string) => string): LuaFunction => (...args) => {
+  const text = textAt(args, 0)
+  if (SHORT_ASCII.test(text)) return changeAscii(text)
+  return changeBytes(text, (bytes) => {
     for (let at = 0; at < bytes.length; at++) if ((bytes[at]! - firstCode) >>> 0 < 26) bytes[at]! ^= 32
   })
+}
 
 function searchStart(args: Value[], text: string): number {
   return Math.min(text.length, Math.max(0, positionAt(args, 2, text, 1) - 1))
@@ -67,7 +71,7 @@ function findPlain(text: string, needle: string, from: number): Results {
   const head = needle.slice(0, NATIVE_NEEDLE_MAX)
   for (let at = text.indexOf(head, from); at !== -1; at = text.indexOf(head, at + 1)) {
     step((needle.length + at - from) >> 6)
-    if (text.startsWith(needle, at)) return [at + 1, at + needle.length]
+    if (text.slice(at, at + needle.length) === needle) return [at + 1, at + needle.length]
   }
   step((text.length - from) >> 6)
   return undefined
@@ -77,6 +81,7 @@ function find(...args: Value[]): Results {
   const text = textAt(args, 0)
   const pattern = textAt(args, 1)
   const from = searchStart(args, text)
+  step(pattern.length >> 4)
   if (isTrue(args[3]) || !SPECIALS.test(untilZero(pattern))) return findPlain(text, pattern, from)
   const matcher = new Matcher(text, pattern, true)
   if (!matcher.search(from)) return undefined
@@ -146,9 +151,9 @@ export const stringLibrary = libraryOf({
   dump: (...args) => (functionAt(args, 0).isNative ? fail('unable to dump given function') : DUMP),
   gfind: gmatch,
   len: (...args) => textAt(args, 0).length,
-  lower: changeCase(65),
+  lower: changeCase(65, (text) => text.toLowerCase()),
   reverse: (...args) => changeBytes(textAt(args, 0), (bytes) => bytes.reverse()),
-  upper: changeCase(97),
+  upper: changeCase(97, (text) => text.toUpperCase()),
 })
 
 stringMetatable.set('__index', stringLibrary)

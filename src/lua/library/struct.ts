@@ -74,6 +74,7 @@ function unpack(...args: Value[]): Value[] {
     at += size
     return data.slice(at - size, at)
   }
+  if (format !== '') take(0)
   for (const member of membersOf(format)) {
     const { option, size } = member
     at += paddingAt(at, member)

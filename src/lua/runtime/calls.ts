@@ -1,9 +1,10 @@
 /**
  * Calls [Rule]: the calls that are more than a JavaScript call: `__call`, tail calls, calls from the library, and calls that can
- * yield. positions.ts knows `callFromNative` and `runTailCalls` by their names.
+ * yield. positions.ts knows four functions of this file by their names.
  */
 import { Abort, fail, failureOf } from './errors.ts'
-import { step, useStack } from './limits.ts'
+import { meter, step, useStack } from './limits.ts'
+import { allocated } from './strings.ts'
 import { type LuaFunction, metamethod, type Results, type Resumable, typeOf, type Value } from './values.ts'
 
 const NATIVE_FRAME_BYTES = 1024
@@ -27,6 +28,11 @@ export function callee(value: Value, operand = 0): LuaFunction {
   return typeof value === 'function' ? value : handlerOf(value, operand)
 }
 
+function callHandlerOf(value: Value): LuaFunction | undefined {
+  const handler = typeof value === 'function' ? undefined : metamethod(value, '__call')
+  return typeof handler === 'function' ? handler : undefined
+}
+
 function handlerOf(value: Value, operand: number): LuaFunction {
   return native((...args) => {
     const handler = metamethod(value, '__call')
@@ -45,7 +51,8 @@ export function caught(thrown: unknown): Value {
   const failure = failureOf(thrown)
   if (failure instanceof Abort) throw failure
   step(STEPS_PER_ERROR)
-  return failure.value as Value
+  // A message may quote a long string of the script.
+  return typeof failure.value === 'string' ? allocated(failure.value) : (failure.value as Value)
 }
 
 /** The result of a function that ends in a tail call, and the `this` of a function whose caller expects that result. */
@@ -58,6 +65,8 @@ let nextArgs = TAIL_CALL
  * `receiver`: the `this` of the calling function.
  */
 export function tailCall(receiver: unknown, value: Value, args: Value[]): Results {
+  const handler = callHandlerOf(value)
+  if (handler !== undefined) return tailCall(receiver, handler, [value, ...args])
   const target = callee(value)
   if (target.isNative) return target(...args)
   nextFunction = target
@@ -68,24 +77,41 @@ export function tailCall(receiver: unknown, value: Value, args: Value[]): Result
 function runTailCalls(): Results {
   let results: Results = TAIL_CALL
   while (results === TAIL_CALL) results = nextFunction!.apply(TAIL_CALL, nextArgs)
-  nextFunction = undefined
-  nextArgs = TAIL_CALL
+  forgetTailCall()
   return results
 }
 
 /** A call in a chunk that uses coroutines. */
 export function* resumableCall(value: Value, args: Value[], isTailCall = false): Resumable {
-  const handler = typeof value === 'function' ? undefined : metamethod(value, '__call')
-  if (typeof handler === 'function') return yield* resumableCall(handler, [value, ...args], isTailCall)
+  const handler = callHandlerOf(value)
+  if (handler !== undefined) return yield* resumableCall(handler, [value, ...args], isTailCall)
   const target = callee(value)
   useStack(NATIVE_FRAME_BYTES)
   if (target.resumable === undefined) return target(...args)
-  nextFunction = target
-  nextArgs = args
+  if (isTailCall && !target.isNative) {
+    nextFunction = target
+    nextArgs = args
+    return TAIL_CALL
+  }
+  const results = yield* target.resumable(...args)
+  return results === TAIL_CALL ? yield* resumeTailCalls() : results
+}
+
+function* resumeTailCalls(): Resumable {
   let results: Results = TAIL_CALL
-  if (isTailCall && !target.isNative) return results
-  while (results === TAIL_CALL) results = yield* nextFunction.resumable!(...nextArgs)
+  while (results === TAIL_CALL) results = yield* nextFunction!.resumable!(...nextArgs)
+  forgetTailCall()
   return results
+}
+
+export function resumeFrames(frames: Resumable, args: Value[]): IteratorResult<Value[], Results> {
+  return frames.next(args)
+}
+
+/** A tail call that has failed still refers to values of its script. */
+export function forgetTailCall(): void {
+  nextFunction = undefined
+  nextArgs = TAIL_CALL
 }
 
 /** Makes a Lua function of a generator. When the library or a metamethod calls it, it cannot yield, as in Lua 5.1. */
@@ -93,6 +119,7 @@ export function resumableFunction(generator: (...args: Value[]) => Resumable): L
   const run: LuaFunction = (...args) => {
     const wasAllowed = yielding.isAllowed
     yielding.isAllowed = false
+    yielding.lastRun = meter.run
     try {
       return resumableCall(run, args).next().value
     } finally {
@@ -103,5 +130,9 @@ export function resumableFunction(generator: (...args: Value[]) => Resumable): L
   return run
 }
 
-/** `isAllowed`: only resumable calls lie between the running function and `coroutine.resume`. */
-export const yielding = { isAllowed: false }
+export const yielding = {
+  /** Only resumable calls lie between the running function and `coroutine.resume`. */
+  isAllowed: false,
+  /** The last run that has called a resumable function. Chunks that it loads must be resumable too. */
+  lastRun: 0,
+}

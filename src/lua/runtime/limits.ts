@@ -67,10 +67,11 @@ export function step(count: number): void {
 
 export function tick(): void {
   meter.isDirty = true
+  // One large function or loop body can count many more steps than were left.
+  meter.uncheckedBytes += (meter.stepsPerTick - Math.min(0, meter.steps)) * BYTES_PER_STEP
   meter.steps = meter.stepsPerTick
   const interruption = meter.supervisor.interruption()
   if (interruption !== undefined) throw new Abort(interruption)
-  meter.uncheckedBytes += meter.stepsPerTick * BYTES_PER_STEP
   if (meter.uncheckedBytes > BYTES_PER_CHECK) checkMemory(0)
 }
 

@@ -62,18 +62,28 @@ function compareBy(event: string, a: Value, b: Value): boolean | undefined {
   return isTrue(first(callee(handler, -1)(a, b)))
 }
 
+/** A long string may be a constant, or come from an earlier call of a library. Then this run has not charged it. */
+function counted(text: string): string {
+  step(text.length >> 8)
+  return text
+}
+
+export function rawEquals(a: Value, b: Value): boolean {
+  return typeof a === 'string' ? counted(a) === b : a === b
+}
+
 export function equals(a: Value, b: Value): boolean {
-  return a === b || (a instanceof Table && a.metatable !== null && compareBy('__eq', a, b) === true)
+  return rawEquals(a, b) || (a instanceof Table && a.metatable !== null && compareBy('__eq', a, b) === true)
 }
 
 export function lessThan(a: Value, b: Value): boolean {
   if (typeof a === 'number' && typeof b === 'number') return a < b
-  if (typeof a === 'string' && typeof b === 'string') return a < b
+  if (typeof a === 'string' && typeof b === 'string') return counted(a) < b
   return compareBy('__lt', a, b) ?? failOrder(a, b)
 }
 
 export function lessOrEqual(a: Value, b: Value): boolean {
-  if (typeof a === 'string' && typeof b === 'string') return a <= b
+  if (typeof a === 'string' && typeof b === 'string') return counted(a) <= b
   return compareBy('__le', a, b) ?? !(compareBy('__lt', b, a) ?? failOrder(a, b))
 }
 

@@ -15,31 +15,40 @@ export interface Position {
 }
 
 type Site = readonly [line: number, ...names: string[]]
-/** Sites by JavaScript line, counted from 0. The first line has none. */
-type SiteTable = readonly [source: string, ...sites: Site[]]
 
 const FILE_PREFIX = 'lua:'
-/** The names of two functions in calls.ts. Each of their frames is a level without a position. */
-const [FROM_NATIVE, FROM_TAIL_CALL] = ['callFromNative', 'runTailCalls']
+const OFFSET_DIGITS = 9
+/** The names of functions in calls.ts. Each of their frames is a level without a position. */
+const [FROM_NATIVE, FROM_TAIL_CALL, FROM_RESUMABLE_TAIL_CALL] = ['callFromNative', 'runTailCalls', 'resumeTailCalls']
+/** The levels of a coroutine end at this function. */
+const FROM_RESUME = 'resumeFrames'
 const FRAMES_MIN = 12
 const FRAMES_MAX = 50_000
 /** LUA_IDSIZE. */
 const NAME_LENGTH_MAX = 60
 
-/** `sites`: each as JSON. */
+/**
+ * `sites`: each as JSON. Row 0 is the source; row n is the site of the JavaScript line n + 1. The offsets of the rows come first, so
+ * that an error in a large chunk costs no more than in a small one.
+ */
 export function fileNameOf(source: string, sites: readonly string[]): string {
-  return `${FILE_PREFIX}[${JSON.stringify(source)},${sites.join()}]`
+  const rows = [JSON.stringify(source), ...sites]
+  let offset = FILE_PREFIX.length + OFFSET_DIGITS * (rows.length + 1)
+  const offsets = ['', ...rows].map(({ length }) => String((offset += length)).padStart(OFFSET_DIGITS))
+  return FILE_PREFIX + offsets.join('') + rows.join('')
 }
 
-let lastFile = ''
-let lastTable: SiteTable = ['']
+function rowOf(file: string, row: number): unknown {
+  const offsetAt = (at: number): number => Number(file.slice(at, at + OFFSET_DIGITS))
+  const at = FILE_PREFIX.length + OFFSET_DIGITS * row
+  return JSON.parse(file.slice(offsetAt(at), offsetAt(at + OFFSET_DIGITS)))
+}
 
 function positionOf(frame: NodeJS.CallSite): Position | undefined {
   const file = frame.getFileName()
   if (!file?.startsWith(FILE_PREFIX)) return undefined
-  if (file !== lastFile) [lastTable, lastFile] = [JSON.parse(file.slice(FILE_PREFIX.length)), file]
-  const [line, ...names] = lastTable[Math.max(1, frame.getLineNumber()! - 1)] as Site
-  return { source: lastTable[0], line, names }
+  const [line, ...names] = rowOf(file, Math.max(1, frame.getLineNumber()! - 1)) as Site
+  return { source: rowOf(file, 0) as string, line, names }
 }
 
 /**
@@ -57,8 +66,12 @@ export function callLevels(count: number, error?: Error): (Position | undefined)
         levels.push(isReplaced ? undefined : position)
         if (!isReplaced && levels.length >= count) return levels
         isReplaced = false
-      } else if (frame.getFunctionName() === FROM_NATIVE) levels.push(undefined)
-      else if (frame.getFunctionName() === FROM_TAIL_CALL) isReplaced = levels.length > 0
+        continue
+      }
+      const name = frame.getFunctionName()
+      if (name === FROM_RESUME && levels.length > 0) return levels
+      if (name === FROM_NATIVE || name === FROM_RESUMABLE_TAIL_CALL) levels.push(undefined)
+      else if (name === FROM_TAIL_CALL) isReplaced = levels.length > 0
     }
     if (frames.length < limit || limit > FRAMES_MAX) return levels
   }

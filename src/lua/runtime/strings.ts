@@ -8,10 +8,19 @@ const LAZY_LENGTH_MAX = 256
 /** Node.js puts longer strings outside the heap, where the memory limit would not see them. */
 const PIECE_BYTES = 2 ** 19
 
+/** Keeps the optimiser from dropping the read in `allocated`. */
+const lastRead = { code: 0 }
+
+/** Charges a string that may have been joined lazily, and reads it, so that V8 allocates it now. */
+export function allocated(text: string): string {
+  if (text.length <= LAZY_LENGTH_MAX) return text
+  charge(text.length)
+  lastRead.code = text.charCodeAt(text.length >> 1)
+  return text
+}
+
 export function joined(a: string, b: string): string {
-  if (a.length + b.length <= LAZY_LENGTH_MAX) return a + b
-  charge(a.length + b.length)
-  return [a, b].join('')
+  return allocated(a + b)
 }
 
 export class StringBuilder {
@@ -36,7 +45,8 @@ export class StringBuilder {
     charge(this.length)
     this.#pieces = undefined
     pieces.unshift(this.#last)
-    return pieces.join('')
+    // `join` returns a single piece as it is.
+    return pieces.length > 2 ? pieces.join('') : joined(this.#last, pieces[1]!)
   }
 }
 
@@ -84,8 +94,8 @@ export function toNumber(value: Value): number | undefined {
 export function escaped(text: string, escapes: readonly (string | undefined)[]): string {
   let out: StringBuilder | undefined
   let start = 0
-  step(text.length >> 3)
   for (let at = 0; at < text.length; at++) {
+    if ((at & 63) === 63) step(8)
     const replacement = escapes[text.charCodeAt(at)]
     if (replacement === undefined) continue
     out ??= new StringBuilder()

@@ -7,17 +7,21 @@ export function evaluate(code: string, filename: string, parameters: Readonly<Re
   return compileFunction(code, Object.keys(parameters), { filename })(...Object.values(parameters))
 }
 
+/** The limit of the heap includes the young generation, which cannot hold values that a script keeps. */
+const YOUNG_BYTES = 48 * 2 ** 20
+
 export function readHeap(): { usedBytes: number; bytesMax: number } {
   const heap = getHeapStatistics()
-  return { usedBytes: heap.used_heap_size, bytesMax: heap.heap_size_limit }
+  return { usedBytes: heap.used_heap_size, bytesMax: Math.max(heap.heap_size_limit - YOUNG_BYTES, heap.heap_size_limit / 2) }
 }
 
 let collector: (() => void) | undefined
 
 export function collectGarbage(): void {
-  if (collector === undefined) {
+  // The flag belongs to the process, so another thread can clear it between these lines.
+  while (collector === undefined) {
     setFlagsFromString('--expose-gc')
-    collector = runInNewContext('gc') as () => void
+    collector = runInNewContext('globalThis.gc') as typeof collector
     setFlagsFromString('--no-expose-gc')
   }
   collector()

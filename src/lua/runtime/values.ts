@@ -40,6 +40,7 @@ const GROWTH_MASK = 2 ** 16 - 1
 /** V8 ends the process if an array gets much longer. */
 const ARRAY_LENGTH_MAX = 2 ** 26
 const MAP_ENTRY_BYTES = 56
+const HASHED_LENGTH_MAX = 16_383
 
 export class Table {
   /** The values of the keys 1 to `array.length`, which may be nil. The next key is never in `hash`. */
@@ -58,6 +59,7 @@ export class Table {
   get(key: Value): Value {
     const { array } = this
     if (typeof key === 'number' && (key | 0) === key && key > 0 && key <= array.length) return array[key - 1]
+    this.hash?.countSearch(key)
     return this.hash?.map.get(key)
   }
 
@@ -91,6 +93,7 @@ export class Table {
   }
 
   setInHash(key: Value, value: Value): void {
+    this.hash?.countSearch(key)
     if (value === undefined) return this.hash?.remove(key)
     this.hash ??= new HashPart()
     this.hash.set(key, value)
@@ -133,6 +136,7 @@ export class Table {
     const { array, hash } = this
     if (key === undefined) return new TableCursor(this, 0)
     if (typeof key === 'number' && (key | 0) === key && key > 0 && key <= array.length) return new TableCursor(this, key)
+    hash?.countSearch(key)
     if (!hash?.map.has(key)) raise("invalid key to 'next'")
     if (hash.cursor?.key !== key) {
       const keys = hash.map.keys()
@@ -162,13 +166,21 @@ class HashPart {
     this.cursor = undefined
   }
 
+  /** V8 hashes a long string by its length alone, so a search may compare it with every key. */
+  countSearch(key: Value): void {
+    if (typeof key === 'string' && key.length > HASHED_LENGTH_MAX) step(Math.min(this.map.size * (key.length >> 8), 2 ** 14))
+  }
+
   set(key: Value, value: Value): void {
     const { map } = this
     const { size } = map
     if (size > GROWTH_MASK && (size & (size - 1)) === 0 && !map.has(key)) checkMemory(size * MAP_ENTRY_BYTES)
     map.set(key, value)
     if (this.removedCount * 2 <= size || map.size === size) return
-    for (const [known, held] of map) if (held === undefined) map.delete(known)
+    for (const [known, held] of map) {
+      this.countSearch(known)
+      if (held === undefined) map.delete(known)
+    }
     this.removedCount = 0
     this.cursor = undefined
   }
@@ -208,6 +220,7 @@ export class TableCursor {
     if (hash === null) return false
     this.keys ??= hash.map.keys()
     for (this.key = this.keys.next().value; this.key !== undefined; this.key = this.keys.next().value) {
+      hash.countSearch(this.key)
       this.value = hash.map.get(this.key)
       if (this.value !== undefined) return true
       step(1)
