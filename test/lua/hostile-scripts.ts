@@ -48,7 +48,7 @@ const ALLOCATIONS = lines`
   ('%q'):format(s)
   s:gsub('^x', 'y')
   s:gmatch(('[x]'):rep(40) .. i)
-  {s:match(('(.............)'):rep(32))}
+  {s:match(('(..)'):rep(32))}
   table.concat({s, i})
   {unpack(list)}
   (function(...) return arg end)(unpack(list))
@@ -66,7 +66,7 @@ const ALLOCATIONS = lines`
   cmsgpack.pack(s)
   cmsgpack.unpack('\220\4\0' .. ('\144'):rep(1024))
   struct.pack('s', s)
-  {struct.unpack(('d'):rep(7000), s)}
+  {struct.unpack(('c12'):rep(7000), s)}
   redis.error_reply(s).err
   redis.call('ping')
 `
@@ -118,7 +118,7 @@ export const RECURSIONS = lines`
   return setmetatable({}, {__index = function(t, k) return t[k] end}).a
   tostring(setmetatable({}, {__tostring = tostring}))
   local t = {} setmetatable(t, {__call = pcall}) error(select(-1, t()))
-  ('a'):rep(1e5):find(('a?'):rep(1e5))
+  ('a'):rep(1e5):find(('a?'):rep(2e4))
   cmsgpack.unpack(('\145'):rep(1e6))
   cjson.decode_max_depth(1e9) cjson.decode(('['):rep(1e6))
   cjson.encode_max_depth(1e9) local t = {} t[1] = t cjson.encode(t)

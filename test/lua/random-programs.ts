@@ -16,12 +16,12 @@ import type { Prng } from '../support/prng.ts'
 const GRAMMAR: Record<string, readonly string[]> = {
   // Numbers
   n: ['@n', '$d', '@n', '$n + $n', '$n - $n', '($n * $n)', '$n / 4', '$n % 7', '(- @n)', '$d ^ 2', '#@s', '#@t', '($n +\n$n)',
-    '($b and $n or $n)', 'math.floor($n)', 'math.max($n, $n)', "select('#', $l)", "('3' * $n)", 'bump()', 'bit.bxor($d, #@s)', '(@o + $a)', '($n % @o)'],
+    '(pass($b and $n or $n))', 'math.floor($n)', 'math.max($n, $n)', "select('#', $l)", "('3' * $n)", 'bump()', 'bit.bxor($d, #@s)', '(@o + $a)', '($n % @o)'],
   d: ['1', '2', '3', '5', '0.5', '10', '255', '1000'],
   // Strings
   s: ['@s', '$w', '($s .. $s):sub(-20)', '($s .. $d .. $w)', '@s:upper()', '@s:sub($d, -$d)', 'type($a)', 'tostring($b)', '($a .. @o)',
     "('%s:%5.1f'):format($w, $d)", "(@s:match('%a+') or $s)", "(@s:gsub('%w', function($<$+s$!) $B return $w$> end, 2))", '@s:reverse()'],
-  w: ["'a'", "'hello world'", "''", "'12'", '"x,y"', '[[k]]'],
+  w: ["'a'", "'hello world'", "''", "'12'", '"x,y"', ' [[k]] '],
   // Booleans
   b: ['true', 'false', '($n < $n)', '($n >= $n)', '($s <= $s)', '($a == $a)', '(@n ~= $n)', '(not $a)', '($b and $b or $b)', '(@o < @o)', '(@o >= @o)', '($o == $o)'],
   // Sequences, records, objects with metamethods, functions
@@ -47,7 +47,7 @@ const GRAMMAR: Record<string, readonly string[]> = {
     'for $<$+n, $+a in ipairs($t)$! do spend() $B$> end', 'for $<$+s, $+a in pairs({x = $a})$! do $B$> end',
     "for $<$+s in @s:gmatch('%a+')$! do spend() $B$> end", 'do local i = 3 while i > 1 and $a do i = i - 1 $B end end',
     'do local i = 1 repeat $<i = i + 1 local $+a = $a$!; $S until i > 3 or @a$> end',
-    'log(pcall(function() $B error($s, $d) end))', 'log(pcall(function() $B error($r) end))', 'log(pcall(function() assert($a, $s) $B end))'],
+    'log(pcall(function() $B error($s, $d % 4) end))', 'log(pcall(function() $B error($r) end))', 'log(pcall(function() assert($a, $s) $B end))'],
   // Statements with coroutines. They are in a part of the programs only, because they change how all is compiled.
   C: ['log(coroutine.running() and coroutine.yield($l))', 'log(coroutine.resume(coroutine.create($F), $l))',
     'local $+f = coroutine.wrap(function(...) $B log(coroutine.yield(...)) $B return $l end)$!',

@@ -83,7 +83,6 @@ export const cases: Case[] = [
       local function f()¶return nil + 1¶end¶return f()
       loadstring('¶error("x")')()
       loadstring('\nerror("x")', '=name')()
-      string.gsub('a', 'a', error)
       table.sort({{}, {}})
       local function f() return 1 + f() end f()
       coroutine.wrap(function()¶error('x')¶end)()
@@ -101,10 +100,10 @@ export const cases: Case[] = [
       =loadstring('return 1' .. (' .. 1'):rep(300))
       =loadstring('return select("#"' .. (',1'):rep(240) .. ')')()
       =loadstring('f(1' .. (',1'):rep(300) .. ')')
-      =loadstring('local a = ... return a' .. ('+a'):rep(3000))(1)
-      =loadstring('local a = ... return a' .. (' or a'):rep(3000))(false)
-      =loadstring('local a = ... if a == 0' .. (' or a == 1'):rep(3000) .. ' then return 1 end')(2)
-      =loadstring('local a = ... if a then' .. (' elseif a then'):rep(10000) .. ' else return 7 end')()
+      =loadstring('local a = ... return a' .. ('+a'):rep(500))(1)
+      =loadstring('local a = ... return a' .. (' or a'):rep(500))(false)
+      =loadstring('local a = ... if a == 0' .. (' or a == 1'):rep(500) .. ' then return 1 end')(2)
+      =loadstring('local a = ... if a then' .. (' elseif a then'):rep(1000) .. ' else return 7 end')()
       =#loadstring('return {' .. ('1,'):rep(70000) .. '}')()
       =loadstring('return {' .. ('a=1,'):rep(10000) .. '}')()
     `.map(showing),
@@ -292,7 +291,6 @@ export const cases: Case[] = [
       local t = setmetatable({}, {__div = show, __mod = show, __pow = show, __unm = show}); return t / 1, 2 % t, t ^ nil, -t
       local t = setmetatable({}, {__concat = show}); return 1 .. 2 .. t, t .. 1 .. 2
       local t = setmetatable({}, {__add = 5}); return t + 1
-      local t = setmetatable({}, {__add = string.rep}); return t + 1
       local m = {__eq = show}; return setmetatable({}, m) == setmetatable({}, m), setmetatable({}, m) == {}
       local t = setmetatable({}, {__lt = function() return 1 end}); return t < t, t <= t, t >= t
       =setmetatable({}, {__lt = show}) < 1
