@@ -8,8 +8,9 @@ import { ENDLESS, RECURSIONS } from './hostile-scripts.ts'
 test('the host can end each endless script, and the next script starts clean', () => {
   for (const script of ENDLESS) {
     let ticks = 0
-    // Only one tick ends the script, so a script that caught the end would go on.
-    assert.match(textOf(script, { interruption: () => (++ticks === 20 ? 'ERR killed' : undefined) }), /^ERR killed/, script)
+    // Only one tick says this, so a script that caught it would go on to the other text.
+    const interruption = () => (++ticks < 20 ? undefined : ticks === 20 ? 'ERR killed' : 'ERR caught')
+    assert.match(textOf(script, { interruption }), /^ERR killed/, script)
     assert.equal(textOf('return type(coroutine.running())'), 'nil', script)
   }
 })

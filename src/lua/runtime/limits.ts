@@ -35,6 +35,7 @@ class Meter {
   stepsPerTick = STEPS_PER_TICK
   /** False as long as the run has been too small to change the fields below. */
   isDirty = true
+  interruption: string | undefined
   uncheckedBytes = 0
   /** The smallest heap seen in this run. */
   baseBytes = 0
@@ -55,6 +56,7 @@ export function beginRun(supervisor: Supervisor): void {
   meter.isStackUnknown = false
   if (!meter.isDirty) return
   meter.isDirty = false
+  meter.interruption = undefined
   meter.stepsPerTick = STEPS_PER_TICK
   meter.uncheckedBytes = meter.chargedBytes = 0
   meter.baseBytes = Number.POSITIVE_INFINITY
@@ -65,14 +67,19 @@ export function step(count: number): void {
   if (meter.steps < 0) tick()
 }
 
+/**
+ * The stack can overflow in here, and a script can catch that. So the counters are reset last and an interruption is kept: the next
+ * step tries again.
+ */
 export function tick(): void {
   meter.isDirty = true
   // One large function or loop body can count many more steps than were left.
   meter.uncheckedBytes += (meter.stepsPerTick - Math.min(0, meter.steps)) * BYTES_PER_STEP
-  meter.steps = meter.stepsPerTick
-  const interruption = meter.supervisor.interruption()
-  if (interruption !== undefined) throw new Abort(interruption)
+  meter.steps = 0
+  meter.interruption ??= meter.supervisor.interruption()
+  if (meter.interruption !== undefined) throw new Abort(meter.interruption)
   if (meter.uncheckedBytes > BYTES_PER_CHECK) checkMemory(0)
+  meter.steps = meter.stepsPerTick
 }
 
 /** Call before allocating. */
@@ -95,10 +102,11 @@ function chargeLarge(bytes: number): void {
 /** Ends the run unless there is room for `wantedBytes` more. */
 export function checkMemory(wantedBytes: number): void {
   meter.isDirty = true
+  if (!hasRoom(wantedBytes, GARBAGE_FACTOR)) {
+    collectGarbage()
+    if (!hasRoom(wantedBytes, 1)) throw new Abort(NO_MEMORY)
+  }
   meter.uncheckedBytes = 0
-  if (hasRoom(wantedBytes, GARBAGE_FACTOR)) return
-  collectGarbage()
-  if (!hasRoom(wantedBytes, 1)) throw new Abort(NO_MEMORY)
 }
 
 function hasRoom(wantedBytes: number, factor: number): boolean {
