@@ -3,8 +3,8 @@
  * metatables, errors and coroutines.
  *
  * The first letter of a variable says what it holds, so that most operations succeed; now and then an operand is of any
- * type. The programs avoid the known differences of docs/inside/lua.md: the order of keys, `#` with holes, the sign of NaN
- * and of the constant 0.
+ * type. The programs avoid the known differences of docs/inside/lua.md: the order of keys, `#` with holes, the sign of NaN,
+ * and the depth of recursion, which their fuel limits.
  */
 import { SHOW } from '../support/lua-text.ts'
 import type { Prng } from '../support/prng.ts'
@@ -50,12 +50,12 @@ const GRAMMAR: Record<string, readonly string[]> = {
     'log(pcall(function() $B error($s, $d % 4) end))', 'log(pcall(function() $B error($r) end))', 'log(pcall(function() assert($a, $s) $B end))'],
   // Statements with coroutines. They are in a part of the programs only, because they change how all is compiled.
   C: ['log(coroutine.running() and coroutine.yield($l))', 'log(coroutine.resume(coroutine.create($F), $l))',
-    'local $+f = coroutine.wrap(function(...) $B log(coroutine.yield(...)) $B return $l end)$!',
-    'for $<$+a in coroutine.wrap(function() $B coroutine.yield($l) $B end)$! do spend() $B$> end'],
+    'local $+f = coroutine.wrap(function(...) spend() $B log(coroutine.yield(...)) $B return $l end)$!',
+    'for $<$+a in coroutine.wrap(function() spend() $B coroutine.yield($l) $B end)$! do spend() $B$> end'],
 }
 
 const PRELUDE = `${SHOW}
-local logged, fuel, meta = {}, 150, {}
+local logged, fuel, meta = {}, 60, {}
 local function log(...) logged[#logged + 1] = show(...) end
 local function pass(...) return ... end
 local function spend() fuel = fuel - 1 if fuel < 1 then error('no fuel') end end

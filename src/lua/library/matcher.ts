@@ -5,7 +5,7 @@
 import { fail } from '../runtime/errors.ts'
 import { step } from '../runtime/limits.ts'
 import type { Value } from '../runtime/values.ts'
-import { type Item, itemsOf } from './pattern-items.ts'
+import { bitOf, type Item, itemsOf } from './pattern-items.ts'
 
 const NO_MATCH = -1
 /** In place of the end of a capture. */
@@ -121,7 +121,7 @@ export class Matcher {
     if (item.kind === 'end') return at === text.length ? at : NO_MATCH
     if (item.kind === 'balance') return balancedEnd(text, at, item.text)
     // Lua takes the characters before and after the string for zeros.
-    if (item.kind === 'frontier') return item.members[text.charCodeAt(at - 1) || 0] === 0 && item.members[text.charCodeAt(at) || 0] === 1 ? at : NO_MATCH
+    if (item.kind === 'frontier') return bitOf(item.members, text.charCodeAt(at - 1) || 0) === 0 && bitOf(item.members, text.charCodeAt(at) || 0) === 1 ? at : NO_MATCH
     const i = Number(item.text) - 1
     if (i < 0 || i >= this.captureCount || this.#bounds[2 * i + 1] === UNFINISHED) fail('invalid capture index')
     const captured = this.capture(i)
@@ -132,13 +132,13 @@ export class Matcher {
 }
 
 function isMember(text: string, at: number, members: Uint8Array): boolean {
-  return at < text.length && members[text.charCodeAt(at)] === 1
+  return at < text.length && bitOf(members, text.charCodeAt(at)) === 1
 }
 
 /** The end of the characters that have this flag. */
 function skip(text: string, from: number, members: Uint8Array, flag: number): number {
   let at = from
-  while (at < text.length && members[text.charCodeAt(at)] === flag) if ((++at & 63) === 0) step(8)
+  while (at < text.length && bitOf(members, text.charCodeAt(at)) === flag) if ((++at & 63) === 0) step(8)
   return at
 }
 

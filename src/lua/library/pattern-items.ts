@@ -1,6 +1,6 @@
 /**
- * Pattern items [Rule]: translates a Lua pattern (manual 5.4.1) into a list of items, in which each character class is a table of 256
- * flags. A malformed part becomes an item too: Lua reports it only when a match gets that far.
+ * Pattern items [Rule]: translates a Lua pattern (manual 5.4.1) into a list of items, in which each character class is a set of 256
+ * bits. A malformed part becomes an item too: Lua reports it only when a match gets that far.
  */
 import { charge, step } from '../runtime/limits.ts'
 import { untilZero } from '../runtime/strings.ts'
@@ -18,7 +18,9 @@ const CLASSES = new Map(Object.entries({
   a: /[A-Za-z]/, c: /[^ -~\x80-\xff]/, d: /\d/, l: /[a-z]/, p: /[!-/:-@[-`{-~]/, s: /[\t-\r ]/, u: /[A-Z]/, w: /[A-Za-z\d]/, x: /[\dA-Fa-f]/, z: /\0/,
 }))
 const QUANTIFIERS = ['?', '*', '+', '-'] as const
-const ANY = new Uint8Array(256).fill(1)
+/** V8 keeps a typed array of up to 64 bytes in its heap, where the memory limit sees it. */
+const SET_BYTES = 32
+const ANY = new Uint8Array(SET_BYTES).fill(255)
 const CACHED_COUNT_MAX = 256
 const CACHED_LENGTH_MAX = 128
 const BYTES_PER_CHARACTER = 200
@@ -26,6 +28,15 @@ const BYTES_PER_CHARACTER = 200
 const caches = { anchored: new Map<string, readonly Item[]>(), free: new Map<string, readonly Item[]>() }
 /** By `x` and `%x`: at most 512. */
 const singleClasses = new Map<string, Uint8Array>([['.', ANY]])
+
+/** 1 if the character is in the set, else 0. */
+export function bitOf(members: Uint8Array, code: number): number {
+  return (members[code >> 3]! >> (code & 7)) & 1
+}
+
+function addRange(members: Uint8Array, firstCode: number, lastCode = firstCode): void {
+  for (let code = firstCode; code <= lastCode; code++) members[code >> 3]! |= 1 << (code & 7)
+}
 
 /** `isAnchored`: the first character is no item. */
 export function itemsOf(pattern: string, isAnchored: boolean): readonly Item[] {
@@ -79,24 +90,26 @@ function singleClass(text: string): Uint8Array {
   if (members !== undefined) return members
   const char = text.at(-1)!
   const test = text.length === 2 ? CLASSES.get(char.toLowerCase()) : undefined
-  members = ANY.map((_, code) => Number(test === undefined ? code === char.charCodeAt(0) : test.test(String.fromCharCode(code)) === char >= 'a'))
+  members = new Uint8Array(SET_BYTES)
+  if (test === undefined) addRange(members, char.charCodeAt(0))
+  else for (let code = 0; code < 256; code++) if (test.test(String.fromCharCode(code)) === char >= 'a') addRange(members, code)
   singleClasses.set(text, members)
   return members
 }
 
 /** `text`: the set after its opening bracket. */
 function setOf(text: string): Uint8Array {
-  const flag = text[0] === '^' ? 0 : 1
-  const members = new Uint8Array(256).fill(1 - flag)
-  for (let at = 1 - flag; at < text.length - 1; at++) {
+  const isNegated = text[0] === '^'
+  const members = new Uint8Array(SET_BYTES)
+  for (let at = isNegated ? 1 : 0; at < text.length - 1; at++) {
     step(8)
     if (text[at] === '%') {
       const escaped = singleClass(`%${text[++at]}`)
-      for (let code = 0; code < 256; code++) if (escaped[code] === 1) members[code] = flag
+      for (let i = 0; i < SET_BYTES; i++) members[i]! |= escaped[i]!
     } else if (text[at + 1] === '-' && at + 3 < text.length) {
-      members.fill(flag, text.charCodeAt(at), text.charCodeAt(at + 2) + 1)
+      addRange(members, text.charCodeAt(at), text.charCodeAt(at + 2))
       at += 2
-    } else members[text.charCodeAt(at)] = flag
+    } else addRange(members, text.charCodeAt(at))
   }
-  return members
+  return isNegated ? members.map((bits) => ~bits) : members
 }

@@ -2,7 +2,7 @@
 import { failArgument, functionAt, intAt, integerAt, libraryOf, STACK_VALUES_MAX, textAt } from '../runtime/arguments.ts'
 import { callFromNative, native } from '../runtime/calls.ts'
 import { fail } from '../runtime/errors.ts'
-import { charge, step } from '../runtime/limits.ts'
+import { step } from '../runtime/limits.ts'
 import { index } from '../runtime/operations.ts'
 import { joined, StringBuilder, textOfBytes, toText, untilZero } from '../runtime/strings.ts'
 import { first, isTrue, type LuaFunction, NONE, type Results, stringMetatable, Table, typeOf, type Value } from '../runtime/values.ts'
@@ -10,6 +10,7 @@ import { format } from './format.ts'
 import { Matcher } from './matcher.ts'
 
 const SHORT_ASCII = /^[\0-\x7f]{0,128}$/
+const PIECE_LENGTH = 2 ** 16
 const SPECIALS = /[\^$*+?.([%-]/
 /** V8's search cannot be interrupted, and is quadratic for longer needles. */
 const NATIVE_NEEDLE_MAX = 64
@@ -47,11 +48,16 @@ function rep(...args: Value[]): string {
   return count <= 0 ? '' : joined(text.repeat(count - 1), text)
 }
 
-function changeBytes(text: string, change: (bytes: Buffer) => void): string {
-  charge(text.length)
-  const bytes = Buffer.from(text, 'latin1')
-  change(bytes)
-  return textOfBytes(bytes, 0, bytes.length)
+/** Works piece by piece, so that ticks come in between. `isBackwards`: the last piece comes first. */
+function changeBytes(text: string, change: (bytes: Buffer) => void, isBackwards = false): string {
+  const out = new StringBuilder()
+  for (let done = 0; done < text.length; done += PIECE_LENGTH) {
+    const start = isBackwards ? text.length - done - PIECE_LENGTH : done
+    const bytes = Buffer.from(text.substring(start, start + PIECE_LENGTH), 'latin1')
+    change(bytes)
+    out.add(textOfBytes(bytes, 0, bytes.length))
+  }
+  return out.text()
 }
 
 /** Only the 26 letters from `firstCode` on change their case. JavaScript would change other bytes too. */
@@ -152,7 +158,7 @@ export const stringLibrary = libraryOf({
   gfind: gmatch,
   len: (...args) => textAt(args, 0).length,
   lower: changeCase(65, (text) => text.toLowerCase()),
-  reverse: (...args) => changeBytes(textAt(args, 0), (bytes) => bytes.reverse()),
+  reverse: (...args) => changeBytes(textAt(args, 0), (bytes) => bytes.reverse(), true),
   upper: changeCase(97, (text) => text.toUpperCase()),
 })
 

@@ -39,6 +39,7 @@ export const NONE: Value[] = []
 const GROWTH_MASK = 2 ** 16 - 1
 /** V8 ends the process if an array gets much longer. */
 const ARRAY_LENGTH_MAX = 2 ** 26
+const BOXED_LENGTH = 2 ** 14
 const MAP_ENTRY_BYTES = 56
 const HASHED_LENGTH_MAX = 16_383
 
@@ -69,7 +70,9 @@ export class Table {
     if (typeof key !== 'number' || (key | 0) !== key || key <= 0 || key > array.length + 1) this.setInHash(key, value)
     else if (key <= array.length) array[key - 1] = value
     else if (value !== undefined) {
-      array.push(value)
+      // V8 triples an array of unboxed numbers when it gets another type. A nil makes that happen while the array is small.
+      if (key === BOXED_LENGTH) array[array.push(undefined) - 1] = value
+      else array.push(value)
       if (this.hash !== null) this.extendArray()
       if ((key & GROWTH_MASK) === 0) this.onLongArray()
     }

@@ -65,6 +65,7 @@ export const cases: Case[] = [
       =('aZ\181\223\233\255'):upper(), ('aZ\192'):lower()
       =('ab'):rep(3), ('ab'):rep(-1), ('ab'):rep(2, ','), ('x'):rep(2 ^ 31)
       =('a\0\255'):reverse(), string.len(123)
+      =redis.sha1hex(('abc'):rep(5e4):reverse():upper())
       =string.dump(type)
     `.map(showing),
   },
