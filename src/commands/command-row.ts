@@ -15,10 +15,10 @@ import {
   type KeyRange,
   MAY_WRITE,
   MOVABLE_KEYS,
-  type ScriptName,
   type NamedByValues,
   NO_KEYS,
   NO_MANDATORY_KEYS,
+  type ScriptName,
   type Spread,
   WRITE,
 } from './command.ts'

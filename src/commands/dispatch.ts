@@ -6,16 +6,16 @@ import type { Args } from '../../resp/index.ts'
 import { refusesWhileSubscribed } from '../session/channels.ts'
 import type { NodeState } from '../session/node-state.ts'
 import type { RequestRouter } from '../session/request-router.ts'
+import type { RunningScript } from '../session/scripting.ts'
 import type { Session } from '../session/session.ts'
 import type { Transaction } from '../session/transaction.ts'
 import type { Eviction } from '../store/eviction/eviction.ts'
 import { OUT_OF_MEMORY } from './arguments.ts'
-import type { RunningScript } from '../session/scripting.ts'
-import { runQueue } from './transactions/transactions.ts'
 import { ALLOW_BUSY, DENYOOM, MAY_REPLICATE, NO_AUTH, NO_MULTI, PUBSUB, READONLY, WRITE } from './command.ts'
 import type { CommandRow } from './command-row.ts'
 import type { CommandTable } from './command-table.ts'
 import type { Executor } from './execute.ts'
+import { runQueue } from './transactions/transactions.ts'
 
 const NO_AUTH_ERROR = 'NOAUTH Authentication required.'
 /** A linked peer has proved that it is a member, not that it may administer this node. */
@@ -133,6 +133,7 @@ export class Dispatch {
       writeReply()
       if (session.transaction !== null) runQueue(node, session, session.transaction)
       this.#executor.endTurn()
+      if (node.scripting.long === null) this.#executor.endSuspended()
       const isStillHeard = isHeard && (session.isProxied || node.clients.get(session.id) === session)
       if (!isStillHeard) writer.truncate(start)
       this.#finish(session, start, isStillHeard)
@@ -213,7 +214,12 @@ export class Dispatch {
     return row
   }
 
-  #admitDuringScript(script: RunningScript, session: Session, row: CommandRow, args: Args): CommandRow | null {
+  #admitDuringScript(
+    script: RunningScript,
+    session: Session,
+    row: CommandRow,
+    args: Args,
+  ): CommandRow | null {
     // A KILL need not wait for the threshold.
     const isAllowed = (row.flags & ALLOW_BUSY) !== 0 && (script.isBusy || row.group === 'scripting')
     if (isAllowed) return row

@@ -31,6 +31,8 @@ export class Executor {
   #depth = 0
   /** The script that has just ended replied with the error of one of its commands. */
   #isErrorCounted = false
+  /** Where the effects of the request begin that waits for a long script. */
+  #suspended: { readonly effectCount: number; readonly version: number } | null = null
 
   constructor(node: NodeState, call: Call) {
     this.#node = node
@@ -116,7 +118,8 @@ export class Executor {
   executeForScript(session: Session, row: CommandRow, args: Args): void {
     this.execute(session, row, args, false)
     const { monitors } = this.#node
-    if (monitors.count !== 0 && (row.flags & ADMIN) === 0) monitors.feed(session, args, this.call.nowMs, 'lua')
+    if (monitors.count !== 0 && (row.flags & ADMIN) === 0)
+      monitors.feed(session, args, this.call.nowMs, 'lua')
   }
 
   /** Restores the call's fields for the request that ran the script. */
@@ -138,6 +141,13 @@ export class Executor {
     this.#node.statistics.add(row.number, 1, elapsedUs)
     this.#noteDuration(session, row, args, elapsedUs)
     if (reply.bytes[replyStart] === ERROR_MARK) this.#countError(row, session, replyStart)
+  }
+
+  /** A request with long scripts has ended: all its effects are one atomic write. */
+  endSuspended(): void {
+    const { effectCount, version } = this.#suspended!
+    this.#suspended = null
+    this.call.effects.endCommand(effectCount, version)
   }
 
   /** False: time a cheap command on its own, as its arguments are large or the slow log wants to see every command. */
@@ -175,7 +185,8 @@ export class Executor {
 
   #noteDuration(session: Session, row: CommandRow, args: Args, elapsedUs: number): void {
     const { nowMs } = this.call
-    if ((row.flags & SKIP_SLOWLOG) === 0) this.#node.slowLog.consider(elapsedUs, session.caller ?? session, args, nowMs)
+    if ((row.flags & SKIP_SLOWLOG) === 0)
+      this.#node.slowLog.consider(elapsedUs, session.caller ?? session, args, nowMs)
     if (elapsedUs > 1000) this.#node.latency.sample('command', elapsedUs / 1000, nowMs)
   }
 
@@ -188,6 +199,7 @@ export class Executor {
     this.replyLimit.isRunning = true
     row.handler(call)
     this.replyLimit.isRunning = false
+    if (this.#node.scripting.long !== null) this.#noteSuspended(effectsBefore, versionBefore)
     if (call.space.changes !== changesBefore) {
       if (row.isSelfEffect && call.effects.isOn) call.effects.self(call.database, args)
       // Passing a version allocates: commands with one effect skip the call.
@@ -198,6 +210,11 @@ export class Executor {
     if (router === null) return
     if ((row.flags & MAY_WRITE) === 0 && call.session.readLevel === 'one' && !router.confirmsReads) return
     if (!call.isBlocked && reply.bytes[before] !== ERROR_MARK) router.onUnchanged(call.session, row, args)
+  }
+
+  #noteSuspended(effectCount: number, version: number): void {
+    if (this.#suspended === null || effectCount < this.#suspended.effectCount)
+      this.#suspended = { effectCount, version }
   }
 
   #countError(row: CommandRow, session: Session, at: number): void {

@@ -13,9 +13,22 @@ import { mathLibrary, random } from './library/math.ts'
 import { stringLibrary } from './library/string.ts'
 import { structLibrary } from './library/struct.ts'
 import { tableLibrary } from './library/table.ts'
-import { ABANDONED, type LibraryHost, type Program, type RegisteredFunction, type ScriptEngine, type ScriptHost } from './redis/host.ts'
+import {
+  ABANDONED,
+  type LibraryHost,
+  type Program,
+  type RegisteredFunction,
+  type ScriptEngine,
+  type ScriptHost,
+} from './redis/host.ts'
 import { errorLine, writeLuaValue } from './redis/lua-to-reply.ts'
-import { connection, functionMembers, loadingMembers, raiseError, scriptMembers } from './redis/redis-library.ts'
+import {
+  connection,
+  functionMembers,
+  loadingMembers,
+  raiseError,
+  scriptMembers,
+} from './redis/redis-library.ts'
 import { readRegistration } from './redis/register-function.ts'
 import { INVALID_NAME, isValidName } from './redis/script-flags.ts'
 import { libraryOf, type Members } from './runtime/arguments.ts'
@@ -112,7 +125,8 @@ class LuaProgram implements Program {
     // The values of the script are garbage now, and must not count as the base of the next script.
     if (failure instanceof Abort && message === NO_MEMORY && meter.baseBytes !== Infinity) collectGarbage()
     const { position } = failure
-    const suffix = position === undefined ? '' : ` script: ${this.#name}, on ${position.source}:${position.line}.`
+    const suffix =
+      position === undefined ? '' : ` script: ${this.#name}, on ${position.source}:${position.line}.`
     reply.error(errorLine(message + suffix))
     return !(failure instanceof Abort) && isCountedError(failure.value as Value)
   }
@@ -126,7 +140,11 @@ function tableOf({ ends, starts }: Args, from: number, to: number, text: string,
 }
 
 function isCountedError(value: Value): boolean {
-  return value instanceof Table && typeof value.get('err') === 'string' && isTrue(value.get('ignore_error_stats_update'))
+  return (
+    value instanceof Table &&
+    typeof value.get('err') === 'string' &&
+    isTrue(value.get('ignore_error_stats_update'))
+  )
 }
 
 function messageOf(failure: LuaError | Abort): string {
@@ -143,12 +161,19 @@ function loadLibrary(body: string, host: LibraryHost): RegisteredFunction[] | st
   if (typeof main === 'string') return `ERR Error compiling function: ${main}`
   const functions = new Map<string, RegisteredFunction>()
   const register: LuaFunction = (...args) => {
-    if (globals.table !== table) raiseError('redis.register_function can only be called on FUNCTION LOAD command')
+    if (globals.table !== table)
+      raiseError('redis.register_function can only be called on FUNCTION LOAD command')
     const { callback, description, flags, name } = readRegistration(args)
     if (!isValidName(name)) raiseError(INVALID_NAME)
     if (functions.has(name)) raiseError('Function already exists in the library')
-    if (functions.size >= FUNCTIONS_PER_LIBRARY_MAX) raiseError(`A library can have at most ${FUNCTIONS_PER_LIBRARY_MAX} functions`)
-    functions.set(name, { name, description, flags, program: new LuaProgram(name, callback, functionGlobals) })
+    if (functions.size >= FUNCTIONS_PER_LIBRARY_MAX)
+      raiseError(`A library can have at most ${FUNCTIONS_PER_LIBRARY_MAX} functions`)
+    functions.set(name, {
+      name,
+      description,
+      flags,
+      program: new LuaProgram(name, callback, functionGlobals),
+    })
     return NONE
   }
   const table = strictTable({ redis: strictTable({ ...loadingMembers, register_function: register }) })
@@ -170,7 +195,9 @@ function loadLibrary(body: string, host: LibraryHost): RegisteredFunction[] | st
 export const scriptEngine: ScriptEngine = {
   compileScript(sha, body) {
     const main = compile(body, '@user_script', scriptGlobals)
-    return typeof main === 'string' ? `ERR Error compiling script (new function): ${main}` : new LuaProgram(sha, main, scriptGlobals)
+    return typeof main === 'string'
+      ? `ERR Error compiling script (new function): ${main}`
+      : new LuaProgram(sha, main, scriptGlobals)
   },
   loadLibrary,
   randomStateOfLastRun: () => lastRun.randomState,

@@ -129,6 +129,7 @@ export class MeshNode implements MeshParts {
         log: node.state.log,
         clock: this.clock,
         hasRecovered: () => replication.hasRecovered,
+        isSilent: () => node.state.pause.stage === 'silent',
       },
     )
     // From here on requests pass the router, because other nodes may own slots.

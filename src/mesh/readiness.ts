@@ -23,6 +23,8 @@ export interface ReadinessPorts {
   readonly clock: Clock
   /** True if no slot of this node is recovering or being copied. */
   hasRecovered(): boolean
+  /** True if a script has run for so long that the peers take this node for dead. */
+  isSilent(): boolean
 }
 
 /** A node that finds no mesh warns after this time; earlier the other nodes may still be starting. */
@@ -44,7 +46,7 @@ export class MeshReadiness {
   }
 
   get isReady(): boolean {
-    return this.#hasBeenReady && this.#parts.members.isReady && this.#canWrite()
+    return this.#hasBeenReady && !this.#ports.isSilent() && this.#parts.members.isReady && this.#canWrite()
   }
 
   /** Calls `run` once, as soon as this node is ready for the first time. */

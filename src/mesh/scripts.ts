@@ -45,8 +45,16 @@ export class MeshScripts implements ScriptPeers {
     const { scripting } = parts.node.state
     const peers = parts.pool
     this.#parts = parts
-    this.#scripts = new CatalogSync(scripting.cache.catalog, { peers, verb: verbs.scripts, isValid: isScript })
-    this.#libraries = new CatalogSync(scripting.libraries.catalog, { peers, verb: verbs.libraries, isValid: isLibrary })
+    this.#scripts = new CatalogSync(scripting.cache.catalog, {
+      peers,
+      verb: verbs.scripts,
+      isValid: isScript,
+    })
+    this.#libraries = new CatalogSync(scripting.libraries.catalog, {
+      peers,
+      verb: verbs.libraries,
+      isValid: isLibrary,
+    })
     scripting.peers = this
   }
 
@@ -105,7 +113,9 @@ export class MeshScripts implements ScriptPeers {
         if (outcome.kind === 'answer' && outcome.body.length > 0) found ??= Buffer.from(outcome.body)
         else if (outcome.kind !== 'answer' && busy.isBusy(peerId)) {
           const address = members.clientAddressOf(peerId, reply.session) ?? peerId
-          failure = errorReply(`TIMEOUT the busy node ${address} does not reply: send ${command} to that node`)
+          failure = errorReply(
+            `TIMEOUT the busy node ${address} does not reply: send ${command} to that node`,
+          )
         }
         if (--unanswered === 0) release(found ?? failure)
       })
@@ -118,14 +128,17 @@ export class MeshScripts implements ScriptPeers {
     if (words === undefined) return from.fail(correlation, 'unknown command')
     const session = ownSession()
     session.writer.protocol = fields[1] === true ? 3 : 2
-    if (state.scripting.long !== null) executor.execute(session, table.named(words.join('|'))!, Args.from(...words), false)
+    if (state.scripting.long !== null)
+      executor.execute(session, table.named(words.join('|'))!, Args.from(...words), false)
     from.answer(correlation, [], session.writer.detach())
   }
 
   /** True if this node and these peers are more than half of the nodes that own slots. */
   #isMajority(peerIds: ReadonlySet<string>): boolean {
     const { members } = this.#parts.members.placement
-    return 2 * members.filter((id) => id === this.#parts.settings.id || peerIds.has(id)).length > members.length
+    return (
+      2 * members.filter((id) => id === this.#parts.settings.id || peerIds.has(id)).length > members.length
+    )
   }
 }
 

@@ -21,5 +21,8 @@ export function loadEngine(): ScriptEngine {
 
 export function luaPorts(): LuaPorts {
   const workerModules = [...(IS_SOURCE ? ['tsx/cjs'] : []), `./script-thread/worker.${EXTENSION}`]
-  return { engine: loadEngine, thread: new WorkerScriptThread(() => workerModules.map((name) => load.resolve(name))) }
+  return {
+    engine: loadEngine,
+    thread: new WorkerScriptThread(() => workerModules.map((name) => load.resolve(name))),
+  }
 }

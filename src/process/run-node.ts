@@ -102,9 +102,12 @@ async function drain(
  */
 async function endLongScript({ state: { isShuttingDown, log, scripting } }: Node): Promise<boolean> {
   const endMs = performance.now() + (isShuttingDown ? 0 : GRACE_MS)
-  while (scripting.long !== null && (scripting.long.tryKill() || performance.now() < endMs)) await sleep(HANDOFF_LOOK_MS)
+  while (scripting.long !== null && (scripting.long.tryKill() || performance.now() < endMs))
+    await sleep(HANDOFF_LOOK_MS)
   if (scripting.long === null) return true
-  log.warning('exiting in the middle of a script: its writes are discarded', { script: scripting.long.script.name })
+  log.warning('exiting in the middle of a script: its writes are discarded', {
+    script: scripting.long.script.name,
+  })
   return false
 }
 

@@ -52,12 +52,17 @@ export class CatalogSync {
   /** Compares with the peers that may lack a change. */
   repair(): void {
     for (const [peerId, progress] of this.#progress) {
-      if (!progress.isAsked && progress.changeCount < this.catalog.changeCount) this.#catchUp(peerId, progress, true)
+      if (!progress.isAsked && progress.changeCount < this.catalog.changeCount)
+        this.#catchUp(peerId, progress, true)
     }
   }
 
   /** `answered` gets the peer's digest, or undefined if the peer has not taken the entries. */
-  send(peerId: string, entries: readonly CatalogEntry[], answered: (digest: number | undefined) => void): void {
+  send(
+    peerId: string,
+    entries: readonly CatalogEntry[],
+    answered: (digest: number | undefined) => void,
+  ): void {
     const { peers, verb } = this.#ports
     peers.ask(peerId, verb, [this.catalog.flushVersion], encodeEntries(entries), DEADLINE_MS, (outcome) =>
       answered(outcome.kind === 'answer' ? (outcome.fields[0] as number) : undefined),

@@ -10,12 +10,13 @@
  * reply to the turn's barrier (turn-barriers.ts).
  */
 import type { Args } from '../../resp/index.ts'
-import { PUBSUB, READONLY, WRITE } from '../commands/command.ts'
+import { PUBSUB, READONLY } from '../commands/command.ts'
 import type { CommandRow } from '../commands/command-row.ts'
+import { needsWriteQuorum } from '../commands/scripting/script-lookup.ts'
 import { ELSEWHERE, NOBODY, SERVING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
 import { stricter } from '../session/consistency-level.ts'
 import type { ConsistencyPolicy } from '../session/consistency-policy.ts'
-import type { RequestRouter } from '../session/request-router.ts'
+import type { RequestRouter, ScriptScope } from '../session/request-router.ts'
 import type { Session } from '../session/session.ts'
 import { carriedBytesMax } from '../transport/frame.ts'
 import type { BlockingRequests } from './blocking/blocking-requests.ts'
@@ -43,6 +44,7 @@ import { itemOf, TurnBarriers, type TurnBarriersParts, UNHEARD } from './forward
 import { refusesShardChannels } from './pubsub/shard-channels.ts'
 import { namesOtherSlots } from './scatter/gather-and-run.ts'
 import type { ScatterGather } from './scatter-gather.ts'
+import { ScriptRouting } from './scripts.ts'
 
 const ERROR_MARK = 45
 
@@ -70,11 +72,13 @@ export class Router implements RequestRouter {
   readonly #parts: RouterParts
   readonly #keys: RequestKeys
   readonly #barriers: TurnBarriers
+  readonly #scripts: ScriptRouting
 
   constructor(parts: RouterParts, settings: RouterSettings) {
     this.#parts = parts
     this.#keys = new RequestKeys(parts.call)
     this.#barriers = new TurnBarriers(parts)
+    this.#scripts = new ScriptRouting(parts, settings)
     this.settings = settings
   }
 
@@ -138,6 +142,7 @@ export class Router implements RequestRouter {
   }
 
   refusesQueued(session: Session, row: CommandRow, args: Args): string | undefined {
+    if (row.script !== undefined && !session.isProxied) this.#scripts.prepare(row, args)
     const { policy } = this.settings
     if (policy !== null) {
       const transaction = session.transaction!
@@ -148,7 +153,13 @@ export class Router implements RequestRouter {
     return this.#parts.scatterGather.refusesQueued(session, row, args)
   }
 
+  refusesInScript(session: Session, row: CommandRow, args: Args, script: ScriptScope): string | undefined {
+    return this.#scripts.refusalOf(session, row, args, script)
+  }
+
   onTurnStart(): void {
+    // The roles, and the record of what a long script has written, must stay as they are until it ends.
+    if (this.#parts.call.node.scripting.long !== null) return
     this.#parts.lease.look()
     this.forgetWritten()
   }
@@ -206,6 +217,7 @@ export class Router implements RequestRouter {
     if ((row.flags & PUBSUB) !== 0) return this.#admitChannels(session, row, args)
     const keys = this.#keys
     keys.read(row, args)
+    if (row.script !== undefined) return this.#admitScript(session, row, args)
     if (keys.count === 0) return true
     const { call, roles, scatterGather } = this.#parts
     const first = keys.slots[0]!
@@ -229,6 +241,22 @@ export class Router implements RequestRouter {
     return !namesOthers || roles.recoveringSlot === -1 || this.#park(session, args, roles.recoveringSlot)
   }
 
+  /** Where all slots have one primary, a script runs there even without keys, and may use any slot. Its keys have been read. */
+  #admitScript(session: Session, row: CommandRow, args: Args): boolean {
+    const { count, slots } = this.#keys
+    const slot = count === 0 ? 0 : slots[0]!
+    if (!this.isTogether) {
+      if (count === 0) return true
+      return isOneSlot(slots, slot)
+        ? this.#admitSlot(session, row, args, slot, true)
+        : this.#refuse(session, CROSS_SLOT)
+    }
+    const { recoveringSlot } = this.#parts.roles
+    return recoveringSlot === -1
+      ? this.#admitSlot(session, row, args, slot, true)
+      : this.#park(session, args, recoveringSlot)
+  }
+
   #hasOnePrimary(slots: readonly number[]): boolean {
     const { primaries } = this.#parts.roles
     for (let i = 1; i < slots.length; i++) if (primaries[slots[i]!] !== primaries[slots[0]!]) return false
@@ -239,10 +267,9 @@ export class Router implements RequestRouter {
   #admitSlot(session: Session, row: CommandRow, args: Args, slot: number, isRelated = false): boolean {
     const { roles } = this.#parts
     const role = roles.roles[slot]!
-    const isWrite = (row.flags & WRITE) !== 0
     if ((row.flags & PUBSUB) !== 0) return this.#admitChannels(session, row, args)
-    if (role === SERVING) return this.#admitServed(session, args, slot, isWrite)
-    if (session.isReadonly && !isWrite && (row.flags & READONLY) !== 0 && !session.isProxied) {
+    if (role === SERVING) return this.#admitServed(session, row, args, slot)
+    if (session.isReadonly && (row.flags & READONLY) !== 0 && !session.isProxied) {
       // Effects wake no client, so a read that may wait goes to the primary.
       if (roles.owns(slot) && !row.mayWait(args) && (!isRelated || this.#parts.copies.admitRead(slot)))
         return true
@@ -268,8 +295,10 @@ export class Router implements RequestRouter {
     return !this.#keys.hasGrouped(args)
   }
 
-  #admitServed(session: Session, args: Args, slot: number, isWrite: boolean): boolean {
-    const { roles } = this.#parts
+  #admitServed(session: Session, row: CommandRow, args: Args, slot: number): boolean {
+    const { call, roles } = this.#parts
+    if (!roles.hasLapses && session.readLevel !== 'all' && session.writeLevel !== 'all') return true
+    const isWrite = needsWriteQuorum(call.node.scripting, row, args)
     if (roles.hasLapses && roles.isLapsed(slot)) {
       const isRead = !isWrite && this.settings.allowsStaleReads
       return isRead || this.#hold(session, args, slot, isWrite ? TOO_FEW_OWNERS : DOWN)
@@ -305,6 +334,7 @@ export class Router implements RequestRouter {
       return parking.park(session, args, NO_ROOM) ? false : this.#refuse(session, OVERLOADED)
     }
     if (row.mayWait(args) && waits.beginElsewhere(session, row, args, this.#keys.slots)) return false
+    if (row.script !== undefined) this.#scripts.prepare(row, args)
     const isMuted = session.replyMode !== 'on'
     const isWrite = row.mayWrite(args)
     const place = isMuted ? 0 : session.link.openSlot()

@@ -19,7 +19,8 @@ interface StoredEntry extends CatalogEntry {
   readonly hash: number
 }
 
-export const CATALOG_FULL = "OOM command not allowed when scripts or functions would use more than 'script-cache-limit'."
+export const CATALOG_FULL =
+  "OOM command not allowed when scripts or functions would use more than 'script-cache-limit'."
 export const TOMBSTONES_MAX = 4096
 
 /** Estimates the memory of a source text with its compiled code. */

@@ -31,7 +31,8 @@ export function decodeFunctionDump(payload: Buffer, bytesMax: number): string[] 
   const end = payload.length - FOOTER_BYTES
   if (end < 0 || payload.readUInt16LE(end) > RDB_VERSION) return WRONG_FOOTER
   if (end > bytesMax) return CATALOG_FULL
-  if (!crc64(payload.subarray(0, -CHECKSUM_BYTES)).equals(payload.subarray(-CHECKSUM_BYTES))) return WRONG_FOOTER
+  if (!crc64(payload.subarray(0, -CHECKSUM_BYTES)).equals(payload.subarray(-CHECKSUM_BYTES)))
+    return WRONG_FOOTER
   const input = new ByteReader(payload, 0, end)
   const sources: string[] = []
   let roomBytes = bytesMax

@@ -81,20 +81,27 @@ export class FunctionLibraries {
     const { body, name } = shebang
     const { lua, monotonicUs } = this.#ports
     let deadlineUs: number | undefined
-    const registered = lua.engine().loadLibrary(body, { limits: this.#limits, log: (args) => logForScript(this.#log, args), interruption: () => {
-      deadlineUs ??= monotonicUs() + limitMs * 1000
-      return monotonicUs() > deadlineUs ? 'ERR FUNCTION LOAD timeout' : undefined
-    }})
+    const registered = lua.engine().loadLibrary(body, {
+      limits: this.#limits,
+      log: (args) => logForScript(this.#log, args),
+      interruption: () => {
+        deadlineUs ??= monotonicUs() + limitMs * 1000
+        return monotonicUs() > deadlineUs ? 'ERR FUNCTION LOAD timeout' : undefined
+      },
+    })
     if (typeof registered === 'string') return registered
     if (registered.length === 0) return 'ERR No functions registered'
-    const functions = registered.map((one): LibraryFunction => ({ ...one, kind: 'FUNCTION', body, library: name }))
+    const functions = registered.map(
+      (one): LibraryFunction => ({ ...one, kind: 'FUNCTION', body, library: name }),
+    )
     return { name, source, functions }
   }
 
   /** Installs all libraries or none. Returns the entries for the other nodes. */
   install(libraries: readonly Library[], policy: InstallPolicy, nowMs: number): CatalogEntry[] | string {
     this.compileAll()
-    const conflict = conflictAmong(libraries) ?? (policy === 'FLUSH' ? undefined : this.#conflictOf(libraries, policy))
+    const conflict =
+      conflictAmong(libraries) ?? (policy === 'FLUSH' ? undefined : this.#conflictOf(libraries, policy))
     if (conflict !== undefined) return conflict
     const replaced = libraries.flatMap(({ name }) => this.#compiled.get(name) ?? [])
     const freedBytes = policy === 'FLUSH' ? this.catalog.bytes : bytesOf(replaced)
@@ -113,7 +120,8 @@ export class FunctionLibraries {
     const replaced = new Set(libraries.map(({ name }) => name))
     for (const { name } of libraries.flatMap(({ functions }) => functions)) {
       const present = this.findFunction(name)
-      if (present !== undefined && !replaced.has(present.library)) return `ERR Function ${name} already exists`
+      if (present !== undefined && !replaced.has(present.library))
+        return `ERR Function ${name} already exists`
     }
     return undefined
   }
@@ -135,7 +143,10 @@ export class FunctionLibraries {
     for (const one of library.functions) {
       const key = one.name.toLowerCase()
       const all = [...(this.#functions.get(key) ?? []), one]
-      this.#functions.set(key, all.sort((a, b) => (a.library < b.library ? -1 : 1)))
+      this.#functions.set(
+        key,
+        all.sort((a, b) => (a.library < b.library ? -1 : 1)),
+      )
     }
   }
 

@@ -26,8 +26,8 @@ export interface ScriptScope {
 }
 
 export interface RequestRouter {
-  /** True if different slots may have different primaries. */
-  readonly isSharded: boolean
+  /** True if one node is the primary of all slots, and not by chance. */
+  readonly isTogether: boolean
   /** Why this command of a script cannot run here and now, or undefined. */
   refusesInScript(session: Session, row: RoutedRow, args: Args, script: ScriptScope): string | undefined
   /** True: run the request here and now. False: the router has forwarded, parked, split or refused it. */

@@ -82,7 +82,12 @@ const batch = [isCount, isCount, isCount, isFlag]
 const long = { bodyBytesMax: longBodyBytesMax, answer: undefined }
 const values: AnswerShape = { fields: [], bodyBytesMax: longBodyBytesMax }
 /** Entries of a catalog (catalog-sync.ts): the version of its last flush. The reply holds the receiver's digest. */
-const catalog = { kind: 'control', fields: [isCount], bodyBytesMax: longBodyBytesMax, answer: { fields: [isU32], bodyBytesMax: 0 } } as const
+const catalog = {
+  kind: 'control',
+  fields: [isCount],
+  bodyBytesMax: longBodyBytesMax,
+  answer: { fields: [isU32], bodyBytesMax: 0 },
+} as const
 
 /** The identity of a node. `major` stays the first field for ever, so that later protocols can be told from malformed frames. */
 const introduction: readonly FieldCheck[] = [
@@ -137,11 +142,20 @@ export const verbs = {
   },
 
   /** Body: one gossip packet. */
-  gossip: { number: 16, name: 'gossip', kind: 'control', isRoutine: true, fields: [], bodyBytesMax, answer: undefined },
+  gossip: {
+    number: 16,
+    name: 'gossip',
+    kind: 'control',
+    isRoutine: true,
+    fields: [],
+    bodyBytesMax,
+    answer: undefined,
+  },
   /** Raw requests for the primary of their slots: fingerprint of the placement. Reply: raw replies, perhaps unconfirmed. */
   forward: {
     number: 17,
-    name: 'forward', kind: 'request',
+    name: 'forward',
+    kind: 'request',
     isPatient: true,
     fields: [isFingerprint],
     bodyBytesMax: longBodyBytesMax,
@@ -153,7 +167,8 @@ export const verbs = {
    */
   forwardInOrder: {
     number: 58,
-    name: 'forward-in-order', kind: 'request',
+    name: 'forward-in-order',
+    kind: 'request',
     isPatient: true,
     fields: [isFingerprint, isU32],
     bodyBytesMax: longBodyBytesMax,
@@ -362,5 +377,12 @@ export const verbs = {
   scripts: { ...catalog, number: 70, name: 'scripts' },
   libraries: { ...catalog, number: 71, name: 'libraries' },
   /** A KILL or STATS command: its number, whether in RESP3. The reply is that of the command; empty: no script runs there. */
-  runningScript: { number: 72, name: 'running-script', kind: 'control', fields: [isU32, isFlag], bodyBytesMax: 0, answer: values },
+  runningScript: {
+    number: 72,
+    name: 'running-script',
+    kind: 'control',
+    fields: [isU32, isFlag],
+    bodyBytesMax: 0,
+    answer: values,
+  },
 } as const satisfies Record<string, VerbRow>

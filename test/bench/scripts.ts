@@ -33,10 +33,13 @@ interface ScriptRow {
 
 const BATCH = 200
 const RATE_LIMITER = "local n = redis.call('incr', KEYS[1]) redis.call('expire', KEYS[1], ARGV[1]) return n"
-const RELEASE = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end"
-const FIB = 'local function fib(n) if n < 2 then return n end return fib(n - 1) + fib(n - 2) end return fib(27)'
+const RELEASE =
+  "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end"
+const FIB =
+  'local function fib(n) if n < 2 then return n end return fib(n - 1) + fib(n - 2) end return fib(27)'
 const CONCAT = "local t = {} for i = 1, 20000 do t[#t + 1] = 'item' .. i end return #table.concat(t, ',')"
-const SORT = 'local t, x = {}, 1 for i = 1, 10000 do x = x * 16807 % 2147483647 t[i] = x end table.sort(t) return t[1]'
+const SORT =
+  'local t, x = {}, 1 for i = 1, 10000 do x = x * 16807 % 2147483647 t[i] = x end table.sort(t) return t[1]'
 const PATTERNS = `local n = 0 for i = 1, 2000 do
   local s = 'user:' .. i .. ':session:abcdef'
   local kind, id = s:match('^(%a+):(%d+):') n = n + #kind + #id + #s:gsub(':', '/') end return n`
@@ -46,7 +49,13 @@ function rowsOf(add: ScriptCall, take: ScriptCall): ScriptRow[] {
   return [
     { name: 'empty', call: ['', '0'], calls: 100_000, target: 0.5 },
     { name: 'rate limiter', call: [RATE_LIMITER, '1', 'rate:user:1', '60'], calls: 100_000, target: 1.1 },
-    { name: 'redlock release', call: [RELEASE, '1', 'lock:1', TOKEN], before: ['SET', 'lock:1', TOKEN], calls: 100_000, target: 1.1 },
+    {
+      name: 'redlock release',
+      call: [RELEASE, '1', 'lock:1', TOKEN],
+      before: ['SET', 'lock:1', TOKEN],
+      calls: 100_000,
+      target: 1.1,
+    },
     { name: 'BullMQ addStandardJob', call: add, calls: 20_000, target: 0.9 },
     // Takes the jobs that the row before has added.
     { name: 'BullMQ moveToActive', call: take, calls: 20_000, target: 1 },
@@ -61,20 +70,37 @@ export async function measureScripts(report: Report, rounds: number): Promise<vo
   const servers = [await startNode(), await startRealRedis()]
   const [add, take] = await recordBullmq(servers[1]!)
   for (const row of rowsOf(add, take)) {
-    const contestants = servers.map((server) => ({ side: sideOfOne(server), run: (calls: number) => timeCalls(server, row, calls) }))
+    const contestants = servers.map((server) => ({
+      side: sideOfOne(server),
+      run: (calls: number) => timeCalls(server, row, calls),
+    }))
     const [ours, theirs] = await contest(contestants, row.calls, rounds * 3)
-    report.add({ what: row.name, unit: 'us a call', ours: ours!.us!, theirs: theirs!.us!, isRate: false, against: 'redis-server', target: row.target })
+    report.add({
+      what: row.name,
+      unit: 'us a call',
+      ours: ours!.us!,
+      theirs: theirs!.us!,
+      isRate: false,
+      against: 'redis-server',
+      target: row.target,
+    })
   }
   await Promise.all(servers.map((server) => server.kill()))
   await measureFirstScripts(report, add[0])
   await measureNetwork(report, rounds)
 }
 
-async function timeCalls(server: ChildServer, { before, call: [source, ...rest] }: ScriptRow, calls: number): Promise<{ us: number }> {
+async function timeCalls(
+  server: ChildServer,
+  { before, call: [source, ...rest] }: ScriptRow,
+  calls: number,
+): Promise<{ us: number }> {
   const client = await server.connect()
   await client.call('SCRIPT', 'LOAD', source)
   await client.call('CONFIG', 'RESETSTAT')
-  const requests = [...(before === undefined ? [] : [before]), ['EVALSHA', shaOf(source), ...rest]].map(encodeRequest)
+  const requests = [...(before === undefined ? [] : [before]), ['EVALSHA', shaOf(source), ...rest]].map(
+    encodeRequest,
+  )
   const count = Math.min(BATCH, calls)
   const batch = Buffer.concat(Array.from({ length: count }, () => requests).flat())
   for (let done = 0; done < calls; done += count) {
@@ -106,7 +132,10 @@ async function recordBullmq({ port }: ChildServer): Promise<[add: ScriptCall, ta
   }
   const lastScript = (): ScriptCall => {
     const [source, ...rest] = sent.findLast(({ name }) => name === 'eval')!.args
-    return [Buffer.from(String(source)).toString('latin1'), ...rest.map((arg) => (Buffer.isBuffer(arg) ? arg : String(arg)))]
+    return [
+      Buffer.from(String(source)).toString('latin1'),
+      ...rest.map((arg) => (Buffer.isBuffer(arg) ? arg : String(arg))),
+    ]
   }
   const options = { connection: connection as never }
   const queue = new Queue('mail', options)
@@ -143,7 +172,15 @@ async function measureFirstScripts(report: Report, bullmq: string): Promise<void
     await server.kill()
   }
   for (const { found, limitMs, what } of rows) {
-    report.add({ what, unit: 'ms', ours: median(found), theirs: limitMs, isRate: false, against: 'the limit', target: 1 })
+    report.add({
+      what,
+      unit: 'ms',
+      ours: median(found),
+      theirs: limitMs,
+      isRate: false,
+      against: 'the limit',
+      target: 1,
+    })
   }
 }
 
@@ -153,20 +190,51 @@ function overNetwork(side: Side, request: readonly string[]): Contestant {
   const flags = { P: 16, r: KEY_SPACE, c: Math.round(CONNECTIONS / length) }
   const run = async (requests: number): Promise<{ perSecond: number }> => {
     const startMs = performance.now()
-    await Promise.all(side.ports.map((port) => redisBenchmark(port, Math.round(requests / length), flags, request)))
+    await Promise.all(
+      side.ports.map((port) => redisBenchmark(port, Math.round(requests / length), flags, request)),
+    )
     return { perSecond: (requests * 1000) / (performance.now() - startMs) }
   }
   return { side, run }
 }
 
 async function measureNetwork(report: Report, rounds: number): Promise<void> {
-  const [node, redis, mesh] = [sideOfOne(await startNode()), sideOfOne(await startRealRedis()), await startMesh()]
-  for (const { ports } of [node, redis, mesh]) await (await RespSocket.connect(ports[0]!)).call('SCRIPT', 'LOAD', RATE_LIMITER)
+  const [node, redis, mesh] = [
+    sideOfOne(await startNode()),
+    sideOfOne(await startRealRedis()),
+    await startMesh(),
+  ]
+  for (const { ports } of [node, redis, mesh])
+    await (await RespSocket.connect(ports[0]!)).call('SCRIPT', 'LOAD', RATE_LIMITER)
   const limit = ['EVALSHA', shaOf(RATE_LIMITER), '1', 'rate:__rand_int__', '600']
-  const [ours, theirs] = await contest([overNetwork(node, limit), overNetwork(redis, limit)], 500_000, rounds * 2 + 1)
+  const [ours, theirs] = await contest(
+    [overNetwork(node, limit), overNetwork(redis, limit)],
+    500_000,
+    rounds * 2 + 1,
+  )
   const what = 'rate limiter, 50 connections, pipeline 16'
-  report.add({ what, unit: 'scripts/s', ours: ours!.perSecond!, theirs: theirs!.perSecond!, isRate: true, against: 'redis-server', target: 1 })
-  const [scripts, incr] = await contest([overNetwork(mesh, limit), overNetwork(mesh, ['INCR', 'count:__rand_int__'])], 400_000, rounds * 2 + 1)
-  report.add({ what: `${what}, three nodes`, unit: 'commands/s', ours: 2 * scripts!.perSecond!, theirs: incr!.perSecond!, isRate: true, against: 'our INCR', target: 0.8 })
+  report.add({
+    what,
+    unit: 'scripts/s',
+    ours: ours!.perSecond!,
+    theirs: theirs!.perSecond!,
+    isRate: true,
+    against: 'redis-server',
+    target: 1,
+  })
+  const [scripts, incr] = await contest(
+    [overNetwork(mesh, limit), overNetwork(mesh, ['INCR', 'count:__rand_int__'])],
+    400_000,
+    rounds * 2 + 1,
+  )
+  report.add({
+    what: `${what}, three nodes`,
+    unit: 'commands/s',
+    ours: 2 * scripts!.perSecond!,
+    theirs: incr!.perSecond!,
+    isRate: true,
+    against: 'our INCR',
+    target: 0.8,
+  })
   await Promise.all([node, redis, mesh].map((side) => side.kill()))
 }

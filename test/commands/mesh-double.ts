@@ -6,8 +6,8 @@ import assert from 'node:assert/strict'
 import { Args, ReplyWriter, SlabPool } from '../../resp/index.ts'
 import { loadConfig } from '../../src/config/index.ts'
 import { Log } from '../../src/log/log.ts'
-import { loadEngine } from '../../src/process/lua.ts'
 import { Node } from '../../src/node/node.ts'
+import { loadEngine } from '../../src/process/lua.ts'
 import type { MeshInterface, MeshNode, SlotRange } from '../../src/session/mesh-interface.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
 import { ownSession } from '../../src/session/own-session.ts'
@@ -142,7 +142,7 @@ function quietPorts(): NodePorts {
     readFile: () => '',
     writeFile: () => {},
     sleepMs: () => {},
-lua: { engine: loadEngine, thread: null },
+    lua: { engine: loadEngine, thread: null },
     collectGarbage: () => {},
     stop: () => {},
   }

@@ -6,8 +6,8 @@ import assert from 'node:assert/strict'
 import { Args, ReplyWriter, SlabPool } from '../../resp/index.ts'
 import { Config } from '../../src/config/index.ts'
 import { Log } from '../../src/log/log.ts'
-import { loadEngine } from '../../src/process/lua.ts'
 import { Node } from '../../src/node/node.ts'
+import { loadEngine } from '../../src/process/lua.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
 import { ownSession } from '../../src/session/own-session.ts'
 import { Session } from '../../src/session/session.ts'
@@ -72,7 +72,7 @@ export class NodeStage {
       sleepMs: (ms) => {
         this.sleptMs += ms
       },
-lua: { engine: loadEngine, thread: null },
+      lua: { engine: loadEngine, thread: null },
       collectGarbage: () => {
         this.collections++
       },

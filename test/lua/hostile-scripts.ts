@@ -105,7 +105,9 @@ const GROWTH = lines`
   local t = {} for i = 1, 400 do t[i] = s end redis.call('del', unpack(t))
 `
 
-export const MEMORY_BOMBS = [...GROWTH, ...ALLOCATIONS.map(keeping)].map((bomb) => `local s = ('x'):rep(2 ^ 20); ${bomb}`)
+export const MEMORY_BOMBS = [...GROWTH, ...ALLOCATIONS.map(keeping)].map(
+  (bomb) => `local s = ('x'):rep(2 ^ 20); ${bomb}`,
+)
 
 export const RECURSIONS = lines`
   local function f() f() end f()

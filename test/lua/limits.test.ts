@@ -74,7 +74,7 @@ test('a run can be repeated from the state of the random numbers alone', () => {
   const first = textOf(script)
   const state = scriptEngine.randomStateOfLastRun()
   assert.notEqual(textOf(script), first)
-  textOf("return tostring(pairs):rep(1e4)")
+  textOf('return tostring(pairs):rep(1e4)')
   scriptEngine.setRandomState(state)
   assert.equal(textOf(script), first)
 })

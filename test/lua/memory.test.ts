@@ -11,11 +11,17 @@ const NO_MEMORY = /^ERR not enough memory/
 function checkInSmallHeap(group: string, count: number, expected: RegExp): void {
   // A node keeps its bytecode too, and V8 then keeps what its compilation cache holds.
   const flags = ['--max-old-space-size=128', '--no-flush-bytecode', '--import', 'tsx']
-  const { status, stderr, stdout } = spawnSync(process.execPath, [...flags, PROGRAM, group], { encoding: 'utf8', timeout: 300_000 })
+  const { status, stderr, stdout } = spawnSync(process.execPath, [...flags, PROGRAM, group], {
+    encoding: 'utf8',
+    timeout: 300_000,
+  })
   const rows = stdout.trimEnd().split('\n')
   assert.equal(status, 0, `the process ended in: ${rows.at(-1)}\n${stderr}`)
   assert.equal(rows.length, count)
-  assert.deepEqual(rows.filter((row) => !expected.test(row.split('\t')[1]!)), [])
+  assert.deepEqual(
+    rows.filter((row) => !expected.test(row.split('\t')[1]!)),
+    [],
+  )
 }
 
 test('each way to allocate ends in an error at the memory limit', () => {

@@ -3,14 +3,30 @@ import { test } from 'node:test'
 import { generate, RUNTIME } from '../../src/lua/compiler/compile.ts'
 import { failureOf, LuaError } from '../../src/lua/runtime/errors.ts'
 import { globals } from '../../src/lua/runtime/globals.ts'
-import { all, Coroutine, type LuaFunction, Table, TableCursor, type Value } from '../../src/lua/runtime/values.ts'
+import {
+  all,
+  Coroutine,
+  type LuaFunction,
+  Table,
+  TableCursor,
+  type Value,
+} from '../../src/lua/runtime/values.ts'
 import { luaString } from '../support/lua-text.ts'
 import { Prng } from '../support/prng.ts'
 import { freshSeeds, seeded } from '../support/seeded.ts'
 import { textOf } from './engine-alone.ts'
 import { randomProgram } from './random-programs.ts'
 
-const JAVASCRIPT_NAMES = ['constructor', '__proto__', 'prototype', 'toString', 'globalThis', 'process', 'eval', 'require']
+const JAVASCRIPT_NAMES = [
+  'constructor',
+  '__proto__',
+  'prototype',
+  'toString',
+  'globalThis',
+  'process',
+  'eval',
+  'require',
+]
 const BREAKOUTS = [...'"\'`\\\n\r\0\x01${};', '*/', '//', '\xe2\x80\xa8', '\\u0022', ...JAVASCRIPT_NAMES]
 const OWN_WORDS = new Set([
   ...Object.keys(RUNTIME),
@@ -25,23 +41,32 @@ function hostileText(prng: Prng): string {
 seeded('generated code has only the identifiers that the generator made', freshSeeds(300), (seed) => {
   const prng = new Prng(seed)
   const source = randomProgram(prng)
-    .replace(/\b(?:[nstrofa][0-3]|method|y)\b/g, (name) => (prng.chance(0.5) ? name : prng.pick(JAVASCRIPT_NAMES)))
+    .replace(/\b(?:[nstrofa][0-3]|method|y)\b/g, (name) =>
+      prng.chance(0.5) ? name : prng.pick(JAVASCRIPT_NAMES),
+    )
     .replace(/'(?:x|a|hello world)'/g, () => luaString(hostileText(prng)))
   const code = generate(source).code.replace(/"(?:[^"\\\n\r]|\\.)*"/g, '0')
   assert.doesNotMatch(code, /["'`\\$]|\/[/*]|[^\n -~]/)
-  assert.deepEqual(code.match(/\b[a-z_]\w*/gi)!.filter((word) => !OWN_WORDS.has(word) && !/^[vtkies]\d+$/.test(word)), [])
-})
-
-seeded('any text stays data: as a string, as a key, in an error and as the name of a chunk', freshSeeds(200), (seed) => {
-  const text = hostileText(new Prng(seed))
-  const literal = luaString(text)
-  const name = text.split('\0')[0]!
-  assert.equal(textOf(`return ({[${literal}] = ${literal}})[${literal}]`), text)
-  assert.equal(
-    textOf(`return select(2, pcall(loadstring(${luaString(`({})[${literal}]()`)}, '=' .. ${literal})))`),
-    `${name.slice(0, 59)}:1: attempt to call field '${name}' (a nil value)`,
+  assert.deepEqual(
+    code.match(/\b[a-z_]\w*/gi)!.filter((word) => !OWN_WORDS.has(word) && !/^[vtkies]\d+$/.test(word)),
+    [],
   )
 })
+
+seeded(
+  'any text stays data: as a string, as a key, in an error and as the name of a chunk',
+  freshSeeds(200),
+  (seed) => {
+    const text = hostileText(new Prng(seed))
+    const literal = luaString(text)
+    const name = text.split('\0')[0]!
+    assert.equal(textOf(`return ({[${literal}] = ${literal}})[${literal}]`), text)
+    assert.equal(
+      textOf(`return select(2, pcall(loadstring(${luaString(`({})[${literal}]()`)}, '=' .. ${literal})))`),
+      `${name.slice(0, 59)}:1: attempt to call field '${name}' (a nil value)`,
+    )
+  },
+)
 
 /** Adds all that Lua code can reach from the value, and checks that each is a Lua value. */
 function reach(value: unknown, found: Set<Value>): void {
@@ -49,10 +74,15 @@ function reach(value: unknown, found: Set<Value>): void {
   found.add(value as Value)
   if (value instanceof Table) {
     reach(value.metatable, found)
-    for (const cursor = new TableCursor(value); cursor.advance(); reach(cursor.value, found)) reach(cursor.key, found)
+    for (const cursor = new TableCursor(value); cursor.advance(); reach(cursor.value, found))
+      reach(cursor.key, found)
   } else if (typeof value === 'function') assert.doesNotMatch(String(value), /\[native code\]|^class/)
   else if (typeof value === 'string') assert.doesNotMatch(value, /[^\0-\xff]/)
-  else assert.ok(value === null || value instanceof Coroutine || /undefined|boolean|number/.test(typeof value), String(value))
+  else
+    assert.ok(
+      value === null || value instanceof Coroutine || /undefined|boolean|number/.test(typeof value),
+      String(value),
+    )
 }
 
 function reachableFromGlobals(): Value[] {
@@ -68,21 +98,51 @@ test('every table that a script finds in the globals is read-only', () => {
   assert.ok(tables.every((table) => table.isReadonly))
 })
 
-seeded('library functions return and raise only Lua values, whatever their arguments are', freshSeeds(60), (seed) => {
-  const prng = new Prng(seed)
-  const functions = reachableFromGlobals().filter((value): value is LuaFunction => typeof value === 'function')
-  const scalars = [undefined, null, true, 0, 1, -1, 2.5, 255, Number.NaN, Infinity, '', '%s', '.', '\xb5\xff', '{"__proto__":[]}']
-  const argument = (): Value => prng.pick<Value>([...scalars, ...JAVASCRIPT_NAMES, new Table([1, 'a']), new Table(), globals.table, () => undefined])
-  assert.ok(functions.length > 100)
-  for (const called of functions) {
-    let values: unknown[]
-    try {
-      values = all(called(...Array.from({ length: prng.below(4) }, argument)))
-    } catch (thrown) {
-      const failure = failureOf(thrown)
-      assert.ok(failure instanceof LuaError, String(thrown))
-      values = [failure.value]
+seeded(
+  'library functions return and raise only Lua values, whatever their arguments are',
+  freshSeeds(60),
+  (seed) => {
+    const prng = new Prng(seed)
+    const functions = reachableFromGlobals().filter(
+      (value): value is LuaFunction => typeof value === 'function',
+    )
+    const scalars = [
+      undefined,
+      null,
+      true,
+      0,
+      1,
+      -1,
+      2.5,
+      255,
+      Number.NaN,
+      Infinity,
+      '',
+      '%s',
+      '.',
+      '\xb5\xff',
+      '{"__proto__":[]}',
+    ]
+    const argument = (): Value =>
+      prng.pick<Value>([
+        ...scalars,
+        ...JAVASCRIPT_NAMES,
+        new Table([1, 'a']),
+        new Table(),
+        globals.table,
+        () => undefined,
+      ])
+    assert.ok(functions.length > 100)
+    for (const called of functions) {
+      let values: unknown[]
+      try {
+        values = all(called(...Array.from({ length: prng.below(4) }, argument)))
+      } catch (thrown) {
+        const failure = failureOf(thrown)
+        assert.ok(failure instanceof LuaError, String(thrown))
+        values = [failure.value]
+      }
+      for (const value of values) reach(value, new Set([globals.table]))
     }
-    for (const value of values) reach(value, new Set([globals.table]))
-  }
-})
+  },
+)

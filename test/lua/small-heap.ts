@@ -17,7 +17,8 @@ const GROUPS: Record<string, () => void> = {
     for (const script of MEMORY_BOMBS) report(script, script)
   },
   'high limit'() {
-    for (const key of ['i', "'k' .. i"]) report(key, `local t = {} for i = 1, 1e9 do t[${key}] = {} end`, 4096 * MB)
+    for (const key of ['i', "'k' .. i"])
+      report(key, `local t = {} for i = 1, 1e9 do t[${key}] = {} end`, 4096 * MB)
   },
   sources() {
     for (const [name, make] of Object.entries(HUGE_SOURCES)) report(name, make())

@@ -11,7 +11,16 @@ let runner: RespSocket
 let other: RespSocket
 
 before(async () => {
-  server = await startOurNode(['--lua-time-limit', '10', '--lua-memory-limit', '64mb', '--proto-max-reply-len', '16mb', '--enable-debug-command', 'yes'])
+  server = await startOurNode([
+    '--lua-time-limit',
+    '10',
+    '--lua-memory-limit',
+    '64mb',
+    '--proto-max-reply-len',
+    '16mb',
+    '--enable-debug-command',
+    'yes',
+  ])
   runner = await server.connect()
   other = await server.connect()
   await runner.call('MSET', 'kept', 'value', 'also', 'kept')
@@ -37,7 +46,10 @@ for (const [name, script] of Object.entries(ENDLESS_SCRIPTS)) {
     assert.match(await text(killer, 'FUNCTION', 'KILL'), /^BUSY /)
     assert.equal(await text(killer, 'SCRIPT', 'KILL'), 'OK')
     assert.equal(await text(killer, 'DEBUG', 'DIGEST'), digest)
-    assert.match(String((await runner.next()).value), /^ERR Script killed by user with SCRIPT KILL\.\.\. script: \w{40}, on @user_script:1\.$/)
+    assert.match(
+      String((await runner.next()).value),
+      /^ERR Script killed by user with SCRIPT KILL\.\.\. script: \w{40}, on @user_script:1\.$/,
+    )
     assert.equal((await runner.next()).value, 'behind')
     killer.destroy()
   })
@@ -45,11 +57,23 @@ for (const [name, script] of Object.entries(ENDLESS_SCRIPTS)) {
 
 const BOMBS: Readonly<Record<string, readonly [script: string, error: RegExp]>> = {
   'a table that grows': ["local t = {} for i = 1, 1e12 do t['k' .. i] = {i} end", /not enough memory/],
-  'a table that grows inside pcall': ['local t = {} while true do pcall(function() while true do t = {t} end end) end', /not enough memory/],
+  'a table that grows inside pcall': [
+    'local t = {} while true do pcall(function() while true do t = {t} end end) end',
+    /not enough memory/,
+  ],
   'a string that doubles': ["local s = 'x' while true do s = s .. s end", /not enough memory/],
-  'a reply that doubles': ["local t = {('x'):rep(1000)} for i = 1, 100 do t = {t, t} end return t", /proto-max-reply-len/],
-  'a command with huge arguments': ["local s, t = ('x'):rep(1e7), {} for i = 1, 5000 do t[i] = s end redis.call('rpush', 'l', unpack(t))", /not enough memory/],
-  'kept replies': ["local s, t = ('x'):rep(1e6), {} while true do t[#t + 1] = redis.call('echo', s) end", /not enough memory/],
+  'a reply that doubles': [
+    "local t = {('x'):rep(1000)} for i = 1, 100 do t = {t, t} end return t",
+    /proto-max-reply-len/,
+  ],
+  'a command with huge arguments': [
+    "local s, t = ('x'):rep(1e7), {} for i = 1, 5000 do t[i] = s end redis.call('rpush', 'l', unpack(t))",
+    /not enough memory/,
+  ],
+  'kept replies': [
+    "local s, t = ('x'):rep(1e6), {} while true do t[#t + 1] = redis.call('echo', s) end",
+    /not enough memory/,
+  ],
 }
 
 for (const [name, [script, error]] of Object.entries(BOMBS)) {
@@ -78,18 +102,23 @@ test('a script that has written cannot be killed, and no command of it runs twic
   assert.match(String(plain(await runner.next())), /^lives,1,(\d+),\1$/)
 })
 
-test('a transaction goes on after its long scripts, and blocked clients wait for its end', PATIENCE, async () => {
-  const blocked = await server.connect()
-  blocked.command('BLPOP', 'queue', '0')
-  while (!(await text(other, 'INFO', 'clients')).includes('blocked_clients:1'));
-  const pop = ['EVAL', `${untilBusyReplies(1)} return redis.call('lpop', 'queue')`, '0']
-  for (const request of [['MULTI'], ['RPUSH', 'queue', 'a', 'b', 'c'], pop, pop, ['LLEN', 'queue']]) await runner.call(...request)
-  runner.command('EXEC')
-  while (runner.replies.length === 0) await other.call('PING')
-  assert.deepEqual(plain(await runner.next()), ['3', 'a', 'b', '1'])
-  assert.deepEqual(plain(await blocked.next()), ['queue', 'c'])
-  blocked.destroy()
-})
+test(
+  'a transaction goes on after its long scripts, and blocked clients wait for its end',
+  PATIENCE,
+  async () => {
+    const blocked = await server.connect()
+    blocked.command('BLPOP', 'queue', '0')
+    while (!(await text(other, 'INFO', 'clients')).includes('blocked_clients:1'));
+    const pop = ['EVAL', `${untilBusyReplies(1)} return redis.call('lpop', 'queue')`, '0']
+    for (const request of [['MULTI'], ['RPUSH', 'queue', 'a', 'b', 'c'], pop, pop, ['LLEN', 'queue']])
+      await runner.call(...request)
+    runner.command('EXEC')
+    while (runner.replies.length === 0) await other.call('PING')
+    assert.deepEqual(plain(await runner.next()), ['3', 'a', 'b', '1'])
+    assert.deepEqual(plain(await blocked.next()), ['queue', 'c'])
+    blocked.destroy()
+  },
+)
 
 test('a transaction that meets a busy script is discarded', PATIENCE, async () => {
   runner.command('EVAL', ENDLESS, '0')
@@ -111,10 +140,17 @@ test('a script ends its work when its client has disconnected', PATIENCE, async 
 })
 
 test('FUNCTION STATS describes a long function, and FUNCTION KILL ends it', PATIENCE, async () => {
-  await runner.call('FUNCTION', 'LOAD', `#!lua name=slow\nredis.register_function('spin', function() ${ENDLESS} end)`)
+  await runner.call(
+    'FUNCTION',
+    'LOAD',
+    `#!lua name=slow\nredis.register_function('spin', function() ${ENDLESS} end)`,
+  )
   runner.command('FCALL', 'spin', '0', 'word')
   assert.match(await untilBusy(other), /only call FUNCTION KILL/)
-  assert.match(await text(other, 'FUNCTION', 'STATS'), /^running_script,name,spin,command,FCALL,spin,0,word,duration_ms,\d+,/)
+  assert.match(
+    await text(other, 'FUNCTION', 'STATS'),
+    /^running_script,name,spin,command,FCALL,spin,0,word,duration_ms,\d+,/,
+  )
   assert.match(await text(other, 'SCRIPT', 'KILL'), /^BUSY /)
   assert.equal(await text(other, 'FUNCTION', 'KILL'), 'OK')
   assert.match(String((await runner.next()).value), /killed by user.* spin, on @user_function:2/)
@@ -122,7 +158,11 @@ test('FUNCTION STATS describes a long function, and FUNCTION KILL ends it', PATI
 
 test('a long function whose commands depend on library state ends in an error', PATIENCE, async () => {
   const body = `n = n + 1 redis.call('get', 'key' .. n) if n > 1 then ${ENDLESS} end`
-  await runner.call('FUNCTION', 'LOAD', `#!lua name=state\nlocal n = 0 redis.register_function('count', function() ${body} end)`)
+  await runner.call(
+    'FUNCTION',
+    'LOAD',
+    `#!lua name=state\nlocal n = 0 redis.register_function('count', function() ${body} end)`,
+  )
   await runner.call('FCALL', 'count', '0')
   assert.match(await text(runner, 'FCALL', 'count', '0'), /called other commands when it was repeated/)
 })

@@ -9,7 +9,8 @@ import { ENDLESS, PATIENCE, plain, text, untilBusy, untilBusyReplies } from './l
 import { primariesOf } from './primaries.ts'
 
 const INCR = "return redis.call('incr', KEYS[1])"
-const library = (name: string, result: string): string => `#!lua name=${name}\nredis.register_function('${name}', function() return '${result}' end)`
+const library = (name: string, result: string): string =>
+  `#!lua name=${name}\nredis.register_function('${name}', function() return '${result}' end)`
 
 type Three<T> = [T, T, T]
 
@@ -18,7 +19,10 @@ async function meet(mesh: MeshProcesses): Promise<{ clients: Three<RespSocket>; 
   const candidates = Array.from({ length: 60 }, (_, i) => `{${i}}`)
   const primaries = await primariesOf(mesh.at(0), candidates)
   const clients = (await Promise.all(mesh.members.map((member) => member.connect()))) as Three<RespSocket>
-  return { clients, tags: mesh.members.map(({ name }) => candidates[primaries.indexOf(name)]) as Three<string> }
+  return {
+    clients,
+    tags: mesh.members.map(({ name }) => candidates[primaries.indexOf(name)]) as Three<string>,
+  }
 }
 
 test('all nodes know scripts and functions, also a node that was away or joins later', PATIENCE, () =>
@@ -26,7 +30,8 @@ test('all nodes know scripts and functions, also a node that was away or joins l
     const { clients, tags } = await meet(mesh)
     const [a, b] = clients
     await a.call('SCRIPT', 'LOAD', INCR)
-    for (const name of ['kept', 'gone']) assert.equal(await text(b, 'FUNCTION', 'LOAD', library(name, 'old')), name)
+    for (const name of ['kept', 'gone'])
+      assert.equal(await text(b, 'FUNCTION', 'LOAD', library(name, 'old')), name)
     for (const [i, client] of clients.entries()) {
       for (const tag of tags) {
         assert.equal(await text(client, 'EVALSHA', shaOf(INCR), '1', tag), String(i + 1))
@@ -54,11 +59,15 @@ test('all nodes know scripts and functions, also a node that was away or joins l
       assert.equal(await text(client, 'FCALL', 'gone', '0'), 'ERR Function not found')
     }
     await b.call('SCRIPT', 'FLUSH')
-    for (const client of clients) assert.equal(await text(client, 'SCRIPT', 'EXISTS', shaOf(INCR), shaOf('return 7')), '0,0')
+    for (const client of clients)
+      assert.equal(await text(client, 'SCRIPT', 'EXISTS', shaOf(INCR), shaOf('return 7')), '0,0')
 
     await Promise.all(mesh.members.slice(1).map((member) => member.kill()))
-    await until(mesh.at(0), ['FUNCTION', 'DELETE', 'nosuch'], ({ value }) => /^NOREPLICAS /.test(String(value)))
-  }))
+    await until(mesh.at(0), ['FUNCTION', 'DELETE', 'nosuch'], ({ value }) =>
+      /^NOREPLICAS /.test(String(value)),
+    )
+  }),
+)
 
 test('a long script can be killed at any node, and no owner shows half of it', PATIENCE, () =>
   withMesh(3, ['--lua-time-limit', '10'], async (mesh) => {
@@ -76,7 +85,13 @@ test('a long script can be killed at any node, and no owner shows half of it', P
     await a.call('MSET', x, '10', y, '10')
     const replica = await mesh.at(2).connect()
     await replica.call('READONLY')
-    a.command('EVAL', `redis.call('decr', KEYS[1]) ${untilBusyReplies(2)} return redis.call('incr', KEYS[2])`, '2', x, y)
+    a.command(
+      'EVAL',
+      `redis.call('decr', KEYS[1]) ${untilBusyReplies(2)} return redis.call('incr', KEYS[2])`,
+      '2',
+      x,
+      y,
+    )
     a.command('GET', x)
     await untilBusy(primary)
     assert.match(await text(c, 'SCRIPT', 'KILL'), /^UNKILLABLE /)
@@ -88,8 +103,13 @@ test('a long script can be killed at any node, and no owner shows half of it', P
     assert.equal((await a.next()).value, '11')
     assert.match(String((await a.next()).value), /^9$|^BUSY /)
     assert.equal(await text(replica, 'MGET', x, y), '9,11')
-    await until(mesh.at(1), ['EVAL_RO', "return redis.call('get', KEYS[1])", '1', tags[2]], ({ value }) => value === '100')
-  }))
+    await until(
+      mesh.at(1),
+      ['EVAL_RO', "return redis.call('get', KEYS[1])", '1', tags[2]],
+      ({ value }) => value === '100',
+    )
+  }),
+)
 
 test('after busy-timeout a reader is killed, and the slots of an endless writer fail over', PATIENCE, () =>
   withMesh(3, ['--lua-time-limit', '10', '--busy-timeout', '2'], async (mesh) => {
@@ -105,4 +125,5 @@ test('after busy-timeout a reader is killed, and the slots of an endless writer 
     await until(mesh.at(0), ['GET', key], ({ type }) => type !== 'error')
     assert.equal(plain(await a.call('GETSET', key, 'after')), 'before')
     assert.equal((await fetch(`http://127.0.0.1:${mesh.at(1).port + HTTP_OFFSET}/readyz`)).status, 503)
-  }))
+  }),
+)

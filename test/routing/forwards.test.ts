@@ -31,6 +31,7 @@ function stage() {
       after: (delayMs, run) => void due.push({ delayMs, run }),
     },
     wake: () => {},
+    withScript: () => undefined,
     onRoom: () => void rooms.push(forwards.count),
   })
   const link = { fillSlot: (_place: number, reply: Buffer) => void replies.push(reply.toString('latin1')) }

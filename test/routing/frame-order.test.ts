@@ -51,6 +51,7 @@ function lossyPair(lossShare: number, seed: number) {
       after: (delayMs, run) => clock.after(delayMs, run),
     },
     wake: () => {},
+    withScript: () => undefined,
     onRoom: () => {},
   })
   const link = { fillSlot: (_place: number, reply: Buffer) => void replies.push(reply.toString('latin1')) }

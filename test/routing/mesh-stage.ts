@@ -9,6 +9,7 @@ import { Log } from '../../src/log/log.ts'
 import { MeshEviction } from '../../src/mesh/eviction.ts'
 import { ReadLease } from '../../src/mesh/read-lease.ts'
 import { Node } from '../../src/node/node.ts'
+import { loadEngine } from '../../src/process/lua.ts'
 import type { OwnersTable } from '../../src/replication/ownership/owners-table.ts'
 import { SERVING, SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
 import type { KeyName } from '../../src/replication/peer-port.ts'
@@ -34,6 +35,7 @@ import type { Counted } from '../../src/routing/pubsub/message-queue.ts'
 import { PubsubRelay } from '../../src/routing/pubsub/pubsub-relay.ts'
 import { Router } from '../../src/routing/router.ts'
 import { ScatterGather } from '../../src/routing/scatter-gather.ts'
+import { withScript } from '../../src/routing/scripts.ts'
 import type { Clock } from '../../src/scheduling/clock.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
 import type { Session } from '../../src/session/session.ts'
@@ -186,6 +188,7 @@ export class StageNode {
       random32: () => random.bits(),
       secret32: () => random.bits(),
       every: () => {},
+      lua: { engine: loadEngine, thread: null },
     }
     const log = new Log({ sink: () => {}, nowMs: wallMs })
     this.node = new Node(new Config(), log, ports as unknown as NodePorts, '0'.repeat(40))
@@ -222,6 +225,7 @@ export class StageNode {
       primaryId: (slot) => this.roles.primaryId(slot),
       clock,
       wake: () => {},
+      withScript: (request) => withScript(state.scripting.cache, request),
       onRoom: () => this.router.onRoom(),
     })
     this.parking = new Parking(

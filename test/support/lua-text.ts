@@ -29,11 +29,20 @@ export function luaString(bytes: string): string {
 
 /** A template with one script a line. Backslashes belong to Lua, and `¶` is a line break inside a script. */
 export function lines({ raw }: TemplateStringsArray): string[] {
-  return raw[0]!.trim().split('\n').map((line) => line.trim().replaceAll('¶', '\n'))
+  return raw[0]!
+    .trim()
+    .split('\n')
+    .map((line) => line.trim().replaceAll('¶', '\n'))
 }
 
 /** A request that shows all results of a script. As in Lua's shell, a leading `=` stands for `return`. */
 export function showing(script: string): string[] {
   const body = script.replace(/^=/, 'return ')
-  return ['EVAL', `${SHOW} local function script(...) ${body} end return (show(script()))`, '1', 'key', 'argument']
+  return [
+    'EVAL',
+    `${SHOW} local function script(...) ${body} end return (show(script()))`,
+    '1',
+    'key',
+    'argument',
+  ]
 }

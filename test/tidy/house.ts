@@ -10,13 +10,13 @@
  */
 export const LAYERS: readonly (readonly string[])[] = [
   ['resp/', 'gossip/'],
-  ['src/config/', 'src/log/', 'src/scheduling/'],
+  ['src/config/', 'src/log/', 'src/scheduling/', 'src/lua/'],
   ['src/store/', 'src/transport/'],
-  ['src/placement/'],
+  ['src/placement/', 'src/scripting/'],
   ['src/session/'],
   ['src/commands/'],
   ['src/routing/peer-status.ts', 'src/replication/peer-port.ts'],
-  ['src/replication/ownership/'],
+  ['src/replication/ownership/', 'src/replication/catalog-sync.ts'],
   ['src/replication/writes/'],
   ['src/replication/owner-queries/'],
   ['src/replication/reads/', 'src/replication/rebalance/'],
@@ -27,7 +27,7 @@ export const LAYERS: readonly (readonly string[])[] = [
   ['src/routing/internal-commands/'],
   ['src/routing/scatter/'],
   ['src/routing/cross-slot/', 'src/routing/transactions/'],
-  ['src/routing/scatter-gather.ts'],
+  ['src/routing/scatter-gather.ts', 'src/routing/scripts.ts'],
   ['src/routing/router.ts'],
   ['src/node/'],
   ['src/mesh/', 'src/metrics/'],
@@ -67,6 +67,11 @@ export const DOORS: Readonly<Record<string, string>> = {
   'src/process/run-node.ts': 'the process of one node: ports, signals',
   'src/process/standard-output.ts': 'lines to standard output and standard error, without waiting',
   'src/process/system.ts': 'clock, random numbers and statistics of the process',
+  'src/lua/runtime/v8.ts': 'compiles generated code, measures the heap and reads the call stack',
+  'src/process/lua.ts': 'loads the Lua engine at the first script',
+  'src/process/script-thread/thread.ts': 'starts the worker for long scripts and serves its calls',
+  'src/process/script-thread/channel.ts': 'shared memory between the main thread and that worker',
+  'src/process/script-thread/worker.ts': 'the program of that worker',
   'src/scheduling/timers.ts': 'timers that share a wake-up',
 }
 
@@ -161,6 +166,8 @@ export const ENTRANCES: readonly string[] = [
   // main.ts loads these files by their compiled names.
   'src/process/run-node.ts',
   'src/process/command-line.ts',
+  // lua.ts starts this file in a thread.
+  'src/process/script-thread/worker.ts',
   'resp/index.ts',
   'gossip/index.ts',
   // In-memory transport: for simulations and for programs that embed nodes.

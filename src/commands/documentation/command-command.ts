@@ -143,13 +143,14 @@ function inquire(call: Call): UsedKey[] | undefined {
   const row = rowOf(call, inner)
   if (row === undefined) reply.error('ERR Invalid command specified')
   else if (!hasKeys(row)) reply.error('ERR The command has no key arguments')
-  else if (row.arity > 0 ? inner.count !== row.arity : inner.count < -row.arity) {
+  else if (!row.acceptsCount(inner.count)) {
     reply.error('ERR Invalid number of arguments specified for command')
   } else {
     call.args = inner
     const keys = keyPositions(call, row)
     call.args = args
-    if (keys !== undefined && (keys.length > 0 || (row.flags & NO_MANDATORY_KEYS) !== 0)) return keys
+    if ((row.flags & NO_MANDATORY_KEYS) !== 0) return keys ?? []
+    if (keys !== undefined && keys.length > 0) return keys
     reply.error('ERR Invalid arguments specified for command')
   }
   return undefined

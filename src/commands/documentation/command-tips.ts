@@ -23,14 +23,14 @@ const LINES: readonly (readonly [tip: string, names: string])[] = [
   [
     'request_policy:all_shards',
     'dbsize flushall flushdb info keys memory|doctor memory|malloc-stats memory|purge memory|stats ping randomkey wait ' +
-'function|delete function|flush function|kill function|load function|restore function|stats script|exists script|kill',
+      'function|delete function|flush function|kill function|load function|restore function|stats script|exists script|kill',
   ],
   ['request_policy:multi_shard', 'del exists mget mset msetnx touch unlink'],
   ['request_policy:special', 'scan'],
   [
     'response_policy:all_succeeded',
     'config|set flushall flushdb latency|reset memory|purge mset ping slowlog|reset ' +
-'function|delete function|flush function|load function|restore script|flush script|load',
+      'function|delete function|flush function|load function|restore script|flush script|load',
   ],
   ['response_policy:agg_sum', 'dbsize del exists slowlog|len touch unlink'],
   ['response_policy:one_succeeded', 'function|kill script|kill'],

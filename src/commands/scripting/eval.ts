@@ -55,7 +55,13 @@ function pair(name: string, by: ScriptName, first: string, since: string, summar
   } satisfies Partial<Command>
   return [
     { ...common, name, flags: flags | MAY_REPLICATE | SCRIPT_MAY_WRITE, since, summary },
-    { ...common, name: `${name}_ro`, flags: flags | READONLY, since: '7.0.0', summary: `${summary}, and refuses its writes` },
+    {
+      ...common,
+      name: `${name}_ro`,
+      flags: flags | READONLY,
+      since: '7.0.0',
+      summary: `${summary}, and refuses its writes`,
+    },
   ]
 }
 

@@ -32,7 +32,8 @@ function load(call: Call): void {
   const shebang = readLibraryShebang(source)
   if (typeof shebang === 'string') return reply.error(shebang)
   const { name } = shebang
-  if (args.count === 3 && node.scripting.libraries.has(name)) return reply.error(`ERR Library '${name}' already exists`)
+  if (args.count === 3 && node.scripting.libraries.has(name))
+    return reply.error(`ERR Library '${name}' already exists`)
   install(call, [source], 'REPLACE', name)
 }
 
@@ -87,11 +88,14 @@ function list({ args, node, reply }: Call): void {
   let pattern: string | undefined
   for (let i = 2; i < args.count; i++) {
     if (!withCode && args.is(i, 'WITHCODE')) withCode = true
-    else if (pattern !== undefined || !args.is(i, 'LIBRARYNAME')) return reply.error(`ERR Unknown argument ${args.text(i)}`)
+    else if (pattern !== undefined || !args.is(i, 'LIBRARYNAME'))
+      return reply.error(`ERR Unknown argument ${args.text(i)}`)
     else if (++i === args.count) return reply.error('ERR library name argument was not given')
     else pattern = args.text(i).toLowerCase()
   }
-  const libraries = node.scripting.libraries.list().filter(({ name }) => matchesGlob(pattern ?? '*', name.toLowerCase()))
+  const libraries = node.scripting.libraries
+    .list()
+    .filter(({ name }) => matchesGlob(pattern ?? '*', name.toLowerCase()))
   reply.array(libraries.length)
   for (const library of libraries) writeLibrary(reply, library, withCode)
 }
@@ -103,7 +107,10 @@ function writeLibrary(reply: ReplyWriter, library: Library, withCode: boolean): 
   for (const { description, flags, name } of library.functions) {
     reply.map(3)
     writeTexts(reply, 'name', name, 'description', description, 'flags')
-    writeWords(reply, SCRIPT_FLAG_NAMES.filter((_, bit) => (flags & (1 << bit)) !== 0))
+    writeWords(
+      reply,
+      SCRIPT_FLAG_NAMES.filter((_, bit) => (flags & (1 << bit)) !== 0),
+    )
   }
   if (withCode) writeTexts(reply, 'library_code', library.source)
 }
@@ -165,7 +172,13 @@ const HELP = [
   '    those with the same names, and APPEND (the default) fails if a name is taken.',
 ]
 
-const COMMON = { flags: NOSCRIPT, group: 'scripting', since: '7.0.0', complexity: 'O(1)', syntax: '' } as const
+const COMMON = {
+  flags: NOSCRIPT,
+  group: 'scripting',
+  since: '7.0.0',
+  complexity: 'O(1)',
+  syntax: '',
+} as const
 const PER_FUNCTION = 'O(N) for N functions'
 
 // biome-ignore format: one row a line
@@ -182,5 +195,13 @@ const SUBCOMMANDS: readonly Command[] = [
 ]
 
 export const functionCommands: readonly Command[] = [
-  { ...COMMON, name: 'function', arity: -2, flags: 0, subcommands: SUBCOMMANDS, complexity: 'Depends on subcommand.', summary: 'Manages function libraries' },
+  {
+    ...COMMON,
+    name: 'function',
+    arity: -2,
+    flags: 0,
+    subcommands: SUBCOMMANDS,
+    complexity: 'Depends on subcommand.',
+    summary: 'Manages function libraries',
+  },
 ]

@@ -66,8 +66,17 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
     scripting.long = this
     pause.stage = 'waiting'
     this.#executor.call.isBlocked = true
-    const request = { request: this.args, keyCount, protocol: this.#session.protocol, limits: scripting.limits }
-    const progress = { journal: this.#calls.replies.detach(), fingerprint, randomState: ports.lua.engine().randomStateOfLastRun() }
+    const request = {
+      request: this.args,
+      keyCount,
+      protocol: this.#session.protocol,
+      limits: scripting.limits,
+    }
+    const progress = {
+      journal: this.#calls.replies.detach(),
+      fingerprint,
+      randomState: ports.lua.engine().randomStateOfLastRun(),
+    }
     this.#thread.start({ kind, name, body, ...request, ...progress }, this)
   }
 
@@ -97,20 +106,27 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
     const isTimedOut = router !== null && ms >= Math.max(config.number('busy-timeout') * 1000, TIMEOUT_MS_MIN)
     if (isTimedOut && this.tryKill(TIMED_OUT)) return
     if (pause.stage === 'waiting' && (isTimedOut || ms >= scripting.busyAfterMs)) {
-      log.warning(`slow script: clients get -BUSY until it ends; ${kind} KILL ends it if it has not written`, { script: name, ms })
+      log.warning(
+        `slow script: clients get -BUSY until it ends; ${kind} KILL ends it if it has not written`,
+        { script: name, ms },
+      )
       this.#isReported = true
       pause.stage = 'busy'
       pause.release()
     }
     if (!isTimedOut) return
-    log.warning('a script has written and runs longer than busy-timeout: other nodes take over; SHUTDOWN NOSAVE ends this node', { script: name, ms })
+    log.warning(
+      'a script has written and runs longer than busy-timeout: other nodes take over; SHUTDOWN NOSAVE ends this node',
+      { script: name, ms },
+    )
     pause.stage = 'silent'
   }
 
   onEnd(reply: Uint8Array, isErrorCounted: boolean): void {
     const { log, pause, router, scripting } = this.#node
     const session = this.#session
-    if (this.#isReported) log.notice('the slow script has ended', { script: this.script.name, ms: Math.floor(this.elapsedMs) })
+    if (this.#isReported)
+      log.notice('the slow script has ended', { script: this.script.name, ms: Math.floor(this.elapsedMs) })
     scripting.long = null
     pause.stage = 'off'
     this.#calls.replies.reset(true)

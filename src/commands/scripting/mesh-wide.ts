@@ -14,7 +14,12 @@ function pendingReply({ mayBlock, session }: Call, start: number): PendingReply 
 }
 
 /** Replies with `name`, or OK, when the other nodes have the changes. */
-export function replyWhenShared(call: Call, catalog: Catalog, entries: readonly CatalogEntry[], name?: string): void {
+export function replyWhenShared(
+  call: Call,
+  catalog: Catalog,
+  entries: readonly CatalogEntry[],
+  name?: string,
+): void {
   const pending = pendingReply(call, call.reply.mark())
   if (name === undefined) call.reply.ok()
   else call.reply.bulkText(name)

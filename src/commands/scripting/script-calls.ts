@@ -16,7 +16,6 @@ import type { CommandRow } from '../command-row.ts'
 import { type CommandTable, commandTableOf } from '../command-table.ts'
 import type { Executor } from '../execute.ts'
 
-
 export class ScriptCalls implements ScriptScope {
   /** The replies of this run, one after the other. */
   readonly replies: ReplyWriter

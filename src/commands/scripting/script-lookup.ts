@@ -1,8 +1,10 @@
 /** Script lookup [Rule]: finds the script that a request names in its first argument: by its text, its SHA-1 or its function name. */
 import type { Args } from '../../../resp/index.ts'
+import { NO_WRITES } from '../../lua/redis/script-flags.ts'
 import type { Script } from '../../scripting/script.ts'
 import type { Scripting } from '../../session/scripting.ts'
-import type { ScriptName } from '../command.ts'
+import { SCRIPT_MAY_WRITE, type ScriptName, WRITE } from '../command.ts'
+import type { CommandRow } from '../command-row.ts'
 
 export const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.'
 
@@ -11,4 +13,11 @@ export function resolveScript({ cache, libraries }: Scripting, by: ScriptName, a
   if (by === 'function') return libraries.findFunction(args.text(1)) ?? 'ERR Function not found'
   const cached = by === 'sha' ? (cache.find(args, 1) ?? NO_SCRIPT) : cache.add(args.text(1))
   return typeof cached === 'string' ? cached : cache.use(cached)
+}
+
+/** True if the request needs the quorum of a write. A script does, unless it runs read-only or declares `no-writes`. */
+export function needsWriteQuorum(scripting: Scripting, row: CommandRow, args: Args): boolean {
+  if ((row.flags & SCRIPT_MAY_WRITE) === 0) return (row.flags & WRITE) !== 0
+  const script = resolveScript(scripting, row.script!, args)
+  return typeof script === 'string' || (script.flags & NO_WRITES) === 0
 }

@@ -5,7 +5,13 @@
  * (long-script.ts). The replies so far are the journal: the thread answers the first calls from it, and no command runs twice.
  */
 import { type Args, type ReplyWriter, slabBytes } from '../../../resp/index.ts'
-import { ABANDONED, type HostCall, INTERRUPTED, type ScriptHost, type ScriptLimits } from '../../lua/redis/host.ts'
+import {
+  ABANDONED,
+  type HostCall,
+  INTERRUPTED,
+  type ScriptHost,
+  type ScriptLimits,
+} from '../../lua/redis/host.ts'
 import { ALLOW_OOM, NO_CLUSTER, NO_SHEBANG, NO_WRITES } from '../../lua/redis/script-flags.ts'
 import type { Script } from '../../scripting/script.ts'
 import type { NodeState } from '../../session/node-state.ts'
@@ -21,7 +27,8 @@ const MAIN_THREAD_MS = 100
 const GRACE_US = 5000
 /** A script with more replies moves at once: in the thread it needs no journal. */
 const JOURNAL_BYTES_MAX = 32 * 2 ** 20
-const TOO_SLOW = "ERR Script killed: it ran longer than 'busy-reply-threshold' and could not be moved to a thread"
+const TOO_SLOW =
+  "ERR Script killed: it ran longer than 'busy-reply-threshold' and could not be moved to a thread"
 
 export class ScriptRunner implements ScriptHost {
   readonly limits: ScriptLimits
@@ -52,7 +59,9 @@ export class ScriptRunner implements ScriptHost {
     const { ports, scripting } = this.#node
     const startUs = executor.lastUs
     this.#canMove = session.maySuspend && ports.lua.thread !== null
-    this.#deadlineUs = startUs + 1000 * (this.#canMove ? Math.min(MAIN_THREAD_MS, scripting.busyAfterMs) : scripting.busyAfterMs)
+    this.#deadlineUs =
+      startUs +
+      1000 * (this.#canMove ? Math.min(MAIN_THREAD_MS, scripting.busyAfterMs) : scripting.busyAfterMs)
     this.#isInGrace = false
     this.#interruption = undefined
     this.#fingerprint = 0
@@ -63,8 +72,8 @@ export class ScriptRunner implements ScriptHost {
     const isErrorCounted = script.program.run(this, args, keyCount, reply)
     executor.endScript(session, row, args, isErrorCounted)
     if (this.#interruption === ABANDONED) {
-new LongScript(executor, this.#calls, script, startUs).start(keyCount, this.#fingerprint)
-}
+      new LongScript(executor, this.#calls, script, startUs).start(keyCount, this.#fingerprint)
+    }
     if (this.replies.bytes.length > slabBytes) this.replies.reset(true)
   }
 
@@ -99,7 +108,8 @@ new LongScript(executor, this.#calls, script, startUs).start(keyCount, this.#fin
     const { router, scripting } = this.#node
     const needsMemory = (flags & (NO_WRITES | ALLOW_OOM)) === 0
     if (needsMemory && (scripting.isMemoryFull || router?.growsFullOwner(row, args))) return OUT_OF_MEMORY
-    if ((flags & NO_CLUSTER) !== 0 && router?.isSharded) return "ERR Can not run script on cluster, 'no-cluster' flag is set."
+    if ((flags & NO_CLUSTER) !== 0 && router?.isTogether === false)
+      return "ERR Can not run script on cluster, 'no-cluster' flag is set."
     const isMisused = (flags & NO_WRITES) === 0 && (row.flags & READONLY) !== 0
     return isMisused ? 'ERR Can not execute a script with write flag using *_ro command.' : undefined
   }

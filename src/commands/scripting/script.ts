@@ -35,7 +35,13 @@ const HELP = [
   '    Put a script into the caches of all nodes without running it.',
 ]
 
-const COMMON = { flags: NOSCRIPT, group: 'scripting', since: '2.6.0', complexity: 'O(1)', syntax: '' } as const
+const COMMON = {
+  flags: NOSCRIPT,
+  group: 'scripting',
+  since: '2.6.0',
+  complexity: 'O(1)',
+  syntax: '',
+} as const
 
 // biome-ignore format: one row a line
 const SUBCOMMANDS: readonly Command[] = [
@@ -47,5 +53,13 @@ const SUBCOMMANDS: readonly Command[] = [
 ]
 
 export const scriptCommands: readonly Command[] = [
-  { ...COMMON, name: 'script', arity: -2, flags: 0, subcommands: SUBCOMMANDS, complexity: 'Depends on subcommand.', summary: 'Manages Lua scripts' },
+  {
+    ...COMMON,
+    name: 'script',
+    arity: -2,
+    flags: 0,
+    subcommands: SUBCOMMANDS,
+    complexity: 'Depends on subcommand.',
+    summary: 'Manages Lua scripts',
+  },
 ]

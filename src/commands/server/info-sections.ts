@@ -4,8 +4,8 @@
  * replicas) show the values that Redis shows when they are unused.
  */
 import { REDIS_VERSION, VERSION } from '../../config/version.ts'
-import { lruClock } from '../../store/eviction/access.ts'
 import type { Scripting } from '../../session/scripting.ts'
+import { lruClock } from '../../store/eviction/access.ts'
 import type { Call } from '../call.ts'
 import { commandTableOf } from '../command-table.ts'
 import { keyspaceLines } from './info-keyspace.ts'

@@ -50,7 +50,7 @@ function usage(call: Call): void {
 function stats(call: Call): void {
   const { reply } = call
   const figures = memoryFigures(call.node)
-  const before = pairsBefore(figures)
+  const before = pairsBefore(call, figures)
   const after = pairsAfter(figures)
   const databases: number[] = []
   for (let database = 0; database < DATABASE_COUNT; database++) {
@@ -64,7 +64,7 @@ function stats(call: Call): void {
 
 type Pair = readonly [name: string, value: number, isShare?: boolean]
 
-function pairsBefore(figures: MemoryFigures): Pair[] {
+function pairsBefore(call: Call, figures: MemoryFigures): Pair[] {
   return [
     ['peak.allocated', figures.peakBytes],
     ['total.allocated', figures.usedBytes],

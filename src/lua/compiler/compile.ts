@@ -6,7 +6,20 @@ import { callee, resumableCall, resumableFunction, tailCall } from '../runtime/c
 import { getGlobal, globals, setGlobal } from '../runtime/globals.ts'
 import { meter, onStackUsed, tick } from '../runtime/limits.ts'
 import { beginLoop, loopNumber } from '../runtime/loops.ts'
-import { arithmetic, assign, concat, endTable, equals, index, lengthOf, lessOrEqual, lessThan, modulo, power, putField } from '../runtime/operations.ts'
+import {
+  arithmetic,
+  assign,
+  concat,
+  endTable,
+  equals,
+  index,
+  lengthOf,
+  lessOrEqual,
+  lessThan,
+  modulo,
+  power,
+  putField,
+} from '../runtime/operations.ts'
 import { fileNameOf, shortSource } from '../runtime/positions.ts'
 import { evaluate } from '../runtime/v8.ts'
 import { all, first, isTrue, type LuaFunction, NONE, Table, type Value } from '../runtime/values.ts'
@@ -32,9 +45,17 @@ export const RUNTIME = {
   ...{ globals, getGlobal, setGlobal, meter, tick, onStackUsed },
 }
 
-export function generate(source: string, fixedGlobals?: Table, isResumable = false): { code: string; sites: string[]; constants: Value[] } {
-  if (source.length > SOURCE_BYTES_MAX) throw new CompileError(1, `chunk has more than ${SOURCE_BYTES_MAX} bytes`)
-  const statements = new Statements({ fixedGlobals, isResumable: isResumable || source.includes('coroutine') })
+export function generate(
+  source: string,
+  fixedGlobals?: Table,
+  isResumable = false,
+): { code: string; sites: string[]; constants: Value[] } {
+  if (source.length > SOURCE_BYTES_MAX)
+    throw new CompileError(1, `chunk has more than ${SOURCE_BYTES_MAX} bytes`)
+  const statements = new Statements({
+    fixedGlobals,
+    isResumable: isResumable || source.includes('coroutine'),
+  })
   const main = statements.function(parse(source))
   const constants = [...statements.expressions.constants.keys()]
   const declarations = constants.map((_, i) => `const k${i}=constants[${i}];`).join('')
@@ -42,7 +63,12 @@ export function generate(source: string, fixedGlobals?: Table, isResumable = fal
 }
 
 /** The main function of the chunk, or the text of the error. */
-export function compile(source: string, chunkName: string, fixedGlobals?: Table, isResumable = false): LuaFunction | string {
+export function compile(
+  source: string,
+  chunkName: string,
+  fixedGlobals?: Table,
+  isResumable = false,
+): LuaFunction | string {
   try {
     const { code, constants, sites } = generate(source, fixedGlobals, isResumable)
     return evaluate(code, fileNameOf(chunkName, sites), { ...RUNTIME, constants }) as LuaFunction

@@ -101,7 +101,11 @@ export class Expressions {
 
   /** The items of an argument list or array: the last expression gives all its values. */
   list(nodes: readonly Expression[]): string {
-    return nodes.map((node, i) => (i === nodes.length - 1 && hasManyValues(node) ? `...${this.array(node)}` : this.value(node))).join()
+    return nodes
+      .map((node, i) =>
+        i === nodes.length - 1 && hasManyValues(node) ? `...${this.array(node)}` : this.value(node),
+      )
+      .join()
   }
 
   /** All values of a call or of `...`, as an array. */
@@ -116,7 +120,10 @@ export class Expressions {
       return `(${this.condition(node.left)}${node.operator === 'and' ? '&&' : '||'}${this.condition(node.right)})`
     }
     const code = this.value(node)
-    const isBoolean = node.kind === 'binary' ? COMPARISONS.has(node.operator) : node.kind === 'unary' && node.operator === 'not'
+    const isBoolean =
+      node.kind === 'binary'
+        ? COMPARISONS.has(node.operator)
+        : node.kind === 'unary' && node.operator === 'not'
     if (isBoolean) return code
     return isSimple(node) ? `(${code}!==void 0&&${code}!==false)` : `isTrue(${code})`
   }
@@ -130,11 +137,15 @@ export class Expressions {
       called = `${site(line, nameOf(target))}index(${self}=${called},${this.#literal(method)})`
     }
     const list = self === '' ? this.list(args) : `${self},${this.list(args)}`
-    const at = site(line, method === undefined ? nameOf(target) : `method '${method.slice(0, NAME_LENGTH_MAX)}'`)
+    const at = site(
+      line,
+      method === undefined ? nameOf(target) : `method '${method.slice(0, NAME_LENGTH_MAX)}'`,
+    )
     if (this.#options.isResumable) return `(${at}yield*resumableCall(${called},[${list}],${isTailCall}${at}))`
     if (self === '' && typeof this.#fixedValue(target) === 'function') return `${at}${called}(${list})`
     if (isTailCall) return `${at}tailCall(this,${called},[${list}])`
-    if (self === '' && isSimple(target)) return `(typeof ${called}==="function"?${called}:callee(${called}))${at}(${list})`
+    if (self === '' && isSimple(target))
+      return `(typeof ${called}==="function"?${called}:callee(${called}))${at}(${list})`
     return `callee(${called})${at}(${list})`
   }
 
@@ -143,7 +154,10 @@ export class Expressions {
     if (fixed !== undefined) return this.#constant(fixed)
     switch (node.kind) {
       case 'index':
-        return this.operation([node.target, node.key], (codes) => `${site(node.line, nameOf(node.target))}index(${codes.join()})`)
+        return this.operation(
+          [node.target, node.key],
+          (codes) => `${site(node.line, nameOf(node.target))}index(${codes.join()})`,
+        )
       case 'call':
         return `first(${this.call(node)})`
       case 'binary':
@@ -165,7 +179,8 @@ export class Expressions {
   }
 
   #literal(value: undefined | boolean | number | string): string {
-    if (typeof value === 'string') return value.length > INLINE_LENGTH_MAX ? this.#constant(value) : JSON.stringify(value)
+    if (typeof value === 'string')
+      return value.length > INLINE_LENGTH_MAX ? this.#constant(value) : JSON.stringify(value)
     if (value === Infinity) return '(1/0)'
     return value === undefined ? '(void 0)' : String(value)
   }
@@ -177,8 +192,12 @@ export class Expressions {
 
   /** The value of a global such as `tonumber`, or of a member of a library such as `redis.call`. */
   #fixedValue(node: Expression): Value {
-    if (node.kind === 'global') return node.name === '_G' || isRunGlobal(node.name) ? undefined : this.#options.fixedGlobals?.get(node.name)
-    if (node.kind !== 'index' || node.target.kind !== 'global' || node.key.kind !== 'literal') return undefined
+    if (node.kind === 'global')
+      return node.name === '_G' || isRunGlobal(node.name)
+        ? undefined
+        : this.#options.fixedGlobals?.get(node.name)
+    if (node.kind !== 'index' || node.target.kind !== 'global' || node.key.kind !== 'literal')
+      return undefined
     const library = this.#fixedValue(node.target)
     return library instanceof Table ? library.get(node.key.value) : undefined
   }
@@ -205,13 +224,15 @@ export class Expressions {
       const kept = this.temporary()
       return `((${kept}=${a})!==void 0&&${kept}!==false?${operator === 'and' ? `${b}:${kept}` : `${kept}:${b}`})`
     }
-    if (operator === '..') return `${site(line, nameOf(left), nameOf(right))}concat(${a},${this.value(right)})`
+    if (operator === '..')
+      return `${site(line, nameOf(left), nameOf(right))}concat(${a},${this.value(right)})`
     return this.#numeric(node, a)
   }
 
   #equality({ left, line, operator, right }: BinaryNode): string {
     return this.operation([left, right], ([a, b]) => {
-      const isPlain = isShortLiteral(left) || isShortLiteral(right) || this.isNumber(left) || this.isNumber(right)
+      const isPlain =
+        isShortLiteral(left) || isShortLiteral(right) || this.isNumber(left) || this.isNumber(right)
       return `(${operator === '==' ? '' : '!'}${isPlain ? `(${a}===${b})` : `${site(line)}equals(${a},${b})`})`
     })
   }
@@ -223,7 +244,8 @@ export class Expressions {
     const a = isReadLate ? leftCode : this.temporary()
     const rightCode = this.value(right)
     const b = isSimple(right) ? rightCode : this.temporary()
-    const prelude = (a === leftCode ? '' : `${a}=${leftCode},`) + (b === rightCode ? '' : `${b}=${rightCode},`)
+    const prelude =
+      (a === leftCode ? '' : `${a}=${leftCode},`) + (b === rightCode ? '' : `${b}=${rightCode},`)
     const [event, runtime] = ARITHMETIC.get(operator) ?? []
     const fast = runtime === undefined ? `${a}${operator}${b}` : `${runtime}(${a},${b})`
     const unknown = [...(this.isNumber(left) ? [] : [a]), ...(this.isNumber(right) ? [] : [b])]
@@ -232,15 +254,20 @@ export class Expressions {
       return `(${prelude}${fast})`
     }
     const order = `${operator.length === 1 ? 'lessThan' : 'lessOrEqual'}(${operator[0] === '<' ? `${a},${b}` : `${b},${a}`})`
-    const slow = event === undefined ? site(line) + order : `${site(line, nameOf(left), nameOf(right))}arithmetic("${event}",${a},${b})`
+    const slow =
+      event === undefined
+        ? site(line) + order
+        : `${site(line, nameOf(left), nameOf(right))}arithmetic("${event}",${a},${b})`
     return `(${prelude}${unknown.map((code) => `typeof ${code}==="number"`).join('&&')}?${fast}:${slow})`
   }
 
   #table(fields: readonly Field[]): string {
-    if (fields.every(({ key }) => key === undefined)) return `new Table([${this.list(fields.map(({ value }) => value))}])`
+    if (fields.every(({ key }) => key === undefined))
+      return `new Table([${this.list(fields.map(({ value }) => value))}])`
     const table = this.temporary()
     const steps = fields.map(({ key, line, value }, i) => {
-      if (key !== undefined) return this.operation([key, value], (codes) => `${site(line)}putField(${table},${codes.join()})`)
+      if (key !== undefined)
+        return this.operation([key, value], (codes) => `${site(line)}putField(${table},${codes.join()})`)
       return `${table}.array.push(${i === fields.length - 1 ? this.list([value]) : this.value(value)})`
     })
     return `(${table}=new Table([]),${steps.join()},endTable(${table}))`

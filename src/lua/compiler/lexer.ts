@@ -17,7 +17,9 @@ export const TOKENS_MAX = 250_000
 const SHOWN_LENGTH_MAX = 1024
 
 const KEYWORDS = new Map(
-  'and break do else elseif end false for function if in local nil not or repeat return then true until while'.split(' ').map((word) => [word, word]),
+  'and break do else elseif end false for function if in local nil not or repeat return then true until while'
+    .split(' ')
+    .map((word) => [word, word]),
 )
 const ESCAPES = new Map(Object.entries({ a: '\x07', b: '\b', f: '\f', n: '\n', r: '\r', t: '\t', v: '\v' }))
 const NAME = /\w+/y
@@ -28,7 +30,9 @@ const REST_OF_LINE = /[^\r\n]*/y
 const PLAIN_TEXT = /[^"'\\\r\n]*/y
 const COMMENT_TEXT = /.[^\r\n\]]*/y
 const BRACKET = /\[=*/y
-const [LF, CR, SPACE, QUOTE, APOSTROPHE, MINUS, DOT, LEFT_BRACKET, BACKSLASH] = [10, 13, 32, 34, 39, 45, 46, 91, 92]
+const [LF, CR, SPACE, QUOTE, APOSTROPHE, MINUS, DOT, LEFT_BRACKET, BACKSLASH] = [
+  10, 13, 32, 34, 39, 45, 46, 91, 92,
+]
 
 const isDigit = (code: number): boolean => code >= 48 && code <= 57
 
@@ -88,7 +92,9 @@ export class Lexer {
   }
 
   fail(message: string, near = this.#shown()): never {
-    this.failHere(near === 'char(0)' ? message : `${message} near '${untilZero(near.slice(0, SHOWN_LENGTH_MAX))}'`)
+    this.failHere(
+      near === 'char(0)' ? message : `${message} near '${untilZero(near.slice(0, SHOWN_LENGTH_MAX))}'`,
+    )
   }
 
   failHere(message: string): never {
@@ -114,7 +120,8 @@ export class Lexer {
       if (code === LF || code === CR) this.#skipLineBreak()
       else if (code === SPACE || (code >= 9 && code <= 12)) this.#skip(BLANKS)
       else if (code === MINUS && source.startsWith('--', this.#at)) this.#skipComment()
-      else if (isDigit(code) || (code === DOT && isDigit(source.charCodeAt(this.#at + 1)))) return this.#readNumber()
+      else if (isDigit(code) || (code === DOT && isDigit(source.charCodeAt(this.#at + 1))))
+        return this.#readNumber()
       else if (code === QUOTE || code === APOSTROPHE) return this.#readString()
       else if (code === LEFT_BRACKET) return this.#readBracket()
       else return (code >= DOT && this.#take(SYMBOL)) || source[this.#at++]!
@@ -156,7 +163,8 @@ export class Lexer {
 
   #readBracket(): string {
     const bracket = this.#take(BRACKET)
-    if (this.#source[this.#at] !== '[') return bracket === '[' ? '[' : this.fail('invalid long string delimiter', bracket)
+    if (this.#source[this.#at] !== '[')
+      return bracket === '[' ? '[' : this.fail('invalid long string delimiter', bracket)
     this.#opening = `${bracket}[`
     this.#readLong(bracket, 'string')
     return '<string>'
@@ -210,7 +218,8 @@ export class Lexer {
     const source = this.#source
     const start = this.#at
     let code = 0
-    while (this.#at < start + 3 && isDigit(source.charCodeAt(this.#at))) code = code * 10 + source.charCodeAt(this.#at++) - 48
+    while (this.#at < start + 3 && isDigit(source.charCodeAt(this.#at)))
+      code = code * 10 + source.charCodeAt(this.#at++) - 48
     if (code > 255) this.fail('escape sequence too large', this.#opening + this.#flush())
     if (this.#at > start) return code
     const char = source.charAt(this.#at++)

@@ -2,7 +2,17 @@
 import { parseNumber } from '../runtime/numbers.ts'
 import { Lexer } from './lexer.ts'
 import { Scope } from './scope.ts'
-import type { Block, Branch, CallNode, Expression, Field, FunctionNode, Place, Statement, Variable } from './syntax-tree.ts'
+import type {
+  Block,
+  Branch,
+  CallNode,
+  Expression,
+  Field,
+  FunctionNode,
+  Place,
+  Statement,
+  Variable,
+} from './syntax-tree.ts'
 
 export const TOO_DEEP = 'chunk has too many syntax levels'
 const LEVELS_MAX = 200
@@ -10,7 +20,16 @@ const LEVELS_MAX = 200
 const LIST_LENGTH_MAX = 250
 
 /** Lowest precedence first. The empty row is that of the unary operators. */
-const OPERATORS = [['or'], ['and'], ['<', '>', '<=', '>=', '~=', '=='], ['..'], ['+', '-'], ['*', '/', '%'], [], ['^']]
+const OPERATORS = [
+  ['or'],
+  ['and'],
+  ['<', '>', '<=', '>=', '~=', '=='],
+  ['..'],
+  ['+', '-'],
+  ['*', '/', '%'],
+  [],
+  ['^'],
+]
 const PRECEDENCE = new Map(OPERATORS.flatMap((row, i) => row.map((operator) => [operator, i + 1] as const)))
 const UNARY_PRECEDENCE = 7
 const BLOCK_ENDS = new Set(['else', 'elseif', 'end', 'until', '<eof>'])
@@ -72,15 +91,24 @@ class Parser {
     if (lexer.accept('local')) return this.#declaration()
     if (lexer.accept('if')) return this.#if(line)
     if (lexer.accept('return')) {
-      return { kind: 'return', values: BLOCK_ENDS.has(lexer.token) || lexer.token === ';' ? [] : this.#list() }
+      return {
+        kind: 'return',
+        values: BLOCK_ENDS.has(lexer.token) || lexer.token === ';' ? [] : this.#list(),
+      }
     }
     if (lexer.accept('for')) return this.#for(line)
     if (lexer.accept('repeat')) return this.#repeat(line)
     if (lexer.accept('function')) return this.#namedFunction(line)
-    if (lexer.accept('break')) return this.#scope.loopDepth > 0 ? { kind: 'break' } : lexer.fail('no loop to break')
+    if (lexer.accept('break'))
+      return this.#scope.loopDepth > 0 ? { kind: 'break' } : lexer.fail('no loop to break')
     if (lexer.accept('while')) {
       const startSize = this.#size
-      return { kind: 'while', line, condition: this.#expression(), body: this.#loopBody('while', line, startSize, 0) }
+      return {
+        kind: 'while',
+        line,
+        condition: this.#expression(),
+        body: this.#loopBody('while', line, startSize, 0),
+      }
     }
     if (!lexer.accept('do')) return this.#callOrAssignment()
     const body = this.#block()
@@ -122,7 +150,8 @@ class Parser {
     const lexer = this.#lexer
     const names = this.#names()
     const isNumeric = names.length === 1 && lexer.accept('=')
-    if (!isNumeric && !lexer.accept('in')) lexer.fail(names.length === 1 ? "'=' or 'in' expected" : "'in' expected")
+    if (!isNumeric && !lexer.accept('in'))
+      lexer.fail(names.length === 1 ? "'=' or 'in' expected" : "'in' expected")
     let errorLine = lexer.line
     const values = isNumeric ? [this.#expression()] : this.#list()
     if (isNumeric) {
@@ -290,7 +319,8 @@ class Parser {
   #call(target: Expression, method: string | undefined): CallNode {
     const lexer = this.#lexer
     const { line, token } = lexer
-    if (token === '<string>' || token === '{') return { kind: 'call', line, target, method, args: [this.#operand()] }
+    if (token === '<string>' || token === '{')
+      return { kind: 'call', line, target, method, args: [this.#operand()] }
     if (token !== '(') lexer.fail('function arguments expected')
     if (line !== lexer.lastLine) lexer.fail('ambiguous syntax (function call x new statement)')
     lexer.advance()
@@ -306,7 +336,8 @@ class Parser {
     lexer.advance()
     while (lexer.token !== '}') {
       let key = lexer.token === '[' ? this.#bracketed() : undefined
-      if (key === undefined && lexer.token === '<name>' && lexer.peek() === '=') key = { kind: 'literal', value: lexer.expect('<name>') }
+      if (key === undefined && lexer.token === '<name>' && lexer.peek() === '=')
+        key = { kind: 'literal', value: lexer.expect('<name>') }
       if (key !== undefined) lexer.expect('=')
       fields.push({ key, value: this.#expression(), line: lexer.lastLine })
       if (!lexer.accept(',') && !lexer.accept(';')) break

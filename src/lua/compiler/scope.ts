@@ -30,7 +30,14 @@ export class Scope {
 
   /** Makes a new variable visible. */
   declare(name: string): Variable {
-    const variable = { name, id: this.#ids.next++, depth: this.#depth, isUsed: false, isAssigned: false, isVolatile: false }
+    const variable = {
+      name,
+      id: this.#ids.next++,
+      depth: this.#depth,
+      isUsed: false,
+      isAssigned: false,
+      isVolatile: false,
+    }
     this.checkLimit(this.locals.push(variable), LOCALS_MAX, 'local variables')
     return variable
   }

@@ -16,7 +16,8 @@ export function site(line: number, first = '', second = ''): string {
 
 /** How an error message names the operand, escaped for JSON. */
 export function nameOf(node: Expression): string {
-  if (node.kind === 'local' || node.kind === 'upvalue') return `${node.kind} '${node.variable.name.slice(0, NAME_LENGTH_MAX)}'`
+  if (node.kind === 'local' || node.kind === 'upvalue')
+    return `${node.kind} '${node.variable.name.slice(0, NAME_LENGTH_MAX)}'`
   if (node.kind === 'global') return `global '${node.name.slice(0, NAME_LENGTH_MAX)}'`
   if (node.kind === 'parentheses') return nameOf(node.inner)
   if (node.kind !== 'index') return ''

@@ -71,7 +71,12 @@ export class Statements {
       case 'assign':
         return this.#assign(node.line, node.places, node.values)
       case 'if':
-        return node.branches.map(({ body, condition }) => `${condition === undefined ? '' : `if(${expressions.condition(condition)})`}{${this.#block(body)}}`).join('else ')
+        return node.branches
+          .map(
+            ({ body, condition }) =>
+              `${condition === undefined ? '' : `if(${expressions.condition(condition)})`}{${this.#block(body)}}`,
+          )
+          .join('else ')
       case 'return':
         return `return(${this.#results(node.values)});`
       case 'while':
@@ -110,12 +115,15 @@ export class Statements {
 
   #declare(variables: readonly Variable[], values: readonly Expression[]): string {
     const codes = this.#adjusted(values, variables.length)
-    return codes.map((code, i) => {
-      const variable = variables[i]
-      if (variable === undefined) return `(${code});`
-      if (!variable.isAssigned && i < values.length && this.expressions.isNumber(values[i]!)) this.expressions.numbers.add(variable)
-      return `let v${variable.id}=${code};`
-    }).join('')
+    return codes
+      .map((code, i) => {
+        const variable = variables[i]
+        if (variable === undefined) return `(${code});`
+        if (!variable.isAssigned && i < values.length && this.expressions.isNumber(values[i]!))
+          this.expressions.numbers.add(variable)
+        return `let v${variable.id}=${code};`
+      })
+      .join('')
   }
 
   /** Lua evaluates the tables and keys, then the values, and assigns from right to left. */
@@ -126,16 +134,20 @@ export class Statements {
       return `${expressions.operation([...operandsOf(place), values[0]!], (codes) => store(line, place, codes))};`
     }
     let prelude = ''
-    const operands = places.map((place, i) => operandsOf(place).map((node) => {
-      const code = expressions.value(node)
-      const variable = volatileLocalOf(node)
-      if (variable && !places.slice(i).some((later) => volatileLocalOf(later) === variable)) return code
-      const name = expressions.temporary()
-      prelude += `${name}=${code};`
-      return name
-    }))
+    const operands = places.map((place, i) =>
+      operandsOf(place).map((node) => {
+        const code = expressions.value(node)
+        const variable = volatileLocalOf(node)
+        if (variable && !places.slice(i).some((later) => volatileLocalOf(later) === variable)) return code
+        const name = expressions.temporary()
+        prelude += `${name}=${code};`
+        return name
+      }),
+    )
     const names = places.map(() => expressions.temporary())
-    const loads = this.#adjusted(values, places.length).map((code, i) => (i < names.length ? `${names[i]}=${code};` : `(${code});`))
+    const loads = this.#adjusted(values, places.length).map((code, i) =>
+      i < names.length ? `${names[i]}=${code};` : `(${code});`,
+    )
     const stores = places.map((place, i) => `${store(line, place, [...operands[i]!, names[i]!])};`)
     return prelude + loads.join('') + stores.reverse().join('')
   }
@@ -146,7 +158,9 @@ export class Statements {
     const names = ['i', 'e', 's'].map((letter) => letter + variable.id)
     const [at, end, stride] = names
     const loads = values.map((node, i) => `${names[i]}=${expressions.value(node)}`)
-    const checks = values.map((node, i) => expressions.isNumber(node) ? '' : `${names[i]}=${site(line)}loopNumber(${names[i]},"${FOR_ROLES[i]}");`)
+    const checks = values.map((node, i) =>
+      expressions.isNumber(node) ? '' : `${names[i]}=${site(line)}loopNumber(${names[i]},"${FOR_ROLES[i]}");`,
+    )
     if (!variable.isAssigned) expressions.numbers.add(variable)
     // Lua subtracts the step and adds it again, which may round.
     const head = `for(${at}=${at}-${stride}+${stride};${stride}>0?${at}<=${end}:${at}>=${end};${at}+=${stride})`

@@ -85,10 +85,24 @@ export interface Branch {
 export type Statement =
   | CallNode
   | ForNode
-  | { readonly kind: 'declare'; readonly variables: readonly Variable[]; readonly values: readonly Expression[] }
-  | { readonly kind: 'assign'; readonly line: number; readonly places: readonly Place[]; readonly values: readonly Expression[] }
+  | {
+      readonly kind: 'declare'
+      readonly variables: readonly Variable[]
+      readonly values: readonly Expression[]
+    }
+  | {
+      readonly kind: 'assign'
+      readonly line: number
+      readonly places: readonly Place[]
+      readonly values: readonly Expression[]
+    }
   | { readonly kind: 'if'; readonly branches: readonly Branch[] }
-  | { readonly kind: 'while' | 'repeat'; readonly line: number; readonly condition: Expression; readonly body: Block }
+  | {
+      readonly kind: 'while' | 'repeat'
+      readonly line: number
+      readonly condition: Expression
+      readonly body: Block
+    }
   | { readonly kind: 'do'; readonly body: Block }
   | { readonly kind: 'return'; readonly values: readonly Expression[] }
   | { readonly kind: 'break' }

@@ -1,7 +1,18 @@
 /** Base library [Table]: the global functions of Lua 5.1 that Redis keeps. Nothing here depends on chance, so a run can be repeated. */
 import { compile } from '../compiler/compile.ts'
 import { TOKENS_MAX } from '../compiler/lexer.ts'
-import { failArgument, functionAt, intAt, type Members, optionAt, STACK_VALUES_MAX, tableAt, textAt, valueAt, writable } from '../runtime/arguments.ts'
+import {
+  failArgument,
+  functionAt,
+  intAt,
+  type Members,
+  optionAt,
+  STACK_VALUES_MAX,
+  tableAt,
+  textAt,
+  valueAt,
+  writable,
+} from '../runtime/arguments.ts'
 import { callFromNative, caught, yielding } from '../runtime/calls.ts'
 import { fail, LuaError, raise } from '../runtime/errors.ts'
 import { charge, meter, step } from '../runtime/limits.ts'
@@ -9,7 +20,18 @@ import { next, nextIndex } from '../runtime/loops.ts'
 import { checkedKey, index, rawEquals } from '../runtime/operations.ts'
 import { callLevels, prefixOf } from '../runtime/positions.ts'
 import { joined, StringBuilder, toNumber, toText, untilZero } from '../runtime/strings.ts'
-import { all, first, isTrue, JSON_NULL, metamethod, metatableOf, type Results, Table, typeOf, type Value } from '../runtime/values.ts'
+import {
+  all,
+  first,
+  isTrue,
+  JSON_NULL,
+  metamethod,
+  metatableOf,
+  type Results,
+  Table,
+  typeOf,
+  type Value,
+} from '../runtime/values.ts'
 
 /** An upper bound for the memory of compiling, for each byte of source up to the limit of tokens. */
 const COMPILE_BYTES = 200
@@ -18,7 +40,9 @@ const STEPS_PER_LEVEL = 50
 const HANDLER_CALLS_MAX = 200
 const CHUNK_NAME_LENGTH_MAX = 1024
 /** What `collectgarbage` returns for each option. V8 collects when it sees fit. */
-const GARBAGE_OPTIONS = new Map<string, Value>(Object.entries({ stop: 0, restart: 0, collect: 0, step: true, setpause: 200, setstepmul: 200 }))
+const GARBAGE_OPTIONS = new Map<string, Value>(
+  Object.entries({ stop: 0, restart: 0, collect: 0, step: true, setpause: 200, setstepmul: 200 }),
+)
 
 /** Objects are numbered in the order in which a run prints them. */
 let addresses = { run: 0, count: 0, of: new WeakMap<object, number>() }
@@ -115,7 +139,8 @@ function unpack(...args: Value[]): Results {
 function setmetatable(...args: Value[]): Value {
   const table = tableAt(args, 0)
   const metatable = args[1]
-  if (args.length < 2 || !(metatable === undefined || metatable instanceof Table)) failArgument(1, 'nil or table expected')
+  if (args.length < 2 || !(metatable === undefined || metatable instanceof Table))
+    failArgument(1, 'nil or table expected')
   if (metamethod(table, '__metatable') !== undefined) fail('cannot change a protected metatable')
   writable(table).metatable = metatable ?? null
   return table
@@ -129,7 +154,12 @@ function rawset(...args: Value[]): Value {
 
 function loadChunk(source: string, name: string): Results {
   charge(2 * source.length + COMPILE_BYTES * Math.min(source.length + 100, TOKENS_MAX))
-  const chunk = compile(source, untilZero(name.slice(0, CHUNK_NAME_LENGTH_MAX)), undefined, yielding.lastRun === meter.run)
+  const chunk = compile(
+    source,
+    untilZero(name.slice(0, CHUNK_NAME_LENGTH_MAX)),
+    undefined,
+    yielding.lastRun === meter.run,
+  )
   return typeof chunk === 'string' ? [undefined, chunk] : chunk
 }
 
@@ -138,7 +168,11 @@ function load(...args: Value[]): Results {
   const reader = functionAt(args, 0)
   const source = new StringBuilder()
   try {
-    for (let piece = first(callFromNative(reader)); piece !== undefined && piece !== ''; piece = first(callFromNative(reader))) {
+    for (
+      let piece = first(callFromNative(reader));
+      piece !== undefined && piece !== '';
+      piece = first(callFromNative(reader))
+    ) {
       source.add(toText(piece) ?? fail('reader function must return a string'))
     }
   } catch (thrown) {
@@ -153,8 +187,10 @@ const kilobytes = (): number => 32 + meter.chargedBytes / 1024
 export const baseLibrary: Members = {
   _VERSION: 'Lua 5.1',
   ...{ error, load, next, pcall, rawset, select, setmetatable, tonumber, unpack, xpcall },
-  assert: (...args) => (isTrue(valueAt(args, 0)) ? args : fail(untilZero(textAt(args, 1, 'assertion failed!')))),
-  collectgarbage: (...args) => GARBAGE_OPTIONS.get(optionAt(args, 0, ['count', ...GARBAGE_OPTIONS.keys()], 'collect')) ?? kilobytes(),
+  assert: (...args) =>
+    isTrue(valueAt(args, 0)) ? args : fail(untilZero(textAt(args, 1, 'assertion failed!'))),
+  collectgarbage: (...args) =>
+    GARBAGE_OPTIONS.get(optionAt(args, 0, ['count', ...GARBAGE_OPTIONS.keys()], 'collect')) ?? kilobytes(),
   gcinfo: () => Math.floor(kilobytes()),
   getmetatable: (...args) => metamethod(valueAt(args, 0), '__metatable') ?? metatableOf(args[0]) ?? undefined,
   ipairs: (...args) => [nextIndex, tableAt(args, 0), 0],

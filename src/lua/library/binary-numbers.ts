@@ -22,7 +22,8 @@ export function packFloat(x: number, size: number): string {
 export function unpackInteger(text: string, at: number, size: number, isSigned: boolean): number {
   const start = at + Math.max(0, size - 8)
   const fill = isSigned && size > 0 && text.charCodeAt(start) >= 128 ? 255 : 0
-  for (let i = 0, from = at + size - 8; i < 8; i++, from++) bytes[i] = from < start ? fill : text.charCodeAt(from)
+  for (let i = 0, from = at + size - 8; i < 8; i++, from++)
+    bytes[i] = from < start ? fill : text.charCodeAt(from)
   return (isSigned ? view.getInt32(0) : view.getUint32(0)) * 2 ** 32 + view.getUint32(4)
 }
 

@@ -11,13 +11,18 @@ function bitsAt(args: Value[], i: number): number {
   return halves[0]!
 }
 
-const folded = (combine: (a: number, b: number) => number): LuaFunction => (...args) => {
-  let bits = bitsAt(args, 0)
-  for (let i = args.length - 1; i > 0; i--) bits = combine(bits, bitsAt(args, i))
-  return bits
-}
+const folded =
+  (combine: (a: number, b: number) => number): LuaFunction =>
+  (...args) => {
+    let bits = bitsAt(args, 0)
+    for (let i = args.length - 1; i > 0; i--) bits = combine(bits, bitsAt(args, i))
+    return bits
+  }
 
-const shifted = (shift: (bits: number, count: number) => number): LuaFunction => (...args) => shift(bitsAt(args, 0), bitsAt(args, 1)) | 0
+const shifted =
+  (shift: (bits: number, count: number) => number): LuaFunction =>
+  (...args) =>
+    shift(bitsAt(args, 0), bitsAt(args, 1)) | 0
 
 function tohex(...args: Value[]): string {
   const digits = (bitsAt(args, 0) >>> 0).toString(16).padStart(8, '0')

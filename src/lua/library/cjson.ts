@@ -25,15 +25,21 @@ const DEFAULTS = {
 type Settings = Readonly<typeof DEFAULTS>
 type ReadSetting = (args: Value[], i: number) => Value
 
-const between = (lowest: number, highest = 2 ** 31 - 1): ReadSetting => (args, i) => {
-  const value = intAt(args, i)
-  return value >= lowest && value <= highest ? value : failArgument(0, `expected integer between ${lowest} and ${highest}`)
-}
-const flag = (...others: string[]): ReadSetting => (args, i) => {
-  if (typeof args[i] === 'boolean') return args[i]
-  const option = optionAt(args, i, ['on', 'off', ...others])
-  return others.includes(option) ? option : option === 'on'
-}
+const between =
+  (lowest: number, highest = 2 ** 31 - 1): ReadSetting =>
+  (args, i) => {
+    const value = intAt(args, i)
+    return value >= lowest && value <= highest
+      ? value
+      : failArgument(0, `expected integer between ${lowest} and ${highest}`)
+  }
+const flag =
+  (...others: string[]): ReadSetting =>
+  (args, i) => {
+    if (typeof args[i] === 'boolean') return args[i]
+    const option = optionAt(args, i, ['on', 'off', ...others])
+    return others.includes(option) ? option : option === 'on'
+  }
 
 /** Each function sets and returns these settings, one for each argument. */
 const SETTERS: Readonly<Record<string, Partial<Record<keyof Settings, ReadSetting>>>> = {
@@ -46,7 +52,9 @@ const SETTERS: Readonly<Record<string, Partial<Record<keyof Settings, ReadSettin
   decode_invalid_numbers: { decodesInvalidNumbers: flag() },
 }
 
-const ESCAPES = Array.from({ length: 256 }, (_, code) => code < 32 || code === 127 ? `\\u${code.toString(16).padStart(4, '0')}` : undefined)
+const ESCAPES = Array.from({ length: 256 }, (_, code) =>
+  code < 32 || code === 127 ? `\\u${code.toString(16).padStart(4, '0')}` : undefined,
+)
 for (const [letter, char] of JSON_ESCAPES) ESCAPES[char.charCodeAt(0)] = `\\${letter}`
 
 function failValue(value: Value, reason: string): never {
@@ -64,14 +72,16 @@ function encode(value: Value, depth: number, settings: Settings, out: StringBuil
   if (typeof value === 'string') out.add(`"${escaped(value, ESCAPES)}"`)
   else if (typeof value === 'number') out.add(encodeNumber(value, settings))
   else if (value instanceof Table) encodeTable(value, depth + 1, settings, out)
-  else if (value === undefined || value === JSON_NULL || typeof value === 'boolean') out.add(String(value ?? null))
+  else if (value === undefined || value === JSON_NULL || typeof value === 'boolean')
+    out.add(String(value ?? null))
   else failValue(value, 'type not supported')
 }
 
 function encodeTable(table: Table, depth: number, settings: Settings, out: StringBuilder): void {
   if (depth > settings.encodeDepthMax) fail(`Cannot serialise, excessive nesting (${depth})`)
   const { count, highest } = table.countKeys()
-  const isSparse = settings.sparseRatio > 0 && highest > count * settings.sparseRatio && highest > settings.sparseSafeLength
+  const isSparse =
+    settings.sparseRatio > 0 && highest > count * settings.sparseRatio && highest > settings.sparseSafeLength
   if (isSparse && !settings.convertsSparse) failValue(table, 'excessively sparse array')
   if (highest > 0 && !isSparse) {
     for (let key = 1; key <= highest; key++) {
@@ -83,7 +93,8 @@ function encodeTable(table: Table, depth: number, settings: Settings, out: Strin
   let separator = '{"'
   for (const cursor = new TableCursor(table); cursor.advance(); separator = ',"') {
     const { key } = cursor
-    if (typeof key !== 'string' && typeof key !== 'number') failValue(key, 'table key must be a number or string')
+    if (typeof key !== 'string' && typeof key !== 'number')
+      failValue(key, 'table key must be a number or string')
     out.add(`${separator}${typeof key === 'string' ? escaped(key, ESCAPES) : encodeNumber(key, settings)}":`)
     encode(cursor.value, depth, settings, out)
   }
@@ -98,15 +109,20 @@ function requireOne(args: Value[]): void {
 function newLibrary(isShared: boolean): Table {
   let changed = { run: 0, settings: DEFAULTS }
   const current = (): Settings => (!isShared || changed.run === meter.run ? changed.settings : DEFAULTS)
-  const setter = (readers: [string, ReadSetting][]): LuaFunction => (...args) => {
-    if (args.length > readers.length) failArgument(readers.length, 'found too many arguments')
-    return readers.map(([name, read], i) => {
-      if (args[i] !== undefined) changed = { run: meter.run, settings: { ...current(), [name]: read(args, i) } }
-      return current()[name as keyof Settings]
-    })
-  }
+  const setter =
+    (readers: [string, ReadSetting][]): LuaFunction =>
+    (...args) => {
+      if (args.length > readers.length) failArgument(readers.length, 'found too many arguments')
+      return readers.map(([name, read], i) => {
+        if (args[i] !== undefined)
+          changed = { run: meter.run, settings: { ...current(), [name]: read(args, i) } }
+        return current()[name as keyof Settings]
+      })
+    }
   const library = libraryOf({
-    ...Object.fromEntries(Object.entries(SETTERS).map(([name, readers]) => [name, setter(Object.entries(readers))])),
+    ...Object.fromEntries(
+      Object.entries(SETTERS).map(([name, readers]) => [name, setter(Object.entries(readers))]),
+    ),
     _NAME: 'cjson',
     _VERSION: '2.1.0',
     null: JSON_NULL,
@@ -122,7 +138,11 @@ function newLibrary(isShared: boolean): Table {
     },
     decode: (...args) => {
       requireOne(args)
-      return new JsonDecoder(textAt(args, 0), current().decodeDepthMax, current().decodesInvalidNumbers).decode()
+      return new JsonDecoder(
+        textAt(args, 0),
+        current().decodeDepthMax,
+        current().decodesInvalidNumbers,
+      ).decode()
     },
   })
   library.isReadonly = isShared

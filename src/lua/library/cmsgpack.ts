@@ -14,7 +14,9 @@ import { packFloat, packInteger, unpackFloat, unpackInteger } from './binary-num
 /** Deeper tables become nil, which also ends cycles. */
 const DEPTH_MAX = 16
 const [FIX_MAP, FIX_ARRAY, FIX_STRING, NIL, FALSE, TRUE] = [0x80, 0x90, 0xa0, 0xc0, 0xc2, 0xc3]
-const [FLOAT_32, FLOAT_64, UINT_8, INT_8, STRING_8, ARRAY_16, MAP_16, FIX_NEGATIVE] = [0xca, 0xcb, 0xcc, 0xd0, 0xd9, 0xdc, 0xde, 0xe0]
+const [FLOAT_32, FLOAT_64, UINT_8, INT_8, STRING_8, ARRAY_16, MAP_16, FIX_NEGATIVE] = [
+  0xca, 0xcb, 0xcc, 0xd0, 0xd9, 0xdc, 0xde, 0xe0,
+]
 
 const tagged = (tag: number, bytes = ''): string => String.fromCharCode(tag) + bytes
 
@@ -25,7 +27,8 @@ function shortest(firstTag: number, firstSize: number, x: number): string {
 }
 
 function encodeNumber(x: number): string {
-  if (truncate64(x) !== x) return Math.fround(x) === x ? tagged(FLOAT_32, packFloat(x, 4)) : tagged(FLOAT_64, packFloat(x, 8))
+  if (truncate64(x) !== x)
+    return Math.fround(x) === x ? tagged(FLOAT_32, packFloat(x, 4)) : tagged(FLOAT_64, packFloat(x, 8))
   return x >= -32 && x < 128 ? tagged(x & 255) : shortest(x < 0 ? INT_8 : UINT_8, 1, x)
 }
 
@@ -66,7 +69,8 @@ class Decoder {
   values(count: number): Value[] {
     const values: Value[] = []
     while (this.at < this.#text.length && values.length < count) {
-      if (values.push(this.#value()) >= STACK_VALUES_MAX) fail('stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)')
+      if (values.push(this.#value()) >= STACK_VALUES_MAX)
+        fail('stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)')
     }
     return values
   }
@@ -98,7 +102,9 @@ class Decoder {
     if (tag < FLOAT_32 || tag > INT_8 + 3) fail('Bad data format in input.')
     const size = 1 << (tag & 3)
     // Redis reads an unsigned integer of 64 bits as a signed one.
-    return tag >= UINT_8 ? this.#integer(size, tag >= INT_8 || size === 8) : unpackFloat(this.#text, this.#skip(size), size)
+    return tag >= UINT_8
+      ? this.#integer(size, tag >= INT_8 || size === 8)
+      : unpackFloat(this.#text, this.#skip(size), size)
   }
 
   #array(count: number): Table {
@@ -121,7 +127,8 @@ class Decoder {
 /** The offset of the rest (-1: none), then the values. Without limit and offset: all values, and nothing else. */
 function unpackFrom(args: Value[], limit: number, offset: number): Value[] {
   const text = textAt(args, 0)
-  if (offset < 0 || limit < 0) fail(`Invalid request to unpack with offset of ${offset} and limit of ${text.length}.`)
+  if (offset < 0 || limit < 0)
+    fail(`Invalid request to unpack with offset of ${offset} and limit of ${text.length}.`)
   if (offset > text.length) fail(`Start offset ${offset} greater than input length ${text.length}.`)
   const decoder = new Decoder(text, offset)
   if (limit === 0 && offset === 0) return decoder.values(text.length)

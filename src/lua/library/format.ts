@@ -42,7 +42,18 @@ export function format(...args: Value[]): string {
     if (flags.length > 5) fail('invalid format (repeated flags)')
     if (letter >= '0' && letter <= '9') fail('invalid format (width or precision too long)')
     step(10)
-    out.add(convert({ flags, width: Number(width), precision: precision === undefined ? undefined : Number(precision), letter }, args, i++))
+    out.add(
+      convert(
+        {
+          flags,
+          width: Number(width),
+          precision: precision === undefined ? undefined : Number(precision),
+          letter,
+        },
+        args,
+        i++,
+      ),
+    )
   }
   out.add(template.slice(at))
   return out.text()
@@ -65,9 +76,15 @@ function convert(conversion: Conversion, args: Value[], i: number): string {
   if (letter === 'q') return `"${escaped(textAt(args, i), QUOTED_BY_CODE)}"`
   if (letter !== 'c' && !/[eEfgG]/.test(letter)) fail(`invalid option '%${untilZero(letter)}' to 'format'`)
   const x = numberAt(args, i)
-  if (letter === 'c') return untilZero(padded(conversion, '', String.fromCharCode(Math.abs(x) < 2 ** 31 ? x & 255 : 0), false))
+  if (letter === 'c')
+    return untilZero(padded(conversion, '', String.fromCharCode(Math.abs(x) < 2 ** 31 ? x & 255 : 0), false))
   const digits = formatFloat(Math.abs(x), letter.toLowerCase(), precision ?? 6, flags.includes('#'))
-  return padded(conversion, signOf(flags, isNegative(x)), letter < 'a' ? digits.toUpperCase() : digits, Number.isFinite(x))
+  return padded(
+    conversion,
+    signOf(flags, isNegative(x)),
+    letter < 'a' ? digits.toUpperCase() : digits,
+    Number.isFinite(x),
+  )
 }
 
 function convertInteger(conversion: Conversion, x: number): string {
@@ -88,5 +105,7 @@ function signOf(flags: string, isMinus: boolean): string {
 
 function padded({ flags, width }: Conversion, prefix: string, text: string, allowsZeros: boolean): string {
   if (flags.includes('-')) return (prefix + text).padEnd(width)
-  return allowsZeros && flags.includes('0') ? prefix + text.padStart(width - prefix.length, '0') : (prefix + text).padStart(width)
+  return allowsZeros && flags.includes('0')
+    ? prefix + text.padStart(width - prefix.length, '0')
+    : (prefix + text).padStart(width)
 }

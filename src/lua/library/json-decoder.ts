@@ -8,12 +8,29 @@ import { readNumber } from '../runtime/numbers.ts'
 import { StringBuilder } from '../runtime/strings.ts'
 import { JSON_NULL, Table, type Value } from '../runtime/values.ts'
 
-const SYMBOLS = new Map(Object.entries({ '{': 'T_OBJ_BEGIN', '}': 'T_OBJ_END', '[': 'T_ARR_BEGIN', ']': 'T_ARR_END', ':': 'T_COLON', ',': 'T_COMMA', '\0': 'T_END' }))
-const WORDS = [['true', 'T_BOOLEAN', true], ['false', 'T_BOOLEAN', false], ['null', 'T_NULL', JSON_NULL]] as const
-export const JSON_ESCAPES = new Map(Object.entries({ '"': '"', '\\': '\\', '/': '/', b: '\b', t: '\t', n: '\n', f: '\f', r: '\r' }))
+const SYMBOLS = new Map(
+  Object.entries({
+    '{': 'T_OBJ_BEGIN',
+    '}': 'T_OBJ_END',
+    '[': 'T_ARR_BEGIN',
+    ']': 'T_ARR_END',
+    ':': 'T_COLON',
+    ',': 'T_COMMA',
+    '\0': 'T_END',
+  }),
+)
+const WORDS = [
+  ['true', 'T_BOOLEAN', true],
+  ['false', 'T_BOOLEAN', false],
+  ['null', 'T_NULL', JSON_NULL],
+] as const
+export const JSON_ESCAPES = new Map(
+  Object.entries({ '"': '"', '\\': '\\', '/': '/', b: '\b', t: '\t', n: '\n', f: '\f', r: '\r' }),
+)
 const NOT_JSON_NUMBER = /^(?:\+|-?(?:0[x\d]|inf|nan))/i
 /** A surrogate pair, or a code unit that is no surrogate. */
-const UNICODE_ESCAPE = /^\\u(?:([dD][89abAB][\da-fA-F]{2})\\u([dD][c-fC-F][\da-fA-F]{2})|(?![dD][89a-fA-F])([\da-fA-F]{4}))/
+const UNICODE_ESCAPE =
+  /^\\u(?:([dD][89abAB][\da-fA-F]{2})\\u([dD][c-fC-F][\da-fA-F]{2})|(?![dD][89a-fA-F])([\da-fA-F]{4}))/
 const PLAIN_TEXT = /[^"\\\0]*/y
 const PLAIN_INTEGER = /(?:0|[1-9]\d{0,14})(?![\w.])/y
 
@@ -35,7 +52,8 @@ export class JsonDecoder {
   }
 
   decode(): Value {
-    if (this.#text.length >= 2 && this.#text.slice(0, 2).includes('\0')) fail('JSON parser does not support UTF-16 or UTF-32')
+    if (this.#text.length >= 2 && this.#text.slice(0, 2).includes('\0'))
+      fail('JSON parser does not support UTF-16 or UTF-32')
     this.#advance()
     const value = this.#value(1)
     return this.#advance() === 'T_END' ? value : this.#failExpected('the end')
@@ -49,7 +67,8 @@ export class JsonDecoder {
     if (this.#scalar !== undefined) return this.#scalar
     const isObject = this.#token === 'T_OBJ_BEGIN'
     if (!isObject && this.#token !== 'T_ARR_BEGIN') this.#failExpected('value')
-    if (depth > this.#depthMax) fail(`Found too many nested data structures (${depth}) at character ${this.#at}`)
+    if (depth > this.#depthMax)
+      fail(`Found too many nested data structures (${depth}) at character ${this.#at}`)
     const table = new Table()
     const end = isObject ? 'T_OBJ_END' : 'T_ARR_END'
     if (this.#advance() === end) return table

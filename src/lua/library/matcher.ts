@@ -35,7 +35,8 @@ export class Matcher {
   search(from: number): boolean {
     const text = this.#text
     const head = this.#items[0]
-    const leading = !this.isAnchored && (head?.kind === 'one' || head?.kind === '+') ? head.members : undefined
+    const leading =
+      !this.isAnchored && (head?.kind === 'one' || head?.kind === '+') ? head.members : undefined
     for (let start = from; start <= text.length; start++) {
       if (leading !== undefined) start = skip(text, start, leading, 0)
       this.captureCount = 0
@@ -49,7 +50,8 @@ export class Matcher {
 
   /** Without captures in the pattern, capture 0 is the whole match. */
   capture(i: number): string | number {
-    if (i >= this.captureCount) return i === 0 ? this.#text.slice(this.start, this.end) : fail('invalid capture index')
+    if (i >= this.captureCount)
+      return i === 0 ? this.#text.slice(this.start, this.end) : fail('invalid capture index')
     const start = this.#bounds[2 * i]!
     const end = this.#bounds[2 * i + 1]!
     if (end === UNFINISHED) fail('unfinished capture')
@@ -76,7 +78,8 @@ export class Matcher {
       else if (kind === '*') return this.#longest(at, skip(text, at, members, 1), i + 1)
       else if (kind === '?') return this.#longest(at, isMember(text, at, members) ? at + 1 : at, i + 1)
       else if (kind === '-') return this.#shortest(at, members, i + 1)
-      else if (kind === 'open' || kind === 'position') return this.#open(at, kind === 'open' ? UNFINISHED : POSITION, i + 1)
+      else if (kind === 'open' || kind === 'position')
+        return this.#open(at, kind === 'open' ? UNFINISHED : POSITION, i + 1)
       else if (kind === 'close') return this.#close(at, i + 1)
       else at = this.#special(at, item)
     }
@@ -121,9 +124,14 @@ export class Matcher {
     if (item.kind === 'end') return at === text.length ? at : NO_MATCH
     if (item.kind === 'balance') return balancedEnd(text, at, item.text)
     // Lua takes the characters before and after the string for zeros.
-    if (item.kind === 'frontier') return bitOf(item.members, text.charCodeAt(at - 1) || 0) === 0 && bitOf(item.members, text.charCodeAt(at) || 0) === 1 ? at : NO_MATCH
+    if (item.kind === 'frontier')
+      return bitOf(item.members, text.charCodeAt(at - 1) || 0) === 0 &&
+        bitOf(item.members, text.charCodeAt(at) || 0) === 1
+        ? at
+        : NO_MATCH
     const i = Number(item.text) - 1
-    if (i < 0 || i >= this.captureCount || this.#bounds[2 * i + 1] === UNFINISHED) fail('invalid capture index')
+    if (i < 0 || i >= this.captureCount || this.#bounds[2 * i + 1] === UNFINISHED)
+      fail('invalid capture index')
     const captured = this.capture(i)
     if (typeof captured === 'number') return NO_MATCH
     step(captured.length >> 3)

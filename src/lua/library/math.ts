@@ -51,15 +51,36 @@ function extreme(args: Value[], sign: number): number {
   return best
 }
 
-const unary = (compute: (x: number) => Results): LuaFunction => (...args) => compute(numberAt(args, 0))
+const unary =
+  (compute: (x: number) => Results): LuaFunction =>
+  (...args) =>
+    compute(numberAt(args, 0))
 
 /** Lua checks the second argument first. */
-const binary = (compute: (x: number, y: number) => number, secondAt = numberAt): LuaFunction => (...args) => {
-  const y = secondAt(args, 1)
-  return compute(numberAt(args, 0), y)
-}
+const binary =
+  (compute: (x: number, y: number) => number, secondAt = numberAt): LuaFunction =>
+  (...args) => {
+    const y = secondAt(args, 1)
+    return compute(numberAt(args, 0), y)
+  }
 
-const AS_IN_JAVASCRIPT = ['abs', 'acos', 'asin', 'atan', 'ceil', 'cos', 'cosh', 'exp', 'log', 'log10', 'sin', 'sinh', 'sqrt', 'tan', 'tanh'] as const
+const AS_IN_JAVASCRIPT = [
+  'abs',
+  'acos',
+  'asin',
+  'atan',
+  'ceil',
+  'cos',
+  'cosh',
+  'exp',
+  'log',
+  'log10',
+  'sin',
+  'sinh',
+  'sqrt',
+  'tan',
+  'tanh',
+] as const
 const fmod = binary((x, y) => x % y)
 
 export const mathLibrary = libraryOf({

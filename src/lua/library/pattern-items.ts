@@ -5,7 +5,20 @@
 import { charge, step } from '../runtime/limits.ts'
 import { untilZero } from '../runtime/strings.ts'
 
-export type ItemKind = 'one' | '?' | '*' | '+' | '-' | 'open' | 'position' | 'close' | 'end' | 'balance' | 'frontier' | 'repeat' | 'malformed'
+export type ItemKind =
+  | 'one'
+  | '?'
+  | '*'
+  | '+'
+  | '-'
+  | 'open'
+  | 'position'
+  | 'close'
+  | 'end'
+  | 'balance'
+  | 'frontier'
+  | 'repeat'
+  | 'malformed'
 
 export interface Item {
   readonly kind: ItemKind
@@ -14,9 +27,20 @@ export interface Item {
   readonly text: string
 }
 
-const CLASSES = new Map(Object.entries({
-  a: /[A-Za-z]/, c: /[^ -~\x80-\xff]/, d: /\d/, l: /[a-z]/, p: /[!-/:-@[-`{-~]/, s: /[\t-\r ]/, u: /[A-Z]/, w: /[A-Za-z\d]/, x: /[\dA-Fa-f]/, z: /\0/,
-}))
+const CLASSES = new Map(
+  Object.entries({
+    a: /[A-Za-z]/,
+    c: /[^ -~\x80-\xff]/,
+    d: /\d/,
+    l: /[a-z]/,
+    p: /[!-/:-@[-`{-~]/,
+    s: /[\t-\r ]/,
+    u: /[A-Z]/,
+    w: /[A-Za-z\d]/,
+    x: /[\dA-Fa-f]/,
+    z: /\0/,
+  }),
+)
 const QUANTIFIERS = ['?', '*', '+', '-'] as const
 /** V8 keeps a typed array of up to 64 bytes in its heap, where the memory limit sees it. */
 const SET_BYTES = 32
@@ -65,13 +89,17 @@ function readItem(pattern: string, at: number, items: Item[]): number {
   if (pair[0] === '(' || pair[0] === ')') return add(pair[0] === '(' ? 'open' : 'close', at + 1)
   if (pair === '$') return add('end', at + 1)
   if (pair === '%') return malformed("malformed pattern (ends with '%')")
-  if (pair === '%b') return at + 4 > pattern.length ? malformed('unbalanced pattern') : add('balance', at + 4, pattern.slice(at + 2, at + 4))
+  if (pair === '%b')
+    return at + 4 > pattern.length
+      ? malformed('unbalanced pattern')
+      : add('balance', at + 4, pattern.slice(at + 2, at + 4))
   if (pair >= '%0' && pair <= '%9') return add('repeat', at + 2, pair[1])
   if (pair === '%f' && pattern[at + 2] !== '[') return malformed("missing '[' after '%f' in pattern")
   const start = pair === '%f' ? at + 2 : at
   const end = classEnd(pattern, start)
   if (end > pattern.length) return malformed("malformed pattern (missing ']')")
-  const members = pattern[start] === '[' ? setOf(pattern.slice(start + 1, end)) : singleClass(pattern.slice(start, end))
+  const members =
+    pattern[start] === '[' ? setOf(pattern.slice(start + 1, end)) : singleClass(pattern.slice(start, end))
   if (pair === '%f') return add('frontier', end, '', members)
   const quantifier = QUANTIFIERS.find((char) => char === pattern[end])
   return add(quantifier ?? 'one', quantifier === undefined ? end : end + 1, '', members)
@@ -92,7 +120,9 @@ function singleClass(text: string): Uint8Array {
   const test = text.length === 2 ? CLASSES.get(char.toLowerCase()) : undefined
   members = new Uint8Array(SET_BYTES)
   if (test === undefined) addRange(members, char.charCodeAt(0))
-  else for (let code = 0; code < 256; code++) if (test.test(String.fromCharCode(code)) === char >= 'a') addRange(members, code)
+  else
+    for (let code = 0; code < 256; code++)
+      if (test.test(String.fromCharCode(code)) === char >= 'a') addRange(members, code)
   singleClasses.set(text, members)
   return members
 }

@@ -1,11 +1,29 @@
 /** String library [Table]: Lua's `string`, which is also the table of methods of every string. Positions count from 1. */
-import { failArgument, functionAt, intAt, integerAt, libraryOf, STACK_VALUES_MAX, textAt } from '../runtime/arguments.ts'
+import {
+  failArgument,
+  functionAt,
+  intAt,
+  integerAt,
+  libraryOf,
+  STACK_VALUES_MAX,
+  textAt,
+} from '../runtime/arguments.ts'
 import { callFromNative, native } from '../runtime/calls.ts'
 import { fail } from '../runtime/errors.ts'
 import { step } from '../runtime/limits.ts'
 import { index } from '../runtime/operations.ts'
 import { joined, StringBuilder, textOfBytes, toText, untilZero } from '../runtime/strings.ts'
-import { first, isTrue, type LuaFunction, NONE, type Results, stringMetatable, Table, typeOf, type Value } from '../runtime/values.ts'
+import {
+  first,
+  isTrue,
+  type LuaFunction,
+  NONE,
+  type Results,
+  stringMetatable,
+  Table,
+  typeOf,
+  type Value,
+} from '../runtime/values.ts'
 import { format } from './format.ts'
 import { Matcher } from './matcher.ts'
 
@@ -39,7 +57,9 @@ function byte(...args: Value[]): Results {
 }
 
 function char(...args: Value[]): string {
-  return String.fromCharCode(...args.map((_, i) => (intAt(args, i) >>> 8 === 0 ? intAt(args, i) : failArgument(i, 'invalid value'))))
+  return String.fromCharCode(
+    ...args.map((_, i) => (intAt(args, i) >>> 8 === 0 ? intAt(args, i) : failArgument(i, 'invalid value'))),
+  )
 }
 
 function rep(...args: Value[]): string {
@@ -61,13 +81,15 @@ function changeBytes(text: string, change: (bytes: Buffer) => void, isBackwards 
 }
 
 /** Only the 26 letters from `firstCode` on change their case. JavaScript would change other bytes too. */
-const changeCase = (firstCode: number, changeAscii: (text: string) => string): LuaFunction => (...args) => {
-  const text = textAt(args, 0)
-  if (SHORT_ASCII.test(text)) return changeAscii(text)
-  return changeBytes(text, (bytes) => {
-    for (let at = 0; at < bytes.length; at++) if ((bytes[at]! - firstCode) >>> 0 < 26) bytes[at]! ^= 32
-  })
-}
+const changeCase =
+  (firstCode: number, changeAscii: (text: string) => string): LuaFunction =>
+  (...args) => {
+    const text = textAt(args, 0)
+    if (SHORT_ASCII.test(text)) return changeAscii(text)
+    return changeBytes(text, (bytes) => {
+      for (let at = 0; at < bytes.length; at++) if ((bytes[at]! - firstCode) >>> 0 < 26) bytes[at]! ^= 32
+    })
+  }
 
 function searchStart(args: Value[], text: string): number {
   return Math.min(text.length, Math.max(0, positionAt(args, 2, text, 1) - 1))
@@ -115,7 +137,11 @@ function gsub(...args: Value[]): Results {
   const matcher = new Matcher(text, textAt(args, 1), true)
   const countMax = Math.min(intAt(args, 3, text.length + 1), matcher.isAnchored ? 1 : text.length + 1)
   const replacement = toText(args[2]) ?? args[2]
-  if (typeof replacement !== 'string' && typeof replacement !== 'function' && !(replacement instanceof Table)) {
+  if (
+    typeof replacement !== 'string' &&
+    typeof replacement !== 'function' &&
+    !(replacement instanceof Table)
+  ) {
     failArgument(2, 'string/function/table expected')
   }
   const isPlain = typeof replacement === 'string' && !replacement.includes('%')
@@ -135,7 +161,10 @@ function gsub(...args: Value[]): Results {
 
 function replacementOf(replacement: string | LuaFunction | Table, matcher: Matcher, matched: string): string {
   if (typeof replacement !== 'string') {
-    const value = replacement instanceof Table ? index(replacement, matcher.capture(0)) : first(callFromNative(replacement, ...matcher.captures()))
+    const value =
+      replacement instanceof Table
+        ? index(replacement, matcher.capture(0))
+        : first(callFromNative(replacement, ...matcher.captures()))
     return isTrue(value) ? (toText(value) ?? fail(`invalid replacement value (a ${typeOf(value)})`)) : matched
   }
   const out = new StringBuilder()

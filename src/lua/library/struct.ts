@@ -1,5 +1,12 @@
 /** Struct library [Table]: `struct.pack`, `unpack` and `size`, which convert between Lua values and C structures by a format string. */
-import { failArgument, integerAt, libraryOf, numberAt, STACK_VALUES_MAX, textAt } from '../runtime/arguments.ts'
+import {
+  failArgument,
+  integerAt,
+  libraryOf,
+  numberAt,
+  STACK_VALUES_MAX,
+  textAt,
+} from '../runtime/arguments.ts'
 import { fail } from '../runtime/errors.ts'
 import { step } from '../runtime/limits.ts'
 import { StringBuilder, toNumber, untilZero } from '../runtime/strings.ts'
@@ -14,7 +21,25 @@ interface Member {
 }
 
 /** The size of each option, unless a number follows it. */
-const SIZES = new Map(Object.entries({ b: 1, B: 1, h: 2, H: 2, i: 4, I: 4, l: 8, L: 8, T: 8, f: 4, d: 8, x: 1, c: 1, s: 0, '!': 8 }))
+const SIZES = new Map(
+  Object.entries({
+    b: 1,
+    B: 1,
+    h: 2,
+    H: 2,
+    i: 4,
+    I: 4,
+    l: 8,
+    L: 8,
+    T: 8,
+    f: 4,
+    d: 8,
+    x: 1,
+    c: 1,
+    s: 0,
+    '!': 8,
+  }),
+)
 const INTEGER_BYTES_MAX = 32
 
 /** `isLenient`: unknown letters and digits are skipped. */
@@ -27,11 +52,21 @@ function* membersOf(format: string, isLenient = false): Generator<Member> {
     step(10)
     if (option === '<' || option === '>') isLittleEndian = option === '<'
     else if (size === undefined) {
-      if (option !== ' ' && !(isLenient && /[a-z\d]/i.test(option))) failArgument(0, `invalid format option '${option}'`)
+      if (option !== ' ' && !(isLenient && /[a-z\d]/i.test(option)))
+        failArgument(0, `invalid format option '${option}'`)
     } else if (size >= 2 ** 31) fail('integral size overflow')
-    else if (option === '!') alignmentMax = size > 0 && (size & (size - 1)) === 0 ? size : fail(`alignment ${size} is not a power of 2`)
-    else if (option !== 'c' && size > INTEGER_BYTES_MAX) fail(`integral size ${size} is larger than limit of ${INTEGER_BYTES_MAX}`)
-    else yield { option, size, alignment: option === 'c' ? 1 : Math.min(size || 1, alignmentMax), isLittleEndian }
+    else if (option === '!')
+      alignmentMax =
+        size > 0 && (size & (size - 1)) === 0 ? size : fail(`alignment ${size} is not a power of 2`)
+    else if (option !== 'c' && size > INTEGER_BYTES_MAX)
+      fail(`integral size ${size} is larger than limit of ${INTEGER_BYTES_MAX}`)
+    else
+      yield {
+        option,
+        size,
+        alignment: option === 'c' ? 1 : Math.min(size || 1, alignmentMax),
+        isLittleEndian,
+      }
   }
 }
 
@@ -58,7 +93,8 @@ function pack(...args: Value[]): string {
       const text = textAt(values, i++)
       if (text.length < size) failArgument(i, 'string too short')
       out.add(size === 0 ? text : text.slice(0, size))
-    } else if (option !== 'x') out.add(inOrder((isFloat(option) ? packFloat : packInteger)(numberAt(values, i++), size), member))
+    } else if (option !== 'x')
+      out.add(inOrder((isFloat(option) ? packFloat : packInteger)(numberAt(values, i++), size), member))
     if (option === 's' || option === 'x') out.add('\0')
   }
   return out.text()
@@ -80,11 +116,19 @@ function unpack(...args: Value[]): Value[] {
     at += paddingAt(at, member)
     const bytes = take(size)
     if (values.length + args.length + 2 > STACK_VALUES_MAX) fail('stack overflow (too many results)')
-    if (option === 'c') values.push(size > 0 ? bytes : take(Math.trunc(toNumber(values.pop()) ?? fail("format 'c0' needs a previous size"))))
+    if (option === 'c')
+      values.push(
+        size > 0
+          ? bytes
+          : take(Math.trunc(toNumber(values.pop()) ?? fail("format 'c0' needs a previous size"))),
+      )
     else if (option === 's') {
       const end = data.indexOf('\0', at)
       values.push(end === -1 ? fail('unfinished string in data') : take(end + 1 - at).slice(0, -1))
-    } else if (option !== 'x') values.push((isFloat(option) ? unpackFloat : unpackInteger)(inOrder(bytes, member), 0, size, option >= 'a'))
+    } else if (option !== 'x')
+      values.push(
+        (isFloat(option) ? unpackFloat : unpackInteger)(inOrder(bytes, member), 0, size, option >= 'a'),
+      )
   }
   return [...values, at + 1]
 }

@@ -5,7 +5,16 @@ import { fail } from '../runtime/errors.ts'
 import { charge, step } from '../runtime/limits.ts'
 import { lessThan } from '../runtime/operations.ts'
 import { toText } from '../runtime/strings.ts'
-import { first, isTrue, NONE, type Results, type Table, TableCursor, typeOf, type Value } from '../runtime/values.ts'
+import {
+  first,
+  isTrue,
+  NONE,
+  type Results,
+  type Table,
+  TableCursor,
+  typeOf,
+  type Value,
+} from '../runtime/values.ts'
 
 function concat(...args: Value[]): string {
   const separator = textAt(args, 1, '')
@@ -15,7 +24,8 @@ function concat(...args: Value[]): string {
   let length = 0
   for (let key = start; key <= end; key++) {
     const value = table.get(key)
-    const text = toText(value) ?? fail(`invalid value (${typeOf(value)}) at index ${key} in table for 'concat'`)
+    const text =
+      toText(value) ?? fail(`invalid value (${typeOf(value)}) at index ${key} in table for 'concat'`)
     length += text.length + separator.length
     pieces.push(text)
     step(1)

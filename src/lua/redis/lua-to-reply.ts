@@ -11,7 +11,8 @@ import { Table, TableCursor, type Value } from '../runtime/values.ts'
 
 /** The depth at which Redis' Lua stack is full. */
 const DEPTH_MAX = 7995
-const TOO_LONG = "ERR the reply of the script would be longer than proto-max-reply-len or lua-memory-limit allows"
+const TOO_LONG =
+  'ERR the reply of the script would be longer than proto-max-reply-len or lua-memory-limit allows'
 const LINE_BREAKS = Array.from({ length: 256 }, (_, code) => (code === 10 || code === 13 ? ' ' : undefined))
 
 /** The elements of an aggregate that are still to be written. */
@@ -24,7 +25,12 @@ interface Level {
 }
 
 /** `hasBooleans`: the script has chosen RESP3. */
-export function writeLuaValue(result: Value, reply: ReplyWriter, hasBooleans: boolean, bytesMax: number): void {
+export function writeLuaValue(
+  result: Value,
+  reply: ReplyWriter,
+  hasBooleans: boolean,
+  bytesMax: number,
+): void {
   const end = reply.length + bytesMax
   let level: Level | undefined
   for (let value = result; ; value = level.values[level.at++]) {
@@ -84,7 +90,12 @@ export function errorLine(text: string): string {
 
 /** False: the table is an aggregate. */
 function writeSpecial(table: Table, reply: ReplyWriter): boolean {
-  const [error, status, double, big] = [table.get('err'), table.get('ok'), table.get('double'), table.get('big_number')]
+  const [error, status, double, big] = [
+    table.get('err'),
+    table.get('ok'),
+    table.get('double'),
+    table.get('big_number'),
+  ]
   if (typeof error === 'string') reply.error(errorLine(error))
   else if (typeof status === 'string') reply.status(untilZero(status))
   else if (typeof double === 'number') reply.double(double)

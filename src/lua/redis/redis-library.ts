@@ -11,7 +11,12 @@ import { errorLine } from './lua-to-reply.ts'
 import { errorTable, replyToLua } from './reply-to-lua.ts'
 
 /** The state of the present run. */
-export const connection = { host: undefined as ScriptHost | undefined, protocol: 'resp2' as HostCall, fingerprint: 0, isError: false }
+export const connection = {
+  host: undefined as ScriptHost | undefined,
+  protocol: 'resp2' as HostCall,
+  fingerprint: 0,
+  isError: false,
+}
 
 const ERROR_MARK = 45
 /** Up to this length a loop is faster than a native copy. */
@@ -114,7 +119,8 @@ function setresp(...args: Value[]): Results {
 /** Only checks its argument. Every write is replicated: repair would copy it to the other owners anyway. */
 function setRepl(...args: Value[]): Results {
   if (args.length !== 1) raiseError('redis.set_repl() requires two arguments.')
-  if (((toNumber(args[0]) ?? 0) & ~3) !== 0) raiseError('Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.')
+  if (((toNumber(args[0]) ?? 0) & ~3) !== 0)
+    raiseError('Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.')
   return NONE
 }
 
@@ -137,8 +143,16 @@ export const functionMembers: Members = {
   ...{ REPL_NONE: 0, REPL_AOF: 1, REPL_SLAVE: 2, REPL_REPLICA: 2, REPL_ALL: 3 },
   ...{ call, setresp, sha1hex, acl_check_cmd: aclCheckCommand, error_reply: errorReply, set_repl: setRepl },
   pcall: (...args) => callHost(connection.protocol, args),
-  status_reply: (...args) => args.length === 1 && typeof args[0] === 'string' ? tableWith('ok', args[0]) : errorTable(WRONG_ARGUMENTS, false),
+  status_reply: (...args) =>
+    args.length === 1 && typeof args[0] === 'string'
+      ? tableWith('ok', args[0])
+      : errorTable(WRONG_ARGUMENTS, false),
 }
 
 /** `breakpoint` and `debug` behave as in Redis without a debugger. */
-export const scriptMembers: Members = { ...functionMembers, breakpoint: () => false, debug: () => NONE, replicate_commands: () => true }
+export const scriptMembers: Members = {
+  ...functionMembers,
+  breakpoint: () => false,
+  debug: () => NONE,
+  replicate_commands: () => true,
+}

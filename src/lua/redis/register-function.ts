@@ -17,7 +17,9 @@ export function readRegistration(args: Value[]): Registration {
   const [head, callback] = args
   if (args.length === 1) {
     if (head instanceof Table) return readFields(head)
-    raiseError(`calling ${CALLED} with a single argument is only applicable to Lua table (representing named arguments).`)
+    raiseError(
+      `calling ${CALLED} with a single argument is only applicable to Lua table (representing named arguments).`,
+    )
   }
   if (args.length !== 2) raiseError(`wrong number of arguments to ${CALLED}`)
   const name = toText(head) ?? raiseError(`first argument to ${CALLED} must be a string`)
@@ -29,8 +31,10 @@ function readFields(fields: Table): Registration {
   const found: Partial<Registration> = {}
   for (const cursor = new TableCursor(fields); cursor.advance(); ) {
     const { value } = cursor
-    const key = toText(cursor.key)?.toLowerCase() ?? raiseError(`named argument key given to ${CALLED} is not a string`)
-    const wrongType = (type: string): never => raiseError(`${key} argument given to ${CALLED} must be a ${type}`)
+    const key =
+      toText(cursor.key)?.toLowerCase() ?? raiseError(`named argument key given to ${CALLED} is not a string`)
+    const wrongType = (type: string): never =>
+      raiseError(`${key} argument given to ${CALLED} must be a ${type}`)
     if (key === 'function_name') found.name = toText(value) ?? wrongType('string')
     else if (key === 'description') found.description = toText(value) ?? wrongType('string')
     else if (key === 'callback') found.callback = typeof value === 'function' ? value : wrongType('function')
@@ -43,7 +47,8 @@ function readFields(fields: Table): Registration {
 }
 
 function readFlags(names: Value): number {
-  if (!(names instanceof Table)) raiseError(`flags argument to ${CALLED} must be a table representing function flags`)
+  if (!(names instanceof Table))
+    raiseError(`flags argument to ${CALLED} must be a table representing function flags`)
   let flags = 0
   for (let key = 1; names.get(key) !== undefined; key++) {
     const bit = SCRIPT_FLAG_NAMES.indexOf(toText(names.get(key))?.toLowerCase() ?? '')

@@ -13,7 +13,9 @@ export function failArgument(i: number, problem: string): never {
   fail(([called = '']) => {
     const name = called === '' ? "'?'" : called.slice(called.indexOf("'"))
     const number = called.startsWith('method') ? i : i + 1
-    return number === 0 && i === 0 ? `calling ${name} on bad self (${problem})` : `bad argument #${number} to ${name} (${problem})`
+    return number === 0 && i === 0
+      ? `calling ${name} on bad self (${problem})`
+      : `bad argument #${number} to ${name} (${problem})`
   })
 }
 
@@ -67,7 +69,8 @@ export type Members = Readonly<Record<string, Value>>
 /** A read-only table of native functions and constants. */
 export function libraryOf(members: Members): Table {
   const table = new Table()
-  for (const [name, value] of Object.entries(members)) table.set(name, typeof value === 'function' ? native(value) : value)
+  for (const [name, value] of Object.entries(members))
+    table.set(name, typeof value === 'function' ? native(value) : value)
   table.isReadonly = true
   return table
 }

@@ -20,7 +20,10 @@ export function native(run: LuaFunction): LuaFunction {
 export function failType(action: string, value: Value, operand: number): never {
   const type = `a ${typeOf(value)} value`
   // The hidden variable of a for loop is named only in errors about arguments.
-  fail(({ [operand]: name }) => `attempt to ${action} ${name && !name.startsWith("'") ? `${name} (${type})` : type}`)
+  fail(
+    ({ [operand]: name }) =>
+      `attempt to ${action} ${name && !name.startsWith("'") ? `${name} (${type})` : type}`,
+  )
 }
 
 /** The function that runs when this value is called. An error comes with the call: the arguments are evaluated first. */

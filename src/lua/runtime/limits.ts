@@ -112,7 +112,10 @@ export function checkMemory(wantedBytes: number): void {
 function hasRoom(wantedBytes: number, factor: number): boolean {
   const { bytesMax, usedBytes } = readHeap()
   meter.baseBytes = Math.min(meter.baseBytes, usedBytes)
-  const allowedBytes = Math.min(meter.baseBytes + meter.supervisor.limits.memoryBytesMax * factor, bytesMax * HEAP_SHARE_MAX * factor)
+  const allowedBytes = Math.min(
+    meter.baseBytes + meter.supervisor.limits.memoryBytesMax * factor,
+    bytesMax * HEAP_SHARE_MAX * factor,
+  )
   return usedBytes + wantedBytes <= allowedBytes
 }
 

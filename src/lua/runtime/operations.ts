@@ -104,7 +104,8 @@ export function index(target: Value, key: Value): Value {
 function indexByMetatable(start: Value, key: Value): Value {
   for (let target = start, hops = 0; hops < CHAIN_LENGTH_MAX; hops++) {
     const handler = metamethod(target, '__index')
-    if (handler === undefined) return target instanceof Table ? undefined : failType('index', target, hops === 0 ? 0 : -1)
+    if (handler === undefined)
+      return target instanceof Table ? undefined : failType('index', target, hops === 0 ? 0 : -1)
     if (typeof handler === 'function') return first(handler(target, key))
     const value = handler instanceof Table ? handler.get(key) : undefined
     if (value !== undefined) return value
@@ -114,7 +115,8 @@ function indexByMetatable(start: Value, key: Value): Value {
 }
 
 export function assign(target: Value, key: Value, value: Value): void {
-  if (target instanceof Table && target.metatable === null && !target.isReadonly) target.set(checkedKey(key), value)
+  if (target instanceof Table && target.metatable === null && !target.isReadonly)
+    target.set(checkedKey(key), value)
   else assignByMetatable(target, key, value)
 }
 

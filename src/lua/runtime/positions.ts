@@ -19,7 +19,11 @@ type Site = readonly [line: number, ...names: string[]]
 const FILE_PREFIX = 'lua:'
 const OFFSET_DIGITS = 9
 /** The names of functions in calls.ts. Each of their frames is a level without a position. */
-const [FROM_NATIVE, FROM_TAIL_CALL, FROM_RESUMABLE_TAIL_CALL] = ['callFromNative', 'runTailCalls', 'resumeTailCalls']
+const [FROM_NATIVE, FROM_TAIL_CALL, FROM_RESUMABLE_TAIL_CALL] = [
+  'callFromNative',
+  'runTailCalls',
+  'resumeTailCalls',
+]
 /** The levels of a coroutine end at this function. */
 const FROM_RESUME = 'resumeFrames'
 const FRAMES_MIN = 12
@@ -85,7 +89,8 @@ export function prefixOf(position: Position | undefined): string {
 /** The name of a chunk in messages (luaO_chunkid). */
 export function shortSource(source: string, size: number): string {
   if (source.startsWith('=')) return source.slice(1, size)
-  if (source.startsWith('@')) return source.length - 1 > size - 8 ? `...${source.slice(8 - size)}` : source.slice(1)
+  if (source.startsWith('@'))
+    return source.length - 1 > size - 8 ? `...${source.slice(8 - size)}` : source.slice(1)
   const shown = /^[^\r\n]*/.exec(source.slice(0, size - 17))![0]
   return `[string "${shown}${shown.length < source.length ? '...' : ''}"]`
 }

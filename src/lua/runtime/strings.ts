@@ -64,7 +64,8 @@ export function textOfBytes(bytes: Buffer, start: number, end: number): string {
   charge(length)
   if (length <= PIECE_BYTES) return (bytes as unknown as Latin1Buffer).latin1Slice(start, end)
   const pieces: string[] = []
-  for (let at = start; at < end; at += PIECE_BYTES) pieces.push(bytes.toString('latin1', at, Math.min(end, at + PIECE_BYTES)))
+  for (let at = start; at < end; at += PIECE_BYTES)
+    pieces.push(bytes.toString('latin1', at, Math.min(end, at + PIECE_BYTES)))
   return pieces.join('')
 }
 

@@ -3,7 +3,11 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { compileFunction, runInNewContext } from 'node:vm'
 
 /** Runs `code` as the body of a function with these parameters. Unlike `new Function`, this fills no cache of V8. */
-export function evaluate(code: string, filename: string, parameters: Readonly<Record<string, unknown>>): unknown {
+export function evaluate(
+  code: string,
+  filename: string,
+  parameters: Readonly<Record<string, unknown>>,
+): unknown {
   return compileFunction(code, Object.keys(parameters), { filename })(...Object.values(parameters))
 }
 
@@ -12,7 +16,10 @@ const YOUNG_BYTES = 48 * 2 ** 20
 
 export function readHeap(): { usedBytes: number; bytesMax: number } {
   const heap = getHeapStatistics()
-  return { usedBytes: heap.used_heap_size, bytesMax: Math.max(heap.heap_size_limit - YOUNG_BYTES, heap.heap_size_limit / 2) }
+  return {
+    usedBytes: heap.used_heap_size,
+    bytesMax: Math.max(heap.heap_size_limit - YOUNG_BYTES, heap.heap_size_limit / 2),
+  }
 }
 
 let collector: (() => void) | undefined

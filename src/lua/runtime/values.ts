@@ -67,7 +67,8 @@ export class Table {
   /** The key is neither nil nor NaN. */
   set(key: Value, value: Value): void {
     const { array } = this
-    if (typeof key !== 'number' || (key | 0) !== key || key <= 0 || key > array.length + 1) this.setInHash(key, value)
+    if (typeof key !== 'number' || (key | 0) !== key || key <= 0 || key > array.length + 1)
+      this.setInHash(key, value)
     else if (key <= array.length) array[key - 1] = value
     else if (value !== undefined) {
       // V8 triples an array of unboxed numbers when it gets another type. A nil makes that happen while the array is small.
@@ -138,7 +139,8 @@ export class Table {
   cursorAt(key: Value): TableCursor {
     const { array, hash } = this
     if (key === undefined) return new TableCursor(this, 0)
-    if (typeof key === 'number' && (key | 0) === key && key > 0 && key <= array.length) return new TableCursor(this, key)
+    if (typeof key === 'number' && (key | 0) === key && key > 0 && key <= array.length)
+      return new TableCursor(this, key)
     hash?.countSearch(key)
     if (!hash?.map.has(key)) raise("invalid key to 'next'")
     if (hash.cursor?.key !== key) {
@@ -171,7 +173,8 @@ class HashPart {
 
   /** V8 hashes a long string by its length alone, so a search may compare it with every key. */
   countSearch(key: Value): void {
-    if (typeof key === 'string' && key.length > HASHED_LENGTH_MAX) step(Math.min(this.map.size * (key.length >> 8), 2 ** 14))
+    if (typeof key === 'string' && key.length > HASHED_LENGTH_MAX)
+      step(Math.min(this.map.size * (key.length >> 8), 2 ** 14))
   }
 
   set(key: Value, value: Value): void {

@@ -109,6 +109,7 @@ export function decodeArgs(bytes: Buffer): Args {
   const args = new Args()
   args.bytes = bytes
   args.requestEnd = bytes.length
-  for (let at = 0; at < bytes.length; at = args.ends[args.count - 1]!) args.push(at + 4, at + 4 + bytes.readUInt32LE(at))
+  for (let at = 0; at < bytes.length; at = args.ends[args.count - 1]!)
+    args.push(at + 4, at + 4 + bytes.readUInt32LE(at))
   return args
 }

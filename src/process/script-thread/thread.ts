@@ -82,8 +82,15 @@ export class WorkerScriptThread implements ScriptThread {
   #spawn(): Running {
     const memory = new SharedArrayBuffer(CHANNEL_BYTES)
     const { port1, port2 } = new MessageChannel()
-    const code = this.#modules().map((path) => `require(${JSON.stringify(path)})`).join(';')
-    const worker = new Worker(code, { eval: true, execArgv: [], workerData: { memory, port: port2 }, transferList: [port2] })
+    const code = this.#modules()
+      .map((path) => `require(${JSON.stringify(path)})`)
+      .join(';')
+    const worker = new Worker(code, {
+      eval: true,
+      execArgv: [],
+      workerData: { memory, port: port2 },
+      transferList: [port2],
+    })
     worker.on('error', (error) => {
       this.#failure = error
       if (this.#running?.worker === worker) this.#close()

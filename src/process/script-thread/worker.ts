@@ -8,7 +8,14 @@
 import { parentPort, workerData } from 'node:worker_threads'
 import { type Args, ReplyWriter, replyEnd, SlabPool } from '../../../resp/index.ts'
 import { scriptEngine } from '../../lua/index.ts'
-import { HOST_CALLS, type HostCall, INTERRUPTED, type Program, type ScriptHost, type ScriptLimits } from '../../lua/redis/host.ts'
+import {
+  HOST_CALLS,
+  type HostCall,
+  INTERRUPTED,
+  type Program,
+  type ScriptHost,
+  type ScriptLimits,
+} from '../../lua/redis/host.ts'
 import type { ScriptJob } from '../../scripting/script.ts'
 import {
   bufferOver,
@@ -24,7 +31,8 @@ import {
 
 type PostedJob = Omit<ScriptJob, 'request'> & { readonly request: Uint8Array }
 
-const DIVERGED = 'ERR Script stopped: it ran long, and called other commands when it was repeated in a thread.'
+const DIVERGED =
+  'ERR Script stopped: it ran long, and called other commands when it was repeated in a thread.'
 
 const channel = new ScriptChannel(WORKER, workerData.memory, workerData.port)
 
@@ -83,7 +91,8 @@ parentPort!.on('message', (job: PostedJob) => {
   const host = new ReplayHost(job)
   const program = programOf(job)
   scriptEngine.setRandomState(job.randomState)
-  const isErrorCounted = typeof program !== 'string' && program.run(host, decodeArgs(bufferOver(job.request)), job.keyCount, reply)
+  const isErrorCounted =
+    typeof program !== 'string' && program.run(host, decodeArgs(bufferOver(job.request)), job.keyCount, reply)
   if (typeof program === 'string' || (host.isReplaying && host.error === undefined)) {
     reply.truncate(0)
     reply.error(typeof program === 'string' ? program : DIVERGED)

@@ -4,8 +4,9 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
-import { READONLY, WRITE } from '../../commands/command.ts'
+import { READONLY, SCRIPT_MAY_WRITE } from '../../commands/command.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
+import { needsWriteQuorum } from '../../commands/scripting/script-lookup.ts'
 import type { ReadIndex } from '../../replication/reads/read-index.ts'
 import type { Batches } from '../../replication/writes/batches.ts'
 import type { Barrier } from '../../replication/writes/reply-barrier.ts'
@@ -47,10 +48,11 @@ export class TurnBarriers {
   }
 
   onUnchanged(session: Session, row: CommandRow, args: Args): void {
-    const isWrite = (row.flags & WRITE) !== 0
+    const isWrite = needsWriteQuorum(this.#parts.call.node.scripting, row, args)
     const level = isWrite ? session.writeLevel : session.readLevel
     const { lease, readIndex, space } = this.#parts
-    if ((level === 'one' && !lease.isOver) || (!isWrite && (row.flags & READONLY) === 0)) return
+    if ((level === 'one' && !lease.isOver) || (!isWrite && (row.flags & (READONLY | SCRIPT_MAY_WRITE)) === 0))
+      return
     const keys = this.#keys
     keys.read(row, args)
     const database = space.databaseMap[session.database]!
@@ -58,7 +60,7 @@ export class TurnBarriers {
       const at = keys.positions[i]!
       readIndex.note(database, args.bytes, args.starts[at]!, args.ends[at]!, keys.slots[i]!, level === 'all')
     }
-    this.#unchanged = args
+    this.#unchanged = keys.count === 0 ? null : args
   }
 
   /** All writes of the turn are known: seal the barrier, so that it can be confirmed. */

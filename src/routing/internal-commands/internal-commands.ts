@@ -13,7 +13,7 @@
  * transaction goes through dispatch request by request, between a MULTI and an EXEC of its own.
  */
 import { Args, defaultParserLimits, READY, RequestParser } from '../../../resp/index.ts'
-import { WRITE } from '../../commands/command.ts'
+import { MAY_WRITE } from '../../commands/command.ts'
 import type { Dispatch } from '../../commands/dispatch.ts'
 import { RECOVERING, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import type { Batches } from '../../replication/writes/batches.ts'
@@ -121,7 +121,7 @@ export class InternalCommands {
     const { queued, roles, settings } = this.#parts
     const needsAll = queued.hasUnnamedKeys && isTogether(roles, settings)
     const needed = needsAll ? [Math.max(0, roles.recoveringSlot)] : slots
-    return this.obstacle(session, args, needed, (session.transaction!.flags & WRITE) !== 0)
+    return this.obstacle(session, args, needed, (session.transaction!.flags & MAY_WRITE) !== 0)
   }
 
   /** Has the key changed since it had this version word? `database` is a logical one. */

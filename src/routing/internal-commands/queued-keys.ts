@@ -39,7 +39,8 @@ export class QueuedKeys {
       const row = queued.row as CommandRow
       const { args } = queued
       if (row.spread === 'all-nodes') this.hasAllNodes = true
-      if (row.spread === 'all-nodes' || row.namedByValues !== undefined) this.hasUnnamedKeys = true
+      if (row.spread === 'all-nodes' || row.namedByValues !== undefined || row.script !== undefined)
+        this.hasUnnamedKeys = true
       if (row.name === 'swapdb') this.hasSwap = true
       if (row.name === 'select') this.#noteSelected(readInteger(args.bytes, args.starts[1]!, args.ends[1]!))
       if (!row.travels) this.staying = row.fullName

@@ -85,7 +85,7 @@ export class Transactions {
     const watched = session.watches?.remote ?? []
     for (const { key } of watched) slots.add(groups.slotOf(key, 0, key.length))
     // Such a command runs only where all slots have one primary, so any slot leads to it.
-    if (queued.hasAllNodes) slots.add(0)
+    if (queued.hasAllNodes || (queued.hasUnnamedKeys && isTogether(roles, this.#parts.settings))) slots.add(0)
     const refusal = remote.refusesSlots(slots)
     if (refusal !== undefined) return this.#discard(session, refusal)
     const [first] = slots

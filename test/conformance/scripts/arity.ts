@@ -9,6 +9,10 @@ import type { Case } from '../script.ts'
 export const COMMANDS: readonly string[] = [
   // bitmap
   `bitcount -2, bitfield -2, bitfield_ro -2, bitop -4, bitpos -3, getbit 3, setbit 4`,
+  // scripting
+  `eval -3, eval_ro -3, evalsha -3, evalsha_ro -3, fcall -3, fcall_ro -3, function -2, function|delete 3, function|dump 2,
+   function|flush -2, function|help 2, function|kill 2, function|list -2, function|load -3, function|restore -3,
+   function|stats 2, script -2, script|exists -3, script|flush -2, script|help 2, script|kill 2, script|load 3`,
   // cluster
   `asking 1, cluster -2, cluster|addslots -3, cluster|addslotsrange -4, cluster|bumpepoch 2,
    cluster|count-failure-reports 3, cluster|countkeysinslot 3, cluster|delslots -3, cluster|delslotsrange -4,

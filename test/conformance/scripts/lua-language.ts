@@ -69,7 +69,7 @@ export const cases: Case[] = [
     `.map(asItIs),
   },
   {
-    name: "an uncaught error has its text and its position",
+    name: 'an uncaught error has its text and its position',
     run: lines`
       error('x')
       ¶¶error('x', 0)
@@ -109,7 +109,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "literals",
+    name: 'literals',
     run: lines`
       =0x10, 0XfF, 1e2, 1E-2, .5, 5., 007, 1e999, 0x1p4
       ='\a\b\f\n\r\t\v\\\"\'', '\65\0661\0', '\q\x41', '\255'
@@ -123,7 +123,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "arithmetic",
+    name: 'arithmetic',
     run: lines`
       =1 + 2 * 3 - 4 / 8, 2 ^ 3 ^ 2, -2 ^ 2, 2 ^ -1, - -1, 1 - -1
       =5 % 3, -5 % 3, 5 % -3, 5.5 % 2, 1 % 0, 1 % math.huge
@@ -138,7 +138,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "comparison, logic, concatenation and length",
+    name: 'comparison, logic, concatenation and length',
     run: lines`
       =1 == '1', nil == false, {} == {}, 0 / 0 == 0 / 0, 0 / 0 ~= 0 / 0
       ='a' < 'b', 'a' <= 'a', '' < 'a', '10' < '9', 'a\0a' < 'a\0b'
@@ -156,7 +156,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "errors name the variable and the line",
+    name: 'errors name the variable and the line',
     run: lines`
       local a; return a.b
       local a = {}; return a.b.c
@@ -193,7 +193,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "assignment and scope",
+    name: 'assignment and scope',
     run: lines`
       local a, b, c = 1, 2; return a, b, c
       local a, b = 1, 2; a, b = b, a; return a, b
@@ -216,7 +216,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "loops and closures",
+    name: 'loops and closures',
     run: lines`
       local t = {}; for i = 3, 1, -1 do t[#t + 1] = i end; return t
       local t = {}; for i = 0.1, 0.5, 0.1 do t[#t + 1] = i end; return t
@@ -242,7 +242,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "varargs, results and tail calls",
+    name: 'varargs, results and tail calls',
     run: lines`
       local function f() end; return f()
       local function f() end; return (f())
@@ -262,7 +262,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "tables",
+    name: 'tables',
     run: lines`
       ={[1] = 'a', 'b'}, {'b', [1] = 'a'}, {a = 1, a = 2}, {1; 2}, {[2] = 2, 1}, {[1] = 1, nil}
       local t = {}; t[1], t['1'], t[1.5], t[true], t[0], t[-1], t[2 ^ 32 + 1] = 1, 2, 3, 4, 5, 6, 7; return t
@@ -276,7 +276,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "metatables",
+    name: 'metatables',
     run: lines`
       =setmetatable({}, {__index = {a = 1}}).a, setmetatable({a = false}, {__index = {a = 1}}).a
       =setmetatable({}, {__index = function(t, k) return k, 2 end})[nil]
@@ -303,7 +303,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "globals and libraries are protected",
+    name: 'globals and libraries are protected',
     run: lines`
       a = 1
       function f() end
@@ -332,7 +332,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "names of JavaScript are ordinary names",
+    name: 'names of JavaScript are ordinary names',
     run: lines`
       =constructor
       =__proto__
@@ -348,7 +348,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "errors are caught",
+    name: 'errors are caught',
     run: lines`
       =pcall(error, 'x')
       =pcall(error)
@@ -376,7 +376,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "coroutines",
+    name: 'coroutines',
     run: lines`
       local c = coroutine.wrap(function(a) return coroutine.yield(a + 1, 0) end); return {c(1)}, c(5, 6)
       local c = coroutine.create(function() end); return coroutine.status(c), coroutine.resume(c), coroutine.status(c), coroutine.resume(c)

@@ -6,7 +6,7 @@ import type { Case } from '../script.ts'
 
 export const cases: Case[] = [
   {
-    name: "base functions",
+    name: 'base functions',
     run: lines`
       =type(nil), type(type), type(cjson.null), _VERSION
       =type()
@@ -54,7 +54,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "string functions",
+    name: 'string functions',
     run: lines`
       =('hello'):sub(2), ('hello'):sub(-3, -2), ('hello'):sub(0, 100), ('hello'):sub(4, 2), ('hello'):sub(1.9, -100)
       =('abc'):byte(), ('abc'):byte(-2, 10)
@@ -70,7 +70,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "string.format",
+    name: 'string.format',
     run: lines`
       =('%d %5d %-5d| %05d %+d % d %.3d %i'):format(1.9, 2, 3, -4, 5, 6, 7, '8')
       =('%d %d %.0d'):format(2 ^ 62, -2 ^ 53, 0)
@@ -93,7 +93,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "patterns",
+    name: 'patterns',
     run: lines`
       =('a.b'):find('.', 1, true)
       =('abc'):find('', 10)
@@ -133,7 +133,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "table functions",
+    name: 'table functions',
     run: lines`
       local t = {1, 2}; table.insert(t, 3); table.insert(t, 1, 0); table.insert(t, 9, 9); return t
       local t = {1}; table.insert(t, -1, 5); return t
@@ -157,7 +157,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "math",
+    name: 'math',
     run: lines`
       =math.floor(-1.5), math.ceil(-0.5), math.abs('-2'), math.sqrt(2), math.pi, math.huge
       =math.max(1, 3, 2), math.min(1, 0 / 0), math.min(0 / 0, 1)
@@ -174,7 +174,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "cjson.encode",
+    name: 'cjson.encode',
     run: lines`
       =cjson.encode({1, 'a', true, cjson.null, {}, {a = {1.5}}}), cjson.encode(nil)
       =cjson.encode('/"\\\b\f\n\r\t\0\31\127\128\255')
@@ -196,7 +196,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "cjson.decode",
+    name: 'cjson.decode',
     run: lines`
       =cjson.decode(' {"a": [1, -2.5e1, null, true], "a2": {}, "1": ""} ')
       =cjson.decode('"\\u00e9\\ud83d\\ude00\\u0000\\/\\n\255"')
@@ -219,7 +219,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "cmsgpack",
+    name: 'cmsgpack',
     run: lines`
       =cmsgpack.pack(0, 127, 128, 255, 256, 65535, 65536, 2 ^ 32, 2 ^ 62)
       =cmsgpack.pack(-1, -32, -33, -128, -129, -32768, -32769, -2 ^ 31, -2 ^ 31 - 1)
@@ -242,7 +242,7 @@ export const cases: Case[] = [
     `.map(showing),
   },
   {
-    name: "bit and struct",
+    name: 'bit and struct',
     run: lines`
       =bit.tobit(2 ^ 32 + 1), bit.tobit(2 ^ 31), bit.tobit(1.5), bit.tobit(2.5), bit.bnot('0')
       =bit.band(7, 6, 12), bit.bor(1, 2, 4), bit.bxor(1, 3), bit.bswap(0x12345678)
