@@ -27,7 +27,7 @@ const JAVASCRIPT_NAMES = [
   'eval',
   'require',
 ]
-const BREAKOUTS = [...'"\'`\\\n\r\0\x01${};', '*/', '//', '\xe2\x80\xa8', '\\u0022', ...JAVASCRIPT_NAMES]
+const BREAKOUTS = [...'"\'`\\\n\r\0\x01{}$;', '*/', '//', '\xe2\x80\xa8', '\\u0022', ...JAVASCRIPT_NAMES]
 const OWN_WORDS = new Set([
   ...Object.keys(RUNTIME),
   ...'break const else false for function if let new return this true typeof void while yield'.split(' '),

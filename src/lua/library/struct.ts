@@ -9,6 +9,7 @@ import {
 } from '../runtime/arguments.ts'
 import { fail } from '../runtime/errors.ts'
 import { step } from '../runtime/limits.ts'
+import { unsigned64 } from '../runtime/numbers.ts'
 import { StringBuilder, toNumber, untilZero } from '../runtime/strings.ts'
 import type { Value } from '../runtime/values.ts'
 import { packFloat, packInteger, unpackFloat, unpackInteger } from './binary-numbers.ts'
@@ -120,7 +121,7 @@ function unpack(...args: Value[]): Value[] {
       values.push(
         size > 0
           ? bytes
-          : take(Math.trunc(toNumber(values.pop()) ?? fail("format 'c0' needs a previous size"))),
+          : take(Number(unsigned64(toNumber(values.pop()) ?? fail("format 'c0' needs a previous size")))),
       )
     else if (option === 's') {
       const end = data.indexOf('\0', at)
