@@ -9,7 +9,6 @@
  *   g0, g1, x0  ledgers, two lists and a stream: each transfer between balances adds `id/from/to/amount` to one
  */
 import { createHash } from 'node:crypto'
-import { families } from '../../src/commands/families.ts'
 import type { Reply } from '../support/reply.ts'
 import { transactionOf } from './data-client.ts'
 import type { Request } from './workload.ts'
@@ -50,8 +49,6 @@ const READ = `
   end
   return replies`.replace(/\s+/g, ' ')
 
-/** A build without scripts makes all transfers by MULTI. */
-export const HAS_SCRIPTS = families.flat().some(({ name }) => name === 'eval')
 export const LOAD_SCRIPTS: readonly Request[] = [
   ['SCRIPT', 'LOAD', TRANSFER],
   ['FUNCTION', 'LOAD', LIBRARY],
@@ -108,7 +105,7 @@ export class Accounts {
   read(draw: Draw): Request {
     const kind = draw()
     if (kind < 0.4) return ['MGET', ...this.keys.slice(0, STRINGS.length + PURSES.length)]
-    if (kind < 0.7 && HAS_SCRIPTS) return ['EVAL_RO', READ, '1', this.keys[0]!, ...this.reads]
+    if (kind < 0.7) return ['EVAL_RO', READ, '1', this.keys[0]!, ...this.reads]
     return kind < 0.9 ? transactionOf(this.reads) : this.audit
   }
 
@@ -128,7 +125,7 @@ export class Accounts {
     const amount = pick([1, 2, 3], draw)
     const ledger = prefix + pick(LEDGERS, draw)
     const line = [++this.#transfers, from, to, amount].join('/')
-    if (draw() < 0.5 && HAS_SCRIPTS)
+    if (draw() < 0.5)
       return [...pick(SCRIPT_CALLS, draw), '3', prefix + from, prefix + to, ledger, String(amount), line]
     const add = (account: string, change: number): string =>
       account[0] === 'h' ? `HINCRBY ${prefix}${account} f ${change}` : `INCRBY ${prefix}${account} ${change}`

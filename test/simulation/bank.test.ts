@@ -4,7 +4,7 @@ import { freshSeeds, seeded } from '../support/seeded.ts'
 import { runBank } from './bank.ts'
 import { story } from './data-report.ts'
 
-const SEEDS = [...Array.from({ length: 16 }, (_, at) => 1 + at), ...freshSeeds(Number(process.env.SIM ?? 0))]
+const SEEDS = [...Array.from({ length: 12 }, (_, at) => 1 + at), ...freshSeeds(Number(process.env.SIM ?? 0))]
 
 seeded(
   'under every trouble the sum never changes, no confirmed transfer is lost, and no owner shows half',

@@ -6,16 +6,7 @@
  */
 import type { Reply } from '../support/reply.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
-import {
-  Accounts,
-  type Draw,
-  defectIn,
-  HAS_SCRIPTS,
-  LOAD_SCRIPTS,
-  ledgerIn,
-  ledgerLineOf,
-  pick,
-} from './bank-accounts.ts'
+import { Accounts, type Draw, defectIn, LOAD_SCRIPTS, ledgerIn, ledgerLineOf, pick } from './bank-accounts.ts'
 import { BankWatch } from './bank-watch.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
 import type { DataMesh } from './data-mesh.ts'
@@ -60,10 +51,7 @@ export class Bank implements Workload {
     this.#options = options
     this.directives = isTogether ? { placement: 'together' } : { 'key-groups': 'bank:*' }
     this.branches = ['bank:north:', isTogether ? 'south:' : '{south}:'].map((prefix) => new Accounts(prefix))
-    this.firstRequests = [
-      ...(HAS_SCRIPTS ? LOAD_SCRIPTS : []),
-      ...this.branches.map(({ opening }) => opening),
-    ]
+    this.firstRequests = [...LOAD_SCRIPTS, ...this.branches.map(({ opening }) => opening)]
     this.lastRequests = this.branches.map(({ audit }) => audit)
     const read = (draw: Draw): Request => pick(this.branches, draw).read(draw)
     const next = (draw: Draw): Request => (draw() < 0.8 ? pick(this.branches, draw).write(draw) : read(draw))

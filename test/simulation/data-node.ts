@@ -10,11 +10,11 @@ import type { Address, GossipPorts, LeasePort } from '../../gossip/index.ts'
 import { Args, Connection, type Outlet, RequestScan, SlabPool, TurnQueue } from '../../resp/index.ts'
 import { type Config, loadConfig } from '../../src/config/index.ts'
 import { Log } from '../../src/log/log.ts'
+import { scriptEngine } from '../../src/lua/index.ts'
 import { MeshNode } from '../../src/mesh/node.ts'
 import { knowsLongRanges, type MeshSettings, meshSettings } from '../../src/mesh/settings.ts'
 import { MeshStatus } from '../../src/mesh/status.ts'
 import { Node } from '../../src/node/node.ts'
-import { loadEngine } from '../../src/process/lua.ts'
 import { hexIdOf } from '../../src/session/hex-id.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
 import { type BusyOrders, busyNoticeKey, encodeBusyNotice } from '../../src/transport/busy-notice.ts'
@@ -244,7 +244,7 @@ function nodePortsOf(ports: GossipPorts): NodePorts {
     readFile: () => '',
     writeFile() {},
     sleepMs() {},
-    lua: { engine: loadEngine, thread: null },
+    lua: { engine: () => scriptEngine, thread: null },
     collectGarbage() {},
     stop() {},
   }

@@ -15,7 +15,7 @@ import { build, type Plugin } from 'esbuild'
 import { mergedSummary, type Summary, sentenceOf } from './data-report.ts'
 
 const TOP = new URL('../../', import.meta.url)
-const PORTION = 50
+const PORTION = 125
 const SLOTS = 'SLOT_COUNT = 16384'
 /** For CommonJS packages, as in the build of the server. */
 const REQUIRE = "import{createRequire as bundled}from'node:module';const require=bundled(import.meta.url);"
