@@ -185,7 +185,8 @@ const MOVES: readonly (readonly [what: string, entries: number[], move: (stage: 
     'its slot moves',
     [0, 1, 2],
     (stage) => {
-      stage.table = ownersInTurn(['node-2', 'node-0', 'node-1'], 3)
+      // The stage has no claims: each node has a fixed term, and the new primary needs a higher one than the old.
+      stage.table = ownersInTurn(['node-0', 'node-2', 'node-1'], 3)
       stage.update()
     },
   ],
@@ -197,7 +198,7 @@ for (const [what, entries, move] of MOVES) {
     stage.nodes[2]!.client().ask(`XADD ${B} 1 f old`)
     const readers = entries.map((number) => begin(stage, number, `XREAD BLOCK 0 STREAMS ${B} $`))
     move(stage)
-    stage.nodes[2]!.client().ask(`XADD ${B} 2 f new`)
+    assert.equal(stage.nodes[2]!.client().ask(`XADD ${B} 2 f new`), '$3\r\n2-0\r\n')
     for (const reply of after(stage, ...readers)) assert.match(reply, FIRST_ENTRY)
   })
 }
