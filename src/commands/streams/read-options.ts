@@ -21,7 +21,7 @@ export class ReadOptions {
   isNoAck = false
 
   /** Returns the error, or undefined. */
-  parse(args: Args, isGroupRead: boolean): string | undefined {
+  parse(args: Args, isGroupRead: boolean, isInScript = false): string | undefined {
     this.keyCount = this.count = this.timeoutAt = this.groupAt = 0
     this.isNoAck = false
     for (let i = 1; i < args.count; i++) {
@@ -34,6 +34,7 @@ export class ReadOptions {
         return undefined
       }
       if (left > 0 && args.is(i, 'BLOCK')) {
+        if (isInScript) return `ERR ${args.text(0)} command is not allowed with BLOCK option from scripts`
         this.timeoutAt = ++i
         const timeoutMs = integerAt(args, i)
         if (Number.isNaN(timeoutMs)) return 'ERR timeout is not an integer or out of range'

@@ -33,7 +33,7 @@ const id = new StreamId()
 
 function read(call: Call, isGroupRead: boolean): void {
   const { args, reply } = call
-  const error = options.parse(args, isGroupRead)
+  const error = options.parse(args, isGroupRead, call.session.caller !== null)
   if (error !== undefined) return reply.error(error)
   if (call.node.waiters.isWaking) return readWoken(call)
   const end = options.firstKey + options.keyCount
