@@ -34,7 +34,7 @@ function scanAll(
   let calls = 0
   do {
     const [next, some] = reply(pair, 'SCAN', cursor, ...options) as [string, string[]]
-    assert.ok(Number(next) <= Number.MAX_SAFE_INTEGER)
+    assert.ok(Number(next) < 2 ** 31, 'clients may keep a cursor in a signed 32-bit integer')
     cursor = String(next)
     keys.push(...some)
     calls++

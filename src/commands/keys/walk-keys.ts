@@ -2,7 +2,8 @@
  * Walk keys [Table]: commands that scan the keys of a database: KEYS all at once, SCAN in portions, RANDOMKEY for a
  * single key.
  *
- * A SCAN cursor is a position in the order of slots and hashes: slot * 2^32 + next hash, at most 2^46. Growing tables
+ * A SCAN cursor is a position in the order of slots and hashes: 14 bits of slot, then the top 17 bits of the next hash.
+ * It fits in 31 bits as cursors of Redis do, because clients rely on that (Bottleneck computes `~~cursor`). Growing tables
  * keep that order, so a key that exists from start to end of the scan is returned. In a mesh a node scans only the
  * slots it serves, and SCAN returns the cursor of the first slot that is not served here.
  */
@@ -15,7 +16,9 @@ import { type Command, READONLY } from '../command.ts'
 import { ElementScan } from '../element-scan.ts'
 import { countAll, isServed, servedKeyCount } from './served-slots.ts'
 
-const HASH_RANGE = 2 ** 32
+/** The low bits of a hash, which a cursor leaves out. */
+const DROPPED_BITS = 15
+export const CURSORS_PER_SLOT = 2 ** (32 - DROPPED_BITS)
 /** One SCAN call may visit this many entries, or more with a large COUNT. Entries of other databases count too. */
 const VISITS_MIN = 1000
 const VISITS_PER_COUNT = 10
@@ -63,16 +66,20 @@ function gather(call: Call, cursor: number, count: number): number {
   const { index, entries } = call.space
   const { database, node } = call
   const { servedSlots } = node
-  let slot = Math.floor(cursor / HASH_RANGE)
-  let hash = cursor % HASH_RANGE
+  let slot = Math.floor(cursor / CURSORS_PER_SLOT)
+  let hash = (cursor % CURSORS_PER_SLOT) * 2 ** DROPPED_BITS
   let visitsLeft = Math.max(count * VISITS_PER_COUNT, VISITS_MIN)
   portion.length = 0
   while (slot < SLOT_COUNT) {
-    if (!isServed(servedSlots, slot)) return slot * HASH_RANGE + hash
+    if (!isServed(servedSlots, slot)) return slot * CURSORS_PER_SLOT + (hash >>> DROPPED_BITS)
     if (index.countOf(slot) !== 0) {
-      if (portion.length >= count || visitsLeft <= 0) return slot * HASH_RANGE + hash
+      if (portion.length >= count || visitsLeft <= 0) return slot * CURSORS_PER_SLOT + (hash >>> DROPPED_BITS)
       piece.length = 0
       hash = index.walk(slot, hash, Math.min(count - portion.length, visitsLeft), piece)
+      // A cursor cannot point between two hashes with the same top bits, so their keys are returned together.
+      const top = hash >>> DROPPED_BITS
+      while (hash % 2 ** DROPPED_BITS !== 0 && hash >>> DROPPED_BITS === top)
+        hash = index.walk(slot, hash, 1, piece)
       visitsLeft -= piece.length
       for (const ref of piece) if (entries.databaseOf(ref) === database) portion.push(ref)
       if (hash !== 0) continue

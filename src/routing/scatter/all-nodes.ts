@@ -7,6 +7,7 @@
 import type { Args } from '../../../resp/index.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { readCursor } from '../../commands/element-scan.ts'
+import { CURSORS_PER_SLOT } from '../../commands/keys/walk-keys.ts'
 import { NOBODY, RECOVERING, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import type { Session } from '../../session/session.ts'
@@ -32,7 +33,6 @@ import type { RouterSettings } from '../forwarding/router-settings.ts'
 import type { PartTaker, SubRequestSender } from '../forwarding/sub-request-sender.ts'
 import { ScanWalk } from './scan.ts'
 
-const HASH_RANGE = 2 ** 32
 const COUNT = Buffer.from('*1\r\n$6\r\ndbsize\r\n', 'latin1')
 const DRAW = Buffer.from('*1\r\n$9\r\nrandomkey\r\n', 'latin1')
 const NIL_2 = Buffer.from('$-1\r\n', 'latin1')
@@ -62,7 +62,7 @@ export class AllNodes {
     const { gather } = row
     const cursor = gather === 'cursor' ? readCursor(args.bytes, args.starts[1]!, args.ends[1]!) : -1
     // An invalid cursor: the command itself replies with the error.
-    if (gather === 'cursor' && !(cursor < SLOT_COUNT * HASH_RANGE)) return true
+    if (gather === 'cursor' && !(cursor < SLOT_COUNT * CURSORS_PER_SLOT)) return true
     if (session.isProxied || this.#isAlone()) {
       return gather === 'cursor' ? this.#routeScan(session, args, cursor) : this.#routeWhole(session, args)
     }
@@ -86,7 +86,7 @@ export class AllNodes {
 
   #routeScan(session: Session, args: Args, cursor: number): boolean {
     const { roles, settings } = this.#parts
-    const slot = Math.floor(cursor / HASH_RANGE)
+    const slot = Math.floor(cursor / CURSORS_PER_SLOT)
     const role = roles.roles[slot]!
     if (role === RECOVERING) return this.#park(session, args, slot)
     if (role !== SERVING) return refuse(session, NOT_PRIMARY)
@@ -119,7 +119,7 @@ export class AllNodes {
   }
 
   #scan(session: Session, args: Args, cursor: number): void {
-    if (this.#parts.roles.roles[Math.floor(cursor / HASH_RANGE)] === NOBODY) {
+    if (this.#parts.roles.roles[Math.floor(cursor / CURSORS_PER_SLOT)] === NOBODY) {
       refuse(session, NOT_SERVED)
       return
     }

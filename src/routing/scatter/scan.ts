@@ -2,17 +2,17 @@
  * Scan [Machine]: one call of SCAN in a mesh. The cursor names the slot that the scan has reached, so the call goes to that
  * slot's primary. The primary scans on through its own slots, and returns the cursor of the next slot.
  *
- *   cursor = slot * 2^32 + hash;   0 -> [slots of a] -> cursor into b's -> [slots of b] -> ... -> 0
+ *   cursor = slot * 2^17 + top of hash;   0 -> [slots of a] -> cursor into b's -> [slots of b] -> ... -> 0
  *
  * The scan is the same at whichever node the client asks, and visits every slot once. Slot ranges without keys are passed
  * within one call, up to a limit, to save the client empty replies.
  */
 import type { Args } from '../../../resp/index.ts'
+import { CURSORS_PER_SLOT } from '../../commands/keys/walk-keys.ts'
 import { elementsOf, isError } from '../forwarding/merge-replies.ts'
 import { UNREACHABLE } from '../forwarding/refusals.ts'
 import type { AskingParts, PartTaker } from '../forwarding/sub-request-sender.ts'
 
-const HASH_RANGE = 2 ** 32
 /** Slot ranges passed in one call. */
 const STRETCHES_MAX = 256
 
@@ -56,7 +56,7 @@ export class ScanWalk implements PartTaker {
   reroute(_place: number, tries: number): void {
     const { roles, sender, writer } = this.#parts
     const { database, clientFlags } = this.#request
-    const slot = Math.floor(this.#cursor / HASH_RANGE)
+    const slot = Math.floor(this.#cursor / CURSORS_PER_SLOT)
     const id = roles.primaryId(slot)
     if (id === undefined) return this.#done(UNREACHABLE)
     writer
