@@ -144,6 +144,7 @@ export class ReplySlots {
    * length changes are moved.
    */
   replace(openSlot: number, distances: readonly number[], replies: readonly Buffer[]): void {
+    if (distances.length === 0) return
     const writer = this.#writer
     const from = this.#placeOf(openSlot)
     const places = distances.map((distance) => from + distance)
