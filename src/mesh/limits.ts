@@ -4,6 +4,8 @@
  *
  * A row without a limit does not exist. State that can grow and is missing here is a defect.
  */
+import type { Catalog } from '../scripting/catalog.ts'
+import { EVICTABLE_COUNT_MAX } from '../scripting/script-cache.ts'
 import type { Bound } from '../session/mesh-interface.ts'
 import type { MeshNode } from './node.ts'
 
@@ -20,6 +22,10 @@ interface Row {
 /** The highest value of all links. */
 function worst(mesh: MeshNode, of: (link: { queuedBytes: number; waitingCount: number }) => number): number {
   return mesh.pool.describe().reduce((most, link) => Math.max(most, of(link)), 0)
+}
+
+function readCatalog({ bytes, bytesMax, refusedCount }: Catalog): Reading {
+  return [bytes, bytesMax, refusedCount]
 }
 
 const ROWS: readonly Row[] = [
@@ -56,6 +62,32 @@ const ROWS: readonly Row[] = [
       backlog.limits.heldBytes,
       backlog.counters.takenBack,
     ],
+  },
+  {
+    name: 'evaluated-scripts',
+    beyond: 'scripts that were not used lately are evicted',
+    read: ({ node }) => {
+      const { cache } = node.state.scripting
+      return [cache.evictableCount, EVICTABLE_COUNT_MAX, cache.evictedCount]
+    },
+  },
+  {
+    name: 'loaded-scripts-bytes',
+    beyond: 'SCRIPT LOAD is refused with -OOM',
+    read: ({ node }) => readCatalog(node.state.scripting.cache.catalog),
+  },
+  {
+    name: 'function-libraries-bytes',
+    beyond: 'FUNCTION LOAD is refused with -OOM',
+    read: ({ node }) => readCatalog(node.state.scripting.libraries.catalog),
+  },
+  {
+    name: 'long-script-held-bytes',
+    beyond: 'links are not read until the script has ended',
+    read: ({ node }) => {
+      const { pause } = node.state
+      return [pause.bytes, pause.bytesMax, pause.overflowCount]
+    },
   },
   {
     name: 'waits-elsewhere',

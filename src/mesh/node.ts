@@ -19,7 +19,7 @@ import {
 import type { Node } from '../node/node.ts'
 import type { Placement } from '../placement/placement.ts'
 import { PRESENCE_MS } from '../replication/ownership/failover-timing.ts'
-import { type RoleEvents, SlotRoles } from '../replication/ownership/slot-roles.ts'
+import { SlotRoles } from '../replication/ownership/slot-roles.ts'
 import type { Batches } from '../replication/writes/batches.ts'
 import type { Replica } from '../replication/writes/replica.ts'
 import type { Forwards } from '../routing/forwarding.ts'
@@ -37,7 +37,7 @@ import { type BusyPort, MeshBusy } from './busy.ts'
 import { MeshEventLog } from './event-log.ts'
 import { KeyLayout } from './key-layout.ts'
 import { MeshMembers } from './members.ts'
-import { isAwaited, isCalm, linkEvents, type MeshParts } from './parts.ts'
+import { isAwaited, isCalm, linkEvents, type MeshParts, roleEvents } from './parts.ts'
 import { MeshPubsub } from './pubsub.ts'
 import { MeshReadiness } from './readiness.ts'
 import { MeshReplication } from './replication.ts'
@@ -106,7 +106,7 @@ export class MeshNode implements MeshParts {
     this.tombstones.keepsExpired = true
     this.tombstones.limits.ageMsMin = node.state.config.number('tombstones-min-age') * 1000
     this.members = this.#makeMembers()
-    this.roles = new SlotRoles(settings.id, this.peerStatuses, this.#roleEvents(), () => PRESENCE_MS)
+    this.roles = new SlotRoles(settings.id, this.peerStatuses, roleEvents(this), () => PRESENCE_MS)
     this.roles.isTogether = settings.isTogether
     this.busy = this.#makeBusy()
     this.writes = this.#makeWrites()
@@ -398,20 +398,6 @@ export class MeshNode implements MeshParts {
     this.routing.bind(this.#bound)
     this.pubsub.bind(this.#bound)
     this.scripts.bind(this.#bound)
-  }
-
-  #roleEvents(): RoleEvents {
-    return {
-      onRecovering: (slots) => {
-        this.replication.recovery.onRecovering(slots)
-        this.routing.waits.onSlots(slots)
-      },
-      onLost: (slots) => {
-        this.replication.recovery.onLost(slots)
-        this.routing.release(slots)
-        this.routing.waits.onSlots(slots)
-      },
-    }
   }
 
   #makeWrites(): MeshWrites {

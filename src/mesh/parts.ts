@@ -4,7 +4,7 @@
  */
 import type { Membership } from '../../gossip/index.ts'
 import type { Node } from '../node/node.ts'
-import type { SlotRoles } from '../replication/ownership/slot-roles.ts'
+import type { RoleEvents, SlotRoles } from '../replication/ownership/slot-roles.ts'
 import type { Batches } from '../replication/writes/batches.ts'
 import type { Forwards } from '../routing/forwarding.ts'
 import type { PeerStatuses } from '../routing/peer-status.ts'
@@ -97,4 +97,19 @@ export function isCalm(mesh: MeshParts, isTelling: boolean): boolean {
 /** True if a request, a client or a reply waits for other nodes. */
 export function isAwaited({ batches, forwards, routing }: MeshParts): boolean {
   return forwards.count + routing.parking.count + routing.waits.remote.count + batches.waitingCount > 0
+}
+
+/** Tells the parts that this node has become the primary of slots, or has lost them. */
+export function roleEvents(mesh: MeshParts): RoleEvents {
+  return {
+    onRecovering: (slots) => {
+      mesh.replication.recovery.onRecovering(slots)
+      mesh.routing.waits.onSlots(slots)
+    },
+    onLost: (slots) => {
+      mesh.replication.recovery.onLost(slots)
+      mesh.routing.release(slots)
+      mesh.routing.waits.onSlots(slots)
+    },
+  }
 }

@@ -15,9 +15,10 @@ function eachCommand(
   read: (number: number, name: string) => readonly Sample[],
 ): Sample[] {
   const { calls, failedCalls, rejectedCalls } = node.statistics
-  return table.byNumber.flatMap(({ fullName, number }) => {
+  return table.byNumber.flatMap(({ fullName, name, number }) => {
     const isUsed = calls[number]! + failedCalls[number]! + rejectedCalls[number]! > 0
-    return isUsed ? read(number, fullName.replace('|', ' ')) : []
+    // HELP says nothing about the load, and every command costs six series.
+    return isUsed && name !== 'help' ? read(number, fullName.replace('|', ' ')) : []
   })
 }
 
@@ -33,6 +34,9 @@ function perCommand(pick: (scene: Scene) => Float64Array): Metric['read'] {
 function durations(scene: Scene): Sample[] {
   const { statistics } = scene.node
   return eachCommand(scene, (number, command) => {
+    // The time of a container such as CLIENT is counted for its sub-commands.
+    const { run, serve } = scene.table.byNumber[number]!
+    if (run === undefined && serve === undefined) return []
     const steps = statistics.histogram(number)
     const bucket = (le: string, value: number): Sample => ({
       suffix: '_bucket',

@@ -50,7 +50,7 @@ export class ScriptRouting {
     if (row.script === 'source') cache.add(args.text(1))
     const script = row.script === 'sha' ? cache.find(args, 1) : undefined
     if (script === undefined || script.isLoaded) return
-    script.isUsed = true
+    script.useCount++
     // The other half of the catalog is kept for SCRIPT LOAD.
     if (2 * (cache.catalog.bytes + memoryOf(script.source)) > cache.catalog.bytesMax) return
     peers?.share(cache.catalog, [cache.catalog.put(script.sha, script.source, nowMs)], null)

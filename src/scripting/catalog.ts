@@ -47,10 +47,6 @@ export class Catalog {
     this.#observer = observer
   }
 
-  get(name: string): CatalogEntry | undefined {
-    return this.#entries.get(name)
-  }
-
   changedSince(changeCount: number): CatalogEntry[] {
     return [...this.#entries.values()].filter(({ change }) => change > changeCount)
   }

@@ -21,8 +21,8 @@ export interface CachedScript {
   readonly source: string
   compiled: Script | string | undefined
   isLoaded: boolean
-  /** Used since eviction last looked at it. */
-  isUsed: boolean
+  /** Above 1: used again since it was added, or since eviction last looked at it. */
+  useCount: number
 }
 
 export function shaOf(source: string): string {
@@ -96,7 +96,7 @@ export class ScriptCache {
   }
 
   use(script: CachedScript): Script | string {
-    script.isUsed = true
+    script.useCount++
     script.compiled ??= this.#compile(script.sha, script.source)
     return script.compiled
   }
@@ -109,13 +109,13 @@ export class ScriptCache {
     return typeof program === 'string' ? program : { kind: 'SCRIPT', name: sha, body, flags, program }
   }
 
-  /** Second-chance eviction: a use costs only a flag. */
+  /** Second-chance eviction: a use costs only a count. */
   #makeRoom(bytes: number): void {
     const evictable = this.#evictable
     for (const script of evictable) {
       if (evictable.size < EVICTABLE_COUNT_MAX && this.#evictableBytes + bytes <= EVICTABLE_BYTES_MAX) return
-      if (script.isUsed) {
-        script.isUsed = false
+      if (script.useCount > 1) {
+        script.useCount = 1
         evictable.delete(script)
         evictable.add(script)
       } else {
@@ -135,7 +135,7 @@ export class ScriptCache {
   }
 
   #insert(sha: string, source: string): CachedScript {
-    const script = { sha, source, compiled: undefined, isLoaded: false, isUsed: false }
+    const script = { sha, source, compiled: undefined, isLoaded: false, useCount: 0 }
     this.#bySha.set(sha, script)
     this.#bySource.set(source, script)
     return script

@@ -1,7 +1,7 @@
 /**
  * Bench [Door]: npm run bench [-- --quick] [--only set,get,memory] [--json file]: compares one node with redis-server on this
  * machine, and prints Markdown. --mesh measures three nodes (mesh.ts), --patterns measures application patterns
- * (pattern-bench.ts), and --against compares this checkout with another one (against.ts).
+ * (pattern-bench.ts), and --against compares this checkout with another one (against.ts). --only scripts measures Lua (scripts.ts).
  *
  * A figure is useful only next to the figure of redis-server from the same minute. Both servers are running, but only one is
  * under load at a time. The order changes every round, and the medians of the rounds are compared. Exits with 1 after an error,
@@ -24,6 +24,7 @@ import {
 import { measureMesh } from './mesh.ts'
 import { measurePatterns } from './pattern-bench.ts'
 import { Report } from './report.ts'
+import { measureScripts } from './scripts.ts'
 import { startNode } from './sides.ts'
 import { bytesPerEntry, STREAM_ENTRIES, STREAM_RUNS } from './streams.ts'
 import { nameOf, type Run, requestsOf, runsOf } from './workloads.ts'
@@ -132,12 +133,17 @@ if (words.includes('--patterns')) {
   process.exit(isGood ? 0 : 1)
 }
 const report = new Report(
-  other !== undefined ? 'ours and the other checkout' : isMesh ? 'ours and targets' : 'ours and redis',
+  other !== undefined
+    ? 'ours and the other checkout'
+    : isMesh || only.includes('scripts')
+      ? 'ours and targets'
+      : 'ours and redis',
 )
 if (other !== undefined) {
   const isGood = await measureAgainst(report, other, { rounds, only })
   process.exitCode = isGood ? 0 : 1
 } else if (isMesh) await measureMesh(report, { isQuick, rounds, isWanted })
+else if (only.includes('scripts')) await measureScripts(report, rounds)
 else {
   await throughput()
   await others()

@@ -18,6 +18,7 @@ const TITLES: readonly (readonly [group: Group, title: string])[] = [
   ['generic', 'Keys'],
   ['pubsub', 'Publish and subscribe'],
   ['transactions', 'Transactions'],
+  ['scripting', 'Scripts and functions'],
   ['connection', 'Connections'],
   ['cluster', 'Cluster'],
   ['server', 'Server'],

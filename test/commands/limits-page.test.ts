@@ -27,6 +27,10 @@ type Reached = readonly [file: string, title: string]
 
 /** The test that reaches each limit of MESH LIMITS. */
 const REACHED: Readonly<Record<string, Reached>> = {
+  'evaluated-scripts': ['scripting/limits', 'scripts of EVAL are evicted, and loaded scripts stay'],
+  'loaded-scripts-bytes': ['scripting/limits', 'loading is refused above script-cache-limit'],
+  'function-libraries-bytes': ['scripting/limits', 'loading is refused above script-cache-limit'],
+  'long-script-held-bytes': ['scripting/limits', 'a pause reports when it is full'],
   'parked-requests': [
     'routing/parking',
     'a request above the limit is refused and counted, and a free place is used again',

@@ -18,11 +18,13 @@ import { cases as cluster } from './scripts/cluster.ts'
 import { cases as commands } from './scripts/commands.ts'
 import { cases as connection } from './scripts/connection.ts'
 import { cases as encodings } from './scripts/encodings.ts'
+import { cases as functions } from './scripts/functions.ts'
 import { cases as hashes } from './scripts/hashes.ts'
 import { cases as keys } from './scripts/keys.ts'
 import { cases as keyspaceEvents } from './scripts/keyspace-events.ts'
 import { cases as lists } from './scripts/lists.ts'
 import { cases as pubSub } from './scripts/pub-sub.ts'
+import { cases as scripting } from './scripts/scripting.ts'
 import { cases as server } from './scripts/server.ts'
 import { cases as sets } from './scripts/sets.ts'
 import { cases as sortedSetRanges } from './scripts/sorted-set-ranges.ts'
@@ -103,11 +105,13 @@ conformance(
       blocking,
       connection,
       encodings,
+      functions,
       hashes,
       keys,
       'keyspace events': keyspaceEvents,
       lists,
       'pub/sub': pubSub,
+      scripting,
       server,
       sets,
       'sorted set ranges': sortedSetRanges,

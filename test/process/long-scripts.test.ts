@@ -1,6 +1,6 @@
 /* A node goes on answering while a long script runs, and the script is as atomic as a short one. */
 import assert from 'node:assert/strict'
-import test, { after, before } from 'node:test'
+import test, { after, before, beforeEach } from 'node:test'
 import type { ChildServer } from '../support/child-server.ts'
 import { startOurNode } from '../support/our-node.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
@@ -15,7 +15,7 @@ before(async () => {
     '--lua-time-limit',
     '10',
     '--lua-memory-limit',
-    '64mb',
+    '32mb',
     '--proto-max-reply-len',
     '16mb',
     '--enable-debug-command',
@@ -25,6 +25,7 @@ before(async () => {
   other = await server.connect()
   await runner.call('MSET', 'kept', 'value', 'also', 'kept')
 })
+beforeEach(() => other.call('CONFIG', 'RESETSTAT'))
 after(() => server.kill())
 
 const ENDLESS_SCRIPTS = {
@@ -94,8 +95,8 @@ test('a script that has written cannot be killed, and no command of it runs twic
     redis.call('rpush', 'log', random) redis.call('set', 'short', 'lives', 'px', 1)
     ${untilBusyReplies(2)}
     redis.call('rpush', 'log', random)
-    return {redis.call('get', 'short'), redis.call('echo', ARGV[1]) == ARGV[1], redis.call('lrange', 'log', 0, -1)}`
-  runner.command('EVAL', script, '0', 'x'.repeat(1e6))
+    return {redis.call('get', 'short'), #redis.call('echo', ('x'):rep(1e6)) == 1e6, redis.call('lrange', 'log', 0, -1)}`
+  runner.command('EVAL', script, '0')
   await untilBusy(other)
   assert.match(await text(other, 'SCRIPT', 'KILL'), /^UNKILLABLE /)
   await untilBusy(other)
@@ -109,8 +110,18 @@ test(
     const blocked = await server.connect()
     blocked.command('BLPOP', 'queue', '0')
     while (!(await text(other, 'INFO', 'clients')).includes('blocked_clients:1'));
-    const pop = ['EVAL', `${untilBusyReplies(1)} return redis.call('lpop', 'queue')`, '0']
-    for (const request of [['MULTI'], ['RPUSH', 'queue', 'a', 'b', 'c'], pop, pop, ['LLEN', 'queue']])
+    const pop = (count: number): string[] => [
+      'EVAL',
+      `${untilBusyReplies(count)} return redis.call('lpop', 'queue')`,
+      '0',
+    ]
+    for (const request of [
+      ['MULTI'],
+      ['RPUSH', 'queue', 'a', 'b', 'c'],
+      pop(1),
+      pop(2000),
+      ['LLEN', 'queue'],
+    ])
       await runner.call(...request)
     runner.command('EXEC')
     while (runner.replies.length === 0) await other.call('PING')

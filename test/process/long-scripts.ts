@@ -7,12 +7,11 @@ export const ENDLESS = 'while true do end'
 /** A test that cannot end has found a defect. */
 export const PATIENCE = { timeout: 120_000 }
 
-/** Runs until `count` more requests have got -BUSY at the node of the script. So the test ends the script, and not a clock. */
+/** Runs until `count` requests have got -BUSY since CONFIG RESETSTAT. So the test ends the script, and not a clock. */
 export function untilBusyReplies(count: number): string {
   return `
     local function busy() return tonumber(redis.call('info', 'errorstats'):match('BUSY:count=(%d+)') or 0) end
-    local before = busy()
-    while busy() < before + ${count} do for i = 1, 1e5 do end end `
+    while busy() < ${count} do for i = 1, 1e5 do end end `
 }
 
 /** Repeats the request until it gets -BUSY. */

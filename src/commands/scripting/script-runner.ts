@@ -23,8 +23,9 @@ import { LongScript } from './long-script.ts'
 import { ScriptCalls } from './script-calls.ts'
 
 const MAIN_THREAD_MS = 100
-/** The process may have waited for a processor. A short script ends within this time after it was found overdue. */
-const GRACE_US = 5000
+/** An overdue script gets this much more time, several times: a short script may only have waited for a processor. */
+const GRACE_US = 2000
+const GRACES_MAX = 5
 /** A script with more replies moves at once: in the thread it needs no journal. */
 const JOURNAL_BYTES_MAX = 32 * 2 ** 20
 const TOO_SLOW =
@@ -38,7 +39,7 @@ export class ScriptRunner implements ScriptHost {
   readonly #calls: ScriptCalls
   #canMove = false
   #deadlineUs = 0
-  #isInGrace = false
+  #graceCount = 0
   #interruption: string | undefined
   #fingerprint = 0
 
@@ -62,7 +63,7 @@ export class ScriptRunner implements ScriptHost {
     this.#deadlineUs =
       startUs +
       1000 * (this.#canMove ? Math.min(MAIN_THREAD_MS, scripting.busyAfterMs) : scripting.busyAfterMs)
-    this.#isInGrace = false
+    this.#graceCount = 0
     this.#interruption = undefined
     this.#fingerprint = 0
     this.replies.length = 0
@@ -96,8 +97,8 @@ export class ScriptRunner implements ScriptHost {
 
   #checkTime(nowUs: number): void {
     if (nowUs < this.#deadlineUs) return
-    if (!this.#isInGrace) {
-      this.#isInGrace = true
+    if (this.#graceCount < GRACES_MAX) {
+      this.#graceCount++
       this.#deadlineUs = nowUs + GRACE_US
     } else if (this.#canMove) this.#interruption = ABANDONED
     else if (!this.#calls.hasWritten) this.#interruption = TOO_SLOW
