@@ -38,6 +38,12 @@ const OUTPUTS: Readonly<Record<string, readonly RegExp[]>> = {
     /^the first server has stopped$/,
     /^second server: 200 \{"user":"ada","visits":3\}$/,
   ],
+  'bullmq.ts': [
+    /^welcome: sent to ada@example.com in attempt 1$/,
+    /^invoice: sent to bob@example.com in attempt 2$/,
+    /^reminder: sent to cy@example.com in attempt 1$/,
+    /^completed jobs: 3$/,
+  ],
   'pubsub.ts': [
     /^published at \d+: good morning$/,
     ...Array(3).fill(/^ {2}subscriber at \d+ hears on news: good morning$/),

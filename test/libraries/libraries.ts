@@ -1,0 +1,64 @@
+/*
+ * Libraries: all libraries that are tested, and the table of docs/use/libraries.md that is made from them.
+ */
+import { bullmq } from './bullmq.ts'
+import { cacheManager } from './cache-manager.ts'
+import { defineCommand, defineScript } from './client-scripts.ts'
+import { type Library, load } from './flow.ts'
+import { bottleneck, rateLimiterFlexible } from './limiters.ts'
+import { redisSemaphore, redlock } from './locks.ts'
+import { beeQueue, bull } from './queues.ts'
+import { socketIo } from './socket-io.ts'
+
+export const LIBRARIES: readonly Library[] = [
+  ...['bullmq', 'bullmq5'].map(bullmq),
+  bull,
+  beeQueue,
+  bottleneck,
+  rateLimiterFlexible,
+  ...['redlock5', 'redlock4'].map(redlock),
+  redisSemaphore,
+  cacheManager,
+  socketIo,
+  ...['ioredis', 'ioredis5'].map(defineCommand),
+  ...['redis', 'redis5'].map(defineScript),
+]
+
+export const SETUPS = ['one node', 'spread', 'together'] as const
+export type Setup = (typeof SETUPS)[number]
+export type Outcome = 'yes' | 'refused' | 'FAILS'
+
+export function versionOf({ dependency }: Library): string {
+  return load(`../../node_modules/${dependency}/package.json`).version.replace(/^v/, '')
+}
+
+/** What each flow did in each setup. A flow that has failed at one entry node has failed. */
+export class Outcomes {
+  readonly #outcomes = new Map<string, Outcome>()
+
+  add({ dependency }: Library, flow: string, setup: Setup, outcome: Outcome): void {
+    const key = `${dependency} ${flow} ${setup}`
+    if (this.#outcomes.get(key) !== 'FAILS') this.#outcomes.set(key, outcome)
+  }
+
+  /** Flows of a library with the same outcomes share a row. */
+  table(): string {
+    const rows = [
+      '| Library | Version | Flows tried | One node | Mesh | Mesh, `together` |',
+      '|---|---|---|---|---|---|',
+    ]
+    for (const library of LIBRARIES) {
+      const groups = new Map<string, string[]>()
+      for (const flow of Object.keys({ ...library.flows, ...library.meshFlows, ...library.crossSlotFlows })) {
+        const cells = SETUPS.map(
+          (setup) => this.#outcomes.get(`${library.dependency} ${flow} ${setup}`) ?? 'n/a',
+        ).join(' | ')
+        groups.set(cells, [...(groups.get(cells) ?? []), flow])
+      }
+      for (const [cells, flows] of groups) {
+        rows.push(`| ${library.title} | ${versionOf(library)} | ${flows.join('; ')} | ${cells} |`)
+      }
+    }
+    return `${rows.join('\n')}\n`
+  }
+}

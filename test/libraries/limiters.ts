@@ -1,0 +1,110 @@
+/*
+ * Flows of Bottleneck and rate-limiter-flexible. Two limiters share one limit, and connect to different nodes.
+ */
+import assert from 'node:assert/strict'
+import Bottleneck from 'bottleneck'
+import { RateLimiterRedis, RateLimiterRes } from 'rate-limiter-flexible'
+import { createClient } from 'redis'
+import { type Library, range, type Site, waitUntil } from './flow.ts'
+
+async function bottlenecks(site: Site, options: Bottleneck.ConstructorOptions): Promise<Bottleneck[]> {
+  const limiters = [site.entry, site.other].map((clientOptions) =>
+    site.watch(new Bottleneck({ ...options, datastore: 'ioredis', clientOptions }), (one) =>
+      one.disconnect(),
+    ),
+  )
+  await Promise.all(limiters.map((one) => one.ready()))
+  return limiters
+}
+
+export const bottleneck: Library = {
+  title: 'Bottleneck',
+  dependency: 'bottleneck',
+  flows: {
+    async maxConcurrent(site) {
+      const limiters = await bottlenecks(site, { id: site.name, maxConcurrent: 2 })
+      const running: (() => void)[] = []
+      const jobs = range(6).map((i) =>
+        limiters[i % 2]!.schedule(() => new Promise<void>((end) => running.push(end))),
+      )
+      for (let left = jobs.length; left > 0; left--) {
+        const expected = Math.min(2, left)
+        await waitUntil('the next job runs', () => running.length >= expected)
+        assert.ok((await limiters[0]!.running()) <= 2)
+        assert.equal(running.length, expected)
+        running.shift()!()
+      }
+      await Promise.all(jobs)
+      assert.equal(await limiters[1]!.done(), 6)
+    },
+    async 'minTime, without an id'(site) {
+      const limiters = await bottlenecks(site, { minTime: 200 })
+      const beganMs = Date.now()
+      const starts = await Promise.all(range(4).map((i) => limiters[i % 2]!.schedule(async () => Date.now())))
+      assert.ok(Math.max(...starts) - beganMs >= 590)
+    },
+    async reservoir(site) {
+      const [first, second] = await bottlenecks(site, { id: `my_api_${site.name}`, reservoir: 3 })
+      await first!.schedule({ weight: 3 }, async () => {})
+      assert.equal(await second!.check(), false)
+      const waiting = second!.schedule(async () => 'done')
+      await first!.incrementReservoir(5)
+      assert.equal(await waiting, 'done')
+      assert.equal(await first!.currentReservoir(), 4)
+    },
+    async groups(site) {
+      const options = { id: site.name, datastore: 'ioredis', clientOptions: site.entry, reservoir: 2 }
+      const group = site.watch(new Bottleneck.Group(options), (one) => one.disconnect())
+      const keys = ['10.0.0.1', '::1', 'user:7']
+      for (const key of keys) {
+        await group.key(key).schedule(async () => {})
+        assert.equal(await group.key(key).currentReservoir(), 1)
+      }
+      assert.deepEqual((await group.clusterKeys()).sort(), keys)
+      for (const key of keys) assert.equal(await group.deleteKey(key), true)
+    },
+  },
+}
+
+const LIMIT = { points: 10, duration: 600 }
+
+async function consumeTooMuch(key: string, limiters: readonly RateLimiterRedis[]): Promise<void> {
+  const results = await Promise.allSettled(range(30).map((i) => limiters[i % 2]!.consume(key)))
+  const remaining: number[] = []
+  for (const result of results) {
+    if (result.status === 'fulfilled') remaining.push(result.value.remainingPoints)
+    else assert.ok(result.reason instanceof RateLimiterRes && result.reason.msBeforeNext > 0, result.reason)
+  }
+  assert.deepEqual(remaining.sort(), range(LIMIT.points))
+}
+
+export const rateLimiterFlexible: Library = {
+  title: 'rate-limiter-flexible',
+  dependency: 'rate-limiter-flexible',
+  flows: {
+    'consume with ioredis'(site) {
+      const clients = [site.ioredis(), site.ioredis(site.other)]
+      return consumeTooMuch(
+        site.name,
+        clients.map((storeClient) => new RateLimiterRedis({ ...LIMIT, storeClient })),
+      )
+    },
+    async 'consume with node-redis'(site) {
+      const limiters = [site.entry, site.other].map(async (socket) => {
+        const storeClient = await site.watch(createClient({ socket }), (one) => one.destroy()).connect()
+        return new RateLimiterRedis({ ...LIMIT, storeClient, useRedisPackage: true })
+      })
+      await consumeTooMuch(site.name, await Promise.all(limiters))
+    },
+    async 'penalty, reward, block and delete'(site) {
+      const limiter = new RateLimiterRedis({ ...LIMIT, storeClient: site.ioredis() })
+      await limiter.penalty(site.name, 5)
+      await limiter.reward(site.name, 2)
+      assert.equal((await limiter.get(site.name))?.consumedPoints, 3)
+      await limiter.block(site.name, 600)
+      await assert.rejects(limiter.consume(site.name), (reason) => reason instanceof RateLimiterRes)
+      assert.equal(await limiter.delete(site.name), true)
+      assert.equal(await limiter.get(site.name), null)
+    },
+  },
+}

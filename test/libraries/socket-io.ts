@@ -1,0 +1,97 @@
+/*
+ * Flows of the Redis streams adapter of socket.io: two servers with one client each. All flows share the default stream, and
+ * each has a namespace of its own.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { createAdapter } from '@socket.io/redis-streams-adapter'
+import { Cluster, type Redis } from 'ioredis'
+import { Server, type ServerOptions } from 'socket.io'
+import { io } from 'socket.io-client'
+import { type Library, range, type Site, waitUntil } from './flow.ts'
+
+/** The adapter closes its copy of the client only after a blocking read has returned, which may be after the end of the node. */
+function closeCopiesOf(site: Site, redis: Redis | Cluster): void {
+  const duplicate: () => Redis | Cluster = redis.duplicate.bind(redis)
+  Object.assign(redis, { duplicate: () => site.watch(duplicate(), (copy) => copy.disconnect()) })
+}
+
+async function serverWithClient(site: Site, redis: Redis | Cluster, options: Partial<ServerOptions>) {
+  const http = createServer().listen(0, '127.0.0.1')
+  await once(http, 'listening')
+  closeCopiesOf(site, redis)
+  const server = new Server(http, { ...options, adapter: createAdapter(redis) })
+  const namespace = server.of(`/${site.name}`)
+  const url = `http://127.0.0.1:${(http.address() as AddressInfo).port}/${site.name}`
+  const client = io(url, { transports: ['websocket'], reconnection: false })
+  site.defer(async () => {
+    client.close()
+    await server.close()
+    // The adapter does not wait for its last writes.
+    await redis.ping()
+  })
+  const news: unknown[] = []
+  client.on('news', (item) => news.push(item))
+  await waitUntil('the client has connected', () => client.connected)
+  return { namespace, client, news }
+}
+
+async function twoServers(site: Site, clients: (Redis | Cluster)[], options: Partial<ServerOptions> = {}) {
+  const near = await serverWithClient(site, clients[0]!, options)
+  const far = await serverWithClient(site, clients[1]!, options)
+  // The adapter does not say when it begins to read the stream.
+  let isReading = false
+  far.client.on('probe', () => (isReading = true))
+  await waitUntil('the second server reads the stream', () => isReading || !near.namespace.emit('probe'))
+  return { near, far }
+}
+
+/** The adapter counts the servers with PUBSUB NUMSUB, and waits for that many answers. */
+async function askAllServers(site: Site, clients: (Redis | Cluster)[]): Promise<void> {
+  const { near, far } = await twoServers(site, clients)
+  await waitUntil('two servers are counted', async () => (await near.namespace.adapter.serverCount()) === 2)
+  const ids = [near.client.id, far.client.id].sort()
+  assert.deepEqual((await near.namespace.fetchSockets()).map(({ id }) => id).sort(), ids)
+  for (const { client } of [near, far]) client.on('who', (answer) => answer(client.id))
+  assert.deepEqual((await near.namespace.timeout(5000).emitWithAck('who')).sort(), ids)
+}
+
+export const socketIo: Library = {
+  title: 'socket.io streams adapter',
+  dependency: '@socket.io/redis-streams-adapter',
+  flows: {
+    async 'broadcast, rooms and binary data'(site) {
+      const { near, far } = await twoServers(site, [site.ioredis(), site.ioredis(site.other)])
+      const binary = Buffer.from([0, 255, 13, 10])
+      near.namespace.in(far.client.id!).socketsJoin('room')
+      near.namespace.to('room').emit('news', binary)
+      for (const n of range(50)) near.namespace.emit('news', n)
+      await waitUntil('all news', () => far.news.includes(49) && near.news.includes(49))
+      assert.deepEqual(far.news, [binary, ...range(50)])
+      assert.deepEqual(near.news, range(50))
+    },
+    async 'connection state recovery'(site) {
+      const clients = [site.ioredis(), site.ioredis(site.other)]
+      const { near, far } = await twoServers(site, clients, { connectionStateRecovery: {} })
+      far.client.io.engine.close()
+      await waitUntil('the client is gone', () => far.namespace.sockets.size === 0)
+      near.namespace.emit('news', 'missed')
+      await waitUntil('the news is in the stream', () => near.news.length > 0)
+      far.client.connect()
+      await waitUntil('the missed news', () => far.news.includes('missed'))
+      assert.equal(far.client.recovered, true)
+    },
+    'fetchSockets and acknowledgements, all servers at one node': (site) =>
+      askAllServers(site, [site.ioredis(), site.ioredis()]),
+  },
+  meshFlows: {
+    async 'fetchSockets and acknowledgements, cluster-aware clients'(site) {
+      const clients = [site.entry, site.other].map((seed) =>
+        site.watch(new Cluster([seed]), (one) => one.disconnect()),
+      )
+      await askAllServers(site, clients)
+    },
+  },
+}

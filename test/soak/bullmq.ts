@@ -1,0 +1,125 @@
+/*
+ * npm run soak:bullmq -- [--minutes 10] [--placement together] [--rate 120] [--logs]: BullMQ 5 and 6 on three nodes, while each
+ * node in turn is killed and restarted empty. The rate is in jobs a second. `--logs` prints the logs of the nodes. The exit code
+ * is 1 if a job has one of the defects of job-ledger.ts, or if the mesh has not confirmed nearly all jobs.
+ */
+import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { parseArgs } from 'node:util'
+import { Redis } from 'ioredis'
+import { addressOf, range } from '../libraries/flow.ts'
+import { type MeshMember, type MeshProcesses, withMesh } from '../support/mesh-processes.ts'
+import { DEFECTS } from './job-ledger.ts'
+import { LoadedQueue } from './loaded-queue.ts'
+
+const QUEUE_COUNT = 6
+const PACE_MS = 10
+const CALM_MS = 5000
+/** A node returns before the others have missed it, while they take over, or long after. */
+const DOWN_MS = [3000, 0, 8000, 700]
+const REJOIN_MS = 60_000
+/** BullMQ needs up to 90 s to find a stalled job. */
+const DRAIN_MS = 150_000
+const CONFIRMED_SHARE_MIN = 0.95
+
+const { values: flags } = parseArgs({
+  options: {
+    minutes: { type: 'string', default: '10' },
+    placement: { type: 'string', default: 'spread' },
+    rate: { type: 'string', default: '120' },
+    logs: { type: 'boolean', default: false },
+  },
+})
+assert.ok(Number(flags.minutes) > 0 && Number(flags.rate) > 0, '--minutes and --rate take positive numbers')
+process.env.HYPERCACHE_NODE ??= 'dist'
+
+const errorCounts = new Map<string, number>()
+
+function countError({ message }: Error): void {
+  const kind = message.replace(/\d+/g, 'N')
+  errorCounts.set(kind, (errorCounts.get(kind) ?? 0) + 1)
+}
+
+function say(line: string): void {
+  console.error(`${new Date().toISOString().slice(11, 23)} ${line}`)
+}
+
+function checkNode({ name, isRunning, server }: MeshMember): void {
+  if (flags.logs) say(`the log of ${name}:\n${server.output}`)
+  assert.ok(isRunning, `${name} has ended by itself`)
+}
+
+/** Returns the number of kills. */
+async function killInTurn(mesh: MeshProcesses, endMs: number): Promise<number> {
+  for (let kills = 0; ; kills++) {
+    await sleep(CALM_MS)
+    if (performance.now() >= endMs) return kills
+    const victim = mesh.at(kills % mesh.members.length)
+    const downMs = DOWN_MS[kills % DOWN_MS.length]!
+    checkNode(victim)
+    await victim.kill()
+    say(`${victim.name} is killed, and restarts in ${downMs} ms`)
+    await sleep(downMs)
+    await mesh.restart(victim)
+    await mesh.formed(mesh.members.length, REJOIN_MS)
+  }
+}
+
+function produce(queues: readonly LoadedQueue[]): NodeJS.Timeout {
+  const beganMs = performance.now()
+  let count = 0
+  return setInterval(() => {
+    const due = ((performance.now() - beganMs) / 1000) * Number(flags.rate)
+    while (count < due) queues[count++ % queues.length]!.add()
+  }, PACE_MS)
+}
+
+/** Prints the figures. True: the run has passed. */
+async function report(queues: readonly LoadedQueue[], client: Redis, kills: number): Promise<boolean> {
+  const sum = (count: (queue: LoadedQueue) => number) => queues.reduce((total, one) => total + count(one), 0)
+  const figures: Record<string, number> = {
+    kills,
+    added: sum((queue) => queue.addedCount),
+    confirmed: sum(({ ledger }) => ledger.confirmed.size),
+    done: sum(({ ledger }) => ledger.doneCounts.size),
+    'done more than once': sum(
+      ({ ledger }) => [...ledger.doneCounts.values()].filter((count) => count > 1).length,
+    ),
+    stalled: sum((queue) => queue.stalledCount),
+  }
+  for (const queue of queues) {
+    const found = queue.ledger.audit(await queue.stored(client))
+    for (const defect of DEFECTS) {
+      figures[defect] = (figures[defect] ?? 0) + found[defect].length
+      if (found[defect].length > 0) say(`${queue.name}, ${defect}: ${found[defect].slice(0, 20).join(', ')}`)
+    }
+  }
+  for (const [kind, count] of errorCounts) say(`clients saw ${count} times: ${kind}`)
+  const isAvailable = figures.confirmed! >= CONFIRMED_SHARE_MIN * figures.added!
+  const hasPassed = isAvailable && DEFECTS.every((defect) => figures[defect] === 0)
+  const shown = Object.entries(figures).map(([name, count]) => `${count} ${name}`)
+  console.log(
+    `BullMQ, ${flags.minutes} min, ${flags.placement}: ${shown.join(', ')}: ${hasPassed ? 'passed' : 'FAILED'}`,
+  )
+  return hasPassed
+}
+
+await withMesh(3, ['--placement', flags.placement], async (mesh) => {
+  const queues = range(QUEUE_COUNT).map((i) => {
+    const nodes = range(3).map((step) => addressOf(mesh.at((i + step) % 3)))
+    return new LoadedQueue(i % 2 === 0 ? 'bullmq' : 'bullmq5', `queue-${i}`, nodes, countError)
+  })
+  const producing = produce(queues)
+  const kills = await killInTurn(mesh, performance.now() + Number(flags.minutes) * 60_000)
+  clearInterval(producing)
+  say('no more jobs are added; the workers finish the rest')
+  const deadline = performance.now() + DRAIN_MS
+  for (const queue of queues) {
+    while (!(await queue.isDrained()) && performance.now() < deadline) await sleep(500)
+  }
+  mesh.members.forEach(checkNode)
+  const client = new Redis(addressOf(mesh.at(0))).on('error', countError)
+  process.exitCode = (await report(queues, client, kills)) ? 0 : 1
+})
+// The clients would try to reconnect for ever.
+process.exit()

@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { DEFECTS, JobLedger, type StoredJob } from './job-ledger.ts'
+
+const JOB: StoredJob = { id: '1', serial: 7, states: ['completed'] }
+
+function defectsOf(stored: StoredJob[], change: (ledger: JobLedger) => void = () => {}): string[] {
+  const ledger = new JobLedger()
+  ledger.confirmed.set(7, '1')
+  ledger.onStarted('1')
+  ledger.onDone(7)
+  ledger.completed.add('1')
+  ledger.announced.add('1')
+  change(ledger)
+  const found = ledger.audit(stored)
+  return DEFECTS.filter((defect) => found[defect].length > 0)
+}
+
+test('a completed job has no defect, also if it was done twice', () => {
+  assert.deepEqual(
+    defectsOf([JOB], (ledger) => ledger.onDone(7)),
+    [],
+  )
+})
+
+test('a confirmed job is lost if it is missing, or if another job has its id', () => {
+  assert.deepEqual(defectsOf([]), ['lost'])
+  assert.deepEqual(defectsOf([{ ...JOB, serial: 8 }]), ['lost'])
+})
+
+test('a job is stranded in no state, in two states, and in any state but completed', () => {
+  for (const states of [[], ['wait', 'completed'], ['active'], ['failed']]) {
+    assert.deepEqual(defectsOf([JOB, { id: '2', serial: 8, states }]), ['stranded'])
+  }
+})
+
+test('a completed job must have been done and announced, and must not run again', () => {
+  assert.deepEqual(
+    defectsOf([JOB], (ledger) => ledger.doneCounts.clear()),
+    ['never done'],
+  )
+  assert.deepEqual(
+    defectsOf([JOB], (ledger) => ledger.announced.clear()),
+    ['without event'],
+  )
+  assert.deepEqual(
+    defectsOf([JOB], (ledger) => ledger.onStarted('1')),
+    ['run after completion'],
+  )
+})

@@ -1,0 +1,85 @@
+/*
+ * Loaded queue: one BullMQ queue with a producer and a worker at every node. Locks, stalled checks and reconnects have their
+ * default settings. Of ten jobs, one is delayed, one fails in its first attempt, one has a priority, and one takes long.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type * as BullMQ from 'bullmq'
+import type { Redis } from 'ioredis'
+import { type Address, load } from '../libraries/flow.ts'
+import { JobLedger, type StoredJob } from './job-ledger.ts'
+
+const KINDS: readonly (readonly [name: string, options: BullMQ.JobsOptions])[] = [
+  ['delayed', { delay: 2000 }],
+  ['flaky', { attempts: 3, backoff: 500 }],
+  ['prioritized', { priority: 5 }],
+  ['slow', {}],
+  ...Array(6).fill(['plain', {}]),
+]
+const SLOW_MS = 500
+const LISTS = ['wait', 'paused', 'active']
+const SORTED_SETS = ['delayed', 'prioritized', 'completed', 'failed']
+
+export class LoadedQueue {
+  readonly name: string
+  readonly ledger = new JobLedger()
+  addedCount = 0
+  stalledCount = 0
+  #pendingCount = 0
+  readonly #producers: BullMQ.Queue[]
+  readonly #onError: (error: Error) => void
+
+  constructor(dependency: string, name: string, nodes: readonly Address[], onError: (error: Error) => void) {
+    const { Queue, QueueEvents, Worker }: typeof BullMQ = load(dependency)
+    this.name = name
+    this.#onError = onError
+    this.#producers = nodes.map((connection) => new Queue(name, { connection }).on('error', onError))
+    for (const connection of nodes) {
+      new Worker(name, (job) => this.#work(job), { connection, concurrency: 4 })
+        .on('completed', (job) => this.ledger.completed.add(job.id!))
+        .on('error', onError)
+    }
+    new QueueEvents(name, { connection: nodes[0]!, lastEventId: '0' })
+      .on('completed', ({ jobId }) => this.ledger.announced.add(jobId))
+      .on('stalled', () => this.stalledCount++)
+      .on('error', onError)
+  }
+
+  add(): void {
+    const serial = ++this.addedCount
+    const [kind, options] = KINDS[serial % KINDS.length]!
+    this.#pendingCount++
+    this.#producers[serial % this.#producers.length]!.add(kind, serial, options)
+      .then((job) => this.ledger.confirmed.set(serial, job.id!), this.#onError)
+      .finally(() => this.#pendingCount--)
+  }
+
+  async #work(job: BullMQ.Job<number>): Promise<void> {
+    this.ledger.onStarted(job.id!)
+    if (job.name === 'flaky' && job.attemptsMade === 0) throw new Error('the first attempt fails')
+    if (job.name === 'slow') await sleep(SLOW_MS)
+    this.ledger.onDone(job.data)
+  }
+
+  async isDrained(): Promise<boolean> {
+    if (this.#pendingCount > 0) return false
+    const { completed, failed: _, ...open } = await this.#producers[0]!.getJobCounts()
+    return Object.values(open).every((count) => count === 0) && this.ledger.announced.size >= completed!
+  }
+
+  /** Every id that was given out, has a key, or is in a state. BullMQ itself would not show a job that is in no state. */
+  async stored(client: Redis): Promise<StoredJob[]> {
+    const prefix = `bull:${this.name}:`
+    const statesById = new Map<string, string[]>()
+    for (let id = Number(await client.get(`${prefix}id`)); id > 0; id--) statesById.set(String(id), [])
+    for (const key of await client.keys(`${prefix}[0-9]*`)) statesById.set(key.split(':')[2]!, [])
+    for (const state of [...LISTS, ...SORTED_SETS]) {
+      const ids = await client.call(LISTS.includes(state) ? 'LRANGE' : 'ZRANGE', prefix + state, 0, -1)
+      for (const id of ids as string[]) statesById.set(id, [...(statesById.get(id) ?? []), state])
+    }
+    const jobs = [...statesById].map(async ([id, states]) => {
+      const data = await client.hget(prefix + id, 'data')
+      return { id, states, serial: data === null ? undefined : Number(data) }
+    })
+    return Promise.all(jobs)
+  }
+}
