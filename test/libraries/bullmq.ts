@@ -6,7 +6,8 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import type * as BullMQ from 'bullmq'
 import { primariesOf } from '../process/primaries.ts'
-import type { MeshProcesses } from '../support/mesh-processes.ts'
+import { type MeshProcesses, until } from '../support/mesh-processes.ts'
+import type { Reply } from '../support/reply.ts'
 import { type Address, addressOf, type Library, load, range, Site, waitUntil } from './flow.ts'
 
 const HOUR_MS = 3_600_000
@@ -222,16 +223,27 @@ async function stalled(app: Application, address: Address, cutOff: (killWorker: 
 
 /** The killed node is the primary of the queue, and the only node that the first worker knows. */
 async function stalledByNode(dependency: string, { name }: Site, mesh: MeshProcesses): Promise<void> {
-  const [primary] = await primariesOf(mesh.at(0), [`bull:${name}:wait`])
+  const keys = [`bull:${name}:wait`]
+  const [primary] = await primariesOf(mesh.at(0), keys)
   const victim = mesh.members.find((member) => member.name === primary)!
   const [entry, other] = mesh.members.filter((member) => member !== victim)
+  // A script that is sent before the survivors have noticed the kill may get -TIMEOUT. `npm run soak:bullmq` sends such scripts.
+  const failOver = async () => {
+    await victim.kill()
+    for (const member of mesh.running) {
+      await waitUntil('the kill is noticed', async () => (await primariesOf(member, keys))[0] !== primary)
+    }
+  }
   try {
     await new Site(name, entry!, other!).run((site) =>
-      stalled(new Application(dependency, site), addressOf(victim), () => victim.kill()),
+      stalled(new Application(dependency, site), addressOf(victim), failOver),
     )
   } finally {
     if (!victim.isRunning) await mesh.restart(victim)
     await mesh.formed(mesh.members.length)
+    // Cluster-aware clients of later flows learn the nodes only once.
+    const isListed = (reply: Reply) => JSON.stringify(reply).includes(`"${victim.port}"`)
+    for (const member of mesh.members) await until(member, ['CLUSTER', 'SLOTS'], isListed)
   }
 }
 

@@ -51,8 +51,8 @@ export const cacheManager: Library = {
       const [writer, reader] = caches(site)
       const keys = [`${site.name}a`, `${site.name}b`]
       await writer.mset(keys.map((key) => ({ key, value: key })))
- // Keyv reports a refusal only as an event, and the next request would open a closed connection again.
- site.throwIfFailed()
+      // Keyv reports a refusal only as an event, and the next request would open a closed connection again.
+      site.throwIfFailed()
       assert.deepEqual(await reader.mget(keys), keys)
       await writer.mdel(keys)
       assert.deepEqual(await reader.mget(keys), [undefined, undefined])

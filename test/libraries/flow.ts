@@ -52,7 +52,7 @@ export class Site {
     try {
       await new Promise<void>((resolve, reject) => {
         const { signal } = this.#failure
- signal.addEventListener('abort', () => reject(signal.reason))
+        signal.addEventListener('abort', () => reject(signal.reason))
         const timer = setTimeout(() => reject(new Error('the flow does not end')), FLOW_DEADLINE_MS)
         this.defer(() => clearTimeout(timer))
         flow(this).then(resolve, reject)
@@ -74,8 +74,8 @@ export class Site {
   }
 
   throwIfFailed(): void {
- this.#failure.signal.throwIfAborted()
-}
+    this.#failure.signal.throwIfAborted()
+  }
 
   ioredis(address = this.entry): Redis {
     return this.watch(new Redis({ ...address }), (client) => client.disconnect())
