@@ -17,7 +17,7 @@ const PACE_MS = 10
 const CALM_MS = 5000
 /** A node returns before the others have missed it, while they take over, or long after. */
 const DOWN_MS = [3000, 0, 8000, 700]
-const REJOIN_MS = 60_000
+const REJOIN_MS = 120_000
 /** BullMQ needs up to 90 s to find a stalled job. */
 const DRAIN_MS = 150_000
 const CONFIRMED_SHARE_MIN = 0.95
