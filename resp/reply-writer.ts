@@ -339,5 +339,7 @@ function writeLatin1(bytes: Buffer, at: number, text: string): void {
     bytes.write(text, at, 'latin1')
     return
   }
-  for (let k = 0; k < text.length; k++) bytes[at + k] = text.charCodeAt(k)
+  // Scripts reply with all of V8's kinds of strings, so a lookup on `text` for each character would be slow.
+  for (let k = 0, { length } = text; k < length; k++)
+    bytes[at + k] = String.prototype.charCodeAt.call(text, k)
 }

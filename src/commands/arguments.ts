@@ -26,13 +26,13 @@ export function readInteger(bytes: Uint8Array, start: number, end: number): numb
   const first = bytes[at]!
   if (at === end || first < 48 || first > 57) return Number.NaN
   if (first === 48) return end - at === 1 && !isNegative ? 0 : Number.NaN
-  if (end - at > 15) return readLongInteger(bytes, start, end)
   let value = 0
   for (; at < end; at++) {
     const digit = bytes[at]! - 48
     if (digit < 0 || digit > 9) return Number.NaN
     value = value * 10 + digit
   }
+  if (value > Number.MAX_SAFE_INTEGER) return readLongInteger(bytes, start, end)
   return isNegative ? -value : value
 }
 

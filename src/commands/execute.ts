@@ -3,7 +3,7 @@
  * `self` rows, error counts, reply limit. Only replay.ts and the scratch store also call handlers.
  *
  * Timing: cheap constant-time rows are timed in runs (two clock readings for a whole pipeline of SETs). All other rows
- * are timed one by one, for the slow log and the latency monitor.
+ * are timed one by one, for the slow log and the latency monitor. In scripts, a sample of the cheap calls is timed.
  */
 import type { Args } from '../../resp/index.ts'
 import type { NodeState } from '../session/node-state.ts'
@@ -94,7 +94,10 @@ export class Executor {
     call.mayBlock = mayBlock
     call.isBlocked = false
     try {
-      if (row.isTimedInRuns && this.#depth === 0 && this.#isSmall(args)) this.#executeInRun(call, row, args)
+      const isCheap = row.isTimedInRuns && this.#isSmall(args)
+      if (isCheap && this.#depth === 0) this.#executeInRun(call, row, args)
+      else if (isCheap && session.caller !== null && this.#node.statistics.tryEstimate(row.number))
+        this.#invoke(call, row, args)
       else this.#executeTimed(call, row, args)
     } catch (error) {
       if (!this.replyLimit.takes(error, before)) throw error

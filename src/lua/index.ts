@@ -42,6 +42,7 @@ import { collectGarbage } from './runtime/v8.ts'
 import { first, isTrue, type LuaFunction, NONE, Table, type Value } from './runtime/values.ts'
 
 const FIRST_KEY_AT = 3
+const ARGUMENT_BYTES = 48
 const FUNCTIONS_PER_LIBRARY_MAX = 10_000
 /** A library can keep values from call to call. So the heap is checked now and then, even if each call is small. */
 const CALLS_PER_CHECK = 64
@@ -99,11 +100,8 @@ class LuaProgram implements Program {
   }
 
   #call(args: Args, firstArgumentAt: number): Value {
-    const start = args.ends[FIRST_KEY_AT - 1]!
-    // One string for all arguments: slices of it cost less than strings of their own.
-    const text = textOfBytes(args.bytes, start, args.ends[args.count - 1]!)
-    const keys = tableOf(args, FIRST_KEY_AT, firstArgumentAt, text, start)
-    const others = tableOf(args, firstArgumentAt, args.count, text, start)
+    const keys = tableOf(args, FIRST_KEY_AT, firstArgumentAt)
+    const others = tableOf(args, firstArgumentAt, args.count)
     const main = this.#main
     if (this.#globals === functionGlobals) {
       if (++functionCalls % CALLS_PER_CHECK === 0) checkMemory(0)
@@ -132,10 +130,15 @@ class LuaProgram implements Program {
   }
 }
 
-function tableOf({ ends, starts }: Args, from: number, to: number, text: string, textStart: number): Table {
+function tableOf({ bytes, ends, starts }: Args, from: number, to: number): Table {
+  if (from === to) return new Table([])
+  const start = starts[from]!
+  // One string for all arguments: slices of it cost less than strings of their own.
+  const text = textOfBytes(bytes, start, ends[to - 1]!)
+  if (to - from === 1) return new Table([text])
   const values: Value[] = []
-  charge(48 * (to - from))
-  for (let i = from; i < to; i++) values.push(text.slice(starts[i]! - textStart, ends[i]! - textStart))
+  charge(ARGUMENT_BYTES * (to - from))
+  for (let i = from; i < to; i++) values.push(text.slice(starts[i]! - start, ends[i]! - start))
   return new Table(values)
 }
 

@@ -18,6 +18,8 @@ const RECENT_COUNT = 1024
 
 export interface CachedScript {
   readonly sha: string
+  /** The characters of `sha`, four in each number. */
+  readonly shaWords: Int32Array
   readonly source: string
   compiled: Script | string | undefined
   isLoaded: boolean
@@ -68,7 +70,7 @@ export class ScriptCache {
     const { bytes } = args
     const start = args.starts[i]!
     const recent = this.#recent[placeOf(bytes[start]!, bytes[start + 1]!, bytes[start + 2]!)]
-    if (recent !== undefined && isAt(recent.sha, bytes, start)) return recent
+    if (recent !== undefined && isAt(recent.shaWords, bytes, start)) return recent
     const script = this.#bySha.get(args.text(i).toLowerCase())
     if (script !== undefined) this.#recent[placeOfSha(script.sha)] = script
     return script
@@ -135,7 +137,9 @@ export class ScriptCache {
   }
 
   #insert(sha: string, source: string): CachedScript {
-    const script = { sha, source, compiled: undefined, isLoaded: false, useCount: 0 }
+    const bytes = Buffer.from(sha, 'latin1')
+    const shaWords = new Int32Array(SHA_LENGTH / 4).map((_, i) => bytes.readInt32LE(4 * i))
+    const script = { sha, shaWords, source, compiled: undefined, isLoaded: false, useCount: 0 }
     this.#bySha.set(sha, script)
     this.#bySource.set(source, script)
     return script
@@ -161,7 +165,10 @@ function placeOfSha(sha: string): number {
   return placeOf(sha.charCodeAt(0), sha.charCodeAt(1), sha.charCodeAt(2))
 }
 
-function isAt(sha: string, bytes: Uint8Array, start: number): boolean {
-  for (let i = 0; i < SHA_LENGTH; i++) if (bytes[start + i] !== sha.charCodeAt(i)) return false
+function isAt(words: Int32Array, bytes: Uint8Array, start: number): boolean {
+  for (let i = 0, at = start; i < words.length; i++, at += 4) {
+    if (words[i] !== (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)))
+      return false
+  }
   return true
 }

@@ -27,16 +27,26 @@ export class LatencyBuckets {
   /** Number of durations, by kind. */
   readonly counts: Float64Array
   readonly #buckets: Float64Array
+  readonly #lastBuckets: Uint8Array
 
   constructor(kindCount: number) {
     this.counts = new Float64Array(kindCount)
+    this.#lastBuckets = new Uint8Array(kindCount)
     this.#buckets = new Float64Array(kindCount * LATENCY_BUCKETS)
   }
 
   /** Counts `count` events of a kind that took this long each. */
   add(kind: number, count: number, microseconds: number): void {
     this.counts[kind]! += count
-    this.#buckets[kind * LATENCY_BUCKETS + bucketOf(microseconds)]! += count
+    const bucket = bucketOf(microseconds)
+    this.#lastBuckets[kind] = bucket
+    this.#buckets[kind * LATENCY_BUCKETS + bucket]! += count
+  }
+
+  /** Counts one more event like the last one of its kind. */
+  repeat(kind: number): void {
+    this.counts[kind]!++
+    this.#buckets[kind * LATENCY_BUCKETS + this.#lastBuckets[kind]!]!++
   }
 
   /** Upper bound in microseconds for the given share (0..1) of a kind; slightly above the exact value. */

@@ -8,6 +8,10 @@ import { type HistogramStep, LatencyBuckets } from './latency-buckets.ts'
 /** Below this rate, requests come from operators and monitoring only. */
 const SERVING_PER_SECOND_MIN = 100
 
+/** The first calls of a command are slow, and no base for an estimate. After them, one call in sixteen is timed. */
+const TIMED_CALLS_MIN = 100
+const SAMPLE_MASK = 15
+
 export class Statistics {
   readonly calls: Float64Array
   readonly microseconds: Float64Array
@@ -15,6 +19,8 @@ export class Statistics {
   readonly failedCalls: Float64Array
   /** Histogram of call durations for each command. */
   readonly #latency: LatencyBuckets
+  readonly #lastUs: Float64Array
+  readonly #untimed: Uint8Array
   /** How long clients have waited for replies, other nodes included. */
   readonly answers = new AnswerTimes()
   /** Errors by code (first word) for INFO errorstats; limited to 128 codes, as clients could add new ones without end. */
@@ -35,6 +41,8 @@ export class Statistics {
     this.microseconds = new Float64Array(commandCount)
     this.rejectedCalls = new Float64Array(commandCount)
     this.failedCalls = new Float64Array(commandCount)
+    this.#lastUs = new Float64Array(commandCount)
+    this.#untimed = new Uint8Array(commandCount)
     this.#latency = new LatencyBuckets(commandCount)
   }
 
@@ -48,7 +56,19 @@ export class Statistics {
     this.calls[command]! += count
     this.microseconds[command]! += microseconds
     this.commandsProcessed += count
+    this.#lastUs[command] = microseconds / count
     this.#latency.add(command, count, microseconds / count)
+  }
+
+  /** Counts a call that is not timed, with the last duration of its command. False: this call is to be timed instead. */
+  tryEstimate(command: number): boolean {
+    if (this.calls[command]! < TIMED_CALLS_MIN || (++this.#untimed[command]! & SAMPLE_MASK) === 0)
+      return false
+    this.calls[command]!++
+    this.microseconds[command]! += this.#lastUs[command]!
+    this.commandsProcessed++
+    this.#latency.repeat(command)
+    return true
   }
 
   countError(code: string): void {

@@ -283,7 +283,10 @@ export class Entries {
     const source = this.arena.bytes[from >>> SEGMENT_SHIFT]!
     const target = this.arena.bytes[to >>> SEGMENT_SHIFT]!
     const sourceStart = (from & SEGMENT_MASK) << 4
-    source.copy(target, (to & SEGMENT_MASK) << 4, sourceStart, sourceStart + byteCount)
+    const targetStart = (to & SEGMENT_MASK) << 4
+    // `copy` makes a view for each call.
+    if (source === target) target.copyWithin(targetStart, sourceStart, sourceStart + byteCount)
+    else source.copy(target, targetStart, sourceStart, sourceStart + byteCount)
   }
 
   #moveApart(ref: number, length: number, slack: number, keyRoom: number): number {

@@ -41,8 +41,8 @@ export class ScriptCalls implements ScriptScope {
     const session = this.#session
     if (session.caller !== caller) session.caller = caller
     session.database = caller.database
-    session.readLevel = caller.readLevel
-    session.writeLevel = caller.writeLevel
+    if (session.readLevel !== caller.readLevel) session.readLevel = caller.readLevel
+    if (session.writeLevel !== caller.writeLevel) session.writeLevel = caller.writeLevel
     session.isReadonly = caller.isReadonly
     session.isProxied = caller.isProxied
     this.flags = flags

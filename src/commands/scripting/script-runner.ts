@@ -83,7 +83,7 @@ export class ScriptRunner implements ScriptHost {
     if (!this.#canMove) replies.length = 0
     const start = replies.length
     if (start > JOURNAL_BYTES_MAX) this.#interruption = ABANDONED
-    else this.#checkTime(this.#executor.lastUs)
+    else if (this.#executor.lastUs >= this.#deadlineUs) this.#checkTime(this.#executor.lastUs)
     if (this.#interruption !== undefined) return INTERRUPTED
     this.#fingerprint = fingerprint
     this.#calls.run(kind, args)

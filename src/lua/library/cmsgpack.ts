@@ -7,7 +7,7 @@ import { fail, raise } from '../runtime/errors.ts'
 import { step } from '../runtime/limits.ts'
 import { truncate64 } from '../runtime/numbers.ts'
 import { checkedKey } from '../runtime/operations.ts'
-import { StringBuilder } from '../runtime/strings.ts'
+import { byteAt, StringBuilder } from '../runtime/strings.ts'
 import { Table, TableCursor, type Value } from '../runtime/values.ts'
 import { packFloat, packInteger, unpackFloat, unpackInteger } from './binary-numbers.ts'
 
@@ -87,7 +87,7 @@ class Decoder {
   }
 
   #value(): Value {
-    const tag = this.#text.charCodeAt(this.#skip(1))
+    const tag = byteAt(this.#text, this.#skip(1))
     step(1)
     if (tag < FIX_MAP) return tag
     if (tag < FIX_ARRAY) return this.#map(tag - FIX_MAP)

@@ -4,6 +4,7 @@
  */
 import { fail } from '../runtime/errors.ts'
 import { step } from '../runtime/limits.ts'
+import { byteAt } from '../runtime/strings.ts'
 import type { Value } from '../runtime/values.ts'
 import { bitOf, type Item, itemsOf } from './pattern-items.ts'
 
@@ -140,13 +141,13 @@ export class Matcher {
 }
 
 function isMember(text: string, at: number, members: Uint8Array): boolean {
-  return at < text.length && bitOf(members, text.charCodeAt(at)) === 1
+  return at < text.length && bitOf(members, byteAt(text, at)) === 1
 }
 
 /** The end of the characters that have this flag. */
 function skip(text: string, from: number, members: Uint8Array, flag: number): number {
   let at = from
-  while (at < text.length && bitOf(members, text.charCodeAt(at)) === flag) if ((++at & 63) === 0) step(8)
+  while (at < text.length && bitOf(members, byteAt(text, at)) === flag) if ((++at & 63) === 0) step(8)
   return at
 }
 

@@ -4,7 +4,7 @@ import { Args, formatDouble } from '../../../resp/index.ts'
 import type { Members } from '../runtime/arguments.ts'
 import { Abort, raise } from '../runtime/errors.ts'
 import { charge, requireStack, step } from '../runtime/limits.ts'
-import { joined, toNumber, toText } from '../runtime/strings.ts'
+import { byteAt, joined, toNumber, toText } from '../runtime/strings.ts'
 import { NONE, type Results, Table, tableWith, type Value } from '../runtime/values.ts'
 import { type HostCall, INTERRUPTED, type ScriptHost } from './host.ts'
 import { errorLine } from './lua-to-reply.ts'
@@ -52,17 +52,22 @@ function encodeRequest(values: Value[]): string | undefined {
   request.requestEnd = length
   let hash = connection.fingerprint
   for (let i = 0, at = 0; i < values.length; i++) {
-    const text = values[i] as string
+    const text = `${values[i] as string}`
     const count = text.length
     if (count > LOOP_LENGTH_MAX) bytes.write(text, at, 'latin1')
-    else for (let k = 0; k < count; k++) bytes[at + k] = text.charCodeAt(k)
-    // The command and its first key count in full, the other arguments by their length.
-    if (i < 2) for (let k = 0; k < count; k++) hash = (Math.imul(hash, 31) + bytes[at + k]!) | 0
+    else {
+      for (let k = 0; k < count; k++) {
+        const byte = byteAt(text, k)
+        bytes[at + k] = byte
+        hash = (Math.imul(hash, 31) + byte) | 0
+      }
+    }
+    // Long arguments count only by their length.
     hash = (Math.imul(hash, 31) + count) | 0
     request.push(at, at + count)
     at += count
   }
-  connection.fingerprint = hash
+  connection.fingerprint = hash | 0
   return undefined
 }
 

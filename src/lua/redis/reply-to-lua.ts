@@ -7,8 +7,12 @@ import { parseNumber } from '../runtime/numbers.ts'
 import { textOfBytes } from '../runtime/strings.ts'
 import { Table, tableWith, type Value } from '../runtime/values.ts'
 
-const [CR, MINUS, ZERO] = [13, 45, 48]
-const [BULK, ARRAY, INTEGER] = [36, 42, 58]
+const CR = 13
+const MINUS = 45
+const ZERO = 48
+const BULK = 36
+const ARRAY = 42
+const INTEGER = 58
 /** A reply up to this length becomes one string, and its elements slices of it: a slice costs less than a new string. */
 const SLICED_BYTES_MAX = 4096
 

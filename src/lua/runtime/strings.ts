@@ -7,6 +7,7 @@ import type { Value } from './values.ts'
 const LAZY_LENGTH_MAX = 256
 /** Node.js puts longer strings outside the heap, where the memory limit would not see them. */
 const PIECE_BYTES = 2 ** 19
+const SHORT_LENGTH_MAX = 12
 
 /** Keeps the optimiser from dropping the read in `allocated`. */
 const lastRead = { code: 0 }
@@ -21,6 +22,11 @@ export function allocated(text: string): string {
 
 export function joined(a: string, b: string): string {
   return allocated(a + b)
+}
+
+/** V8 has many kinds of strings. Where a loop has met five of them, `text.charCodeAt` is looked up again for each character. */
+export function byteAt(text: string, at: number): number {
+  return String.prototype.charCodeAt.call(text, at)
 }
 
 export class StringBuilder {
@@ -61,12 +67,23 @@ export function textOfBytes(bytes: Buffer, start: number, end: number): string {
     if (length === 2) return String.fromCharCode(bytes[start]!, bytes[start + 1]!)
     return length === 0 ? '' : String.fromCharCode(bytes[start]!)
   }
+  if (length <= SHORT_LENGTH_MAX && start + SHORT_LENGTH_MAX <= bytes.length)
+    return shortText(bytes, start).slice(0, length)
   charge(length)
   if (length <= PIECE_BYTES) return (bytes as unknown as Latin1Buffer).latin1Slice(start, end)
   const pieces: string[] = []
   for (let at = start; at < end; at += PIECE_BYTES)
     pieces.push(bytes.toString('latin1', at, Math.min(end, at + PIECE_BYTES)))
   return pieces.join('')
+}
+
+/** Faster than a call into Node.js. */
+function shortText(b: Buffer, at: number): string {
+  // biome-ignore format: twelve bytes in a row
+  return String.fromCharCode(
+    b[at]!, b[at + 1]!, b[at + 2]!, b[at + 3]!, b[at + 4]!, b[at + 5]!,
+    b[at + 6]!, b[at + 7]!, b[at + 8]!, b[at + 9]!, b[at + 10]!, b[at + 11]!,
+  )
 }
 
 /** What C functions see of a string. */
@@ -97,7 +114,7 @@ export function escaped(text: string, escapes: readonly (string | undefined)[]):
   let start = 0
   for (let at = 0; at < text.length; at++) {
     if ((at & 63) === 63) step(8)
-    const replacement = escapes[text.charCodeAt(at)]
+    const replacement = escapes[byteAt(text, at)]
     if (replacement === undefined) continue
     out ??= new StringBuilder()
     out.add(text.slice(start, at))
