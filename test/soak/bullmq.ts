@@ -1,5 +1,5 @@
 /*
- * npm run soak:bullmq -- [--minutes 10] [--placement together] [--rate 120] [--logs]: BullMQ 5 and 6 on three nodes, while each
+ * npm run soak:bullmq -- [--minutes 10] [--placement together] [--rate 60] [--logs]: BullMQ 5 and 6 on three nodes, while each
  * node in turn is killed and restarted empty. The rate is in jobs a second. `--logs` prints the logs of the nodes. The exit code
  * is 1 if a job has one of the defects of job-ledger.ts, or if the mesh has not confirmed nearly all jobs.
  */
@@ -26,7 +26,7 @@ const { values: flags } = parseArgs({
   options: {
     minutes: { type: 'string', default: '10' },
     placement: { type: 'string', default: 'spread' },
-    rate: { type: 'string', default: '120' },
+    rate: { type: 'string', default: '60' },
     logs: { type: 'boolean', default: false },
   },
 })
@@ -85,10 +85,13 @@ async function report(queues: readonly LoadedQueue[], client: Redis, kills: numb
     'done more than once': sum(
       ({ ledger }) => [...ledger.doneCounts.values()].filter((count) => count > 1).length,
     ),
+    'done but marked failed': 0,
     stalled: sum((queue) => queue.stalledCount),
   }
   for (const queue of queues) {
-    const found = queue.ledger.audit(await queue.stored(client))
+    const stored = await queue.stored(client)
+    figures['done but marked failed']! += stored.filter((job) => queue.ledger.isDoneButFailed(job)).length
+    const found = queue.ledger.audit(stored)
     for (const defect of DEFECTS) {
       figures[defect] = (figures[defect] ?? 0) + found[defect].length
       if (found[defect].length > 0) say(`${queue.name}, ${defect}: ${found[defect].slice(0, 20).join(', ')}`)

@@ -48,3 +48,10 @@ test('a completed job must have been done and announced, and must not run again'
     ['run after completion'],
   )
 })
+
+test('a failed job is accepted only if it was done and a failover has failed its completion', () => {
+  const failed = { ...JOB, states: ['failed'], failedReason: 'TIMEOUT no reply' }
+  assert.deepEqual(defectsOf([failed]), [])
+  assert.deepEqual(defectsOf([{ ...failed, failedReason: 'job stalled' }]), ['stranded'])
+  assert.deepEqual(defectsOf([JOB, { ...failed, id: '2', serial: 8 }]), ['stranded'])
+})

@@ -11,6 +11,7 @@ export interface StoredJob {
   readonly serial: number | undefined
   /** The lists and sets that hold the id. */
   readonly states: readonly string[]
+  readonly failedReason?: string | undefined
 }
 
 export const DEFECTS = ['lost', 'never done', 'stranded', 'run after completion', 'without event'] as const
@@ -35,6 +36,12 @@ export class JobLedger {
     this.doneCounts.set(serial, (this.doneCounts.get(serial) ?? 0) + 1)
   }
 
+  /** The job was done, but its completion got an error of a failover. BullMQ takes that error for a failure of the job. */
+  isDoneButFailed({ failedReason = '', serial, states }: StoredJob): boolean {
+    const isDone = serial !== undefined && this.doneCounts.has(serial)
+    return isDone && states.join() === 'failed' && /^(?:TIMEOUT|TRYAGAIN|CLUSTERDOWN) /.test(failedReason)
+  }
+
   /** The ids with each defect. */
   audit(stored: readonly StoredJob[]): Record<Defect, string[]> {
     const serials = new Map(stored.map(({ id, serial }) => [id, serial]))
@@ -44,7 +51,9 @@ export class JobLedger {
     return {
       lost: confirmed.filter(([serial, id]) => serials.get(id) !== serial).map(([, id]) => id),
       'never done': confirmed.filter(([serial]) => !this.doneCounts.has(serial)).map(([, id]) => id),
-      stranded: stored.filter((job) => !isCompleted(job)).map(({ id, states }) => `${id} in [${states}]`),
+      stranded: stored
+        .filter((job) => !isCompleted(job) && !this.isDoneButFailed(job))
+        .map(({ id, states, failedReason = '' }) => `${id} in [${states}] ${failedReason}`),
       'run after completion': this.#revived,
       'without event': stored
         .filter((job) => isCompleted(job) && !this.announced.has(job.id))

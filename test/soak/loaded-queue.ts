@@ -77,8 +77,13 @@ export class LoadedQueue {
       for (const id of ids as string[]) statesById.set(id, [...(statesById.get(id) ?? []), state])
     }
     const jobs = [...statesById].map(async ([id, states]) => {
-      const data = await client.hget(prefix + id, 'data')
-      return { id, states, serial: data === null ? undefined : Number(data) }
+      const [data, reason] = await client.hmget(prefix + id, 'data', 'failedReason')
+      return {
+        id,
+        states,
+        serial: data === null ? undefined : Number(data),
+        failedReason: reason ?? undefined,
+      }
     })
     return Promise.all(jobs)
   }
