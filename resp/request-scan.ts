@@ -11,13 +11,17 @@ import type { Buffer } from 'node:buffer'
 const REQUESTS_MAX = 32
 const ARGUMENTS_MAX = 64
 const KEY_BYTES_MAX = 256
+/** `EVALSHA sha1 numkeys key` is known by the length of argument 1, and by the letter before `\r\n$40\r\n`. */
+const SHA_BYTES = 40
+const SHA_HEAD_BYTES = 8
+const LETTER_A = 1
 const STAR = 42
 const DOLLAR = 36
 const CR = 13
 
 export class RequestScan {
   bytes: Buffer | null
-  /** Argument 1 of each scanned request is bytes[starts[i], ends[i]); requests without one are left out. */
+  /** The first key of each scanned request is bytes[starts[i], ends[i]); requests without one are left out. */
   readonly starts: Int32Array
   readonly ends: Int32Array
   /** Argument 2 of the same requests, or 0 and 0. */
@@ -69,10 +73,13 @@ export class RequestScan {
     if (!(argumentCount >= 1 && argumentCount <= ARGUMENTS_MAX)) return -1
     at += 2
     let isNoted = false
+    let keyAt = 1
     for (let argument = 0; argument < argumentCount; argument++) {
       at = this.#argument(bytes, at, end)
       if (at < 0) return -1
-      if (argument === 1) isNoted = this.#note(at)
+      if (argument === 1 && this.#end - at === SHA_BYTES && bytes[at - SHA_HEAD_BYTES]! % 32 === LETTER_A)
+        keyAt = 3
+      if (argument === keyAt) isNoted = this.#note(at)
       else if (argument === 2 && isNoted) this.#noteNext(at)
       at = this.#end + 2
     }

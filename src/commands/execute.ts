@@ -3,7 +3,7 @@
  * `self` rows, error counts, reply limit. Only replay.ts and the scratch store also call handlers.
  *
  * Timing: cheap constant-time rows are timed in runs (two clock readings for a whole pipeline of SETs). All other rows
- * are timed one by one, for the slow log and the latency monitor. In scripts, a sample of the cheap calls is timed.
+ * are timed one by one, for the slow log and the latency monitor. In scripts, a sample of the short calls is timed.
  */
 import type { Args } from '../../resp/index.ts'
 import type { NodeState } from '../session/node-state.ts'
@@ -94,9 +94,12 @@ export class Executor {
     call.mayBlock = mayBlock
     call.isBlocked = false
     try {
-      const isCheap = row.isTimedInRuns && this.#isSmall(args)
-      if (isCheap && this.#depth === 0) this.#executeInRun(call, row, args)
-      else if (isCheap && session.caller !== null && this.#node.statistics.tryEstimate(row.number))
+      if (row.isTimedInRuns && this.#depth === 0 && this.#isSmall(args)) this.#executeInRun(call, row, args)
+      else if (
+        session.caller !== null &&
+        this.#isSmall(args) &&
+        this.#node.statistics.tryEstimate(row.number)
+      )
         this.#invoke(call, row, args)
       else this.#executeTimed(call, row, args)
     } catch (error) {

@@ -11,6 +11,8 @@ const SERVING_PER_SECOND_MIN = 100
 /** The first calls of a command are slow, and no base for an estimate. After them, one call in sixteen is timed. */
 const TIMED_CALLS_MIN = 100
 const SAMPLE_MASK = 15
+/** A command that took longer is timed again at its next call. */
+const ESTIMATED_US_MAX = 20
 
 export class Statistics {
   readonly calls: Float64Array
@@ -62,6 +64,7 @@ export class Statistics {
 
   /** Counts a call that is not timed, with the last duration of its command. False: this call is to be timed instead. */
   tryEstimate(command: number): boolean {
+    if (this.#lastUs[command]! > ESTIMATED_US_MAX) return false
     if (this.calls[command]! < TIMED_CALLS_MIN || (++this.#untimed[command]! & SAMPLE_MASK) === 0)
       return false
     this.calls[command]!++

@@ -47,22 +47,22 @@ const TOKEN = 'f'.repeat(32)
 
 function rowsOf(add: ScriptCall, take: ScriptCall): ScriptRow[] {
   return [
-    { name: 'empty', call: ['', '0'], calls: 100_000, target: 0.5 },
-    { name: 'rate limiter', call: [RATE_LIMITER, '1', 'rate:user:1', '60'], calls: 100_000, target: 1.1 },
+    { name: 'empty', call: ['', '0'], calls: 10_000, target: 0.5 },
+    { name: 'rate limiter', call: [RATE_LIMITER, '1', 'rate:user:1', '60'], calls: 10_000, target: 1.1 },
     {
       name: 'redlock release',
       call: [RELEASE, '1', 'lock:1', TOKEN],
       before: ['SET', 'lock:1', TOKEN],
-      calls: 100_000,
+      calls: 10_000,
       target: 1.1,
     },
-    { name: 'BullMQ addStandardJob', call: add, calls: 20_000, target: 0.9 },
+    { name: 'BullMQ addStandardJob', call: add, calls: 3000, target: 0.9 },
     // Takes the jobs that the row before has added.
-    { name: 'BullMQ moveToActive', call: take, calls: 20_000, target: 1 },
-    { name: 'fib(27)', call: [FIB, '0'], calls: 10, target: 0.3 },
-    { name: '20,000 strings, table.concat', call: [CONCAT, '0'], calls: 30, target: 0.5 },
-    { name: 'sort of 10,000 numbers', call: [SORT, '0'], calls: 50, target: 0.6 },
-    { name: '2,000 x match and gsub', call: [PATTERNS, '0'], calls: 50, target: 1.2 },
+    { name: 'BullMQ moveToActive', call: take, calls: 3000, target: 1 },
+    { name: 'fib(27)', call: [FIB, '0'], calls: 2, target: 0.3 },
+    { name: '20,000 strings, table.concat', call: [CONCAT, '0'], calls: 4, target: 0.5 },
+    { name: 'sort of 10,000 numbers', call: [SORT, '0'], calls: 8, target: 0.6 },
+    { name: '2,000 x match and gsub', call: [PATTERNS, '0'], calls: 8, target: 1.2 },
   ]
 }
 
@@ -74,7 +74,8 @@ export async function measureScripts(report: Report, rounds: number): Promise<vo
       side: sideOfOne(server),
       run: (calls: number) => timeCalls(server, row, calls),
     }))
-    const [ours, theirs] = await contest(contestants, row.calls, rounds * 3)
+    // Many short rounds: the speed of a shared machine changes within seconds.
+    const [ours, theirs] = await contest(contestants, row.calls, rounds * 15)
     report.add({
       what: row.name,
       unit: 'us a call',
@@ -209,8 +210,8 @@ async function measureNetwork(report: Report, rounds: number): Promise<void> {
   const limit = ['EVALSHA', shaOf(RATE_LIMITER), '1', 'rate:__rand_int__', '600']
   const [ours, theirs] = await contest(
     [overNetwork(node, limit), overNetwork(redis, limit)],
-    500_000,
-    rounds * 2 + 1,
+    100_000,
+    rounds * 7,
   )
   const what = 'rate limiter, 50 connections, pipeline 16'
   report.add({
@@ -224,8 +225,8 @@ async function measureNetwork(report: Report, rounds: number): Promise<void> {
   })
   const [scripts, incr] = await contest(
     [overNetwork(mesh, limit), overNetwork(mesh, ['INCR', 'count:__rand_int__'])],
-    400_000,
-    rounds * 2 + 1,
+    100_000,
+    rounds * 7,
   )
   report.add({
     what: `${what}, three nodes`,

@@ -5,6 +5,7 @@
 import { Table, type Value } from '../runtime/values.ts'
 import { NAME_LENGTH_MAX, nameOf, site } from './sites.ts'
 import type { BinaryNode, CallNode, Expression, Field, FunctionNode, Variable } from './syntax-tree.ts'
+import { hasManyValues } from './syntax-tree.ts'
 
 export interface GeneratorOptions {
   /** The globals, if they are the same in every run. */
@@ -26,10 +27,6 @@ const COMPARISONS = new Set(['<', '>', '<=', '>=', '==', '~='])
 /** Longer strings are passed as constants: escaping can make them six times as long. */
 const INLINE_LENGTH_MAX = 256
 
-export function hasManyValues({ kind }: Expression): boolean {
-  return kind === 'call' || kind === 'vararg'
-}
-
 /** True if the code can be repeated: evaluating it does nothing. */
 function isSimple({ kind }: Expression): boolean {
   return kind === 'literal' || kind === 'local' || kind === 'upvalue'
@@ -50,6 +47,8 @@ export class Expressions {
   readonly constants = new Map<Value, number>()
   /** Variables that always hold a number, and expressions generated so far that always give one. */
   readonly numbers = new Set<Variable | Expression>()
+  /** Variables that always hold the same function. */
+  readonly functions = new Map<Variable, FunctionNode>()
   /** Temporaries of the present function: in use, and the most that were. */
   temporaries = { count: 0, countMax: 0 }
   readonly #options: GeneratorOptions
@@ -144,9 +143,14 @@ export class Expressions {
     if (this.#options.isResumable) return `(${at}yield*resumableCall(${called},[${list}],${isTailCall}${at}))`
     if (self === '' && typeof this.#fixedValue(target) === 'function') return `${at}${called}(${list})`
     if (isTailCall) return `${at}tailCall(this,${called},[${list}])`
+    if (this.#knownFunction({ method, target }) !== undefined) return `${at}${called}(${list})`
     if (self === '' && isSimple(target))
       return `(typeof ${called}==="function"?${called}:callee(${called}))${at}(${list})`
     return `callee(${called})${at}(${list})`
+  }
+
+  #knownFunction({ method, target }: Pick<CallNode, 'method' | 'target'>): FunctionNode | undefined {
+    return method === undefined && 'variable' in target ? this.functions.get(target.variable) : undefined
   }
 
   #compound(node: Expression): string {
@@ -159,7 +163,7 @@ export class Expressions {
           (codes) => `${site(node.line, nameOf(node.target))}index(${codes.join()})`,
         )
       case 'call':
-        return `first(${this.call(node)})`
+        return this.#knownFunction(node)?.hasOneResult ? this.call(node) : `first(${this.call(node)})`
       case 'binary':
         return this.#binary(node)
       case 'unary':

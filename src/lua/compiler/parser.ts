@@ -13,6 +13,7 @@ import type {
   Statement,
   Variable,
 } from './syntax-tree.ts'
+import { hasManyValues } from './syntax-tree.ts'
 
 export const TOO_DEEP = 'chunk has too many syntax levels'
 const LEVELS_MAX = 200
@@ -54,7 +55,15 @@ class Parser {
     const body = this.#block()
     this.#lexer.expect('<eof>')
     const { usesVararg } = this.#scope
-    return { kind: 'function', line: 1, parameters: [], usesVararg, arg: undefined, body }
+    return {
+      kind: 'function',
+      line: 1,
+      parameters: [],
+      usesVararg,
+      hasOneResult: false,
+      arg: undefined,
+      body,
+    }
   }
 
   get #size(): number {
@@ -91,10 +100,9 @@ class Parser {
     if (lexer.accept('local')) return this.#declaration()
     if (lexer.accept('if')) return this.#if(line)
     if (lexer.accept('return')) {
-      return {
-        kind: 'return',
-        values: BLOCK_ENDS.has(lexer.token) || lexer.token === ';' ? [] : this.#list(),
-      }
+      const values = BLOCK_ENDS.has(lexer.token) || lexer.token === ';' ? [] : this.#list()
+      if (values.length !== 1 || hasManyValues(values[0]!)) this.#scope.returnsOne = false
+      return { kind: 'return', values }
     }
     if (lexer.accept('for')) return this.#for(line)
     if (lexer.accept('repeat')) return this.#repeat(line)
@@ -234,7 +242,8 @@ class Parser {
     lexer.expectClosing('end', 'function', line)
     this.#scope = scope.parent!
     this.#scope.innerSize += lexer.count - startCount
-    return { kind: 'function', line, parameters, usesVararg: scope.usesVararg, arg, body }
+    const hasOneResult = scope.returnsOne && body.statements.at(-1)?.kind === 'return'
+    return { kind: 'function', line, parameters, hasOneResult, usesVararg: scope.usesVararg, arg, body }
   }
 
   #list(): Expression[] {

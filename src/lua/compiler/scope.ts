@@ -11,6 +11,8 @@ export class Scope {
   readonly locals: Variable[] = []
   isVararg = false
   usesVararg = false
+  /** All `return` statements so far have exactly one value. */
+  returnsOne = true
   loopDepth = 0
   /** Tokens of inner functions so far. */
   innerSize = 0

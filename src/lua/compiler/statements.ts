@@ -2,9 +2,10 @@
  * Statements [Machine]: generates JavaScript for Lua functions and statements. Each function and each loop begins with a count for
  * runtime/limits.ts, weighted by its size: no Lua code runs for long without being counted.
  */
-import { Expressions, type GeneratorOptions, hasManyValues, volatileLocalOf } from './expressions.ts'
+import { Expressions, type GeneratorOptions, volatileLocalOf } from './expressions.ts'
 import { nameOf, site } from './sites.ts'
 import type { Block, Expression, ForNode, FunctionNode, Place, Statement, Variable } from './syntax-tree.ts'
+import { hasManyValues } from './syntax-tree.ts'
 
 const TOKENS_PER_STEP = 8
 /** An upper bound for the stack of a call: a fixed part, and one slot for each token. */
@@ -114,6 +115,8 @@ export class Statements {
   }
 
   #declare(variables: readonly Variable[], values: readonly Expression[]): string {
+    if (values[0]?.kind === 'function' && !variables[0]!.isAssigned)
+      this.expressions.functions.set(variables[0]!, values[0])
     const codes = this.#adjusted(values, variables.length)
     return codes
       .map((code, i) => {

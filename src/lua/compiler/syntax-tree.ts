@@ -18,6 +18,8 @@ export interface FunctionNode {
   readonly line: number
   readonly parameters: readonly Variable[]
   readonly usesVararg: boolean
+  /** Every way through the function returns exactly one value. */
+  readonly hasOneResult: boolean
   /** The implicit `arg` of vararg functions. */
   readonly arg: Variable | undefined
   readonly body: Block
@@ -106,3 +108,7 @@ export type Statement =
   | { readonly kind: 'do'; readonly body: Block }
   | { readonly kind: 'return'; readonly values: readonly Expression[] }
   | { readonly kind: 'break' }
+
+export function hasManyValues({ kind }: Expression): boolean {
+  return kind === 'call' || kind === 'vararg'
+}
