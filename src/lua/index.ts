@@ -1,6 +1,6 @@
 /**
- * Lua engine [Machine]: compiles scripts and libraries, and runs them for a host (redis/host.ts). A node loads this file at its first
- * script. docs/inside/lua.md explains the engine.
+ * Lua engine [Machine]: compiles scripts and libraries, and runs them for a host (redis/host.ts). A node loads this file at its
+ * first script. docs/inside/lua.md explains the engine.
  */
 import type { Args, ReplyWriter } from '../../resp/index.ts'
 import { compile } from './compiler/compile.ts'

@@ -27,6 +27,7 @@ export interface MeshScriptsParts {
   readonly members: MeshMembers
   readonly busy: MeshBusy
   readonly pool: PeerPort
+  readonly forwards: { flush(): void }
 }
 
 /** The only commands that a peer may run by the verb `running-script`, by number. */
@@ -86,6 +87,8 @@ export class MeshScripts implements ScriptPeers {
 
   share(catalog: Catalog, entries: readonly CatalogEntry[], reply: PendingReply | null): void {
     if (this.#linked.size === 0) return
+    // Earlier requests of a pipeline must reach their primary before the change does.
+    this.#parts.forwards.flush()
     const sync = catalog === this.#scripts.catalog ? this.#scripts : this.#libraries
     const release = reply === null ? undefined : holdBack(reply)
     const confirmed = new Set<string>()

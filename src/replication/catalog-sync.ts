@@ -24,9 +24,13 @@ interface PeerProgress {
   /** The peer has all changes of this node's catalog up to this count. */
   changeCount: number
   isAsked: boolean
+  /** Repairs that leave this peer out. */
+  restCount: number
 }
 
 const DEADLINE_MS = 4000
+/** A peer without room refuses the entries each time, and they may have many megabytes. */
+const REST_COUNT = 10
 
 export class CatalogSync {
   readonly catalog: Catalog
@@ -39,7 +43,7 @@ export class CatalogSync {
   }
 
   onLinkUp(peerId: string): void {
-    const progress = { changeCount: 0, isAsked: false }
+    const progress = { changeCount: 0, isAsked: false, restCount: 0 }
     this.#progress.set(peerId, progress)
     // Without a comparison first: the entries must be there before the first request that this node forwards.
     if (this.catalog.changeCount > 0) this.#catchUp(peerId, progress, false)
@@ -52,7 +56,8 @@ export class CatalogSync {
   /** Compares with the peers that may lack a change. */
   repair(): void {
     for (const [peerId, progress] of this.#progress) {
-      if (!progress.isAsked && progress.changeCount < this.catalog.changeCount)
+      if (progress.restCount > 0) progress.restCount--
+      else if (!progress.isAsked && progress.changeCount < this.catalog.changeCount)
         this.#catchUp(peerId, progress, true)
     }
   }
@@ -84,8 +89,8 @@ export class CatalogSync {
     progress.isAsked = true
     this.send(peerId, comparesFirst ? [] : this.catalog.changedSince(progress.changeCount), (theirs) => {
       progress.isAsked = false
-      if (theirs === undefined) return
-      if (comparesFirst && theirs !== digest) this.#catchUp(peerId, progress, false)
+      if (theirs === undefined) progress.restCount = comparesFirst ? 0 : REST_COUNT
+      else if (comparesFirst && theirs !== digest) this.#catchUp(peerId, progress, false)
       else progress.changeCount = changeCount
     })
   }

@@ -1,6 +1,6 @@
 /**
- * Scripts [Machine]: what routing adds for scripts. The coordinator makes sure that the primary has the script. The primary checks the
- * keys of each command of the script, because a script may use keys that it has not declared.
+ * Scripts [Machine]: what routing adds for scripts. The coordinator makes sure that the primary has the script. The primary
+ * checks the keys of each command of the script, because a script may use keys that it has not declared.
  */
 import { Args } from '../../resp/index.ts'
 import type { Call } from '../commands/call.ts'
@@ -41,8 +41,8 @@ export class ScriptRouting {
   }
 
   /**
-   * Call before a request may leave for another node. Clients send EVAL once and EVALSHA from then on, for keys of any primary. So
-   * the coordinator keeps the text, and loads it on all nodes at the first EVALSHA. The text travels ahead of the request.
+   * Call before a request may leave for another node. Clients send EVAL once and EVALSHA from then on, for keys of any primary.
+   * So the coordinator keeps the text, and loads it on all nodes at the first EVALSHA. The text travels ahead of the request.
    */
   prepare(row: CommandRow, args: Args): void {
     const { node, nowMs } = this.#parts.call

@@ -1,6 +1,6 @@
 /**
- * Shebang [Rule]: reads the first line of a script (`#!lua flags=no-writes`) or of a library (`#!lua name=mylib`). A string result
- * is an error reply. The body begins with the end of that line, so errors name the right line.
+ * Shebang [Rule]: reads the first line of a script (`#!lua flags=no-writes`) or of a library (`#!lua name=mylib`). A string
+ * result is an error reply. The body begins with the end of that line, so errors name the right line.
  */
 import { splitWords } from '../config/words.ts'
 import { INVALID_NAME, isValidName, NO_SHEBANG, SCRIPT_FLAG_NAMES } from '../lua/redis/script-flags.ts'

@@ -13,7 +13,9 @@ export interface SessionLink {
   /** Stops parsing this client's requests until `unblock` (blocking commands, CLIENT PAUSE). */
   block(): void
   unblock(): void
-  /** Reads nothing more from this client until `release` was called as often: its long replies or requests are still under way. */
+  /**
+   * Reads nothing more from this client until `release` was called as often: its long replies or requests are still under way.
+   */
   hold(): void
   release(): void
   /** Output was written outside this client's own request: flush it at the end of the turn. */

@@ -201,7 +201,9 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     else link.ask(verb, fields, body, deadlineMs, answered, start, end)
   }
 
-  /** For callers that know only the address of a peer. A failed dial is reported by `onUnreachable`; a success is not reported. */
+  /**
+   * For callers that know only the address of a peer. A failed dial is reported by `onUnreachable`; a success is not reported.
+   */
   sendToAddress(
     address: Address,
     verb: VerbRow,

@@ -1,7 +1,8 @@
 /**
  * Bench [Door]: npm run bench [-- --quick] [--only set,get,memory] [--json file]: compares one node with redis-server on this
  * machine, and prints Markdown. --mesh measures three nodes (mesh.ts), --patterns measures application patterns
- * (pattern-bench.ts), and --against compares this checkout with another one (against.ts). --only scripts measures Lua (scripts.ts).
+ * (pattern-bench.ts), and --against compares this checkout with another one (against.ts). --only scripts measures Lua
+ * (scripts.ts).
  *
  * A figure is useful only next to the figure of redis-server from the same minute. Both servers are running, but only one is
  * under load at a time. The order changes every round, and the medians of the rounds are compared. Exits with 1 after an error,

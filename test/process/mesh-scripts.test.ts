@@ -1,4 +1,6 @@
-/* Scripts and functions in a mesh of real processes: every node knows them, and a long script neither splits nor stops the mesh. */
+/*
+ * Scripts and functions in a mesh of real processes: every node knows them, and a long script neither splits nor stops the mesh.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { HTTP_OFFSET } from '../../src/mesh/settings.ts'

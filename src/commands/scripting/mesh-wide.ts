@@ -1,4 +1,7 @@
-/** Mesh-wide [Rule]: the steps of SCRIPT and FUNCTION that concern all nodes: changes of a catalog, and the search for a long script. */
+/**
+ * Mesh-wide [Rule]: the steps of SCRIPT and FUNCTION that concern all nodes: changes of a catalog, and the search for a long
+ * script.
+ */
 import type { Catalog, CatalogEntry } from '../../scripting/catalog.ts'
 import type { ScriptKind } from '../../scripting/script.ts'
 import type { PendingReply } from '../../session/scripting.ts'

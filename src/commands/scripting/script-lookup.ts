@@ -1,4 +1,6 @@
-/** Script lookup [Rule]: finds the script that a request names in its first argument: by its text, its SHA-1 or its function name. */
+/**
+ * Script lookup [Rule]: finds the script that a request names in its first argument: by its text, its SHA-1 or its function name.
+ */
 import type { Args } from '../../../resp/index.ts'
 import { NO_WRITES } from '../../lua/redis/script-flags.ts'
 import type { Script } from '../../scripting/script.ts'

@@ -1,4 +1,7 @@
-/** Lexer [Machine]: reads the tokens of Lua 5.1, one at a time. A token is its own text, or `<name>`, `<number>`, `<string>`, `<eof>`. */
+/**
+ * Lexer [Machine]: reads the tokens of Lua 5.1, one at a time. A token is its own text, or `<name>`, `<number>`, `<string>`,
+ * `<eof>`.
+ */
 import { parseNumber } from '../runtime/numbers.ts'
 import { untilZero } from '../runtime/strings.ts'
 

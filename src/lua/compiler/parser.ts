@@ -1,4 +1,6 @@
-/** Parser [Machine]: recursive descent over the grammar of Lua 5.1 (manual, section 8). Throws a CompileError with Lua's own text. */
+/**
+ * Parser [Machine]: recursive descent over the grammar of Lua 5.1 (manual, section 8). Throws a CompileError with Lua's own text.
+ */
 import { parseNumber } from '../runtime/numbers.ts'
 import { Lexer } from './lexer.ts'
 import { Scope } from './scope.ts'

@@ -1,6 +1,6 @@
 /**
- * Sites [Rule]: marks the operations that can fail in generated code, each with its Lua line and the names of its operands. At the
- * end, each mark becomes a line break and a row of the table that runtime/positions.ts reads.
+ * Sites [Rule]: marks the operations that can fail in generated code, each with its Lua line and the names of its operands. At
+ * the end, each mark becomes a line break and a row of the table that runtime/positions.ts reads.
  */
 import { untilZero } from '../runtime/strings.ts'
 import type { Expression } from './syntax-tree.ts'

@@ -1,6 +1,6 @@
 /**
- * Statements [Machine]: generates JavaScript for Lua functions and statements. Each function and each loop begins with a count for
- * runtime/limits.ts, weighted by its size: no Lua code runs for long without being counted.
+ * Statements [Machine]: generates JavaScript for Lua functions and statements. Each function and each loop begins with a count
+ * for runtime/limits.ts, weighted by its size: no Lua code runs for long without being counted.
  */
 import { Expressions, type GeneratorOptions, volatileLocalOf } from './expressions.ts'
 import { nameOf, site } from './sites.ts'
@@ -103,7 +103,9 @@ export class Statements {
     return only.kind === 'vararg' ? 'rest' : this.expressions.value(only)
   }
 
-  /** Code for at least `count` values, to be evaluated in order. Missing values are nil; those beyond `count` are to be dropped. */
+  /**
+   * Code for at least `count` values, to be evaluated in order. Missing values are nil; those beyond `count` are to be dropped.
+   */
   #adjusted(values: readonly Expression[], count: number): string[] {
     const { expressions } = this
     const isSpread = values.length > 0 && values.length < count && hasManyValues(values.at(-1)!)

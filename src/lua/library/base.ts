@@ -1,4 +1,7 @@
-/** Base library [Table]: the global functions of Lua 5.1 that Redis keeps. Nothing here depends on chance, so a run can be repeated. */
+/**
+ * Base library [Table]: the global functions of Lua 5.1 that Redis keeps. Nothing here depends on chance, so a run can be
+ * repeated.
+ */
 import { compile } from '../compiler/compile.ts'
 import { TOKENS_MAX } from '../compiler/lexer.ts'
 import {

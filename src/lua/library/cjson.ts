@@ -1,6 +1,6 @@
 /**
- * JSON library [Table]: `cjson`: the encoder and the settings. Settings last for one run. In Redis they last until the server ends,
- * but in a mesh the next script may run on another node.
+ * JSON library [Table]: `cjson`: the encoder and the settings. Settings last for one run. In Redis they last until the server
+ * ends, but in a mesh the next script may run on another node.
  */
 import { failArgument, intAt, libraryOf, optionAt, textAt } from '../runtime/arguments.ts'
 import { fail } from '../runtime/errors.ts'

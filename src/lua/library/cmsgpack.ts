@@ -1,6 +1,6 @@
 /**
- * MessagePack library [Table]: `cmsgpack`, as in Redis: without binary and extension types. It reads and writes Lua values directly
- * and counts steps, which msgpackr cannot do.
+ * MessagePack library [Table]: `cmsgpack`, as in Redis: without binary and extension types. It reads and writes Lua values
+ * directly and counts steps, which msgpackr cannot do.
  */
 import { failArgument, intAt, libraryOf, STACK_VALUES_MAX, textAt } from '../runtime/arguments.ts'
 import { fail, raise } from '../runtime/errors.ts'

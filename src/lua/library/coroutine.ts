@@ -1,4 +1,6 @@
-/** Coroutine library [Machine]: coroutines as JavaScript generators. Only chunks that name `coroutine` are compiled to generators. */
+/**
+ * Coroutine library [Machine]: coroutines as JavaScript generators. Only chunks that name `coroutine` are compiled to generators.
+ */
 import { failArgument, libraryOf } from '../runtime/arguments.ts'
 import { caught, native, resumableCall, resumeFrames, yielding } from '../runtime/calls.ts'
 import { fail, raise } from '../runtime/errors.ts'

@@ -1,6 +1,6 @@
 /**
- * Matcher [Machine]: matches a Lua pattern against a string by backtracking. It counts steps, so a pattern that would take years can
- * be killed; JavaScript's regular expressions cannot.
+ * Matcher [Machine]: matches a Lua pattern against a string by backtracking. It counts steps, so a pattern that would take years
+ * can be killed; JavaScript's regular expressions cannot.
  */
 import { fail } from '../runtime/errors.ts'
 import { step } from '../runtime/limits.ts'

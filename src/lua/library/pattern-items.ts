@@ -1,6 +1,6 @@
 /**
- * Pattern items [Rule]: translates a Lua pattern (manual 5.4.1) into a list of items, in which each character class is a set of 256
- * bits. A malformed part becomes an item too: Lua reports it only when a match gets that far.
+ * Pattern items [Rule]: translates a Lua pattern (manual 5.4.1) into a list of items, in which each character class is a set of
+ * 256 bits. A malformed part becomes an item too: Lua reports it only when a match gets that far.
  */
 import { charge, step } from '../runtime/limits.ts'
 import { untilZero } from '../runtime/strings.ts'

@@ -1,4 +1,7 @@
-/** Struct library [Table]: `struct.pack`, `unpack` and `size`, which convert between Lua values and C structures by a format string. */
+/**
+ * Struct library [Table]: `struct.pack`, `unpack` and `size`, which convert between Lua values and C structures by a format
+ * string.
+ */
 import {
   failArgument,
   integerAt,

@@ -1,4 +1,6 @@
-/** Table library [Table]: Lua's `table`. All its functions ignore metatables, and count a step for each element that they touch. */
+/**
+ * Table library [Table]: Lua's `table`. All its functions ignore metatables, and count a step for each element that they touch.
+ */
 import { functionAt, intAt, libraryOf, tableAt, textAt, writable } from '../runtime/arguments.ts'
 import { callFromNative } from '../runtime/calls.ts'
 import { fail } from '../runtime/errors.ts'

@@ -1,12 +1,12 @@
 /**
- * Script host [Data]: the interface between the Lua engine and the node that runs scripts. Commands and replies cross it as bytes,
- * so the engine knows nothing of the store, and can run in another thread.
+ * Script host [Data]: the interface between the Lua engine and the node that runs scripts. Commands and replies cross it as
+ * bytes, so the engine knows nothing of the store, and can run in another thread.
  */
 import type { Args, ReplyWriter } from '../../../resp/index.ts'
 
 /**
- * What a script asks of its host. `resp2`, `resp3`: run a command and reply in this protocol. `exists`: reply 1 if there is such a
- * command. `log`: the arguments are a level and a message.
+ * What a script asks of its host. `resp2`, `resp3`: run a command and reply in this protocol. `exists`: reply 1 if there is such
+ * a command. `log`: the arguments are a level and a message.
  */
 export const HOST_CALLS = ['resp2', 'resp3', 'exists', 'log'] as const
 export type HostCall = (typeof HOST_CALLS)[number]

@@ -1,6 +1,6 @@
 /**
- * Lua to reply [Rule]: writes the result of a script as a reply, by Redis' rules. Metatables are ignored. Tables may hold themselves,
- * so the depth and the length of the reply are limited, and the walk uses no recursion.
+ * Lua to reply [Rule]: writes the result of a script as a reply, by Redis' rules. Metatables are ignored. Tables may hold
+ * themselves, so the depth and the length of the reply are limited, and the walk uses no recursion.
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
 import { Abort } from '../runtime/errors.ts'

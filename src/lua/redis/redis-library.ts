@@ -1,4 +1,6 @@
-/** Redis library [Table]: the `redis` table of scripts and functions. Everything that leaves the engine goes through `callHost`. */
+/**
+ * Redis library [Table]: the `redis` table of scripts and functions. Everything that leaves the engine goes through `callHost`.
+ */
 import { createHash } from 'node:crypto'
 import { Args, formatDouble } from '../../../resp/index.ts'
 import type { Members } from '../runtime/arguments.ts'

@@ -1,4 +1,7 @@
-/** Register function [Rule]: reads the arguments of `redis.register_function`: a name and a callback, or one table with named fields. */
+/**
+ * Register function [Rule]: reads the arguments of `redis.register_function`: a name and a callback, or one table with named
+ * fields.
+ */
 import { toText } from '../runtime/strings.ts'
 import { type LuaFunction, Table, TableCursor, type Value } from '../runtime/values.ts'
 import { raiseError } from './redis-library.ts'

@@ -1,6 +1,6 @@
 /**
- * Reply to Lua [Rule]: turns the reply of a command into a Lua value, by Redis' rules. The bytes are replies of this node, so they are
- * well-formed.
+ * Reply to Lua [Rule]: turns the reply of a command into a Lua value, by Redis' rules. The bytes are replies of this node, so
+ * they are well-formed.
  */
 import { step } from '../runtime/limits.ts'
 import { parseNumber } from '../runtime/numbers.ts'

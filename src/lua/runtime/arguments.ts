@@ -1,4 +1,6 @@
-/** Arguments [Rule]: reads the arguments of library functions, with Lua's coercions and error texts. Arguments count from 0 here. */
+/**
+ * Arguments [Rule]: reads the arguments of library functions, with Lua's coercions and error texts. Arguments count from 0 here.
+ */
 import { native } from './calls.ts'
 import { fail, raise } from './errors.ts'
 import { truncate64 } from './numbers.ts'

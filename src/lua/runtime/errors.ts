@@ -1,4 +1,7 @@
-/** Errors [Rule]: the two ways in which a script fails: a Lua error, which `pcall` catches, and an abort, which nothing in Lua catches. */
+/**
+ * Errors [Rule]: the two ways in which a script fails: a Lua error, which `pcall` catches, and an abort, which nothing in Lua
+ * catches.
+ */
 import { callLevels, type Position, prefixOf } from './positions.ts'
 
 /** Not an `Error`: V8 would record the stack a second time. */

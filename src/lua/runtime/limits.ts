@@ -29,7 +29,9 @@ const STEPS_PER_STACK = 1000
 /** Generated code counts down `steps` and `stackBytes` itself. */
 class Meter {
   steps = 0
-  /** Each call subtracts an upper bound of its frame. Returns add nothing, so this is an upper bound of the growth of the stack. */
+  /**
+   * Each call subtracts an upper bound of its frame. Returns add nothing, so this is an upper bound of the growth of the stack.
+   */
   stackBytes = 0
   isStackUnknown = false
   stepsPerTick = STEPS_PER_TICK
@@ -68,8 +70,8 @@ export function step(count: number): void {
 }
 
 /**
- * The stack can overflow in here, and a script can catch that. So the counters are reset last and an interruption is kept: the next
- * step tries again.
+ * The stack can overflow in here, and a script can catch that. So the counters are reset last and an interruption is kept: the
+ * next step tries again.
  */
 export function tick(): void {
   meter.isDirty = true

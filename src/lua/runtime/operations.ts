@@ -1,4 +1,7 @@
-/** Operations [Rule]: Lua's operators with their coercions, metamethods and errors. Generated code has the cases for numbers inline. */
+/**
+ * Operations [Rule]: Lua's operators with their coercions, metamethods and errors. Generated code has the cases for numbers
+ * inline.
+ */
 import { callee, failType } from './calls.ts'
 import { fail } from './errors.ts'
 import { step } from './limits.ts'

@@ -1,8 +1,8 @@
 /**
  * Positions [Rule]: finds the Lua line and the variable names for an error. That costs nothing before the error happens.
  *
- * The generator puts each operation that can fail (a site) on a JavaScript line of its own. The table of sites is the file name of
- * the generated code, so a stack frame leads to its site, and the table is freed with the code.
+ * The generator puts each operation that can fail (a site) on a JavaScript line of its own. The table of sites is the file name
+ * of the generated code, so a stack frame leads to its site, and the table is freed with the code.
  */
 import { stackFrames } from './v8.ts'
 
@@ -32,8 +32,8 @@ const FRAMES_MAX = 50_000
 const NAME_LENGTH_MAX = 60
 
 /**
- * `sites`: each as JSON. Row 0 is the source; row n is the site of the JavaScript line n + 1. The offsets of the rows come first, so
- * that an error in a large chunk costs no more than in a small one.
+ * `sites`: each as JSON. Row 0 is the source; row n is the site of the JavaScript line n + 1. The offsets of the rows come first,
+ * so that an error in a large chunk costs no more than in a small one.
  */
 export function fileNameOf(source: string, sites: readonly string[]): string {
   const rows = [JSON.stringify(source), ...sites]

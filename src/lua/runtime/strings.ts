@@ -3,7 +3,10 @@ import { charge, step } from './limits.ts'
 import { numberText, parseNumber } from './numbers.ts'
 import type { Value } from './values.ts'
 
-/** V8 joins strings lazily, and allocates when the result is first read. Longer results are joined at once, where they are charged. */
+/**
+ * V8 joins strings lazily, and allocates when the result is first read. Longer results are joined at once, where they are
+ * charged.
+ */
 const LAZY_LENGTH_MAX = 256
 /** Node.js puts longer strings outside the heap, where the memory limit would not see them. */
 const PIECE_BYTES = 2 ** 19
@@ -63,7 +66,8 @@ interface Latin1Buffer {
 
 export function textOfBytes(bytes: Buffer, start: number, end: number): string {
   const length = end - start
-  if (length <= 2) {
+  if (length <= 3) {
+    if (length === 3) return String.fromCharCode(bytes[start]!, bytes[start + 1]!, bytes[start + 2]!)
     if (length === 2) return String.fromCharCode(bytes[start]!, bytes[start + 1]!)
     return length === 0 ? '' : String.fromCharCode(bytes[start]!)
   }

@@ -1,8 +1,8 @@
 /**
  * Values [Machine]: how Lua values are represented, and the table.
  *
- * nil is undefined. A string has one character for each byte. Several values travel as a JavaScript array, which no Lua value ever
- * is; one value travels bare. Keys of tables only reach an array index or a Map, never a JavaScript property.
+ * nil is undefined. A string has one character for each byte. Several values travel as a JavaScript array, which no Lua value
+ * ever is; one value travels bare. Keys of tables only reach an array index or a Map, never a JavaScript property.
  */
 import { Abort, NO_MEMORY, raise } from './errors.ts'
 import { checkMemory, step, useStack } from './limits.ts'

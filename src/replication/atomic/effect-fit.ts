@@ -1,6 +1,6 @@
 /**
- * Effect fit [Machine]: tells beforehand whether replay.ts will find the versions that the effects of one batch on one scope build
- * on. A replica applies a write of several keys only if all of its effects fit.
+ * Effect fit [Machine]: tells beforehand whether replay.ts will find the versions that the effects of one batch on one scope
+ * build on. A replica applies a write of several keys only if all of its effects fit.
  */
 import { decide } from '../../store/conflict-rule.ts'
 import { EFFECT_EXPIRE, EFFECT_PUT, EFFECT_REMOVE, EFFECT_TAKE } from '../../store/effects/effect-header.ts'

@@ -22,7 +22,9 @@ import { errorReply } from '../forwarding/merge-replies.ts'
 import type { Parking } from '../forwarding/parking.ts'
 import { NOT_PRIMARY, OUTCOME_OPEN } from '../forwarding/refusals.ts'
 
-/** Called when a wait is being served, and when it is over; `isOver`: with this reply. Earlier bytes are its rewritten request. */
+/**
+ * Called when a wait is being served, and when it is over; `isOver`: with this reply. Earlier bytes are its rewritten request.
+ */
 export type Woken = (number: number, isOver: boolean, reply: Buffer) => void
 
 export interface LocalWaitsParts {

@@ -17,7 +17,10 @@ export function isSubscribing(row: RoutedRow): boolean {
   return (row.flags & PUBSUB) !== 0 && row.fullName.endsWith('subscribe')
 }
 
-/** For clients that get redirections. `slots`: those of the channels. Returns the error, or undefined. SUNSUBSCRIBE is always allowed. */
+/**
+ * For clients that get redirections. `slots`: those of the channels. Returns the error, or undefined. SUNSUBSCRIBE is always
+ * allowed.
+ */
 export function refusesShardChannels(
   row: RoutedRow,
   slots: readonly number[],
