@@ -202,6 +202,7 @@ export class World {
       waiters: new Waiters(space),
       watches: new Watches(space),
       monitors: new Monitors(),
+      scripting: { long: null },
       slowLog: { consider() {} },
       latency: { sample() {} },
       statistics: new Statistics(table.byNumber.length),
