@@ -1,6 +1,10 @@
 /* MULTI, WATCH and EXEC if the keys are not at the client's node. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { Args } from '../../resp/index.ts'
+import { Parking } from '../../src/routing/forwarding/parking.ts'
+import { ReplyPlaceholder } from '../../src/routing/forwarding/reply-placeholder.ts'
+import { ownSession } from '../../src/session/own-session.ts'
 import { keyOf, MeshStage } from './mesh-stage.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key'))
@@ -195,4 +199,18 @@ test('cluster clients get -MOVED when they queue a command', () => {
   stage.nodes[0]!.settings.redirects = true
   const client = stage.nodes[0]!.client()
   assert.match(client.ask('MULTI', `SET ${B} 1`, 'EXEC'), /^\+OK\r\n-MOVED \d+ node-1:6379\r\n-EXECABORT/)
+})
+
+test('a transaction that is routed again does not release a later request that is parked', () => {
+  const session = ownSession()
+  const transaction = new ReplyPlaceholder(session)
+  session.requestCount++
+  new Parking(
+    () => {},
+    () => {},
+    () => 0,
+  ).park(session, Args.from('GET', 'key'), 0)
+  transaction.hold()
+  transaction.fill(Buffer.from('*0\r\n'))
+  assert.ok(session.isBlocked)
 })

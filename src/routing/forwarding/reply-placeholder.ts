@@ -9,18 +9,22 @@ export class ReplyPlaceholder {
   readonly #session: Session
   readonly #place: number
   readonly #isMuted: boolean
+  readonly #request: number
   #isHolding = false
   #isFilled = false
 
   constructor(session: Session) {
     this.#session = session
     this.#isMuted = session.replyMode !== 'on'
+    this.#request = session.requestCount
     this.#place = session.link.openSlot()
   }
 
   /** No further request of this client runs before the reply is there. */
   hold(): void {
     if (this.#isHolding || this.#isFilled) return
+    // Too late: a later request has arrived. It may be parked, and `fill` would let the next one take its place.
+    if (this.#session.requestCount !== this.#request) return
     this.#isHolding = true
     this.#session.isBlocked = true
     this.#session.link.block()
