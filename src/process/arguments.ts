@@ -12,12 +12,12 @@ import { VERSION } from '../config/version.ts'
  */
 export function readArguments(
   argv: readonly string[],
-  help: string = helpText(),
+  help?: string,
   ownFlags: readonly string[] = [],
 ): Loaded | undefined {
   const readFile = (path: string): string => readFileSync(path, 'latin1')
   const loaded = loadConfig({ argv, environment: process.env, readFile, ownFlags })
-  if (loaded.action === 'help') say(help)
+  if (loaded.action === 'help') say(help ?? helpText())
   else if (loaded.action === 'version') sayVersion()
   else if (loaded.errors.length > 0) complain(loaded.errors)
   else return loaded
