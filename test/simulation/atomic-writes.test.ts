@@ -265,3 +265,19 @@ test('malformed frames about tails change nothing', (t) => {
   assert.equal(scene.transfer(primary, 's0', 's1', 500).outcome, 'done')
   assert.deepEqual([[...outcomes], scene.mesh.faults, scene.mesh.slotsThatDiffer()], [['failed'], [], []])
 })
+
+test('a replica that has promised a later term takes no tail, and its copy is incomplete until the tail has ended', (t) => {
+  const scene = new Scene(t)
+  const { primary, slot } = scene
+  const { atomic, replication } = scene.replicas[0]!.mesh
+  scene.isDropped = (verb) => verb === verbs.markedEffects.number
+  scene.transfer(primary, 's0', 's1', 20)
+  replication.claims.learn(slot, replication.claims.termOf(slot) + 1)
+  replication.recovery.forgetAll()
+  scene.until(() => replication.recovery.missingCount <= 1)
+  assert.ok(primary.mesh.atomic.tails.byScope.has(slot))
+  assert.deepEqual([atomic.tails.byScope.has(slot), replication.recovery.missingCount], [false, 1])
+  scene.isDropped = () => false
+  scene.until(() => scene.mesh.isCalm && scene.mesh.slotsThatDiffer().length === 0)
+  assert.deepEqual([atomic.tails.counters.rolledBack, scene.bank.watches[1]!.complaint], [0, undefined])
+})

@@ -108,8 +108,9 @@ export class TailRecovery implements RecoveredTails {
     const scope = tails.scopeOf(slot)
     const term = space.terms[slot]!
     primary.update()
-    const hasTails =
-      tails.byScope.has(scope) || answers.some((answer) => this.#collected.get(answer)?.has(scope))
+    let hasTails = tails.byScope.has(scope)
+    for (let at = 0; at < answers.length; at++)
+      hasTails ||= this.#collected.get(answers[at]!)?.has(scope) === true
     const names = hasTails ? this.#merge(scope, this.#collectedOf(scope, answers)) : undefined
     // The terms of a node that is alone say nothing about the tails of a mesh that it joins later.
     if (roles.peersOf(slot).length === 0) return

@@ -63,6 +63,8 @@ import {
 } from './recovery-ports.ts'
 import { RecoveryQuorum } from './recovery-quorum.ts'
 
+const NO_REPLIES: readonly DigestReply[] = []
+
 interface Exchange {
   isNeeded(): boolean
   readonly done: (isDone: boolean) => void
@@ -120,11 +122,16 @@ export class SlotRecovery implements DigestQueryEvents {
     return this.memory.isComplete(slot)
   }
 
-  /** Is this replica fetching the slot from owners of which none knows a primary after this term? */
-  isImporting(slot: number, term: number): boolean {
+  /**
+   * This replica has refused a tail of this term. Unless an owner knows a later primary, the tail may hide confirmed writes: the
+   * copy stays incomplete until the tail has ended.
+   */
+  onTailRefused(slot: number, term: number): void {
     const { isClaim, places, queries } = this.#pending
-    const isLatest = ({ servedTerms }: DigestReply): boolean => servedTerms[places[slot]!]! <= term
-    return isClaim[slot] === 0 && queries[slot]?.answers.every(isLatest) === true
+    for (const other of this.#parts.roles.isTogether ? this.#pending.slots : [slot]) {
+      const isLatest = ({ servedTerms }: DigestReply): boolean => servedTerms[places[other]!]! <= term
+      if (isClaim[other] === 0 && queries[other]?.answers.every(isLatest)) this.#backOff(other)
+    }
   }
 
   /** This node has forgotten keys of the slot, or of any slots if they are together: earlier comparisons are void. */
@@ -139,6 +146,7 @@ export class SlotRecovery implements DigestQueryEvents {
   onOwners(): void {
     const { claims, roles } = this.#parts
     const change = this.#latestChange()
+    const nowMs = this.#ports.monotonicMs()
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const isOwned = roles.owns(slot)
       const isNew = this.memory.own(slot, isOwned)
@@ -146,7 +154,7 @@ export class SlotRecovery implements DigestQueryEvents {
       const isPending = this.#pending.has(slot)
       const isOpen = isNew || this.#parts.past.areNeeded(slot)
       const isStale = isPending ? this.#pending.changes[slot] !== change : isOpen
-      if (isOwned && isStale) this.#begin(slot, roles.roles[slot] === RECOVERING)
+      if (isOwned && isStale) this.#begin(slot, roles.roles[slot] === RECOVERING, nowMs)
       if (isOwned) continue
       claims.release(slot)
       this.#pending.drop(slot)
@@ -166,7 +174,8 @@ export class SlotRecovery implements DigestQueryEvents {
 
   /** This node has become the primary of these slots, or must recover them again. */
   onRecovering(slots: readonly number[]): void {
-    for (const slot of slots) this.#begin(slot, true)
+    const nowMs = this.#ports.monotonicMs()
+    for (const slot of slots) this.#begin(slot, true, nowMs)
     this.#pump()
   }
 
@@ -253,16 +262,15 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#pump()
   }
 
-  #begin(slot: number, isClaim: boolean): void {
+  #begin(slot: number, isClaim: boolean, nowMs = this.#ports.monotonicMs()): void {
     this.#pending.drop(slot)
     const change = this.#latestChange()
     const isAlone = this.#recoveryQuorum.areNone(slot)
     const isHeard = isAlone && this.#recoveryQuorum.isPastKnown(slot, this.isComplete(slot), null, 0)
-    const nowMs = this.#ports.monotonicMs()
     // No node is left to query: this copy is all there is.
     if (isHeard) {
       this.#noteRecovered(slot, isClaim ? this.#claim(slot, nowMs) : 0)
-      return isClaim ? this.tails?.adopt(slot, []) : undefined
+      return isClaim ? this.tails?.adopt(slot, NO_REPLIES) : undefined
     }
     const dueMs = isClaim ? this.#claimedMs[slot]! + this.limits.reclaimMs : 0
     const holder = this.#parts.claims.holderOf(slot)
