@@ -71,3 +71,20 @@ test('requests wait longer while the node starts, without delaying the timeouts 
   parking.onTick()
   assert.deepEqual(expired, [late, early])
 })
+
+test('a request is not resumed when an earlier one has closed its session or has released it', () => {
+  const sessions = [someone(), someone(), someone()]
+  const run: number[] = []
+  const parking: Parking = new Parking(
+    (session) => {
+      run.push(sessions.indexOf(session))
+      parking.forget(sessions[1]!)
+      parking.release(new Set([1]))
+    },
+    () => {},
+    () => 0,
+  )
+  for (const session of sessions) parking.park(session, Args.from('INCR', 'k'), 1)
+  parking.release(new Set([1]))
+  assert.deepEqual(run, [0, 2])
+})

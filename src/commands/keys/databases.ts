@@ -30,8 +30,9 @@ function flushAll(call: Call): void {
   flush(call, ALL_DATABASES, ALL_DATABASES)
 }
 
-export function isFlushMode(args: Args): boolean {
-  return args.count === 1 || (args.count === 2 && (args.is(1, 'ASYNC') || args.is(1, 'SYNC')))
+/** True if the request ends before argument `at`, or ends there with ASYNC or SYNC. */
+export function isFlushMode(args: Args, at = 1): boolean {
+  return args.count === at || (args.count === at + 1 && (args.is(at, 'ASYNC') || args.is(at, 'SYNC')))
 }
 
 /** ASYNC and SYNC do the same, because flushing is fast. */

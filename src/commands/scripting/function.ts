@@ -10,7 +10,8 @@ import type { Call } from '../call.ts'
 import { ALLOW_BUSY, type Command, DENYOOM, LOADING, NOSCRIPT, STALE, WRITE } from '../command.ts'
 import { writeWords } from '../documentation/command-info.ts'
 import { misusedSubcommand, writeHelp } from '../help-lines.ts'
-import { askOtherNodes, hasFlushMode, kill, replyWhenShared } from './mesh-wide.ts'
+import { isFlushMode } from '../keys/databases.ts'
+import { askOtherNodes, kill, replyWhenShared } from './mesh-wide.ts'
 
 const POLICIES: readonly InstallPolicy[] = ['APPEND', 'REPLACE', 'FLUSH']
 
@@ -73,7 +74,7 @@ function remove(call: Call): void {
 function flush(call: Call): void {
   const { args, reply } = call
   if (args.count > 3) return reply.error(misusedSubcommand('FUNCTION', args.text(1)))
-  if (!hasFlushMode(call)) return reply.error('ERR FUNCTION FLUSH only supports SYNC|ASYNC option')
+  if (!isFlushMode(call.args, 2)) return reply.error('ERR FUNCTION FLUSH only supports SYNC|ASYNC option')
   const { catalog } = call.node.scripting.libraries
   catalog.flush(call.nowMs)
   replyWhenShared(call, catalog, [])

@@ -46,8 +46,3 @@ export function kill(call: Call, kind: ScriptKind): void {
   else if (long.tryKill()) reply.ok()
   else reply.error(UNKILLABLE)
 }
-
-/** True if the arguments of a FLUSH sub-command are valid. Both modes do the same. */
-export function hasFlushMode({ args }: Call): boolean {
-  return args.count === 2 || (args.count === 3 && (args.is(2, 'SYNC') || args.is(2, 'ASYNC')))
-}

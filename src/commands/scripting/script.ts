@@ -2,7 +2,8 @@
 import type { Call } from '../call.ts'
 import { ALLOW_BUSY, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { writeHelp } from '../help-lines.ts'
-import { hasFlushMode, kill, replyWhenShared } from './mesh-wide.ts'
+import { isFlushMode } from '../keys/databases.ts'
+import { kill, replyWhenShared } from './mesh-wide.ts'
 
 function load(call: Call): void {
   const { cache } = call.node.scripting
@@ -18,7 +19,7 @@ function exists({ args, node, reply }: Call): void {
 }
 
 function flush(call: Call): void {
-  if (!hasFlushMode(call)) return call.reply.error('ERR SCRIPT FLUSH only support SYNC|ASYNC option')
+  if (!isFlushMode(call.args, 2)) return call.reply.error('ERR SCRIPT FLUSH only support SYNC|ASYNC option')
   const { catalog } = call.node.scripting.cache
   catalog.flush(call.nowMs)
   replyWhenShared(call, catalog, [])

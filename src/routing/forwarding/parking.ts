@@ -123,7 +123,10 @@ export class Parking {
     for (const { session, untilMs } of this.#bySession.values()) if (nowMs >= untilMs) this.expire(session)
   }
 
-  #resume({ session }: Parked, answer: () => void): void {
+  #resume(parked: Parked, answer: () => void): void {
+    const { session } = parked
+    // An earlier request of the same release may have closed this session, or released it already.
+    if (this.#bySession.get(session) !== parked) return
     this.forget(session)
     session.isBlocked = false
     session.link.unblock()
