@@ -29,6 +29,30 @@ export async function contest(
   requests: number,
   rounds: number,
 ): Promise<Figures[]> {
+  return (await runRounds(contestants, requests, rounds)).map(medians)
+}
+
+/**
+ * For two contestants: the figures of the round with the median ratio of `name`. The speed of a shared machine changes within
+ * seconds, so of two separate medians one may come from a fast phase and the other from a slow one.
+ */
+export async function pairedContest(
+  contestants: readonly Contestant[],
+  requests: number,
+  rounds: number,
+  name: string,
+): Promise<Figures[]> {
+  const [first, second] = await runRounds(contestants, requests, rounds)
+  const pairs = first!.map((figures, round) => [figures, second![round]!])
+  const ratioOf = ([a, b]: Figures[]): number => a![name]! / b![name]!
+  return pairs.sort((a, b) => ratioOf(a) - ratioOf(b))[rounds >> 1]!
+}
+
+async function runRounds(
+  contestants: readonly Contestant[],
+  requests: number,
+  rounds: number,
+): Promise<Figures[][]> {
   for (const { run } of contestants) await run(Math.ceil(requests * WARM_UP_SHARE))
   const found = contestants.map((): Figures[] => [])
   for (let round = 0; round < rounds; round++) {
@@ -43,7 +67,7 @@ export async function contest(
       found[index]!.push({ ...figures, cpuPerMillion })
     }
   }
-  return found.map(medians)
+  return found
 }
 
 /** The same run of redis-benchmark for several nodes, each alone and with nothing else in its store. */

@@ -12,7 +12,7 @@ import type { ChildServer } from '../support/child-server.ts'
 import { startRealRedis } from '../support/real-redis.ts'
 import { type Argument, encodeRequest } from '../support/reply.ts'
 import { RespSocket } from '../support/resp-socket.ts'
-import { type Contestant, contest } from './contest.ts'
+import { type Contestant, pairedContest } from './contest.ts'
 import { CONNECTIONS, KEY_SPACE, redisBenchmark } from './load.ts'
 import { median } from './measures.ts'
 import type { Report } from './report.ts'
@@ -75,7 +75,7 @@ export async function measureScripts(report: Report, rounds: number): Promise<vo
       run: (calls: number) => timeCalls(server, row, calls),
     }))
     // Many short rounds: the speed of a shared machine changes within seconds.
-    const [ours, theirs] = await contest(contestants, row.calls, rounds * 15)
+    const [ours, theirs] = await pairedContest(contestants, row.calls, rounds * 15, 'us')
     report.add({
       what: row.name,
       unit: 'us a call',
@@ -208,10 +208,11 @@ async function measureNetwork(report: Report, rounds: number): Promise<void> {
   for (const { ports } of [node, redis, mesh])
     await (await RespSocket.connect(ports[0]!)).call('SCRIPT', 'LOAD', RATE_LIMITER)
   const limit = ['EVALSHA', shaOf(RATE_LIMITER), '1', 'rate:__rand_int__', '600']
-  const [ours, theirs] = await contest(
+  const [ours, theirs] = await pairedContest(
     [overNetwork(node, limit), overNetwork(redis, limit)],
-    100_000,
-    rounds * 7,
+    40_000,
+    rounds * 35,
+    'perSecond',
   )
   const what = 'rate limiter, 50 connections, pipeline 16'
   report.add({
@@ -223,10 +224,11 @@ async function measureNetwork(report: Report, rounds: number): Promise<void> {
     against: 'redis-server',
     target: 1,
   })
-  const [scripts, incr] = await contest(
+  const [scripts, incr] = await pairedContest(
     [overNetwork(mesh, limit), overNetwork(mesh, ['INCR', 'count:__rand_int__'])],
     100_000,
     rounds * 7,
+    'perSecond',
   )
   report.add({
     what: `${what}, three nodes`,
