@@ -15,8 +15,8 @@ import {
 } from 'node:fs'
 import { totalmem } from 'node:os'
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import { monotonicMs } from '../../gossip/index.ts'
+import { collectGarbage } from '../lua/runtime/v8.ts'
 import { after, cancel } from '../scheduling/timers.ts'
 import type { NodePorts, ProcessFigures } from '../session/node-state.ts'
 import { luaPorts } from './lua.ts'
@@ -109,7 +109,7 @@ export function systemPorts(stop: (reason: string) => void): NodePorts {
     sleepMs(ms) {
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
     },
-    collectGarbage: makeCollector(),
+    collectGarbage: collectAndCompact,
     stop,
     lua: luaPorts(),
   }
@@ -137,25 +137,18 @@ function replaceFile(path: string, text: string): void {
 }
 
 /**
- * V8 gives its collector to contexts created while it is exposed. By default V8 keeps pages with few live objects, and their
- * free space is lost to the system. Beyond `freeBytesMax` a compaction empties them: some tens of milliseconds.
+ * By default V8 keeps pages with few live objects, and their free space is lost to the system. Beyond `freeBytesMax` a compaction
+ * empties them: some tens of milliseconds.
  */
-function makeCollector(): (freeBytesMax: number) => void {
-  let collect: ((options?: { type: 'minor' }) => void) | undefined
-  return (freeBytesMax) => {
-    setFlagsFromString('--expose-gc')
-    collect ??= runInNewContext('gc') as typeof collect
-    setFlagsFromString('--no-expose-gc')
-    collect!()
-    if (freeOldBytes() > freeBytesMax) {
-      setFlagsFromString('--compact-on-every-full-gc')
-      collect!()
-      setFlagsFromString('--no-compact-on-every-full-gc')
-    }
-    // V8 releases memory outside the heap in parallel. Even a small collection waits for that, and then the figures are
-    // right.
-    collect!({ type: 'minor' })
+function collectAndCompact(freeBytesMax: number): void {
+  collectGarbage()
+  if (freeOldBytes() > freeBytesMax) {
+    setFlagsFromString('--compact-on-every-full-gc')
+    collectGarbage()
+    setFlagsFromString('--no-compact-on-every-full-gc')
   }
+  // V8 releases memory outside the heap in parallel. Even a small collection waits for that, and then the figures are right.
+  collectGarbage({ type: 'minor' })
 }
 
 /** Space that V8 holds for old objects but does not use. Half of the space for young objects is empty by design: not counted. */

@@ -22,16 +22,17 @@ export function readHeap(): { usedBytes: number; bytesMax: number } {
   }
 }
 
-let collector: (() => void) | undefined
+let collector: typeof collectGarbage | undefined
 
-export function collectGarbage(): void {
+/** V8 gives its collector to contexts that are created while it is exposed. */
+export function collectGarbage(...options: [] | [{ type: 'minor' }]): void {
   // The flag belongs to the process, so another thread can clear it between these lines.
   while (collector === undefined) {
     setFlagsFromString('--expose-gc')
     collector = runInNewContext('globalThis.gc') as typeof collector
     setFlagsFromString('--no-expose-gc')
   }
-  collector()
+  collector(...options)
 }
 
 /** The innermost frames of the present stack, or those that V8 has recorded in `error`. */
