@@ -179,7 +179,7 @@ export class Entries {
     const keyRoom = (meta & 0xffff) === E.KEY_APART ? 0 : meta & 0xffff
     const needed = E.HEADER_BYTES + keyRoom + length
     const capacity = this.arena.capacityOf(ref)
-    if (needed <= capacity && (needed * 2 >= capacity || capacity <= 64)) {
+    if (needed <= capacity && ((needed + slack) * 2 >= capacity || capacity <= 64)) {
       this.#setLengthWord(ref, length)
       return ref
     }

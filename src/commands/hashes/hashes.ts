@@ -3,6 +3,7 @@
  * store/hashes/ defines how fields are stored in memory.
  */
 import { countElements, eachElement } from '../../store/collections/elements.ts'
+import { packedSize } from '../../store/collections/packed.ts'
 import { TYPE_HASH } from '../../store/entry.ts'
 import { hashGet, hashPut } from '../../store/hashes/hash.ts'
 import { reusable } from '../../store/reusable.ts'
@@ -12,6 +13,8 @@ import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../comm
 import { removeElements, scanElements } from '../elements.ts'
 import { hashCounterCommands } from './hash-counters.ts'
 import { hashRandomCommands } from './hash-random.ts'
+
+const ROOM_BYTES_MAX = 512
 
 const value = reusable(new Span())
 const outcome = { isNew: false }
@@ -34,10 +37,12 @@ function setFields(call: Call): number {
   }
   let ref = call.findTypedForWrite(1, TYPE_HASH)
   if (ref === WRONG_TYPE_REF) return -1
-  if (ref === 0) ref = createHash(call)
+  let spareBytes = ref === 0 ? roomFor(call) : 0
+  if (ref === 0) ref = createHash(call, spareBytes)
   let created = 0
   for (let i = 2; i < args.count; i += 2) {
-    ref = putPair(call, ref, i)
+    spareBytes -= packedSize(args.length(i)) + packedSize(args.length(i + 1))
+    ref = putPair(call, ref, i, spareBytes)
     if (outcome.isNew) created++
   }
   call.space.changed(ref)
@@ -53,22 +58,37 @@ function hsetnx(call: Call): void {
     reply.integer(0)
     return
   }
-  if (ref === 0) ref = createHash(call)
-  space.changed(putPair(call, ref, 2))
+  if (ref === 0) ref = createHash(call, roomFor(call))
+  space.changed(putPair(call, ref, 2, 0))
   call.notify(NOTIFY_HASH, 'hset', 1)
   reply.integer(1)
 }
 
-/** Creates an empty hash whose cell has room for the first pair, so that the entry need not move at once. */
-function createHash(call: Call): number {
-  const args = call.args
-  const room = Math.min(args.ends[3]! - args.starts[2]!, 32 + args.length(1))
-  return call.space.resizeValue(call.create(1, TYPE_HASH, room), 0, 0)
+/** The room for the pairs of the request in a new hash, so that the entry need not move while they are added. */
+function roomFor({ args }: Call): number {
+  let bytes = 0
+  for (let i = 2; i < args.count; i++) bytes += packedSize(args.length(i))
+  return Math.min(bytes, ROOM_BYTES_MAX)
 }
 
-function putPair(call: Call, ref: number, i: number): number {
+function createHash(call: Call, roomBytes: number): number {
+  return call.space.resizeValue(call.create(1, TYPE_HASH, roomBytes), 0, roomBytes)
+}
+
+function putPair(call: Call, ref: number, i: number, spareBytes: number): number {
   const { bytes, starts, ends } = call.args
-  return hashPut(call.space, ref, bytes, starts[i]!, ends[i]!, bytes, starts[i + 1]!, ends[i + 1]!, outcome)
+  return hashPut(
+    call.space,
+    ref,
+    bytes,
+    starts[i]!,
+    ends[i]!,
+    bytes,
+    starts[i + 1]!,
+    ends[i + 1]!,
+    outcome,
+    spareBytes,
+  )
 }
 
 function hdel(call: Call): void {

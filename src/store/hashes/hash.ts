@@ -60,7 +60,7 @@ export interface PutOutcome {
   isNew: boolean
 }
 
-/** Sets a field. Field and value must not lie in this entry. */
+/** Sets a field. Field and value must not lie in this entry. `spareBytes`: room to keep for the fields that follow. */
 export function hashPut(
   space: Keyspace,
   ref: number,
@@ -71,6 +71,7 @@ export function hashPut(
   valueStart: number,
   valueEnd: number,
   outcome: PutOutcome,
+  spareBytes = 0,
 ): number {
   const entries = space.entries
   if (!space.entries.isLarge(ref)) {
@@ -79,7 +80,18 @@ export function hashPut(
     const valueLength = valueEnd - valueStart
     const isShort = fieldLength <= bytesMax && valueLength <= bytesMax
     if (isShort && entries.valueLength(ref) + fieldLength + valueLength <= PACKED_BYTES_MAX) {
-      const put = putPacked(space, ref, field, fieldStart, fieldEnd, value, valueStart, valueEnd, outcome)
+      const put = putPacked(
+        space,
+        ref,
+        field,
+        fieldStart,
+        fieldEnd,
+        value,
+        valueStart,
+        valueEnd,
+        outcome,
+        spareBytes,
+      )
       return isTooMany(space, put) ? becomeTable(space, put) : put
     }
     ref = becomeTable(space, ref)
@@ -102,6 +114,7 @@ function putPacked(
   valueStart: number,
   valueEnd: number,
   outcome: PutOutcome,
+  spareBytes: number,
 ): number {
   const entries = space.entries
   const length = entries.valueLength(ref)
@@ -111,7 +124,7 @@ function putPacked(
   const newSize = packedSize(valueEnd - valueStart)
   if (at === -1) {
     const fieldSize = packedSize(fieldEnd - fieldStart)
-    ref = space.resizeValue(ref, length + fieldSize + newSize, length >>> 3)
+    ref = space.resizeValue(ref, length + fieldSize + newSize, Math.max(spareBytes, length >>> 3))
     const buffer = entries.valueBuffer(ref)
     const end = packedPut(buffer, entries.valueStart(ref) + length, field, fieldStart, fieldEnd)
     packedPut(buffer, end, value, valueStart, valueEnd)
