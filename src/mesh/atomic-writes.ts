@@ -79,7 +79,7 @@ export class MeshAtomicWrites {
     }
     const primary = new PrimaryTails(parts)
     const snapshots = new TailSnapshots(parts, primary, {
-      onRefused: (slot, term) => recovery.onTailRefused(slot, term),
+      isImporting: (slot, term) => recovery.isImporting(slot, term),
       noteTerm: (slot, term) => replication.noteTerm(slot, term),
     })
     this.#parts = parts

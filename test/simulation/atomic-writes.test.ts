@@ -266,7 +266,7 @@ test('malformed frames about tails change nothing', (t) => {
   assert.deepEqual([[...outcomes], scene.mesh.faults, scene.mesh.slotsThatDiffer()], [['failed'], [], []])
 })
 
-test('a replica that has promised a later term takes no tail, and its copy is incomplete until the tail has ended', (t) => {
+test('an importing replica takes a tail even after a later claim, because the claimant may wait for its copy', (t) => {
   const scene = new Scene(t)
   const { primary, slot } = scene
   const { atomic, replication } = scene.replicas[0]!.mesh
@@ -274,9 +274,9 @@ test('a replica that has promised a later term takes no tail, and its copy is in
   scene.transfer(primary, 's0', 's1', 20)
   replication.claims.learn(slot, replication.claims.termOf(slot) + 1)
   replication.recovery.forgetAll()
-  scene.until(() => replication.recovery.missingCount <= 1)
+  scene.until(() => replication.recovery.missingCount === 0)
   assert.ok(primary.mesh.atomic.tails.byScope.has(slot))
-  assert.deepEqual([atomic.tails.byScope.has(slot), replication.recovery.missingCount], [false, 1])
+  assert.deepEqual([atomic.tails.byScope.has(slot), replication.recovery.missingCount], [true, 0])
   scene.isDropped = () => false
   scene.until(() => scene.mesh.isCalm && scene.mesh.slotsThatDiffer().length === 0)
   assert.deepEqual([atomic.tails.counters.rolledBack, scene.bank.watches[1]!.complaint], [0, undefined])

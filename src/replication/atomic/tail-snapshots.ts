@@ -26,8 +26,8 @@ import {
 import { DEADLINE_MS, type TailParts } from './tail-parts.ts'
 
 export interface SnapshotPorts {
-  /** The frame has not brought the keys of this tail. */
-  onRefused(slot: number, term: number): void
+  /** Is this replica importing the slot, and has no owner reported a later term? Then the tail may hold confirmed writes. */
+  isImporting(slot: number, term: number): boolean
   /** Deposes a primary with a lower term. False: the term is impossibly high. */
   noteTerm(slot: number, term: number): boolean
 }
@@ -146,11 +146,7 @@ export class TailSnapshots {
     const { space, tails } = this.#parts
     const { committed, last, slot, term } = snapshot
     const scope = tails.scopeOf(slot)
-    if (term < tails.servedTerms[scope]!) return false
-    if (last > committed && !this.#mayTake(snapshot)) {
-      this.#ports.onRefused(slot, term)
-      return false
-    }
+    if (term < tails.servedTerms[scope]! || (last > committed && !this.#mayTake(snapshot))) return false
     // This node has made these writes itself.
     if (term === space.terms[scope]) return true
     if (!this.#ports.noteTerm(scope, term)) return false
@@ -167,6 +163,6 @@ export class TailSnapshots {
   #mayTake({ last, slot, term }: Mark): boolean {
     const { claims, clock, replica, roles, tails } = this.#parts
     if (!roles.owns(slot) || replica.isSkewed(last, clock.wallMs())) return false
-    return term >= claims.termOf(tails.scopeOf(slot))
+    return term >= claims.termOf(tails.scopeOf(slot)) || this.#ports.isImporting(slot, term)
   }
 }

@@ -122,16 +122,11 @@ export class SlotRecovery implements DigestQueryEvents {
     return this.memory.isComplete(slot)
   }
 
-  /**
-   * This replica has refused a tail of this term. Unless an owner knows a later primary, the tail may hide confirmed writes: the
-   * copy stays incomplete until the tail has ended.
-   */
-  onTailRefused(slot: number, term: number): void {
+  /** Is this replica fetching the slot from owners of which none knows a primary after this term? */
+  isImporting(slot: number, term: number): boolean {
     const { isClaim, places, queries } = this.#pending
-    for (const other of this.#parts.roles.isTogether ? this.#pending.slots : [slot]) {
-      const isLatest = ({ servedTerms }: DigestReply): boolean => servedTerms[places[other]!]! <= term
-      if (isClaim[other] === 0 && queries[other]?.answers.every(isLatest)) this.#backOff(other)
-    }
+    const isLatest = ({ servedTerms }: DigestReply): boolean => servedTerms[places[slot]!]! <= term
+    return isClaim[slot] === 0 && queries[slot]?.answers.every(isLatest) === true
   }
 
   /** This node has forgotten keys of the slot, or of any slots if they are together: earlier comparisons are void. */
