@@ -70,7 +70,7 @@ async function runRounds(
   return found
 }
 
-/** The same run of redis-benchmark for several nodes, each alone and with nothing else in its store. */
+/** The same run of redis-benchmark for two nodes, each alone and with nothing else in its store. */
 export async function contestOfNodes(
   servers: readonly ChildServer[],
   run: Run,
@@ -87,7 +87,7 @@ export async function contestOfNodes(
     side: sideOfOne(server),
     run: async (count: number) => ({ perSecond: await benchmark(server, run, count) }),
   }))
-  return contest(contestants, requests, rounds)
+  return pairedContest(contestants, requests, rounds, 'perSecond')
 }
 
 /** The bench's own client, for what redis-benchmark cannot send. */
