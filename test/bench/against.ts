@@ -12,7 +12,7 @@ import { RespSocket } from '../support/resp-socket.ts'
 import { contest, contestantOfLanes, contestOfNodes, type Figures } from './contest.ts'
 import { type Asking, slotMapOf } from './lanes.ts'
 import { CONNECTIONS, KEY_SPACE } from './load.ts'
-import { bytesPerKey, geometricMean, inTurn, median, startMs } from './measures.ts'
+import { bytesPerKey, geometricMean, inTurn, median, medianBy, startMs } from './measures.ts'
 import type { Report } from './report.ts'
 import { fill, OUR_PROGRAM, startMesh, startNode, withFreshMesh } from './sides.ts'
 import { nameOf, requestsOf, runsOf } from './workloads.ts'
@@ -184,8 +184,7 @@ const ratioOf = ({ ours, theirs }: Finding): number => ours / theirs
 
 /** The attempt with the median ratio. With an even count, the slower of the two in the middle. */
 function middleOf(attempts: readonly Finding[]): Finding {
-  const sorted = [...attempts].sort((a, b) => ratioOf(a) - ratioOf(b))
-  return sorted[Math.floor(sorted.length / 2)]!
+  return medianBy(attempts, ratioOf)
 }
 
 function isFastEnough(found: readonly Finding[]): boolean {

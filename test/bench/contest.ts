@@ -8,7 +8,7 @@ import type { ChildServer } from '../support/child-server.ts'
 import { percentile, runLanes } from './closed-loop.ts'
 import { type Asking, lanesOf, type SlotMap } from './lanes.ts'
 import { benchmark, prepare } from './load.ts'
-import { median } from './measures.ts'
+import { median, medianBy } from './measures.ts'
 import { type Side, sideOfOne } from './sides.ts'
 import type { Run } from './workloads.ts'
 
@@ -33,19 +33,22 @@ export async function contest(
 }
 
 /**
- * For two contestants: the figures of the round with the median ratio of `name`. The speed of a shared machine changes within
+ * For two contestants: each figure comes from the round with its median ratio. The speed of a shared machine changes within
  * seconds, so of two separate medians one may come from a fast phase and the other from a slow one.
  */
 export async function pairedContest(
   contestants: readonly Contestant[],
   requests: number,
   rounds: number,
-  name: string,
 ): Promise<Figures[]> {
   const [first, second] = await runRounds(contestants, requests, rounds)
-  const pairs = first!.map((figures, round) => [figures, second![round]!])
-  const ratioOf = ([a, b]: Figures[]): number => a![name]! / b![name]!
-  return pairs.sort((a, b) => ratioOf(a) - ratioOf(b))[rounds >> 1]!
+  const pairs = Object.keys(first![0]!).map((name) => {
+    const round = medianBy([...first!.keys()], (at) => first![at]![name]! / second![at]![name]!)
+    return { name, round }
+  })
+  return [first!, second!].map((found) =>
+    Object.fromEntries(pairs.map(({ name, round }) => [name, found[round]![name]!])),
+  )
 }
 
 async function runRounds(
@@ -87,7 +90,7 @@ export async function contestOfNodes(
     side: sideOfOne(server),
     run: async (count: number) => ({ perSecond: await benchmark(server, run, count) }),
   }))
-  return pairedContest(contestants, requests, rounds, 'perSecond')
+  return pairedContest(contestants, requests, rounds)
 }
 
 /** The bench's own client, for what redis-benchmark cannot send. */

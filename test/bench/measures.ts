@@ -115,3 +115,8 @@ export async function idleResidentBytes(start: Starter): Promise<number> {
 export function geometricMean(ratios: readonly number[]): number {
   return Math.exp(ratios.reduce((sum, ratio) => sum + Math.log(ratio), 0) / ratios.length)
 }
+
+/** The item with the median rank. With an even count, the higher of the two in the middle. */
+export function medianBy<Item>(items: readonly Item[], rankOf: (item: Item) => number): Item {
+  return [...items].sort((a, b) => rankOf(a) - rankOf(b))[items.length >> 1]!
+}

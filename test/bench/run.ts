@@ -5,7 +5,7 @@
  * (scripts.ts).
  *
  * A figure is useful only next to the figure of redis-server from the same minute. Both servers are running, but only one is
- * under load at a time. The order changes every round, and the medians of the rounds are compared. Exits with 1 after an error,
+ * under load at a time. The order changes every round, and the round with the median ratio counts. Exits with 1 after an error,
  * or when the node is so slow that something must be broken.
  */
 import { cpus, totalmem } from 'node:os'

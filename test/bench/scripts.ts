@@ -75,7 +75,7 @@ export async function measureScripts(report: Report, rounds: number): Promise<vo
       run: (calls: number) => timeCalls(server, row, calls),
     }))
     // Many short rounds: the speed of a shared machine changes within seconds.
-    const [ours, theirs] = await pairedContest(contestants, row.calls, rounds * 15, 'us')
+    const [ours, theirs] = await pairedContest(contestants, row.calls, rounds * 15)
     report.add({
       what: row.name,
       unit: 'us a call',
@@ -212,7 +212,6 @@ async function measureNetwork(report: Report, rounds: number): Promise<void> {
     [overNetwork(node, limit), overNetwork(redis, limit)],
     40_000,
     rounds * 35,
-    'perSecond',
   )
   const what = 'rate limiter, 50 connections, pipeline 16'
   report.add({
@@ -228,7 +227,6 @@ async function measureNetwork(report: Report, rounds: number): Promise<void> {
     [overNetwork(mesh, limit), overNetwork(mesh, ['INCR', 'count:__rand_int__'])],
     100_000,
     rounds * 7,
-    'perSecond',
   )
   report.add({
     what: `${what}, three nodes`,
