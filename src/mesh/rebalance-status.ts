@@ -81,7 +81,9 @@ function queueFigures({ importing, migrating, recovery }: MeshReplication): [nam
 
 /** The same for INFO: counters since the process started. */
 export function handOffLines(replication: MeshReplication): [name: string, value: number][] {
-  const { contents, exchangeCounters, importing, migrating, rebalance, recovery } = replication
+  const { answers, contents, exchangeCounters, importing, migrating, rebalance, recovery, transfers } =
+    replication
+  const oversized = contents.counters.oversized + answers.counters.oversized + transfers.counters.oversized
   return [
     ['mesh_rebalance_plans', rebalance.counters.plans],
     ['mesh_rebalance_completed', rebalance.counters.completed],
@@ -104,5 +106,6 @@ export function handOffLines(replication: MeshReplication): [name: string, value
     ['mesh_slots_handing_over', migrating.pendingCount],
     ['mesh_slots_dropped', migrating.counters.dropped],
     ['mesh_keys_dropped', migrating.counters.keysDropped],
+    ['mesh_entries_oversized', oversized],
   ]
 }

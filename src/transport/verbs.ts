@@ -31,7 +31,10 @@ export interface VerbRow {
   readonly name: string
   readonly fields: readonly FieldCheck[]
   readonly bodyBytesMax: number
-  /** Clients wait for the reply: time in which a peer is busy does not count (client-clock.ts). */
+  /**
+   * Time in which a peer is busy does not count (client-clock.ts). For replies that clients wait for, and for replies with whole
+   * entries: a peer needs seconds to encode a long collection, and would need them again at each retry.
+   */
   readonly isPatient?: boolean
   /** Sent periodically even when nothing happens: an idle node stays idle. */
   readonly isRoutine?: boolean
@@ -211,6 +214,7 @@ export const verbs = {
   read: {
     number: 20,
     name: 'read',
+    isPatient: true,
     fields: [isU32],
     bodyBytesMax,
     answer: { fields: [isU32], bodyBytesMax: longBodyBytesMax },
@@ -224,6 +228,7 @@ export const verbs = {
   stream: {
     number: 50,
     name: 'stream',
+    isPatient: true,
     fields: [isCount],
     bodyBytesMax,
     answer: { fields: [isU32, isCount, isFlag], bodyBytesMax: longBodyBytesMax },

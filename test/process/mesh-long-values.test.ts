@@ -79,8 +79,8 @@ test('a value longer than an ordinary frame is replicated, read at any node, ext
     await mesh.restart(mesh.at(1))
     await until(mesh.at(1), ['CLUSTER', 'INFO'], ({ value: info }) => /cluster_state:ok/.test(String(info)))
     const back = await mesh.at(1).connect()
-    // All keys that it owns are restored.
-    await until(mesh.at(1), ['INFO', 'keyspace'], ({ value: info }) => /keys=3,/.test(String(info)))
+    // A ready node has all keys that it owns: the operator may restart the next node now.
+    assert.match(String((await back.call('INFO', 'keyspace')).value), /keys=3,/)
     assert.equal((await back.call('GETRANGE', 'long:2', String(LENGTH), '-1')).value, 'tail')
     for (const { name, server } of mesh.members)
       assert.doesNotMatch(server.output, /unexpected|unhandled/i, name)

@@ -108,6 +108,24 @@ test('a request fails at its deadline, and a later reply is only counted', () =>
   assert.equal(a.pool.context.counters.asksFailed.deadline, 1)
 })
 
+test('a request for whole entries does not expire while the client clock stands still for a busy peer', () => {
+  const world = new MeshWorld()
+  let patientMs = 0
+  const a = world.node('a', { patientMs: () => patientMs })
+  const b = world.node('b')
+  world.meet()
+  const expired: string[] = []
+  for (const name of ['stream', 'read', 'digests'] as const) {
+    b.verbs.bind(name, () => {})
+    a.pool.ask('b', verbs[name], [1], body, 100, () => expired.push(name))
+  }
+  world.run(1000)
+  assert.deepEqual(expired, ['digests'])
+  patientMs = 200
+  world.run(100)
+  assert.deepEqual(expired, ['digests', 'stream', 'read'])
+})
+
 test('when the link closes, every open request fails once', () => {
   const { world, a, b, outcomes, ask } = pairOf()
   b.verbs.bind('forward', () => {})

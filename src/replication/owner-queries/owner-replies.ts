@@ -79,7 +79,7 @@ export interface AnswerParts {
 
 export class OwnerReplies {
   limits: AnswerLimits = { entriesBytes: 1024 * 1024, entryBytesMax: carriedBytesMax }
-  readonly counters = { outclaimed: 0 }
+  readonly counters = { outclaimed: 0, oversized: 0 }
   readonly #parts: AnswerParts
   readonly #ports: AnswerPorts
   readonly #standing: KeyState
@@ -236,7 +236,9 @@ export class OwnerReplies {
     const before = this.#out.length
     this.#standing.look(database, bytes, start, end)
     writeStanding(this.#parts.space, this.#standing, database, bytes, start, end, this.#out)
-    if (this.#out.length - before > this.limits.entryBytesMax) this.#out.length = before
+    if (this.#out.length - before <= this.limits.entryBytesMax) return
+    this.#out.length = before
+    this.counters.oversized++
   }
 
   #begin(): number {

@@ -13,6 +13,7 @@ import type { Clock } from '../../scheduling/clock.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
+import { carriedBytesMax } from '../../transport/frame.ts'
 import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import { writeLiving, writeRemoval } from '../writes/entry-transfer.ts'
@@ -33,13 +34,13 @@ export interface StreamSourceLimits {
 }
 
 const REMOVALS = 0x100000000
-/** Entries written between two checks of the frame's length. */
+/** Keys taken from the index at a time. */
 const STEP_KEYS = 32
 
 export class SlotStreamSource {
-  limits: StreamSourceLimits = { frameBytes: 128 * 1024, frameSlots: 1024, entryBytesMax: 60 * 1024 * 1024 }
+  limits: StreamSourceLimits = { frameBytes: 128 * 1024, frameSlots: 1024, entryBytesMax: carriedBytesMax }
   tails: TailHooks | null = null
-  readonly counters = { entries: 0, bytes: 0 }
+  readonly counters = { entries: 0, bytes: 0, oversized: 0 }
   readonly #space: Keyspace
   readonly #ports: StreamSourcePorts
   readonly #out = new ByteWriter()
@@ -86,24 +87,34 @@ export class SlotStreamSource {
 
   #writeEntries(slot: number, cursor: number): number {
     const { entries, index, nowMs } = this.#space
-    const out = this.#out
     const refs = this.#refs
     refs.length = 0
-    const next = index.walk(slot, cursor, STEP_KEYS, refs)
+    let next = index.walk(slot, cursor, STEP_KEYS, refs)
     // First read the expiry of all entries: their cells lie far apart, and so the cache misses overlap.
-    let living = 0
-    for (const ref of refs) {
-      const expiryMs = entries.expiryOf(ref)
-      if (expiryMs === 0 || expiryMs > nowMs) refs[living++] = ref
+    for (let at = 0; at < refs.length; at++) {
+      const expiryMs = entries.expiryOf(refs[at]!)
+      if (expiryMs !== 0 && expiryMs <= nowMs) refs[at] = 0
     }
-    refs.length = living
-    for (const ref of refs) {
-      const start = out.length
-      writeLiving(this.#space, ref, out)
-      this.counters.entries++
-      if (out.length - start > this.limits.entryBytesMax) out.length = start
+    for (let at = 0; at < refs.length; at++) {
+      if (refs[at] !== 0) this.#writeEntry(refs[at]!)
+      if (this.#out.length < this.limits.frameBytes) continue
+      // The frame is full. Only keys with the same hash may follow, because a cursor cannot point between them.
+      const sent: number[] = []
+      next = index.walk(slot, cursor, at + 1, sent)
+      refs.length = sent.length
     }
     return next === 0 ? REMOVALS : next
+  }
+
+  #writeEntry(ref: number): void {
+    const out = this.#out
+    const start = out.length
+    writeLiving(this.#space, ref, out)
+    if (out.length - start <= this.limits.entryBytesMax) this.counters.entries++
+    else {
+      out.length = start
+      this.counters.oversized++
+    }
   }
 
   #writeRemovals(slot: number, cursor: number): number {

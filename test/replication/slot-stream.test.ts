@@ -1,0 +1,53 @@
+// Slot streams with long values: an owner that restarts empty has them all when it says that it is ready.
+
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { three, write } from './owners-scenes.ts'
+import type { OwnersWorld, WorldNode } from './owners-world.ts'
+
+/** The other owners push nothing, so every key of the restarted node comes from its own recovery. */
+function restartThird(world: OwnersWorld): WorldNode {
+  for (const { repairs } of world.nodes) repairs.offer = () => {}
+  world.kill(2)
+  const node = world.restart(2)
+  for (let ms = 0; ms < 2000 && !node.isReady; ms++) world.run(1)
+  assert.equal(node.isReady, true)
+  return node
+}
+
+test('a slot stream carries a value that is longer than an ordinary frame', () => {
+  const { world, nodes, key } = three()
+  const offset = 65 * 2 ** 20
+  write(nodes[0], `SETRANGE ${key} ${offset} end`, nodes[1])
+  assert.equal(restartThird(world).run(`GETRANGE ${key} ${offset} -1`), '$3\r\nend\r\n')
+})
+
+test('a frame of a slot stream ends with the value that fills it, and each value is sent once', () => {
+  const { world, nodes, key } = three()
+  const [first, second] = nodes
+  const count = 50
+  for (let i = 0; i < count; i++) {
+    write(first, `SETRANGE {${key}}:long:${i} ${first.contents.limits.frameBytes} end`, second)
+    write(first, `SET {${key}}:short:${i} v`, second)
+    write(first, `SET {${key}}:expired:${i} v PX 1`, second)
+  }
+  const third = restartThird(world)
+  assert.ok(third.countAsked('stream') >= count, `${third.countAsked('stream')} frames`)
+  assert.equal(first.contents.counters.entries + second.contents.counters.entries, 2 * count)
+  for (let i = 0; i < count; i++)
+    assert.ok(third.has(`{${key}}:long:${i}`) && third.has(`{${key}}:short:${i}`))
+})
+
+test('a slot stream counts an entry that no frame can carry, and sends the other entries', () => {
+  const { world, nodes, key } = three()
+  const [first, second] = nodes
+  for (const { answers, contents } of nodes)
+    contents.limits.entryBytesMax = answers.limits.entryBytesMax = 1000
+  write(first, `SETRANGE {${key}}:long 2000 end`, second)
+  write(first, `SET ${key} v`, second)
+  const third = restartThird(world)
+  assert.deepEqual([third.has(`{${key}}:long`), third.has(key)], [false, true])
+  assert.equal(first.contents.counters.oversized + second.contents.counters.oversized, 1)
+  // The restarted node then compares versions with the other owner, and pulls the entry in vain.
+  assert.equal(first.answers.counters.oversized + second.answers.counters.oversized, 1)
+})
