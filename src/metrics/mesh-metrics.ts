@@ -227,6 +227,12 @@ const FIGURES: readonly (Metric & { of: string[] })[] = [
     'Slots fetched from other owners, by result.',
   ),
   figure(
+    'entries_oversized_total',
+    'counter',
+    'Collections not sent to another owner because they are longer than 624 MiB. That owner has no copy.',
+    'mesh_entries_oversized',
+  ),
+  figure(
     'rebalances_total',
     'counter',
     'Rebalances in which this node has received all slots it had gained.',
