@@ -18,7 +18,7 @@ import { TAILS } from '../../transport/verbs.ts'
 import type { Claims } from '../ownership/claims.ts'
 import type { SlotRoles } from '../ownership/slot-roles.ts'
 import { KeyNames } from '../peer-port.ts'
-import { VersionList, writeStanding } from '../writes/entry-transfer.ts'
+import { dropIfOversized, VersionList, writeStanding } from '../writes/entry-transfer.ts'
 import type { Replica } from '../writes/replica.ts'
 import { isPossiblyDeleted } from '../writes/zombie-rule.ts'
 import { AnswerWriter, QueryReader } from './digest-query-codec.ts'
@@ -236,9 +236,7 @@ export class OwnerReplies {
     const before = this.#out.length
     this.#standing.look(database, bytes, start, end)
     writeStanding(this.#parts.space, this.#standing, database, bytes, start, end, this.#out)
-    if (this.#out.length - before <= this.limits.entryBytesMax) return
-    this.#out.length = before
-    this.counters.oversized++
+    dropIfOversized(this.#out, before, this.limits, this.counters)
   }
 
   #begin(): number {

@@ -16,7 +16,7 @@ import type { Keyspace } from '../../store/keyspace.ts'
 import { carriedBytesMax } from '../../transport/frame.ts'
 import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
-import { writeLiving, writeRemoval } from '../writes/entry-transfer.ts'
+import { dropIfOversized, writeLiving, writeRemoval } from '../writes/entry-transfer.ts'
 import type { TailHooks } from '../writes/tail-hooks.ts'
 
 export interface StreamSourcePorts extends Pick<Clock, 'wallMs'> {
@@ -110,11 +110,7 @@ export class SlotStreamSource {
     const out = this.#out
     const start = out.length
     writeLiving(this.#space, ref, out)
-    if (out.length - start <= this.limits.entryBytesMax) this.counters.entries++
-    else {
-      out.length = start
-      this.counters.oversized++
-    }
+    if (!dropIfOversized(out, start, this.limits, this.counters)) this.counters.entries++
   }
 
   #writeRemovals(slot: number, cursor: number): number {

@@ -53,6 +53,19 @@ export function writeLiving(space: Keyspace, ref: number, out: ByteWriter): void
   out.endSized(mark)
 }
 
+/** Takes back the entry written from `start` on, and counts it, if no frame could carry it. True: the entry was dropped. */
+export function dropIfOversized(
+  out: ByteWriter,
+  start: number,
+  limits: { readonly entryBytesMax: number },
+  counters: { oversized: number },
+): boolean {
+  if (out.length - start <= limits.entryBytesMax) return false
+  out.length = start
+  counters.oversized++
+  return true
+}
+
 /** A string that this node does not store, with the version and term another node gave it. */
 export function writeStringEntry(
   database: number,

@@ -12,7 +12,7 @@ import type { Arrival, Correspondent, Outcome } from '../../transport/link-ports
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import { type VerbRow, verbs } from '../../transport/verbs.ts'
 import type { KeyName, PeerPort } from '../peer-port.ts'
-import { writeStanding } from './entry-transfer.ts'
+import { dropIfOversized, writeStanding } from './entry-transfer.ts'
 import type { RefusalReason } from './received-batches.ts'
 import type { Replica } from './replica.ts'
 
@@ -134,9 +134,7 @@ export class Transfers {
       result.absent++
       return false
     }
-    if (out.length - start <= this.limits.entryBytesMax) return true
-    out.length = start
-    this.counters.oversized++
+    if (!dropIfOversized(out, start, this.limits, this.counters)) return true
     result.refused++
     return false
   }
