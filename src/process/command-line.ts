@@ -3,23 +3,27 @@
  * node, make a secret, print help.
  */
 import { connect } from '../../resp/index.ts'
-import { helpText } from '../config/index.ts'
 import { complain, hideSecrets, readArguments, say, sayVersion } from './arguments.ts'
+import { type CommandName, commandNamed, commandsHelp } from './command-table.ts'
 import { MESH_HELP, OWN_FLAGS, planLocalMesh } from './local-mesh.ts'
 import { supervise } from './supervise.ts'
 import { freshSecret } from './system.ts'
 
-export async function runCommand([command, ...rest]: readonly string[]): Promise<void> {
+/** main.ts runs `start`, which is a program of its own. */
+const RUNNERS: Readonly<Record<Exclude<CommandName, 'start'>, (argv: readonly string[]) => unknown>> = {
+  mesh: startMesh,
+  ping,
+  secret: () => say(freshSecret()),
+  version: sayVersion,
+  help: () => say(commandsHelp()),
+}
+
+export async function runCommand([word = 'help', ...rest]: readonly string[]): Promise<void> {
   hideSecrets()
-  if (command === 'mesh') return startMesh(rest)
-  if (command === 'ping') return ping(rest)
-  if (command === 'secret') return say(freshSecret())
-  if (command === '--version' || command === '-v' || command === 'version') return sayVersion()
-  const isQuestion = command === undefined || command === 'help' || command === '--help' || command === '-h'
-  if (isQuestion) return say(helpText())
-  complain([
-    `unknown command '${command.slice(0, 64)}': try hypercache start, hypercache mesh or hypercache --help`,
-  ])
+  const name = commandNamed(word)
+  if (name === undefined || name === 'start')
+    return complain([`unknown command '${word.slice(0, 64)}': hypercache --help lists the commands`])
+  await RUNNERS[name](rest)
 }
 
 /** `hypercache mesh`: several nodes on this machine, each a process of its own. */

@@ -131,8 +131,10 @@ test('--help and --version print their text and exit', async () => {
   ])
   for (const { code, stdout, stderr } of [help, startHelp]) {
     assert.ok(code === 0 && stderr === '')
-    assert.match(stdout, /Usage: hypercache start[\s\S]*--port[\s\S]*--maxmemory/)
+    assert.match(stdout, /^Usage: hypercache /)
   }
+  assert.match(help.stdout, /hypercache mesh [\s\S]*hypercache start --help/)
+  assert.match(startHelp.stdout, /Usage: hypercache start[\s\S]*--port[\s\S]*--maxmemory/)
   assert.match(version.stdout, /^hypercache \d+\.\d+\.\d+/)
 })
 
