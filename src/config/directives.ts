@@ -3,6 +3,7 @@
  * The names of numbers, booleans, texts and lists have separate types, so that a misspelt or misused name does not compile.
  */
 import type { Directive } from './directive.ts'
+import { httpRows } from './http-rows.ts'
 import { manyProcessRows } from './many-process-rows.ts'
 import { membershipRows } from './membership-rows.ts'
 import { memoryRows } from './memory-rows.ts'
@@ -14,6 +15,7 @@ import { singleProcessRows } from './single-process-rows.ts'
 type Row = (
   | typeof serverRows
   | typeof memoryRows
+  | typeof httpRows
   | typeof meshRows
   | typeof repairRows
   | typeof membershipRows
@@ -28,7 +30,7 @@ export type DirectiveName = Row['name']
 
 /** In the order in which CONFIG GET and the documentation list them. */
 export const meaningfulDirectives: readonly Directive[] = [
-  ...[...serverRows, ...memoryRows],
+  ...[...serverRows, ...memoryRows, ...httpRows],
   ...[...meshRows, ...repairRows, ...membershipRows],
 ]
 export const directives: readonly Directive[] = [

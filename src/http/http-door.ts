@@ -9,9 +9,9 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo, Socket } from 'node:net'
 import { ConnectionPlaces, type ConnectionPlacesLimits } from '../transport/connection-places.ts'
 import { isOwnAddress } from '../transport/own-addresses.ts'
-import type { HttpHead } from './http-admission.ts'
-import { answerOf, type HttpAnswer, type HttpRouter, INTERNAL } from './http-router.ts'
+import type { Handler, HttpRouter } from './http-router.ts'
 import { overloaded, problem } from './item-port.ts'
+import { answerOf, type HttpAnswer, type HttpHead, INTERNAL } from './route.ts'
 
 export interface HttpLimits {
   readonly connections: ConnectionPlacesLimits
@@ -49,7 +49,7 @@ export function defaultHttpLimits(): HttpLimits {
   }
 }
 
-export interface HttpOptions {
+export interface HttpDoorOptions {
   readonly hosts: readonly string[]
   /** 0 takes any free port, the same for all hosts. */
   readonly port: number
@@ -58,20 +58,18 @@ export interface HttpOptions {
   onError(error: unknown): void
 }
 
-export interface RunningHttp {
+export interface HttpDoor {
   readonly port: number
   /** Connections closed or refused because all places were taken. */
   readonly places: ConnectionPlaces<Socket>['counters']
-  /** From now on readiness checks fail; everything else goes on. */
-  drain(): void
   close(): Promise<void>
 }
 
 const CLOSE_GRACE_MS = 1000
 const TOO_LARGE = problem(413, 'TOO_LARGE', 'the body is too large')
 
-export async function openHttp(options: HttpOptions): Promise<RunningHttp> {
-  const { router, hosts, onError } = options
+export async function listenForHttp(options: HttpDoorOptions): Promise<HttpDoor> {
+  const { hosts, onError } = options
   const reception = new Reception(options)
   const servers: Server[] = []
   const close = (): Promise<unknown> => Promise.all(servers.map(closeServer))
@@ -90,9 +88,6 @@ export async function openHttp(options: HttpOptions): Promise<RunningHttp> {
   return {
     port,
     places: reception.places.counters,
-    drain: () => {
-      router.isDraining = true
-    },
     close: async () => void (await close()),
   }
 }
@@ -107,7 +102,7 @@ class Reception {
   #bodiesBytes = 0
   #served = 0
 
-  constructor({ router, limits, onError }: HttpOptions) {
+  constructor({ router, limits, onError }: HttpDoorOptions) {
     this.places = new ConnectionPlaces(
       limits.connections,
       (socket) => !this.#awaiting.has(socket),
@@ -160,7 +155,9 @@ class Reception {
     request.on('error', () => {})
     response.on('error', () => {})
     const head = headOf(request)
-    const refusal = this.#router.refuses(head) ?? this.#refusesSize(request)
+    const handler = this.#router.route(head)
+    if (typeof handler !== 'function') return end(request, response, handler)
+    const refusal = this.#refusesSize(request)
     if (refusal !== undefined) return end(request, response, refusal)
     if (this.#served >= this.#limits.servedMax) return end(request, response, answerOf(overloaded))
     if (request.headers.expect !== undefined) response.writeContinue()
@@ -184,11 +181,11 @@ class Reception {
       end(request, response, answerOf(isTooLarge ? TOO_LARGE : overloaded))
     })
     request.on('end', () => {
-      if (!isRefused) this.#serve(head, Buffer.concat(chunks), request, response)
+      if (!isRefused) this.#serve(handler, Buffer.concat(chunks), request, response)
     })
   }
 
-  #serve(head: HttpHead, body: Buffer, request: IncomingMessage, response: ServerResponse): void {
+  #serve(handler: Handler, body: Buffer, request: IncomingMessage, response: ServerResponse): void {
     const { socket } = request
     this.#awaiting.add(socket)
     response.on('close', () => {
@@ -196,7 +193,7 @@ class Reception {
       this.places.rest(socket)
     })
     try {
-      this.#router.serve(head, body, (answer) => end(request, response, answer))
+      handler(body, (answer) => end(request, response, answer))
     } catch (error) {
       this.#onError(error)
       end(request, response, answerOf(INTERNAL))
@@ -220,17 +217,22 @@ function headOf({ headers, method, socket, url }: IncomingMessage): HttpHead {
     query: mark === -1 ? '' : target.slice(mark + 1),
     remoteAddress,
     isFromThisMachine: isOwnAddress(remoteAddress),
-    host: headers.host ?? '',
-    origin: headers.origin,
-    authorization: headers.authorization,
-    contentType: headers['content-type'],
+    headers: new Map(Object.entries(headers).map(([name, value]) => [name, String(value)])),
   }
 }
 
 /** If the body is incomplete, closes the connection after the response, because the rest of the body is no request. */
 function end(request: IncomingMessage, response: ServerResponse, answer: HttpAnswer): void {
   if (response.writableEnded || response.destroyed) return
-  const body = Buffer.from(answer.text ?? `${JSON.stringify(answer.json)}\n`)
+  if (answer.events !== undefined) {
+    response.writeHead(200, { 'content-type': 'text/event-stream', ...answer.headers }).flushHeaders()
+    const send = (data: string, event?: string): void =>
+      void response.write(
+        `${event === undefined ? '' : `event: ${event}\n`}${data.replace(/^/gm, 'data: ')}\n\n`,
+      )
+    return void response.on('close', answer.events({ send, end: () => response.end() }))
+  }
+  const body = Buffer.from(answer.body ?? `${JSON.stringify(answer.json)}\n`)
   response.writeHead(answer.status, {
     'content-type': 'application/json',
     ...answer.headers,

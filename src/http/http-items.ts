@@ -35,7 +35,7 @@ import {
 export interface HttpItemsOptions {
   readonly host: string
   readonly port: number
-  /** The mesh-secret, or the client password; empty: none. */
+  /** An HTTP token of the node; empty: none. */
   readonly token?: string
   readonly deadlineMs?: number
   readonly connectionsMax?: number

@@ -30,9 +30,9 @@ export function decodeBytes(text: string, encoding: Encoding): Buffer | undefine
  * Parses a query into names and values, one character per byte; undefined: it is malformed, or repeats a name. `%41` is a
  * byte, whatever text it may belong to, so any key can be named without base64.
  */
-export function readQuery(query: string): ReadonlyMap<string, string> | undefined {
+export function readQuery(query: string): Map<string, string> | undefined {
   const found = new Map<string, string>()
-  for (const part of query === '' ? [] : query.split('&')) {
+  for (const part of query === '' ? [] : query.replaceAll('+', ' ').split('&')) {
     const equals = part.indexOf('=')
     const name = percentDecoded(equals === -1 ? part : part.slice(0, equals))
     const value = percentDecoded(equals === -1 ? '' : part.slice(equals + 1))
@@ -42,9 +42,11 @@ export function readQuery(query: string): ReadonlyMap<string, string> | undefine
   return found
 }
 
-function percentDecoded(text: string): string | undefined {
+/** One character per byte; undefined: the text is malformed. */
+export function percentDecoded(text: string): string | undefined {
+  if (!text.includes('%')) return text
   if (/%(?![0-9a-fA-F]{2})/.test(text)) return undefined
-  return text.replaceAll('+', ' ').replace(/%(..)/g, (_, hex: string) => {
+  return text.replace(/%(..)/g, (_, hex: string) => {
     return String.fromCharCode(Number.parseInt(hex, 16))
   })
 }

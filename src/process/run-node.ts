@@ -6,17 +6,12 @@ import { isIP } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type RunningServer, startServer } from '../../resp/index.ts'
 import { VERSION } from '../config/version.ts'
-import { defaultHttpLimits, openHttp, type RunningHttp } from '../http/http-door.ts'
-import { HttpRouter } from '../http/http-router.ts'
-import { NodeItems } from '../http/node-items.ts'
-import { OwnClient } from '../http/own-client.ts'
+import { openHttp, type RunningHttp } from '../http/open-http.ts'
 import { lostLinesText } from '../log/line-outlet.ts'
 import { Log, type LogLevel } from '../log/log.ts'
 import { openMesh, type RunningMesh, reachableHost } from '../mesh/doors.ts'
 import { HTTP_OFFSET, meshSettings } from '../mesh/settings.ts'
-import { scrape } from '../metrics/metrics.ts'
 import { Node } from '../node/node.ts'
-import { after } from '../scheduling/timers.ts'
 import { refusesStranger } from '../session/protected-mode.ts'
 import { isLoopback, isOwnAddress } from '../transport/own-addresses.ts'
 import { hideSecrets, readArguments } from './arguments.ts'
@@ -129,35 +124,11 @@ function joinMesh(node: Node): Promise<RunningMesh> {
 
 /** If the HTTP port is taken and the operator did not choose it, the node runs without HTTP. */
 async function answerHttp(node: Node, mesh: RunningMesh | undefined): Promise<RunningHttp | undefined> {
-  const { config, log, ports } = node.state
+  const { config, log } = node.state
   const isChosen = config.number('http-port') !== 0
   const port = isChosen ? config.number('http-port') : node.state.port + HTTP_OFFSET
-  const client = new OwnClient(node, {
-    wallMs: () => ports.wallMs(),
-    after,
-    soon: (run) => void setImmediate(run),
-  })
-  const copies = mesh && {
-    take: (bytes: Buffer) => mesh.mesh.replica.onTransfer(bytes, ports.wallMs()),
-    termOf: (slot: number) => Math.max(mesh.mesh.replication.claims.termOf(slot), node.space.terms[slot]!),
-  }
-  const items = new NodeItems(node, client, copies)
-  const onError = (error: unknown): void =>
-    log.warning('unexpected error', { what: 'http', error: `${error}` })
-  const router = new HttpRouter(node.state, items, {
-    servesItems: config.is('http-items'),
-    advertised: config.text('advertise'),
-    scrape: (told) =>
-      void scrape(node.state, node.table).then(told, (error) => {
-        onError(error)
-        told(undefined)
-      }),
-  })
-  const hosts = bindHosts(config.words('bind'))
   try {
-    const http = await openHttp({ hosts, port, router, limits: defaultHttpLimits(), onError })
-    node.state.httpPlaces = http.places
-    return http
+    return await openHttp(node, mesh?.mesh, { hosts: bindHosts(config.words('bind')), port })
   } catch (error) {
     if (isChosen) advised('for HTTP: choose another --http-port, or --http no')(error as PortError)
     log.warning('HTTP listener disabled', { port, error: (error as Error).message })

@@ -5,12 +5,9 @@
 import { once } from 'node:events'
 import net from 'node:net'
 import { loadConfig } from '../../src/config/index.ts'
-import { defaultHttpLimits, type HttpLimits, openHttp, type RunningHttp } from '../../src/http/http-door.ts'
-import { HttpRouter } from '../../src/http/http-router.ts'
-import { NodeItems } from '../../src/http/node-items.ts'
-import { OwnClient } from '../../src/http/own-client.ts'
+import type { HttpLimits } from '../../src/http/http-door.ts'
+import { openHttp, type RunningHttp } from '../../src/http/open-http.ts'
 import { Log } from '../../src/log/log.ts'
-import { scrape } from '../../src/metrics/metrics.ts'
 import { Node } from '../../src/node/node.ts'
 import { systemPorts } from '../../src/process/system.ts'
 
@@ -22,8 +19,6 @@ export interface Answer {
 
 export class HttpStage {
   readonly node: Node
-  readonly client: OwnClient
-  readonly items: NodeItems
   readonly errors: unknown[] = []
   http!: RunningHttp
 
@@ -33,34 +28,18 @@ export class HttpStage {
     if (errors.length > 0) throw new Error(errors.join())
     this.node = new Node(
       config,
-      new Log({ sink: () => {}, nowMs: () => 0 }),
+      new Log({ sink: (line) => this.errors.push(line), level: 'warning', nowMs: () => 0 }),
       systemPorts(() => {}),
       'e'.repeat(40),
     )
-    this.client = new OwnClient(this.node, {
-      wallMs: () => Date.now(),
-      after: (delayMs, run) => void setTimeout(run, delayMs).unref(),
-      soon: (run) => void setImmediate(run),
-    })
-    this.items = new NodeItems(this.node, this.client, undefined)
   }
 
   static async open(
     settings: Readonly<Record<string, string>> = {},
     limits: Partial<HttpLimits> = {},
   ): Promise<HttpStage> {
-    const stage = new HttpStage(settings)
-    stage.http = await openHttp({
-      hosts: ['127.0.0.1'],
-      port: 0,
-      router: new HttpRouter(stage.node.state, stage.items, {
-        servesItems: true,
-        advertised: '',
-        scrape: (told) => void scrape(stage.node.state, stage.node.table).then(told),
-      }),
-      limits: { ...defaultHttpLimits(), ...limits },
-      onError: (error) => stage.errors.push(error),
-    })
+    const stage = new HttpStage({ 'http-items': 'yes', ...settings })
+    stage.http = await openHttp(stage.node, undefined, { hosts: ['127.0.0.1'], port: 0, limits })
     return stage
   }
 

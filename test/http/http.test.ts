@@ -40,7 +40,7 @@ test('a key can be set, read with version and expiry, and removed over HTTP', ()
 test('requests get the same results within the process and over HTTP', () =>
   withStage({}, {}, async (stage) => {
     const far = new HttpItems({ host: '127.0.0.1', port: stage.http.port })
-    const near = stage.items.portFor('here')
+    const near = stage.http.context.items.portFor('here')
     const key = Buffer.from([255, 0, 37])
     for (const [items, other] of [
       [near, far],
@@ -69,28 +69,32 @@ test('errors of Redis have a code in the response', () =>
 
 test('a value that is not a string gives an error', () =>
   withStage({}, {}, async (stage) => {
-    await new Promise((resolve) => stage.client.ask('here', [['RPUSH', 'k', 'v']], resolve))
+    await new Promise((resolve) => stage.http.context.client.ask('here', [['RPUSH', 'k', 'v']], resolve))
     const { json, status } = await stage.ask('GET', '/internal/get?key=k')
     assert.deepEqual([status, json.code], [409, 'WRONG_TYPE'])
   }))
 
 test('requests for keys need the token, health checks do not', () =>
-  withStage({ 'mesh-secret': 'open sesame, open', requirepass: 'other' }, {}, async (stage) => {
-    for (const token of ['', 'open sesame, ope', 'open sesame, opens', 'other']) {
-      const headers = token === '' ? {} : { authorization: `Bearer ${token}` }
-      const answer = await stage.ask('POST', '/internal/set', { key: 'k', value: 'v' }, headers)
-      assert.deepEqual([answer.status, answer.json.code], [401, 'UNAUTHORIZED'], token)
-      assert.equal(answer.headers.get('www-authenticate'), 'Bearer')
-    }
-    const authorization = 'Bearer open sesame, open'
-    assert.equal(
-      (await stage.ask('POST', '/internal/set', { key: 'k', value: 'v' }, { authorization })).status,
-      200,
-    )
-    assert.equal((await stage.ask('GET', '/healthz')).status, 200)
-  }))
+  withStage(
+    { 'http-token': 'open-sesame,-open', 'mesh-secret': 'the-secret-of-the-mesh' },
+    {},
+    async (stage) => {
+      for (const token of ['', 'open-sesame,-ope', 'open-sesame,-openo', 'the-secret-of-the-mesh']) {
+        const headers = token === '' ? {} : { authorization: `Bearer ${token}` }
+        const answer = await stage.ask('POST', '/internal/set', { key: 'k', value: 'v' }, headers)
+        assert.deepEqual([answer.status, answer.json.code], [401, 'UNAUTHORIZED'], token)
+        assert.equal(answer.headers.get('www-authenticate'), 'Bearer')
+      }
+      const authorization = 'Bearer open-sesame,-open'
+      assert.equal(
+        (await stage.ask('POST', '/internal/set', { key: 'k', value: 'v' }, { authorization })).status,
+        200,
+      )
+      assert.equal((await stage.ask('GET', '/healthz')).status, 200)
+    },
+  ))
 
-test('without a mesh-secret the password of clients is the token', () =>
+test('the password of clients is a token too', () =>
   withStage({ requirepass: 'other' }, {}, async (stage) => {
     assert.equal((await stage.ask('GET', '/internal/get?key=k')).status, 401)
     const headers = { authorization: 'Bearer other' }

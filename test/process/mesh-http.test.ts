@@ -12,7 +12,7 @@ import { type MeshMember, type MeshProcesses, withMesh } from '../support/mesh-p
 import { show } from '../support/reply.ts'
 import { eventually } from './attended.ts'
 
-const SECRET = 'the secret of this mesh'
+const TOKEN = 'the-token-of-this-mesh'
 const KEYS = Array.from({ length: 30 }, (_, i) => Buffer.from([0xff, i]))
 
 /** The HTTP port of one node, with promises. */
@@ -20,7 +20,7 @@ class Caller {
   readonly #items: HttpItems
 
   constructor({ port }: MeshMember) {
-    this.#items = new HttpItems({ host: '127.0.0.1', port: port + 2000, token: SECRET })
+    this.#items = new HttpItems({ host: '127.0.0.1', port: port + 2000, token: TOKEN })
   }
 
   set(key: Buffer, value: string, more: Partial<SetOrder> = {}): Promise<Stored | Problem> {
@@ -100,7 +100,7 @@ async function strangersDoNoHarm(member: MeshMember): Promise<void> {
     /^HTTP\/1\.1 401 /,
   )
   assert.match(await say('GET /healthz HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n'), /^HTTP\/1\.1 200 /)
-  const long = `POST /internal/set HTTP/1.1\r\nhost: x\r\nauthorization: Bearer ${SECRET}\r\n`
+  const long = `POST /internal/set HTTP/1.1\r\nhost: x\r\nauthorization: Bearer ${TOKEN}\r\n`
   const head = `${long}content-type: application/json\r\ncontent-length: 999999999999\r\n\r\n{`
   assert.match(await say(head), /^HTTP\/1\.1 413 /)
 }
@@ -128,7 +128,7 @@ async function aDeadNodeIsMissedByNobody(mesh: MeshProcesses, callers: readonly 
 }
 
 test('keys can be read and written as JSON at any node of a mesh', { timeout: 240_000 }, () =>
-  withMesh(3, ['--http-items', 'yes', '--mesh-secret', SECRET], async (mesh) => {
+  withMesh(3, ['--http-items', 'yes', '--http-token', TOKEN], async (mesh) => {
     const callers = mesh.members.map((member) => new Caller(member))
     await anyNodeAnswersAtEveryLevel(callers)
     await copiesAreTakenByVersion(mesh, callers)

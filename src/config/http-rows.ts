@@ -1,0 +1,73 @@
+/**
+ * HTTP rows [Table]: the HTTP port of a node and the tokens that open it. Redis has none of these directives.
+ */
+import type { Directive } from './directive.ts'
+
+const token = {
+  type: 'text',
+  default: '',
+  isMutable: true,
+  isSecret: true,
+  pattern: /^(|[!-~]{16,512})$/,
+  patternText: 'argument must have 16 to 512 characters and no space: hypercache secret prints a random one',
+} as const
+const tokenFile = { type: 'text', default: '', isMutable: false } as const
+
+export const httpRows = [
+  {
+    name: 'http',
+    type: 'bool',
+    default: 'yes',
+    isMutable: false,
+    doc: 'Serve HTTP: REST, health checks, metrics, management and the status page. no: the HTTP port stays closed.',
+  },
+  {
+    name: 'http-port',
+    type: 'int',
+    default: '0',
+    min: 0,
+    max: 65535,
+    isMutable: false,
+    doc: 'The port for HTTP. 0 is port + 2000, if that is free.',
+  },
+  {
+    name: 'http-read-token',
+    ...token,
+    doc: 'The HTTP token that may only read: keys, /metrics and the state of the mesh.',
+  },
+  {
+    name: 'http-read-token-file',
+    ...tokenFile,
+    contentOf: 'http-read-token',
+    doc: 'A file that holds the http-read-token and nothing else: see requirepass-file.',
+  },
+  {
+    name: 'http-token',
+    ...token,
+    doc: 'The HTTP token for applications: it may read and write keys. Without any token and without requirepass, only this machine may use HTTP.',
+  },
+  {
+    name: 'http-token-file',
+    ...tokenFile,
+    contentOf: 'http-token',
+    doc: 'A file that holds the http-token and nothing else: see requirepass-file.',
+  },
+  {
+    name: 'http-admin-token',
+    ...token,
+    doc: 'The HTTP token for operators: it may also change the mesh and run administrative commands. requirepass gives the same access.',
+  },
+  {
+    name: 'http-admin-token-file',
+    ...tokenFile,
+    contentOf: 'http-admin-token',
+    doc: 'A file that holds the http-admin-token and nothing else: see requirepass-file.',
+  },
+  {
+    name: 'http-items',
+    type: 'bool',
+    default: 'no',
+    isMutable: false,
+    doc: 'Serve keys with their versions as JSON: /internal/set, /internal/get and /internal/del (see docs/use/http.md).',
+  },
+] as const satisfies readonly Directive[]

@@ -1,0 +1,55 @@
+/**
+ * Item routes [Table]: keys with their versions as JSON. The routes are closed unless the operator sets `http-items yes`.
+ */
+import { isProblem, outcomeJson, readGet, readRemove, readSet } from './item-json.ts'
+import { type Problem, problem } from './item-port.ts'
+import {
+  type Answered,
+  answerOf,
+  type HttpAnswer,
+  type HttpContext,
+  type HttpHead,
+  jsonOf,
+  type Route,
+  type Visit,
+} from './route.ts'
+
+export const ITEM_ROUTES: readonly Route[] = [
+  { method: 'POST', path: '/internal/set', access: 'write', refuses, serve: set },
+  { method: 'GET', path: '/internal/get', access: 'read', refuses, serve: get },
+  { method: 'DELETE', path: '/internal/del', access: 'write', refuses, serve: remove },
+]
+const JSON_TYPE = /^application\/json\s*(?:;.*)?$/i
+const CLOSED = problem(403, 'FORBIDDEN', 'this route is closed: start this node with --http-items yes')
+const NOT_JSON = problem(415, 'UNSUPPORTED_MEDIA_TYPE', 'send Content-Type: application/json')
+
+function refuses({ node }: HttpContext, { headers, method }: HttpHead): Problem | undefined {
+  if (!node.state.config.is('http-items')) return CLOSED
+  return method === 'POST' && !JSON_TYPE.test(headers.get('content-type') ?? '') ? NOT_JSON : undefined
+}
+
+function set({ items }: HttpContext, { body, head }: Visit, answered: Answered): void {
+  const order = readSet(jsonOf(body))
+  if (isProblem(order)) return answered(answerOf(order))
+  items.portFor(head.remoteAddress).set(order, (outcome) => answered(outcomeAnswer(outcome, order)))
+}
+
+function get({ items }: HttpContext, { head, query }: Visit, answered: Answered): void {
+  const order = readGet(query)
+  if (isProblem(order)) return answered(answerOf(order))
+  items.portFor(head.remoteAddress).get(order, (outcome) => answered(outcomeAnswer(outcome, order)))
+}
+
+function remove({ items }: HttpContext, { head, query }: Visit, answered: Answered): void {
+  const order = readRemove(query)
+  if (isProblem(order)) return answered(answerOf(order))
+  items.portFor(head.remoteAddress).remove(order, (outcome) => answered(outcomeAnswer(outcome, order)))
+}
+
+function outcomeAnswer(
+  outcome: Parameters<typeof outcomeJson>[0],
+  order: Parameters<typeof outcomeJson>[1],
+): HttpAnswer {
+  const status = outcome.kind === 'problem' ? outcome.status : 200
+  return { status, json: outcomeJson(outcome, order) }
+}

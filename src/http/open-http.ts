@@ -1,0 +1,69 @@
+/**
+ * Open HTTP [Door]: connects the HTTP routes to one node, and opens the HTTP port for them.
+ */
+import type { MeshNode } from '../mesh/node.ts'
+import { scrape } from '../metrics/metrics.ts'
+import type { Node } from '../node/node.ts'
+import { after } from '../scheduling/timers.ts'
+import { defaultHttpLimits, type HttpLimits, listenForHttp } from './http-door.ts'
+import { HttpRouter } from './http-router.ts'
+import { NodeItems } from './node-items.ts'
+import { OwnClient } from './own-client.ts'
+import type { HttpContext } from './route.ts'
+
+export interface HttpOptions {
+  readonly hosts: readonly string[]
+  /** 0 takes any free port, the same for all hosts. */
+  readonly port: number
+  readonly limits?: Partial<HttpLimits>
+}
+
+export interface RunningHttp {
+  readonly port: number
+  readonly context: HttpContext
+  /** From now on readiness checks fail; everything else goes on. */
+  drain(): void
+  close(): Promise<void>
+}
+
+export async function openHttp(
+  node: Node,
+  mesh: MeshNode | undefined,
+  options: HttpOptions,
+): Promise<RunningHttp> {
+  const { log, ports } = node.state
+  const onError = (error: unknown): void =>
+    log.warning('unexpected error', { what: 'http', error: `${error}` })
+  const client = new OwnClient(node, {
+    wallMs: () => ports.wallMs(),
+    after,
+    soon: (run) => void setImmediate(run),
+  })
+  const copies = mesh && {
+    take: (bytes: Buffer) => mesh.replica.onTransfer(bytes, ports.wallMs()),
+    termOf: (slot: number) => Math.max(mesh.replication.claims.termOf(slot), node.space.terms[slot]!),
+  }
+  const context: HttpContext = {
+    node,
+    mesh,
+    client,
+    items: new NodeItems(node, client, copies),
+    scrape: (told) =>
+      void scrape(node.state, node.table).then(told, (error) => {
+        onError(error)
+        told(undefined)
+      }),
+    isDraining: false,
+  }
+  const limits = { ...defaultHttpLimits(), ...options.limits }
+  const door = await listenForHttp({ ...options, router: new HttpRouter(context), limits, onError })
+  node.state.httpPlaces = door.places
+  return {
+    port: door.port,
+    context,
+    drain: () => {
+      context.isDraining = true
+    },
+    close: () => door.close(),
+  }
+}

@@ -1,0 +1,99 @@
+/**
+ * Route [Data]: one row of the table of HTTP routes, the request that its function gets, and the answer that it gives.
+ */
+import type { Buffer } from 'node:buffer'
+import type { MeshNode } from '../mesh/node.ts'
+import type { Exposition } from '../metrics/metrics.ts'
+import type { Node } from '../node/node.ts'
+import type { Json } from './item-json.ts'
+import { type Problem, problem } from './item-port.ts'
+import type { NodeItems } from './node-items.ts'
+import type { OwnClient } from './own-client.ts'
+
+/** What a token allows. Each level includes the levels before it. */
+export const ACCESS_LEVELS = ['read', 'write', 'admin'] as const
+export type Access = (typeof ACCESS_LEVELS)[number]
+
+/** What is known of a request before its body. All texts have one character per byte. */
+export interface HttpHead {
+  readonly method: string
+  readonly path: string
+  readonly query: string
+  readonly remoteAddress: string
+  readonly isFromThisMachine: boolean
+  /** By name in lower case. */
+  readonly headers: ReadonlyMap<string, string>
+}
+
+export interface Visit {
+  readonly head: HttpHead
+  /** Undefined on routes that need no token. */
+  readonly access: Access | undefined
+  /** Percent-decoded, and without `_token`. */
+  readonly query: ReadonlyMap<string, string>
+  /** The percent-decoded rest of the path, if the path of the route ends in `/:name`. */
+  readonly parameter: string
+  readonly body: Buffer
+}
+
+/** Server-sent events. The door sends heartbeats, and disconnects a client that does not read. */
+export interface EventStream {
+  /** `data` may have several lines. */
+  send(data: string, event?: string): void
+  end(): void
+}
+
+/** Has one of `json`, `body` and `events`. */
+export interface HttpAnswer {
+  readonly status: number
+  readonly json?: Json
+  /** Sent as it is. The content type is JSON unless `headers` names another. */
+  readonly body?: string | Buffer
+  /** Begins the stream. The door calls the returned function once, when the stream has ended for any reason. */
+  readonly events?: (stream: EventStream) => () => void
+  /** Names in lower case. */
+  readonly headers?: Readonly<Record<string, string>>
+}
+
+export type Answered = (answer: HttpAnswer) => void
+
+/** The parts of one node that routes use. */
+export interface HttpContext {
+  readonly node: Node
+  /** Undefined with `mesh no`. */
+  readonly mesh: MeshNode | undefined
+  readonly client: OwnClient
+  readonly items: NodeItems
+  /** Calls `told` once with all metrics; undefined: they could not be read. */
+  readonly scrape: (told: (exposition: Exposition | undefined) => void) => void
+  /** The node is shutting down: load balancers should use other nodes. */
+  isDraining: boolean
+}
+
+export interface Route {
+  readonly method: 'GET' | 'POST' | 'DELETE'
+  /** May end in `/:name`. */
+  readonly path: string
+  /** `page`: a file without data. It is public if the node has tokens, because the page must be able to ask for one. */
+  readonly access: Access | 'public' | 'page'
+  /** A further check before the body is read. */
+  readonly refuses?: (context: HttpContext, head: HttpHead) => Problem | undefined
+  /** Calls `answered` once. */
+  readonly serve: (context: HttpContext, visit: Visit, answered: Answered) => void
+}
+
+export const INTERNAL = problem(500, 'INTERNAL', 'internal error')
+
+export function answerOf({ code, error, status }: Problem): HttpAnswer {
+  const json = { error, code }
+  return status === 401 ? { status, json, headers: { 'www-authenticate': 'Bearer' } } : { status, json }
+}
+
+/** Undefined if the body is no JSON. */
+export function jsonOf(body: Buffer): unknown {
+  try {
+    return JSON.parse(body.toString('utf8'))
+  } catch {
+    return undefined
+  }
+}
