@@ -89,7 +89,8 @@ class Listener implements RunningServer {
   /** Runs while any client is connected. */
   #ticker: NodeJS.Timeout | undefined
   #nextId: number
-  #onEmpty: (() => void) | undefined
+  /** One for each `close` that waits: a later call may cut the grace time short. */
+  readonly #onEmpty: (() => void)[]
 
   constructor(options: ServerOptions) {
     this.port = options.port
@@ -115,7 +116,7 @@ class Listener implements RunningServer {
     this.#chunk = Buffer.allocUnsafeSlow(readBytes)
     this.#ticker = undefined
     this.#nextId = 1
-    this.#onEmpty = undefined
+    this.#onEmpty = []
   }
 
   async listen(): Promise<void> {
@@ -152,7 +153,7 @@ class Listener implements RunningServer {
         for (const outlet of this.#outlets) outlet.socket.destroy()
       }, graceMs)
       await new Promise<void>((resolve) => {
-        this.#onEmpty = resolve
+        this.#onEmpty.push(resolve)
       })
       clearTimeout(timer)
     }
@@ -256,7 +257,7 @@ class Listener implements RunningServer {
       this.#options.onError?.('close', error)
     }
     this.#turns.flush()
-    if (this.#outlets.size === 0) this.#onEmpty?.()
+    if (this.#outlets.size === 0) for (const resolve of this.#onEmpty.splice(0)) resolve()
   }
 
   #onFault(connection: Connection, error: unknown): void {

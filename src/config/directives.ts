@@ -12,7 +12,7 @@ import { repairRows } from './repair-rows.ts'
 import { serverRows } from './server-rows.ts'
 import { singleProcessRows } from './single-process-rows.ts'
 
-type Row = (
+export type Row = (
   | typeof serverRows
   | typeof memoryRows
   | typeof httpRows

@@ -62,7 +62,7 @@ export interface HttpDoor {
   readonly port: number
   /** Connections closed or refused because all places were taken. */
   readonly places: ConnectionPlaces<Socket>['counters']
-  close(): Promise<void>
+  close(graceMs?: number): Promise<void>
 }
 
 const CLOSE_GRACE_MS = 1000
@@ -72,7 +72,8 @@ export async function listenForHttp(options: HttpDoorOptions): Promise<HttpDoor>
   const { hosts, onError } = options
   const reception = new Reception(options)
   const servers: Server[] = []
-  const close = (): Promise<unknown> => Promise.all(servers.map(closeServer))
+  const close = (graceMs = CLOSE_GRACE_MS): Promise<unknown> =>
+    Promise.all(servers.map((server) => closeServer(server, graceMs)))
   let { port } = options
   try {
     for (const host of hosts) {
@@ -88,7 +89,7 @@ export async function listenForHttp(options: HttpDoorOptions): Promise<HttpDoor>
   return {
     port,
     places: reception.places.counters,
-    close: async () => void (await close()),
+    close: async (graceMs) => void (await close(graceMs)),
   }
 }
 
@@ -255,10 +256,10 @@ function listening(server: Server, host: string, port: number): Promise<number> 
   })
 }
 
-/** Lets requests under way get their responses, for CLOSE_GRACE_MS at most. */
-function closeServer(server: Server): Promise<void> {
+/** Lets requests under way get their responses, for `graceMs` at most. */
+function closeServer(server: Server, graceMs: number): Promise<void> {
   return new Promise((resolve) => {
-    const timer = setTimeout(() => server.closeAllConnections(), CLOSE_GRACE_MS)
+    const timer = setTimeout(() => server.closeAllConnections(), graceMs)
     server.close(() => {
       clearTimeout(timer)
       resolve()

@@ -4,7 +4,7 @@
 import type { MeshNode } from '../mesh/node.ts'
 import { scrape } from '../metrics/metrics.ts'
 import type { Node } from '../node/node.ts'
-import { after } from '../scheduling/timers.ts'
+import { TimerGroup } from '../scheduling/timers.ts'
 import { defaultHttpLimits, type HttpLimits, listenForHttp } from './http-door.ts'
 import { HttpRouter } from './http-router.ts'
 import { NodeItems } from './node-items.ts'
@@ -16,6 +16,7 @@ export interface HttpOptions {
   /** 0 takes any free port, the same for all hosts. */
   readonly port: number
   readonly limits?: Partial<HttpLimits>
+  readonly timers?: TimerGroup
 }
 
 export interface RunningHttp {
@@ -23,7 +24,7 @@ export interface RunningHttp {
   readonly context: HttpContext
   /** From now on readiness checks fail; everything else goes on. */
   drain(): void
-  close(): Promise<void>
+  close(graceMs?: number): Promise<void>
 }
 
 export async function openHttp(
@@ -32,6 +33,7 @@ export async function openHttp(
   options: HttpOptions,
 ): Promise<RunningHttp> {
   const { log, ports } = node.state
+  const { after } = options.timers ?? new TimerGroup()
   const onError = (error: unknown): void =>
     log.warning('unexpected error', { what: 'http', error: `${error}` })
   const client = new OwnClient(node, {
@@ -64,6 +66,6 @@ export async function openHttp(
     drain: () => {
       context.isDraining = true
     },
-    close: () => door.close(),
+    close: (graceMs) => door.close(graceMs),
   }
 }

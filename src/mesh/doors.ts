@@ -18,7 +18,7 @@ import type { Config } from '../config/index.ts'
 import { splitSentence } from '../config/split-brain.ts'
 import type { Log } from '../log/log.ts'
 import type { Node } from '../node/node.ts'
-import { after } from '../scheduling/timers.ts'
+import type { TimerGroup } from '../scheduling/timers.ts'
 import { busyNoticeKey } from '../transport/busy-notice.ts'
 import { BusyThread } from '../transport/busy-thread.ts'
 import { DatagramFaults, type SendDatagram } from '../transport/datagram-faults.ts'
@@ -35,6 +35,8 @@ import { MeshStatus } from './status.ts'
 
 export interface RunningMesh {
   readonly mesh: MeshNode
+  /** Resolves the seeds and begins to look for the mesh. */
+  start(): Promise<void>
   /** Leaves the mesh in good order; resolves when done, or after a timeout. */
   leave(): Promise<void>
   close(): Promise<void>
@@ -44,15 +46,16 @@ export interface MeshDoorOptions {
   readonly bindHosts: readonly string[]
   /** `host:port`, or `dns://name[:port]` for all addresses of a name. */
   readonly seeds: readonly string[]
+  readonly timers: TimerGroup
 }
 
 const LEAVE_MS = 3000
 
-const timing = {
-  monotonicMs,
-  wallMs: () => Date.now(),
-  after: (delayMs: number, run: () => void) => void after(delayMs, run),
-  random: () => Math.random(),
+/** The bus addresses of the open nodes in this event loop. */
+const addressesHere = new Set<Address>()
+
+function timingOf({ after }: TimerGroup) {
+  return { monotonicMs, wallMs: () => Date.now(), after, random: () => Math.random() }
 }
 
 export async function openMesh(
@@ -60,6 +63,7 @@ export async function openMesh(
   settings: MeshSettings,
   options: MeshDoorOptions,
 ): Promise<RunningMesh> {
+  const timing = timingOf(options.timers)
   const wires = new TcpWires()
   let udp: UdpDoor | undefined
   const sendDatagram: SendDatagram = (to, bytes) => udp?.sendDatagram(to, bytes)
@@ -100,14 +104,15 @@ export async function openMesh(
       await udp?.close()
       throw error
     })
-  const seeds = await startWith(mesh, seedNames(options.seeds, settings.busPort, log))
+  const seeds = seedNames(options, settings.busPort, log)
+  addressesHere.add(mesh.busAddress)
   const close = async (): Promise<void> => {
     seeds.stop()
     mesh.stop()
-    speaker.close()
-    await Promise.all([udp?.close(), listener.close()])
+    addressesHere.delete(mesh.busAddress)
+    await Promise.all([udp?.close(), listener.close(), speaker.close(), wires.destroy()])
   }
-  return { mesh, close, leave: () => leave(mesh) }
+  return { mesh, close, start: () => startWith(mesh, seeds), leave: () => leave(mesh, options.timers) }
 }
 
 function datagramsFor(
@@ -145,6 +150,7 @@ function speakerOf({ cluster, id, secret }: MeshSettings, log: Log, faults: Faul
   return new BusyThread({
     id,
     key: busyNoticeKey(cluster, secret),
+    sharesLoop: (address) => addressesHere.has(address),
     isSilent: () => faults?.isOn === true,
     onError,
   })
@@ -162,24 +168,21 @@ export function reachableHost(bindHosts: readonly string[]): string {
   return '127.0.0.1'
 }
 
-async function leave(mesh: MeshNode): Promise<void> {
+async function leave(mesh: MeshNode, timers: TimerGroup): Promise<void> {
   await new Promise<void>((resolve) => {
     const patienceMs = mesh.node.state.config.number('shutdown-timeout') * 1000
-    const timer = setTimeout(resolve, patienceMs + LEAVE_MS)
+    timers.after(patienceMs + LEAVE_MS, resolve)
     const subscription = mesh.membership.events.subscribe((event) => {
       if (event.type !== 'self_left') return
-      clearTimeout(timer)
       subscription.dispose()
       resolve()
     })
     mesh.members.decommission.begin(patienceMs)
-    if (mesh.membership.isRunning) return
-    clearTimeout(timer)
-    resolve()
+    if (!mesh.membership.isRunning) resolve()
   })
 }
 
-async function startWith(mesh: MeshNode, seeds: SeedNames): Promise<SeedNames> {
+async function startWith(mesh: MeshNode, seeds: SeedNames): Promise<void> {
   await new Promise<void>((resolve) => seeds.ask(resolve))
   mesh.start(seeds.addresses)
   const { membership, node } = mesh
@@ -189,12 +192,11 @@ async function startWith(mesh: MeshNode, seeds: SeedNames): Promise<SeedNames> {
     () => membership.life.swim.aliveCount,
     (addresses) => membership.useSeeds(addresses),
   )
-  return seeds
 }
 
-function seedNames(words: readonly string[], busPort: number, log: Log): SeedNames {
-  return new SeedNames(words, busPort, {
-    ...timing,
+function seedNames({ seeds, timers }: MeshDoorOptions, busPort: number, log: Log): SeedNames {
+  return new SeedNames(seeds, busPort, {
+    ...timingOf(timers),
     resolve: (name, answered) => {
       lookup(name, { all: true }).then(
         (found) => answered(found.map(({ address }) => address)),

@@ -17,9 +17,9 @@ export const READY = 'ready'
 /** Flags with a different value for each node: the given ones are not passed on. */
 const DIVIDED_FLAGS: readonly string[] = ['nodes', 'id', 'port', 'bus-port', 'http-port', 'seeds', 'mesh']
 const NODES_DEFAULT = '3'
-const NODES_MAX = 64
+export const NODES_MAX = 64
 const PORT_MAX = 65535
-const LOOPBACK = '127.0.0.1'
+export const LOOPBACK = '127.0.0.1'
 
 /** A node that ends too early is started again, after a longer delay each time. */
 const RESTART_MS = 500
@@ -53,7 +53,7 @@ export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTermina
   const first = firstPorts(config)
   errors.push(...portErrors(first, count))
   if (errors.length > 0) return { nodes: [], environment: {}, errors }
-  const host = hostOf(config)
+  const host = hostOf(config.words('bind'))
   const buses = Array.from({ length: count }, (_, i) => joinAddress(host, first.bus + i))
   const outer = config.words('seeds')
   const { words, environment } = withoutSecrets(withoutDivided(argv))
@@ -123,17 +123,18 @@ function defaultFlags(config: Config, isTerminal: boolean): string[] {
   if (isTerminal && config.text('log-format') === 'auto') words.push('--log-format', 'pretty')
   // Without a secret only local peers may connect, without a password only local clients: so announce the loopback address.
   const isForAnyone = config.text('mesh-secret') !== '' && config.text('requirepass') !== ''
-  const isTold = config.text('advertise') !== '' || literalHost(config) !== undefined
+  const isTold = config.text('advertise') !== '' || literalHost(config.words('bind')) !== undefined
   if (!isForAnyone && !isTold) words.push('--advertise', LOOPBACK)
   return words
 }
 
-function literalHost(config: Config): string | undefined {
-  return config.words('bind').find((word) => !/^-?(\*|::\*|0\.0\.0\.0|::)$/.test(word))
+function literalHost(bind: readonly string[]): string | undefined {
+  return bind.find((word) => !/^-?(\*|::\*|0\.0\.0\.0|::)$/.test(word))
 }
 
-function hostOf(config: Config): string {
-  return literalHost(config)?.replace(/^-/, '') ?? LOOPBACK
+/** The address at which this machine reaches a node with this `bind`. */
+export function hostOf(bind: readonly string[]): string {
+  return literalHost(bind)?.replace(/^-/, '') ?? LOOPBACK
 }
 
 export type AfterEnd =

@@ -19,7 +19,7 @@ export function loadEngine(): ScriptEngine {
   return engine
 }
 
-export function luaPorts(): LuaPorts {
+export function luaPorts(): LuaPorts & { readonly thread: WorkerScriptThread } {
   const workerModules = [...(IS_SOURCE ? ['tsx/cjs'] : []), `./script-thread/worker.${EXTENSION}`]
   return {
     engine: loadEngine,

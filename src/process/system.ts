@@ -17,7 +17,7 @@ import { totalmem } from 'node:os'
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 import { monotonicMs } from '../../gossip/index.ts'
 import { collectGarbage } from '../lua/runtime/v8.ts'
-import { after, cancel } from '../scheduling/timers.ts'
+import { TimerGroup } from '../scheduling/timers.ts'
 import type { NodePorts, ProcessFigures } from '../session/node-state.ts'
 import { luaPorts } from './lua.ts'
 
@@ -85,7 +85,11 @@ export function optimiseForWork(): void {
   setTimeout(() => tuneOptimiser('warm'), WARM_MS).unref()
 }
 
-export function systemPorts(stop: (reason: string) => void): NodePorts {
+export function systemPorts(
+  stop: (reason: string) => void,
+  timers = new TimerGroup(),
+  lua = luaPorts(),
+): NodePorts {
   return {
     wallMs: () => Date.now(),
     monotonicUs: () => monotonicMs() * 1000,
@@ -97,10 +101,10 @@ export function systemPorts(stop: (reason: string) => void): NodePorts {
         expect()
       }
       const expect = (): void => {
-        cancel(timer)
-        timer = after(intervalMs(), again)
+        timers.cancel(timer)
+        timer = timers.after(intervalMs(), again)
       }
-      let timer = after(intervalMs(), again)
+      let timer = timers.after(intervalMs(), again)
       return expect
     },
     readProcess,
@@ -111,7 +115,7 @@ export function systemPorts(stop: (reason: string) => void): NodePorts {
     },
     collectGarbage: collectAndCompact,
     stop,
-    lua: luaPorts(),
+    lua,
   }
 }
 

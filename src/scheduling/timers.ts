@@ -42,3 +42,25 @@ function onMoment(dueMs: number): void {
   moments.delete(dueMs)
   for (const { run } of timers) run()
 }
+
+/** The timers of one node. They end together, because a waiting timer would keep a closed node and its data in memory. */
+export class TimerGroup {
+  readonly #waiting = new Set<Timer>()
+  #isClosed = false
+
+  readonly after = (delayMs: number, run: () => void): Timer => {
+    const timer = after(delayMs, () => this.#waiting.delete(timer) && run())
+    if (this.#isClosed) cancel(timer)
+    else this.#waiting.add(timer)
+    return timer
+  }
+
+  cancel(timer: Timer): void {
+    if (this.#waiting.delete(timer)) cancel(timer)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const timer of this.#waiting) this.cancel(timer)
+  }
+}

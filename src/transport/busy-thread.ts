@@ -13,6 +13,8 @@ import { type BusyOrders, encodeBusyNotice } from './busy-notice.ts'
 export interface BusyThreadSettings {
   readonly id: string
   readonly key: Uint8Array
+  /** True for a peer in the same event loop: it is blocked whenever this node is, and needs no notice. */
+  sharesLoop?(address: string): boolean
   /** The thread does not know injected faults: while any are set, it sends nothing. */
   isSilent(): boolean
   /** Without the thread, a long command may cost this node its slots. That is no reason to exit. */
@@ -40,6 +42,7 @@ export class BusyThread {
   #worker: Worker | undefined
   /** Milliseconds that the thread was awake, as of the last turn. */
   #awakeMs = 0
+  #isClosed = false
 
   constructor(settings: BusyThreadSettings) {
     this.#settings = settings
@@ -63,13 +66,15 @@ export class BusyThread {
 
   /** Sets the peers to notify and the time limit. The thread starts as soon as there is a peer. */
   tell(orders: BusyOrders): void {
-    if (this.#worker === undefined && orders.peers.length === 0) return
+    const peers = orders.peers.filter((address) => this.#settings.sharesLoop?.(address) !== true)
+    if (this.#isClosed || (this.#worker === undefined && peers.length === 0)) return
     this.#worker ??= this.#begin()
-    this.#worker.postMessage({ ...orders, peers: orders.peers.map(splitAddress) } satisfies Orders)
+    this.#worker.postMessage({ ...orders, peers: peers.map(splitAddress) } satisfies Orders)
   }
 
-  close(): void {
-    void this.#worker?.terminate()
+  async close(): Promise<void> {
+    this.#isClosed = true
+    await this.#worker?.terminate()
   }
 
   #begin(): Worker {

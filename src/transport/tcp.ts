@@ -86,7 +86,8 @@ class TcpWire implements Wire {
       return
     }
     socket.end()
-    setTimeout(() => socket.destroy(), lingerMs).unref()
+    const timer = setTimeout(() => socket.destroy(), lingerMs).unref()
+    socket.once('close', () => clearTimeout(timer))
   }
 
   pause(): void {
@@ -105,6 +106,7 @@ class TcpWire implements Wire {
 export class TcpWires implements Wires {
   /** All sockets read into this buffer; a listener copies the bytes it needs later. */
   readonly #chunk: Buffer
+  readonly #sockets = new Set<net.Socket>()
 
   constructor() {
     this.#chunk = Buffer.allocUnsafeSlow(readBytes)
@@ -118,7 +120,7 @@ export class TcpWires implements Wires {
     // Node throws at an invalid port; here it becomes a wire that ends like any other.
     const isPort = port >= 1 && port <= 65535
     const socket = isPort ? net.connect({ ...options, host, port }) : new net.Socket().destroy()
-    wire = new TcpWire(socket)
+    wire = this.#wireOf(socket)
     wire.events = events
     socket.on('connect', () => events.onOpen())
     return wire
@@ -145,11 +147,22 @@ export class TcpWires implements Wires {
     return { port, close }
   }
 
+  /** Closes all sockets at once, as the end of the process would. */
+  async destroy(): Promise<void> {
+    const closed = (socket: net.Socket) => new Promise((resolve) => socket.destroy().once('close', resolve))
+    await Promise.all([...this.#sockets].map(closed))
+  }
+
+  #wireOf(socket: net.Socket): TcpWire {
+    this.#sockets.add(socket.once('close', () => this.#sockets.delete(socket)))
+    return new TcpWire(socket)
+  }
+
   #onAccepted(handle: AcceptedHandle, options: ListenOptions): void {
     let wire: TcpWire | undefined
     const onread = this.#readInto((chunk) => wire?.onRead(chunk))
     const socket = new net.Socket({ handle, onread } as unknown as net.SocketConstructorOpts)
-    wire = new TcpWire(socket)
+    wire = this.#wireOf(socket)
     const { remoteAddress, remotePort } = socket
     // A peer that has already disconnected has no address any more.
     if (remoteAddress === undefined) return void socket.destroy()

@@ -33,7 +33,8 @@ export const LAYERS: readonly (readonly string[])[] = [
   ['src/mesh/', 'src/metrics/'],
   ['src/http/'],
   ['src/process/'],
-  ['src/main.ts'],
+  ['src/embedding/'],
+  ['src/main.ts', 'src/index.ts'],
 ]
 
 /** Other folders import only the index.ts of these folders, which could be separate packages. */
@@ -65,7 +66,13 @@ export const DOORS: Readonly<Record<string, string>> = {
   'src/main.ts': 'chooses the program to run and sets the exit code',
   'src/process/arguments.ts': 'reads the process arguments and prints messages for the user',
   'src/process/command-line.ts': 'asynchronous commands of the command line',
-  'src/process/run-node.ts': 'the process of one node: ports, signals',
+  'src/process/run-node.ts': 'the process of one node: output, signals',
+  'src/process/running-node.ts': 'opens and closes the ports of one node',
+  'src/index.ts': 'loads the node when a program starts its first one',
+  'src/embedding/handles.ts': 'declares the promises that a program gets',
+  'src/embedding/free-ports.ts': 'asks the system for free ports',
+  'src/embedding/launch.ts': 'starts nodes in the process of another program and waits for them',
+  'src/embedding/start.ts': 'the asynchronous functions and methods that such a program calls',
   'src/process/standard-output.ts': 'lines to standard output and standard error, without waiting',
   'src/process/system.ts': 'clock, random numbers and statistics of the process',
   'src/lua/runtime/v8.ts': 'compiles generated code, measures the heap and reads the call stack',
@@ -164,6 +171,9 @@ export const HEAD_WORDS_MIN = 10
 /** Entry points: no source file has to import these files, which are started directly or imported by other programs. */
 export const ENTRANCES: readonly string[] = [
   'src/main.ts',
+  'src/index.ts',
+  // index.ts loads this file at the first start.
+  'src/embedding/start.ts',
   // main.ts loads these files by their compiled names.
   'src/process/run-node.ts',
   'src/process/command-line.ts',

@@ -33,6 +33,7 @@ export class WorkerScriptThread implements ScriptThread {
   #interruption: string | undefined
   /** Why the worker has ended. */
   #failure: unknown
+  #hasEnded = false
 
   /** `modules`: the files that the worker loads. */
   constructor(modules: () => readonly string[]) {
@@ -40,6 +41,7 @@ export class WorkerScriptThread implements ScriptThread {
   }
 
   start(job: ScriptJob, events: ScriptThreadEvents): void {
+    if (this.#hasEnded) return
     clearTimeout(this.#idleTimer)
     this.#interruption = undefined
     try {
@@ -58,7 +60,16 @@ export class WorkerScriptThread implements ScriptThread {
     this.#running?.channel.interrupt()
   }
 
+  /** The node is closed: a job that still runs gets no `onEnd`, so half of a script is never replicated. */
+  async end(): Promise<void> {
+    this.#hasEnded = true
+    clearTimeout(this.#idleTimer)
+    await this.#running?.worker.terminate()
+    this.#running = undefined
+  }
+
   #serve(events: ScriptThreadEvents): void {
+    if (this.#hasEnded) return
     if (this.#running === undefined) {
       const why = String(this.#failure).replace(/\s+/g, ' ')
       return events.onEnd(Buffer.from(`-ERR the thread for long scripts has failed: ${why}\r\n`), false)

@@ -1,0 +1,92 @@
+/**
+ * Launch [Door]: starts one or several nodes in the process of another program, and waits until they serve all keys. A start
+ * that fails leaves nothing open. The environment, the signals and the garbage collector belong to that program.
+ */
+import { readFileSync } from 'node:fs'
+import { monotonicMs } from '../../gossip/index.ts'
+import { type Loaded, loadConfig } from '../config/index.ts'
+import { Log, type LogLevel } from '../log/log.ts'
+import type { MeshNode } from '../mesh/node.ts'
+import { isPortTaken, RunningNode } from '../process/running-node.ts'
+import { freePorts } from './free-ports.ts'
+import { aboutOptions, flagsOf, type NodeOptions } from './options.ts'
+
+export interface Launch {
+  readonly count: number
+  /** The options of each node. `freePort` gives another free port at each call, three for each node at most. */
+  plan(freePort: () => number): readonly NodeOptions[]
+  /** True if the name of the mesh is new. No such mesh can exist, so the nodes need not listen for one before they found it. */
+  readonly isNewMesh?: boolean
+  isCancelled?(): boolean
+}
+
+const PORT_ATTEMPTS = 5
+const START_TIMEOUT_MS = 30_000
+const LOOK_MS = 2
+
+export async function launch(order: Launch, attemptsLeft = PORT_ATTEMPTS): Promise<RunningNode[]> {
+  const ports = await freePorts(order.count * 3)
+  const plans = order.plan(() => ports.pop()!)
+  const loaded = plans.map(load)
+  const nodes: RunningNode[] = []
+  try {
+    for (const [i, plan] of plans.entries()) nodes.push(makeNode(loaded[i]!, plan))
+    // No node dials before all listen: a refused link is tried again only after a pause.
+    for (const node of nodes) await node.listen()
+    for (const [i, node] of nodes.entries()) await node.join(loaded[i]!.notices)
+    await untilReady(nodes, order, plans[0]!.startTimeoutMs ?? START_TIMEOUT_MS)
+    return nodes
+  } catch (error) {
+    await Promise.all(nodes.map((node) => node.kill()))
+    if (!isPortTaken(error)) throw error
+    if (attemptsLeft > 1) return launch(order, attemptsLeft - 1)
+    throw Object.assign(error, { code: 'EADDRINUSE', message: aboutOptions(error.message) })
+  }
+}
+
+function load({ log, startTimeoutMs = START_TIMEOUT_MS, ...directives }: NodeOptions): Loaded {
+  const readFile = (path: string): string => readFileSync(path, 'latin1')
+  const loaded = loadConfig({ argv: flagsOf(directives), environment: {}, readFile })
+  const errors = loaded.errors.map(aboutOptions)
+  if (log !== undefined && typeof log !== 'function') errors.push('log: argument must be a function')
+  if (!(startTimeoutMs > 0)) errors.push('startTimeoutMs: argument must be a number above 0')
+  if (errors.length > 0) throw new TypeError(errors.join('; '))
+  return loaded
+}
+
+function makeNode({ config }: Loaded, { log }: NodeOptions): RunningNode {
+  const output = new Log({
+    // The callback may throw or close the node: it must not run in the middle of a command.
+    sink: (line) => log && queueMicrotask(() => log(line)),
+    nowMs: () => Date.now(),
+    node: config.text('id'),
+    level: config.text('loglevel') as LogLevel,
+    format: config.text('log-format') === 'pretty' ? 'pretty' : 'json',
+  })
+  return new RunningNode(config, output, { collectGarbage() {} })
+}
+
+async function untilReady(nodes: readonly RunningNode[], order: Launch, timeoutMs: number): Promise<void> {
+  const members = nodes.flatMap(({ mesh }) => mesh?.mesh ?? [])
+  const endMs = monotonicMs() + timeoutMs
+  while (!members.every((member) => isSettled(member, members))) {
+    if (order.isCancelled?.() || !nodes.every((node) => node.isRunning))
+      throw new Error('the node was closed before it was ready')
+    const { life, silentSeeds } = members[0]!.membership
+    if (monotonicMs() > endMs) {
+      const why = silentSeeds.length > 0 ? `: no answer from the seeds ${silentSeeds.join(', ')}` : ''
+      throw new Error(`not ready after ${timeoutMs} ms${why}`)
+    }
+    if (order.isNewMesh && silentSeeds.length === 0) life.agreement.form()
+    await new Promise((resolve) => setTimeout(resolve, LOOK_MS))
+  }
+}
+
+/** Ready, and no slot is about to move to another of these nodes. */
+function isSettled({ peerStatuses, readiness, replication }: MeshNode, all: readonly MeshNode[]): boolean {
+  return (
+    readiness.isReady &&
+    replication.hasRecovered &&
+    all.every(({ settings }) => peerStatuses.mayBePrimary(settings.id))
+  )
+}

@@ -1,0 +1,153 @@
+/**
+ * Start [Door]: `startNode` and `startMesh`: the defaults of embedded nodes, and the handles that the program gets. A handle
+ * lets go of its node when that has ended, so the memory returns even if the program keeps the handle.
+ */
+import { joinAddress } from '../../gossip/index.ts'
+import { hostOf, LOOPBACK, NODES_MAX } from '../process/local-mesh.ts'
+import type { RunningNode } from '../process/running-node.ts'
+import { freshId } from '../process/system.ts'
+import type { EmbeddedMesh, EmbeddedNode } from './handles.ts'
+import { launch } from './launch.ts'
+import type { MeshOptions, NodeOptions } from './options.ts'
+
+export async function startNode(options: NodeOptions): Promise<EmbeddedNode> {
+  const [running] = await launch({ count: 1, plan: (freePort) => [placed(options, 0, freePort)] })
+  return new NodeHandle(running!)
+}
+
+export async function startMesh({ nodes: count = 3, ...given }: MeshOptions): Promise<EmbeddedMesh<number>> {
+  if (!Number.isInteger(count) || count < 1 || count > NODES_MAX)
+    throw new TypeError(`nodes: argument must be a number from 1 to ${NODES_MAX}`)
+  const joins = (given.seeds ?? []).length > 0
+  // The name also keeps meshes apart when one gets a port on which a dead node of another has listened.
+  const isNewMesh = given.meshName === undefined && !joins
+  const options = {
+    ...given,
+    mesh: true,
+    ...(isNewMesh && { meshName: `embedded-${freshId().slice(0, 16)}` }),
+  }
+  const plan = (freePort: () => number): NodeOptions[] => {
+    const plans = Array.from({ length: count }, (_, i) => placed(named(options, i), i, freePort))
+    const seeds = plans.map(({ bind, busPort }) => joinAddress(hostOf(String(bind).split(/[ ,]+/)), busPort!))
+    return joins ? plans : plans.map((one) => ({ ...one, seeds }))
+  }
+  return new MeshHandle(options, await launch({ count, plan, isNewMesh }))
+}
+
+/** Nodes that join another mesh get no default names, which that mesh may have already. */
+function named(options: NodeOptions, index: number): NodeOptions {
+  const prefix = options.id || (options.seeds?.length ? '' : 'node')
+  return { ...options, id: prefix && `${prefix}-${index + 1}` }
+}
+
+function placed(options: NodeOptions, index: number, freePort: () => number): NodeOptions {
+  const choose = (first: number | undefined): number => (first ? Number(first) + index : freePort())
+  const { bind = LOOPBACK, busPort, httpPort, port } = options
+  return { ...options, bind, port: choose(port), busPort: choose(busPort), httpPort: choose(httpPort) }
+}
+
+class NodeHandle implements EmbeddedNode {
+  readonly name: string
+  readonly host: string
+  readonly port: number
+  readonly url: string
+  readonly httpUrl: string
+  readonly busAddress: string
+  readonly closed: Promise<void>
+  #running: RunningNode | undefined
+
+  constructor(running: RunningNode) {
+    const { config, port } = running.node.state
+    const password = Buffer.from(config.text('requirepass'), 'latin1').toString()
+    this.host = hostOf(config.words('bind'))
+    this.port = port
+    const address = joinAddress(this.host, port)
+    this.name = config.text('id') || address
+    this.url = `redis://${password && `:${encodeURIComponent(password)}@`}${address}`
+    this.httpUrl = running.http ? `http://${joinAddress(this.host, running.http.port)}` : ''
+    this.busAddress = running.mesh?.mesh.busAddress ?? ''
+    this.#running = running
+    this.closed = running.closed.then(() => {
+      this.#running = undefined
+    })
+  }
+
+  get isRunning(): boolean {
+    return this.#running?.isRunning === true
+  }
+
+  /** The bus addresses of the peers that this node believes alive. */
+  get peers(): string[] {
+    const all = this.#running?.mesh?.mesh.peerStatuses.all() ?? []
+    return [...all].filter(({ isAlive }) => isAlive).map(({ record }) => record.address)
+  }
+
+  close(): Promise<void> {
+    void this.#running?.stop('close')
+    return this.closed
+  }
+
+  kill(): Promise<void> {
+    void this.#running?.kill()
+    return this.closed
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+}
+
+class MeshHandle implements EmbeddedMesh<number> {
+  readonly name: string
+  readonly nodes: NodeHandle[]
+  readonly #options: NodeOptions
+  readonly #additions: Promise<unknown>[] = []
+  #nextIndex: number
+  #closing: Promise<void> | undefined
+
+  constructor(options: NodeOptions, nodes: readonly RunningNode[]) {
+    this.name = nodes[0]!.node.state.config.text('mesh-name')
+    this.nodes = nodes.map((running) => new NodeHandle(running))
+    this.#options = options
+    this.#nextIndex = nodes.length
+  }
+
+  get urls(): string[] {
+    return this.#alive.map(({ url }) => url)
+  }
+
+  get #alive(): NodeHandle[] {
+    return this.nodes.filter((node) => node.isRunning)
+  }
+
+  async add(own: NodeOptions = {}): Promise<EmbeddedNode> {
+    const seeds = this.#alive.slice(0, NODES_MAX).map(({ busAddress }) => busAddress)
+    if (this.#closing !== undefined || seeds.length === 0) throw new Error('the mesh is closed')
+    if (this.#alive.some(({ name }) => name === own.id)) throw new TypeError(`id: ${own.id} is still running`)
+    const index = this.#nextIndex++
+    const added = launch({
+      count: 1,
+      plan: (freePort) => [{ ...placed(named(this.#options, index), index, freePort), seeds, ...own }],
+      isCancelled: () => this.#closing !== undefined,
+    }).then(([running]) => {
+      this.nodes.push(new NodeHandle(running!))
+      return this.nodes.at(-1)!
+    })
+    this.#additions.push(added)
+    return added
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= Promise.allSettled(this.#additions).then(async () => {
+      const own = new Set(this.nodes.map(({ busAddress }) => busAddress))
+      const hasOthers = this.#alive.some(({ peers }) => peers.some((address) => !own.has(address)))
+      if (hasOthers) for (const node of this.nodes) await node.close()
+      else await Promise.all(this.nodes.map((node) => node.kill()))
+    })
+    return this.#closing
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+}

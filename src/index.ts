@@ -1,0 +1,20 @@
+/**
+ * Package index [Door]: what a program gets by importing `hypercache-mesh`. The node is loaded at the first start, so a program
+ * that only uses the client does not pay for it.
+ */
+import type { EmbeddedMesh, EmbeddedNode } from './embedding/handles.ts'
+import type { MeshOptions, NodeOptions } from './embedding/options.ts'
+
+export type { EmbeddedMesh, EmbeddedNode, MeshOptions, NodeOptions }
+
+/** Starts a node in this process, by default on free ports of 127.0.0.1. Resolves when the node serves all keys. */
+export async function startNode(options: NodeOptions = {}): Promise<EmbeddedNode> {
+  return (await import('./embedding/start.ts')).startNode(options)
+}
+
+/** Starts a mesh in this process, by default of three nodes. Resolves when each node serves all keys. */
+export async function startMesh<Count extends number = 3>(
+  options: MeshOptions<Count> = {},
+): Promise<EmbeddedMesh<Count>> {
+  return (await import('./embedding/start.ts')).startMesh(options) as Promise<never>
+}

@@ -1,0 +1,201 @@
+/**
+ * Running node [Door]: one node on real ports: opens them, and closes them in good order or at once. It changes nothing that
+ * belongs to the whole process, so `hypercache start` and `startNode` both use it.
+ */
+import { isIP } from 'node:net'
+import { type RunningServer, startServer } from '../../resp/index.ts'
+import type { Config } from '../config/index.ts'
+import { VERSION } from '../config/version.ts'
+import { openHttp, type RunningHttp } from '../http/open-http.ts'
+import type { Log } from '../log/log.ts'
+import { openMesh, type RunningMesh, reachableHost } from '../mesh/doors.ts'
+import { HTTP_OFFSET, meshSettings } from '../mesh/settings.ts'
+import { Node } from '../node/node.ts'
+import { TimerGroup } from '../scheduling/timers.ts'
+import type { NodePorts } from '../session/node-state.ts'
+import { refusesStranger } from '../session/protected-mode.ts'
+import { isLoopback, isOwnAddress } from '../transport/own-addresses.ts'
+import { luaPorts } from './lua.ts'
+import { freshId, systemPorts } from './system.ts'
+
+const GRACE_MS = 5000
+/** How often a leaving node checks if its clients have gone. */
+const HANDOFF_LOOK_MS = 10
+
+export class RunningNode {
+  readonly node: Node
+  /** Resolves when all ports, timers and threads of the node are closed, whoever asked for that. */
+  readonly closed: Promise<void>
+  mesh: RunningMesh | undefined
+  http: RunningHttp | undefined
+  #server: RunningServer | undefined
+  readonly #timers = new TimerGroup()
+  readonly #lua = luaPorts()
+  #phase: 'running' | 'draining' | 'closing' = 'running'
+  #onClosed!: () => void
+
+  /** `ports`: replace those of the system. */
+  constructor(config: Config, log: Log, ports: Partial<NodePorts> = {}) {
+    const system = systemPorts((reason) => void this.stop(reason), this.#timers, this.#lua)
+    this.node = new Node(config, log, { ...system, ...ports }, freshId())
+    this.closed = new Promise((resolve) => {
+      this.#onClosed = resolve
+    })
+  }
+
+  get isRunning(): boolean {
+    return this.#phase === 'running'
+  }
+
+  /** Opens all ports. If that fails, `kill` closes those that are open. */
+  async listen(): Promise<void> {
+    const { node } = this
+    const { config, log } = node.state
+    this.#server = await listen(node, log)
+    node.state.port = this.#server.port
+    if (config.is('mesh')) this.mesh = await openBus(node, this.#timers)
+    if (config.is('http')) this.http = await answerHttp(node, this.mesh, this.#timers)
+  }
+
+  /** Joins or founds the mesh. `onReady`: the node would answer a write to any key. */
+  async join(notices: readonly string[], onReady?: () => void): Promise<void> {
+    const { log, port } = this.node.state
+    await this.mesh?.start()
+    for (const notice of notices) log.notice(notice)
+    const tellReady = (): void => {
+      log.notice('ready to accept connections', { port, pid: process.pid, version: VERSION })
+      onReady?.()
+    }
+    if (this.mesh === undefined) tellReady()
+    else this.mesh.mesh.readiness.whenReady(tellReady)
+  }
+
+  /** Ends the node in good order. */
+  stop(reason: string): Promise<void> {
+    if (!this.isRunning) return this.closed
+    this.#phase = 'draining'
+    this.node.state.log.notice('stopping', { reason })
+    void this.#drain().then(() => this.kill())
+    return this.closed
+  }
+
+  /** Ends the node at once: it hands nothing over, and its peers see a failure. */
+  kill(): Promise<void> {
+    if (this.#phase === 'closing') return this.closed
+    this.#phase = 'closing'
+    this.#timers.close()
+    const parts = [this.#lua.thread.end(), this.mesh?.close(), this.#server?.close(0), this.http?.close(0)]
+    void Promise.all(parts).then(() => this.#onClosed())
+    return this.closed
+  }
+
+  /**
+   * First, clients that support it are sent to other nodes while this node still answers. Then the node leaves the mesh, so
+   * that peers send requests elsewhere. Last, it closes the connections of the other clients.
+   */
+  async #drain(): Promise<void> {
+    const { http, mesh, node } = this
+    const keysSentBefore = mesh?.mesh.eventLog.keysSent ?? 0
+    const wait = (): Promise<void> => new Promise((resolve) => this.#timers.after(HANDOFF_LOOK_MS, resolve))
+    http?.drain()
+    if (!(await endLongScript(node, wait))) return
+    await sendClientsOn(node, wait)
+    await mesh?.leave()
+    await Promise.all([this.#server?.close(GRACE_MS), http?.close()])
+    if (mesh === undefined) node.state.log.tell('notice', 'goodbye', 'goodbye')
+    else mesh.mesh.eventLog.sayGoodbye(keysSentBefore)
+  }
+}
+
+/**
+ * False: a script has written and does not end. The node must then exit without handing over its data, because half of the
+ * script is in it. The other owners have all writes before the script.
+ */
+async function endLongScript(
+  { state: { isShuttingDown, log, scripting } }: Node,
+  wait: () => Promise<void>,
+): Promise<boolean> {
+  const endMs = performance.now() + (isShuttingDown ? 0 : GRACE_MS)
+  while (scripting.long !== null && (scripting.long.tryKill() || performance.now() < endMs)) await wait()
+  if (scripting.long === null) return true
+  log.warning('exiting in the middle of a script: its writes are discarded', {
+    script: scripting.long.script.name,
+  })
+  return false
+}
+
+async function sendClientsOn({ state: { handoff, log } }: Node, wait: () => Promise<void>): Promise<void> {
+  const told = handoff.begin()
+  while (handoff.waitingCount() > 0) await wait()
+  if (told > 0) log.notice('clients were redirected to other nodes', { clients: told })
+}
+
+function openBus(node: Node, timers: TimerGroup): Promise<RunningMesh> {
+  const { config, port, runId } = node.state
+  const hosts = bindHosts(config.words('bind'))
+  const settings = meshSettings(config, runId, port, reachableHost(hosts), hosts)
+  const options = { bindHosts: hosts, seeds: config.words('seeds'), timers }
+  return openMesh(node, settings, options).catch(
+    advised('for the mesh: choose another --bus-port, or --mesh no'),
+  )
+}
+
+/** If the HTTP port is taken and the operator did not choose it, the node runs without HTTP. */
+async function answerHttp(
+  node: Node,
+  mesh: RunningMesh | undefined,
+  timers: TimerGroup,
+): Promise<RunningHttp | undefined> {
+  const { config, log } = node.state
+  const isChosen = config.number('http-port') !== 0
+  const port = isChosen ? config.number('http-port') : node.state.port + HTTP_OFFSET
+  try {
+    return await openHttp(node, mesh?.mesh, { hosts: bindHosts(config.words('bind')), port, timers })
+  } catch (error) {
+    if (isChosen) advised('for HTTP: choose another --http-port, or --http no')(error as PortError)
+    log.warning('HTTP listener disabled', { port, error: (error as Error).message })
+    return undefined
+  }
+}
+
+function listen(node: Node, log: Log): Promise<RunningServer> {
+  const { config } = node.state
+  const hosts = bindHosts(config.words('bind'))
+  return startServer({
+    hosts,
+    port: config.number('port'),
+    limits: node.serverLimits,
+    stats: node.state.connectionStats,
+    clock: { nowMs: () => Date.now() },
+    onConnection: (connection) => node.converse(connection),
+    // Reading a client's address takes a system call per client. On loopback only this machine can connect, so skip it.
+    ...(hosts.every(isLoopback)
+      ? {}
+      : { accept: (from) => (isOwnAddress(from) ? undefined : refusesStranger(config)) }),
+    onError: (what, error) => {
+      log.warning('unexpected error', { what, error: error instanceof Error ? error.stack : String(error) })
+    },
+  }).catch(advised('for clients: choose another --port'))
+}
+
+type PortError = NodeJS.ErrnoException & { readonly port?: number }
+
+export function isPortTaken(error: unknown): error is PortError {
+  return (((error as Error).cause ?? error) as PortError).code === 'EADDRINUSE'
+}
+
+/** Rethrows the error that kept a port from opening. If the port is taken, the message names the port and a way out. */
+function advised(advice: string): (error: PortError) => never {
+  return (error) => {
+    const { port } = (error.cause ?? error) as PortError
+    if (isPortTaken(error)) error.message = `port in use: ${port ?? error.message} (${advice})`
+    throw error
+  }
+}
+
+/** `*` and `-::*` as redis.conf writes them; a leading dash allows an address to be missing on this machine. */
+function bindHosts(words: readonly string[]): string[] {
+  const hosts = words.map((word) => word.replace(/^-/, '')).map((word) => (word === '*' ? '0.0.0.0' : word))
+  const plain = hosts.map((host) => (host === '::*' ? '::' : host))
+  return plain.filter((host, i) => isIP(host) !== 6 || !words[i]!.startsWith('-') || plain.length === 1)
+}
