@@ -1,25 +1,52 @@
 /**
- * Bundle [Door]: `npm run bundle`: compiles the program into a few files in dist/src, so that a node starts quickly.
+ * Bundle [Door]: `npm run bundle`: compiles the program and the packages it uses into a few files in dist/src. So a node starts
+ * quickly, and an installation needs nothing else.
  *
  * The Lua engine and its worker are CommonJS files: a node loads them in the middle of its first script. The node is a CommonJS
- * file too, because Node.js 20 has no code cache for ES modules.
+ * file too, because Node.js 20 has no code cache for ES modules. `hypercache start` and the library load the same file.
  */
-import { readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { build } from 'esbuild'
+import { licencesOf } from './packaging/licences.mjs'
 import { saveCodeCache } from './process/code-cache.mjs'
 
 const COMMON = {
-  ...{ bundle: true, platform: 'node', target: 'node20', format: 'esm' },
+  ...{ bundle: true, platform: 'node', target: 'node20', format: 'esm', metafile: true },
   ...{ minifyWhitespace: true, minifySyntax: true, sourcemap: true, logLevel: 'warning' },
+  // Native code is left out, so the package runs on every platform.
+  external: ['msgpackr-extract'],
   define: { 'process.env.MSGPACKR_NATIVE_ACCELERATION_DISABLED': '"true"' },
 }
 const FOLDERS = { outdir: 'dist/src', outbase: 'src' }
+const MODULE = {
+  banner: { js: "import{createRequire as bundled}from'node:module';const require=bundled(import.meta.url);" },
+}
+const WITH_REQUIRE = {
+  supported: { 'dynamic-import': false },
+  define: { ...COMMON.define, 'import.meta.url': '__filename' },
+}
+const COMMON_JS = { ...WITH_REQUIRE, format: 'cjs', outExtension: { '.js': '.cjs' } }
+
 const NODE = resolve('dist/src/process/run-node.cjs')
+const NODE_ENTRY = `export { runNode } from './process/run-node.ts'
+export { startMesh, startNode } from './embedding/start.ts'`
 const NODE_LOADER = `import { requireWithCodeCache } from './code-cache.mjs'
-export const { runNode } = await requireWithCodeCache('./run-node.cjs')`
+const node = requireWithCodeCache('./run-node.cjs')
+export const runNode = async (argv) => (await node).runNode(argv)
+export const startNode = async (options) => (await node).startNode(options)
+export const startMesh = async (options) => (await node).startMesh(options)`
+/** Test runners replace the global timers by fake ones, with which an embedded node would stand still. */
+const REAL_TIMERS =
+  "var{setTimeout,clearTimeout,setInterval,clearInterval,setImmediate,clearImmediate}=require('node:timers'),{performance}=require('node:perf_hooks');"
+/** Packages that a node loads at its first scrape, or when tracing is on. */
+const LATE_PACKAGES = {
+  'prom-client': '../packages/prom-client.cjs',
+  '@opentelemetry/api': '../packages/opentelemetry-api.cjs',
+}
+const ASSETS = 'src/http/page/assets'
 const IMPORT = /\bimport(?:(?:\*as)?([\w$ ,{}]+)from)?("[\w:/]+");/g
-const EXPORT = 'export{runNode};'
+const EXPORTS = '{runNode,startMesh,startNode}'
 
 /**
  * esbuild makes no CommonJS of a module with `await` at its top, so the module becomes an asynchronous function. That also saves
@@ -27,49 +54,77 @@ const EXPORT = 'export{runNode};'
  * Imports move to the first line and leave spaces behind, so the source map stays right.
  */
 function asCommonJs(code) {
-  if (!code.includes(EXPORT)) throw new Error('run-node.ts must export only runNode')
+  if (!code.includes(`export${EXPORTS};`)) throw new Error(`the node must export ${EXPORTS}`)
   if (/\P{ASCII}/u.test(code)) throw new Error('the bundle must be ASCII: use escapes in regular expressions')
   const requires = [...code.matchAll(IMPORT)].map(([, names = '{}', name]) => {
     return `var ${names.replaceAll(' as ', ':')}=require(${name});`
   })
   const body = code
     .replace(IMPORT, ({ length }) => ' '.repeat(length))
-    .replace(EXPORT, 'return{runNode}})();')
-  return `'use strict';module.exports=(async function(){${requires.join('')}${body}`
+    .replace(`export${EXPORTS};`, `return${EXPORTS}})();`)
+  return `'use strict';${REAL_TIMERS}module.exports=(async function(){${requires.join('')}${body}`
 }
 
-await Promise.all([
-  build({
-    ...COMMON,
+/** Leaves these imports out of a bundle, and points them to other compiled files. */
+function linkedTo(files) {
+  const filter = new RegExp(`^(?:${Object.keys(files).join('|')})$`)
+  const link = ({ kind, path }) =>
+    kind === 'entry-point' ? undefined : { path: files[path], external: true }
+  return { plugins: [{ name: 'link', setup: ({ onResolve }) => onResolve({ filter }, link) }] }
+}
+
+/** The entry points of the library, for `import` or for `require`. */
+function library(format, extension) {
+  const loader = `process/load-node.${extension}`
+  const links = { './embedding/start.ts': `./${loader}`, './client/index.ts': `./client/index.${extension}` }
+  return [
+    { ...format, ...FOLDERS, ...linkedTo(links), entryPoints: ['src/index.ts'] },
+    { ...format, stdin: { contents: NODE_LOADER, resolveDir: 'src/process' }, outfile: `dist/src/${loader}` },
+  ]
+}
+
+const BUNDLES = [
+  {
+    ...MODULE,
     ...FOLDERS,
+    ...linkedTo({ './process/run-node.js': './process/load-node.js' }),
     entryPoints: ['src/main.ts', 'src/process/command-line.ts'],
-    external: ['./process/run-node.js', './process/command-line.js'],
-    banner: {
-      js: "import{createRequire as bundled}from'node:module';const require=bundled(import.meta.url);",
-    },
-  }),
-  build({
-    ...COMMON,
-    entryPoints: ['src/process/run-node.ts'],
+    external: [...COMMON.external, './process/command-line.js'],
+  },
+  {
+    ...WITH_REQUIRE,
+    ...linkedTo(LATE_PACKAGES),
+    stdin: { contents: NODE_ENTRY, resolveDir: 'src' },
     outfile: NODE,
-    // A node loads prom-client at its first scrape.
-    external: ['prom-client'],
-    supported: { 'dynamic-import': false },
-    define: { ...COMMON.define, 'import.meta.url': '__filename' },
     banner: { js: '// Made by bundle.mjs' },
-  }),
-  build({
-    ...COMMON,
-    stdin: { contents: NODE_LOADER, resolveDir: 'src/process' },
-    outfile: 'dist/src/process/run-node.js',
-  }),
-  build({
-    ...COMMON,
-    ...FOLDERS,
-    entryPoints: ['src/lua/index.ts', 'src/process/script-thread/worker.ts'],
-    format: 'cjs',
-    outExtension: { '.js': '.cjs' },
-  }),
-])
+  },
+  { ...COMMON_JS, ...FOLDERS, entryPoints: ['src/lua/index.ts', 'src/process/script-thread/worker.ts'] },
+  ...Object.entries(LATE_PACKAGES).map(([name, file]) => ({
+    ...COMMON_JS,
+    ...linkedTo(LATE_PACKAGES),
+    entryPoints: [name],
+    outfile: resolve(NODE, '..', file),
+  })),
+  // The package has no source maps, and test runners warn about a link to a missing one.
+  ...[...library(MODULE, 'js'), ...library(COMMON_JS, 'cjs')].map((one) => ({ ...one, sourcemap: false })),
+]
+
+async function warmUp({ startNode }) {
+  try {
+    await (await startNode({})).kill()
+  } catch (error) {
+    // A build may run where no port can be opened.
+    console.warn(`the code cache is incomplete, so nodes start more slowly: ${error.message}`)
+  }
+}
+
+// Files of earlier builds would be packed, and a code cache of another Node.js version would be stale.
+rmSync('dist/src', { recursive: true, force: true })
+const results = await Promise.all(BUNDLES.map((bundle) => build({ ...COMMON, ...bundle })))
 writeFileSync(NODE, asCommonJs(readFileSync(NODE, 'utf8')))
-saveCodeCache(NODE)
+writeFileSync(
+  'dist/LICENSES.txt',
+  licencesOf(results.flatMap(({ metafile }) => Object.keys(metafile.inputs))),
+)
+if (existsSync(ASSETS)) cpSync(ASSETS, `dist/${ASSETS}`, { recursive: true })
+await saveCodeCache(NODE, warmUp)

@@ -6,7 +6,7 @@
  */
 const words = process.argv.slice(2)
 
-// These are the names of the compiled files: the bundler leaves both imports as they are.
+// Both imports lead to compiled files of their own (bundle.mjs).
 const running =
   words[0] === 'start'
     ? import('./process/run-node.js').then(({ runNode }) => runNode(words.slice(1)))

@@ -20,6 +20,7 @@ test('the code cache is used unless it is cut short, missing, made with other fl
   const load = (...flags: string[]): string => call('requireWithCodeCache', ...flags)
   // Two texts of the same length show which of the two files has run.
   writeFileSync(bundle, "module.exports = 'cached'")
+  writeFileSync(`${bundle}.map`, '{}')
   call('saveCodeCache')
   writeFileSync(bundle, "module.exports = 'source'")
   assert.deepEqual([load(), load('--no-lazy'), load('--enable-source-maps')], ['cached', 'source', 'source'])

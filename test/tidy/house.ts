@@ -83,6 +83,16 @@ export const DOORS: Readonly<Record<string, string>> = {
   'src/scheduling/timers.ts': 'timers that share a wake-up',
 }
 
+/** The packages that the program may import. They are compiled into its bundles, so users install none of them. */
+export const BUNDLED_PACKAGES: readonly string[] = [
+  '@opentelemetry/api',
+  'dgram-as-promised',
+  'msgpackr',
+  'prom-client',
+  'redis-parser',
+  'xxhash-wasm',
+]
+
 /** Node.js modules without I/O, which every file may import. DOOR_WORDS catches their random functions. */
 export const HARMLESS_MODULES: readonly string[] = ['node:buffer', 'node:crypto']
 

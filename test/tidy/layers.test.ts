@@ -3,7 +3,15 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { DOOR_WORDS, DOORS, ENTRANCES, HARMLESS_MODULES, LAYERS, ROOMS_WITH_A_FACE } from './house.ts'
+import {
+  BUNDLED_PACKAGES,
+  DOOR_WORDS,
+  DOORS,
+  ENTRANCES,
+  HARMLESS_MODULES,
+  LAYERS,
+  ROOMS_WITH_A_FACE,
+} from './house.ts'
 import { filesBelow, readSource, readText, type SourceFile } from './source.ts'
 
 const sources: readonly SourceFile[] = ['src', 'resp', 'gossip']
@@ -101,8 +109,10 @@ test('resp and gossip are imported only through their index.ts', () => {
   expectNone(complaints)
 })
 
-test('every package imported is a dependency', () => {
-  const declared = Object.keys(JSON.parse(readText('package.json')).dependencies)
+test('every package imported is a dependency that may be bundled', () => {
+  const declared = Object.keys(JSON.parse(readText('package.json')).devDependencies).filter((name) =>
+    BUNDLED_PACKAGES.includes(name),
+  )
   const complaints: string[] = []
   for (const { path, imports } of sources) {
     for (const { specifier } of imports) {

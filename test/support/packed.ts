@@ -1,0 +1,83 @@
+/*
+ * Packed: the package as users get it. A copy of the sources is packed in a temporary folder, so the dist of the repository,
+ * from which other tests start nodes, stays as it is. Nothing here needs a network.
+ */
+import { execFileSync } from 'node:child_process'
+import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+export const ROOT = fileURLToPath(new URL('../../', import.meta.url))
+const SOURCES = [
+  'src',
+  'resp',
+  'gossip',
+  'package.json',
+  'tsconfig.json',
+  'tsconfig.build.json',
+  'README.md',
+  'LICENSE',
+]
+
+export interface Packed {
+  /** The path of the .tgz file. */
+  readonly tarball: string
+  readonly files: readonly string[]
+  /** For npm and npx: offline, with an empty cache, and without the settings of the npm and the test runner around this test. */
+  readonly env: NodeJS.ProcessEnv
+  /** Installs the package in a new project, and returns its folder. `linked`: further packages, taken from the repository. */
+  install(linked?: readonly string[]): string
+  remove(): void
+}
+
+export function pack(): Packed {
+  const folder = mkdtempSync(join(tmpdir(), 'hypercache-pack-'))
+  const inherited = Object.entries(process.env).filter(
+    ([name]) => !/^(?:npm_|NODE_TEST_|HYPERCACHE_)/i.test(name),
+  )
+  const env = {
+    ...Object.fromEntries(inherited),
+    npm_config_offline: 'true',
+    npm_config_cache: join(folder, 'cache'),
+  }
+  const npm = (cwd: string, ...words: string[]): string =>
+    execFileSync('npm', [...words, '--loglevel=error', '--no-update-notifier'], {
+      cwd,
+      env,
+      encoding: 'utf8',
+      stdio: 'pipe',
+    })
+  const source = join(folder, 'source')
+  for (const name of SOURCES) cpSync(join(ROOT, name), join(source, name), { recursive: true })
+  symlinkSync(join(ROOT, 'node_modules'), join(source, 'node_modules'), 'junction')
+  const [made] = JSON.parse(
+    npm(
+      source,
+      'pack',
+      '--json',
+      '--ignore-scripts=false',
+      '--foreground-scripts=false',
+      '--pack-destination',
+      folder,
+    ),
+  )
+  rmSync(source, { recursive: true })
+  const tarball = join(folder, made.filename)
+  return {
+    tarball,
+    files: made.files.map(({ path }: { path: string }) => path),
+    env,
+    install(linked = []) {
+      const project = mkdtempSync(join(folder, 'project-'))
+      writeFileSync(join(project, 'package.json'), '{ "private": true, "type": "module" }')
+      npm(project, 'install', '--no-audit', '--no-fund', tarball)
+      for (const name of linked) {
+        mkdirSync(join(project, 'node_modules', name, '..'), { recursive: true })
+        symlinkSync(join(ROOT, 'node_modules', name), join(project, 'node_modules', name), 'junction')
+      }
+      return project
+    },
+    remove: () => rmSync(folder, { recursive: true }),
+  }
+}
