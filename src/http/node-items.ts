@@ -45,7 +45,7 @@ const PROBLEMS: ReadonlyMap<string, readonly [status: number, code: string]> = n
   ['WRONGTYPE', [409, 'WRONG_TYPE']],
 ])
 const WRONG_TYPE = problem(409, 'WRONG_TYPE', 'the value of this key is not a string')
-const BUSY = problem(503, 'BUSY', 'this node is running a long script')
+export const BUSY = problem(503, 'BUSY', 'this node is running a long script')
 const ALONE = problem(409, 'NO_MESH', 'this node is a single node and accepts no copies')
 const FOREIGN = problem(409, 'VERSION_REFUSED', 'this node does not know that term')
 const SKEWED = problem(409, 'VERSION_REFUSED', 'the version is too far ahead of the clock of this node')

@@ -1,6 +1,9 @@
 /**
  * Open HTTP [Door]: connects the HTTP routes to one node, and opens the HTTP port for them.
  */
+import { monotonicMs } from '../../gossip/index.ts'
+import { Management } from '../mesh/management/management.ts'
+import { OverviewFeed } from '../mesh/management/overview-feed.ts'
 import type { MeshNode } from '../mesh/node.ts'
 import { scrape } from '../metrics/metrics.ts'
 import type { Node } from '../node/node.ts'
@@ -45,6 +48,9 @@ export async function openHttp(
     take: (bytes: Buffer) => mesh.replica.onTransfer(bytes, ports.wallMs()),
     termOf: (slot: number) => Math.max(mesh.replication.claims.termOf(slot), node.space.terms[slot]!),
   }
+  const management =
+    mesh?.management ??
+    new Management(node.state, undefined, { monotonicMs, after, wallMs: () => ports.wallMs() })
   const context: HttpContext = {
     node,
     mesh,
@@ -56,6 +62,9 @@ export async function openHttp(
         told(undefined)
       }),
     isDraining: false,
+    management,
+    overviews: new OverviewFeed(management),
+    isOrderingDeparture: false,
   }
   const limits = { ...defaultHttpLimits(), ...options.limits }
   const door = await listenForHttp({ ...options, router: new HttpRouter(context), limits, onError })

@@ -2,6 +2,8 @@
  * Route [Data]: one row of the table of HTTP routes, the request that its function gets, and the answer that it gives.
  */
 import type { Buffer } from 'node:buffer'
+import type { Management } from '../mesh/management/management.ts'
+import type { OverviewFeed } from '../mesh/management/overview-feed.ts'
 import type { MeshNode } from '../mesh/node.ts'
 import type { Exposition } from '../metrics/metrics.ts'
 import type { Node } from '../node/node.ts'
@@ -68,6 +70,10 @@ export interface HttpContext {
   readonly scrape: (told: (exposition: Exposition | undefined) => void) => void
   /** The node is shutting down: load balancers should use other nodes. */
   isDraining: boolean
+  readonly management: Management
+  readonly overviews: OverviewFeed
+  /** An order to drain or to leave is being judged or sent. */
+  isOrderingDeparture: boolean
 }
 
 export interface Route {

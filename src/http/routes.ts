@@ -3,6 +3,15 @@
  */
 import { HEALTH_ROUTES } from './health-routes.ts'
 import { ITEM_ROUTES } from './item-routes.ts'
+import { CLUSTER_ROUTES } from './management/cluster-routes.ts'
+import { NODE_ROUTES } from './management/node-routes.ts'
+import { ORDER_ROUTES } from './management/order-routes.ts'
 import type { Route } from './route.ts'
 
-export const ROUTES: readonly Route[] = [...HEALTH_ROUTES, ...ITEM_ROUTES]
+export const ROUTES: readonly Route[] = [
+  ...HEALTH_ROUTES,
+  ...ITEM_ROUTES,
+  ...CLUSTER_ROUTES,
+  ...ORDER_ROUTES,
+  ...NODE_ROUTES,
+]

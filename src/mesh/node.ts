@@ -36,6 +36,8 @@ import { MeshAtomicWrites } from './atomic-writes.ts'
 import { type BusyPort, MeshBusy } from './busy.ts'
 import { MeshEventLog } from './event-log.ts'
 import { KeyLayout } from './key-layout.ts'
+import { Management } from './management/management.ts'
+import { UdpProbes } from './management/udp-probes.ts'
 import { MeshMembers } from './members.ts'
 import { isAwaited, isCalm, linkEvents, type MeshParts, roleEvents } from './parts.ts'
 import { MeshPubsub } from './pubsub.ts'
@@ -78,6 +80,8 @@ export class MeshNode implements MeshParts {
   readonly pubsub: MeshPubsub
   readonly scripts: MeshScripts
   readonly eventLog: MeshEventLog
+  readonly management: Management
+  readonly udpProbes: UdpProbes
   readonly readiness: MeshReadiness
   readonly clock: PatientClock
   readonly #ports: MeshNodePorts
@@ -121,6 +125,8 @@ export class MeshNode implements MeshParts {
     this.pubsub = this.#makePubsub()
     this.scripts = new MeshScripts(this)
     this.eventLog = new MeshEventLog(this)
+    this.udpProbes = new UdpProbes(this, ports)
+    this.management = new Management(node.state, this, ports)
     this.#bindVerbs()
     const { replication, members, roles, routing } = this
     this.readiness = new MeshReadiness(
@@ -179,7 +185,7 @@ export class MeshNode implements MeshParts {
   }
 
   onDatagram(from: Address, bytes: Uint8Array): void {
-    if (this.node.state.pause.holds('control')) return
+    if (this.node.state.pause.holds('control') || this.udpProbes.onDatagram(bytes)) return
     if (!this.busy.onDatagram(bytes)) this.membership.onDatagram(from, bytes)
   }
 

@@ -88,6 +88,20 @@ export class LatencyBuckets {
     return count
   }
 
+  /** All kinds as kind 0 of a new histogram, without the events of `earlier`, which is a former result. */
+  merged(earlier = new LatencyBuckets(1)): LatencyBuckets {
+    const total = new LatencyBuckets(1)
+    for (let bucket = 0; bucket < LATENCY_BUCKETS; bucket++) {
+      let count = -earlier.#buckets[bucket]!
+      for (let at = bucket; at < this.#buckets.length; at += LATENCY_BUCKETS) count += this.#buckets[at]!
+      // This histogram was reset meanwhile.
+      if (count < 0) return this.merged()
+      total.#buckets[bucket] = count
+      total.counts[0]! += count
+    }
+    return total
+  }
+
   reset(): void {
     this.counts.fill(0)
     this.#buckets.fill(0)

@@ -379,6 +379,17 @@ export const verbs = {
     bodyBytesMax: longBodyBytesMax,
     answer: empty,
   },
+  /** An operator's request to the receiver (mesh/management/): its name. Body and reply are JSON; an empty reply: busy. */
+  manage: {
+    number: 100,
+    name: 'manage',
+    kind: 'control',
+    isRoutine: true,
+    isPatient: true,
+    fields: [isName(32)],
+    bodyBytesMax: 2 ** 18,
+    answer: { fields: [], bodyBytesMax: 2 ** 18 },
+  },
   scripts: { ...catalog, number: 70, name: 'scripts' },
   libraries: { ...catalog, number: 71, name: 'libraries' },
   /** A KILL or STATS command: its number, whether in RESP3. The reply is that of the command; empty: no script runs there. */

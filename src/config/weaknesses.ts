@@ -1,0 +1,34 @@
+/**
+ * Weaknesses [Rule]: passwords, secrets and tokens that are allowed but unsafe, for `hypercache doctor`. The sentences name
+ * directives and never their values.
+ */
+import type { Config } from './config.ts'
+
+export interface Weakness {
+  readonly text: string
+  readonly advice: string
+}
+
+const SECRETS = ['mesh-secret', 'requirepass', 'http-admin-token', 'http-token', 'http-read-token'] as const
+const LENGTH_MIN = 12
+const LOOPBACK = /^-?(?:127\.[\d.]+|::1|localhost)$/
+
+export function weaknessesOf(config: Config): Weakness[] {
+  const found: Weakness[] = []
+  for (const name of SECRETS) {
+    const value = config.text(name)
+    if (value === '') continue
+    const advice = `Set a new ${name}: hypercache secret prints a random one.`
+    const first = SECRETS.find((other) => config.text(other) === value)
+    if (first !== name) found.push({ text: `${name} is the same as ${first}.`, advice })
+    else if (value.length < LENGTH_MIN)
+      found.push({ text: `${name} has fewer than ${LENGTH_MIN} characters.`, advice })
+  }
+  const isLocal = config.is('protected-mode') || config.words('bind').every((host) => LOOPBACK.test(host))
+  if (!isLocal && config.text('requirepass') === '')
+    found.push({
+      text: 'other machines can use the client port without a password.',
+      advice: 'Set --requirepass.',
+    })
+  return found
+}

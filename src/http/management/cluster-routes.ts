@@ -1,0 +1,121 @@
+/**
+ * Cluster routes [Table]: the HTTP routes that report about the whole mesh: members, ring, heartbeats, the overview and its
+ * stream, the owners of a key, and the diagnosis.
+ */
+import { Buffer } from 'node:buffer'
+import { DATABASE } from '../../mesh/management/agent-requests.ts'
+import { checkUp } from '../../mesh/management/checkup.ts'
+import { diagnose } from '../../mesh/management/diagnosis.ts'
+import { lookUpOwners } from '../../mesh/management/key-owners.ts'
+import { membersOf } from '../../mesh/management/overview.ts'
+import { DIAGNOSIS, HEALTH, KEY_OWNERS, MEMBERS, NODE_NAME, OVERVIEW } from '../../mesh/management/reports.ts'
+import { count, flag, listOf, number, object, orNull, text } from '../../mesh/management/schema.ts'
+import { encodeBytes } from '../json-bytes.ts'
+import { type DescribedRoute, operation } from './operation.ts'
+
+const overview = operation('GET', '/cluster/overview', 'read', {
+  summary: 'The state and the figures of all nodes, and the last events',
+  output: OVERVIEW,
+  run: ({ overviews }, _input, done) => overviews.next(done),
+})
+
+const events: DescribedRoute = {
+  method: 'GET',
+  path: '/cluster/events',
+  access: 'read',
+  summary: 'The overview each second, as server-sent events',
+  mediaType: 'text/event-stream',
+  output: text('Events named overview. Their data is the JSON of GET /cluster/overview.'),
+  serve: ({ overviews }, _visit, answered) =>
+    answered({ status: 200, events: (stream) => overviews.watch((json) => stream.send(json, 'overview')) }),
+}
+
+const members = operation('GET', '/cluster/members', 'read', {
+  summary: 'The nodes of the mesh, as this node knows them',
+  output: MEMBERS,
+  run: ({ node: { state } }, _input, done) =>
+    done({ replicationFactor: state.config.number('replication-factor'), members: membersOf(state.mesh) }),
+})
+
+const ring = operation('GET', '/cluster/ring', 'read', {
+  summary: 'Which nodes own which slots',
+  output: object({
+    epoch: count(),
+    fingerprint: text('The same on all nodes that agree on the owners.'),
+    ranges: listOf(
+      object({ first: count(), last: count(), owners: listOf(text(), 'Names; the primary is first.') }),
+    ),
+  }),
+  run: ({ node }, _input, done) => {
+    const { mesh } = node.state
+    const nodes = mesh.nodes()
+    const ranges = mesh
+      .ranges()
+      .map((range) => ({ ...range, owners: range.owners.map((i) => nodes[i]!.name) }))
+    done({ epoch: mesh.epoch, fingerprint: mesh.fingerprint, ranges })
+  },
+})
+
+const heartbeat = operation('GET', '/cluster/heartbeat', 'read', {
+  summary: 'The failure detector of this node: its counters, and when it last heard each peer',
+  output: object({
+    heartbeats: object({ sent: count(), received: count(), missed: count() }),
+    members: object({ suspected: count(), dead: count(), removed: count() }),
+    peers: listOf(
+      object({
+        ...NODE_NAME,
+        health: HEALTH,
+        isLinkUp: flag(),
+        answerMs: number('Moving average.'),
+        heardAtMs: orNull(count(), 'null: never.'),
+      }),
+    ),
+  }),
+  run: ({ mesh, node }, _input, done) => {
+    const {
+      heartbeatsMissed = 0,
+      heartbeatsReceived = 0,
+      peersBeaten = 0,
+    } = mesh?.membership.heartbeats?.counters ?? {}
+    const { dead = 0, removed = 0, suspected = 0 } = mesh?.members.counters ?? {}
+    const peers = node.state.mesh.nodes().filter(({ isSelf }) => !isSelf)
+    done({
+      heartbeats: { sent: peersBeaten, received: heartbeatsReceived, missed: heartbeatsMissed },
+      members: { suspected, dead, removed },
+      peers: peers.map(({ answerMs, health, id, isLinkUp, name, pongReceivedMs }) => {
+        return { id, name, health, isLinkUp, answerMs, heardAtMs: pongReceivedMs || null }
+      }),
+    })
+  },
+})
+
+const owners = ['/cluster/owners/:key', '/dist/owners'].map((path) =>
+  operation('GET', path, 'read', {
+    summary: 'The owners of a key, and the version that each of them has',
+    input: object({ key: text('Any bytes, percent-encoded.') }, { database: DATABASE }),
+    output: KEY_OWNERS,
+    run: ({ management }, input, done) => {
+      const bytes = Buffer.from(input.key, 'latin1')
+      const { encoding: keyEncoding, text: key } = encodeBytes(bytes)
+      lookUpOwners(management, bytes, input.database ?? 0, (found) => done({ key, keyEncoding, ...found }))
+    },
+  }),
+)
+
+/** For admins only, because it names weak secrets. */
+const doctor = operation('GET', '/cluster/doctor', 'admin', {
+  summary: 'Checks bus ports, UDP, clocks, versions, settings and secrets of all nodes',
+  output: DIAGNOSIS,
+  run: ({ management }, _input, done) =>
+    checkUp(management, (checkup) => done({ findings: diagnose(checkup) })),
+})
+
+export const CLUSTER_ROUTES: readonly DescribedRoute[] = [
+  overview,
+  events,
+  members,
+  ring,
+  heartbeat,
+  ...owners,
+  doctor,
+]

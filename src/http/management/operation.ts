@@ -1,0 +1,69 @@
+/**
+ * Operation [Rule]: makes a route from a row with schemas. The same schemas check the request, give the function of the row its
+ * types, and describe the route in the OpenAPI document.
+ */
+import { closed, mismatchOf, type Schema } from '../../mesh/management/schema.ts'
+import { isProblem, type Json } from '../item-json.ts'
+import { badRequest, type Problem } from '../item-port.ts'
+import { answerOf, type HttpContext, type HttpHead, jsonOf, type Route, type Visit } from '../route.ts'
+
+/** What the OpenAPI document says about a route. */
+export interface Description<Input = unknown, Output = unknown> {
+  readonly summary: string
+  /** The JSON body of a POST; else the query and the parameter in the path. */
+  readonly input?: Schema<Input>
+  readonly output: Schema<Output>
+  /** Those that come with `output`. Default: 200. */
+  readonly statuses?: readonly number[]
+  /** Default: JSON. */
+  readonly mediaType?: string
+}
+
+export interface DescribedRoute extends Route, Description {}
+
+interface Row<Input, Output> extends Description<Input, Output> {
+  /** Calls `done` once. */
+  readonly run: (
+    context: HttpContext,
+    input: Input,
+    done: (outcome: NoInfer<Output> | Problem) => void,
+    head: HttpHead,
+  ) => void
+}
+
+const BODY_BYTES_MAX = 4096
+
+export function operation<Input, Output extends Json>(
+  method: Route['method'],
+  path: string,
+  access: Route['access'],
+  { run, ...row }: Row<Input, Output>,
+): DescribedRoute {
+  const input = closed(row.input ?? { type: 'object' })
+  const status = method === 'POST' ? 202 : 200
+  const serve: Route['serve'] = (context, visit, answered) => {
+    const refuse = (error: string): void => answered(answerOf(badRequest(error)))
+    if (visit.body.length > BODY_BYTES_MAX) return refuse('the body is too long')
+    if (method === 'POST' && visit.query.size > 0)
+      return refuse('send the fields as JSON in the body, not in the query')
+    const given = method === 'POST' ? bodyOf(visit) : parametersOf(visit, path, input)
+    const mismatch = mismatchOf(input, given, 'the JSON body')
+    if (mismatch !== undefined) return refuse(mismatch)
+    const done = (json: Output | Problem): void =>
+      answered(isProblem(json) ? answerOf(json) : { status, json })
+    run(context, given as Input, done, visit.head)
+  }
+  return { ...row, method, path, access, input, statuses: [status], serve }
+}
+
+function bodyOf({ body }: Visit): unknown {
+  return body.length === 0 ? {} : jsonOf(body)
+}
+
+function parametersOf({ parameter, query }: Visit, path: string, { properties }: Schema): Json {
+  const pairs = [...query].map(([name, text]) => {
+    return [name, properties?.[name]?.type === 'integer' && /^-?\d+$/.test(text) ? Number(text) : text]
+  })
+  if (path.includes(':')) pairs.push([path.split(':')[1]!, parameter])
+  return Object.fromEntries(pairs)
+}

@@ -1,0 +1,154 @@
+/**
+ * Order routes [Table]: the HTTP routes that change the mesh. Each answers 202 when the work has begun; the overview shows its
+ * progress. An order that could lose keys is refused, unless it is forced.
+ */
+import { isAddress, splitAddress } from '../../../gossip/index.ts'
+import { AGENT_REQUESTS, type InputOf } from '../../mesh/management/agent-requests.ts'
+import { outputOf } from '../../mesh/management/management.ts'
+import { membersOf, riskOfLeaving } from '../../mesh/management/overview.ts'
+import { DEPARTURE, NODE_NAME, type NodeOverview, type Overview } from '../../mesh/management/reports.ts'
+import {
+  flag,
+  listOf,
+  object,
+  orNull,
+  type Schema,
+  text,
+  type ValueOf,
+} from '../../mesh/management/schema.ts'
+import { badRequest, outcomeUnknown, type Problem, problem } from '../item-port.ts'
+import type { HttpContext } from '../route.ts'
+import { type DescribedRoute, operation } from './operation.ts'
+
+const TARGET = object({ node: text('Name or id.') }, { force: flag('Go on although keys may be lost.') })
+type Done = (outcome: ValueOf<typeof DEPARTURE> | Problem) => void
+
+const NO_MESH = problem(409, 'NO_MESH', 'this node was started with --mesh no')
+const HAS_LEFT = problem(409, 'NO_MESH', 'this node has left its mesh: restart it with --seeds')
+const ONE_AT_A_TIME = problem(409, 'UNSAFE', 'another order to leave is under way: wait for it')
+
+const join = operation('POST', '/cluster/join', 'admin', {
+  summary: 'Joins the mesh of this node with the mesh of another node, as CLUSTER MEET does',
+  input: object({ address: text('host:busport') }),
+  output: object({ message: text() }),
+  run: ({ mesh, node }, { address }, done) => {
+    if (!isAddress(address)) return done(badRequest('address must be host:busport'))
+    if (mesh === undefined) return done(NO_MESH)
+    if (mesh.members.decommission.state !== 'staying') return done(HAS_LEFT)
+    const { host, port } = splitAddress(address)
+    node.state.mesh.meet(host, port)
+    done({ message: `This node is contacting ${address}.` })
+  },
+})
+
+const drain = operation('POST', '/cluster/drain', 'admin', {
+  summary: 'A node sends its clients elsewhere, hands over its keys and stops, as on SIGTERM',
+  input: TARGET,
+  output: DEPARTURE,
+  run: (context, target, done, head) =>
+    depart(context, { ...target, verb: 'drain', from: head.remoteAddress }, done),
+})
+
+const leave = operation('POST', '/cluster/leave', 'admin', {
+  summary:
+    'A node hands over its keys and leaves, but keeps running. With force, removes an unreachable node',
+  input: TARGET,
+  output: DEPARTURE,
+  run: (context, target, done, head) => {
+    if (context.mesh === undefined) return done(NO_MESH)
+    depart(context, { ...target, verb: 'leave', from: head.remoteAddress }, done)
+  },
+})
+
+interface Departure extends ValueOf<typeof TARGET> {
+  readonly verb: 'drain' | 'leave'
+  readonly from: string
+}
+
+/** One order at a time: two orders that are judged by the same overview would each count on the other node. */
+function depart(context: HttpContext, departure: Departure, done: Done): void {
+  if (context.isOrderingDeparture) return done(ONE_AT_A_TIME)
+  context.isOrderingDeparture = true
+  context.overviews.next((overview) =>
+    orderDeparture(context, overview, departure, (outcome) => {
+      context.isOrderingDeparture = false
+      done(outcome)
+    }),
+  )
+}
+
+function orderDeparture(
+  { management }: HttpContext,
+  overview: Overview,
+  departure: Departure,
+  done: Done,
+): void {
+  const { force = false, from, node: word, verb } = departure
+  const target = overview.nodes.find(({ id, name }) => word === name || word === id)
+  if (target === undefined) return done(unknownNode(word))
+  const { id, name, state } = target
+  if (state === 'unreachable') {
+    if (verb === 'drain' || !force)
+      return done(
+        problem(
+          409,
+          'UNREACHABLE',
+          `${name} is unreachable and cannot hand over its keys: POST /cluster/leave with force removes it`,
+        ),
+      )
+    const error = management.node.mesh.forget(id)
+    return done(error === undefined ? { id, name, message: `${name} is being removed.` } : badRequest(error))
+  }
+  const risk = force || state === 'draining' || state === 'left' ? undefined : riskOfLeaving(overview, target)
+  if (risk !== undefined) return done(problem(409, 'UNSAFE', risk))
+  management.ask(id, verb, { from }, (reply) => {
+    if (reply === 'silent') return done(outcomeUnknown)
+    if (reply === 'unsupported')
+      return done(
+        problem(409, 'UNSUPPORTED', `${name} runs a version without this order: stop it with SIGTERM`),
+      )
+    const message = `${name} is handing over its keys, and then ${verb === 'drain' ? 'stops' : 'leaves the mesh'}.`
+    done({ id, name, message: message + fewerCopies(overview, target) })
+  })
+}
+
+function fewerCopies({ nodes, replicationFactor }: Overview, target: NodeOverview): string {
+  const left = nodes.filter((node) => node !== target && node.virtualNodes > 0).length
+  return target.virtualNodes > 0 && left < replicationFactor
+    ? ` Each key will have ${left} of ${replicationFactor} copies.`
+    : ''
+}
+
+export function unknownNode(word: string): Problem {
+  return problem(404, 'UNKNOWN_NODE', `no node has the name or id '${word.slice(0, 128)}'`)
+}
+
+function orderToAll<Name extends 'repair' | 'rebalance'>(verb: Name, summary: string): DescribedRoute {
+  const { input, output } = AGENT_REQUESTS[verb]
+  const result = orNull<object>(output, 'null: the node has not confirmed the order.')
+  return operation('POST', `/cluster/${verb}`, 'admin', {
+    summary,
+    input: input as Schema<InputOf<Name>>,
+    output: object({ nodes: listOf(object({ ...NODE_NAME, result })) }),
+    run: ({ management, node }, order, done) => {
+      const members = membersOf(node.state.mesh).filter(({ virtualNodes }) => virtualNodes > 0)
+      management.askEach(members, verb, order, (replies) =>
+        done({
+          nodes: members.map(({ id, name }) => ({
+            id,
+            name,
+            result: outputOf<object>(replies.get(id)) ?? null,
+          })),
+        }),
+      )
+    },
+  })
+}
+
+export const ORDER_ROUTES: readonly DescribedRoute[] = [
+  join,
+  leave,
+  drain,
+  orderToAll('rebalance', 'Resumes, pauses or throttles the moving of slots, on all nodes'),
+  orderToAll('repair', 'All nodes compare their keys with the other owners now, and repair what differs'),
+]

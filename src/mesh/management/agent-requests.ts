@@ -1,0 +1,63 @@
+/**
+ * Agent requests [Table]: what one node may ask another on behalf of an operator, with the schemas of request and reply. They
+ * are rare, so they travel as JSON, in the verb `manage`.
+ */
+import { DATABASE_COUNT } from '../../store/entry.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { KEY_COPY, NODE_FIGURES } from './reports.ts'
+import { between, count, flag, listOf, number, object, oneOf, text, type ValueOf } from './schema.ts'
+
+export const DATABASE = between(0, DATABASE_COUNT - 1, 'As in SELECT. Default: 0.')
+const NOTHING = object({})
+
+/** An `order` changes something. The other kinds only read, and only `data` reads keys. */
+export const AGENT_REQUESTS = {
+  report: {
+    kind: 'figures',
+    input: NOTHING,
+    output: object({ state: oneOf(['ready', 'not ready', 'draining', 'left']), figures: NODE_FIGURES }),
+  },
+  copy: { kind: 'data', input: object({ key: text('latin1'), database: DATABASE }), output: KEY_COPY },
+  drain: { kind: 'order', input: object({ from: text() }), output: NOTHING },
+  leave: { kind: 'order', input: NOTHING, output: NOTHING },
+  repair: {
+    kind: 'order',
+    input: object({}, { slot: between(0, SLOT_COUNT - 1, 'Default: all slots.') }),
+    output: object({ comparisons: count() }),
+  },
+  rebalance: {
+    kind: 'order',
+    input: object(
+      {},
+      {
+        paused: flag('true sets the directive rebalance to no. Default: false.'),
+        bytesPerSecond: between(0, 2 ** 40, 'Sets rebalance-rate; 0: no limit. Default: no change.'),
+      },
+    ),
+    output: object({ slotsImporting: count() }),
+  },
+  /** Sends a UDP probe to each of these nodes, and reads the clock. */
+  probe: { kind: 'figures', input: object({ ids: listOf(text()) }), output: object({ wallMs: number() }) },
+  facts: {
+    kind: 'figures',
+    input: NOTHING,
+    output: object({
+      version: text(),
+      probedBy: listOf(text(), 'Nodes whose UDP probes have just arrived.'),
+      linkedTo: listOf(text()),
+      silentSeeds: listOf(text(), 'Empty once the node is a member.'),
+      marks: text('The mesh-wide directives.'),
+      weaknesses: listOf(object({ text: text(), advice: text() })),
+      otherSecrets: count('Connections and packets refused since the start.'),
+      otherVersions: count(),
+      otherMeshes: count(),
+      stalePackets: count(),
+      turnedAway: count(),
+    }),
+  },
+} as const
+
+export type RequestName = keyof typeof AGENT_REQUESTS
+export type InputOf<Name extends RequestName> = ValueOf<(typeof AGENT_REQUESTS)[Name]['input']>
+export type OutputOf<Name extends RequestName> = ValueOf<(typeof AGENT_REQUESTS)[Name]['output']>
+export type AgentMethods = { [Name in RequestName]: (input: InputOf<Name>) => OutputOf<Name> }

@@ -1,0 +1,145 @@
+/**
+ * Agent [Machine]: answers management requests about this node, whether they come from its own HTTP port or from a peer. No
+ * answer takes longer with more keys.
+ */
+import { Buffer } from 'node:buffer'
+import { countAll } from '../../commands/keys/served-slots.ts'
+import { VERSION } from '../../config/version.ts'
+import { weaknessesOf } from '../../config/weaknesses.ts'
+import type { NodeState } from '../../session/node-state.ts'
+import { TYPE_NAMES } from '../../store/entry.ts'
+import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
+import { KeyState } from '../../store/key-state.ts'
+import type { Pool } from '../../transport/pool.ts'
+import type { MeshEventLog } from '../event-log.ts'
+import type { MeshParts } from '../parts.ts'
+import type { AgentMethods, InputOf, OutputOf } from './agent-requests.ts'
+import { RecentLatency } from './recent-latency.ts'
+import type { KeyCopy, NodeFigures } from './reports.ts'
+import type { UdpProbes } from './udp-probes.ts'
+
+export interface ManagedMesh extends MeshParts {
+  readonly pool: Pool
+  readonly eventLog: MeshEventLog
+  readonly udpProbes: UdpProbes
+}
+
+export class Agent implements AgentMethods {
+  readonly #node: NodeState
+  readonly #mesh: ManagedMesh | undefined
+  readonly #latency = new RecentLatency()
+
+  /** `mesh`: undefined on a single node. */
+  constructor(node: NodeState, mesh: ManagedMesh | undefined) {
+    this.#node = node
+    this.#mesh = mesh
+  }
+
+  report(): OutputOf<'report'> {
+    const figures = this.#figures()
+    const decommission = this.#mesh?.members.decommission.state
+    if (this.#node.isShuttingDown || decommission === 'handing-over') return { state: 'draining', figures }
+    if (decommission === 'gone') return { state: 'left', figures }
+    return { state: this.#node.mesh.state === 'ok' ? 'ready' : 'not ready', figures }
+  }
+
+  copy({ database, key }: InputOf<'copy'>): KeyCopy {
+    const { ports, space } = this.#node
+    const found = new KeyState(space)
+    // A lookup would remove an expired key, and an operator's question must change nothing.
+    space.ignoresExpiry = true
+    found.look(space.databaseMap[database]!, Buffer.from(key, 'latin1'), 0, key.length)
+    space.ignoresExpiry = false
+    const { here, ref, term, version } = found
+    const expiresAtMs = ref === 0 ? 0 : space.entries.expiryOf(ref)
+    const stamp = { version, term, writtenAtMs: version && Math.floor(wallMsOf(version)), expiresAtMs }
+    if (ref !== 0 && (expiresAtMs === 0 || expiresAtMs > ports.wallMs()))
+      return { state: 'present', type: TYPE_NAMES[space.entries.typeOf(ref)]!, ...stamp }
+    return { state: here === 'nothing' ? 'absent' : 'deleted', type: 'none', ...stamp }
+  }
+
+  drain({ from }: InputOf<'drain'>): OutputOf<'drain'> {
+    this.#node.isShuttingDown = true
+    this.#node.ports.stop(`drain requested from ${from}`)
+    return {}
+  }
+
+  leave(): OutputOf<'leave'> {
+    this.#node.mesh.leave()
+    return {}
+  }
+
+  repair({ slot = -1 }: InputOf<'repair'>): OutputOf<'repair'> {
+    const isOwner = slot === -1 || this.#mesh?.roles.owns(slot) === true
+    return { comparisons: isOwner ? this.#node.mesh.repair(slot) : 0 }
+  }
+
+  rebalance({ bytesPerSecond, paused = false }: InputOf<'rebalance'>): OutputOf<'rebalance'> {
+    const { config } = this.#node
+    config.set('rebalance', paused ? 'no' : 'yes')
+    if (bytesPerSecond !== undefined) config.set('rebalance-rate', String(bytesPerSecond))
+    return { slotsImporting: this.#slotsImporting }
+  }
+
+  probe({ ids }: InputOf<'probe'>): OutputOf<'probe'> {
+    this.#mesh?.udpProbes.sendTo(new Set(ids))
+    return { wallMs: this.#node.ports.wallMs() }
+  }
+
+  facts(): OutputOf<'facts'> {
+    const mesh = this.#mesh
+    const { refusals, turnedAway = 0 } = mesh?.pool.context.counters ?? {}
+    const { label = 0, plain = 0, sealed = 0, stale = 0, stranger = 0 } = mesh?.eventLog.dropCounts ?? {}
+    return {
+      version: VERSION,
+      probedBy: mesh?.udpProbes.heardIds() ?? [],
+      linkedTo: this.#node.mesh.links().map(({ nodeId }) => nodeId),
+      silentSeeds: mesh === undefined || mesh.members.isUp ? [] : mesh.membership.silentSeeds,
+      marks: mesh?.settings.marks ?? '',
+      weaknesses: weaknessesOf(this.#node.config),
+      otherSecrets: (refusals?.secret ?? 0) + plain + sealed + stranger,
+      otherVersions: refusals?.version ?? 0,
+      otherMeshes: (refusals?.cluster ?? 0) + (refusals?.layout ?? 0) + label,
+      stalePackets: stale,
+      turnedAway,
+    }
+  }
+
+  get #slotsImporting(): number {
+    return this.#mesh?.replication.recovery.missingCount ?? 0
+  }
+
+  #figures(): NodeFigures {
+    const { clients, config, mesh, ports, servedSlots, space, startedMs, statistics } = this.#node
+    const uptimeMs = Math.max(0, ports.wallMs() - startedMs)
+    return {
+      version: VERSION,
+      uptimeSeconds: Math.floor(uptimeMs / 1000),
+      keys: space.keyCount.reduce((sum, keys) => sum + keys),
+      keysServed: countAll(space, servedSlots),
+      usedBytes: Math.round(space.usedBytes()),
+      maxBytes: config.number('maxmemory'),
+      residentBytes: ports.readProcess().residentBytes,
+      clients: clients.count,
+      opsPerSecond: statistics.opsPerSecond,
+      latency: this.#latency.read(statistics.answers.buckets, uptimeMs),
+      slotsImporting: this.#slotsImporting,
+      slotsMigrating: this.#mesh?.replication.migrating.pendingCount ?? 0,
+      isRebalancePaused: !config.is('rebalance'),
+      hints: mesh.hints().reduce((sum, { count }) => sum + count, 0),
+      repair: this.#repairFigures(),
+    }
+  }
+
+  #repairFigures(): NodeFigures['repair'] {
+    const schedule = this.#mesh?.replication.repair.antiEntropy
+    if (schedule === undefined) return { pending: 0, slotsLeft: 0, failed: 0, keysRepaired: 0 }
+    const { failed, keysPulled, keysPushed, ordersDropped } = schedule.counters
+    return {
+      pending: schedule.orderCount + Number(schedule.isRunning),
+      slotsLeft: schedule.rows().reduce((sum, { slotsLeft }) => sum + slotsLeft, 0),
+      failed: failed + ordersDropped,
+      keysRepaired: keysPulled + keysPushed,
+    }
+  }
+}

@@ -1,0 +1,199 @@
+/**
+ * Diagnosis [Table]: the checks of `hypercache doctor` that judge a checkup. Each finds problems, with advice, or says what it has
+ * found in order. Counters since the start of a node give only warnings, because their cause may be over.
+ */
+import { differingDirectives } from '../../config/index.ts'
+import { counted, lasted, listed } from '../../log/operator-log.ts'
+import type { Checkup, Examined } from './checkup.ts'
+import type { Finding, Member } from './reports.ts'
+
+type Trouble = readonly [level: 'warning' | 'problem', text: string, advice: string]
+
+interface Check {
+  readonly check: Finding['check']
+  readonly troubles: (checkup: Checkup) => Iterable<Trouble>
+  readonly fine: (nodes: readonly Examined[]) => string
+}
+
+/** Keys and locks expire by the clock of each owner, so a second matters long before gossip fails at 30 s. */
+const SKEW_MS_MAX = 1000
+const SET_CLOCKS =
+  'Run NTP on all machines. Keys expire by these clocks, and a node that is 30 s off cannot join.'
+const UPGRADE = 'Finish the upgrade: run the same version on all nodes.'
+const ALONE = 'Not checked: no other node has answered.'
+
+const CHECKS: readonly Check[] = [
+  {
+    check: 'ports',
+    troubles: ports,
+    fine: (nodes) =>
+      nodes.length < 2
+        ? 'There is one node, so no bus port is needed.'
+        : 'All nodes are connected over their bus ports.',
+  },
+  {
+    check: 'udp',
+    troubles: udp,
+    fine: (nodes) =>
+      nodes.length < 2 ? ALONE : `UDP works in both directions between ${nodes.length} nodes.`,
+  },
+  {
+    check: 'clocks',
+    troubles: clocks,
+    fine: (nodes) => (nodes.length < 2 ? ALONE : `The clocks differ by about ${spreadMsOf(nodes)} ms.`),
+  },
+  {
+    check: 'versions',
+    troubles: versions,
+    fine: (nodes) => `Version ${nodes[0]!.facts.version} on ${counted(nodes.length, 'node')}.`,
+  },
+  { check: 'settings', troubles: settings, fine: () => 'The mesh-wide directives are the same.' },
+  {
+    check: 'secrets',
+    troubles: secrets,
+    fine: () => 'No secret is short or used twice, and no node is open to strangers.',
+  },
+]
+
+export function diagnose(checkup: Checkup): Finding[] {
+  return CHECKS.flatMap(({ check, fine, troubles }): Finding[] => {
+    const found = [...troubles(checkup)].map(([level, text, advice]) => ({ check, level, text, advice }))
+    return found.length > 0 ? found : [{ check, level: 'ok', text: fine(checkup.examined), advice: '' }]
+  })
+}
+
+function* ports({ examined, silent }: Checkup): Iterable<Trouble> {
+  for (const node of silent)
+    yield [
+      levelFor(node),
+      `${node.name} does not answer on its bus port.`,
+      `Check that it runs, and open TCP port ${node.busPort} of ${node.host} to all nodes.`,
+    ]
+  for (const [node, peers] of missing(examined, 'linkedTo'))
+    yield [
+      'problem',
+      `${node.name} has no connection with ${namesOf(peers)}.`,
+      `Open TCP port ${node.busPort} of ${node.host} to all nodes, and check --advertise.`,
+    ]
+  for (const { facts, name } of examined.filter(({ facts }) => facts.silentSeeds.length > 0)) {
+    const seeds = listed(facts.silentSeeds)
+    if (facts.turnedAway + facts.otherSecrets + facts.otherMeshes + facts.otherVersions > 0)
+      yield [
+        'problem',
+        `${name} has not joined: the handshake with ${seeds} fails.`,
+        'Give all nodes the same --mesh-secret, --mesh-name and version. The log of the node names the reason.',
+      ]
+    else
+      yield [
+        'problem',
+        `${name} has not joined: no answer from ${seeds}.`,
+        'A seed is the bus port of a running node: its client port + 10000. Open it for TCP and UDP.',
+      ]
+  }
+}
+
+function* udp({ examined }: Checkup): Iterable<Trouble> {
+  for (const [node, peers] of missing(examined, 'probedBy')) {
+    const text = `${node.name} receives no UDP from ${namesOf(peers)}.`
+    if (node.virtualNodes > 0 && peers.some(({ virtualNodes }) => virtualNodes > 0))
+      yield [
+        'problem',
+        text,
+        `Open UDP port ${node.busPort} of ${node.host} to all nodes. Failure detection uses it.`,
+      ]
+    else yield ['warning', text, 'A node without data also works over TCP alone.']
+  }
+}
+
+/** Compares with the median, so that a wrong clock is named even if it is the clock of the node that was asked. */
+function* clocks({ examined }: Checkup): Iterable<Trouble> {
+  const median = [...examined].sort((a, b) => a.clock.offsetMs - b.clock.offsetMs)[examined.length >> 1]!
+  for (const { clock, name } of examined) {
+    const skewMs = clock.offsetMs - median.clock.offsetMs
+    if (Math.abs(skewMs) - clock.errorMs - median.clock.errorMs <= SKEW_MS_MAX) continue
+    yield [
+      'problem',
+      `The clock of ${name} is ${lasted(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} that of ${median.name}.`,
+      SET_CLOCKS,
+    ]
+  }
+  yield* refusals(examined, 'stalePackets', 'with a time that is more than 30 s off', SET_CLOCKS)
+}
+
+function* versions({ examined, unsupported }: Checkup): Iterable<Trouble> {
+  const parts = [...new Set(examined.map(({ facts }) => facts.version))].map((version) => {
+    return `${version} on ${namesOf(examined.filter(({ facts }) => facts.version === version))}`
+  })
+  if (unsupported.length > 0) parts.push(`one that cannot be examined on ${namesOf(unsupported)}`)
+  if (parts.length > 1) yield ['warning', `The versions differ: ${parts.join('; ')}.`, UPGRADE]
+  yield* refusals(examined, 'otherVersions', 'of another protocol version', UPGRADE)
+}
+
+function* settings({ examined }: Checkup): Iterable<Trouble> {
+  const first = examined[0]!
+  for (const { facts, name } of examined) {
+    const directives = differingDirectives(first.facts.marks, facts.marks)
+    if (directives.length > 0)
+      yield [
+        'problem',
+        `${first.name} and ${name} differ in ${directives.join(', ')}.`,
+        'Start all nodes with the same value.',
+      ]
+  }
+  yield* refusals(
+    examined,
+    'otherMeshes',
+    'of another mesh',
+    'Give all nodes the same --mesh-name, --placement and --key-groups.',
+  )
+}
+
+function* secrets({ examined }: Checkup): Iterable<Trouble> {
+  const all = examined.flatMap(({ facts, name }) =>
+    facts.weaknesses.map((weakness) => ({ ...weakness, name })),
+  )
+  for (const [text, advice] of new Map(all.map((one) => [one.text, one.advice])))
+    yield ['warning', `${namesOf(all.filter((one) => one.text === text))}: ${text}`, advice]
+  yield* refusals(
+    examined,
+    'otherSecrets',
+    'with another mesh-secret, or without one',
+    'If a node does not join, give it the same --mesh-secret. The log names its address.',
+  )
+}
+
+function* refusals(
+  nodes: readonly Examined[],
+  counter: 'stalePackets' | 'otherVersions' | 'otherMeshes' | 'otherSecrets',
+  what: string,
+  advice: string,
+): Iterable<Trouble> {
+  const refusing = nodes.filter(({ facts }) => facts[counter] > 0)
+  if (refusing.length > 0)
+    yield ['warning', `Since the start, ${namesOf(refusing)} refused messages ${what}.`, advice]
+}
+
+/** Each node with the peers that its list lacks. Two nodes without data need no contact. */
+function* missing(
+  nodes: readonly Examined[],
+  list: 'linkedTo' | 'probedBy',
+): Iterable<[Examined, Examined[]]> {
+  for (const node of nodes) {
+    const ids = new Set([node.id, ...node.facts[list]])
+    const peers = nodes.filter(({ id, virtualNodes }) => !ids.has(id) && virtualNodes + node.virtualNodes > 0)
+    if (peers.length > 0) yield [node, peers]
+  }
+}
+
+function levelFor({ virtualNodes }: Member): Trouble[0] {
+  return virtualNodes > 0 ? 'problem' : 'warning'
+}
+
+function namesOf(nodes: readonly { readonly name: string }[]): string {
+  return listed(nodes.map(({ name }) => name))
+}
+
+function spreadMsOf(nodes: readonly Examined[]): number {
+  const offsets = nodes.map(({ clock }) => clock.offsetMs)
+  return Math.round(Math.max(...offsets) - Math.min(...offsets))
+}

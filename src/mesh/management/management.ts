@@ -1,0 +1,107 @@
+/**
+ * Management [Machine]: asks the agent of any node: of this one directly, of the others over the bus. So an operator needs to
+ * reach only one node. A slow node delays an answer once; then it gets no more questions until it has replied.
+ */
+import { Buffer } from 'node:buffer'
+import type { Clock } from '../../scheduling/clock.ts'
+import type { NodeState } from '../../session/node-state.ts'
+import { verbs } from '../../transport/verbs.ts'
+import { Agent, type ManagedMesh } from './agent.ts'
+import {
+  AGENT_REQUESTS,
+  type AgentMethods,
+  type InputOf,
+  type OutputOf,
+  type RequestName,
+} from './agent-requests.ts'
+import { readJson, type Schema } from './schema.ts'
+
+/** `silent`: no reply in time, or the node runs a long script. `unsupported`: its version does not know the request. */
+export type Reply<Name extends RequestName> = OutputOf<Name> | 'silent' | 'unsupported'
+export type Replies<Name extends RequestName> = ReadonlyMap<string, Reply<Name>>
+
+const QUESTION_MS = 1000
+/** Also the deadline on the link. Shorter ones would let an operator's questions open the circuit breaker for clients. */
+const ORDER_MS = 5000
+
+export class Management {
+  readonly node: NodeState
+  readonly clock: Clock
+  readonly #mesh: ManagedMesh | undefined
+  readonly #agent: AgentMethods
+  readonly #overdue = new Set<string>()
+
+  /** `mesh`: undefined on a single node. The timers of `clock` must run during a long script too. */
+  constructor(node: NodeState, mesh: ManagedMesh | undefined, clock: Clock) {
+    this.node = node
+    this.clock = clock
+    this.#mesh = mesh
+    this.#agent = new Agent(node, mesh)
+    mesh?.pool.context.verbs.bind('manage', (from, { body, correlation, fields }) => {
+      const name = fields[0] as RequestName
+      const input = Object.hasOwn(AGENT_REQUESTS, name)
+        ? readJson<InputOf<RequestName>>(AGENT_REQUESTS[name].input, body.toString())
+        : undefined
+      if (input === undefined) return from.fail(correlation, 'unknown management request')
+      const output = this.#serve(name, input)
+      from.answer(correlation, [], Buffer.from(output === 'silent' ? '' : JSON.stringify(output)))
+    })
+  }
+
+  /** Calls `done` once, perhaps before it returns. */
+  ask<Name extends RequestName>(
+    id: string,
+    name: Name,
+    input: InputOf<Name>,
+    done: (reply: Reply<Name>) => void,
+  ): void {
+    if (id === this.node.mesh.selfId) return done(this.#serve(name, input))
+    const { kind, output } = AGENT_REQUESTS[name]
+    const pool = this.#mesh?.pool
+    if (pool?.to(id) === undefined || (kind !== 'order' && this.#overdue.has(id))) return done('silent')
+    let isOver = false
+    this.clock.after(kind === 'order' ? ORDER_MS : QUESTION_MS, () => {
+      if (isOver) return
+      isOver = true
+      this.#overdue.add(id)
+      done('silent')
+    })
+    pool.ask(id, verbs.manage, [name], Buffer.from(JSON.stringify(input)), ORDER_MS, (outcome) => {
+      this.#overdue.delete(id)
+      if (isOver) return
+      isOver = true
+      if (outcome.kind === 'failed') done(outcome.reason === 'refused' ? 'unsupported' : 'silent')
+      else if (outcome.body.length === 0) done('silent')
+      else done(readJson(output as Schema<OutputOf<Name>>, outcome.body.toString()) ?? 'unsupported')
+    })
+  }
+
+  /** Asks these nodes at the same time. `onReply` sees each reply when it arrives. */
+  askEach<Name extends RequestName>(
+    nodes: readonly { readonly id: string }[],
+    name: Name,
+    input: InputOf<Name>,
+    done: (replies: Replies<Name>) => void,
+    onReply?: (id: string, reply: Reply<Name>) => void,
+  ): void {
+    const replies = new Map<string, Reply<Name>>()
+    if (nodes.length === 0) done(replies)
+    for (const { id } of nodes) {
+      this.ask(id, name, input, (reply) => {
+        onReply?.(id, reply)
+        if (replies.set(id, reply).size === nodes.length) done(replies)
+      })
+    }
+  }
+
+  #serve<Name extends RequestName>(name: Name, input: InputOf<Name>): OutputOf<Name> | 'silent' {
+    const { kind } = AGENT_REQUESTS[name]
+    if (kind !== 'figures' && this.node.pause.isOn) return 'silent'
+    if (kind === 'order') this.node.idleMode.end()
+    return this.#agent[name](input)
+  }
+}
+
+export function outputOf<Output extends object>(reply: Output | string | undefined): Output | undefined {
+  return typeof reply === 'object' ? reply : undefined
+}

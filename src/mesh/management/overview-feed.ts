@@ -1,0 +1,63 @@
+/**
+ * Overview feed [Machine]: gathers the reports of all nodes for those who ask or watch. They all share one gathering, so the
+ * load on the mesh does not grow with their number. While nobody asks, nothing runs.
+ */
+import type { Management } from './management.ts'
+import { overviewOf } from './overview.ts'
+import type { Overview } from './reports.ts'
+
+const REST_MS = 100
+const WATCH_MS = 1000
+
+export class OverviewFeed {
+  readonly #management: Management
+  readonly #watchers = new Set<(json: string) => void>()
+  #waiting: ((overview: Overview) => void)[] = []
+  /** A gathering runs, or the rest after it. */
+  #isBusy = false
+  #isWatched = false
+
+  constructor(management: Management) {
+    this.#management = management
+  }
+
+  /** The gathering begins after this call, so the overview shows the effect of every order that was confirmed before. */
+  next(done: (overview: Overview) => void): void {
+    this.#waiting.push(done)
+    this.#gather()
+  }
+
+  /** Sends an overview now and then each second, until the returned function is called. */
+  watch(send: (json: string) => void): () => void {
+    this.#watchers.add(send)
+    if (this.#isWatched) this.next((overview) => this.#watchers.has(send) && send(JSON.stringify(overview)))
+    else this.#tellWatchers()
+    return () => void this.#watchers.delete(send)
+  }
+
+  #tellWatchers(): void {
+    this.#isWatched = this.#watchers.size > 0
+    if (!this.#isWatched) return
+    this.next((overview) => {
+      const json = JSON.stringify(overview)
+      for (const send of this.#watchers) send(json)
+      this.#management.clock.after(WATCH_MS, () => this.#tellWatchers())
+    })
+  }
+
+  #gather(): void {
+    if (this.#isBusy || this.#waiting.length === 0) return
+    const { clock, node } = this.#management
+    const waiting = this.#waiting
+    this.#waiting = []
+    this.#isBusy = true
+    this.#management.askEach(node.mesh.nodes(), 'report', {}, (reports) => {
+      clock.after(REST_MS, () => {
+        this.#isBusy = false
+        this.#gather()
+      })
+      const overview = overviewOf(node, reports)
+      for (const done of waiting) done(overview)
+    })
+  }
+}

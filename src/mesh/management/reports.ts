@@ -1,0 +1,114 @@
+/**
+ * Reports [Data]: what a node reports about itself, and what any node reports about the whole mesh: to the web page, to the
+ * command line and to programs. Nodes of different versions exchange these values, so a field that is added must be optional.
+ */
+import { count, flag, listOf, number, object, oneOf, orNull, text, type ValueOf } from './schema.ts'
+
+export const NODE_FIGURES = object({
+  version: text(),
+  uptimeSeconds: count(),
+  keys: count('Keys stored on the node, replicas included.'),
+  keysServed: count('Keys of which the node is the primary.'),
+  usedBytes: count('Memory that counts for maxmemory.'),
+  maxBytes: count('maxmemory; 0: no limit.'),
+  residentBytes: count('Memory of the whole process.'),
+  clients: count(),
+  opsPerSecond: count('Commands that ran on the node.'),
+  latency: orNull(
+    object({ p50Ms: number(), p99Ms: number(), overSeconds: count() }),
+    'How long clients of the node waited for GET, SET and DEL in the last overSeconds; null: there were none.',
+  ),
+  slotsImporting: count('Slots that the node has yet to fetch.'),
+  slotsMigrating: count('Slots that the node has yet to hand over.'),
+  isRebalancePaused: flag(),
+  hints: count('Writes that absent nodes have missed.'),
+  repair: object({
+    pending: count('Comparisons with other owners that run or wait.'),
+    slotsLeft: count('Of the running comparison.'),
+    failed: count('Comparisons since the start of the node.'),
+    keysRepaired: count('Since the start of the node.'),
+  }),
+})
+
+export const NODE_NAME = { id: text(), name: text() }
+export const HEALTH = oneOf(['online', 'suspect', 'failed', 'loading'], 'As the asked node sees it.')
+
+const MEMBER = {
+  ...NODE_NAME,
+  host: text('Empty: the host that was asked.'),
+  port: count(),
+  busPort: count(),
+  httpPort: count(),
+  isSelf: flag('The node that was asked.'),
+  status: text('As all members have agreed: joining, weakly-up, up, leaving, exiting or down.'),
+  health: HEALTH,
+  roles: listOf(text()),
+  virtualNodes: count('0: the node stores no data.'),
+  slotsServed: count('Slots of which the node is the primary.'),
+  slotsOwned: count('Slots of which the node keeps a copy.'),
+}
+
+export const MEMBERS = object({ replicationFactor: count(), members: listOf(object(MEMBER), 'By name.') })
+
+const NODE_OVERVIEW = object({
+  ...MEMBER,
+  state: oneOf(['serving', 'joining', 'catching up', 'draining', 'left', 'no quorum', 'slow', 'unreachable']),
+  figures: orNull(NODE_FIGURES, 'null: the node has sent no report in time.'),
+})
+
+export const OVERVIEW = object({
+  name: text('mesh-name'),
+  atMs: number(),
+  state: oneOf(['ok', 'degraded', 'down'], 'degraded: all keys are served, but not by all nodes.'),
+  summary: text('The state as a sentence.'),
+  replicationFactor: count(),
+  keys: count('Of the nodes that have reported; each key counts once.'),
+  opsPerSecond: count(),
+  nodes: listOf(NODE_OVERVIEW, 'By name.'),
+  events: listOf(object({ atMs: number(), text: text() }), 'As the asked node saw them, newest first.'),
+})
+
+export const KEY_COPY = object({
+  state: oneOf(['present', 'deleted', 'absent'], 'deleted: removed or expired.'),
+  type: text('As TYPE returns it.'),
+  version: count(),
+  term: count(),
+  writtenAtMs: count('The time in the version; 0: absent.'),
+  expiresAtMs: count('0: never.'),
+})
+
+export const KEY_OWNERS = object({
+  key: text(),
+  keyEncoding: oneOf(['utf8', 'base64']),
+  slot: count(),
+  explanation: text('What the asked node does with requests for the key.'),
+  isAgreed: flag('All owners have answered, and none is behind.'),
+  summary: text('Whether the owners agree, as a sentence.'),
+  owners: listOf(
+    object({
+      ...NODE_NAME,
+      role: oneOf(['primary', 'replica']),
+      copy: orNull(KEY_COPY, 'null: the owner has not answered in time.'),
+    }),
+    'In order of rank.',
+  ),
+})
+
+export const DEPARTURE = object({ ...NODE_NAME, message: text() })
+
+const FINDING = object({
+  check: oneOf(['ports', 'udp', 'clocks', 'versions', 'settings', 'secrets']),
+  level: oneOf(['ok', 'warning', 'problem']),
+  text: text(),
+  advice: text('Empty if the level is ok.'),
+})
+
+export const DIAGNOSIS = object({ findings: listOf(FINDING) })
+
+export type Finding = ValueOf<typeof FINDING>
+export type Member = ValueOf<typeof MEMBERS>['members'][number]
+export type NodeFigures = ValueOf<typeof NODE_FIGURES>
+export type NodeOverview = ValueOf<typeof NODE_OVERVIEW>
+export type Overview = ValueOf<typeof OVERVIEW>
+export type KeyCopy = ValueOf<typeof KEY_COPY>
+export type KeyOwners = ValueOf<typeof KEY_OWNERS>

@@ -1,0 +1,105 @@
+/**
+ * Schema [Rule]: a small part of JSON Schema, with TypeScript types. One declaration gives the type of a value, its entry in the
+ * OpenAPI document, and the check of what a peer or an operator has sent.
+ */
+export interface Schema<Value = unknown> {
+  readonly type?: 'string' | 'number' | 'integer' | 'boolean' | 'array' | 'object' | 'null'
+  readonly description?: string
+  readonly enum?: readonly string[]
+  readonly minimum?: number
+  readonly maximum?: number
+  readonly items?: Schema
+  readonly properties?: Fields
+  readonly required?: readonly string[]
+  readonly additionalProperties?: Schema | false
+  readonly anyOf?: readonly Schema[]
+  /** Never present: it carries the type. */
+  readonly value?: Value
+}
+
+export type Fields = Readonly<Record<string, Schema>>
+export type ValueOf<One> = One extends Schema<infer Value> ? Value : never
+type ValuesOf<Some> = { readonly [Name in keyof Some]: ValueOf<Some[Name]> }
+
+function described<Value>(schema: Schema<Value>, description: string | undefined): Schema<Value> {
+  return description === undefined ? schema : { ...schema, description }
+}
+
+export const text = (about?: string) => described<string>({ type: 'string' }, about)
+export const flag = (about?: string) => described<boolean>({ type: 'boolean' }, about)
+export const number = (about?: string) => described<number>({ type: 'number' }, about)
+export const count = (about?: string) => described<number>({ type: 'integer', minimum: 0 }, about)
+
+export function between(minimum: number, maximum: number, about: string): Schema<number> {
+  return { ...count(about), minimum, maximum }
+}
+
+export function oneOf<const Word extends string>(words: readonly Word[], about?: string): Schema<Word> {
+  return described({ type: 'string', enum: words }, about)
+}
+
+export function listOf<Item>(items: Schema<Item>, about?: string): Schema<readonly Item[]> {
+  return described({ type: 'array', items }, about)
+}
+
+export function orNull<Value>(schema: Schema<Value>, about?: string): Schema<Value | null> {
+  return described({ anyOf: [schema, { type: 'null' }] }, about)
+}
+
+/** Other fields are allowed, because a later version may add some. */
+export function object<Required extends Fields, Optional extends Fields = Record<never, Schema>>(
+  required: Required,
+  optional?: Optional,
+): Schema<ValuesOf<Required> & Partial<ValuesOf<Optional>>> {
+  return { type: 'object', properties: { ...required, ...optional }, required: Object.keys(required) }
+}
+
+/** Refuses other fields: in an operator's request they are typing mistakes. */
+export function closed<Value>(schema: Schema<Value>): Schema<Value> {
+  return { ...schema, additionalProperties: false }
+}
+
+/** The first thing that is wrong with the value, as a sentence about `name`; undefined: the value fits. */
+export function mismatchOf(schema: Schema, value: unknown, name: string): string | undefined {
+  const { anyOf, items, maximum = Number.MAX_VALUE, minimum = -Number.MAX_VALUE, type } = schema
+  if (anyOf !== undefined) {
+    const mismatches = anyOf.map((one) => mismatchOf(one, value, name))
+    return mismatches.includes(undefined) ? undefined : mismatches[0]
+  }
+  if (type !== undefined && !hasType(value, type)) return `${name} must be of type ${type}`
+  if (schema.enum?.includes(value as string) === false) return `${name} must be ${schema.enum.join(' or ')}`
+  if (typeof value === 'number' && value < minimum) return `${name} must be at least ${minimum}`
+  if (typeof value === 'number' && value > maximum) return `${name} must be at most ${maximum}`
+  if (items !== undefined)
+    return (value as unknown[]).map((item) => mismatchOf(items, item, name)).find(Boolean)
+  return type === 'object' ? fieldMismatchOf(schema, value as object) : undefined
+}
+
+function fieldMismatchOf(schema: Schema, value: object): string | undefined {
+  const { additionalProperties = {}, properties = {}, required = [] } = schema
+  const missing = required.find((name) => !Object.hasOwn(value, name))
+  if (missing !== undefined) return `${missing} is missing`
+  for (const [name, field] of Object.entries(value)) {
+    const wanted = Object.hasOwn(properties, name) ? properties[name]! : additionalProperties
+    const mismatch = wanted === false ? `'${name.slice(0, 64)}' is unknown` : mismatchOf(wanted, field, name)
+    if (mismatch !== undefined) return mismatch
+  }
+  return undefined
+}
+
+function hasType(value: unknown, type: string): boolean {
+  if (type === 'integer') return Number.isInteger(value)
+  if (value === null) return type === 'null'
+  return type === (Array.isArray(value) ? 'array' : typeof value)
+}
+
+/** Undefined: the text is no JSON, or does not fit the schema. */
+export function readJson<Value>(schema: Schema<Value>, json: string): Value | undefined {
+  let value: unknown
+  try {
+    value = JSON.parse(json)
+  } catch {
+    return undefined
+  }
+  return mismatchOf(schema, value, '') === undefined ? (value as Value) : undefined
+}
