@@ -3,6 +3,8 @@
  * client needs the address of one node only.
  *
  * Run `npm start` in one terminal, and in another: node --import tsx examples/ioredis.ts
+ *
+ * A cache without locks should evict when it is full: `npm start -- --maxmemory 256mb --maxmemory-policy allkeys-lru`.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'

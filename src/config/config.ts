@@ -24,7 +24,7 @@ import { rewriteFile } from './rewrite.ts'
 import type { Value } from './value.ts'
 
 /** In order of precedence; but `runtime` simply overrides the value before it. */
-export type Source = 'default' | 'file' | 'environment' | 'flag' | 'secret-file' | 'runtime'
+export type Source = 'default' | 'container' | 'file' | 'environment' | 'flag' | 'secret-file' | 'runtime'
 
 /** Secrets from these sources are available again after a restart, so CONFIG REWRITE does not write them to the file. */
 const KEPT_ELSEWHERE: readonly Source[] = ['environment', 'flag', 'secret-file']
@@ -33,6 +33,8 @@ interface Slot {
   readonly row: Directive
   value: Value
   source: Source
+  /** The value was once derived from the container, and a restart would derive it again. */
+  needsLine?: boolean
   readonly listeners: (() => void)[]
 }
 
@@ -98,6 +100,7 @@ export class Config {
     if ('error' in parsed) return parsed.error
     slot.value = parsed.value
     slot.source = source
+    if (source === 'container') slot.needsLine = true
     return undefined
   }
 
@@ -156,7 +159,7 @@ export class Config {
   /** CONFIG REWRITE: returns the text of the file, changed so that a restart with the file gives the present values. */
   rewrite(text: string): string {
     const kept = [...this.slots.values()].filter(
-      ({ row, source }) => !(row.isSecret && KEPT_ELSEWHERE.includes(source)),
+      ({ row, source }) => source !== 'container' && !(row.isSecret && KEPT_ELSEWHERE.includes(source)),
     )
     return rewriteFile(text, kept)
   }

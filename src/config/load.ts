@@ -5,6 +5,7 @@
  */
 import type { Assignment, Reading } from './assignment.ts'
 import { Config, type Source } from './config.ts'
+import { containerNotice, maxmemoryWithin } from './container-memory.ts'
 import type { Directive } from './directive.ts'
 import { findDirective } from './directives.ts'
 import { CONFIG_VARIABLE, type Environment, readEnvironment } from './read-environment.ts'
@@ -19,6 +20,8 @@ export interface Sources {
   readonly readFile: ReadFile
   /** Flags of the command itself, returned in `own`. */
   readonly ownFlags?: readonly string[]
+  /** The memory limit of the container, if it has one. */
+  readonly containerBytes?: number | undefined
 }
 
 export interface Loaded {
@@ -31,6 +34,8 @@ export interface Loaded {
   /** Sentences to log once the node is up. */
   readonly notices: readonly string[]
   readonly own: ReadonlyMap<string, string>
+  /** The memory limit from which maxmemory was derived; undefined if there is none, or if maxmemory was given. */
+  readonly containerBytes: number | undefined
 }
 
 export function loadConfig(sources: Sources): Loaded {
@@ -56,7 +61,12 @@ export function loadConfig(sources: Sources): Loaded {
   assign(flags, 'flag')
   if (errors.length === 0) errors.push(...relationProblems(config))
   const notices = [...(file?.notices ?? []), ...environment.notices, ...withoutEffect(config, places)]
-  return { action: flags.action, config, configFile, errors, notices, own: flags.own }
+  const containerBytes = config.source('maxmemory') === 'default' ? sources.containerBytes : undefined
+  if (containerBytes !== undefined) {
+    config.assign(findDirective('maxmemory')!, maxmemoryWithin(containerBytes, 1), 'container')
+    notices.push(containerNotice(containerBytes, 1))
+  }
+  return { action: flags.action, config, configFile, errors, notices, own: flags.own, containerBytes }
 }
 
 function assignAll(

@@ -23,8 +23,8 @@ export const memoryRows = [
     default: '0',
     isMutable: true,
     doc:
-      'Bytes of keys and values to keep; above it maxmemory-policy decides. 0 is no limit. Leave a quarter of the machine for ' +
-      'client buffers and the process itself. In a mesh copies count too: a full node evicts keys it is the primary of, and asks ' +
+      'Bytes of keys and values to keep; above it maxmemory-policy decides. 0 is no limit. If it is not set, it follows the memory limit ' +
+      'of the container (see docs/run/deploy.md). Leave 200 MB and a third of the rest for buffers and the process itself. In a mesh copies count too: a full node evicts keys it is the primary of, and asks ' +
       'other primaries to evict what is theirs. At 1.25 times the limit it refuses further copies.',
   },
   {

@@ -1,11 +1,14 @@
 /**
- * Memory messages [Machine]: reports when a node has no memory left for writes, and when it has room again. A node that is
- * full for a moment only is not reported: keys may be about to be evicted, here or by other primaries.
+ * Memory messages [Machine]: reports when the memory of a node is nearly full, when it is full, and when it has room again. A node
+ * that is full for a moment only is not reported: keys may be about to be evicted, here or by other primaries.
  */
 import { lasted, type OperatorLog } from './operator-log.ts'
 
 /** Either state has to last this long before it is reported. */
 const LASTING_MS = 2000
+const WARNING_PERCENT = 80
+/** Usage must fall below this before the next warning, so that usage around 80 % does not fill the log. */
+const REARM_PERCENT = 70
 const MEBIBYTE = 1_048_576
 
 export interface MemorySettings {
@@ -19,9 +22,23 @@ export class MemoryMessages {
   #toldMs = 0
   #changedMs = 0
   #wasFull = false
+  #hasWarned = false
 
   constructor(operatorLog: OperatorLog) {
     this.#operatorLog = operatorLog
+  }
+
+  /** Warns before writes are refused. With an eviction policy, full memory is normal. */
+  lookAtUsage(usedBytes: number, { maxmemoryBytes, policy }: MemorySettings): void {
+    const mayRefuse = maxmemoryBytes > 0 && policy === 'noeviction'
+    const percent = mayRefuse ? Math.floor((100 * usedBytes) / maxmemoryBytes) : 0
+    if (percent < REARM_PERCENT) this.#hasWarned = false
+    if (percent < WARNING_PERCENT || this.#hasWarned) return
+    this.#hasWarned = true
+    const sentence =
+      `memory is ${Math.min(percent, 100)} % full (maxmemory ${Math.round(maxmemoryBytes / MEBIBYTE)} MB): at 100 % writes are refused. ` +
+      'For a cache, set maxmemory-policy allkeys-lru. For queues and locks, add memory'
+    this.#operatorLog.tell('warning', 'memory-nearly-full', sentence, { usedBytes, maxmemoryBytes })
   }
 
   /** `isFull`: writes that need room are refused. */

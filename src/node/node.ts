@@ -152,6 +152,7 @@ export class Node {
         run: () => {
           const isOver = eviction.isOverLimit()
           isEvicting = isOver && eviction.makeRoom(EVICTIONS_PER_STEP_MAX)
+          memoryStory.lookAtUsage(space.usedBytes(), eviction.settings)
           memoryStory.look(isOver && !isEvicting, eviction.settings, state.ports.monotonicUs() / 1000)
         },
       },

@@ -3,6 +3,8 @@
  * errors to standard error with exit code 2.
  */
 import { readFileSync } from 'node:fs'
+import { totalmem } from 'node:os'
+import { containerLimit } from '../config/container-memory.ts'
 import { helpText, hiddenWords, type Loaded, loadConfig } from '../config/index.ts'
 import { VERSION } from '../config/version.ts'
 
@@ -16,7 +18,8 @@ export function readArguments(
   ownFlags: readonly string[] = [],
 ): Loaded | undefined {
   const readFile = (path: string): string => readFileSync(path, 'latin1')
-  const loaded = loadConfig({ argv, environment: process.env, readFile, ownFlags })
+  const containerBytes = containerLimit(readFile, totalmem())
+  const loaded = loadConfig({ argv, environment: process.env, readFile, ownFlags, containerBytes })
   if (loaded.action === 'help') say(help ?? helpText())
   else if (loaded.action === 'version') sayVersion()
   else if (loaded.errors.length > 0) complain(loaded.errors)

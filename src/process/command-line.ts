@@ -32,6 +32,7 @@ async function startMesh(argv: readonly string[]): Promise<void> {
   if (loaded === undefined) return
   const { nodes, environment, errors } = planLocalMesh(argv, loaded, process.stdout.isTTY === true)
   if (errors.length > 0) return complain(errors)
+  if (loaded.containerBytes !== undefined) say(`hypercache: ${containerNotice(loaded.containerBytes, nodes.length)}`)
   const password = loaded.config.text('requirepass')
   Object.assign(process.env, environment)
   process.exit(await supervise(nodes, password === '' ? {} : { password }))

@@ -7,6 +7,7 @@
  * with its own address, and founds none.
  */
 import { joinAddress } from '../../gossip/index.ts'
+import { maxmemoryWithin } from '../config/container-memory.ts'
 import { type Config, type Loaded, withoutSecrets } from '../config/index.ts'
 import { BUS_OFFSET, HTTP_OFFSET } from '../mesh/settings.ts'
 
@@ -32,6 +33,8 @@ export interface PlannedNode {
   /** The address at which this process reaches the node. */
   readonly host: string
   readonly port: number
+  /** Undefined with `--http no`. */
+  readonly httpUrl: string | undefined
   readonly argv: readonly string[]
   /** How many primaries the node sees once the mesh has formed. */
   readonly primaryCount: number
@@ -58,6 +61,7 @@ export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTermina
   const outer = config.words('seeds')
   const { words, environment } = withoutSecrets(withoutDivided(argv))
   const shared = [...words, ...defaultFlags(config, isTerminal)]
+  if (loaded.containerBytes !== undefined) shared.push('--maxmemory', maxmemoryWithin(loaded.containerBytes, count))
   const primaryCount = config.text('placement') === 'together' ? 1 : count
   const nodes = buses.map((bus, i): PlannedNode => {
     const name = `${config.text('id') || 'node'}-${i + 1}`
@@ -65,7 +69,8 @@ export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTermina
     const own = ['--id', name, ...ports, '--http-port', `${first.http + i}`, '--mesh', 'yes']
     const seeds = outer.length === 0 ? buses : [...outer, ...buses.filter((one) => one !== bus)]
     const argv = ['start', ...shared, ...own, '--seeds', seeds.join(',')]
-    return { name, host, port: first.port + i, argv, primaryCount }
+    const httpUrl = config.is('http') ? `http://${joinAddress(host, first.http + i)}` : undefined
+    return { name, host, port: first.port + i, httpUrl, argv, primaryCount }
   })
   return { nodes, environment, errors }
 }
@@ -170,6 +175,7 @@ export function readyText(nodes: readonly PlannedNode[]): string {
   return [
     `the mesh is ready: ${nodes.length} ${first === last ? 'node' : 'nodes'} on ${where}; any of them serves all keys`,
     `connect with: redis-cli ${at}-p ${first.port}   (cluster-aware clients: redis-cli ${at}-c -p ${last.port})`,
+    ...(first.httpUrl === undefined ? [] : [`see it in a browser: ${first.httpUrl}/`]),
     'Ctrl-C ends all of them',
   ].join('\n')
 }
@@ -188,8 +194,8 @@ likewise on the bus port (port + 10000) and the HTTP port (port + 2000). The out
   --seeds <list>
       Join the mesh that these belong to, instead of beginning one.
 
-Every other flag, the environment and the file are handed to each node: see hypercache start --help. Memory limits
-are per node.
+Every other flag, the environment and the file are handed to each node: see hypercache start --help. --maxmemory is
+per node. Without it, the nodes share the memory limit of the container. \`hypercache\` without a command runs a mesh too.
 
 Ctrl-C or SIGTERM drains all nodes and exits with 0; a second Ctrl-C kills them. A node that is killed or crashes is started
 again, at once at first and later each time; one that ends because it was asked to (SHUTDOWN, SIGTERM) stays away.

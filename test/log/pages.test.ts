@@ -31,11 +31,12 @@ function lost(count: number, gone: number, lostShare: number): MemberView {
   return { others, lostShare, missingCount: 1 } as unknown as MemberView
 }
 
-/** When memory is full, and when it has room again. */
+/** When memory is nearly full, when it is full, and when it has room again. */
 function memoryLines(): string[] {
   const lines: string[] = []
   const messages = new MemoryMessages({ tell: (_level, _event, sentence) => lines.push(sentence) })
   const settings = { maxmemoryBytes: 100 * 1_048_576, policy: 'noeviction' }
+  messages.lookAtUsage(80 * 1_048_576, settings)
   for (const [isFull, seconds] of [
     [true, 0],
     [true, 3],
@@ -54,7 +55,7 @@ function constant(file: string, before: string): string {
 
 const others = ['node-1', 'node-2']
 const noQuorum = sentences.lostQuorum(lost(3, 2, 1))
-const [memoryFull, memoryFree] = memoryLines()
+const [memoryNearlyFull, memoryFull, memoryFree] = memoryLines()
 const turnedAway = (why: string): string => turnedAwayText(STRANGER, why)
 
 const SITUATIONS: Readonly<Record<string, string>> = {
@@ -70,6 +71,7 @@ const SITUATIONS: Readonly<Record<string, string>> = {
   suspected: sentences.suspected(['node-3']),
   busy: sentences.stoodStill(3100, true),
   paused: sentences.stoodStill(2400, false),
+  'memory-nearly-full': memoryNearlyFull!,
   'memory-full': memoryFull!,
   'memory-free': memoryFree!,
   split: splitSentence(new Config()),

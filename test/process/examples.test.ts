@@ -111,7 +111,7 @@ async function printsWhatItPromises(name: string, port: number): Promise<void> {
 }
 
 test('each example is listed in examples/README.md, and tested here', () => {
-  const files = readdirSync(`${ROOT}examples`).filter((name) => name !== 'README.md')
+  const files = readdirSync(`${ROOT}examples`).filter((name) => name.endsWith('.ts'))
   const rows = readFileSync(`${ROOT}examples/README.md`, 'utf8').matchAll(/^\| \[(\S+)\]\(\1\) \| ./gm)
   assert.deepEqual([...rows].map(([, name]) => name).sort(), files.sort())
   assert.deepEqual(Object.keys(OUTPUTS).sort(), files)

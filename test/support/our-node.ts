@@ -27,6 +27,8 @@ export function startOurNode(flags: readonly string[] = []): Promise<ChildServer
     // A single node unless the flags say otherwise: its bus port may be in use.
     '--mesh',
     'no',
+    // As redis-server, also when the tests run in a container.
+    ...['--maxmemory', '0'],
     ...flags,
   ])
 }

@@ -1,0 +1,29 @@
+# One node. Build it in the top folder of the repository:
+#   docker build -f examples/deploy/Dockerfile -t hypercache-mesh:0.1.0 .
+
+# Both stages need the same Node.js: the build saves bytecode with which a node starts faster.
+ARG BASE=node:22-bookworm-slim
+
+FROM $BASE AS build
+WORKDIR /build
+COPY package.json package-lock.json .npmrc tsconfig.json LICENSE ./
+RUN npm ci
+COPY src src
+COPY resp resp
+COPY gossip gossip
+RUN npm run bundle && npm pack
+RUN npm install --global --ignore-scripts --prefix /installed ./hypercache-mesh-*.tgz
+
+FROM $BASE
+COPY --from=build /installed /usr/local
+# Less memory and faster reads: docs/run/limits.md
+ENV GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.arena_max=1:glibc.malloc.mmap_threshold=4194304:glibc.malloc.trim_threshold=4194304
+# The user "node", by number, so that Kubernetes can see that it is not root.
+USER 1000:1000
+# Clients, HTTP, other nodes.
+EXPOSE 6379 8379 16379 16379/udp
+HEALTHCHECK --interval=10s --timeout=5s --start-period=120s \
+  CMD ["node", "-e", "http.get('http://127.0.0.1:8379/readyz', (r) => process.exit(r.statusCode === 200 ? 0 : 1))"]
+STOPSIGNAL SIGTERM
+ENTRYPOINT ["hypercache"]
+CMD ["start"]

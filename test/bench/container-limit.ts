@@ -1,0 +1,57 @@
+/*
+ * Container limit: does the derived maxmemory leave enough room? Three nodes run in a real cgroup each. They are overfilled with
+ * values of changing sizes, while one of them is killed and comes back. Prints the peak of each cgroup.
+ *
+ *   npm run bundle && node --import tsx test/bench/container-limit.ts PARENT_CGROUP [LIMIT_MB] [POLICY]
+ *
+ * PARENT_CGROUP is a folder below /sys/fs/cgroup in which you may create groups with the memory controller.
+ */
+import { spawnSync } from 'node:child_process'
+import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
+import { MEMORY_ENVIRONMENT } from '../../src/process/memory-environment.ts'
+import { MeshProcesses, type Place } from '../support/mesh-processes.ts'
+
+const MB = 2 ** 20
+const [parent, limitMb = '512', policy = 'allkeys-lru'] = process.argv.slice(2)
+if (parent === undefined) throw new Error('name a parent cgroup: see the head of this file')
+const limitBytes = Number(limitMb) * MB
+const [limitFile, peakFile] = existsSync(`${parent}/cgroup.controllers`)
+  ? ['memory.max', 'memory.peak']
+  : ['memory.limit_in_bytes', 'memory.max_usage_in_bytes']
+const groups = [1, 2, 3].map((number) => `${parent}/hypercache-${process.pid}-${number}`)
+
+const placeOf = (index: number): Place => ({
+  host: '127.0.0.1',
+  launch: (command, argv) => ['sh', ['-c', 'echo $$ > "$0/cgroup.procs" && exec "$@"', groups[index]!, command, ...argv]],
+})
+
+function overfill(port: number, valueBytes: number): void {
+  const count = Math.ceil((0.8 * limitBytes) / (valueBytes + 50))
+  const words = `-p ${port} -t set -q -r 1000000000 -d ${valueBytes} -n ${count} -P ${valueBytes > 10_000 ? 1 : 16}`
+  const { error, stderr } = spawnSync('redis-benchmark', words.split(' '), { encoding: 'utf8' })
+  if (error !== undefined) throw error
+  const peaks = groups.map((group) => Math.round(Number(readFileSync(`${group}/${peakFile}`, 'utf8')) / MB))
+  console.log(`values of ${valueBytes} bytes: peaks of ${peaks.join(', ')} MB ${stderr.trim()}`)
+}
+
+process.env.HYPERCACHE_NODE = 'dist'
+let mesh: MeshProcesses | undefined
+try {
+  for (const group of groups) {
+    mkdirSync(group)
+    writeFileSync(`${group}/${limitFile}`, `${limitBytes}`)
+  }
+  mesh = await MeshProcesses.start(3, ['--maxmemory-policy', policy], [], MEMORY_ENVIRONMENT, placeOf)
+  const { port, server } = mesh.at(0)
+  console.log(/maxmemory is [^"]+/.exec(server.output)?.[0])
+  for (const valueBytes of [200, 4000, 100_000]) overfill(port, valueBytes)
+  await mesh.at(2).kill()
+  overfill(port, 1000)
+  await mesh.restart(mesh.at(2))
+  overfill(port, 4000)
+  await mesh.formed(3, 120_000)
+  console.log('the kernel has killed no node')
+} finally {
+  await mesh?.kill()
+  for (const group of groups.filter(existsSync)) rmdirSync(group)
+}

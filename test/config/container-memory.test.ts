@@ -1,0 +1,67 @@
+// The default of maxmemory follows the limit of the cgroup.
+
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { containerLimit, maxmemoryWithin } from '../../src/config/container-memory.ts'
+import { loadConfig } from '../../src/config/index.ts'
+import { OWN_FLAGS, planLocalMesh } from '../../src/process/local-mesh.ts'
+import { readText } from '../tidy/source.ts'
+
+const MB = 2 ** 20
+const V1_UNLIMITED = '9223372036854771712'
+
+const LAYOUTS: readonly [name: string, groups: string, files: Record<string, string>, limit?: number][] = [
+  ['a container with cgroup v2', '0::/', { 'memory.max': '500' }, 500],
+  ['cgroup v2 without a limit', '0::/', { 'memory.max': 'max' }],
+  ['a service in a smaller slice', '0::/a/b', { 'a/b/memory.max': '700', 'a/memory.max': '600' }, 600],
+  ['a service in a larger slice', '0::/a/b', { 'a/b/memory.max': '300', 'a/memory.max': '600' }, 300],
+  ['a container with cgroup v1', '5:cpu:/x\n4:memory:/docker/a\n0::/', { 'memory/memory.limit_in_bytes': '400' }, 400],
+  ['joined controllers', '4:cpu,memory:/a', { 'memory/a/memory.limit_in_bytes': '200' }, 200],
+  ['cgroup v1 without a limit', '4:memory:/', { 'memory/memory.limit_in_bytes': V1_UNLIMITED }],
+  ['a limit above the memory of the machine', '0::/', { 'memory.max': '2000' }],
+  ['a system without cgroups', '', {}],
+]
+
+test('the lowest limit of a cgroup and its ancestors is found', () => {
+  for (const [name, groups, files, limit] of LAYOUTS) {
+    const readFile = (path: string): string => {
+      const text = path === '/proc/self/cgroup' ? groups : files[path.replace('/sys/fs/cgroup/', '')]
+      if (!text) throw new Error('ENOENT')
+      return `${text}\n`
+    }
+    assert.equal(containerLimit(readFile, 1000), limit, name)
+  }
+})
+
+const load = (...argv: string[]) =>
+  loadConfig({ argv, environment: {}, readFile: () => '', ownFlags: OWN_FLAGS, containerBytes: 1024 * MB })
+
+test('maxmemory follows the limit unless it is given, and the policy stays noeviction', () => {
+  const { config, notices } = load()
+  assert.equal(config.number('maxmemory'), 555 * MB)
+  assert.equal(config.text('maxmemory-policy'), 'noeviction')
+  assert.deepEqual(notices, ['maxmemory is 555mb, because the memory limit of the container is 1024 MB'])
+  assert.equal(load('--maxmemory', '0').config.number('maxmemory'), 0)
+})
+
+test('CONFIG REWRITE does not write a derived maxmemory, but writes a 0 that replaced it', () => {
+  const { config } = load()
+  assert.equal(config.rewrite(''), '')
+  config.set('maxmemory', '0')
+  assert.match(config.rewrite(''), /^maxmemory 0$/m)
+})
+
+test('the nodes of a local mesh share the limit, but each gets all of a given maxmemory', () => {
+  const limits = (...argv: string[]): number[] =>
+    planLocalMesh(argv, load(...argv), false).nodes.map((node) => load(...node.argv.slice(1)).config.number('maxmemory') / MB)
+  assert.deepEqual(limits(), [100, 100, 100])
+  assert.deepEqual(limits('--nodes', '2'), [214, 214])
+  assert.deepEqual(limits('--nodes', '2', '--maxmemory', '300mb'), [300, 300])
+})
+
+test('the table of limits in the documents is right', () => {
+  const rows = [...readText('docs/run/deploy.md').matchAll(/^\| (\d+) MB \| `(\w+)` \| `(\w+)` \|$/gm)]
+  assert.ok(rows.length >= 3)
+  for (const [, limit, ...shown] of rows)
+    assert.deepEqual(shown, [1, 3].map((count) => maxmemoryWithin(Number(limit) * MB, count)))
+})

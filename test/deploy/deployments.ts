@@ -1,0 +1,141 @@
+/*
+ * Deployments: reads the files in examples/deploy, and says for each node what the platform would run: command, environment,
+ * DNS names, memory limit, probes and stop signal.
+ */
+import assert from 'node:assert/strict'
+import type { IStatefulSet } from 'kubernetes-models/apps/v1/StatefulSet'
+import { parse, parseAllDocuments } from 'yaml'
+import { readText } from '../tidy/source.ts'
+
+export const SECRETS = { MESH_SECRET: '5f0c7a1e94d2b86350ae17cf', CACHE_PASSWORD: 'a-long-password' }
+
+export type Probe = { readonly command: readonly string[] } | { readonly port: number; readonly path: string }
+
+export interface NodeSpec {
+  readonly command: readonly string[]
+  readonly environment: Readonly<Record<string, string>>
+  readonly dnsName: string
+  /** The content of memory.max. */
+  readonly memoryMax: number | 'max'
+  readonly probes: readonly Probe[]
+  readonly stopSignal: string
+  readonly graceSeconds: number
+  /** Files in the working directory. */
+  readonly files?: Readonly<Record<string, string>>
+}
+
+export type Deployment = (index: number, address: string) => NodeSpec
+
+const read = (name: string): string => readText(`examples/deploy/${name}`)
+const bytesOf = (size: string): number => Number.parseInt(size, 10) * 2 ** (/g/i.test(size) ? 30 : 20)
+const variableOf = (text: string): Record<string, string> => Object.fromEntries([text.split(/=(.*)/)])
+
+/** What follows this word at the start of a line: an instruction, or the value of a key. */
+function after(file: string, word: string): string {
+  const found = new RegExp(`^${word}[ =]+(.*)$`, 'm').exec(read(file).replaceAll('\\\n', ''))
+  return found?.[1] ?? assert.fail(`${file} has no ${word}`)
+}
+
+export const instruction = (name: string): string => after('Dockerfile', name)
+
+/** The image alone. `args` replace its CMD. */
+export function dockerRun(environment: NodeSpec['environment'], args: readonly string[] = JSON.parse(instruction('CMD'))): NodeSpec {
+  return {
+    command: [...JSON.parse(instruction('ENTRYPOINT')), ...args],
+    environment: { ...variableOf(instruction('ENV')), ...environment },
+    dnsName: 'container',
+    memoryMax: 'max',
+    probes: [{ command: JSON.parse(instruction('HEALTHCHECK').split(' CMD ')[1]!) }],
+    stopSignal: instruction('STOPSIGNAL'),
+    graceSeconds: 10,
+  }
+}
+
+export const compose: Deployment = (index) => {
+  const text = read('compose.yaml').replace(/\$\{(\w+):\?.*\}/g, (_, name: keyof typeof SECRETS) => SECRETS[name])
+  const { services } = parse(text, { merge: true })
+  const dnsName = Object.keys(services)[index]!
+  const service = services[dnsName]
+  return {
+    ...dockerRun(service.environment, service.command),
+    dnsName,
+    memoryMax: bytesOf(service.mem_limit),
+    graceSeconds: Number.parseInt(service.stop_grace_period, 10),
+  }
+}
+
+export const manifests = () => parseAllDocuments(read('kubernetes.yaml')).map((document) => document.toJS())
+
+export const kubernetes: Deployment = (index, address) => {
+  const { metadata, spec }: IStatefulSet = manifests().find(({ kind }) => kind === 'StatefulSet')
+  const pod = spec!.template.spec!
+  const { args, env, ports, resources, livenessProbe, readinessProbe } = pod.containers[0]!
+  const podName = `${metadata!.name}-${index}`
+  const references: Record<string, string> = {
+    'metadata.name': podName,
+    'status.podIP': address,
+    'mesh-secret': SECRETS.MESH_SECRET,
+    password: SECRETS.CACHE_PASSWORD,
+  }
+  const variables = env!.map(({ name, value, valueFrom }) => [
+    name,
+    value ?? references[valueFrom!.fieldRef?.fieldPath ?? valueFrom!.secretKeyRef!.key] ?? assert.fail(name),
+  ])
+  return {
+    ...dockerRun(Object.fromEntries(variables), args),
+    dnsName: `${podName}.${spec!.serviceName}`,
+    memoryMax: bytesOf(String(resources!.limits!.memory)),
+    probes: [livenessProbe!.httpGet!, readinessProbe!.httpGet!].map(({ path, port }) => ({
+      path: path!,
+      port: ports!.find(({ name }) => name === port)!.containerPort,
+    })),
+    graceSeconds: pod.terminationGracePeriodSeconds!,
+  }
+}
+
+/** The configuration file is the one that the documents show. */
+export const systemd: Deployment = (index) => {
+  const setting = (name: string): string => after('hypercache.service', name)
+  const dnsName = `cache-${index + 1}`
+  const credential = setting('LoadCredential').split(':')[0]!
+  return {
+    command: setting('ExecStart').replace(/\$\{CREDENTIALS_DIRECTORY\}/, '.').replace('%H', dnsName).split(' '),
+    environment: variableOf(setting('Environment')),
+    dnsName,
+    memoryMax: bytesOf(setting('MemoryMax')),
+    probes: [{ port: 8379, path: '/readyz' }],
+    stopSignal: setting('KillSignal'),
+    graceSeconds: Number(setting('TimeoutStopSec')),
+    files: { [credential]: /^# \/etc\/hypercache\.conf[^`]+/m.exec(readText('docs/run/deploy.md'))![0] },
+  }
+}
+
+export const fly: Deployment = (index, address) => {
+  const setting = (name: string) => JSON.parse(after('fly.toml', name))
+  const variables = read('fly.toml').match(/^HYPERCACHE_\w+/gm)!
+  return {
+    ...dockerRun({
+      ...Object.fromEntries(variables.map((name) => [name, setting(name)])),
+      HYPERCACHE_MESH_SECRET: SECRETS.MESH_SECRET,
+      HYPERCACHE_REQUIREPASS: SECRETS.CACHE_PASSWORD,
+      FLY_APP_NAME: setting('app'),
+      FLY_MACHINE_ID: `148e21ea70918${index}`,
+      FLY_PRIVATE_IP: address,
+    }),
+    command: setting('exec'),
+    dnsName: `${setting('app')}.internal`,
+    probes: [{ port: setting('port'), path: setting('path') }],
+    stopSignal: setting('kill_signal'),
+    graceSeconds: setting('kill_timeout'),
+  }
+}
+
+/** As the documents describe it. Instance 3 is the successor of instance 0. */
+export const render: Deployment = (index, address) => ({
+  ...dockerRun({
+    ...compose(0, address).environment,
+    ...variableOf(/HYPERCACHE_SEEDS=dns:[^`]+/.exec(readText('docs/run/deploy.md'))![0]),
+  }),
+  dnsName: `cache-${(index % 3) + 1}-discovery`,
+  graceSeconds: 30,
+})
