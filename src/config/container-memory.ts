@@ -34,7 +34,7 @@ export function containerLimit(readFile: ReadFile, machineBytes: number): number
   const groups = read('/proc/self/cgroup')
   let lowest = machineBytes
   for (const { line, mount, file } of HIERARCHIES) {
-    const names = line.exec(groups)?.[1]!.split('/').filter(Boolean)
+    const names = line.exec(groups)?.[1]?.split('/').filter(Boolean)
     if (names === undefined) continue
     for (let depth = 0; depth <= names.length; depth++) {
       const bytes = Number(read([mount, ...names.slice(0, depth), file].join('/')))

@@ -36,7 +36,9 @@ export function rewriteFile(text: string, settings: readonly Setting[]): string 
     written.add(setting.row)
     lines.push(saysValue(setting, words.slice(1).join(' ')) ? line : formatLine(setting))
   }
-  const missing = settings.filter(({ row, value, needsLine }) => !written.has(row) && (needsLine || value.text !== row.default))
+  const missing = settings.filter(
+    ({ row, value, needsLine }) => !written.has(row) && (needsLine || value.text !== row.default),
+  )
   if (missing.length > 0 && !lines.includes(HEADING)) {
     if (lines.length > 0) lines.push('')
     lines.push(HEADING)

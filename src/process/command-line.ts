@@ -3,6 +3,7 @@
  * node, make a secret, print help.
  */
 import { connect } from '../../resp/index.ts'
+import { containerNotice } from '../config/container-memory.ts'
 import { complain, hideSecrets, readArguments, say, sayVersion } from './arguments.ts'
 import { type CommandName, commandNamed, commandsHelp } from './command-table.ts'
 import { MESH_HELP, OWN_FLAGS, planLocalMesh } from './local-mesh.ts'
@@ -18,9 +19,10 @@ const RUNNERS: Readonly<Record<Exclude<CommandName, 'start'>, (argv: readonly st
   help: () => say(commandsHelp()),
 }
 
-export async function runCommand([word = 'help', ...rest]: readonly string[]): Promise<void> {
+export async function runCommand([word = 'mesh', ...rest]: readonly string[]): Promise<void> {
   hideSecrets()
   const name = commandNamed(word)
+  if (name === undefined && word.startsWith('--')) return startMesh([word, ...rest])
   if (name === undefined || name === 'start')
     return complain([`unknown command '${word.slice(0, 64)}': hypercache --help lists the commands`])
   await RUNNERS[name](rest)
@@ -32,7 +34,8 @@ async function startMesh(argv: readonly string[]): Promise<void> {
   if (loaded === undefined) return
   const { nodes, environment, errors } = planLocalMesh(argv, loaded, process.stdout.isTTY === true)
   if (errors.length > 0) return complain(errors)
-  if (loaded.containerBytes !== undefined) say(`hypercache: ${containerNotice(loaded.containerBytes, nodes.length)}`)
+  if (loaded.containerBytes !== undefined)
+    say(`hypercache: ${containerNotice(loaded.containerBytes, nodes.length)}`)
   const password = loaded.config.text('requirepass')
   Object.assign(process.env, environment)
   process.exit(await supervise(nodes, password === '' ? {} : { password }))

@@ -10,7 +10,7 @@ export interface CommandRow {
 }
 
 export const COMMANDS = {
-  mesh: { summary: 'Start a mesh of several nodes on this machine' },
+  mesh: { summary: 'Start a mesh of several nodes on this machine (the default command)' },
   start: { operand: '[FILE]', summary: 'Start one node' },
   ping: { summary: 'Send PING to a node on this machine' },
   secret: { summary: 'Print a random secret or token' },

@@ -61,7 +61,8 @@ export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTermina
   const outer = config.words('seeds')
   const { words, environment } = withoutSecrets(withoutDivided(argv))
   const shared = [...words, ...defaultFlags(config, isTerminal)]
-  if (loaded.containerBytes !== undefined) shared.push('--maxmemory', maxmemoryWithin(loaded.containerBytes, count))
+  if (loaded.containerBytes !== undefined)
+    shared.push('--maxmemory', maxmemoryWithin(loaded.containerBytes, count))
   const primaryCount = config.text('placement') === 'together' ? 1 : count
   const nodes = buses.map((bus, i): PlannedNode => {
     const name = `${config.text('id') || 'node'}-${i + 1}`

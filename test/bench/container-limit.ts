@@ -22,7 +22,10 @@ const groups = [1, 2, 3].map((number) => `${parent}/hypercache-${process.pid}-${
 
 const placeOf = (index: number): Place => ({
   host: '127.0.0.1',
-  launch: (command, argv) => ['sh', ['-c', 'echo $$ > "$0/cgroup.procs" && exec "$@"', groups[index]!, command, ...argv]],
+  launch: (command, argv) => [
+    'sh',
+    ['-c', 'echo $$ > "$0/cgroup.procs" && exec "$@"', groups[index]!, command, ...argv],
+  ],
 })
 
 function overfill(port: number, valueBytes: number): void {

@@ -15,7 +15,12 @@ const LAYOUTS: readonly [name: string, groups: string, files: Record<string, str
   ['cgroup v2 without a limit', '0::/', { 'memory.max': 'max' }],
   ['a service in a smaller slice', '0::/a/b', { 'a/b/memory.max': '700', 'a/memory.max': '600' }, 600],
   ['a service in a larger slice', '0::/a/b', { 'a/b/memory.max': '300', 'a/memory.max': '600' }, 300],
-  ['a container with cgroup v1', '5:cpu:/x\n4:memory:/docker/a\n0::/', { 'memory/memory.limit_in_bytes': '400' }, 400],
+  [
+    'a container with cgroup v1',
+    '5:cpu:/x\n4:memory:/docker/a\n0::/',
+    { 'memory/memory.limit_in_bytes': '400' },
+    400,
+  ],
   ['joined controllers', '4:cpu,memory:/a', { 'memory/a/memory.limit_in_bytes': '200' }, 200],
   ['cgroup v1 without a limit', '4:memory:/', { 'memory/memory.limit_in_bytes': V1_UNLIMITED }],
   ['a limit above the memory of the machine', '0::/', { 'memory.max': '2000' }],
@@ -53,7 +58,9 @@ test('CONFIG REWRITE does not write a derived maxmemory, but writes a 0 that rep
 
 test('the nodes of a local mesh share the limit, but each gets all of a given maxmemory', () => {
   const limits = (...argv: string[]): number[] =>
-    planLocalMesh(argv, load(...argv), false).nodes.map((node) => load(...node.argv.slice(1)).config.number('maxmemory') / MB)
+    planLocalMesh(argv, load(...argv), false).nodes.map(
+      (node) => load(...node.argv.slice(1)).config.number('maxmemory') / MB,
+    )
   assert.deepEqual(limits(), [100, 100, 100])
   assert.deepEqual(limits('--nodes', '2'), [214, 214])
   assert.deepEqual(limits('--nodes', '2', '--maxmemory', '300mb'), [300, 300])
@@ -63,5 +70,8 @@ test('the table of limits in the documents is right', () => {
   const rows = [...readText('docs/run/deploy.md').matchAll(/^\| (\d+) MB \| `(\w+)` \| `(\w+)` \|$/gm)]
   assert.ok(rows.length >= 3)
   for (const [, limit, ...shown] of rows)
-    assert.deepEqual(shown, [1, 3].map((count) => maxmemoryWithin(Number(limit) * MB, count)))
+    assert.deepEqual(
+      shown,
+      [1, 3].map((count) => maxmemoryWithin(Number(limit) * MB, count)),
+    )
 })

@@ -22,7 +22,8 @@ export function buildImage(image: string): void {
     const words = rest!.split(' ')
     const last = words.pop()!
     if (verb === 'COPY') {
-      for (const name of words) cpSync(join(ROOT, name), join(cwd, last === './' ? name : last), { recursive: true })
+      for (const name of words)
+        cpSync(join(ROOT, name), join(cwd, last === './' ? name : last), { recursive: true })
     } else if (rest === 'npm ci') symlinkSync(join(ROOT, 'node_modules'), join(cwd, 'node_modules'))
     else run(rest!.startsWith('npm install') ? `tar -xzf ${last} -C ..` : rest!)
   }
@@ -31,21 +32,15 @@ export function buildImage(image: string): void {
   symlinkSync(program, join(image, 'bin/hypercache'))
   writeFileSync(join(image, 'bin/node'), '')
   writeFileSync(join(image, 'host.conf'), 'multi on\n')
-  publishNames(image, [])
-}
-
-/** All containers of the image see the new names at once. */
-export function publishNames(image: string, names: readonly (readonly [address: string, name: string])[]): void {
-  writeFileSync(join(image, 'hosts'), names.map((row) => `${row.join(' ')}\n`).join(''))
 }
 
 /** Node.js and the packages are mounted, because they may lie where only root can read. */
 const MOUNTS = `
   mount --bind "$1" bin/node; mount --bind "$2" node_modules
-  mount --bind hosts /etc/hosts; mount --bind host.conf /etc/host.conf
+  mount --bind "$4" /etc/hosts; mount --bind host.conf /etc/host.conf
   mount -t tmpfs -o mode=755 cgroup /sys/fs/cgroup; mkdir /sys/fs/cgroup/memory
   echo "$3" | tee /sys/fs/cgroup/memory.max > /sys/fs/cgroup/memory/memory.limit_in_bytes
-  shift 3; exec "$@"`
+  shift 4; exec "$@"`
 
 export class Container {
   output = ''
@@ -54,7 +49,7 @@ export class Container {
   readonly #child: ChildProcess
   readonly #closed: Promise<unknown>
 
-  constructor(image: string, place: Place, spec: NodeSpec) {
+  constructor(image: string, hostsFile: string, place: Place, spec: NodeSpec) {
     this.place = place
     this.#spec = spec
     for (const [name, text] of Object.entries(spec.files ?? {})) writeFileSync(join(image, name), text)
@@ -62,12 +57,22 @@ export class Container {
     const variables = Object.entries({ ...spec.environment, PATH: `${image}/bin:/usr/bin:/bin` })
     const [command, argv] = place.launch('unshare', [
       ...['--pid', '--mount-proc', '--kill-child'],
-      ...['sh', '-ec', MOUNTS, 'sh', process.execPath, join(ROOT, 'node_modules'), `${spec.memoryMax}`],
+      ...[
+        'sh',
+        '-ec',
+        MOUNTS,
+        'sh',
+        process.execPath,
+        join(ROOT, 'node_modules'),
+        `${spec.memoryMax}`,
+        hostsFile,
+      ],
       ...['setpriv', `--reuid=${user}`, `--regid=${group}`, '--clear-groups', '--pdeathsig=KILL'],
       ...['env', '-i', ...variables.map((pair) => pair.join('=')), ...spec.command],
     ])
     this.#child = spawn(command, argv, { cwd: image, stdio: ['ignore', 'pipe', 'pipe'] })
-    for (const stream of [this.#child.stdout!, this.#child.stderr!]) stream.on('data', (text) => (this.output += text))
+    for (const stream of [this.#child.stdout!, this.#child.stderr!])
+      stream.on('data', (text) => (this.output += text))
     this.#closed = once(this.#child, 'close')
   }
 
@@ -86,7 +91,10 @@ export class Container {
   /** Sends the stop signal, kills after the grace period, and returns the exit code. */
   async stop(): Promise<number | null> {
     const { pid } = this.#child
-    process.kill(Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8'), 10), this.#spec.stopSignal)
+    process.kill(
+      Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8'), 10),
+      this.#spec.stopSignal,
+    )
     const timer = setTimeout(() => this.kill(), this.#spec.graceSeconds * 1000)
     await this.#closed
     clearTimeout(timer)

@@ -39,7 +39,10 @@ function after(file: string, word: string): string {
 export const instruction = (name: string): string => after('Dockerfile', name)
 
 /** The image alone. `args` replace its CMD. */
-export function dockerRun(environment: NodeSpec['environment'], args: readonly string[] = JSON.parse(instruction('CMD'))): NodeSpec {
+export function dockerRun(
+  environment: NodeSpec['environment'],
+  args: readonly string[] = JSON.parse(instruction('CMD')),
+): NodeSpec {
   return {
     command: [...JSON.parse(instruction('ENTRYPOINT')), ...args],
     environment: { ...variableOf(instruction('ENV')), ...environment },
@@ -52,7 +55,10 @@ export function dockerRun(environment: NodeSpec['environment'], args: readonly s
 }
 
 export const compose: Deployment = (index) => {
-  const text = read('compose.yaml').replace(/\$\{(\w+):\?.*\}/g, (_, name: keyof typeof SECRETS) => SECRETS[name])
+  const text = read('compose.yaml').replace(
+    /\$\{(\w+):\?.*\}/g,
+    (_, name: keyof typeof SECRETS) => SECRETS[name],
+  )
   const { services } = parse(text, { merge: true })
   const dnsName = Object.keys(services)[index]!
   const service = services[dnsName]
@@ -99,7 +105,10 @@ export const systemd: Deployment = (index) => {
   const dnsName = `cache-${index + 1}`
   const credential = setting('LoadCredential').split(':')[0]!
   return {
-    command: setting('ExecStart').replace(/\$\{CREDENTIALS_DIRECTORY\}/, '.').replace('%H', dnsName).split(' '),
+    command: setting('ExecStart')
+      .replace(/\$\{CREDENTIALS_DIRECTORY\}/, '.')
+      .replace('%H', dnsName)
+      .split(' '),
     environment: variableOf(setting('Environment')),
     dnsName,
     memoryMax: bytesOf(setting('MemoryMax')),

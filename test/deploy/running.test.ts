@@ -2,50 +2,81 @@
 
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'node:test'
 import { connect } from '../../resp/index.ts'
 import { type Namespaces, namespacesFor } from '../namespaces/namespaces.ts'
 import { eventually } from '../process/attended.ts'
-import { buildImage, Container, publishNames } from './container.ts'
-import { compose, type Deployment, dockerRun, fly, kubernetes, render, SECRETS, systemd } from './deployments.ts'
+import { buildImage, Container } from './container.ts'
+import {
+  compose,
+  type Deployment,
+  dockerRun,
+  fly,
+  kubernetes,
+  render,
+  SECRETS,
+  systemd,
+} from './deployments.ts'
 
-const MACHINES = [0, 1, 2, 3]
+const MACHINES = 4
 const DEADLINE_MS = 60_000
 const MB = 2 ** 20
 const KEYS = Array.from({ length: 50 }, (_, i) => `key:${i}`)
 const PASSWORD = { HYPERCACHE_REQUIREPASS: SECRETS.CACHE_PASSWORD }
 
-/** Starts containers and keeps their DNS names. */
+/** Starts containers on four machines of the network, and keeps their DNS names. */
 class Platform {
   readonly containers: Container[] = []
-  readonly network: Namespaces
-  addressOf = (machine: number): string => this.network.place(machine).host
   readonly #image: string
-  readonly #names = new Map<number, [string, string]>()
+  readonly #network: Namespaces
+  readonly #machines: readonly number[]
+  readonly #addresses: string[]
+  readonly #hosts: string[] = []
 
-  constructor(image: string, network: Namespaces) {
+  constructor(image: string, network: Namespaces, firstMachine: number) {
     this.#image = image
-    this.network = network
+    this.#network = network
+    this.#machines = Array.from({ length: MACHINES }, (_, i) => firstMachine + i)
+    this.#addresses = this.#machines.map((machine) => network.place(machine).host)
+  }
+
+  /** Only the test can still reach the machines over IPv4. */
+  useIpv6(): void {
+    for (const [i, machine] of this.#machines.entries()) {
+      this.#addresses[i] = `fdaa:0:1:a7b:1:0:${i + 1}:2`
+      const words = ['addr', 'add', `${this.#addresses[i]}/64`, 'dev', 'eth0', 'nodad']
+      execFileSync(...this.#network.place(machine).launch('ip', words))
+      this.#network.part([machine], this.#machines.slice(0, i))
+    }
   }
 
   start(deployment: Deployment, index: number, machine = index): Container {
-    const spec = deployment(index, this.addressOf(machine))
-    this.#names.set(index, [this.addressOf(machine), spec.dnsName])
-    publishNames(this.#image, [...this.#names.values()])
-    this.containers.push(new Container(this.#image, this.network.place(machine), spec))
+    const spec = deployment(index, this.#addresses[machine]!)
+    const hostsFile = join(this.#image, `hosts-${this.#machines[0]}`)
+    this.#hosts[index] = `${this.#addresses[machine]} ${spec.dnsName}\n`
+    writeFileSync(hostsFile, this.#hosts.join(''))
+    this.containers.push(
+      new Container(this.#image, hostsFile, this.#network.place(this.#machines[machine]!), spec),
+    )
     return this.containers.at(-1)!
   }
 }
 
 async function call({ place: { host } }: Container, ...words: [string, ...string[]]): Promise<string> {
-  const client = await connect({ host, port: 6379, password: SECRETS.CACHE_PASSWORD, deadlineMs: DEADLINE_MS })
+  const client = await connect({
+    host,
+    port: 6379,
+    password: SECRETS.CACHE_PASSWORD,
+    deadlineMs: DEADLINE_MS,
+  })
   return String(await client.call(...words).finally(() => client.close()))
 }
 
-const logs = (node: Container, text: RegExp) => eventually(`the log says ${text}`, () => text.test(node.output), DEADLINE_MS)
+const logs = (node: Container, text: RegExp) =>
+  eventually(`the log says ${text}`, () => text.test(node.output), DEADLINE_MS)
 
 async function ready(node: Container): Promise<Container> {
   await logs(node, /ready to accept connections/)
@@ -57,8 +88,15 @@ async function ready(node: Container): Promise<Container> {
 async function servesAndStops(nodes: readonly Container[], maxmemoryMb: number): Promise<void> {
   for (const node of nodes) {
     await ready(node)
-    await eventually('all nodes are primaries', async () => (await call(node, 'CLUSTER', 'INFO')).includes(`cluster_size:${nodes.length}`), DEADLINE_MS)
-    assert.match(await call(node, 'INFO', 'memory'), new RegExp(`maxmemory:${maxmemoryMb * MB}\\s.*allkeys-lru`, 's'))
+    await eventually(
+      'all nodes are primaries',
+      async () => (await call(node, 'CLUSTER', 'INFO')).includes(`cluster_size:${nodes.length}`),
+      DEADLINE_MS,
+    )
+    assert.match(
+      await call(node, 'INFO', 'memory'),
+      new RegExp(`maxmemory:${maxmemoryMb * MB}\\s.*allkeys-lru`, 's'),
+    )
     assert.doesNotMatch(node.output, /there is no directive/)
   }
   for (const key of KEYS) assert.equal(await call(nodes[0]!, 'SET', key, key), 'OK')
@@ -66,36 +104,10 @@ async function servesAndStops(nodes: readonly Container[], maxmemoryMb: number):
   assert.equal(await call(nodes[1]!, 'MGET', ...KEYS), KEYS.join())
 }
 
-const three = (platform: Platform, deployment: Deployment) => [0, 1, 2].map((i) => platform.start(deployment, i))
+const three = (platform: Platform, deployment: Deployment) =>
+  [0, 1, 2].map((i) => platform.start(deployment, i))
 
 const CASES: Readonly<Record<string, (platform: Platform) => Promise<void>>> = {
-  async 'the image runs a node that warns at 80 % of its derived maxmemory, and evicts nothing'(platform) {
-    const node = await ready(platform.start(() => ({ ...dockerRun(PASSWORD), memoryMax: 256 * MB }), 0))
-    assert.match(node.output, /maxmemory is 43mb/)
-    await call(node, 'SETRANGE', 'first', `${35 * MB}`, 'x')
-    await logs(node, /memory is \d+ % full.*allkeys-lru/)
-    await call(node, 'SETRANGE', 'second', `${9 * MB}`, 'x').catch(String)
-    assert.match(await call(node, 'SET', 'third', 'x').catch(String), /OOM/)
-    assert.equal(await node.stop(), 0)
-  },
-
-  async 'hypercache without a command starts a mesh that shares the limit, and names the page'(platform) {
-    for (const [index, flags, count, megabytes] of [[0, [], 3, 100], [1, ['--nodes', '1'], 1, 555]] as const) {
-      const mesh = platform.start(() => ({ ...dockerRun(PASSWORD, flags), memoryMax: 1024 * MB }), index)
-      await logs(mesh, new RegExp(`the mesh is ready: ${count} node.*browser: http://127.0.0.1:8379/`, 's'))
-      assert.equal(await call(mesh, 'CONFIG', 'GET', 'maxmemory'), `maxmemory,${megabytes * MB}`)
-    }
-  },
-
-  async 'the services of the compose file form a mesh, and a node without one is not healthy'(platform) {
-    const early = platform.start(compose, 2)
-    await logs(early, /maxmemory is/)
-    assert.deepEqual(await early.probe(), [false])
-    await servesAndStops([platform.start(compose, 0), platform.start(compose, 1), early], 214)
-  },
-
-  'three machines with the systemd unit form a mesh': (platform) => servesAndStops(three(platform, systemd), 555),
-
   async 'the pods form a mesh, and keep all keys in a rolling update that changes every address'(platform) {
     const early = platform.start(kubernetes, 2)
     await logs(early, /maxmemory is/)
@@ -110,26 +122,50 @@ const CASES: Readonly<Record<string, (platform: Platform) => Promise<void>>> = {
     assert.equal(await call(first, 'MGET', ...KEYS), KEYS.join())
   },
 
+  async 'the image runs a node that warns at 80 % of its derived maxmemory, and evicts nothing'(platform) {
+    const node = await ready(platform.start(() => ({ ...dockerRun(PASSWORD), memoryMax: 256 * MB }), 0))
+    assert.match(node.output, /maxmemory is 43mb/)
+    await call(node, 'SETRANGE', 'first', `${35 * MB}`, 'x')
+    await logs(node, /memory is \d+ % full.*allkeys-lru/)
+    await call(node, 'SETRANGE', 'second', `${9 * MB}`, 'x').catch(String)
+    assert.match(await call(node, 'SET', 'third', 'x').catch(String), /OOM/)
+    assert.equal(await node.stop(), 0)
+  },
+
+  async 'hypercache without a command starts a mesh that shares the limit, and names the page'(platform) {
+    for (const [index, flags, count, megabytes] of [
+      [0, [], 3, 100],
+      [1, ['--nodes', '1'], 1, 555],
+    ] as const) {
+      const mesh = platform.start(() => ({ ...dockerRun(PASSWORD, flags), memoryMax: 1024 * MB }), index)
+      await logs(mesh, new RegExp(`the mesh is ready: ${count} node.*browser: http://127.0.0.1:8379/`, 's'))
+      assert.equal(await call(mesh, 'CONFIG', 'GET', 'maxmemory'), `maxmemory,${megabytes * MB}`)
+    }
+  },
+
+  async 'the services of the compose file form a mesh, and a node without one is not healthy'(platform) {
+    const early = platform.start(compose, 2)
+    await logs(early, /maxmemory is/)
+    assert.deepEqual(await early.probe(), [false])
+    await servesAndStops([platform.start(compose, 0), platform.start(compose, 1), early], 214)
+  },
+
+  'three machines with the systemd unit form a mesh': (platform) =>
+    servesAndStops(three(platform, systemd), 555),
+
   async 'with the settings for Render a new instance joins before the old one stops'(platform) {
     const old = await Promise.all(three(platform, render).map(ready))
     await servesAndStops([old[0]!, platform.start(render, 3), ...old.slice(1)], 0)
   },
 
   async 'the machines of fly.toml find each other by one DNS name, over IPv6 only'(platform) {
-    const { network } = platform
-    platform.addressOf = (machine) => `fdaa:0:1:a7b:1:0:${machine + 1}:2`
-    for (const machine of MACHINES) {
-      const words = ['addr', 'add', `${platform.addressOf(machine)}/64`, 'dev', 'eth0', 'nodad']
-      execFileSync(...network.place(machine).launch('ip', words))
-    }
-    // iptables drops only IPv4.
-    network.lose(1)
+    platform.useIpv6()
     await servesAndStops(three(platform, fly), 450)
   },
 }
 
-test('the examples for deployment work as written', { timeout: 600_000 }, async (context) => {
-  const network = namespacesFor(context, MACHINES.length)
+test('the examples for deployment work as written', { timeout: 600_000, concurrency: 3 }, async (context) => {
+  const network = namespacesFor(context, MACHINES * Object.keys(CASES).length)
   if (network === undefined) return
   const image = mkdtempSync(join(tmpdir(), 'hypercache-image-'))
   context.after(() => {
@@ -137,9 +173,9 @@ test('the examples for deployment work as written', { timeout: 600_000 }, async 
     rmSync(image, { recursive: true })
   })
   buildImage(image)
-  for (const [name, run] of Object.entries(CASES)) {
-    await context.test(name, async () => {
-      const platform = new Platform(image, network)
+  const runs = Object.entries(CASES).map(([name, run], index) =>
+    context.test(name, async () => {
+      const platform = new Platform(image, network, index * MACHINES)
       try {
         await run(platform)
       } catch (error) {
@@ -147,8 +183,8 @@ test('the examples for deployment work as written', { timeout: 600_000 }, async 
         throw error
       } finally {
         await Promise.all(platform.containers.map((container) => container.kill()))
-        network.heal()
       }
-    })
-  }
+    }),
+  )
+  await Promise.all(runs)
 })

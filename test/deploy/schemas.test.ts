@@ -25,7 +25,12 @@ for (const [program, ...argv] of [
 
 test('the Kubernetes objects match their schemas and refer to each other', () => {
   const [clients, peers, budget, set] = manifests()
-  for (const model of [new Service(clients), new Service(peers), new PodDisruptionBudget(budget), new StatefulSet(set)])
+  for (const model of [
+    new Service(clients),
+    new Service(peers),
+    new PodDisruptionBudget(budget),
+    new StatefulSet(set),
+  ])
     model.validate()
   const { metadata, spec } = set.spec.template
   const [{ ports, image }] = spec.containers

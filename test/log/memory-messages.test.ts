@@ -29,7 +29,8 @@ test('at 80 % a node that evicts nothing warns once and names allkeys-lru', () =
   const warnings = (maxmemoryBytes: number, policy: string): string[] => {
     const lines: string[] = []
     const messages = new MemoryMessages({ tell: (_level, _event, sentence) => lines.push(sentence) })
-    for (const used of [10, 79, 80, 85, 75, 81, 69, 90]) messages.lookAtUsage(used, { maxmemoryBytes, policy })
+    for (const used of [10, 79, 80, 85, 75, 81, 69, 90])
+      messages.lookAtUsage(used, { maxmemoryBytes, policy })
     return lines.map((line) => line.replace(/^memory is (\d+) % full.*allkeys-lru.*/, '$1'))
   }
   assert.deepEqual(warnings(100, 'noeviction'), ['80', '90'])
