@@ -37,6 +37,8 @@ const HELP: readonly string[] = [
   '    Return statistics of the mesh.',
   'ITEM <key>',
   '    Return the value of <key> with its version, term and expiry.',
+  'KEYGROUPS',
+  '    Return the patterns of the key groups, with the presets written out.',
   'LIMITS',
   '    Return everything that can grow: its size, its limit, and how often it was refused.',
   'MEMBERS',
@@ -101,6 +103,11 @@ function ring(call: Call): void {
       owners.map((owner) => nodes[owner]!.name),
     )
   }
+}
+
+function keyGroups({ reply, space }: Call): void {
+  reply.array(space.groups.patterns.length)
+  for (const pattern of space.groups.patterns) reply.bulkText(pattern)
 }
 
 function standingOf(call: Call): SlotStatus {
@@ -251,6 +258,7 @@ const PER_NODE = 'O(N) where N is the number of nodes'
 const subcommands: readonly Command[] = [
   { ...ASKS, name: 'members', arity: 2, serve: members, complexity: PER_NODE, syntax: '', summary: 'Returns the nodes of the mesh and their health' },
   { ...ASKS, name: 'ring', arity: 2, serve: ring, complexity: 'O(N) where N is the number of slot ranges', syntax: '', summary: 'Returns which nodes own which slots' },
+  { ...ASKS, name: 'keygroups', arity: 2, serve: keyGroups, syntax: '', summary: 'Returns the patterns of the key groups, for clients that compute slots' },
   { ...ASKS, name: 'owners', arity: 3, serve: owners, syntax: 'key', summary: 'Returns the owners of a key in order of rank' },
   { ...ASKS, name: 'explain', arity: 3, serve: explain, syntax: 'key|SPLIT', summary: 'Returns which node serves a key and why, or how a split would be decided' },
   { ...ASKS, name: 'hints', arity: 2, serve: hints, complexity: PER_NODE, syntax: '', summary: 'Returns the hints for unreachable nodes' },

@@ -3,6 +3,7 @@
  * their outermost structure is read. An error of any part is the reply to the request.
  */
 import { REPLY_TOO_LONG } from '../../commands/reply-limit.ts'
+import { PARTLY } from './refusals.ts'
 
 const MINUS = 45
 const DOLLAR = 36
@@ -11,7 +12,6 @@ const UNDERSCORE = 95
 const OPEN = Buffer.from('-TIMEOUT ', 'latin1')
 /** Allowance for the first lines of the parts, which do not count. */
 const HEADS_BYTES = 4096
-const PARTLY = ' (other parts of the request were run)'
 
 export const OK = Buffer.from('+OK\r\n', 'latin1')
 export const NOTHING = Buffer.alloc(0)

@@ -38,5 +38,8 @@ export const UNCONFIRMED = replyOf(
   'TIMEOUT the write was run but not confirmed by enough owners in time: its outcome is unknown',
 )
 
+/** Follows the error of a write that was split by node, if not all parts have failed. */
+export const PARTLY = ' (other parts of the request were run)'
+
 /** Between nodes only: the node that got the request is not the primary, and has run nothing. */
 export const NOT_PRIMARY = 'NOTPRIMARY this node is not the primary of the slot'

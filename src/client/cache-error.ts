@@ -1,0 +1,24 @@
+/**
+ * Cache error [Data]: why a call of the client has failed, and whether it may have changed data.
+ */
+import type { Outcome } from './api.ts'
+
+export class CacheError extends Error {
+  override readonly name = 'CacheError'
+  /** The first word of the message: WRONGTYPE, NOREPLICAS, TIMEOUT ... */
+  readonly code: string
+  readonly outcome: Exclude<Outcome, 'done'>
+  /** For a write that the client splits by primary: the outcome of each key. */
+  readonly keys: ReadonlyMap<string, Outcome> | undefined
+
+  constructor(
+    message: string,
+    outcome: Exclude<Outcome, 'done'> = 'not-done',
+    keys?: ReadonlyMap<string, Outcome>,
+  ) {
+    super(message)
+    this.code = message.split(' ', 1)[0]!
+    this.outcome = outcome
+    this.keys = keys
+  }
+}

@@ -1,0 +1,68 @@
+/**
+ * Codecs [Table]: how the client turns values into bytes and back. No codec adds a mark of its own, so programs in other
+ * languages can read and write the same keys.
+ */
+import { isUtf8 } from 'node:buffer'
+import { Packr } from 'msgpackr'
+import type { Codec } from './api.ts'
+import { CacheError } from './cache-error.ts'
+
+export interface CodecRow {
+  readonly name: Codec
+  /** Undefined: the codec has no form for this value. */
+  encode(value: unknown): string | Uint8Array | undefined
+  decode(bytes: Buffer): unknown
+}
+
+let packr: Packr | undefined
+const msgpack = (): Packr =>
+  (packr ??= new Packr({ useRecords: false, variableMapSize: true, copyBuffers: true }))
+const unchanged = (value: unknown) =>
+  typeof value === 'string' || value instanceof Uint8Array ? value : undefined
+
+const CODECS: readonly CodecRow[] = [
+  {
+    name: 'json',
+    encode: (value) => (value instanceof Uint8Array ? undefined : JSON.stringify(value)),
+    decode: jsonOrText,
+  },
+  { name: 'msgpack', encode: (value) => msgpack().pack(value), decode: (bytes) => msgpack().unpack(bytes) },
+  { name: 'text', encode: unchanged, decode: (bytes) => bytes.toString() },
+  // A copy: the callers of one `wrap` must not share a buffer.
+  { name: 'bytes', encode: unchanged, decode: (bytes) => Buffer.from(bytes) },
+]
+
+function jsonOrText(bytes: Buffer): unknown {
+  const text = bytes.toString()
+  try {
+    return JSON.parse(text)
+  } catch {
+    if (isUtf8(bytes)) return text
+    throw new Error('it is binary')
+  }
+}
+
+export function codecOf(name: Codec): CodecRow {
+  const row = CODECS.find((one) => one.name === name)
+  if (row === undefined)
+    throw new CacheError(`INVALID codec must be json, msgpack, text or bytes, not ${name}`)
+  return row
+}
+
+export function encode(codec: CodecRow, value: unknown): string | Uint8Array {
+  try {
+    const encoded = value === undefined ? undefined : codec.encode(value)
+    if (encoded !== undefined) return encoded
+    throw new Error(`its type is ${value instanceof Uint8Array ? 'bytes' : typeof value}`)
+  } catch (error) {
+    throw new CacheError(`CODEC the value cannot be stored as ${codec.name}: ${(error as Error).message}`)
+  }
+}
+
+export function decode(codec: CodecRow, bytes: Buffer): unknown {
+  try {
+    return codec.decode(bytes)
+  } catch (error) {
+    throw new CacheError(`CODEC the value cannot be read as ${codec.name}: ${(error as Error).message}`)
+  }
+}

@@ -1,0 +1,283 @@
+/**
+ * Connection [Door]: one socket of the client. Requests of one round of the event loop leave in one write.
+ *
+ *   connecting -> ready -> retired (sends nothing more, waits for replies) -> closed
+ *
+ * A request is written only after the handshake, and only while the socket has room. Until then it has certainly not run,
+ * and can go to another node.
+ */
+import net from 'node:net'
+import { type Failure, failureOf } from './outcomes.ts'
+import { ErrorReply, type ReplyListener, ReplyReader } from './reply-reader.ts'
+import { payloadOf, Request, type Words } from './request.ts'
+import { addressOf, type Endpoint, type Settings } from './settings.ts'
+
+export const TICK_MS = 20
+/** Two seconds. Counted in ticks, so that a pause of this process does not look like a silent node. */
+const SILENT_TICKS = 100
+const WRITE_CHARACTERS = 64 * 1024
+const KEEP_ALIVE_MS = 10_000
+export const CLOSED = 'CLOSED the client was closed'
+const UNBLOCKED = 'UNBLOCKED client unblocked'
+
+export interface RequestListener {
+  onReply(request: Request, reply: unknown): void
+  onFailure(request: Request, failure: Failure): void
+}
+
+export interface ConnectionParts {
+  readonly settings: Settings
+  readonly endpoint: Endpoint
+  readonly levels: string
+  readonly requests: RequestListener
+  onReady(): void
+  /** The node should get no requests for now. */
+  onDown(message: string): void
+  onClosed(): void
+}
+
+export class Connection implements ReplyListener {
+  state: 'connecting' | 'ready' | 'retired' | 'closed' = 'connecting'
+  readonly closed: Promise<unknown>
+  readonly #parts: ConnectionParts
+  readonly #socket: net.Socket
+  readonly #connectTimer: NodeJS.Timeout
+  #unsent: Request[] = []
+  /** Requests in the order of their replies, from `#first` on. Null: nobody needs that reply. */
+  #sent: (Request | null)[] = []
+  #first = 0
+  /** The replies so far to the handshake, or to a request of several commands. */
+  #replies: unknown[] = []
+  readonly #handshakeLength: number
+  #identity = { clientId: 0, nodeId: '' }
+  #traceparent: string | undefined
+  #silentTicks = 0
+  #unblocker: Connection | undefined
+
+  constructor(parts: ConnectionParts, wantsNotice = true) {
+    const { endpoint, settings } = parts
+    const reader = new ReplyReader(this)
+    const handshake = handshakeOf(parts, wantsNotice)
+    const socket = net.connect({ host: endpoint.host, port: endpoint.port, noDelay: true })
+    this.#parts = parts
+    this.#socket = socket
+    this.#handshakeLength = handshake.length
+    this.#connectTimer = setTimeout(
+      () => this.#lose(`no answer within ${settings.connectTimeoutMs} ms`),
+      settings.connectTimeoutMs,
+    )
+    this.closed = new Promise((resolve) => socket.once('close', resolve))
+    socket.setKeepAlive(true, KEEP_ALIVE_MS)
+    socket.on('data', (chunk: Buffer) => {
+      this.#silentTicks = 0
+      try {
+        reader.read(chunk)
+      } catch (error) {
+        this.#lose((error as Error).message)
+      }
+    })
+    socket.on('drain', this.#flush)
+    socket.on('error', (error: NodeJS.ErrnoException) => this.#lose(error.code ?? error.message))
+    socket.on('end', () => this.#lose('the node closed the connection'))
+    socket.write(payloadOf(handshake))
+  }
+
+  get isUsable(): boolean {
+    return this.state === 'ready' || this.state === 'connecting'
+  }
+
+  get isIdle(): boolean {
+    return this.#sent.length === 0 && this.#unsent.length === 0
+  }
+
+  get #isBlocked(): boolean {
+    return (this.#sent.at(-1)?.blockMs ?? 0) > 0
+  }
+
+  send(request: Request): void {
+    if (this.#unsent.push(request) > 1) return
+    // A lone request leaves at once. Under load, waiting for the end of the round makes the writes longer.
+    if (this.#sent.length === 0) process.nextTick(this.#flush)
+    else setImmediate(this.#flush)
+  }
+
+  /** Forgets requests whose time is over, and notices a silent node. */
+  tick(): void {
+    this.#unsent = this.#unsent.filter(({ isSettled }) => !isSettled)
+    if (this.#sent.length === 0) return
+    if (this.state === 'retired' || this.#isBlocked) {
+      // Closing also ends a blocking command, which would otherwise pop an element for nobody.
+      if (this.#owed().length === 0) this.close()
+    } else if (++this.#silentTicks >= SILENT_TICKS) this.#onSilence()
+  }
+
+  /** Hands back the requests that have not left, and closes after the last reply. */
+  retire(message = this.#describe('the connection was replaced')): void {
+    if (!this.isUsable) return
+    this.state = 'retired'
+    this.#fail(this.#unsent.splice(0), message, false)
+    if (this.isIdle) this.close()
+  }
+
+  close(message = CLOSED): void {
+    if (this.state === 'closed') return
+    this.state = 'closed'
+    clearTimeout(this.#connectTimer)
+    this.#socket.destroy()
+    this.#unblocker?.close()
+    this.#parts.onClosed()
+    this.#fail(this.#owed(), message, true)
+    this.#fail(this.#unsent.splice(0), message, false)
+    this.#sent = []
+  }
+
+  wantsBytes(): boolean {
+    return this.#sent[this.#first]?.wantsBytes === true
+  }
+
+  onReply(reply: unknown): void {
+    if (this.state === 'closed') return
+    if (this.state === 'connecting') return this.#onHandshake(reply)
+    const request = this.#sent[this.#first]
+    if (request === undefined) throw new Error('a reply came without a request')
+    if (request !== null && request.replyCount > 1 && this.#replies.push(reply) < request.replyCount) return
+    if (++this.#first * 2 >= this.#sent.length) {
+      this.#sent = this.#sent.slice(this.#first)
+      this.#first = 0
+    }
+    if (request !== null) {
+      if (reply instanceof ErrorReply)
+        this.#parts.requests.onFailure(request, this.#failureOf(request, reply))
+      else this.#parts.requests.onReply(request, reply)
+      if (request.replyCount > 1) this.#replies = []
+    }
+    if (this.state === 'retired' && this.isIdle) this.close()
+  }
+
+  onPush([kind]: unknown[]): void {
+    if (String(kind) !== 'MOVING' || !this.isUsable) return
+    if (this.#isBlocked) this.#unblock()
+    this.#giveUp(this.#describe('the node is leaving'))
+  }
+
+  #failureOf(request: Request, { message }: ErrorReply): Failure {
+    if (this.#unblocker !== undefined && message.startsWith(UNBLOCKED)) {
+      // The command begins its wait anew at the next node.
+      if (!request.hasOwnTimeout) request.dueMs += request.blockMs
+      return { message, mayHaveRun: false, isTransient: true }
+    }
+    // If MULTI itself was refused, the commands after it have run one by one.
+    if (this.#replies[0] instanceof ErrorReply) return { message, mayHaveRun: true, isTransient: false }
+    const cause = message.startsWith('EXECABORT')
+      ? this.#replies.find((one) => one instanceof ErrorReply)
+      : undefined
+    return failureOf(cause?.message ?? message, request.access)
+  }
+
+  #onHandshake(reply: unknown): void {
+    if (reply instanceof ErrorReply)
+      return this.#giveUp(`${reply.message} (${addressOf(this.#parts.endpoint)})`)
+    if (this.#replies.push(reply) < this.#handshakeLength) return
+    const replies = this.#replies.splice(0)
+    const nodeId = String(replies.at(-1))
+    // Behind NAT, an announced address such as 127.0.0.1:6379 may lead to a node of another mesh.
+    if (nodeId !== (this.#parts.endpoint.id ?? nodeId))
+      return this.#lose('another node answers at this address')
+    this.#identity = { clientId: (replies[0] as { id: number }).id, nodeId }
+    clearTimeout(this.#connectTimer)
+    this.state = 'ready'
+    this.#parts.onReady()
+    this.#flush()
+  }
+
+  readonly #flush = (): void => {
+    if (this.state !== 'ready') return
+    const socket = this.#socket
+    let text = ''
+    let count = 0
+    socket.cork()
+    while (count < this.#unsent.length && !socket.writableNeedDrain) {
+      const request = this.#unsent[count++]!
+      if (request.isSettled) continue
+      const { payload, traceparent } = request
+      if (traceparent !== this.#traceparent) {
+        this.#traceparent = traceparent
+        text += payloadOf([['MESH', 'TRACE', String(traceparent ?? 'OFF')]])
+        this.#sent.push(null)
+      }
+      request.isSent = true
+      this.#sent.push(request)
+      if (typeof payload === 'string' && text.length + payload.length < WRITE_CHARACTERS) text += payload
+      else {
+        if (text !== '') socket.write(text)
+        socket.write(payload)
+        text = ''
+      }
+    }
+    if (text !== '') socket.write(text)
+    this.#unsent = this.#unsent.slice(count)
+    socket.uncork()
+  }
+
+  /** The node may only be busy, so writes wait for their replies. Reads are also sent elsewhere, once: the first reply counts. */
+  #onSilence(): void {
+    const message = this.#describe('the node is silent')
+    const reads = this.#owed().filter(({ access, failures }) => access === 'read' && failures === 0)
+    this.#giveUp(message)
+    this.#fail(reads, message, false)
+  }
+
+  /** A leaving node would close the connection under a blocking command, and leave its outcome open. */
+  #unblock(): void {
+    const ignore = (): void => {}
+    const end = (): void => this.#unblocker?.close()
+    const endpoint = { ...this.#parts.endpoint, id: this.#identity.nodeId }
+    const listeners = {
+      requests: { onReply: end, onFailure: end },
+      onReady: ignore,
+      onDown: ignore,
+      onClosed: ignore,
+    }
+    this.#unblocker = new Connection({ ...this.#parts, ...listeners, endpoint }, false)
+    this.#unblocker.send(
+      new Request([['CLIENT', 'UNBLOCK', this.#identity.clientId, 'ERROR']], ignore, ignore),
+    )
+  }
+
+  #giveUp(message: string): void {
+    this.#parts.onDown(message)
+    this.retire(message)
+  }
+
+  #lose(reason: string): void {
+    const message = this.#describe(reason)
+    // A healthy node closes idle connections too (the directive `timeout`).
+    if (this.state === 'connecting' || (this.state === 'ready' && !this.isIdle)) this.#parts.onDown(message)
+    this.close(message)
+  }
+
+  #describe(reason: string): string {
+    return `UNREACHABLE ${addressOf(this.#parts.endpoint)}: ${reason}`
+  }
+
+  #owed(): Request[] {
+    return this.#sent.slice(this.#first).filter((one): one is Request => one !== null && !one.isSettled)
+  }
+
+  #fail(requests: readonly Request[], message: string, mayHaveRun: boolean): void {
+    for (const request of requests)
+      this.#parts.requests.onFailure(request, { message, mayHaveRun, isTransient: true })
+  }
+}
+
+/** MYID comes last, so the notice of a node that is already leaving arrives before the connection is ready. */
+function handshakeOf({ levels, settings }: ConnectionParts, wantsNotice: boolean): Words[] {
+  const { database, password, username } = settings
+  return [
+    password === undefined ? ['HELLO', 3] : ['HELLO', 3, 'AUTH', username, password],
+    ...(database === 0 ? [] : [['SELECT', database]]),
+    ...(levels === '' ? [] : [['MESH', 'CONSISTENCY', ...levels.split(' ')]]),
+    ...(wantsNotice ? [['CLIENT', 'MAINT_NOTIFICATIONS', 'ON', 'MOVING-ENDPOINT-TYPE', 'none']] : []),
+    ['CLUSTER', 'MYID'],
+  ]
+}

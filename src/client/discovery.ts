@@ -1,0 +1,95 @@
+/**
+ * Discovery [Door]: reads the ring from the first seed that answers, and then again and again from any known node. So the
+ * client outlives all its seeds. Each refresh also probes the nodes that are down.
+ */
+import { CacheError } from './cache-error.ts'
+import type { CommandInfo } from './command-specs.ts'
+import type { NodePool } from './node-pool.ts'
+import type { Words } from './request.ts'
+import type { Ring, Shard } from './ring.ts'
+
+/** A mesh in trouble must not get requests from every client at every node. */
+const ASKED_MAX = 3
+
+type Ask = (pool: NodePool, words: Words) => Promise<unknown>
+
+interface View {
+  readonly shards: Shard[]
+  readonly keyGroups: string[]
+  /** False: the node is starting, or is cut off from its mesh. */
+  readonly isOk: boolean
+}
+
+export class Discovery {
+  readonly #ring: Ring
+  readonly #ask: Ask
+  readonly #refreshMs: number
+  #timer: NodeJS.Timeout | undefined
+  /** The shortest delay that was asked for since the last refresh began. */
+  #delayMs = Number.POSITIVE_INFINITY
+  #isReading = false
+  #isClosed = false
+
+  constructor(ring: Ring, ask: Ask, refreshMs: number) {
+    this.#ring = ring
+    this.#ask = ask
+    this.#refreshMs = refreshMs
+  }
+
+  /** Returns the commands of the mesh. */
+  async bootstrap(): Promise<CommandInfo[]> {
+    const answers = this.#ring.seeds.map((seed) =>
+      Promise.all([this.#viewOf(seed), this.#ask(seed, ['COMMAND'])]),
+    )
+    const [view, commands] = await Promise.any(answers).catch(({ errors }: { errors: CacheError[] }) => {
+      // A wrong password says more than a seed that is down.
+      const refusal = errors.find(({ code }) => code !== 'UNREACHABLE')
+      throw refusal ?? new CacheError(errors.map(({ message }) => message).join('; '))
+    })
+    this.#ring.update(view.shards, view.keyGroups)
+    this.refreshIn(view.isOk ? this.#refreshMs : 0)
+    return commands as CommandInfo[]
+  }
+
+  refreshIn(ms: number): void {
+    if (ms >= this.#delayMs || this.#isClosed) return
+    this.#delayMs = ms
+    clearTimeout(this.#timer)
+    this.#timer = setTimeout(() => void this.#refresh(), ms).unref()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    clearTimeout(this.#timer)
+  }
+
+  async #refresh(): Promise<void> {
+    this.#delayMs = Number.POSITIVE_INFINITY
+    this.refreshIn(this.#refreshMs)
+    for (const pool of this.#ring.pools) {
+      pool.trim()
+      if (pool.state === 'down') pool.probe()
+    }
+    if (this.#isReading) return
+    this.#isReading = true
+    for (const pool of this.#ring.inTurn().slice(0, ASKED_MAX)) {
+      // The pool reports a node that does not answer.
+      const view = await this.#viewOf(pool).catch(() => undefined)
+      if (this.#isClosed) return
+      if (!view?.isOk) continue
+      this.#ring.update(view.shards, view.keyGroups)
+      break
+    }
+    this.#isReading = false
+  }
+
+  async #viewOf(pool: NodePool): Promise<View> {
+    const [keyGroups, shards, info] = await Promise.all([
+      // A node of an earlier release lacks this command. Keys of groups are then forwarded.
+      this.#ask(pool, ['MESH', 'KEYGROUPS']).catch(() => []),
+      this.#ask(pool, ['CLUSTER', 'SHARDS']),
+      this.#ask(pool, ['CLUSTER', 'INFO']),
+    ])
+    return { shards, keyGroups, isOk: String(info).includes('cluster_state:ok') } as View
+  }
+}

@@ -1,0 +1,183 @@
+/**
+ * Dispatcher [Door]: owns each request from its call to its result: limits, deadline, retries and outcome.
+ *
+ * A request is sent again only if it has certainly not run, if it only reads, or if the caller has declared it idempotent.
+ * One timer serves all deadlines and retries, and runs only while there are requests.
+ */
+import type { RequestOptions } from './api.ts'
+import { CacheError } from './cache-error.ts'
+import type { Nature } from './command-specs.ts'
+import { CLOSED, type Connection, type RequestListener, TICK_MS } from './connection.ts'
+import { Discovery } from './discovery.ts'
+import type { NodePool } from './node-pool.ts'
+import type { Failure } from './outcomes.ts'
+import { NO_SLOT, Request, type Words } from './request.ts'
+import { Ring } from './ring.ts'
+import { levelsOf, positive, type Settings } from './settings.ts'
+
+const BACKOFF_MS_MAX = 500
+const REFRESH_AFTER_FAILURE_MS = 100
+const REFRESH_WHILE_FORWARDED_MS = 1000
+
+export class Dispatcher implements RequestListener {
+  readonly ring: Ring
+  readonly discovery: Discovery
+  readonly #settings: Settings
+  readonly #connections = new Set<Connection>()
+  readonly #pending = new Set<Request>()
+  /** The requests of discovery: each is for one node, and no limit counts it. */
+  readonly #own = new Set<Request>()
+  #pendingBytes = 0
+  #blockingCount = 0
+  #lastDown = ''
+  #timer: NodeJS.Timeout | undefined
+  /** Set when the client closes. */
+  #onEmpty: (() => void) | undefined
+
+  constructor(settings: Settings) {
+    const onDown = (message: string): void => {
+      this.#lastDown = message
+      this.discovery.refreshIn(REFRESH_AFTER_FAILURE_MS)
+      // The application's code must not run in the middle of a change of state.
+      queueMicrotask(() => settings.onError(new CacheError(message)))
+    }
+    this.#settings = settings
+    this.ring = new Ring({ settings, requests: this, connections: this.#connections, onDown })
+    this.discovery = new Discovery(this.ring, (pool, words) => this.#ask(pool, words), settings.refreshMs)
+  }
+
+  /** Resolves with the reply to the last command. */
+  submit<T>(
+    commands: readonly Words[],
+    nature: Nature,
+    options: RequestOptions = {},
+    wantsBytes = false,
+  ): Promise<T> {
+    return new Promise<T>((resolve, reject) => {
+      const settings = this.#settings
+      const { consistency, idempotent, timeoutMs } = options
+      const request = new Request(commands, resolve as Request['resolve'], reject)
+      request.access = nature.access
+      request.blockMs = nature.blockMs ?? 0
+      request.slot = this.ring.slotOf(nature.key)
+      request.levels = consistency === undefined ? settings.levels : levelsOf(consistency)
+      request.traceparent = settings.traceparent?.()
+      request.wantsBytes = wantsBytes
+      request.isIdempotent = idempotent === true
+      request.dueMs =
+        performance.now() +
+        (timeoutMs === undefined ? settings.timeoutMs + request.blockMs : positive('timeoutMs', timeoutMs))
+      request.hasOwnTimeout = timeoutMs !== undefined
+      this.#admit(request)
+      this.#send(request)
+    })
+  }
+
+  onReply(request: Request, reply: unknown): void {
+    if (this.#settle(request)) request.resolve(reply)
+  }
+
+  onFailure(request: Request, { isTransient, mayHaveRun, message }: Failure): void {
+    if (request.isSettled) return
+    request.isSent = false
+    request.isOpen ||= mayHaveRun && request.access !== 'read'
+    if (!isTransient || this.#own.has(request)) return this.#reject(request, message)
+    this.discovery.refreshIn(REFRESH_AFTER_FAILURE_MS)
+    if (request.isOpen && !request.isIdempotent) return this.#reject(request, message)
+    const backoffMs = Math.min(BACKOFF_MS_MAX, TICK_MS * (2 ** request.failures++ - 1))
+    request.retryMs = performance.now() + backoffMs * (0.5 + Math.random() / 2)
+    // An attempt just before the deadline would turn a certain refusal into an open outcome.
+    if (request.retryMs + backoffMs > request.dueMs) this.#reject(request, message)
+    // What never left goes to the next node at once, so that later calls do not overtake it.
+    else if (request.failures === 1 && message.startsWith('UNREACHABLE')) this.#send(request)
+  }
+
+  async close(): Promise<void> {
+    await new Promise<void>((resolve) => {
+      this.#onEmpty = resolve
+      for (const request of this.#pending) if (request.blockMs > 0) this.#reject(request, CLOSED)
+      if (this.#pending.size === 0) resolve()
+    })
+    this.discovery.close()
+    clearInterval(this.#timer)
+    const connections = [...this.#connections]
+    for (const connection of connections) connection.close()
+    await Promise.all(connections.map(({ closed }) => closed))
+  }
+
+  #ask(pool: NodePool, words: Words): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      const { connectTimeoutMs, levels, timeoutMs } = this.#settings
+      const request = new Request([words], resolve, reject)
+      request.levels = levels
+      request.dueMs = performance.now() + connectTimeoutMs + timeoutMs
+      this.#own.add(request)
+      this.#timer ??= setInterval(this.#tick, TICK_MS)
+      pool.send(request)
+    })
+  }
+
+  #admit(request: Request): void {
+    const { maxBlocking, maxPending, maxPendingBytes } = this.#settings
+    const { size } = this.#pending
+    if (this.#onEmpty !== undefined) throw new CacheError(CLOSED)
+    if (size >= maxPending) throw overloaded('maxPending')
+    if (size > 0 && this.#pendingBytes + request.bytes > maxPendingBytes) throw overloaded('maxPendingBytes')
+    if (request.blockMs > 0 && this.#blockingCount >= maxBlocking) throw overloaded('maxBlocking')
+    if (request.blockMs > 0) this.#blockingCount++
+    this.#pending.add(request)
+    this.#pendingBytes += request.bytes
+    this.#timer ??= setInterval(this.#tick, TICK_MS)
+  }
+
+  #send(request: Request): void {
+    const { failures, slot } = request
+    const pool = this.ring.route(slot, failures)
+    request.retryMs = Number.POSITIVE_INFINITY
+    if (pool === undefined)
+      return this.onFailure(request, { message: this.#lastDown, mayHaveRun: false, isTransient: true })
+    if (this.#settings.isDirect && slot !== NO_SLOT && pool !== this.ring.primaryOf(slot))
+      this.discovery.refreshIn(REFRESH_WHILE_FORWARDED_MS)
+    pool.send(request)
+  }
+
+  readonly #tick = (): void => {
+    const nowMs = performance.now()
+    for (const requests of [this.#pending, this.#own]) {
+      for (const request of requests) {
+        if (nowMs >= request.dueMs) this.#reject(request, 'TIMEOUT no reply within the time of the call')
+        else if (nowMs >= request.retryMs) this.#send(request)
+      }
+    }
+    let isIdle = this.#pending.size + this.#own.size === 0
+    for (const connection of this.#connections) {
+      connection.tick()
+      isIdle &&= connection.isIdle
+    }
+    if (!isIdle) return
+    clearInterval(this.#timer)
+    this.#timer = undefined
+  }
+
+  #reject(request: Request, message: string): void {
+    const isOpen = request.isOpen || (request.isSent && request.access !== 'read')
+    if (this.#settle(request)) request.reject(new CacheError(message, isOpen ? 'open' : 'not-done'))
+  }
+
+  /** False: the request has its result already. */
+  #settle(request: Request): boolean {
+    if (request.isSettled) return false
+    request.isSettled = true
+    // A connection keeps the request until its late reply has come.
+    request.payload = ''
+    if (!this.#pending.delete(request)) return this.#own.delete(request)
+    this.#pendingBytes -= request.bytes
+    if (request.blockMs > 0) this.#blockingCount--
+    if (this.#pending.size === 0) this.#onEmpty?.()
+    return true
+  }
+}
+
+export function overloaded(limit: string): CacheError {
+  return new CacheError(`OVERLOADED the client has reached its limit ${limit}: nothing was sent`)
+}

@@ -1,0 +1,94 @@
+/**
+ * Fan-out [Door]: splits a command over several keys by primary, sends all parts at once, and joins their replies. Each part
+ * is retried alone, so a part that is done never runs twice.
+ */
+import type { CommandArgument, Outcome, RequestOptions } from './api.ts'
+import { CacheError } from './cache-error.ts'
+import type { Dispatcher } from './dispatcher.ts'
+import { type Access, textOf, type Words } from './request.ts'
+
+interface Part {
+  readonly words: CommandArgument[]
+  /** For each key of the part, its number among the keys of the whole command. */
+  readonly places: number[]
+}
+
+interface Split {
+  readonly access: Access
+  readonly wordsPerKey: number
+  join(replies: readonly unknown[], parts: readonly Part[]): unknown
+}
+
+const sum: Split['join'] = (replies) => (replies as number[]).reduce((total, one) => total + one, 0)
+
+const inKeyOrder: Split['join'] = (replies, parts) => {
+  const values = new Array(parts.reduce((count, { places }) => count + places.length, 0))
+  for (const [i, { places }] of parts.entries()) {
+    for (const [at, place] of places.entries()) values[place] = (replies[i] as unknown[])[at]
+  }
+  return values
+}
+
+const SPLITS: Readonly<Record<string, Split>> = {
+  MGET: { access: 'read', wordsPerKey: 1, join: inKeyOrder },
+  EXISTS: { access: 'read', wordsPerKey: 1, join: sum },
+  TOUCH: { access: 'read', wordsPerKey: 1, join: sum },
+  DEL: { access: 'write', wordsPerKey: 1, join: sum },
+  UNLINK: { access: 'write', wordsPerKey: 1, join: sum },
+  MSET: { access: 'write', wordsPerKey: 2, join: () => 'OK' },
+}
+
+const splitOf = (words: Words): Split | undefined => SPLITS[textOf(words[0]!).toUpperCase()]
+
+/** A command with a wrong number of arguments stays whole, so that the node refuses all of it. */
+export function canFanOut(words: Words): boolean {
+  const split = splitOf(words)
+  return split !== undefined && words.length > 1 && (words.length - 1) % split.wordsPerKey === 0
+}
+
+export async function fanOut<T>(
+  dispatcher: Dispatcher,
+  words: Words,
+  options?: RequestOptions,
+  wantsBytes = false,
+): Promise<T> {
+  const { ring } = dispatcher
+  const { access, join, wordsPerKey } = splitOf(words)!
+  const byNode = new Map<unknown, Part>()
+  for (let at = 1; at < words.length; at += wordsPerKey) {
+    const node = ring.primaryOf(ring.slotOf(words[at]))
+    let part = byNode.get(node)
+    if (part === undefined) byNode.set(node, (part = { words: [words[0]!], places: [] }))
+    part.words.push(...words.slice(at, at + wordsPerKey))
+    part.places.push((at - 1) / wordsPerKey)
+  }
+  const parts = [...byNode.values()]
+  const replies = parts.map((part) =>
+    dispatcher.submit([part.words], { access, key: part.words[1] }, options, wantsBytes),
+  )
+  const keysOf = (i: number): string[] =>
+    parts[i]!.places.map((place) => String(words[1 + place * wordsPerKey]))
+  return join(await (access === 'read' ? Promise.all(replies) : allWrites(replies, keysOf)), parts) as T
+}
+
+/** Waits for every part. After a failure the whole is `not-done` only if each part is. */
+export async function allWrites(
+  parts: readonly Promise<unknown>[],
+  keysOf: (part: number) => string[],
+): Promise<unknown[]> {
+  const results = await Promise.allSettled(parts)
+  const errors = results.flatMap((result): CacheError[] =>
+    result.status === 'rejected' ? [result.reason] : [],
+  )
+  if (errors.length === 0) return Promise.all(parts)
+  const outcomes = results.map(
+    (result): Outcome => (result.status === 'rejected' ? result.reason.outcome : 'done'),
+  )
+  const keys = new Map(outcomes.flatMap((outcome, i) => keysOf(i).map((key) => [key, outcome] as const)))
+  const { message } = errors.find(({ outcome }) => outcome === 'open') ?? errors[0]!
+  throw new CacheError(
+    message,
+    outcomes.every((outcome) => outcome === 'not-done') ? 'not-done' : 'open',
+    keys,
+  )
+}

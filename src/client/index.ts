@@ -1,0 +1,143 @@
+/**
+ * Client [Door]: `createClient`, the SDK for Node.js. Its methods turn values into commands. The dispatcher sends each
+ * command to the primary of its key (docs/use/sdk.md).
+ */
+import type {
+  CacheClient,
+  ClientNode,
+  ClientOptions,
+  CommandOptions,
+  ExpiryOptions,
+  RequestOptions,
+  SetOptions,
+  ValueOptions,
+  WrapOptions,
+} from './api.ts'
+import { CacheError } from './cache-error.ts'
+import { type CodecRow, codecOf, decode, encode } from './codecs.ts'
+import { CommandSpecs } from './command-specs.ts'
+import { Dispatcher } from './dispatcher.ts'
+import { allWrites, canFanOut, fanOut } from './fan-out.ts'
+import { valueIn } from './lease.ts'
+import type { Words } from './request.ts'
+import { positive, type Settings, settingsOf } from './settings.ts'
+import { SingleFlight } from './single-flight.ts'
+
+export type * from './api.ts'
+export { CacheError }
+
+const CONDITIONS = { absent: 'NX', present: 'XX' }
+
+/** Resolves when one of the seeds has described its mesh. Rejects if none does. */
+export async function createClient(options: ClientOptions): Promise<CacheClient> {
+  const settings = settingsOf(options)
+  const dispatcher = new Dispatcher(settings)
+  try {
+    return new MeshClient(settings, dispatcher, new CommandSpecs(await dispatcher.discovery.bootstrap()))
+  } catch (error) {
+    await dispatcher.close()
+    throw error
+  }
+}
+
+class MeshClient implements CacheClient {
+  readonly #codec: CodecRow
+  readonly #dispatcher: Dispatcher
+  readonly #specs: CommandSpecs
+  readonly #singleFlight: SingleFlight
+  #closed: Promise<void> | undefined
+
+  constructor(settings: Settings, dispatcher: Dispatcher, specs: CommandSpecs) {
+    this.#codec = settings.codec
+    this.#dispatcher = dispatcher
+    this.#specs = specs
+    this.#singleFlight = new SingleFlight(dispatcher, settings)
+  }
+
+  async get<T>(key: string, options?: ValueOptions): Promise<T | null> {
+    const codec = this.#codecOf(options)
+    return decoded(
+      codec,
+      await this.#dispatcher.submit([['GET', key]], { access: 'read', key }, options, true),
+    )
+  }
+
+  async set(key: string, value: unknown, options?: SetOptions): Promise<boolean> {
+    const words = ['SET', key, encode(this.#codecOf(options), value)]
+    if (options?.ttlMs !== undefined) words.push('PX', String(positive('ttlMs', options.ttlMs)))
+    if (options?.onlyIf !== undefined) {
+      if (!Object.hasOwn(CONDITIONS, options.onlyIf))
+        throw new CacheError('INVALID onlyIf must be absent or present')
+      words.push(CONDITIONS[options.onlyIf])
+    }
+    return (await this.#dispatcher.submit([words], { access: 'write', key }, options)) !== null
+  }
+
+  del(keys: string | readonly string[], options?: RequestOptions): Promise<number> {
+    return fanOut(this.#dispatcher, ['DEL'].concat(keys), options)
+  }
+
+  incr(key: string, by = 1, options?: RequestOptions): Promise<number> {
+    return this.#dispatcher.submit([['INCRBY', key, by]], { access: 'write', key }, options)
+  }
+
+  async mget<T>(keys: readonly string[], options?: ValueOptions): Promise<(T | null)[]> {
+    const codec = this.#codecOf(options)
+    const values = await fanOut<(Buffer | null)[]>(this.#dispatcher, ['MGET'].concat(keys), options, true)
+    return values.map((stored) => decoded(codec, stored))
+  }
+
+  async mset(entries: Parameters<CacheClient['mset']>[0], options?: ExpiryOptions): Promise<void> {
+    if (typeof entries !== 'object' || entries === null || Array.isArray(entries))
+      throw new CacheError('INVALID the entries of mset must be an object or a Map')
+    const codec = this.#codecOf(options)
+    const given: [string, unknown][] = entries instanceof Map ? [...entries] : Object.entries(entries)
+    const pairs = given.map(([key, value]) => [key, encode(codec, value)] as const)
+    if (options?.ttlMs === undefined) await fanOut(this.#dispatcher, ['MSET', ...pairs.flat()], options)
+    else {
+      // MSET cannot set an expiry.
+      const writes = pairs.map(([key, value]) => this.set(key, value, { ...options, codec: 'bytes' }))
+      await allWrites(writes, (i) => [pairs[i]![0]])
+    }
+  }
+
+  async call<T>(command: Words, options?: CommandOptions): Promise<T> {
+    const nature = this.#specs.natureOf(command)
+    if (canFanOut(command)) return fanOut(this.#dispatcher, command, options, options?.bytes)
+    return this.#dispatcher.submit([command], nature, options, options?.bytes)
+  }
+
+  async multi(commands: readonly Words[], options?: CommandOptions): Promise<unknown[]> {
+    const natures = commands.map((command) => this.#specs.natureOf(command))
+    const key = natures.find((nature) => nature.key !== undefined)?.key
+    const access = natures.every((nature) => nature.access === 'read') ? 'read' : 'write'
+    return this.#dispatcher.submit(
+      [['MULTI'], ...commands, ['EXEC']],
+      { access, key },
+      options,
+      options?.bytes,
+    )
+  }
+
+  async wrap<T>(key: string, compute: () => T | Promise<T>, options: WrapOptions = {}): Promise<T> {
+    return (await this.#singleFlight.wrap(key, compute, this.#codecOf(options), options)) as T
+  }
+
+  nodes(): ClientNode[] {
+    return this.#dispatcher.ring.nodes()
+  }
+
+  close(): Promise<void> {
+    this.#closed ??= this.#singleFlight.close().then(() => this.#dispatcher.close())
+    return this.#closed
+  }
+
+  #codecOf(options: ValueOptions | undefined): CodecRow {
+    return options?.codec === undefined ? this.#codec : codecOf(options.codec)
+  }
+}
+
+function decoded<T>(codec: CodecRow, stored: Buffer | null): T | null {
+  const value = valueIn(stored, Date.now)
+  return value === null ? null : (decode(codec, value) as T)
+}

@@ -1,0 +1,69 @@
+/**
+ * Lease [Rule]: the right of one client to compute the value of a key, as in memcached. The lease lies in the key itself,
+ * behind the old value. So a SET or DEL by any client revokes it, and the result of its holder is not stored.
+ *
+ *   old value | token (32) | end of the lease (16) | expiry of the old value, 0 without one (16) | mark (16)
+ *
+ * Times are milliseconds on the clock of the primary. A stored result is a plain value again.
+ */
+
+/** The first byte occurs in no UTF-8 text. */
+const MARK = '\xc1hypercache-wrap'
+const LEASE_BYTES = 80
+const TIME_BYTES = 16
+export const TOKEN_BYTES = 32
+
+/** `stored`: the key has a value that needs no computation. `taken`: another client has the lease. */
+export type LeaseReply = 'ok' | 'stored' | 'taken' | 'lost'
+export type LeaseStep = 'acquire' | 'renew' | 'store' | 'release'
+
+/**
+ * The arguments are the step, the token, and then:  acquire leaseMs staleMs | renew leaseMs | store ttlMs value | release.
+ * Each step may run twice without harm.
+ */
+export const LEASE_SCRIPT = `
+local key, step, token, ms = KEYS[1], ARGV[1], ARGV[2], ARGV[3]
+local mark = '\\193${MARK.slice(1)}'
+local lease = redis.call('GETRANGE', key, -80, -1)
+local isLeased = lease:sub(65) == mark
+local isMine = isLeased and lease:sub(1, 32) == token
+if step ~= 'acquire' and not isMine then return 'lost' end
+if step == 'release' then
+  redis.call('DEL', key)
+elseif step == 'store' then
+  redis.call('SET', key, ARGV[4])
+  if ms ~= '0' then redis.call('PEXPIRE', key, ms) end
+else
+  local time = redis.call('TIME')
+  local now = time[1] * 1000 + math.floor(time[2] / 1000)
+  local at, expiry = redis.call('STRLEN', key), 0
+  if isLeased then
+    if not isMine and tonumber(lease:sub(33, 48)) > now then return 'taken' end
+    at, expiry = at - 80, tonumber(lease:sub(49, 64))
+  else
+    local left = redis.call('PTTL', key)
+    if left == -1 or left > tonumber(ARGV[4]) then return 'stored' end
+    if left > 0 then expiry = now + left end
+  end
+  redis.call('SETRANGE', key, at, token .. string.format('%016.0f%016.0f', now + ms, expiry) .. mark)
+  redis.call('PEXPIREAT', key, string.format('%.0f', math.max(now + ms, expiry)))
+end
+return 'ok'`
+
+export function isLeased(stored: Buffer): boolean {
+  const at = stored.length - MARK.length
+  return (
+    stored.length >= LEASE_BYTES &&
+    stored[at] === MARK.charCodeAt(0) &&
+    stored.toString('latin1', at) === MARK
+  )
+}
+
+/** The value without its lease. A lease can keep the key beyond the expiry of its old value, which then does not count. */
+export function valueIn(stored: Buffer | null, wallMs: () => number): Buffer | null {
+  if (stored === null || !isLeased(stored)) return stored
+  const end = stored.length - MARK.length
+  return Number(stored.toString('latin1', end - TIME_BYTES, end)) > wallMs()
+    ? stored.subarray(0, -LEASE_BYTES)
+    : null
+}

@@ -1,0 +1,72 @@
+/**
+ * Request [Data]: one command or transaction on its way through the client, and its form in the protocol.
+ */
+import type { CommandArgument } from './api.ts'
+import { CacheError } from './cache-error.ts'
+
+export type Words = readonly CommandArgument[]
+/** A script differs from other writes: it may fail after it has written. */
+export type Access = 'read' | 'write' | 'script'
+
+export const NO_SLOT = -1
+
+export class Request {
+  /** Text if no argument is binary: texts are joined much faster than buffers. */
+  payload: string | Buffer
+  readonly bytes: number
+  readonly replyCount: number
+  readonly resolve: (reply: unknown) => void
+  readonly reject: (error: CacheError) => void
+  access: Access = 'read'
+  slot = NO_SLOT
+  levels = ''
+  traceparent: string | undefined
+  wantsBytes = false
+  isIdempotent = false
+  /** How long the command may block at the node. Above 0 it needs a connection of its own. */
+  blockMs = 0
+  dueMs = 0
+  hasOwnTimeout = false
+  /** Infinity while a connection has the request. */
+  retryMs = Number.POSITIVE_INFINITY
+  failures = 0
+  /** The current attempt was written to a socket. */
+  isSent = false
+  /** An earlier attempt may have run. */
+  isOpen = false
+  isSettled = false
+
+  constructor(commands: readonly Words[], resolve: Request['resolve'], reject: Request['reject']) {
+    this.payload = payloadOf(commands)
+    this.bytes = Buffer.byteLength(this.payload)
+    this.replyCount = commands.length
+    this.resolve = resolve
+    this.reject = reject
+  }
+}
+
+/** Copies binary arguments, so the caller may reuse them at once. */
+export function payloadOf(commands: readonly Words[]): string | Buffer {
+  const pieces: Uint8Array[] = []
+  let text = ''
+  for (const words of commands) {
+    text += `*${words.length}\r\n`
+    for (const word of words) {
+      if (word instanceof Uint8Array) {
+        pieces.push(Buffer.from(`${text}$${word.length}\r\n`), word)
+        text = '\r\n'
+      } else {
+        const body = textOf(word)
+        text += `$${Buffer.byteLength(body)}\r\n${body}\r\n`
+      }
+    }
+  }
+  return pieces.length === 0 ? text : Buffer.concat([...pieces, Buffer.from(text)])
+}
+
+export function textOf(word: CommandArgument): string {
+  if (typeof word === 'string') return word
+  if (typeof word === 'number' || typeof word === 'bigint') return String(word)
+  if (word instanceof Uint8Array) return Buffer.from(word).toString()
+  throw new CacheError(`INVALID a key or argument must be a string, a number or bytes, not ${typeof word}`)
+}

@@ -1,0 +1,89 @@
+/**
+ * Settings [Rule]: checks the options of a client, reads its seeds, and fills in the defaults.
+ */
+import { LEVELS } from '../session/consistency-level.ts'
+import type { ClientOptions } from './api.ts'
+import { CacheError } from './cache-error.ts'
+import { codecOf } from './codecs.ts'
+
+const DEFAULT_PORT = 6379
+/** A timer of Node.js with a longer delay fires at once. */
+const DELAY_MS_MAX = 2 ** 31 - 1
+
+export interface Endpoint {
+  readonly host: string
+  readonly port: number
+  /** The node that must answer there. Undefined for a seed. */
+  readonly id?: string
+}
+
+export type Settings = Readonly<ReturnType<typeof settingsOf>>
+
+export function settingsOf(options: ClientOptions) {
+  if (!Array.isArray(options?.seeds) || options.seeds.length === 0)
+    throw new CacheError("INVALID seeds must be a list of addresses, such as ['127.0.0.1:6379']")
+  const seeds = options.seeds.map(seedOf)
+  const login = seeds.find(({ password }) => password !== '')
+  return {
+    seeds: seeds.map(({ host, port }): Endpoint => ({ host, port })),
+    username: options.username ?? (login?.username || 'default'),
+    password: options.password ?? login?.password,
+    database: options.database ?? seeds.find(({ database }) => database !== 0)?.database ?? 0,
+    codec: codecOf(options.codec ?? 'json'),
+    levels: levelsOf(options.consistency),
+    isDirect: options.direct ?? true,
+    timeoutMs: delay('timeoutMs', options.timeoutMs ?? 10_000),
+    connectTimeoutMs: delay('connectTimeoutMs', options.connectTimeoutMs ?? 3000),
+    refreshMs: delay('refreshMs', options.refreshMs ?? 5000),
+    maxPending: positive('maxPending', options.maxPending ?? 100_000),
+    maxPendingBytes: positive('maxPendingBytes', options.maxPendingBytes ?? 256 * 2 ** 20),
+    maxBlocking: positive('maxBlocking', options.maxBlocking ?? 256),
+    traceparent: options.traceparent,
+    onError: options.onError ?? (() => {}),
+  }
+}
+
+/** Rounds up, because times with jitter are seldom whole numbers. */
+export function positive(name: string, value: number): number {
+  if (typeof value === 'number' && value > 0 && value <= Number.MAX_SAFE_INTEGER) return Math.ceil(value)
+  throw new CacheError(`INVALID ${name} must be a finite number above 0, not ${value}`)
+}
+
+export function delay(name: string, ms: number): number {
+  return Math.min(positive(name, ms), DELAY_MS_MAX)
+}
+
+/** The arguments of MESH CONSISTENCY. Empty: the levels that the node is configured with. */
+export function levelsOf(consistency: ClientOptions['consistency']): string {
+  const { read, write } =
+    typeof consistency === 'object' ? consistency : { read: consistency, write: consistency }
+  for (const level of [read, write]) {
+    if (level !== undefined && !LEVELS.includes(level))
+      throw new CacheError(`INVALID consistency must be one, quorum or all, not ${level}`)
+  }
+  return `${read ? `READ ${read}` : ''} ${write ? `WRITE ${write}` : ''}`.trim()
+}
+
+export function addressOf({ host, port }: Endpoint): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
+}
+
+function seedOf(seed: string, index: number) {
+  const text = String(seed).includes('://') ? seed : `redis://${seed}`
+  const url = typeof seed === 'string' && URL.canParse(text) ? new URL(text) : undefined
+  // The message does not repeat the seed, which may contain a password.
+  if (
+    url?.protocol !== 'redis:' ||
+    url.hostname === '' ||
+    !/^\/?\d*$/.test(url.pathname) ||
+    /%(?![\da-f]{2})/i.test(text)
+  )
+    throw new CacheError(`INVALID seed ${index + 1} is neither host:port nor a redis:// URL`)
+  return {
+    host: url.hostname.replace(/^\[|\]$/g, ''),
+    port: Number(url.port || DEFAULT_PORT),
+    username: decodeURIComponent(url.username),
+    password: decodeURIComponent(url.password),
+    database: Number(url.pathname.slice(1)),
+  }
+}

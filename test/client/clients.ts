@@ -1,0 +1,38 @@
+/*
+ * Clients: what the tests of the SDK share: clients that close with their test, and figures of the nodes.
+ */
+import type { TestContext } from 'node:test'
+import { type CacheClient, type ClientOptions, createClient } from '../../src/client/index.ts'
+import type { MeshMember } from '../support/mesh-processes.ts'
+
+/** The times are long enough for a busy machine. */
+export async function clientOf(
+  context: TestContext,
+  { port }: { port: number },
+  options: Partial<ClientOptions> = {},
+): Promise<CacheClient> {
+  const client = await createClient({
+    seeds: [`127.0.0.1:${port}`],
+    timeoutMs: 30_000,
+    connectTimeoutMs: 20_000,
+    ...options,
+  })
+  context.after(() => client.close())
+  return client
+}
+
+/** The sum of a number in INFO over the nodes. `label` is the text before it. */
+export async function total(members: readonly MeshMember[], label: string): Promise<number> {
+  let sum = 0
+  for (const member of members) {
+    const socket = await member.connect()
+    const { value } = await socket.call('INFO', 'everything')
+    socket.destroy()
+    sum += Number(new RegExp(`^${label}(\\d+)`, 'm').exec(String(value))?.[1] ?? 0)
+  }
+  return sum
+}
+
+export function keysOf(prefix: string, count: number): string[] {
+  return Array.from({ length: count }, (_, i) => `${prefix}:${i}`)
+}
