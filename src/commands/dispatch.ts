@@ -7,7 +7,7 @@ import { refusesWhileSubscribed } from '../session/channels.ts'
 import type { NodeState } from '../session/node-state.ts'
 import type { RequestRouter } from '../session/request-router.ts'
 import type { RunningScript } from '../session/scripting.ts'
-import type { Session } from '../session/session.ts'
+import type { Session, SessionTracer } from '../session/session.ts'
 import type { Transaction } from '../session/transaction.ts'
 import type { Eviction } from '../store/eviction/eviction.ts'
 import { OUT_OF_MEMORY } from './arguments.ts'
@@ -42,6 +42,27 @@ export class Dispatch {
   }
 
   onRequest(session: Session, args: Args): void {
+    if (session.tracer === null) this.#serve(session, args)
+    else this.#serveTraced(session.tracer, session, args)
+  }
+
+  #serveTraced(tracer: SessionTracer, session: Session, args: Args): void {
+    const spans = this.#node.spans!
+    // A request can release the requests of other clients, as CLIENT UNPAUSE does.
+    const outer = spans.current
+    let hasThrown = true
+    tracer.beforeRequest(session, args)
+    spans.current = tracer.span
+    try {
+      this.#serve(session, args)
+      hasThrown = false
+    } finally {
+      spans.current = outer
+      tracer.afterRequest?.(hasThrown)
+    }
+  }
+
+  #serve(session: Session, args: Args): void {
     session.requestCount++
     const before = session.writer.length
     const row = this.#admit(session, args)

@@ -40,6 +40,11 @@ export class Executor {
     this.replyLimit = new ReplyLimit(call)
   }
 
+  /** True while a command runs that is timed on its own. Only such commands write log lines. */
+  get isInCommand(): boolean {
+    return this.#depth > 0
+  }
+
   beginTurn(nowMs: number): void {
     this.endTurn()
     // Time stands still in a script: no key expires between two of its commands.

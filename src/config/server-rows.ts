@@ -261,6 +261,22 @@ export const serverRows = [
     doc: 'One JSON object a line, or lines for people. auto is pretty on a terminal and JSON elsewhere.',
   },
   {
+    name: 'tracing',
+    type: 'bool',
+    default: 'no',
+    isMutable: false,
+    doc: 'Report spans to the OpenTelemetry SDK that is registered in this process.',
+  },
+  {
+    name: 'tracing-sample-every',
+    type: 'int',
+    default: '1000',
+    min: 0,
+    max: INT_MAX,
+    isMutable: true,
+    doc: 'Of the requests without a traceparent, one in this many is traced. 1: all; 0: none. A request with a traceparent is traced if its sampled flag is set.',
+  },
+  {
     name: 'shutdown-timeout',
     type: 'int',
     default: '10',

@@ -48,6 +48,7 @@ interface Output {
   readonly windows: Map<string, Window>
   readonly node: string
   threshold: number
+  requestFields?: () => LogFields | undefined
 }
 
 export class Log {
@@ -73,6 +74,11 @@ export class Log {
 
   setLevel(level: LogLevel): void {
     this.output.threshold = NUMBERS[level]
+  }
+
+  /** Each line also gets the fields of the request that runs at that moment, if there is one. */
+  setRequestFields(read: () => LogFields | undefined): void {
+    this.output.requestFields = read
   }
 
   /** True if lines of this level are printed. Ask before gathering costly fields. */
@@ -167,7 +173,7 @@ export class Log {
 
   private print(level: LogLevel, component: string, now: number, message: string, fields?: LogFields): void {
     const shown = shorten(message, MESSAGE_LENGTH_MAX)
-    const safe = readable(fields ?? {})
+    const safe = readable({ ...this.output.requestFields?.(), ...fields })
     const { format, node, sink } = this.output
     sink(
       format === 'json'

@@ -20,8 +20,8 @@ import type { TailHooks } from '../replication/writes/tail-hooks.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import type { Arrival } from '../transport/link-ports.ts'
 import type { Pool } from '../transport/pool.ts'
+import { TAILS } from '../transport/protocol.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
-import { TAILS } from '../transport/verbs.ts'
 import type { MeshReplication } from './replication.ts'
 import type { MeshWrites } from './writes.ts'
 
@@ -171,7 +171,9 @@ export class MeshAtomicWrites {
     }
     const { counters } = writes.replica
     const { lostBatches } = counters
+    const spans = writes.tracer?.beforeApply(batch.sender, batch.number)
     const { refusals, waiting } = writes.replica.onEffects(batch, admit, clock.wallMs())
+    if (spans !== undefined) for (const span of spans) span.end(refusals[0]?.reason)
     const isInOrder = batch.previous !== 0 && counters.lostBatches === lostBatches
     if (!isInOrder || waiting > 0 || refusals.length > 0) this.copies.forget()
     tails.rollBack()

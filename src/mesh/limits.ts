@@ -7,6 +7,7 @@
 import type { Catalog } from '../scripting/catalog.ts'
 import { EVICTABLE_COUNT_MAX } from '../scripting/script-cache.ts'
 import type { Bound } from '../session/mesh-interface.ts'
+import { OPEN_SPANS_MAX } from '../tracing/spans.ts'
 import type { MeshNode } from './node.ts'
 
 /** Present size, limit, number of refusals. */
@@ -227,6 +228,15 @@ const ROWS: readonly Row[] = [
       tombstones.usedBytes(),
       tombstones.limits.bytesMax,
       tombstones.counters.dropped,
+    ],
+  },
+  {
+    name: 'open-spans',
+    beyond: 'requests are served without a span',
+    read: ({ node: { state } }) => [
+      state.spans?.openCount ?? 0,
+      OPEN_SPANS_MAX,
+      state.spans?.droppedCount ?? 0,
     ],
   },
   {

@@ -29,8 +29,9 @@ import type { PatientClock } from '../scheduling/clock.ts'
 import { HEARD_WHILE_IDLE_MS, IDLE_INTERVAL_MS } from '../scheduling/idle-mode.ts'
 import { Tombstones } from '../store/tombstones.ts'
 import { Pool } from '../transport/pool.ts'
+import { protocolFeatures, SEALED_FOR_ONE, TRACING } from '../transport/protocol.ts'
 import { Verbs } from '../transport/verb-handlers.ts'
-import { protocolFeatures, SEALED_FOR_ONE, verbs } from '../transport/verbs.ts'
+import { verbs } from '../transport/verbs.ts'
 import type { Wires } from '../transport/wires.ts'
 import { MeshAtomicWrites } from './atomic-writes.ts'
 import { type BusyPort, MeshBusy } from './busy.ts'
@@ -47,6 +48,7 @@ import { MeshRequests } from './requests.ts'
 import { MeshRouting } from './routing.ts'
 import { MeshScripts } from './scripts.ts'
 import type { MeshSettings } from './settings.ts'
+import { traceMesh } from './tracing/trace-mesh.ts'
 import { MeshWrites } from './writes.ts'
 
 export interface MeshNodePorts extends Omit<GossipPorts, 'sendStream'> {
@@ -128,6 +130,7 @@ export class MeshNode implements MeshParts {
     this.udpProbes = new UdpProbes(this, ports)
     this.management = new Management(node.state, this, ports)
     this.#bindVerbs()
+    traceMesh(this, this.pool, this.#bound, this.eventLog.names)
     const { replication, members, roles, routing } = this
     this.readiness = new MeshReadiness(
       { members, roles, routing },
@@ -374,7 +377,7 @@ export class MeshNode implements MeshParts {
         id,
         birth: this.node.state.startedMs,
         address: this.busAddress,
-        features: protocolFeatures,
+        features: this.node.state.spans === null ? protocolFeatures : [...protocolFeatures, TRACING],
         secret,
         layout: new KeyLayout(this),
       },
@@ -397,13 +400,9 @@ export class MeshNode implements MeshParts {
     this.#bound.bind('gossip', (from, arrival) => {
       this.membership.onStream(from.peer.address, arrival.body)
     })
-    this.writes.bind(this.#bound)
-    this.atomic.bind(this.#bound)
-    this.requests.bind(this.#bound)
-    this.replication.bind(this.#bound)
-    this.routing.bind(this.#bound)
-    this.pubsub.bind(this.#bound)
-    this.scripts.bind(this.#bound)
+    const { atomic, pubsub, replication, requests, routing, scripts, writes } = this
+    for (const part of [writes, atomic, requests, replication, routing, pubsub, scripts])
+      part.bind(this.#bound)
   }
 
   #makeWrites(): MeshWrites {

@@ -28,12 +28,13 @@ import type { Router } from '../routing/router.ts'
 import type { ScatterGather } from '../routing/scatter-gather.ts'
 import { withScript } from '../routing/scripts.ts'
 import type { Clock } from '../scheduling/clock.ts'
-import type { SessionLink } from '../session/session.ts'
+import type { SessionLink, SessionTracer } from '../session/session.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import type { Answered, Correspondent } from '../transport/link-ports.ts'
 import type { Pool } from '../transport/pool.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
 import { verbs } from '../transport/verbs.ts'
+import type { ForwardSpans } from './tracing/forward-spans.ts'
 
 export interface RequestsPorts {
   readonly selfId: string
@@ -62,6 +63,7 @@ export class MeshRequests {
   readonly forwards: Forwards
   readonly backlog: ReplyBacklog
   readonly host: ForwardedHost
+  tracer: ForwardSpans | null = null
   readonly #node: Node
   readonly #ports: RequestsPorts
   readonly #early: EarlyReplies
@@ -160,19 +162,26 @@ export class MeshRequests {
   #onForward(from: Correspondent, correlation: number, body: Buffer): void {
     const { id } = from.peer
     let number = 0
+    const isSound = rawsAt(body) >= 0
+    const traced = isSound ? this.tracer?.onFrame(id, body) : null
     const respond: RespondForwarded = (replies, length) => {
       if (number !== 0) return this.#early.complete(number, replies, length)
+      traced?.onReplies(replies, length)
       if (replies === undefined) from.fail(correlation, 'malformed forward frame', true)
       else from.answer(correlation, [], replies, 0, length)
       this.#ports.wake()
     }
-    if (rawsAt(body) < 0) return respond(undefined, 0)
-    const forwarded = this.#serve(id, body, respond, this.backlog.courseOf(id, frameNumberOf(body)), true)
+    if (!isSound) return respond(undefined, 0)
+    const course = this.backlog.courseOf(id, frameNumberOf(body))
+    const forwarded = this.#serve(id, body, respond, course, true, traced)
     if (forwarded.sharedBatch === 0) return
     this.#toTell.push(() => {
       if (forwarded.sharedBatch === 0) return
       number = this.#early.open()
-      forwarded.tellEarly(number, (replies, length) => from.answer(correlation, [], replies, 0, length))
+      forwarded.tellEarly(number, (replies, length) => {
+        traced?.onReplies(replies, length)
+        from.answer(correlation, [], replies, 0, length)
+      })
     })
   }
 
@@ -251,10 +260,12 @@ export class MeshRequests {
     respond: RespondForwarded,
     course: ReplyCourse | null = null,
     maySuspend = false,
+    tracer: SessionTracer | null = null,
   ): Forwarded {
     const at = rawsAt(body)
     const forwarded = new Forwarded(this.host, from, body, at, this.#ports.clock.wallMs(), respond, course)
     forwarded.session.maySuspend = maySuspend
+    forwarded.session.tracer = tracer
     forwarded.run()
     forwarded.session.maySuspend = false
     return forwarded

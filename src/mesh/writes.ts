@@ -13,9 +13,11 @@ import type { Barrier } from '../replication/writes/reply-barrier.ts'
 import type { PatientClock } from '../scheduling/clock.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import type { Pool } from '../transport/pool.ts'
+import { TAILS } from '../transport/protocol.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
-import { TAILS, verbs } from '../transport/verbs.ts'
+import { verbs } from '../transport/verbs.ts'
 import { MeshEviction } from './eviction.ts'
+import type { FanoutSpans } from './tracing/fanout-spans.ts'
 
 export interface MeshWritesPorts {
   readonly roles: SlotRoles
@@ -39,6 +41,7 @@ export class MeshWrites {
   readonly batches: Batches
   readonly replica: Replica
   readonly eviction: MeshEviction
+  tracer: FanoutSpans | null = null
   readonly #ports: MeshWritesPorts
   readonly #exceptions = new ByteWriter()
   readonly #owed = new Set<string>()
@@ -113,6 +116,7 @@ export class MeshWrites {
     const { context } = this.#ports.pool()
     const link = this.#ports.pool().to(peerId)
     context.isUnhurried = !isHurried
+    this.tracer?.beforeSend(peerId, number)
     const fields = [number, previous, floor, isAwaited]
     const isSent =
       marksLength > 0 && link?.peer.features.has(TAILS) === true

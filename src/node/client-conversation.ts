@@ -72,6 +72,7 @@ export class ClientConversation implements Conversation {
   onClose(): void {
     const state = this.#state
     const session = this.#session
+    session.tracer?.onClose?.()
     state.clients.remove(session)
     state.channels.forget(session)
     state.watches.unwatch(session)

@@ -30,6 +30,7 @@ import { useConfiguredLevels } from '../session/consistency.ts'
 import { freshState } from '../session/fresh-state.ts'
 import type { NodePorts, NodeState } from '../session/node-state.ts'
 import { ownSession } from '../session/own-session.ts'
+import { requestFields } from '../session/request-fields.ts'
 import { Session } from '../session/session.ts'
 import { EffectLog } from '../store/effects/effect-log.ts'
 import { Eviction } from '../store/eviction/eviction.ts'
@@ -41,6 +42,7 @@ import { dropIdleSegments, reservedBytes } from '../store/memory/held-memory.ts'
 import { ClientConversation } from './client-conversation.ts'
 import { IdleMemory } from './idle-memory.ts'
 import { applySettings } from './settings.ts'
+import { TracedLink } from './traced-link.ts'
 
 /** Share of a cycle that active expiry may take, as in Redis at its default effort. */
 const EXPIRE_SHARE = 0.25
@@ -108,6 +110,7 @@ export class Node {
     this.state.runRow = (session, row, args) => this.executor.executeQueued(session, row as CommandRow, args)
     const scripts = new ScriptRunner(this.executor)
     this.state.scripting.run = (script, keyCount) => scripts.run(script, keyCount)
+    log.setRequestFields(() => (this.executor.isInCommand ? requestFields(call.session) : undefined))
     this.#observeKeys()
     applySettings(this)
     const steps = new BackgroundSteps(this.#backgroundSteps(), () => ports.monotonicUs() / 1000)
@@ -126,8 +129,10 @@ export class Node {
   /** Opens the session of a new client, and the conversation that receives its requests. */
   converse(connection: Connection): ClientConversation {
     const { state, dispatch, executor, outputLimits, space } = this
-    const link = new ConnectionLink(connection, outputLimits)
+    const traced = state.spans && new TracedLink(connection, outputLimits, state.spans, this.table, state.log)
+    const link = traced ?? new ConnectionLink(connection, outputLimits)
     const session = new Session(connection.id, connection.writer, link, state.ports.wallMs())
+    session.tracer = traced
     session.isAuthenticated = state.config.text('requirepass') === ''
     useConfiguredLevels(session, state.config)
     state.clients.add(session)

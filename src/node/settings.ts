@@ -45,6 +45,12 @@ const SETTINGS: readonly Setting[] = [
     },
   },
   {
+    directives: ['tracing-sample-every'],
+    apply: ({ state: { spans } }, config) => {
+      if (spans !== null) spans.sampleEvery = config.number('tracing-sample-every')
+    },
+  },
+  {
     directives: [
       'activedefrag',
       'active-defrag-ignore-bytes',

@@ -6,6 +6,7 @@ import { lostLinesText } from '../log/line-outlet.ts'
 import { Log, type LogLevel } from '../log/log.ts'
 import { hideSecrets, readArguments } from './arguments.ts'
 import { READY } from './local-mesh.ts'
+import { flushSpans } from './opentelemetry.ts'
 import { RunningNode } from './running-node.ts'
 import { standardOutlet } from './standard-output.ts'
 import { boundGarbage, keepCode, optimiseForWork, optimiseRarely } from './system.ts'
@@ -30,7 +31,10 @@ export async function runNode(argv: readonly string[]): Promise<void> {
   optimiseRarely()
   const running = new RunningNode(config, log)
   running.node.state.configFile = configFile
-  void running.closed.then(() => process.exit(0))
+  void running.closed.then(async () => {
+    if (config.is('tracing')) await flushSpans(log)
+    process.exit(0)
+  })
   watchProcess(log, (reason) => void running.stop(reason))
   await running.listen()
   await running.join(notices, () => {

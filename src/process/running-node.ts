@@ -84,6 +84,7 @@ export class RunningNode {
     if (this.#phase === 'closing') return this.closed
     this.#phase = 'closing'
     this.#timers.close()
+    this.node.state.spans?.close()
     const parts = [this.#lua.thread.end(), this.mesh?.close(), this.#server?.close(0), this.http?.close(0)]
     void Promise.all(parts).then(() => this.#onClosed())
     return this.closed

@@ -20,6 +20,7 @@ import { collectGarbage } from '../lua/runtime/v8.ts'
 import { TimerGroup } from '../scheduling/timers.ts'
 import type { NodePorts, ProcessFigures } from '../session/node-state.ts'
 import { luaPorts } from './lua.ts'
+import { OpenTelemetryTracer } from './opentelemetry.ts'
 
 /**
  * How much the V8 heap may grow over its live objects before a full collection. By default V8 lets it grow up to fourfold,
@@ -116,6 +117,7 @@ export function systemPorts(
     collectGarbage: collectAndCompact,
     stop,
     lua,
+    openTracer: (log) => new OpenTelemetryTracer(log),
   }
 }
 

@@ -8,6 +8,7 @@
 import type { Args } from '../../resp/index.ts'
 import { NO_SCRIPT } from '../commands/scripting/script-lookup.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
+import { errorOf } from '../tracing/spans.ts'
 import { Correlations, isAfter } from '../transport/asks.ts'
 import { FlowControl } from './forwarding/flow-control.ts'
 import {
@@ -18,7 +19,7 @@ import {
   writeHead,
   writeRequests,
 } from './forwarding/forward-codec.ts'
-import { type ForwardItem, Frame } from './forwarding/forward-frame.ts'
+import { type ForwardItem, type ForwardTracer, Frame } from './forwarding/forward-frame.ts'
 import { OUTCOME_OPEN, OVERLOADED_REPLY, STALE, UNREACHABLE } from './forwarding/refusals.ts'
 import {
   type FetcherPorts,
@@ -92,6 +93,7 @@ export class Forwards {
   /** Forwarded requests without a reply, including those that wait for their next attempt. */
   count = 0
   bytes = 0
+  tracer: ForwardTracer | null = null
   readonly #ports: ForwardPorts
   readonly fetcher: ReplyFetcher
   readonly flow: FlowControl
@@ -181,6 +183,7 @@ export class Forwards {
     const body = this.#body
     body.clear()
     writeRequests(frame.items.length, number, frame.heads, frame.raws, body)
+    this.tracer?.beforeSend(frame)
     this.#ports.ask(peerId, frame.previous, body.bytes, body.length, (outcome) => {
       // If the frame was sent again under another number, only the outcome of that attempt counts.
       if (frame.number !== number || this.#sent.get(number) !== frame) return
@@ -228,6 +231,7 @@ export class Forwards {
     writeHead(headOf(item.database, item.isWrite), item.clientFlags, frame.heads)
     item.order = ++this.#lastOrder
     frame.items.push(item)
+    this.tracer?.onAttempt(peerId, item)
     this.count++
     this.bytes += end - start
     this.flow.add(clientOf(item.clientFlags), end - start)
@@ -267,6 +271,7 @@ export class Forwards {
   /** The item has its reply, or was sent again. */
   #complete(item: ForwardItem, frame: Frame): void {
     item.isDone = true
+    item.trace?.span?.end('no_reply')
     this.count--
     const bytes = item.end - item.start
     this.bytes -= bytes
@@ -287,6 +292,7 @@ export class Forwards {
   #fill(frame: Frame, item: ForwardItem, replies: Buffer, start: number, end: number): void {
     const { link, place } = item
     const first = replies[start]
+    item.trace?.span?.end(errorOf(replies, start, end))
     if (first === PLUS && isOk(replies, start, end)) link.fillSlot(place, OK)
     else if (first === MINUS && this.#runsAgain(item, replies.subarray(start, end))) this.#again(frame, item)
     else if (first === MINUS && this.#sendsScript(frame, item, replies.subarray(start, end))) return

@@ -1,11 +1,11 @@
 /** Script log [Rule]: writes a message of `redis.log` to the log of the node. The arguments are the level and the text. */
 import type { Args } from '../../resp/index.ts'
-import type { Log } from '../log/log.ts'
+import type { Log, LogFields } from '../log/log.ts'
 
 /** By the numbers of `redis.LOG_DEBUG` to `redis.LOG_WARNING`. */
 const LEVELS = ['debug', 'verbose', 'notice', 'warning'] as const
 
-export function logForScript(log: Log, args: Args): void {
+export function logForScript(log: Log, args: Args, fields?: LogFields): void {
   const text = args.bytes.toString('utf8', args.starts[1], args.ends[1])
-  log[LEVELS[Number(args.text(0))]!]('message of a script', { text })
+  log[LEVELS[Number(args.text(0))]!]('message of a script', { ...fields, text })
 }

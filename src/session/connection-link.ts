@@ -6,7 +6,7 @@ import type { Connection, OutputLimits } from '../../resp/index.ts'
 import type { AnswerTimer } from './answer-timer.ts'
 import type { SessionLink } from './session.ts'
 
-interface OutputClasses {
+export interface OutputClasses {
   readonly normal: OutputLimits
   readonly pubsub: OutputLimits
 }

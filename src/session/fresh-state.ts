@@ -12,6 +12,7 @@ import { ScriptCache } from '../scripting/script-cache.ts'
 import type { ExpiryCycle } from '../store/eviction/expiry.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { Defragmentation } from '../store/memory/defragmentation.ts'
+import { Spans } from '../tracing/spans.ts'
 import { Channels } from './channels.ts'
 import { ClientHandoff } from './client-handoff.ts'
 import { Clients } from './clients.ts'
@@ -39,6 +40,7 @@ export function freshState(
 ): NodeState {
   const channels = new Channels()
   const clients = new Clients()
+  const tracer = config.is('tracing') && ports.openTracer?.(log)
   const state: NodeState = {
     config,
     log,
@@ -53,6 +55,7 @@ export function freshState(
     idleMode: new IdleMode(),
     scripting: freshScripting(ports, log),
     pause: new Pause(),
+    spans: tracer ? new Spans(tracer, config.text('id') || runId) : null,
     channels,
     clients,
     handoff: new ClientHandoff(clients, () => state.mesh, ports),

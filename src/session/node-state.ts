@@ -13,6 +13,8 @@ import type { LuaPorts } from '../scripting/script.ts'
 import type { ExpiryCycle } from '../store/eviction/expiry.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { Defragmentation } from '../store/memory/defragmentation.ts'
+import type { Spans } from '../tracing/spans.ts'
+import type { TracerPort } from '../tracing/tracer-port.ts'
 import type { Channels } from './channels.ts'
 import type { ClientHandoff } from './client-handoff.ts'
 import type { Clients } from './clients.ts'
@@ -56,6 +58,8 @@ export interface NodePorts extends Pick<Clock, 'wallMs'> {
   /** SHUTDOWN: ends the node. */
   stop(reason: string): void
   readonly lua: LuaPorts
+  /** Called once, and only if tracing is on. */
+  openTracer?(log: Log): TracerPort
 }
 
 export interface ProcessFigures {
@@ -104,6 +108,8 @@ export interface NodeState {
   readonly scripting: Scripting
   /** Holds back other work while a long script runs. */
   readonly pause: Pause
+  /** Null: tracing is off. */
+  readonly spans: Spans | null
   /** The mesh as commands see it; on a single node, a mesh of one. */
   mesh: MeshInterface
   /** Decides on which node a request runs; null on a single node. */

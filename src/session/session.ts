@@ -2,7 +2,9 @@
  * Session [Data]: the state of one client's conversation. Command rows change it; dispatch reads
  * it. `writer` takes the replies, and `link` is the interface to the connection.
  */
-import type { ReplyWriter } from '../../resp/index.ts'
+import type { Args, ReplyWriter } from '../../resp/index.ts'
+import type { Traceparent } from '../tracing/traceparent.ts'
+import type { Span } from '../tracing/tracer-port.ts'
 import type { Level } from './consistency-level.ts'
 import type { Subscriptions } from './subscriptions.ts'
 import type { Transaction } from './transaction.ts'
@@ -49,6 +51,15 @@ export interface SessionLink {
   readonly remoteAddress: string
   readonly localAddress: string
   readonly descriptor: number
+}
+
+/** Follows the requests of a session while tracing is on. */
+export interface SessionTracer {
+  /** Of the request that runs or waits; null: it is not sampled. */
+  readonly span: Span | null
+  beforeRequest(session: Session, args: Args): void
+  afterRequest?(hasThrown: boolean): void
+  onClose?(): void
 }
 
 /** Endpoint in a MOVING notice: an address, a hostname if there is one, or none: the client knows where to go. */
@@ -101,6 +112,9 @@ export class Session {
   transaction: Transaction | null = null
   watches: WatchList | null = null
   subscriptions: Subscriptions | null = null
+  /** MESH TRACE: the parent of the spans of the following requests. */
+  traceparent: Traceparent | null = null
+  tracer: SessionTracer | null = null
 
   constructor(id: number, writer: ReplyWriter, link: SessionLink, nowMs: number) {
     this.id = id

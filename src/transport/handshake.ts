@@ -15,8 +15,9 @@
  */
 import { areFields } from '../../gossip/index.ts'
 import { type Layout, type MeshIdentity, nothing, type PeerIdentity, type Refusal } from './link-ports.ts'
+import { KEY_LAYOUT, protocolMajor, protocolMinor } from './protocol.ts'
 import { isProof, proofOf, type Side } from './secret-proof.ts'
-import { KEY_LAYOUT, layoutFields, protocolMajor, protocolMinor, type VerbRow, verbs } from './verbs.ts'
+import { layoutFields, type VerbRow, verbs } from './verbs.ts'
 
 export interface Greeting {
   readonly verb: VerbRow

@@ -4,7 +4,7 @@
  * the mistake and how to fix it. None contains a secret.
  */
 import type { Refusal } from './link-ports.ts'
-import { protocolMajor } from './verbs.ts'
+import { protocolMajor } from './protocol.ts'
 
 /** What two nodes must have in common to prove the same secret. */
 const SAME_SECRET =

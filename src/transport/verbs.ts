@@ -48,22 +48,6 @@ export const verbNumberMax = 127
 /** Verbs up to this number are handled by the link itself. */
 export const ownNumberMax = 15
 
-/** Raised with every change that old peers cannot understand; a peer with another major version is refused. */
-export const protocolMajor = 3
-/** Raised with every change that old peers can ignore. */
-export const protocolMinor = 0
-/** Feature: the peer can decrypt gossip packets that are encrypted for a single receiver. */
-export const SEALED_FOR_ONE = 'gossip-for-one'
-/** Feature: the peer keeps the keys of uncommitted writes together (replication/atomic/). */
-export const TAILS = 'tails'
-/** Feature of nodes with a store: `proof` and `welcome` also carry `layoutFields`. */
-export const KEY_LAYOUT = 'key-layout'
-/**
- * What this build supports beyond the protocol of its major version. A peer of an older build does not list these
- * features, and is sent only what it understands (`PeerIdentity.features` holds the features of both ends).
- */
-export const protocolFeatures: readonly string[] = ['inquiry', 'frame-order', TAILS, SEALED_FOR_ONE]
-
 /** The most asks in one inquiry. */
 export const inquiryCountMax = 1024
 export const nonceBytes = 16
@@ -83,6 +67,7 @@ const bytesOnly: AnswerShape = { fields: [], bodyBytesMax }
 const digest: AnswerShape = { fields: [isU32, isU32], bodyBytesMax: 0 }
 const batch = [isCount, isCount, isCount, isFlag]
 const long = { bodyBytesMax: longBodyBytesMax, answer: undefined }
+const contexts = { fields: [isCount], bodyBytesMax, answer: undefined }
 const values: AnswerShape = { fields: [], bodyBytesMax: longBodyBytesMax }
 /** Entries of a catalog (catalog-sync.ts): the version of its last flush. The reply holds the receiver's digest. */
 const catalog = {
@@ -202,6 +187,9 @@ export const verbs = {
   effects: { ...long, number: 18, name: 'effects', fields: batch },
   /** The same with marks (tail-codec.ts) behind the effects; the last field is the length of the effects. */
   markedEffects: { ...long, number: 80, name: 'marked-effects', fields: [...batch, isU32] },
+  /** Trace contexts for the `forward` or `effects` frame that follows (frame-contexts.ts). Each has the kind of that frame. */
+  forwardContexts: { ...contexts, number: 110, name: 'forward-contexts', kind: 'request' },
+  effectContexts: { ...contexts, number: 111, name: 'effect-contexts' },
   /** To the primary: are the tails of these marks committed? Field: if not, send them. Reply: snapshots. */
   tails: { number: 81, name: 'tails', fields: [isFlag], bodyBytesMax, answer: values },
   /** A new primary collects the tails of the slots that it has claimed (tail-recovery.ts). */

@@ -15,8 +15,8 @@ import * as sentences from '../../src/log/member-sentences.ts'
 import type { MemberView, SeenNode } from '../../src/log/member-view.ts'
 import { MemoryMessages } from '../../src/log/memory-messages.ts'
 import * as refusals from '../../src/routing/forwarding/refusals.ts'
+import { protocolMajor } from '../../src/transport/protocol.ts'
 import { NO_SECRET, refusalText, refusedHereText, turnedAwayText } from '../../src/transport/refusal-texts.ts'
-import { protocolMajor } from '../../src/transport/verbs.ts'
 import { filesBelow, ROOT, readText } from '../tidy/source.ts'
 
 const PAGES = filesBelow('docs/run', '.md')

@@ -8,6 +8,7 @@ import { MemoryLease } from '../../gossip/index.ts'
 import { SlotSummary } from '../../src/replication/owner-queries/slot-summary.ts'
 import { ELSEWHERE, SERVING, type SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
+import type { TracerPort } from '../../src/tracing/tracer-port.ts'
 import { SimulatedWires } from '../support/simulated-wires.ts'
 import { SimulatedWorld } from '../support/simulated-world.ts'
 import { BUS_PORT, DataNode } from './data-node.ts'
@@ -29,6 +30,7 @@ export interface DataMeshOptions {
   readonly onLine?: ((node: string, line: string) => void) | undefined
   /** The directives of each node. */
   readonly directivesOf?: ((number: number) => Readonly<Record<string, string>>) | undefined
+  readonly tracer?: TracerPort
   /** The key group presets of each node, as if it were of another release. */
   readonly presetsOf?: (number: number) => readonly string[]
   /** Every second node starts as the former build; each restart of a node changes its build. */
@@ -95,6 +97,7 @@ export class DataMesh {
       host: hostOf(number),
       replicationFactor,
       directives,
+      tracer: this.options.tracer,
       presets: this.options.presetsOf?.(number),
       isOfFormerBuild: hasFormerBuilds === true && (number + starts) % 2 === 1,
       lease: directives?.['split-brain-strategy'] === 'lease-majority' ? this.#lease : undefined,

@@ -17,6 +17,7 @@ import { MeshStatus } from '../../src/mesh/status.ts'
 import { Node } from '../../src/node/node.ts'
 import { hexIdOf } from '../../src/session/hex-id.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
+import type { TracerPort } from '../../src/tracing/tracer-port.ts'
 import { type BusyOrders, busyNoticeKey, encodeBusyNotice } from '../../src/transport/busy-notice.ts'
 import { Faults } from '../../src/transport/fault-injection.ts'
 import type { Wire, WireEvents } from '../../src/transport/wires.ts'
@@ -36,6 +37,8 @@ export interface DataNodeOptions {
   /** The directives of the node. */
   readonly directives?: Readonly<Record<string, string>> | undefined
   readonly presets?: readonly string[] | undefined
+  /** Gets the spans if the directive `tracing` is on. */
+  readonly tracer?: TracerPort | undefined
   readonly lease?: LeasePort | undefined
   /** The node does not announce support for long slot ranges, like builds up to 7f0564b. */
   readonly isOfFormerBuild?: boolean
@@ -90,7 +93,8 @@ export class DataNode {
     const sink = (line: string): void => options.onLine?.(line)
     const level = options.onLine === undefined ? 'warning' : 'debug'
     const log = new Log({ sink, nowMs: () => ports.wallMs(), level })
-    this.node = new Node(config, log, nodePortsOf(ports), hexIdOf(`run of ${name} ${ports.random()}`))
+    const nodePorts = { ...nodePortsOf(ports), openTracer: () => options.tracer! }
+    this.node = new Node(config, log, nodePorts, hexIdOf(`run of ${name} ${ports.random()}`))
     const usual = meshSettings(config, hexIdOf(name), CLIENT_PORT, host)
     const settings: MeshSettings = {
       ...usual,

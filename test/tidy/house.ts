@@ -10,7 +10,7 @@
  */
 export const LAYERS: readonly (readonly string[])[] = [
   ['resp/', 'gossip/'],
-  ['src/config/', 'src/log/', 'src/scheduling/', 'src/lua/'],
+  ['src/config/', 'src/log/', 'src/scheduling/', 'src/lua/', 'src/tracing/'],
   ['src/store/', 'src/transport/'],
   ['src/placement/', 'src/scripting/'],
   ['src/session/'],
@@ -84,6 +84,7 @@ export const DOORS: Readonly<Record<string, string>> = {
   'src/process/standard-output.ts': 'lines to standard output and standard error, without waiting',
   'src/process/system.ts': 'clock, random numbers and statistics of the process',
   'src/lua/runtime/v8.ts': 'compiles generated code, measures the heap and reads the call stack',
+  'src/process/opentelemetry.ts': 'loads the OpenTelemetry API, and gives spans their times',
   'src/process/lua.ts': 'loads the Lua engine at the first script',
   'src/process/script-thread/thread.ts': 'starts the worker for long scripts and serves its calls',
   'src/process/script-thread/channel.ts': 'shared memory between the main thread and that worker',

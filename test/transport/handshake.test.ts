@@ -8,7 +8,8 @@ import test from 'node:test'
 import { HeaderCodec } from '../../src/transport/frame-header.ts'
 import { Handshake, type HandshakeStep } from '../../src/transport/handshake.ts'
 import type { MeshIdentity, Refusal } from '../../src/transport/link-ports.ts'
-import { ownNumberMax, protocolMajor, type VerbRow, verbs } from '../../src/transport/verbs.ts'
+import { protocolMajor } from '../../src/transport/protocol.ts'
+import { ownNumberMax, type VerbRow, verbs } from '../../src/transport/verbs.ts'
 import { identityOf, MeshWorld, type NodeOptions, rngOf } from './mesh-world.ts'
 
 const codec = new HeaderCodec()

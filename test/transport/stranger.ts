@@ -5,7 +5,8 @@
 import { Buffer } from 'node:buffer'
 import { FrameReader, frameBytesMax } from '../../src/transport/frame.ts'
 import { HeaderCodec } from '../../src/transport/frame-header.ts'
-import { protocolMajor, verbs } from '../../src/transport/verbs.ts'
+import { protocolMajor } from '../../src/transport/protocol.ts'
+import { verbs } from '../../src/transport/verbs.ts'
 import type { Wire } from '../../src/transport/wires.ts'
 import type { MeshWorld } from './mesh-world.ts'
 

@@ -167,6 +167,7 @@ function reset(call: Call): void {
   useConfiguredLevels(session, node.config)
   session.isNoTouch = false
   session.movingEndpoint = undefined
+  session.traceparent = null
   reply.status('RESET')
 }
 

@@ -7,6 +7,7 @@ import type { ReplyWriter } from '../../../resp/index.ts'
 import { hostOf } from '../../session/announced-address.ts'
 import { LEVELS, type Level } from '../../session/consistency-level.ts'
 import type { SlotStatus } from '../../session/mesh-interface.ts'
+import { parseTraceparent, TRACEPARENT_LENGTH_MAX } from '../../tracing/traceparent.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { layoutOf } from '../cluster/cluster-layout.ts'
@@ -50,6 +51,8 @@ const HELP: readonly string[] = [
   'RING',
   '    Return which nodes own which slots.',
   ...SLOTS_HELP,
+  'TRACE <traceparent>|OFF',
+  '    Set the W3C trace context of the following commands of this connection.',
 ]
 
 function help(call: Call): void {
@@ -238,6 +241,13 @@ function consistency(call: Call): void {
   reply.ok()
 }
 
+/** A malformed context counts as OFF, as the W3C rules demand: it must not make the client's pipeline fail. */
+function trace({ args, reply, session }: Call): void {
+  const isShort = args.ends[2]! - args.starts[2]! <= TRACEPARENT_LENGTH_MAX
+  session.traceparent = isShort ? parseTraceparent(args.text(2)) : null
+  reply.ok()
+}
+
 function writeValue(reply: ReplyWriter, name: string, value: string | number): void {
   reply.bulkText(name)
   if (typeof value === 'string') reply.bulkUtf8(value)
@@ -267,6 +277,7 @@ const subcommands: readonly Command[] = [
   { ...ASKS, name: 'info', arity: 2, serve: info, syntax: '', summary: 'Returns statistics of the mesh' },
   { ...ASKS, name: 'consistency', arity: -2, serve: consistency, syntax: '[READ one|quorum|all] [WRITE one|quorum|all]', summary: 'Sets or returns the consistency levels of this connection' },
   { ...ASKS, name: 'chaos', arity: -3, flags: ADMIN | NOSCRIPT | LOADING | STALE, serve: chaos, complexity: PER_NODE, syntax: CHAOS_SYNTAX, summary: 'Disturbs the traffic between this node and others, for tests' },
+  { ...ASKS, name: 'trace', arity: 3, flags: NOSCRIPT | LOADING | STALE, serve: trace, syntax: 'traceparent|OFF', summary: 'Sets the trace context of this connection' },
   itemCommand,
   rebalanceCommand,
   repairCommand,

@@ -7,10 +7,12 @@
  *   after busy-timeout, in a mesh  a script that has not written is killed; else the node falls silent and loses its slots
  */
 import type { Args } from '../../../resp/index.ts'
+import type { LogFields } from '../../log/log.ts'
 import type { HostCall } from '../../lua/redis/host.ts'
 import type { Script, ScriptThread, ScriptThreadEvents } from '../../scripting/script.ts'
 import { keepArgs } from '../../session/kept-args.ts'
 import type { NodeState } from '../../session/node-state.ts'
+import { requestFields } from '../../session/request-fields.ts'
 import type { RunningScript } from '../../session/scripting.ts'
 import type { Session } from '../../session/session.ts'
 import type { CommandRow } from '../command-row.ts'
@@ -34,6 +36,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
   readonly #session: Session
   readonly #row: CommandRow
   readonly #startUs: number
+  readonly #fields: LogFields
   #isKilled = false
   #isReported = false
 
@@ -50,6 +53,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
     this.#session = session
     this.#row = row as CommandRow
     this.#startUs = startUs
+    this.#fields = { ...requestFields(session), script: script.name }
   }
 
   get elapsedMs(): number {
@@ -86,7 +90,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
     this.#isKilled = true
     // The end is near: the request that follows the KILL must not get -BUSY.
     this.#node.pause.stage = 'waiting'
-    this.#node.log.warning('killing a script', { script: this.script.name, error })
+    this.#node.log.warning('killing a script', { ...this.#fields, error })
     this.#thread.interrupt(error)
     return true
   }
@@ -94,7 +98,10 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
   onCall(kind: HostCall, args: Args): Buffer {
     const { replies } = this.#calls
     replies.length = 0
+    const { spans } = this.#node
+    if (spans !== null) spans.current = this.#session.tracer?.span ?? null
     this.#calls.run(kind, args)
+    if (spans !== null) spans.current = null
     return replies.detach()
   }
 
@@ -102,13 +109,13 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
     const { config, log, pause, router, scripting } = this.#node
     if (this.#isKilled || pause.stage === 'silent') return
     const ms = Math.floor(this.elapsedMs)
-    const { kind, name } = this.script
+    const { kind } = this.script
     const isTimedOut = router !== null && ms >= Math.max(config.number('busy-timeout') * 1000, TIMEOUT_MS_MIN)
     if (isTimedOut && this.tryKill(TIMED_OUT)) return
     if (pause.stage === 'waiting' && (isTimedOut || ms >= scripting.busyAfterMs)) {
       log.warning(
         `slow script: clients get -BUSY until it ends; ${kind} KILL ends it if it has not written`,
-        { script: name, ms },
+        { ...this.#fields, ms },
       )
       this.#isReported = true
       pause.stage = 'busy'
@@ -117,7 +124,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
     if (!isTimedOut) return
     log.warning(
       'a script has written and runs longer than busy-timeout: other nodes take over; SHUTDOWN NOSAVE ends this node',
-      { script: name, ms },
+      { ...this.#fields, ms },
     )
     pause.stage = 'silent'
   }
@@ -126,7 +133,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
     const { log, pause, router, scripting } = this.#node
     const session = this.#session
     if (this.#isReported)
-      log.notice('the slow script has ended', { script: this.script.name, ms: Math.floor(this.elapsedMs) })
+      log.notice('the slow script has ended', { ...this.#fields, ms: Math.floor(this.elapsedMs) })
     scripting.long = null
     pause.stage = 'off'
     this.#calls.replies.reset(true)

@@ -8,6 +8,7 @@ import { NO_SHEBANG, NO_WRITES } from '../../lua/redis/script-flags.ts'
 import { logForScript } from '../../scripting/script-log.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { ownSession } from '../../session/own-session.ts'
+import { requestFields } from '../../session/request-fields.ts'
 import type { ScriptScope } from '../../session/request-router.ts'
 import type { Session } from '../../session/session.ts'
 import { OUT_OF_MEMORY } from '../arguments.ts'
@@ -98,7 +99,7 @@ export class ScriptCalls implements ScriptScope {
   }
 
   #log(args: Args): void {
-    logForScript(this.#node.log, args)
+    logForScript(this.#node.log, args, requestFields(this.#session))
     this.replies.ok()
   }
 }

@@ -10,6 +10,7 @@
  * each tick has a byte budget, and while the event loop lags, no comparison begins or goes on.
  */
 import type { Clock } from '../../scheduling/clock.ts'
+import type { Spans } from '../../tracing/spans.ts'
 import type { SlotRoles } from '../ownership/slot-roles.ts'
 import { Comparison, type ComparisonParts, type ComparisonResult } from './comparison.ts'
 import type { RepairedSlots } from './repaired-slots.ts'
@@ -109,6 +110,7 @@ export class AntiEntropy {
   readonly durations = new DurationHistogram()
   /** When the next tick is due. */
   tickDueMs = Number.NEGATIVE_INFINITY
+  spans: Spans | null = null
   readonly #parts: AntiEntropyParts
   readonly #ports: AntiEntropyPorts
   readonly #pairs = new Map<string, Pair>()
@@ -247,7 +249,15 @@ export class AntiEntropy {
       },
     }
     this.#startedMs = nowMs
+    const span = this.spans?.startWith(peerId, 'MerkleSync', 'client')
     this.#running = new Comparison(parts, peerId, slot, (repair) => {
+      const { result } = repair
+      span?.end(result.isDone ? undefined : 'incomplete', {
+        'mesh.slots': result.slotsCompared,
+        'mesh.slots_differing': result.slotsDiffering,
+        'mesh.keys': result.keysPulled + result.keysPushed,
+        'mesh.bytes': result.bytes,
+      })
       this.#onDone(repair)
       done?.(!repair.hasFailed)
     })

@@ -4,6 +4,8 @@
  */
 import type { Plan, PlanRange } from '../../placement/plan.ts'
 import type { Clock } from '../../scheduling/clock.ts'
+import type { Spans } from '../../tracing/spans.ts'
+import type { Span } from '../../tracing/tracer-port.ts'
 
 export interface RebalancePorts extends Pick<Clock, 'monotonicMs'> {
   isComplete(slot: number): boolean
@@ -44,6 +46,8 @@ const RATE_MS = 2000
 
 export class Rebalance {
   readonly counters = { plans: 0, placesGained: 0, placesLost: 0, completed: 0, completedMs: 0, lastMs: 0 }
+  spans: Spans | null = null
+  #span: Span | null = null
   readonly #selfId: string
   readonly #ports: RebalancePorts
   #gains: readonly PlanRange[] = []
@@ -76,6 +80,7 @@ export class Rebalance {
     const kept = this.#gains.flatMap((range) => remainders(range, isOver))
     const gained = plan.ranges.filter((range) => range.gained.includes(this.#selfId))
     if (kept.length === 0) {
+      this.#endSpan()
       this.#startMs = monotonicMs()
       this.#keysAtStart = keysMoved()
       this.#bytesAtStart = bytesMoved()
@@ -83,6 +88,7 @@ export class Rebalance {
     this.#gains = [...kept, ...gained]
     this.#primariesChanged = plan.primariesChanged
     this.#endMs = 0
+    if (this.#gains.length > 0) this.#span ??= this.spans?.start('Rebalance', 'internal', null) ?? null
   }
 
   onTick(nowMs: number): void {
@@ -105,6 +111,14 @@ export class Rebalance {
     this.counters.completed++
     this.counters.completedMs += tookMs
     this.counters.lastMs = tookMs
+    this.#endSpan()
+  }
+
+  #endSpan(): void {
+    if (this.#span === null) return
+    const { bytes, keys, slotsDone } = this.progress()
+    this.#span.end(undefined, { 'mesh.slots': slotsDone, 'mesh.keys': keys, 'mesh.bytes': bytes })
+    this.#span = null
   }
 
   ranges(): RangeProgress[] {

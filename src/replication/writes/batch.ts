@@ -23,6 +23,8 @@ export class Batch {
   /** For the marker (batches.ts): how far it has read the effects, and its callback for when a quorum holds them. */
   readBytes = 0
   onCommitted: (() => void) | null = null
+  /** For tracing: called when no peer is outstanding any more. */
+  onAnswered: ((acks: number) => void) | null = null
   #acks = 0
   #nays = 0
   #quorumBarriers: Barrier[] = []
@@ -97,6 +99,7 @@ export class Batch {
   }
 
   #judge(): void {
+    if (this.onAnswered !== null && this.isAnswered) this.onAnswered(this.#acks)
     if (this.#acks >= this.group.acksForQuorum) this.#confirm('quorum')
     else if (!this.mayBeConfirmed) this.#markUnconfirmed('quorum')
     if (this.#acks >= this.group.peerIds.length) this.#confirm('all')

@@ -99,10 +99,15 @@ export class Batches {
     this.#open = new Array<Batch | null>(groups.length).fill(null)
   }
 
+  /** The batch of this round for the owners of the slot. */
+  openFor(slot: number): Batch {
+    const group = this.#groupOf[slot]!
+    return this.#open[group] ?? this.#begin(group)
+  }
+
   /** The writer for the next effect on this slot. */
   writerFor(slot: number): ByteWriter {
-    const group = this.#groupOf[slot]!
-    const batch = this.#open[group] ?? this.#begin(group)
+    const batch = this.openFor(slot)
     if (this.#touched.at(-1) !== batch) this.#touched.push(batch)
     return batch.writer
   }

@@ -9,6 +9,7 @@
  * once it is back and has received the hints that are left.
  */
 import type { Clock } from '../../scheduling/clock.ts'
+import type { Spans } from '../../tracing/spans.ts'
 import { type KeyName, keyNameOf, nameOf } from '../peer-port.ts'
 import { EffectReader } from './effect-reader.ts'
 import type { TransferResult, Transfers } from './transfers.ts'
@@ -95,6 +96,7 @@ export class Hints {
   readonly counters = freshCounters()
   count = 0
   bytes = 0
+  spans: Spans | null = null
   readonly #transfers: Transfers
   readonly #ports: HintPorts
   readonly #absences = new Map<string, Absence>()
@@ -254,7 +256,15 @@ export class Hints {
     }
     absence.portion = portion
     absence.keysLeft -= portion.length
-    this.#transfers.send(absence.peerId, keys, (result) => this.#onSent(absence, portion, result))
+    const span = this.spans?.startWith(absence.peerId, 'HintReplay', 'client')
+    this.#transfers.send(absence.peerId, keys, (result) => {
+      span?.end(result.isDone ? undefined : 'no_reply', {
+        'mesh.keys': keys.length,
+        'mesh.keys_refused': result.refused,
+        'mesh.bytes': result.bytes,
+      })
+      this.#onSent(absence, portion, result)
+    })
   }
 
   #onSent(absence: Absence, portion: readonly string[], result: TransferResult): void {

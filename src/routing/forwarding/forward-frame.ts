@@ -3,6 +3,8 @@
  */
 import type { Session, SessionLink } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
+import type { Traceparent } from '../../tracing/traceparent.ts'
+import type { Span } from '../../tracing/tracer-port.ts'
 
 /** Receives the reply: a client's connection, or an object that joins several replies. */
 export interface ReplyTaker extends Pick<SessionLink, 'fillSlot'> {
@@ -29,6 +31,14 @@ export interface ForwardItem {
   /** The raw request is bytes [start, end) of its frame's `raws`. */
   start: number
   end: number
+  /** Only for a sampled request: its context, and the span of this attempt. */
+  trace?: { readonly parent: Traceparent; readonly span: Span | null }
+}
+
+export interface ForwardTracer {
+  /** Sets `trace` if the request is sampled. */
+  onAttempt(peerId: string, item: ForwardItem): void
+  beforeSend(frame: Frame): void
 }
 
 export class Frame {

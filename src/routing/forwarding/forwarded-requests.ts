@@ -138,6 +138,11 @@ export class Forwarded implements SessionLink, BarrierOwner {
     this.#reader.parser.feed(body.subarray(rawsAt))
   }
 
+  /** Of the request that runs or waits. */
+  get requestIndex(): number {
+    return this.#ends.length
+  }
+
   /** Have all requests run? Their writes may still be unconfirmed. */
   get hasRun(): boolean {
     return this.#isOver || this.#ends.length === this.#count

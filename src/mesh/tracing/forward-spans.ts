@@ -1,0 +1,72 @@
+/**
+ * Forward spans [Machine]: the spans of forwarded requests. `Forward` at the coordinator lasts for one attempt. Its child
+ * `Execute` at the primary lasts from the arrival of the frame until the replies leave.
+ */
+import { EARLY_BYTES, earlyOf, frameNumberOf, replyEndsOf } from '../../routing/forwarding/forward-codec.ts'
+import type { ForwardItem, ForwardTracer, Frame } from '../../routing/forwarding/forward-frame.ts'
+import type { Forwarded } from '../../routing/forwarding/forwarded-requests.ts'
+import type { Session, SessionTracer } from '../../session/session.ts'
+import { errorOf, type Spans } from '../../tracing/spans.ts'
+import type { Traceparent } from '../../tracing/traceparent.ts'
+import type { Span } from '../../tracing/tracer-port.ts'
+import type { FrameContexts } from './frame-contexts.ts'
+
+export class ForwardSpans implements ForwardTracer {
+  readonly #spans: Spans
+  readonly #contexts: FrameContexts
+
+  constructor(spans: Spans, contexts: FrameContexts) {
+    this.#spans = spans
+    this.#contexts = contexts
+  }
+
+  onAttempt(peerId: string, item: ForwardItem): void {
+    const parent = item.trace?.parent ?? this.#spans.current?.context
+    if (parent !== undefined)
+      item.trace = { parent, span: this.#spans.startWith(peerId, 'Forward', 'client', parent) }
+  }
+
+  beforeSend({ items, number, peerId }: Frame): void {
+    let contexts: Map<number, Traceparent> | undefined
+    for (let index = 0; index < items.length; index++) {
+      const span = items[index]!.trace?.span
+      if (span) contexts = (contexts ?? new Map()).set(index, span.context)
+    }
+    if (contexts !== undefined) this.#contexts.send(peerId, number, contexts)
+  }
+
+  /** A well-formed frame of requests has arrived. Null: none of them is traced. */
+  onFrame(peerId: string, body: Buffer): TracedFrame | null {
+    const contexts = this.#contexts.take(peerId, frameNumberOf(body))
+    if (contexts === undefined) return null
+    const count = body.readUInt32LE(0)
+    const spans = new Map<number, Span>()
+    for (const [index, parent] of contexts) {
+      const span = index < count ? this.#spans.startWith(peerId, 'Execute', 'server', parent) : null
+      if (span !== null) spans.set(index, span)
+    }
+    return new TracedFrame(spans, count)
+  }
+}
+
+export class TracedFrame implements SessionTracer {
+  span: Span | null = null
+  readonly #byIndex: ReadonlyMap<number, Span>
+  readonly #count: number
+
+  constructor(byIndex: ReadonlyMap<number, Span>, count: number) {
+    this.#byIndex = byIndex
+    this.#count = count
+  }
+
+  beforeRequest(session: Session): void {
+    this.span = this.#byIndex.get((session.link as Forwarded).requestIndex) ?? null
+  }
+
+  /** `body`: the replies, early or final; undefined: the requests were malformed. */
+  onReplies(body: Buffer | undefined, length: number): void {
+    const ends = body && replyEndsOf(body, earlyOf(body, 0, length) ? EARLY_BYTES : 0, length, this.#count)
+    for (const [index, span] of this.#byIndex)
+      span.end(body && ends ? errorOf(body, ends[index], ends[index + 1]) : 'malformed_frame')
+  }
+}

@@ -1,0 +1,179 @@
+/**
+ * Traced link [Machine]: the connection of a client while tracing is on. It starts a span for each sampled request, and ends the
+ * span when the reply is known. Every late reply passes the link, so the parts that make replies know nothing of spans:
+ *
+ *   the request has written its reply            -> the span ends at once
+ *   its reply waits in or behind a reply slot    -> it ends when that slot is filled
+ *   it has blocked the connection                -> it ends when the connection goes on
+ */
+import type { Args, Connection } from '../../resp/index.ts'
+import { MAY_REPLICATE, READONLY, WRITE } from '../commands/command.ts'
+import type { CommandRow } from '../commands/command-row.ts'
+import type { CommandTable } from '../commands/command-table.ts'
+import type { Log } from '../log/log.ts'
+import { ConnectionLink, type OutputClasses } from '../session/connection-link.ts'
+import type { Session, SessionTracer } from '../session/session.ts'
+import { errorOf, type Spans } from '../tracing/spans.ts'
+import { traceIdOf } from '../tracing/traceparent.ts'
+import type { Span } from '../tracing/tracer-port.ts'
+
+interface TracedRequest {
+  readonly span: Span
+  readonly row: CommandRow
+  /** Where its reply begins in the session's writer. */
+  replyStart: number
+  /** From its reply slot to its reply; -1: it waits for no slot. */
+  distance: number
+  error: string | undefined
+}
+
+export class TracedLink extends ConnectionLink implements SessionTracer {
+  readonly #spans: Spans
+  readonly #table: CommandTable
+  readonly #log: Log
+  /** The request that runs, or that blocks the connection. */
+  #request: TracedRequest | null = null
+  #isRunning = false
+  readonly #bySlot = new Map<number, TracedRequest[]>()
+
+  constructor(connection: Connection, limits: OutputClasses, spans: Spans, table: CommandTable, log: Log) {
+    super(connection, limits)
+    this.#spans = spans
+    this.#table = table
+    this.#log = log
+  }
+
+  get span(): Span | null {
+    return this.#request?.span ?? null
+  }
+
+  beforeRequest(session: Session, args: Args): void {
+    this.#isRunning = true
+    // A parked request comes a second time.
+    if (this.#request === null && this.#spans.samples(session.traceparent)) this.#start(session, args)
+  }
+
+  afterRequest(hasThrown: boolean): void {
+    this.#isRunning = false
+    if (hasThrown && this.#request !== null) this.#request.error = 'internal_error'
+    this.#settle()
+  }
+
+  onClose(): void {
+    const open = new Set([this.#request ?? [], ...this.#bySlot.values()].flat())
+    for (const request of open) this.#end(request, 'connection_closed')
+    this.#request = null
+    this.#bySlot.clear()
+  }
+
+  override unblock(): void {
+    if (this.#request !== null) this.#request.replyStart = this.connection.writer.length
+    super.unblock()
+  }
+
+  override markDirty(): void {
+    if (!this.#isRunning) this.#settle()
+    super.markDirty()
+  }
+
+  override openSlot(length?: number): number {
+    const slot = super.openSlot(length)
+    this.#waitFor(slot, 0)
+    return slot
+  }
+
+  override distanceFrom(slot: number, length: number): number {
+    const distance = super.distanceFrom(slot, length)
+    this.#waitFor(slot, distance)
+    return distance
+  }
+
+  override replaceReplies(slot: number, distances: readonly number[], replies: readonly Buffer[]): void {
+    for (const request of this.#bySlot.get(slot) ?? []) {
+      const reply = replies[distances.indexOf(request.distance)]
+      if (reply !== undefined) request.error = errorOf(reply)
+    }
+    super.replaceReplies(slot, distances, replies)
+  }
+
+  override fillSlot(slot: number, reply: Buffer): void {
+    this.fillSpan(slot, reply, 0, reply.length)
+  }
+
+  override fillSpan(slot: number, bytes: Buffer, start: number, end: number): void {
+    if (this.#bySlot.size > 0) this.#onFilled(slot, errorOf(bytes, start, end))
+    super.fillSpan(slot, bytes, start, end)
+  }
+
+  override fillPieces(slot: number, pieces: readonly Buffer[]): void {
+    this.#onFilled(slot, undefined)
+    super.fillPieces(slot, pieces)
+  }
+
+  #start(session: Session, args: Args): void {
+    const row = session.isAuthenticated ? rowOf(this.#table, args) : undefined
+    if (row === undefined || !isTraced(row, session)) return
+    const span = this.#spans.start(spanNameOf(row), 'server', session.traceparent, {
+      'db.system.name': 'redis',
+      'db.operation.name': row.fullName.replace('|', ' ').toUpperCase(),
+      'db.namespace': String(session.database),
+    })
+    if (span !== null)
+      this.#request = { span, row, replyStart: session.writer.length, distance: -1, error: undefined }
+  }
+
+  #waitFor(slot: number, distance: number): void {
+    const request = this.#request
+    if (request === null || request.distance >= 0) return
+    request.distance = distance
+    const others = this.#bySlot.get(slot)
+    if (others === undefined) this.#bySlot.set(slot, [request])
+    else others.push(request)
+  }
+
+  /** Ends the span of the present request, or leaves that to its reply slot. */
+  #settle(): void {
+    const request = this.#request
+    if (request === null) return
+    const { isBlocked, writer } = this.connection
+    const hasSlot = request.distance >= 0
+    if (isBlocked && !hasSlot) return
+    this.#request = null
+    request.error ??= errorOf(writer.bytes, request.replyStart, writer.length)
+    if (!hasSlot) this.#end(request, request.error)
+  }
+
+  #onFilled(slot: number, error: string | undefined): void {
+    for (const request of this.#bySlot.get(slot) ?? []) {
+      if (request === this.#request) this.#request = null
+      this.#end(request, error ?? request.error)
+    }
+    this.#bySlot.delete(slot)
+  }
+
+  #end({ row, span }: TracedRequest, error: string | undefined): void {
+    span.end(error)
+    if (error === undefined && !this.#log.isOn('debug')) return
+    const fields = { op: row.fullName, trace: traceIdOf(span.context), error }
+    if (error === undefined) this.#log.debug('request served', fields)
+    else this.#log.verbose('request failed', fields)
+  }
+}
+
+function rowOf(table: CommandTable, args: Args): CommandRow | undefined {
+  const row = table.find(args)
+  const hasSubcommand = row !== undefined && row.subrows.size !== 0 && args.count > 1
+  return hasSubcommand ? row.subrows.get(args.text(1).toLowerCase()) : row
+}
+
+/** Commands that work on data. A transaction is one span: that of its EXEC. */
+function isTraced(row: CommandRow, session: Session): boolean {
+  if (session.transaction !== null) return row.name === 'exec'
+  return (row.flags & (READONLY | WRITE | MAY_REPLICATE)) !== 0 || row.script !== undefined
+}
+
+/** `Set`, `Get`, `Hset` ... `/internal/get` reads its key with MESH ITEM. */
+function spanNameOf({ fullName }: CommandRow): string {
+  if (fullName === 'mesh|item') return 'Get'
+  return fullName.replace(/(?:^|\|)(.)/g, (_, letter: string) => letter.toUpperCase())
+}
