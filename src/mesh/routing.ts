@@ -91,7 +91,9 @@ export class MeshRouting {
       (session, args) => this.#resume(session, args),
       (session, slot, refusal) => {
         if (refusal !== undefined) roles.onGivenUp()
-        session.writer.error(refusal ?? expiryOf(slot))
+        const error = refusal ?? expiryOf(slot)
+        state.statistics.countError(error.slice(0, error.indexOf(' ')))
+        session.writer.error(error)
         if (session.transaction === null) return
         // The request was EXEC. Left open, its queue would run with the client's next transaction.
         session.transaction = null

@@ -116,6 +116,7 @@ const REACHED: Readonly<Record<string, Reached>> = {
     'store/tombstones',
     'above the limit of count or bytes the oldest tombstones are purged and counted',
   ],
+  'open-spans': ['tracing/faults', 'above the limit of open spans, requests are served without spans'],
   'gossip-members': [
     'gossip/swim-limits',
     'a full list of members refuses and counts new ones; an eviction makes room',

@@ -4,14 +4,16 @@
 import { meshMetrics } from '../../src/metrics/mesh-metrics.ts'
 import { METRIC_PREFIX, type Metric } from '../../src/metrics/metric.ts'
 import { nodeMetrics } from '../../src/metrics/node-metrics.ts'
+import { ALERTS, type Alert } from './alert-rules.ts'
 
 export function metricsPage(): string {
   return `# Monitoring
 
-Three things tell how a mesh is doing:
+Four things tell how a mesh is doing:
 
 - **Health over HTTP**: \`/readyz\` answers 200 when the node serves clients ([HTTP](../use/http.md)). Use it for load balancers and containers.
 - **Metrics** for Prometheus: this page.
+- **Traces** of single requests across the nodes: [tracing](tracing.md).
 - **Commands and the log**, when you look for a cause: [when something is wrong](trouble/README.md).
 
 \`\`\`console
@@ -25,13 +27,13 @@ hypercache_dist_ready 1
 
 ## Prometheus
 
-\`GET /metrics\` on the HTTP port (port + 2000) answers in the text format of Prometheus. With \`mesh-secret\` or \`requirepass\`
-set, Prometheus has to send it, as here. Without either, Prometheus has to run on the same machine.
+\`GET /metrics\` on the HTTP port (port + 2000) answers in the text format of Prometheus. If the node has a token or a password,
+Prometheus has to send the \`http-read-token\`, as here. Otherwise Prometheus has to run on the same machine.
 
 \`\`\`yaml not-run prometheus
 scrape_configs:
   - job_name: hypercache
-    authorization: { credentials_file: /etc/prometheus/hypercache-secret }
+    authorization: { credentials_file: /etc/prometheus/hypercache-token }
     static_configs:
       - targets: [cache-1:8379, cache-2:8379, cache-3:8379]
 \`\`\`
@@ -39,15 +41,19 @@ scrape_configs:
 Each node reports itself. Sums over the mesh are made in Prometheus. All names begin with \`${METRIC_PREFIX}\`, which is left out
 in the tables below.
 
+## Dashboard
+
+In Grafana, choose Dashboards, New, Import, and upload [dashboard.json](../../examples/monitoring/dashboard.json). It shows
+requests, nodes and replication of one Prometheus job. Its queries are tested; it has not been opened in Grafana yet.
+
 ## What deserves an alert
 
-| Alert | Means |
-|---|---|
-| \`ready == 0\` for a minute | the node does not serve clients |
-| \`slots{state="unsettled"} > 0\` for a minute | the node is the primary of keys that it cannot serve yet |
-| \`limit_shed_total\` rises | requests were refused because something is full: [limits](limits.md) |
-| \`tombstones_gone_total{result="dropped"}\` rises | more keys were deleted than the node can remember |
-| the share of \`doubts_total{result="open"}\` rises | clients get \`-TIMEOUT\` |
+Add [alerts.yml](../../examples/monitoring/alerts.yml) to the \`rule_files\` of Prometheus, as
+[prometheus.yml](../../examples/monitoring/prometheus.yml) does. Each name below links to the page that says what to do.
+
+| Alert | Severity | After | Means |
+|---|---|---|---|
+${ALERTS.map(alertLine).join('\n')}
 
 The tables are made from \`src/metrics/\`, and \`test/metrics/metrics.test.ts\` fails when they differ.
 
@@ -64,4 +70,8 @@ ${tableOf(meshMetrics)}
 function tableOf(rows: readonly Metric[]): string {
   const lines = rows.map(({ help, kind, name }) => `| \`${name}\` | ${kind} | ${help} |`)
   return ['| Name | Kind | What it says |', '|---|---|---|', ...lines].join('\n')
+}
+
+function alertLine({ alert, annotations: { runbook, summary }, for: duration, labels }: Alert): string {
+  return `| [${alert}](${runbook.replace('docs/run/', '')}) | ${labels.severity} | ${duration ?? 'at once'} | ${summary} |`
 }

@@ -48,6 +48,7 @@ const CHANGES_BY_ITSELF = /\b(?:mesh|cluster|info|dbsize|get|set|readyz)\b/i
 /** Why a block may stay unrun, as written on the page. */
 export const REASONS: Readonly<Record<string, string>> = {
   docker: 'containers need a docker daemon',
+  collector: 'needs the OpenTelemetry SDK and a collector',
   prometheus: 'the file of another program',
   log: 'what nodes log; test/log/pages.test.ts knows every sentence',
   reply: 'an error as clients see it, explained on the page',

@@ -99,22 +99,19 @@ test('MerkleSync shows the keys that a comparison has repaired', () => {
   )
 })
 
-test('Rebalance shows the slots and keys that a new node has received', () => {
+test('Rebalance shows the slots and keys that a new node has fetched', () => {
   const mesh = calmMesh()
   send(
     mesh,
     Array.from({ length: 100 }, (_, i) => `SET k${i} v`),
   )
-  const {
-    mesh: { roles },
-    node,
-  } = mesh.nodes[mesh.grow()]!
+  const { replication, roles } = mesh.nodes[mesh.grow()]!.mesh
   settle(mesh)
   const slotCount = roles.roles.filter((_, slot) => roles.owns(slot)).length
   const spans = moved('Rebalance').filter((span) => span['mesh.node'] === 'n3')
   assert.deepEqual(
     spans.map((span) => [span['mesh.slots'], span['mesh.keys']]),
-    [[slotCount, node.space.keyCount[0]]],
+    [[slotCount, replication.exchangeCounters.keysPulled]],
   )
 })
 
@@ -126,6 +123,7 @@ test('at a node that is cut off, the spans end with the errors that the client g
   const requests = [`SET ${here} 1`, `STRLEN ${here}`, `INCR ${here}`, `APPEND ${there} v`]
   assert.deepEqual(send(mesh, requests, early), ['-TIMEOUT', ':1', '-TIMEOUT', '-TIMEOUT'])
   assert.deepEqual(send(mesh, [`SET ${here} v`], late), ['-NOREPLICAS'])
+  assert.equal(mesh.up[0]!.node.state.statistics.errors.get('NOREPLICAS'), 1, 'the dashboard shows refusals')
   assert.deepEqual(late.tree(), ['Set n0 NOREPLICAS'])
   assert.ok(mesh.world.runUntil(() => !early.isOpen, 30_000))
   assert.deepEqual(early.tree(), [

@@ -93,7 +93,7 @@ test('requests that share a frame and a batch keep their own traces and errors',
     (name, at) =>
       `MESH TRACE OFF\r\nSET ${key} v\r\nMESH TRACE ${traces[at]!.traceparent}\r\n${name} ${key} v\r\n`,
   )
-  client.write(requests.join(''))
+  client.send(Buffer.from(requests.join('')))
   await client.take(12)
   assert.deepEqual(await Promise.all(traces.map((trace) => trace.finishedTree())), [
     ['Set node-1', ...FORWARDED_WRITE],
@@ -106,7 +106,7 @@ test('requests that share a frame and a batch keep their own traces and errors',
 test('a transaction is one span, and an MSET has children for each primary', async (context) => {
   const [client, trace] = await connect(context)
   const [here, there] = [await keyAt(client, 'node-1'), await keyAt(client, 'node-2')]
-  client.write(`MULTI\r\nINCR ${there}\r\nINCR ${there}\r\nEXEC\r\nMSET ${here} a ${there} b\r\n`)
+  client.send(Buffer.from(`MULTI\r\nINCR ${there}\r\nINCR ${there}\r\nEXEC\r\nMSET ${here} a ${there} b\r\n`))
   await client.take(5)
   assert.deepEqual(await trace.finishedTree(), [
     'Exec node-1',
@@ -178,7 +178,7 @@ test('the context of the client decides on sampling; without a valid one, the di
   const [client, { id, traceparent }] = await connect(context, node)
   const tracesOfGets = async (count = 1): Promise<string[]> => {
     recorded.ended.length = 0
-    client.write('GET k\r\n'.repeat(count))
+    client.send(Buffer.from('GET k\r\n'.repeat(count)))
     await client.take(count)
     return recorded.ended
       .filter(({ name }) => name === 'Get')

@@ -1,0 +1,184 @@
+# Tests of alerts.yml. Each node is healthy for ten minutes, and in trouble after that.
+rule_files: [alerts.yml]
+tests:
+  - name: HyperCacheNodeDown
+    interval: 1m
+    input_series:
+      - { series: 'up{job="hypercache"}', values: 1x10 0x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheNodeDown"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheNodeDown", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheNotReady
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_ready', values: 1x10 0x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheNotReady"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheNotReady", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCachePeerUnreachable
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_nodes{state="alive"}', values: 3x10 2x30 }
+      - { series: 'hypercache_dist_nodes{state="known"}', values: 3x10 3x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCachePeerUnreachable"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCachePeerUnreachable", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheTooFewNodes
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_nodes{state="alive"}', values: 3x10 2x30 }
+      - { series: 'hypercache_dist_replication_factor', values: 3x10 3x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheTooFewNodes"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheTooFewNodes", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheSlotsNotServed
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_slots{state="unsettled"}', values: 0x10 100x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheSlotsNotServed"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheSlotsNotServed", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheWritesRefused
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_errors_total{code="NOREPLICAS"}', values: 0x10 5+5x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheWritesRefused"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheWritesRefused", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheRequestsTimeOut
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_doubts_total{result="open"}', values: 0x10 0x30 }
+      - { series: 'hypercache_dist_batches_unconfirmed_total{result="expired"}', values: 0x10 5+5x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheRequestsTimeOut"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheRequestsTimeOut", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheMemoryNearlyFull
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_memory_bytes{kind="used"}', values: 79x10 81x30 }
+      - { series: 'hypercache_dist_memory_most_bytes', values: 100x10 100x30 }
+      - { series: 'hypercache_dist_evicted_keys_total', values: 0x10 0x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheMemoryNearlyFull"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheMemoryNearlyFull", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheOutOfMemory
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_errors_total{code="OOM"}', values: 0x10 5+5x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheOutOfMemory"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheOutOfMemory", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheSlowRequests
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_request_duration_seconds_bucket{le="0.05"}', values: 0+100x10 1090+90x30 }
+      - { series: 'hypercache_dist_request_duration_seconds_bucket{le="1"}', values: 0+100x41 }
+      - { series: 'hypercache_dist_request_duration_seconds_bucket{le="+Inf"}', values: 0+100x41 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheSlowRequests"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheSlowRequests", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheEventLoopLags
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_event_loop_lag_seconds', values: 0x10 0.2x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheEventLoopLags"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheEventLoopLags", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheLimitReached
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_limit_shed_total{limit="forwards"}', values: 0x10 5+5x30 }
+      - { series: 'hypercache_dist_limit_shed_total{limit="open-spans"}', values: 0+5x41 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheLimitReached"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheLimitReached", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheTombstonesDropped
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_tombstones_gone_total{result="dropped"}', values: 0x10 5+5x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheTombstonesDropped"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheTombstonesDropped", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheCopyMissing
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_entries_oversized_total', values: 0x10 1+1x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheCopyMissing"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheCopyMissing", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - name: a cache that evicts may be full
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_memory_bytes{kind="used"}', values: 99x30 }
+      - { series: 'hypercache_dist_memory_most_bytes', values: 100x30 }
+      - { series: 'hypercache_dist_evicted_keys_total', values: 0+5x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheMemoryNearlyFull"})
+        eval_time: 20m
+        exp_samples: []
+  - name: a node without maxmemory is never full
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_memory_bytes{kind="used"}', values: 99x30 }
+      - { series: 'hypercache_dist_memory_most_bytes', values: 0x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheMemoryNearlyFull"})
+        eval_time: 20m
+        exp_samples: []

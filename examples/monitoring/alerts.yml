@@ -1,0 +1,107 @@
+# Alert rules for Prometheus. `runbook` is a page of this repository. Check changes with: promtool test rules alerts.test.yml
+groups:
+  - name: hypercache
+    rules:
+      - alert: HyperCacheNodeDown
+        expr: up{job=~"hypercache.*"} == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Prometheus cannot scrape the node.
+          runbook: docs/run/trouble/node-removed.md
+      - alert: HyperCacheNotReady
+        expr: hypercache_dist_ready == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The node has not found its mesh, or reaches no quorum.
+          runbook: docs/run/trouble/clusterdown.md
+      - alert: HyperCachePeerUnreachable
+        expr: hypercache_dist_nodes{state="alive"} < ignoring (state) hypercache_dist_nodes{state="known"}
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The node cannot reach all other nodes.
+          runbook: docs/run/trouble/split-network.md
+      - alert: HyperCacheTooFewNodes
+        expr: hypercache_dist_nodes{state="alive"} < ignoring (state) hypercache_dist_replication_factor
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The mesh has fewer nodes than a key should have copies.
+          runbook: docs/run/trouble/node-removed.md
+      - alert: HyperCacheSlotsNotServed
+        expr: hypercache_dist_slots{state="unsettled"} > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The node is the primary of keys that it cannot serve yet.
+          runbook: docs/run/trouble/clusterdown.md
+      - alert: HyperCacheWritesRefused
+        expr: rate(hypercache_dist_errors_total{code="NOREPLICAS"}[2m]) > 0
+        for: 3m
+        labels: { severity: critical }
+        annotations:
+          summary: Clients get -NOREPLICAS.
+          runbook: docs/run/trouble/noreplicas.md
+      - alert: HyperCacheRequestsTimeOut
+        expr: |
+          sum without (result) (
+            rate(hypercache_dist_doubts_total{result="open"}[2m])
+            or rate(hypercache_dist_batches_unconfirmed_total{result="expired"}[2m])
+            or rate(hypercache_dist_requests_forwarded_total{result="failed"}[2m])
+          ) > 0
+        for: 3m
+        labels: { severity: critical }
+        annotations:
+          summary: Other nodes do not reply in time. Clients get -TIMEOUT or -TRYAGAIN.
+          runbook: docs/run/trouble/tryagain-and-timeout.md
+      - alert: HyperCacheMemoryNearlyFull
+        expr: |
+          hypercache_dist_memory_bytes{kind="used"} / ignoring (kind) (hypercache_dist_memory_most_bytes > 0) > 0.8
+          unless increase(hypercache_dist_evicted_keys_total[1h]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The node uses more than 80 % of maxmemory, and evicts nothing.
+          runbook: docs/run/trouble/memory-full.md
+      - alert: HyperCacheOutOfMemory
+        expr: rate(hypercache_dist_errors_total{code="OOM"}[2m]) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Clients get -OOM.
+          runbook: docs/run/trouble/memory-full.md
+      - alert: HyperCacheSlowRequests
+        expr: histogram_quantile(0.99, sum without (command) (rate(hypercache_dist_request_duration_seconds_bucket[5m]))) > 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: One request in a hundred takes longer than 100 ms.
+          runbook: docs/run/trouble/slow.md
+      - alert: HyperCacheEventLoopLags
+        expr: avg_over_time(hypercache_dist_event_loop_lag_seconds[2m]) > 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The node is overloaded.
+          runbook: docs/run/trouble/slow.md
+      - alert: HyperCacheLimitReached
+        expr: rate(hypercache_dist_limit_shed_total{limit!~"evaluated-scripts|open-spans"}[2m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Work is delayed, refused or dropped because something is full.
+          runbook: docs/run/limits.md
+      - alert: HyperCacheTombstonesDropped
+        expr: increase(hypercache_dist_tombstones_gone_total{result="dropped"}[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: More keys were deleted than the node can remember.
+          runbook: docs/run/limits.md
+      - alert: HyperCacheCopyMissing
+        expr: increase(hypercache_dist_entries_oversized_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A collection is too long to be sent to another owner.
+          runbook: docs/run/limits.md

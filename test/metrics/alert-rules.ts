@@ -1,0 +1,13 @@
+/* Alert rules: the rules of examples/monitoring/alerts.yml, for their test and for the page about monitoring. */
+import { parse } from 'yaml'
+import { readText } from '../tidy/source.ts'
+
+export interface Alert {
+  readonly alert: string
+  readonly expr: string
+  readonly for?: string
+  readonly labels: { readonly severity: string }
+  readonly annotations: { readonly summary: string; readonly runbook: string }
+}
+
+export const ALERTS: readonly Alert[] = parse(readText('examples/monitoring/alerts.yml')).groups[0].rules

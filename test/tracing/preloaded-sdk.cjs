@@ -1,0 +1,18 @@
+/* Preloaded SDK: what an operator loads before a node. Its batches never leave by themselves, and it prints their spans. */
+const { writeSync } = require('node:fs')
+
+if (process.env.WITH_SDK === 'yes') {
+  const { BasicTracerProvider, BatchSpanProcessor } = require('@opentelemetry/sdk-trace-base')
+  const exporter = {
+    export(spans, done) {
+      for (const { name } of spans) writeSync(1, `exported ${name}\n`)
+      done({ code: 0 })
+    },
+  }
+  const spanProcessors = [new BatchSpanProcessor(exporter, { scheduledDelayMillis: 3_600_000 })]
+  require('@opentelemetry/api').trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors }))
+}
+
+process.on('exit', () => {
+  writeSync(1, `API loaded: ${Object.keys(require.cache).some((path) => path.includes('@opentelemetry'))}\n`)
+})
