@@ -210,6 +210,7 @@ test('MESH HELP lists every sub-command', () => {
   const help = String(plain(stageOf().say('MESH HELP')))
   for (const word of [
     'CONSISTENCY',
+    'TRACE',
     'EVENTS',
     'EXPLAIN',
     'HINTS',

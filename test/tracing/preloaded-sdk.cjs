@@ -14,5 +14,5 @@ if (process.env.WITH_SDK === 'yes') {
 }
 
 process.on('exit', () => {
-  writeSync(1, `API loaded: ${Object.keys(require.cache).some((path) => path.includes('@opentelemetry'))}\n`)
+  writeSync(1, `API loaded: ${Object.keys(require.cache).some((path) => /opentelemetry.api/.test(path))}\n`)
 })
