@@ -37,6 +37,8 @@ export interface ServerOptions {
   stats: ConnectionStats
   clock: { nowMs(): number }
   onConnection(connection: Connection): Conversation
+  /** The id of a new connection, if other listeners give ids too. */
+  nextId?(): number
   /** The error text for a rejected client ('DENIED ...'), or undefined to accept it. */
   accept?(remoteAddress: string): string | undefined
   /** Errors that are not sent to a client as a reply. */
@@ -176,7 +178,8 @@ class Listener implements RunningServer {
   #meet(outlet: SocketOutlet): void {
     const { clock, onConnection, onError } = this.#options
     try {
-      const connection = new Connection(this.#nextId++, this.#room, outlet, clock.nowMs(), onConnection)
+      const id = this.#options.nextId?.() ?? this.#nextId++
+      const connection = new Connection(id, this.#room, outlet, clock.nowMs(), onConnection)
       outlet.connection = connection
       this.connections.set(connection.id, connection)
       this.#outlets.add(outlet)

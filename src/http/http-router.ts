@@ -1,15 +1,18 @@
 /**
- * HTTP router [Rule]: finds the route of a request and checks its token. The head alone decides, so that no client sends a body
- * for nothing.
+ * HTTP router [Machine]: finds the route of each request of one connection, and checks its token. The head alone decides, so that
+ * no client sends a body for nothing. Fixed routes come first; every other path belongs to the REST API.
  */
-import type { Buffer } from 'node:buffer'
+
+import { Buffer } from 'node:buffer'
 import { accessOf, allows, refusesPage, TOKEN_PARAMETER, tokenNameOf } from './http-admission.ts'
 import { badRequest, type Problem, problem } from './item-port.ts'
 import { percentDecoded, readQuery } from './json-bytes.ts'
+import type { HttpConversation } from './protocol/http-connection.ts'
+import { REST_HEADERS, REST_METHODS, type RestSession } from './rest/rest-session.ts'
 import {
   type Access,
-  type Answered,
   answerOf,
+  type Handler,
   type HttpAnswer,
   type HttpContext,
   type HttpHead,
@@ -17,29 +20,55 @@ import {
 } from './route.ts'
 import { ROUTES } from './routes.ts'
 
-/** Serves a request whose head was accepted. Calls `answered` once. */
-export type Handler = (body: Buffer, answered: Answered) => void
-
-const NOT_FOUND = problem(404, 'NOT_FOUND', 'not found')
+const FIXED_PATHS = new Set(ROUTES.map(({ path }) => path))
+const PREFIXES = [...FIXED_PATHS]
+  .filter((path) => path.includes(':'))
+  .map((path) => ({ path, prefix: prefixOf(path) }))
+const TOO_MANY_CLIENTS = problem(503, 'OVERLOADED', 'ERR max number of clients reached')
 const WRONG_METHOD = problem(405, 'METHOD_NOT_ALLOWED', 'this path does not support that method')
 const MALFORMED = badRequest('the path or the query is malformed')
 
-export class HttpRouter {
+export class HttpRouter implements HttpConversation {
   readonly #context: HttpContext
+  readonly #rest: RestSession
+  readonly #admitsClient: () => boolean
 
-  constructor(context: HttpContext) {
+  /** `admitsClient` is called for each request with valid credentials. False: the node has no room for this connection. */
+  constructor(context: HttpContext, rest: RestSession, admitsClient: () => boolean) {
     this.#context = context
+    this.#rest = rest
+    this.#admitsClient = admitsClient
   }
 
-  /** Returns the refusal, or the function that takes the body. */
   route(head: HttpHead): HttpAnswer | Handler {
-    const rows = ROUTES.filter(({ path }) =>
-      path.includes(':') ? head.path.startsWith(prefixOf(path)) : path === head.path,
-    )
-    if (rows.length === 0) return answerOf(NOT_FOUND)
-    const route = rows.find(({ method }) => method === (head.method === 'HEAD' ? 'GET' : head.method))
-    if (route !== undefined) return this.#admit(route, head)
-    return { ...answerOf(WRONG_METHOD), headers: { allow: rows.map(({ method }) => method).join(', ') } }
+    const fixed = FIXED_PATHS.has(head.path)
+      ? head.path
+      : PREFIXES.find(({ prefix }) => head.path.startsWith(prefix))?.path
+    const asked = head.method === 'HEAD' ? 'GET' : head.method
+    // The status page and the REST API share the path `/`.
+    if (fixed === undefined || (fixed === '/' && asked !== 'GET')) return this.#routeRest(head)
+    const rows = ROUTES.filter(({ path }) => path === fixed)
+    const route = rows.find(({ method }) => method === asked)
+    return route === undefined ? wrongMethod(rows.map(({ method }) => method)) : this.#admit(route, head)
+  }
+
+  onEnd(): void {
+    this.#rest.end()
+  }
+
+  onClose(): void {
+    this.#rest.close()
+  }
+
+  #routeRest(head: HttpHead): HttpAnswer | Handler {
+    if (!REST_METHODS.includes(head.method)) return withRestHeaders(wrongMethod(REST_METHODS))
+    const access = this.#accessOf(head)
+    return typeof access === 'object' ? withRestHeaders(answerOf(access)) : this.#rest.route(head, access)
+  }
+
+  #accessOf(head: HttpHead): Access | Problem {
+    const access = accessOf(head, this.#context.node.state.config)
+    return typeof access === 'object' || this.#admitsClient() ? access : TOO_MANY_CLIENTS
   }
 
   #admit(route: Route, head: HttpHead): HttpAnswer | Handler {
@@ -51,14 +80,15 @@ export class HttpRouter {
     const parameter = percentDecoded(head.path.slice(prefixOf(route.path).length))
     if (query === undefined || parameter === undefined) return answerOf(MALFORMED)
     query.delete(TOKEN_PARAMETER)
-    return (body, answered) => route.serve(this.#context, { head, access, query, parameter, body }, answered)
+    return (body, answered) =>
+      route.serve(this.#context, { head, access, query, parameter, body: Buffer.from(body) }, answered)
   }
 
   #accessFor({ access: needed }: Route, head: HttpHead): Access | Problem | undefined {
     const { config } = this.#context.node.state
     if (needed === 'public') return undefined
     if (needed === 'page') return refusesPage(head, config)
-    const access = accessOf(head, config)
+    const access = this.#accessOf(head)
     if (typeof access === 'object' || allows(access, needed)) return access
     return problem(403, 'FORBIDDEN', `this request needs the token that --${tokenNameOf(needed)} sets`)
   }
@@ -66,4 +96,12 @@ export class HttpRouter {
 
 function prefixOf(path: string): string {
   return path.split(':', 1)[0]!
+}
+
+function wrongMethod(allowed: readonly string[]): HttpAnswer {
+  return { ...answerOf(WRONG_METHOD), headers: { allow: allowed.join(', ') } }
+}
+
+function withRestHeaders(answer: HttpAnswer): HttpAnswer {
+  return { ...answer, headers: { ...answer.headers, ...REST_HEADERS } }
 }

@@ -40,7 +40,6 @@ const PROBLEMS: ReadonlyMap<string, readonly [status: number, code: string]> = n
   ['TRYAGAIN', [503, 'NOT_DONE']],
   ['LOADING', [503, 'NOT_DONE']],
   ['BUSY', [503, 'NOT_DONE']],
-  ['MOVED', [503, 'NOT_DONE']],
   ['OOM', [507, 'OUT_OF_MEMORY']],
   ['WRONGTYPE', [409, 'WRONG_TYPE']],
 ])
@@ -138,9 +137,7 @@ export class NodeItems {
     requests: readonly OwnRequest[],
     done: (reply: { readonly value: unknown } | Problem) => void,
   ): void {
-    const password = this.#node.state.config.text('requirepass')
     const setupRequests: OwnRequest[] = []
-    if (password !== '') setupRequests.push(['AUTH', password])
     if (level !== undefined) setupRequests.push(['MESH', 'CONSISTENCY', 'READ', level, 'WRITE', level])
     if (database !== 0) setupRequests.push(['SELECT', String(database)])
     this.#client.ask(remote, [...setupRequests, ...requests], (replies) => done(lastOf(replies)))

@@ -8,10 +8,10 @@ import type { MeshNode } from '../mesh/node.ts'
 import { scrape } from '../metrics/metrics.ts'
 import type { Node } from '../node/node.ts'
 import { TimerGroup } from '../scheduling/timers.ts'
-import { defaultHttpLimits, type HttpLimits, listenForHttp } from './http-door.ts'
-import { HttpRouter } from './http-router.ts'
+import { HttpDoor } from './http-door.ts'
 import { NodeItems } from './node-items.ts'
 import { OwnClient } from './own-client.ts'
+import { defaultHttpLimits, type HttpLimits } from './protocol/limits.ts'
 import type { HttpContext } from './route.ts'
 
 export interface HttpOptions {
@@ -25,7 +25,7 @@ export interface HttpOptions {
 export interface RunningHttp {
   readonly port: number
   readonly context: HttpContext
-  /** From now on readiness checks fail; everything else goes on. */
+  /** From now on readiness checks fail, and connections are not kept alive. Everything else goes on. */
   drain(): void
   close(graceMs?: number): Promise<void>
 }
@@ -42,6 +42,7 @@ export async function openHttp(
   const client = new OwnClient(node, {
     wallMs: () => ports.wallMs(),
     after,
+    onError,
     soon: (run) => void setImmediate(run),
   })
   const copies = mesh && {
@@ -67,13 +68,16 @@ export async function openHttp(
     isOrderingDeparture: false,
   }
   const limits = { ...defaultHttpLimits(), ...options.limits }
-  const door = await listenForHttp({ ...options, router: new HttpRouter(context), limits, onError })
-  node.state.httpPlaces = door.places
+  const door = new HttpDoor(context, limits, onError)
+  await door.listen(options.hosts, options.port)
+  node.state.httpPlaces = door.places.counters
+  node.state.httpResponses = door.room.responses
   return {
     port: door.port,
     context,
     drain: () => {
       context.isDraining = true
+      door.room.isDraining = true
     },
     close: (graceMs) => door.close(graceMs),
   }

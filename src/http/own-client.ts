@@ -1,25 +1,48 @@
 /**
  * Own client [Machine]: a client of this node inside its own process. Requests enter as the bytes that any client would send,
- * so routing, quorum, parking and limits apply as usual. Each conversation has a connection of its own.
- *
- * Replies after the deadline are ignored.
+ * so routing, quorum, parking and limits apply as usual. The caller has checked the token, so the client is authenticated.
  */
 import RedisParser from 'redis-parser'
-import { Args, Connection, type Outlet, RequestScan, SlabPool, TurnQueue } from '../../resp/index.ts'
+import {
+  Args,
+  Connection,
+  type Ends,
+  type Outlet,
+  RequestScan,
+  SlabPool,
+  TurnQueue,
+} from '../../resp/index.ts'
 import type { Node } from '../node/node.ts'
 import type { Clock } from '../scheduling/clock.ts'
+import type { Session } from '../session/session.ts'
 
 export interface OwnClientPorts extends Pick<Clock, 'wallMs' | 'after'> {
   /** Calls `run` when this round of the event loop has ended. */
   soon(run: () => void): void
+  onError(error: unknown): void
+}
+
+export interface ReplyListener {
+  /** A piece of the replies. It is valid only during the call. */
+  onBytes(bytes: Buffer): void
+  /** The node has closed the connection. */
+  onClosed(): void
+}
+
+export interface OwnConnection {
+  readonly session: Session
+  /** The caller may reuse the bytes after the call. */
+  send(requests: Buffer): void
+  /** No more requests follow. */
+  end(): void
+  /** The listener is not called after this. */
+  close(): void
 }
 
 export type OwnRequest = readonly (string | Buffer)[]
 /** As redis-parser gives them: errors are Errors, strings are bytes. */
 export type OwnReplies = readonly unknown[]
 
-/** Far above the ids that a listener gives to its connections. */
-const FIRST_ID = 2 ** 40
 /** Longer than a request may be parked for its slot and then wait for the reply of another node. */
 const DEADLINE_MS = 10_000
 const LOOK_MS = 1000
@@ -29,9 +52,8 @@ export class OwnClient {
   readonly #ports: OwnClientPorts
   readonly #turns: TurnQueue<Connection>
   readonly #room: ConstructorParameters<typeof Connection>[1]
-  /** By connection id, the oldest first. */
-  readonly #open = new Map<number, { readonly dueMs: number; readonly end: () => void }>()
-  #nextId = FIRST_ID
+  /** Calls of `ask` without an answer, the oldest first. */
+  readonly #open = new Set<{ readonly dueMs: number; readonly end: () => void }>()
   #isWatching = false
 
   constructor(node: Node, ports: OwnClientPorts) {
@@ -49,33 +71,81 @@ export class OwnClient {
     }
   }
 
+  connect(ends: Ends, listener: ReplyListener): OwnConnection {
+    const ports = this.#ports
+    const { clients } = this.#node.state
+    let isOpen = true
+    const close = (): void => {
+      if (!isOpen) return
+      isOpen = false
+      connection.destroy('client')
+      ports.soon(() => connection.onClosed('client'))
+    }
+    const onClosed = (): void => {
+      if (!isOpen) return
+      close()
+      listener.onClosed()
+    }
+    const write = (bytes: Buffer): number => {
+      try {
+        if (isOpen) listener.onBytes(bytes)
+      } catch (error) {
+        ports.onError(error)
+        onClosed()
+      }
+      return 0
+    }
+    const { local, remote } = ends
+    const outlet: Outlet = {
+      remote,
+      local,
+      write,
+      close: onClosed,
+      destroy: onClosed,
+      pauseReading() {},
+      resumeReading() {},
+    }
+    const connection = new Connection(clients.nextId, this.#room, outlet, ports.wallMs(), (fresh) =>
+      this.#node.converse(fresh),
+    )
+    const session = clients.get(connection.id)!
+    session.isAuthenticated = true
+    session.isHttp = true
+    return {
+      session,
+      send: (requests) => this.#guard(connection, () => connection.onChunk(requests, ports.wallMs())),
+      end: () => connection.onEnd(),
+      close,
+    }
+  }
+
   /** `remote`: the requester, for operators. `answered` gets undefined if no reply came in time; it never runs in this call. */
   ask(
     remote: string,
     requests: readonly OwnRequest[],
     answered: (replies: OwnReplies | undefined) => void,
   ): void {
-    const nowMs = this.#ports.wallMs()
-    const id = this.#nextId++
-    let connection: Connection | undefined
-    const end = (replies: OwnReplies | undefined): void => {
-      if (!this.#open.delete(id)) return
-      this.#ports.soon(() => {
-        connection?.onClosed('client')
-        this.#turns.flush()
-        answered(replies)
-      })
+    const replies: unknown[] = []
+    const end = (result?: OwnReplies): void => {
+      if (!this.#open.delete(call)) return
+      connection.close()
+      this.#ports.soon(() => answered(result))
     }
-    const outlet = outletInto(remote, requests.length, end)
-    this.#open.set(id, { dueMs: nowMs + DEADLINE_MS, end: () => end(undefined) })
+    const take = (reply: unknown): void => {
+      if (replies.push(reply) === requests.length) end(replies)
+    }
+    const parser = new RedisParser({ returnReply: take, returnError: take, returnBuffers: true })
+    const connection = this.connect(
+      { remote, local: '' },
+      {
+        onBytes: (bytes) => parser.execute(Buffer.from(bytes)),
+        onClosed: () => end(replies.at(-1) instanceof Error ? replies : undefined),
+      },
+    )
+    const call = { dueMs: this.#ports.wallMs() + DEADLINE_MS, end }
+    this.#open.add(call)
     this.#watch()
-    connection = new Connection(id, this.#room, outlet, nowMs, (fresh) => this.#node.converse(fresh))
-    try {
-      connection.onChunk(bytesOf(requests), nowMs)
-    } catch (error) {
-      this.#node.state.log.warning('unexpected error', { what: 'http', error: String(error) })
-      connection.onFault()
-    }
+    connection.send(Buffer.concat(requests.map((words) => Args.fromList(words).bytes)))
   }
 
   /** Calls `run` after this call has returned, and before later input is read. */
@@ -90,7 +160,7 @@ export class OwnClient {
     this.#ports.after(LOOK_MS, () => {
       this.#isWatching = false
       const nowMs = this.#ports.wallMs()
-      for (const { dueMs, end } of [...this.#open.values()]) {
+      for (const { dueMs, end } of [...this.#open]) {
         if (dueMs > nowMs) break
         end()
       }
@@ -99,42 +169,18 @@ export class OwnClient {
   }
 
   #onTurn(): void {
-    this.#turns.onWake()?.onTurn(this.#ports.wallMs())
+    const connection = this.#turns.onWake()
+    if (connection !== undefined) this.#guard(connection, () => connection.onTurn(this.#ports.wallMs()))
     this.#turns.flush()
   }
-}
 
-/** The replies are complete when there is one per request, or when one of them has ended the connection. */
-function outletInto(remote: string, count: number, end: (replies: OwnReplies | undefined) => void): Outlet {
-  const replies: unknown[] = []
-  const take = (reply: unknown): void => {
-    replies.push(reply)
-    if (replies.length === count) end(replies)
-  }
-  const parser = new RedisParser({ returnReply: take, returnError: take, returnBuffers: true })
-  return {
-    remote,
-    local: '',
-    write(bytes) {
-      // Copy the bytes: the connection overwrites them after this call.
-      parser.execute(Buffer.from(bytes))
-      return 0
-    },
-    pauseReading() {},
-    resumeReading() {},
-    close: () => end(replies.length === 0 ? undefined : replies),
-    destroy: () => end(undefined),
-  }
-}
-
-function bytesOf(requests: readonly OwnRequest[]): Buffer {
-  const parts: Buffer[] = []
-  for (const words of requests) {
-    parts.push(Buffer.from(`*${words.length}\r\n`))
-    for (const word of words) {
-      const bytes = typeof word === 'string' ? Buffer.from(word, 'latin1') : word
-      parts.push(Buffer.from(`$${bytes.length}\r\n`), bytes, Buffer.from('\r\n'))
+  /** A command that throws ends only its own connection. */
+  #guard(connection: Connection, run: () => void): void {
+    try {
+      run()
+    } catch (error) {
+      this.#ports.onError(error)
+      connection.onFault()
     }
   }
-  return Buffer.concat(parts)
 }

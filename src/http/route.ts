@@ -59,6 +59,9 @@ export interface HttpAnswer {
 
 export type Answered = (answer: HttpAnswer) => void
 
+/** Serves a request whose head was accepted, and calls `answered` once. `body` is valid only during the call. */
+export type Handler = (body: Buffer, answered: Answered) => void
+
 /** The parts of one node that routes use. */
 export interface HttpContext {
   readonly node: Node

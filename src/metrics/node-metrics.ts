@@ -212,6 +212,13 @@ export const nodeMetrics: readonly Metric[] = [
     read: ({ node }) => oneEach('result', Object.entries(node.httpPlaces ?? { displaced: 0, refused: 0 })),
   },
   {
+    name: 'http_responses_total',
+    kind: 'counter',
+    help: 'Responses on the HTTP port by status. 401 is a wrong token, and 400 includes the errors of single REST commands.',
+    read: ({ node }) =>
+      oneEach('status', Object.entries({ 200: 0, ...Object.fromEntries(node.httpResponses) })),
+  },
+  {
     name: 'client_bytes_total',
     kind: 'counter',
     help: 'Bytes from and to clients.',

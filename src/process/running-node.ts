@@ -169,6 +169,7 @@ function listen(node: Node, log: Log): Promise<RunningServer> {
     stats: node.state.connectionStats,
     clock: { nowMs: () => Date.now() },
     onConnection: (connection) => node.converse(connection),
+    nextId: () => node.state.clients.nextId,
     // Reading a client's address takes a system call per client. On loopback only this machine can connect, so skip it.
     ...(hosts.every(isLoopback)
       ? {}

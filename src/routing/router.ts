@@ -226,7 +226,7 @@ export class Router implements RequestRouter {
     if (!namesOthers && isOneSlot(keys.slots, first))
       return this.#admitSlot(session, row, args, first, isRelated)
     if (!this.isTogether) {
-      if (needsOneSlot(session, row, keys)) return this.#refuse(session, CROSS_SLOT)
+      if (needsOneSlot(row, keys)) return this.#refuse(session, CROSS_SLOT)
       if (namesOthers || !this.#hasOnePrimary(keys.slots)) {
         if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)
         return scatterGather.onManyNodes(session, row, args, keys)
@@ -283,14 +283,14 @@ export class Router implements RequestRouter {
   }
 
   #admitChannels(session: Session, row: CommandRow, args: Args): boolean {
-    if (!this.#redirects(row, args)) return true
+    if (!this.#redirects(session, row, args)) return true
     const refusal = refusesShardChannels(row, this.#keys.slots, this.#parts.roles, this.settings, session)
     return refusal === undefined || this.#refuse(session, refusal)
   }
 
   /** May the client be sent to another node? If so, the keys of the request have been read. */
-  #redirects(row: CommandRow, args: Args): boolean {
-    if (!this.settings.redirects) return false
+  #redirects(session: Session, row: CommandRow, args: Args): boolean {
+    if (!this.settings.redirects || session.isHttp) return false
     this.#keys.read(row, args)
     return !this.#keys.hasGrouped(args)
   }
@@ -326,7 +326,7 @@ export class Router implements RequestRouter {
   #sendOn(session: Session, row: CommandRow, args: Args, slot: number): boolean {
     const { forwards, parking, roles, waits } = this.#parts
     const peerId = roles.primaryId(slot)!
-    if (this.#redirects(row, args)) {
+    if (this.#redirects(session, row, args)) {
       const address = this.settings.clientAddressOf(peerId, session)
       if (address !== undefined) return this.#refuse(session, `MOVED ${slot} ${address}`)
     }

@@ -18,6 +18,7 @@ import type { CommandRow } from '../commands/command-row.ts'
 import { commandTableOf } from '../commands/command-table.ts'
 import type { Dispatch } from '../commands/dispatch.ts'
 import { NO_MEMBER } from '../replication/ownership/owners-table.ts'
+import type { ReadIndex } from '../replication/reads/read-index.ts'
 import type { Session } from '../session/session.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
 import type { MultiStepParts } from './cross-slot/multi-step.ts'
@@ -49,6 +50,7 @@ export interface ScatterGatherParts extends FlushAndSwapParts, SubRequestSenderP
   readonly call: Call
   readonly dispatch: Dispatch
   readonly parking: Parking
+  readonly readIndex: ReadIndex
   readonly settings: RouterSettings
   /** Runs sub-requests here as if another node had forwarded them. Its `onRequest` must call `ScatterGather.onRequest`. */
   readonly host: ForwardedHost

@@ -17,6 +17,8 @@ export function readScriptShebang(source: string): { flags: number; body: string
     if (!option.startsWith('flags=')) return `ERR Unknown lua shebang option: ${option}`
     const names = option.slice('flags='.length)
     for (const name of names === '' ? [] : names.split(',')) {
+      // A flag of Upstash, which its libraries set. It only permits an optimisation.
+      if (name === 'allow-key-locking') continue
       const bit = SCRIPT_FLAG_NAMES.indexOf(name)
       if (bit === -1) return `ERR Unexpected flag in script shebang: ${name}`
       flags |= 1 << bit

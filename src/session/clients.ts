@@ -32,6 +32,11 @@ export class Clients {
   /** The id of the newest client. */
   latestId = 0
 
+  /** RESP and HTTP clients share one sequence, because other nodes tell clients apart by the low bits of their ids. */
+  get nextId(): number {
+    return this.latestId + 1
+  }
+
   get count(): number {
     return this.#byId.size
   }

@@ -6,7 +6,7 @@
 import type { Args } from '../../resp/index.ts'
 import type { PolicyRule } from '../config/index.ts'
 import { matchesGlob } from '../store/glob.ts'
-import { LEVELS, type Level } from './consistency-level.ts'
+import { LEVELS, type Level, stricter } from './consistency-level.ts'
 import type { Session } from './session.ts'
 
 interface Rule {
@@ -41,7 +41,7 @@ export class ConsistencyPolicy {
       read = Math.max(read, rule?.read ?? this.#read)
       write = Math.max(write, rule?.write ?? this.#write)
     }
-    session.readLevel = LEVELS[read === -1 ? this.#read : read]!
+    session.readLevel = stricter(session.readLevelMin, LEVELS[read === -1 ? this.#read : read]!)
     session.writeLevel = LEVELS[write === -1 ? this.#write : write]!
   }
 

@@ -3,12 +3,12 @@
  * effect on reads and writes is defined in src/replication.
  */
 import type { Config } from '../config/index.ts'
-import type { Level } from './consistency-level.ts'
+import { type Level, stricter } from './consistency-level.ts'
 import type { Session } from './session.ts'
 
 /** The configured levels: for new sessions and after RESET. */
 export function useConfiguredLevels(session: Session, config: Config): void {
-  session.readLevel = config.text('read-consistency') as Level
+  session.readLevel = stricter(session.readLevelMin, config.text('read-consistency') as Level)
   session.writeLevel = config.text('write-consistency') as Level
   session.hasOwnLevels = false
 }

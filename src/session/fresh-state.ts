@@ -49,6 +49,7 @@ export function freshState(
     runId,
     connectionStats,
     httpPlaces: null,
+    httpResponses: new Map(),
     expiry,
     defragmentation,
     pressure: new Pressure(),

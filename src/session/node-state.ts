@@ -100,6 +100,8 @@ export interface NodeState {
   readonly connectionStats: ConnectionStats
   /** Silent connections of the HTTP port: closed to make room, and refused for lack of room; null: the port is closed. */
   httpPlaces: { readonly displaced: number; readonly refused: number } | null
+  /** The number of HTTP responses by status. */
+  httpResponses: ReadonlyMap<number, number>
   readonly expiry: ExpiryCycle
   readonly defragmentation: Defragmentation
   /** How far this process lags behind; background work slows down accordingly. */

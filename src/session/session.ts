@@ -98,6 +98,10 @@ export class Session {
   /** How many owners must have a write before its reply, and are asked before the reply to a read. */
   writeLevel: Level = 'quorum'
   readLevel: Level = 'one'
+  /** The configuration and the policy can only raise the read level above this one. REST sets it. */
+  readLevelMin: Level = 'one'
+  /** The client speaks HTTP: it cannot follow -MOVED, and its token may not allow all commands. */
+  isHttp = false
   /** The client has set its levels itself (MESH CONSISTENCY): the policy does not change them. */
   hasOwnLevels = false
   isClosing = false

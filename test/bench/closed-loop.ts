@@ -15,6 +15,8 @@ export interface Lane {
   readonly batches: readonly Buffer[]
   /** The length of all replies to one batch. */
   readonly answerBytes: number
+  /** Text that only an error contains, if the replies are not RESP. */
+  readonly errorMark?: string
 }
 
 export interface Course {
@@ -108,7 +110,7 @@ class Runner {
 
   #onRead(count: number, buffer: Uint8Array): boolean {
     this.#dueBytes -= count
-    if (this.#dueBytes < 0 || buffer.subarray(0, count).includes(MINUS))
+    if (this.#dueBytes < 0 || (buffer as Buffer).subarray(0, count).includes(this.#lane.errorMark ?? MINUS))
       this.onFailed(new Error(`answer: ${Buffer.from(buffer.subarray(0, count)).toString('latin1', 0, 200)}`))
     else if (this.#dueBytes === 0) this.onAnswered(this, performance.now() - this.#sentMs)
     return true

@@ -5,16 +5,34 @@
 import { once } from 'node:events'
 import net from 'node:net'
 import { loadConfig } from '../../src/config/index.ts'
-import type { HttpLimits } from '../../src/http/http-door.ts'
 import { openHttp, type RunningHttp } from '../../src/http/open-http.ts'
+import type { HttpLimits } from '../../src/http/protocol/limits.ts'
 import { Log } from '../../src/log/log.ts'
 import { Node } from '../../src/node/node.ts'
 import { systemPorts } from '../../src/process/system.ts'
+import { eventually } from '../process/attended.ts'
 
 export interface Answer {
   readonly status: number
   readonly json: Record<string, unknown>
   readonly headers: Headers
+}
+
+class RawClient {
+  readonly socket: net.Socket
+  /** Resolves with everything that was received. */
+  readonly closed: Promise<string>
+  received = ''
+
+  constructor(port: number) {
+    this.socket = net.connect(port, '127.0.0.1').on('error', () => {})
+    this.socket.on('data', (chunk) => (this.received += chunk.toString('latin1')))
+    this.closed = new Promise((resolve) => this.socket.on('close', () => resolve(this.received)))
+  }
+
+  until(pattern: RegExp): Promise<void> {
+    return eventually(`the node sends ${pattern}`, () => pattern.test(this.received))
+  }
 }
 
 export class HttpStage {
@@ -62,14 +80,15 @@ export class HttpStage {
 
   /** Sends these bytes; returns everything the node sends until it closes the connection. */
   async raw(...parts: string[]): Promise<string> {
-    const socket = net.connect(this.http.port, '127.0.0.1')
-    let answer = ''
-    socket.on('data', (chunk) => (answer += chunk.toString('latin1')))
-    socket.on('error', () => {})
-    await once(socket, 'connect')
-    for (const part of parts) socket.write(part, 'latin1')
-    if (!socket.closed) await once(socket, 'close')
-    return answer
+    return (await this.connect(...parts)).closed
+  }
+
+  /** Sends these bytes on a new connection. */
+  async connect(...parts: string[]): Promise<RawClient> {
+    const client = new RawClient(this.http.port)
+    await once(client.socket, 'connect')
+    for (const part of parts) client.socket.write(part, 'latin1')
+    return client
   }
 
   close(): Promise<void> {

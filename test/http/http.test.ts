@@ -114,8 +114,8 @@ test('requests of web pages, and with a foreign host name that points to this ma
 
 test('unknown paths and wrong methods get their own errors', () =>
   withStage({}, {}, async (stage) => {
-    assert.equal((await stage.ask('GET', '/internal/gets')).status, 404)
-    assert.equal((await stage.ask('GET', '/../etc/passwd')).status, 404)
+    assert.equal((await stage.ask('GET', '/internal/gets')).status, 400)
+    assert.equal((await stage.ask('GET', '/../etc/passwd')).status, 400)
     const wrong = await stage.ask('PUT', '/internal/set', { key: 'k', value: 'v' })
     assert.deepEqual([wrong.status, wrong.headers.get('allow')], [405, 'POST'])
     const plain = await stage.ask('POST', '/internal/set', '{}', { 'content-type': 'text/plain' })
@@ -158,7 +158,7 @@ test('the bodies of all requests together are limited', () =>
   }))
 
 test('a connection with an endless head or body is closed', () =>
-  withStage({}, { headMs: 300, requestMs: 600 }, async (stage) => {
+  withStage({}, { headMs: 300, bodyMs: 600 }, async (stage) => {
     assert.match(await stage.raw('GET /healthz HTTP/1.1\r\nx: '), /^HTTP\/1\.1 408 /)
     const head = `POST /internal/set HTTP/1.1\r\n${HOST}\r\ncontent-type: application/json\r\n`
     assert.match(await stage.raw(`${head}content-length: 50\r\n\r\n{`), /^HTTP\/1\.1 408 /)
@@ -173,34 +173,29 @@ test('invalid HTTP and a head above the limit are refused', () =>
     assert.match(await stage.raw(smuggled), /^HTTP\/1\.1 400 /)
   }))
 
-test('a new connection replaces one without a request, and the number of requests per connection is limited', () =>
-  withStage(
-    {},
-    { connections: { countMax: 1, perHostMax: 1, knownCountMax: 0 }, requestsPerConnectionMax: 2 },
-    async (stage) => {
-      const one = `GET /healthz HTTP/1.1\r\n${HOST}\r\n\r\n`
-      const answers = (await stage.raw(one, one, one)).split('HTTP/1.1 ').slice(1)
-      assert.deepEqual(
-        answers.map((answer) => answer.slice(0, 3)),
-        ['200', '200', '503'],
-      )
-      const agent = new http.Agent({ keepAlive: true, maxSockets: 1 })
-      const options = { host: '127.0.0.1', port: stage.http.port, path: '/healthz', agent }
-      const kept = await new Promise<number>((resolve) => {
-        http.get(options, (response) => response.resume().on('end', () => resolve(response.statusCode!)))
-      })
-      assert.equal(kept, 200)
-      assert.match(await stage.raw(one), /^HTTP\/1\.1 200 /)
-      agent.destroy()
-    },
-  ))
+test('a new connection replaces one without a request', () =>
+  withStage({}, { connections: { countMax: 1, perHostMax: 1, knownCountMax: 0 } }, async (stage) => {
+    const one = `GET /healthz HTTP/1.1\r\n${HOST}\r\nconnection: close\r\n\r\n`
+    const agent = new http.Agent({ keepAlive: true, maxSockets: 1 })
+    const options = { host: '127.0.0.1', port: stage.http.port, path: '/healthz', agent }
+    const kept = await new Promise<number>((resolve) => {
+      http.get(options, (response) => response.resume().on('end', () => resolve(response.statusCode!)))
+    })
+    assert.equal(kept, 200)
+    assert.match(await stage.raw(one), /^HTTP\/1\.1 200 /)
+    agent.destroy()
+  }))
 
 test('silent connections are closed and never keep a health check out', () =>
-  withStage({}, { firstByteMs: 300 }, async (stage) => {
-    const silent = await Promise.all(Array.from({ length: 400 }, () => RespSocket.connect(stage.http.port)))
-    assert.equal((await stage.ask('GET', '/healthz')).status, 200)
-    for (const socket of silent) assert.ok(await socket.closed())
-  }))
+  withStage(
+    {},
+    { firstByteMs: 300, connections: { countMax: 256, perHostMax: 192, knownCountMax: 32 } },
+    async (stage) => {
+      const silent = await Promise.all(Array.from({ length: 400 }, () => RespSocket.connect(stage.http.port)))
+      assert.equal((await stage.ask('GET', '/healthz')).status, 200)
+      for (const socket of silent) assert.ok(await socket.closed())
+    },
+  ))
 
 test('a leaving node reports that it is not ready, and keeps answering', () =>
   withStage({}, {}, async (stage: HttpStage) => {

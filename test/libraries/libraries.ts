@@ -9,6 +9,7 @@ import { bottleneck, rateLimiterFlexible } from './limiters.ts'
 import { redisSemaphore, redlock } from './locks.ts'
 import { beeQueue, bull } from './queues.ts'
 import { socketIo } from './socket-io.ts'
+import { upstashAtTheEdge, upstashLock, upstashRatelimit, upstashRedis } from './upstash.ts'
 
 export const LIBRARIES: readonly Library[] = [
   ...['bullmq', 'bullmq5'].map(bullmq),
@@ -22,6 +23,10 @@ export const LIBRARIES: readonly Library[] = [
   socketIo,
   ...['ioredis', 'ioredis5'].map(defineCommand),
   ...['redis', 'redis5'].map(defineScript),
+  ...['@upstash/redis', 'upstash-redis138'].map(upstashRedis),
+  ...['@upstash/ratelimit', 'upstash-ratelimit20'].map(upstashRatelimit),
+  upstashLock,
+  upstashAtTheEdge,
 ]
 
 export const SETUPS = ['one node', 'spread', 'together'] as const

@@ -51,10 +51,3 @@ test('large collections and other databases work as well', () => {
   assert.equal(client.ask(`SINTER ${B} ${C}`), '*1\r\n$8\r\nmember:7\r\n')
   assert.equal(client.ask('SELECT 0', `SINTER ${B} ${C}`), '+OK\r\n*0\r\n')
 })
-
-test('a read is refused if its consistency level cannot be reached', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
-  client.session.readLevel = 'quorum'
-  assert.match(client.ask(`SINTER ${A} ${B}`), /^-CROSSSLOT /)
-})

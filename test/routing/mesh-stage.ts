@@ -431,6 +431,7 @@ export class StageNode {
     const { dispatch, executor, space, state } = this.node
     const call = executor.call
     return new ScatterGather({
+      readIndex: this.readIndex,
       selfId: this.id,
       node: state,
       space,

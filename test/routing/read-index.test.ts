@@ -320,3 +320,17 @@ test('11: without later requests of its client a command runs again at the new p
     assert.equal(client.read(), '$3\r\nnew\r\n', `from node ${entry}`)
   }
 })
+
+test('a read over the keys of several primaries waits for votes', () => {
+  const remote = keyOf(1, 'set')
+  const { client, primary, stage, third } = scene(`SADD ${KEY} 1 2`, `SADD ${remote} 2 3`)
+  assert.equal(client.ask(`SINTERCARD 2 ${KEY} ${remote}`), ':1\r\n')
+  client.session.readLevel = 'all'
+  silence(primary, third)
+  client.send(`SINTERCARD 2 ${KEY} ${remote}`)
+  pass(stage)
+  assert.equal(client.read(), '')
+  primary.deafTo.clear()
+  pass(stage)
+  assert.equal(client.read(), ':1\r\n')
+})

@@ -79,8 +79,11 @@ export class ScriptCalls implements ScriptScope {
   #refusalOf(row: CommandRow, args: Args): string | undefined {
     const { flags } = row
     if (!row.acceptsCount(args.count)) return 'ERR Wrong number of args calling Redis command from script'
-    // A peer may not administer this node, neither directly nor by a script.
-    if ((flags & NOSCRIPT) !== 0 || ((flags & ADMIN) !== 0 && this.#session.isProxied)) {
+    // A peer may not administer this node, neither directly nor by a script. Nor may a script get around an HTTP token.
+    if (
+      (flags & NOSCRIPT) !== 0 ||
+      ((flags & ADMIN) !== 0 && (this.#session.isProxied || this.#session.caller!.isHttp))
+    ) {
       return 'ERR This Redis command is not allowed from script'
     }
     if ((this.flags & NO_WRITES) !== 0 && (flags & (WRITE | MAY_REPLICATE)) !== 0) {

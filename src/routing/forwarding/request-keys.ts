@@ -26,6 +26,10 @@ export class RequestKeys {
       this.#call.args = args
       row.findKeys(this.#call, this.positions)
       this.#call.args = kept
+      // @upstash/ratelimit 2.0 passes an empty last key for a feature that is off. A script that uses the key is checked then.
+      const { positions } = this
+      if (row.script !== undefined && positions.length > 1 && args.length(positions.at(-1)!) === 0)
+        positions.pop()
     } else if (row.keys.first !== 0) {
       const { first, last, step } = row.keys
       const end = last < 0 ? args.count + last : last

@@ -6,7 +6,6 @@
 import { READONLY } from '../../commands/command.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import type { SlotRoles } from '../../replication/ownership/slot-roles.ts'
-import type { Session } from '../../session/session.ts'
 import type { RequestKeys } from './request-keys.ts'
 import type { RouterSettings } from './router-settings.ts'
 
@@ -20,11 +19,9 @@ export function isOneSlot(slots: readonly number[], slot: number): boolean {
   return true
 }
 
-/** True: the request can neither be split by node nor run in steps. Values are fetched from other nodes only at level ONE. */
-export function needsOneSlot(session: Session, row: CommandRow, keys: RequestKeys): boolean {
-  if (row.spread === 'one-slot') return true
-  if (row.spread === 'by-slot') return false
-  return isReadOf(row, keys) ? session.readLevel !== 'one' : row.spread === undefined
+/** True: the request can neither be split by node nor run in steps. */
+export function needsOneSlot(row: CommandRow, keys: RequestKeys): boolean {
+  return row.spread === 'one-slot' || (row.spread === undefined && !isReadOf(row, keys))
 }
 
 /** SORT without STORE has one key argument, beside the keys that values name. */

@@ -16,6 +16,7 @@ import { Args, defaultParserLimits, READY, RequestParser } from '../../../resp/i
 import { MAY_WRITE } from '../../commands/command.ts'
 import type { Dispatch } from '../../commands/dispatch.ts'
 import { RECOVERING, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
+import type { ReadIndex } from '../../replication/reads/read-index.ts'
 import type { Batches } from '../../replication/writes/batches.ts'
 import { writeLiving } from '../../replication/writes/entry-transfer.ts'
 import type { Session } from '../../session/session.ts'
@@ -55,6 +56,7 @@ export interface InternalCommandsParts {
   readonly space: Keyspace
   readonly roles: SlotRoles
   readonly batches: Batches
+  readonly readIndex: ReadIndex
   readonly writes: ConditionalStore
   readonly parking: Parking
   readonly dispatch: Dispatch
@@ -77,7 +79,7 @@ export class InternalCommands {
     if (!session.isProxied) return false
     const { writes } = this.#parts
     if (args.is(0, VERSIONS)) this.#answerKeys(session, args, false)
-    else if (args.is(0, ENTRIES)) this.#answerKeys(session, args, true)
+    else if (args.is(0, ENTRIES)) this.#answerRead(session, args)
     else if (args.is(0, SOURCES)) this.#answerConfirmed(session, args, false)
     else if (args.is(0, MOVING)) this.#answerConfirmed(session, args, true)
     else if (args.is(0, STORE)) this.#write(session, args, () => writes.store(session, args))
@@ -134,6 +136,20 @@ export class InternalCommands {
   #lookAt(database: number, key: Uint8Array, start: number, end: number): string {
     this.#standing.look(this.#parts.space.databaseMap[database]!, key, start, end)
     return this.#standing.word
+  }
+
+  /** Above level ONE the reply waits for the votes of the other owners, as the reply to MGET does. */
+  #answerRead(session: Session, args: Args): void {
+    const { dispatch, readIndex, space } = this.#parts
+    const { length } = session.writer
+    if (!this.#answerKeys(session, args, true) || session.readLevel === 'one') return
+    const database = space.databaseMap[session.database]!
+    for (let i = 1; i < args.count; i++) {
+      const [start, end] = [args.starts[i]!, args.ends[i]!]
+      const slot = space.groups.slotOf(args.bytes, start, end)
+      readIndex.note(database, args.bytes, start, end, slot, session.readLevel === 'all')
+    }
+    dispatch.onWritten(session, length)
   }
 
   /** The result may be stored on nodes that do not know the writes behind these entries: confirm those writes first. */

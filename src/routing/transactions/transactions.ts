@@ -70,7 +70,9 @@ export class Transactions {
     if (isSpread && (!isOneSlot(keys.slots, first) || namesOtherSlots(row, call, args, first)))
       return CROSS_SLOT
     transaction.slot = first
-    return settings.redirects && !keys.hasGrouped(args) ? this.#redirection(session, first) : undefined
+    return settings.redirects && !session.isHttp && !keys.hasGrouped(args)
+      ? this.#redirection(session, first)
+      : undefined
   }
 
   /** True: EXEC runs here and now. */

@@ -1,0 +1,326 @@
+/**
+ * HTTP connection [Machine]: the byte stream of one HTTP client. It serves one request at a time, and takes the next request only
+ * when the kernel has taken the previous response.
+ *
+ *   new, idle -> head -> body -> serving -> idle, streaming or closing
+ *
+ * Timeouts count ticks, not wall time, so a node that was busy does not blame its clients for the delay.
+ */
+import { Buffer } from 'node:buffer'
+import { InputBuffer, type Outlet } from '../../../resp/index.ts'
+import { overloaded, type Problem, problem } from '../item-port.ts'
+import { answerOf, type Handler, type HttpAnswer, type HttpHead, INTERNAL } from '../route.ts'
+import type { HttpLimits } from './limits.ts'
+import { RequestBody } from './request-body.ts'
+import { MALFORMED, type Origin, type RequestHead, readHead } from './request-head.ts'
+import { CONTINUE, eventText, HEARTBEAT, responseBytes } from './response.ts'
+
+/** Processes the requests of one connection. */
+export interface HttpConversation {
+  /** Returns the refusal, or the function that takes the body. */
+  route(head: HttpHead): HttpAnswer | Handler
+  /** The client will send no more, and its last request is not answered yet. */
+  onEnd(): void
+  onClose(): void
+}
+
+/** Shared by all connections of a port. */
+export interface HttpRoom {
+  readonly limits: HttpLimits
+  /** The number of responses by status. */
+  readonly responses: Map<number, number>
+  /** For the Date header. */
+  date: string
+  /** The node is leaving: each connection ends after its next response. */
+  isDraining: boolean
+  bodiesBytes: number
+  unreadBytes: number
+  /** `unreadBytes` is above its limit. */
+  onOutputFull(): void
+  onError(error: unknown): void
+  soon(run: () => void): void
+}
+
+type Step = 'new' | 'idle' | 'head' | 'body' | 'serving' | 'streaming' | 'closing' | 'closed'
+
+const TOO_LARGE = problem(413, 'TOO_LARGE', 'the body is too large')
+const HEAD_TOO_LARGE = problem(431, 'TOO_LARGE', 'the path and the headers are too large')
+const TOO_SLOW = problem(408, 'TOO_SLOW', 'the request did not arrive in time')
+const HEAD_END = Buffer.from('\r\n\r\n')
+/** A closing connection discards input for this long, because a reset could destroy the response (RFC 9112 9.6). */
+const LINGER_MS = 2000
+const [CR, LF, LETTER_A, LETTER_Z] = [13, 10, 65, 90]
+
+export class HttpConnection {
+  /** Output that the kernel has not taken yet. */
+  unreadBytes = 0
+  readonly #room: HttpRoom
+  readonly #outlet: Outlet
+  readonly #origin: Origin
+  readonly #conversation: HttpConversation
+  readonly #input = new InputBuffer()
+  #step: Step = 'new'
+  #stepMs = 0
+  #unreadMs = 0
+  #outletBytes = 0
+  #head: RequestHead | undefined
+  #upload: { readonly body: RequestBody; readonly handler: Handler } | undefined
+  /** The share of this connection in `bodiesBytes`. */
+  #bodyBytes = 0
+  /** Events wait for the end of the round, or for the client, and then leave in one write. */
+  #events = ''
+  #onStreamEnd: (() => void) | undefined
+  #isPaused = false
+  #hasEnded = false
+
+  constructor(room: HttpRoom, outlet: Outlet, origin: Origin, conversation: HttpConversation) {
+    this.#room = room
+    this.#outlet = outlet
+    this.#origin = origin
+    this.#conversation = conversation
+  }
+
+  get isServing(): boolean {
+    return this.#step === 'serving'
+  }
+
+  get #isOver(): boolean {
+    return this.#step === 'closing' || this.#step === 'closed'
+  }
+
+  get #awaitsHead(): boolean {
+    return this.#step === 'idle' || this.#step === 'new' || this.#step === 'head'
+  }
+
+  /** `chunk` is valid only during this call. */
+  onChunk(chunk: Buffer): void {
+    if (this.#isOver || this.#step === 'streaming') return
+    this.#input.append(chunk, 0)
+    this.#advance()
+  }
+
+  onDrain(stillQueued: number): void {
+    if (this.#step === 'closed') return
+    this.#unreadMs = 0
+    this.#outletBytes = stillQueued
+    this.#countOutput()
+    if (this.#step === 'streaming') this.#flushEvents()
+    else this.#advance()
+  }
+
+  onEnd(): void {
+    this.#hasEnded = true
+    if (this.#step === 'streaming') this.destroy()
+    else this.#advance()
+  }
+
+  onTick(tickMs: number): void {
+    const { limits } = this.#room
+    if (this.#outletBytes > 0) {
+      this.#unreadMs += tickMs
+      if (this.#unreadMs > limits.unreadMs) this.destroy()
+      return
+    }
+    this.#stepMs += tickMs
+    const isPast = (step: Step, limitMs: number): boolean => this.#step === step && this.#stepMs > limitMs
+    if (isPast('head', limits.headMs) || isPast('body', limits.bodyMs)) this.#refuse(TOO_SLOW)
+    else if (isPast('streaming', limits.heartbeatMs)) this.#sendEvent(HEARTBEAT)
+    else if (
+      isPast('new', limits.firstByteMs) ||
+      isPast('idle', limits.idleMs) ||
+      isPast('closing', LINGER_MS)
+    )
+      this.destroy()
+  }
+
+  /** The port closes. A request under way still gets its response. */
+  onShutdown(): void {
+    if (this.#step === 'body' || this.#step === 'serving') return
+    if (this.unreadBytes === 0) this.destroy()
+    else this.#close()
+  }
+
+  /** The socket is closed. This is the last input. */
+  onClosed(): void {
+    this.destroy()
+    this.#conversation.onClose()
+    this.#onStreamEnd?.()
+  }
+
+  destroy(): void {
+    this.#enter('closed')
+    this.#events = ''
+    this.#outletBytes = 0
+    this.#countOutput()
+    this.#countBody(0)
+    this.#outlet.destroy()
+  }
+
+  #enter(step: Step): void {
+    this.#step = step
+    this.#stepMs = 0
+  }
+
+  /** Begins at most one request, so that a client with many pipelined requests does not hold up the others. */
+  readonly #advance = (): void => {
+    const input = this.#input
+    const { start } = input
+    try {
+      if (this.#awaitsHead && this.#outletBytes === 0) this.#readHead()
+      if (this.#step === 'body') this.#readBody()
+    } catch (error) {
+      this.#room.onError(error)
+      if (this.#step === 'streaming' || this.#isOver) this.destroy()
+      else this.#refuse(INTERNAL)
+    }
+    if (this.#hasEnded) this.#finish(input.start !== start)
+    if (this.#isOver || this.#step === 'streaming') input.start = input.end
+    input.settle()
+    const shouldPause = input.end - input.start > this.#room.limits.headBytesMax
+    if (shouldPause === this.#isPaused) return
+    this.#isPaused = shouldPause
+    if (shouldPause) this.#outlet.pauseReading()
+    else this.#outlet.resumeReading()
+  }
+
+  /** The client has closed its side. Its complete requests are still answered. */
+  #finish(hasAdvanced: boolean): void {
+    if (this.#step === 'serving') this.#conversation.onEnd()
+    else if (hasAdvanced) this.#room.soon(this.#advance)
+    else if (this.#outletBytes === 0) this.#close()
+  }
+
+  #readHead(): void {
+    const input = this.#input
+    const { bytes, end } = input
+    if (input.start === end) return
+    if (this.#step !== 'head') this.#enter('head')
+    // RFC 9112 2.2: empty lines before a request are ignored.
+    while (input.start < end && (bytes[input.start] === CR || bytes[input.start] === LF)) input.start++
+    const { start } = input
+    if (start === end) return
+    // A Redis client or a TLS client would never end its head.
+    if (bytes[start]! < LETTER_A || bytes[start]! > LETTER_Z) return this.#refuse(MALFORMED)
+    const found = bytes.indexOf(HEAD_END, start)
+    const isComplete = found !== -1 && found + HEAD_END.length <= end
+    if ((isComplete ? found : end) - start > this.#room.limits.headBytesMax)
+      return this.#refuse(HEAD_TOO_LARGE)
+    if (!isComplete) return
+    input.start = found + HEAD_END.length
+    const head = readHead(bytes.toString('latin1', start, found + 2), this.#origin)
+    if ('kind' in head) this.#refuse(head)
+    else this.#onHead(head)
+  }
+
+  #onHead(head: RequestHead): void {
+    const input = this.#input
+    const { bodyLength } = head
+    this.#head = head
+    const handler = this.#conversation.route(head)
+    if (typeof handler !== 'function') return this.#respond(handler, head.isKeptAlive && bodyLength === 0)
+    if (bodyLength !== 'chunked') {
+      const refusal = this.#refusesBody(bodyLength)
+      if (refusal !== undefined) return this.#refuse(refusal)
+      if (input.end - input.start >= bodyLength) {
+        input.start += bodyLength
+        return this.#serve(handler, input.bytes.subarray(input.start - bodyLength, input.start))
+      }
+    }
+    this.#upload = { body: new RequestBody(bodyLength), handler }
+    this.#enter('body')
+    if (head.headers.has('expect')) this.#write(Buffer.from(CONTINUE))
+  }
+
+  #readBody(): void {
+    const { body, handler } = this.#upload!
+    body.read(this.#input)
+    const { bytes, step } = body
+    const refusal = step === 'malformed' ? MALFORMED : this.#refusesBody(bytes.length)
+    if (refusal !== undefined) this.#refuse(refusal)
+    else if (step === 'complete') this.#serve(handler, bytes)
+    else this.#countBody(bytes.length)
+  }
+
+  #refusesBody(bytes: number): Problem | undefined {
+    const { bodiesBytes, limits } = this.#room
+    if (bytes > limits.bodyBytesMax) return TOO_LARGE
+    return bodiesBytes - this.#bodyBytes + bytes > limits.bodiesBytesMax ? overloaded : undefined
+  }
+
+  #serve(handler: Handler, body: Buffer): void {
+    const head = this.#head!
+    this.#upload = undefined
+    this.#countBody(body.length)
+    this.#enter('serving')
+    handler(body, (answer) => {
+      if (this.isServing && this.#head === head) this.#respond(answer, head.isKeptAlive)
+    })
+  }
+
+  /** Closes the connection, because the start of the next request is not known. */
+  #refuse(refusal: Problem): void {
+    this.#respond(answerOf(refusal), false)
+  }
+
+  #respond(answer: HttpAnswer, mayKeepAlive: boolean): void {
+    const room = this.#room
+    const hasBody = this.#head?.method !== 'HEAD'
+    const isKeptAlive = mayKeepAlive && answer.events === undefined && !room.isDraining
+    room.responses.set(answer.status, (room.responses.get(answer.status) ?? 0) + 1)
+    this.#head = undefined
+    this.#upload = undefined
+    this.#countBody(0)
+    this.#enter('idle')
+    this.#write(responseBytes(answer, room.date, isKeptAlive, hasBody))
+    if (this.#isOver) return
+    if (answer.events !== undefined && hasBody) {
+      this.#enter('streaming')
+      this.#onStreamEnd = answer.events({
+        send: (data, event) => this.#sendEvent(eventText(data, event)),
+        end: () => this.#close(),
+      })
+    } else if (!isKeptAlive) this.#close()
+    if (this.#input.start < this.#input.end || this.#hasEnded) room.soon(this.#advance)
+  }
+
+  #sendEvent(text: string): void {
+    if (this.#step !== 'streaming') return
+    if (this.unreadBytes + text.length > this.#room.limits.streamBytesMax) return this.destroy()
+    if (this.#events === '') this.#room.soon(() => this.#flushEvents())
+    this.#events += text
+    this.#stepMs = 0
+    this.#countOutput()
+  }
+
+  #flushEvents(): void {
+    if (this.#events === '' || (this.#outletBytes > 0 && this.#step === 'streaming')) return
+    const bytes = Buffer.from(this.#events)
+    this.#events = ''
+    this.#write(bytes)
+  }
+
+  #close(): void {
+    if (this.#isOver) return
+    this.#enter('closing')
+    this.#flushEvents()
+    this.#outlet.close()
+  }
+
+  #write(bytes: Buffer): void {
+    this.#outletBytes = this.#outlet.write(bytes)
+    this.#countOutput()
+  }
+
+  #countOutput(): void {
+    const room = this.#room
+    const growth = this.#outletBytes + this.#events.length - this.unreadBytes
+    this.unreadBytes += growth
+    room.unreadBytes += growth
+    if (growth > 0 && room.unreadBytes > room.limits.unreadBytesMax) room.onOutputFull()
+  }
+
+  #countBody(bytes: number): void {
+    this.#room.bodiesBytes += bytes - this.#bodyBytes
+    this.#bodyBytes = bytes
+  }
+}

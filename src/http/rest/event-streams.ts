@@ -1,0 +1,65 @@
+/**
+ * Event streams [Rule]: SUBSCRIBE, PSUBSCRIBE and MONITOR as server-sent events, in the format of Upstash: one line for each message,
+ * with commas between its parts.
+ */
+import { Buffer } from 'node:buffer'
+import RedisParser from 'redis-parser'
+import { Args, type Ends } from '../../../resp/index.ts'
+import type { OwnClient } from '../own-client.ts'
+import { type Access, type EventStream, jsonOf } from '../route.ts'
+import { refusesCommand } from './command-access.ts'
+
+export const STREAM_PATH = /^\/(?:p?subscribe|monitor)(?:\/|$)/i
+/** A longer message ends the stream before the message is turned into text. */
+const MESSAGE_BYTES_MAX = 16 * 2 ** 20
+const LINE_BREAK = /[\r\n]/g
+
+/** The error reply, or undefined. A pattern and MONITOR show names that the client does not know, as KEYS does. */
+export function refusesStream(words: readonly string[], access: Access): string | undefined {
+  const name = words[0]!.toLowerCase()
+  if ((name === 'monitor') !== (words.length === 1))
+    return `ERR wrong number of arguments for '${name}' command`
+  return refusesCommand(name, name === 'subscribe' ? 'read' : 'write', access)
+}
+
+/** Returns the function that ends the subscription. */
+export function openStream(
+  client: OwnClient,
+  ends: Ends,
+  words: readonly string[],
+  stream: EventStream,
+): () => void {
+  let messageBytes = 0
+  const fail = (error: string): void => {
+    stream.send(JSON.stringify({ error }), 'error')
+    stream.end()
+  }
+  const parser = new RedisParser({
+    returnReply: (reply) => {
+      messageBytes = 0
+      stream.send(lineOf(reply))
+    },
+    returnError: (error) => fail(error.message),
+  })
+  const connection = client.connect(ends, {
+    onBytes: (bytes) => {
+      messageBytes += bytes.length
+      if (messageBytes > MESSAGE_BYTES_MAX) fail('ERR a message is too large for an event stream')
+      else parser.execute(Buffer.from(bytes))
+    },
+    onClosed: () => stream.end(),
+  })
+  connection.send(Args.fromList(words).bytes)
+  return () => connection.close()
+}
+
+function lineOf(reply: unknown): string {
+  if (Array.isArray(reply)) return reply.map((part) => oneLine(String(part))).join()
+  return reply === 'OK' ? '"OK"' : String(reply)
+}
+
+/** The SDK takes each line for a message, and parses a payload as JSON if it can. So both forms give it the original value. */
+function oneLine(text: string): string {
+  if (text.search(LINE_BREAK) === -1) return text
+  return jsonOf(Buffer.from(text)) === undefined ? JSON.stringify(text) : text.replace(LINE_BREAK, ' ')
+}

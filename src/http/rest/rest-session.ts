@@ -1,0 +1,180 @@
+/**
+ * REST session [Machine]: serves the REST API of Upstash on one HTTP connection. The commands run on a RESP connection inside this
+ * process, which lives as long as the HTTP connection.
+ *
+ * Read-your-writes comes from reads at QUORUM. The sync token cannot give it, because @upstash/redis up to 1.38 sends the token
+ * one request late. So the token is a constant, and the token of a request is ignored.
+ */
+import { Buffer } from 'node:buffer'
+import { type Ends, replyEnd } from '../../../resp/index.ts'
+import { useConfiguredLevels } from '../../session/consistency.ts'
+import { LEVELS, type Level } from '../../session/consistency-level.ts'
+import type { OwnConnection, ReplyListener } from '../own-client.ts'
+import type { Access, Answered, Handler, HttpAnswer, HttpContext, HttpHead } from '../route.ts'
+import type { CommandBatch, Refusal } from './command-batch.ts'
+import { BAD_ESCAPE, COMMAND_IN_PATH, ENDPOINTS, type Endpoint, pathWords } from './endpoints.ts'
+import { openStream, refusesStream, STREAM_PATH } from './event-streams.ts'
+import { JsonReplies } from './json-replies.ts'
+import { ReplyCollector } from './reply-collector.ts'
+
+export const REST_METHODS: readonly string[] = ['GET', 'HEAD', 'POST', 'PUT']
+/** On every response: the SDK forgets its token when a response has none. */
+export const REST_HEADERS = { 'upstash-sync-token': 'quorum' }
+export const REPLIES_BYTES_MAX = 32 * 2 ** 20
+
+const RESP2_HEADERS = { ...REST_HEADERS, 'content-type': 'application/octet-stream' }
+const TOO_LARGE = `ERR max response size exceeded (${REPLIES_BYTES_MAX} bytes): commands of this request may have run`
+const CLOSED = 'TIMEOUT the node closed the session of this request: its commands may have run'
+
+interface RestRequest {
+  readonly head: HttpHead
+  readonly access: Access
+  readonly endpoint: Endpoint
+  readonly format: 'json' | 'base64' | 'resp2'
+  readonly level: Level
+}
+
+interface Running {
+  readonly request: RestRequest
+  readonly count: number
+  readonly refusals: readonly Refusal[]
+  readonly collector: ReplyCollector
+  readonly answered: Answered
+}
+
+export class RestSession implements ReplyListener {
+  readonly #context: HttpContext
+  readonly #ends: Ends
+  readonly #batch: CommandBatch
+  #connection: OwnConnection | undefined
+  #running: Running | undefined
+
+  constructor(context: HttpContext, ends: Ends, batch: CommandBatch) {
+    this.#context = context
+    this.#ends = ends
+    this.#batch = batch
+  }
+
+  route(head: HttpHead, access: Access): HttpAnswer | Handler {
+    if (STREAM_PATH.test(head.path)) return this.#routeStream(head, access)
+    const request = requestOf(head, access)
+    if (typeof request === 'string') return failure(request)
+    return (body, answered) => {
+      try {
+        this.#run(request, body, answered)
+      } finally {
+        this.#batch.clear()
+      }
+    }
+  }
+
+  /** The client has closed its side. A blocked command must not take an element that nobody reads. */
+  end(): void {
+    this.#connection?.end()
+  }
+
+  close(): void {
+    this.#connection?.close()
+    this.#connection = undefined
+    this.#running = undefined
+  }
+
+  onBytes(bytes: Buffer): void {
+    const running = this.#running
+    if (running === undefined) return
+    if (running.collector.length + bytes.length > REPLIES_BYTES_MAX) return this.#abort(TOO_LARGE)
+    const replies = running.collector.add(bytes)
+    if (replies === undefined) return
+    const answer = answerFor(running, replies)
+    this.#running = undefined
+    running.answered(answer)
+  }
+
+  onClosed(): void {
+    this.#abort(CLOSED)
+  }
+
+  /** The client gets a response, because the SDK repeats a request whose connection broke. */
+  #abort(error: string): void {
+    const running = this.#running
+    this.close()
+    running?.answered(failure(error))
+  }
+
+  /** The body is ignored: the SDK sends `[]`. */
+  #routeStream(head: HttpHead, access: Access): HttpAnswer | Handler {
+    const words = pathWords(head.path)
+    if (words === undefined) return failure(BAD_ESCAPE)
+    const error = refusesStream(words, access)
+    if (error !== undefined) return failure(error)
+    const { client } = this.#context
+    return (_body, answered) =>
+      answered({
+        status: 200,
+        headers: REST_HEADERS,
+        events: (stream) => openStream(client, this.#ends, words, stream),
+      })
+  }
+
+  #run(request: RestRequest, body: Buffer, answered: Answered): void {
+    const batch = this.#batch
+    const error = request.endpoint.read(batch, request.access, body, request.head)
+    if (error !== undefined) return answered(failure(error))
+    const { bytes, count, refusals } = batch
+    const running = { request, count, refusals, collector: new ReplyCollector(count), answered }
+    if (count === 0) return answered(answerFor(running, bytes))
+    this.#running = running
+    this.#connection ??= this.#context.client.connect(this.#ends, this)
+    const { session } = this.#connection
+    if (session.readLevelMin !== request.level) {
+      session.readLevelMin = request.level
+      useConfiguredLevels(session, this.#context.node.state.config)
+    }
+    this.#connection.send(bytes)
+  }
+}
+
+/** Returns an error reply if the headers are wrong. */
+function requestOf(head: HttpHead, access: Access): RestRequest | string {
+  const { headers } = head
+  const endpoint = ENDPOINTS.get(head.path) ?? COMMAND_IN_PATH
+  const isBase64 = headers.get('upstash-encoding')?.toLowerCase() === 'base64'
+  const format = headers.get('upstash-response-format')?.toLowerCase() ?? 'json'
+  const level = LEVELS[LEVELS.indexOf((headers.get('read-consistency')?.toLowerCase() ?? 'quorum') as Level)]
+  if (level === undefined) return 'ERR Read-Consistency must be one, quorum or all'
+  if (format === 'json') return { head, access, endpoint, format: isBase64 ? 'base64' : 'json', level }
+  if (format !== 'resp2') return 'ERR Upstash-Response-Format must be json or resp2'
+  if (isBase64 || !endpoint.hasResp2)
+    return 'ERR the format resp2 is not available with base64 or for /multi-exec'
+  return { head, access, endpoint, format, level }
+}
+
+function answerFor({ count, refusals, request: { endpoint, format } }: Running, sent: Buffer): HttpAnswer {
+  const bytes = refusals.length === 0 ? sent : withRefusals(sent, refusals)
+  const replies = new JsonReplies(bytes, format === 'base64')
+  const hasFailed = endpoint.hasFailed(replies, count)
+  const status = hasFailed ? 400 : 200
+  if (format === 'resp2') return { status, body: bytes, headers: RESP2_HEADERS }
+  return {
+    status,
+    body: `${endpoint.isList && !hasFailed ? replies.all() : replies.one()}\n`,
+    headers: REST_HEADERS,
+  }
+}
+
+function withRefusals(replies: Buffer, refusals: readonly Refusal[]): Buffer {
+  const parts: Buffer[] = []
+  let end = 0
+  let count = 0
+  for (const { error, position } of refusals) {
+    const start = end
+    for (; count < position; count++) end = replyEnd(replies, end)
+    parts.push(replies.subarray(start, end), Buffer.from(`-${error}\r\n`))
+  }
+  parts.push(replies.subarray(end))
+  return Buffer.concat(parts)
+}
+
+function failure(error: string): HttpAnswer {
+  return { status: 400, json: { error }, headers: REST_HEADERS }
+}

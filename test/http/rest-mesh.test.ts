@@ -1,0 +1,35 @@
+/* REST in a mesh: read-your-writes, clients that cannot follow redirections, and a thousand clients on one key. */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { Redis } from 'upstash-redis138'
+import { startMesh } from '../../src/index.ts'
+import { withMesh } from '../support/mesh-processes.ts'
+
+const clientAt = (url: string): Redis => new Redis({ url, token: 'local', retry: false })
+const KEYS = Array.from({ length: 30 }, (_, i) => `key:${i}`)
+
+test('a primary without a quorum answers no REST read, so an SDK that sends its token late gets no old value', () =>
+  withMesh(3, ['--consistency-policy', 'key:1* READ one'], async (mesh) => {
+    const [first, second] = mesh.members.map(({ port }) => clientAt(`http://127.0.0.1:${port + 2000}`))
+    for (const key of KEYS) {
+      await first!.set(key, key)
+      assert.equal(await second!.get(key), key)
+    }
+    mesh.at(1).freeze()
+    mesh.at(2).freeze()
+    await Promise.all(KEYS.map((key) => assert.rejects(first!.get(key), /TRYAGAIN|CLUSTERDOWN|TIMEOUT/)))
+  }))
+
+test('a thousand REST clients increment one key at all nodes, also with redirect moved', async () => {
+  await using mesh = await startMesh({ redirect: 'moved' })
+  const clients = Array.from({ length: 1000 }, (_, i) => clientAt(mesh.nodes[i % 3]!.httpUrl))
+  const counts = await Promise.all(
+    clients.map(async (redis, i) =>
+      i % 2 === 0 ? redis.incr('n') : (await redis.multi().incr('n').exec())[0],
+    ),
+  )
+  assert.deepEqual(
+    counts.sort((a, b) => a - b),
+    clients.map((_, i) => i + 1),
+  )
+})

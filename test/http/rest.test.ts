@@ -1,0 +1,358 @@
+/* The REST API of one node on the wire: the forms of requests, the formats of responses, tokens, event streams and limits. */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import fc from 'fast-check'
+import { WRITE } from '../../src/commands/command.ts'
+import { needOf } from '../../src/http/rest/command-access.ts'
+import { COMMANDS_MAX, WORDS_MAX } from '../../src/http/rest/json-commands.ts'
+import { ReplyCollector } from '../../src/http/rest/reply-collector.ts'
+import { REPLIES_BYTES_MAX } from '../../src/http/rest/rest-session.ts'
+import { eventually } from '../process/attended.ts'
+import { type HttpStage, withStage } from './http-stage.ts'
+
+const TOKENS = {
+  'http-read-token': 'r'.repeat(16),
+  'http-token': 'w+/='.repeat(4),
+  'http-admin-token': 'a'.repeat(16),
+}
+const [READER, WRITER, ADMIN] = Object.values(TOKENS).map((token) => ({ authorization: `Bearer ${token}` }))
+
+/** The status and the body. Every REST response must have a sync token. */
+async function rest(
+  stage: HttpStage,
+  path: string,
+  json?: unknown,
+  headers: Record<string, string> = {},
+): Promise<string> {
+  const body = typeof json === 'string' || json instanceof Buffer ? json : JSON.stringify(json)
+  const response = await fetch(
+    stage.url + path,
+    json === undefined ? { headers } : { method: 'POST', body, headers },
+  )
+  assert.ok(response.headers.get('upstash-sync-token'), path)
+  return `${response.status} ${(await response.text()).trimEnd()}`
+}
+
+async function listen(stage: HttpStage, path: string) {
+  const client = await stage.connect(
+    `POST ${path} HTTP/1.1\r\nhost: localhost\r\ncontent-length: 2\r\n\r\n[]`,
+  )
+  await client.until(/\n\n$/)
+  assert.match(client.received, /^HTTP\/1\.1 200 .*upstash-sync-token.*text\/event-stream/s)
+  return client
+}
+
+test('a command can be a path, a path with a body and a query, or a JSON array', () =>
+  withStage({}, {}, async (stage) => {
+    assert.equal(await rest(stage, '/set/a%2Fb+/gr%C3%BC%C3%9F/EX/100'), '200 {"result":"OK"}')
+    assert.equal(await rest(stage, '/', ['GET', 'a/b+']), '200 {"result":"grüß"}')
+    assert.equal(await rest(stage, '/SET/k?PXAT=9000000000000&NX&_token=x', '[]'), '200 {"result":"OK"}')
+    assert.equal(await rest(stage, '/pexpiretime/k/'), '200 {"result":9000000000000}')
+    assert.equal(await rest(stage, '/mget/k/none'), '200 {"result":["[]",null]}')
+    assert.deepEqual((await stage.ask('PUT', '/append/k', 'x')).json, { result: 3 })
+    assert.equal((await stage.ask('HEAD', '/get/k')).status, 200)
+    assert.equal((await stage.ask('DELETE', '/del/k')).status, 405)
+    assert.equal(await rest(stage, '/get'), `400 {"error":"ERR wrong number of arguments for 'get' command"}`)
+    assert.match(await rest(stage, '/json.get/k'), /^400 .*ERR unknown command 'json.get'/)
+    assert.match(await rest(stage, '/get/%zz'), /^400 .*percent-encoding/)
+  }))
+
+test('fixed routes win over REST paths', () =>
+  withStage({}, {}, async (stage) => {
+    assert.deepEqual((await stage.ask('GET', '/healthz')).json, { status: 'ok' })
+    assert.equal((await stage.ask('POST', '/healthz')).status, 405)
+    assert.equal(await rest(stage, '/cluster/keyslot/foo'), '200 {"result":12182}')
+  }))
+
+test('integers keep all 64 bits in both directions', () =>
+  withStage({}, {}, async (stage) => {
+    assert.equal(
+      await rest(stage, '/', ' [ "incrby" ,"n",\n9007199254740993 ] '),
+      '200 {"result":9007199254740993}',
+    )
+  }))
+
+test('any JSON string, number or boolean arrives as its text', () =>
+  withStage({}, {}, async (stage) => {
+    const word = fc.oneof(
+      fc.string({ unit: 'binary' }),
+      fc.string({ unit: 'binary-ascii' }),
+      fc.double({ noNaN: true, noDefaultInfinity: true }),
+      fc.boolean(),
+    )
+    const words = fc.sample(word, { numRuns: 3000, seed: 1 })
+    const { json } = await stage.ask(
+      'POST',
+      '/pipeline',
+      words.map((each) => ['echo', each]),
+    )
+    assert.deepEqual(
+      json,
+      words.map((each) => ({ result: String(each) })),
+    )
+  }))
+
+test('no command runs if any part of the body is malformed', () =>
+  withStage({}, {}, async (stage) => {
+    const valid = '[["set","k","v"],["echo","a\\"b"],["echo",1.5]]'
+    const cut = [...valid].map((_, length) => valid.slice(0, length))
+    const wrong = [
+      '[]',
+      '["x",null]',
+      '["x",[]]',
+      '["x",{}]',
+      '["x",01]',
+      '["x",]',
+      '["\\q"]',
+      '["\n"]',
+      '"x"',
+      '["x"]]',
+      '',
+    ]
+    for (const body of [...cut, ...wrong.map((command) => `[["set","k","v"],${command}]`), '[]', '{}'])
+      assert.match(await rest(stage, '/pipeline', body), /^400 {"error":"ERR /, body)
+    assert.equal(await rest(stage, '/dbsize'), '200 {"result":0}')
+  }))
+
+test('each command of a pipeline has its own result or error', () =>
+  withStage({}, {}, async (stage) => {
+    const { json, status } = await stage.ask('POST', '/pipeline', [
+      ['multi'],
+      ['set', 'k', 'v'],
+      ['select', 1],
+      ['incr', 'k'],
+      ['get', 'k'],
+      ['subscribe', 'c'],
+    ])
+    assert.equal(status, 200)
+    assert.deepEqual(json, [
+      { error: "ERR 'multi' is not available over REST: it needs a connection of its own" },
+      { result: 'OK' },
+      { error: "ERR 'select' is not available over REST: it needs a connection of its own" },
+      { error: 'ERR value is not an integer or out of range' },
+      { result: 'v' },
+      { error: "ERR 'subscribe' is an event stream over REST: use the path /subscribe" },
+    ])
+  }))
+
+test('a transaction gives all its results, or is discarded as a whole', () =>
+  withStage({}, {}, async (stage) => {
+    for (const wrong of ['nothing', 'get', 'exec', 'discard'])
+      assert.match(
+        await rest(stage, '/multi-exec', [['incr', 'n'], [wrong]]),
+        new RegExp(`^400 {"error":"ERR .*'${wrong}'`),
+      )
+    assert.match(
+      await rest(stage, '/multi-exec', [
+        ['incr', 'n'],
+        ['lpop', 'n'],
+        ['mget', 'n'],
+      ]),
+      /^200 \[{"result":1},{"error":"WRONGTYPE [^"]*"},{"result":\["1"\]}\]$/,
+    )
+  }))
+
+test('with base64 only a status OK at the top of a result stays plain', () =>
+  withStage({}, {}, async (stage) => {
+    const base64 = { 'upstash-encoding': 'base64' }
+    assert.equal(await rest(stage, '/set/k', Buffer.from([255, 0]), base64), '200 {"result":"OK"}')
+    assert.equal(await rest(stage, '/get/k'), '200 {"result":"\ufffd\\u0000"}')
+    const commands = [['get', 'k'], ['set', 'o', 1], ['ping'], ['eval', "return {{ok='OK'},{7,'OK'}}", 0]]
+    for (const path of ['/pipeline', '/multi-exec']) {
+      assert.equal(
+        await rest(stage, path, commands, base64),
+        '200 [{"result":"/wA="},{"result":"OK"},{"result":"UE9ORw=="},{"result":["T0s=",[7,"T0s="]]}]',
+      )
+    }
+  }))
+
+test('the format resp2 gives the raw replies', () =>
+  withStage({}, {}, async (stage) => {
+    const resp2 = { 'upstash-response-format': 'resp2' }
+    assert.equal(
+      await rest(
+        stage,
+        '/pipeline',
+        [
+          ['set', 'k', 'v'],
+          ['get', 'k'],
+        ],
+        resp2,
+      ),
+      '200 +OK\r\n$1\r\nv',
+    )
+    assert.match(await rest(stage, '/incr/k', undefined, resp2), /^400 -ERR value/)
+    assert.match(await rest(stage, '/multi-exec', [['ping']], resp2), /^400 {"error"/)
+    for (const wrong of [
+      { 'upstash-encoding': 'base64' },
+      { 'upstash-response-format': 'xml' },
+      { 'read-consistency': 'two' },
+    ])
+      assert.match(await rest(stage, '/ping', undefined, { ...resp2, ...wrong }), /^400 {"error"/)
+  }))
+
+test('replies are complete at their last byte, wherever they are cut', () => {
+  const replies = Buffer.from(
+    '+OK\r\n*3\r\n$4\r\n\r\n*9\r\n*0\r\n*-1\r\n-ERR x\r\n$-1\r\n:-12\r\n$10\r\n0123456789\r\n',
+  )
+  for (let size = 1; size <= replies.length; size++) {
+    const collector = new ReplyCollector(6)
+    for (let at = 0; at < replies.length; at += size) {
+      const piece = Buffer.from(replies.subarray(at, at + size))
+      assert.deepEqual(collector.add(piece), at + size >= replies.length ? replies : undefined)
+      piece.fill(0)
+    }
+  }
+})
+
+test('each token allows its own commands', () =>
+  withStage({ ...TOKENS, requirepass: 'password' }, {}, async (stage) => {
+    const allowed = async (path: string): Promise<string> => {
+      const answers = await Promise.all(
+        [READER, WRITER, ADMIN].map((token) => rest(stage, path, undefined, token)),
+      )
+      return answers.map((answer) => (answer.includes('NOPERM') ? 'no' : answer.slice(0, 3))).join(' ')
+    }
+    for (const path of ['/get/k', '/ping', '/object/encoding/k'])
+      assert.equal(await allowed(path), '200 200 200', path)
+    for (const path of [
+      '/SeT/k/v',
+      '/keys/*',
+      '/scan/0',
+      '/publish/c/m',
+      '/eval_ro/return/0',
+      '/script/flush',
+      '/flushall',
+    ])
+      assert.equal(await allowed(path), 'no 200 200', path)
+    for (const path of ['/config/GET/port', '/client/list', '/slowlog/get'])
+      assert.equal(await allowed(path), 'no no 200', path)
+    for (const path of ['/monitor', '/psubscribe/*'])
+      assert.match(await rest(stage, path, [], READER), /^400 .*NOPERM/)
+    assert.match(
+      await rest(
+        stage,
+        '/multi-exec',
+        [
+          ['get', 'k'],
+          ['del', 'k'],
+        ],
+        READER,
+      ),
+      /^400 .*NOPERM/,
+    )
+    assert.match(await rest(stage, '/ping'), /^401 /)
+    assert.equal(await rest(stage, `/set/k/v?_token=${TOKENS['http-token']}`), '200 {"result":"OK"}')
+    assert.equal((await fetch(`${stage.url}/metrics`, { headers: READER! })).status, 200)
+    assert.equal((await stage.ask('DELETE', '/internal/del?key=k', undefined, READER)).status, 403)
+    await rest(stage, `/config/set/http-token/${'n'.repeat(16)}`, undefined, ADMIN)
+    assert.match(await rest(stage, '/ping', undefined, WRITER), /^401 /)
+  }))
+
+test('the read-only token allows no command that writes, and a script runs no command that needs the admin token', () =>
+  withStage(TOKENS, {}, async (stage) => {
+    for (const row of stage.node.table.byNumber) {
+      if ((row.flags & WRITE) !== 0) assert.notEqual(needOf(row), 'read', row.fullName)
+      if (needOf(row) !== 'admin') continue
+      const words = row.fullName.split('|')
+      while (words.length < Math.abs(row.arity)) words.push('1')
+      assert.match(
+        await rest(stage, '/', ['eval', 'return redis.call(unpack(ARGV))', 0, ...words], WRITER),
+        /not allowed from script/,
+        row.fullName,
+      )
+    }
+  }))
+
+test('without tokens, neither a browser nor the client of a local proxy can write', () =>
+  withStage({}, {}, async (stage) => {
+    const requests = [
+      { 'user-agent': 'Mozilla/5.0' },
+      { 'sec-fetch-site': 'same-site' },
+      { 'sec-fetch-site': 'none' },
+      { origin: 'null' },
+      { origin: stage.url },
+      { 'x-forwarded-for': '192.0.2.1' },
+    ]
+    for (const headers of requests)
+      assert.match(await rest(stage, '/set/k/v', undefined, headers), /^40[03] /)
+    assert.equal(await rest(stage, '/get/k', undefined, { origin: stage.url }), '200 {"result":null}')
+  }))
+
+test('SUBSCRIBE, PSUBSCRIBE and MONITOR are event streams with one line for each message', () =>
+  withStage({}, { heartbeatMs: 1 }, async (stage) => {
+    const clients = [
+      await listen(stage, '/subscribe/chat/news'),
+      await listen(stage, '/psubscribe/ch*'),
+      await listen(stage, '/monitor'),
+    ]
+    for (const message of ['a,b', 'x\ndata: y', '{\r\n"n":1}', 'last'])
+      await rest(stage, '/publish/chat', message)
+    for (const client of clients) await client.until(/last.*\n:\n/s)
+    const [channel, pattern, monitor] = clients.map(({ received }) => received.match(/(?<=^data: ).*/gm)!)
+    assert.deepEqual(channel, [
+      'subscribe,chat,1',
+      'subscribe,news,2',
+      'message,chat,a,b',
+      'message,chat,"x\\ndata: y"',
+      'message,chat,{  "n":1}',
+      'message,chat,last',
+    ])
+    assert.deepEqual(pattern!.slice(0, 2), ['psubscribe,ch*,1', 'pmessage,ch*,chat,a,b'])
+    assert.match(monitor!.join('\n'), /^"OK"\n[\d.]+ \[0 127.0.0.1:\d+\] "publish" "chat" "a,b"\n/)
+    for (const { socket } of clients) socket.destroy()
+    await eventually(
+      'the subscriptions end',
+      async () => (await rest(stage, '/publish/chat/x')) === '200 {"result":0}',
+    )
+    await eventually('the monitor ends', () => stage.node.state.monitors.count === 0)
+    assert.match(await rest(stage, '/subscribe', []), /^400 .*wrong number/)
+  }))
+
+test('an event stream ends if its client does not read, or if a message is too large', () =>
+  withStage({}, { streamBytesMax: 2 ** 22 }, async (stage) => {
+    const [slow, other] = [await listen(stage, '/subscribe/slow'), await listen(stage, '/subscribe/other')]
+    slow.socket.pause()
+    const message = 'x'.repeat(2 ** 20)
+    await eventually(
+      'the stream ends',
+      async () => (await rest(stage, '/publish/slow', message)) === '200 {"result":0}',
+    )
+    slow.socket.destroy()
+    await rest(stage, '/publish/other', message.repeat(16))
+    assert.match(await other.closed, /event: error\ndata: .*too large/)
+  }))
+
+test('a blocking command waits, and takes no element after its client has left', () =>
+  withStage({}, {}, async (stage) => {
+    const blocked = (count: number) =>
+      eventually(`${count} blocked`, () => stage.node.state.clients.figures().blocked === count)
+    const leaver = await stage.connect('GET /blpop/list/0 HTTP/1.1\r\nhost: localhost\r\n\r\n')
+    await blocked(1)
+    const waiting = rest(stage, '/blpop/list/0')
+    await blocked(2)
+    leaver.socket.destroy()
+    await blocked(1)
+    await rest(stage, '/rpush/list/a')
+    assert.equal(await waiting, '200 {"result":["list","a"]}')
+    const killed = rest(stage, '/blpop/list/0')
+    await blocked(1)
+    await rest(stage, '/client/kill/type/normal')
+    assert.match(await killed, /^400 {"error":"TIMEOUT /)
+  }))
+
+test('the commands, the arguments and the replies of a request are limited', () =>
+  withStage({}, {}, async (stage) => {
+    const commands = Array(COMMANDS_MAX).fill(['incr', 'n'])
+    assert.match(await rest(stage, '/pipeline', [...commands, ['ping']]), /^400 .*at most \d+ commands/)
+    assert.ok((await rest(stage, '/pipeline', commands)).endsWith(`{"result":${COMMANDS_MAX}}]`))
+    assert.match(await rest(stage, '/', ['del', ...Array(WORDS_MAX).fill(1)]), /^400 .*at most \d+ arguments/)
+    const value = 'x'.repeat(REPLIES_BYTES_MAX / 8)
+    await rest(stage, '/set/long', value)
+    assert.match(
+      await rest(stage, '/pipeline', Array(5000).fill(['get', 'long'])),
+      /^400 .*max response size/,
+    )
+    assert.ok((await rest(stage, '/get/long')) === `200 {"result":"${value}"}`)
+    assert.deepEqual(stage.errors, [])
+  }))
