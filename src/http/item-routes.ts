@@ -31,19 +31,25 @@ function refuses({ node }: HttpContext, { headers, method }: HttpHead): Problem 
 function set({ items }: HttpContext, { body, head }: Visit, answered: Answered): void {
   const order = readSet(jsonOf(body))
   if (isProblem(order)) return answered(answerOf(order))
-  items.portFor(head.remoteAddress).set(order, (outcome) => answered(outcomeAnswer(outcome, order)))
+  items
+    .portFor(head.remoteAddress, head.headers.get('traceparent'))
+    .set(order, (outcome) => answered(outcomeAnswer(outcome, order)))
 }
 
 function get({ items }: HttpContext, { head, query }: Visit, answered: Answered): void {
   const order = readGet(query)
   if (isProblem(order)) return answered(answerOf(order))
-  items.portFor(head.remoteAddress).get(order, (outcome) => answered(outcomeAnswer(outcome, order)))
+  items
+    .portFor(head.remoteAddress, head.headers.get('traceparent'))
+    .get(order, (outcome) => answered(outcomeAnswer(outcome, order)))
 }
 
 function remove({ items }: HttpContext, { head, query }: Visit, answered: Answered): void {
   const order = readRemove(query)
   if (isProblem(order)) return answered(answerOf(order))
-  items.portFor(head.remoteAddress).remove(order, (outcome) => answered(outcomeAnswer(outcome, order)))
+  items
+    .portFor(head.remoteAddress, head.headers.get('traceparent'))
+    .remove(order, (outcome) => answered(outcomeAnswer(outcome, order)))
 }
 
 function outcomeAnswer(

@@ -32,6 +32,11 @@ export interface CopiesPort {
   termOf(slot: number): number
 }
 
+interface Requester {
+  readonly remote: string
+  readonly traceparent: string | undefined
+}
+
 /** By the first word of the error reply: the HTTP status, and a code that tells a program what it can do. */
 const PROBLEMS: ReadonlyMap<string, readonly [status: number, code: string]> = new Map([
   ['TIMEOUT', [504, 'OUTCOME_UNKNOWN']],
@@ -65,15 +70,16 @@ export class NodeItems {
   }
 
   /** `remote`: address of the requester, for CLIENT LIST and MONITOR. */
-  portFor(remote: string): ItemPort {
+  portFor(remote: string, traceparent?: string): ItemPort {
+    const requester = { remote, traceparent }
     return {
-      set: (order, done) => this.#set(remote, order, done),
-      get: (order, done) => this.#get(remote, order, done),
-      remove: (order, done) => this.#remove(remote, order, done),
+      set: (order, done) => this.#set(requester, order, done),
+      get: (order, done) => this.#get(requester, order, done),
+      remove: (order, done) => this.#remove(requester, order, done),
     }
   }
 
-  #set(remote: string, order: SetOrder, done: (outcome: Stored | Problem) => void): void {
+  #set(requester: Requester, order: SetOrder, done: (outcome: Stored | Problem) => void): void {
     const { database, expiresAtMs, key, stamp, ttlMs, value } = order
     if (stamp !== undefined) {
       const standing = this.#takeCopy(order, stamp, (physical) => {
@@ -84,18 +90,18 @@ export class NodeItems {
     const words: (string | Buffer)[] = ['SET', key, value]
     if (ttlMs !== 0) words.push('PX', String(ttlMs))
     if (expiresAtMs !== 0) words.push('PXAT', String(expiresAtMs))
-    this.#ask(remote, { ...order, database }, [words], (reply) => {
+    this.#ask(requester, { ...order, database }, [words], (reply) => {
       done('kind' in reply ? reply : { kind: 'stored', standing: undefined })
     })
   }
 
-  #get(remote: string, order: GetOrder, done: (outcome: Found | Problem) => void): void {
+  #get(requester: Requester, order: GetOrder, done: (outcome: Found | Problem) => void): void {
     const requests: OwnRequest[] = [['MESH', 'ITEM', order.key]]
     if (order.isOwnCopyEnough) requests.unshift(['READONLY'])
-    this.#ask(remote, order, requests, (reply) => done('kind' in reply ? reply : foundIn(reply.value)))
+    this.#ask(requester, order, requests, (reply) => done('kind' in reply ? reply : foundIn(reply.value)))
   }
 
-  #remove(remote: string, order: RemoveOrder, done: (outcome: Removed | Problem) => void): void {
+  #remove(requester: Requester, order: RemoveOrder, done: (outcome: Removed | Problem) => void): void {
     const { key, stamp } = order
     if (stamp !== undefined) {
       const standing = this.#takeCopy(order, stamp, (physical) => {
@@ -104,7 +110,7 @@ export class NodeItems {
       const outcome = 'kind' in standing ? standing : ({ kind: 'removed', count: 0, standing } as const)
       return this.#client.soon(() => done(outcome))
     }
-    this.#ask(remote, order, [['DEL', key]], (reply) => {
+    this.#ask(requester, order, [['DEL', key]], (reply) => {
       done('kind' in reply ? reply : { kind: 'removed', count: Number(reply.value), standing: undefined })
     })
   }
@@ -132,7 +138,7 @@ export class NodeItems {
 
   /** Sends the requests at the level and database of the order; passes on the last reply, or the first error. */
   #ask(
-    remote: string,
+    { remote, traceparent }: Requester,
     { database, level }: Pick<GetOrder, 'database' | 'level'>,
     requests: readonly OwnRequest[],
     done: (reply: { readonly value: unknown } | Problem) => void,
@@ -140,6 +146,7 @@ export class NodeItems {
     const setupRequests: OwnRequest[] = []
     if (level !== undefined) setupRequests.push(['MESH', 'CONSISTENCY', 'READ', level, 'WRITE', level])
     if (database !== 0) setupRequests.push(['SELECT', String(database)])
+    if (traceparent !== undefined) setupRequests.push(['MESH', 'TRACE', traceparent])
     this.#client.ask(remote, [...setupRequests, ...requests], (replies) => done(lastOf(replies)))
   }
 }

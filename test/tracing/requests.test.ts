@@ -1,5 +1,7 @@
 /* Spans and log lines of requests at embedded nodes on real sockets, as the provider of the host program gets them. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { Agent, request } from 'node:http'
 import test, { after, type TestContext } from 'node:test'
 import { SpanKind, SpanStatusCode, trace as traceApi } from '@opentelemetry/api'
 import { startMesh, startNode } from '../../src/index.ts'
@@ -13,7 +15,7 @@ const options = {
   ...({ tracing: true, tracingSampleEvery: 0, loglevel: 'debug', logFormat: 'json' } as const),
   log: (line: string) => void lines.push(line),
 }
-const mesh = await startMesh({ ...options, nodes: 3 })
+const mesh = await startMesh({ ...options, nodes: 3, httpItems: true })
 after(() => mesh.close())
 const first = mesh.nodes[0]!
 
@@ -83,6 +85,30 @@ test('a SET at its primary ends after a replica has applied it, and a GET has no
     ...LOCAL_WRITE,
   ])
   assert.equal(trace.spans[0]!.name, 'ReplicaApply')
+})
+
+test('the traceparent header holds for its HTTP request, and not for the next one on that connection', async (context) => {
+  const [client] = await connect(context)
+  const key = await keyAt(client, 'node-2')
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 })
+  context.after(() => agent.destroy())
+  const cases: [path: string, body: unknown, tree: string[]][] = [
+    ['/', ['SET', key, 'v'], ['Set node-1', ...FORWARDED_WRITE]],
+    [`/get/${key}`, undefined, ['Get node-1', ...FORWARDED_READ]],
+    ['/multi-exec', [['DEL', key]], ['Exec node-1', ...FORWARDED_WRITE]],
+    ['/internal/set', { key, value: 'v' }, ['Set node-1', ...FORWARDED_WRITE]],
+    [`/internal/get?key=${key}`, undefined, ['Get node-1', ...FORWARDED_READ]],
+  ]
+  for (const [path, body, tree] of cases) {
+    const trace = new Trace()
+    for (const header of [{ traceparent: trace.traceparent }, {}, { traceparent: ['malformed', 'twice'] }]) {
+      const headers = { ...header, 'content-type': 'application/json' }
+      const sent = request(`${first.httpUrl}${path}`, { agent, headers, method: body ? 'POST' : 'GET' })
+      const [response] = await once(sent.end(JSON.stringify(body)), 'response')
+      assert.equal(response.statusCode, 200, `${await response.toArray()}`)
+    }
+    assert.deepEqual(await trace.finishedTree(), tree, path)
+  }
 })
 
 test('requests that share a frame and a batch keep their own traces and errors', async (context) => {
@@ -160,6 +186,17 @@ test('log lines of a request carry trace and op at every node, and spans carry n
     status,
   ])
   assert.doesNotMatch(JSON.stringify(contents), /private/i)
+})
+
+test('a script that has moved to a thread keeps its span and its log fields', async (context) => {
+  const node = await lone(context)
+  const [[client, trace], [other]] = [await connect(context, node), await connect(context, node)]
+  await client.call('CONFIG', 'SET', 'busy-reply-threshold', '1')
+  client.command('EVAL', 'while true do end', '0')
+  await eventually('the script is reported', () => logged(trace).length > 0)
+  await other.call('SCRIPT', 'KILL')
+  assert.deepEqual(await trace.finishedTree(), ['Eval lone ERR'])
+  assert.match(logged(trace).join(), /^lone eval: slow script.*,lone eval: killing a script,/)
 })
 
 test('with tracing off there are no spans, but log lines still carry the trace of the client', async (context) => {

@@ -9,6 +9,7 @@ import { Buffer } from 'node:buffer'
 import { type Ends, replyEnd } from '../../../resp/index.ts'
 import { useConfiguredLevels } from '../../session/consistency.ts'
 import { LEVELS, type Level } from '../../session/consistency-level.ts'
+import { parseTraceparent } from '../../tracing/traceparent.ts'
 import type { OwnConnection, ReplyListener } from '../own-client.ts'
 import type { Access, Answered, Handler, HttpAnswer, HttpContext, HttpHead } from '../route.ts'
 import type { CommandBatch, Refusal } from './command-batch.ts'
@@ -130,6 +131,8 @@ export class RestSession implements ReplyListener {
       session.readLevelMin = request.level
       useConfiguredLevels(session, this.#context.node.state.config)
     }
+    const traceparent = request.head.headers.get('traceparent')
+    session.traceparent = traceparent === undefined ? null : parseTraceparent(traceparent)
     this.#connection.send(bytes)
   }
 }
