@@ -5,6 +5,7 @@ import { HEALTH_ROUTES } from './health-routes.ts'
 import { ITEM_ROUTES } from './item-routes.ts'
 import { CLUSTER_ROUTES } from './management/cluster-routes.ts'
 import { NODE_ROUTES } from './management/node-routes.ts'
+import { openApiRoute } from './management/openapi.ts'
 import { ORDER_ROUTES } from './management/order-routes.ts'
 import type { Route } from './route.ts'
 
@@ -14,4 +15,5 @@ export const ROUTES: readonly Route[] = [
   ...CLUSTER_ROUTES,
   ...ORDER_ROUTES,
   ...NODE_ROUTES,
+  openApiRoute(() => ROUTES),
 ]

@@ -17,7 +17,6 @@ export function readArguments(
   help?: string,
   ownFlags: readonly string[] = [],
 ): Loaded | undefined {
-  const readFile = (path: string): string => readFileSync(path, 'latin1')
   const containerBytes = containerLimit(readFile, totalmem())
   const loaded = loadConfig({ argv, environment: process.env, readFile, ownFlags, containerBytes })
   if (loaded.action === 'help') say(help ?? helpText())
@@ -25,6 +24,10 @@ export function readArguments(
   else if (loaded.errors.length > 0) complain(loaded.errors)
   else return loaded
   return undefined
+}
+
+export function readFile(path: string): string {
+  return readFileSync(path, 'latin1')
 }
 
 /** Hides secrets from the process list, as far as possible. Until this call every user of this machine could read them there. */

@@ -1,17 +1,26 @@
 /**
- * Command line [Door]: the commands of `hypercache` other than running one node: start a whole mesh on this machine, ping a
- * node, make a secret, print help.
+ * Command line [Door]: the commands of `hypercache` other than running one node: start a whole mesh on this machine, ask a
+ * running mesh, make a secret, print help.
  */
 import { connect } from '../../resp/index.ts'
 import { containerNotice } from '../config/container-memory.ts'
-import { complain, hideSecrets, readArguments, say, sayVersion } from './arguments.ts'
-import { type CommandName, commandNamed, commandsHelp } from './command-table.ts'
+import { complain, hideSecrets, readArguments, readFile, say, sayVersion } from './arguments.ts'
+import {
+  type CommandName,
+  commandNamed,
+  commandsHelp,
+  isOperatorCommand,
+  type OperatorCommand,
+} from './command-table.ts'
 import { MESH_HELP, OWN_FLAGS, planLocalMesh } from './local-mesh.ts'
+import { runOperatorCommand } from './operator/operator-commands.ts'
 import { supervise } from './supervise.ts'
 import { freshSecret } from './system.ts'
 
 /** main.ts runs `start`, which is a program of its own. */
-const RUNNERS: Readonly<Record<Exclude<CommandName, 'start'>, (argv: readonly string[]) => unknown>> = {
+const RUNNERS: Readonly<
+  Record<Exclude<CommandName, 'start' | OperatorCommand>, (argv: readonly string[]) => unknown>
+> = {
   mesh: startMesh,
   ping,
   secret: () => say(freshSecret()),
@@ -25,7 +34,14 @@ export async function runCommand([word = 'mesh', ...rest]: readonly string[]): P
   if (name === undefined && word.startsWith('--')) return startMesh([word, ...rest])
   if (name === undefined || name === 'start')
     return complain([`unknown command '${word.slice(0, 64)}': hypercache --help lists the commands`])
-  await RUNNERS[name](rest)
+  await (isOperatorCommand(name) ? askMesh(name, rest) : RUNNERS[name](rest))
+}
+
+async function askMesh(name: OperatorCommand, argv: readonly string[]): Promise<void> {
+  const { env: environment, stderr: err, stdout: out } = process
+  // The reader of a pipe has seen enough, as in `hypercache status --watch | head`.
+  out.on('error', ({ code }: NodeJS.ErrnoException) => process.exit(code === 'EPIPE' ? 0 : 1))
+  process.exitCode = await runOperatorCommand(name, argv, { environment, readFile, out, err })
 }
 
 /** `hypercache mesh`: several nodes on this machine, each a process of its own. */

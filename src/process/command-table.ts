@@ -7,11 +7,52 @@ export interface CommandRow {
   readonly operand?: string
   readonly summary: string
   readonly aliases?: readonly string[]
+  /** The meaning by usage. A flag takes a value if its usage names one. */
+  readonly flags?: Readonly<Record<string, string>>
+}
+
+/** The commands that ask a running mesh (operator/). */
+const OPERATOR_COMMANDS = {
+  status: {
+    summary: 'Show the state and the figures of all nodes',
+    flags: { '--watch': 'Show them again each second' },
+  },
+  members: { summary: 'List the nodes with their addresses and ids' },
+  explain: {
+    operand: 'KEY',
+    summary: 'Show the owners of a key, and the version that each has',
+    flags: { '--database NUMBER': 'As in SELECT [0]' },
+  },
+  repair: {
+    summary: 'Compare the copies of all keys now, and repair what differs',
+    flags: { '--slot NUMBER': 'Only the keys of this slot' },
+  },
+  drain: {
+    operand: 'NODE',
+    summary: 'Let a node hand over its keys and stop',
+    flags: { '--force': 'Go on although keys may be lost' },
+  },
+  doctor: {
+    summary: 'Check ports, UDP, clocks, versions, settings and secrets',
+    flags: { '--before-start': 'Ask no node: check whether one could start here' },
+  },
+} as const satisfies Record<string, CommandRow>
+
+const OPERATOR_FLAGS = {
+  '--json': 'Print the result as JSON, on one line',
+  '--host HOST': 'The node to ask [this machine]',
+  '--port PORT': 'Its client port [6379]; its HTTP port is 2000 higher',
+  '--http-port PORT': 'Its HTTP port, if that is another one',
+  '--url URL': 'Talk only to this address, such as a proxy with TLS',
+  '--config FILE': 'Take the ports and the token from the file of a node',
+  '--http-admin-token TOKEN': 'Safer: the variable HYPERCACHE_HTTP_ADMIN_TOKEN',
+  '--http-read-token TOKEN': 'Enough for status, members and explain',
 }
 
 export const COMMANDS = {
   mesh: { summary: 'Start a mesh of several nodes on this machine (the default command)' },
   start: { operand: '[FILE]', summary: 'Start one node' },
+  ...OPERATOR_COMMANDS,
   ping: { summary: 'Send PING to a node on this machine' },
   secret: { summary: 'Print a random secret or token' },
   version: { summary: 'Print the version', aliases: ['--version', '-v'] },
@@ -19,6 +60,11 @@ export const COMMANDS = {
 } as const satisfies Record<string, CommandRow>
 
 export type CommandName = keyof typeof COMMANDS
+export type OperatorCommand = keyof typeof OPERATOR_COMMANDS
+
+export function isOperatorCommand(name: CommandName): name is OperatorCommand {
+  return name in OPERATOR_COMMANDS
+}
 
 function rows(): [CommandName, CommandRow][] {
   return Object.entries(COMMANDS) as [CommandName, CommandRow][]
@@ -32,9 +78,27 @@ export function commandsHelp(): string {
   return [
     'Usage: hypercache COMMAND [flags]',
     '',
-    ...rows().map(([name, { operand = '', summary }]) => helpLine(`hypercache ${name} ${operand}`, summary)),
+    ...rows().map(([name, { summary }]) => helpLine(usageOf(name), summary)),
     '',
     'hypercache COMMAND --help shows the flags of a command; hypercache start --help shows all directives.',
+  ].join('\n')
+}
+
+export function usageOf(name: CommandName): string {
+  const { operand }: CommandRow = COMMANDS[name]
+  return operand === undefined ? `hypercache ${name}` : `hypercache ${name} ${operand}`
+}
+
+export function operatorHelp(name: OperatorCommand): string {
+  const { flags, summary }: CommandRow = COMMANDS[name]
+  return [
+    `Usage: ${usageOf(name)} [flags]`,
+    '',
+    `${summary}.`,
+    '',
+    ...Object.entries({ ...flags, ...OPERATOR_FLAGS }).map(([usage, meaning]) => helpLine(usage, meaning)),
+    '',
+    'Exit code 0: all is well; 1: trouble in the mesh; 2: wrong arguments; 3: no access to the node.',
   ].join('\n')
 }
 

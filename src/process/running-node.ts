@@ -2,7 +2,6 @@
  * Running node [Door]: one node on real ports: opens them, and closes them in good order or at once. It changes nothing that
  * belongs to the whole process, so `hypercache start` and `startNode` both use it.
  */
-import { isIP } from 'node:net'
 import { type RunningServer, startServer } from '../../resp/index.ts'
 import type { Config } from '../config/index.ts'
 import { VERSION } from '../config/version.ts'
@@ -15,6 +14,7 @@ import { TimerGroup } from '../scheduling/timers.ts'
 import type { NodePorts } from '../session/node-state.ts'
 import { refusesStranger } from '../session/protected-mode.ts'
 import { isLoopback, isOwnAddress } from '../transport/own-addresses.ts'
+import { bindHosts } from './bind-hosts.ts'
 import { luaPorts } from './lua.ts'
 import { freshId, systemPorts } from './system.ts'
 
@@ -193,11 +193,4 @@ function advised(advice: string): (error: PortError) => never {
     if (isPortTaken(error)) error.message = `port in use: ${port ?? error.message} (${advice})`
     throw error
   }
-}
-
-/** `*` and `-::*` as redis.conf writes them; a leading dash allows an address to be missing on this machine. */
-function bindHosts(words: readonly string[]): string[] {
-  const hosts = words.map((word) => word.replace(/^-/, '')).map((word) => (word === '*' ? '0.0.0.0' : word))
-  const plain = hosts.map((host) => (host === '::*' ? '::' : host))
-  return plain.filter((host, i) => isIP(host) !== 6 || !words[i]!.startsWith('-') || plain.length === 1)
 }

@@ -154,7 +154,7 @@ export class SeedNames {
   }
 }
 
-function readSeed(word: string, busPort: number): Seed {
+export function readSeed(word: string, busPort: number): Seed {
   const isSet = word.startsWith(DNS)
   const rest = isSet ? word.slice(DNS.length) : word
   if (isSet && !/:[0-9]+$/.test(rest)) return { isSet, host: rest, port: busPort }

@@ -43,7 +43,7 @@ const LASTING: readonly (readonly [command: RegExp, ready: RegExp])[] = [
   [/\bmain\.js start\b/, NODE_READY],
   [/^redis-cli .*\bp?subscribe\b/i, /subscribe/],
 ]
-const CHANGES_BY_ITSELF = /\b(?:mesh|cluster|info|dbsize|get|set|readyz)\b/i
+const CHANGES_BY_ITSELF = /\b(?:mesh|cluster|info|dbsize|get|set|readyz|status|explain|doctor)\b/i
 
 /** Why a block may stay unrun, as written on the page. */
 export const REASONS: Readonly<Record<string, string>> = {
@@ -90,7 +90,10 @@ class Terminal {
 
   constructor(place: Place, directory: string, command: string) {
     this.command = command
-    const [program, argv] = place.launch('sh', ['-c', command])
+    const [program, argv] = place.launch('sh', [
+      '-c',
+      command.replace(/^hypercache /, 'node dist/src/main.js '),
+    ])
     const inherited = Object.entries(process.env).filter(([name]) => !/^(?:HYPERCACHE|npm)_/.test(name))
     // redis-cli then prints what people see in a terminal.
     const env = { ...Object.fromEntries(inherited), FAKETTY: '1' }

@@ -6,16 +6,13 @@ import { isAddress, splitAddress } from '../../../gossip/index.ts'
 import { AGENT_REQUESTS, type InputOf } from '../../mesh/management/agent-requests.ts'
 import { outputOf } from '../../mesh/management/management.ts'
 import { membersOf, riskOfLeaving } from '../../mesh/management/overview.ts'
-import { DEPARTURE, NODE_NAME, type NodeOverview, type Overview } from '../../mesh/management/reports.ts'
 import {
-  flag,
-  listOf,
-  object,
-  orNull,
-  type Schema,
-  text,
-  type ValueOf,
-} from '../../mesh/management/schema.ts'
+  confirmationsOf,
+  DEPARTURE,
+  type NodeOverview,
+  type Overview,
+} from '../../mesh/management/reports.ts'
+import { flag, object, type Schema, text, type ValueOf } from '../../mesh/management/schema.ts'
 import { badRequest, outcomeUnknown, type Problem, problem } from '../item-port.ts'
 import type { HttpContext } from '../route.ts'
 import { type DescribedRoute, operation } from './operation.ts'
@@ -97,7 +94,11 @@ function orderDeparture(
         ),
       )
     const error = management.node.mesh.forget(id)
-    return done(error === undefined ? { id, name, message: `${name} is being removed.` } : badRequest(error))
+    return done(
+      error === undefined
+        ? { id, name, message: `${name} is being removed.`, timeoutSeconds: 0 }
+        : badRequest(error),
+    )
   }
   const risk = force || state === 'draining' || state === 'left' ? undefined : riskOfLeaving(overview, target)
   if (risk !== undefined) return done(problem(409, 'UNSAFE', risk))
@@ -108,7 +109,7 @@ function orderDeparture(
         problem(409, 'UNSUPPORTED', `${name} runs a version without this order: stop it with SIGTERM`),
       )
     const message = `${name} is handing over its keys, and then ${verb === 'drain' ? 'stops' : 'leaves the mesh'}.`
-    done({ id, name, message: message + fewerCopies(overview, target) })
+    done({ id, name, message: message + fewerCopies(overview, target), ...reply })
   })
 }
 
@@ -125,11 +126,10 @@ export function unknownNode(word: string): Problem {
 
 function orderToAll<Name extends 'repair' | 'rebalance'>(verb: Name, summary: string): DescribedRoute {
   const { input, output } = AGENT_REQUESTS[verb]
-  const result = orNull<object>(output, 'null: the node has not confirmed the order.')
   return operation('POST', `/cluster/${verb}`, 'admin', {
     summary,
     input: input as Schema<InputOf<Name>>,
-    output: object({ nodes: listOf(object({ ...NODE_NAME, result })) }),
+    output: confirmationsOf<object>(output),
     run: ({ management, node }, order, done) => {
       const members = membersOf(node.state.mesh).filter(({ virtualNodes }) => virtualNodes > 0)
       management.askEach(members, verb, order, (replies) =>

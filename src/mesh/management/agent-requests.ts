@@ -9,6 +9,7 @@ import { between, count, flag, listOf, number, object, oneOf, text, type ValueOf
 
 export const DATABASE = between(0, DATABASE_COUNT - 1, 'As in SELECT. Default: 0.')
 const NOTHING = object({})
+const HANDOVER = object({ timeoutSeconds: count() })
 
 /** An `order` changes something. The other kinds only read, and only `data` reads keys. */
 export const AGENT_REQUESTS = {
@@ -18,8 +19,8 @@ export const AGENT_REQUESTS = {
     output: object({ state: oneOf(['ready', 'not ready', 'draining', 'left']), figures: NODE_FIGURES }),
   },
   copy: { kind: 'data', input: object({ key: text('latin1'), database: DATABASE }), output: KEY_COPY },
-  drain: { kind: 'order', input: object({ from: text() }), output: NOTHING },
-  leave: { kind: 'order', input: NOTHING, output: NOTHING },
+  drain: { kind: 'order', input: object({ from: text() }), output: HANDOVER },
+  leave: { kind: 'order', input: NOTHING, output: HANDOVER },
   repair: {
     kind: 'order',
     input: object({}, { slot: between(0, SLOT_COUNT - 1, 'Default: all slots.') }),

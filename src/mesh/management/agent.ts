@@ -52,7 +52,7 @@ export class Agent implements AgentMethods {
     space.ignoresExpiry = false
     const { here, ref, term, version } = found
     const expiresAtMs = ref === 0 ? 0 : space.entries.expiryOf(ref)
-    const stamp = { version, term, writtenAtMs: version && Math.floor(wallMsOf(version)), expiresAtMs }
+    const stamp = { version, term, writtenAtMs: version && wallMsOf(version), expiresAtMs }
     if (ref !== 0 && (expiresAtMs === 0 || expiresAtMs > ports.wallMs()))
       return { state: 'present', type: TYPE_NAMES[space.entries.typeOf(ref)]!, ...stamp }
     return { state: here === 'nothing' ? 'absent' : 'deleted', type: 'none', ...stamp }
@@ -61,12 +61,12 @@ export class Agent implements AgentMethods {
   drain({ from }: InputOf<'drain'>): OutputOf<'drain'> {
     this.#node.isShuttingDown = true
     this.#node.ports.stop(`drain requested from ${from}`)
-    return {}
+    return { timeoutSeconds: this.#node.config.number('shutdown-timeout') }
   }
 
   leave(): OutputOf<'leave'> {
     this.#node.mesh.leave()
-    return {}
+    return { timeoutSeconds: this.#node.config.number('shutdown-timeout') }
   }
 
   repair({ slot = -1 }: InputOf<'repair'>): OutputOf<'repair'> {

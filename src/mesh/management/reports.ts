@@ -2,7 +2,18 @@
  * Reports [Data]: what a node reports about itself, and what any node reports about the whole mesh: to the web page, to the
  * command line and to programs. Nodes of different versions exchange these values, so a field that is added must be optional.
  */
-import { count, flag, listOf, number, object, oneOf, orNull, text, type ValueOf } from './schema.ts'
+import {
+  count,
+  flag,
+  listOf,
+  number,
+  object,
+  oneOf,
+  orNull,
+  type Schema,
+  text,
+  type ValueOf,
+} from './schema.ts'
 
 export const NODE_FIGURES = object({
   version: text(),
@@ -94,7 +105,20 @@ export const KEY_OWNERS = object({
   ),
 })
 
-export const DEPARTURE = object({ ...NODE_NAME, message: text() })
+export const DEPARTURE = object({
+  ...NODE_NAME,
+  message: text(),
+  timeoutSeconds: count('The time for the handover: shutdown-timeout of the node.'),
+})
+
+/** The answer to an order for all nodes that store data. */
+export function confirmationsOf<Result>(result: Schema<Result>) {
+  return object({
+    nodes: listOf(
+      object({ ...NODE_NAME, result: orNull(result, 'null: the node has not confirmed the order.') }),
+    ),
+  })
+}
 
 const FINDING = object({
   check: oneOf(['ports', 'udp', 'clocks', 'versions', 'settings', 'secrets']),

@@ -1,0 +1,97 @@
+/**
+ * OpenAPI [Rule]: makes the OpenAPI 3.1 document of a node from its table of routes, when somebody asks for it.
+ */
+import { VERSION } from '../../config/version.ts'
+import { object, text } from '../../mesh/management/schema.ts'
+import { tokenNameOf } from '../http-admission.ts'
+import type { Json } from '../item-json.ts'
+import type { Route } from '../route.ts'
+import { descriptions } from './descriptions.ts'
+import type { DescribedRoute } from './operation.ts'
+
+const JSON_TYPE = 'application/json'
+
+/** `routes` is a function, because this route is one of them. */
+export function openApiRoute(routes: () => readonly Route[]): Route {
+  let body: string | undefined
+  return {
+    method: 'GET',
+    path: '/openapi.json',
+    access: 'page',
+    serve: (_context, _visit, answered) => {
+      body ??= JSON.stringify(documentOf(routes()))
+      answered({ status: 200, body })
+    },
+  }
+}
+
+function documentOf(routes: readonly Route[]): Json {
+  const others = descriptions()
+  const paths: Record<string, Json> = {}
+  for (const route of routes) {
+    const described = { ...others[`${route.method} ${route.path}`], ...route } as DescribedRoute
+    const path = route.path.replace(/:(\w+)$/, '{$1}')
+    paths[path] = { ...paths[path], [route.method.toLowerCase()]: operationOf(described) }
+  }
+  const refusal = object({ error: text('For people.') }, { code: text('For programs.') })
+  return {
+    openapi: '3.1.0',
+    info: {
+      title: 'HyperCache Mesh',
+      version: VERSION,
+      description:
+        'The fixed routes of a node. Any other path is a Redis command with its arguments, such as /get/key.',
+    },
+    paths,
+    components: {
+      responses: {
+        Refusal: {
+          description: 'The request was refused, or has failed.',
+          content: { [JSON_TYPE]: { schema: refusal } },
+        },
+      },
+      securitySchemes: {
+        header: { type: 'http', scheme: 'bearer' },
+        query: { type: 'apiKey', in: 'query', name: '_token' },
+      },
+    },
+  }
+}
+
+function operationOf(route: DescribedRoute): Json {
+  const { access, mediaType = JSON_TYPE, method, output, path, statuses = [200], summary } = route
+  const response = { description: summary, content: { [mediaType]: { schema: output } } }
+  const words = path.match(/[a-z]+/g) ?? ['root']
+  return {
+    operationId: method.toLowerCase() + words.map((word) => word[0]!.toUpperCase() + word.slice(1)).join(''),
+    summary,
+    ...(access === 'public' || access === 'page'
+      ? { security: [] }
+      : {
+          description: `Needs at least the ${tokenNameOf(access)}.`,
+          security: [{ header: [access] }, { query: [access] }],
+        }),
+    ...requestOf(route),
+    responses: {
+      ...Object.fromEntries(statuses.map((status) => [status, response])),
+      default: { $ref: '#/components/responses/Refusal' },
+    },
+  }
+}
+
+function requestOf({ input, method, path }: DescribedRoute): Json {
+  if (input === undefined) return {}
+  if (method === 'POST')
+    return {
+      requestBody: { required: input.required?.length !== 0, content: { [JSON_TYPE]: { schema: input } } },
+    }
+  const parameters = Object.entries(input.properties ?? {}).map(([name, schema]) => {
+    return {
+      name,
+      in: path.endsWith(`:${name}`) ? 'path' : 'query',
+      required: input.required!.includes(name),
+      schema,
+    }
+  })
+  return { parameters }
+}

@@ -1,0 +1,165 @@
+/**
+ * Doctor [Door]: `hypercache doctor`. The nodes check each other (mesh/management/diagnosis.ts). This file adds what only the
+ * operator's machine can check: whether it reaches each node, and before a start, whether ports are free and seeds answer.
+ */
+import { createSocket } from 'node:dgram'
+import { lookup } from 'node:dns/promises'
+import { once } from 'node:events'
+import { connect, createServer, isIPv6 } from 'node:net'
+import { joinAddress } from '../../../gossip/index.ts'
+import type { Config } from '../../config/index.ts'
+import { weaknessesOf } from '../../config/weaknesses.ts'
+import { DIAGNOSIS, type Finding, MEMBERS, type Member } from '../../mesh/management/reports.ts'
+import { BUS_OFFSET } from '../../mesh/settings.ts'
+import { isOwnAddress } from '../../transport/own-addresses.ts'
+import { readSeed } from '../../transport/seed-names.ts'
+import { bindHosts } from '../bind-hosts.ts'
+import { httpPortOf, type Invocation, type Result } from './invocation.ts'
+import { Failure, failureOf, type NodeApi } from './node-api.ts'
+import { findingsText } from './views.ts'
+
+const CONNECT_MS = 2000
+
+export async function doctor({ api, config, flags }: Invocation): Promise<Result> {
+  const findings = await (flags.has('before-start') ? checkMachine(config) : checkMesh(api))
+  return {
+    json: { findings },
+    text: findingsText(findings),
+    isOk: findings.every(({ level }) => level !== 'problem'),
+  }
+}
+
+function finding(level: Finding['level'], check: Finding['check'], text: string, advice = ''): Finding {
+  return { check, level, text, advice }
+}
+
+async function checkMesh(api: NodeApi): Promise<readonly Finding[]> {
+  const { findings } = await api.ask('/cluster/doctor', DIAGNOSIS)
+  if (api.isOnlyWay) return findings
+  const { members } = await api.ask('/cluster/members', MEMBERS)
+  const own = (await Promise.all(members.map((member) => checkAccess(api, member)))).flat()
+  if (own.length === 0)
+    own.push(finding('ok', 'ports', 'This machine reaches the client port and the HTTP port of each node.'))
+  return [...own, ...findings]
+}
+
+/** Only warnings, because a firewall may keep this machine out on purpose. */
+async function checkAccess(api: NodeApi, member: Member): Promise<Finding[]> {
+  const { httpPort, id, name, port } = member
+  const host = api.hostOf(member)
+  const [client, http] = await Promise.all([connectError(host, port), connectError(host, httpPort)])
+  const found: Finding[] = []
+  const closed = (what: string, at: number, why: string, advice: string): unknown =>
+    found.push(
+      finding(
+        'warning',
+        'ports',
+        `This machine does not reach the ${what} port of ${name} at ${joinAddress(host, at)} (${why}).`,
+        advice,
+      ),
+    )
+  if (client !== undefined)
+    closed(
+      'client',
+      port,
+      client,
+      'Cluster clients use this address. Check the firewall, --bind and --advertise.',
+    )
+  const answer = http ?? (await api.at(member).ask('/cluster/members', MEMBERS).catch(failureOf))
+  if (typeof answer === 'string') closed('HTTP', httpPort, answer, 'Check the firewall and --http.')
+  else if (answer instanceof Failure && ['UNAUTHORIZED', 'FORBIDDEN'].includes(answer.code))
+    found.push(
+      finding(
+        'warning',
+        'secrets',
+        `${name} does not accept the same token.`,
+        'Give all nodes the same tokens and password.',
+      ),
+    )
+  else if (answer instanceof Failure || answer.members.find(({ isSelf }) => isSelf)?.id !== id)
+    closed('HTTP', httpPort, 'another program or version listens there', 'Give the node a free --http-port.')
+  return found
+}
+
+async function checkMachine(config: Config): Promise<Finding[]> {
+  const port = config.number('port')
+  const busPort = config.number('bus-port') || port + BUS_OFFSET
+  const hosts = bindHosts(config.words('bind'))
+  const ports: [protocol: 'TCP' | 'UDP', port: number, flag: string][] = [['TCP', port, '--port']]
+  if (config.is('http')) ports.push(['TCP', httpPortOf(config), '--http-port'])
+  if (config.is('mesh') && config.number('virtual-nodes') > 0)
+    ports.push(['TCP', busPort, '--bus-port'], ['UDP', busPort, '--bus-port'])
+  const found: Finding[] = []
+  for (const [protocol, number, flag] of ports) {
+    const [check, what] = [protocol === 'UDP' ? 'udp' : 'ports', `${protocol} port ${number}`] as const
+    let why: string | undefined
+    for (const host of hosts) why ??= await listenError(protocol, host, number)
+    const advice =
+      why === 'EADDRINUSE'
+        ? `Stop the program that uses it, or choose another ${flag}.`
+        : `Check --bind and ${flag}.`
+    found.push(
+      why === undefined
+        ? finding('ok', check, `${what} is free.`)
+        : finding('problem', check, `${what} cannot be opened (${why}).`, advice),
+    )
+  }
+  const seeds = await Promise.all(config.words('seeds').map((seed) => checkSeed(config, seed, busPort)))
+  const weaknesses = weaknessesOf(config).map(({ advice, text }) =>
+    finding('warning', 'secrets', text, advice),
+  )
+  return [...found, ...seeds.flat(), ...weaknesses]
+}
+
+async function checkSeed(config: Config, seed: string, busPort: number): Promise<Finding[]> {
+  const { host, port } = readSeed(seed, busPort)
+  const address = (await lookup(host).catch(() => undefined))?.address
+  if (address === undefined)
+    return [finding('warning', 'ports', `The seed ${seed} is not in DNS.`, 'Check its name.')]
+  if (isOwnAddress(address) && port === busPort) return []
+  if (!isOwnAddress(address) && config.text('mesh-secret') === '')
+    return [
+      finding(
+        'problem',
+        'secrets',
+        `The seed ${seed} is on another machine, and there is no mesh-secret.`,
+        'Give all nodes the same --mesh-secret.',
+      ),
+    ]
+  const why = await connectError(address, port)
+  if (why === undefined) return [finding('ok', 'ports', `The seed ${seed} accepts connections.`)]
+  return [
+    finding(
+      'warning',
+      'ports',
+      `The seed ${seed} does not answer (${why}).`,
+      'If that node runs, open its bus port: the client port + 10000.',
+    ),
+  ]
+}
+
+function connectError(host: string, port: number): Promise<string | undefined> {
+  return errorOf(async () => {
+    const socket = connect({ host, port, timeout: CONNECT_MS })
+    socket.on('timeout', () => socket.destroy(new Error('timeout')))
+    await once(socket, 'connect')
+    socket.destroy()
+  })
+}
+
+function listenError(protocol: 'TCP' | 'UDP', host: string, port: number): Promise<string | undefined> {
+  return errorOf(async () => {
+    const listener =
+      protocol === 'TCP'
+        ? createServer().listen(port, host)
+        : createSocket(isIPv6(host) ? 'udp6' : 'udp4').bind(port, host)
+    await once(listener, 'listening').finally(() => listener.close())
+  })
+}
+
+function errorOf(attempt: () => Promise<void>): Promise<string | undefined> {
+  return attempt().then(
+    () => undefined,
+    (error: NodeJS.ErrnoException) => error.code ?? error.message,
+  )
+}

@@ -1,0 +1,90 @@
+/**
+ * Invocation [Rule]: reads the words of an operator command. Directives count as for `hypercache start`, so the file or the
+ * environment of a node tells the command its port and its token.
+ */
+import { joinAddress } from '../../../gossip/index.ts'
+import { type Config, loadConfig, type Sources } from '../../config/index.ts'
+import { HTTP_OFFSET } from '../../mesh/settings.ts'
+import { bindHosts } from '../bind-hosts.ts'
+import { COMMANDS, type CommandName, type CommandRow, usageOf } from '../command-table.ts'
+import { EXIT, Failure, NodeApi } from './node-api.ts'
+
+/** The surroundings of a command. Results go to `out`; progress and errors go to `err`. */
+export interface Terminal extends Pick<Sources, 'environment' | 'readFile'> {
+  readonly out: Output
+  readonly err: Output
+}
+
+export interface Output {
+  readonly isTTY?: boolean
+  write(text: string): unknown
+}
+
+export interface Invocation {
+  readonly api: NodeApi
+  readonly config: Config
+  readonly operand: string
+  /** By name without dashes. A flag without a value has the empty text. */
+  readonly flags: ReadonlyMap<string, string>
+  readonly terminal: Terminal
+}
+
+/** Printed as JSON or as text. */
+export interface Result {
+  readonly json: object
+  readonly text: string
+  readonly isOk: boolean
+}
+
+/** The most access first. */
+const TOKENS = ['http-admin-token', 'requirepass', 'http-token', 'http-read-token'] as const
+
+export function readInvocation(
+  name: CommandName,
+  words: readonly string[],
+  terminal: Terminal,
+): Invocation | 'help' {
+  const row: CommandRow = COMMANDS[name]
+  const usages = Object.keys(row.flags ?? {}).map((usage) => usage.slice(2).split(' '))
+  const switchNames = ['json', ...usages.flatMap(([flag, value]) => (value === undefined ? flag! : []))]
+  const { argv, operands, switches } = sorted(words, switchNames)
+  const ownFlags = ['host', 'url', ...usages.flatMap(([flag, value]) => (value === undefined ? [] : flag!))]
+  const { action, config, errors, own } = loadConfig({ ...terminal, argv, ownFlags })
+  if (action !== 'start') return 'help'
+  if (errors.length > 0) throw new Failure(errors.join('; '), EXIT.usage)
+  if (operands.length !== (row.operand === undefined ? 0 : 1))
+    throw new Failure(`usage: ${usageOf(name)} [flags]`, EXIT.usage)
+  const token = TOKENS.map((directive) => config.text(directive)).find(Boolean) ?? ''
+  const api = new NodeApi(urlOf(config, own), token, own.has('url'))
+  return { api, config, terminal, operand: operands[0] ?? '', flags: new Map([...own, ...switches]) }
+}
+
+/** Operands may stand anywhere; after `--` every word is one. */
+function sorted(words: readonly string[], switchNames: readonly string[]) {
+  const [argv, operands, switches] = [[] as string[], [] as string[], new Map<string, string>()]
+  const end = words.includes('--') ? words.indexOf('--') : words.length
+  let isValue = false
+  for (const word of words.slice(0, end)) {
+    const isSwitch = switchNames.some((name) => word === `--${name}`)
+    if (isSwitch) switches.set(word.slice(2), '')
+    else if (isValue || word.startsWith('-')) argv.push(word)
+    else operands.push(word)
+    isValue = !isSwitch && /^--[^=]+$/.test(word)
+  }
+  return { argv, switches, operands: [...operands, ...words.slice(end + 1)] }
+}
+
+function urlOf(config: Config, own: ReadonlyMap<string, string>): string {
+  const bound = bindHosts(config.words('bind'))[0] ?? '0.0.0.0'
+  const host = own.get('host') ?? { '0.0.0.0': '127.0.0.1', '::': '::1' }[bound] ?? bound
+  const url = own.get('url') ?? `http://${joinAddress(host, httpPortOf(config))}`
+  if (/^https?:\/\/[^@?#]+$/.test(url) && URL.canParse(url)) return url
+  throw new Failure(
+    'name the node as --host 10.0.0.1 --port 6379, or as --url http://10.0.0.1:8379',
+    EXIT.usage,
+  )
+}
+
+export function httpPortOf(config: Config): number {
+  return config.number('http-port') || config.number('port') + HTTP_OFFSET
+}

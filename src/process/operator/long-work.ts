@@ -1,0 +1,135 @@
+/**
+ * Long work [Door]: `hypercache repair` and `hypercache drain`: give the order, then follow the overview until the work is done.
+ * The nodes do the work, so it goes on if the command is interrupted.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { counted, listed } from '../../log/operator-log.ts'
+import { AGENT_REQUESTS } from '../../mesh/management/agent-requests.ts'
+import { confirmationsOf, DEPARTURE, type NodeFigures, type Overview } from '../../mesh/management/reports.ts'
+import type { Invocation, Output, Result } from './invocation.ts'
+import { EXIT, Failure, failureOf, type NodeApi } from './node-api.ts'
+import { printable } from './views.ts'
+
+const LOOK_MS = 200
+const STALLED_MS = 120_000
+/** A log gets fewer lines than a terminal, where each replaces the one before. */
+const LOG_EVERY_MS = 2000
+const ERASE_LINE = '\r\x1b[K'
+
+/** `look` returns the progress as a sentence, or the result. */
+async function follow(err: Output, look: () => Promise<string | Result>): Promise<Result> {
+  let [last, changedMs, shownMs] = ['', 0, Number.NEGATIVE_INFINITY]
+  try {
+    for (; ; await sleep(LOOK_MS)) {
+      const step = await look()
+      if (typeof step !== 'string') return step
+      const nowMs = performance.now()
+      if (step !== last) [last, changedMs] = [step, nowMs]
+      if (nowMs - changedMs > STALLED_MS)
+        throw new Failure(`no progress for two minutes: ${step}. See hypercache status`, EXIT.trouble)
+      if (!err.isTTY && nowMs - shownMs < LOG_EVERY_MS) continue
+      shownMs = nowMs
+      err.write(err.isTTY ? ERASE_LINE + printable(step) : `${printable(step)}\n`)
+    }
+  } finally {
+    if (err.isTTY) err.write(ERASE_LINE)
+  }
+}
+
+export async function repair({ api, flags, terminal }: Invocation): Promise<Result> {
+  const slot = flags.get('slot')
+  const order = slot === undefined ? {} : { slot: /^\d+$/.test(slot) ? Number(slot) : slot }
+  const first = new Map((await api.overview()).nodes.map(({ figures, id }) => [id, figures?.repair]))
+  const { nodes } = await api.ask('/cluster/repair', confirmationsOf(AGENT_REQUESTS.repair.output), order)
+  const comparisons = sumOf(nodes, ({ result }) => result?.comparisons)
+  const missed = nodes.filter(({ result }) => result === null).map(({ name }) => name)
+  const working = new Set(nodes.filter(({ result }) => result !== null))
+  const latest = new Map<string, NodeFigures['repair']>()
+  const grown = (name: 'keysRepaired' | 'failed'): number =>
+    sumOf([...latest], ([id, now]) => Math.max(0, now[name] - first.get(id)![name]))
+  return follow(terminal.err, async () => {
+    const overview = await api.overview()
+    for (const node of working) {
+      const { figures, state = 'unreachable' } = overview.nodes.find(({ id }) => id === node.id) ?? {}
+      if (state === 'unreachable') missed.push(node.name)
+      if (state === 'unreachable' || figures?.repair.pending === 0) working.delete(node)
+      if (!figures) continue
+      latest.set(node.id, figures.repair)
+      first.set(node.id, first.get(node.id) ?? figures.repair)
+    }
+    const json = { comparisons, keysRepaired: grown('keysRepaired'), failed: grown('failed'), missed }
+    const repaired = `${counted(json.keysRepaired, 'key')} sent to owners that were behind`
+    const left = (name: 'pending' | 'slotsLeft'): number =>
+      sumOf([...working], ({ id }) => latest.get(id)?.[name])
+    if (working.size > 0)
+      return `${counted(left('pending'), 'comparison')} left, ${counted(left('slotsLeft'), 'slot')} under way, ${json.keysRepaired} sent`
+    const isOk = json.failed + missed.length === 0
+    const lines = [
+      `Repair is ${isOk ? 'complete' : 'incomplete'}: ${counted(comparisons, 'comparison')}, ${repaired}.`,
+    ]
+    if (missed.length > 0) lines.push(`No answer from ${listed(missed)}.`)
+    if (!isOk)
+      lines.push(
+        `${counted(json.failed, 'comparison')} failed. Repeat the repair when all nodes are serving.`,
+      )
+    return { json, isOk, text: lines.join('\n') }
+  })
+}
+
+export async function drain({ api, flags, operand, terminal }: Invocation): Promise<Result> {
+  const observer = await observerOf(api, operand)
+  const order = { node: operand, force: flags.has('force') }
+  const { id, message, name, timeoutSeconds } = await api.ask('/cluster/drain', DEPARTURE, order)
+  terminal.err.write(`${printable(message)}\n`)
+  // The node cannot report that it has given up, because it stops then. So its last report before the timeout decides.
+  const lateMs = performance.now() + timeoutSeconds * 1000 - 3 * LOOK_MS
+  let slotsAbandoned = 0
+  const resultOf = (isConfirmed: boolean, text: string): Result => ({
+    json: { id, name, isConfirmed, slotsAbandoned },
+    isOk: slotsAbandoned === 0,
+    text:
+      slotsAbandoned === 0
+        ? text
+        : `${name} reached its shutdown-timeout with about ${counted(slotsAbandoned, 'slot')} left. Keys that only it had are lost.`,
+  })
+  return follow(terminal.err, async () => {
+    const overview = await (observer ?? api).overview().catch(failureOf)
+    if (overview instanceof Failure) {
+      if (observer !== undefined) throw overview
+      return resultOf(
+        false,
+        `${name} no longer answers. No other node could be asked whether it has all keys.`,
+      )
+    }
+    const left = overview.nodes.find((node) => node.id === id && node.state === 'draining')?.figures
+      ?.slotsMigrating
+    if (left !== undefined && performance.now() > lateMs) slotsAbandoned = left
+    return drainProgress(overview, id) ?? resultOf(true, `${name} is drained. ${overview.summary}`)
+  })
+}
+
+/** A node that will still answer when the drained node has stopped. */
+async function observerOf(api: NodeApi, drained: string): Promise<NodeApi | undefined> {
+  const others = (await api.overview()).nodes.filter(({ id, name }) => id !== drained && name !== drained)
+  if (others.some(({ isSelf }) => isSelf)) return api
+  if (api.isOnlyWay) return undefined
+  for (const other of others.filter(({ state }) => state === 'serving').slice(0, 2)) {
+    if (!((await api.at(other).overview().catch(failureOf)) instanceof Failure)) return api.at(other)
+  }
+  return undefined
+}
+
+/** Undefined: done. A drained node that serves has been started again by its supervisor. */
+function drainProgress({ nodes, state, summary }: Overview, id: string): string | undefined {
+  const node = nodes.find((one) => one.id === id)
+  const importing = sumOf(nodes, ({ figures }) => figures?.slotsImporting)
+  if (node?.figures?.slotsMigrating)
+    return `${node.name} has yet to hand over ${counted(node.figures.slotsMigrating, 'slot')}`
+  if (importing > 0) return `the nodes have yet to fetch ${counted(importing, 'slot')}`
+  if (node !== undefined && node.state !== 'serving') return `${node.name} is ${node.state}`
+  return state === 'down' || nodes.some((one) => one.state === 'slow') ? summary : undefined
+}
+
+function sumOf<Item>(items: readonly Item[], numberOf: (item: Item) => number | undefined): number {
+  return items.reduce((sum, item) => sum + (numberOf(item) ?? 0), 0)
+}

@@ -1,0 +1,104 @@
+/**
+ * Node API [Door]: the management routes of one node, as the command line calls them. Every failure becomes a sentence with
+ * advice, and an exit code.
+ */
+import { Buffer } from 'node:buffer'
+import { request as httpRequest } from 'node:http'
+import { joinAddress } from '../../../gossip/index.ts'
+import { type Member, OVERVIEW, type Overview } from '../../mesh/management/reports.ts'
+import { object, readJson, type Schema, text } from '../../mesh/management/schema.ts'
+
+export const EXIT = { ok: 0, trouble: 1, usage: 2, noAccess: 3 } as const
+
+export class Failure extends Error {
+  readonly exitCode: number
+  /** The `code` of the node's refusal, or NO_ANSWER. */
+  readonly code: string
+
+  constructor(message: string, exitCode: number, code = '') {
+    super(message)
+    this.exitCode = exitCode
+    this.code = code
+  }
+}
+
+const DEADLINE_MS = 10_000
+const ANSWER_BYTES_MAX = 16 * 2 ** 20
+const REFUSAL = object({ error: text(), code: text() })
+const NO_TOKEN =
+  'the token is wrong or missing: set HYPERCACHE_HTTP_ADMIN_TOKEN, or name the file of the node with --config'
+
+export class NodeApi {
+  readonly url: string
+  /** The operator gave a URL, perhaps of a proxy with TLS. The token must then go to no other address. */
+  readonly isOnlyWay: boolean
+  readonly #token: string
+
+  constructor(url: string, token: string, isOnlyWay: boolean) {
+    this.url = url.replace(/\/+$/, '')
+    this.#token = token
+    this.isOnlyWay = isOnlyWay
+  }
+
+  /** A loopback address of a member means the machine of the node that has named it. */
+  hostOf({ host }: Member): string {
+    const asked = new URL(this.url).hostname.replace(/^\[|\]$/g, '')
+    return ['', '127.0.0.1', '::1'].includes(host) ? asked : host
+  }
+
+  at(member: Member): NodeApi {
+    return new NodeApi(`http://${joinAddress(this.hostOf(member), member.httpPort)}`, this.#token, false)
+  }
+
+  overview(): Promise<Overview> {
+    return this.ask('/cluster/overview', OVERVIEW)
+  }
+
+  /** GET, or POST if there is an order. */
+  async ask<Value>(path: string, schema: Schema<Value>, order?: object): Promise<Value> {
+    const { body, status } = await this.#send(path, order).catch((error: NodeJS.ErrnoException) => {
+      const why = error.name === 'AbortError' ? 'timeout' : (error.code ?? error.message)
+      const advice = 'Name a running node with --host and --port, or with --url'
+      throw new Failure(`no node answers at ${this.url} (${why}). ${advice}`, EXIT.noAccess, 'NO_ANSWER')
+    })
+    const value = status < 300 ? readJson(schema, body) : undefined
+    if (value !== undefined) return value
+    const refusal = readJson(REFUSAL, body)
+    if (refusal === undefined || refusal.code === 'NOT_FOUND')
+      throw new Failure(`${this.url} is no node of this version (HTTP status ${status})`, EXIT.noAccess)
+    const exitCode = { 400: EXIT.usage, 401: EXIT.noAccess, 403: EXIT.noAccess }[status] ?? EXIT.trouble
+    const hint = refusal.code === 'UNSAFE' ? ' (--force goes on anyway)' : ''
+    throw new Failure(status === 401 ? NO_TOKEN : refusal.error + hint, exitCode, refusal.code)
+  }
+
+  async #send(path: string, order: object | undefined): Promise<{ status: number; body: string }> {
+    const request = this.url.startsWith('https:') ? (await import('node:https')).request : httpRequest
+    const options = {
+      method: order === undefined ? 'GET' : 'POST',
+      headers: {
+        'content-type': 'application/json',
+        ...(this.#token && { authorization: `Bearer ${this.#token}` }),
+      },
+      agent: false,
+      signal: AbortSignal.timeout(DEADLINE_MS),
+    }
+    return new Promise((resolve, reject) => {
+      const sent = request(this.url + path, options, (response) => {
+        let body = ''
+        response.setEncoding('utf8').on('error', reject)
+        response.on('data', (chunk: string) => {
+          body += chunk
+          if (body.length > ANSWER_BYTES_MAX) sent.destroy(new Error('the answer is too long'))
+        })
+        response.on('end', () => resolve({ status: response.statusCode!, body }))
+      })
+      sent.on('error', reject).end(order && Buffer.from(JSON.stringify(order)))
+    })
+  }
+}
+
+/** The failure as a value. Any other error is a defect, and goes on. */
+export function failureOf(error: unknown): Failure {
+  if (error instanceof Failure) return error
+  throw error
+}

@@ -1,0 +1,79 @@
+/**
+ * Operator commands [Door]: runs the commands of `hypercache` that ask a running mesh. They talk to the HTTP port of one node,
+ * which asks the others.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { KEY_OWNERS, MEMBERS } from '../../mesh/management/reports.ts'
+import { type OperatorCommand, operatorHelp } from '../command-table.ts'
+import { doctor } from './doctor.ts'
+import { type Invocation, type Result, readInvocation, type Terminal } from './invocation.ts'
+import { drain, repair } from './long-work.ts'
+import { EXIT, failureOf } from './node-api.ts'
+import { membersText, ownersText, printable, statusText } from './views.ts'
+
+const WATCH_MS = 1000
+const ERASE_SCREEN = '\x1b[H\x1b[J'
+
+const RUNNERS: Readonly<Record<OperatorCommand, (invocation: Invocation) => Promise<Result>>> = {
+  status,
+  members,
+  explain,
+  repair,
+  drain,
+  doctor,
+}
+
+/** Resolves with the exit code. */
+export async function runOperatorCommand(
+  name: OperatorCommand,
+  words: readonly string[],
+  terminal: Terminal,
+): Promise<number> {
+  try {
+    const invocation = readInvocation(name, words, terminal)
+    if (invocation === 'help') {
+      terminal.out.write(`${operatorHelp(name)}\n`)
+      return EXIT.ok
+    }
+    let result = await RUNNERS[name](invocation)
+    print(invocation, result)
+    while (invocation.flags.has('watch')) {
+      await sleep(WATCH_MS)
+      // The node may be restarting, so the watch shows a failure and goes on.
+      result = await RUNNERS[name](invocation).catch(resultOfFailure)
+      print(invocation, result)
+    }
+    return result.isOk ? EXIT.ok : EXIT.trouble
+  } catch (error) {
+    const { exitCode, message } = failureOf(error)
+    terminal.err.write(`hypercache: ${printable(message)}\n`)
+    return exitCode
+  }
+}
+
+function resultOfFailure(error: unknown): Result {
+  const { code, message } = failureOf(error)
+  return { json: { error: message, code }, text: message, isOk: false }
+}
+
+function print({ flags, terminal: { out } }: Invocation, { json, text }: Result): void {
+  const separator = out.isTTY ? ERASE_SCREEN : '\n'
+  if (flags.has('json')) out.write(`${JSON.stringify(json)}\n`)
+  else out.write(`${flags.has('watch') ? separator : ''}${printable(text)}\n`)
+}
+
+async function status({ api }: Invocation): Promise<Result> {
+  const json = await api.overview()
+  return { json, text: statusText(json), isOk: json.state === 'ok' }
+}
+
+async function members({ api }: Invocation): Promise<Result> {
+  const json = await api.ask('/cluster/members', MEMBERS)
+  return { json, text: membersText(json.members, (member) => member.host || api.hostOf(member)), isOk: true }
+}
+
+async function explain({ api, flags, operand }: Invocation): Promise<Result> {
+  const query = new URLSearchParams({ key: operand, database: flags.get('database') ?? '0' })
+  const json = await api.ask(`/dist/owners?${query}`, KEY_OWNERS)
+  return { json, text: ownersText(json), isOk: json.isAgreed }
+}

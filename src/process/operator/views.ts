@@ -1,0 +1,135 @@
+/**
+ * Views [Rule]: the reports of a mesh as text for a terminal: tables with one line for each node, and sentences.
+ */
+import { joinAddress } from '../../../gossip/index.ts'
+import { humanBytes } from '../../commands/server/memory-figures.ts'
+import { counted, lasted } from '../../log/operator-log.ts'
+import type {
+  Finding,
+  KeyOwners,
+  Member,
+  NodeFigures,
+  NodeOverview,
+  Overview,
+} from '../../mesh/management/reports.ts'
+
+/** A cell without a value shows a dash. */
+type Columns<Row> = Readonly<Record<string, (row: Row) => string | number | null | undefined>>
+
+const EVENTS_SHOWN = 5
+
+export function statusText({
+  atMs,
+  events,
+  keys,
+  name,
+  nodes,
+  opsPerSecond,
+  state,
+  summary,
+}: Overview): string {
+  const table = tableOf(nodes, {
+    NODE: (node) => node.name,
+    STATE: (node) => node.state,
+    SERVES: (node) => node.slotsServed,
+    OWNS: (node) => node.slotsOwned,
+    KEYS: ({ figures }) => figures?.keys,
+    MEMORY: ({ figures }) => figures && memoryText(figures),
+    CLIENTS: ({ figures }) => figures?.clients,
+    'OPS/S': ({ figures }) => figures?.opsPerSecond,
+    'P99 MS': ({ figures }) => figures?.latency?.p99Ms.toFixed(2),
+  })
+  return paragraphs(
+    [
+      `Mesh ${name} is ${state}. ${summary}`,
+      `${counted(keys, 'key')}, ${counted(opsPerSecond, 'operation')} a second.`,
+    ],
+    table,
+    nodes.flatMap(workOf),
+    events
+      .slice(0, EVENTS_SHOWN)
+      .map((event) => `${lasted(atMs - event.atMs).padStart(7)} ago  ${event.text}`),
+  )
+}
+
+function memoryText({ maxBytes, usedBytes }: NodeFigures): string {
+  return humanBytes(usedBytes) + (maxBytes === 0 ? '' : ` (${Math.round((100 * usedBytes) / maxBytes)}%)`)
+}
+
+function workOf({ figures, name }: NodeOverview): string[] {
+  const lines: string[] = []
+  if (figures?.slotsImporting)
+    lines.push(`${name} has yet to fetch ${counted(figures.slotsImporting, 'slot')}.`)
+  if (figures?.slotsMigrating)
+    lines.push(`${name} has yet to hand over ${counted(figures.slotsMigrating, 'slot')}.`)
+  if (figures?.isRebalancePaused) lines.push(`${name} has paused rebalancing.`)
+  if (figures?.hints) lines.push(`${name} keeps ${counted(figures.hints, 'hint')} for absent nodes.`)
+  return lines
+}
+
+export function membersText(members: readonly Member[], hostOf: (member: Member) => string): string {
+  return paragraphs(
+    tableOf(members, {
+      NODE: ({ name }) => name,
+      STATUS: ({ status }) => status,
+      HEALTH: ({ health }) => health,
+      ADDRESS: (member) => joinAddress(hostOf(member), member.port),
+      BUS: ({ busPort }) => busPort,
+      HTTP: ({ httpPort }) => httpPort,
+      ID: ({ id }) => id,
+    }),
+  )
+}
+
+export function ownersText({ key, owners, slot, summary }: KeyOwners): string {
+  const table = tableOf(owners, {
+    OWNER: ({ name }) => name,
+    ROLE: ({ role }) => role,
+    HAS: ({ copy }) => (copy?.state === 'present' ? copy.type : (copy?.state ?? 'no answer')),
+    TERM: ({ copy }) => (copy?.version ? copy.term : null),
+    VERSION: ({ copy }) => copy?.version || null,
+    WRITTEN: ({ copy }) => timeText(copy?.writtenAtMs),
+    EXPIRES: ({ copy }) => timeText(copy?.expiresAtMs),
+  })
+  const primary = owners.find(({ role }) => role === 'primary')?.name ?? 'no node'
+  return paragraphs([`${JSON.stringify(key)} is in slot ${slot}, which ${primary} serves.`, summary], table)
+}
+
+/** An expiry may lie beyond the range of Date. */
+function timeText(ms: number | undefined): string | null {
+  return ms ? (new Date(ms).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? String(ms)) : null
+}
+
+export function findingsText(findings: readonly Finding[]): string {
+  const lines = findings.flatMap(({ advice, check, level, text }) => {
+    const head = level.padEnd(9) + check.padEnd(10)
+    return advice === '' ? [head + text] : [head + text, ' '.repeat(head.length) + advice]
+  })
+  const totals = ['problem', 'warning'].map((noun) =>
+    counted(findings.filter(({ level }) => level === noun).length, noun),
+  )
+  return paragraphs(lines, [`${totals.join(', ')}.`])
+}
+
+function tableOf<Row>(rows: readonly Row[], columns: Columns<Row>): string[] {
+  const padded = Object.entries(columns).map(([title, cellOf]) => {
+    const cells = [title, ...rows.map((row) => String(cellOf(row) ?? '-'))]
+    const width = Math.max(...cells.map(({ length }) => length))
+    return cells.map((cell) => cell.padEnd(width))
+  })
+  return padded[0]!.map((_, line) =>
+    padded
+      .map((cells) => cells[line])
+      .join('  ')
+      .trimEnd(),
+  )
+}
+
+function paragraphs(...parts: (readonly string[])[]): string {
+  return parts.flatMap((lines) => (lines.length === 0 ? [] : lines.join('\n'))).join('\n\n')
+}
+
+/** Names and sentences come from the network, and must not control the terminal. */
+export function printable(text: string): string {
+  return text.replace(/(?!\n)\p{Cc}/gu, '?')
+}

@@ -1,0 +1,179 @@
+/*
+ * The commands for operators against real meshes: what they print, what they do, and their exit codes. The documents name
+ * exactly the commands and flags that exist.
+ */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import test from 'node:test'
+import { startMesh, startNode } from '../../src/index.ts'
+import {
+  COMMANDS,
+  type CommandName,
+  commandsHelp,
+  isOperatorCommand,
+  operatorHelp,
+} from '../../src/process/command-table.ts'
+import { eventually } from '../process/attended.ts'
+import { preferCurrentBuild } from '../process/current-build.ts'
+import { Launched } from '../process/launched.ts'
+import { filesBelow } from '../tidy/source.ts'
+import {
+  agreed,
+  ask,
+  fill,
+  hypercache,
+  NO_EVICTION,
+  overviewWhen,
+  PATIENCE_MS,
+  send,
+  settled,
+} from './operator.ts'
+
+preferCurrentBuild()
+
+test('status, members, explain and repair show a mesh and mend it', async () => {
+  await using mesh = await startMesh({ httpItems: true, repair: false, ...NO_EVICTION })
+  const [a, b, c] = mesh.nodes
+  await send(
+    a,
+    ['SET', '--kä', 'v'].map((word) => Buffer.from(word).toString('latin1')),
+  )
+  const { term, version } = (await agreed(a, '--kä')).owners[0]!.copy!
+  const status = await hypercache(a, 'status')
+  assert.equal(status.code, 0)
+  assert.match(status.out, /is ok\. 3 nodes.*\n1 key,[\s\S]*^node-3 +serving +5\d{3} +16384 +1 /m)
+  assert.match(
+    (await hypercache(a, 'members')).out,
+    new RegExp(`^node-2 +up +online +127.0.0.1:${b.port} `, 'm'),
+  )
+  assert.match(
+    (await hypercache(a, 'explain -- --kä')).out,
+    new RegExp(`primary +string +${term} +${version} `),
+  )
+
+  // A write of a minute ago that only one owner has.
+  await ask(b, 'POST /internal/set', {
+    key: '{--kä}2',
+    value: 'v',
+    replicate: false,
+    term,
+    version: version - 2 ** 28,
+  })
+  const behind = await hypercache(a, 'explain {--kä}2')
+  assert.equal(behind.code, 1)
+  assert.match(behind.out, /The last write has not reached node-[13] and node-[13]/)
+  assert.equal(JSON.parse((await hypercache(a, 'repair --slot 0 --json')).out).keysRepaired, 0)
+  const repair = await hypercache(a, 'repair')
+  assert.match(repair.out, /^Repair is complete: 6 comparisons, [2-9] keys sent/)
+  assert.deepEqual([repair.code, (await hypercache(a, 'explain {--kä}2')).code], [0, 0])
+
+  await c.kill()
+  await overviewWhen(a, ({ nodes }) => nodes[2]!.state === 'unreachable')
+  const expected = {
+    status: /^node-3 +unreachable .* - /m,
+    'explain k': /No answer from node-3/,
+    repair: /incomplete.*\nNo answer from node-3/,
+  }
+  for (const [line, text] of Object.entries(expected)) {
+    const { code, out } = await hypercache(a, line)
+    assert.match(out, text)
+    assert.equal(code, 1, line)
+  }
+})
+
+test('drain moves the only copies of keys, also from the node that is asked, and spares the last node', async () => {
+  await using mesh = await startMesh({ replicationFactor: 1 })
+  const [a, b, c] = mesh.nodes
+  const keys = await fill(a, 500)
+  for (const [node, count] of [
+    [b, 3],
+    [a, 2],
+  ] as const) {
+    await settled(a, count)
+    const { code, err, out } = await hypercache(a, `drain ${node.name}`)
+    assert.equal(code, 0, err + out)
+    assert.match(out, new RegExp(`^${node.name} is drained. ${count - 1} node`))
+    await node.closed
+  }
+  assert.deepEqual(await send(c, ['EXISTS', ...keys]), ['500'])
+  const last = await hypercache(c, 'drain node-3')
+  assert.equal(last.code, 1)
+  assert.match(last.err, /last node.*--force/)
+  assert.equal(JSON.parse((await hypercache(c, 'drain --force node-3 --json')).out).isConfirmed, false)
+  await c.closed
+})
+
+test('a drain shows its progress, and fails if the time for the handover runs out', async () => {
+  await using mesh = await startMesh({ nodes: 3, replicationFactor: 2, shutdownTimeout: 3 })
+  const [a, b] = mesh.nodes
+  await fill(a, 2000)
+  await ask(a, 'POST /cluster/rebalance', { paused: true })
+  const draining = hypercache(a, 'drain node-2 --force')
+  await b.closed
+  await ask(a, 'POST /cluster/rebalance')
+  const { code, err, out } = await draining
+  assert.match(err, /node-2 has yet to hand over \d+ slots/)
+  assert.match(out, /node-2 reached its shutdown-timeout/)
+  assert.equal(code, 1)
+})
+
+test('wrong arguments end with 2, and a node that cannot be asked with 3', async () => {
+  const [httpReadToken, httpAdminToken] = ['a-token-that-only-reads', 'a-token-for-the-admin']
+  await using node = await startNode({ httpReadToken, httpAdminToken })
+  const reader = { HYPERCACHE_HTTP_READ_TOKEN: httpReadToken }
+  const cases: [line: string, code: number, text: RegExp][] = [
+    [`status --url ${node.httpUrl}/`, 0, /is ok/],
+    ['drain --help', 0, /^Usage: hypercache drain NODE[\s\S]*--force/],
+    [`drain nobody\x1b --http-admin-token ${httpAdminToken}`, 1, /no node has the name or id 'nobody\?'/],
+    ['explain', 2, /usage: hypercache explain KEY/],
+    ['members --watch', 2, /--watch: unknown flag/],
+    ['explain k --database 16', 2, /at most 15/],
+    ['status --url redis://host', 2, /--url http/],
+    ['repair', 3, /--http-admin-token/],
+    ['status --http-read-token another-token-than-that', 3, /token is wrong/],
+    [`status --url http://127.0.0.1:${node.port}`, 3, /no node answers/],
+  ]
+  for (const [line, expected, text] of cases) {
+    const { code, err, out } = await hypercache(node, line, reader)
+    assert.match(code === 0 ? out : err, text, line)
+    assert.equal(code, expected, line)
+  }
+})
+
+test('status --watch --json prints a line for each look, and outlives the node', async (context) => {
+  await using node = await startNode()
+  const watch = new Launched(['status', '--watch', '--json', '--url', node.httpUrl])
+  context.after(() => watch.kill())
+  const lines = () =>
+    watch.stdout
+      .split('\n')
+      .slice(0, -1)
+      .map((line) => JSON.parse(line))
+  await eventually('an overview', () => lines()[0]?.state === 'ok', PATIENCE_MS)
+  await node.kill()
+  await eventually('a failure', () => lines().at(-1).code === 'NO_ANSWER', PATIENCE_MS)
+  assert.equal(await new Launched(['status', '--url', node.httpUrl]).exited, 3)
+  assert.ok(!watch.isOver)
+})
+
+test('each command in the documents exists, and the page of the command line has each command and flag', () => {
+  const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')
+  const commandsIn = (text: string): string[] =>
+    [...text.matchAll(/(?:(?:^ *|`|\$ |npx (?:-y )?)hypercache(?:-mesh)?|main\.js) ([a-z]+)\b/gm)].map(
+      ([, word]) => word!,
+    )
+  const names = Object.keys(COMMANDS) as CommandName[]
+  for (const file of ['README.md', ...filesBelow('docs', '.md'), ...filesBelow('examples', '.md')])
+    assert.deepEqual(
+      commandsIn(read(file)).filter((word) => !Object.hasOwn(COMMANDS, word)),
+      [],
+      file,
+    )
+  const page = read('docs/run/command-line.md')
+  for (const text of [page, commandsHelp()]) assert.deepEqual(new Set(commandsIn(text)), new Set(names))
+  const flagsIn = (text: string): Set<string> => new Set(text.match(/(?<![\w-])--[a-z][a-z-]*/g))
+  assert.deepEqual(
+    flagsIn(page),
+    flagsIn(commandsHelp() + names.filter(isOperatorCommand).map(operatorHelp).join()),
+  )
+})

@@ -1,0 +1,86 @@
+/*
+ * The OpenAPI document and the routes agree in both directions: each route is described, and each described operation answers
+ * on a real mesh, with the described token, status, media type and schema.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { descriptions } from '../../src/http/management/descriptions.ts'
+import { ROUTES } from '../../src/http/routes.ts'
+import { startMesh, startNode } from '../../src/index.ts'
+import { ajv, ask, type Checked, documentOf, succeeded } from './operator.ts'
+
+function operationsOf({ paths }: Checked): Map<string, Checked> {
+  return new Map(
+    Object.entries<object>(paths).flatMap(([path, methods]) =>
+      Object.entries(methods).map(([method, operation]) => [`${method.toUpperCase()} ${path}`, operation]),
+    ),
+  )
+}
+
+test('each route has a description with valid schemas, and each description has a route', async () => {
+  await using node = await startNode({ mesh: false })
+  const operations = operationsOf(await documentOf(node))
+  const routes = ROUTES.map(({ method, path }) => `${method} ${path}`)
+  assert.deepEqual(
+    [...operations.keys()].map((name) => name.replace(/\{(\w+)\}/, ':$1')).sort(),
+    routes.sort(),
+  )
+  assert.deepEqual(
+    Object.keys(descriptions()).filter((name) => !routes.includes(name)),
+    [],
+  )
+  assert.equal(new Set([...operations.values()].map(({ operationId }) => operationId)).size, routes.length)
+  for (const [name, operation] of operations) {
+    assert.ok(operation.summary, `${name} needs a row in src/http/management/descriptions.ts`)
+    const inPath = operation.parameters?.find((one: Checked) => one.in === 'path' && one.required)
+    assert.equal(inPath?.name, /\{(\w+)\}/.exec(name)?.[1], name)
+    JSON.stringify(operation, (field, value) => (field === 'schema' ? void ajv.compile(value) : value))
+  }
+})
+
+test('each operation of the document answers as described', async () => {
+  await using mesh = await startMesh({ httpItems: true })
+  const [node, other] = mesh.nodes
+  const operations = operationsOf(await documentOf(node))
+  await ask(node, 'POST /internal/set', { key: 'k', value: 'v', expiration_ms: 600_000, consistency: 'all' })
+  for (const [name, { parameters = [] }] of operations) {
+    const query = parameters.some((one: Checked) => one.in === 'query' && one.required) ? '?key=k' : ''
+    if (!name.startsWith('POST')) await ask(node, name.replace('{key}', 'k') + query)
+  }
+  const batch = [
+    ['SET', 'k', 1],
+    ['LPOP', 'k'],
+    ['GET', 'k'],
+  ]
+  const bodies = {
+    '/': ['SET', 'k', 'v'],
+    '/pipeline': batch,
+    '/multi-exec': batch,
+    '/cluster/join': { address: other.busAddress },
+    '/cluster/repair': { slot: 1 },
+    '/cluster/rebalance': { bytesPerSecond: 0 },
+    '/cluster/leave': { node: 'node-2', force: true },
+    '/cluster/drain': { node: 'node-3', force: true },
+  }
+  for (const [path, body] of Object.entries(bodies)) await ask(node, `POST ${path}`, body)
+  assert.deepEqual([...succeeded].sort(), [...operations.keys()].sort())
+})
+
+test('each operation refuses the tokens below the described one, and changes of the mesh need the admin token', async () => {
+  const tokens = ['wrong', 'read', 'write', 'admin'].map((level) => `the-token-for-${level}`)
+  await using node = await startNode({
+    httpReadToken: tokens[1]!,
+    httpToken: tokens[2]!,
+    httpAdminToken: tokens[3]!,
+    httpItems: true,
+  })
+  for (const [name, { security }] of operationsOf(await documentOf(node))) {
+    const needed = Math.max(0, tokens.indexOf(`the-token-for-${security[0]?.header[0]}`))
+    if (/^POST \/cluster|doctor/.test(name)) assert.equal(needed, 3, name)
+    if (/ \/(?:cluster|dist|internal)/.test(name)) assert.ok(needed > 0, name)
+    for (const [level, token] of tokens.entries()) {
+      const { status } = await ask(node, name, undefined, { authorization: `Bearer ${token}` })
+      assert.equal(status === 401 || status === 403, level < needed, `${name} with ${token}: ${status}`)
+    }
+  }
+})
