@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { descriptions } from '../../src/http/management/descriptions.ts'
+import { restRoutes } from '../../src/http/management/openapi.ts'
 import { ROUTES } from '../../src/http/routes.ts'
 import { startMesh, startNode } from '../../src/index.ts'
 import { ajv, ask, type Checked, documentOf, succeeded } from './operator.ts'
@@ -20,7 +21,7 @@ function operationsOf({ paths }: Checked): Map<string, Checked> {
 test('each route has a description with valid schemas, and each description has a route', async () => {
   await using node = await startNode({ mesh: false })
   const operations = operationsOf(await documentOf(node))
-  const routes = ROUTES.map(({ method, path }) => `${method} ${path}`)
+  const routes = [...ROUTES, ...restRoutes()].map(({ method, path }) => `${method} ${path}`)
   assert.deepEqual(
     [...operations.keys()].map((name) => name.replace(/\{(\w+)\}/, ':$1')).sort(),
     routes.sort(),
@@ -45,7 +46,7 @@ test('each operation of the document answers as described', async () => {
   await ask(node, 'POST /internal/set', { key: 'k', value: 'v', expiration_ms: 600_000, consistency: 'all' })
   for (const [name, { parameters = [] }] of operations) {
     const query = parameters.some((one: Checked) => one.in === 'query' && one.required) ? '?key=k' : ''
-    if (!name.startsWith('POST')) await ask(node, name.replace('{key}', 'k') + query)
+    if (!name.startsWith('POST')) await ask(node, name.replace(/\{\w+\}/, 'k') + query)
   }
   const batch = [
     ['SET', 'k', 1],
@@ -79,8 +80,12 @@ test('each operation refuses the tokens below the described one, and changes of 
     if (/^POST \/cluster|doctor/.test(name)) assert.equal(needed, 3, name)
     if (/ \/(?:cluster|dist|internal)/.test(name)) assert.ok(needed > 0, name)
     for (const [level, token] of tokens.entries()) {
-      const { status } = await ask(node, name, undefined, { authorization: `Bearer ${token}` })
-      assert.equal(status === 401 || status === 403, level < needed, `${name} with ${token}: ${status}`)
+      const { body, status } = await ask(node, name, undefined, { authorization: `Bearer ${token}` })
+      assert.equal(
+        status === 401 || status === 403 || /^NOPERM/.test(body.error),
+        level < needed,
+        `${name} with ${token}: ${status}`,
+      )
     }
   }
 })

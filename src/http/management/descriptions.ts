@@ -29,10 +29,22 @@ function restDescriptions(): Descriptions {
   const command = listOf({ anyOf: [text(), number(), flag()] }, 'The name of a command, then its arguments.')
   const result = object({ result: { description: 'The reply of the command.' } })
   const batch = { input: listOf(command), output: listOf({ anyOf: [result, object({ error: text() })] }) }
+  const stream = { mediaType: 'text/event-stream', output: text('One event for each reply.') }
   return {
     'POST /': { summary: 'Runs one command; a write needs the http-token', input: command, output: result },
     'POST /pipeline': { summary: 'Runs several commands in order', ...batch },
     'POST /multi-exec': { summary: 'Runs several commands as a transaction', ...batch },
+    'GET /subscribe/:channel': {
+      summary: 'The messages of a channel',
+      input: object({ channel: text() }),
+      ...stream,
+    },
+    'GET /psubscribe/:pattern': {
+      summary: 'The messages of all channels that match',
+      input: object({ pattern: text() }),
+      ...stream,
+    },
+    'GET /monitor': { summary: 'The commands that this node runs', ...stream },
   }
 }
 

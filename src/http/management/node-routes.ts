@@ -88,7 +88,8 @@ const merkle = operation('GET', '/internal/merkle', 'read', {
   },
 })
 
-const keys = operation('GET', '/internal/keys', 'read', {
+/** The read token may not list the names of keys, here as with SCAN. */
+const keys = operation('GET', '/internal/keys', 'write', {
   summary: 'A page of the keys that this node stores, replicas included',
   input: KEY_QUERY,
   output: KEY_PAGE,

@@ -5,11 +5,25 @@ import { VERSION } from '../../config/version.ts'
 import { object, text } from '../../mesh/management/schema.ts'
 import { tokenNameOf } from '../http-admission.ts'
 import type { Json } from '../item-json.ts'
+import { ENDPOINTS } from '../rest/endpoints.ts'
 import type { Route } from '../route.ts'
 import { descriptions } from './descriptions.ts'
-import type { DescribedRoute } from './operation.ts'
+import type { Description } from './operation.ts'
+
+type Address = Pick<Route, 'method' | 'path' | 'access'>
+type Described = Address & Description
 
 const JSON_TYPE = 'application/json'
+
+/** The paths of the REST API that are no plain commands. They have no rows in the table of routes. */
+export function restRoutes(): Address[] {
+  return [
+    ...[...ENDPOINTS.keys()].map((path) => ({ method: 'POST', path, access: 'read' }) as const),
+    { method: 'GET', path: '/subscribe/:channel', access: 'read' },
+    { method: 'GET', path: '/psubscribe/:pattern', access: 'write' },
+    { method: 'GET', path: '/monitor', access: 'write' },
+  ]
+}
 
 /** `routes` is a function, because this route is one of them. */
 export function openApiRoute(routes: () => readonly Route[]): Route {
@@ -19,17 +33,17 @@ export function openApiRoute(routes: () => readonly Route[]): Route {
     path: '/openapi.json',
     access: 'page',
     serve: (_context, _visit, answered) => {
-      body ??= JSON.stringify(documentOf(routes()))
+      body ??= JSON.stringify(documentOf([...routes(), ...restRoutes()]))
       answered({ status: 200, body })
     },
   }
 }
 
-function documentOf(routes: readonly Route[]): Json {
+function documentOf(routes: readonly Address[]): Json {
   const others = descriptions()
   const paths: Record<string, Json> = {}
   for (const route of routes) {
-    const described = { ...others[`${route.method} ${route.path}`], ...route } as DescribedRoute
+    const described = { ...others[`${route.method} ${route.path}`], ...route } as Described
     const path = route.path.replace(/:(\w+)$/, '{$1}')
     paths[path] = { ...paths[path], [route.method.toLowerCase()]: operationOf(described) }
   }
@@ -58,7 +72,7 @@ function documentOf(routes: readonly Route[]): Json {
   }
 }
 
-function operationOf(route: DescribedRoute): Json {
+function operationOf(route: Described): Json {
   const { access, mediaType = JSON_TYPE, method, output, path, statuses = [200], summary } = route
   const response = { description: summary, content: { [mediaType]: { schema: output } } }
   const words = path.match(/[a-z]+/g) ?? ['root']
@@ -79,7 +93,7 @@ function operationOf(route: DescribedRoute): Json {
   }
 }
 
-function requestOf({ input, method, path }: DescribedRoute): Json {
+function requestOf({ input, method, path }: Described): Json {
   if (input === undefined) return {}
   if (method === 'POST')
     return {
