@@ -47,6 +47,9 @@ export interface Described {
 
 const HIDDEN = '(hidden)'
 
+/** Parsed once for all nodes of a process. Values never change: a directive gets a new one. */
+let defaults: readonly Value[] | undefined
+
 function readDefault(row: Directive): Value {
   const parsed = parseValue(row, row.default, undefined)
   if ('error' in parsed) throw new Error(`default of ${row.name}: ${parsed.error}`)
@@ -58,9 +61,11 @@ export class Config {
 
   constructor() {
     this.slots = new Map()
-    for (const row of directives) {
-      this.slots.set(row.name, { row, value: readDefault(row), source: 'default', listeners: [] })
-    }
+    defaults ??= directives.map(readDefault)
+    defaults.forEach((value, i) => {
+      const row = directives[i]!
+      this.slots.set(row.name, { row, value, source: 'default', listeners: [] })
+    })
   }
 
   number(name: NumberName): number {

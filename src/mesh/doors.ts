@@ -169,6 +169,8 @@ export function reachableHost(bindHosts: readonly string[]): string {
 }
 
 async function leave(mesh: MeshNode, timers: TimerGroup): Promise<void> {
+  // No node is there to take over or to be told.
+  if (!mesh.members.hasOthers && mesh.membership.life.swim.aliveCount <= 1) return
   await new Promise<void>((resolve) => {
     const patienceMs = mesh.node.state.config.number('shutdown-timeout') * 1000
     timers.after(patienceMs + LEAVE_MS, resolve)

@@ -197,7 +197,9 @@ export class MeshEventLog implements OperatorLog {
   #countSlots(lists: OwnerLists): readonly number[] {
     if (lists === this.#lists) return this.#slotCounts
     const counts = lists.all.map(() => 0)
-    for (const list of lists.numbers) counts[list]!++
+    lists.forEachRange((start, end, list) => {
+      counts[list]! += end - start
+    })
     this.#lists = lists
     this.#slotCounts = counts
     return counts

@@ -452,7 +452,7 @@ export class MeshNode implements MeshParts {
         waitingSlots: () => this.routing.parking.slots,
         isServing: () => this.node.state.statistics.isServing,
         onRecovered: (slots) => {
-          for (const slot of slots) this.roles.noteRecovered(slot)
+          slots.forEach(this.roles.noteRecovered, this.roles)
           this.replication.unconfirmed.onTick(this.clock.patientMs())
           this.routing.release(slots)
           this.#route()

@@ -7,6 +7,7 @@
 import { Buffer } from 'node:buffer'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { fingerprintOf } from '../store/xxhash.ts'
+import { rangeEnd } from './range-end.ts'
 
 export interface PlacementMember {
   readonly id: string
@@ -92,22 +93,15 @@ export class Placement {
   ranges(): OwnedRange[] {
     const ranges: OwnedRange[] = []
     if (this.copies === 0) return ranges
-    let start = 0
-    for (let slot = 1; slot <= SLOT_COUNT; slot++) {
-      if (slot < SLOT_COUNT && this.#hasSameOwners(slot, start)) continue
-      ranges.push({ start, end: slot - 1, owners: Array.from(this.ownersOf(start)) })
-      start = slot
+    for (let start = 0, end = 0; start < SLOT_COUNT; start = end) {
+      end = rangeEnd(this, start)
+      ranges.push({ start, end: end - 1, owners: Array.from(this.ownersOf(start)) })
     }
     return ranges
   }
-
-  #hasSameOwners(slot: number, other: number): boolean {
-    for (let rank = 0; rank < this.copies; rank++) {
-      if (this.owners[slot * this.copies + rank] !== this.owners[other * this.copies + rank]) return false
-    }
-    return true
-  }
 }
+
+const IS_BIG_ENDIAN = new Uint8Array(Uint16Array.of(1).buffer)[0] === 0
 
 /** Ids are written with their lengths and the table in little-endian order: the same bytes on every machine. */
 function fingerprint({ copies, members, owners }: Placement, keyGroups: readonly string[]): number {
@@ -116,11 +110,8 @@ function fingerprint({ copies, members, owners }: Placement, keyGroups: readonly
     const bytes = Buffer.from(id, 'utf8')
     parts.push(Uint8Array.of(bytes.length & 255, bytes.length >>> 8), bytes)
   }
-  const table = new Uint8Array(owners.length * 2)
-  for (let at = 0; at < owners.length; at++) {
-    table[at * 2] = owners[at]! & 255
-    table[at * 2 + 1] = owners[at]! >>> 8
-  }
+  const table = Buffer.from(owners.slice().buffer)
+  if (IS_BIG_ENDIAN) table.swap16()
   parts.push(table, Buffer.from(keyGroups.join(' '), 'latin1'))
   return fingerprintOf(Buffer.concat(parts))
 }

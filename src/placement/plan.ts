@@ -5,6 +5,7 @@
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Placement } from './placement.ts'
+import { rangeEnd } from './range-end.ts'
 
 export interface PlanRange {
   readonly start: number
@@ -35,9 +36,9 @@ export function planOf(before: Placement, after: Placement): Plan {
   let placesGained = 0
   let placesLost = 0
   let primariesChanged = 0
-  for (let slot = 0, start = 0; slot < SLOT_COUNT; slot++) {
-    const isLast = slot + 1 === SLOT_COUNT
-    if (!isLast && hasSameRow(before, slot, slot + 1) && hasSameRow(after, slot, slot + 1)) continue
+  for (let start = 0, endBefore = 0; start < SLOT_COUNT; ) {
+    if (endBefore === start) endBefore = rangeEnd(before, start)
+    const slot = rangeEnd(after, start, endBefore) - 1
     if (!isUnchanged(before, after, slot, numbers)) {
       const range = rangeOf(before, after, start, slot)
       ranges.push(range)
@@ -63,13 +64,6 @@ function rangeOf(before: Placement, after: Placement, start: number, end: number
     lost: ownersBefore.filter((id) => !ownersAfter.includes(id)),
     hasNewPrimary: ownersBefore[0] !== ownersAfter[0],
   }
-}
-
-function hasSameRow({ owners, copies }: Placement, slot: number, other: number): boolean {
-  for (let rank = 0; rank < copies; rank++) {
-    if (owners[slot * copies + rank] !== owners[other * copies + rank]) return false
-  }
-  return true
 }
 
 function isUnchanged(before: Placement, after: Placement, slot: number, numbers: Int32Array): boolean {

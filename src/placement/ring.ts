@@ -68,6 +68,7 @@ function plainPlacementOf(members: readonly PlacementMember[], options: RingOpti
   const topology = topologyOf(members)
   const copies = Math.min(replicationFactor, topology.ids.length)
   if (copies === 0) return new Placement([], 0, new Uint16Array(0))
+  if (topology.ids.length === 1) return new Placement(topology.ids, 1, new Uint16Array(SLOT_COUNT))
   // If every member owns every slot, there is nothing to choose on the circle.
   if (options.hasLongRanges === true && copies === topology.ids.length)
     return rankedInRuns(undividedStretches(copies), topology)

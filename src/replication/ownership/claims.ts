@@ -28,6 +28,22 @@ export class Claims {
   #numbers = new Map<string, number>()
   #lastId = ''
   #lastNumber = NONE
+  #hasLearnt = false
+
+  /** This process has never promised a slot, nor heard of a term. So it has taken no effects and served no slot either. */
+  get isBlank(): boolean {
+    return this.#lastId === '' && !this.#hasLearnt
+  }
+
+  /** Only while `isBlank`: then no acknowledgement waits for `onInformed`. */
+  informAll(): void {
+    this.#isInformed.fill(1)
+  }
+
+  promiseAll(id: string, term: number): void {
+    this.#terms.fill(term)
+    this.#holders.fill(this.#numberOfLast(id))
+  }
 
   promise(slot: number, id: string, term: number): void {
     this.#terms[slot] = term
@@ -47,6 +63,7 @@ export class Claims {
     if (term <= this.#terms[slot]! || !this.isPossible(slot, term)) return false
     this.#terms[slot] = term
     this.#holders[slot] = NONE
+    this.#hasLearnt = true
     return true
   }
 

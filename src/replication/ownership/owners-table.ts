@@ -3,6 +3,7 @@
  * one list. So two slots with the same list have the same owners, without comparing names, and a result for one slot
  * also holds for the other. There are a few dozen lists for 16384 slots.
  */
+import { rangeEnd } from '../../placement/range-end.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 
 /** One set of owners, as seen from this node. */
@@ -32,14 +33,25 @@ export class OwnerLists {
   readonly all: (readonly string[])[] = []
   /** By slot: index of its list in `all`. */
   readonly numbers = new Uint16Array(SLOT_COUNT)
+  /** For each range of adjacent slots with the same list: the first slot after it. */
+  readonly #ends: number[] = []
 
   constructor(table: OwnersTable) {
     this.table = table
-    const { copies, owners } = table
     const known = new Map<string, number>()
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      this.numbers[slot] =
-        slot > 0 && areAlike(owners, copies, slot) ? this.numbers[slot - 1]! : this.#numberOf(slot, known)
+    for (let start = 0, end = 0; start < SLOT_COUNT; start = end) {
+      end = rangeEnd(table, start)
+      this.numbers.fill(this.#numberOf(start, known), start, end)
+      this.#ends.push(end)
+    }
+  }
+
+  /** Visits the ranges of adjacent slots with the same list, in order. `end` is the first slot after the range. */
+  forEachRange(visit: (start: number, end: number, list: number) => void): void {
+    let start = 0
+    for (const end of this.#ends) {
+      visit(start, end, this.numbers[start]!)
+      start = end
     }
   }
 
@@ -59,13 +71,4 @@ export class OwnerLists {
     }
     return number
   }
-}
-
-/** Does the previous slot have the same owners? */
-function areAlike(owners: Uint16Array, copies: number, slot: number): boolean {
-  const at = slot * copies
-  for (let rank = 0; rank < copies; rank++) {
-    if (owners[at + rank] !== owners[at + rank - copies]) return false
-  }
-  return true
 }

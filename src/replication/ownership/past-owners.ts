@@ -99,6 +99,11 @@ export class PastOwners {
     return this.#open[slot] !== 0
   }
 
+  /** True: no slot has past owners. */
+  get isEmpty(): boolean {
+    return this.#intervals.length === 0
+  }
+
   /** Was that so before the latest change of owners? */
   wereNeeded(slot: number): boolean {
     return this.#wasOpen[slot] !== 0

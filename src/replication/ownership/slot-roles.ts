@@ -50,6 +50,8 @@ export class SlotRoles {
   groups: readonly Group[] = []
   table: OwnersTable = NO_TABLE
   lists = new OwnerLists(NO_TABLE)
+  /** This node is an owner of every slot, as in each mesh with no more nodes than copies. */
+  ownsAll = false
   /** Some group has too few owners in reach for a quorum: each command must check its own group. */
   hasLapses = false
   /** Nodes come, go or fall silent: slots may soon have another primary. */
@@ -90,20 +92,19 @@ export class SlotRoles {
     const self = members.indexOf(this.#selfId)
     const recovering: number[] = []
     const lost: number[] = []
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const primary = firstPrimary(owners, slot * copies, copies, mayBePrimary)
-      const before = this.roles[slot]!
-      this.primaries[slot] = primary
-      const isOurs = primary !== NO_MEMBER && primary === self
-      if (isOurs && !hasNewOwners && (before === SERVING || before === RECOVERING)) continue
-      if (isOurs) {
-        this.roles[slot] = RECOVERING
-        recovering.push(slot)
-      } else {
-        if (before === SERVING || before === RECOVERING) lost.push(slot)
-        this.roles[slot] = primary === NO_MEMBER ? NOBODY : ELSEWHERE
+    const { primaries, roles } = this
+    const wasPrimary = roles.includes(SERVING) || roles.includes(RECOVERING)
+    this.lists.forEachRange((start, end) => {
+      const primary = firstPrimary(owners, start * copies, copies, mayBePrimary)
+      if (!hasNewOwners && primary === primaries[start]) return
+      primaries.fill(primary, start, end)
+      if (primary === self) for (let slot = start; slot < end; slot++) recovering.push(slot)
+      else if (wasPrimary) {
+        for (let slot = start; slot < end; slot++)
+          if (roles[slot] === SERVING || roles[slot] === RECOVERING) lost.push(slot)
       }
-    }
+      roles.fill(primary === self ? RECOVERING : primary === NO_MEMBER ? NOBODY : ELSEWHERE, start, end)
+    })
     this.#recoveringFrom = 0
     this.counters.primariesGained += recovering.length
     this.counters.primariesLost += lost.length
@@ -273,7 +274,7 @@ export class SlotRoles {
   #adopt(table: OwnersTable): void {
     this.table = table
     this.lists = new OwnerLists(table)
-    const { all, numbers } = this.lists
+    const { all } = this.lists
     const known = new Map<string, number>()
     const groups: Group[] = []
     const isOwned = all.map((owners) => owners.includes(this.#selfId))
@@ -288,11 +289,11 @@ export class SlotRoles {
       // All ring owners count, the dead ones too: a minority can never be a quorum.
       return groups.push({ peerIds, acksForQuorum: Math.floor((peerIds.length + 1) / 2) }) - 1
     })
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const list = numbers[slot]!
-      this.groupOf[slot] = groupOfList[list]!
-      this.#isOwned[slot] = isOwned[list] ? 1 : 0
-    }
+    this.lists.forEachRange((start, end, list) => {
+      this.groupOf.fill(groupOfList[list]!, start, end)
+      this.#isOwned.fill(isOwned[list] ? 1 : 0, start, end)
+    })
+    this.ownsAll = !isOwned.includes(false)
     this.groups = groups
     this.#lapsed = new Uint8Array(groups.length)
   }

@@ -146,7 +146,9 @@ export class MigratingSlots {
    * need replies of past owners?
    */
   onOwners(wasComplete: (slot: number) => boolean, neededPastOwners: (slot: number) => boolean): void {
-    this.#isLeaving = true
+    const { ownsAll } = this.#parts.roles
+    this.#isLeaving = !ownsAll
+    if (ownsAll && this.pendingCount + this.droppingCount === 0) return void this.#wasComplete.fill(0)
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (this.#parts.roles.owns(slot)) {
         this.#isLeaving = false
@@ -192,6 +194,7 @@ export class MigratingSlots {
   #sweep(nowMs: number): void {
     this.#sweptMs = nowMs
     const { roles } = this.#parts
+    if (roles.ownsAll) return
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (!this.holds(slot) && !roles.owns(slot) && this.#hasContent(slot)) this.#add(slot)
     }

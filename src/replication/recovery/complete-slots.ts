@@ -53,6 +53,16 @@ export class CompleteSlots {
     if (this.#isOwned[slot] === 1) this.missing++
   }
 
+  /** This node owns all slots and has complete copies. Returns how many of them it did not have. */
+  learnAll(): number {
+    const count = SLOT_COUNT - this.ownedCount + this.missing
+    this.#isOwned.fill(1)
+    this.#isComplete.fill(1)
+    this.ownedCount = SLOT_COUNT
+    this.missing = 0
+    return count
+  }
+
   /** This node now has a complete copy. False: it had one already. */
   learn(slot: number): boolean {
     if (this.#isComplete[slot] === 1) return false

@@ -139,6 +139,7 @@ export class SlotRecovery implements DigestQueryEvents {
 
   /** Owners have changed. Call this after `SlotRoles.update`. Slots that this node has gained begin to recover. */
   onOwners(): void {
+    if (this.#recoverFirstMesh([])) return
     const { claims, roles } = this.#parts
     const change = this.#latestChange()
     const nowMs = this.#ports.monotonicMs()
@@ -169,6 +170,7 @@ export class SlotRecovery implements DigestQueryEvents {
 
   /** This node has become the primary of these slots, or must recover them again. */
   onRecovering(slots: readonly number[]): void {
+    if (slots.length === SLOT_COUNT && this.#recoverFirstMesh(slots)) return
     const nowMs = this.#ports.monotonicMs()
     for (const slot of slots) this.#begin(slot, true, nowMs)
     this.#pump()
@@ -274,6 +276,25 @@ export class SlotRecovery implements DigestQueryEvents {
     if (dueMs > nowMs) return this.#pending.restUntil(slot, dueMs)
     this.#pending.restUntil(slot, nowMs + TAKE_OVER_MS)
     this.#ports.takeOver(slot, this.#recoveryQuorum.serversOf(slot, holder))
+  }
+
+  /** `#begin` for all slots at once, if this node has never had a peer or a term. `claimed`: all slots or none. */
+  #recoverFirstMesh(claimed: readonly number[]): boolean {
+    const { claims, exchange, past, roles, selfId } = this.#parts
+    this.#latestChange()
+    const isAlone = roles.ownsAll && roles.table.copies === 1 && past.isEmpty
+    if (!isAlone || !claims.isBlank || this.#pending.count > 0) return false
+    this.counters.madeComplete += this.memory.learnAll()
+    claims.informAll()
+    if (claimed.length > 0) {
+      claims.promiseAll(selfId, 1)
+      exchange.space.terms.fill(1)
+      this.#claimedMs.fill(this.#ports.monotonicMs())
+      this.counters.recovered += SLOT_COUNT
+      this.#ports.onRecovered(claimed)
+    }
+    this.#pump()
+    return true
   }
 
   get #isJoint(): boolean {

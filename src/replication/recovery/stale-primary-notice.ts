@@ -76,6 +76,7 @@ export class StalePrimaryNotices {
   /** The slots to report, by the number of their primary. */
   #portions(): Map<number, number[]> {
     const portions = new Map<number, number[]>()
+    if (!this.#parts.roles.roles.includes(ELSEWHERE)) return portions
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (!this.#isToBeTold(slot)) continue
       const primary = this.#parts.roles.primaries[slot]!
