@@ -78,7 +78,7 @@ function library(format, extension) {
   const loader = `process/load-node.${extension}`
   const links = { './embedding/start.ts': `./${loader}`, './client/index.ts': `./client/index.${extension}` }
   return [
-    { ...format, ...FOLDERS, ...linkedTo(links), entryPoints: ['src/index.ts'] },
+    { ...format, ...FOLDERS, ...linkedTo(links), entryPoints: ['src/index.ts', 'src/client/index.ts'] },
     { ...format, stdin: { contents: NODE_LOADER, resolveDir: 'src/process' }, outfile: `dist/src/${loader}` },
   ]
 }

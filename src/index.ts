@@ -5,6 +5,8 @@
 import type { EmbeddedMesh, EmbeddedNode } from './embedding/handles.ts'
 import type { MeshOptions, NodeOptions } from './embedding/options.ts'
 
+export type * from './client/api.ts'
+export { CacheError, createClient } from './client/index.ts'
 export type { EmbeddedMesh, EmbeddedNode, MeshOptions, NodeOptions }
 
 /** Starts a node in this process, by default on free ports of 127.0.0.1. Resolves when the node serves all keys. */

@@ -207,4 +207,8 @@ export const scriptEngine: ScriptEngine = {
   setRandomState(state) {
     random.state = state
   },
+  releaseHost() {
+    connection.host = undefined
+    Object.assign(meter, { supervisor: undefined })
+  },
 }

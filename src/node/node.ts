@@ -54,6 +54,9 @@ const EVICTING_MS = 2
 /** Less free space than this in the heap is not worth compacting it. */
 const FREE_HEAP_BYTES_MAX = 32 * 2 ** 20
 
+/** The same for all nodes of a process. */
+let commandTable: CommandTable | undefined
+
 export class Node {
   readonly state: NodeState
   readonly space: Keyspace
@@ -80,7 +83,8 @@ export class Node {
     this.space = new Keyspace(hashSecret(ports.secret32))
     this.space.groups.use(groupPatterns(config.words('key-groups')))
     this.effects = new EffectLog(this.space)
-    this.table = new CommandTable(families)
+    commandTable ??= new CommandTable(families)
+    this.table = commandTable
     this.eviction = new Eviction(this.space, this.effects, ports.random32, () => this.state.servedSlots)
     this.expiry = new ExpiryCycle(this.space, ports.monotonicUs)
     this.defragmentation = new Defragmentation(this.space, ports.monotonicUs)

@@ -19,6 +19,10 @@ export function loadEngine(): ScriptEngine {
   return engine
 }
 
+export function releaseLuaHost(): void {
+  engine?.releaseHost()
+}
+
 export function luaPorts(): LuaPorts & { readonly thread: WorkerScriptThread } {
   const workerModules = [...(IS_SOURCE ? ['tsx/cjs'] : []), `./script-thread/worker.${EXTENSION}`]
   return {

@@ -2,7 +2,7 @@
  * Running node [Door]: one node on real ports: opens them, and closes them in good order or at once. It changes nothing that
  * belongs to the whole process, so `hypercache start` and `startNode` both use it.
  */
-import { type RunningServer, startServer } from '../../resp/index.ts'
+import { dropIdleLarge, type RunningServer, startServer } from '../../resp/index.ts'
 import type { Config } from '../config/index.ts'
 import { VERSION } from '../config/version.ts'
 import { openHttp, type RunningHttp } from '../http/open-http.ts'
@@ -13,9 +13,10 @@ import { Node } from '../node/node.ts'
 import { TimerGroup } from '../scheduling/timers.ts'
 import type { NodePorts } from '../session/node-state.ts'
 import { refusesStranger } from '../session/protected-mode.ts'
+import { releaseAll } from '../store/reusable.ts'
 import { isLoopback, isOwnAddress } from '../transport/own-addresses.ts'
 import { bindHosts } from './bind-hosts.ts'
-import { luaPorts } from './lua.ts'
+import { luaPorts, releaseLuaHost } from './lua.ts'
 import { freshId, systemPorts } from './system.ts'
 
 const GRACE_MS = 5000
@@ -86,7 +87,7 @@ export class RunningNode {
     this.#timers.close()
     this.node.state.spans?.close()
     const parts = [this.#lua.thread.end(), this.mesh?.close(), this.#server?.close(0), this.http?.close(0)]
-    void Promise.all(parts).then(() => this.#onClosed())
+    void Promise.all(parts).then(releaseShared).then(this.#onClosed)
     return this.closed
   }
 
@@ -106,6 +107,14 @@ export class RunningNode {
     if (mesh === undefined) node.state.log.tell('notice', 'goodbye', 'goodbye')
     else mesh.mesh.eventLog.sayGoodbye(keysSentBefore)
   }
+}
+
+/** The nodes of a process share cursors, buffers and the Lua engine. These still refer to the node that used them last. */
+function releaseShared(): void {
+  releaseAll()
+  releaseLuaHost()
+  // The first call marks the buffers as idle, the second drops them.
+  if (dropIdleLarge() > 0) dropIdleLarge()
 }
 
 /**

@@ -60,4 +60,6 @@ export interface ScriptEngine {
   /** The state of `math.random` when the last run began. */
   randomStateOfLastRun(): number
   setRandomState(state: number): void
+  /** Between runs: lets go of the host of the last run, which would keep a closed node in memory. */
+  releaseHost(): void
 }

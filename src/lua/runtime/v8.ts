@@ -26,6 +26,8 @@ let collector: typeof collectGarbage | undefined
 
 /** V8 gives its collector to contexts that are created while it is exposed. */
 export function collectGarbage(...options: [] | [{ type: 'minor' }]): void {
+  // A program that embeds a node may have set the flag itself. Then it must stay set.
+  collector ??= runInNewContext('globalThis.gc') as typeof collector
   // The flag belongs to the process, so another thread can clear it between these lines.
   while (collector === undefined) {
     setFlagsFromString('--expose-gc')

@@ -31,8 +31,8 @@ export class PendingSlots {
   readonly terms = new Uint32Array(SLOT_COUNT)
   readonly attempts = new Uint8Array(SLOT_COUNT)
   /** The old primary, to which this owner had promised the slot: it knows its own unconfirmed writes best. */
-  readonly holders: string[] = new Array(SLOT_COUNT).fill('')
-  readonly queries: (DigestQuery | null)[] = new Array(SLOT_COUNT).fill(null)
+  readonly holders: string[] = []
+  readonly queries: (DigestQuery | null)[] = []
   /** Place of the slot in its digest query. */
   readonly places = new Uint16Array(SLOT_COUNT)
   /** Pulls and pushes since the digest query was sent. */
@@ -75,6 +75,7 @@ export class PendingSlots {
 
   /** Starts the slot anew and forgets its progress. */
   begin(slot: number, isClaim: boolean, holder: string, change: number): void {
+    if (this.holders.length === 0) this.#allocate()
     this.drop(slot)
     this.changes[slot] = change
     this.isClaim[slot] = isClaim ? 1 : 0
@@ -82,6 +83,13 @@ export class PendingSlots {
     this.terms[slot] = 0
     this.attempts[slot] = 0
     this.turnTo(slot, DUE)
+  }
+
+  /** These two columns lie in the heap, and a node that is alone never needs them. */
+  #allocate(): void {
+    this.holders.length = this.queries.length = SLOT_COUNT
+    this.holders.fill('')
+    this.queries.fill(null)
   }
 
   drop(slot: number): void {

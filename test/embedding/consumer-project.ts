@@ -1,0 +1,24 @@
+/* Consumer project: a user's project with the package installed and the files of consumer/ in it. For tests and the bench. */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { cpSync } from 'node:fs'
+import type { Packed } from '../support/packed.ts'
+
+export const VITEST = ['node_modules/vitest/vitest.mjs', 'run', '--no-color', '--testTimeout=60000']
+
+export function consumerProject(packed: Packed) {
+  const folder = packed.install(['ioredis', 'vitest', 'typescript', '@types/node'])
+  cpSync(new URL('consumer', import.meta.url), folder, { recursive: true })
+  /** Returns all that the program prints. It must end by itself, with exit code 0. */
+  const run = (words: readonly string[], program = process.execPath): string => {
+    const { status, stderr, stdout } = spawnSync(program, words, {
+      cwd: folder,
+      env: packed.env,
+      encoding: 'utf8',
+      timeout: 400_000,
+    })
+    assert.equal(status, 0, stdout + stderr)
+    return (stdout + stderr).trim()
+  }
+  return { folder, run }
+}

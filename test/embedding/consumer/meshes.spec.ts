@@ -1,0 +1,15 @@
+// A user's vitest suite: fifty tests, each with a mesh of its own.
+import { startMesh } from 'hypercache-mesh'
+import { Redis } from 'ioredis'
+import { expect, test } from 'vitest'
+
+test.each([...Array(50).keys()])('mesh %i: a write at one node is read at another at QUORUM', async (i) => {
+  await using mesh = await startMesh()
+  const writer = new Redis(mesh.urls[i % 3]!)
+  const reader = new Redis(mesh.urls[(i + 1) % 3]!)
+  await reader.call('MESH', 'CONSISTENCY', 'READ', 'QUORUM')
+  expect(await reader.dbsize()).toBe(0)
+  await writer.set(`key:${i}`, i)
+  expect(await reader.get(`key:${i}`)).toBe(`${i}`)
+  await Promise.all([writer.quit(), reader.quit()])
+})

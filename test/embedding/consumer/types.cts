@@ -1,0 +1,16 @@
+// Only compiled, as CommonJS: the declarations accept right options and refuse wrong ones.
+import { type CacheClient, type EmbeddedNode, startMesh, startNode } from 'hypercache-mesh'
+import { createClient } from 'hypercache-mesh/client'
+
+export const clientOf = ({ url }: EmbeddedNode): Promise<CacheClient> => createClient({ seeds: [url] })
+
+export async function fifthNode(): Promise<EmbeddedNode> {
+  await startNode({ maxmemory: '1gb', maxmemoryPolicy: 'allkeys-lru', http: false, seeds: ['a:1'], port: 1 })
+  // @ts-expect-error: no such option
+  await startNode({ maxMemory: 1 })
+  // @ts-expect-error: no such policy
+  await startNode({ maxmemoryPolicy: 'oldest' })
+  // @ts-expect-error: a port is a number
+  await startMesh({ port: 'six' })
+  return (await startMesh({ nodes: 5 })).nodes[4]
+}

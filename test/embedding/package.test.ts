@@ -1,0 +1,63 @@
+/* The package as users install it: its files, its types, and programs and test suites that import it. */
+import assert from 'node:assert/strict'
+import { readFileSync, renameSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import test, { after } from 'node:test'
+import { pack } from '../support/packed.ts'
+import { BUNDLED_PACKAGES } from '../tidy/house.ts'
+import { consumerProject, VITEST } from './consumer-project.ts'
+
+const packed = pack()
+after(() => packed.remove())
+const { folder, run } = consumerProject(packed)
+const installed = (path: string): string => join(folder, 'node_modules/hypercache-mesh', path)
+
+test('the package has few files, no sources, no native code and no dependencies', () => {
+  assert.ok(packed.files.length <= 70, packed.files.join(' '))
+  assert.deepEqual(
+    packed.files.filter((path) => /\.(?:map|node)$|(?<!\.d)\.ts$/.test(path)),
+    [],
+  )
+  const { packages } = JSON.parse(readFileSync(join(folder, 'package-lock.json'), 'utf8'))
+  assert.deepEqual(Object.keys(packages), ['', 'node_modules/hypercache-mesh'])
+})
+
+test('the licence of each bundled package goes along', () => {
+  const licences = readFileSync(installed('dist/LICENSES.txt'), 'utf8')
+  for (const name of BUNDLED_PACKAGES) assert.ok(licences.includes(`== ${name} `), name)
+})
+
+test('the program has both its names', () => {
+  for (const name of ['hypercache', 'hypercache-mesh'])
+    assert.match(run(['start', '--version'], join(folder, 'node_modules/.bin', name)), /^hypercache \d/)
+})
+
+test('the types serve ES modules and CommonJS, and refuse wrong options', () => {
+  const tsc = ['node_modules/typescript/bin/tsc', '--noEmit', '--strict', '--noUncheckedIndexedAccess']
+  run([...tsc, '--module', 'node16', 'types.cts'])
+  run([...tsc, '--module', 'nodenext', '--skipLibCheck', 'meshes.spec.ts', 'fake-timers.spec.ts'])
+})
+
+test('closed nodes and failed starts leave no timer, socket, thread, memory or output, and the process as it was', () => {
+  assert.equal(run(['--expose-gc', 'no-trace.mjs']), '4 nodes left no trace')
+})
+
+test('vitest runs fifty tests with a mesh each, and one with fake timers', () => {
+  assert.match(run(VITEST), /Tests +51 passed/)
+})
+
+test('require starts a node, also without a code cache for this version of Node.js', () => {
+  rmSync(installed(packed.files.find((path) => path.endsWith('.cache'))!))
+  const code = "require('hypercache-mesh').startNode().then((node) => node.close(console.log(node.url)))"
+  assert.match(run(['-e', code]), /^redis:\/\/127\.0\.0\.1:\d+$/)
+})
+
+test('a program that only uses the client does not load the node', (t) => {
+  renameSync(installed('dist/src/process'), installed('hidden'))
+  t.after(() => renameSync(installed('hidden'), installed('dist/src/process')))
+  for (const load of ['import', 'require']) {
+    const code = `Promise.all([${load}('hypercache-mesh'), ${load}('hypercache-mesh/client')])
+      .then(([all, client]) => console.log(typeof all.createClient, all.createClient === client.createClient))`
+    assert.equal(run(['-e', code]), 'function true')
+  }
+})
