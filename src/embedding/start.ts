@@ -11,7 +11,7 @@ import { launch } from './launch.ts'
 import type { MeshOptions, NodeOptions } from './options.ts'
 
 export async function startNode(options: NodeOptions): Promise<EmbeddedNode> {
-  const [running] = await launch({ count: 1, plan: (freePort) => [placed(options, 0, freePort)] })
+  const [running] = await launch({ count: 1, plan: (freePort) => [placed(options, freePort)] })
   return new NodeHandle(running!)
 }
 
@@ -27,23 +27,32 @@ export async function startMesh({ nodes: count = 3, ...given }: MeshOptions): Pr
     ...(isNewMesh && { meshName: `embedded-${freshId().slice(0, 16)}` }),
   }
   const plan = (freePort: () => number): NodeOptions[] => {
-    const plans = Array.from({ length: count }, (_, i) => placed(named(options, i), i, freePort))
+    const plans = Array.from({ length: count }, (_, i) => placed(numbered(options, i), freePort))
     const seeds = plans.map(({ bind, busPort }) => joinAddress(hostOf(String(bind).split(/[ ,]+/)), busPort!))
     return joins ? plans : plans.map((one) => ({ ...one, seeds }))
   }
   return new MeshHandle(options, await launch({ count, plan, isNewMesh }))
 }
 
-/** Nodes that join another mesh get no default names, which that mesh may have already. */
-function named(options: NodeOptions, index: number): NodeOptions {
+/** The options of one node of a mesh. */
+function numbered(options: NodeOptions, index: number): NodeOptions {
+  // Nodes that join another mesh get no default names, which that mesh may have already.
   const prefix = options.id || (options.seeds?.length ? '' : 'node')
-  return { ...options, id: prefix && `${prefix}-${index + 1}` }
+  return withPorts({ ...options, id: prefix && `${prefix}-${index + 1}` }, (first) => first && +first + index)
 }
 
-function placed(options: NodeOptions, index: number, freePort: () => number): NodeOptions {
-  const choose = (first: number | undefined): number => (first ? Number(first) + index : freePort())
-  const { bind = LOOPBACK, busPort, httpPort, port } = options
-  return { ...options, bind, port: choose(port), busPort: choose(busPort), httpPort: choose(httpPort) }
+function placed({ bind = LOOPBACK, ...options }: NodeOptions, freePort: () => number): NodeOptions {
+  return withPorts({ ...options, bind }, (given) => (given === 0 ? freePort() : given))
+}
+
+function withPorts(options: NodeOptions, choose: (given: number) => number): NodeOptions {
+  const { busPort, httpPort, port } = options
+  return {
+    ...options,
+    port: choose(port ?? 0),
+    busPort: choose(busPort ?? 0),
+    httpPort: choose(httpPort ?? 0),
+  }
 }
 
 class NodeHandle implements EmbeddedNode {
@@ -127,7 +136,7 @@ class MeshHandle implements EmbeddedMesh<number> {
     const index = this.#nextIndex++
     const added = launch({
       count: 1,
-      plan: (freePort) => [{ ...placed(named(this.#options, index), index, freePort), seeds, ...own }],
+      plan: (freePort) => [placed({ ...numbered(this.#options, index), seeds, ...own }, freePort)],
       isCancelled: () => this.#closing !== undefined,
     }).then(([running]) => {
       this.nodes.push(new NodeHandle(running!))

@@ -38,7 +38,7 @@ export interface NodePorts extends Pick<Clock, 'wallMs'> {
   /** Like `random32`, but from an unpredictable source: for secrets. */
   secret32(): number
   /**
-   * Calls `run` repeatedly until the process ends; `intervalMs` is read before each wait. Call the
+   * Calls `run` repeatedly until the node ends; `intervalMs` is read before each wait. Call the
    * returned function to restart the wait with a new interval.
    */
   every(intervalMs: () => number, run: () => void): () => void

@@ -2,7 +2,7 @@
  * Bench [Door]: npm run bench [-- --quick] [--only set,get,memory] [--json file]: compares one node with redis-server on this
  * machine, and prints Markdown. --mesh measures three nodes (mesh.ts), --patterns measures application patterns
  * (pattern-bench.ts), and --against compares this checkout with another one (against.ts). --only scripts measures Lua
- * (scripts.ts).
+ * (scripts.ts), --only embedded the start of nodes in a user's process (embedded.ts).
  *
  * A figure is useful only next to the figure of redis-server from the same minute. Both servers are running, but only one is
  * under load at a time. The order changes every round, and the round with the median ratio counts. Exits with 1 after an error,
@@ -13,6 +13,7 @@ import type { ChildServer } from '../support/child-server.ts'
 import { startRealRedis } from '../support/real-redis.ts'
 import { measureAgainst } from './against.ts'
 import { contestOfNodes } from './contest.ts'
+import { measureEmbedded } from './embedded.ts'
 import {
   bytesPerKey,
   idleResidentBytes,
@@ -136,7 +137,7 @@ if (words.includes('--patterns')) {
 const report = new Report(
   other !== undefined
     ? 'ours and the other checkout'
-    : isMesh || only.includes('scripts')
+    : isMesh || only.includes('embedded') || only.includes('scripts')
       ? 'ours and targets'
       : 'ours and redis',
 )
@@ -144,6 +145,7 @@ if (other !== undefined) {
   const isGood = await measureAgainst(report, other, { rounds, only })
   process.exitCode = isGood ? 0 : 1
 } else if (isMesh) await measureMesh(report, { isQuick, rounds, isWanted })
+else if (only.includes('embedded')) measureEmbedded(report)
 else if (only.includes('scripts')) await measureScripts(report, rounds)
 else {
   await throughput()

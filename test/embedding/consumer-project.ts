@@ -1,7 +1,8 @@
 /* Consumer project: a user's project with the package installed and the files of consumer/ in it. For tests and the bench. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { cpSync } from 'node:fs'
+import { cpSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
 import type { Packed } from '../support/packed.ts'
 
 export const VITEST = ['node_modules/vitest/vitest.mjs', 'run', '--no-color', '--testTimeout=60000']
@@ -20,5 +21,7 @@ export function consumerProject(packed: Packed) {
     assert.equal(status, 0, stdout + stderr)
     return (stdout + stderr).trim()
   }
-  return { folder, run }
+  const installed = (path: string): string => join(folder, 'node_modules/hypercache-mesh', path)
+  const removeCodeCache = (): void => rmSync(installed(packed.files.find((path) => path.endsWith('.cache'))!))
+  return { folder, installed, removeCodeCache, run }
 }

@@ -1,16 +1,16 @@
 /* The package as users install it: its files, its types, and programs and test suites that import it. */
 import assert from 'node:assert/strict'
-import { readFileSync, renameSync, rmSync } from 'node:fs'
+import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { after } from 'node:test'
-import { pack } from '../support/packed.ts'
+import { blocksOf } from '../namespaces/page-runner.ts'
+import { pack, ROOT } from '../support/packed.ts'
 import { BUNDLED_PACKAGES } from '../tidy/house.ts'
 import { consumerProject, VITEST } from './consumer-project.ts'
 
 const packed = pack()
 after(() => packed.remove())
-const { folder, run } = consumerProject(packed)
-const installed = (path: string): string => join(folder, 'node_modules/hypercache-mesh', path)
+const { folder, installed, removeCodeCache, run } = consumerProject(packed)
 
 test('the package has few files, no sources, no native code and no dependencies', () => {
   assert.ok(packed.files.length <= 70, packed.files.join(' '))
@@ -35,19 +35,21 @@ test('the program has both its names', () => {
 test('the types serve ES modules and CommonJS, and refuse wrong options', () => {
   const tsc = ['node_modules/typescript/bin/tsc', '--noEmit', '--strict', '--noUncheckedIndexedAccess']
   run([...tsc, '--module', 'node16', 'types.cts'])
-  run([...tsc, '--module', 'nodenext', '--skipLibCheck', 'meshes.spec.ts', 'fake-timers.spec.ts'])
+  run([...tsc, '--module', 'nodenext', '--skipLibCheck', 'meshes.test.ts', 'fake-timers.test.ts'])
 })
 
 test('closed nodes and failed starts leave no timer, socket, thread, memory or output, and the process as it was', () => {
   assert.equal(run(['--expose-gc', 'no-trace.mjs']), '4 nodes left no trace')
 })
 
-test('vitest runs fifty tests with a mesh each, and one with fake timers', () => {
-  assert.match(run(VITEST), /Tests +51 passed/)
+test('vitest runs fifty tests with a mesh each, one with fake timers, and the one in the documents', () => {
+  const blocks = blocksOf(readFileSync(join(ROOT, 'docs/use/embedding.md'), 'utf8'))
+  writeFileSync(join(folder, 'page.test.ts'), blocks.find(({ notes }) => notes[1] === 'vitest')!.text)
+  assert.match(run(VITEST), /Tests +52 passed/)
 })
 
 test('require starts a node, also without a code cache for this version of Node.js', () => {
-  rmSync(installed(packed.files.find((path) => path.endsWith('.cache'))!))
+  removeCodeCache()
   const code = "require('hypercache-mesh').startNode().then((node) => node.close(console.log(node.url)))"
   assert.match(run(['-e', code]), /^redis:\/\/127\.0\.0\.1:\d+$/)
 })

@@ -53,6 +53,7 @@ export const REASONS: Readonly<Record<string, string>> = {
   log: 'what nodes log; test/log/pages.test.ts knows every sentence',
   reply: 'an error as clients see it, explained on the page',
   systemd: 'the file of another program',
+  vitest: 'test/embedding/package.test.ts runs it',
   wire: 'a format, not a command',
 }
 

@@ -56,6 +56,7 @@ const OUTPUTS: Readonly<Record<string, readonly RegExp[]>> = {
     /^second 10: \d+ orders written and read, the slowest in \d+ ms$/,
     /^([1-9]\d*) orders were written, \1 are there$/,
   ],
+  'embedded-mesh.ts': [/^node-1 is killed$/, /^node-2 says: order 1 is paid$/],
   'five-members.ts': [
     /ada listens on 127\.0\.0\.1:\d+ and founds the mesh$/,
     /eve listens on 127\.0\.0\.1:\d+ and asks ada$/,

@@ -1,0 +1,56 @@
+/**
+ * Embedded [Door]: npm run bench -- --only embedded: how long nodes take to start in the process of a user who has installed the
+ * package. These figures are wall times against fixed limits, so they need a quiet machine.
+ */
+import { consumerProject, VITEST } from '../embedding/consumer-project.ts'
+import { pack } from '../support/packed.ts'
+import { median } from './measures.ts'
+import type { Report } from './report.ts'
+
+const PROCESSES = 11
+
+export function measureEmbedded(report: Report): void {
+  const packed = pack()
+  const add = (what: string, values: number[], limitMs: number): void =>
+    report.add({
+      what,
+      unit: 'ms',
+      ours: median(values),
+      theirs: limitMs,
+      isRate: false,
+      against: 'the limit',
+      target: 1,
+    })
+  try {
+    const { removeCodeCache, run } = consumerProject(packed)
+    const measure = (): { importMs: number; nodesMs: number[] }[] =>
+      Array.from({ length: PROCESSES }, () => JSON.parse(run(['start-times.mjs'])))
+    const runs = measure()
+    add(
+      'first startNode, which loads the node',
+      runs.map(({ nodesMs }) => nodesMs[0]!),
+      100,
+    )
+    add(
+      'the same with the import of the package',
+      runs.map(({ importMs, nodesMs }) => importMs + nodesMs[0]!),
+      100,
+    )
+    add(
+      'later startNode',
+      runs.flatMap(({ nodesMs }) => nodesMs.slice(1)),
+      20,
+    )
+    const startMs = performance.now()
+    run([...VITEST, 'meshes'])
+    add('vitest: 50 tests with a mesh of three each', [performance.now() - startMs], 30_000)
+    removeCodeCache()
+    add(
+      'first startNode without a code cache',
+      measure().map(({ nodesMs }) => nodesMs[0]!),
+      100,
+    )
+  } finally {
+    packed.remove()
+  }
+}
