@@ -12,6 +12,7 @@ import type { MessageLevel, OperatorLog } from '../log/operator-log.ts'
 import { PAUSE_MS } from '../replication/ownership/failover-timing.ts'
 import { NO_MEMBER, type OwnerLists } from '../replication/ownership/owners-table.ts'
 import { NOBODY, RECOVERING } from '../replication/ownership/slot-roles.ts'
+import type { MeshEvent } from '../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { gossipText } from './gossip-events.ts'
 import { NodeNames } from './node-names.ts'
@@ -33,7 +34,7 @@ export class MeshEventLog implements OperatorLog {
   readonly memberMessages: MemberMessages = new MemberMessages(this)
   readonly #dropped = new DroppedPackets(this)
   readonly #mesh: MeshParts
-  readonly #events: { atMs: number; text: string }[] = []
+  readonly #events: MeshEvent[] = []
   /** By id, the members that this node decided to remove, and the decider: this node's split-brain resolver or its operator. */
   readonly #givenUpHere = new Map<string, string>()
   #hasNews = true
@@ -49,12 +50,12 @@ export class MeshEventLog implements OperatorLog {
   }
 
   /** Newest last. */
-  get events(): readonly { readonly atMs: number; readonly text: string }[] {
+  get events(): readonly MeshEvent[] {
     return this.#events
   }
 
   tell(level: MessageLevel, event: string, sentence: string, fields?: LogFields): void {
-    this.#note(sentence)
+    this.#note(sentence, level === 'verbose')
     this.#mesh.node.state.log.tell(level, event, sentence, fields)
   }
 
@@ -124,7 +125,7 @@ export class MeshEventLog implements OperatorLog {
     if ('record' in event && event.record !== undefined) this.names.learn(event.record.id)
     const text = gossipText(event, this.names)
     if (text === undefined) return
-    this.#note(text)
+    this.#note(text, !WARNINGS.has(event.type))
     this.#mesh.node.state.log.tell(WARNINGS.has(event.type) ? 'warning' : 'verbose', event.type, text)
   }
 
@@ -134,9 +135,9 @@ export class MeshEventLog implements OperatorLog {
     return this.#givenUpHere.get(id) ?? (leaderId === undefined ? 'the mesh' : this.names.of(leaderId))
   }
 
-  #note(text: string): void {
+  #note(text: string, isVerbose: boolean): void {
     if (this.#events.length === EVENTS_MAX) this.#events.shift()
-    this.#events.push({ atMs: this.#mesh.clock.wallMs(), text })
+    this.#events.push({ atMs: this.#mesh.clock.wallMs(), text, isVerbose })
   }
 
   #sight(): MemberView {

@@ -30,7 +30,10 @@ const OPERATOR_COMMANDS = {
   drain: {
     operand: 'NODE',
     summary: 'Let a node hand over its keys and stop',
-    flags: { '--force': 'Go on although keys may be lost' },
+    flags: {
+      '--force': 'Go on although keys may be lost',
+      '--handover-timeout SECONDS': 'Stop after this time, even with keys left [600]',
+    },
   },
   doctor: {
     summary: 'Check ports, UDP, clocks, versions, settings and secrets',

@@ -135,6 +135,13 @@ export interface Bound {
   readonly beyond: string
 }
 
+export interface MeshEvent {
+  readonly atMs: number
+  readonly text: string
+  /** A single step of gossip, which the log shows only at level verbose. */
+  readonly isVerbose?: boolean
+}
+
 export interface MeshInterface {
   /** False: this is a single node. */
   readonly isOn: boolean
@@ -171,7 +178,7 @@ export interface MeshInterface {
   /** All resources that can grow. */
   limits(): readonly Bound[]
   /** The latest membership events, newest first. */
-  events(countMax: number): readonly { readonly atMs: number; readonly text: string }[]
+  events(countMax: number): readonly MeshEvent[]
   /** What the split-brain resolver would decide now, as text. */
   explainSplit(): string
   /** Figures for MESH INFO and for the mesh section of INFO, in order. */

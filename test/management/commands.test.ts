@@ -82,7 +82,7 @@ test('status, members, explain and repair show a mesh and mend it', async () => 
 })
 
 test('drain moves the only copies of keys, also from the node that is asked, and spares the last node', async () => {
-  await using mesh = await startMesh({ replicationFactor: 1 })
+  await using mesh = await startMesh({ replicationFactor: 1, shutdownTimeout: 0 })
   const [a, b, c] = mesh.nodes
   const keys = await fill(a, 500)
   for (const [node, count] of [
@@ -104,16 +104,16 @@ test('drain moves the only copies of keys, also from the node that is asked, and
 })
 
 test('a drain shows its progress, and fails if the time for the handover runs out', async () => {
-  await using mesh = await startMesh({ nodes: 3, replicationFactor: 2, shutdownTimeout: 3 })
+  await using mesh = await startMesh({ nodes: 3, replicationFactor: 2 })
   const [a, b] = mesh.nodes
   await fill(a, 2000)
   await ask(a, 'POST /cluster/rebalance', { paused: true })
-  const draining = hypercache(a, 'drain node-2 --force')
+  const draining = hypercache(a, 'drain node-2 --force --handover-timeout 3')
   await b.closed
   await ask(a, 'POST /cluster/rebalance')
   const { code, err, out } = await draining
   assert.match(err, /node-2 has yet to hand over \d+ slots/)
-  assert.match(out, /node-2 reached its shutdown-timeout/)
+  assert.match(out, /node-2 ran out of time/)
   assert.equal(code, 1)
 })
 

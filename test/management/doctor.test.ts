@@ -84,6 +84,7 @@ test('weak secrets, other tokens, other settings, closed ports and a cut link ar
   await finds(flags, 1, /problem ports node-2 has no connection with node-3/)
   await second.kill()
   await finds(flags, 1, /warning ports .* client port of node-2/)
+  await Promise.all(mesh.nodes.map((node) => node.kill()))
 })
 
 test('a node that cannot join is explained at both ends', async (context) => {

@@ -129,6 +129,7 @@ test('one node reports for a whole mesh', async (context) => {
     await Promise.all([b.kill(), mesh.nodes[2].kill()])
     const summary = 'Not all keys are served: node-1 has no quorum; node-2 and node-3 are unreachable.'
     await overviewWhen(a, (overview) => overview.state === 'down' && overview.summary === summary)
+    await a.kill()
   })
 })
 
@@ -197,4 +198,17 @@ test('wrong requests get a clear error, and change nothing', async () => {
   )
   assert.equal(foreign.status, 403)
   assert.equal((await get(node, '/cluster/overview')).state, 'ok')
+})
+
+test('a node in a long script is slow from both sides, and does not blame its peer', async () => {
+  await using mesh = await startMesh({ nodes: 2, busyReplyThreshold: 100 })
+  const [a, b] = mesh.nodes
+  const killed = assert.rejects(send(b, ['EVAL', 'while true do end', '0']), /killed/)
+  for (const node of [b, a])
+    await overviewWhen(node, ({ summary }) => summary.endsWith('but node-2 is slow.'))
+  assert.equal((await ask(a, 'POST /cluster/drain', { node: 'node-2' })).body.code, 'BUSY')
+  assert.equal((await ask(b, 'GET /internal/keys')).body.code, 'BUSY')
+  assert.match((await get(a, '/cluster/owners/k')).summary, /No answer from node-2/)
+  await send(b, ['SCRIPT', 'KILL'])
+  await killed
 })

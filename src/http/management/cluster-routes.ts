@@ -94,6 +94,7 @@ const owners = ['/cluster/owners/:key', '/dist/owners'].map((path) =>
     summary: 'The owners of a key, and the version that each of them has',
     input: object({ key: text('Any bytes, percent-encoded.') }, { database: DATABASE }),
     output: KEY_OWNERS,
+    needsData: true,
     run: ({ management }, input, done) => {
       const bytes = Buffer.from(input.key, 'latin1')
       const { encoding: keyEncoding, text: key } = encodeBytes(bytes)
@@ -106,6 +107,7 @@ const owners = ['/cluster/owners/:key', '/dist/owners'].map((path) =>
 const doctor = operation('GET', '/cluster/doctor', 'admin', {
   summary: 'Checks bus ports, UDP, clocks, versions, settings and secrets of all nodes',
   output: DIAGNOSIS,
+  needsData: true,
   run: ({ management }, _input, done) =>
     checkUp(management, (checkup) => done({ findings: diagnose(checkup) })),
 })

@@ -8,7 +8,6 @@ import { between, count, listOf, number, object, type Schema, text } from '../..
 import { LEAF_LEVEL, MerkleTree, nodeCount } from '../../replication/anti-entropy/merkle-tree.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Json } from '../item-json.ts'
-import { BUSY } from '../node-items.ts'
 import { KEY_PAGE, KEY_QUERY, keyPageOf } from './key-page.ts'
 import { type DescribedRoute, operation } from './operation.ts'
 import { unknownNode } from './order-routes.ts'
@@ -93,8 +92,8 @@ const keys = operation('GET', '/internal/keys', 'write', {
   summary: 'A page of the keys that this node stores, replicas included',
   input: KEY_QUERY,
   output: KEY_PAGE,
-  run: ({ node: { space, state } }, query, done) =>
-    done(state.pause.isOn ? BUSY : keyPageOf(space, query, state.ports.wallMs())),
+  needsData: true,
+  run: ({ node: { space, state } }, query, done) => done(keyPageOf(space, query, state.ports.wallMs())),
 })
 
 export const NODE_ROUTES: readonly DescribedRoute[] = [metrics, hints, tombstones, merkle, keys]

@@ -5,6 +5,7 @@
 import { closed, mismatchOf, type Schema } from '../../mesh/management/schema.ts'
 import { isProblem, type Json } from '../item-json.ts'
 import { badRequest, type Problem } from '../item-port.ts'
+import { BUSY } from '../node-items.ts'
 import { answerOf, type HttpContext, type HttpHead, jsonOf, type Route, type Visit } from '../route.ts'
 
 /** What the OpenAPI document says about a route. */
@@ -22,6 +23,8 @@ export interface Description<Input = unknown, Output = unknown> {
 export interface DescribedRoute extends Route, Description {}
 
 interface Row<Input, Output> extends Description<Input, Output> {
+  /** The route reads keys or the replies of peers, which a long script holds back. Always so for a POST. */
+  readonly needsData?: boolean
   /** Calls `done` once. */
   readonly run: (
     context: HttpContext,
@@ -37,7 +40,7 @@ export function operation<Input, Output extends Json>(
   method: Route['method'],
   path: string,
   access: Route['access'],
-  { run, ...row }: Row<Input, Output>,
+  { needsData = method === 'POST', run, ...row }: Row<Input, Output>,
 ): DescribedRoute {
   const input = closed(row.input ?? { type: 'object' })
   const status = method === 'POST' ? 202 : 200
@@ -49,6 +52,7 @@ export function operation<Input, Output extends Json>(
     const given = method === 'POST' ? bodyOf(visit) : parametersOf(visit, path, input)
     const mismatch = mismatchOf(input, given, 'the JSON body')
     if (mismatch !== undefined) return refuse(mismatch)
+    if (needsData && context.node.state.pause.isOn) return answered(answerOf(BUSY))
     const done = (json: Output | Problem): void =>
       answered(isProblem(json) ? answerOf(json) : { status, json })
     run(context, given as Input, done, visit.head)

@@ -3,7 +3,12 @@
  * progress. An order that could lose keys is refused, unless it is forced.
  */
 import { isAddress, splitAddress } from '../../../gossip/index.ts'
-import { AGENT_REQUESTS, type InputOf } from '../../mesh/management/agent-requests.ts'
+import {
+  AGENT_REQUESTS,
+  HANDOVER_SECONDS,
+  HANDOVER_TIMEOUT,
+  type InputOf,
+} from '../../mesh/management/agent-requests.ts'
 import { outputOf } from '../../mesh/management/management.ts'
 import { membersOf, riskOfLeaving } from '../../mesh/management/overview.ts'
 import {
@@ -14,10 +19,14 @@ import {
 } from '../../mesh/management/reports.ts'
 import { flag, object, type Schema, text, type ValueOf } from '../../mesh/management/schema.ts'
 import { badRequest, outcomeUnknown, type Problem, problem } from '../item-port.ts'
+import { BUSY } from '../node-items.ts'
 import type { HttpContext } from '../route.ts'
 import { type DescribedRoute, operation } from './operation.ts'
 
-const TARGET = object({ node: text('Name or id.') }, { force: flag('Go on although keys may be lost.') })
+const TARGET = object(
+  { node: text('Name or id.') },
+  { force: flag('Go on although keys may be lost.'), timeoutSeconds: HANDOVER_TIMEOUT },
+)
 type Done = (outcome: ValueOf<typeof DEPARTURE> | Problem) => void
 
 const NO_MESH = problem(409, 'NO_MESH', 'this node was started with --mesh no')
@@ -80,10 +89,12 @@ function orderDeparture(
   departure: Departure,
   done: Done,
 ): void {
-  const { force = false, from, node: word, verb } = departure
+  const { force = false, from, node: word, timeoutSeconds = HANDOVER_SECONDS, verb } = departure
+  if (management.node.pause.isOn) return done(BUSY)
   const target = overview.nodes.find(({ id, name }) => word === name || word === id)
   if (target === undefined) return done(unknownNode(word))
   const { id, name, state } = target
+  if (state === 'slow') return done(problem(503, 'BUSY', `${name} is busy: try again when it is serving`))
   if (state === 'unreachable') {
     if (verb === 'drain' || !force)
       return done(
@@ -102,7 +113,7 @@ function orderDeparture(
   }
   const risk = force || state === 'draining' || state === 'left' ? undefined : riskOfLeaving(overview, target)
   if (risk !== undefined) return done(problem(409, 'UNSAFE', risk))
-  management.ask(id, verb, { from }, (reply) => {
+  management.ask(id, verb, { from, timeoutSeconds }, (reply) => {
     if (reply === 'silent') return done(outcomeUnknown)
     if (reply === 'unsupported')
       return done(

@@ -9,18 +9,24 @@ import { between, count, flag, listOf, number, object, oneOf, text, type ValueOf
 
 export const DATABASE = between(0, DATABASE_COUNT - 1, 'As in SELECT. Default: 0.')
 const NOTHING = object({})
-const HANDOVER = object({ timeoutSeconds: count() })
+export const HANDOVER_SECONDS = 600
+export const HANDOVER_TIMEOUT = between(1, 86_400, `The time for the handover. Default: ${HANDOVER_SECONDS}.`)
+const DEPARTURE = object({ from: text(), timeoutSeconds: HANDOVER_TIMEOUT })
+const HANDOVER = object({ timeoutSeconds: number() })
 
 /** An `order` changes something. The other kinds only read, and only `data` reads keys. */
 export const AGENT_REQUESTS = {
   report: {
     kind: 'figures',
     input: NOTHING,
-    output: object({ state: oneOf(['ready', 'not ready', 'draining', 'left']), figures: NODE_FIGURES }),
+    output: object({
+      state: oneOf(['ready', 'not ready', 'busy', 'draining', 'left']),
+      figures: NODE_FIGURES,
+    }),
   },
   copy: { kind: 'data', input: object({ key: text('latin1'), database: DATABASE }), output: KEY_COPY },
-  drain: { kind: 'order', input: object({ from: text() }), output: HANDOVER },
-  leave: { kind: 'order', input: NOTHING, output: HANDOVER },
+  drain: { kind: 'order', input: DEPARTURE, output: HANDOVER },
+  leave: { kind: 'order', input: DEPARTURE, output: HANDOVER },
   repair: {
     kind: 'order',
     input: object({}, { slot: between(0, SLOT_COUNT - 1, 'Default: all slots.') }),

@@ -3,7 +3,6 @@
  * answer takes longer with more keys.
  */
 import { Buffer } from 'node:buffer'
-import { countAll } from '../../commands/keys/served-slots.ts'
 import { VERSION } from '../../config/version.ts'
 import { weaknessesOf } from '../../config/weaknesses.ts'
 import type { NodeState } from '../../session/node-state.ts'
@@ -40,6 +39,7 @@ export class Agent implements AgentMethods {
     const decommission = this.#mesh?.members.decommission.state
     if (this.#node.isShuttingDown || decommission === 'handing-over') return { state: 'draining', figures }
     if (decommission === 'gone') return { state: 'left', figures }
+    if (this.#node.pause.isOn) return { state: 'busy', figures }
     return { state: this.#node.mesh.state === 'ok' ? 'ready' : 'not ready', figures }
   }
 
@@ -58,15 +58,26 @@ export class Agent implements AgentMethods {
     return { state: here === 'nothing' ? 'absent' : 'deleted', type: 'none', ...stamp }
   }
 
-  drain({ from }: InputOf<'drain'>): OutputOf<'drain'> {
+  drain({ from, timeoutSeconds }: InputOf<'drain'>): OutputOf<'drain'> {
+    const handover = this.#allowHandover(timeoutSeconds)
     this.#node.isShuttingDown = true
     this.#node.ports.stop(`drain requested from ${from}`)
-    return { timeoutSeconds: this.#node.config.number('shutdown-timeout') }
+    return handover
   }
 
-  leave(): OutputOf<'leave'> {
+  leave({ from, timeoutSeconds }: InputOf<'leave'>): OutputOf<'leave'> {
+    const handover = this.#allowHandover(timeoutSeconds)
+    this.#node.log.notice('leaving the mesh on request', { from })
     this.#node.mesh.leave()
-    return { timeoutSeconds: this.#node.config.number('shutdown-timeout') }
+    return handover
+  }
+
+  /** shutdown-timeout is short because supervisors kill a process soon after SIGTERM. An operator's order has no such limit. */
+  #allowHandover(timeoutSeconds: number): OutputOf<'drain'> {
+    const leftMs = this.#mesh?.members.decommission.leftMs
+    if (leftMs !== undefined) return { timeoutSeconds: leftMs / 1000 }
+    this.#node.config.set('shutdown-timeout', String(timeoutSeconds))
+    return { timeoutSeconds }
   }
 
   repair({ slot = -1 }: InputOf<'repair'>): OutputOf<'repair'> {
@@ -110,13 +121,13 @@ export class Agent implements AgentMethods {
   }
 
   #figures(): NodeFigures {
-    const { clients, config, mesh, ports, servedSlots, space, startedMs, statistics } = this.#node
+    const { clients, config, mesh, ports, space, startedMs, statistics } = this.#node
     const uptimeMs = Math.max(0, ports.wallMs() - startedMs)
     return {
       version: VERSION,
       uptimeSeconds: Math.floor(uptimeMs / 1000),
       keys: space.keyCount.reduce((sum, keys) => sum + keys),
-      keysServed: countAll(space, servedSlots),
+      keysServed: this.#keysServed(),
       usedBytes: Math.round(space.usedBytes()),
       maxBytes: config.number('maxmemory'),
       residentBytes: ports.readProcess().residentBytes,
@@ -129,6 +140,17 @@ export class Agent implements AgentMethods {
       hints: mesh.hints().reduce((sum, { count }) => sum + count, 0),
       repair: this.#repairFigures(),
     }
+  }
+
+  /** Slots that are still recovering count too, so that the total of the mesh does not dip at each failover. */
+  #keysServed(): number {
+    const { mesh, space } = this.#node
+    let keys = 0
+    for (const { first, last, owners } of mesh.ranges()) {
+      const isPrimaryHere = owners[0] === 0
+      if (isPrimaryHere) for (let slot = first; slot <= last; slot++) keys += space.index.countOf(slot)
+    }
+    return keys
   }
 
   #repairFigures(): NodeFigures['repair'] {

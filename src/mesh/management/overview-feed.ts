@@ -51,7 +51,9 @@ export class OverviewFeed {
     const waiting = this.#waiting
     this.#waiting = []
     this.#isBusy = true
-    this.#management.askEach(node.mesh.nodes(), 'report', {}, (reports) => {
+    // During a long script this node reads no replies, and would blame its peers. Their states then come from gossip.
+    const asked = node.mesh.nodes().filter(({ isSelf }) => isSelf || !node.pause.isOn)
+    this.#management.askEach(asked, 'report', {}, (reports) => {
       clock.after(REST_MS, () => {
         this.#isBusy = false
         this.#gather()

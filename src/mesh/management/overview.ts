@@ -69,7 +69,10 @@ export function overviewOf({ config, mesh, ports }: NodeState, reports: Replies<
     keys: nodes.reduce((sum, { figures }) => sum + (figures?.keysServed ?? 0), 0),
     opsPerSecond: nodes.reduce((sum, { figures }) => sum + (figures?.opsPerSecond ?? 0), 0),
     nodes,
-    events: mesh.events(EVENTS_SHOWN),
+    events: mesh
+      .events(Number.POSITIVE_INFINITY)
+      .flatMap(({ atMs, isVerbose, text }) => (isVerbose ? [] : { atMs, text }))
+      .slice(0, EVENTS_SHOWN),
   }
 }
 
@@ -77,9 +80,9 @@ function stateOf({ health, status }: Member, report: Reply<'report'> | undefined
   const own = outputOf(report)?.state
   if (own === 'draining' || own === 'left') return own
   const isLost = health === 'failed' || health === 'suspect'
-  if (status === 'down' || (report === 'silent' && isLost && status !== 'exiting')) return 'unreachable'
+  if (status === 'down' || (own === undefined && isLost && status !== 'exiting')) return 'unreachable'
   if (status in STATE_OF_STATUS) return STATE_OF_STATUS[status]!
-  if (report === 'silent') return 'slow'
+  if (report === 'silent' || own === 'busy') return 'slow'
   if (health === 'loading') return 'catching up'
   return own === 'not ready' ? 'no quorum' : 'serving'
 }

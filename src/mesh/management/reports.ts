@@ -108,7 +108,7 @@ export const KEY_OWNERS = object({
 export const DEPARTURE = object({
   ...NODE_NAME,
   message: text(),
-  timeoutSeconds: count('The time for the handover: shutdown-timeout of the node.'),
+  timeoutSeconds: number('The time that is left for the handover.'),
 })
 
 /** The answer to an order for all nodes that store data. */

@@ -37,8 +37,7 @@ async function follow(err: Output, look: () => Promise<string | Result>): Promis
 }
 
 export async function repair({ api, flags, terminal }: Invocation): Promise<Result> {
-  const slot = flags.get('slot')
-  const order = slot === undefined ? {} : { slot: /^\d+$/.test(slot) ? Number(slot) : slot }
+  const order = { slot: fieldOf(flags.get('slot')) }
   const first = new Map((await api.overview()).nodes.map(({ figures, id }) => [id, figures?.repair]))
   const { nodes } = await api.ask('/cluster/repair', confirmationsOf(AGENT_REQUESTS.repair.output), order)
   const comparisons = sumOf(nodes, ({ result }) => result?.comparisons)
@@ -78,7 +77,11 @@ export async function repair({ api, flags, terminal }: Invocation): Promise<Resu
 
 export async function drain({ api, flags, operand, terminal }: Invocation): Promise<Result> {
   const observer = await observerOf(api, operand)
-  const order = { node: operand, force: flags.has('force') }
+  const order = {
+    node: operand,
+    force: flags.has('force'),
+    timeoutSeconds: fieldOf(flags.get('handover-timeout')),
+  }
   const { id, message, name, timeoutSeconds } = await api.ask('/cluster/drain', DEPARTURE, order)
   terminal.err.write(`${printable(message)}\n`)
   // The node cannot report that it has given up, because it stops then. So its last report before the timeout decides.
@@ -90,7 +93,7 @@ export async function drain({ api, flags, operand, terminal }: Invocation): Prom
     text:
       slotsAbandoned === 0
         ? text
-        : `${name} reached its shutdown-timeout with about ${counted(slotsAbandoned, 'slot')} left. Keys that only it had are lost.`,
+        : `${name} ran out of time with about ${counted(slotsAbandoned, 'slot')} left. Keys that only it had are lost.`,
   })
   return follow(terminal.err, async () => {
     const overview = await (observer ?? api).overview().catch(failureOf)
@@ -128,6 +131,11 @@ function drainProgress({ nodes, state, summary }: Overview, id: string): string 
   if (importing > 0) return `the nodes have yet to fetch ${counted(importing, 'slot')}`
   if (node !== undefined && node.state !== 'serving') return `${node.name} is ${node.state}`
   return state === 'down' || nodes.some((one) => one.state === 'slow') ? summary : undefined
+}
+
+/** Text that is no number stays text: the node then refuses it, and says why. */
+function fieldOf(text: string | undefined): number | string | undefined {
+  return /^\d+$/.test(text ?? '') ? Number(text) : text
 }
 
 function sumOf<Item>(items: readonly Item[], numberOf: (item: Item) => number | undefined): number {

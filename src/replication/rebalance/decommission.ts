@@ -27,6 +27,11 @@ export class Decommission {
     this.#ports = ports
   }
 
+  /** Undefined while the node is staying. */
+  get leftMs(): number | undefined {
+    return this.state === 'staying' ? undefined : Math.max(0, this.#deadlineMs - this.#ports.monotonicMs())
+  }
+
   begin(patienceMs: number): void {
     if (this.state !== 'staying') return
     this.state = 'handing-over'
