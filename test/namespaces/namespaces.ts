@@ -11,6 +11,8 @@ import type { Place } from '../support/mesh-processes.ts'
 
 const OBSERVER = 254
 const PREFIX_BITS = 24
+/** The network behind each NAT router: all have the same addresses, as the sandboxes of a serverless platform do. */
+const [GATEWAY, PRIVATE_HOST] = ['10.99.0.1', '10.99.0.2']
 const PREROUTING = ['iptables', '-t', 'nat', '-A', 'PREROUTING']
 
 function run(command: string, ...words: readonly string[]): string {
@@ -30,6 +32,7 @@ export class Namespaces {
   /** Names of interfaces have 15 letters at most. */
   readonly #prefix: string
   readonly #subnet: string
+  readonly #private: string[] = []
 
   /** Throws if this machine does not allow it; everything created until then is removed. */
   constructor(count: number) {
@@ -88,6 +91,38 @@ export class Namespaces {
     this.#in(index, 'iptables', '-t', 'nat', '-A', 'POSTROUTING', '-j', 'MASQUERADE')
   }
 
+  /** Makes machine `index` a NAT router that passes only outgoing TCP, and connections of the test. Returns the place behind it. */
+  behindNat(index: number): Place {
+    const inner = `${this.#name(index)}p`
+    run('ip', 'netns', 'add', inner)
+    this.#private.push(inner)
+    this.#in(index, 'ip', 'link', 'add', 'lan', 'type', 'veth', 'peer', 'name', 'eth0', 'netns', inner)
+    this.#raise(['-n', this.#name(index)], 'lan', GATEWAY)
+    this.#raise(['-n', inner], 'eth0', PRIVATE_HOST)
+    run('ip', '-n', inner, 'link', 'set', 'lo', 'up')
+    run('ip', '-n', inner, 'route', 'add', 'default', 'via', GATEWAY)
+    this.mapPorts(index, [])
+    this.#in(index, ...PREROUTING, '-s', this.observer, '-j', 'DNAT', '--to-destination', PRIVATE_HOST)
+    this.#in(index, 'iptables', '-A', 'FORWARD', '-p', 'udp', '-j', 'DROP')
+    return {
+      host: this.#address(index),
+      bind: PRIVATE_HOST,
+      launch: (command, argv) => ['ip', ['netns', 'exec', inner, command, ...argv]],
+    }
+  }
+
+  /** Router `index` silently drops all further packets of the present outgoing connections. Returns how many those are. */
+  dropMappings(index: number): number {
+    const outgoing = ['state', 'established', 'dst', `${this.#subnet}.0/${PREFIX_BITS}`]
+    const lines = run('ip', 'netns', 'exec', `${this.#name(index)}p`, 'ss', '-Htn', ...outgoing)
+    const ports = [...lines.matchAll(new RegExp(`${PRIVATE_HOST}:(\\d+)`, 'g'))].map(([, port]) => port!)
+    for (const port of ports) {
+      for (const end of ['--sport', '--dport'])
+        this.#in(index, 'iptables', '-A', 'FORWARD', '-p', 'tcp', end, port, '-j', 'DROP')
+    }
+    return ports.length
+  }
+
   /** The test can reach the node only through mapped ports. */
   hideFromTest(index: number): void {
     this.#drop(index, '-s', this.observer)
@@ -101,7 +136,7 @@ export class Namespaces {
   remove(): void {
     attempt('ip', 'link', 'del', `${this.#prefix}o`)
     for (let index = 0; index < this.#count; index++) attempt('ip', 'netns', 'del', this.#name(index))
-    attempt('ip', 'netns', 'del', this.#switch)
+    for (const name of [...this.#private, this.#switch]) attempt('ip', 'netns', 'del', name)
   }
 
   get #switch(): string {

@@ -23,6 +23,8 @@ const SLOT_COUNT = 16384
 /** The place of a node: its address, and how a command is run there. */
 export interface Place {
   readonly host: string
+  /** The address that the node listens on, if that is not `host`. */
+  readonly bind?: string
   launch(command: string, argv: readonly string[]): readonly [command: string, argv: string[]]
 }
 
@@ -82,7 +84,7 @@ export class MeshMember {
   /** Waits until the node answers PING, which is before it has found the others. */
   async start(seeds: readonly string[]): Promise<void> {
     const { host, name, port } = this
-    const own = ['--port', String(port), '--bind', host, '--id', name, '--mesh', 'yes']
+    const own = ['--port', String(port), '--bind', this.#place.bind ?? host, '--id', name, '--mesh', 'yes']
     const words = [...nodeCommand(), 'start', ...own, '--seeds', seeds.join(','), ...this.#flags]
     const [command, argv] = this.#place.launch(process.execPath, words)
     const environment = { ...process.env, ...this.#environment }
@@ -195,9 +197,9 @@ export class MeshProcesses {
   }
 
   /** Starts another node; the others know it a moment after this returns. */
-  async add(): Promise<MeshMember> {
+  async add(flags: readonly string[] = []): Promise<MeshMember> {
     const seeds = this.running.map(({ bus }) => bus)
-    const member = await this.#make()
+    const member = await this.#make(flags)
     await member.start(seeds)
     return member
   }
