@@ -12,7 +12,7 @@ export { gossipDecide } from './agreement/gossip-decision.ts'
 export { pickGossipTarget } from './agreement/gossip-target.ts'
 export { electLeaderAtomr, leaderBy } from './agreement/leader.ts'
 export { LeaderHandover } from './agreement/leader-handover.ts'
-export { nextStatus, nextStatusAtomr } from './agreement/lifecycle.ts'
+export { nextStatus, nextStatusAtomr, STATUSES } from './agreement/lifecycle.ts'
 export type { MemberStatus, MeshState, StateMember } from './agreement/mesh-state.ts'
 export { MembersPool } from './agreement/roster.ts'
 export type { AgreementSnapshot } from './agreement/snapshot.ts'
@@ -41,6 +41,7 @@ export {
   isId,
   isListOf,
   isName,
+  isRoles,
   isU32,
 } from './messages.ts'
 export type { Address, GossipPorts } from './ports.ts'

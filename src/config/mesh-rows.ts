@@ -214,7 +214,7 @@ export const meshRows = [
     min: 0,
     max: 4096,
     isMutable: false,
-    doc: 'Points of this node on the ring: its share of the keys relative to other nodes. 0: it keeps no data.',
+    doc: 'Points of this node on the ring: its share of the keys relative to other nodes. 0: an edge node, without data.',
   },
   {
     name: 'replica-priority',

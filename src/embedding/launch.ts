@@ -72,7 +72,8 @@ async function untilReady(nodes: readonly RunningNode[], order: Launch, timeoutM
   while (!members.every((member) => isSettled(member, members))) {
     if (order.isCancelled?.() || !nodes.every((node) => node.isRunning))
       throw new Error('the node was closed before it was ready')
-    const { life, silentSeeds } = members[0]!.membership
+    const { life } = members[0]!.membership
+    const { silentSeeds } = members[0]!.readiness
     if (monotonicMs() > endMs) {
       const why = silentSeeds.length > 0 ? `: no answer from the seeds ${silentSeeds.join(', ')}` : ''
       throw new Error(`not ready after ${timeoutMs} ms${why}`)
@@ -87,6 +88,6 @@ function isSettled({ peerStatuses, readiness, replication }: MeshNode, all: read
   return (
     readiness.isReady &&
     replication.hasRecovered &&
-    all.every(({ settings }) => peerStatuses.mayBePrimary(settings.id))
+    all.every(({ settings }) => settings.isEdge || peerStatuses.mayBePrimary(settings.id))
   )
 }

@@ -20,6 +20,7 @@ export interface SeenNode {
 export interface MemberView {
   /** This node is a member and has caught up. */
   readonly isReady: boolean
+  readonly isEdge?: boolean
   /** The other members, and the nodes that are joining. */
   readonly others: readonly SeenNode[]
   /** The share of all keys that cannot be read or written, because too few of their owners are in reach: 0 to 1. */
@@ -35,9 +36,9 @@ export interface MemberView {
   readonly keysSent: number
 }
 
-/** This node included. */
-export function membersCount({ others }: MemberView): number {
-  return others.filter(({ standing }) => standing !== 'joining').length + 1
+/** This node included, unless it is an edge node. */
+export function membersCount({ isEdge, others }: MemberView): number {
+  return others.filter(({ standing }) => standing !== 'joining').length + (isEdge ? 0 : 1)
 }
 
 export function absentCount({ others }: MemberView): number {

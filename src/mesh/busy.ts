@@ -31,6 +31,8 @@ export interface MeshBusyPorts {
   readonly membership: Membership
   /** The link to this peer must not count as silent. */
   onSignOfLife(id: string): void
+  /** Passes a valid notice on to edge nodes. */
+  relay(notice: Uint8Array): void
 }
 
 export class MeshBusy {
@@ -39,12 +41,14 @@ export class MeshBusy {
   readonly #key: Uint8Array
   readonly #ports: MeshBusyPorts
   readonly #speaker: BusyPort
+  readonly #isEdge: boolean
   #told = ''
   /** How long the thread was awake between the last two ticks. */
   #awakeMs = 0
 
-  constructor({ cluster, secret }: MeshSettings, speaker: BusyPort, ports: MeshBusyPorts) {
+  constructor({ cluster, isEdge, secret }: MeshSettings, speaker: BusyPort, ports: MeshBusyPorts) {
     this.#key = busyNoticeKey(cluster, secret)
+    this.#isEdge = isEdge
     this.#speaker = speaker
     this.#ports = ports
     this.clock = new ClientClock(ports.clock.monotonicMs)
@@ -55,13 +59,21 @@ export class MeshBusy {
     if (!isBusyNotice(bytes)) return false
     const notice = decodeBusyNotice(bytes, this.#key)
     const { membership } = this.#ports
-    const member = notice && membership.life.swim.get(notice.id)
     // A busy notice does not revive a member that is dead or gone: the member has to refute that itself.
-    if (member === undefined || member.record.birth !== notice!.birth || isGone(member.liveness)) return true
-    if (!this.peers.onNotice(notice!, this.#ports.clock.monotonicMs())) return true
-    membership.onSignOfLife(notice!.id)
-    this.#ports.onSignOfLife(notice!.id)
+    if (notice === undefined || this.#liveBirthOf(notice.id) !== notice.birth) return true
+    if (!this.peers.onNotice(notice, this.#ports.clock.monotonicMs())) return true
+    membership.onSignOfLife(notice.id)
+    this.#ports.onSignOfLife(notice.id)
+    this.#ports.relay(bytes)
     return true
+  }
+
+  #liveBirthOf(id: string): number | undefined {
+    const { membership, peerStatuses } = this.#ports
+    // The data node that relays a notice has checked the liveness.
+    if (this.#isEdge) return peerStatuses.get(id)?.record.birth
+    const member = membership.life.swim.get(id)
+    return member === undefined || isGone(member.liveness) ? undefined : member.record.birth
   }
 
   /** True if the thread told the peers during this pause that this node lives. */
@@ -85,6 +97,8 @@ export class MeshBusy {
 
   /** Called when the live peers or `busy-timeout` have changed. */
   onMembers(): void {
+    // No node waits for an edge node.
+    if (this.#isEdge) return
     const { peerStatuses, membership } = this.#ports
     const peers = [...peerStatuses.all()].filter(({ isAlive }) => isAlive).map(({ record }) => record.address)
     const limitMs = this.#ports.busyTimeoutMs()

@@ -26,7 +26,7 @@ import { Faults } from '../transport/fault-injection.ts'
 import { refusalFor } from '../transport/link-log.ts'
 import { isOwnAddress } from '../transport/own-addresses.ts'
 import { SeedNames } from '../transport/seed-names.ts'
-import { TcpWires } from '../transport/tcp.ts'
+import { type Listening, TcpWires } from '../transport/tcp.ts'
 import type { AcceptWire } from '../transport/wires.ts'
 import { MeshNode } from './node.ts'
 import { passwordNotice } from './secret.ts'
@@ -65,8 +65,8 @@ export async function openMesh(
 ): Promise<RunningMesh> {
   const timing = timingOf(options.timers)
   const wires = new TcpWires()
-  let udp: UdpDoor | undefined
-  const sendDatagram: SendDatagram = (to, bytes) => udp?.sendDatagram(to, bytes)
+  let bus: Bus | undefined
+  const sendDatagram: SendDatagram = (to, bytes) => bus?.udp.sendDatagram(to, bytes)
   // Fault injection exists only where enable-debug-command allows it, so other nodes pay nothing for it.
   const faults = node.state.config.text('enable-debug-command') === 'no' ? null : new Faults(timing)
   const datagrams = faults === null ? null : new DatagramFaults(faults, sendDatagram)
@@ -82,10 +82,34 @@ export async function openMesh(
   })
   node.state.mesh = new MeshStatus(mesh, faults)
   const { log } = node.state
-  const mayEnter = (remote: string): boolean => settings.isForOtherMachines || isOwnAddress(remote)
   tellOfNewPassword(node, settings)
-  udp = await openUdp({
-    host: options.bindHosts[0]!,
+  if (!settings.isEdge) bus = await openBus(mesh, options, { wires, faults, datagrams })
+  const seeds = seedNames(options, settings.busPort, log)
+  addressesHere.add(mesh.busAddress)
+  const close = async (): Promise<void> => {
+    seeds.stop()
+    mesh.stop()
+    addressesHere.delete(mesh.busAddress)
+    await Promise.all([bus?.udp.close(), bus?.listener.close(), speaker.close(), wires.destroy()])
+  }
+  return { mesh, close, start: () => startWith(mesh, seeds), leave: () => leave(mesh, options.timers) }
+}
+
+interface Bus {
+  readonly udp: UdpDoor
+  readonly listener: Listening
+}
+
+async function openBus(
+  mesh: MeshNode,
+  { bindHosts }: MeshDoorOptions,
+  { wires, faults, datagrams }: { wires: TcpWires; faults: Faults | null; datagrams: DatagramFaults | null },
+): Promise<Bus> {
+  const { settings } = mesh
+  const { log } = mesh.node.state
+  const mayEnter = (remote: string): boolean => settings.isForOtherMachines || isOwnAddress(remote)
+  const udp = await openUdp({
+    host: bindHosts[0]!,
     port: settings.busPort,
     onDatagram: datagramsFor(mesh, mayEnter, datagrams),
     onTurn: () => mesh.membership.onTurn(),
@@ -94,25 +118,17 @@ export async function openMesh(
   const accept: AcceptWire = (wire, remote) => mesh.pool.accept(wire, remote)
   const listener = await wires
     .listen({
-      hosts: options.bindHosts,
+      hosts: bindHosts,
       port: settings.busPort,
       accept: faults?.wrapAccept(accept) ?? accept,
       mayEnter,
       refusalFor: (remote) => refusalFor(mesh.pool.context, remote),
     })
     .catch(async (error: unknown) => {
-      await udp?.close()
+      await udp.close()
       throw error
     })
-  const seeds = seedNames(options, settings.busPort, log)
-  addressesHere.add(mesh.busAddress)
-  const close = async (): Promise<void> => {
-    seeds.stop()
-    mesh.stop()
-    addressesHere.delete(mesh.busAddress)
-    await Promise.all([udp?.close(), listener.close(), speaker.close(), wires.destroy()])
-  }
-  return { mesh, close, start: () => startWith(mesh, seeds), leave: () => leave(mesh, options.timers) }
+  return { udp, listener }
 }
 
 function datagramsFor(
@@ -187,7 +203,14 @@ async function leave(mesh: MeshNode, timers: TimerGroup): Promise<void> {
 async function startWith(mesh: MeshNode, seeds: SeedNames): Promise<void> {
   await new Promise<void>((resolve) => seeds.ask(resolve))
   mesh.start(seeds.addresses)
-  const { membership, node } = mesh
+  const { edge, membership, node } = mesh
+  if (edge !== undefined)
+    return seeds.follow(
+      () => edge.linkedCount + 1,
+      (addresses) => {
+        edge.seeds = addresses
+      },
+    )
   const { config, log } = node.state
   log.notice(splitSentence(config), { strategy: config.text('split-brain-strategy') })
   seeds.follow(

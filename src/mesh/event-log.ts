@@ -145,6 +145,7 @@ export class MeshEventLog implements OperatorLog {
     const { counters: sent } = replication.transfers
     return {
       isReady: members.isReady && members.isUp,
+      isEdge: this.#mesh.settings.isEdge,
       others: this.#others(),
       ...this.#lostKeys(),
       isRecovered: !roles.hasLapses && !roles.roles.includes(RECOVERING) && !roles.roles.includes(NOBODY),
@@ -155,8 +156,8 @@ export class MeshEventLog implements OperatorLog {
   }
 
   #others(): SeenNode[] {
-    const { peerStatuses, membership, settings } = this.#mesh
-    const { members } = membership.life.agreement.state
+    const { peerStatuses, settings } = this.#mesh
+    const members = this.#mesh.members.agreed
     const others: SeenNode[] = []
     for (const { birth, id, status } of members.values()) {
       if (id === settings.id || status === 'down' || JOINING.has(status)) continue

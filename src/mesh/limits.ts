@@ -161,6 +161,11 @@ const ROWS: readonly Row[] = [
     ],
   },
   {
+    name: 'edge-nodes',
+    beyond: 'refused: capacity',
+    read: ({ edgeLinks, pool }) => [edgeLinks.count, pool.limits.edgesCountMax, pool.counters.edgesRefused],
+  },
+  {
     name: 'unconfirmed-bytes-per-peer',
     beyond: 'the peer gets hints instead',
     read: ({ batches }) => [

@@ -12,6 +12,7 @@ import {
   type LeasePort,
   type MemberStatus,
   Membership,
+  type StateMember,
 } from '../../gossip/index.ts'
 import { differingDirectives } from '../config/index.ts'
 import { groupPatterns } from '../config/key-groups.ts'
@@ -23,6 +24,7 @@ import { encodeNodeMeta, type NodeMeta, PeerStatuses } from '../routing/peer-sta
 import type { Pause } from '../scheduling/pause.ts'
 import { hostOf } from '../session/announced-address.ts'
 import type { Session } from '../session/session.ts'
+import type { ListedMember, MemberList } from './edge/member-list.ts'
 import { gossipLabel } from './key-layout.ts'
 import { dcOf, knowsLongRanges, type MeshSettings, priorityOf, weightOf, zoneOf } from './settings.ts'
 
@@ -79,6 +81,8 @@ export class MeshMembers {
   #keyGroups: readonly string[]
   /** The agreed members at the last tick. */
   #membersSeen: unknown
+  /** On an edge node, whose gossip never starts: the members as a data node has listed them. */
+  #followed: MemberList | undefined
 
   constructor(settings: MeshSettings, address: string, ports: MembersPorts, hooks: MembersHooks) {
     this.#settings = settings
@@ -113,8 +117,42 @@ export class MeshMembers {
     this.membership.events.subscribe((event) => ports.pause.run('data', () => this.#onGossip(event)))
   }
 
+  get agreed(): ReadonlyMap<string, StateMember> {
+    return (this.#followed ?? this.membership.life.agreement.state).members
+  }
+
+  get replicationFactor(): number {
+    return (this.#followed ?? this.#settings).replicationFactor
+  }
+
+  /** The members for edge nodes; none while this node is no member itself. */
+  listed(): ListedMember[] {
+    const { membership, peerStatuses } = this
+    if ((membership.life.agreement.status ?? 'down') === 'down') return []
+    return [...this.agreed.values()].map((member) => {
+      const { id } = member
+      const record = id === this.#settings.id ? membership.self : peerStatuses.get(id)?.record
+      const belief = { mayHold: peerStatuses.mayHold(id), mayBePrimary: peerStatuses.mayBePrimary(id) }
+      return { incarnation: 0, meta: new Uint8Array(0), ...member, ...record, roles: member.roles, ...belief }
+    })
+  }
+
+  /** On an edge node this takes the place of all gossip events. */
+  follow(list: MemberList): void {
+    for (const id of this.agreed.keys()) if (!list.members.has(id)) this.#forget(id)
+    this.#followed = list
+    for (const member of list.members.values()) this.peerStatuses.onGossip(member, member.mayHold)
+    this.#onAgreed()
+  }
+
+  #forget(id: string): void {
+    this.peerStatuses.forget(id)
+    this.#marksSeen.delete(id)
+    this.#hooks.onGone(id)
+  }
+
   get isUp(): boolean {
-    return this.membership.life.agreement.status === 'up'
+    return this.#followed !== undefined || this.membership.life.agreement.status === 'up'
   }
 
   /**
@@ -127,7 +165,7 @@ export class MeshMembers {
   }
 
   get hasOthers(): boolean {
-    return [...this.membership.life.agreement.state.members.keys()].some((id) => id !== this.#settings.id)
+    return [...this.agreed.keys()].some((id) => id !== this.#settings.id)
   }
 
   /** This node has taken over the presets of its mesh. */
@@ -152,7 +190,7 @@ export class MeshMembers {
   becomeReady(): boolean {
     if (this.isReady || !this.isUp) return this.isReady
     this.isReady = true
-    this.membership.updateSelf({ meta: this.#nodeMeta() })
+    if (!this.#settings.isEdge) this.membership.updateSelf({ meta: this.#nodeMeta() })
     this.#hooks.onChanged(false)
     return true
   }
@@ -229,9 +267,7 @@ export class MeshMembers {
           this.peerStatuses.onGossip(event.record, event.type === 'peer_suspect')
         return this.#hooks.onChanged(false)
       case 'peer_evicted':
-        this.peerStatuses.forget(event.id)
-        this.#marksSeen.delete(event.id)
-        this.#hooks.onGone(event.id)
+        this.#forget(event.id)
         return this.#hooks.onChanged(true)
       case 'member_joined':
         // The new member will soon own slots. Compute that placement now, so that requests wait less at the change.
@@ -263,14 +299,14 @@ export class MeshMembers {
 
   /** The placement of all members with one of these statuses. */
   #placementOf(...statuses: readonly MemberStatus[]): Placement {
-    const { state } = this.membership.life.agreement
     const { self } = this.membership
     // A leaving member owns no slots: it hands over its data before it goes. Nor does this node own those of its former
     // process: it must be admitted first, or nodes that removed it and nodes that missed the removal would both count it.
-    const owning = [...state.members.values()].filter(({ birth, id, status }) => {
+    const owning = [...this.agreed.values()].filter(({ birth, id, status }) => {
       return statuses.includes(status) && (id !== self.id || birth === self.birth)
     })
-    const { isTogether, replicationFactor } = this.#settings
+    const { isTogether } = this.#settings
+    const { replicationFactor } = this
     if (isTogether) owning.sort((a, b) => a.upNumber - b.upNumber || (a.id < b.id ? -1 : 1))
     const members = owning.map(({ id, roles }) => ({
       id,
@@ -280,7 +316,7 @@ export class MeshMembers {
       dc: dcOf(roles),
     }))
     // All members compute the same table, also joining and leaving ones and those without slots: each must know long ranges.
-    const hasLongRanges = [...state.members.values()].every(({ roles }) => knowsLongRanges(roles))
+    const hasLongRanges = [...this.agreed.values()].every(({ roles }) => knowsLongRanges(roles))
     return placements.of(members, {
       replicationFactor,
       hasLongRanges,

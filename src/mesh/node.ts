@@ -26,21 +26,23 @@ import type { Forwards } from '../routing/forwarding.ts'
 import type { PeerStatuses } from '../routing/peer-status.ts'
 import { dueMs } from '../scheduling/background-steps.ts'
 import type { PatientClock } from '../scheduling/clock.ts'
-import { HEARD_WHILE_IDLE_MS, IDLE_INTERVAL_MS } from '../scheduling/idle-mode.ts'
+import { IDLE_INTERVAL_MS } from '../scheduling/idle-mode.ts'
 import { Tombstones } from '../store/tombstones.ts'
-import { Pool } from '../transport/pool.ts'
-import { protocolFeatures, SEALED_FOR_ONE, TRACING } from '../transport/protocol.ts'
+import type { Pool } from '../transport/pool.ts'
+import { SEALED_FOR_ONE } from '../transport/protocol.ts'
 import { Verbs } from '../transport/verb-handlers.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { Wires } from '../transport/wires.ts'
 import { MeshAtomicWrites } from './atomic-writes.ts'
 import { type BusyPort, MeshBusy } from './busy.ts'
+import { EdgeLinks } from './edge/edge-links.ts'
+import { EdgeNode } from './edge/edge-node.ts'
 import { MeshEventLog } from './event-log.ts'
-import { KeyLayout } from './key-layout.ts'
+import { makePool } from './links.ts'
 import { Management } from './management/management.ts'
 import { UdpProbes } from './management/udp-probes.ts'
 import { MeshMembers } from './members.ts'
-import { isAwaited, isCalm, linkEvents, type MeshParts, roleEvents } from './parts.ts'
+import { isAwaited, isCalm, type MeshParts, roleEvents } from './parts.ts'
 import { MeshPubsub } from './pubsub.ts'
 import { MeshReadiness } from './readiness.ts'
 import { MeshReplication } from './replication.ts'
@@ -73,6 +75,9 @@ export class MeshNode implements MeshParts {
   readonly node: Node
   readonly settings: MeshSettings
   readonly members: MeshMembers
+  /** Undefined on a data node. */
+  readonly edge: EdgeNode | undefined
+  readonly edgeLinks: EdgeLinks = new EdgeLinks(this)
   readonly busy: MeshBusy
   readonly pool: Pool
   readonly roles: SlotRoles
@@ -112,11 +117,19 @@ export class MeshNode implements MeshParts {
     this.tombstones.keepsExpired = true
     this.tombstones.limits.ageMsMin = node.state.config.number('tombstones-min-age') * 1000
     this.members = this.#makeMembers()
-    this.roles = new SlotRoles(settings.id, this.peerStatuses, roleEvents(this), () => PRESENCE_MS)
+    const onChanged = (): void => this.#onMembers(false)
+    this.edge = settings.isEdge ? new EdgeNode(this, { soon: ports.soon, onChanged }) : undefined
+    this.roles = new SlotRoles(
+      settings.id,
+      this.edge ?? this.peerStatuses,
+      roleEvents(this),
+      () => PRESENCE_MS,
+    )
     this.roles.isTogether = settings.isTogether
     this.busy = this.#makeBusy()
     this.writes = this.#makeWrites()
-    this.pool = this.#makePool()
+    const links = { ports, wires: ports.wires, verbs: this.#bound, patientMs: this.clock.patientMs }
+    this.pool = makePool(this, { ...links, wake: () => this.#wake() }, onChanged)
     this.pool.context.pause = node.state.pause
     node.state.pause.onEnd = () => this.flush()
     this.replication = this.#makeReplication()
@@ -124,6 +137,7 @@ export class MeshNode implements MeshParts {
     this.atomic = new MeshAtomicWrites(this)
     this.requests = this.#makeRequests()
     this.routing = this.#makeRouting()
+    this.routing.scatterGather.databases.order.onChanged = () => this.edgeLinks.onMembers()
     this.pubsub = this.#makePubsub()
     this.scripts = new MeshScripts(this)
     this.eventLog = new MeshEventLog(this)
@@ -131,16 +145,12 @@ export class MeshNode implements MeshParts {
     this.management = new Management(node.state, this, ports)
     this.#bindVerbs()
     traceMesh(this, this.pool, this.#bound, this.eventLog.names)
-    const { replication, members, roles, routing } = this
-    this.readiness = new MeshReadiness(
-      { members, roles, routing },
-      {
-        log: node.state.log,
-        clock: this.clock,
-        hasRecovered: () => replication.hasRecovered,
-        isSilent: () => node.state.pause.stage === 'silent',
-      },
-    )
+    this.readiness = new MeshReadiness(this, {
+      log: node.state.log,
+      clock: this.clock,
+      hasRecovered: () => this.replication.hasRecovered,
+      isSilent: () => node.state.pause.stage === 'silent',
+    })
     // From here on requests pass the router, because other nodes may own slots.
     this.#route()
     const { idleMode } = node.state
@@ -193,7 +203,8 @@ export class MeshNode implements MeshParts {
   }
 
   start(seeds: readonly Address[]): void {
-    this.membership.start(seeds)
+    if (this.edge === undefined) this.membership.start(seeds)
+    else this.edge.start(seeds)
     const { silentSeeds } = this.membership
     const awaited = { seeds: silentSeeds.join(', ') }
     if (silentSeeds.length > 0) this.node.state.log.notice('looking for the nodes of the mesh', awaited)
@@ -236,6 +247,8 @@ export class MeshNode implements MeshParts {
     const nowMs = this.clock.monotonicMs()
     this.#awaitedMs = Number.POSITIVE_INFINITY
     this.busy.onTick(nowMs)
+    this.edge?.look()
+    this.edgeLinks.onTick(nowMs)
     this.routing.onTick(nowMs)
     this.requests.backlog.onTick(nowMs)
     this.pool.onTick(nowMs)
@@ -340,6 +353,7 @@ export class MeshNode implements MeshParts {
     }
     this.replication.repair.antiEntropy.onMembers()
     this.pubsub.onMembers()
+    this.edgeLinks.onMembers()
     this.eventLog.onNews()
     this.readiness.look()
     if (this.node.state.idleMode.isOn && !isCalm(this, this.eventLog.memberMessages.isWaiting))
@@ -366,33 +380,7 @@ export class MeshNode implements MeshParts {
       clock: this.clock,
       busyTimeoutMs: () => node.state.config.number('busy-timeout') * 1000,
       onSignOfLife: (id) => this.pool.onSignOfLife(id),
-    })
-  }
-
-  #makePool(): Pool {
-    const { cluster, id, secret } = this.settings
-    return new Pool({
-      identity: {
-        cluster,
-        id,
-        birth: this.node.state.startedMs,
-        address: this.busAddress,
-        features: this.node.state.spans === null ? protocolFeatures : [...protocolFeatures, TRACING],
-        secret,
-        layout: new KeyLayout(this),
-      },
-      wires: this.#ports.wires,
-      ports: this.#ports,
-      verbs: this.#bound,
-      log: this.node.state.log,
-      patientMs: this.clock.patientMs,
-      isBusy: (peerId) => this.busy.isBusy(peerId),
-      isBeating: (peerId) => this.clock.monotonicMs() - this.members.beatMs(peerId) < HEARD_WHILE_IDLE_MS,
-      wake: () => this.#wake(),
-      onFault: (error) => {
-        throw error
-      },
-      events: linkEvents(this, () => this.#onMembers(false)),
+      relay: (notice) => this.edgeLinks.relayBusyNotice(notice),
     })
   }
 
@@ -400,9 +388,14 @@ export class MeshNode implements MeshParts {
     this.#bound.bind('gossip', (from, arrival) => {
       this.membership.onStream(from.peer.address, arrival.body)
     })
-    const { atomic, pubsub, replication, requests, routing, scripts, writes } = this
-    for (const part of [writes, atomic, requests, replication, routing, pubsub, scripts])
-      part.bind(this.#bound)
+    this.edge?.bind(this.#bound)
+    this.writes.bind(this.#bound)
+    this.atomic.bind(this.#bound)
+    this.requests.bind(this.#bound)
+    this.replication.bind(this.#bound)
+    this.routing.bind(this.#bound)
+    this.pubsub.bind(this.#bound)
+    this.scripts.bind(this.#bound)
   }
 
   #makeWrites(): MeshWrites {
@@ -428,6 +421,8 @@ export class MeshNode implements MeshParts {
       settings,
       peerStatuses,
       pool,
+      edge: this.edge,
+      edgeLinks: this.edgeLinks,
       membership: members.membership,
       clock: this.clock,
       wake: () => this.#wake(),
@@ -495,7 +490,7 @@ export class MeshNode implements MeshParts {
         clientAddressOf: (peerId, session) => members.clientAddressOf(peerId, session),
         reachablePeers: () => members.reachableIds,
       },
-      { clock: this.clock, wasSpokenFor: (pauseMs) => this.busy.wasSpokenFor(pauseMs) },
+      { clock: this.clock, edge: this.edge, wasSpokenFor: (pauseMs) => this.busy.wasSpokenFor(pauseMs) },
     )
   }
 }

@@ -4,7 +4,7 @@
  */
 import { type GossipEvent, heartbeatChannel, type Membership } from '../../gossip/index.ts'
 import { decodeNodeMeta, type PeerStatuses } from '../routing/peer-status.ts'
-import type { Counted, Hearing } from '../routing/pubsub/message-queue.ts'
+import type { Counted, Hearing, MessageFrame } from '../routing/pubsub/message-queue.ts'
 import { PubsubRelay } from '../routing/pubsub/pubsub-relay.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import type { Channels } from '../session/channels.ts'
@@ -13,6 +13,7 @@ import { type Answered, nothing } from '../transport/link-ports.ts'
 import type { Pool } from '../transport/pool.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
 import { verbs } from '../transport/verbs.ts'
+import type { EdgeLinks } from './edge/edge-links.ts'
 import type { MeshSettings } from './settings.ts'
 
 export interface MeshPubsubPorts {
@@ -20,6 +21,8 @@ export interface MeshPubsubPorts {
   readonly membership: Membership
   readonly peerStatuses: PeerStatuses
   readonly pool: Pool
+  readonly edgeLinks: EdgeLinks
+  readonly edge: { readonly relayId: string | undefined } | undefined
   readonly clock: Clock
   wake(): void
 }
@@ -44,6 +47,7 @@ export class MeshPubsub {
         pool.to(peerId)?.send(verbs.publish, [count], body, 0, length) ?? false,
       ask: (peerId, count, body, length, counted) => this.#ask(peerId, count, body, length, counted),
       hear: (peerId, answered) => this.#hear(peerId, answered),
+      toEdges: (frame) => this.#toEdges(frame),
       wake: () => ports.wake(),
     })
     this.channel = new MeshChannel({
@@ -60,6 +64,12 @@ export class MeshPubsub {
     table.bind('publish', (_from, { bytes, end, fields, start }) => {
       this.relay.onMessages(fields[0] as number, bytes, start, end)
     })
+    table.bind('edge-publish', (from, { body, fields }) => {
+      const [count, isShard] = fields as [number, boolean]
+      if (from.peer.isEdge) this.#passOn(count, isShard, body, from.peer.id)
+      else if (isShard) this.relay.onShardMessages(count, body, 0, body.length)
+      else this.relay.onMessages(count, body, 0, body.length)
+    })
     table.bind('shard-publish', (from, { bytes, correlation, end, fields, start }) => {
       if (fields[0] === 0) {
         this.#state.channels.slow.whenCaughtUp(() => from.answer(correlation, []))
@@ -73,7 +83,7 @@ export class MeshPubsub {
 
   /** Called when the peers have changed. Without peers, publishing needs no relay and is as cheap as on a standalone node. */
   onMembers(): void {
-    const isAlone = this.#ports.peerStatuses.all().next().done === true
+    const isAlone = this.#ports.peerStatuses.all().next().done === true && this.#ports.edgeLinks.count === 0
     this.#state.relay = isAlone ? null : this.relay
   }
 
@@ -85,6 +95,22 @@ export class MeshPubsub {
   /** Called at the end of each round of the event loop. */
   flush(): void {
     this.relay.flush()
+  }
+
+  /** Edge nodes have no links to each other, so one data node passes their messages on. */
+  #toEdges({ bytes, count, counted, length }: MessageFrame): void {
+    const { edge, edgeLinks, pool } = this.#ports
+    const relayId = edge?.relayId
+    if (relayId !== undefined)
+      pool.send(relayId, verbs.edgePublish, [count, counted !== null], bytes, 0, length)
+    else if (edgeLinks.count > 0) this.#passOn(count, counted !== null, bytes.subarray(0, length), '')
+  }
+
+  #passOn(count: number, isShard: boolean, body: Buffer, fromId: string): void {
+    const sent = isShard ? 'shardSent' : 'sent'
+    this.#ports.edgeLinks.publish([count, isShard], body, fromId, (isTaken) => {
+      this.relay.counters[isTaken ? sent : 'dropped'] += count
+    })
   }
 
   *#peers(): Iterable<string> {

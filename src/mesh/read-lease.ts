@@ -21,6 +21,8 @@ export interface LeasePorts {
   readonly clock: Clock
   /** True if a thread told the peers during the pause that this process lives. */
   wasSpokenFor(pauseMs: number): boolean
+  /** An edge node has no slots, and handles pauses by itself. */
+  readonly edge?: { onTurn(): void } | undefined
 }
 
 export class ReadLease {
@@ -39,6 +41,7 @@ export class ReadLease {
 
   /** Called before each turn and at each tick: detects pauses of this process and checks if enough owners are heard. */
   look(): void {
+    this.#ports.edge?.onTurn()
     const { roles } = this.#parts
     const nowMs = this.#ports.clock.monotonicMs()
     const pauseMs = nowMs - this.#lookedMs

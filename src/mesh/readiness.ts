@@ -16,6 +16,7 @@ export interface ReadinessParts {
   readonly members: MeshMembers
   readonly roles: SlotRoles
   readonly routing: MeshRouting
+  readonly edge?: { readonly isLinking: boolean; readonly silentSeeds: readonly string[] } | undefined
 }
 
 export interface ReadinessPorts {
@@ -35,6 +36,7 @@ export class MeshReadiness {
   readonly #ports: ReadinessPorts
   readonly #startedMs: number
   #hasComplained = false
+  #knowsOwners = false
   #hasBeenReady = false
   #onReady: (() => void) | undefined
 
@@ -49,6 +51,10 @@ export class MeshReadiness {
     return this.#hasBeenReady && !this.#ports.isSilent() && this.#parts.members.isReady && this.#canWrite()
   }
 
+  get silentSeeds(): readonly string[] {
+    return (this.#parts.edge ?? this.#parts.members.membership).silentSeeds
+  }
+
   /** Calls `run` once, as soon as this node is ready for the first time. */
   whenReady(run: () => void): void {
     if (this.#hasBeenReady) run()
@@ -57,13 +63,14 @@ export class MeshReadiness {
 
   /** Called when peer statuses, owners or slot states may have changed. */
   look(): void {
-    const { members, roles, routing } = this.#parts
+    const { edge, members, roles, routing } = this.#parts
+    const wasClosed = routing.router.isClosed
+    this.#knowsOwners ||= edge === undefined ? areAllServed(roles) : members.isReady
+    routing.router.isClosed = !this.#knowsOwners || edge?.isLinking === true
+    if (wasClosed && !routing.router.isClosed) routing.release([NO_OWNERS])
     if (this.#hasBeenReady) return
     if (!members.isUp) this.#complain()
-    if (routing.router.isClosed && areAllServed(roles)) {
-      routing.router.isClosed = false
-      routing.release([NO_OWNERS])
-    }
+    if (routing.router.isClosed) return
     // While slots still recover here, their clients would have to wait.
     if (!members.isReady || !this.#ports.hasRecovered() || !this.#canWrite()) return
     this.#hasBeenReady = true
@@ -75,7 +82,7 @@ export class MeshReadiness {
     const { clock, log } = this.#ports
     if (this.#hasComplained || clock.monotonicMs() - this.#startedMs < LONELY_MS) return
     this.#hasComplained = true
-    const { silentSeeds } = this.#parts.members.membership
+    const { silentSeeds } = this
     if (silentSeeds.length === 0) log.warning('waiting for the mesh to let this node in')
     else
       log.warning('no mesh found yet: the seeds do not answer', {

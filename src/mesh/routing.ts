@@ -24,12 +24,10 @@ import type { Level } from '../session/consistency-level.ts'
 import { ConsistencyPolicy } from '../session/consistency-policy.ts'
 import type { Session } from '../session/session.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
-import { ReadLease } from './read-lease.ts'
+import { type LeasePorts, ReadLease } from './read-lease.ts'
 
-export interface RoutingPorts {
+export interface RoutingPorts extends LeasePorts {
   readonly clock: PatientClock
-  /** True if a thread told the peers during this pause that this node lives. */
-  wasSpokenFor(pauseMs: number): boolean
 }
 
 export interface RoutingParts {
@@ -111,7 +109,7 @@ export class MeshRouting {
       clientAddressOf: (peerId, session) => parts.clientAddressOf(peerId, session),
     }
     followConfig(node, settings)
-    const shared = { ...parts, space, call, parking, clock }
+    const shared = { ...parts, space, call, parking, clock, isEdge: ports.edge !== undefined }
     this.scatterGather = new ScatterGather({ ...shared, node: state, dispatch: node.dispatch, settings })
     this.waits = new BlockingRequests({ ...shared, run: (session, args) => this.#resume(session, args) })
     this.lease = new ReadLease(parts, ports)

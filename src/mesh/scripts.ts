@@ -40,6 +40,8 @@ export class MeshScripts implements ScriptPeers {
   readonly #scripts: CatalogSync
   readonly #libraries: CatalogSync
   readonly #linked = new Set<string>()
+  /** Linked edge nodes: they get every change, but no reply waits for them. */
+  readonly #edges = new Set<string>()
   #repairedMs = 0
 
   constructor(parts: MeshScriptsParts) {
@@ -65,13 +67,15 @@ export class MeshScripts implements ScriptPeers {
     table.bind('running-script', (from, arrival) => this.#onRunningScript(from, arrival))
   }
 
-  onLinkUp(peerId: string): void {
-    this.#linked.add(peerId)
+  onLinkUp(peerId: string, isEdge = false): void {
+    if (isEdge) this.#edges.add(peerId)
+    else this.#linked.add(peerId)
     for (const sync of [this.#libraries, this.#scripts]) sync.onLinkUp(peerId)
   }
 
   onLinkDown(peerId: string): void {
     this.#linked.delete(peerId)
+    this.#edges.delete(peerId)
     for (const sync of [this.#libraries, this.#scripts]) sync.onLinkDown(peerId)
   }
 
@@ -86,10 +90,11 @@ export class MeshScripts implements ScriptPeers {
   }
 
   share(catalog: Catalog, entries: readonly CatalogEntry[], reply: PendingReply | null): void {
+    const sync = catalog === this.#scripts.catalog ? this.#scripts : this.#libraries
+    for (const peerId of this.#edges) sync.send(peerId, entries, () => {})
     if (this.#linked.size === 0) return
     // Earlier requests of a pipeline must reach their primary before the change does.
     this.#parts.forwards.flush()
-    const sync = catalog === this.#scripts.catalog ? this.#scripts : this.#libraries
     const release = reply === null ? undefined : holdBack(reply)
     const confirmed = new Set<string>()
     let unanswered = this.#linked.size

@@ -55,6 +55,8 @@ export interface MeshSettings extends MeshSecret {
   readonly client: ClientAddress
   readonly httpPort: number
   readonly roles: readonly string[]
+  /** `virtual-nodes 0`: the node keeps no data and is no member (edge/edge-node.ts). */
+  readonly isEdge: boolean
   readonly replicationFactor: number
   /** `placement together`. */
   readonly isTogether: boolean
@@ -86,7 +88,9 @@ export function meshSettings(
   const client = clientAddress(config, boundHost, bindHosts)
   return {
     cluster: config.text('mesh-name'),
-    id: name === '' ? nodeId : hexIdOf(name),
+    isEdge: points === 0,
+    // The instances of a serverless function share one configuration, and so one name.
+    id: name === '' || points === 0 ? nodeId : hexIdOf(name),
     name: name === '' ? joinAddress(client.host, client.port || port) : name,
     host: plainHost(config.text('advertise') || config.text('cluster-announce-ip') || boundHost),
     busPort,

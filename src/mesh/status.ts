@@ -2,7 +2,7 @@
  * Mesh status [Rule]: the state of the mesh as commands see it, read from the parts of a mesh node on request. Only the
  * operator's orders (meet, forget, leave, repair) change anything.
  */
-import { splitAddress } from '../../gossip/index.ts'
+import { joinAddress, splitAddress } from '../../gossip/index.ts'
 import { NOBODY, RECOVERING, SERVING } from '../replication/ownership/slot-roles.ts'
 import { SlotRanges } from '../routing/slot-ranges.ts'
 import { hostnameOf } from '../session/announced-address.ts'
@@ -26,6 +26,7 @@ import { handOffOf, slotStateOf } from './rebalance-status.ts'
 import { HTTP_OFFSET, weightOf } from './settings.ts'
 
 const ORDINARY_POINTS = 64
+const NO_MEMBER = 'an edge node is no member of the mesh'
 
 export class MeshStatus implements MeshInterface {
   readonly isOn = true
@@ -106,7 +107,7 @@ export class MeshStatus implements MeshInterface {
 
   failureReports(nodeId: string): number | undefined {
     const member = this.#mesh.membership.snapshot().members.find(({ id }) => id === nodeId)
-    return member?.observedBy.length
+    return member?.observedBy.length ?? (this.#mesh.members.agreed.has(nodeId) ? 0 : undefined)
   }
 
   explainSlot(slot: number): SlotStatus {
@@ -152,6 +153,7 @@ export class MeshStatus implements MeshInterface {
   }
 
   explainSplit(): string {
+    if (this.#mesh.settings.isEdge) return `${NO_MEMBER}: the data nodes decide a split`
     return this.#mesh.eventLog.names.in(this.#mesh.membership.explain())
   }
 
@@ -164,11 +166,16 @@ export class MeshStatus implements MeshInterface {
   }
 
   meet(host: string, busPort: number): string | undefined {
-    this.#mesh.membership.addSeeds([host.includes(':') ? `[${host}]:${busPort}` : `${host}:${busPort}`])
+    const { edge, membership } = this.#mesh
+    const address = joinAddress(host, busPort)
+    if (edge === undefined) membership.addSeeds([address])
+    else edge.seeds = [...new Set([...edge.seeds, address])]
     return undefined
   }
 
   forget(nodeId: string): string | undefined {
+    if (this.#mesh.settings.isEdge && this.#mesh.members.agreed.has(nodeId))
+      return `ERR ${NO_MEMBER}: send this to a data node`
     const { agreement } = this.#mesh.membership.life
     if (nodeId === this.selfId) return "ERR I tried hard but I can't forget myself..."
     // An operator who removes a node accepts the loss of data that only this node had.
@@ -181,6 +188,7 @@ export class MeshStatus implements MeshInterface {
   }
 
   leave(): string | undefined {
+    if (this.#mesh.settings.isEdge) return `ERR ${NO_MEMBER}: stop it with SHUTDOWN`
     const { members, node } = this.#mesh
     members.decommission.begin(node.state.config.number('shutdown-timeout') * 1000)
     return undefined
@@ -191,7 +199,7 @@ export class MeshStatus implements MeshInterface {
   }
 
   #members() {
-    return this.#mesh.membership.life.agreement.state.members.values()
+    return this.#mesh.members.agreed.values()
   }
 
   #self(): MeshNode {
@@ -208,7 +216,7 @@ export class MeshStatus implements MeshInterface {
       busPort: settings.announcedBusPort,
       httpPort: settings.httpPort,
       roles: settings.roles,
-      status: member?.status ?? 'joining',
+      status: member?.status ?? (this.#mesh.members.isUp ? 'up' : 'joining'),
       health: this.#mesh.isReady ? 'online' : 'loading',
       isSelf: true,
       isLinkUp: true,
@@ -264,7 +272,7 @@ export class MeshStatus implements MeshInterface {
     if (id === this.selfId) return this.#mesh.isReady ? 'online' : 'loading'
     const belief = this.#mesh.peerStatuses.get(id)
     const liveness = this.#mesh.membership.life.swim.get(id)?.liveness
-    if (belief === undefined || liveness === 'dead' || liveness === 'left') return 'failed'
+    if (!belief?.isAlive || liveness === 'dead' || liveness === 'left') return 'failed'
     if (liveness === 'suspect' || belief.isLost) return 'suspect'
     return belief.nodeMeta.isReady ? 'online' : 'loading'
   }

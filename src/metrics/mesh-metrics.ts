@@ -50,6 +50,7 @@ const FIGURES: readonly (Metric & { of: string[] })[] = [
     '1 when all reachable nodes agree on the members of the mesh.',
     'mesh_converged',
   ),
+  figure('edge_nodes', 'gauge', 'Nodes without data that are linked with this node.', 'mesh_edge_nodes'),
   figure('membership_epoch', 'gauge', 'Rises with every node that joins.', 'mesh_epoch'),
   figure('replication_factor', 'gauge', 'Copies of a key.', 'mesh_replication_factor'),
   figuresBy(

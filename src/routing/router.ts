@@ -57,6 +57,7 @@ export interface FullOwners {
 
 export interface RouterParts extends TurnBarriersParts {
   readonly selfId: string
+  readonly isEdge?: boolean
   readonly roles: SlotRoles
   readonly copies: ReplicaCopies
   readonly eviction: FullOwners
@@ -67,7 +68,7 @@ export interface RouterParts extends TurnBarriersParts {
 
 export class Router implements RequestRouter {
   readonly settings: RouterSettings
-  /** True while this node starts: requests that need slot owners are parked until the owners are known. */
+  /** True while this node starts, or an edge node dials: requests that need slot owners are parked. */
   isClosed = false
   readonly #parts: RouterParts
   readonly #keys: RequestKeys
@@ -101,7 +102,8 @@ export class Router implements RequestRouter {
 
   route(session: Session, row: CommandRow, args: Args): boolean {
     if (args.requestEnd - args.requestStart > carriedBytesMax) return this.#refuse(session, TOO_LONG)
-    if (this.isClosed && needsOwners(row) && !session.isProxied) return this.#park(session, args, NO_OWNERS)
+    if (this.isClosed && this.#needsPeers(row) && !session.isProxied)
+      return this.#park(session, args, NO_OWNERS)
     if (this.settings.policy !== null) this.#obey(this.settings.policy, session, row, args)
     const { first, last } = row.keys
     if (first !== 0 && first === last && row.findKeys === undefined) {
@@ -193,6 +195,14 @@ export class Router implements RequestRouter {
   forgetWritten(): void {
     this.#parts.batches.forgetTouched()
     this.#parts.readIndex.forget()
+  }
+
+  /** Without its links, an edge node would lose a message, or answer from an old copy of the scripts. */
+  #needsPeers(row: CommandRow): boolean {
+    return (
+      needsOwners(row) ||
+      (this.#parts.isEdge === true && /^(?:publish$|script\||function\|)/.test(row.fullName))
+    )
   }
 
   /** A forwarded request keeps the consistency levels that its coordinator has determined. */

@@ -15,7 +15,7 @@
  */
 import { areFields } from '../../gossip/index.ts'
 import { type Layout, type MeshIdentity, nothing, type PeerIdentity, type Refusal } from './link-ports.ts'
-import { KEY_LAYOUT, protocolMajor, protocolMinor } from './protocol.ts'
+import { IS_EDGE, KEY_LAYOUT, protocolMajor, protocolMinor } from './protocol.ts'
 import { isProof, proofOf, type Side } from './secret-proof.ts'
 import { layoutFields, type VerbRow, verbs } from './verbs.ts'
 
@@ -156,7 +156,14 @@ export class Handshake {
     const { expectedId } = this.#part
     if (id === this.#self.id || (expectedId !== '' && id !== expectedId)) return 'identity'
     const shared = features.filter((feature) => this.#self.features.includes(feature))
-    this.peer = { id, birth, address, linkSerial, features: new Set(shared) }
+    this.peer = {
+      id,
+      birth,
+      address,
+      linkSerial,
+      features: new Set(shared),
+      isEdge: features.includes(IS_EDGE),
+    }
     return this.#admits(this.peer)
   }
 

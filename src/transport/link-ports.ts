@@ -47,6 +47,8 @@ export interface PeerIdentity {
   readonly linkSerial: number
   /** Features that both sides support. */
   readonly features: ReadonlySet<string>
+  /** A node without data, whose address may be unreachable or that of another node. */
+  readonly isEdge?: boolean
 }
 
 export const noPeer: PeerIdentity = { id: '', birth: 0, address: '', linkSerial: 0, features: new Set() }

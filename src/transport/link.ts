@@ -95,6 +95,11 @@ export class Link implements Correspondent, WireEvents {
     return this.state === 'up'
   }
 
+  /** The id that the peer has named, perhaps without a proof so far. */
+  get namedId(): string | undefined {
+    return this.#handshake.peer?.id
+  }
+
   /** When the last byte of the peer arrived, by the monotonic clock. */
   get heardAtMs(): number {
     return this.#patience.heardAtMs

@@ -22,6 +22,8 @@ export interface PeerHost {
   dial(peer: Peer): Link
   /** A peer known only by its address has identified itself. True: no other peer has that id, so this one takes it. */
   onIdentified(peer: Peer, link: Link): boolean
+  /** True if this link to the peer must not come up beside another one. */
+  isSurplus(link: Link, id: string): boolean
   onUp(peer: Peer, link: Link): void
   onDown(peer: Peer, reason: CloseReason): void
   onUnreachable(peer: Peer, reason: CloseReason): void
@@ -33,6 +35,8 @@ export class Peer implements LinkOwner<Link> {
   id: string
   address: Address
   isMember: boolean
+  /** An edge node is never dialled, and is a peer for as long as it has a link. */
+  isEdge = false
   /** Since when the peer is, or is not, a member. */
   sinceMs: number
   /** The link for new frames: up, or being dialled and queueing frames. */
@@ -106,7 +110,8 @@ export class Peer implements LinkOwner<Link> {
     else current?.close('dropped')
   }
 
-  refusalOf(_link: Link, peer: PeerIdentity): Refusal | undefined {
+  refusalOf(link: Link, peer: PeerIdentity): Refusal | undefined {
+    if (this.#host.isSurplus(link, peer.id)) return 'identity'
     const { current } = this
     return current?.isUp && current.peer.birth > peer.birth ? 'identity' : undefined
   }
@@ -128,7 +133,8 @@ export class Peer implements LinkOwner<Link> {
       this.#retiring.set(link, undefined)
       if (link.peer.birth < current.peer.birth) link.close('replaced')
       else link.retire('duplicate')
-    } else if (link.peer.birth > current.peer.birth) {
+    } else if (link.peer.birth > current.peer.birth || this.isEdge) {
+      // An edge node dials again only when it has given up its link, so no goodbye would be answered there.
       current.close('replaced')
       this.#pending = this.current
       this.#serve(link)
@@ -191,6 +197,7 @@ export class Peer implements LinkOwner<Link> {
   }
 
   #dialIfDue(nowMs: number): void {
+    if (this.isEdge) return
     if (nowMs >= this.#mayDialAtMs && this.#pending === undefined) this.current = this.#host.dial(this)
   }
 

@@ -30,6 +30,7 @@ export interface PoolLimits {
   readonly greetings: ConnectionPlacesLimits
   /** Peers outside the membership: nodes that want to join, and nodes that do not know yet that they were removed. */
   readonly strangersCountMax: number
+  readonly edgesCountMax: number
   /** How long a peer outside the membership keeps its links. */
   readonly strangerMs: number
 }
@@ -40,6 +41,7 @@ export function defaultPoolLimits(): PoolLimits {
     linksCountMax: 2048,
     greetings: { countMax: 128, perHostMax: 32, knownCountMax: 32 },
     strangersCountMax: 128,
+    edgesCountMax: 1024,
     strangerMs: 60000,
   }
 }

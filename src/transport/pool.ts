@@ -2,6 +2,7 @@
  * Pool [Machine]: the links of a node, by peer. Membership (gossip) says who the peers are, and a peer is dialled
  * when there is a frame for it. A node that dials in and passes the handshake is a peer too: a member, or a stranger
  * for a limited time, because nodes that want to join must be heard. Sending to an unreachable peer fails at once.
+ * Edge nodes are neither: they are known by their id alone, and have a limit of their own.
  */
 import type { Buffer } from 'node:buffer'
 import { splitAddress } from '../../gossip/index.ts'
@@ -30,6 +31,7 @@ import {
   type PoolEvents,
   type PoolLimits,
 } from './pool-ports.ts'
+import { IS_EDGE } from './protocol.ts'
 import type { Verbs } from './verb-handlers.ts'
 import type { VerbRow } from './verbs.ts'
 import type { Address, MeshPorts, Wire, WireEvents, Wires } from './wires.ts'
@@ -62,7 +64,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   readonly selfId: string
   readonly limits: PoolLimits
   readonly ports: MeshPorts
-  readonly counters = { dials: 0, accepted: 0, turnedDown: 0, dialsFailed: 0 }
+  readonly counters = { dials: 0, accepted: 0, turnedDown: 0, dialsFailed: 0, edgesRefused: 0 }
   readonly #wires: Wires
   readonly #events: PoolEvents
   readonly #peers: Map<string, Peer>
@@ -212,11 +214,16 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     start = 0,
     end = body.length,
   ): boolean {
-    const peer = this.#byAddress.get(address) ?? this.#meetAt(address)
-    const link = this.#isLeaving ? undefined : peer?.patientLink()
+    const link = this.meet(address)
     if (link !== undefined) return link.send(verb, fields, body, start, end)
     this.context.counters.framesDropped++
     return false
+  }
+
+  /** The link to the node at this address, dialled if necessary. */
+  meet(address: Address): Link | undefined {
+    const peer = this.#byAddress.get(address) ?? this.#meetAt(address)
+    return this.#isLeaving ? undefined : peer?.patientLink()
   }
 
   /** The peer is alive, though it cannot reply right now. */
@@ -229,7 +236,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     for (const peer of [...this.#allPeers()]) {
       if (!this.#isLeaving) peer.onTick(nowMs)
       if (peer.isMember) continue
-      if (peer.isAlone || nowMs - peer.sinceMs >= this.limits.strangerMs) this.#remove(peer)
+      if (peer.isAlone || (!peer.isEdge && nowMs - peer.sinceMs >= this.limits.strangerMs)) this.#remove(peer)
     }
     this.flush()
   }
@@ -275,8 +282,12 @@ export class Pool implements PeerHost, LinkOwner<Link> {
 
   refusalOf(link: Link, peer: PeerIdentity): Refusal | undefined {
     const known = this.#peers.get(peer.id)
-    if (known !== undefined) return known.refusalOf(link, peer)
-    return this.strangersCount >= this.limits.strangersCountMax ? 'capacity' : undefined
+    if (known !== undefined) return known.isEdge === peer.isEdge ? known.refusalOf(link, peer) : 'identity'
+    if (!peer.isEdge) return this.strangersCount >= this.limits.strangersCountMax ? 'capacity' : undefined
+    if ([...this.#peers.values()].filter(({ isEdge }) => isEdge).length < this.limits.edgesCountMax)
+      return undefined
+    this.counters.edgesRefused++
+    return 'capacity'
   }
 
   onReady(link: Link): void {
@@ -289,7 +300,8 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     }
     this.greetings.leave(link)
     const peer = this.#peers.get(id) ?? this.#admit(id, address)
-    if (!peer.isMember) {
+    peer.isEdge = link.peer.isEdge === true
+    if (!peer.isMember && !peer.isEdge) {
       this.#forgetAddress(peer)
       peer.address = address
       this.#byAddress.set(address, peer)
@@ -331,6 +343,12 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     return false
   }
 
+  /** An edge node may dial one node as a seed and as a member. That node would close the first link for the second. */
+  isSurplus(link: Link, id: string): boolean {
+    if (!this.context.identity.features.includes(IS_EDGE)) return false
+    return [...this.#links].some((other) => other !== link && other.namedId === id)
+  }
+
   onUp(peer: Peer, link: Link): void {
     this.#events.onLinkUp(peer.id, link)
   }
@@ -369,7 +387,8 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   #remove(peer: Peer): void {
     peer.isMember = false
     if (this.#peers.get(peer.id) === peer) this.#peers.delete(peer.id)
-    this.#forgetAddress(peer)
+    // A seed address may lead to the peer too.
+    for (const [address, known] of this.#byAddress) if (known === peer) this.#byAddress.delete(address)
     peer.drop()
   }
 
@@ -392,7 +411,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   /** Peers outside the membership. */
   get strangersCount(): number {
     let count = 0
-    for (const peer of this.#allPeers()) if (!peer.isMember) count++
+    for (const peer of this.#allPeers()) if (!peer.isMember && !peer.isEdge) count++
     return count
   }
 }

@@ -12,8 +12,18 @@ export const TAILS = 'tails'
 export const KEY_LAYOUT = 'key-layout'
 /** Feature of nodes with tracing on: they read trace contexts (mesh/tracing/). */
 export const TRACING = 'tracing'
+/** Feature: the peer sends its member list to edge nodes (mesh/edge/). */
+export const SERVES_EDGES = 'serves-edges'
+/** Listed among its features by an edge node only: it dials, and is never dialled. */
+export const IS_EDGE = 'is-edge'
 /**
  * What this build supports beyond the protocol of its major version. A peer of an older build does not list these
  * features, and is sent only what it understands (`PeerIdentity.features` holds the features of both ends).
  */
-export const protocolFeatures: readonly string[] = ['inquiry', 'frame-order', TAILS, SEALED_FOR_ONE]
+export const protocolFeatures: readonly string[] = [
+  'inquiry',
+  'frame-order',
+  TAILS,
+  SEALED_FOR_ONE,
+  SERVES_EDGES,
+]

@@ -389,4 +389,16 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: values,
   },
+  /** To an edge node: the replication factor, and version and bytes of `order`. Body: the member list. */
+  members: {
+    number: 90,
+    name: 'members',
+    fields: [isU32, isCount, isBytes(16)],
+    bodyBytesMax,
+    answer: empty,
+  },
+  /** To an edge node, which gets no datagrams. Body: the busy notice of another node. */
+  busyNotice: { number: 91, name: 'busy-notice', fields: [], bodyBytesMax: 256, answer: undefined },
+  /** Messages for edge nodes, which a data node only passes on: how many, and whether for shard channels. */
+  edgePublish: { ...long, number: 92, name: 'edge-publish', fields: [isU32, isFlag] },
 } as const satisfies Record<string, VerbRow>

@@ -121,6 +121,10 @@ const REACHED: Readonly<Record<string, Reached>> = {
     'gossip/swim-limits',
     'a full list of members refuses and counts new ones; an eviction makes room',
   ],
+  'edge-nodes': [
+    'simulation/edge-nodes',
+    'edge nodes beyond the limit are refused, and data nodes still join',
+  ],
   'gossip-rumours': ['gossip/swim-limits', 'the queue of broadcasts is limited and counts what it drops'],
 }
 

@@ -134,7 +134,7 @@ export class DataNode {
       onStreamFailed() {},
     })
     const accept = this.chaos.wrapAccept((wire, remote) => this.mesh.pool.accept(wire, remote))
-    wires.listen(life, PEERS_DOOR, accept)
+    if (!settings.isEdge) wires.listen(life, PEERS_DOOR, accept)
     wires.listen(life, CLIENTS_DOOR, (wire, remote) => this.#meet(wire, remote))
     this.mesh.start(options.seeds)
   }

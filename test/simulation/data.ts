@@ -10,6 +10,7 @@ import { SimulatedRandom } from '../support/simulated-random.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
+import { EdgeNodes } from './edge-nodes.ts'
 import { lineOf, type Operation } from './history.ts'
 import { type Scenario, Scripted } from './scenarios.ts'
 import { directivesFor, type SimulatedStrategyName } from './strategies.ts'
@@ -31,6 +32,8 @@ export interface RunOptions {
   readonly hasFormerBuilds?: boolean
   /** `placement together`. */
   readonly isTogether?: boolean
+  /** Nodes without data, which have clients and faults of their own. */
+  readonly edgeCount?: number
   readonly onLine?: (node: string, line: string) => void
 }
 
@@ -72,6 +75,7 @@ export function runData(options: RunOptions, workload: Workload = new SingleKeys
 
 class DataRun {
   readonly mesh: DataMesh
+  readonly #edges: EdgeNodes
   readonly #options: RunOptions
   readonly #history: Operation[] = []
   readonly #clients: DataClient[] = []
@@ -98,11 +102,13 @@ class DataRun {
     })
     const shape = { seed, size, replicationFactor, hasFormerBuilds }
     this.mesh = new DataMesh({ ...shape, areDatagramsBlocked, onLine, directivesOf })
+    this.#edges = new EdgeNodes(this.mesh, options.edgeCount ?? 0)
   }
 
   run(): RunReport {
     if (this.#awaits('the mesh forms', FORM_MS, () => this.mesh.isCalm)) this.#chaos()
-    for (const fault of this.mesh.faults) this.#complain(`a node threw ${describe(fault)}`)
+    for (const fault of [...this.mesh.faults, ...this.#edges.faults])
+      this.#complain(`a node threw ${describe(fault)}`)
     for (const { defects, name } of this.#clients) {
       for (const defect of defects) this.#complain(`${name}: ${describe(defect)}`)
     }
@@ -136,10 +142,12 @@ class DataRun {
     const endMs = this.#world.nowMs + (this.#options.chaosMs ?? CHAOS_MS)
     while (this.#world.nowMs < endMs) {
       this.#world.runFor(Math.min(STEP_MS, endMs - this.#world.nowMs))
+      this.#edges.trouble()
       const { rivals } = this.mesh
       if (rivals !== undefined) this.#complain(`${rivals} have buried each other and both go on`)
     }
     troubles.end()
+    this.#edges.thaw()
     this.#heal()
     this.#judge()
   }
@@ -156,7 +164,7 @@ class DataRun {
     let calmSinceMs = Number.NaN
     const isCalm = this.#awaits('calm after the troubles', CALM_MS, () => {
       // The last decisions about membership may still be in flight, so the mesh must stay calm for a while.
-      if (!this.mesh.isCalm) calmSinceMs = Number.NaN
+      if (!this.mesh.isCalm || !this.#edges.areCalm) calmSinceMs = Number.NaN
       else if (Number.isNaN(calmSinceMs)) calmSinceMs = this.#world.nowMs
       return this.#world.nowMs - calmSinceMs >= AFTER_MS
     })
@@ -178,7 +186,7 @@ class DataRun {
       )
     }
     this.#equalMs = this.#world.nowMs - startMs
-    this.#askAt(this.mesh.up, 'reader', this.#workload.lastRequests)
+    this.#askAt([...this.mesh.up, ...this.#edges.nodes], 'reader', this.#workload.lastRequests)
   }
 
   /** Sends the requests through each of the nodes, and waits for the replies. */
@@ -209,6 +217,9 @@ class DataRun {
     for (const [number, habits] of this.#workload.clients.entries()) {
       const options = { name: `c${number}`, addresses, thinkMsMin: 5, thinkMsMax: 250, ...habits }
       this.#clients.push(new DataClient(this.#world, wires, this.#history, options))
+      if (this.#edges.nodes.length === 0) continue
+      const atEdge = { name: `edge-c${number}`, addresses: this.#edges.nodes.map(({ address }) => address) }
+      this.#clients.push(new DataClient(this.#world, wires, this.#history, { ...options, ...atEdge }))
     }
   }
 

@@ -139,10 +139,9 @@ export class MeshProcesses {
     const mesh = new MeshProcesses(flags, environment, placeOf)
     for (let i = 0; i < count; i++) await mesh.#make(firstFlags[i])
     try {
+      const seed = mesh.members.find(({ isBroker }) => !isBroker)!
       // A node that is still starting when another one fails could not be killed yet, and would run for ever.
-      const starts = await Promise.allSettled(
-        mesh.members.map((member) => member.start([mesh.members[0]!.bus])),
-      )
+      const starts = await Promise.allSettled(mesh.members.map((member) => member.start([seed.bus])))
       for (const start of starts) if (start.status === 'rejected') throw start.reason
       await mesh.formed(count)
       await mesh.#untilWritable()
@@ -178,12 +177,12 @@ export class MeshProcesses {
     }
   }
 
-  async #make(more: readonly string[] = []): Promise<MeshMember> {
+  async #make(more: readonly string[] = [], name?: string): Promise<MeshMember> {
     const port = await freePort()
     const index = this.members.length
     const flags = [...this.#flags, ...more]
     const place = this.#placeOf(index)
-    const member = new MeshMember(`node-${index + 1}`, port, flags, this.#environment, place)
+    const member = new MeshMember(name ?? `node-${index + 1}`, port, flags, this.#environment, place)
     this.members.push(member)
     return member
   }
@@ -197,9 +196,9 @@ export class MeshProcesses {
   }
 
   /** Starts another node; the others know it a moment after this returns. */
-  async add(flags: readonly string[] = []): Promise<MeshMember> {
-    const seeds = this.running.map(({ bus }) => bus)
-    const member = await this.#make(flags)
+  async add(flags: readonly string[] = [], name?: string): Promise<MeshMember> {
+    const seeds = this.running.filter(({ isBroker }) => !isBroker).map(({ bus }) => bus)
+    const member = await this.#make(flags, name)
     await member.start(seeds)
     return member
   }
@@ -262,7 +261,9 @@ function isFormed(
   primaries: readonly number[],
 ): boolean {
   const isOne = new Set(views.map((view) => view.get('mesh_fingerprint'))).size === 1
-  const areAll = views.every((view) => view.get('mesh_nodes') === String(count))
+  // Nodes without data are no members.
+  const membersCount = count - (views.length - owners.length)
+  const areAll = views.every((view) => view.get('mesh_nodes') === String(membersCount))
   const areOk = owners.every((i) => {
     const view = views[i]!
     const isReady = view.get('mesh_state') === 'ok' && view.get('mesh_ready') === '1'

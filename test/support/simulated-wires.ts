@@ -68,6 +68,15 @@ export class SimulatedWires {
     this.#ends.delete(life)
   }
 
+  /** A NAT router forgets the connections of this process to other nodes: neither end is told. */
+  dropMappings(life: SimulatedLife): void {
+    for (const end of this.#ends.get(life) ?? []) {
+      if (end.isPrivate || end.other === undefined) continue
+      end.isSilent = true
+      end.other.isSilent = true
+    }
+  }
+
   onPowerBack(host: SimulatedHost): void {
     this.#dark.delete(host)
   }

@@ -1,5 +1,5 @@
 /**
- * Tests that every guarantee in docs/inside/promises.md names a test, and that this test exists.
+ * Tests that every guarantee in docs/inside/promises.md and docs/run/edge-nodes.md names a test, and that this test exists.
  */
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
@@ -7,7 +7,7 @@ import path from 'node:path'
 import test from 'node:test'
 import { ROOT, readText } from './source.ts'
 
-const PAGE = 'docs/inside/promises.md'
+const TEXT = ['docs/inside/promises.md', 'docs/run/edge-nodes.md'].map((page) => readText(page)).join('\n')
 /** Matches `file` "test name". The name may continue on the next line. */
 const NAMED = /`(test\/[a-z0-9/-]+\.test\.ts)`\s+"([^"]+)"/g
 
@@ -16,9 +16,9 @@ function withoutBreaks(text: string): string {
 }
 
 test('every promise of consistency names its test', () => {
-  const rows = readText(PAGE)
-    .split('\n')
-    .filter((line) => line.startsWith('| ') && !/^\| (?:Answer|Level|) ?\|/.test(line))
+  const rows = TEXT.split('\n').filter(
+    (line) => line.startsWith('| ') && !/^\| (?:Answer|Level|) ?\|/.test(line),
+  )
   assert.ok(rows.length > 20)
   assert.deepEqual(
     rows.filter((row) => [...row.matchAll(NAMED)].length !== 1),
@@ -26,8 +26,8 @@ test('every promise of consistency names its test', () => {
   )
 })
 
-test('every test named in promises.md exists', () => {
-  const named = [...readText(PAGE).matchAll(NAMED)]
+test('every test that a promise names exists', () => {
+  const named = [...TEXT.matchAll(NAMED)]
   const missing = named.filter(([, file, name]) => {
     const text = existsSync(path.join(ROOT, file!)) ? withoutBreaks(readText(file!)) : ''
     return !text.includes(`'${withoutBreaks(name!)}'`)

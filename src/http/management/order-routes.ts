@@ -111,6 +111,10 @@ function orderDeparture(
         : badRequest(error),
     )
   }
+  if (verb === 'leave' && target.isSelf && target.virtualNodes === 0)
+    return done(
+      problem(409, 'UNSUPPORTED', `${name} is an edge node, and no member: POST /cluster/drain stops it`),
+    )
   const risk = force || state === 'draining' || state === 'left' ? undefined : riskOfLeaving(overview, target)
   if (risk !== undefined) return done(problem(409, 'UNSAFE', risk))
   management.ask(id, verb, { from, timeoutSeconds }, (reply) => {

@@ -105,7 +105,7 @@ export class Agent implements AgentMethods {
       version: VERSION,
       probedBy: mesh?.udpProbes.heardIds() ?? [],
       linkedTo: this.#node.mesh.links().map(({ nodeId }) => nodeId),
-      silentSeeds: mesh === undefined || mesh.members.isUp ? [] : mesh.membership.silentSeeds,
+      silentSeeds: mesh === undefined || mesh.members.isUp ? [] : mesh.readiness.silentSeeds,
       marks: mesh?.settings.marks ?? '',
       weaknesses: weaknessesOf(this.#node.config),
       otherSecrets: (refusals?.secret ?? 0) + plain + sealed + stranger,

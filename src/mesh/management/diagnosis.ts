@@ -35,7 +35,9 @@ const CHECKS: readonly Check[] = [
     check: 'udp',
     troubles: udp,
     fine: (nodes) =>
-      nodes.length < 2 ? ALONE : `UDP works in both directions between ${nodes.length} nodes.`,
+      withData(nodes).length < 2
+        ? ALONE
+        : `UDP works in both directions between ${withData(nodes).length} nodes.`,
   },
   {
     check: 'clocks',
@@ -93,16 +95,17 @@ function* ports({ examined, silent }: Checkup): Iterable<Trouble> {
 }
 
 function* udp({ examined }: Checkup): Iterable<Trouble> {
-  for (const [node, peers] of missing(examined, 'probedBy')) {
-    const text = `${node.name} receives no UDP from ${namesOf(peers)}.`
-    if (node.virtualNodes > 0 && peers.some(({ virtualNodes }) => virtualNodes > 0))
-      yield [
-        'problem',
-        text,
-        `Open UDP port ${node.busPort} of ${node.host} to all nodes. Failure detection uses it.`,
-      ]
-    else yield ['warning', text, 'A node without data also works over TCP alone.']
-  }
+  for (const [node, peers] of missing(withData(examined), 'probedBy'))
+    yield [
+      'problem',
+      `${node.name} receives no UDP from ${namesOf(peers)}.`,
+      `Open UDP port ${node.busPort} of ${node.host} to all nodes. Failure detection uses it.`,
+    ]
+}
+
+/** Edge nodes use neither UDP nor the mesh-wide directives. */
+function withData(nodes: readonly Examined[]): Examined[] {
+  return nodes.filter(({ virtualNodes }) => virtualNodes > 0)
 }
 
 /** Compares with the median, so that a wrong clock is named even if it is the clock of the node that was asked. */
@@ -130,8 +133,8 @@ function* versions({ examined, unsupported }: Checkup): Iterable<Trouble> {
 }
 
 function* settings({ examined }: Checkup): Iterable<Trouble> {
-  const first = examined[0]!
-  for (const { facts, name } of examined) {
+  const first = withData(examined)[0]!
+  for (const { facts, name } of withData(examined)) {
     const directives = differingDirectives(first.facts.marks, facts.marks)
     if (directives.length > 0)
       yield [

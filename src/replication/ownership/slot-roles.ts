@@ -27,6 +27,8 @@ export interface MemberBelief {
   mayBePrimary(id: string): boolean
   /** Alive, though perhaps not ready: the node stores what it is sent. */
   mayHold(id: string): boolean
+  /** The node stays the primary of its slots, but this node cannot send it requests. Only edge nodes tell that from a failure. */
+  isOutOfReach?(id: string): boolean
   /** Monotonic milliseconds of the last sign of life. */
   heardMs(id: string): number
 }
@@ -62,6 +64,7 @@ export class SlotRoles {
   #lapsed = new Uint8Array(0)
   /** By number of the member, as of the last update. */
   #mayBePrimary: readonly boolean[] = []
+  #isOutOfReach: readonly boolean[] = []
   #lookedMs = Number.NEGATIVE_INFINITY
   readonly #selfId: string
   readonly #belief: MemberBelief
@@ -85,8 +88,12 @@ export class SlotRoles {
     const { members, copies, owners } = table
     const mayBePrimary = members.map((id) => this.#belief.mayBePrimary(id))
     this.#lookedMs = Number.NEGATIVE_INFINITY
-    if (!hasNewOwners && mayBePrimary.every((may, member) => may === this.#mayBePrimary[member]))
-      return this.look(nowMs)
+    const isOutOfReach = members.map((id) => this.#belief.isOutOfReach?.(id) === true)
+    const isSame = (_id: string, member: number): boolean =>
+      mayBePrimary[member] === this.#mayBePrimary[member] &&
+      isOutOfReach[member] === this.#isOutOfReach[member]
+    if (!hasNewOwners && members.every(isSame)) return this.look(nowMs)
+    this.#isOutOfReach = isOutOfReach
     this.#mayBePrimary = mayBePrimary
     this.onNews(nowMs)
     const self = members.indexOf(this.#selfId)
@@ -95,7 +102,8 @@ export class SlotRoles {
     const { primaries, roles } = this
     const wasPrimary = roles.includes(SERVING) || roles.includes(RECOVERING)
     this.lists.forEachRange((start, end) => {
-      const primary = firstPrimary(owners, start * copies, copies, mayBePrimary)
+      const first = firstPrimary(owners, start * copies, copies, mayBePrimary)
+      const primary = first === NO_MEMBER || isOutOfReach[first] ? NO_MEMBER : first
       if (!hasNewOwners && primary === primaries[start]) return
       primaries.fill(primary, start, end)
       if (primary === self) for (let slot = start; slot < end; slot++) recovering.push(slot)

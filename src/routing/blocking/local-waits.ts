@@ -164,6 +164,12 @@ export class LocalWaits {
     this.#byPeer.delete(peerId)
   }
 
+  /** The same for an edge node, which may never return, and which knows that its link has ended if it does. */
+  forget(peerId: string): void {
+    this.onLinkDown(peerId)
+    this.#unheard.delete(peerId)
+  }
+
   onLinkUp(peerId: string): void {
     if (!this.#unheard.delete(peerId)) return
     this.#parts.peers.ask(peerId, verbs.woken, [EVERY_WAIT, true], NOTHING, DEADLINE_MS, () => {})

@@ -26,6 +26,7 @@ export const TOO_LONG = 'ERR the request is too long to be sent to other nodes: 
 export const TOO_MANY_WAITING = 'TRYAGAIN too many requests wait for slot recovery: nothing was run'
 export const OVERLOADED = 'TRYAGAIN too many requests wait for the primary of the slot: nothing was run'
 export const OVERLOADED_REPLY = replyOf(OVERLOADED)
+export const FLUSH_LATE = replyOf('TRYAGAIN the flush has waited too long: nothing was run')
 /** The command may have read an outdated value, and has changed nothing. */
 export const STALE = replyOf('TRYAGAIN the slot changed hands: nothing was changed')
 

@@ -22,6 +22,8 @@ import { MessageQueues } from './message-queues.ts'
 export interface RelayPorts extends MessageQueuePorts {
   /** Other nodes that are alive, reachable or not. */
   peers(): Iterable<string>
+  /** Sends the frame to edge nodes as well, without flow control. */
+  toEdges?(frame: MessageFrame): void
   wake(): void
 }
 
@@ -120,6 +122,7 @@ export class PubsubRelay implements MessageRelay {
     const frame = new MessageFrame(this.#count, bytes, length, null)
     this.#count = 0
     this.queues.offer(this.#ports.peers(), frame)
+    this.#ports.toEdges?.(frame)
     this.#messages.clear()
   }
 
@@ -134,6 +137,7 @@ export class PubsubRelay implements MessageRelay {
       counts.onAnswer(answer, start, end)
     })
     this.queues.offer(peerIds, frame)
+    this.#ports.toEdges?.(frame)
     this.#shardMessages.clear()
     if (peerIds.length === 0) counts.fillIfDone()
   }

@@ -31,20 +31,25 @@ import type { Keyspace } from '../../store/keyspace.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
-import { NOT_PRIMARY, TOO_FEW_OWNERS } from '../forwarding/refusals.ts'
+import { errorReply } from '../forwarding/merge-replies.ts'
+import { FLUSH_LATE, NOT_PRIMARY, TOO_FEW_OWNERS } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { Forwards } from '../forwarding.ts'
+import { DatabaseOrder } from './database-order.ts'
 
 const ALL_DATABASES = -1
 const DEADLINE_MS = 4000
 /** How long a node expects the flush after a drain. Less than DEADLINE_MS, after which the flush may go on without this node. */
 const EXPECTED_MS = 2000
+/** An edge node gives up a flush that it could not send in this time: it may have been frozen for hours. */
+const LATE_MS = DEADLINE_MS + 1000
 const DECIDING_SLOT = 0
 const NOTHING = Buffer.alloc(0)
 const OPEN = 'TIMEOUT the request was run but not confirmed by enough owners in time: its outcome is unknown'
 
 export interface FlushAndSwapParts {
   readonly selfId: string
+  readonly isEdge?: boolean
   readonly node: NodeState
   readonly space: Keyspace
   readonly roles: SlotRoles
@@ -62,12 +67,12 @@ type Ask = (peerId: string, answered: (version: number) => void) => void
 
 export class FlushAndSwap {
   readonly #parts: FlushAndSwapParts
-  readonly #order: DatabaseOrder
+  readonly order: DatabaseOrder
   readonly #waiting = new Set<Session>()
 
   constructor(parts: FlushAndSwapParts) {
     this.#parts = parts
-    this.#order = new DatabaseOrder(parts.node)
+    this.order = new DatabaseOrder(parts.node)
   }
 
   bind(bound: Verbs): void {
@@ -81,7 +86,7 @@ export class FlushAndSwap {
     })
     bound.bind('order', (from, arrival) => {
       const version = arrival.fields[0] as number
-      const isTaken = this.#order.offer(arrival.body, version)
+      const isTaken = this.order.offer(arrival.body, version)
       if (isTaken) from.answer(arrival.correlation, [])
       else from.fail(arrival.correlation, 'malformed database order')
       this.#parts.space.hlc.observe(isTaken ? version : 0)
@@ -90,7 +95,7 @@ export class FlushAndSwap {
 
   /** The peer is reachable again, and may have missed the latest order of the databases. */
   onLinkUp(peerId: string): void {
-    if (this.#order.version > 0) this.#tellOrder(peerId, () => {})
+    if (this.order.version > 0) this.#tellOrder(peerId, () => {})
   }
 
   forget(session: Session): void {
@@ -100,6 +105,7 @@ export class FlushAndSwap {
   /** True: the arguments are invalid, and the command itself replies with the error. */
   flush(session: Session, row: CommandRow, args: Args): boolean {
     if (!isFlushMode(args)) return true
+    if (this.#parts.isEdge) return this.#flushElsewhere(session, args)
     const { forwards, space } = this.#parts
     const logical = session.database
     const peers = this.#begin(session)
@@ -130,13 +136,37 @@ export class FlushAndSwap {
     if (roles.roles[DECIDING_SLOT] !== SERVING) return refuse(session, TOO_FEW_OWNERS)
     const peers = this.#begin(session)
     if (peers === undefined) return false
-    this.#order.swap(first, second, this.#parts.clock.wallMs())
+    this.order.swap(first, second, this.#parts.clock.wallMs())
     const reached = new Set([selfId])
     askAll(
       peers,
       (peerId, answered) => this.#tellOrder(peerId, answered),
       (peerId) => reached.add(peerId),
       () => this.#end(session, reached),
+    )
+    return false
+  }
+
+  /** A data node runs the flush of an edge node, which could freeze between the steps. */
+  #flushElsewhere(session: Session, args: Args): false {
+    const { clock, forwards, roles } = this.#parts
+    const raw = Buffer.from(args.bytes.subarray(args.requestStart, args.requestEnd))
+    const place = new ReplyPlaceholder(session)
+    const lateMs = clock.wallMs() + LATE_MS
+    place.hold()
+    // Earlier requests have to reach their primaries first.
+    forwards.flush()
+    const send = (): void => {
+      const decider = roles.primaryId(DECIDING_SLOT)
+      if (decider === undefined) place.fill(errorReply(TOO_FEW_OWNERS))
+      else if (clock.wallMs() > lateMs) place.fill(FLUSH_LATE)
+      else this.#forward(session, raw, decider, place)
+    }
+    askAll(
+      this.#parts.reachablePeers(),
+      (id, answered) => this.#askDrain(id, answered),
+      () => {},
+      send,
     )
     return false
   }
@@ -231,8 +261,8 @@ export class FlushAndSwap {
   }
 
   #tellOrder(peerId: string, answered: (version: number) => void): void {
-    const { version } = this.#order
-    this.#parts.peers.ask(peerId, verbs.order, [version], this.#order.bytes(), DEADLINE_MS, (outcome) =>
+    const { version } = this.order
+    this.#parts.peers.ask(peerId, verbs.order, [version], this.order.bytes(), DEADLINE_MS, (outcome) =>
       answered(outcome.kind === 'answer' ? version : 0),
     )
   }
@@ -242,7 +272,12 @@ export class FlushAndSwap {
     const place = new ReplyPlaceholder(session)
     // The client's next requests must see the new order.
     place.hold()
-    this.#parts.forwards.forward(decider, args, {
+    this.#forward(session, args.bytes.subarray(args.requestStart, args.requestEnd), decider, place)
+    return false
+  }
+
+  #forward(session: Session, raw: Buffer, decider: string, place: ReplyPlaceholder): void {
+    this.#parts.forwards.forwardRaw(decider, raw, {
       link: { fillSlot: (_place, reply) => place.fill(reply) },
       place: 0,
       slot: DECIDING_SLOT,
@@ -257,51 +292,6 @@ export class FlushAndSwap {
       start: 0,
       end: 0,
     })
-    return false
-  }
-}
-
-/**
- * Which logical database is which physical one, for the whole mesh. SWAPDB makes a new order with a higher version. A node
- * that receives a higher version applies it by swaps, so that watches and blocked clients notice, as on a standalone node.
- */
-class DatabaseOrder {
-  /** 0: the initial order. */
-  version = 0
-  readonly #node: NodeState
-
-  constructor(node: NodeState) {
-    this.#node = node
-  }
-
-  bytes(): Buffer {
-    return Buffer.from(this.#node.space.databaseMap)
-  }
-
-  swap(first: number, second: number, nowMs: number): void {
-    this.version = this.#node.space.hlc.next(nowMs, this.version)
-    this.#swapHere(first, second)
-  }
-
-  /** Applies the order if it is newer; false: these bytes are no order. */
-  offer(order: Uint8Array, version: number): boolean {
-    const isOrder = order.length === DATABASE_COUNT && new Set(order).size === DATABASE_COUNT
-    if (!isOrder || order.some((physical) => physical >= DATABASE_COUNT)) return false
-    if (version <= this.version) return true
-    this.version = version
-    const { databaseMap } = this.#node.space
-    for (let logical = 0; logical < DATABASE_COUNT; logical++) {
-      const other = databaseMap.indexOf(order[logical]!)
-      if (other !== logical) this.#swapHere(logical, other)
-    }
-    return true
-  }
-
-  #swapHere(first: number, second: number): void {
-    const { space, waiters, watches } = this.#node
-    space.swapDatabases(first, second)
-    watches.onSwapped(first, second)
-    waiters.onDatabasesSwapped(space.databaseMap[first]!, space.databaseMap[second]!)
   }
 }
 

@@ -1,0 +1,120 @@
+/**
+ * Edge links [Machine]: what a data node does for the edge nodes that have dialled it (edge-node.ts). It sends them what they
+ * cannot learn without gossip: the member list, busy notices and published messages.
+ *
+ * Any edge node may be frozen at any time. So nothing here waits for one, and its state ends with its link.
+ */
+import { edgesChanged } from '../../log/edge-sentences.ts'
+import type { Node } from '../../node/node.ts'
+import { hasRoomFor } from '../../transport/frame.ts'
+import type { Link } from '../../transport/link.ts'
+import { nothing } from '../../transport/link-ports.ts'
+import { verbs } from '../../transport/verbs.ts'
+import type { MeshMembers } from '../members.ts'
+import type { MeshRouting } from '../routing.ts'
+import type { MeshSettings } from '../settings.ts'
+import { encodeMembers } from './member-list.ts'
+
+interface EdgeLinksParts {
+  readonly node: Node
+  readonly members: MeshMembers
+  readonly routing: MeshRouting
+  readonly settings: MeshSettings
+}
+
+/** Edge nodes may come and go all the time: at most one log line in this time. */
+const LOG_MS = 10_000
+
+export class EdgeLinks {
+  /** Messages that one edge node has not taken yet, and those of all together. Long messages may take as much again. */
+  readonly limits = { messageBytesEach: 32 * 2 ** 20, messageBytes: 256 * 2 ** 20 }
+  readonly #mesh: EdgeLinksParts
+  readonly #links = new Map<string, Link>()
+  /** Links that lack the present member list. */
+  readonly #behind = new Set<Link>()
+  #list = nothing
+  #orderVersion = 0
+  #agreed: unknown
+  #unlogged = { connected: 0, gone: 0 }
+  #loggedMs = Number.NEGATIVE_INFINITY
+
+  constructor(mesh: EdgeLinksParts) {
+    this.#mesh = mesh
+  }
+
+  get count(): number {
+    return this.#links.size
+  }
+
+  has(id: string): boolean {
+    return this.#links.has(id)
+  }
+
+  onLinkUp(link: Link): void {
+    this.#links.set(link.peer.id, link)
+    this.#behind.add(link)
+    this.#unlogged.connected++
+    this.onMembers()
+  }
+
+  onLinkDown(id: string): void {
+    this.#links.delete(id)
+    this.#unlogged.gone++
+  }
+
+  /** Also called when the order of the databases has changed: edge nodes need it before the next reply with an entry. */
+  onMembers(): void {
+    if (this.count === 0) return this.#behind.clear()
+    const { members, routing, settings } = this.#mesh
+    const { order } = routing.scatterGather.databases
+    const fields = [settings.replicationFactor, order.version, order.bytes()]
+    const list = encodeMembers(members.listed())
+    if (!list.equals(this.#list) || order.version !== this.#orderVersion)
+      for (const link of this.#links.values()) this.#behind.add(link)
+    this.#list = list
+    this.#orderVersion = order.version
+    this.#agreed = members.agreed
+    for (const link of this.#behind) {
+      link.ask(verbs.members, fields, list, Number.POSITIVE_INFINITY, (outcome) => {
+        if (outcome.kind === 'failed' && outcome.reason !== 'refused' && link.isUp) this.#behind.add(link)
+      })
+    }
+    this.#behind.clear()
+  }
+
+  onTick(nowMs: number): void {
+    // Not every change of the agreed members is an event.
+    if (this.#behind.size > 0 || (this.count > 0 && this.#agreed !== this.#mesh.members.agreed))
+      this.onMembers()
+    const { connected, gone } = this.#unlogged
+    if (connected + gone === 0 || nowMs - this.#loggedMs < LOG_MS) return
+    const fields = { connected, gone, count: this.count }
+    this.#mesh.node.state.log.tell('notice', 'edge-nodes', edgesChanged(fields), fields)
+    this.#unlogged = { connected: 0, gone: 0 }
+    this.#loggedMs = nowMs
+  }
+
+  relayBusyNotice(notice: Uint8Array): void {
+    for (const link of this.#links.values()) link.send(verbs.busyNotice, [], Buffer.from(notice))
+  }
+
+  /** Sends a frame of messages to all edge nodes but its publisher. `onSent` is called for each of them. */
+  publish(
+    fields: readonly unknown[],
+    body: Buffer,
+    fromId: string,
+    onSent: (isTaken: boolean) => void,
+  ): void {
+    const { messageBytes, messageBytesEach } = this.limits
+    let totalBytes = 0
+    for (const link of this.#links.values()) totalBytes += link.queuedBytes
+    // Equal shares, so that frozen edge nodes leave room for the others.
+    const shareBytes = Math.min(messageBytesEach, messageBytes / this.count)
+    for (const [id, link] of this.#links) {
+      if (id === fromId) continue
+      const hasRoom = link.queuedBytes < shareBytes && hasRoomFor(body.length, totalBytes, 2 * messageBytes)
+      if (hasRoom) totalBytes += body.length
+      onSent(hasRoom && link.send(verbs.edgePublish, fields, body))
+    }
+  }
+}

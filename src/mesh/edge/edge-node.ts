@@ -1,0 +1,257 @@
+/**
+ * Edge node [Machine]: how a node without data (`virtual-nodes 0`) follows its mesh. It is no member and takes no part in gossip,
+ * so it cannot count in any decision. It dials every data node, and each sends its member list (edge-links.ts).
+ *
+ *   seeds -> a member list -> links to all members -> requests are forwarded to the primaries
+ *
+ * A write on a dead link has an unknown outcome. So requests are parked for a moment while a link is being dialled, and after
+ * a freeze until each link has answered a ping or was replaced.
+ */
+import type { Address } from '../../../gossip/index.ts'
+import * as sentences from '../../log/edge-sentences.ts'
+import { PAUSE_MS } from '../../replication/ownership/failover-timing.ts'
+import type { MemberBelief } from '../../replication/ownership/slot-roles.ts'
+import { backoffMs } from '../../transport/backoff.ts'
+import type { Link } from '../../transport/link.ts'
+import { nothing } from '../../transport/link-ports.ts'
+import type { Pool } from '../../transport/pool.ts'
+import type { PoolEvents } from '../../transport/pool-ports.ts'
+import { SERVES_EDGES } from '../../transport/protocol.ts'
+import type { Verbs } from '../../transport/verb-handlers.ts'
+import { verbs } from '../../transport/verbs.ts'
+import type { MeshEventLog } from '../event-log.ts'
+import type { MeshParts } from '../parts.ts'
+import { bestOf, decodeMemberList, type MemberList } from './member-list.ts'
+
+export interface EdgeParts extends MeshParts {
+  readonly pool: Pool
+  readonly eventLog: MeshEventLog
+}
+
+export interface EdgePorts {
+  /** Calls `run` after the input of this round of the event loop was read. */
+  soon(run: () => void): void
+  /** Other data nodes are in reach now. */
+  onChanged(): void
+}
+
+/** How long requests wait for a link. After that only the keys of that node are refused. */
+const LINKING_MS = 1500
+/** How long a link may take to answer the ping after a freeze. */
+const PING_MS = 500
+/** After a freeze of this length the data nodes have closed the links: it is enough to read what has arrived on them. */
+const [LONG_FREEZE_MS, READING_MS] = [5000, 10]
+
+export class EdgeNode implements MemberBelief, PoolEvents {
+  seeds: readonly Address[] = []
+  /** True: requests are parked. */
+  isLinking = false
+  readonly #mesh: EdgeParts
+  readonly #ports: EdgePorts
+  /** By data node, the oldest link first: the latest list on its present link. */
+  readonly #lists = new Map<string, MemberList & { orderVersion: number; order: Uint8Array }>()
+  /** Data nodes whose links have not answered since a freeze. */
+  readonly #unproven = new Set<string>()
+  /** Members without a working link, and when requests stop waiting for it. */
+  #awaited = new Map<string, number>()
+  #outOfReach: ReadonlySet<string> = new Set()
+  #followed: MemberList | undefined
+  #isCutOff = false
+  #seekCount = 0
+  #seekAtMs = Number.NEGATIVE_INFINITY
+  #ranMs: number
+  #ranWallMs: number
+  #thawedMs: number | undefined
+
+  constructor(mesh: EdgeParts, ports: EdgePorts) {
+    this.#mesh = mesh
+    this.#ports = ports
+    this.#ranMs = mesh.clock.monotonicMs()
+    this.#ranWallMs = mesh.clock.wallMs()
+  }
+
+  get linkedCount(): number {
+    return this.#lists.size
+  }
+
+  get silentSeeds(): readonly Address[] {
+    return this.linkedCount === 0 ? this.seeds : []
+  }
+
+  /** True if all linked data nodes name the same primaries. */
+  get isConverged(): boolean {
+    return new Set([...this.#lists.values()].map(({ routing }) => routing)).size === 1
+  }
+
+  /** The data node that passes messages on to other edge nodes. It stays the same while its link lasts, which keeps their order. */
+  get relayId(): string | undefined {
+    return this.#lists.keys().next().value
+  }
+
+  /** The data nodes choose the primaries: a link that only this node has lost moves no slot. */
+  mayBePrimary(id: string): boolean {
+    return this.#followed?.members.get(id)?.mayBePrimary === true
+  }
+
+  isOutOfReach(id: string): boolean {
+    return this.#outOfReach.has(id)
+  }
+
+  mayHold(id: string): boolean {
+    return this.#mesh.peerStatuses.mayHold(id)
+  }
+
+  heardMs(id: string): number {
+    return this.#mesh.peerStatuses.heardMs(id)
+  }
+
+  start(seeds: readonly Address[]): void {
+    const { log } = this.#mesh.node.state
+    this.seeds = seeds
+    log.notice(sentences.IS_EDGE, { seeds: seeds.join(', ') })
+    if (seeds.length === 0) log.warning(sentences.NO_SEEDS)
+  }
+
+  bind(table: Verbs): void {
+    table.bind('busy-notice', (_from, { body }) => this.#mesh.busy.onDatagram(body))
+    table.bind('members', (from, { body, correlation, fields }) => {
+      const [replicationFactor, orderVersion, order] = fields as [number, number, Uint8Array]
+      const list = decodeMemberList(replicationFactor, body)
+      if (list === undefined) return from.fail(correlation, 'malformed member list')
+      from.answer(correlation, [])
+      this.#lists.set(from.peer.id, { ...list, orderVersion, order })
+      this.look()
+    })
+  }
+
+  onLinkUp(id: string, { peer, remote }: Link): void {
+    const { clock, eventLog, peerStatuses, pool, routing, scripts } = this.#mesh
+    if (!peer.features.has(SERVES_EDGES) && pool.context.told.noteIfDue(`old ${id}`, clock.monotonicMs()))
+      eventLog.tell('warning', 'edge-unsupported', sentences.unsupported(remote))
+    peerStatuses.onLinkUp(id, clock.monotonicMs())
+    scripts.onLinkUp(id)
+    routing.waits.onLinkUp(id)
+  }
+
+  onLinkDown(id: string): void {
+    const { clock, peerStatuses, pool, routing, scripts } = this.#mesh
+    this.#lists.delete(id)
+    this.#unproven.delete(id)
+    peerStatuses.onLinkDown(id, false)
+    scripts.onLinkDown(id)
+    routing.onLinkDown(id)
+    this.look()
+    // Requests wait, so dial when the backoff ends, not at the tick after that.
+    clock.after(pool.limits.backoff.firstMs, () => pool.to(id))
+  }
+
+  /** A failed dial is repeated. Only the time without a link counts. */
+  onUnreachable(): void {}
+
+  /** Called before each turn: requests may arrive before the first tick after a freeze. */
+  onTurn(): void {
+    if (this.#noticeThaw()) this.look()
+  }
+
+  /** Called at each tick, and when lists or links have changed. */
+  look(): void {
+    const nowMs = this.#mesh.clock.monotonicMs()
+    this.#noticeThaw()
+    const [latest] = [...this.#lists.values()].sort((a, b) => b.orderVersion - a.orderVersion)
+    if (latest !== undefined) this.#mesh.routing.scatterGather.databases.order.follow(latest.order)
+    const best = bestOf(this.#lists.values())
+    const former = this.#followed
+    // A restarted seed may be a mesh of its own for a moment: hear the other members first.
+    const isEarly = best?.members.size === 1 && this.isLinking && former?.members.size !== 1
+    if (best !== undefined && !isEarly) this.#followed = best
+    const hasChanged = this.#lookAtLinks(nowMs)
+    if (this.#followed !== former) this.#follow(this.#followed!, former)
+    else if (hasChanged) this.#ports.onChanged()
+    if (best === undefined) return this.#seek(nowMs)
+    this.#seekCount = 0
+    if (this.#thawedMs === undefined || this.isLinking) return
+    const ms = Math.round(nowMs - this.#thawedMs)
+    this.#mesh.eventLog.tell('notice', 'edge-thawed', sentences.thawed(ms, this.linkedCount), { ms })
+    this.#thawedMs = undefined
+  }
+
+  #follow(list: MemberList, former: MemberList | undefined): void {
+    const { eventLog, members } = this.#mesh
+    for (const { id, mayHold, status } of former?.members.values() ?? []) {
+      if (!mayHold && status === 'up' && list.members.get(id)?.status !== 'up')
+        eventLog.memberMessages.onRemoved(id, 'the mesh')
+    }
+    this.#isCutOff = false
+    members.follow(list)
+    for (const id of list.members.keys()) eventLog.names.learn(id)
+    for (const id of this.#awaited.keys()) this.#mesh.pool.to(id)
+  }
+
+  /** True if `isLinking` or the members out of reach have changed. */
+  #lookAtLinks(nowMs: number): boolean {
+    const awaited = new Map<string, number>()
+    const outOfReach = new Set<string>()
+    let isLinking = false
+    for (const { id, mayBePrimary, mayHold } of this.#followed?.members.values() ?? []) {
+      if (this.#lists.has(id) && !this.#unproven.has(id)) continue
+      // Also a member that the list calls dead: the list may come from the smaller side of a split.
+      this.#mesh.pool.to(id)
+      if (!mayHold) continue
+      const untilMs = this.#awaited.get(id) ?? nowMs + LINKING_MS
+      awaited.set(id, untilMs)
+      if (nowMs < untilMs) isLinking ||= mayBePrimary
+      else outOfReach.add(id)
+    }
+    for (const id of outOfReach) this.#mesh.peerStatuses.onLinkDown(id, true)
+    const hasChanged =
+      isLinking !== this.isLinking || String([...outOfReach]) !== String([...this.#outOfReach])
+    this.#awaited = awaited
+    this.#outOfReach = outOfReach
+    this.isLinking = isLinking
+    return hasChanged
+  }
+
+  /** No linked node is in a mesh: dials the seeds, and at last any node at the addresses of the former members. */
+  #seek(nowMs: number): void {
+    const { pool } = this.#mesh
+    if (!this.isLinking && !this.#isCutOff) {
+      this.#isCutOff = true
+      // Restarted nodes may have other ids, and a dial for a member accepts only that member.
+      pool.onMembers([])
+    }
+    if (nowMs < this.#seekAtMs) return
+    this.#seekAtMs = nowMs + backoffMs(this.#seekCount++, pool.limits.backoff, pool.ports.random())
+    for (const address of this.seeds) pool.meet(address)
+    for (const { address } of this.#followed?.members.values() ?? []) pool.meet(address)
+  }
+
+  /** In a suspended virtual machine the monotonic clock stands still, so the wall clock counts too. */
+  #noticeThaw(): boolean {
+    const { clock, pool } = this.#mesh
+    const nowMs = clock.monotonicMs()
+    const wallMs = clock.wallMs()
+    const frozenMs = Math.max(nowMs - this.#ranMs, wallMs - this.#ranWallMs)
+    this.#ranMs = nowMs
+    this.#ranWallMs = wallMs
+    if (frozenMs <= PAUSE_MS || this.#followed === undefined) return false
+    this.#thawedMs = nowMs
+    this.#awaited.clear()
+    for (const id of this.#lists.keys()) {
+      const link = pool.to(id)
+      if (link !== undefined) this.#prove(link, frozenMs < LONG_FREEZE_MS ? PING_MS : READING_MS)
+    }
+    return true
+  }
+
+  /** The link is not closed at once, because replies may have arrived on it during the freeze. */
+  #prove(link: Link, waitMs: number): void {
+    const { id } = link.peer
+    let isAnswered = false
+    this.#unproven.add(id)
+    link.ask(verbs.ping, [], nothing, Number.POSITIVE_INFINITY, (outcome) => {
+      isAnswered = outcome.kind === 'answer'
+      if (isAnswered && this.#unproven.delete(id)) this.look()
+    })
+    this.#mesh.clock.after(waitMs, () => this.#ports.soon(() => isAnswered || link.close('dropped')))
+  }
+}

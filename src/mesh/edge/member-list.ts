@@ -1,0 +1,86 @@
+/**
+ * Member list [Data + rule]: what a data node tells its edge nodes about the mesh, and which of several lists an edge node
+ * follows. A list only says where to send requests. A wrong one costs time, but no consistency: each primary checks its own role.
+ */
+import {
+  areFields,
+  isAddress,
+  isCount,
+  isFlag,
+  isId,
+  isName,
+  isRoles,
+  isU32,
+  type MemberRecord,
+  STATUSES,
+  type StateMember,
+} from '../../../gossip/index.ts'
+
+export interface ListedMember extends StateMember, MemberRecord {
+  /** What the sender believes of the member (peer-status.ts). */
+  readonly mayHold: boolean
+  readonly mayBePrimary: boolean
+}
+
+export interface MemberList {
+  readonly replicationFactor: number
+  /** Empty: the sender is in no mesh. */
+  readonly members: ReadonlyMap<string, ListedMember>
+  /** Equal for lists that lead to the same primaries. */
+  readonly routing: string
+  /** Members that may be primaries. */
+  readonly servingCount: number
+}
+
+const CHECKS = {
+  id: isId,
+  birth: isCount,
+  incarnation: isCount,
+  address: isAddress,
+  roles: isRoles,
+  status: (value: unknown) => STATUSES.some((status) => status === value),
+  upNumber: isU32,
+  meta: (value: unknown) => value === '' || isName(1024)(value),
+  mayHold: isFlag,
+  mayBePrimary: isFlag,
+} satisfies Record<keyof ListedMember, unknown>
+
+/** JSON, so that later releases can add fields. */
+export function encodeMembers(members: readonly ListedMember[]): Buffer {
+  const plain = members.map((member) => ({ ...member, meta: Buffer.from(member.meta).toString('base64') }))
+  return Buffer.from(JSON.stringify(plain))
+}
+
+/** Undefined: malformed. */
+export function decodeMemberList(replicationFactor: number, body: Buffer): MemberList | undefined {
+  let plain: unknown
+  try {
+    plain = JSON.parse(body.toString())
+  } catch {
+    return undefined
+  }
+  if (replicationFactor < 1 || !Array.isArray(plain) || !plain.every(isMember)) return undefined
+  const members: ListedMember[] = plain.map((one) => ({ ...one, meta: Buffer.from(one.meta, 'base64') }))
+  const owners = members.filter(({ status }) => status === 'up')
+  return {
+    replicationFactor,
+    members: new Map(members.map((member) => [member.id, member])),
+    routing: String(owners.map(({ id, mayBePrimary }) => `${id} ${mayBePrimary}`).sort()),
+    servingCount: owners.filter(({ mayBePrimary }) => mayBePrimary).length,
+  }
+}
+
+function isMember(value: Record<string, unknown> | null): boolean {
+  const values = Object.keys(CHECKS).map((name) => value?.[name])
+  return areFields(Object.values(CHECKS), values)
+}
+
+/** The list on which most senders agree: in a split that of the larger side. In a tie, the first with most serving members. */
+export function bestOf(lists: Iterable<MemberList>): MemberList | undefined {
+  const usable = [...lists].filter(({ members }) => members.size > 0)
+  const votes = new Map<string, number>()
+  for (const { routing } of usable) votes.set(routing, (votes.get(routing) ?? 0) + 1)
+  return usable.sort(
+    (a, b) => votes.get(b.routing)! - votes.get(a.routing)! || b.servingCount - a.servingCount,
+  )[0]
+}

@@ -1,0 +1,353 @@
+/*
+ * Nodes without data in a simulated mesh: the promises of docs/run/edge-nodes.md, in virtual time. SIM=500 runs more histories.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { decodeMemberList, encodeMembers } from '../../src/mesh/edge/member-list.ts'
+import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
+import { freshSeeds, seeded } from '../support/seeded.ts'
+import { runData } from './data.ts'
+import { DataMesh } from './data-mesh.ts'
+import { CLIENTS_DOOR, type DataNode } from './data-node.ts'
+import { story } from './data-report.ts'
+import { EdgeNodes } from './edge-nodes.ts'
+import { CHANGES, HELD_UP, LOST_FRAMES } from './troubles.ts'
+
+/** A few round trips, and less than any timeout. */
+const AT_ONCE_MS = 50
+const KEYS = Array.from({ length: 12 }, (_, at) => `key:${at}`)
+const LIBRARY = "#!lua name=lib\nredis.register_function('seven', function() return 7 end)"
+
+function sceneOf(edgeCount: number, size = 3) {
+  const lines: string[] = []
+  const onLine = (node: string, line: string): void => void lines.push(`${node} ${line}`)
+  const mesh = new DataMesh({ seed: 1, size, replicationFactor: 3, areDatagramsBlocked: false, onLine })
+  const { world } = mesh
+  const edges = new EdgeNodes(mesh, edgeCount)
+  const until = (isSo: () => boolean, limitMs = 60_000): void => {
+    const isDone = world.runUntil(isSo, limitMs, Math.min(250, limitMs / 50))
+    assert.deepEqual([...mesh.faults, ...edges.faults], [])
+    assert.ok(isDone, `not within ${limitMs} ms: ${isSo}`)
+  }
+  const connect = ({ address }: DataNode) => {
+    const parser = new ReplyParser()
+    const replies: string[] = []
+    const wire = mesh.wires.wiresOf(world.lifeAt('client'), CLIENTS_DOOR, true).dial(address, {
+      ...{ onOpen() {}, onDrain() {}, onClosed() {} },
+      onBytes(chunk) {
+        parser.feed(Buffer.from(chunk))
+        for (let reply = parser.next(); reply !== undefined; reply = parser.next())
+          replies.push(show(reply, 5000))
+      },
+    })
+    world.runFor(5)
+    const send = (words: string | string[]) =>
+      wire.write(encodeRequest(typeof words === 'string' ? words.split(' ') : words))
+    const take = (limitMs = AT_ONCE_MS): string => {
+      until(() => replies.length > 0, limitMs)
+      return replies.shift()!
+    }
+    const call = (words: string | string[], limitMs?: number): string => {
+      send(words)
+      return take(limitMs)
+    }
+    return { replies, send, take, call, close: () => wire.close() }
+  }
+  until(() => mesh.isCalm && edges.areCalm)
+  const edge = edges.nodes[0]!
+  const dropMappings = (): void => mesh.wires.dropMappings(world.lifeAt(edge.address))
+  const keyOf = (number: number): string =>
+    KEYS.find((key) => {
+      const slot = edge.node.space.groups.slotOf(Buffer.from(key), 0, key.length)
+      return edge.mesh.roles.primaryId(slot) === mesh.nodes[number]!.mesh.settings.id
+    })!
+  const [atData, atEdge] = [connect(mesh.up[0]!), connect(edge)]
+  return { mesh, world, edges, edge, lines, until, connect, dropMappings, keyOf, atData, atEdge }
+}
+
+seeded(
+  'histories through edge nodes keep all promises under every trouble',
+  [1, 2, 3, 4, 5, 6, ...freshSeeds(Number(process.env.SIM ?? 0))],
+  (seed) => {
+    const kinds = [CHANGES, HELD_UP, LOST_FRAMES][seed % 3]!
+    const report = runData({ seed, kinds, edgeCount: 4, isTogether: seed % 5 === 0 })
+    if (report.complaints.length > 0) assert.fail(story(report))
+    assert.ok(report.history.some(({ client, outcome }) => client.startsWith('edge') && outcome === 'done'))
+  },
+)
+
+test('no command of a data node waits for frozen edge nodes', () => {
+  const { atData, edges } = sceneOf(4)
+  edges.freeze()
+  for (const words of [
+    'FLUSHALL',
+    'SWAPDB 0 1',
+    'SCRIPT LOAD return',
+    ['FUNCTION', 'LOAD', LIBRARY],
+    'FUNCTION STATS',
+    'SPUBLISH a b',
+    'DBSIZE',
+  ])
+    assert.doesNotMatch(atData.call(words), /^-/)
+  for (let i = 0; i < 20; i++) assert.equal(atData.call(['PUBLISH', 'a', 'x'.repeat(200_000)]), ':0')
+})
+
+test('data nodes join, fail over and are removed while more edge nodes than data nodes are frozen', () => {
+  const { atData, atEdge, edges, mesh, until, world } = sceneOf(5)
+  edges.freeze()
+  mesh.grow()
+  until(() => mesh.isCalm, 6000)
+  world.runFor(60_000)
+  for (const node of mesh.up)
+    assert.deepEqual(node.mesh.members.counters, { suspected: 0, dead: 0, removed: 0 })
+  mesh.crash(1, false)
+  world.runFor(AT_ONCE_MS)
+  for (const key of KEYS) assert.equal(atData.call(`SET ${key} new`, 1000), '+OK')
+  until(() => mesh.up.every((node) => node.mesh.members.agreed.size === 3), 25_000)
+  edges.thaw()
+  for (const key of KEYS) assert.equal(atEdge.call(`GET ${key}`, 200), '"new"')
+})
+
+test('edge nodes do not make the smaller side of a split the larger one', () => {
+  const { atEdge, connect, edges, mesh, until, world } = sceneOf(4)
+  const [first, ...others] = mesh.addresses
+  world.partition([first!, ...edges.nodes.map(({ address }) => address)], others)
+  world.runFor(40_000)
+  assert.equal(connect(mesh.up[1]!).call('SET k majority'), '+OK')
+  assert.match(atEdge.call('SET k minority', 5000), /^-(?:CLUSTERDOWN|NOREPLICAS)/)
+  world.heal()
+  until(() => mesh.isCalm && edges.areCalm)
+  assert.equal(atEdge.call('GET k'), '"majority"')
+})
+
+test('an edge node that reaches both sides of a split follows the larger one', () => {
+  for (const alone of [0, 1, 2]) {
+    const { atEdge, mesh, world } = sceneOf(1)
+    for (const other of mesh.addresses) {
+      world.cut(mesh.addresses[alone]!, other)
+      world.cut(other, mesh.addresses[alone]!)
+    }
+    for (const ms of [6000, 30_000]) {
+      world.runFor(ms)
+      for (const key of KEYS) assert.equal(atEdge.call(`SET ${key} v`), '+OK')
+    }
+  }
+})
+
+test('an edge node that cannot reach one data node refuses its keys, and gets nobody suspected', () => {
+  const { atEdge, edge, keyOf, mesh, world } = sceneOf(1)
+  const [lost, kept] = [keyOf(0), keyOf(1)]
+  world.cut(edge.address, mesh.addresses[0]!)
+  world.runFor(60_000)
+  for (const words of [`SET ${lost} v`, 'DBSIZE']) assert.match(atEdge.call(words), /^-CLUSTERDOWN/)
+  assert.equal(atEdge.call(`SET ${kept} v`), '+OK')
+  for (const node of mesh.up) assert.equal(node.mesh.members.counters.suspected, 0)
+})
+
+test('the first requests after a thaw succeed and see the latest writes', () => {
+  const { atData, atEdge, dropMappings, edges, lines, world } = sceneOf(1)
+  atEdge.call('MESH CONSISTENCY READ quorum')
+  let count = 0
+  for (const frozenMs of [1600, 4000, 120_000]) {
+    for (const isDropped of [false, true]) {
+      edges.freeze()
+      if (isDropped) dropMappings()
+      atData.call('INCR n')
+      world.runFor(frozenMs)
+      atEdge.send('INCR n')
+      atEdge.send('GET n')
+      edges.thaw()
+      count += 2
+      const limitMs = isDropped && frozenMs < 5000 ? 700 : 100
+      assert.deepEqual([atEdge.take(limitMs), atEdge.take()], [`:${count}`, `"${count}"`])
+    }
+  }
+  assert.equal(lines.filter((line) => line.includes('edge-thawed')).length, 6)
+})
+
+test('a freeze that only the wall clock shows is noticed too', () => {
+  const { atEdge, dropMappings, edge, world } = sceneOf(1)
+  dropMappings()
+  world.stepWallClock(edge.address, 60_000)
+  assert.equal(atEdge.call('INCR n', 100), ':1')
+})
+
+test('a thawed node runs neither the write of a client that has gone nor a flush from before the freeze', () => {
+  const { atData, atEdge, connect, edge, edges, world } = sceneOf(1)
+  const gone = connect(edge)
+  atEdge.send('FLUSHALL')
+  while (![...edge.node.state.clients.all()].some(({ isBlocked }) => isBlocked)) world.step()
+  edges.freeze()
+  gone.send('SET k abandoned')
+  gone.close()
+  world.runFor(60_000)
+  atData.call('SET k later')
+  edges.thaw()
+  assert.match(atEdge.take(100), /^-TRYAGAIN/)
+  world.runFor(10_000)
+  assert.equal(atEdge.call('GET k'), '"later"')
+})
+
+test('after lost NAT mappings a read is late, and a write is not sent twice', () => {
+  const { atEdge, dropMappings } = sceneOf(1)
+  atEdge.call('INCR n')
+  dropMappings()
+  atEdge.send('INCR n')
+  atEdge.send('GET n')
+  assert.match(atEdge.take(2500), /^-TIMEOUT/)
+  assert.equal(atEdge.take(500), '"1"')
+})
+
+test('a blocked client of a frozen node leaves the line, and waits again after the thaw', () => {
+  const { atData, atEdge, edges, world } = sceneOf(1)
+  for (const [pushMs, length] of [
+    [0, ':0'],
+    [5000, ':1'],
+  ] as const) {
+    atEdge.send('BLPOP jobs 0')
+    world.runFor(AT_ONCE_MS)
+    edges.freeze()
+    world.runFor(pushMs)
+    atData.call('RPUSH jobs one')
+    world.runFor(30_000)
+    assert.equal(atData.call('LLEN jobs'), length)
+    edges.thaw()
+    assert.match(atEdge.take(300), /"one"/)
+  }
+})
+
+test('messages reach the subscribers at all edge nodes and data nodes once and in order', () => {
+  for (const [size, s] of [
+    [1, ''],
+    [3, ''],
+    [3, 'S'],
+  ] as const) {
+    const { atData, atEdge, connect, edges, mesh, world } = sceneOf(2, size)
+    const subscribers = [...mesh.up, ...edges.nodes].map(connect)
+    for (const subscriber of subscribers) subscriber.call(`${s}SUBSCRIBE news`)
+    for (const publisher of [atData, atEdge]) {
+      for (const key of KEYS) publisher.call(`${s}PUBLISH news ${key}`)
+      world.runFor(AT_ONCE_MS)
+      for (const { replies } of subscribers)
+        assert.deepEqual(
+          replies
+            .splice(0)
+            .join()
+            .match(/key:\d+/g),
+          KEYS,
+        )
+    }
+  }
+})
+
+test('messages for a frozen edge node are dropped at a limit, and other edge nodes get them', () => {
+  const { atData, connect, edge, edges, mesh, until, world } = sceneOf(2, 1)
+  const { edgeLinks, pool, pubsub } = mesh.up[0]!.mesh
+  edgeLinks.limits.messageBytes = 2_000_000
+  const subscriber = connect(edges.nodes[1]!)
+  subscriber.call('SUBSCRIBE a')
+  world.pause(edge.address)
+  for (let i = 0; i < 100; i++) atData.call(['PUBLISH', 'a', 'x'.repeat(100_000)])
+  assert.ok(pubsub.relay.counters.dropped > 0)
+  assert.ok(pool.linkHealth(edge.mesh.settings.id)!.queuedBytes < 1_200_000)
+  until(() => subscriber.replies.length === 100)
+})
+
+test('a thawed node has the functions and the order of databases that it has missed', () => {
+  const { atData, atEdge, edges, world } = sceneOf(1)
+  edges.freeze()
+  world.runFor(10_000)
+  for (const words of [['FUNCTION', 'LOAD', LIBRARY], 'SET k kept', 'SWAPDB 0 1', 'SET k flushed'])
+    atData.call(words)
+  edges.thaw()
+  assert.match(atEdge.call('FUNCTION LIST', 100), /seven/)
+  const replies = ['FCALL seven 0', 'FLUSHDB', 'EXISTS k', 'SELECT 1', 'GET k'].map((words) =>
+    atEdge.call(words),
+  )
+  assert.deepEqual(replies, [':7', '+OK', ':0', '+OK', '"kept"'])
+})
+
+test('commands over several nodes find their keys after SWAPDB, and after a restart of all data nodes', () => {
+  const { atData, atEdge, edges, keyOf, mesh, until } = sceneOf(1)
+  const rename = () =>
+    [`SET ${keyOf(1)} v`, `RENAME ${keyOf(1)} ${keyOf(2)}`, `GETDEL ${keyOf(2)}`].map((words) =>
+      atEdge.call(words),
+    )
+  atData.call('SWAPDB 0 1')
+  assert.deepEqual(rename(), ['+OK', '+OK', '"v"'])
+  for (const number of [0, 1, 2]) mesh.crash(number, false)
+  for (const number of [0, 1, 2]) mesh.start(number)
+  until(() => mesh.isCalm && edges.areCalm)
+  assert.deepEqual(rename(), ['+OK', '+OK', '"v"'])
+})
+
+test('clients of an edge node wait for a busy primary without an error', () => {
+  const { atEdge, keyOf, mesh, world } = sceneOf(1)
+  const busy = mesh.up[0]!
+  world.pause(busy.address)
+  atEdge.send(`INCR ${keyOf(0)}`)
+  for (let ms = 200; ms <= 6000; ms += 200) {
+    world.runFor(200)
+    busy.sayBusy(ms)
+  }
+  world.resume(busy.address)
+  assert.equal(atEdge.take(500), ':1')
+})
+
+test('an edge node finds the mesh again when its only seed is gone', () => {
+  const { connect, edges, mesh, world } = sceneOf(1)
+  const client = connect(edges.start(0, mesh.addresses.slice(0, 1)))
+  assert.equal(client.call('SET k v'), '+OK')
+  world.partition([edges.nodes[0]!.address], mesh.addresses)
+  mesh.crash(0, true)
+  world.runFor(60_000)
+  assert.match(client.call('GET k'), /^-CLUSTERDOWN/)
+  world.heal()
+  world.runFor(5000)
+  assert.equal(client.call('GET k'), '"v"')
+})
+
+test('edge nodes that vanish leave no links, waits or membership changes, and few log lines', () => {
+  const { connect, edges, lines, mesh, world } = sceneOf(1)
+  world.runFor(5000)
+  const state = () =>
+    mesh.up.map(({ mesh: { edgeLinks, membership, pool, replication, routing } }) => [
+      ...[edgeLinks.count, pool.linksCount, pool.strangersCount, routing.waits.served.count],
+      ...[membership.snapshot(), replication.hints.rows()],
+    ])
+  const before = state()
+  // Fewer than come and go, so each must give its place back.
+  for (const node of mesh.up) Object.assign(node.mesh.pool.limits, { edgesCountMax: 20 })
+  for (let i = 1; i <= 60; i++) {
+    const client = connect(edges.start(0))
+    assert.equal(client.call('INCR n'), `:${i}`)
+    client.send('BLPOP jobs 0')
+    world.runFor(200)
+  }
+  edges.start(0)
+  world.runFor(15_000)
+  assert.deepEqual(state(), before)
+  const logged = lines.filter((line) => line.startsWith('n0 ') && line.includes('"edge-nodes"'))
+  assert.ok(logged.length <= 4)
+  assert.match(logged.at(-1)!, /linked with 1 edge node: \d+ came, \d+ left or fell silent/)
+})
+
+test('edge nodes beyond the limit are refused, and data nodes still join', () => {
+  const { edges, mesh, until } = sceneOf(2)
+  for (const node of mesh.up) Object.assign(node.mesh.pool.limits, { edgesCountMax: 2, strangersCountMax: 2 })
+  const surplus = edges.start(2, [...mesh.addresses])
+  mesh.grow()
+  until(() => mesh.isCalm)
+  assert.equal(surplus.mesh.edge!.linkedCount, 0)
+  assert.ok(mesh.up[0]!.mesh.pool.counters.edgesRefused > 0)
+})
+
+test('a malformed member list is refused', () => {
+  const sound = encodeMembers(sceneOf(1).mesh.up[0]!.mesh.members.listed())
+  assert.equal(decodeMemberList(3, sound)?.servingCount, 3)
+  assert.equal(decodeMemberList(0, sound), undefined)
+  const [member] = JSON.parse(sound.toString())
+  const wrongFields = Object.keys(member).map((name) => JSON.stringify([{ ...member, [name]: {} }]))
+  for (const text of ['', '{}', '[null]', '[1]', ...wrongFields])
+    assert.equal(decodeMemberList(3, Buffer.from(text)), undefined, text)
+})

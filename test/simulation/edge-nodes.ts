@@ -1,0 +1,92 @@
+/*
+ * Edge nodes: nodes without data beside a simulated mesh, and their faults. Nobody can dial them, and all announce the same
+ * address, as behind NAT.
+ */
+import type { DataMesh } from './data-mesh.ts'
+import { DataNode } from './data-node.ts'
+
+/** The chance of a fault at each call of `trouble`. */
+const TROUBLE_SHARE = 0.2
+
+export class EdgeNodes {
+  readonly nodes: DataNode[] = []
+  readonly #mesh: DataMesh
+  readonly #faults: unknown[][] = []
+
+  constructor(mesh: DataMesh, count: number) {
+    this.#mesh = mesh
+    for (let number = 0; number < count; number++) this.start(number)
+  }
+
+  get faults(): unknown[] {
+    return this.#faults.flat()
+  }
+
+  /** True if each one has links to all data nodes, and their placement. */
+  get areCalm(): boolean {
+    const { up } = this.#mesh
+    return this.nodes.every(({ mesh: { edge, placement, readiness } }) => {
+      const isLinked = edge!.linkedCount === up.length && !edge!.isLinking
+      return isLinked && readiness.isReady && placement.fingerprint === up[0]!.mesh.placement.fingerprint
+    })
+  }
+
+  /** Starts a process with a new id. A former process of this number ends without a goodbye or a reset. */
+  start(number: number, seeds: readonly string[] = this.#mesh.addresses): DataNode {
+    const { options, wires, world } = this.#mesh
+    const former = this.nodes[number]
+    if (former !== undefined) {
+      wires.dropMappings(world.lifeAt(former.address))
+      wires.onCrash(world.lifeAt(former.address), false)
+      world.crash(former.address)
+    }
+    const name = `edge${this.#faults.length}`
+    const node = new DataNode(world, wires, {
+      name,
+      host: `10.1.0.${number + 1}`,
+      // Not that of the mesh: an edge node takes it from the member list.
+      replicationFactor: 1,
+      directives: { ...options.directivesOf?.(0), 'virtual-nodes': '0', advertise: '192.168.0.2' },
+      seeds,
+      onLine: options.onLine && ((line) => options.onLine!(name, line)),
+    })
+    this.nodes[number] = node
+    this.#faults.push(node.faults)
+    return node
+  }
+
+  freeze(): void {
+    for (const { address } of this.nodes) this.#mesh.world.pause(address)
+  }
+
+  thaw(): void {
+    for (const { address } of this.nodes) this.#mesh.world.resume(address)
+  }
+
+  /** Perhaps begins a fault of one node. */
+  trouble(): void {
+    const { addresses, wires, world } = this.#mesh
+    const { rng } = world
+    if (this.nodes.length === 0 || !rng.chance(TROUBLE_SHARE)) return
+    const number = rng.below(this.nodes.length)
+    const { address } = this.nodes[number]!
+    const endMs = world.nowMs + rng.between(100, 12_000)
+    const freeze = (): void => {
+      world.pause(address)
+      world.at(endMs, () => world.resume(address))
+    }
+    const cut = (): void => {
+      const other = addresses[rng.below(addresses.length)]!
+      world.cut(address, other)
+      world.at(endMs, () => world.mend(address, other))
+    }
+    const faults = [
+      freeze,
+      freeze,
+      cut,
+      () => wires.dropMappings(world.lifeAt(address)),
+      () => this.start(number),
+    ]
+    faults[rng.below(faults.length)]!()
+  }
+}
