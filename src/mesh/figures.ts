@@ -13,7 +13,7 @@ import { handOffLines } from './rebalance-status.ts'
 type Figure = readonly [name: string, value: string | number]
 
 export function figuresOf(mesh: MeshNode, status: MeshInterface): readonly Figure[] {
-  const { batches, peerStatuses, writes, forwards, membership, pool, readiness } = mesh
+  const { batches, writes, forwards, membership, pool, readiness } = mesh
   const { replica, roles, routing, settings } = mesh
   const { unconfirmed } = mesh.replication
   const snapshot = membership.snapshot()
@@ -25,12 +25,7 @@ export function figuresOf(mesh: MeshNode, status: MeshInterface): readonly Figur
     ['mesh_node_id', settings.id],
     ['mesh_node_name', settings.name],
     ['mesh_ready', readiness.isReady ? 1 : 0],
-    ['mesh_nodes', mesh.members.agreed.size],
-    [
-      'mesh_nodes_alive',
-      [...peerStatuses.all()].filter(({ isAlive }) => isAlive).length + (settings.isEdge ? 0 : 1),
-    ],
-    ['mesh_edge_nodes', mesh.edgeLinks.count],
+    ...nodeCounts(mesh),
     ['mesh_leader', snapshot.leader ?? ''],
     ['mesh_converged', (mesh.edge?.isConverged ?? snapshot.isConverged) ? 1 : 0],
     ['mesh_epoch', status.epoch],
@@ -73,6 +68,16 @@ export function figuresOf(mesh: MeshNode, status: MeshInterface): readonly Figur
     ...limitLines(mesh),
     ['mesh_awareness', snapshot.awarenessScore],
     ...pressureLines(mesh.node.state.pressure),
+  ]
+}
+
+/** Edge nodes are no members, and are counted apart. */
+function nodeCounts({ edgeLinks, members, peerStatuses, settings }: MeshNode): readonly Figure[] {
+  const peersAlive = [...peerStatuses.all()].filter(({ isAlive }) => isAlive).length
+  return [
+    ['mesh_nodes', members.agreed.size],
+    ['mesh_nodes_alive', peersAlive + (settings.isEdge ? 0 : 1)],
+    ['mesh_edge_nodes', edgeLinks.count],
   ]
 }
 

@@ -119,7 +119,7 @@ async function freeze(context: TestContext, mesh: MeshProcesses, network: Namesp
   }
   assert.equal(await timed(context, 'FLUSHALL at a data node', atData, 'FLUSHALL'), '+OK')
   await untilFigure(mesh, 'mesh_edge_nodes', 0)
-  await pause(Number(process.env.FROZEN_S ?? 1) * 1000)
+  await pause(Number(process.env.FROZEN_S ?? 3) * 1000)
   assert.equal(await call(atData, 'SET k later'), '+OK')
   for (const [at, edge] of edges.entries()) {
     const client = await edge.connect()

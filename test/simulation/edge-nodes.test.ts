@@ -277,6 +277,8 @@ test('commands over several nodes find their keys after SWAPDB, and after a rest
   assert.deepEqual(rename(), ['+OK', '+OK', '"v"'])
   for (const number of [0, 1, 2]) mesh.crash(number, false)
   for (const number of [0, 1, 2]) mesh.start(number)
+  // Only a node that is one of its own seeds founds a mesh.
+  for (const node of mesh.up) node.mesh.membership.useSeeds(mesh.addresses)
   until(() => mesh.isCalm && edges.areCalm)
   assert.deepEqual(rename(), ['+OK', '+OK', '"v"'])
 })

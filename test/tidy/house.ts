@@ -185,6 +185,7 @@ export const LONG_FILES: Readonly<Record<string, { readonly linesMax: number; re
     reason: 'all steps of a new primary before it serves a slot, explained in one place',
   },
   'src/transport/pool.ts': { linesMax: 450, reason: 'all kinds of peers and the links to them' },
+  'src/transport/verbs.ts': { linesMax: 430, reason: 'one table of all messages between nodes' },
   'resp/connection.ts': { linesMax: 430, reason: 'the life cycle of one connection' },
   'src/transport/link.ts': { linesMax: 450, reason: 'the life cycle of one link' },
 }
