@@ -47,6 +47,10 @@ export class MeshStatus implements MeshInterface {
     return this.#mesh.readiness.isReady ? 'ok' : 'fail'
   }
 
+  get replicationFactor(): number {
+    return this.#mesh.members.replicationFactor
+  }
+
   get slotsServed(): number {
     return SLOT_COUNT - this.slotsFailed - this.slotsSuspect
   }

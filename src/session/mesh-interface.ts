@@ -146,6 +146,8 @@ export interface MeshInterface {
   /** False: this is a single node. */
   readonly isOn: boolean
   readonly selfId: string
+  /** Overrides the directive: an edge node uses the value of its mesh. */
+  readonly replicationFactor?: number
   /** `ok` when every slot has a primary with a quorum. */
   readonly state: 'ok' | 'fail'
   readonly slotsServed: number

@@ -34,7 +34,10 @@ const members = operation('GET', '/cluster/members', 'read', {
   summary: 'The nodes of the mesh, as this node knows them',
   output: MEMBERS,
   run: ({ node: { state } }, _input, done) =>
-    done({ replicationFactor: state.config.number('replication-factor'), members: membersOf(state.mesh) }),
+    done({
+      replicationFactor: state.mesh.replicationFactor ?? state.config.number('replication-factor'),
+      members: membersOf(state.mesh),
+    }),
 })
 
 const ring = operation('GET', '/cluster/ring', 'read', {

@@ -65,7 +65,7 @@ export function overviewOf({ config, mesh, ports }: NodeState, reports: Replies<
     name: config.text('mesh-name'),
     atMs: ports.wallMs(),
     ...verdictOn(nodes, mesh.state === 'ok'),
-    replicationFactor: config.number('replication-factor'),
+    replicationFactor: mesh.replicationFactor ?? config.number('replication-factor'),
     keys: nodes.reduce((sum, { figures }) => sum + (figures?.keysServed ?? 0), 0),
     opsPerSecond: nodes.reduce((sum, { figures }) => sum + (figures?.opsPerSecond ?? 0), 0),
     nodes,
