@@ -6,11 +6,11 @@ import type { ReadFile } from './read-file.ts'
 
 const MEBIBYTE = 1_048_576
 /** What a node under full load takes besides its data: heap, buffers, free parts of segments. See test/bench/container-limit.ts. */
-const PROCESS_BYTES = 192 * MEBIBYTE
+const PROCESS_BYTES = 256 * MEBIBYTE
 /** Copies may exceed maxmemory by a quarter, and memory is fragmented while values change their sizes. */
 const RESIDENT_PER_DATA_BYTE = 1.5
 /** A container that is too small for full load can still hold some data. */
-const DATA_SHARE_MIN = 1 / 8
+const DATA_SHARE_MIN = 1 / 16
 
 /** cgroup v2 and v1: the line in /proc/self/cgroup that has the path of the group, and where its limit is. */
 const HIERARCHIES = [

@@ -7,10 +7,12 @@ import { CLUSTER_ROUTES } from './management/cluster-routes.ts'
 import { NODE_ROUTES } from './management/node-routes.ts'
 import { openApiRoute } from './management/openapi.ts'
 import { ORDER_ROUTES } from './management/order-routes.ts'
+import { PAGE_ROUTES } from './page/page-routes.ts'
 import type { Route } from './route.ts'
 
 export const ROUTES: readonly Route[] = [
   ...HEALTH_ROUTES,
+  ...PAGE_ROUTES,
   ...ITEM_ROUTES,
   ...CLUSTER_ROUTES,
   ...ORDER_ROUTES,

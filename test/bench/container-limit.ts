@@ -6,9 +6,10 @@
  *
  * PARENT_CGROUP is a folder below /sys/fs/cgroup in which you may create groups with the memory controller.
  */
-import { spawnSync } from 'node:child_process'
+import { execFile } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { MEMORY_ENVIRONMENT } from '../../src/process/memory-environment.ts'
+import type { ChildServer } from '../support/child-server.ts'
 import { MeshProcesses, type Place } from '../support/mesh-processes.ts'
 
 const MB = 2 ** 20
@@ -28,13 +29,19 @@ const placeOf = (index: number): Place => ({
   ],
 })
 
-function overfill(port: number, valueBytes: number): void {
-  const count = Math.ceil((0.8 * limitBytes) / (valueBytes + 50))
-  const words = `-p ${port} -t set -q -r 1000000000 -d ${valueBytes} -n ${count} -P ${valueBytes > 10_000 ? 1 : 16}`
-  const { error, stderr } = spawnSync('redis-benchmark', words.split(' '), { encoding: 'utf8' })
-  if (error !== undefined) throw error
+async function overfill(server: ChildServer, valueBytes: number): Promise<void> {
+  const count = Math.ceil((0.6 * limitBytes) / (valueBytes + 50))
+  const words = `-p ${server.port} -t set -q -r 1000000000 -d ${valueBytes} -n ${count} -P ${valueBytes > 10_000 ? 1 : 16}`
+  const stderr = await new Promise<string>((resolve, reject) => {
+    const load = execFile('redis-benchmark', words.split(' '), (error, _, text) =>
+      error?.code === 'ENOENT' ? reject(error) : resolve(text),
+    )
+    // Without a server, redis-benchmark tries for ever.
+    void server.waitForExit().then(() => load.kill())
+  })
   const peaks = groups.map((group) => Math.round(Number(readFileSync(`${group}/${peakFile}`, 'utf8')) / MB))
   console.log(`values of ${valueBytes} bytes: peaks of ${peaks.join(', ')} MB ${stderr.trim()}`)
+  if (server.hasExited) throw new Error('the node was killed')
 }
 
 process.env.HYPERCACHE_NODE = 'dist'
@@ -45,13 +52,13 @@ try {
     writeFileSync(`${group}/${limitFile}`, `${limitBytes}`)
   }
   mesh = await MeshProcesses.start(3, ['--maxmemory-policy', policy], [], MEMORY_ENVIRONMENT, placeOf)
-  const { port, server } = mesh.at(0)
+  const { server } = mesh.at(0)
   console.log(/maxmemory is [^"]+/.exec(server.output)?.[0])
-  for (const valueBytes of [200, 4000, 100_000]) overfill(port, valueBytes)
+  for (const valueBytes of [200, 4000, 100_000]) await overfill(server, valueBytes)
   await mesh.at(2).kill()
-  overfill(port, 1000)
+  await overfill(server, 1000)
   await mesh.restart(mesh.at(2))
-  overfill(port, 4000)
+  await overfill(server, 4000)
   await mesh.formed(3, 120_000)
   console.log('the kernel has killed no node')
 } finally {

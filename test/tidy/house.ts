@@ -68,6 +68,7 @@ export const DOORS: Readonly<Record<string, string>> = {
   'gossip/split-brain/etcd-lease.ts': 'the lease that etcd keeps',
   'src/http/http-door.ts': 'listens for HTTP: reads requests, writes responses',
   'src/http/open-http.ts': 'connects the HTTP routes to a node and opens their port',
+  'src/http/page/page-routes.ts': 'reads the files of the web page',
   'src/http/http-items.ts': 'sends HTTP requests to a remote node',
   'src/process/supervise.ts': 'a mesh of processes on one machine: starts, watches and ends them',
   'src/metrics/metrics.ts': 'renders Prometheus metrics with a package that returns promises',

@@ -20,6 +20,13 @@ export function descriptions(): Descriptions {
     },
     'GET /metrics': { summary: 'The metrics for Prometheus', mediaType: 'text/plain', output: text() },
     'GET /openapi.json': { summary: 'This document', output: { type: 'object' } },
+    'GET /': { summary: 'The web page', mediaType: 'text/html', output: text() },
+    'GET /page/:file': {
+      summary: 'A script, style sheet or icon of the web page',
+      input: object({ file: text() }),
+      mediaType: '*/*',
+      output: text(),
+    },
     ...restDescriptions(),
     ...itemDescriptions(),
   }

@@ -1,0 +1,42 @@
+/** Drain [Door]: asks for a confirmation, then drains a node. An admin token that is typed here is sent once and not kept. */
+import { ask, hasToken } from './api.js'
+import { byId, onSubmit, setText } from './dom.js'
+import { sentence, time } from './format.js'
+
+let chosen
+let isAsking = false
+
+export function confirmDrain(node) {
+  chosen = node
+  setText(byId('drain-name'), node.name)
+  setText(byId('drain-error'), '')
+  byId('drain-self').hidden = !node.isSelf
+  // The page works without a token only if the node has none.
+  byId('drain-locked').hidden = hasToken()
+  byId('drain-token').hidden = byId('drain-confirm').hidden = !hasToken()
+  byId('drain').showModal()
+}
+
+onSubmit('drain-form', async () => {
+  if (isAsking) return
+  isAsking = true
+  try {
+    const { message } = await ask('cluster/drain', {
+      body: { node: chosen.id },
+      token: byId('admin-token').value.trim(),
+    })
+    setText(byId('drain-result'), `${time(Date.now())}: ${sentence(message)}`)
+    byId('drain').close()
+  } catch ({ status, message }) {
+    const needsToken = status === 401 || status === 403
+    setText(
+      byId('drain-error'),
+      needsToken ? 'This needs the admin token or the password of the node.' : sentence(message),
+    )
+    if (needsToken) byId('admin-token').focus()
+  }
+  byId('drain-form').reset()
+  isAsking = false
+})
+byId('drain-cancel').addEventListener('click', () => byId('drain').close())
+byId('drain').addEventListener('close', () => byId('drain-form').reset())

@@ -1,0 +1,49 @@
+/** Format [Rule]: numbers, times and bytes as short texts for people. */
+export const NONE = '–'
+
+export const number = (value) => value.toLocaleString('en')
+export const counted = (count, one, many = `${one}s`) => `${number(count)} ${count === 1 ? one : many}`
+export const percent = (part, whole) => `${Math.round((100 * part) / whole)} %`
+export const milliseconds = (ms) => `${number(Number(ms.toPrecision(2)))} ms`
+export const sentence = (text) => (text.endsWith('.') ? text : `${text}.`)
+/** An empty host is the one that was asked. */
+export const hostnameOf = (host) => (host.includes(':') ? `[${host}]` : host || location.hostname)
+
+export function bytes(count) {
+  const units = ['B', 'KB', 'MB', 'GB', 'TB']
+  const power = Math.max(
+    0,
+    units.findLastIndex((_, i) => count >= 1024 ** i),
+  )
+  return `${Number((count / 1024 ** power).toPrecision(3))} ${units[power]}`
+}
+
+export function duration(seconds) {
+  const units = Object.entries({ days: 86_400, hours: 3600, min: 60 })
+  const [unit, size] = units.find(([, size]) => seconds >= 2 * size) ?? ['s', 1]
+  return `${Math.round(seconds / size)} ${unit}`
+}
+
+/** With the date unless it is today. */
+export function time(atMs) {
+  const date = new Date(atMs)
+  const isToday = date.toDateString() === new Date().toDateString()
+  const day = isToday ? '' : `${date.toLocaleDateString('en', { month: 'short', day: 'numeric' })}, `
+  return day + date.toLocaleTimeString('en-GB')
+}
+
+/** `raw` has one character per byte. Returns its UTF-8 text, or escapes as redis-cli writes them. */
+export function readable(raw, isCut) {
+  const escaped = (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`
+  try {
+    const decoder = new TextDecoder('utf-8', { fatal: true })
+    // A cut may split the last character.
+    const text = decoder.decode(
+      Uint8Array.from(raw, (byte) => byte.charCodeAt(0)),
+      { stream: isCut },
+    )
+    return text.replace(/[^\P{Cc}\n\t]/gu, escaped)
+  } catch {
+    return raw.replace(/[^ -~]/g, escaped)
+  }
+}

@@ -1,0 +1,141 @@
+/** Overview [Door]: shows the totals, the nodes and the events of an Overview (src/mesh/management/reports.ts). */
+import { byId, fill, setText, showList } from './dom.js'
+import { confirmDrain } from './drain.js'
+import { bytes, counted, duration, hostnameOf, milliseconds, NONE, number, percent, time } from './format.js'
+
+const SLOTS = 16_384
+const HISTORY_SECONDS = 60
+const EVENTS_SHOWN = 12
+const NEARLY_FULL = 0.8
+const COLORS = ['#3563d4', '#0b7a80', '#7d4fcc', '#a83f88', '#52657f', '#1a6fa3']
+/** All other states are warnings. */
+const TONES = { ok: 'good', serving: 'good', left: '', down: 'bad', unreachable: 'bad', 'no quorum': 'bad' }
+const NOT_DRAINABLE = ['draining', 'left', 'unreachable']
+
+let history = []
+let colors = new Map()
+
+const sum = (items, name) => items.reduce((total, item) => total + item[name], 0)
+
+export function showOverview(overview) {
+  byId('summary').dataset.tone = TONES[overview.state] ?? 'warn'
+  setText(byId('summary'), overview.summary)
+  showTotals(overview)
+  assignColors(overview.nodes)
+  showShares(overview.nodes)
+  const hadFocus = byId('nodes').contains(document.activeElement)
+  showList(byId('nodes'), 'node', overview.nodes, showNode)
+  if (hadFocus && document.activeElement === document.body) byId('nodes-title').focus({ preventScroll: true })
+  const events = overview.events.slice(0, EVENTS_SHOWN)
+  showList(
+    byId('events'),
+    'event',
+    events.map(({ atMs, text }, index) => ({ id: `${index}`, time: time(atMs), text })),
+  )
+}
+
+/** A node keeps its colour while others come and go. */
+function assignColors(nodes) {
+  colors = new Map(nodes.map(({ id }) => [id, colors.get(id)]))
+  for (const [index, { id }] of nodes.entries()) {
+    if (colors.get(id)) continue
+    const used = new Set(colors.values())
+    colors.set(id, COLORS.find((color) => !used.has(color)) ?? COLORS[index % COLORS.length])
+  }
+}
+
+function totalsOf({ nodes, keys, opsPerSecond, replicationFactor }) {
+  const owners = nodes.flatMap(({ figures, slotsOwned }) => (figures && slotsOwned > 0 ? figures : []))
+  const copies = counted(Math.min(replicationFactor, owners.length), 'copy', 'copies')
+  const hasLimit = owners.length > 0 && owners.every(({ maxBytes }) => maxBytes > 0)
+  const p99s = nodes.flatMap(({ figures }) => figures?.latency?.p99Ms ?? [])
+  return [
+    ['Keys', keys, number, `up to ${copies} each`],
+    [
+      'Memory',
+      sum(owners, 'usedBytes'),
+      bytes,
+      hasLimit ? `of ${bytes(sum(owners, 'maxBytes'))}` : 'on all nodes',
+    ],
+    ['Operations', opsPerSecond, number, 'a second'],
+    p99s.length > 0
+      ? ['Latency', Math.max(...p99s), milliseconds, 'p99, slowest node']
+      : ['Latency', 0, () => NONE, 'no recent requests'],
+  ].map(([label, amount, format, note]) => ({ id: label, label, amount, value: format(amount), note }))
+}
+
+function showTotals(overview) {
+  const totals = totalsOf(overview)
+  const ageOf = ({ atMs }) => (overview.atMs - atMs) / 1000
+  history = [
+    ...history.filter((point) => ageOf(point) > 0 && ageOf(point) <= HISTORY_SECONDS),
+    { atMs: overview.atMs, totals },
+  ]
+  // The chart is always full: it shows a shorter time during the first minute.
+  const seconds = ageOf(history[0]) || 1
+  showList(byId('totals'), 'total', totals, (card, total) => {
+    fill(card, total)
+    const amounts = history.map((point) => point.totals[totals.indexOf(total)].amount)
+    const most = Math.max(...amounts) || 1
+    const line = history
+      .map((point, i) => `${60 - (60 * ageOf(point)) / seconds},${21 - (21 * amounts[i]) / most}`)
+      .join(' ')
+    card.querySelector('polyline').setAttribute('points', line)
+    card.querySelector('polygon').setAttribute('points', history.length > 1 ? `0,22 ${line} 60,22` : '')
+  })
+}
+
+function showShares(nodes) {
+  const unserved = { id: '', name: 'not served', slotsServed: SLOTS - sum(nodes, 'slotsServed') }
+  const shares = [...nodes, unserved].filter(({ slotsServed }) => slotsServed > 0)
+  showList(byId('shares'), 'share', shares, (bar, share) => {
+    fill(bar, share)
+    bar.style.flexGrow = share.slotsServed
+    bar.style.setProperty('--color', colors.get(share.id) ?? '#b92323')
+  })
+}
+
+function workOf({ slotsImporting, slotsMigrating, hints, uptimeSeconds }) {
+  if (slotsImporting > 0) return `${counted(slotsImporting, 'slot')} to fetch`
+  if (slotsMigrating > 0) return `${counted(slotsMigrating, 'slot')} to hand over`
+  return hints > 0 ? `${counted(hints, 'write')} to deliver` : `up for ${duration(uptimeSeconds)}`
+}
+
+function textsOf(figures) {
+  if (figures === null)
+    return { work: 'no report', keysServed: NONE, keys: NONE, memory: NONE, operations: NONE, median: NONE }
+  const { usedBytes, maxBytes, latency } = figures
+  return {
+    work: workOf(figures),
+    keysServed: counted(figures.keysServed, 'key'),
+    keys: counted(figures.keys, 'key'),
+    memory: bytes(usedBytes),
+    limit: maxBytes > 0 ? `${percent(usedBytes, maxBytes)} of ${bytes(maxBytes)}` : 'no limit',
+    operations: `${number(figures.opsPerSecond)} / s`,
+    clients: counted(figures.clients, 'client'),
+    median: latency ? milliseconds(latency.p50Ms) : NONE,
+    p99: latency ? `p99 ${milliseconds(latency.p99Ms)}` : '',
+  }
+}
+
+function showNode(row, node) {
+  const { name, state, figures, host } = node
+  fill(row, {
+    ...textsOf(figures),
+    name,
+    state,
+    address: `${hostnameOf(host)}:${node.port}`,
+    slotsServed: `${percent(node.slotsServed, SLOTS)} of slots`,
+    slotsOwned: `${percent(node.slotsOwned, SLOTS)} of slots`,
+  })
+  row.dataset.tone = TONES[state] ?? 'warn'
+  row.style.setProperty('--color', colors.get(node.id))
+  const isNearlyFull = figures?.maxBytes > 0 && figures.usedBytes >= NEARLY_FULL * figures.maxBytes
+  row.querySelector('[data-text=limit]').dataset.tone = isNearlyFull ? 'warn' : ''
+  const button = row.querySelector('button')
+  const isDisabled = NOT_DRAINABLE.includes(state)
+  button.setAttribute('aria-label', `Drain ${name}`)
+  // A button with `disabled` would lose the focus.
+  button.setAttribute('aria-disabled', isDisabled)
+  button.onclick = isDisabled ? null : () => confirmDrain(node)
+}

@@ -1,0 +1,54 @@
+/**
+ * Page routes [Door]: serves the files of the web page as they lie in assets/. They are read at the first request. They hold no
+ * data: the page gets that from the management routes and the REST API, with the token of its user.
+ */
+import { readdirSync, readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { dirname, extname, join } from 'node:path'
+import { problem } from '../item-port.ts'
+import { answerOf, type HttpAnswer, type Route } from '../route.ts'
+
+const INDEX = 'index.html'
+/** In the bundle, this code lies in src/process. */
+const ASSETS = import.meta.url.endsWith('.ts') ? './assets' : '../http/page/assets'
+
+const CONTENT_TYPES: Readonly<Record<string, string>> = {
+  '.html': 'text/html; charset=utf-8',
+  '.css': 'text/css; charset=utf-8',
+  '.js': 'text/javascript; charset=utf-8',
+  '.svg': 'image/svg+xml',
+}
+
+/** Without a Trusted Types policy, the browser refuses to parse any string as HTML, such as the name of a key. */
+const HEADERS = {
+  'content-security-policy':
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; " +
+    "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'",
+}
+
+let files: ReadonlyMap<string, HttpAnswer> | undefined
+
+function readFiles(): Map<string, HttpAnswer> {
+  const folder = dirname(createRequire(import.meta.url).resolve(`${ASSETS}/${INDEX}`))
+  const answers = new Map<string, HttpAnswer>()
+  for (const name of readdirSync(folder)) {
+    const type = CONTENT_TYPES[extname(name)]
+    if (type === undefined) continue
+    answers.set(name, {
+      status: 200,
+      body: readFileSync(join(folder, name)),
+      headers: { ...HEADERS, 'content-type': type },
+    })
+  }
+  return answers
+}
+
+const serve: Route['serve'] = (_context, { parameter }, answered) => {
+  files ??= readFiles()
+  answered(files.get(parameter || INDEX) ?? answerOf(problem(404, 'NOT_FOUND', 'the page has no such file')))
+}
+
+export const PAGE_ROUTES: readonly Route[] = [
+  { method: 'GET', path: '/', access: 'page', serve },
+  { method: 'GET', path: '/page/:file', access: 'page', serve },
+]

@@ -1,0 +1,53 @@
+/*
+ * Browser: a real Chromium for tests, and the steps of a person on the web page of a node. The executable comes from PATH;
+ * nothing is downloaded.
+ */
+import { existsSync } from 'node:fs'
+import { delimiter, join } from 'node:path'
+import type { TestContext } from 'node:test'
+import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
+
+const NAMES = ['chromium', 'chromium-browser', 'google-chrome']
+const DEADLINE_MS = 60_000
+
+/** Undefined without Chromium: then the test is skipped. The browser ends with the test. Names in `.test` lead to this machine. */
+export async function browserFor(context: TestContext): Promise<Browser | undefined> {
+  const folders = (process.env.PATH ?? '').split(delimiter)
+  const executablePath = NAMES.flatMap((name) => folders.map((folder) => join(folder, name))).find(existsSync)
+  if (executablePath === undefined) return void context.skip('SKIPPED: chromium is not installed')
+  const args = [
+    '--no-proxy-server',
+    '--disable-gpu',
+    '--disable-lcd-text',
+    '--host-resolver-rules=MAP *.test 127.0.0.1',
+  ]
+  const browser = await chromium.launch({ executablePath, args })
+  context.after(() => browser.close())
+  return browser
+}
+
+/** A tab with storage of its own. */
+export async function openPage(
+  browser: Browser,
+  url: string,
+  options: BrowserContextOptions = {},
+): Promise<Page> {
+  const page = await browser.newPage(options)
+  page.setDefaultTimeout(DEADLINE_MS)
+  await page.goto(url)
+  return page
+}
+
+export async function signIn(page: Page, token: string): Promise<void> {
+  await page.getByLabel('Token', { exact: true }).fill(token)
+  await page.keyboard.press('Enter')
+}
+
+/** Returns all that the page says about the key, and the preview of its value. */
+export async function lookUp(page: Page, key: string): Promise<{ text: string; value: string | undefined }> {
+  await page.getByLabel('Key', { exact: true }).fill(key)
+  await page.keyboard.press('Enter')
+  const text = await page.locator('#found:has(h3):not(:has(.waiting))').innerText()
+  const [value] = await page.locator('#value').allTextContents()
+  return { text, value }
+}
