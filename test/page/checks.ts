@@ -7,7 +7,7 @@ import type { Page } from 'playwright-core'
 import { ROOT } from '../tidy/source.ts'
 
 export const DESKTOP = { width: 1100, height: 700 }
-export const PHONE = { width: 360, height: 900 }
+export const PHONE = { width: 360, height: 940 }
 
 /** Waits until a visible element has the text. */
 export async function shows(page: Page, selector: string, text: string | RegExp): Promise<void> {

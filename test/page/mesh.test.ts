@@ -76,6 +76,8 @@ test('the page of a mesh', { timeout: 600_000 }, async (context) => {
     await mesh.at(1).kill()
     await shows(page, rowOf('node-2'), 'unreachable')
     await shows(page, '#summary', 'node-2 is unreachable')
+    await shows(page, rowOf('node-1'), /[45]\d\d keys(?:49|50|51) % of slots/)
+    await shows(page, '#totals', '1,000')
     await picture(page, 'page-phone')
     await shows(page, '#events', /node-2 (?:does not answer|is unreachable)/)
     await isAccessible(page)

@@ -64,7 +64,7 @@ test('the page of a node without tokens', { timeout: 600_000 }, async (context) 
 
   await context.test('shows the type, the expiry and a bounded preview of every kind of value', async () => {
     for (const [write, facts, preview] of VALUES) {
-      await client.call(...write)
+      await client.call(...write.map((word) => Buffer.from(word)))
       const { text, value } = await lookUp(page, write[1])
       assert.ok(text.includes(facts), text)
       assert.match(text, write[0] === 'DEL' ? /alone\s+primary/ : /alone\s+primary\s+written/)

@@ -47,21 +47,25 @@ function assignColors(nodes) {
 function totalsOf({ nodes, keys, opsPerSecond, replicationFactor }) {
   const owners = nodes.flatMap(({ figures, slotsOwned }) => (figures && slotsOwned > 0 ? figures : []))
   const copies = counted(Math.min(replicationFactor, owners.length), 'copy', 'copies')
-  const hasLimit = owners.length > 0 && owners.every(({ maxBytes }) => maxBytes > 0)
-  const p99s = nodes.flatMap(({ figures }) => figures?.latency?.p99Ms ?? [])
+  const limit = owners.every(({ maxBytes }) => maxBytes > 0) ? sum(owners, 'maxBytes') : 0
+  const p99 = Math.max(0, ...nodes.map(({ figures }) => figures?.latency?.p99Ms ?? 0))
   return [
-    ['Keys', keys, number, `up to ${copies} each`],
-    [
-      'Memory',
-      sum(owners, 'usedBytes'),
-      bytes,
-      hasLimit ? `of ${bytes(sum(owners, 'maxBytes'))}` : 'on all nodes',
-    ],
-    ['Operations', opsPerSecond, number, 'a second'],
-    p99s.length > 0
-      ? ['Latency', Math.max(...p99s), milliseconds, 'p99, slowest node']
-      : ['Latency', 0, () => NONE, 'no recent requests'],
-  ].map(([label, amount, format, note]) => ({ id: label, label, amount, value: format(amount), note }))
+    { id: 'Keys', amount: keys, format: number, note: `up to ${copies} each` },
+    {
+      id: 'Memory',
+      amount: sum(owners, 'usedBytes'),
+      format: bytes,
+      note: limit ? `of ${bytes(limit)}` : 'on all nodes',
+      limit,
+    },
+    { id: 'Operations', amount: opsPerSecond, format: number, note: 'a second' },
+    {
+      id: 'Latency',
+      amount: p99,
+      format: p99 ? milliseconds : () => NONE,
+      note: p99 ? 'p99, slowest node' : 'no recent requests',
+    },
+  ]
 }
 
 function showTotals(overview) {
@@ -74,9 +78,9 @@ function showTotals(overview) {
   // The chart is always full: it shows a shorter time during the first minute.
   const seconds = ageOf(history[0]) || 1
   showList(byId('totals'), 'total', totals, (card, total) => {
-    fill(card, total)
+    fill(card, { label: total.id, value: total.format(total.amount), note: total.note })
     const amounts = history.map((point) => point.totals[totals.indexOf(total)].amount)
-    const most = Math.max(...amounts) || 1
+    const most = Math.max(total.limit ?? 0, ...amounts) || 1
     const line = history
       .map((point, i) => `${60 - (60 * ageOf(point)) / seconds},${21 - (21 * amounts[i]) / most}`)
       .join(' ')
