@@ -7,8 +7,8 @@ import type { ReadFile } from './read-file.ts'
 const MEBIBYTE = 1_048_576
 /** What a node under full load takes besides its data: heap, buffers, free parts of segments. See test/bench/container-limit.ts. */
 const PROCESS_BYTES = 256 * MEBIBYTE
-/** Copies may exceed maxmemory by a quarter, and memory is fragmented while values change their sizes. */
-const RESIDENT_PER_DATA_BYTE = 1.5
+/** When long values replace short ones, both take memory: long values lie outside the arena, which shrinks only later. */
+const RESIDENT_PER_DATA_BYTE = 2
 /** A container that is too small for full load can still hold some data. */
 const DATA_SHARE_MIN = 1 / 16
 

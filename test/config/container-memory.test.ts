@@ -8,7 +8,7 @@ import { OWN_FLAGS, planLocalMesh } from '../../src/process/local-mesh.ts'
 import { readText } from '../tidy/source.ts'
 
 const MB = 2 ** 20
-const V1_UNLIMITED = '9223372036854771712'
+const V1_UNLIMITED = '9223372036854771282'
 
 const LAYOUTS: readonly [name: string, groups: string, files: Record<string, string>, limit?: number][] = [
   ['a container with cgroup v2', '0::/', { 'memory.max': '500' }, 500],
@@ -43,9 +43,9 @@ const load = (...argv: string[]) =>
 
 test('maxmemory follows the limit unless it is given, and the policy stays noeviction', () => {
   const { config, notices } = load()
-  assert.equal(config.number('maxmemory'), 512 * MB)
+  assert.equal(config.number('maxmemory'), 384 * MB)
   assert.equal(config.text('maxmemory-policy'), 'noeviction')
-  assert.deepEqual(notices, ['maxmemory is 512mb, because the memory limit of the container is 1024 MB'])
+  assert.deepEqual(notices, ['maxmemory is 384mb, because the memory limit of the container is 1024 MB'])
   assert.equal(load('--maxmemory', '0').config.number('maxmemory'), 0)
 })
 
@@ -61,8 +61,8 @@ test('the nodes of a local mesh share the limit, but each gets all of a given ma
     planLocalMesh(argv, load(...argv), false).nodes.map(
       (node) => load(...node.argv.slice(1)).config.number('maxmemory') / MB,
     )
-  assert.deepEqual(limits(), [57, 57, 57])
-  assert.deepEqual(limits('--nodes', '2'), [171, 171])
+  assert.deepEqual(limits(), [43, 43, 43])
+  assert.deepEqual(limits('--nodes', '2'), [128, 128])
   assert.deepEqual(limits('--nodes', '2', '--maxmemory', '300mb'), [300, 300])
 })
 

@@ -113,7 +113,7 @@ const CASES: Readonly<Record<string, (platform: Platform) => Promise<void>>> = {
     await logs(early, /maxmemory is/)
     assert.deepEqual(await early.probe(), [true, false], 'alive, but not ready')
     const pods = [platform.start(kubernetes, 0), platform.start(kubernetes, 1), early]
-    await servesAndStops(pods, 512)
+    await servesAndStops(pods, 384)
     const first = await ready(platform.start(kubernetes, 0, 3))
     for (const index of [1, 2]) {
       assert.equal(await pods[index]!.stop(), 0)
@@ -123,7 +123,7 @@ const CASES: Readonly<Record<string, (platform: Platform) => Promise<void>>> = {
   },
 
   async 'the image runs a node that warns at 80 % of its derived maxmemory, and evicts nothing'(platform) {
-    const node = await ready(platform.start(() => ({ ...dockerRun(PASSWORD), memoryMax: 320 * MB }), 0))
+    const node = await ready(platform.start(() => ({ ...dockerRun(PASSWORD), memoryMax: 342 * MB }), 0))
     assert.match(node.output, /maxmemory is 43mb/)
     await call(node, 'SETRANGE', 'first', `${35 * MB}`, 'x')
     await logs(node, /memory is \d+ % full.*allkeys-lru/)
@@ -134,8 +134,8 @@ const CASES: Readonly<Record<string, (platform: Platform) => Promise<void>>> = {
 
   async 'hypercache without a command starts a mesh that shares the limit, and names the page'(platform) {
     for (const [index, flags, count, megabytes] of [
-      [0, [], 3, 57],
-      [1, ['--nodes', '1'], 1, 512],
+      [0, [], 3, 43],
+      [1, ['--nodes', '1'], 1, 384],
     ] as const) {
       const mesh = platform.start(() => ({ ...dockerRun(PASSWORD, flags), memoryMax: 1024 * MB }), index)
       await logs(mesh, new RegExp(`the mesh is ready: ${count} node.*browser: http://127.0.0.1:8379/`, 's'))
@@ -147,11 +147,11 @@ const CASES: Readonly<Record<string, (platform: Platform) => Promise<void>>> = {
     const early = platform.start(compose, 2)
     await logs(early, /maxmemory is/)
     assert.deepEqual(await early.probe(), [false])
-    await servesAndStops([platform.start(compose, 0), platform.start(compose, 1), early], 171)
+    await servesAndStops([platform.start(compose, 0), platform.start(compose, 1), early], 128)
   },
 
   'three machines with the systemd unit form a mesh': (platform) =>
-    servesAndStops(three(platform, systemd), 512),
+    servesAndStops(three(platform, systemd), 384),
 
   async 'with the settings for Render a new instance joins before the old one stops'(platform) {
     const old = await Promise.all(three(platform, render).map(ready))
@@ -160,7 +160,7 @@ const CASES: Readonly<Record<string, (platform: Platform) => Promise<void>>> = {
 
   async 'the machines of fly.toml find each other by one DNS name, over IPv6 only'(platform) {
     platform.useIpv6()
-    await servesAndStops(three(platform, fly), 450)
+    await servesAndStops(three(platform, fly), 350)
   },
 }
 

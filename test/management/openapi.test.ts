@@ -46,7 +46,8 @@ test('each operation of the document answers as described', async () => {
   await ask(node, 'POST /internal/set', { key: 'k', value: 'v', expiration_ms: 600_000, consistency: 'all' })
   for (const [name, { parameters = [] }] of operations) {
     const query = parameters.some((one: Checked) => one.in === 'query' && one.required) ? '?key=k' : ''
-    if (!name.startsWith('POST')) await ask(node, name.replace(/\{\w+\}/, 'k') + query)
+    if (!name.startsWith('POST'))
+      await ask(node, name.replace('{file}', 'main.js').replace(/\{\w+\}/, 'k') + query)
   }
   const batch = [
     ['SET', 'k', 1],

@@ -59,7 +59,8 @@ export async function ask(
       ajv.validate(schema ?? false, value),
       `${request}: ${status} ${type} ${ajv.errorsText()}: ${text.slice(0, 500)}`,
     )
-  fits((responses[status] ?? (ok ? undefined : components.responses.Refusal))?.content[type]?.schema, body)
+  const { content = {} } = responses[status] ?? (ok ? {} : components.responses.Refusal)
+  fits((content[type] ?? content['*/*'])?.schema, body)
   if (!ok) return { status, body }
   if (json !== undefined) fits(requestBody.content['application/json'].schema, json)
   for (const name of url.searchParams.keys())
