@@ -71,8 +71,10 @@ function gather(call: Call, cursor: number, count: number): number {
   let visitsLeft = Math.max(count * VISITS_PER_COUNT, VISITS_MIN)
   portion.length = 0
   while (slot < SLOT_COUNT) {
-    if (!isServed(servedSlots, slot)) return slot * CURSORS_PER_SLOT + (hash >>> DROPPED_BITS)
-    if (index.countOf(slot) !== 0) {
+    const isHere = isServed(servedSlots, slot)
+    // A script cannot go on at another node: with that cursor it would loop for ever.
+    if (!isHere && call.session.caller === null) return slot * CURSORS_PER_SLOT + (hash >>> DROPPED_BITS)
+    if (isHere && index.countOf(slot) !== 0) {
       if (portion.length >= count || visitsLeft <= 0) return slot * CURSORS_PER_SLOT + (hash >>> DROPPED_BITS)
       piece.length = 0
       hash = index.walk(slot, hash, Math.min(count - portion.length, visitsLeft), piece)
