@@ -5,18 +5,11 @@
  * A browser sends requests on behalf of any page that its user opens, and `<img src="/flushall">` has no Origin header. So pages
  * of other origins are refused, and a browser without a token may only read.
  */
+import { hasTokens, TOKENS } from '../config/http-tokens.ts'
 import type { Config } from '../config/index.ts'
 import { type Problem, problem } from './item-port.ts'
 import { percentDecoded } from './json-bytes.ts'
 import { ACCESS_LEVELS, type Access, type HttpHead } from './route.ts'
-
-/** The least access first: if two directives have the same value, the token gets the lesser access. */
-const TOKENS = [
-  ['http-read-token', 'read'],
-  ['http-token', 'write'],
-  ['http-admin-token', 'admin'],
-  ['requirepass', 'admin'],
-] as const
 
 export const TOKEN_PARAMETER = '_token'
 const TOKEN_IN_QUERY = new RegExp(`(?:^|&)${TOKEN_PARAMETER}=([^&]*)`)
@@ -56,10 +49,6 @@ export function allows(access: Access, needed: Access): boolean {
 /** The directive whose token gives this access. */
 export function tokenNameOf(access: Access): string {
   return TOKENS.find((token) => token[1] === access)![0]
-}
-
-export function hasTokens(config: Config): boolean {
-  return TOKENS.some(([directive]) => config.text(directive) !== '')
 }
 
 function tokenOf({ headers, query }: HttpHead): string {

@@ -12,7 +12,7 @@ import {
   isOperatorCommand,
   type OperatorCommand,
 } from './command-table.ts'
-import { MESH_HELP, OWN_FLAGS, planLocalMesh } from './local-mesh.ts'
+import { MESH_HELP, OWN_FLAGS, planLocalMesh, readyText } from './local-mesh.ts'
 import { runOperatorCommand } from './operator/operator-commands.ts'
 import { supervise } from './supervise.ts'
 import { freshSecret } from './system.ts'
@@ -54,7 +54,7 @@ async function startMesh(argv: readonly string[]): Promise<void> {
     say(`hypercache: ${containerNotice(loaded.containerBytes, nodes.length)}`)
   const password = loaded.config.text('requirepass')
   Object.assign(process.env, environment)
-  process.exit(await supervise(nodes, password === '' ? {} : { password }))
+  process.exit(await supervise(nodes, password === '' ? {} : { password }, readyText(nodes, loaded.config)))
 }
 
 async function ping(argv: readonly string[]): Promise<void> {

@@ -6,8 +6,10 @@
  * founds the mesh at the first start, and none does when it is started again. A node that joins another mesh gets no seed
  * with its own address, and founds none.
  */
+
 import { joinAddress } from '../../gossip/index.ts'
 import { maxmemoryWithin } from '../config/container-memory.ts'
+import { upstashVariables } from '../config/http-tokens.ts'
 import { type Config, type Loaded, withoutSecrets } from '../config/index.ts'
 import { BUS_OFFSET, HTTP_OFFSET } from '../mesh/settings.ts'
 
@@ -169,14 +171,16 @@ export function isWhole(clusterInfo: string, count: number, primaryCount: number
   return isOk && figure('cluster_known_nodes') >= count && figure('cluster_size') >= primaryCount
 }
 
-export function readyText(nodes: readonly PlannedNode[]): string {
+export function readyText(nodes: readonly PlannedNode[], config: Config): string {
   const [first, last] = [nodes[0]!, nodes.at(-1)!]
   const where = first === last ? `port ${first.port}` : `ports ${first.port} to ${last.port}`
   const at = first.host === LOOPBACK ? '' : `-h ${first.host} `
   return [
     `the mesh is ready: ${nodes.length} ${first === last ? 'node' : 'nodes'} on ${where}; any of them serves all keys`,
     `connect with: redis-cli ${at}-p ${first.port}   (cluster-aware clients: redis-cli ${at}-c -p ${last.port})`,
-    ...(first.httpUrl === undefined ? [] : [`see it in a browser: ${first.httpUrl}/`]),
+    ...(first.httpUrl === undefined
+      ? []
+      : [`REST: ${upstashVariables(first.httpUrl, config)}`, `see it in a browser: ${first.httpUrl}/`]),
     'Ctrl-C ends all of them',
   ].join('\n')
 }

@@ -2,7 +2,10 @@
  * Running node [Door]: one node on real ports: opens them, and closes them in good order or at once. It changes nothing that
  * belongs to the whole process, so `hypercache start` and `startNode` both use it.
  */
+
+import { joinAddress } from '../../gossip/index.ts'
 import { dropIdleLarge, type RunningServer, startServer } from '../../resp/index.ts'
+import { upstashVariables } from '../config/http-tokens.ts'
 import type { Config } from '../config/index.ts'
 import { VERSION } from '../config/version.ts'
 import { openHttp, type RunningHttp } from '../http/open-http.ts'
@@ -63,6 +66,7 @@ export class RunningNode {
     const { log, port } = this.node.state
     await this.mesh?.start()
     for (const notice of notices) log.notice(notice)
+    if (this.http !== undefined) logHttpAddress(this.node, this.http.port)
     const tellReady = (): void => {
       log.notice('ready to accept connections', { port, pid: process.pid, version: VERSION })
       onReady?.()
@@ -166,6 +170,11 @@ async function answerHttp(
     log.warning('HTTP listener disabled', { port, error: (error as Error).message })
     return undefined
   }
+}
+
+function logHttpAddress({ state: { config, log } }: Node, port: number): void {
+  const url = `http://${joinAddress(reachableHost(bindHosts(config.words('bind'))), port)}`
+  log.notice('serving HTTP', { page: `${url}/`, rest: upstashVariables(url, config) })
 }
 
 function listen(node: Node, log: Log): Promise<RunningServer> {

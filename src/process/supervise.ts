@@ -9,7 +9,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { performance } from 'node:perf_hooks'
 import { connect } from '../../resp/index.ts'
 import { type LineOutlet, lostLinesText } from '../log/line-outlet.ts'
-import { afterEnd, isShortLife, isWhole, type PlannedNode, READY, readyText } from './local-mesh.ts'
+import { afterEnd, isShortLife, isWhole, type PlannedNode, READY } from './local-mesh.ts'
 import { MEMORY_ENVIRONMENT } from './memory-environment.ts'
 import { standardOutlet } from './standard-output.ts'
 
@@ -38,13 +38,18 @@ export interface Credentials {
 }
 
 /** Runs the nodes until they end or are asked to; resolves with the exit code. */
-export function supervise(nodes: readonly PlannedNode[], credentials: Credentials): Promise<number> {
-  return new Promise((resolve) => new Supervisor(nodes, credentials, resolve).start())
+export function supervise(
+  nodes: readonly PlannedNode[],
+  credentials: Credentials,
+  readyText: string,
+): Promise<number> {
+  return new Promise((resolve) => new Supervisor(nodes, credentials, readyText, resolve).start())
 }
 
 class Supervisor {
   readonly #children: readonly Child[]
   readonly #credentials: Credentials
+  readonly #readyText: string
   readonly #onOver: (code: number) => void
   readonly #out: LineOutlet = standardOutlet('stdout', (count) =>
     this.#out.write(`hypercache: ${lostLinesText(count)}`),
@@ -54,7 +59,12 @@ class Supervisor {
   #isStopping = false
   #code = 0
 
-  constructor(nodes: readonly PlannedNode[], credentials: Credentials, onOver: (code: number) => void) {
+  constructor(
+    nodes: readonly PlannedNode[],
+    credentials: Credentials,
+    readyText: string,
+    onOver: (code: number) => void,
+  ) {
     this.#children = nodes.map((node) => ({
       node,
       process: undefined,
@@ -63,6 +73,7 @@ class Supervisor {
       restart: undefined,
     }))
     this.#credentials = credentials
+    this.#readyText = readyText
     this.#onOver = onOver
   }
 
@@ -176,8 +187,7 @@ class Supervisor {
     }
     if (this.#isStopping) return
     this.#hasFormed = true
-    const nodes = this.#children.map((child) => child.node)
-    for (const line of readyText(nodes).split('\n')) this.#out.write(`hypercache: ${line}`)
+    for (const line of this.#readyText.split('\n')) this.#out.write(`hypercache: ${line}`)
   }
 
   async #isMeshWhole(): Promise<boolean> {

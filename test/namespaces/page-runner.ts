@@ -3,7 +3,7 @@
  *
  *   ```sh                 commands that have to end well. Nodes, subscribers and the like go on running until the page ends
  *   ```console            `$ command`, then the output it must have; `...` stands for any text, alone in a line for any lines
- *   ```ts                 a program; each line that prints says behind `//` what it prints
+ *   ```ts, ```js          a program; each line that prints says behind `//` what it prints
  *   ```conf               a file, named in its first line: `# cache.conf`
  *   ```sh 10.0.0.2        the same on the machine with that address: each machine is a network namespace of its own
  *   ```sh everywhere      on all three such machines at the same time
@@ -33,13 +33,17 @@ const COPIED = [
 ]
 const DEADLINE_MS = 120_000
 const AGAIN_MS = 200
+const PROGRAMS: Readonly<Record<string, string>> = {
+  ts: 'node --import tsx program.ts',
+  js: 'node program.mjs',
+}
 
 /** Packages are there already, and measurements take minutes. */
 const PASSED_OVER = /^npm (?:ci|run (?:bench|kpi|soak|sim))\b/
 const NODE_READY = /ready to accept connections/
 /** Commands that go on running, and what they say once the next command may follow. */
 const LASTING: readonly (readonly [command: RegExp, ready: RegExp])[] = [
-  [/^npm start\b|main\.js mesh\b/, /the mesh is ready: \d+ nodes/],
+  [/^npm start\b|^npx .*\.tgz$|main\.js mesh\b/, /the mesh is ready: \d+ nodes/],
   [/\bmain\.js start\b/, NODE_READY],
   [/^redis-cli .*\bp?subscribe\b/i, /subscribe/],
 ]
@@ -51,6 +55,7 @@ export const REASONS: Readonly<Record<string, string>> = {
   collector: 'needs the OpenTelemetry SDK and a collector',
   prometheus: 'the file of another program',
   log: 'what nodes log; test/log/pages.test.ts knows every sentence',
+  packed: 'first-minute.test.ts runs it',
   reply: 'an error as clients see it, explained on the page',
   systemd: 'the file of another program',
   vitest: 'test/embedding/package.test.ts runs it',
@@ -145,10 +150,12 @@ export class PageRunner {
     this.#machines = machines
   }
 
-  async run(file: string): Promise<void> {
-    const blocks = blocksOf(readFileSync(join(ROOT, file), 'utf8')).filter(
-      ({ notes }) => notes[0] !== 'not-run',
-    )
+  run(file: string): Promise<void> {
+    const blocks = blocksOf(readFileSync(join(ROOT, file), 'utf8'))
+    return this.runBlocks(blocks.filter(({ notes }) => notes[0] !== 'not-run'))
+  }
+
+  async runBlocks(blocks: readonly Block[]): Promise<void> {
     for (const block of blocks) {
       const text = this.#withAddresses(block.text)
       if (block.notes[0] === 'everywhere') {
@@ -158,11 +165,11 @@ export class PageRunner {
       }
       const place = this.#placeOf(block)
       if (block.language === 'conf') this.#write(text)
-      else if (block.language === 'ts') await this.#runProgram(place, text)
+      else if (block.language in PROGRAMS) await this.#runProgram(place, PROGRAMS[block.language]!, text)
       else if (block.language === 'sh')
         for (const line of commandsOf(text)) await this.#runCommand(place, line)
       else if (block.language === 'console') await this.#converse(place, text)
-      else assert.fail(`${file}: nobody can run a block of '${block.language}'`)
+      else assert.fail(`nobody can run a block of '${block.language}'`)
     }
   }
 
@@ -195,10 +202,10 @@ export class PageRunner {
     writeFileSync(join(this.#directory, file), text)
   }
 
-  async #runProgram(place: Place, text: string): Promise<void> {
+  async #runProgram(place: Place, command: string, text: string): Promise<void> {
     const expected = [...text.matchAll(/^\s*console\.log\(.*\/\/ (.+)$/gm)].map(([, printed]) => printed!)
-    writeFileSync(join(this.#directory, 'program.ts'), text)
-    const program = new Terminal(place, this.#directory, 'node --import tsx program.ts')
+    writeFileSync(join(this.#directory, command.split(' ').at(-1)!), text)
+    const program = new Terminal(place, this.#directory, command)
     assert.equal(await program.exited, 0, `${text}\n${program.output}`)
     assert.deepEqual(program.output.trimEnd().split('\n').filter(Boolean), expected, text)
     this.commandsRun++

@@ -2,16 +2,18 @@
  * Browser: a real Chromium for tests, and the steps of a person on the web page of a node. The executable comes from PATH;
  * nothing is downloaded.
  */
-import { existsSync } from 'node:fs'
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
+import type { Place } from './mesh-processes.ts'
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome']
 const DEADLINE_MS = 60_000
 
 /** Undefined without Chromium: then the test is skipped. The browser ends with the test. Names in `.test` lead to this machine. */
-export async function browserFor(context: TestContext): Promise<Browser | undefined> {
+export async function browserFor(context: TestContext, place?: Place): Promise<Browser | undefined> {
   const folders = (process.env.PATH ?? '').split(delimiter)
   const executablePath = NAMES.flatMap((name) => folders.map((folder) => join(folder, name))).find(existsSync)
   if (executablePath === undefined) return void context.skip('SKIPPED: chromium is not installed')
@@ -21,9 +23,23 @@ export async function browserFor(context: TestContext): Promise<Browser | undefi
     '--disable-lcd-text',
     '--host-resolver-rules=MAP *.test 127.0.0.1',
   ]
-  const browser = await chromium.launch({ executablePath, args })
+  const browser = await chromium.launch({
+    executablePath: place ? launcherIn(place, executablePath, context) : executablePath,
+    args,
+  })
   context.after(() => browser.close())
   return browser
+}
+
+/** A script that starts the browser in a network namespace. Playwright talks to the browser through a pipe. */
+function launcherIn(place: Place, executable: string, context: TestContext): string {
+  const folder = mkdtempSync(join(tmpdir(), 'hypercache-browser-'))
+  const script = join(folder, 'chromium')
+  context.after(() => rmSync(folder, { recursive: true }))
+  writeFileSync(script, `#!/bin/sh\nexec ${place.launch(executable, []).flat().join(' ')} "$@"\n`, {
+    mode: 0o755,
+  })
+  return script
 }
 
 /** A tab with storage of its own. */

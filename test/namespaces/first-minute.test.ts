@@ -1,0 +1,70 @@
+/*
+ * The first minute of a stranger: an empty folder with the packed file, on a machine without a network, and only the README. The
+ * value is read through redis-cli, curl, ioredis, @upstash/redis, our SDK and the web page.
+ */
+import assert from 'node:assert/strict'
+import { copyFileSync, mkdtempSync, readFileSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import test from 'node:test'
+import { browserFor, lookUp, openPage } from '../support/browser.ts'
+import type { Place } from '../support/mesh-processes.ts'
+import { pack } from '../support/packed.ts'
+import { hasRealRedis } from '../support/real-redis.ts'
+import { namespacesFor } from './namespaces.ts'
+import { blocksOf, PageRunner, ROOT } from './page-runner.ts'
+
+const MINUTE_MS = 60_000
+const READERS = ['redis-cli', 'curl', 'ioredis.get', 'upstash.get', 'cache.get']
+
+/** The clients of other makers come from this repository, because the machine has no network. */
+function withLocalPackages(text: string): string {
+  return text.replace(
+    /(?<=^npm install .*) ([@\w]\S*)/gm,
+    (_, name) => ` ${join(ROOT, 'node_modules', name)}`,
+  )
+}
+
+test('from npx of the packed file to a value in each client takes less than a minute', async (context) => {
+  if (!hasRealRedis()) return context.skip('SKIPPED: redis-cli is not installed')
+  const network = namespacesFor(context, 1)
+  if (network === undefined) return
+  context.after(() => network.remove())
+  const machine = network.place(0)
+  const browser = await browserFor(context, machine)
+  if (browser === undefined) return
+
+  const text = /^## Install\n.*?(?=^## Three machines)/ms.exec(
+    readFileSync(join(ROOT, 'README.md'), 'utf8'),
+  )![0]
+  const blocks = blocksOf(withLocalPackages(text))
+  for (const reader of READERS)
+    assert.ok(
+      blocks.some((block) => block.text.includes(reader)),
+      reader,
+    )
+  const packed = pack()
+  const folder = mkdtempSync(join(dirname(packed.tarball), 'empty-'))
+  copyFileSync(packed.tarball, join(folder, basename(packed.tarball)))
+  const offline = [
+    'npm_config_offline=true',
+    'npm_config_ignore_scripts=true',
+    `npm_config_cache=${packed.env.npm_config_cache}`,
+  ]
+  const place: Place = {
+    ...machine,
+    launch: (command, argv) => machine.launch('env', [...offline, command, ...argv]),
+  }
+  const runner = new PageRunner(folder, place, [])
+  try {
+    const startedMs = performance.now()
+    await runner.runBlocks(blocks.map((block) => ({ ...block, notes: [] })))
+    const page = await openPage(browser, /Open <(http:.*?)>/.exec(text)![1]!)
+    assert.equal((await lookUp(page, 'greeting')).value, 'hello')
+    const tookMs = performance.now() - startedMs
+    context.diagnostic(`from npx to the page: ${(tookMs / 1000).toFixed(1)} s`)
+    assert.ok(tookMs < MINUTE_MS)
+  } finally {
+    await runner.end()
+    packed.remove()
+  }
+})

@@ -1,0 +1,82 @@
+/*
+ * Every route, sub-command and directive that the documents name exists, and every route is documented. The complete lists of
+ * commands and of directives are made from their tables (test/commands/docs.test.ts, test/config/pages.test.ts), and
+ * test/management/commands.test.ts checks the commands of the command line.
+ */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import test from 'node:test'
+import { CommandTable } from '../../src/commands/command-table.ts'
+import { families } from '../../src/commands/families.ts'
+import { findDirective } from '../../src/config/directives.ts'
+import { ENDPOINTS } from '../../src/http/rest/endpoints.ts'
+import { STREAM_PATH } from '../../src/http/rest/event-streams.ts'
+import { ROUTES } from '../../src/http/routes.ts'
+import { filesBelow } from './source.ts'
+
+const PAGES = [
+  'README.md',
+  ...['docs/use', 'docs/run', 'examples'].flatMap((folder) => filesBelow(folder, '.md')),
+]
+const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')
+
+/** Sub-commands that the pages name to say that they are missing. */
+const MISSING_COMMANDS: readonly string[] = ['CLIENT TRACKING', 'SCRIPT DEBUG', 'SENTINEL MONITOR']
+/** Flags that are no directives, by their program. */
+const OTHER_FLAGS: Readonly<Record<string, string>> = {
+  'hypercache mesh': 'nodes',
+  'redis-cli': 'bigkeys latency no-auth-warning raw',
+  docker: 'memory name network wait',
+  'kubectl, systemctl and fly': 'from-literal now ha',
+  'node and npm': 'import global',
+  'our benchmarks': 'only minutes',
+}
+
+/** The first group of each match in all pages. */
+function named(pattern: RegExp): string[] {
+  const names = new Set(PAGES.flatMap((file) => [...read(file).matchAll(pattern)].map((match) => match[1]!)))
+  assert.ok(names.size > 0, `no page matches ${pattern}`)
+  return [...names].sort()
+}
+
+test('the documents name exactly the routes that exist', () => {
+  const routes = [
+    ...ROUTES.map(({ method, path }) => `${method} ${path}`),
+    ...[...ENDPOINTS.keys()].map((path) => `POST ${path}`),
+  ]
+  const documented = named(/`((?:GET|POST|PUT|DELETE) \/[^\s`?]*)/g)
+  const streams = documented.filter((route) => STREAM_PATH.test(route.split(' ')[1]!))
+  assert.deepEqual(documented, [...routes, ...streams].sort())
+  assert.equal(streams.length, 3)
+  const paths = named(/`(\/(?:(?:cluster|dist|internal)\/[\w/:]+|[\w.-]+))[`?]/g)
+  assert.deepEqual(
+    paths.filter((path) => !documented.some((route) => route.endsWith(` ${path}`))),
+    [],
+  )
+})
+
+test('each sub-command in the documents exists', () => {
+  const table = new CommandTable(families)
+  const containers = table.rows.filter(({ subrows }) => subrows.size > 0).map(({ upperName }) => upperName)
+  const commands = named(new RegExp(`\\b((?:${containers.join('|')}) [A-Z][A-Z_-]+)\\b`, 'g'))
+  assert.deepEqual(
+    commands.filter((name) => table.named(name.replace(' ', '|')) === undefined),
+    MISSING_COMMANDS,
+  )
+})
+
+test('each flag, environment variable and CONFIG SET in the documents is a directive', () => {
+  const others = [
+    ...Object.values(OTHER_FLAGS).join(' ').split(' '),
+    ...read('docs/run/command-line.md').match(/(?<=--)[a-z][a-z-]+/g)!,
+  ]
+  const names = [
+    ...named(/(?<=[\s`])--([a-z][a-z-]+)/g).filter((name) => !others.includes(name)),
+    ...named(/\bHYPERCACHE_([A-Z_]+)=/g).map((name) => name.toLowerCase().replaceAll('_', '-')),
+    ...named(/(?:`CONFIG SET|config set) (?!parameter)([a-z][a-z-]+)/g),
+  ]
+  assert.deepEqual(
+    names.filter((name) => findDirective(name) === undefined),
+    [],
+  )
+})
