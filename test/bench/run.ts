@@ -1,8 +1,7 @@
 /**
  * Bench [Door]: npm run bench [-- --quick] [--only set,get,memory] [--json file]: compares one node with redis-server on this
  * machine, and prints Markdown. --mesh measures three nodes (mesh.ts), --patterns measures application patterns
- * (pattern-bench.ts), and --against compares this checkout with another one (against.ts). --only scripts measures Lua
- * (scripts.ts), --only embedded the start of nodes in a user's process (embedded.ts).
+ * (pattern-bench.ts), and --against compares this checkout with another one (against.ts). --only also takes the names in SUITES.
  *
  * A figure is useful only next to the figure of redis-server from the same minute. Both servers are running, but only one is
  * under load at a time. The order changes every round, and the round with the median ratio counts. Exits with 1 after an error,
@@ -26,6 +25,7 @@ import {
 import { measureMesh } from './mesh.ts'
 import { measurePatterns } from './pattern-bench.ts'
 import { Report } from './report.ts'
+import { measureRest } from './rest.ts'
 import { measureScripts } from './scripts.ts'
 import { startNode } from './sides.ts'
 import { bytesPerEntry, STREAM_ENTRIES, STREAM_RUNS } from './streams.ts'
@@ -34,12 +34,20 @@ import { nameOf, type Run, requestsOf, runsOf } from './workloads.ts'
 /** Throughput below this share of redis-server's is a defect, not machine noise. */
 const BROKEN_SHARE = 0.05
 
+/** Suites with targets of their own. They run only if --only names them. */
+const SUITES: Readonly<Record<string, (report: Report, rounds: number) => unknown>> = {
+  embedded: measureEmbedded,
+  rest: measureRest,
+  scripts: measureScripts,
+}
+
 const words = process.argv.slice(2)
 const isQuick = words.includes('--quick')
 const isMesh = words.includes('--mesh')
 const wordAfter = (flag: string): string | undefined =>
   words.includes(flag) ? words[words.indexOf(flag) + 1] : undefined
 const only = (wordAfter('--only') ?? '').split(',').filter((name) => name !== '')
+const suites = only.filter((name) => name in SUITES)
 const other = wordAfter('--against')
 const rounds = Number(wordAfter('--rounds') ?? (other === undefined ? 3 : 9))
 const isWanted = (name: string): boolean => only.length === 0 || only.includes(name)
@@ -137,7 +145,7 @@ if (words.includes('--patterns')) {
 const report = new Report(
   other !== undefined
     ? 'ours and the other checkout'
-    : isMesh || only.includes('embedded') || only.includes('scripts')
+    : isMesh || suites.length > 0
       ? 'ours and targets'
       : 'ours and redis',
 )
@@ -145,8 +153,7 @@ if (other !== undefined) {
   const isGood = await measureAgainst(report, other, { rounds, only })
   process.exitCode = isGood ? 0 : 1
 } else if (isMesh) await measureMesh(report, { isQuick, rounds, isWanted })
-else if (only.includes('embedded')) measureEmbedded(report)
-else if (only.includes('scripts')) await measureScripts(report, rounds)
+else if (suites.length > 0) for (const name of suites) await SUITES[name]!(report, rounds)
 else {
   await throughput()
   await others()

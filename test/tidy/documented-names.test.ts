@@ -28,7 +28,7 @@ const OTHER_FLAGS: Readonly<Record<string, string>> = {
   'redis-cli': 'bigkeys latency no-auth-warning raw',
   docker: 'memory name network wait',
   'kubectl, systemctl and fly': 'from-literal now ha',
-  'node and npm': 'import global',
+  'node and npm': 'import global test',
   'our benchmarks': 'only minutes',
 }
 
