@@ -96,6 +96,7 @@ const BUNDLES = [
     ...linkedTo(LATE_PACKAGES),
     stdin: { contents: NODE_ENTRY, resolveDir: 'src' },
     outfile: NODE,
+    alias: { assert: './src/packaging/late-assert.cjs' },
     banner: { js: '// Made by bundle.mjs' },
   },
   { ...COMMON_JS, ...FOLDERS, entryPoints: ['src/lua/index.ts', 'src/process/script-thread/worker.ts'] },

@@ -74,7 +74,7 @@ export function compile(
     return evaluate(code, fileNameOf(chunkName, sites), { ...RUNTIME, constants }) as LuaFunction
   } catch (thrown) {
     // Thousands of operators in a row overflow the stack of the generator or of V8.
-    const error = thrown instanceof RangeError ? new CompileError(1, TOO_DEEP) : thrown
+    const error = (thrown as Error).name === 'RangeError' ? new CompileError(1, TOO_DEEP) : thrown
     if (!(error instanceof CompileError)) throw error
     return `${shortSource(chunkName, NAME_LENGTH_MAX)}:${error.line}: ${error.message}`
   }

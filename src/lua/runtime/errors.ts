@@ -45,12 +45,14 @@ export function raise(value: unknown): never {
 /** V8 reports its own limits as RangeErrors. Any other exception is a defect, and is thrown again. */
 export function failureOf(thrown: unknown): LuaError | Abort {
   if (thrown instanceof LuaError || thrown instanceof Abort) return thrown
-  if (!(thrown instanceof Error)) throw thrown
+  // No `instanceof`: under jest this file and the generated code have different classes of errors.
+  const error = thrown as Error | undefined
+  if (typeof error?.message !== 'string') throw thrown
   // A regular expression that is compiled at the end of the stack gives a SyntaxError.
-  if (thrown.message.includes('call stack') || thrown.message.endsWith('Stack overflow')) {
-    const levels = callLevels(1, thrown)
+  if (error.message.includes('call stack') || error.message.endsWith('Stack overflow')) {
+    const levels = callLevels(1, error)
     return new LuaError(`${prefixOf(levels.at(-1))}stack overflow`, levels)
   }
-  if (thrown instanceof RangeError) return new Abort(NO_MEMORY)
+  if (error.name === 'RangeError') return new Abort(NO_MEMORY)
   throw thrown
 }
