@@ -205,7 +205,7 @@ test('a node in a long script is slow from both sides, and does not blame its pe
   const [a, b] = mesh.nodes
   const killed = assert.rejects(send(b, ['EVAL', 'while true do end', '0']), /killed/)
   for (const node of [b, a])
-    await overviewWhen(node, ({ summary }) => summary.endsWith('but node-2 is slow.'))
+    await overviewWhen(node, ({ summary }) => summary.endsWith('wait: node-2 is slow.'))
   assert.equal((await ask(a, 'POST /cluster/drain', { node: 'node-2' })).body.code, 'BUSY')
   assert.equal((await ask(b, 'GET /internal/keys')).body.code, 'BUSY')
   assert.match((await get(a, '/cluster/owners/k')).summary, /No answer from node-2/)

@@ -31,7 +31,7 @@ type Done = (outcome: ValueOf<typeof DEPARTURE> | Problem) => void
 
 const NO_MESH = problem(409, 'NO_MESH', 'this node was started with --mesh no')
 const HAS_LEFT = problem(409, 'NO_MESH', 'this node has left its mesh: restart it with --seeds')
-const ONE_AT_A_TIME = problem(409, 'UNSAFE', 'another order to leave is under way: wait for it')
+const ONE_AT_A_TIME = problem(409, 'BUSY', 'another order to leave is under way: wait for it')
 
 const join = operation('POST', '/cluster/join', 'admin', {
   summary: 'Joins the mesh of this node with the mesh of another node, as CLUSTER MEET does',
