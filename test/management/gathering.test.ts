@@ -87,7 +87,7 @@ test('a node of a build without management counts as serving, and the doctor nam
   )
   assert.deepEqual(states(200), ['serving', 'serving', 'serving'])
   assert.match(findings(), new RegExp(`cannot be examined on ${peer.name}`))
-  assert.deepEqual(peer.mesh.udpProbes.heardIds(), [])
+  assert.deepEqual(peer.mesh.udpProbes.heardSince(Number.NEGATIVE_INFINITY), [])
 })
 
 test('latency covers the last seconds, also after the statistics were reset', () => {

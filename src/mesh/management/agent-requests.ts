@@ -43,15 +43,15 @@ export const AGENT_REQUESTS = {
     ),
     output: object({ slotsImporting: count() }),
   },
-  /** Sends a UDP probe to each of these nodes, and reads the clock. */
+  /** Sends a UDP probe and a frame to each of these nodes, and reads the clock. */
   probe: { kind: 'figures', input: object({ ids: listOf(text()) }), output: object({ wallMs: number() }) },
   facts: {
     kind: 'figures',
-    input: NOTHING,
+    input: object({ withinMs: number('The age of the checkup.') }),
     output: object({
       version: text(),
-      probedBy: listOf(text(), 'Nodes whose UDP probes have just arrived.'),
-      linkedTo: listOf(text()),
+      probedBy: listOf(text(), 'Nodes whose UDP probes have arrived in that time.'),
+      linkedTo: listOf(text(), 'The same for frames.'),
       silentSeeds: listOf(text(), 'Empty once the node is a member.'),
       marks: text('The mesh-wide directives.'),
       weaknesses: listOf(object({ text: text(), advice: text() })),

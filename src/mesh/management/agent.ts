@@ -10,6 +10,7 @@ import { TYPE_NAMES } from '../../store/entry.ts'
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Pool } from '../../transport/pool.ts'
+import { verbs } from '../../transport/verbs.ts'
 import type { MeshEventLog } from '../event-log.ts'
 import type { MeshParts } from '../parts.ts'
 import type { AgentMethods, InputOf, OutputOf } from './agent-requests.ts'
@@ -22,6 +23,8 @@ export interface ManagedMesh extends MeshParts {
   readonly eventLog: MeshEventLog
   readonly udpProbes: UdpProbes
 }
+
+const PROBE_MS = 5000
 
 export class Agent implements AgentMethods {
   readonly #node: NodeState
@@ -94,17 +97,27 @@ export class Agent implements AgentMethods {
 
   probe({ ids }: InputOf<'probe'>): OutputOf<'probe'> {
     this.#mesh?.udpProbes.sendTo(new Set(ids))
+    // An idle link that a firewall has cut counts as up for many seconds.
+    const emptyProbe = Buffer.from(JSON.stringify({ ids: [] }))
+    for (const id of ids)
+      this.#mesh?.pool.to(id)?.ask(verbs.manage, ['probe'], emptyProbe, PROBE_MS, () => {})
     return { wallMs: this.#node.ports.wallMs() }
   }
 
-  facts(): OutputOf<'facts'> {
+  facts({ withinMs }: InputOf<'facts'>): OutputOf<'facts'> {
     const mesh = this.#mesh
+    const sinceMs = (mesh?.clock.monotonicMs() ?? 0) - withinMs
+    const isHeard = (id: string): boolean =>
+      (mesh?.pool.to(id)?.heardAtMs ?? Number.NEGATIVE_INFINITY) >= sinceMs
     const { refusals, turnedAway = 0 } = mesh?.pool.context.counters ?? {}
     const { label = 0, plain = 0, sealed = 0, stale = 0, stranger = 0 } = mesh?.eventLog.dropCounts ?? {}
     return {
       version: VERSION,
-      probedBy: mesh?.udpProbes.heardIds() ?? [],
-      linkedTo: this.#node.mesh.links().map(({ nodeId }) => nodeId),
+      probedBy: mesh?.udpProbes.heardSince(sinceMs) ?? [],
+      linkedTo: this.#node.mesh
+        .links()
+        .map(({ nodeId }) => nodeId)
+        .filter(isHeard),
       silentSeeds: mesh === undefined || mesh.members.isUp ? [] : mesh.readiness.silentSeeds,
       marks: mesh?.settings.marks ?? '',
       weaknesses: weaknessesOf(this.#node.config),

@@ -1,5 +1,5 @@
 /**
- * Checkup [Rule]: collects what `hypercache doctor` judges. In several rounds all nodes send each other UDP probes and read their
+ * Checkup [Rule]: collects what `hypercache doctor` judges. In several rounds all nodes send each other probes and read their
  * clocks; then each reports its facts. The first round only finds the nodes that know probes: others would log them as noise.
  */
 import type { OutputOf } from './agent-requests.ts'
@@ -31,9 +31,10 @@ const PAUSE_MS = 100
 export function checkUp(management: Management, done: (checkup: Checkup) => void): void {
   const { clock, node } = management
   const members = membersOf(node.mesh)
+  const startedMs = clock.monotonicMs()
   const clocks = new Map<string, ClockReading>()
   const collect = (): void =>
-    management.askEach(members, 'facts', {}, (replies) => {
+    management.askEach(members, 'facts', { withinMs: clock.monotonicMs() - startedMs }, (replies) => {
       const checkup = { examined: [] as Examined[], silent: [] as Member[], unsupported: [] as Member[] }
       for (const member of members) {
         const [facts, reading] = [replies.get(member.id)!, clocks.get(member.id)]

@@ -100,7 +100,9 @@ function verdictOn(nodes: readonly NodeOverview[], isReady: boolean): Pick<Overv
   if (!isReady && troubled.length === nodes.length)
     return { state: 'down', summary: `Not all keys are served: ${details.join('; ')}.` }
   const state = troubled.some(({ virtualNodes }) => virtualNodes > 0) ? 'degraded' : 'ok'
-  const opening = troubled.some((node) => node.state === 'slow') ? 'Requests may have to wait:' : 'All keys are served, but'
+  const opening = troubled.some((node) => node.state === 'slow')
+    ? 'Requests may have to wait:'
+    : 'All keys are served, but'
   return { state, summary: `${opening} ${details.join('; ')}.` }
 }
 

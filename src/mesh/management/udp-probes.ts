@@ -10,8 +10,6 @@ import type { MeshParts } from '../parts.ts'
 
 const PREFIX = 'probe from '
 const PROBE_BYTES = PREFIX.length + 40
-/** Longer than the rounds of a checkup, even if each one waits for a slow node. */
-const FRESH_MS = 4000
 
 export class UdpProbes {
   readonly #mesh: MeshParts
@@ -39,9 +37,9 @@ export class UdpProbes {
     return true
   }
 
-  heardIds(): string[] {
-    const oldestMs = this.#mesh.clock.monotonicMs() - FRESH_MS
-    for (const [id, heardMs] of this.#heardMs) if (heardMs < oldestMs) this.#heardMs.delete(id)
-    return [...this.#heardMs.keys()]
+  heardSince(sinceMs: number): string[] {
+    for (const id of this.#heardMs.keys())
+      if (this.#mesh.peerStatuses.get(id) === undefined) this.#heardMs.delete(id)
+    return [...this.#heardMs].flatMap(([id, heardMs]) => (heardMs >= sinceMs ? id : []))
   }
 }
