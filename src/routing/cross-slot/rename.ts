@@ -96,7 +96,7 @@ export class RenamedKey {
     const events = [scratch.eventsOf(source), scratch.eventsOf(target)] as const
     scratch.clear()
     if (isError(reply)) return this.#gone(reply)
-    if (entry.length > BROUGHT_BYTES_MAX) return this.#request.refuse(TOO_LARGE)
+    if (entry.length > BROUGHT_BYTES_MAX) return this.#request.refuse(this.#tries > 1 ? AT_BOTH : TOO_LARGE)
     this.#write(target.key, this.#condition, entry, events[1], (outcome) =>
       this.#onStored(outcome, source.key, standing, events[0], reply),
     )
@@ -109,10 +109,10 @@ export class RenamedKey {
     events: readonly KeyEvent[],
     reply: Buffer,
   ): void {
-    if (isError(outcome)) this.#request.reply(outcome)
-    else if (!isNil(outcome)) this.#remove(source, standing, events, textOf(outcome), reply)
+    if (!isError(outcome) && !isNil(outcome)) this.#remove(source, standing, events, textOf(outcome), reply)
+    // An earlier attempt has written the new key, so a refusal must not say that nothing has changed.
     else if (this.#tries > 1) this.#request.refuse(AT_BOTH)
-    else this.#request.reply(KEPT)
+    else this.#request.reply(isError(outcome) ? outcome : KEPT)
   }
 
   get #done(): Buffer {
