@@ -222,7 +222,8 @@ export class Connection implements ReplyListener {
   /** The node may only be busy, so writes wait for their replies. Reads are also sent elsewhere, once: the first reply counts. */
   #onSilence(): void {
     const message = this.#describe('the node is silent')
-    const reads = this.#owed().filter(({ access, failures }) => access === 'read' && failures === 0)
+    const reads = this.#owed().filter(({ access, mayHedge }) => access === 'read' && mayHedge)
+    for (const read of reads) read.mayHedge = false
     this.#giveUp(message)
     this.#fail(reads, message, false)
   }

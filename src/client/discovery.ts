@@ -16,11 +16,14 @@ type Ask = (pool: NodePool, words: Words) => Promise<unknown>
 interface View {
   readonly shards: Shard[]
   readonly keyGroups: string[]
+  readonly requestBytesMax: number
   /** False: the node is starting, or is cut off from its mesh. */
   readonly isOk: boolean
 }
 
 export class Discovery {
+  hasRing = false
+  requestBytesMax = Number.POSITIVE_INFINITY
   readonly #ring: Ring
   readonly #ask: Ask
   readonly #refreshMs: number
@@ -46,7 +49,7 @@ export class Discovery {
       const refusal = errors.find(({ code }) => code !== 'UNREACHABLE')
       throw refusal ?? new CacheError(errors.map(({ message }) => message).join('; '))
     })
-    this.#ring.update(view.shards, view.keyGroups)
+    this.#use(view)
     this.refreshIn(view.isOk ? this.#refreshMs : 0)
     return commands as CommandInfo[]
   }
@@ -77,19 +80,27 @@ export class Discovery {
       const view = await this.#viewOf(pool).catch(() => undefined)
       if (this.#isClosed) return
       if (!view?.isOk) continue
-      this.#ring.update(view.shards, view.keyGroups)
+      this.#use(view)
       break
     }
     this.#isReading = false
   }
 
+  #use({ keyGroups, requestBytesMax, shards }: View): void {
+    this.hasRing = true
+    this.requestBytesMax = requestBytesMax
+    this.#ring.update(shards, keyGroups)
+  }
+
   async #viewOf(pool: NodePool): Promise<View> {
-    const [keyGroups, shards, info] = await Promise.all([
+    const [keyGroups, shards, info, config] = await Promise.all([
       // A node of an earlier release lacks this command. Keys of groups are then forwarded.
       this.#ask(pool, ['MESH', 'KEYGROUPS']).catch(() => []),
       this.#ask(pool, ['CLUSTER', 'SHARDS']),
       this.#ask(pool, ['CLUSTER', 'INFO']),
+      this.#ask(pool, ['CONFIG', 'GET', 'client-query-buffer-limit']),
     ])
-    return { shards, keyGroups, isOk: String(info).includes('cluster_state:ok') } as View
+    const requestBytesMax = Number(Object.values(config as object)[0])
+    return { shards, keyGroups, requestBytesMax, isOk: String(info).includes('cluster_state:ok') } as View
   }
 }

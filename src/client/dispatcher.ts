@@ -111,6 +111,8 @@ export class Dispatcher implements RequestListener {
       const request = new Request([words], resolve, reject)
       request.levels = levels
       request.dueMs = performance.now() + connectTimeoutMs + timeoutMs
+      // At the start there may be no other node to ask.
+      request.mayHedge = this.discovery.hasRing
       this.#own.add(request)
       this.#timer ??= setInterval(this.#tick, TICK_MS)
       pool.send(request)
@@ -121,6 +123,9 @@ export class Dispatcher implements RequestListener {
     const { maxBlocking, maxPending, maxPendingBytes } = this.#settings
     const { size } = this.#pending
     if (this.#onEmpty !== undefined) throw new CacheError(CLOSED)
+    // A node would close the connection, and leave the outcome of other writes open.
+    if (request.bytes > this.discovery.requestBytesMax)
+      throw new CacheError('INVALID the request is longer than client-query-buffer-limit of the nodes')
     if (size >= maxPending) throw overloaded('maxPending')
     if (size > 0 && this.#pendingBytes + request.bytes > maxPendingBytes) throw overloaded('maxPendingBytes')
     if (request.blockMs > 0 && this.#blockingCount >= maxBlocking) throw overloaded('maxBlocking')

@@ -59,10 +59,10 @@ export class Flight {
     for (let pollMs = POLL_MS_MIN; ; pollMs = Math.min(pollMs * 1.5, POLL_MS_MAX)) {
       const found = lease === 'stored' ? await this.#read() : undefined
       if (found !== undefined) return found
-      if (performance.now() > dueMs)
-        throw new CacheError(`TIMEOUT another client has not computed the value within ${waitMs} ms`)
       lease = await this.#step('acquire', leaseMs, 0)
       if (lease === 'ok') break
+      if (performance.now() > dueMs)
+        throw new CacheError(`TIMEOUT another client has not computed the value within ${waitMs} ms`)
       if (lease === 'taken') await this.#pause(pollMs * (0.5 + Math.random() / 2))
     }
     return this.#computeAndStore().catch(async (error) => {

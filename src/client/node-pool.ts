@@ -49,7 +49,11 @@ export class NodePool {
 
   /** The node has left the ring: each connection closes after its last reply. */
   retire(): void {
-    for (const connection of [...this.#shared.values(), ...this.#blocking.keys()]) connection.retire()
+    for (const connection of this.#shared.values()) connection.retire()
+    // At a frozen node, a blocking command would wait for ever.
+    for (const connection of this.#blocking.keys()) {
+      if (connection.isUsable) connection.close('UNREACHABLE the node has left the mesh')
+    }
   }
 
   #sharedFor(levels: string): Connection {

@@ -30,6 +30,8 @@ export class Request {
   /** Infinity while a connection has the request. */
   retryMs = Number.POSITIVE_INFINITY
   failures = 0
+  /** A read may be sent to a second node while the first one is silent. */
+  mayHedge = true
   /** The current attempt was written to a socket. */
   isSent = false
   /** An earlier attempt may have run. */

@@ -59,7 +59,7 @@ test('MessagePack keeps dates and bytes, and long raw values stay unchanged', as
     cache.set('long', long, { codec: 'bytes' }),
     cache.get<Buffer>('long', { codec: 'bytes' }),
   ])
-  assert.ok(long.equals(read!))
+  assert.ok(long.equals(read!), 'the same bytes')
 })
 
 test('writes take an expiry and a condition', async (t) => {
@@ -69,7 +69,7 @@ test('writes take an expiry and a condition', async (t) => {
   assert.equal(await cache.set('once', 3, { onlyIf: 'absent' }), false)
   await cache.mset(new Map([['brief', { a: 1 }]]), { ttlMs: 600_000 })
   assert.deepEqual(await cache.mget(['once', 'brief']), [2, { a: 1 }])
-  for (const key of ['once', 'brief']) assert.ok((await cache.call<number>(['PTTL', key])) > 0)
+  for (const key of ['once', 'brief']) assert.ok((await cache.call<number>(['PTTL', key])) > 0, key)
 })
 
 test('no node forwards a request, whatever decides the slot and wherever the key stands', async (t) => {
@@ -93,7 +93,7 @@ test('no node forwards a request, whatever decides the slot and wherever the key
     return (await total(mesh.members, FORWARDED)) - before
   }
   assert.equal(await forwardsWith({}), 0)
-  assert.ok((await forwardsWith({ direct: false })) > keys.length)
+  assert.ok((await forwardsWith({ direct: false })) > keys.length, 'forwards are counted')
 })
 
 test('calls that are not awaited run in their order, and close waits for them', async (t) => {
@@ -190,6 +190,13 @@ test('a request beyond a limit is refused, and there is room again afterwards', 
     await first
     assert.equal(await cache.get('limited'), 1)
   }
+})
+
+test('a value that a node would not take is refused without harm to other calls', async (t) => {
+  const cache = await clientOf(t, seed, { codec: 'bytes' })
+  const refused = assert.rejects(cache.set('{huge}', Buffer.alloc(65 * 2 ** 20)), { code: 'INVALID' })
+  assert.equal(await cache.incr('{huge}next'), 1)
+  await refused
 })
 
 test('a write of which only a part has run names the outcome of each key', async (t) => {

@@ -18,6 +18,12 @@ const LINGER_MS_MAX = 10_000
 
 /** What the examples print, in this order; other lines may stand in between. */
 const OUTPUTS: Readonly<Record<string, readonly RegExp[]>> = {
+  'sdk.ts': [
+    /^nodes: 3$/,
+    /^cities: Lima, Oslo$/,
+    /^200 callers got Ada; database queries: 1$/,
+    /^ERR: not-done$/,
+  ],
   'ioredis.ts': [
     /^first read: Ada, after \d{3,}\.\d ms$/,
     /^second read: Ada, after \d+\.\d ms$/,

@@ -1,0 +1,116 @@
+/**
+ * SDK bench [Door]: npm run bench -- --only sdk: the latency of direct against proxied requests at QUORUM, and the throughput
+ * of the SDK against ioredis, with three nodes.
+ *
+ * "Proxied" is the same SDK with `direct: false` and one seed, and the same keys. That node forwards two thirds of the
+ * requests and is the primary of the rest, as it is for a plain Redis client. Rounds are short and alternate, and the pair of
+ * rounds with the median ratio counts.
+ */
+import { Cluster, Redis } from 'ioredis'
+import { createClient } from '../../src/client/index.ts'
+import { percentile } from './closed-loop.ts'
+import { type Contestant, pairedContest } from './contest.ts'
+import type { Report } from './report.ts'
+import { type Side, startMesh } from './sides.ts'
+
+const KEYS = Array.from({ length: 1000 }, (_, i) => `key:${i}`)
+const VALUE = 'x'.repeat(100)
+const DIRECT_SHARE = 0.85
+const WARM_UP_REQUESTS = 10_000
+const LATENCY = { requests: 500, pairsPerRound: 21 }
+const THROUGHPUT = { requests: 20_000, pairsPerRound: 3, callers: 200 }
+
+interface Cache {
+  get(key: string): Promise<unknown>
+  set(key: string, value: string): Promise<unknown>
+}
+
+const COMMANDS = {
+  SET: (cache: Cache, key: string) => cache.set(key, VALUE),
+  GET: (cache: Cache, key: string) => cache.get(key),
+}
+
+export async function measureSdk(report: Report, rounds: number): Promise<void> {
+  const mesh = await startMesh()
+  try {
+    await latencies(report, mesh, rounds)
+    await throughputs(report, mesh, rounds)
+  } finally {
+    await mesh.kill()
+  }
+}
+
+async function latencies(report: Report, mesh: Side, rounds: number): Promise<void> {
+  const options = { seeds: [`127.0.0.1:${mesh.ports[0]}`], codec: 'text', consistency: 'quorum' } as const
+  const clients = await Promise.all([true, false].map((direct) => createClient({ ...options, direct })))
+  for (const [name, command] of Object.entries(COMMANDS)) {
+    for (const callers of [1, 16]) {
+      const pair = clients.map((client) => contestantOf(mesh, callers, (key) => command(client, key)))
+      for (const { run } of pair) await run(WARM_UP_REQUESTS)
+      const [direct, proxied] = await pairedContest(pair, LATENCY.requests, rounds * LATENCY.pairsPerRound)
+      for (const figure of ['p50', 'p95']) {
+        report.add({
+          what: `SDK, direct QUORUM ${name}, ${callers} at a time: ${figure}`,
+          ...{ ours: direct![figure]!, theirs: proxied![figure]!, unit: 'ms', isRate: false },
+          against: 'proxied: all requests to one node',
+          target: figure === 'p95' ? DIRECT_SHARE : undefined,
+        })
+      }
+    }
+  }
+  await Promise.all(clients.map((client) => client.close()))
+}
+
+async function throughputs(report: Report, mesh: Side, rounds: number): Promise<void> {
+  const { callers, pairsPerRound, requests } = THROUGHPUT
+  const seed = { host: '127.0.0.1', port: mesh.ports[0]! }
+  const sdk = await createClient({ seeds: [`${seed.host}:${seed.port}`], codec: 'text' })
+  const others = {
+    'ioredis Cluster, auto-pipelining': new Cluster([seed], { enableAutoPipelining: true }),
+    'ioredis at one node, auto-pipelining': new Redis({ ...seed, enableAutoPipelining: true }),
+  }
+  for (const [against, other] of Object.entries(others)) {
+    for (const [name, command] of Object.entries(COMMANDS)) {
+      const pair = [sdk, other].map((client) => contestantOf(mesh, callers, (key) => command(client, key)))
+      const [ours, theirs] = await pairedContest(pair, requests, rounds * pairsPerRound)
+      const what = `SDK, ${name} 100 B, ${callers} at a time`
+      const of = (figure: string) => ({ against, ours: ours![figure]!, theirs: theirs![figure]! })
+      report.add({ what, ...of('perSecond'), unit: 'requests/s', isRate: true })
+      report.add({
+        what: `${what}: CPU of the client`,
+        ...of('clientCpu'),
+        unit: 's per million',
+        isRate: false,
+      })
+    }
+    other.disconnect()
+  }
+  await sdk.close()
+}
+
+/** Each caller waits for its reply before it sends the next request. */
+function contestantOf(side: Side, callers: number, request: (key: string) => Promise<unknown>): Contestant {
+  const run: Contestant['run'] = async (requests) => {
+    const waitsMs = new Float64Array(requests)
+    let next = 0
+    const caller = async (): Promise<void> => {
+      for (let i = next++; i < requests; i = next++) {
+        const sentMs = performance.now()
+        await request(KEYS[i % KEYS.length]!)
+        waitsMs[i] = performance.now() - sentMs
+      }
+    }
+    const [cpuBefore, startMs] = [process.cpuUsage(), performance.now()]
+    await Promise.all(Array.from({ length: callers }, caller))
+    const perSecond = (requests * 1000) / (performance.now() - startMs)
+    const { system, user } = process.cpuUsage(cpuBefore)
+    waitsMs.sort()
+    return {
+      perSecond,
+      clientCpu: (system + user) / requests,
+      p50: percentile(waitsMs, 0.5),
+      p95: percentile(waitsMs, 0.95),
+    }
+  }
+  return { side, run }
+}

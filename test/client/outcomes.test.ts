@@ -1,0 +1,128 @@
+/*
+ * Outcomes and retries of the SDK, fault by fault: a relay in front of one node breaks connections and replaces replies.
+ */
+import assert from 'node:assert/strict'
+import { Socket } from 'node:net'
+import test, { after, type TestContext } from 'node:test'
+import type { ClientOptions } from '../../src/client/index.ts'
+import { failureOf } from '../../src/client/outcomes.ts'
+import * as refusals from '../../src/routing/forwarding/refusals.ts'
+import { eventually } from '../process/attended.ts'
+import { ChildServer } from '../support/child-server.ts'
+import { nodeCommand } from '../support/our-node.ts'
+import { clientOf, keysOf } from './clients.ts'
+import { Relay } from './relay.ts'
+
+const argv = (port: number) => [
+  ...nodeCommand(),
+  'start',
+  '--port',
+  `${port}`,
+  '--bind',
+  '127.0.0.1',
+  '--mesh',
+  'no',
+]
+const node = await ChildServer.start('node', process.execPath, argv)
+after(() => node.kill())
+
+const textOf = (refusal: string | Buffer): string => String(refusal).replace(/^-|\r\n$/g, '')
+
+async function stage(t: TestContext, faults: Relay['faults'], options: Partial<ClientOptions> = {}) {
+  const relay = await Relay.to(t, node)
+  const cache = await clientOf(t, relay, { direct: false, ...options })
+  await cache.del('faulty')
+  relay.faults = faults
+  return { cache, relay }
+}
+
+test('each temporary error of the mesh is understood, for commands and for scripts', () => {
+  const errors = Object.values(refusals)
+    .map(textOf)
+    .filter((text) => !/^(?:ERR|CROSSSLOT|NOTPRIMARY|) /.test(text))
+  assert.ok(errors.length > 9, 'the errors are found')
+  for (const message of errors) {
+    for (const access of ['write', 'script'] as const)
+      assert.deepEqual(failureOf(message, access), {
+        message,
+        isTransient: true,
+        mayHaveRun: message.startsWith('TIMEOUT'),
+      })
+  }
+})
+
+test('a refused write is repeated until it is done, and runs once', async (t) => {
+  const { cache, relay } = await stage(t, [`-${refusals.OVERLOADED}`, `-${refusals.DOWN}`, '-MOVED 1 a:1'])
+  assert.equal(await cache.incr('faulty'), 1)
+  assert.equal(relay.count('INCRBY'), 4)
+})
+
+test('a write that may have run is open, and is not repeated', async (t) => {
+  for (const fault of [
+    'cut',
+    `-${textOf(refusals.UNCONFIRMED)}`,
+    `-${refusals.DOWN}${refusals.PARTLY}`,
+  ] as const) {
+    const { cache, relay } = await stage(t, [fault])
+    await assert.rejects(cache.incr('faulty'), { outcome: 'open' })
+    assert.equal(await cache.get('faulty'), fault === 'cut' ? 1 : null)
+    assert.equal(relay.count('INCRBY'), 1)
+  }
+})
+
+test('an idempotent write is repeated, and stays open if the repetition is refused', async (t) => {
+  const { cache, relay } = await stage(t, ['cut'])
+  assert.equal(await cache.set('faulty', 1, { idempotent: true }), true)
+  relay.faults = ['cut', '-OOM no room']
+  await assert.rejects(cache.set('faulty', 2, { idempotent: true }), { code: 'OOM', outcome: 'open' })
+})
+
+test('a read is repeated when its connection breaks or falls silent', async (t) => {
+  const { cache, relay } = await stage(t, ['cut', 'mute'])
+  assert.equal(await cache.get('faulty'), null)
+  assert.deepEqual(relay.faults, [])
+})
+
+test('when its time is over, a write that was sent is open, and one that was not is not done', async (t) => {
+  let isLost = false
+  const { cache, relay } = await stage(t, ['mute'], { onError: () => (isLost = true) })
+  await assert.rejects(cache.incr('faulty', 1, { timeoutMs: 50 }), { code: 'TIMEOUT', outcome: 'open' })
+  relay.close()
+  await eventually('the client has lost the node', () => isLost)
+  await assert.rejects(cache.incr('faulty', 1, { timeoutMs: 200 }), { outcome: 'not-done' })
+})
+
+test('a write that timed out behind a full socket never runs, and late replies reach no other call', async (t) => {
+  const cache = await clientOf(t, node, { direct: false, codec: 'bytes' })
+  node.signal('SIGSTOP')
+  const calls = [cache.incr('early', 7, { timeoutMs: 50 }), cache.incr('early', 7, { timeoutMs: 50 })]
+  const long = cache.set('long', Buffer.alloc(40_000_000))
+  calls.push(cache.incr('behind', 1, { timeoutMs: 50 }))
+  const outcomes = await Promise.all(calls.map((call) => call.catch(({ outcome }) => outcome)))
+  node.signal('SIGCONT')
+  assert.deepEqual(outcomes, ['open', 'open', 'not-done'])
+  await long
+  assert.equal(await cache.incr('behind'), 1)
+})
+
+test('the calls of one moment leave in one write', async (t) => {
+  const { cache, relay } = await stage(t, [])
+  const write = t.mock.method(Socket.prototype, 'write')
+  await Promise.all(keysOf('piped', 100).map((key) => cache.get(key)))
+  const own = write.mock.calls.filter((call) => (call.this as Socket).remotePort === relay.port)
+  assert.equal(own.filter((call) => String(call.arguments[0]).includes('piped')).length, 1)
+})
+
+test('the trace context is sent when it changes, and does not pass on to the next caller', async (t) => {
+  const parent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`
+  const contexts = [undefined, parent, parent]
+  const { cache, relay } = await stage(t, [], { traceparent: () => contexts.shift() })
+  assert.deepEqual(await Promise.all([1, 2, 3].map(() => cache.incr('traced'))), [1, 2, 3])
+  assert.deepEqual(relay.chunks.join('').match(/00-\S+|OFF|traced/g), [
+    parent,
+    'traced',
+    'traced',
+    'OFF',
+    'traced',
+  ])
+})
