@@ -30,7 +30,7 @@ export interface ConnectionParts {
   readonly endpoint: Endpoint
   readonly levels: string
   readonly requests: RequestListener
-  onReady(): void
+  onReady(nodeId: string): void
   /** The node should get no requests for now. */
   onDown(message: string): void
   onClosed(): void
@@ -186,7 +186,7 @@ export class Connection implements ReplyListener {
     this.#identity = { clientId: (replies[0] as { id: number }).id, nodeId }
     clearTimeout(this.#connectTimer)
     this.state = 'ready'
-    this.#parts.onReady()
+    this.#parts.onReady(nodeId)
     this.#flush()
   }
 
@@ -219,11 +219,11 @@ export class Connection implements ReplyListener {
     socket.uncork()
   }
 
-  /** The node may only be busy, so writes wait for their replies. Reads are also sent elsewhere, once: the first reply counts. */
+  /** The node may only be busy, so writes wait for their replies. Reads are also sent elsewhere: the first reply counts. */
   #onSilence(): void {
     const message = this.#describe('the node is silent')
-    const reads = this.#owed().filter(({ access, mayHedge }) => access === 'read' && mayHedge)
-    for (const read of reads) read.mayHedge = false
+    const reads = this.#owed().filter(({ access, hedgesLeft }) => access === 'read' && hedgesLeft > 0)
+    for (const read of reads) read.hedgesLeft--
     this.#giveUp(message)
     this.#fail(reads, message, false)
   }

@@ -35,7 +35,8 @@ export class Dispatcher implements RequestListener {
   #onEmpty: (() => void) | undefined
 
   constructor(settings: Settings) {
-    const onDown = (message: string): void => {
+    const onDown = (message: string, lostId: string | undefined): void => {
+      if (lostId !== undefined) this.ring.markDown(lostId)
       this.#lastDown = message
       this.discovery.refreshIn(REFRESH_AFTER_FAILURE_MS)
       // The application's code must not run in the middle of a change of state.
@@ -112,7 +113,7 @@ export class Dispatcher implements RequestListener {
       request.levels = levels
       request.dueMs = performance.now() + connectTimeoutMs + timeoutMs
       // At the start there may be no other node to ask.
-      request.mayHedge = this.discovery.hasRing
+      if (!this.discovery.hasRing) request.hedgesLeft = 0
       this.#own.add(request)
       this.#timer ??= setInterval(this.#tick, TICK_MS)
       pool.send(request)

@@ -11,13 +11,16 @@ export interface PoolParts {
   readonly requests: RequestListener
   /** All open connections of the client. */
   readonly connections: Set<Connection>
-  onDown(message: string): void
+  /** `lostId`: the node that has answered at the address until now, if any. */
+  onDown(message: string, lostId: string | undefined): void
 }
 
 export class NodePool {
   readonly endpoint: Endpoint
   /** A node that is down gets no requests until a handshake with it has succeeded. */
   state: 'untried' | 'up' | 'down' = 'untried'
+  /** The node of the last handshake. */
+  nodeId: string | undefined
   readonly #parts: PoolParts
   readonly #shared = new Map<string, Connection>()
   /** With the levels of each. */
@@ -75,11 +78,14 @@ export class NodePool {
     const { connections, onDown, requests, settings } = this.#parts
     const connection: Connection = new Connection({
       ...{ settings, requests, levels, endpoint: this.endpoint },
-      onReady: () => (this.state = 'up'),
+      onReady: (nodeId) => {
+        this.state = 'up'
+        this.nodeId = nodeId
+      },
       onDown: (message) => {
         if (this.state === 'down') return
         this.state = 'down'
-        onDown(message)
+        onDown(message, this.nodeId)
       },
       onClosed: () => {
         connections.delete(connection)

@@ -30,8 +30,8 @@ export class Request {
   /** Infinity while a connection has the request. */
   retryMs = Number.POSITIVE_INFINITY
   failures = 0
-  /** A read may be sent to a second node while the first one is silent. */
-  mayHedge = true
+  /** How often a read may still go to a further node because its node is silent. The read itself may be what is slow. */
+  hedgesLeft = 2
   /** The current attempt was written to a socket. */
   isSent = false
   /** An earlier attempt may have run. */

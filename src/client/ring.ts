@@ -55,6 +55,11 @@ export class Ring {
     for (const [name, pool] of former) if (!members.has(name)) pool.retire()
   }
 
+  /** A node may be known as a seed and as a member. Requests must not go from one of its addresses to the other. */
+  markDown(nodeId: string): void {
+    for (const pool of this.pools) if (pool.nodeId === nodeId) pool.state = 'down'
+  }
+
   slotOf(key: CommandArgument | undefined): number {
     if (key === undefined) return NO_SLOT
     if (key instanceof Uint8Array) return this.#groups.slotOf(key, 0, key.length)

@@ -3,12 +3,15 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { CacheClient, CacheError, Outcome, RequestOptions } from '../../src/client/index.ts'
 import { eventually } from '../process/attended.ts'
 import { MeshProcesses, withMesh } from '../support/mesh-processes.ts'
 import { clientOf, keysOf, total } from './clients.ts'
 
 const KILLS = Number(process.env.SDK_KILLS ?? 2)
+/** Nodes that join or leave give way to clients, so a full load would make them slow. */
+const PACE_MS = 30
 const DEADLINE_MS = 60_000
 
 /** A caller for each counter. It takes a new counter after each failure, so every single outcome can be checked. */
@@ -16,6 +19,7 @@ function startCounting(cache: CacheClient, options?: RequestOptions, prefix = 'c
   const tally: Record<Outcome, number> = { done: 0, 'not-done': 0, open: 0 }
   const counters: { key: string; done: number; last: Outcome }[] = []
   const successes = Array<number>(48).fill(0)
+  const pace = { isFull: false }
   let isRunning = true
   const callers = successes.map(async (_, caller) => {
     while (isRunning) {
@@ -33,6 +37,7 @@ function startCounting(cache: CacheClient, options?: RequestOptions, prefix = 'c
           },
         )
         tally[counter.last]++
+        if (!pace.isFull) await sleep(PACE_MS)
       }
     }
   })
@@ -46,6 +51,7 @@ function startCounting(cache: CacheClient, options?: RequestOptions, prefix = 'c
       )
     },
     tally,
+    pace,
     async stopAndCheck(): Promise<void> {
       isRunning = false
       await Promise.all(callers)
@@ -71,10 +77,12 @@ test('while nodes are killed, a done write counts once, a write that is not done
     let notDone = 0
     for (let kill = 0; kill < KILLS; kill++) {
       const victim = mesh.at(kill % 3)
+      counting.pace.isFull = true
       await counting.progress()
       // Without the third owner these writes are refused.
       const strict = startCounting(cache, { consistency: 'all', timeoutMs: 500 }, `strict-${kill}`)
       await victim.kill()
+      counting.pace.isFull = false
       await counting.progress()
       await eventually('a write is not done', () => strict.tally['not-done'] > 0, DEADLINE_MS)
       await mesh.restart(victim)
@@ -97,8 +105,11 @@ test('the only seed is drained without one error, and the client finds a node th
       async () => (await total(mesh.members, 'blocked_clients:')) === queues.length,
     )
     const counting = startCounting(cache)
+    counting.pace.isFull = true
     await counting.progress()
     mesh.at(0).server.signal('SIGTERM')
+    await counting.progress()
+    counting.pace.isFull = false
     assert.equal(await mesh.at(0).server.waitForExit(), 0)
     await counting.progress()
     await counting.stopAndCheck()
