@@ -126,6 +126,24 @@ function onRequests(stage: MeshStage, number: number, name: string, run: (words:
   }
 }
 
+test('RENAME has an open outcome if it has written the new key and its second attempt is refused', () => {
+  const stage = new MeshStage(3)
+  const client = stage.nodes[0]!.client()
+  client.ask(`SET ${A} old`)
+  const { scatterGather } = stage.nodes[1]!
+  const onRequest = scatterGather.onRequest.bind(scatterGather)
+  let stores = 0
+  scatterGather.onRequest = (session, args) => {
+    if (args.is(0, 'MESH-STORE')) {
+      if (++stores > 1) return session.writer.error('OOM no room')
+      meanwhile(stage, 0, 'SET', A, 'new')
+    }
+    onRequest(session, args)
+  }
+  assert.match(client.ask(`RENAME ${A} ${B}`), /^-TIMEOUT .* both may exist/)
+  assert.equal(client.ask(`GET ${B}`), '$3\r\nold\r\n')
+})
+
 test('RENAME of a long value happens at each owner, without sending the value', () => {
   for (const [command, count] of [
     ['SADD', 'SCARD'],
