@@ -5,7 +5,7 @@
 import { CacheError } from './cache-error.ts'
 import type { CommandInfo } from './command-specs.ts'
 import type { NodePool } from './node-pool.ts'
-import type { Words } from './request.ts'
+import type { LengthLimits, Words } from './request.ts'
 import type { Ring, Shard } from './ring.ts'
 
 /** A mesh in trouble must not get requests from every client at every node. */
@@ -16,14 +16,14 @@ type Ask = (pool: NodePool, words: Words) => Promise<unknown>
 interface View {
   readonly shards: Shard[]
   readonly keyGroups: string[]
-  readonly requestBytesMax: number
+  readonly limits: LengthLimits
   /** False: the node is starting, or is cut off from its mesh. */
   readonly isOk: boolean
 }
 
 export class Discovery {
   hasRing = false
-  requestBytesMax = Number.POSITIVE_INFINITY
+  limits: LengthLimits = { 'client-query-buffer-limit': '0', 'proto-max-bulk-len': '0' }
   readonly #ring: Ring
   readonly #ask: Ask
   readonly #refreshMs: number
@@ -86,21 +86,20 @@ export class Discovery {
     this.#isReading = false
   }
 
-  #use({ keyGroups, requestBytesMax, shards }: View): void {
+  #use({ keyGroups, limits, shards }: View): void {
     this.hasRing = true
-    this.requestBytesMax = requestBytesMax
+    this.limits = limits
     this.#ring.update(shards, keyGroups)
   }
 
   async #viewOf(pool: NodePool): Promise<View> {
-    const [keyGroups, shards, info, config] = await Promise.all([
+    const [keyGroups, shards, info, limits] = await Promise.all([
       // A node of an earlier release lacks this command. Keys of groups are then forwarded.
       this.#ask(pool, ['MESH', 'KEYGROUPS']).catch(() => []),
       this.#ask(pool, ['CLUSTER', 'SHARDS']),
       this.#ask(pool, ['CLUSTER', 'INFO']),
-      this.#ask(pool, ['CONFIG', 'GET', 'client-query-buffer-limit']),
+      this.#ask(pool, ['CONFIG', 'GET', ...Object.keys(this.limits)]),
     ])
-    const requestBytesMax = Number(Object.values(config as object)[0])
-    return { shards, keyGroups, requestBytesMax, isOk: String(info).includes('cluster_state:ok') } as View
+    return { shards, keyGroups, limits, isOk: String(info).includes('cluster_state:ok') } as View
   }
 }

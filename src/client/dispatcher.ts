@@ -11,7 +11,7 @@ import { CLOSED, type Connection, type RequestListener, TICK_MS } from './connec
 import { Discovery } from './discovery.ts'
 import type { NodePool } from './node-pool.ts'
 import type { Failure } from './outcomes.ts'
-import { NO_SLOT, Request, type Words } from './request.ts'
+import { checkLength, NO_SLOT, Request, type Words } from './request.ts'
 import { Ring } from './ring.ts'
 import { levelsOf, positive, type Settings } from './settings.ts'
 
@@ -69,6 +69,7 @@ export class Dispatcher implements RequestListener {
         performance.now() +
         (timeoutMs === undefined ? settings.timeoutMs + request.blockMs : positive('timeoutMs', timeoutMs))
       request.hasOwnTimeout = timeoutMs !== undefined
+      checkLength(commands, request.bytes, this.discovery.limits)
       this.#admit(request)
       this.#send(request)
     })
@@ -124,9 +125,6 @@ export class Dispatcher implements RequestListener {
     const { maxBlocking, maxPending, maxPendingBytes } = this.#settings
     const { size } = this.#pending
     if (this.#onEmpty !== undefined) throw new CacheError(CLOSED)
-    // A node would close the connection, and leave the outcome of other writes open.
-    if (request.bytes > this.discovery.requestBytesMax)
-      throw new CacheError('INVALID the request is longer than client-query-buffer-limit of the nodes')
     if (size >= maxPending) throw overloaded('maxPending')
     if (size > 0 && this.#pendingBytes + request.bytes > maxPendingBytes) throw overloaded('maxPendingBytes')
     if (request.blockMs > 0 && this.#blockingCount >= maxBlocking) throw overloaded('maxBlocking')

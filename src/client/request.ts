@@ -47,6 +47,23 @@ export class Request {
   }
 }
 
+/** As CONFIG GET returns them. */
+export type LengthLimits = Readonly<Record<'client-query-buffer-limit' | 'proto-max-bulk-len', string>>
+
+/** Beyond these limits a node closes the connection, which would leave the outcome of other writes open. */
+export function checkLength(commands: readonly Words[], bytes: number, limits: LengthLimits): void {
+  if (bytes > Number(limits['client-query-buffer-limit']))
+    throw new CacheError('INVALID the request is longer than client-query-buffer-limit of the nodes')
+  const wordBytesMax = Number(limits['proto-max-bulk-len'])
+  if (bytes <= wordBytesMax) return
+  if (
+    commands
+      .flat()
+      .some((word) => Buffer.byteLength(typeof word === 'object' ? word : `${word}`) > wordBytesMax)
+  )
+    throw new CacheError('INVALID a value is longer than proto-max-bulk-len of the nodes')
+}
+
 /** Copies binary arguments, so the caller may reuse them at once. */
 export function payloadOf(commands: readonly Words[]): string | Buffer {
   const pieces: Uint8Array[] = []

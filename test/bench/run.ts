@@ -27,6 +27,7 @@ import { measurePatterns } from './pattern-bench.ts'
 import { Report } from './report.ts'
 import { measureRest } from './rest.ts'
 import { measureScripts } from './scripts.ts'
+import { measureSdk } from './sdk.ts'
 import { startNode } from './sides.ts'
 import { bytesPerEntry, STREAM_ENTRIES, STREAM_RUNS } from './streams.ts'
 import { nameOf, type Run, requestsOf, runsOf } from './workloads.ts'
@@ -34,11 +35,12 @@ import { nameOf, type Run, requestsOf, runsOf } from './workloads.ts'
 /** Throughput below this share of redis-server's is a defect, not machine noise. */
 const BROKEN_SHARE = 0.05
 
-/** Suites with targets of their own. They run only if --only names them. */
+/** Suites with targets of their own. They run if --only names them; sdk also ends the full bench. */
 const SUITES: Readonly<Record<string, (report: Report, rounds: number) => unknown>> = {
   embedded: measureEmbedded,
   rest: measureRest,
   scripts: measureScripts,
+  sdk: measureSdk,
 }
 
 const words = process.argv.slice(2)
@@ -161,6 +163,12 @@ else {
   const broken = report.rows.filter(({ isRate, ours, theirs }) => isRate && ours < theirs * BROKEN_SHARE)
   for (const { what } of broken) console.error(`${what}: too slow to be noise`)
   if (broken.length > 0) process.exitCode = 1
+  if (only.length === 0 && !isQuick) {
+    console.log()
+    const withTargets = new Report('ours and targets')
+    await measureSdk(withTargets, rounds)
+    report.rows.push(...withTargets.rows)
+  }
 }
 const json = wordAfter('--json')
 if (json !== undefined) report.write(json, { node: version, rounds, isQuick })

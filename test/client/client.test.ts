@@ -194,13 +194,15 @@ test('a request beyond a limit is refused, and there is room again afterwards', 
 
 test('a value that a node would not take is refused without harm to other calls', async (t) => {
   const admin = await clientOf(t, seed, { direct: false })
-  const config = await admin.call<object>(['CONFIG', 'GET', 'client-query-buffer-limit'])
-  await admin.call(['CONFIG', 'SET', 'client-query-buffer-limit', '2mb'])
-  const cache = await clientOf(t, seed, { codec: 'bytes' })
-  const refused = assert.rejects(cache.set('{huge}', Buffer.alloc(3 * 2 ** 20)), { code: 'INVALID' })
-  assert.equal(await cache.incr('{huge}next'), 1)
-  await refused
-  await admin.call(['CONFIG', 'SET', ...Object.entries(config).flat()])
+  for (const limit of ['client-query-buffer-limit', 'proto-max-bulk-len']) {
+    const config = await admin.call<object>(['CONFIG', 'GET', limit])
+    await admin.call(['CONFIG', 'SET', limit, '2mb'])
+    const cache = await clientOf(t, seed, { codec: 'bytes' })
+    const refused = assert.rejects(cache.set('{huge}', Buffer.alloc(3 * 2 ** 20)), { code: 'INVALID' })
+    assert.equal(await cache.incr(`{huge}${limit}`), 1)
+    await refused
+    await admin.call(['CONFIG', 'SET', ...Object.entries(config).flat()])
+  }
 })
 
 test('a write of which only a part has run names the outcome of each key', async (t) => {
