@@ -265,3 +265,9 @@ test('a span processor that throws does not disturb a write', async (context) =>
   }
   assert.ok(lines.some((line) => line.includes('"what":"tracing"')))
 })
+
+test('a trace goes on from a node without data to the primary and the replicas', async (context) => {
+  const [client, trace] = await connect(context, await mesh.add({ id: 'edge', virtualNodes: 0 }))
+  await client.call('SET', await keyAt(client, 'node-2'), 'v')
+  assert.deepEqual(await trace.finishedTree(), ['Set edge', '  Forward edge', ...FORWARDED_WRITE.slice(1)])
+})
