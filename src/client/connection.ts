@@ -7,6 +7,8 @@
  * and can go to another node.
  */
 import net from 'node:net'
+// Not the global function, which the fake timers of an application's tests replace.
+import { setImmediate } from 'node:timers'
 import { type Failure, failureOf } from './outcomes.ts'
 import { ErrorReply, type ReplyListener, ReplyReader } from './reply-reader.ts'
 import { payloadOf, Request, type Words } from './request.ts'
@@ -95,10 +97,8 @@ export class Connection implements ReplyListener {
   }
 
   send(request: Request): void {
-    if (this.#unsent.push(request) > 1) return
-    // A lone request leaves at once. Under load, waiting for the end of the round makes the writes longer.
-    if (this.#sent.length === 0) process.nextTick(this.#flush)
-    else setImmediate(this.#flush)
+    // By the end of the round, the callers that other sockets have woken have added their requests too.
+    if (this.#unsent.push(request) === 1) setImmediate(this.#flush)
   }
 
   /** Forgets requests whose time is over, and notices a silent node. */

@@ -1,24 +1,26 @@
 /**
  * SDK bench [Door]: npm run bench -- --only sdk: the latency of direct against proxied requests at QUORUM, and the throughput
- * of the SDK against ioredis, with three nodes.
+ * of the SDK against ioredis.
  *
- * "Proxied" is the same SDK with `direct: false` and one seed, and the same keys. That node forwards two thirds of the
- * requests and is the primary of the rest, as it is for a plain Redis client. Rounds are short and alternate, and the pair of
- * rounds with the median ratio counts.
+ * "Proxied" is the same SDK with `direct: false` and one seed, and the same keys. What that costs depends on the seed: if it is
+ * a replica of the key, its own copy completes the quorum, and a write needs no more hops than a direct one. So there are
+ * three setups. Rounds are short and alternate, and the pair of rounds with the median ratio counts.
  */
 import { Cluster, Redis } from 'ioredis'
 import { createClient } from '../../src/client/index.ts'
+import { BUS_OFFSET } from '../../src/mesh/settings.ts'
+import { BROKER_FLAGS } from '../support/mesh-processes.ts'
 import { percentile } from './closed-loop.ts'
 import { type Contestant, pairedContest } from './contest.ts'
 import type { Report } from './report.ts'
-import { type Side, startMesh } from './sides.ts'
+import { type Side, startMesh, startNode } from './sides.ts'
 
 const KEYS = Array.from({ length: 1000 }, (_, i) => `key:${i}`)
 const VALUE = 'x'.repeat(100)
 const DIRECT_SHARE = 0.85
 const WARM_UP_REQUESTS = 10_000
-const LATENCY = { requests: 500, pairsPerRound: 21 }
-const THROUGHPUT = { requests: 20_000, pairsPerRound: 3, callers: 200 }
+const LATENCY = { requests: 500, pairsPerRound: 7 }
+const THROUGHPUT = { requests: 20_000, pairsPerRound: 1, callers: 200 }
 
 interface Cache {
   get(key: string): Promise<unknown>
@@ -31,17 +33,33 @@ const COMMANDS = {
 }
 
 export async function measureSdk(report: Report, rounds: number): Promise<void> {
-  const mesh = await startMesh()
-  try {
-    await latencies(report, mesh, rounds)
+  await onMesh(3, async (mesh) => {
     await throughputs(report, mesh, rounds)
-  } finally {
-    await mesh.kill()
-  }
+    await latencies(report, mesh, rounds, mesh.ports[0]!, 'one of 3 nodes, owner of all keys')
+    const seeds = `127.0.0.1:${mesh.ports[0]! + BUS_OFFSET}`
+    const proxy = await startNode(undefined, [...BROKER_FLAGS, '--seeds', seeds])
+    await latencies(report, mesh, rounds, proxy.port, 'a node without data before 3 nodes').finally(() =>
+      proxy.kill(),
+    )
+  })
+  await onMesh(5, (mesh) =>
+    latencies(report, mesh, rounds, mesh.ports[0]!, 'one of 5 nodes, owner of 60 % of the keys'),
+  )
 }
 
-async function latencies(report: Report, mesh: Side, rounds: number): Promise<void> {
-  const options = { seeds: [`127.0.0.1:${mesh.ports[0]}`], codec: 'text', consistency: 'quorum' } as const
+async function onMesh(count: number, measure: (mesh: Side) => Promise<void>): Promise<void> {
+  const mesh = await startMesh([], [], undefined, count)
+  await measure(mesh).finally(() => mesh.kill())
+}
+
+async function latencies(
+  report: Report,
+  mesh: Side,
+  rounds: number,
+  port: number,
+  proxy: string,
+): Promise<void> {
+  const options = { seeds: [`127.0.0.1:${port}`], codec: 'text', consistency: 'quorum' } as const
   const clients = await Promise.all([true, false].map((direct) => createClient({ ...options, direct })))
   for (const [name, command] of Object.entries(COMMANDS)) {
     for (const callers of [1, 16]) {
@@ -52,7 +70,7 @@ async function latencies(report: Report, mesh: Side, rounds: number): Promise<vo
         report.add({
           what: `SDK, direct QUORUM ${name}, ${callers} at a time: ${figure}`,
           ...{ ours: direct![figure]!, theirs: proxied![figure]!, unit: 'ms', isRate: false },
-          against: 'proxied: all requests to one node',
+          against: `proxied by ${proxy}`,
           target: figure === 'p95' ? DIRECT_SHARE : undefined,
         })
       }

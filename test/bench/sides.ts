@@ -43,11 +43,11 @@ const PROBES = 64
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
 /** One node alone, compiled. */
-export function startNode(program = OUR_PROGRAM): Promise<ChildServer> {
+export function startNode(program = OUR_PROGRAM, flags: readonly string[] = []): Promise<ChildServer> {
   return ChildServer.start(
     'hypercache',
     process.execPath,
-    (port) => [program, 'start', '--port', String(port), '--bind', '127.0.0.1'],
+    (port) => [program, 'start', '--port', String(port), '--bind', '127.0.0.1', ...flags],
     { ...MEMORY_ENVIRONMENT, ...process.env },
   )
 }
@@ -57,18 +57,19 @@ export function sideOfOne(server: ChildServer): Side {
   return sideOf('node', [server], [server.port], async () => {})
 }
 
-/** Three processes, as `npm start` runs them. */
+/** By default three processes, as `npm start` runs them. */
 export async function startMesh(
   flags: readonly string[] = [],
   firstFlags: readonly string[] = [],
   program = OUR_PROGRAM,
+  count = COPIES,
 ): Promise<Side> {
   process.env.HYPERCACHE_NODE = 'dist'
   const place: Place = {
     host: '127.0.0.1',
     launch: (command, [, ...words]) => [command, [program, ...words]],
   }
-  const mesh = await MeshProcesses.start(COPIES, flags, [firstFlags], MEMORY_ENVIRONMENT, () => place)
+  const mesh = await MeshProcesses.start(count, flags, [firstFlags], MEMORY_ENVIRONMENT, () => place)
   const servers = mesh.members.map(({ server }) => server)
   const ports = servers.map(({ port }) => port)
   return sideOf('mesh', servers, ports, () => quietMesh(ports))
