@@ -9,8 +9,9 @@ import { ALERTS, type Alert } from './alert-rules.ts'
 export function metricsPage(): string {
   return `# Monitoring
 
-Four things tell how a mesh is doing:
+Five things tell how a mesh is doing:
 
+- **[The web page](page.md)** of any node shows the whole mesh.
 - **Health over HTTP**: \`/readyz\` answers 200 when the node serves clients ([HTTP](../use/http.md)). Use it for load balancers and containers.
 - **Metrics** for Prometheus: this page.
 - **Traces** of single requests across the nodes: [tracing](tracing.md).

@@ -28,7 +28,6 @@ function repliesOver(stage: MeshStage, a: string, b: string): string[] {
     [`RPUSH ${b} x`, `BLPOP ${a} ${b} 0`],
     [`RPUSH ${a} x`, `BLMOVE ${a} ${b} LEFT LEFT 0`],
     [`ZADD ${b} 1 x`, `BZMPOP 0 2 ${a} ${b} MIN`],
-    ['MESH CONSISTENCY READ quorum', `SINTER ${a} ${b}`],
   ]
   return stage.nodes.flatMap((node) => requests.map((lines) => node.client().ask(`DEL ${a} ${b}`, ...lines)))
 }
@@ -36,6 +35,17 @@ function repliesOver(stage: MeshStage, a: string, b: string): string[] {
 test('with spread two slots are refused although they have the same primary', () => {
   for (const reply of repliesOver(new MeshStage(3), keyOf(1, 'a'), keyOf(1, 'b')))
     assert.match(reply, /^-CROSSSLOT .*placement together/m)
+})
+
+test('a read of two slots at QUORUM is served with every placement, because REST reads at that level', () => {
+  const [a, b, c] = [keyOf(1, 'a'), keyOf(1, 'b'), keyOf(2, 'c')]
+  for (const stage of [new MeshStage(3), togetherStage()]) {
+    stage.nodes[0]!.client().ask(`SADD ${a} 1 2`, `SADD ${b} 2 3`, `SADD ${c} 1 3`)
+    for (const node of stage.nodes) {
+      const reply = node.client().ask('MESH CONSISTENCY READ quorum', `SINTER ${a} ${b}`, `SINTER ${a} ${c}`)
+      assert.equal(reply, '+OK\r\n*1\r\n$1\r\n2\r\n*1\r\n$1\r\n1\r\n')
+    }
+  }
 })
 
 for (const [when, make, a, b] of [
