@@ -3,7 +3,7 @@
  *
  *   npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]
  *   npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]
- *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--mixed] [--together] [--brief] [--json] [--workers 2] [--slots 1024]
+ *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--mixed] [--together] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]
  *   npm run sim -- bank [the options of data]
  *   npm run sim -- progress [--from 1] [--seeds 1]
  *
@@ -158,6 +158,7 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       lasting: { type: 'boolean', default: false },
       mixed: { type: 'boolean', default: false },
       together: { type: 'boolean', default: false },
+      edges: { type: 'string', default: '0' },
       strategy: { type: 'string' },
       scenario: { type: 'string' },
       json: { type: 'boolean', default: false },
@@ -186,6 +187,7 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       ...(values.lasting ? { pace: LASTING } : {}),
       hasFormerBuilds: values.mixed,
       isTogether: values.together,
+      edgeCount: Number(values.edges),
       ...(size === undefined ? {} : { size: Number(size) }),
       ...(kinds === undefined ? {} : { kinds }),
       ...(copies === undefined ? {} : { replicationFactor: Number(copies) }),
@@ -254,7 +256,7 @@ else if (what === 'measure') {
   print(
     'npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]\n' +
       'npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]\n' +
-      '                      [--scenario swizzle-clog] [--mixed] [--together] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
+      '                      [--scenario swizzle-clog] [--mixed] [--together] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
       'npm run sim -- bank [the options of data]\n' +
       'npm run sim -- progress [--from 1] [--seeds 1]',
   )
