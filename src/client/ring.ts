@@ -103,6 +103,12 @@ export class Ring {
   #coordinatorOf(slot: number): NodePool | undefined {
     const { pools } = this
     const { isDirect } = this.#parts.settings
+    // Members come first: the address of a seed may have passed to a node of another mesh.
+    const memberCount = pools.length - this.seeds.length
+    for (let i = 0; i < memberCount; i++) {
+      const pool = pools[(Math.max(slot, 0) + i) % memberCount]!
+      if (pool.state === 'up') return pool
+    }
     let untried: NodePool | undefined
     for (let i = 0; i < pools.length; i++) {
       const pool = pools[(Math.max(slot, 0) + i) % pools.length]!

@@ -8,6 +8,7 @@ import type { CacheClient, CacheError, Outcome, RequestOptions } from '../../src
 import { eventually } from '../process/attended.ts'
 import { MeshProcesses, withMesh } from '../support/mesh-processes.ts'
 import { clientOf, keysOf, total } from './clients.ts'
+import { Relay } from './relay.ts'
 
 const KILLS = Number(process.env.SDK_KILLS ?? 2)
 /** Nodes that join or leave give way to clients, so a full load would make them slow. */
@@ -149,5 +150,19 @@ test('if announced addresses lead nowhere or to another mesh, all requests go th
       [true, true],
     )
     assert.match(errors.join(), /another node answers/)
+    assert.equal(await total(stranger.members, 'cmdstat_incrby:calls='), 0)
+  }))
+
+test('a seed whose address has passed to another mesh gets no requests while a member answers', (t) =>
+  withMesh(1, [], async (stranger) => {
+    const mesh = await MeshProcesses.start(2, [], [[], ['--cluster-announce-port', '1']])
+    t.after(() => mesh.kill())
+    const seed = await Relay.to(t, mesh.at(0))
+    const cache = await clientOf(t, seed)
+    const keys = keysOf('key', 50)
+    await Promise.all(keys.map((key) => cache.get(key)))
+    seed.moveTo(stranger.at(0))
+    await Promise.all(keys.map((key) => cache.get(key)))
+    await Promise.all(keys.map((key) => cache.incr(key)))
     assert.equal(await total(stranger.members, 'cmdstat_incrby:calls='), 0)
   }))

@@ -12,6 +12,7 @@ type Fault = 'cut' | 'mute' | `-${string}`
 
 export class Relay {
   port = 0
+  #target = 0
   readonly chunks: string[] = []
   /** One for each of the next requests that name a key with `faulty` in it. */
   faults: Fault[] = []
@@ -20,7 +21,8 @@ export class Relay {
 
   static async to(context: TestContext, { port }: { port: number }): Promise<Relay> {
     const relay = new Relay()
-    relay.#server.on('connection', (client) => relay.#join(client, net.connect(port, '127.0.0.1')))
+    relay.#target = port
+    relay.#server.on('connection', (client) => relay.#join(client, net.connect(relay.#target, '127.0.0.1')))
     await once(relay.#server.listen(0, '127.0.0.1'), 'listening')
     relay.port = (relay.#server.address() as net.AddressInfo).port
     context.after(() => relay.close())
@@ -30,6 +32,12 @@ export class Relay {
   /** How often the client has sent this word. */
   count(word: string): number {
     return this.chunks.join('').split(`\r\n${word}\r\n`).length - 1
+  }
+
+  /** The address of the relay now belongs to another node. */
+  moveTo({ port }: { port: number }): void {
+    this.#target = port
+    for (const socket of this.#sockets) socket.destroy()
   }
 
   close(): void {
