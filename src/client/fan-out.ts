@@ -56,7 +56,8 @@ export async function fanOut<T>(
   const { access, join, wordsPerKey } = splitOf(words)!
   const byNode = new Map<unknown, Part>()
   for (let at = 1; at < words.length; at += wordsPerKey) {
-    const node = ring.primaryOf(ring.slotOf(words[at]))
+    // Without a primary too, each key takes its usual route. Otherwise it could overtake an earlier call.
+    const node = ring.route(ring.slotOf(words[at]), 0)
     let part = byNode.get(node)
     if (part === undefined) byNode.set(node, (part = { words: [words[0]!], places: [] }))
     part.words.push(...words.slice(at, at + wordsPerKey))

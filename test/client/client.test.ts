@@ -107,6 +107,16 @@ test('calls that are not awaited run in their order, and close waits for them', 
   await assert.rejects(cache.get('ordered'), { code: 'CLOSED', outcome: 'not-done' })
 })
 
+test('a call over several keys keeps its place in the order, also through several seeds', async (t) => {
+  const seeds = mesh.members.map(({ port }) => `127.0.0.1:${port}`)
+  const cache = await clientOf(t, seed, { seeds, direct: false })
+  const keys = keysOf('in-order', 100)
+  for (const key of keys) {
+    const [, values] = await Promise.all([cache.set(key, 1), cache.mget(['first', key])])
+    assert.deepEqual(values, [null, 1])
+  }
+})
+
 test('any command can be called, except those that change the connection', async (t) => {
   const cache = await clientOf(t, seed)
   await cache.call(['HSET', 'hash', 'name', 'Ada'])
