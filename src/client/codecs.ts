@@ -3,9 +3,10 @@
  * languages can read and write the same keys.
  */
 import { isUtf8 } from 'node:buffer'
-import { Packr } from 'msgpackr'
+import { addExtension, Packr } from 'msgpackr'
 import type { Codec } from './api.ts'
 import { CacheError } from './cache-error.ts'
+import { isLeased } from './lease.ts'
 
 export interface CodecRow {
   readonly name: Codec
@@ -15,8 +16,7 @@ export interface CodecRow {
 }
 
 let packr: Packr | undefined
-const msgpack = (): Packr =>
-  (packr ??= new Packr({ useRecords: false, variableMapSize: true, copyBuffers: true }))
+const msgpack = (): Packr => (packr ??= newPackr())
 const unchanged = (value: unknown) =>
   typeof value === 'string' || value instanceof Uint8Array ? value : undefined
 
@@ -31,6 +31,20 @@ const CODECS: readonly CodecRow[] = [
   // A copy: the callers of one `wrap` must not share a buffer.
   { name: 'bytes', encode: unchanged, decode: (bytes) => Buffer.from(bytes) },
 ]
+
+function newPackr(): Packr {
+  // msgpackr would store one byte for each element, followed by whatever its buffer holds.
+  const WideArray = {
+    [Symbol.hasInstance]: (value: unknown) => ArrayBuffer.isView(value) && !(value instanceof Uint8Array),
+  }
+  addExtension({
+    Class: WideArray as never,
+    write(value: object) {
+      throw new Error(`it contains a ${value.constructor.name}: use a Buffer or a plain array`)
+    },
+  })
+  return new Packr({ useRecords: false, variableMapSize: true, copyBuffers: true })
+}
 
 function jsonOrText(bytes: Buffer): unknown {
   const text = bytes.toString()
@@ -52,6 +66,11 @@ export function codecOf(name: Codec): CodecRow {
 export function encode(codec: CodecRow, value: unknown): string | Uint8Array {
   try {
     const encoded = value === undefined ? undefined : codec.encode(value)
+    if (
+      encoded instanceof Uint8Array &&
+      isLeased(Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length))
+    )
+      throw new Error('it ends like a lease of wrap, and would be read as one')
     if (encoded !== undefined) return encoded
     throw new Error(`its type is ${value instanceof Uint8Array ? 'bytes' : typeof value}`)
   } catch (error) {

@@ -62,6 +62,21 @@ test('MessagePack keeps dates and bytes, and long raw values stay unchanged', as
   assert.ok(long.equals(read!), 'the same bytes')
 })
 
+test('a value that would come back changed is refused', async (t) => {
+  const cache = await clientOf(t, seed, { codec: 'msgpack' })
+  const refused = { code: 'CODEC', outcome: 'not-done' }
+  const likeLease = Buffer.from(`${'9'.repeat(80)}\xc1hypercache-wrap`, 'latin1')
+  await assert.rejects(cache.set('changed', likeLease, { codec: 'bytes' }), refused)
+  await assert.rejects(
+    cache.wrap('changed', () => ({ upload: likeLease })),
+    refused,
+  )
+  await assert.rejects(cache.set('changed', { vector: new Float32Array([1.5]) }), refused)
+  assert.equal(await cache.call(['EXISTS', 'changed']), 0)
+  await cache.set('changed', new Uint8Array([1]))
+  assert.deepEqual(await cache.get('changed'), Buffer.from([1]))
+})
+
 test('writes take an expiry and a condition', async (t) => {
   const cache = await clientOf(t, seed)
   assert.equal(await cache.set('once', 1, { onlyIf: 'present' }), false)
