@@ -20,7 +20,7 @@ import { Dispatcher } from './dispatcher.ts'
 import { allWrites, canFanOut, fanOut } from './fan-out.ts'
 import { valueIn } from './lease.ts'
 import type { Words } from './request.ts'
-import { positive, type Settings, settingsOf } from './settings.ts'
+import { checkOptions, positive, type Settings, settingsOf } from './settings.ts'
 import { SingleFlight } from './single-flight.ts'
 
 export type * from './api.ts'
@@ -73,11 +73,13 @@ class MeshClient implements CacheClient {
     return (await this.#dispatcher.submit([words], { access: 'write', key }, options)) !== null
   }
 
-  del(keys: string | readonly string[], options?: RequestOptions): Promise<number> {
+  async del(keys: string | readonly string[], options?: RequestOptions): Promise<number> {
+    checkOptions(options)
     return fanOut(this.#dispatcher, ['DEL'].concat(keys), options)
   }
 
-  incr(key: string, by = 1, options?: RequestOptions): Promise<number> {
+  async incr(key: string, by = 1, options?: RequestOptions): Promise<number> {
+    checkOptions(options)
     return this.#dispatcher.submit([['INCRBY', key, by]], { access: 'write', key }, options)
   }
 
@@ -88,7 +90,11 @@ class MeshClient implements CacheClient {
   }
 
   async mset(entries: Parameters<CacheClient['mset']>[0], options?: ExpiryOptions): Promise<void> {
-    if (typeof entries !== 'object' || entries === null || Array.isArray(entries))
+    if (
+      typeof entries !== 'object' ||
+      entries === null ||
+      (Symbol.iterator in entries && !(entries instanceof Map))
+    )
       throw new CacheError('INVALID the entries of mset must be an object or a Map')
     const codec = this.#codecOf(options)
     const given: [string, unknown][] = entries instanceof Map ? [...entries] : Object.entries(entries)
@@ -102,12 +108,15 @@ class MeshClient implements CacheClient {
   }
 
   async call<T>(command: Words, options?: CommandOptions): Promise<T> {
+    checkOptions(options)
     const nature = this.#specs.natureOf(command)
     if (canFanOut(command)) return fanOut(this.#dispatcher, command, options, options?.bytes)
     return this.#dispatcher.submit([command], nature, options, options?.bytes)
   }
 
   async multi(commands: readonly Words[], options?: CommandOptions): Promise<unknown[]> {
+    if (!Array.isArray(commands)) throw new CacheError('INVALID multi needs a list of commands')
+    checkOptions(options)
     const natures = commands.map((command) => this.#specs.natureOf(command))
     const key = natures.find((nature) => nature.key !== undefined)?.key
     const access = natures.every((nature) => nature.access === 'read') ? 'read' : 'write'
@@ -132,7 +141,9 @@ class MeshClient implements CacheClient {
     return this.#closed
   }
 
+  /** Also checks the options. */
   #codecOf(options: ValueOptions | undefined): CodecRow {
+    checkOptions(options)
     return options?.codec === undefined ? this.#codec : codecOf(options.codec)
   }
 }

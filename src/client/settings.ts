@@ -2,13 +2,25 @@
  * Settings [Rule]: checks the options of a client, reads its seeds, and fills in the defaults.
  */
 import { LEVELS } from '../session/consistency-level.ts'
-import type { ClientOptions } from './api.ts'
+import type { ClientOptions, CommandOptions, SetOptions, WrapOptions } from './api.ts'
 import { CacheError } from './cache-error.ts'
 import { codecOf } from './codecs.ts'
 
 const DEFAULT_PORT = 6379
 /** A timer of Node.js with a longer delay fires at once. */
 const DELAY_MS_MAX = 2 ** 31 - 1
+
+const CLIENT_OPTIONS = new Set<keyof ClientOptions>([
+  ...(['seeds', 'username', 'password', 'database', 'codec', 'consistency', 'direct'] as const),
+  ...(['timeoutMs', 'connectTimeoutMs', 'refreshMs', 'traceparent', 'onError'] as const),
+  ...(['maxPending', 'maxPendingBytes', 'maxBlocking'] as const),
+])
+/** One list for all methods, so that an application can give the same object to several of them. */
+const CALL_OPTIONS = new Set<keyof (CommandOptions & SetOptions & WrapOptions)>([
+  ...(['consistency', 'timeoutMs', 'idempotent', 'bytes', 'codec'] as const),
+  ...(['ttlMs', 'onlyIf', 'staleMs', 'leaseMs', 'waitMs'] as const),
+])
+const LEVEL_OPTIONS = new Set(['read', 'write'])
 
 export interface Endpoint {
   readonly host: string
@@ -22,6 +34,11 @@ export type Settings = Readonly<ReturnType<typeof settingsOf>>
 export function settingsOf(options: ClientOptions) {
   if (!Array.isArray(options?.seeds) || options.seeds.length === 0)
     throw new CacheError("INVALID seeds must be a list of addresses, such as ['127.0.0.1:6379']")
+  checkOptions(options, CLIENT_OPTIONS)
+  for (const name of ['traceparent', 'onError'] as const) {
+    if (options[name] !== undefined && typeof options[name] !== 'function')
+      throw new CacheError(`INVALID ${name} must be a function`)
+  }
   const seeds = options.seeds.map(seedOf)
   const login = seeds.find(({ password }) => password !== '')
   return {
@@ -43,6 +60,19 @@ export function settingsOf(options: ClientOptions) {
   }
 }
 
+/** Other libraries take `set(key, value, 60)` or `{ ttl: 60 }`. If that were ignored, the value would never expire. */
+export function checkOptions(options: unknown, known: ReadonlySet<string> = CALL_OPTIONS): void {
+  if (options === undefined) return
+  if (typeof options !== 'object' || options === null)
+    throw new CacheError(
+      `INVALID options must be an object, not ${options === null ? null : `a ${typeof options}`}`,
+    )
+  for (const name in options) {
+    if (!known.has(name))
+      throw new CacheError(`INVALID unknown option ${name}: there are ${[...known].join(', ')}`)
+  }
+}
+
 /** Rounds up, because times with jitter are seldom whole numbers. */
 export function positive(name: string, value: number): number {
   if (typeof value === 'number' && value > 0 && value <= Number.MAX_SAFE_INTEGER) return Math.ceil(value)
@@ -55,6 +85,7 @@ export function delay(name: string, ms: number): number {
 
 /** The arguments of MESH CONSISTENCY. Empty: the levels that the node is configured with. */
 export function levelsOf(consistency: ClientOptions['consistency']): string {
+  if (typeof consistency === 'object') checkOptions(consistency, LEVEL_OPTIONS)
   const { read, write } =
     typeof consistency === 'object' ? consistency : { read: consistency, write: consistency }
   for (const level of [read, write]) {
@@ -72,12 +103,7 @@ function seedOf(seed: string, index: number) {
   const text = String(seed).includes('://') ? seed : `redis://${seed}`
   const url = typeof seed === 'string' && URL.canParse(text) ? new URL(text) : undefined
   // The message does not repeat the seed, which may contain a password.
-  if (
-    url?.protocol !== 'redis:' ||
-    url.hostname === '' ||
-    !/^\/?\d*$/.test(url.pathname) ||
-    /%(?![\da-f]{2})/i.test(text)
-  )
+  if (url?.protocol !== 'redis:' || url.hostname === '' || !/^\/?\d*$/.test(url.pathname) || !canDecode(text))
     throw new CacheError(`INVALID seed ${index + 1} is neither host:port nor a redis:// URL`)
   return {
     host: url.hostname.replace(/^\[|\]$/g, ''),
@@ -85,5 +111,14 @@ function seedOf(seed: string, index: number) {
     username: decodeURIComponent(url.username),
     password: decodeURIComponent(url.password),
     database: Number(url.pathname.slice(1)),
+  }
+}
+
+function canDecode(text: string): boolean {
+  try {
+    decodeURIComponent(text)
+    return true
+  } catch {
+    return false
   }
 }

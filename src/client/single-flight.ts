@@ -27,6 +27,8 @@ export class SingleFlight {
 
   async wrap(key: string, compute: () => unknown, codec: CodecRow, options: WrapOptions): Promise<unknown> {
     const plan = { key, compute, codec, onError: this.#settings.onError, ...termsOf(options) }
+    // Different binary keys can have the same text, and would share a flight.
+    if (typeof key !== 'string') throw new CacheError('INVALID the key of wrap must be a string')
     if (typeof compute !== 'function') throw new CacheError('INVALID compute must be a function')
     if (this.#count >= this.#settings.maxPending) throw overloaded('maxPending')
     this.#count++

@@ -11,11 +11,14 @@ import { launch } from './launch.ts'
 import type { MeshOptions, NodeOptions } from './options.ts'
 
 export async function startNode(options: NodeOptions): Promise<EmbeddedNode> {
+  checkIsObject(options)
   const [running] = await launch({ count: 1, plan: (freePort) => [placed(options, freePort)] })
   return new NodeHandle(running!)
 }
 
-export async function startMesh({ nodes: count = 3, ...given }: MeshOptions): Promise<EmbeddedMesh<number>> {
+export async function startMesh(meshOptions: MeshOptions): Promise<EmbeddedMesh<number>> {
+  checkIsObject(meshOptions)
+  const { nodes: count = 3, ...given } = meshOptions
   if (!Number.isInteger(count) || count < 1 || count > NODES_MAX)
     throw new TypeError(`nodes: argument must be a number from 1 to ${NODES_MAX}`)
   const joins = (given.seeds ?? []).length > 0
@@ -32,6 +35,11 @@ export async function startMesh({ nodes: count = 3, ...given }: MeshOptions): Pr
     return joins ? plans : plans.map((one) => ({ ...one, seeds }))
   }
   return new MeshHandle(options, await launch({ count, plan, isNewMesh }))
+}
+
+/** `startMesh(5)` must not start three nodes. */
+function checkIsObject(options: unknown): void {
+  if (typeof options !== 'object' || options === null) throw new TypeError('the options must be an object')
 }
 
 /** The options of one node of a mesh. */

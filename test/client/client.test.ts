@@ -249,11 +249,34 @@ test('wrong options are refused with a sentence', async () => {
     ['host:port'],
     ['redis://host/x'],
     ['redis://:1%@host'],
+    ['redis://:%ff@host'],
     [6379],
   ]
-  const others = [{ timeoutMs: 0 }, { codec: 'xml' }, { consistency: 'most' }]
+  const others = [
+    ...[{ timeoutMs: 0 }, { codec: 'xml' }, { tls: true }, { onError: 5 }, { traceparent: 'text' }],
+    ...['most', null, { reads: 'all' }].map((consistency) => ({ consistency })),
+  ]
   for (const options of [...seeds.map((one) => ({ seeds: one })), ...others])
     await assert.rejects(createClient({ seeds: ['host'], ...options } as ClientOptions), { code: 'INVALID' })
+})
+
+test('arguments in the style of other libraries are refused, not ignored', async (t) => {
+  // biome-ignore lint/suspicious/noExplicitAny: the caller is JavaScript
+  const cache: any = await clientOf(t, seed)
+  for (const call of [
+    () => cache.set('style', 1, 60),
+    () => cache.set('style', 1, { ttl: 60 }),
+    () => cache.mset({ style: 1 }, { ex: 60 }),
+    () => cache.mset(new Set(['style'])),
+    () => cache.wrap('style', () => 1, 60_000),
+    () => cache.wrap(Buffer.from([255]), () => 1),
+    () => cache.del('style', 'other'),
+    () => cache.del('style', null),
+    () => cache.mget('style', 'other'),
+    () => cache.multi('INCR style'),
+  ])
+    await assert.rejects(call, { code: 'INVALID', outcome: 'not-done' }, String(call))
+  assert.equal(await cache.get('style'), null)
 })
 
 test('a URL gives the password and the database', async (t) => {

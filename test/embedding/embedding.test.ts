@@ -54,6 +54,8 @@ test('a start that cannot succeed says why', async () => {
     /maxmemoryPolicie: unknown option \(did you mean 'maxmemoryPolicy'\?\); hz: /,
   )
   await assert.rejects(startNode({ port: 'x' } as never), /port: /)
+  await assert.rejects(startNode(6379 as never), /must be an object/)
+  await assert.rejects(startMesh(5 as never), /must be an object/)
   await assert.rejects(startMesh({ nodes: 65 }), /from 1 to 64/)
   await assert.rejects(
     startNode({ seeds: '127.0.0.1:1', startTimeoutMs: 50 }),
