@@ -14,8 +14,9 @@ import { ErrorReply, type ReplyListener, ReplyReader } from './reply-reader.ts'
 import { payloadOf, Request, type Words } from './request.ts'
 import { addressOf, type Endpoint, type Settings } from './settings.ts'
 
+/** The time that a node gets to answer is counted in ticks, so that a pause of this process does not look like a silent node. */
 export const TICK_MS = 20
-/** Two seconds. Counted in ticks, so that a pause of this process does not look like a silent node. */
+/** Two seconds. */
 const SILENT_TICKS = 100
 const WRITE_CHARACTERS = 64 * 1024
 const KEEP_ALIVE_MS = 10_000
@@ -64,10 +65,10 @@ export class Connection implements ReplyListener {
     this.#parts = parts
     this.#socket = socket
     this.#handshakeLength = handshake.length
-    this.#connectTimer = setTimeout(
-      () => this.#lose(`no answer within ${settings.connectTimeoutMs} ms`),
-      settings.connectTimeoutMs,
-    )
+    let ticksLeft = settings.connectTimeoutMs / TICK_MS
+    this.#connectTimer = setInterval(() => {
+      if (--ticksLeft <= 0) this.#lose(`no answer within ${settings.connectTimeoutMs} ms`)
+    }, TICK_MS)
     this.closed = new Promise((resolve) => socket.once('close', resolve))
     socket.setKeepAlive(true, KEEP_ALIVE_MS)
     socket.on('data', (chunk: Buffer) => {
@@ -122,7 +123,7 @@ export class Connection implements ReplyListener {
   close(message = CLOSED): void {
     if (this.state === 'closed') return
     this.state = 'closed'
-    clearTimeout(this.#connectTimer)
+    clearInterval(this.#connectTimer)
     this.#socket.destroy()
     this.#unblocker?.close()
     this.#parts.onClosed()
@@ -184,7 +185,7 @@ export class Connection implements ReplyListener {
     if (nodeId !== (this.#parts.endpoint.id ?? nodeId))
       return this.#lose('another node answers at this address')
     this.#identity = { clientId: (replies[0] as { id: number }).id, nodeId }
-    clearTimeout(this.#connectTimer)
+    clearInterval(this.#connectTimer)
     this.state = 'ready'
     this.#parts.onReady(nodeId)
     this.#flush()

@@ -15,6 +15,7 @@ import { checkLength, NO_SLOT, Request, type Words } from './request.ts'
 import { Ring } from './ring.ts'
 import { levelsOf, positive, type Settings } from './settings.ts'
 
+const LATE = 'TIMEOUT no reply within the time of the call'
 const BACKOFF_MS_MAX = 500
 const REFRESH_AFTER_FAILURE_MS = 100
 const REFRESH_WHILE_FORWARDED_MS = 1000
@@ -27,6 +28,8 @@ export class Dispatcher implements RequestListener {
   readonly #pending = new Set<Request>()
   /** The requests of discovery: each is for one node, and no limit counts it. */
   readonly #own = new Set<Request>()
+  /** The clock of those requests. It stands still when this process does. */
+  #tickedMs = 0
   #pendingBytes = 0
   #blockingCount = 0
   #lastDown = ''
@@ -112,11 +115,11 @@ export class Dispatcher implements RequestListener {
       const { connectTimeoutMs, levels, timeoutMs } = this.#settings
       const request = new Request([words], resolve, reject)
       request.levels = levels
-      request.dueMs = performance.now() + connectTimeoutMs + timeoutMs
+      request.dueMs = this.#tickedMs + connectTimeoutMs + timeoutMs
       // At the start there may be no other node to ask.
       if (!this.discovery.hasRing) request.hedgesLeft = 0
       this.#own.add(request)
-      this.#timer ??= setInterval(this.#tick, TICK_MS)
+      this.#startTicking()
       pool.send(request)
     })
   }
@@ -131,7 +134,7 @@ export class Dispatcher implements RequestListener {
     if (request.blockMs > 0) this.#blockingCount++
     this.#pending.add(request)
     this.#pendingBytes += request.bytes
-    this.#timer ??= setInterval(this.#tick, TICK_MS)
+    this.#startTicking()
   }
 
   #send(request: Request): void {
@@ -145,14 +148,19 @@ export class Dispatcher implements RequestListener {
     pool.send(request)
   }
 
+  #startTicking(): void {
+    // Sockets are read between the two, so replies that came while this process stood still are in time.
+    this.#timer ??= setInterval(() => setImmediate(this.#tick), TICK_MS)
+  }
+
   readonly #tick = (): void => {
     const nowMs = performance.now()
-    for (const requests of [this.#pending, this.#own]) {
-      for (const request of requests) {
-        if (nowMs >= request.dueMs) this.#reject(request, 'TIMEOUT no reply within the time of the call')
-        else if (nowMs >= request.retryMs) this.#send(request)
-      }
+    this.#tickedMs += TICK_MS
+    for (const request of this.#pending) {
+      if (nowMs >= request.dueMs) this.#reject(request, LATE)
+      else if (nowMs >= request.retryMs) this.#send(request)
     }
+    for (const request of this.#own) if (this.#tickedMs >= request.dueMs) this.#reject(request, LATE)
     let isIdle = this.#pending.size + this.#own.size === 0
     for (const connection of this.#connections) {
       connection.tick()

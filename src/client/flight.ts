@@ -61,8 +61,12 @@ export class Flight {
       if (found !== undefined) return found
       lease = await this.#step('acquire', leaseMs, 0)
       if (lease === 'ok') break
-      if (performance.now() > dueMs)
+      if (performance.now() > dueMs) {
+        // This process may have stood still while the value came.
+        const last = await this.#read()
+        if (last !== undefined) return last
         throw new CacheError(`TIMEOUT another client has not computed the value within ${waitMs} ms`)
+      }
       if (lease === 'taken') await this.#pause(pollMs * (0.5 + Math.random() / 2))
     }
     return this.#computeAndStore().catch(async (error) => {

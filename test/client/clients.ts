@@ -36,3 +36,8 @@ export async function total(members: readonly MeshMember[], label: string): Prom
 export function keysOf(prefix: string, count: number): string[] {
   return Array.from({ length: count }, (_, i) => `${prefix}:${i}`)
 }
+
+/** Like a serverless function between two requests. */
+export function standStill(ms: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
+}

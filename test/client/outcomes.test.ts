@@ -2,6 +2,7 @@
  * Outcomes and retries of the SDK, fault by fault: a relay in front of one node breaks connections and replaces replies.
  */
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { Socket } from 'node:net'
 import test, { after, type TestContext } from 'node:test'
 import type { ClientOptions } from '../../src/client/index.ts'
@@ -10,7 +11,7 @@ import * as refusals from '../../src/routing/forwarding/refusals.ts'
 import { eventually } from '../process/attended.ts'
 import { ChildServer } from '../support/child-server.ts'
 import { nodeCommand } from '../support/our-node.ts'
-import { clientOf, keysOf } from './clients.ts'
+import { clientOf, keysOf, standStill } from './clients.ts'
 import { Relay } from './relay.ts'
 
 const argv = (port: number) => [
@@ -125,4 +126,22 @@ test('the trace context is sent when it changes, and does not pass on to the nex
     'OFF',
     'traced',
   ])
+})
+
+test('a client that stands still while it connects does not blame the node', async (t) => {
+  const client = clientOf(t, node, { connectTimeoutMs: 600, timeoutMs: 1 })
+  standStill(700)
+  await client
+})
+
+test('a reply that has arrived while the client stood still counts', async (t) => {
+  const cache = await clientOf(t, node, { direct: false })
+  const count = cache.incr('thawed', 1, { timeoutMs: 50 })
+  await new Promise(setImmediate)
+  standStill(60)
+  // Another process sees the write, so its reply has left the node.
+  const wait = `const socket = net.connect(${node.port}, '127.0.0.1'), ask = () => socket.write('GET thawed\\r\\n')
+    socket.on('connect', ask).on('data', (reply) => (reply.includes('-') ? ask() : socket.destroy()))`
+  execFileSync(process.execPath, ['-e', wait])
+  assert.equal(await count, 1)
 })

@@ -174,6 +174,21 @@ test('neither computing nor waiting lasts for ever, and the number of callers is
   assert.equal(await other.call(['EXISTS', 'hung']), 0)
 })
 
+test('a client that has stood still beyond its wait takes the value that is there by now', async (t) => {
+  const relay = await Relay.to(t, seed)
+  const [holder, waiter] = [await clientOf(t, seed), await clientOf(t, relay, { direct: false })]
+  const work = computation()
+  const held = holder.wrap('thawed', work.run, LONG)
+  await work.begun()
+  const waited = waiter.wrap('thawed', never, { timeoutMs: 2 * HOUR_MS })
+  await eventually('the waiter makes long pauses', () => relay.count('acquire') > 6)
+  work.end(1)
+  await held
+  const now = performance.now.bind(performance)
+  t.mock.method(performance, 'now', () => now() + HOUR_MS)
+  assert.equal(await waited, 1)
+})
+
 test('a lease outlives the primary of its key', async (t) => {
   const [cache, other] = [await clientOf(t, seed), await clientOf(t, seed)]
   const work = computation()
