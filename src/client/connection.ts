@@ -7,9 +7,8 @@
  * and can go to another node.
  */
 import net from 'node:net'
-// Not the global function, which the fake timers of an application's tests replace.
-import { setImmediate } from 'node:timers'
 import { type Failure, failureOf } from './outcomes.ts'
+import { clearInterval, setImmediate, setInterval } from './real-time.ts'
 import { ErrorReply, type ReplyListener, ReplyReader } from './reply-reader.ts'
 import { payloadOf, Request, type Words } from './request.ts'
 import { addressOf, type Endpoint, type Settings } from './settings.ts'

@@ -5,6 +5,7 @@
 import { CacheError } from './cache-error.ts'
 import type { CommandInfo } from './command-specs.ts'
 import type { NodePool } from './node-pool.ts'
+import { clearTimeout, setTimeout } from './real-time.ts'
 import type { LengthLimits, Words } from './request.ts'
 import type { Ring, Shard } from './ring.ts'
 

@@ -11,6 +11,7 @@ import { CLOSED, type Connection, type RequestListener, TICK_MS } from './connec
 import { Discovery } from './discovery.ts'
 import type { NodePool } from './node-pool.ts'
 import type { Failure } from './outcomes.ts'
+import { clearInterval, performance, setImmediate, setInterval } from './real-time.ts'
 import { checkLength, NO_SLOT, Request, type Words } from './request.ts'
 import { Ring } from './ring.ts'
 import { levelsOf, positive, type Settings } from './settings.ts'

@@ -12,6 +12,7 @@ import { type CodecRow, encode } from './codecs.ts'
 import { CLOSED } from './connection.ts'
 import type { Dispatcher } from './dispatcher.ts'
 import { isLeased, LEASE_SCRIPT, type LeaseReply, type LeaseStep, TOKEN_BYTES, valueIn } from './lease.ts'
+import { clearInterval, clearTimeout, performance, setInterval, setTimeout } from './real-time.ts'
 import type { Words } from './request.ts'
 
 const POLL_MS_MIN = 10

@@ -8,6 +8,7 @@ import { type CodecRow, decode } from './codecs.ts'
 import { CLOSED } from './connection.ts'
 import { type Dispatcher, overloaded } from './dispatcher.ts'
 import { Flight, type FlightPlan, type FlightResult } from './flight.ts'
+import { clearTimeout, setTimeout } from './real-time.ts'
 import { delay, positive, type Settings } from './settings.ts'
 
 export class SingleFlight {

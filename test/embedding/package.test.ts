@@ -42,10 +42,10 @@ test('closed nodes and failed starts leave no timer, socket, thread, memory or o
   assert.equal(run(['--expose-gc', 'no-trace.mjs']), '4 nodes left no trace')
 })
 
-test('vitest runs fifty tests with a mesh each, one with fake timers, and the one in the documents', () => {
+test('vitest runs fifty tests with a mesh each, two with fake timers, and the one in the documents', () => {
   const blocks = blocksOf(readFileSync(join(ROOT, 'docs/use/embedding.md'), 'utf8'))
   writeFileSync(join(folder, 'page.test.ts'), blocks.find(({ notes }) => notes[1] === 'vitest')!.text)
-  assert.match(run(VITEST), /Tests +52 passed/)
+  assert.match(run(VITEST), /Tests +53 passed/)
 })
 
 test('require starts a node, also without a code cache for this version of Node.js', () => {

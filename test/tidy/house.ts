@@ -53,6 +53,7 @@ export const DOORS: Readonly<Record<string, string>> = {
   'src/client/dispatcher.ts': 'deadlines and retries of requests',
   'src/client/fan-out.ts': 'waits for the parts of a request',
   'src/client/flight.ts': 'awaits a computation, polls and renews its lease',
+  'src/client/real-time.ts': 'the timers that fake timers do not replace',
   'src/client/single-flight.ts': 'callers that await one computation',
   'src/store/xxhash.ts': 'loads the hash functions asynchronously, once',
   'src/transport/own-addresses.ts': 'reads the network addresses of this machine',

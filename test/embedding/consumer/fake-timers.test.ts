@@ -1,5 +1,5 @@
 // A user's test with fake timers: the nodes keep the real ones, and keys expire by the fake date.
-import { startMesh } from 'hypercache-mesh'
+import { createClient, startMesh, startNode } from 'hypercache-mesh'
 import { Redis } from 'ioredis'
 import { expect, test, vi } from 'vitest'
 
@@ -13,4 +13,16 @@ test('a mesh starts under fake timers, and its keys expire by the fake date', as
   expect(await redis.get('session')).toBe(null)
   expect(await redis.set('session', 'bob')).toBe('OK')
   await redis.quit()
+})
+
+test('the client keeps its timeouts and its polling under fake timers', async () => {
+  vi.useFakeTimers()
+  await using node = await startNode()
+  const [first, second] = await Promise.all([1, 2].map(() => createClient({ seeds: [node.url] })))
+  const timeout = () => first!.call(['BLPOP', 'nothing', 0], { timeoutMs: 50 }).catch(({ code }) => code)
+  expect(await Promise.all([first!.wrap('slow', timeout), second!.wrap('slow', timeout)])).toEqual([
+    'TIMEOUT',
+    'TIMEOUT',
+  ])
+  await Promise.all([first!.close(), second!.close()])
 })
