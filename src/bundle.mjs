@@ -107,7 +107,8 @@ const BUNDLES = [
     outfile: resolve(NODE, '..', file),
   })),
   // The package has no source maps, and test runners warn about a link to a missing one.
-  ...[...library(MODULE, 'js'), ...library(COMMON_JS, 'cjs')].map((one) => ({ ...one, sourcemap: false })),
+  // The library has no banner: `import.meta.url` is undefined where a program bundles it as CommonJS.
+  ...[...library({}, 'js'), ...library(COMMON_JS, 'cjs')].map((one) => ({ ...one, sourcemap: false })),
 ]
 
 async function warmUp({ startNode }) {

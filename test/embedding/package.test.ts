@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { after } from 'node:test'
+import { buildSync } from 'esbuild'
 import { blocksOf } from '../namespaces/page-runner.ts'
 import { pack, ROOT } from '../support/packed.ts'
 import { BUNDLED_PACKAGES } from '../tidy/house.ts'
@@ -52,6 +53,20 @@ test('require starts a node, also without a code cache for this version of Node.
   removeCodeCache()
   const code = "require('hypercache-mesh').startNode().then((node) => node.close(console.log(node.url)))"
   assert.match(run(['-e', code]), /^redis:\/\/127\.0\.0\.1:\d+$/)
+})
+
+test('a program can bundle the client, as CommonJS or as an ES module', () => {
+  const contents = "import { createClient } from 'hypercache-mesh/client'; console.log(typeof createClient)"
+  for (const format of ['cjs', 'esm'] as const) {
+    const outfile = join(folder, `bundled.${format === 'cjs' ? 'cjs' : 'mjs'}`)
+    buildSync({ stdin: { contents, resolveDir: folder }, bundle: true, platform: 'node', format, outfile })
+    assert.equal(run([outfile]), 'function')
+  }
+})
+
+test('TypeScript 5 finds the types of the client also where it does not read the field exports', () => {
+  const { exports, typesVersions } = JSON.parse(readFileSync(installed('package.json'), 'utf8'))
+  assert.deepEqual(typesVersions['*'].client, [exports['./client'].types])
 })
 
 test('a program that only uses the client does not load the node', (t) => {
