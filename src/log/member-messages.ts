@@ -169,9 +169,9 @@ export class MemberMessages {
   /** The node is no longer among the members. */
   #miss(told: Told, nowMs: number): void {
     if (told.state === 'met') this.#told.delete(told.id)
-    else if (told.state !== 'removed' && told.state !== 'left') {
-      this.#consider(told, told.removedBy === '' ? 'left' : 'removed', nowMs)
-    }
+    // Its end was reported, and a return that has not lasted is no news.
+    else if (told.state === 'removed' || told.state === 'left') told.next = undefined
+    else this.#consider(told, told.removedBy === '' ? 'left' : 'removed', nowMs)
   }
 
   #consider(told: Told, news: News, nowMs: number, isNewsAnyway = false): void {

@@ -133,6 +133,20 @@ test('a member that never replied to this node is logged as failed, after enough
   assert.deepEqual(world.heard(), ['warning: node-3 does not answer'])
 })
 
+test('a removed node that is a member again only for a moment gets no line', () => {
+  const world = new World('node-2', 'node-3')
+  world.remove('node-3', 'node-1')
+  world.pass(1000)
+  assert.equal(world.heard().length, 1)
+  for (const standing of ['ready', 'away'] as const) {
+    world.set(standing, 'node-3')
+    world.pass(0)
+    world.nodes.delete('node-3')
+    world.pass(10_000)
+    assert.deepEqual(world.heard(), [])
+  }
+})
+
 test('a node that fails and restarts gets two lines, although its former process is removed', () => {
   const world = new World('node-2', 'node-3')
   world.set('away', 'node-3')
