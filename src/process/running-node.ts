@@ -3,6 +3,8 @@
  * belongs to the whole process, so `hypercache start` and `startNode` both use it.
  */
 
+import { lookup } from 'node:dns/promises'
+import { isIP } from 'node:net'
 import { joinAddress } from '../../gossip/index.ts'
 import { dropIdleLarge, type RunningServer, startServer } from '../../resp/index.ts'
 import { upstashVariables } from '../config/http-tokens.ts'
@@ -33,6 +35,7 @@ export class RunningNode {
   mesh: RunningMesh | undefined
   http: RunningHttp | undefined
   #server: RunningServer | undefined
+  #hosts: readonly string[] = []
   readonly #timers = new TimerGroup()
   readonly #lua = luaPorts()
   #phase: 'running' | 'draining' | 'closing' = 'running'
@@ -54,11 +57,13 @@ export class RunningNode {
   /** Opens all ports. If that fails, `kill` closes those that are open. */
   async listen(): Promise<void> {
     const { node } = this
-    const { config, log } = node.state
-    this.#server = await listen(node, log)
+    const { config } = node.state
+    const hosts = await Promise.all(bindHosts(config.words('bind')).map(addressOf))
+    this.#hosts = hosts
+    this.#server = await listen(node, hosts)
     node.state.port = this.#server.port
-    if (config.is('mesh')) this.mesh = await openBus(node, this.#timers)
-    if (config.is('http')) this.http = await answerHttp(node, this.mesh, this.#timers)
+    if (config.is('mesh')) this.mesh = await openBus(node, hosts, this.#timers)
+    if (config.is('http')) this.http = await answerHttp(node, this.mesh, hosts, this.#timers)
   }
 
   /** Joins or founds the mesh. `onReady`: the node would answer a write to any key. */
@@ -66,7 +71,7 @@ export class RunningNode {
     const { log, port } = this.node.state
     await this.mesh?.start()
     for (const notice of notices) log.notice(notice)
-    if (this.http !== undefined) logHttpAddress(this.node, this.http.port)
+    if (this.http !== undefined) logHttpAddress(this.node, this.#hosts, this.http.port)
     const tellReady = (): void => {
       log.notice('ready to accept connections', { port, pid: process.pid, version: VERSION })
       onReady?.()
@@ -144,9 +149,17 @@ async function sendClientsOn({ state: { handoff, log } }: Node, wait: () => Prom
   if (told > 0) log.notice('clients were redirected to other nodes', { clients: told })
 }
 
-function openBus(node: Node, timers: TimerGroup): Promise<RunningMesh> {
+/** A name such as `localhost` is resolved once, so that all ports get the same address. IPv4 comes first, as in Redis. */
+async function addressOf(host: string): Promise<string> {
+  if (isIP(host) !== 0) return host
+  const found = await lookup(host, { all: true }).catch(({ code }: NodeJS.ErrnoException) => {
+    throw new Error(`bind: cannot resolve ${host} (${code})`)
+  })
+  return (found.find(({ family }) => family === 4) ?? found[0]!).address
+}
+
+function openBus(node: Node, hosts: readonly string[], timers: TimerGroup): Promise<RunningMesh> {
   const { config, port, runId } = node.state
-  const hosts = bindHosts(config.words('bind'))
   const settings = meshSettings(config, runId, port, reachableHost(hosts), hosts)
   const options = { bindHosts: hosts, seeds: config.words('seeds'), timers }
   return openMesh(node, settings, options).catch(
@@ -158,13 +171,14 @@ function openBus(node: Node, timers: TimerGroup): Promise<RunningMesh> {
 async function answerHttp(
   node: Node,
   mesh: RunningMesh | undefined,
+  hosts: readonly string[],
   timers: TimerGroup,
 ): Promise<RunningHttp | undefined> {
   const { config, log } = node.state
   const isChosen = config.number('http-port') !== 0
   const port = isChosen ? config.number('http-port') : node.state.port + HTTP_OFFSET
   try {
-    return await openHttp(node, mesh?.mesh, { hosts: bindHosts(config.words('bind')), port, timers })
+    return await openHttp(node, mesh?.mesh, { hosts, port, timers })
   } catch (error) {
     if (isChosen) advised('for HTTP: choose another --http-port, or --http no')(error as PortError)
     log.warning('HTTP listener disabled', { port, error: (error as Error).message })
@@ -172,14 +186,13 @@ async function answerHttp(
   }
 }
 
-function logHttpAddress({ state: { config, log } }: Node, port: number): void {
-  const url = `http://${joinAddress(reachableHost(bindHosts(config.words('bind'))), port)}`
+function logHttpAddress({ state: { config, log } }: Node, hosts: readonly string[], port: number): void {
+  const url = `http://${joinAddress(reachableHost(hosts), port)}`
   log.notice('serving HTTP', { page: `${url}/`, rest: upstashVariables(url, config) })
 }
 
-function listen(node: Node, log: Log): Promise<RunningServer> {
-  const { config } = node.state
-  const hosts = bindHosts(config.words('bind'))
+function listen(node: Node, hosts: readonly string[]): Promise<RunningServer> {
+  const { config, log } = node.state
   return startServer({
     hosts,
     port: config.number('port'),

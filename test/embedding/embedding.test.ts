@@ -70,6 +70,13 @@ test('a start that cannot succeed says why', async () => {
     })
 })
 
+test('bind takes a host name', async () => {
+  await using mesh = await startMesh({ bind: 'localhost' })
+  await writeAll(mesh.nodes[0])
+  await readAll(mesh.nodes[1])
+  await assert.rejects(startNode({ bind: 'not..a.name' }), /bind: cannot resolve not..a.name/)
+})
+
 test('twenty nodes side by side share no keys, scripts, settings or statistics', async (t) => {
   const nodes = await Promise.all(Array.from({ length: 20 }, () => startNode()))
   t.after(() => Promise.all(nodes.map((node) => node.close())))
