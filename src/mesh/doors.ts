@@ -4,6 +4,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import { lookup } from 'node:dns/promises'
+import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import {
   type Address,
@@ -219,13 +220,20 @@ async function startWith(mesh: MeshNode, seeds: SeedNames): Promise<void> {
   )
 }
 
-function seedNames({ seeds, timers }: MeshDoorOptions, busPort: number, log: Log): SeedNames {
+/** The addresses of a name in this IP version; all of them if it has none. `localhost` often lists ::1 first. */
+export async function addressesOf(name: string, family: number): Promise<string[]> {
+  const found = await lookup(name, { all: true })
+  const fitting = found.filter((one) => one.family === family)
+  return (fitting.length > 0 ? fitting : found).map(({ address }) => address)
+}
+
+function seedNames({ bindHosts, seeds, timers }: MeshDoorOptions, busPort: number, log: Log): SeedNames {
   return new SeedNames(seeds, busPort, {
     ...timingOf(timers),
     resolve: (name, answered) => {
-      lookup(name, { all: true }).then(
-        (found) => answered(found.map(({ address }) => address)),
-        (error: NodeJS.ErrnoException) => answered([], error.code ?? error.message),
+      // The seeds listen as this node does, and its UDP socket has only that IP version.
+      addressesOf(name, isIP(bindHosts[0]!)).then(answered, (error: NodeJS.ErrnoException) =>
+        answered([], error.code ?? error.message),
       )
     },
     onTrouble: (name, why) => log.warning('cannot resolve seed, retrying', { name, why }),

@@ -3,7 +3,6 @@
  * belongs to the whole process, so `hypercache start` and `startNode` both use it.
  */
 
-import { lookup } from 'node:dns/promises'
 import { isIP } from 'node:net'
 import { joinAddress } from '../../gossip/index.ts'
 import { dropIdleLarge, type RunningServer, startServer } from '../../resp/index.ts'
@@ -12,7 +11,7 @@ import type { Config } from '../config/index.ts'
 import { VERSION } from '../config/version.ts'
 import { openHttp, type RunningHttp } from '../http/open-http.ts'
 import type { Log } from '../log/log.ts'
-import { openMesh, type RunningMesh, reachableHost } from '../mesh/doors.ts'
+import { addressesOf, openMesh, type RunningMesh, reachableHost } from '../mesh/doors.ts'
 import { HTTP_OFFSET, meshSettings } from '../mesh/settings.ts'
 import { Node } from '../node/node.ts'
 import { TimerGroup } from '../scheduling/timers.ts'
@@ -149,13 +148,13 @@ async function sendClientsOn({ state: { handoff, log } }: Node, wait: () => Prom
   if (told > 0) log.notice('clients were redirected to other nodes', { clients: told })
 }
 
-/** A name such as `localhost` is resolved once, so that all ports get the same address. IPv4 comes first, as in Redis. */
+/** A name such as `localhost` is resolved once, so that all ports get the same address. */
 async function addressOf(host: string): Promise<string> {
   if (isIP(host) !== 0) return host
-  const found = await lookup(host, { all: true }).catch(({ code }: NodeJS.ErrnoException) => {
+  const [first] = await addressesOf(host, 4).catch(({ code }: NodeJS.ErrnoException) => {
     throw new Error(`bind: cannot resolve ${host} (${code})`)
   })
-  return (found.find(({ family }) => family === 4) ?? found[0]!).address
+  return first!
 }
 
 function openBus(node: Node, hosts: readonly string[], timers: TimerGroup): Promise<RunningMesh> {

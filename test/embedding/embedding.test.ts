@@ -1,5 +1,7 @@
 /* startNode and startMesh under node:test: real nodes in the process of the test. */
 import assert from 'node:assert/strict'
+import dns from 'node:dns/promises'
+import { syncBuiltinESMExports } from 'node:module'
 import test from 'node:test'
 import { connect } from '../../resp/index.ts'
 import { meaningfulDirectives } from '../../src/config/directives.ts'
@@ -70,7 +72,18 @@ test('a start that cannot succeed says why', async () => {
     })
 })
 
-test('bind takes a host name', async () => {
+test('bind and seeds take a host name, also one whose first address is ::1', async (t) => {
+  const { lookup } = dns
+  const both = [
+    { address: '::1', family: 6 },
+    { address: '127.0.0.1', family: 4 },
+  ]
+  t.mock.method(dns, 'lookup', async (name: string) => (name === 'localhost' ? both : lookup(name)))
+  syncBuiltinESMExports()
+  t.after(() => {
+    t.mock.restoreAll()
+    syncBuiltinESMExports()
+  })
   await using mesh = await startMesh({ bind: 'localhost' })
   await writeAll(mesh.nodes[0])
   await readAll(mesh.nodes[1])
