@@ -27,6 +27,7 @@ const PREFIXES = [...FIXED_PATHS]
 const TOO_MANY_CLIENTS = problem(503, 'OVERLOADED', 'ERR max number of clients reached')
 const WRONG_METHOD = problem(405, 'METHOD_NOT_ALLOWED', 'this path does not support that method')
 const MALFORMED = badRequest('the path or the query is malformed')
+const NO_BODY = badRequest('this path takes no body')
 
 export class HttpRouter implements HttpConversation {
   readonly #context: HttpContext
@@ -74,6 +75,8 @@ export class HttpRouter implements HttpConversation {
   #admit(route: Route, head: HttpHead): HttpAnswer | Handler {
     const access = this.#accessFor(route, head)
     if (typeof access === 'object') return answerOf(access)
+    // All bodies share one limit. Without this check, anybody could use it up with eight health checks.
+    if (access === undefined && head.bodyLength !== 0) return answerOf(NO_BODY)
     const refusal = route.refuses?.(this.#context, head)
     if (refusal !== undefined) return answerOf(refusal)
     const query = readQuery(head.query)

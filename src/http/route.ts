@@ -25,6 +25,7 @@ export interface HttpHead {
   readonly isFromThisMachine: boolean
   /** By name in lower case. */
   readonly headers: ReadonlyMap<string, string>
+  readonly bodyLength: number | 'chunked'
 }
 
 export interface Visit {

@@ -8,7 +8,6 @@ import { badRequest, type Problem, problem } from '../item-port.ts'
 import type { HttpHead } from '../route.ts'
 
 export interface RequestHead extends HttpHead {
-  readonly bodyLength: number | 'chunked'
   readonly isKeptAlive: boolean
 }
 
