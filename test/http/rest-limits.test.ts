@@ -1,6 +1,8 @@
 /* What one client of the HTTP port may cost the node and the other clients. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import fc from 'fast-check'
+import { JSON_BYTES_MAX, JsonReplies, PIECE_BYTES } from '../../src/http/rest/json-replies.ts'
 import { withStage } from './http-stage.ts'
 
 test('a request without a token may have no body, so it takes no room from the bodies of clients', () =>
@@ -14,4 +16,35 @@ test('a request without a token may have no body, so it takes no room from the b
         /^HTTP\/1\.1 200 /,
       )
     }
+  }))
+
+test('a response is refused if its escapes make it too large', () =>
+  withStage({}, {}, async (stage) => {
+    await stage.ask('POST', '/', ['setrange', 'zeros', Math.ceil(JSON_BYTES_MAX / '\\u0000'.length), 'x'])
+    const response = await fetch(`${stage.url}/get/zeros`)
+    assert.equal(response.status, 400)
+    assert.match(await response.text(), /max response size.*base64/)
+    assert.equal(
+      (await stage.ask('GET', '/get/zeros', undefined, { 'upstash-encoding': 'base64' })).status,
+      200,
+    )
+  }))
+
+test('a long value is the same text wherever its characters are cut into pieces', () => {
+  const part = fc.constantFrom(...['22', '00', '80', 'c3', 'c3a4', 'e282', 'e282ac', 'f09f98', 'f09f9880'])
+  for (const parts of fc.sample(fc.array(part, { minLength: 6 }), { numRuns: 200, seed: 1 })) {
+    const value = Buffer.concat([Buffer.alloc(PIECE_BYTES - 5, 'x'), Buffer.from(parts.join(''), 'hex')])
+    const reply = Buffer.concat([Buffer.from(`$${value.length}\r\n`), value, Buffer.from('\r\n')])
+    for (const encoding of ['utf8', 'base64'] as const) {
+      const { result } = JSON.parse(String(new JsonReplies(reply, encoding === 'base64').one()))
+      assert.ok(result === value.toString(encoding), `${encoding} ${parts}`)
+    }
+  }
+})
+
+test('a deeply nested reply becomes JSON', () =>
+  withStage({}, {}, async (stage) => {
+    const body = JSON.stringify(['eval', 'local t = {} for i = 1, 7000 do t = {t, 1} end return t', 0])
+    const text = await (await fetch(stage.url, { method: 'POST', body })).text()
+    assert.ok(text === `{"result":${'['.repeat(7000)}[]${',1]'.repeat(7000)}}\n`, text.slice(0, 100))
   }))

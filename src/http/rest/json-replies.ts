@@ -1,16 +1,29 @@
 /**
  * JSON replies [Machine]: turns RESP2 replies into the JSON of Upstash: `{"result":...}` or `{"error":"..."}`. It makes no values
  * in between, so integers keep all their 64 bits.
+ *
+ * Escapes make a binary value up to six times as long, and a full heap ends the process. So long text leaves the heap in pieces.
  */
-import type { Buffer } from 'node:buffer'
+import { Buffer } from 'node:buffer'
 import { ARRAY, BULK, ERROR, INTEGER, lengthOf, lineEndOf } from './reply-collector.ts'
 
+export const JSON_BYTES_MAX = 64 * 2 ** 20
+/** A multiple of three, so that base64 needs no padding between two pieces. */
+export const PIECE_BYTES = 3 * 2 ** 14
+
 const [LETTER_K, LETTER_O] = [75, 79]
+
+/** Undefined: the JSON would be longer than `JSON_BYTES_MAX`. */
+type Body = string | Buffer | undefined
 
 export class JsonReplies {
   readonly #bytes: Buffer
   readonly #isBase64: boolean
   #at = 0
+  /** The JSON so far: the pieces, then the text. */
+  readonly #pieces: Buffer[] = []
+  #piecesBytes = 0
+  #text = ''
 
   constructor(bytes: Buffer, isBase64: boolean) {
     this.#bytes = bytes
@@ -21,16 +34,23 @@ export class JsonReplies {
     return this.#bytes[this.#at] === ERROR
   }
 
+  get #hasRoom(): boolean {
+    return this.#piecesBytes <= JSON_BYTES_MAX
+  }
+
   /** The next reply. */
-  one(): string {
-    return this.isError ? this.#value(true) : `{"result":${this.#value(true)}}`
+  one(): Body {
+    this.#reply()
+    return this.#end('\n')
   }
 
   /** All remaining replies, as an array. */
-  all(): string {
-    let text = `[${this.one()}`
-    while (this.#at < this.#bytes.length) text += `,${this.one()}`
-    return `${text}]`
+  all(): Body {
+    for (let before = '['; this.#at < this.#bytes.length && this.#hasRoom; before = ',') {
+      this.#add(before)
+      this.#reply()
+    }
+    return this.#end(']\n')
   }
 
   /** Skips a status reply, or the header of an array. */
@@ -38,34 +58,88 @@ export class JsonReplies {
     this.#at = lineEndOf(this.#bytes, this.#at, this.#bytes.length) + 2
   }
 
-  #value(isTop: boolean): string {
+  #reply(): void {
+    const { isError } = this
+    if (!isError) this.#add('{"result":')
+    const length = this.#value(true)
+    if (length > 0) this.#elements(length)
+    if (!isError) this.#add('}')
+  }
+
+  /** Without recursion, because a script can nest its reply deeper than the stack allows. */
+  #elements(count: number): void {
+    const missing = [count]
+    while (missing.length > 0 && this.#hasRoom) {
+      missing[missing.length - 1]!--
+      const length = this.#value(false)
+      if (length > 0) missing.push(length)
+      else {
+        for (; missing.at(-1) === 0; missing.pop()) this.#add(']')
+        if (missing.length > 0) this.#add(',')
+      }
+    }
+  }
+
+  /** Adds a value, or only the start of an array. Returns the number of elements that must follow. */
+  #value(isTop: boolean): number {
     const bytes = this.#bytes
     const marker = bytes[this.#at]
     const start = this.#at + 1
     this.skipLine()
     const end = this.#at - 2
-    if (marker === INTEGER) return bytes.toString('latin1', start, end)
-    if (marker === ERROR) return JSON.stringify({ error: bytes.toString('utf8', start, end) })
-    if (marker !== BULK && marker !== ARRAY) {
+    if (marker === INTEGER) this.#add(bytes.toString('latin1', start, end))
+    else if (marker === ERROR) {
+      this.#add('{"error":')
+      this.#string(start, end, false)
+      this.#add('}')
+    } else if (marker !== BULK && marker !== ARRAY) {
       // The SDK takes a plain OK only at the top of a result. Inside an array it would decode OK as base64.
       const isOk = isTop && end - start === 2 && bytes[start] === LETTER_O && bytes[start + 1] === LETTER_K
-      return isOk ? '"OK"' : this.#string(start, end)
+      if (isOk) this.#add('"OK"')
+      else this.#string(start, end, this.#isBase64)
+    } else {
+      const length = lengthOf(bytes, start, end)
+      if (length === -1) this.#add('null')
+      else if (marker === ARRAY) {
+        this.#add(length === 0 ? '[]' : '[')
+        return length
+      } else {
+        this.#at += length + 2
+        this.#string(end + 2, end + 2 + length, this.#isBase64)
+      }
     }
-    const length = lengthOf(bytes, start, end)
-    if (length === -1) return 'null'
-    if (marker === ARRAY) return this.#array(length)
-    this.#at += length + 2
-    return this.#string(end + 2, end + 2 + length)
+    return 0
   }
 
-  #array(length: number): string {
-    const values: string[] = []
-    for (let i = 0; i < length; i++) values.push(this.#value(false))
-    return `[${values.join()}]`
+  #string(start: number, end: number, isBase64: boolean): void {
+    const bytes = this.#bytes
+    this.#add('"')
+    for (let at = start, cut = 0; at < end && this.#hasRoom; at = cut) {
+      cut = Math.min(at + PIECE_BYTES, end)
+      if (!isBase64 && cut < end) cut = characterStart(bytes, cut)
+      const text = bytes.toString(isBase64 ? 'base64' : 'utf8', at, cut)
+      this.#add(isBase64 ? text : JSON.stringify(text).slice(1, -1))
+    }
+    this.#add('"')
   }
 
-  #string(start: number, end: number): string {
-    if (this.#isBase64) return `"${this.#bytes.toString('base64', start, end)}"`
-    return JSON.stringify(this.#bytes.toString('utf8', start, end))
+  #add(text: string): void {
+    this.#text += text
+    if (this.#text.length < PIECE_BYTES) return
+    const piece = Buffer.from(this.#text)
+    this.#pieces.push(piece)
+    this.#piecesBytes += piece.length
+    this.#text = ''
   }
+
+  #end(text: string): Body {
+    if (this.#pieces.length === 0) return this.#text + text
+    return this.#hasRoom ? Buffer.concat([...this.#pieces, Buffer.from(this.#text + text)]) : undefined
+  }
+}
+
+/** Where the UTF-8 character of this byte begins. A character has at most three continuation bytes. */
+function characterStart(bytes: Buffer, at: number): number {
+  for (let start = at; start >= at - 3; start--) if ((bytes[start]! & 0xc0) !== 0x80) return start
+  return at
 }

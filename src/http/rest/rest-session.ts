@@ -15,7 +15,7 @@ import type { Access, Answered, Handler, HttpAnswer, HttpContext, HttpHead } fro
 import type { CommandBatch, Refusal } from './command-batch.ts'
 import { BAD_ESCAPE, COMMAND_IN_PATH, ENDPOINTS, type Endpoint, pathWords } from './endpoints.ts'
 import { openStream, refusesStream, STREAM_PATH } from './event-streams.ts'
-import { JsonReplies } from './json-replies.ts'
+import { JSON_BYTES_MAX, JsonReplies } from './json-replies.ts'
 import { ReplyCollector } from './reply-collector.ts'
 
 export const REST_METHODS: readonly string[] = ['GET', 'HEAD', 'POST', 'PUT']
@@ -25,6 +25,7 @@ export const REPLIES_BYTES_MAX = 32 * 2 ** 20
 
 const RESP2_HEADERS = { ...REST_HEADERS, 'content-type': 'application/octet-stream' }
 const TOO_LARGE = `ERR max response size exceeded (${REPLIES_BYTES_MAX} bytes): commands of this request may have run`
+const JSON_TOO_LARGE = `ERR max response size exceeded (${JSON_BYTES_MAX} bytes of JSON): the commands have run. Send Upstash-Encoding: base64 for binary values`
 const CLOSED = 'TIMEOUT the node closed the session of this request: its commands may have run'
 
 interface RestRequest {
@@ -158,11 +159,8 @@ function answerFor({ count, refusals, request: { endpoint, format } }: Running, 
   const hasFailed = endpoint.hasFailed(replies, count)
   const status = hasFailed ? 400 : 200
   if (format === 'resp2') return { status, body: bytes, headers: RESP2_HEADERS }
-  return {
-    status,
-    body: `${endpoint.isList && !hasFailed ? replies.all() : replies.one()}\n`,
-    headers: REST_HEADERS,
-  }
+  const body = endpoint.isList && !hasFailed ? replies.all() : replies.one()
+  return body === undefined ? failure(JSON_TOO_LARGE) : { status, body, headers: REST_HEADERS }
 }
 
 function withRefusals(replies: Buffer, refusals: readonly Refusal[]): Buffer {
