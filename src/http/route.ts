@@ -99,11 +99,29 @@ export function answerOf({ code, error, status }: Problem): HttpAnswer {
   return status === 401 ? { status, json, headers: { 'www-authenticate': 'Bearer' } } : { status, json }
 }
 
-/** Undefined if the body is no JSON. */
+/** JSON.parse needs some fifty bytes of heap for each value, and a full heap ends the process. */
+export const JSON_VALUES_MAX = 500_000
+const [QUOTE, COMMA, OPEN, BACKSLASH, OPEN_OBJECT] = [34, 44, 91, 92, 123]
+
+/** Undefined if the body is no JSON, or has too many values. */
 export function jsonOf(body: Buffer): unknown {
+  if (body.length > JSON_VALUES_MAX && valueCountOf(body) > JSON_VALUES_MAX) return undefined
   try {
     return JSON.parse(body.toString('utf8'))
   } catch {
     return undefined
   }
+}
+
+/** Each value but the first follows a comma or an opening bracket. */
+function valueCountOf(json: Buffer): number {
+  let count = 1
+  let isInString = false
+  for (let at = 0; at < json.length; at++) {
+    const byte = json[at]
+    if (byte === BACKSLASH) at++
+    else if (byte === QUOTE) isInString = !isInString
+    else if (!isInString && (byte === COMMA || byte === OPEN || byte === OPEN_OBJECT)) count++
+  }
+  return count
 }

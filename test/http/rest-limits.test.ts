@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import fc from 'fast-check'
 import { JSON_BYTES_MAX, JsonReplies, PIECE_BYTES } from '../../src/http/rest/json-replies.ts'
+import { JSON_VALUES_MAX, jsonOf } from '../../src/http/route.ts'
 import { withStage } from './http-stage.ts'
 
 test('a request without a token may have no body, so it takes no room from the bodies of clients', () =>
@@ -48,3 +49,11 @@ test('a deeply nested reply becomes JSON', () =>
     const text = await (await fetch(stage.url, { method: 'POST', body })).text()
     assert.ok(text === `{"result":${'['.repeat(7000)}[]${',1]'.repeat(7000)}}\n`, text.slice(0, 100))
   }))
+
+test('JSON with too many values is not parsed, and brackets in a string do not count', () => {
+  const count = JSON_VALUES_MAX
+  for (const text of ['['.repeat(count) + ']'.repeat(count), `["\\\\"${',0'.repeat(count)}]`])
+    assert.ok(jsonOf(Buffer.from(text)) === undefined)
+  const value = `"${'[{,'.repeat(count)}`
+  assert.ok(jsonOf(Buffer.from(JSON.stringify(value))) === value)
+})
