@@ -14,6 +14,7 @@ import { HttpRouter } from './http-router.ts'
 import { HttpConnection, type HttpRoom } from './protocol/http-connection.ts'
 import type { HttpLimits } from './protocol/limits.ts'
 import { CommandBatch } from './rest/command-batch.ts'
+import { HeldReplies } from './rest/held-replies.ts'
 import { RestSession } from './rest/rest-session.ts'
 import type { HttpContext } from './route.ts'
 
@@ -27,6 +28,7 @@ export class HttpDoor {
   readonly room: HttpRoom
   readonly #context: HttpContext
   readonly #batch: CommandBatch
+  readonly #held: HeldReplies
   readonly #servers: Server[] = []
   readonly #connections = new Set<HttpConnection>()
   /** The connections that have shown a token. */
@@ -40,6 +42,7 @@ export class HttpDoor {
   constructor(context: HttpContext, limits: HttpLimits, onError: (error: unknown) => void) {
     this.#context = context
     this.#batch = new CommandBatch(context.node.table)
+    this.#held = new HeldReplies(limits.repliesBytesMax)
     this.places = new ConnectionPlaces(
       limits.connections,
       (connection) => !connection.isServing,
@@ -97,7 +100,7 @@ export class HttpDoor {
     })
     const remoteAddress = outlet.socket.remoteAddress ?? ''
     const isFromThisMachine = isOwnAddress(remoteAddress)
-    const rest = new RestSession(this.#context, outlet, this.#batch)
+    const rest = new RestSession(this.#context, outlet, this.#batch, this.#held)
     const router = new HttpRouter(this.#context, rest, () => this.#admit(connection, outlet))
     const connection: HttpConnection = new HttpConnection(
       this.room,

@@ -4,6 +4,7 @@ import test from 'node:test'
 import fc from 'fast-check'
 import { JSON_BYTES_MAX, JsonReplies, PIECE_BYTES } from '../../src/http/rest/json-replies.ts'
 import { JSON_VALUES_MAX, jsonOf } from '../../src/http/route.ts'
+import { eventually } from '../process/attended.ts'
 import { withStage } from './http-stage.ts'
 
 test('a request without a token may have no body, so it takes no room from the bodies of clients', () =>
@@ -57,3 +58,32 @@ test('JSON with too many values is not parsed, and brackets in a string do not c
   const value = `"${'[{,'.repeat(count)}`
   assert.ok(jsonOf(Buffer.from(JSON.stringify(value))) === value)
 })
+
+test('the replies of all unfinished requests are limited, and the request that holds the most fails', () =>
+  withStage({}, { repliesBytesMax: 5000 }, async (stage) => {
+    const blocked = (count: number) =>
+      eventually(`${count} blocked`, () => stage.node.state.clients.figures().blocked === count)
+    const pipeline = (bytes: number) => [
+      ['echo', 'x'.repeat(bytes)],
+      ['blpop', 'list', 0],
+    ]
+    const hold = (bytes: number) => stage.ask('POST', '/pipeline', pipeline(bytes))
+    const body = JSON.stringify(pipeline(2500))
+    const leaver = await stage.connect(
+      `POST /pipeline HTTP/1.1\r\nhost: localhost\r\ncontent-length: ${body.length}\r\n\r\n${body}`,
+    )
+    await blocked(1)
+    leaver.socket.resetAndDestroy()
+    await blocked(0)
+    const large = hold(4000)
+    await blocked(1)
+    const small = hold(2000)
+    assert.match(String((await large).json.error), /^ERR too many large responses/)
+    await stage.ask('GET', '/rpush/list/a')
+    assert.equal((await small).status, 200)
+    // Requests that have ended in any way hold nothing.
+    const last = hold(4900)
+    await blocked(1)
+    await stage.ask('GET', '/rpush/list/a')
+    assert.equal((await last).status, 200)
+  }))

@@ -20,6 +20,8 @@ export interface HttpLimits {
   readonly bodyBytesMax: number
   /** Of all requests together, while they are read and served. */
   readonly bodiesBytesMax: number
+  /** Replies of all REST requests that still wait for a further reply. */
+  readonly repliesBytesMax: number
   /** Unread output of one event stream. */
   readonly streamBytesMax: number
   /** Unread output of all connections together. */
@@ -38,6 +40,7 @@ export function defaultHttpLimits(): HttpLimits {
     heartbeatMs: 15_000,
     bodyBytesMax: 16 * 2 ** 20,
     bodiesBytesMax: 128 * 2 ** 20,
+    repliesBytesMax: 256 * 2 ** 20,
     streamBytesMax: 32 * 2 ** 20,
     unreadBytesMax: 256 * 2 ** 20,
   }

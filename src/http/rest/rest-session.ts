@@ -15,6 +15,7 @@ import type { Access, Answered, Handler, HttpAnswer, HttpContext, HttpHead } fro
 import type { CommandBatch, Refusal } from './command-batch.ts'
 import { BAD_ESCAPE, COMMAND_IN_PATH, ENDPOINTS, type Endpoint, pathWords } from './endpoints.ts'
 import { openStream, refusesStream, STREAM_PATH } from './event-streams.ts'
+import type { HeldReplies, ReplyHolder } from './held-replies.ts'
 import { JSON_BYTES_MAX, JsonReplies } from './json-replies.ts'
 import { ReplyCollector } from './reply-collector.ts'
 
@@ -26,6 +27,7 @@ export const REPLIES_BYTES_MAX = 32 * 2 ** 20
 const RESP2_HEADERS = { ...REST_HEADERS, 'content-type': 'application/octet-stream' }
 const TOO_LARGE = `ERR max response size exceeded (${REPLIES_BYTES_MAX} bytes): commands of this request may have run`
 const JSON_TOO_LARGE = `ERR max response size exceeded (${JSON_BYTES_MAX} bytes of JSON): the commands have run. Send Upstash-Encoding: base64 for binary values`
+const TOO_MUCH_HELD = 'ERR too many large responses at a time: commands of this request may have run'
 const CLOSED = 'TIMEOUT the node closed the session of this request: its commands may have run'
 
 interface RestRequest {
@@ -44,17 +46,19 @@ interface Running {
   readonly answered: Answered
 }
 
-export class RestSession implements ReplyListener {
+export class RestSession implements ReplyListener, ReplyHolder {
   readonly #context: HttpContext
   readonly #ends: Ends
   readonly #batch: CommandBatch
+  readonly #held: HeldReplies
   #connection: OwnConnection | undefined
   #running: Running | undefined
 
-  constructor(context: HttpContext, ends: Ends, batch: CommandBatch) {
+  constructor(context: HttpContext, ends: Ends, batch: CommandBatch, held: HeldReplies) {
     this.#context = context
     this.#ends = ends
     this.#batch = batch
+    this.#held = held
   }
 
   route(head: HttpHead, access: Access): HttpAnswer | Handler {
@@ -78,6 +82,7 @@ export class RestSession implements ReplyListener {
   close(): void {
     this.#connection?.close()
     this.#connection = undefined
+    this.#held.release(this)
     this.#running = undefined
   }
 
@@ -86,7 +91,8 @@ export class RestSession implements ReplyListener {
     if (running === undefined) return
     if (running.collector.length + bytes.length > REPLIES_BYTES_MAX) return this.#abort(TOO_LARGE)
     const replies = running.collector.add(bytes)
-    if (replies === undefined) return
+    if (replies === undefined) return this.#held.hold(this, running.collector.length)
+    this.#held.release(this)
     const answer = answerFor(running, replies)
     this.#running = undefined
     running.answered(answer)
@@ -94,6 +100,10 @@ export class RestSession implements ReplyListener {
 
   onClosed(): void {
     this.#abort(CLOSED)
+  }
+
+  onTooMuchHeld(): void {
+    this.#abort(TOO_MUCH_HELD)
   }
 
   /** The client gets a response, because the SDK repeats a request whose connection broke. */
