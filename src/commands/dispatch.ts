@@ -273,7 +273,7 @@ export class Dispatch {
 
   /** A browser tricked into sending requests to this port begins with POST or Host: close without a reply. */
   #admitUnknown(session: Session, args: Args): null {
-    if (args.is(0, 'POST') || args.is(0, 'HOST:')) {
+    if (!session.isHttp && (args.is(0, 'POST') || args.is(0, 'HOST:'))) {
       this.#node.log.warning('possible cross-protocol attack: connection closed', {
         address: session.link.remoteAddress,
       })

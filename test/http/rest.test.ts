@@ -57,6 +57,12 @@ test('a command can be a path, a path with a body and a query, or a JSON array',
     assert.match(await rest(stage, '/get/%zz'), /^400 .*percent-encoding/)
   }))
 
+test('the path /post is an unknown command, and no attack', () =>
+  withStage({}, {}, async (stage) => {
+    assert.match(await rest(stage, '/post/1'), /^400 .*ERR unknown command 'post'/)
+    assert.deepEqual(stage.errors, [])
+  }))
+
 test('fixed routes win over REST paths', () =>
   withStage({}, {}, async (stage) => {
     assert.deepEqual((await stage.ask('GET', '/healthz')).json, { status: 'ok' })
