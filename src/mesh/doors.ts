@@ -38,8 +38,11 @@ export interface RunningMesh {
   readonly mesh: MeshNode
   /** Resolves the seeds and begins to look for the mesh. */
   start(): Promise<void>
-  /** Leaves the mesh in good order; resolves when done, or after a timeout. */
-  leave(): Promise<void>
+  /**
+   * Leaves the mesh in good order; resolves when done, or after a timeout. `lastWork` runs after the handover, while the
+   * other nodes still take requests from this one. It needs a timeout of its own.
+   */
+  leave(lastWork: () => Promise<void>): Promise<void>
   close(): Promise<void>
 }
 
@@ -93,7 +96,8 @@ export async function openMesh(
     addressesHere.delete(mesh.busAddress)
     await Promise.all([bus?.udp.close(), bus?.listener.close(), speaker.close(), wires.destroy()])
   }
-  return { mesh, close, start: () => startWith(mesh, seeds), leave: () => leave(mesh, options.timers) }
+  const start = (): Promise<void> => startWith(mesh, seeds)
+  return { mesh, close, start, leave: (lastWork) => leave(mesh, options.timers, lastWork) }
 }
 
 interface Bus {
@@ -185,18 +189,24 @@ export function reachableHost(bindHosts: readonly string[]): string {
   return '127.0.0.1'
 }
 
-async function leave(mesh: MeshNode, timers: TimerGroup): Promise<void> {
+async function leave(mesh: MeshNode, timers: TimerGroup, lastWork: () => Promise<void>): Promise<void> {
   // No node is there to take over or to be told.
   if (!mesh.members.hasOthers && mesh.membership.life.swim.aliveCount <= 1) return
   await new Promise<void>((resolve) => {
     const patienceMs = mesh.node.state.config.number('shutdown-timeout') * 1000
-    timers.after(patienceMs + LEAVE_MS, resolve)
+    const { decommission } = mesh.members
+    const timeout = timers.after(patienceMs + LEAVE_MS, resolve)
     const subscription = mesh.membership.events.subscribe((event) => {
       if (event.type !== 'self_left') return
       subscription.dispose()
       resolve()
     })
-    mesh.members.decommission.begin(patienceMs)
+    decommission.begin(patienceMs, async (go) => {
+      timers.cancel(timeout)
+      await lastWork()
+      timers.after(decommission.leftMs! + LEAVE_MS, resolve)
+      go()
+    })
     if (!mesh.membership.isRunning) resolve()
   })
 }

@@ -1,8 +1,12 @@
 /* REST in a mesh: read-your-writes, clients that cannot follow redirections, and a thousand clients on one key. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import http from 'node:http'
+import { json } from 'node:stream/consumers'
 import test from 'node:test'
 import { Redis } from 'upstash-redis138'
 import { startMesh } from '../../src/index.ts'
+import { eventually } from '../process/attended.ts'
 import { withMesh } from '../support/mesh-processes.ts'
 
 const clientAt = (url: string): Redis => new Redis({ url, token: 'local', retry: false })
@@ -32,4 +36,27 @@ test('a thousand REST clients increment one key at all nodes, also with redirect
     counts.sort((a, b) => a - b),
     clients.map((_, i) => i + 1),
   )
+})
+
+test('a node that stops in good order stays in the mesh until it has answered its REST requests', async () => {
+  await using mesh = await startMesh()
+  const leaving = mesh.nodes[0]!
+  const headers = { expect: '100-continue' }
+  const request = http.request(`${leaving.httpUrl}/pipeline`, { method: 'POST', headers, agent: false })
+  await once(request, 'continue')
+  void leaving.close()
+  await eventually('the port is closed', () =>
+    fetch(`${leaving.httpUrl}/healthz`).then(
+      () => false,
+      () => true,
+    ),
+  )
+  const info = await clientAt(mesh.nodes[1]!.httpUrl).exec<string>(['cluster', 'info'])
+  request.end(JSON.stringify(KEYS.map((key) => ['incr', key])))
+  const [response] = await once(request, 'response')
+  assert.deepEqual(
+    await json(response),
+    KEYS.map(() => ({ result: 1 })),
+  )
+  assert.match(info, /cluster_known_nodes:3/)
 })

@@ -16,12 +16,18 @@ export interface DecommissionPorts extends Pick<Clock, 'monotonicMs'> {
   pendingCount(): number
 }
 
+/** The last work that needs the other nodes. It calls `go` when it is done. */
+type BeforeGo = (go: () => void) => void
+
+const atOnce: BeforeGo = (go) => go()
+
 export class Decommission {
   state: 'staying' | 'handing-over' | 'gone' = 'staying'
   /** Slots that were not handed over when the time was up. */
   abandonedCount = 0
   readonly #ports: DecommissionPorts
   #deadlineMs = 0
+  #beforeGo: BeforeGo = atOnce
 
   constructor(ports: DecommissionPorts) {
     this.#ports = ports
@@ -32,10 +38,11 @@ export class Decommission {
     return this.state === 'staying' ? undefined : Math.max(0, this.#deadlineMs - this.#ports.monotonicMs())
   }
 
-  begin(patienceMs: number): void {
+  begin(patienceMs: number, beforeGo = atOnce): void {
     if (this.state !== 'staying') return
     this.state = 'handing-over'
     this.#deadlineMs = this.#ports.monotonicMs() + patienceMs
+    this.#beforeGo = beforeGo
     this.#ports.leave()
   }
 
@@ -46,6 +53,6 @@ export class Decommission {
     if (!isOver && nowMs < this.#deadlineMs) return
     this.abandonedCount = pendingCount()
     this.state = 'gone'
-    go()
+    this.#beforeGo(go)
   }
 }
