@@ -10,7 +10,7 @@ import { preferCurrentBuild } from '../process/current-build.ts'
 import { Launched } from '../process/launched.ts'
 import { freePort } from '../support/child-server.ts'
 import { MeshProcesses } from '../support/mesh-processes.ts'
-import { hypercache, NO_EVICTION, send, until } from './operator.ts'
+import { ask, hypercache, NO_EVICTION, overviewWhen, send, until } from './operator.ts'
 
 preferCurrentBuild()
 
@@ -51,6 +51,7 @@ test('a healthy mesh has no finding; then a wrong clock, lost UDP, another versi
   await finds(`--port ${faulty.port}`, 1, clock)
   faulty.freeze()
   await finds(`--url http://127.0.0.1:${mesh.at(0).port + 2000}`, 1, /problem ports node-3 does not answer/)
+  await finds(first, 1, /warning ports .* HTTP port of node-3 .*the port is open, but no node answers/)
 })
 
 test('weak secrets, other tokens, other settings, closed ports and a cut link are found', async () => {
@@ -101,6 +102,16 @@ test('a node that cannot join is explained at both ends', async (context) => {
   await finds(`--url ${seed.httpUrl}`, 0, /warning secrets .* seed refused messages with another mesh-secret/)
   await join(`--seeds ${seed.busAddress} --mesh-name theirs --mesh-secret ${SECRET}`, refused)
   await finds(`--url ${seed.httpUrl}`, 0, /warning settings .* seed refused messages of another mesh/)
+})
+
+test('a node that has left says so, and does not blame the network', async () => {
+  await using mesh = await startMesh({ nodes: 2 })
+  const [, gone] = mesh.nodes
+  await ask(gone, 'POST /cluster/leave', { node: gone.name })
+  await overviewWhen(gone, ({ nodes }) => nodes.some(({ state }) => state === 'left'))
+  const { code, err, out } = await hypercache(gone, 'doctor')
+  assert.match(out + err, /^hypercache: this node has left its mesh/)
+  assert.equal(code, 1)
 })
 
 test('before a start, taken ports, silent seeds and a missing secret are found', async () => {

@@ -12,6 +12,7 @@ import { DIAGNOSIS, HEALTH, KEY_OWNERS, MEMBERS, NODE_NAME, OVERVIEW } from '../
 import { count, flag, listOf, number, object, orNull, text } from '../../mesh/management/schema.ts'
 import { encodeBytes } from '../json-bytes.ts'
 import { type DescribedRoute, operation } from './operation.ts'
+import { HAS_LEFT } from './order-routes.ts'
 
 const overview = operation('GET', '/cluster/overview', 'read', {
   summary: 'The state and the figures of all nodes, and the last events',
@@ -111,8 +112,11 @@ const doctor = operation('GET', '/cluster/doctor', 'admin', {
   summary: 'Checks bus ports, UDP, clocks, versions, settings and secrets of all nodes',
   output: DIAGNOSIS,
   needsData: true,
-  run: ({ management }, _input, done) =>
-    checkUp(management, (checkup) => done({ findings: diagnose(checkup) })),
+  run: ({ management, mesh }, _input, done) => {
+    // Such a node gossips no more, which would look like blocked UDP.
+    if (mesh?.members.decommission.state === 'gone') return done(HAS_LEFT)
+    checkUp(management, (checkup) => done({ findings: diagnose(checkup) }))
+  },
 })
 
 export const CLUSTER_ROUTES: readonly DescribedRoute[] = [

@@ -30,7 +30,7 @@ const TARGET = object(
 type Done = (outcome: ValueOf<typeof DEPARTURE> | Problem) => void
 
 const NO_MESH = problem(409, 'NO_MESH', 'this node was started with --mesh no')
-const HAS_LEFT = problem(409, 'NO_MESH', 'this node has left its mesh: restart it with --seeds')
+export const HAS_LEFT = problem(409, 'NO_MESH', 'this node has left its mesh: restart it with --seeds')
 const ONE_AT_A_TIME = problem(409, 'BUSY', 'another order to leave is under way: wait for it')
 
 const join = operation('POST', '/cluster/join', 'admin', {

@@ -65,7 +65,7 @@ async function checkAccess(api: NodeApi, member: Member): Promise<Finding[]> {
       client,
       'Cluster clients use this address. Check the firewall, --bind and --advertise.',
     )
-  const answer = http ?? (await api.at(member).ask('/cluster/members', MEMBERS).catch(failureOf))
+  const answer = http ?? (await api.at(member, CONNECT_MS).ask('/cluster/members', MEMBERS).catch(failureOf))
   if (typeof answer === 'string') closed('HTTP', httpPort, answer, 'Check the firewall and --http.')
   else if (answer instanceof Failure && ['UNAUTHORIZED', 'FORBIDDEN'].includes(answer.code))
     found.push(
@@ -75,6 +75,13 @@ async function checkAccess(api: NodeApi, member: Member): Promise<Finding[]> {
         `${name} does not accept the same token.`,
         'Give all nodes the same tokens and password.',
       ),
+    )
+  else if (answer instanceof Failure && answer.code === 'NO_ANSWER')
+    closed(
+      'HTTP',
+      httpPort,
+      'the port is open, but no node answers',
+      'Check that the node is not frozen, and that no other program has its --http-port.',
     )
   else if (answer instanceof Failure || answer.members.find(({ isSelf }) => isSelf)?.id !== id)
     closed('HTTP', httpPort, 'another program or version listens there', 'Give the node a free --http-port.')

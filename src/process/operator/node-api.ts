@@ -33,8 +33,10 @@ export class NodeApi {
   /** The operator gave a URL, perhaps of a proxy with TLS. The token must then go to no other address. */
   readonly isOnlyWay: boolean
   readonly #token: string
+  readonly #deadlineMs: number
 
-  constructor(url: string, token: string, isOnlyWay: boolean) {
+  constructor(url: string, token: string, isOnlyWay: boolean, deadlineMs = DEADLINE_MS) {
+    this.#deadlineMs = deadlineMs
     this.url = url.replace(/\/+$/, '')
     this.#token = token
     this.isOnlyWay = isOnlyWay
@@ -46,8 +48,9 @@ export class NodeApi {
     return ['', '127.0.0.1', '::1'].includes(host) ? asked : host
   }
 
-  at(member: Member): NodeApi {
-    return new NodeApi(`http://${joinAddress(this.hostOf(member), member.httpPort)}`, this.#token, false)
+  at(member: Member, deadlineMs?: number): NodeApi {
+    const url = `http://${joinAddress(this.hostOf(member), member.httpPort)}`
+    return new NodeApi(url, this.#token, false, deadlineMs)
   }
 
   overview(): Promise<Overview> {
@@ -80,7 +83,7 @@ export class NodeApi {
         ...(this.#token && { authorization: `Bearer ${this.#token}` }),
       },
       agent: false,
-      signal: AbortSignal.timeout(DEADLINE_MS),
+      signal: AbortSignal.timeout(this.#deadlineMs),
     }
     return new Promise((resolve, reject) => {
       const sent = request(this.url + path, options, (response) => {
