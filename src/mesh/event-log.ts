@@ -119,7 +119,7 @@ export class MeshEventLog implements OperatorLog {
     if (event.type === 'split_brain_decided') {
       for (const id of event.decision.ids) this.#givenUpHere.set(id, this.#mesh.settings.name)
     }
-    if (event.type === 'member_downed')
+    if (event.type === 'member_downed' || (event.type === 'member_removed' && this.#diedLeaving(event)))
       this.memberMessages.onRemoved(event.member.id, this.#deciderOf(event.member.id))
     if (event.type === 'member_removed') this.#givenUpHere.delete(event.member.id)
     if ('record' in event && event.record !== undefined) this.names.learn(event.record.id)
@@ -127,6 +127,11 @@ export class MeshEventLog implements OperatorLog {
     if (text === undefined) return
     this.#note(text, !WARNINGS.has(event.type))
     this.#mesh.node.state.log.tell(WARNINGS.has(event.type) ? 'warning' : 'verbose', event.type, text)
+  }
+
+  /** The leader removes an exiting member that is dead without downing it first, as if it had handed over its keys. */
+  #diedLeaving({ member, previous }: { member: { id: string }; previous: string }): boolean {
+    return previous === 'exiting' && this.#mesh.membership.life.swim.get(member.id)?.liveness === 'dead'
   }
 
   /** All other removals are decisions of the mesh leader (as in Pekko), which is the same on all nodes. */
