@@ -2,7 +2,7 @@
  * Command line [Door]: the commands of `hypercache` other than running one node: start a whole mesh on this machine, ask a
  * running mesh, make a secret, print help.
  */
-import { connect } from '../../resp/index.ts'
+import { connect, ReplyError } from '../../resp/index.ts'
 import { containerNotice } from '../config/container-memory.ts'
 import { complain, hideSecrets, readArguments, readFile, say, sayVersion } from './arguments.ts'
 import {
@@ -13,6 +13,7 @@ import {
   type OperatorCommand,
 } from './command-table.ts'
 import { MESH_HELP, OWN_FLAGS, planLocalMesh, readyText } from './local-mesh.ts'
+import { localHostOf } from './operator/invocation.ts'
 import { runOperatorCommand } from './operator/operator-commands.ts'
 import { supervise } from './supervise.ts'
 import { freshSecret } from './system.ts'
@@ -62,11 +63,13 @@ async function ping(argv: readonly string[]): Promise<void> {
   if (loaded === undefined) return
   const password = loaded.config.text('requirepass')
   const client = await connect({
-    host: '127.0.0.1',
+    host: localHostOf(loaded.config),
     port: loaded.config.number('port'),
     deadlineMs: 2000,
     ...(password === '' ? {} : { password }),
   })
-  say(String(await client.call('PING')))
+  const reply = await client.call('PING')
   await client.close()
+  if (reply instanceof ReplyError) throw reply
+  say(String(reply))
 }

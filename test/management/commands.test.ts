@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import test from 'node:test'
 import { startMesh, startNode } from '../../src/index.ts'
+import type { Overview } from '../../src/mesh/management/reports.ts'
 import {
   COMMANDS,
   type CommandName,
@@ -16,6 +17,7 @@ import {
 import { eventually } from '../process/attended.ts'
 import { preferCurrentBuild } from '../process/current-build.ts'
 import { Launched } from '../process/launched.ts'
+import { freePort } from '../support/child-server.ts'
 import { filesBelow } from '../tidy/source.ts'
 import {
   agreed,
@@ -27,6 +29,7 @@ import {
   PATIENCE_MS,
   send,
   settled,
+  until,
 } from './operator.ts'
 
 preferCurrentBuild()
@@ -117,6 +120,51 @@ test('a drain shows its progress, and fails if the time for the handover runs ou
   assert.equal(code, 1)
 })
 
+test('a drain fails if the node dies during the handover, and the events do not call that a good order', async () => {
+  await using mesh = await startMesh({ replicationFactor: 1, deadTimeout: 2000 })
+  const [a, b] = mesh.nodes
+  const eventWith = async (words: RegExp): Promise<string> => {
+    const find = ({ events }: Overview) => events.find(({ text }) => words.test(text))?.text
+    return find(await overviewWhen(a, (overview) => find(overview) !== undefined))!
+  }
+  await fill(a, 2000)
+  await eventWith(/joined/)
+  await ask(a, 'POST /cluster/rebalance', { paused: true })
+  const draining = hypercache(a, 'drain node-2 --force')
+  await overviewWhen(a, ({ nodes }) => nodes[1]!.status === 'exiting')
+  await b.kill()
+  const event = await eventWith(/node-2 (?:has left|was removed)/)
+  await ask(a, 'POST /cluster/rebalance')
+  const { code, out } = await draining
+  assert.match(out, /^node-2 failed with about \d+ slots left/)
+  assert.equal(code, 1)
+  assert.match(event, /node-2 was removed/)
+})
+
+test('a repair is not complete at a node that has not joined its mesh', async (context) => {
+  const [port, seed] = [await freePort(), await freePort()]
+  const node = new Launched(`start --mesh yes --port ${port} --seeds 127.0.0.1:${seed}`.split(' '))
+  context.after(() => node.kill())
+  const { code, out } = await until(
+    () => hypercache(undefined, `repair --port ${port}`),
+    ({ code }) => code !== 3,
+  )
+  assert.match(out, /^Repair is incomplete.*\nNot all keys are served: .* is joining/)
+  assert.equal(code, 1)
+})
+
+test('ping finds the address to which the node is bound, and fails if the node refuses it', async () => {
+  await using node = await startNode({ mesh: false, bind: '127.0.0.2', requirepass: 'a-long-password' })
+  const words = ['ping', '--bind', '127.0.0.2', '--port', `${node.port}`]
+  const [refused, answered] = [
+    new Launched(words),
+    new Launched([...words, '--requirepass', 'a-long-password']),
+  ]
+  assert.deepEqual([await answered.exited, answered.stdout], [0, 'PONG\n'])
+  assert.deepEqual([await refused.exited, refused.stdout], [1, ''])
+  assert.match(refused.stderr, /^hypercache: NOAUTH/)
+})
+
 test('wrong arguments end with 2, and a node that cannot be asked with 3', async () => {
   const [httpReadToken, httpAdminToken] = ['a-token-that-only-reads', 'a-token-for-the-admin']
   await using node = await startNode({ httpReadToken, httpAdminToken })
@@ -125,6 +173,7 @@ test('wrong arguments end with 2, and a node that cannot be asked with 3', async
     [`status --url ${node.httpUrl}/`, 0, /is ok/],
     ['drain --help', 0, /^Usage: hypercache drain NODE[\s\S]*--force/],
     [`drain nobody\x1b --http-admin-token ${httpAdminToken}`, 1, /no node has the name or id 'nobody\?'/],
+    ['explain a\x9b2J --json', 0, /^\{"key":"a\\u009b2J"/],
     ['explain', 2, /usage: hypercache explain KEY/],
     ['members --watch', 2, /--watch: unknown flag/],
     ['explain k --database 16', 2, /at most 15/],

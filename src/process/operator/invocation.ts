@@ -75,14 +75,19 @@ function sorted(words: readonly string[], switchNames: readonly string[]) {
 }
 
 function urlOf(config: Config, own: ReadonlyMap<string, string>): string {
-  const bound = bindHosts(config.words('bind'))[0] ?? '0.0.0.0'
-  const host = own.get('host') ?? { '0.0.0.0': '127.0.0.1', '::': '::1' }[bound] ?? bound
+  const host = own.get('host') ?? localHostOf(config)
   const url = own.get('url') ?? `http://${joinAddress(host, httpPortOf(config))}`
   if (/^https?:\/\/[^@?#]+$/.test(url) && URL.canParse(url)) return url
   throw new Failure(
     'name the node as --host 10.0.0.1 --port 6379, or as --url http://10.0.0.1:8379',
     EXIT.usage,
   )
+}
+
+/** Where this machine reaches a node with this configuration. */
+export function localHostOf(config: Config): string {
+  const bound = bindHosts(config.words('bind'))[0] ?? '0.0.0.0'
+  return { '0.0.0.0': '127.0.0.1', '::': '::1' }[bound] ?? bound
 }
 
 export function httpPortOf(config: Config): number {

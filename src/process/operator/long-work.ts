@@ -62,10 +62,13 @@ export async function repair({ api, flags, terminal }: Invocation): Promise<Resu
       sumOf([...working], ({ id }) => latest.get(id)?.[name])
     if (working.size > 0)
       return `${counted(left('pending'), 'comparison')} left, ${counted(left('slotsLeft'), 'slot')} under way, ${json.keysRepaired} sent`
-    const isOk = json.failed + missed.length === 0
+    // A node that has not joined its mesh has nobody to compare with, so nothing fails there.
+    const isDown = overview.state === 'down'
+    const isOk = json.failed + missed.length === 0 && !isDown
     const lines = [
       `Repair is ${isOk ? 'complete' : 'incomplete'}: ${counted(comparisons, 'comparison')}, ${repaired}.`,
     ]
+    if (isDown) lines.push(overview.summary)
     if (missed.length > 0) lines.push(`No answer from ${listed(missed)}.`)
     if (!isOk)
       lines.push(
@@ -86,14 +89,14 @@ export async function drain({ api, flags, operand, terminal }: Invocation): Prom
   terminal.err.write(`${printable(message)}\n`)
   // The node cannot report that it has given up, because it stops then. So its last report before the timeout decides.
   const lateMs = performance.now() + timeoutSeconds * 1000 - 3 * LOOK_MS
-  let slotsAbandoned = 0
+  let end = COMPLETE
   const resultOf = (isConfirmed: boolean, text: string): Result => ({
-    json: { id, name, isConfirmed, slotsAbandoned },
-    isOk: slotsAbandoned === 0,
+    json: { id, name, isConfirmed, slotsAbandoned: end.slots },
+    isOk: end.slots === 0,
     text:
-      slotsAbandoned === 0
+      end.slots === 0
         ? text
-        : `${name} ran out of time with about ${counted(slotsAbandoned, 'slot')} left. Keys that only it had are lost.`,
+        : `${name} ${end.what} with about ${counted(end.slots, 'slot')} left. Keys that only it had are lost.`,
   })
   return follow(terminal.err, async () => {
     const overview = await (observer ?? api).overview().catch(failureOf)
@@ -104,11 +107,31 @@ export async function drain({ api, flags, operand, terminal }: Invocation): Prom
         `${name} no longer answers. No other node could be asked whether it has all keys.`,
       )
     }
-    const left = overview.nodes.find((node) => node.id === id && node.state === 'draining')?.figures
-      ?.slotsMigrating
-    if (left !== undefined && performance.now() > lateMs) slotsAbandoned = left
+    end = handoverEndOf(end, overview, id, performance.now() > lateMs)
     return drainProgress(overview, id) ?? resultOf(true, `${name} is drained. ${overview.summary}`)
   })
+}
+
+/** How the handover has ended, if no later overview shows the node. */
+interface HandoverEnd {
+  readonly what: string
+  /** Those that were not handed over. */
+  readonly slots: number
+}
+
+const COMPLETE: HandoverEnd = { what: 'is drained', slots: 0 }
+
+/**
+ * The mesh removes a node that dies during its handover just like one that has finished. But a node that has finished is never
+ * silent while others still fetch its slots.
+ */
+function handoverEndOf(before: HandoverEnd, { nodes }: Overview, id: string, isLate: boolean): HandoverEnd {
+  const { figures, health, state } = nodes.find((node) => node.id === id) ?? {}
+  if (figures && state === 'draining')
+    return isLate ? { what: 'ran out of time', slots: figures.slotsMigrating } : COMPLETE
+  const slots = sumOf(nodes, (node) => node.figures?.slotsImporting)
+  const isLost = figures === null && (health === 'suspect' || health === 'failed')
+  return isLost && !isLate && slots > before.slots ? { what: 'failed', slots } : before
 }
 
 /** A node that will still answer when the drained node has stopped. */

@@ -9,7 +9,7 @@ import { doctor } from './doctor.ts'
 import { type Invocation, type Result, readInvocation, type Terminal } from './invocation.ts'
 import { drain, repair } from './long-work.ts'
 import { EXIT, failureOf } from './node-api.ts'
-import { membersText, ownersText, printable, statusText } from './views.ts'
+import { membersText, ownersText, printable, printableJson, statusText } from './views.ts'
 
 const WATCH_MS = 1000
 const ERASE_SCREEN = '\x1b[H\x1b[J'
@@ -58,7 +58,7 @@ function resultOfFailure(error: unknown): Result {
 
 function print({ flags, terminal: { out } }: Invocation, { json, text }: Result): void {
   const separator = out.isTTY ? ERASE_SCREEN : '\n'
-  if (flags.has('json')) out.write(`${JSON.stringify(json)}\n`)
+  if (flags.has('json')) out.write(`${printableJson(json)}\n`)
   else out.write(`${flags.has('watch') ? separator : ''}${printable(text)}\n`)
 }
 

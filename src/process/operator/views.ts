@@ -133,3 +133,8 @@ function paragraphs(...parts: (readonly string[])[]): string {
 export function printable(text: string): string {
   return text.replace(/(?!\n)\p{Cc}/gu, '?')
 }
+
+/** JSON.stringify leaves the controls above 0x7e as they are, and terminals obey some of them. */
+export function printableJson(json: object): string {
+  return JSON.stringify(json).replace(/\p{Cc}/gu, (control) => `\\u00${control.charCodeAt(0).toString(16)}`)
+}
