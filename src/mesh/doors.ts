@@ -42,7 +42,7 @@ export interface RunningMesh {
    * Leaves the mesh in good order; resolves when done, or after a timeout. `lastWork` runs after the handover, while the
    * other nodes still take requests from this one. It needs a timeout of its own.
    */
-  leave(lastWork: () => Promise<void>): Promise<void>
+  leave(lastWork: () => Promise<unknown>): Promise<void>
   close(): Promise<void>
 }
 
@@ -189,7 +189,7 @@ export function reachableHost(bindHosts: readonly string[]): string {
   return '127.0.0.1'
 }
 
-async function leave(mesh: MeshNode, timers: TimerGroup, lastWork: () => Promise<void>): Promise<void> {
+async function leave(mesh: MeshNode, timers: TimerGroup, lastWork: () => Promise<unknown>): Promise<void> {
   // No node is there to take over or to be told.
   if (!mesh.members.hasOthers && mesh.membership.life.swim.aliveCount <= 1) return
   await new Promise<void>((resolve) => {

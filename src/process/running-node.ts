@@ -101,8 +101,8 @@ export class RunningNode {
 
   /**
    * First, clients that support it are sent to other nodes while this node still answers. Then the node leaves the mesh, so
-   * that peers send requests elsewhere. HTTP closes just before the node is removed, because the peers would not answer the
-   * requests that it forwards after that. Last, it closes the connections of the other clients.
+   * that peers send requests elsewhere. The other connections close just before the node is removed, because the peers would
+   * not answer the requests that it forwards after that.
    */
   async #drain(): Promise<void> {
     const { http, mesh, node } = this
@@ -111,8 +111,9 @@ export class RunningNode {
     http?.drain()
     if (!(await endLongScript(node, wait))) return
     await sendClientsOn(node, wait)
-    await mesh?.leave(async () => http?.close())
-    await Promise.all([this.#server?.close(GRACE_MS), http?.close()])
+    const closeClients = () => Promise.all([this.#server?.close(GRACE_MS), http?.close()])
+    await mesh?.leave(closeClients)
+    await closeClients()
     if (mesh === undefined) node.state.log.tell('notice', 'goodbye', 'goodbye')
     else mesh.mesh.eventLog.sayGoodbye(keysSentBefore)
   }

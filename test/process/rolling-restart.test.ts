@@ -4,8 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { type MeshProcesses, withMesh } from '../support/mesh-processes.ts'
+import { eventually } from './attended.ts'
 
 const LOOPS = 20
 
@@ -46,3 +48,24 @@ test(
       client.destroy()
     }),
 )
+
+test('a client without handoffs gets the replies to all writes that a stopping node has forwarded', () =>
+  withMesh(3, [], async (mesh) => {
+    const keys = Array.from({ length: LOOPS }, (_, loop) => `counter:${loop}`)
+    const counts = keys.map(() => 0)
+    const work = async (key: string, loop: number): Promise<string> => {
+      const client = new Redis(mesh.at(0).port, { retryStrategy: null }).on('error', () => {})
+      try {
+        for (;;) counts[loop] = await client.incr(key)
+      } catch (error) {
+        client.disconnect()
+        return (error as Error).message
+      }
+    }
+    const loops = Promise.all(keys.map(work))
+    await eventually('all clients write', () => counts.every((count) => count > 0))
+    assert.equal(await mesh.at(0).server.stop(), 0)
+    assert.deepEqual(new Set(await loops), new Set(['Connection is closed.']))
+    const reader = new Redis(mesh.at(1).port)
+    assert.deepEqual(await reader.mget(keys).finally(() => reader.disconnect()), counts.map(String))
+  }))
