@@ -9,6 +9,7 @@ import {
   type CommandName,
   commandNamed,
   commandsHelp,
+  helpOf,
   isOperatorCommand,
   type OperatorCommand,
 } from './command-table.ts'
@@ -35,7 +36,10 @@ export async function runCommand([word = 'mesh', ...rest]: readonly string[]): P
   if (name === undefined && word.startsWith('--')) return startMesh([word, ...rest])
   if (name === undefined || name === 'start')
     return complain([`unknown command '${word.slice(0, 64)}': hypercache --help lists the commands`])
-  await (isOperatorCommand(name) ? askMesh(name, rest) : RUNNERS[name](rest))
+  if (isOperatorCommand(name)) return askMesh(name, rest)
+  // The help of mesh is longer than its row.
+  if (name !== 'mesh' && rest.some((flag) => commandNamed(flag) === 'help')) return say(helpOf(name))
+  await RUNNERS[name](rest)
 }
 
 async function askMesh(name: OperatorCommand, argv: readonly string[]): Promise<void> {

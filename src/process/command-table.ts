@@ -56,7 +56,13 @@ export const COMMANDS = {
   mesh: { summary: 'Start a mesh of several nodes on this machine (the default command)' },
   start: { operand: '[FILE]', summary: 'Start one node' },
   ...OPERATOR_COMMANDS,
-  ping: { summary: 'Send PING to a node on this machine' },
+  ping: {
+    summary: 'Send PING to a node on this machine',
+    flags: {
+      '--port PORT': 'Its client port [6379]',
+      '--config FILE': 'Take the port and the password from the file of a node',
+    },
+  },
   secret: { summary: 'Print a random secret or token' },
   version: { summary: 'Print the version', aliases: ['--version', '-v'] },
   help: { summary: 'Print this list', aliases: ['--help', '-h'] },
@@ -92,14 +98,17 @@ export function usageOf(name: CommandName): string {
   return operand === undefined ? `hypercache ${name}` : `hypercache ${name} ${operand}`
 }
 
-export function operatorHelp(name: OperatorCommand): string {
+/** `shared`: flags that the command has beside those of its row. */
+export function helpOf(name: CommandName, shared: CommandRow['flags'] = {}): string {
   const { flags, summary }: CommandRow = COMMANDS[name]
+  const lines = Object.entries({ ...flags, ...shared }).map(([usage, meaning]) => helpLine(usage, meaning))
+  const usage = `Usage: ${usageOf(name)}${lines.length > 0 ? ' [flags]' : ''}`
+  return [usage, '', `${summary}.`, '', ...lines].join('\n').trimEnd()
+}
+
+export function operatorHelp(name: OperatorCommand): string {
   return [
-    `Usage: ${usageOf(name)} [flags]`,
-    '',
-    `${summary}.`,
-    '',
-    ...Object.entries({ ...flags, ...OPERATOR_FLAGS }).map(([usage, meaning]) => helpLine(usage, meaning)),
+    helpOf(name, OPERATOR_FLAGS),
     '',
     'Exit code 0: all is well; 1: trouble in the mesh; 2: wrong arguments; 3: no access to the node.',
   ].join('\n')

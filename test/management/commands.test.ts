@@ -165,6 +165,14 @@ test('ping finds the address to which the node is bound, and fails if the node r
   assert.match(refused.stderr, /^hypercache: NOAUTH/)
 })
 
+test('--help after a command shows its usage, and does not run it', async () => {
+  for (const name of ['mesh', 'ping', 'secret', 'status']) {
+    const program = new Launched([name, '--help'])
+    assert.equal(await program.exited, 0)
+    assert.match(program.stdout, new RegExp(`Usage: hypercache ${name}`))
+  }
+})
+
 test('wrong arguments end with 2, and a node that cannot be asked with 3', async () => {
   const [httpReadToken, httpAdminToken] = ['a-token-that-only-reads', 'a-token-for-the-admin']
   await using node = await startNode({ httpReadToken, httpAdminToken })
