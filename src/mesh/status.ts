@@ -278,7 +278,8 @@ export class MeshStatus implements MeshInterface {
     const liveness = this.#mesh.membership.life.swim.get(id)?.liveness
     if (!belief?.isAlive || liveness === 'dead' || liveness === 'left') return 'failed'
     if (liveness === 'suspect' || belief.isLost) return 'suspect'
-    return belief.nodeMeta.isReady ? 'online' : 'loading'
+    // A node reports over its links that it is ready, and serves from then on. Gossip says so only later.
+    return belief.nodeMeta.isReady || this.#mesh.peerStatuses.mayBePrimary(id) ? 'online' : 'loading'
   }
 
   #nameOf(id: string): string {

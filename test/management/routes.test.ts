@@ -29,6 +29,14 @@ async function pagesOf(node: EmbeddedNode, query: string): Promise<string[][]> {
   return pages
 }
 
+test('a mesh is ok as soon as all its nodes serve, before gossip has spread that they are ready', async () => {
+  for (let run = 0; run < 10; run++) {
+    await using mesh = await startMesh({ nodes: 2 })
+    const overviews = await Promise.all(mesh.nodes.map((node) => get(node, '/cluster/overview')))
+    for (const { summary } of overviews) assert.equal(summary, '2 nodes, all keys are served.')
+  }
+})
+
 test('one node reports for a whole mesh', async (context) => {
   await using mesh = await startMesh({ nodes: 4, maxmemory: '64mb', ...NO_EVICTION })
   const [a, b, , d] = mesh.nodes
