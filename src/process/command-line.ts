@@ -6,6 +6,7 @@ import { connect, ReplyError } from '../../resp/index.ts'
 import { containerNotice } from '../config/container-memory.ts'
 import { complain, hideSecrets, readArguments, readFile, say, sayVersion } from './arguments.ts'
 import {
+  COMMANDS,
   type CommandName,
   commandNamed,
   commandsHelp,
@@ -38,7 +39,7 @@ export async function runCommand([word = 'mesh', ...rest]: readonly string[]): P
     return complain([`unknown command '${word.slice(0, 64)}': hypercache --help lists the commands`])
   if (isOperatorCommand(name)) return askMesh(name, rest)
   // The help of mesh is longer than its row.
-  if (name !== 'mesh' && rest.some((flag) => commandNamed(flag) === 'help')) return say(helpOf(name))
+  if (name !== 'mesh' && COMMANDS.help.aliases.some((flag) => rest.includes(flag))) return say(helpOf(name))
   await RUNNERS[name](rest)
 }
 

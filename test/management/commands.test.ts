@@ -155,7 +155,8 @@ test('a repair is not complete at a node that has not joined its mesh', async (c
 
 test('ping finds the address to which the node is bound, and fails if the node refuses it', async () => {
   await using node = await startNode({ mesh: false, bind: '127.0.0.2', requirepass: 'a-long-password' })
-  const words = ['ping', '--bind', '127.0.0.2', '--port', `${node.port}`]
+  // A value that reads `help` asks for no help.
+  const words = ['ping', '--bind', '127.0.0.2', '--port', `${node.port}`, '--id', 'help']
   const [refused, answered] = [
     new Launched(words),
     new Launched([...words, '--requirepass', 'a-long-password']),
