@@ -9,7 +9,7 @@
  * from places on earlier lines. This rule includes type imports.
  */
 export const LAYERS: readonly (readonly string[])[] = [
-  ['resp/', 'gossip/'],
+  ['resp/', 'gossip/', 'src/assertion.ts'],
   ['src/config/', 'src/log/', 'src/scheduling/', 'src/lua/', 'src/tracing/'],
   ['src/store/', 'src/transport/'],
   ['src/placement/', 'src/scripting/'],
