@@ -58,18 +58,3 @@ export function toldOf(fromId: string, message: Message): ToldMessage {
   const [, path, manifest, payload, senderPath] = message as Tell
   return { fromId, path, manifest, payload: Uint8Array.from(payload), senderPath }
 }
-
-/** Records what it receives, for tests; the oldest messages are dropped beyond the limit. */
-export class RecordingSink implements TellSink {
-  readonly messages: ToldMessage[] = []
-  readonly #countMax: number
-
-  constructor(countMax = 10_000) {
-    this.#countMax = countMax
-  }
-
-  receive(message: ToldMessage): void {
-    if (this.messages.length === this.#countMax) this.messages.shift()
-    this.messages.push(message)
-  }
-}

@@ -17,7 +17,7 @@ export const VERSION = 1
 export const FLAG_SEALED = 1
 /** A packet sent as a datagram cannot be replayed as a stream, nor the other way round. */
 export const FLAG_STREAM = 2
-/** Sealed for one receiver: other nodes cannot open it. Older builds do not know this flag. */
+/** Sealed for one receiver: other nodes cannot open it. */
 export const FLAG_FOR_ONE = 4
 const FLAGS_KNOWN = FLAG_SEALED | FLAG_STREAM | FLAG_FOR_ONE
 

@@ -1,8 +1,6 @@
 /**
  * Key group presets [Table]: the patterns that the word `presets` stands for in the directive `key-groups`. Each keeps the
  * keys of one queue or limiter of a library in one slot, as the library's scripts need it.
- *
- * A later release may add rows: a node that joins takes over the presets of its mesh (mesh/key-layout.ts).
  */
 export const PRESETS_WORD = 'presets'
 export const PATTERNS_MAX = 32
@@ -26,6 +24,6 @@ export const PRESETS: readonly string[] = [
 ]
 
 /** The patterns that the words of the directive stand for. */
-export function groupPatterns(words: readonly string[], presets: readonly string[] = PRESETS): string[] {
-  return [...new Set(words.flatMap((word) => (word === PRESETS_WORD ? presets : word)))]
+export function groupPatterns(words: readonly string[]): string[] {
+  return [...new Set(words.flatMap((word) => (word === PRESETS_WORD ? PRESETS : word)))]
 }

@@ -7,10 +7,6 @@ export const IS_EDGE =
   'this is an edge node: it keeps no data, is no member of the mesh, and opens no bus port'
 export const NO_SEEDS = 'an edge node cannot found a mesh: name data nodes with --seeds or CLUSTER MEET'
 
-export function unsupported(address: string): string {
-  return `the release of ${address} does not serve edge nodes: upgrade the data nodes first`
-}
-
 export function thawed(ms: number, linkedCount: number): string {
   return `${lasted(ms)} after its pause this node serves again, linked with ${counted(linkedCount, 'data node')}`
 }

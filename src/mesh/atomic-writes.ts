@@ -8,7 +8,6 @@ import { ConsistentCopies } from '../replication/atomic/consistent-copies.ts'
 import { PrimaryTails } from '../replication/atomic/primary-tails.ts'
 import { type MarkedBatch, ReplicaTails } from '../replication/atomic/replica-tails.ts'
 import { type Mark, readMarks } from '../replication/atomic/tail-codec.ts'
-import type { TailParts } from '../replication/atomic/tail-parts.ts'
 import { TailRecovery } from '../replication/atomic/tail-recovery.ts'
 import { TailSnapshots } from '../replication/atomic/tail-snapshots.ts'
 import { Tails } from '../replication/atomic/tails.ts'
@@ -20,7 +19,6 @@ import type { TailHooks } from '../replication/writes/tail-hooks.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import type { Arrival } from '../transport/link-ports.ts'
 import type { Pool } from '../transport/pool.ts'
-import { TAILS } from '../transport/protocol.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
 import type { MeshReplication } from './replication.ts'
 import type { MeshWrites } from './writes.ts'
@@ -43,7 +41,6 @@ export class MeshAtomicWrites {
   readonly incoming: ReplicaTails
   readonly copies: ConsistentCopies
   readonly #mesh: AtomicWritesParts
-  readonly #parts: TailParts
   readonly #primary: PrimaryTails
   readonly #snapshots: TailSnapshots
   readonly #recovery: TailRecovery
@@ -64,7 +61,6 @@ export class MeshAtomicWrites {
       },
       onRolledBack: (scope, keys) => this.#fetchAgain(scope, keys),
     })
-    const isOlderBuild = (peerId: string): boolean => pool.to(peerId)?.peer.features.has(TAILS) === false
     const parts = {
       space,
       effects,
@@ -75,14 +71,12 @@ export class MeshAtomicWrites {
       tails: this.tails,
       peers: pool,
       clock,
-      isOlderBuild,
     }
     const primary = new PrimaryTails(parts)
     const snapshots = new TailSnapshots(parts, primary, {
       isImporting: (slot, term) => recovery.isImporting(slot, term),
       noteTerm: (slot, term) => replication.noteTerm(slot, term),
     })
-    this.#parts = parts
     this.#primary = primary
     this.#snapshots = snapshots
     this.#recovery = new TailRecovery({ ...parts, primary, snapshots, unconfirmed })
@@ -103,14 +97,7 @@ export class MeshAtomicWrites {
   }
 
   bind(table: Verbs): void {
-    table.bind('effects', (from, arrival) => this.#onBatch(from.peer.id, arrival, arrival.body, NO_MARKS))
-    table.bind('marked-effects', (from, arrival) => {
-      const { body, fields } = arrival
-      const marks = readMarks(body.subarray(fields[4] as number))
-      // A malformed batch is left out: the next one reveals it as lost.
-      if (marks !== undefined)
-        this.#onBatch(from.peer.id, arrival, body.subarray(0, fields[4] as number), marks)
-    })
+    table.bind('effects', (from, arrival) => this.#onBatch(from.peer.id, arrival))
     table.bind('tails', (from, arrival) => this.#snapshots.onAsked(from, arrival))
     table.bind('collect-tails', (from, arrival) => this.#recovery.onAsked(from, arrival))
     table.bind('scope-digest', (from, arrival) => this.copies.onAsked(from, arrival))
@@ -148,14 +135,19 @@ export class MeshAtomicWrites {
         pushTo(byPrimary, roles.primaryId(scope)!, { slot: scope, term, committed, previous: 0, last })
     }
     for (const [primaryId, marks] of byPrimary) {
-      if (this.#asked.has(primaryId) || this.#parts.isOlderBuild(primaryId)) continue
+      if (this.#asked.has(primaryId)) continue
       this.#asked.add(primaryId)
       this.#snapshots.ask(primaryId, marks, false, () => this.#asked.delete(primaryId))
     }
   }
 
-  #onBatch(sender: string, { fields }: Arrival, bytes: Buffer, marks: readonly Mark[]): void {
-    const [number, previous, floor, isAwaited] = fields as [number, number, number, boolean]
+  #onBatch(sender: string, { bytes: frame, end, fields, start }: Arrival): void {
+    const [number, previous, floor, isAwaited, length] = fields as [number, number, number, boolean, number]
+    if (length > end - start) return
+    const marks = start + length === end ? NO_MARKS : readMarks(frame.subarray(start + length, end))
+    // A malformed batch is left out: the next one reveals it as lost.
+    if (marks === undefined) return
+    const bytes = frame.subarray(start, start + length)
     this.incoming.onBatch({ sender, number, previous, floor, bytes, marks, isAwaited })
   }
 
@@ -191,7 +183,7 @@ export class MeshAtomicWrites {
   #hooks(): TailHooks {
     const { tails } = this
     return {
-      attach: (peerId, frame) => this.#snapshots.attach(peerId, frame),
+      attach: (frame) => this.#snapshots.attach(frame),
       admit: (frame) => this.#snapshots.admit(frame),
       onEntry: (slot, term) => {
         this.copies.forget(tails.scopeOf(slot))

@@ -125,13 +125,11 @@ function pressureLines({ counters, lagMs, lagMsMax }: Pressure): readonly Figure
 }
 
 function linkFigures({ openCircuitsCount, context }: Pool): readonly Figure[] {
-  const { answersRepeated, asksFailed, circuitsOpened, silentLinks } = context.counters
+  const { circuitsOpened, silentLinks } = context.counters
   return [
     ['mesh_circuits_open', openCircuitsCount],
     ['mesh_circuits_opened', circuitsOpened],
     ['mesh_links_silent', silentLinks],
-    ['mesh_asks_lost', asksFailed.lost],
-    ['mesh_answers_repeated', answersRepeated],
   ]
 }
 

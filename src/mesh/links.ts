@@ -4,10 +4,8 @@
 import { HEARD_WHILE_IDLE_MS } from '../scheduling/idle-mode.ts'
 import { Pool, type PoolOptions } from '../transport/pool.ts'
 import type { PoolEvents } from '../transport/pool-ports.ts'
-import { IS_EDGE, protocolFeatures, TRACING } from '../transport/protocol.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
 import type { EdgeNode, EdgeParts } from './edge/edge-node.ts'
-import { KeyLayout } from './key-layout.ts'
 import { linkEvents } from './parts.ts'
 import type { MeshPubsub } from './pubsub.ts'
 
@@ -22,7 +20,7 @@ type LinkPorts = Pick<PoolOptions, 'patientMs' | 'ports' | 'verbs' | 'wake' | 'w
 
 /** `onMembers`: called when the status of a peer has changed. */
 export function makePool(mesh: LinkParts, ports: LinkPorts, onMembers: () => void): Pool {
-  const { cluster, id, isEdge, secret } = mesh.settings
+  const { cluster, id, isEdge, layout, secret } = mesh.settings
   return new Pool({
     ...ports,
     identity: {
@@ -30,9 +28,10 @@ export function makePool(mesh: LinkParts, ports: LinkPorts, onMembers: () => voi
       id,
       birth: mesh.node.state.startedMs,
       address: mesh.busAddress,
-      features: protocolFeatures.concat(isEdge ? IS_EDGE : [], mesh.node.state.spans === null ? [] : TRACING),
+      isEdge,
+      isTracing: mesh.node.state.spans !== null,
       secret,
-      layout: new KeyLayout(mesh),
+      layout,
     },
     log: mesh.node.state.log,
     isBusy: (peerId) => mesh.busy.isBusy(peerId),

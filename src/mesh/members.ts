@@ -15,7 +15,6 @@ import {
   type StateMember,
 } from '../../gossip/index.ts'
 import { differingDirectives } from '../config/index.ts'
-import { groupPatterns } from '../config/key-groups.ts'
 import { KnownPlacements } from '../placement/known-placements.ts'
 import { Placement } from '../placement/placement.ts'
 import { type Plan, planOf } from '../placement/plan.ts'
@@ -25,8 +24,7 @@ import type { Pause } from '../scheduling/pause.ts'
 import { hostOf } from '../session/announced-address.ts'
 import type { Session } from '../session/session.ts'
 import type { ListedMember, MemberList } from './edge/member-list.ts'
-import { gossipLabel } from './key-layout.ts'
-import { dcOf, knowsLongRanges, type MeshSettings, priorityOf, weightOf, zoneOf } from './settings.ts'
+import { dcOf, gossipLabel, type MeshSettings, priorityOf, weightOf, zoneOf } from './settings.ts'
 
 export interface MembersPorts extends GossipPorts {
   /** Gossip goes on during a long script, but its events change no owners before the script has ended. */
@@ -78,7 +76,6 @@ export class MeshMembers {
   readonly #hooks: MembersHooks
   /** Marks of the peers whose marks differed from ours, so that each difference is reported once. */
   readonly #marksSeen = new Map<string, string>()
-  #keyGroups: readonly string[]
   /** The agreed members at the last tick. */
   #membersSeen: unknown
   /** On an edge node, whose gossip never starts: the members as a data node has listed them. */
@@ -87,7 +84,6 @@ export class MeshMembers {
   constructor(settings: MeshSettings, address: string, ports: MembersPorts, hooks: MembersHooks) {
     this.#settings = settings
     this.#hooks = hooks
-    this.#keyGroups = groupPatterns(settings.keyGroups, settings.presets)
     const { gossipKeys, id, membership, roles } = settings
     this.membership = new Membership(
       { id, address, roles, meta: this.#nodeMeta() },
@@ -166,12 +162,6 @@ export class MeshMembers {
 
   get hasOthers(): boolean {
     return [...this.agreed.keys()].some((id) => id !== this.#settings.id)
-  }
-
-  /** This node has taken over the presets of its mesh. */
-  onKeyGroups(patterns: readonly string[]): void {
-    this.#keyGroups = patterns
-    this.#placeIfChanged()
   }
 
   onTick(nowMs: number): void {
@@ -315,13 +305,10 @@ export class MeshMembers {
       zone: zoneOf(roles),
       dc: dcOf(roles),
     }))
-    // All members compute the same table, also joining and leaving ones and those without slots: each must know long ranges.
-    const hasLongRanges = [...this.agreed.values()].every(({ roles }) => knowsLongRanges(roles))
     return placements.of(members, {
       replicationFactor,
-      hasLongRanges,
       isTogether,
-      keyGroups: this.#keyGroups,
+      keyGroups: this.#settings.keyGroups,
     })
   }
 

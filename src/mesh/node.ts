@@ -29,7 +29,6 @@ import type { PatientClock } from '../scheduling/clock.ts'
 import { IDLE_INTERVAL_MS } from '../scheduling/idle-mode.ts'
 import { Tombstones } from '../store/tombstones.ts'
 import type { Pool } from '../transport/pool.ts'
-import { SEALED_FOR_ONE } from '../transport/protocol.ts'
 import { Verbs } from '../transport/verb-handlers.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { Wires } from '../transport/wires.ts'
@@ -326,7 +325,7 @@ export class MeshNode implements MeshParts {
       onOut: () => this.replication.onOut(),
       onHeartbeatMissed: () => this.node.state.idleMode.end(),
       linkHeardMs: (id) => this.pool.to(id)?.heardAtMs ?? Number.NEGATIVE_INFINITY,
-      gossipReceiverAt: (address) => this.pool.idAt(address, SEALED_FOR_ONE),
+      gossipReceiverAt: (address) => this.pool.idAt(address),
       clientPort: () => this.settings.client.port || this.node.state.port,
       isThisMachine: (host) => this.#ports.isThisMachine?.(host) ?? false,
       pendingCount: () => this.replication.migrating.pendingCount,

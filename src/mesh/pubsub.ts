@@ -135,7 +135,7 @@ export class MeshPubsub {
   #hear(peerId: string, answered: (hearing: Hearing) => void): void {
     this.#ports.pool.ask(peerId, verbs.shardPublish, [0], nothing, Number.POSITIVE_INFINITY, (outcome) => {
       if (outcome.kind === 'answer') answered('heard')
-      else answered(outcome.reason === 'overload' || outcome.reason === 'lost' ? 'later' : 'gone')
+      else answered(outcome.reason === 'overload' ? 'later' : 'gone')
     })
   }
 }

@@ -51,7 +51,6 @@ export interface RequestsPorts {
 }
 
 const DEADLINE_MS = 4000
-const VERDICT_TRIES_MAX = 16
 const NOTHING = Buffer.alloc(0)
 /**
  * Each forwarded frame holds a buffer until its writes are confirmed. While an owner is away there are many such frames, and
@@ -81,9 +80,6 @@ export class MeshRequests {
       ask: (peerId, previous, body, length, answered) => {
         if (peerId === ports.selfId) this.#askSelf(body, length, answered)
         else this.#ask(peerId, previous, body, length, answered)
-      },
-      keepsOrder: (peerId) => {
-        return peerId !== ports.selfId && ports.pool().to(peerId)?.peer.features.has('frame-order') === true
       },
       askReplies: (peerId, client, bytes, answered) => this.#askReplies(peerId, client, bytes, answered),
       linkOf: (client) => this.#linkOf(client),
@@ -120,8 +116,7 @@ export class MeshRequests {
   }
 
   bind(table: Verbs): void {
-    table.bind('forward', (from, { body, correlation }) => this.#onForward(from, correlation, body))
-    table.bind('forward-in-order', (from, { body, correlation, fields }) => {
+    table.bind('forward', (from, { body, correlation, fields }) => {
       const { birth, id } = from.peer
       const isSound = rawsAt(body) >= 0
       if (!isSound || this.#order.takes(id, birth, fields[1] as number, frameNumberOf(body))) {
@@ -203,10 +198,8 @@ export class MeshRequests {
       if (this.#ports.hasApplied(peerId, early.batch)) answered({ kind: 'answer', bytes, start, end })
       else this.#askVerdict(peerId, early.number, Buffer.from(bytes.subarray(start, end)), answered)
     })
-    const verb = previous < 0 ? verbs.forward : verbs.forwardInOrder
-    const fields = [this.#ports.fingerprint()]
-    if (previous >= 0) fields.push(previous)
-    this.#ports.pool().ask(peerId, verb, fields, body, DEADLINE_MS, onAnswered, 0, length)
+    const fields = [this.#ports.fingerprint(), previous]
+    this.#ports.pool().ask(peerId, verbs.forward, fields, body, DEADLINE_MS, onAnswered, 0, length)
   }
 
   #askReplies(
@@ -231,13 +224,9 @@ export class MeshRequests {
     number: number,
     told: Buffer,
     answered: (outcome: ForwardOutcome) => void,
-    tries = 0,
   ): void {
     const onAnswered = toldTo((outcome) => {
-      // The question was lost. Repeating it changes nothing at the primary.
-      if (outcome.kind === 'lost' && tries < VERDICT_TRIES_MAX)
-        this.#askVerdict(peerId, number, told, answered, tries + 1)
-      else if (outcome.kind !== 'answer') answered({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
+      if (outcome.kind !== 'answer') answered({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
       else if (outcome.start < outcome.end) answered(outcome)
       else answered({ kind: 'answer', bytes: told, start: 0, end: told.length })
     })
@@ -278,7 +267,6 @@ function toldTo(answered: (outcome: ForwardOutcome) => void): Answered {
       const { bytes, end, start } = outcome
       return answered({ kind: 'answer', bytes, start, end })
     }
-    if (outcome.reason === 'lost') return answered({ kind: 'lost', lastTaken: undefined })
     const isOverloaded = outcome.reason === 'overload'
     const hasRunMaybe = outcome.reason !== 'refused' && !isOverloaded
     answered({ kind: 'failed', hasRunMaybe, isOverloaded })

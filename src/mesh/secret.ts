@@ -6,7 +6,7 @@
  *   neither                     no proof; only peers on this machine may connect
  *
  * A password on the client port must not be bypassed through the bus port. Passwords are short, so each guess has to be
- * expensive (scrypt). A mesh-secret is long enough without that, and nodes of older builds must be able to prove it.
+ * expensive (scrypt). A mesh-secret is long enough without that.
  */
 import { createHash, scryptSync } from 'node:crypto'
 import type { Config } from '../config/index.ts'

@@ -3,15 +3,15 @@
  * node are in node/settings.ts.
  */
 
+import { createHash } from 'node:crypto'
 import {
   joinAddress,
   type MonitorConfig,
-  ROLES_COUNT_MAX,
   type SplitBrainSettings,
   type SwimConfig,
 } from '../../gossip/index.ts'
 import { type Config, meshWideMarks } from '../config/index.ts'
-import { PRESETS } from '../config/key-groups.ts'
+import { groupPatterns } from '../config/key-groups.ts'
 import { splitBrainSettings } from '../config/split-brain.ts'
 import { type Announced, hostnameOf, listensOnAllOf } from '../session/announced-address.ts'
 import { hexIdOf } from '../session/hex-id.ts'
@@ -60,9 +60,10 @@ export interface MeshSettings extends MeshSecret {
   readonly replicationFactor: number
   /** `placement together`. */
   readonly isTogether: boolean
-  /** The words of `key-groups`, and the patterns that `presets` stands for in this release. */
+  /** The patterns of `key-groups`. */
   readonly keyGroups: readonly string[]
-  readonly presets: readonly string[]
+  /** What decides where keys lie, as text. Two nodes link only if theirs are equal. */
+  readonly layout: string
   readonly membership: MembershipSettings
   /** Hashes of the directives that must be equal on all nodes. */
   readonly marks: string
@@ -86,6 +87,7 @@ export function meshSettings(
   const weightRole = points === ORDINARY_POINTS ? [] : [`${WEIGHT_ROLE}${points}`]
   const priorityRole = priority === ORDINARY_PRIORITY ? [] : [`${PRIORITY_ROLE}${priority}`]
   const client = clientAddress(config, boundHost, bindHosts)
+  const keyGroups = groupPatterns(config.words('key-groups'))
   return {
     cluster: config.text('mesh-name'),
     isEdge: points === 0,
@@ -97,15 +99,20 @@ export function meshSettings(
     announcedBusPort: config.number('cluster-announce-bus-port') || busPort,
     client,
     httpPort: config.number('http-port') || port + HTTP_OFFSET,
-    roles: withLongRanges([...config.words('roles'), ...weightRole, ...priorityRole]),
+    roles: [...config.words('roles'), ...weightRole, ...priorityRole],
     ...meshSecret(config),
     replicationFactor: config.number('replication-factor'),
     isTogether: config.text('placement') === 'together',
-    keyGroups: config.words('key-groups'),
-    presets: PRESETS,
+    keyGroups,
+    layout: `placement ${config.text('placement')} and the key groups '${keyGroups.join(' ')}'`,
     membership: membershipSettings(config),
     marks: meshWideMarks(config),
   }
+}
+
+/** The name of the mesh in gossip. Datagrams pass no handshake: without the layout here, a refused node could still join. */
+export function gossipLabel({ cluster, layout }: MeshSettings): string {
+  return createHash('sha256').update(`${cluster} ${layout}`).digest('hex')
 }
 
 /** Expects a configuration that has been checked (config/relations.ts). */
@@ -152,18 +159,6 @@ const WEIGHT_ROLE = 'points-'
 const PRIORITY_ROLE = 'priority-'
 const ZONE_ROLE = 'zone-'
 const DC_ROLE = 'dc-'
-
-/** Role of nodes whose build lets adjacent slots share their primary; builds up to 7f0564b do not know that rule. */
-const LONG_RANGES_ROLE = 'long-slot-ranges'
-
-/** Peers reject a node with too many roles. At the limit this role is left out, and the mesh keeps short ranges. */
-function withLongRanges(roles: readonly string[]): readonly string[] {
-  return new Set(roles).size < ROLES_COUNT_MAX ? [...roles, LONG_RANGES_ROLE] : roles
-}
-
-export function knowsLongRanges(roles: readonly string[]): boolean {
-  return roles.includes(LONG_RANGES_ROLE)
-}
 
 /** All nodes agree on the roles of a member, so values read from roles are equal everywhere. */
 function textIn(roles: readonly string[], prefix: string): string | undefined {

@@ -13,7 +13,6 @@ import type { Barrier } from '../replication/writes/reply-barrier.ts'
 import type { PatientClock } from '../scheduling/clock.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import type { Pool } from '../transport/pool.ts'
-import { TAILS } from '../transport/protocol.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
 import { verbs } from '../transport/verbs.ts'
 import { MeshEviction } from './eviction.ts'
@@ -117,11 +116,8 @@ export class MeshWrites {
     const link = this.#ports.pool().to(peerId)
     context.isUnhurried = !isHurried
     this.tracer?.beforeSend(peerId, number)
-    const fields = [number, previous, floor, isAwaited]
-    const isSent =
-      marksLength > 0 && link?.peer.features.has(TAILS) === true
-        ? link.send(verbs.markedEffects, [...fields, length], bytes, 0, length + marksLength)
-        : (link?.send(verbs.effects, fields, bytes, 0, length) ?? false)
+    const fields = [number, previous, floor, isAwaited, length]
+    const isSent = link?.send(verbs.effects, fields, bytes, 0, length + marksLength) ?? false
     context.isUnhurried = false
     if (isSent && !isHurried) {
       this.#unsent.add(peerId)

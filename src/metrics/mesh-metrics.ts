@@ -194,13 +194,6 @@ const FIGURES: readonly (Metric & { of: string[] })[] = [
     'Links closed because the other node was silent.',
     'mesh_links_silent',
   ),
-  figure('asks_lost_total', 'counter', 'Requests to other nodes that never arrived.', 'mesh_asks_lost'),
-  figure(
-    'answers_repeated_total',
-    'counter',
-    'Replies sent again because the first one did not arrive.',
-    'mesh_answers_repeated',
-  ),
   figuresBy(
     'direction',
     { in: 'mesh_rebalance_keys_in', out: 'mesh_rebalance_keys_out', pushed: 'mesh_rebalance_keys_pushed' },

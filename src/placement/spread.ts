@@ -12,7 +12,6 @@ const DC_SCORE = 64
 export class Spread {
   /** The owners of piece p begin at p * copies, in the order chosen. */
   readonly owners: Uint16Array
-  readonly distances: Float64Array
   /** By member: slots of which it owns a copy. */
   readonly loads: Float64Array
   readonly #circle: Circle
@@ -31,7 +30,6 @@ export class Spread {
     this.#topology = topology
     this.#copies = copies
     this.owners = new Uint16Array(circle.pieceCount * copies)
-    this.distances = new Float64Array(circle.pieceCount * copies)
     this.loads = new Float64Array(topology.ids.length)
     this.#scoreFloors = Int32Array.from({ length: copies }, (_, copy) => scoreFloor(topology, copy))
     this.#seen = new Float64Array(copies)
@@ -71,17 +69,15 @@ export class Spread {
       for (; rank > 0 && seen[rank - 1]! > seenHere; rank--) {
         seen[rank] = seen[rank - 1]!
         owners[start + rank] = owners[start + rank - 1]!
-        this.distances[start + rank] = this.distances[start + rank - 1]!
       }
       seen[rank] = seenHere
       owners[start + rank] = member
-      this.distances[start + rank] = distance
     }
     for (let at = start; at < start + copies; at++) this.loads[owners[at]!]! += slotCounts[piece]!
   }
 
   #chooseFor(piece: number, factors: Float64Array, factorMin: number): void {
-    const { candidates, distances, candidateCount, slotCounts } = this.#circle
+    const { candidates, candidateCount, slotCounts } = this.#circle
     const { zoneOf, dcOf } = this.#topology
     const base = piece * candidateCount
     this.#isTaken.fill(0)
@@ -92,7 +88,6 @@ export class Spread {
       this.#zoneCopies[zoneOf[member]!]!++
       this.#dcCopies[dcOf[member]!]!++
       this.owners[piece * this.#copies + copy] = member
-      this.distances[piece * this.#copies + copy] = distances[base + chosen]!
       this.loads[member]! += slotCounts[piece]!
     }
     for (let copy = 0; copy < this.#copies; copy++) {

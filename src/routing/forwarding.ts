@@ -42,7 +42,7 @@ export interface ForwardLimits {
 export interface ForwardPorts extends Pick<FetcherPorts, 'askReplies' | 'clock' | 'linkOf'> {
   /**
    * Sends a frame of requests, copied within the call. `answered` is called once, never within the call. `previous`: the
-   * number of the frame that the peer must take before this one, or -1.
+   * number of the frame that the peer must take before this one, or 0.
    */
   ask(
     peerId: string,
@@ -51,8 +51,6 @@ export interface ForwardPorts extends Pick<FetcherPorts, 'askReplies' | 'clock' 
     length: number,
     answered: (outcome: ForwardOutcome) => void,
   ): void
-  /** Does the peer take frames only in the order they were sent? */
-  keepsOrder(peerId: string): boolean
   /** The current primary of the slot, which may be this node; undefined: there is none. */
   primaryId(slot: number): string | undefined
   /** The EVAL that does what this EVALSHA asks for; undefined: this node does not have the script either. */
@@ -72,7 +70,6 @@ const RETRY_DELAY_MS = 40
 const OVERLOADED_TRIES_MAX = 2
 /** Frames kept for reuse: allocating new buffers outside the JavaScript heap makes the garbage collector run often. */
 const SPARES_MAX = 64
-const NO_ORDER = -1
 const TIMES_LOST_MAX = 64
 /** Nothing was run. */
 const NOT_RUN: ForwardOutcome = { kind: 'failed', hasRunMaybe: false, isOverloaded: false }
@@ -174,11 +171,8 @@ export class Forwards {
     const { peerId } = frame
     const number = this.#numbers.next()
     frame.number = number
-    frame.previous = NO_ORDER
-    if (this.#ports.keepsOrder(peerId)) {
-      frame.previous = this.#lastTo.get(peerId) ?? 0
-      this.#lastTo.set(peerId, number)
-    }
+    frame.previous = this.#lastTo.get(peerId) ?? 0
+    this.#lastTo.set(peerId, number)
     this.#sent.set(number, frame)
     const body = this.#body
     body.clear()
@@ -190,20 +184,18 @@ export class Forwards {
       // The peer did not take this frame, so the next frame must not name it as its predecessor.
       const isUntaken = outcome.kind === 'failed' && !outcome.hasRunMaybe
       if (isUntaken && this.#lastTo.get(peerId) === number) this.#lastTo.set(peerId, frame.previous)
-      if (outcome.kind === 'lost') this.#onLost(frame, outcome.lastTaken ?? frame.previous)
+      if (outcome.kind === 'lost') this.#onLost(frame, outcome.lastTaken)
       else this.#onOutcome(peerId, frame, outcome)
     })
   }
 
   /** The peer has run no frame after `lastTaken` and never will: send them all again, in order. */
   #onLost(lost: Frame, lastTaken: number): void {
-    if (lost.previous === NO_ORDER || ++lost.timesLost > TIMES_LOST_MAX) {
-      return this.#onOutcome(lost.peerId, lost, NOT_RUN)
-    }
+    if (++lost.timesLost > TIMES_LOST_MAX) return this.#onOutcome(lost.peerId, lost, NOT_RUN)
     const behind: Frame[] = []
     for (const frame of this.#sent.values()) {
-      const isThere = frame.peerId === lost.peerId && frame.previous !== NO_ORDER
-      if (isThere && (lastTaken === 0 || isAfter(frame.number, lastTaken))) behind.push(frame)
+      if (frame.peerId !== lost.peerId) continue
+      if (lastTaken === 0 || isAfter(frame.number, lastTaken)) behind.push(frame)
     }
     this.#lastTo.set(lost.peerId, lastTaken)
     this.counters.framesLost += behind.length

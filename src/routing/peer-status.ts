@@ -14,7 +14,7 @@ export interface NodeMeta {
   readonly isReady: boolean
   readonly host: string
   readonly name: string
-  /** Marks of the directives that must be the same on all nodes (config/mesh-wide.ts); undefined: the peer runs an older build. */
+  /** Marks of the directives that must be the same on all nodes (config/mesh-wide.ts); undefined: not known. */
   readonly marks?: string | undefined
   /** The addresses of its machine that the node listens on beside `host` (session/announced-address.ts). */
   readonly listensOnAll?: number
@@ -28,9 +28,7 @@ const NO_NODE_META: NodeMeta = { clientPort: 0, httpPort: 0, isReady: false, hos
 export function encodeNodeMeta(nodeMeta: NodeMeta): Buffer {
   const { clientPort, host, hostname = '', httpPort, isReady, listensOnAll = 0, marks, name } = nodeMeta
   const fields = [1, clientPort, httpPort, isReady ? 1 : 0, host, name, marks ?? '', listensOnAll, hostname]
-  // Empty marks mean default directives, missing marks mean an older build: an empty field must stay.
-  const countMin = marks === undefined ? 6 : 7
-  while (fields.length > countMin && (fields.at(-1) === '' || fields.at(-1) === 0)) fields.pop()
+  while (fields.length > 7 && (fields.at(-1) === '' || fields.at(-1) === 0)) fields.pop()
   return Buffer.from(JSON.stringify(fields), 'utf8')
 }
 

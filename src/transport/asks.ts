@@ -70,16 +70,6 @@ export class Asks {
     return ask
   }
 
-  /** Numbers of asks that were sent before a moment: oldest first, at most `countMax`. */
-  sentBefore(atMs: number, countMax: number): readonly number[] {
-    const numbers: number[] = []
-    for (const { correlation, sentAtMs } of this.#waiting.values()) {
-      if (sentAtMs >= atMs || numbers.length >= countMax) break
-      numbers.push(correlation)
-    }
-    return numbers
-  }
-
   /** Removes the asks whose deadline has passed. */
   takeExpired(nowMs: number, patientMs: number, into: (ask: Ask) => void): void {
     // The client clock (`patientMs`) is never ahead of the monotonic clock.

@@ -2,16 +2,14 @@
  * Fault injection [Machine]: faults around any wires, switchable at run time.
  *
  * A TCP stream cannot lose bytes, so these faults do what a bad network does to TCP. Bytes are late; or they
- * are held while a direction is cut and arrive afterwards; or the connection breaks. Dropping is harsher
- * than any network: single frames are removed (each write holds complete frames), to test whether the
- * protocols above notice. Without faults, a write costs one comparison. Of a frame, only the length is read.
+ * are held while a direction is cut and arrive afterwards; or a packet is lost, and the stream stalls until TCP
+ * has sent it again; or the connection breaks. Without faults, a write costs one comparison.
  */
 import { Buffer } from 'node:buffer'
-import { lengthBytes } from './frame.ts'
 import type { AcceptWire, Address, LaterPort, MeshPorts, Wire, WireEnd, WireEvents, Wires } from './wires.ts'
 
 export interface Fault {
-  /** Share of the sent frames that are dropped, 0 to 1. */
+  /** Share of the sent packets that are lost, 0 to 1. A datagram vanishes, and a stream stalls. */
   readonly dropShare: number
   /** Share of the writes at which the connection breaks. */
   readonly breakShare: number
@@ -38,10 +36,12 @@ export const anyAddress: Address = '*'
 
 /** Above this many held bytes on one wire, the writer must wait. */
 const heldBytesMax = 1024 * 1024
+/** How long TCP waits after each loss in a row: first for a tail loss probe (RFC 8985), then a timeout that doubles (RFC 6298). */
+const RETRANSMIT_MS = [20, 200, 400, 800, 1600]
 
 /** The faults of one node, by the address on which each peer listens. */
 export class Faults {
-  readonly counters = { framesDropped: 0, wiresBroken: 0, writesHeld: 0 }
+  readonly counters = { stalls: 0, wiresBroken: 0, writesHeld: 0 }
   readonly ports: FaultPorts
   isOn: boolean
   readonly wires: Set<FaultyWire>
@@ -148,6 +148,9 @@ class FaultyWire implements Wire, WireEvents {
   #isBroken: boolean
   #isEnded: boolean
   #hasTimer: boolean
+  /** How often the first held write was lost, and when it is sent again. */
+  #losses = 0
+  #retransmitAtMs = 0
 
   constructor(faults: Faults, address: Address, events: WireEvents | undefined) {
     this.faults = faults
@@ -177,12 +180,12 @@ class FaultyWire implements Wire, WireEvents {
       this.inner.close()
       return true
     }
-    const kept = fault.dropShare > 0 ? this.#withhold(bytes, fault.dropShare) : bytes
     const delayMs = fault.delayMsMin + faults.ports.random() * (fault.delayMsMax - fault.delayMsMin)
-    if (this.#out.length === 0 && delayMs <= 0 && !fault.isCutOut) return this.#writeThrough(kept)
+    const isPrompt = delayMs <= 0 && fault.dropShare === 0 && !fault.isCutOut
+    if (isPrompt && this.#out.length === 0) return this.#writeThrough(bytes)
     faults.counters.writesHeld++
-    this.#out.push({ bytes: Buffer.from(kept), dueMs: faults.ports.monotonicMs() + delayMs })
-    this.#outBytes += kept.length
+    this.#out.push({ bytes: Buffer.from(bytes), dueMs: faults.ports.monotonicMs() + delayMs })
+    this.#outBytes += bytes.length
     this.#pump()
     this.#isWaiting = this.#outBytes > heldBytesMax
     return !this.#isWaiting
@@ -264,7 +267,7 @@ class FaultyWire implements Wire, WireEvents {
   }
 
   #writeThrough(bytes: Buffer): boolean {
-    const isTaken = bytes.length === 0 || this.inner.write(bytes)
+    const isTaken = this.inner.write(bytes)
     this.#isInnerFull = !isTaken
     this.#isWaiting = !isTaken
     return isTaken
@@ -274,10 +277,11 @@ class FaultyWire implements Wire, WireEvents {
   #pump(): void {
     if (this.#isEnded || this.faults.of(this.#address).isCutOut) return
     const nowMs = this.faults.ports.monotonicMs()
+    if (this.#isStalled(nowMs)) return this.#pumpAfter(this.#retransmitAtMs - nowMs)
     while (this.#out.length > 0 && !this.#isInnerFull && this.#out[0]!.dueMs <= nowMs) {
       const { bytes } = this.#out.shift()!
       this.#outBytes -= bytes.length
-      this.#isInnerFull = bytes.length > 0 && !this.inner.write(bytes)
+      this.#isInnerFull = !this.inner.write(bytes)
     }
     const next = this.#out[0]
     if (next !== undefined) {
@@ -299,16 +303,17 @@ class FaultyWire implements Wire, WireEvents {
     })
   }
 
-  /** The frames that remain after random drops. */
-  #withhold(bytes: Buffer, dropShare: number): Buffer {
-    const kept: Buffer[] = []
-    let at = 0
-    while (at < bytes.length) {
-      const endsAt = at + lengthBytes + bytes.readUInt32BE(at)
-      if (this.faults.ports.random() < dropShare) this.faults.counters.framesDropped++
-      else kept.push(bytes.subarray(at, endsAt))
-      at = endsAt
+  /** All writes that are due leave as one packet. If it is lost, they and all later ones wait. */
+  #isStalled(nowMs: number): boolean {
+    if (nowMs < this.#retransmitAtMs) return true
+    if (this.#out.length === 0 || this.#isInnerFull || this.#out[0]!.dueMs > nowMs) return false
+    const { dropShare } = this.faults.of(this.#address)
+    if (dropShare === 0 || this.faults.ports.random() >= dropShare) {
+      this.#losses = 0
+      return false
     }
-    return kept.length === 1 ? kept[0]! : Buffer.concat(kept)
+    this.faults.counters.stalls++
+    this.#retransmitAtMs = nowMs + RETRANSMIT_MS[Math.min(this.#losses++, RETRANSMIT_MS.length - 1)]!
+    return true
   }
 }

@@ -15,7 +15,6 @@ import { hasRoomFor, longBodyBytesMax, prefixBytes, slowestBytesPerMs } from './
 import type { FlushableLink, LinkContext } from './link-context.ts'
 import { Output } from './link-output.ts'
 import { type Answered, type Correspondent, type FailReason, type LinkLimits, nothing } from './link-ports.ts'
-import { Inquiries } from './lost-frames.ts'
 import { detailLengthMax, ownNumberMax, type VerbRow, verbs } from './verbs.ts'
 
 /** Added to the size of every ask, however short, when limits are checked. */
@@ -24,10 +23,7 @@ const askOverheadBytes = 64
 /** Weight of the latest reply in the moving average. */
 const ANSWER_SHARE = 1 / 16
 
-/**
- * Reasons as numbers on the wire. `lost` is never sent: only the asking side can find that out. A
- * number that the receiver does not know counts as `unanswered`: the request may have been executed.
- */
+/** Reasons as numbers on the wire. An unknown number counts as `unanswered`: the request may have been executed. */
 const FAILURES: readonly FailReason[] = ['refused', 'overload', 'unanswered']
 
 export class Exchange {
@@ -37,7 +33,6 @@ export class Exchange {
   readonly breaker: Breaker
   /** Requests of the peer that this node has not replied to yet. */
   readonly owed: Set<number>
-  readonly inquiries: Inquiries
   /** Moving average of the reply time, pings included. */
   answerMs: number
   /** Whether new frames may be queued. */
@@ -52,7 +47,6 @@ export class Exchange {
     const { limits, ports } = context
     this.breaker = new Breaker(limits.breaker, () => ports.random(), ports.monotonicMs())
     this.owed = new Set()
-    this.inquiries = new Inquiries(this)
     this.answerMs = 0
     this.isAccepting = true
     this.#link = link
@@ -99,15 +93,9 @@ export class Exchange {
   }
 
   /** A request of the link itself, exempt from all limits. Returns its correlation. */
-  askAnyway(
-    verb: VerbRow,
-    fields: readonly unknown[],
-    deadlineMs: number,
-    answered: Answered,
-    body = nothing,
-  ): number {
+  askAnyway(verb: VerbRow, fields: readonly unknown[], deadlineMs: number, answered: Answered): number {
     const correlation = this.#awaitAnswer(verb, askOverheadBytes, deadlineMs, answered)
-    this.put(verb, correlation, fields, body, 0, body.length)
+    this.put(verb, correlation, fields, nothing, 0, 0)
     return correlation
   }
 
@@ -120,13 +108,7 @@ export class Exchange {
       this.context.counters.repliesWithheld++
       this.#putFailure(correlation, 'unanswered', 'the peer does not read its replies')
     } else {
-      this.inquiries.keep(
-        correlation,
-        this.put(verbs.answer, correlation, fields, body, start, end),
-        body,
-        start,
-        end,
-      )
+      this.put(verbs.answer, correlation, fields, body, start, end)
     }
   }
 
@@ -135,7 +117,7 @@ export class Exchange {
     this.#putFailure(correlation, isOpen ? 'unanswered' : 'refused', detail)
   }
 
-  /** Queues a frame, exempt from all limits. Returns its header, which the next frame overwrites. */
+  /** Queues a frame, exempt from all limits. */
   put(
     verb: VerbRow,
     correlation: number,
@@ -143,15 +125,10 @@ export class Exchange {
     body: Buffer,
     start: number,
     end: number,
-  ): Uint8Array {
-    if (verb.number > ownNumberMax && verb.isRoutine !== true) this.context.counters.workFrames++
-    const header = this.context.headers.encode(verb.number, correlation, fields)
-    this.putEncoded(header, body, start, end)
-    return header
-  }
-
-  putEncoded(header: Uint8Array, body: Buffer, start: number, end: number): void {
-    const { counters } = this.context
+  ): void {
+    const { counters, headers } = this.context
+    if (verb.number > ownNumberMax && verb.isRoutine !== true) counters.workFrames++
+    const header = headers.encode(verb.number, correlation, fields)
     this.output.append(header, body, start, end)
     counters.framesOut++
     counters.bytesOut += prefixBytes + header.length + end - start
@@ -205,8 +182,7 @@ export class Exchange {
       return ''
     }
     if (row.answer === undefined) return `${row.name} frame after the handshake`
-    if (number === verbs.inquiry.number) this.inquiries.answer(correlation, bytes, bodyAt, end)
-    else this.put(verbs.answer, correlation, [], nothing, 0, 0)
+    this.put(verbs.answer, correlation, [], nothing, 0, 0)
     return ''
   }
 
@@ -272,17 +248,6 @@ export class Exchange {
     return ''
   }
 
-  /** The peer's request was executed, but its reply cannot be sent again. */
-  failOpen(correlation: number, detail: string): void {
-    this.#putFailure(correlation, 'unanswered', detail)
-  }
-
-  /** The peer reports that this request never arrived. */
-  lose(correlation: number): void {
-    const ask = this.asks.take(correlation)
-    if (ask !== undefined) this.context.failAsk(ask, 'lost', 'the request did not arrive')
-  }
-
   /** Undefined: the ask has failed before. Replies to pings do not close the circuit: they only show a living process. */
   #takeAnswered(correlation: number): Ask | undefined {
     const ask = this.asks.take(correlation)
@@ -326,8 +291,7 @@ export class Exchange {
 
   #putFailure(correlation: number, reason: FailReason, detail: string): void {
     const fields = [FAILURES.indexOf(reason), detail.slice(0, detailLengthMax)]
-    const header = this.put(verbs.failure, correlation, fields, nothing, 0, 0)
-    this.inquiries.keep(correlation, header, nothing, 0, 0)
+    this.put(verbs.failure, correlation, fields, nothing, 0, 0)
   }
 
   #markAnswered(correlation: number): void {

@@ -10,14 +10,12 @@
  * told the reason in one word, the same word for every kind of wrong proof. The acceptor sends its
  * names and addresses only to diallers of the same mesh.
  *
- * The key layouts travel with the proofs: a node may take over presets only from a peer that knows the secret, and older
- * builds accept no further field in `hello`.
+ * The key layouts travel with the proofs, so that only a peer that knows the secret learns them.
  */
 import { areFields } from '../../gossip/index.ts'
-import { type Layout, type MeshIdentity, nothing, type PeerIdentity, type Refusal } from './link-ports.ts'
-import { IS_EDGE, KEY_LAYOUT, protocolMajor, protocolMinor } from './protocol.ts'
+import { type MeshIdentity, nothing, type PeerIdentity, type Refusal } from './link-ports.ts'
 import { isProof, proofOf, type Side } from './secret-proof.ts'
-import { layoutFields, type VerbRow, verbs } from './verbs.ts'
+import { PROTOCOL, type VerbRow, verbs } from './verbs.ts'
 
 export interface Greeting {
   readonly verb: VerbRow
@@ -36,15 +34,15 @@ export interface HandshakeStep {
 }
 
 type Introduction = readonly [
-  major: number,
-  minor: number,
-  features: readonly string[],
+  protocol: number,
   cluster: string,
   id: string,
   birth: number,
   address: string,
   linkSerial: number,
   isSecured: boolean,
+  isEdge: boolean,
+  isTracing: boolean,
   nonce: Uint8Array,
 ]
 
@@ -62,8 +60,8 @@ const malformed: HandshakeStep = { refusal: 'malformed' }
 
 export class Handshake {
   peer: PeerIdentity | undefined
-  /** The other side's major version if it differs from ours; for the log. */
-  theirMajor: number
+  /** The other side's protocol if it differs from ours; for the log. */
+  theirProtocol: number
   readonly #self: MeshIdentity
   readonly #part: HandshakePart
   /** The owner's decision, once the peer has introduced itself. */
@@ -75,8 +73,8 @@ export class Handshake {
 
   constructor(self: MeshIdentity, part: HandshakePart, admits: (peer: PeerIdentity) => Refusal | undefined) {
     this.peer = undefined
-    this.theirMajor = protocolMajor
-    this.#self = self.layout === undefined ? self : { ...self, features: [...self.features, KEY_LAYOUT] }
+    this.theirProtocol = PROTOCOL
+    this.#self = self
     this.#part = part
     this.#admits = admits
     this.#hello = nothing
@@ -115,21 +113,19 @@ export class Handshake {
 
   #onProof(awaited: VerbRow, fields: readonly unknown[]): HandshakeStep {
     const isAcceptor = awaited === verbs.proof
-    const hasLayout = this.peer!.features.has(KEY_LAYOUT)
-    if (!areFields(hasLayout ? [...awaited.fields, ...layoutFields] : awaited.fields, fields))
-      return malformed
+    if (!areFields(awaited.fields, fields)) return malformed
     if (!isProof(this.#proof(isAcceptor ? 'dialler' : 'acceptor'), fields[0] as Uint8Array))
       return { refusal: 'secret' }
-    const theirs = hasLayout ? (fields.slice(1) as unknown as Layout) : undefined
-    const detail = this.#self.layout?.agree(theirs, isAcceptor)
-    const step: HandshakeStep = detail === undefined ? { isDone: true } : { refusal: 'layout', detail }
-    // A refused dialler gets the welcome too, if it can compare layouts: it needs ours for its log.
-    if (!isAcceptor || (detail !== undefined && !hasLayout)) return step
+    const { layout } = this.#self
+    const detail = `That node has ${fields[1]}; this node has ${layout}.`
+    const step: HandshakeStep = fields[1] === layout ? { isDone: true } : { refusal: 'layout', detail }
+    // A refused dialler gets the welcome too: it needs our layout for its log.
+    if (!isAcceptor) return step
     return { ...step, send: { verb: verbs.welcome, fields: this.#proofFields('acceptor') } }
   }
 
   #proofFields(side: Side): unknown[] {
-    return [this.#proof(side), ...(this.peer!.features.has(KEY_LAYOUT) ? this.#self.layout!.own() : [])]
+    return [this.#proof(side), this.#self.layout]
   }
 
   #challengeThem(): HandshakeStep {
@@ -143,27 +139,19 @@ export class Handshake {
   }
 
   #meet(awaited: VerbRow, fields: readonly unknown[]): Refusal | undefined {
-    const major = fields[0]
-    if (typeof major === 'number' && major !== protocolMajor) {
-      this.theirMajor = major
+    const protocol = fields[0]
+    if (typeof protocol === 'number' && protocol !== PROTOCOL) {
+      this.theirProtocol = protocol
       return 'version'
     }
     if (!areFields(awaited.fields, fields)) return 'malformed'
-    const [, , features, cluster, id, birth, address, linkSerial, isSecured] =
+    const [, cluster, id, birth, address, linkSerial, isSecured, isEdge, isTracing] =
       fields as unknown as Introduction
     if (cluster !== this.#self.cluster) return 'cluster'
     if (isSecured !== this.#isSecured) return 'secret'
     const { expectedId } = this.#part
     if (id === this.#self.id || (expectedId !== '' && id !== expectedId)) return 'identity'
-    const shared = features.filter((feature) => this.#self.features.includes(feature))
-    this.peer = {
-      id,
-      birth,
-      address,
-      linkSerial,
-      features: new Set(shared),
-      isEdge: features.includes(IS_EDGE),
-    }
+    this.peer = { id, birth, address, linkSerial, isEdge, isTracing }
     return this.#admits(this.peer)
   }
 
@@ -172,20 +160,9 @@ export class Handshake {
   }
 
   #introduction(): Introduction {
-    const { features, cluster, id, birth, address } = this.#self
+    const { cluster, id, birth, address, isEdge, isTracing } = this.#self
     const { serial, nonce } = this.#part
-    return [
-      protocolMajor,
-      protocolMinor,
-      features,
-      cluster,
-      id,
-      birth,
-      address,
-      serial,
-      this.#isSecured,
-      nonce,
-    ]
+    return [PROTOCOL, cluster, id, birth, address, serial, this.#isSecured, isEdge, isTracing, nonce]
   }
 
   #proof(side: Side): Uint8Array {

@@ -34,8 +34,8 @@ export class LinkLog {
     this.#routine('link is up')
   }
 
-  refused(refusal: Refusal, theirMajor: number, detail: string): void {
-    const why = `${refusalText(refusal, theirMajor)} ${detail}`.trimEnd()
+  refused(refusal: Refusal, theirProtocol: number, detail: string): void {
+    const why = `${refusalText(refusal, theirProtocol)} ${detail}`.trimEnd()
     const sentence =
       this.#direction === 'from'
         ? turnedAwayText(this.#host, why)

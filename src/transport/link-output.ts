@@ -3,8 +3,7 @@
  *
  * Frames of one turn are written one after another into a shared slab and leave in one write; a
  * long frame gets its own buffer. A parcel, the bytes of one write, always holds complete frames.
- * So a layer between link and wire (fault-injection.ts) can drop a frame without breaking the
- * stream. After a wire has returned false, nothing is written until it has drained.
+ * After a wire has returned false, nothing is written until it has drained.
  */
 import { Buffer } from 'node:buffer'
 import { type SlabPool, slabBytes, takeLarge } from '../../resp/index.ts'

@@ -10,31 +10,17 @@ import type { VerbRow } from './verbs.ts'
 import type { Address } from './wires.ts'
 
 /** How this node introduces itself in every handshake. */
-/** What decides where keys lie: the directives `placement` and `key-groups`, and the patterns that `presets` stands for. */
-export type Layout = readonly [
-  placement: string,
-  groups: readonly string[],
-  presets: readonly string[],
-  isFixed: boolean,
-]
-
-/** Two nodes link only if they put each key in the same place (mesh/key-layout.ts). */
-export interface LayoutPort {
-  own(): Layout
-  /** Undefined: the nodes agree now. Else both layouts, for the log. `theirs` is undefined for a build without layouts. */
-  agree(theirs: Layout | undefined, mayTheyChange: boolean): string | undefined
-}
-
 export interface MeshIdentity {
-  /** If given, the node announces the feature KEY_LAYOUT. */
-  readonly layout?: LayoutPort
+  /** What decides where keys lie, as text. Two nodes link only if theirs are equal. */
+  readonly layout: string
   readonly cluster: string
   readonly id: string
   /** When the process of this node started: tells a restarted node from its former process. */
   readonly birth: number
   /** Where the node listens for peers. */
   readonly address: Address
-  readonly features: readonly string[]
+  readonly isEdge: boolean
+  readonly isTracing: boolean
   /** Empty: peers need no proof. */
   readonly secret: string
 }
@@ -45,13 +31,20 @@ export interface PeerIdentity {
   readonly address: Address
   /** The peer's own number of this link: of two links dialled by the peer, the one with the higher number is later. */
   readonly linkSerial: number
-  /** Features that both sides support. */
-  readonly features: ReadonlySet<string>
+  /** The peer reads trace contexts (mesh/tracing/). */
+  readonly isTracing: boolean
   /** A node without data, whose address may be unreachable or that of another node. */
-  readonly isEdge?: boolean
+  readonly isEdge: boolean
 }
 
-export const noPeer: PeerIdentity = { id: '', birth: 0, address: '', linkSerial: 0, features: new Set() }
+export const noPeer: PeerIdentity = {
+  id: '',
+  birth: 0,
+  address: '',
+  linkSerial: 0,
+  isTracing: false,
+  isEdge: false,
+}
 
 export const nothing: Buffer = Buffer.alloc(0)
 
@@ -94,11 +87,8 @@ export class Answer extends Arrival {
   readonly kind = 'answer'
 }
 
-/**
- * Refused, overload and lost: the request was not executed; a lost request never reached the peer.
- * After the others the request may have been executed. Unanswered: the reply cannot come.
- */
-export type FailReason = 'deadline' | 'closed' | 'refused' | 'overload' | 'unanswered' | 'lost'
+/** After `refused` and `overload` the request was not executed. After the others it may have been. */
+export type FailReason = 'deadline' | 'closed' | 'refused' | 'overload' | 'unanswered'
 
 export interface Failed {
   readonly kind: 'failed'
@@ -189,8 +179,6 @@ export interface LinkLimits {
   owedCountMax: number
   /** When to stop sending requests to a peer that is alive but does not reply. */
   breaker: BreakerLimits
-  /** An ask without a reply is inquired about (lost-frames.ts) when it is this old, and older than replies usually take. */
-  inquiryMs: number
   /** A link pings after hearing nothing for this long. */
   pingIdleMs: number
   /** The same on an idle node: half of the time between two ticks, so that only one of two peers pings. */
@@ -219,7 +207,6 @@ export function defaultLinkLimits(): LinkLimits {
     answersBytesMax: 4 * bodyBytesMax,
     owedCountMax: 8192,
     breaker: { deadlinesMax: 5, quietMs: 2000, backoff: { firstMs: 500, maxMs: 10_000 } },
-    inquiryMs: 100,
     pingIdleMs: 300,
     pingIdleAtRestMs: 500,
     pingBesideBeatsMs: 10_000,
@@ -253,9 +240,6 @@ export interface LinkCounters {
   asksFailed: Record<FailReason, number>
   /** How often a circuit opened because the peer did not reply. */
   circuitsOpened: number
-  /** Inquiries sent about asks without a reply, and replies that were sent again after an inquiry. */
-  inquiries: number
-  answersRepeated: number
   /** Replies to asks that had already failed. */
   lateAnswers: number
   /** Requests of peers that were refused for lack of room. */
@@ -286,10 +270,8 @@ export function newLinkCounters(): LinkCounters {
     faults: 0,
     unknownVerbs: 0,
     asks: 0,
-    asksFailed: { deadline: 0, closed: 0, refused: 0, overload: 0, unanswered: 0, lost: 0 },
+    asksFailed: { deadline: 0, closed: 0, refused: 0, overload: 0, unanswered: 0 },
     circuitsOpened: 0,
-    inquiries: 0,
-    answersRepeated: 0,
     lateAnswers: 0,
     asksRefused: 0,
     repliesWithheld: 0,

@@ -173,15 +173,8 @@ export class Link implements Correspondent, WireEvents {
     if (this.state !== 'up' || this.farewell.isSaid) return
     this.farewell.isSaid = true
     this.#exchange.isAccepting = false
-    this.#sayGoodbye(reason)
-  }
-
-  #sayGoodbye(reason: FarewellReason): void {
     this.#exchange.askAnyway(verbs.goodbye, [reason], this.context.limits.farewellMs, (outcome) => {
-      if (outcome.kind === 'failed') {
-        if (outcome.reason === 'lost' && this.state === 'up') return this.#sayGoodbye(reason)
-        this.close('silent')
-      }
+      if (outcome.kind === 'failed') this.close('silent')
       if (this.state === 'closed') return
       this.farewell.isAnswered = true
       this.owner.onGoodbyeAnswered(this)
@@ -363,7 +356,6 @@ export class Link implements Correspondent, WireEvents {
     this.peer = this.#handshake.peer!
     this.state = 'up'
     this.#reader.bytesMax = frameBytesMax
-    this.#exchange.inquiries.isOn = this.peer.features.has('inquiry')
     this.context.counters.linksReady++
     this.#wire!.onNamed?.(this.peer.address)
     this.#log.ready()
@@ -373,7 +365,7 @@ export class Link implements Correspondent, WireEvents {
 
   #refuse(refusal: Refusal, detail = ''): void {
     this.context.counters.refusals[refusal]++
-    this.#log.refused(refusal, this.#handshake.theirMajor, detail)
+    this.#log.refused(refusal, this.#handshake.theirProtocol, detail)
     // Not our protocol: close without a reply.
     if (refusal !== 'malformed') this.#greet({ verb: verbs.refusal, fields: [refusal] })
     this.close(refusal)
@@ -397,11 +389,10 @@ export class Link implements Correspondent, WireEvents {
     this.#closeIfDone()
   }
 
-  /** Inquires about asks without a reply, pings a quiet peer, and closes the link if a peer owes a reply and stays silent. */
+  /** Pings a quiet peer, and closes the link if a peer owes a reply and stays silent. */
   #listen(nowMs: number): void {
     const { counters, isIdle, limits } = this.context
     const pingIdleMs = isIdle ? limits.pingIdleAtRestMs : limits.pingIdleMs
-    this.#exchange.inquiries.onTick(nowMs, this.context.isBusy(this.peer.id))
     const { asks } = this.#exchange
     if (isIdle && asks.count === 0 && this.#isHeardByBeats(nowMs))
       this.#patience.limitSilence(nowMs, limits.pingIdleMs)

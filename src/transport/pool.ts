@@ -31,7 +31,6 @@ import {
   type PoolEvents,
   type PoolLimits,
 } from './pool-ports.ts'
-import { IS_EDGE } from './protocol.ts'
 import type { Verbs } from './verb-handlers.ts'
 import type { VerbRow } from './verbs.ts'
 import type { Address, MeshPorts, Wire, WireEvents, Wires } from './wires.ts'
@@ -153,10 +152,10 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     return this.#peers.get(id)?.isUp ?? false
   }
 
-  /** The id of the peer at this address, if its link is up and both ends support this feature. */
-  idAt(address: Address, feature: string): string | undefined {
+  /** The id of the peer at this address, if its link is up. */
+  idAt(address: Address): string | undefined {
     const link = this.#byAddress.get(address)?.current
-    return link?.isUp && link.peer.features.has(feature) ? link.peer.id : undefined
+    return link?.isUp ? link.peer.id : undefined
   }
 
   /** How well the peer replies; undefined: no link to it is up. */
@@ -254,11 +253,6 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     this.flush()
   }
 
-  /** Closes the links that are up, so that their peers go through the handshake again. */
-  relink(): void {
-    for (const link of [...this.#links]) if (link.isUp) link.close('dropped')
-  }
-
   /** Closes all links at once. */
   close(): void {
     this.#isLeaving = true
@@ -345,7 +339,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
 
   /** An edge node may dial one node as a seed and as a member. That node would close the first link for the second. */
   isSurplus(link: Link, id: string): boolean {
-    if (!this.context.identity.features.includes(IS_EDGE)) return false
+    if (!this.context.identity.isEdge) return false
     return [...this.#links].some((other) => other !== link && other.namedId === id)
   }
 

@@ -4,7 +4,7 @@
  * the mistake and how to fix it. None contains a secret.
  */
 import type { Refusal } from './link-ports.ts'
-import { protocolMajor } from './protocol.ts'
+import { PROTOCOL } from './verbs.ts'
 
 /** What two nodes must have in common to prove the same secret. */
 const SAME_SECRET =
@@ -36,10 +36,10 @@ export function turnedAwayText(host: string, why: string): string {
   return `${host.replace(/^::ffff:/, '')} tried to join and was refused: ${why}`
 }
 
-export function refusalText(refusal: Refusal, theirMajor: number): string {
+export function refusalText(refusal: Refusal, theirProtocol: number): string {
   if (refusal !== 'version') return OF_OTHERS[refusal]
-  const isOlder = theirMajor < protocolMajor
-  const versions = `it speaks version ${theirMajor} of the protocol between nodes, this node version ${protocolMajor}`
+  const isOlder = theirProtocol < PROTOCOL
+  const versions = `it speaks version ${theirProtocol} of the protocol between nodes, this node version ${PROTOCOL}`
   return `${versions}. Upgrade ${isOlder ? 'that' : 'this'} node.`
 }
 

@@ -1,6 +1,6 @@
 /**
  * Secret proof [Rule]: proves that a peer knows the mesh secret without sending the secret. The proof is an
- * HMAC-SHA256 over both introductions as they were sent (nonces, ids, births, addresses, names, features), under a
+ * HMAC-SHA256 over both introductions as they were sent (nonces, ids, births, addresses, names, flags), under a
  * label that names the side. Fresh nonces make a recorded proof worthless; the label does the same for an echoed
  * proof. No third party can change the introductions. The comparison takes the same time however wrong a proof is.
  */

@@ -3,8 +3,7 @@
  *
  * A row declares what a link must check before a handler sees a frame: its fields, the limit of
  * its body, and the shape of its reply. The module that owns a verb binds a handler to its name.
- * To add a verb, add a row with a new number and call `bind` once. A number is never reused for
- * another meaning (21 and 24 had one). Old peers reply to a new verb with a failure.
+ * To add a verb, add a row with a new number and call `bind` once.
  */
 import {
   type FieldCheck,
@@ -13,7 +12,6 @@ import {
   isCount,
   isFlag,
   isId,
-  isListOf,
   isName,
   isU32,
 } from '../../gossip/index.ts'
@@ -44,15 +42,16 @@ export interface VerbRow {
   readonly answer: AnswerShape | undefined
 }
 
+/** The version of the protocol between nodes. A peer with another one is refused. It stays 1 until release 0.1.0. */
+export const PROTOCOL = 1
+
 export const verbNumberMax = 127
 /** Verbs up to this number are handled by the link itself. */
 export const ownNumberMax = 15
 
-/** The most asks in one inquiry. */
-export const inquiryCountMax = 1024
 export const nonceBytes = 16
 const proofBytes = 32
-const featuresCountMax = 32
+const layoutLengthMax = 3000
 export const detailLengthMax = 200
 
 /** Text for people: any characters, limited length. */
@@ -65,7 +64,6 @@ const isFingerprint = isCount
 const empty: AnswerShape = { fields: [], bodyBytesMax: 0 }
 const bytesOnly: AnswerShape = { fields: [], bodyBytesMax }
 const digest: AnswerShape = { fields: [isU32, isU32], bodyBytesMax: 0 }
-const batch = [isCount, isCount, isCount, isFlag]
 const long = { bodyBytesMax: longBodyBytesMax, answer: undefined }
 const contexts = { fields: [isCount], bodyBytesMax, answer: undefined }
 const values: AnswerShape = { fields: [], bodyBytesMax: longBodyBytesMax }
@@ -77,30 +75,29 @@ const catalog = {
   answer: { fields: [isU32], bodyBytesMax: 0 },
 } as const
 
-/** The identity of a node. `major` stays the first field for ever, so that later protocols can be told from malformed frames. */
+/** The identity of a node. The protocol stays the first field for ever, so that later protocols can be told from malformed frames. */
 const introduction: readonly FieldCheck[] = [
-  isU32, // major
-  isU32, // minor
-  isListOf(isName(32), featuresCountMax),
+  isU32, // protocol
   isName(64), // name of the mesh
   isId,
   isCount, // birth
   isAddress, // address on which it listens
   isCount, // its number of this link
   isFlag, // whether it has a secret
+  isFlag, // whether it is an edge node
+  isFlag, // whether it reads trace contexts
   isNonce,
 ]
-
-const isPatterns = isListOf(isName(64), 64)
-export const layoutFields: readonly FieldCheck[] = [isName(32), isPatterns, isPatterns, isFlag]
+/** The proof of the secret, which is empty in a mesh without one, and the key layout. */
+const proof: readonly FieldCheck[] = [isBytes(proofBytes), isText(layoutLengthMax)]
 
 export const verbs = {
   hello: { number: 1, name: 'hello', fields: introduction, bodyBytesMax: 0, answer: undefined },
   challenge: { number: 2, name: 'challenge', fields: introduction, bodyBytesMax: 0, answer: undefined },
-  /** The dialler's proof; empty in a mesh without a secret. */
-  proof: { number: 3, name: 'proof', fields: [isBytes(proofBytes)], bodyBytesMax: 0, answer: undefined },
+  /** The dialler's proof. */
+  proof: { number: 3, name: 'proof', fields: proof, bodyBytesMax: 0, answer: undefined },
   /** The acceptor's proof. */
-  welcome: { number: 4, name: 'welcome', fields: [isBytes(proofBytes)], bodyBytesMax: 0, answer: undefined },
+  welcome: { number: 4, name: 'welcome', fields: proof, bodyBytesMax: 0, answer: undefined },
   /** Why the handshake was refused. */
   refusal: { number: 5, name: 'refusal', fields: [isName(32)], bodyBytesMax: 0, answer: undefined },
   /** The sender starts nothing new on this link. The reply confirms that everything sent before has been served. */
@@ -116,18 +113,6 @@ export const verbs = {
     answer: undefined,
   },
   ping: { number: 9, name: 'ping', fields: [], bodyBytesMax: 0, answer: empty },
-  /**
-   * What happened to these asks of the sender, which have no reply yet (lost-frames.ts)? Only to
-   * peers with the feature `inquiry`. Body: u32 numbers of asks. Remembered replies are sent again
-   * first; the reply names the asks that never arrived.
-   */
-  inquiry: {
-    number: 10,
-    name: 'inquiry',
-    fields: [],
-    bodyBytesMax: 4 * inquiryCountMax,
-    answer: { fields: [], bodyBytesMax: 4 * inquiryCountMax },
-  },
 
   /** Body: one gossip packet. */
   gossip: {
@@ -139,23 +124,13 @@ export const verbs = {
     bodyBytesMax,
     answer: undefined,
   },
-  /** Raw requests for the primary of their slots: fingerprint of the placement. Reply: raw replies, perhaps unconfirmed. */
+  /**
+   * Raw requests for the primary of their slots: fingerprint of the placement, number of the frame sent before this one (0:
+   * none). Reply: raw replies. If that frame has not arrived, nothing runs, and the reply names the last frame that has.
+   */
   forward: {
     number: 17,
     name: 'forward',
-    kind: 'request',
-    isPatient: true,
-    fields: [isFingerprint],
-    bodyBytesMax: longBodyBytesMax,
-    answer: values,
-  },
-  /**
-   * The same, for peers with the feature `frame-order`, plus the number of the frame sent before this one (0:
-   * none). If that frame has not arrived, nothing is executed, and the reply names the last frame that has.
-   */
-  forwardInOrder: {
-    number: 58,
-    name: 'forward-in-order',
     kind: 'request',
     isPatient: true,
     fields: [isFingerprint, isU32],
@@ -183,10 +158,11 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: values,
   },
-  /** Effects of commands: number of this batch, the one before it on this link, the oldest awaited; does a reply wait? */
-  effects: { ...long, number: 18, name: 'effects', fields: batch },
-  /** The same with marks (tail-codec.ts) behind the effects; the last field is the length of the effects. */
-  markedEffects: { ...long, number: 80, name: 'marked-effects', fields: [...batch, isU32] },
+  /**
+   * Effects of commands, and behind them marks (tail-codec.ts). Fields: the number of this batch, of the one before it on this
+   * link, and of the oldest awaited one; whether a reply waits; the length of the effects.
+   */
+  effects: { ...long, number: 18, name: 'effects', fields: [isCount, isCount, isCount, isFlag, isU32] },
   /** Trace contexts for the `forward` or `effects` frame that follows (frame-contexts.ts). Each has the kind of that frame. */
   forwardContexts: { ...contexts, number: 110, name: 'forward-contexts', kind: 'request' },
   effectContexts: { ...contexts, number: 111, name: 'effect-contexts' },

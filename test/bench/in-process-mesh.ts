@@ -14,7 +14,7 @@ import { meshSettings } from '../../src/mesh/settings.ts'
 import { MeshStatus } from '../../src/mesh/status.ts'
 import { Node } from '../../src/node/node.ts'
 import { freshId, systemPorts } from '../../src/process/system.ts'
-import { InProcessNetwork } from '../../src/transport/in-process.ts'
+import { InProcessNetwork } from '../support/in-process-wires.ts'
 
 const HOST = '127.0.0.1'
 

@@ -16,7 +16,6 @@ import { FrameOrder } from '../../src/routing/forwarding/frame-order.ts'
 import { SUBSCRIPTIONS_MAX } from '../../src/session/channels.ts'
 import { SlowLog } from '../../src/session/slow-log.ts'
 import { defaultPoolLimits } from '../../src/transport/pool-ports.ts'
-import { replyMemoryLimits } from '../../src/transport/reply-memory.ts'
 import { DataMesh } from '../simulation/data-mesh.ts'
 
 const PAGE = new URL('../../docs/run/limits.md', import.meta.url)
@@ -230,13 +229,6 @@ const OTHERS: readonly (readonly [name: string, most: number | string, beyond: s
     'refused as not done',
     'transport/link',
     'requests above the limit of open replies fail, and so do replies that the peer does not read',
-  ],
-  [
-    'bytes of answers that a link remembers',
-    2 * replyMemoryLimits.bytesMax,
-    'the oldest are forgotten: what became of a write is open when its answer is lost after that',
-    'transport/lost-frames',
-    'a reply that is no longer kept is never mistaken for a request that did not arrive',
   ],
   [
     'peers whose frames are taken in order',

@@ -61,7 +61,7 @@ test('MESH CHAOS STATUS returns the faults that are set', () => {
   stage.say('MESH CHAOS MUTE node-c')
   const rest = ['hears', 'yes', 'is-heard'] as const
   assert.deepEqual(plain(stage.say('MESH CHAOS STATUS')), [
-    ...['on', 'yes', 'frames-dropped', 0, 'wires-broken', 0, 'writes-held', 0, 'faults'],
+    ...['on', 'yes', 'stalls', 0, 'wires-broken', 0, 'writes-held', 0, 'faults'],
     [
       ['node', '*', 'drop-percent', '0', 'delay-ms', '5-20', ...rest, 'yes'],
       ['node', 'node-c', 'drop-percent', '0', 'delay-ms', '5-20', ...rest, 'no'],

@@ -7,9 +7,9 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { LeaseAnswer } from '../../gossip/split-brain/lease.ts'
-import { FAIR_WEATHER, MemoryLease } from '../../gossip/split-brain/memory-lease.ts'
 import { SplitBrainResolver } from '../../gossip/split-brain/resolver.ts'
 import type { SplitBrainSettings } from '../../gossip/split-brain/settings.ts'
+import { FAIR_WEATHER, MemoryLease } from '../support/memory-lease.ts'
 import { atomr, pekko, said, viewOfText } from './split-brain-scenes.ts'
 
 class World {

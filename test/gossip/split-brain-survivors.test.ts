@@ -10,11 +10,11 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { StateMember } from '../../gossip/agreement/mesh-state.ts'
-import { MemoryLease } from '../../gossip/split-brain/memory-lease.ts'
 import { SplitBrainResolver } from '../../gossip/split-brain/resolver.ts'
 import { weightOf } from '../../gossip/split-brain/role-weighted-quorum.ts'
 import type { SplitBrainSettings } from '../../gossip/split-brain/settings.ts'
 import type { PartitionView, ViewedMember } from '../../gossip/split-brain/view.ts'
+import { MemoryLease } from '../support/memory-lease.ts'
 import { Prng, seedOf, seedOfRun } from '../support/prng.ts'
 import { atomr, pekko } from './split-brain-scenes.ts'
 import {

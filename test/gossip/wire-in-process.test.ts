@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { InProcessClusterTransport, InProcessRegistry } from '../../gossip/wire/in-process.ts'
+import { InProcessClusterTransport, InProcessRegistry } from '../support/in-process-gossip.ts'
 
 type Event = readonly [kind: string, peer: string, bytes?: readonly number[]]
 

@@ -15,8 +15,8 @@ import * as sentences from '../../src/log/member-sentences.ts'
 import type { MemberView, SeenNode } from '../../src/log/member-view.ts'
 import { MemoryMessages } from '../../src/log/memory-messages.ts'
 import * as refusals from '../../src/routing/forwarding/refusals.ts'
-import { protocolMajor } from '../../src/transport/protocol.ts'
 import { NO_SECRET, refusalText, refusedHereText, turnedAwayText } from '../../src/transport/refusal-texts.ts'
+import { PROTOCOL } from '../../src/transport/verbs.ts'
 import { filesBelow, ROOT, readText } from '../tidy/source.ts'
 
 const PAGES = filesBelow('docs/run', '.md')
@@ -80,8 +80,8 @@ const SITUATIONS: Readonly<Record<string, string>> = {
   'no-seed': constant('src/mesh/doors.ts', 'onTrouble'),
   'other-secret': `10.0.0.1:16379 has refused this node: ${refusedHereText('secret')}`,
   'no-secret': turnedAway(NO_SECRET),
-  'other-mesh': turnedAway(refusalText('cluster', protocolMajor)),
-  'same-name': turnedAway(refusalText('identity', protocolMajor)),
+  'other-mesh': turnedAway(refusalText('cluster', PROTOCOL)),
+  'same-name': turnedAway(refusalText('identity', PROTOCOL)),
 }
 
 const REPLIES = new Map(

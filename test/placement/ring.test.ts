@@ -292,16 +292,6 @@ test('members without data change nothing, not even the fingerprint', () => {
   assert.equal(two.numberOf('observer'), -1)
 })
 
-test('the placement is the same on every machine and in every version', () => {
-  const members = ['alpha', 'beta', 'gamma', 'delta', 'epsilon'].map((id) => ({
-    id,
-    weight: 1,
-    zone: '',
-    dc: '',
-  }))
-  assert.equal(placementOf(members, THREE).fingerprint, 8629056041016876)
-})
-
 test('invalid arguments are refused', () => {
   const member = membersOf(1, 1)[0]!
   assert.throws(() => placementOf([member, member], THREE), /two members/)

@@ -2,9 +2,6 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { ROLES_COUNT_MAX } from '../../gossip/index.ts'
-import { loadConfig } from '../../src/config/index.ts'
-import { knowsLongRanges, meshSettings } from '../../src/mesh/settings.ts'
 import { sharesByWeight } from '../../src/placement/fair-share.ts'
 import type { Placement, PlacementMember } from '../../src/placement/placement.ts'
 import { planOf } from '../../src/placement/plan.ts'
@@ -13,7 +10,7 @@ import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { countsOf, expectNear, membersOf } from './members.ts'
 
 function placed(members: readonly PlacementMember[], replicationFactor = 3): Placement {
-  return placementOf(members, { replicationFactor, hasLongRanges: true })
+  return placementOf(members, { replicationFactor })
 }
 
 /** How many ranges CLUSTER NODES shows, over all members. */
@@ -134,20 +131,4 @@ test('long ranges are the same on every machine, whatever the order of the membe
   }))
   assert.equal(placed(members).fingerprint, 6918059176454146)
   assert.equal(placed([...members].reverse()).fingerprint, 6918059176454146)
-})
-
-test('a node announces support for long ranges, unless it already has the maximum number of roles', () => {
-  const rolesOf = (count: number): readonly string[] => {
-    const names = Array.from({ length: count }, (_, at) => `role-${at}`)
-    const argv = count === 0 ? [] : [`--roles=${names.join()}`]
-    const { config, errors } = loadConfig({ argv, environment: {}, readFile: () => '' })
-    assert.deepEqual(errors, [])
-    return meshSettings(config, 'a'.repeat(40), 7000, '10.0.0.1').roles
-  }
-  for (const count of [0, 1, ROLES_COUNT_MAX - 1]) {
-    assert.equal(rolesOf(count).length, count + 1)
-    assert.equal(knowsLongRanges(rolesOf(count)), true)
-  }
-  assert.equal(rolesOf(ROLES_COUNT_MAX).length, ROLES_COUNT_MAX)
-  assert.equal(knowsLongRanges(rolesOf(ROLES_COUNT_MAX)), false)
 })

@@ -59,7 +59,7 @@ test(
 )
 
 test(
-  'with every tenth frame lost on all links few writes fail, and none runs twice',
+  'with every tenth packet lost on all links few writes fail, and none runs twice',
   { timeout: 180_000 },
   () =>
     withMesh(3, ['--enable-debug-command', 'local'], async (mesh) => {

@@ -50,7 +50,7 @@ test('digest queries and replies are decoded as they were encoded, for any slots
       const flags = prng.chance(0.9) ? OWNED | COMPLETE : OWNED | GRANTED
       const term = prng.chance(0.9) ? 3 : prng.below(1000)
       told.push([isEmpty ? flags | EMPTY : flags, term, summary])
-      answer.add(flags, term, summary)
+      answer.add(flags, term, summary, 0)
     }
     answer.end()
     assert.deepEqual([reader.next(), reader.isBroken], [false, false])
@@ -71,9 +71,9 @@ test('adjacent empty slots take a single run, however many they are', () => {
   assert.equal(question.length, 4)
   const out = new ByteWriter()
   const answer = new AnswerWriter(out)
-  for (const _ of slots) answer.add(OWNED, 0, new SlotSummary())
+  for (const _ of slots) answer.add(OWNED, 0, new SlotSummary(), 0)
   answer.end()
-  assert.equal(out.length, 7)
+  assert.equal(out.length, 11)
 })
 
 test('malformed queries and replies are detected', () => {
@@ -84,7 +84,7 @@ test('malformed queries and replies are detected', () => {
   assert.deepEqual([reader.next(), reader.isBroken], [false, true])
   const answer = new ByteWriter()
   const writer = new AnswerWriter(answer)
-  for (let i = 0; i < 3; i++) writer.add(OWNED, 0, summaryOf(1, 2, 3))
+  for (let i = 0; i < 3; i++) writer.add(OWNED, 0, summaryOf(1, 2, 3), 0)
   writer.end()
   assert.equal(new DigestReply('b', 4).read(readerOf(answer), [0, 1]), false)
   assert.equal(new DigestReply('b', 4).read(readerOf(answer), [0, 1, 2, 3]), false)

@@ -21,7 +21,6 @@ function stage() {
   const due: { delayMs: number; run: () => void }[] = []
   const forwards: Forwards = new Forwards({
     ask: (peerId, previous, _body, bytes, answered) => void asked.push({ peerId, previous, bytes, answered }),
-    keepsOrder: () => true,
     askReplies: () => {},
     linkOf: () => undefined,
     primaryId: () => 'p',

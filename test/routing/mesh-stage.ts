@@ -219,7 +219,6 @@ export class StageNode {
     this.unconfirmed = new UnconfirmedWrites({ space, effects, roles: this.roles, batches: this.batches })
     this.forwards = new Forwards({
       ask: (peer, _previous, body, length, answered) => this.#forward(peer, body, length, answered),
-      keepsOrder: () => false,
       askReplies: (peer, client, bytes, answered) => this.#askReplies(peer, client, bytes, answered),
       linkOf: (client) => this.clients[client - 1],
       primaryId: (slot) => this.roles.primaryId(slot),

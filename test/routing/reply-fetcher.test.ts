@@ -65,8 +65,8 @@ test('the rest of an abandoned reply is not mistaken for part of the next one', 
   assert.deepEqual([replies, asked.length], [['1: lost', '2: next'], 0])
 })
 
-test('a lost fetch is sent again, and a deferred request is never mistaken for one that did not run', () => {
-  const lost: ForwardOutcome = { kind: 'lost', lastTaken: undefined }
+test('a refused fetch is sent again, and a deferred request is never mistaken for one that did not run', () => {
+  const lost: ForwardOutcome = { kind: 'failed', hasRunMaybe: false, isOverloaded: false }
   const { add, answer, asked, lostWith, replies } = stage()
   add(0)
   asked.shift()!(lost)

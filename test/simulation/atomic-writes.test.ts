@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import type { Arrival } from '../../src/transport/link-ports.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { Prng } from '../support/prng.ts'
@@ -23,15 +24,15 @@ class Scene {
   readonly history: Operation[] = []
   readonly slot: number
   /** Decides about each frame that a node is about to handle. */
-  isDropped: (verb: number) => boolean = () => false
+  isDropped: (verb: number, arrival: Arrival) => boolean = () => false
   readonly #random = new Prng(1)
 
   constructor(t: TestContext, isTogether = false) {
     const { handlerOf } = Verbs.prototype
-    const isDropped = (verb: number): boolean => this.isDropped(verb)
+    const isDropped = (verb: number, arrival: Arrival): boolean => this.isDropped(verb, arrival)
     Verbs.prototype.handlerOf = function (this: Verbs, verb) {
       const handler = handlerOf.call(this, verb)
-      return handler && ((...words) => (isDropped(verb) ? undefined : handler(...words)))
+      return handler && ((...words) => (isDropped(verb, words[1]) ? undefined : handler(...words)))
     }
     t.after(() => Object.assign(Verbs.prototype, { handlerOf }))
     this.bank = new Bank({ isTogether, hasSmallFrames: true })
@@ -86,7 +87,7 @@ class Scene {
 
   /** Both replicas miss a transfer. */
   loseTransfer(from: string, to: string): void {
-    this.isDropped = (verb) => verb === verbs.markedEffects.number
+    this.isDropped = isMarkedBatch
     this.transfer(this.primary, from, to, 20)
     this.isDropped = () => false
   }
@@ -213,11 +214,16 @@ test('a READONLY read that needs votes changes no version at the replica', (t) =
   assert.deepEqual([replica.node.effects.count, scene.mesh.slotsThatDiffer()], [count, []])
 })
 
+/** The body of a batch has marks if it is longer than its effects. */
+function isMarkedBatch(verb: number, { end, fields, start }: Arrival): boolean {
+  return verb === verbs.effects.number && end - start > (fields[4] as number)
+}
+
 test('writes of one key open no tail, and no batch of a healthy mesh waits', (t) => {
   const scene = new Scene(t)
   let marked = 0
-  scene.isDropped = (verb) => {
-    if (verb === verbs.markedEffects.number) marked++
+  scene.isDropped = (verb, arrival) => {
+    if (isMarkedBatch(verb, arrival)) marked++
     return false
   }
   scene.ask(
@@ -257,7 +263,7 @@ test('malformed frames about tails change nothing', (t) => {
   const outcomes = new Set<string>()
   for (let length = 1; length < 100; length++) {
     const body = Buffer.alloc(length, length % 2 === 0 ? 0x80 : 0xff)
-    pool.send(id, verbs.markedEffects, [1, 1, 0, false, 0], body)
+    pool.send(id, verbs.effects, [1, 1, 0, false, 0], body)
     pool.ask(id, verbs.transfer, [0], body, 1000, () => {})
     pool.ask(id, verbs.tails, [true], body, 1000, ({ kind }) => outcomes.add(kind))
     pool.ask(id, verbs.collectTails, [], body, 1000, ({ kind }) => outcomes.add(kind))
@@ -270,7 +276,7 @@ test('an importing replica takes a tail even after a later claim, because the cl
   const scene = new Scene(t)
   const { primary, slot } = scene
   const { atomic, replication } = scene.replicas[0]!.mesh
-  scene.isDropped = (verb) => verb === verbs.markedEffects.number
+  scene.isDropped = isMarkedBatch
   scene.transfer(primary, 's0', 's1', 20)
   replication.claims.learn(slot, replication.claims.termOf(slot) + 1)
   replication.recovery.forgetAll()

@@ -4,11 +4,12 @@
  * Unlike a real node it sees all nodes at once. So it can check whether all nodes agree, and whether every confirmed
  * write is still at enough owners.
  */
-import { MemoryLease } from '../../gossip/index.ts'
+
 import { SlotSummary } from '../../src/replication/owner-queries/slot-summary.ts'
 import { ELSEWHERE, SERVING, type SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import type { TracerPort } from '../../src/tracing/tracer-port.ts'
+import { MemoryLease } from '../support/memory-lease.ts'
 import { SimulatedWires } from '../support/simulated-wires.ts'
 import { SimulatedWorld } from '../support/simulated-world.ts'
 import { BUS_PORT, DataNode } from './data-node.ts'
@@ -31,10 +32,6 @@ export interface DataMeshOptions {
   /** The directives of each node. */
   readonly directivesOf?: ((number: number) => Readonly<Record<string, string>>) | undefined
   readonly tracer?: TracerPort
-  /** The key group presets of each node, as if it were of another release. */
-  readonly presetsOf?: (number: number) => readonly string[]
-  /** Every second node starts as the former build; each restart of a node changes its build. */
-  readonly hasFormerBuilds?: boolean | undefined
 }
 
 export class DataMesh {
@@ -84,7 +81,7 @@ export class DataMesh {
   }
 
   start(number: number): void {
-    const { directivesOf, hasFormerBuilds, onLine, replicationFactor, seedsOf } = this.options
+    const { directivesOf, onLine, replicationFactor, seedsOf } = this.options
     const starts = (this.#starts[number] ?? 0) + 1
     this.#starts[number] = starts
     const directives = directivesOf?.(number)
@@ -98,8 +95,6 @@ export class DataMesh {
       replicationFactor,
       directives,
       tracer: this.options.tracer,
-      presets: this.options.presetsOf?.(number),
-      isOfFormerBuild: hasFormerBuilds === true && (number + starts) % 2 === 1,
       lease: directives?.['split-brain-strategy'] === 'lease-majority' ? this.#lease : undefined,
       isFlowTight: this.options.seed % TIGHT_FLOW_EVERY === 0,
       // A restarted node contacts the other nodes: the first of its own seeds would found another mesh if it were cut

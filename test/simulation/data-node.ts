@@ -12,7 +12,7 @@ import { type Config, loadConfig } from '../../src/config/index.ts'
 import { Log } from '../../src/log/log.ts'
 import { scriptEngine } from '../../src/lua/index.ts'
 import { MeshNode } from '../../src/mesh/node.ts'
-import { knowsLongRanges, type MeshSettings, meshSettings } from '../../src/mesh/settings.ts'
+import { type MeshSettings, meshSettings } from '../../src/mesh/settings.ts'
 import { MeshStatus } from '../../src/mesh/status.ts'
 import { Node } from '../../src/node/node.ts'
 import { hexIdOf } from '../../src/session/hex-id.ts'
@@ -36,12 +36,9 @@ export interface DataNodeOptions {
   readonly seeds: readonly Address[]
   /** The directives of the node. */
   readonly directives?: Readonly<Record<string, string>> | undefined
-  readonly presets?: readonly string[] | undefined
   /** Gets the spans if the directive `tracing` is on. */
   readonly tracer?: TracerPort | undefined
   readonly lease?: LeasePort | undefined
-  /** The node does not announce support for long slot ranges, like builds up to 7f0564b. */
-  readonly isOfFormerBuild?: boolean
   /** Requests and replies of a few bytes count as long ones, so that flow control is always at work. */
   readonly isFlowTight?: boolean
   /** Receives the lines of its log; by default nothing is logged. */
@@ -98,9 +95,7 @@ export class DataNode {
     const usual = meshSettings(config, hexIdOf(name), CLIENT_PORT, host)
     const settings: MeshSettings = {
       ...usual,
-      presets: options.presets ?? usual.presets,
       name,
-      roles: usual.roles.filter((role) => options.isOfFormerBuild !== true || !knowsLongRanges([role])),
       busPort: BUS_PORT,
     }
     this.mesh = new MeshNode(this.node, settings, {

@@ -28,8 +28,6 @@ export interface RunOptions {
   readonly scenario?: Scenario
   /** The split-brain strategy; by default that of a node. */
   readonly strategy?: SimulatedStrategyName
-  /** Nodes of the former build among them. */
-  readonly hasFormerBuilds?: boolean
   /** `placement together`. */
   readonly isTogether?: boolean
   /** Nodes without data, which have clients and faults of their own. */
@@ -93,14 +91,14 @@ class DataRun {
     const size = options.size ?? [3, 3, 3, 4, 5][rng.below(5)]!
     const replicationFactor = options.replicationFactor ?? (size === 5 && rng.chance(0.5) ? 5 : 3)
     const areDatagramsBlocked = rng.chance(BLOCKED_SHARE) && options.scenario === undefined
-    const { hasFormerBuilds, onLine, seed, strategy } = options
+    const { onLine, seed, strategy } = options
     const directives = strategy && directivesFor(strategy, size)
     const directivesOf = () => ({
       ...directives,
       placement: options.isTogether ? 'together' : 'spread',
       ...workload.directives,
     })
-    const shape = { seed, size, replicationFactor, hasFormerBuilds }
+    const shape = { seed, size, replicationFactor }
     this.mesh = new DataMesh({ ...shape, areDatagramsBlocked, onLine, directivesOf })
     this.#edges = new EdgeNodes(this.mesh, options.edgeCount ?? 0)
   }

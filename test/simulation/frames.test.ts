@@ -1,4 +1,4 @@
-// Links that lose single frames, alone and together with all other faults.
+// Links that stall because packets are lost, alone and together with all other faults.
 
 import assert from 'node:assert/strict'
 import { freshSeeds, seeded } from '../support/seeded.ts'
@@ -20,10 +20,6 @@ function runWith(kinds: readonly TroubleKind[]): (seed: number) => void {
   }
 }
 
-seeded(
-  'while links lose frames all promises are kept, and hardly a request fails',
-  SEEDS,
-  runWith(['frames']),
-)
+seeded('while links stall all promises are kept, and hardly a request fails', SEEDS, runWith(['frames']))
 seeded('so they are when others die and links break meanwhile', SEEDS, runWith(LOST_FRAMES))
 seeded('all promises are kept for new random seeds', freshSeeds(SEEDS_FRESH), runWith(LOST_FRAMES))

@@ -1,10 +1,10 @@
-/* Nodes agree on where keys lie: they take over presets, refuse other rules, and keep one primary with together. */
+/* Nodes agree on where keys lie: they refuse other rules, and keep one primary with together. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { PRESETS } from '../../src/config/key-groups.ts'
 import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
 
-const OLDER = ['bull:*']
-const NEWER = ['bull:*', 'new:*']
+const PRESET_GROUPS = PRESETS.join(' ')
 
 function awaitCalm(mesh: DataMesh): DataMesh {
   assert.ok(
@@ -21,41 +21,20 @@ function formed(options: Partial<DataMeshOptions>): DataMesh {
   )
 }
 
-function assertPatterns(mesh: DataMesh, patterns: readonly string[]): void {
-  for (const { node } of mesh.up) assert.deepEqual(node.space.groups.patterns, patterns)
-}
-
-test('nodes of another release that join at the same time take over the presets of the mesh', () => {
-  for (const [ofMesh, ofNewcomers] of [
-    [OLDER, NEWER],
-    [NEWER, OLDER],
-  ] as const) {
-    const mesh = formed({ size: 2, presetsOf: (number) => (number < 2 ? ofMesh : ofNewcomers) })
-    mesh.grow()
-    mesh.grow()
-    assertPatterns(awaitCalm(mesh), ofMesh)
-  }
-})
-
-test('nodes of two releases that found a mesh use the presets of the older one', () => {
-  for (const older of [0, 2])
-    assertPatterns(formed({ presetsOf: (number) => (number === older ? OLDER : NEWER) }), OLDER)
-})
-
 test('the longest key-groups fit into the handshake', () => {
   const patterns = Array.from({ length: 31 }, (_, i) => `${i}:*`.padStart(64, 'k'))
   formed({ size: 2, directivesOf: () => ({ 'key-groups': `presets ${patterns.join(' ')}` }) })
 })
 
 for (const [name, value, own] of [
-  ['key-groups', 'cart:*', "placement spread and key-groups 'cart:*'"],
-  ['placement', 'together', "placement together and key-groups 'presets'"],
+  ['key-groups', 'cart:*', "placement spread and the key groups 'cart:*'"],
+  ['placement', 'together', `placement together and the key groups '${PRESET_GROUPS}'`],
 ] as const) {
   test(`a node that restarts with another value of ${name} stays outside, and logs both values`, () => {
     let directives = {}
     const lines: string[] = []
     const onLine = (node: string, line: string) => node === 'n2' && lines.push(line)
-    const mesh = formed({ directivesOf: () => directives, presetsOf: () => OLDER, onLine })
+    const mesh = formed({ directivesOf: () => directives, onLine })
     const restart = (given: object): void => {
       directives = given
       mesh.crash(2, false)
@@ -67,7 +46,7 @@ for (const [name, value, own] of [
       mesh.up.map((node) => node.mesh.membership.life.agreement.state.members.size),
       [2, 2, 0],
     )
-    const both = `That node has placement spread and key-groups 'presets' (presets: bull:*); this node has ${own}`
+    const both = `That node has placement spread and the key groups '${PRESET_GROUPS}'; this node has ${own}`
     assert.ok(
       lines.some((line) => line.includes(both)),
       lines.slice(0, 80).join('\n'),

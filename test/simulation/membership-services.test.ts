@@ -1,7 +1,7 @@
 /* Services of the membership library: messages, keys, data centres, heartbeats, events. Failures print their seed. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { RecordingSink } from '../../gossip/index.ts'
+import { RecordingSink } from '../support/in-process-gossip.ts'
 import { seeded } from '../support/seeded.ts'
 import {
   addressOf,

@@ -3,7 +3,8 @@
  * seed.
  */
 import assert from 'node:assert/strict'
-import { MemoryLease, PEKKO_DEFAULTS, type SplitBrainSettings } from '../../gossip/index.ts'
+import { PEKKO_DEFAULTS, type SplitBrainSettings } from '../../gossip/index.ts'
+import { MemoryLease } from '../support/memory-lease.ts'
 import { seeded } from '../support/seeded.ts'
 import {
   addressOf,

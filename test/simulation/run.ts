@@ -3,7 +3,7 @@
  *
  *   npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]
  *   npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]
- *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--mixed] [--together] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]
+ *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--together] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]
  *   npm run sim -- bank [the options of data]
  *   npm run sim -- progress [--from 1] [--seeds 1]
  *
@@ -156,7 +156,6 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       copies: { type: 'string' },
       chaos: { type: 'string', default: '20' },
       lasting: { type: 'boolean', default: false },
-      mixed: { type: 'boolean', default: false },
       together: { type: 'boolean', default: false },
       edges: { type: 'string', default: '0' },
       strategy: { type: 'string' },
@@ -185,7 +184,6 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       ...(isScenario(scenario) ? staged(scenario) : {}),
       ...(isSimulatedStrategy(strategy) ? { strategy } : {}),
       ...(values.lasting ? { pace: LASTING } : {}),
-      hasFormerBuilds: values.mixed,
       isTogether: values.together,
       edgeCount: Number(values.edges),
       ...(size === undefined ? {} : { size: Number(size) }),
@@ -256,7 +254,7 @@ else if (what === 'measure') {
   print(
     'npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]\n' +
       'npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]\n' +
-      '                      [--scenario swizzle-clog] [--mixed] [--together] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
+      '                      [--scenario swizzle-clog] [--together] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
       'npm run sim -- bank [the options of data]\n' +
       'npm run sim -- progress [--from 1] [--seeds 1]',
   )

@@ -43,7 +43,7 @@ export type TroubleKind =
   | 'freeze'
   /** A command blocks the event loop, and the thread sends busy notices. */
   | 'busy'
-  /** Single frames of links are lost, which no network does (MESH CHAOS DROP). */
+  /** Links stall again and again, as TCP does when packets are lost (MESH CHAOS DROP). */
   | 'frames'
   | 'clock'
   | 'slow'
@@ -61,7 +61,7 @@ export const CHANGES: readonly TroubleKind[] = ['join', 'leave', 'join', 'leave'
 /** Nodes run long commands during another fault. */
 export const HELD_UP: readonly TroubleKind[] = ['busy', 'busy', 'busy', 'busy', ...TROUBLES]
 
-/** Links lose frames during another fault. */
+/** Links stall during another fault. */
 export const LOST_FRAMES: readonly TroubleKind[] = ['frames', 'frames', 'frames', 'frames', ...TROUBLES]
 
 export function isTroubleKind(name: string): name is TroubleKind {
@@ -245,10 +245,10 @@ export class Troubles {
 
   #loseFrames(): void {
     const dropShare = this.#world.rng.between(0.02, 0.2)
-    this.#note(`frames lost ${dropShare.toFixed(2)}`)
+    this.#note(`packets of links lost ${dropShare.toFixed(2)}`)
     for (const { chaos } of this.#mesh.up) chaos.setAll({ dropShare })
     this.#last(this.#pace.lastMsMax, () => {
-      this.#note('no more frames lost')
+      this.#note('links lose no more packets')
       for (const { chaos } of this.#mesh.up) chaos.heal()
     })
   }

@@ -208,8 +208,6 @@ export const ENTRANCES: readonly string[] = [
   'src/process/script-thread/worker.ts',
   'resp/index.ts',
   'gossip/index.ts',
-  // In-memory transport: for simulations and for programs that embed nodes.
-  'src/transport/in-process.ts',
   // A client for keys over HTTP: for programs that can reach a node only by HTTP.
   'src/http/http-items.ts',
 ]

@@ -155,7 +155,7 @@ test('above the limit of open spans, requests are served without spans', () => {
   assert.deepEqual([openMax, limit().now, limit().shed > 0], [OPEN_SPANS_MAX, 0, true])
 })
 
-test('a peer without tracing, such as an older build, is sent no context', () => {
+test('a peer without tracing is sent no context', () => {
   const mesh = calmMesh((number) => ({ tracing: number === 1 ? 'no' : 'yes' }))
   const trace = new Trace()
   assert.deepEqual(send(mesh, [`SET ${keyAt(mesh, 0)} v`, `INCR ${keyAt(mesh, 1)}`], trace), ['+OK', ':1'])

@@ -89,7 +89,7 @@ test('a peer that replies only to pings gets single requests, and all requests o
   const outcomes: string[] = []
   const note = (outcome: Outcome) =>
     outcomes.push(outcome.kind === 'answer' ? 'answer' : `${outcome.reason}: ${outcome.detail}`)
-  const ask = () => a.pool.ask('b', verbs.forward, [1], Buffer.alloc(1), 500, note)
+  const ask = () => a.pool.ask('b', verbs.forward, [1, 0], Buffer.alloc(1), 500, note)
   for (let second = 0; second < 20; second++) {
     for (let i = 0; i < 10; i++) ask()
     world.run(1000)
@@ -113,7 +113,7 @@ test('requests without a deadline are sent even if the circuit is open', () => {
   let heard = 0
   b.verbs.bind('forward', () => void heard++)
   const ask = (deadlineMs: number) =>
-    a.pool.ask('b', verbs.forward, [1], Buffer.alloc(1), deadlineMs, () => {})
+    a.pool.ask('b', verbs.forward, [1, 0], Buffer.alloc(1), deadlineMs, () => {})
   for (let i = 0; i < 30; i++) {
     ask(200)
     world.run(100)
@@ -135,7 +135,7 @@ test('a peer that replied too late for a long time gets all requests within a se
   })
   const circuitAfter = (steps: number) => {
     for (const end = step + steps; step < end; step++) {
-      a.pool.ask('b', verbs.forward, [1], Buffer.alloc(1), 500, () => {})
+      a.pool.ask('b', verbs.forward, [1, 0], Buffer.alloc(1), 500, () => {})
       world.run(100)
       for (const one of owed) if (one.step + delaySteps <= step) one.reply()
       owed = owed.filter((one) => one.step + delaySteps > step)

@@ -1,5 +1,5 @@
 /*
- * Injected faults: delays, partitions, broken connections and dropped frames, for each peer, and switchable at run
+ * Injected faults: delays, partitions, broken connections and lost packets, for each peer, and switchable at run
  * time.
  */
 import assert from 'node:assert/strict'
@@ -102,21 +102,33 @@ test('a paused node continues where it stopped', () => {
   assert.equal(a.pool.context.counters.linksClosed, 0)
 })
 
-test('only whole frames are dropped, so that the rest of the stream stays readable', () => {
-  const { world, a, b, got, say } = worldOfThree()
-  a.faults.set('b:7000', { dropShare: 0.3 })
-  const outcomes: Record<string, number> = { answer: 0, failed: 0 }
-  b.verbs.bind('forward', (from, { correlation }) => from.answer(correlation, []))
+test('lost packets stall a link, and all its frames arrive in their order', () => {
+  const { world, a, got, say } = worldOfThree()
+  a.faults.set('b:7000', { dropShare: 0.1 })
+  let lateCount = 0
   for (let at = 0; at < 300; at++) {
     say(a, 'b')
-    a.pool.ask('b', verbs.forward, [1], body, 500, (outcome) => outcomes[outcome.kind]!++)
-    if (at % 7 === 0) world.run(1)
+    world.run(10)
+    if (got.b!.length <= at) lateCount++
   }
-  world.run(1000)
-  assert.equal(b.pool.context.counters.badFrames, 0)
-  assert.ok(got.b!.length > 170 && got.b!.length < 250, `${got.b!.length}`)
-  assert.ok(outcomes.failed! > 50 && outcomes.failed! < 130, `${outcomes.failed}`)
-  assert.equal(outcomes.answer! + outcomes.failed!, 300)
+  world.run(2000)
+  assert.deepEqual(
+    got.b,
+    Array.from({ length: 300 }, (_, at) => at),
+  )
+  assert.ok(a.faults.counters.stalls > 10 && lateCount >= a.faults.counters.stalls, `${lateCount} late`)
+  assert.equal(a.pool.context.counters.linksClosed, 0)
+})
+
+test('a link that loses every packet goes on when the loss ends', () => {
+  const { world, a, got, say } = worldOfThree()
+  a.faults.set('b:7000', { dropShare: 1 })
+  say(a, 'b')
+  world.run(500)
+  assert.deepEqual(got.b, [])
+  a.faults.heal()
+  world.run(500)
+  assert.deepEqual(got.b, [0])
 })
 
 test('a broken connection is opened again', () => {

@@ -8,8 +8,7 @@ import test from 'node:test'
 import { HeaderCodec } from '../../src/transport/frame-header.ts'
 import { Handshake, type HandshakeStep } from '../../src/transport/handshake.ts'
 import type { MeshIdentity, Refusal } from '../../src/transport/link-ports.ts'
-import { protocolMajor } from '../../src/transport/protocol.ts'
-import { ownNumberMax, type VerbRow, verbs } from '../../src/transport/verbs.ts'
+import { ownNumberMax, PROTOCOL, type VerbRow, verbs } from '../../src/transport/verbs.ts'
 import { identityOf, MeshWorld, type NodeOptions, rngOf } from './mesh-world.ts'
 
 const codec = new HeaderCodec()
@@ -53,8 +52,8 @@ function play(a: MeshIdentity, b: MeshIdentity, alter: (said: Said) => Said = (s
 test('two nodes of one mesh identify each other, with and without a secret', () => {
   for (const secret of ['', 'open sesame']) {
     const { step, said, sides } = play(
-      { ...identityOf('a', { secret }), features: ['new', 'both'] },
-      { ...identityOf('b', { secret, birth: 7 }), features: ['both', 'other'] },
+      { ...identityOf('a', { secret }), isEdge: true },
+      { ...identityOf('b', { secret, birth: 7 }), isTracing: true },
     )
     assert.equal(step.isDone, true)
     assert.deepEqual(
@@ -64,7 +63,13 @@ test('two nodes of one mesh identify each other, with and without a secret', () 
     assert.equal(sides[0]!.peer?.id, 'b')
     assert.equal(sides[0]!.peer?.birth, 7)
     assert.equal(sides[1]!.peer?.address, 'a:7000')
-    assert.deepEqual([...sides[1]!.peer!.features], ['both'], 'unknown features are ignored')
+    assert.deepEqual(
+      sides.map(({ peer }) => [peer!.isEdge, peer!.isTracing]),
+      [
+        [false, true],
+        [true, false],
+      ],
+    )
   }
 })
 
@@ -110,7 +115,7 @@ test('no verb is served before the peer has proven the secret', () => {
     const stranger = dialRaw(world, 'a')
     world.run(1)
     const nonce = Buffer.alloc(16, 7)
-    stranger.say(verbs.hello.number, 0, [protocolMajor, 0, [], 'test', 'x', 1, 'x:1', 1, true, nonce])
+    stranger.say(verbs.hello.number, 0, [PROTOCOL, 'test', 'x', 1, 'x:1', 1, true, false, false, nonce])
     world.run(1)
     assert.ok(!stranger.isClosed(), 'it is asked for a proof')
     stranger.say(number, 1, [])
@@ -125,7 +130,7 @@ test('a changed field of an introduction invalidates the proof', () => {
   const meddle = (said: Said): Said => {
     if (said.verb !== verbs.challenge) return said
     const fields = codec.decode(said.header, 0, said.header.length)!.slice(2)
-    fields[6] = 'evil:1'
+    fields[4] = 'evil:1'
     return { verb: said.verb, header: Buffer.from(codec.encode(said.verb.number, 0, fields)) }
   }
   const { step } = play(identityOf('a', { secret }), identityOf('b', { secret }), meddle)
@@ -138,13 +143,10 @@ test('a node of another mesh, with another protocol, with an unexpected id or wi
   assert.equal(play(identityOf('a', { cluster: 'other' }), identityOf('b')).step.refusal, 'cluster')
   assert.equal(play(identityOf('b'), identityOf('b')).step.refusal, 'identity')
   assert.equal(
-    hear(acceptor(), { verb: verbs.hello, header: hello([protocolMajor + 1, 'whatever comes']) }).refusal,
+    hear(acceptor(), { verb: verbs.hello, header: hello([PROTOCOL + 1, 'whatever comes']) }).refusal,
     'version',
   )
-  assert.equal(
-    hear(acceptor(), { verb: verbs.hello, header: hello([protocolMajor, 0]) }).refusal,
-    'malformed',
-  )
+  assert.equal(hear(acceptor(), { verb: verbs.hello, header: hello([PROTOCOL, 0]) }).refusal, 'malformed')
   assert.equal(hear(acceptor(), { verb: verbs.hello, header: hello([]) }).refusal, 'malformed')
   const proof = {
     verb: verbs.proof,

@@ -5,18 +5,17 @@
  */
 import { Log } from '../../src/log/log.ts'
 import { Faults } from '../../src/transport/fault-injection.ts'
-import { type InProcessHooks, InProcessNetwork } from '../../src/transport/in-process.ts'
 import type { LinkLimits, MeshIdentity } from '../../src/transport/link-ports.ts'
 import { Pool } from '../../src/transport/pool.ts'
 import type { PoolLimits } from '../../src/transport/pool-ports.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import type { MeshPorts } from '../../src/transport/wires.ts'
+import { type InProcessHooks, InProcessNetwork } from '../support/in-process-wires.ts'
 
 export interface NodeOptions {
   secret?: string
   cluster?: string
   birth?: number
-  features?: string[]
   limits?: Partial<PoolLimits>
   linkLimits?: Partial<LinkLimits>
   isBeating?: () => boolean
@@ -84,7 +83,9 @@ export function identityOf(id: string, options: NodeOptions = {}): MeshIdentity 
     id,
     birth: options.birth ?? 1,
     address: `${id}:7000`,
-    features: options.features ?? [],
+    isEdge: false,
+    isTracing: false,
+    layout: '',
     secret: options.secret ?? '',
   }
 }

@@ -44,7 +44,7 @@ test('a lost member is dialled again with backoff, and requests fail at once mea
   assert.ok(dials > 10 && dials < 30, `${dials} dials in 20 s`)
   assert.equal(a.pool.send('b', verbs.gossip, [], body), false)
   const outcomes: string[] = []
-  a.pool.ask('b', verbs.forward, [1], body, 9999, (outcome) => outcomes.push(outcome.kind))
+  a.pool.ask('b', verbs.forward, [1, 0], body, 9999, (outcome) => outcomes.push(outcome.kind))
   world.run(0)
   assert.deepEqual(outcomes, ['failed'])
   world.node('b', { birth: 2 })
@@ -68,7 +68,7 @@ test('a restarted peer replaces its former process, whose requests fail', () => 
   b.verbs.bind('forward', () => {})
   world.meet()
   const outcomes: string[] = []
-  a.pool.ask('b', verbs.forward, [1], body, 60000, (outcome) =>
+  a.pool.ask('b', verbs.forward, [1, 0], body, 60000, (outcome) =>
     outcomes.push(outcome.kind === 'failed' ? outcome.detail : outcome.kind),
   )
   world.run(10)
@@ -207,7 +207,7 @@ test('a leaving node answers open requests, sends no new ones, and is not dialle
   )
   world.meet()
   const outcomes: string[] = []
-  a.pool.ask('b', verbs.forward, [1], body, 5000, (outcome) => outcomes.push(outcome.kind))
+  a.pool.ask('b', verbs.forward, [1, 0], body, 5000, (outcome) => outcomes.push(outcome.kind))
   world.run(10)
   b.pool.leave()
   world.run(100)
@@ -229,7 +229,7 @@ test('close ends all links and fails every request', () => {
   b.verbs.bind('forward', () => {})
   world.meet()
   const outcomes: string[] = []
-  a.pool.ask('b', verbs.forward, [1], body, 5000, (outcome) => outcomes.push(outcome.kind))
+  a.pool.ask('b', verbs.forward, [1, 0], body, 5000, (outcome) => outcomes.push(outcome.kind))
   world.run(10)
   a.pool.close()
   assert.deepEqual(outcomes, ['failed'])
@@ -250,19 +250,17 @@ test('verbs are declared once and bound once, except those of the link itself', 
   assert.throws(() => table.bind('nonsense', () => {}), /cannot be bound/)
 })
 
-test('the id and the features of the node at an address are known while a link to it is up', () => {
+test('the id of the node at an address is known while a link to it is up', () => {
   const world = new MeshWorld()
-  const a = world.node('a', { features: ['new'] })
-  world.node('b', { features: ['new'] })
-  world.node('older')
+  const a = world.node('a')
+  world.node('b')
   world.meet()
-  assert.equal(a.pool.idAt('b:7000', 'new'), undefined, 'not linked yet')
-  for (const id of ['b', 'older']) a.pool.to(id)
+  assert.equal(a.pool.idAt('b:7000'), undefined, 'not linked yet')
+  a.pool.to('b')
   world.run(10)
-  assert.equal(a.pool.idAt('b:7000', 'new'), 'b')
-  assert.equal(a.pool.idAt('older:7000', 'new'), undefined)
-  assert.equal(a.pool.idAt('nobody:7000', 'new'), undefined)
+  assert.equal(a.pool.idAt('b:7000'), 'b')
+  assert.equal(a.pool.idAt('nobody:7000'), undefined)
   world.kill('b')
   world.run(10)
-  assert.equal(a.pool.idAt('b:7000', 'new'), undefined)
+  assert.equal(a.pool.idAt('b:7000'), undefined)
 })

@@ -5,8 +5,7 @@
 import { Buffer } from 'node:buffer'
 import { FrameReader, frameBytesMax } from '../../src/transport/frame.ts'
 import { HeaderCodec } from '../../src/transport/frame-header.ts'
-import { protocolMajor } from '../../src/transport/protocol.ts'
-import { verbs } from '../../src/transport/verbs.ts'
+import { PROTOCOL, verbs } from '../../src/transport/verbs.ts'
 import type { Wire } from '../../src/transport/wires.ts'
 import type { MeshWorld } from './mesh-world.ts'
 
@@ -30,14 +29,14 @@ export class Stranger {
   }
 
   introduction(): unknown[] {
-    return [protocolMajor, 0, [], 'test', 'stranger', 1, 'x:1', 1, false, Buffer.alloc(16, 7)]
+    return [PROTOCOL, 'test', 'stranger', 1, 'x:1', 1, false, false, false, Buffer.alloc(16, 7)]
   }
 
   onFrame(bytes: Buffer, start: number, end: number): boolean {
     const bodyAt = start + 2 + bytes.readUInt16BE(start)
     const header = this.#codec.decode(bytes, start + 2, bodyAt)!
     this.heard.push([...header, Buffer.from(bytes.subarray(bodyAt, end))])
-    if (header[0] === verbs.challenge.number) this.say(verbs.proof.number, 0, [Buffer.alloc(0)])
+    if (header[0] === verbs.challenge.number) this.say(verbs.proof.number, 0, [Buffer.alloc(0), ''])
     if (header[0] === verbs.welcome.number) this.isUp = true
     return true
   }

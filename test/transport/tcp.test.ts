@@ -33,7 +33,16 @@ async function startNode(id: string, secret = 'shh'): Promise<RealNode> {
   })
   const address = `127.0.0.1:${listening.port}`
   pool = new Pool({
-    identity: { cluster: 'test', id, birth: Date.now(), address, features: [], secret },
+    identity: {
+      cluster: 'test',
+      id,
+      birth: Date.now(),
+      address,
+      isEdge: false,
+      isTracing: false,
+      layout: '',
+      secret,
+    },
     wires,
     verbs: table,
     ports: {
@@ -101,7 +110,7 @@ test('requests of every size are answered over TCP, with both sides dialling', a
     ] as const)
       for (const size of sizes) {
         const sent = Buffer.alloc(size, size % 251)
-        from.pool.ask(to, verbs.forward, [1], sent, 15000, (outcome) => {
+        from.pool.ask(to, verbs.forward, [1, 0], sent, 15000, (outcome) => {
           assert.equal(outcome.kind, 'answer')
           if (outcome.kind === 'answer') assert.ok(outcome.body.equals(sent))
           doneCount++
@@ -148,7 +157,7 @@ test('leaving over TCP loses no reply', async () => {
       setTimeout(() => from.answer(correlation, [], Buffer.alloc(5000000, 1)), 50)
     })
     let bytes = 0
-    a.pool.ask('b', verbs.forward, [1], Buffer.from('x'), 10000, (outcome) => {
+    a.pool.ask('b', verbs.forward, [1, 0], Buffer.from('x'), 10000, (outcome) => {
       bytes = outcome.kind === 'answer' ? outcome.end - outcome.start : -1
     })
     await until(() => b.pool.isUp('a') && b.pool.to('a')!.owedCount === 1)

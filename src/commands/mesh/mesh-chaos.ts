@@ -46,7 +46,7 @@ export const CHAOS_HELP: readonly string[] = [
   'CHAOS DELAY <least-ms> <most-ms> [<node> ...]',
   '    Delay everything sent to these nodes, or to all.',
   'CHAOS DROP <percent> [<node> ...]',
-  '    Drop that share of the frames and datagrams sent to these nodes, or to all.',
+  '    Lose that share of the packets to these nodes, or to all. Datagrams vanish, and links stall.',
   'CHAOS PAUSE',
   '    Stop all traffic with other nodes, until CLEAR.',
   'CHAOS STATUS',
@@ -122,12 +122,12 @@ function status(call: Call, faults: Faults): void {
   const nodes = node.mesh.nodes()
   const nameOf = (address: Address): string =>
     nodes.find(({ busPort, host }) => joinAddress(host, busPort) === address)?.name ?? address
-  const { framesDropped, wiresBroken, writesHeld } = faults.counters
+  const { stalls, wiresBroken, writesHeld } = faults.counters
   const rows = faults.rows()
   reply.map(5)
   reply.bulkText('on')
   reply.bulkText(faults.isOn ? 'yes' : 'no')
-  for (const [name, count] of Object.entries({ framesDropped, wiresBroken, writesHeld })) {
+  for (const [name, count] of Object.entries({ stalls, wiresBroken, writesHeld })) {
     reply.bulkText(name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`))
     reply.integer(count)
   }

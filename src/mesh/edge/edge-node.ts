@@ -16,7 +16,6 @@ import type { Link } from '../../transport/link.ts'
 import { nothing } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import type { PoolEvents } from '../../transport/pool-ports.ts'
-import { SERVES_EDGES } from '../../transport/protocol.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshEventLog } from '../event-log.ts'
@@ -124,10 +123,8 @@ export class EdgeNode implements MemberBelief, PoolEvents {
     })
   }
 
-  onLinkUp(id: string, { peer, remote }: Link): void {
-    const { clock, eventLog, peerStatuses, pool, routing, scripts } = this.#mesh
-    if (!peer.features.has(SERVES_EDGES) && pool.context.told.noteIfDue(`old ${id}`, clock.monotonicMs()))
-      eventLog.tell('warning', 'edge-unsupported', sentences.unsupported(remote))
+  onLinkUp(id: string): void {
+    const { clock, peerStatuses, routing, scripts } = this.#mesh
     peerStatuses.onLinkUp(id, clock.monotonicMs())
     scripts.onLinkUp(id)
     routing.waits.onLinkUp(id)

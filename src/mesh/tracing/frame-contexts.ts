@@ -8,7 +8,6 @@ import { OPEN_SPANS_MAX } from '../../tracing/spans.ts'
 import { isSampled, parseTraceparent, type Traceparent } from '../../tracing/traceparent.ts'
 import type { PeerIdentity } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
-import { TRACING } from '../../transport/protocol.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import type { VerbRow } from '../../transport/verbs.ts'
 
@@ -32,10 +31,10 @@ export class FrameContexts {
     })
   }
 
-  /** Older builds, and nodes with tracing off, get nothing. */
+  /** Nodes with tracing off get nothing. */
   send(peerId: string, number: number, contexts: Contexts): void {
     const link = this.#pool.to(peerId)
-    if (link?.peer.features.has(TRACING)) link.send(this.#verb, [number], encode(contexts))
+    if (link?.peer.isTracing) link.send(this.#verb, [number], encode(contexts))
   }
 
   take(peerId: string, number: number): Contexts | undefined {

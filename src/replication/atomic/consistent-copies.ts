@@ -63,7 +63,6 @@ export class ConsistentCopies {
     const { peers, roles } = this.#parts
     if (roles.roles[scope] !== ELSEWHERE || this.#asked.has(scope) || this.#asked.size >= ASKS_MAX) return
     const primaryId = roles.primaryId(scope)!
-    if (this.#parts.isOlderBuild(primaryId)) return
     this.#asked.add(scope)
     const generation = this.#generation
     peers.ask(primaryId, verbs.scopeDigest, [scope], NOTHING, DEADLINE_MS, (outcome) => {

@@ -24,6 +24,4 @@ export interface TailParts {
   readonly tails: Tails
   readonly peers: PeerPort
   readonly clock: Clock
-  /** True for a linked peer that knows nothing of tails. */
-  isOlderBuild(peerId: string): boolean
 }

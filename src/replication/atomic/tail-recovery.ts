@@ -75,7 +75,7 @@ export class TailRecovery implements RecoveredTails {
     }
     tails.rollBack()
     const claimed = places.filter((place) => isClaimed(slots[place]!))
-    if (claimed.length === 0 || !answer.knowsTails) return done(true)
+    if (claimed.length === 0) return done(true)
     const body = new ByteWriter()
     const questions = claimed.map((place) =>
       this.#writeQuestion(tails.scopeOf(slots[place]!), servedTerms[place]!, body),

@@ -46,10 +46,10 @@ export class TailSnapshots {
   }
 
   /** Replaces the entries of a frame that are in tails by snapshots of these tails. */
-  attach(peerId: string, frame: ByteWriter): void {
+  attach(frame: ByteWriter): void {
     const { space, tails } = this.#parts
     this.#primary.update()
-    if (tails.byScope.size === 0 || this.#parts.isOlderBuild(peerId)) return
+    if (tails.byScope.size === 0) return
     const out = new ByteWriter()
     const attached = new Set<Tail>()
     const { bytes } = frame

@@ -3,9 +3,10 @@
  * hundreds in a loaded one), so what adjacent slots have in common is sent once, and of empty slots nothing else.
  *
  *   query   { u16 first slot, the top bit: the asker claims them | u16 count | u32 term, of a claim }*
- *   reply   { u16 count | u8 flags (slot-summary.ts) | u32 promised term | with TAIL_STATE: u32 | unless EMPTY: a summary of each }*
+ *   reply   { u16 count | u8 flags (slot-summary.ts) | u32 promised term | u32 tail state | unless EMPTY: a summary of each }*
  *
- * The reply goes through the queried slots in their order; its runs need not be those of the query.
+ * The reply goes through the queried slots in their order; its runs need not be those of the query. The tail state is twice
+ * the served term, plus 1 if the slot has a tail (tail-hooks.ts).
  */
 import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -15,8 +16,6 @@ import { COMPLETE, EMPTY, HELD, OWNED, SlotSummary } from './slot-summary.ts'
 const HOLDS_ALL = 0x80
 /** Not sent either: the asker has pulled everything that the owner has. */
 const PULLED = 0x40
-/** Only as bytes: the served term follows, and whether there is a tail (tail-hooks.ts). Not sent to older builds. */
-const TAIL_STATE = 0x40
 const CLAIM = 0x8000
 const WORDS = 3
 
@@ -83,13 +82,13 @@ export class AnswerWriter {
   #count = 0
   #flags = 0
   #term = 0
-  #tailState: number | undefined
+  #tailState = 0
 
   constructor(out: ByteWriter) {
     this.#out = out
   }
 
-  add(flags: number, promisedTerm: number, summary: SlotSummary, tailState?: number): void {
+  add(flags: number, promisedTerm: number, summary: SlotSummary, tailState: number): void {
     const all = summary.isEmpty ? flags | EMPTY : flags
     const isSame = all === this.#flags && promisedTerm === this.#term && tailState === this.#tailState
     if (this.#mark < 0 || !isSame) this.#begin(all, promisedTerm, tailState)
@@ -102,7 +101,7 @@ export class AnswerWriter {
     this.#mark = -1
   }
 
-  #begin(flags: number, term: number, tailState: number | undefined): void {
+  #begin(flags: number, term: number, tailState: number): void {
     this.end()
     this.#mark = this.#out.length
     this.#count = 0
@@ -110,9 +109,9 @@ export class AnswerWriter {
     this.#term = term
     this.#tailState = tailState
     this.#out.u16(0)
-    this.#out.u8(tailState === undefined ? flags : flags | TAIL_STATE)
+    this.#out.u8(flags)
     this.#out.u32(term)
-    if (tailState !== undefined) this.#out.u32(tailState)
+    this.#out.u32(tailState)
   }
 }
 
@@ -126,8 +125,6 @@ export class DigestReply {
   /** By place: the served term of the slot at the owner, and 1 if it has a tail there (atomic/tails.ts). */
   readonly servedTerms: Uint32Array
   readonly hasTail: Uint8Array
-  /** False for an owner of an older build. */
-  knowsTails = false
   /** Null as long as the owner has data in no slot. */
   #sums: Int32Array | null = null
 
@@ -198,8 +195,7 @@ export class DigestReply {
       const count = input.u16()
       const flags = input.u8()
       const term = input.u32()
-      this.knowsTails = (flags & TAIL_STATE) !== 0
-      const tailState = this.knowsTails ? input.u32() : 0
+      const tailState = input.u32()
       if (count === 0 || at + count > places.length) return false
       for (const end = at + count; at < end; at++) {
         const place = places[at]!

@@ -13,7 +13,6 @@ import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { carriedBytesMax } from '../../transport/frame.ts'
 import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
-import { TAILS } from '../../transport/protocol.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import type { Claims } from '../ownership/claims.ts'
 import type { SlotRoles } from '../ownership/slot-roles.ts'
@@ -114,7 +113,6 @@ export class OwnerReplies {
     const outclaimed: number[] = []
     const question = new QueryReader(input)
     const answer = new AnswerWriter(this.#out)
-    const tails = replica.tails !== null && from.peer.features.has(TAILS) ? replica.tails : null
     while (question.next()) {
       const { claimTerm, slot } = question
       this.#endFormerPromise(slot)
@@ -122,7 +120,7 @@ export class OwnerReplies {
       if (flags === 0) flags = this.#formerOwnershipOf(slot)
       else if (claimTerm !== 0) flags |= this.#grant(slot, from.peer.id, claimTerm, outclaimed)
       this.#summary.measure(space, slot)
-      answer.add(flags, claims.termOf(slot), this.#summary, tails?.stateOf(slot))
+      answer.add(flags, claims.termOf(slot), this.#summary, replica.tails?.stateOf(slot) ?? 0)
     }
     answer.end()
     if (question.isBroken) from.fail(correlation, 'not a list of slots')
@@ -211,7 +209,7 @@ export class OwnerReplies {
       else this.#writeEntryOf(names)
     }
     if (names.isBroken) return from.fail(correlation, 'not a list of keys')
-    if (flags !== READ_STANDINGS) this.#parts.replica.tails?.attach(from.peer.id, this.#out)
+    if (flags !== READ_STANDINGS) this.#parts.replica.tails?.attach(this.#out)
     from.answer(correlation, [count], this.#out.bytes, 0, this.#out.length)
   }
 

@@ -69,7 +69,7 @@ export class SlotStreamSource {
       cursor = this.#write(slot, cursor)
       if (cursor === 0) told++
     }
-    this.tails?.attach(from.peer.id, out)
+    this.tails?.attach(out)
     this.counters.bytes += out.length
     from.answer(correlation, [told, cursor, this.#ports.isServing()], out.bytes, 0, out.length)
   }

@@ -112,8 +112,7 @@ export class LeadershipTransfer {
     const { roles, selfId } = this.#parts
     const fields = [this.#ports.fingerprint(), roles.mayBePrimary(selfId)]
     this.#ports.ask(id, verbs.yield, fields, NOTHING, patienceMs, (outcome) => {
-      const reason = outcome.kind === 'failed' ? outcome.reason : ''
-      const hasRefused = reason === 'refused' || reason === 'lost'
+      const hasRefused = outcome.kind === 'failed' && outcome.reason === 'refused'
       // A node that is not ready is no primary, whichever placement it knows: do not ask it again.
       if (hasRefused && patienceMs > AGAIN_MS && roles.mayBePrimary(id)) this.#ports.after(AGAIN_MS, again)
       else done()

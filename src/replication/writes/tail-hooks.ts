@@ -6,7 +6,7 @@ import type { ByteWriter } from '../../store/byte-writer.ts'
 
 export interface TailHooks {
   /** A frame of whole entries is about to leave: adds the entries that must travel with them. */
-  attach(peerId: string, frame: ByteWriter): void
+  attach(frame: ByteWriter): void
   /** Such a frame has arrived: returns the entries to apply. */
   admit(frame: Buffer): Buffer
   /** One of them is about to be applied. */

@@ -116,7 +116,7 @@ export class Transfers {
       if (this.#write(keys[transfer.next++]!, result)) count++
     }
     if (count === 0) return transfer.done(result)
-    this.#replica.tails?.attach(peerId, out)
+    this.#replica.tails?.attach(out)
     this.counters.framesOut++
     this.counters.keysOut += count
     this.counters.bytesOut += out.length

@@ -205,11 +205,10 @@ export class LocalWaits {
   #tell(peerId: string, number: number, reply: Buffer, tries: number): void {
     const { clock, peers, selfId } = this.#parts
     if (peerId === selfId) return this.#woken(number, true, reply)
-    const own = Buffer.from(reply)
-    peers.ask(peerId, verbs.woken, [number, true], own, DEADLINE_MS, (outcome) => {
+    peers.ask(peerId, verbs.woken, [number, true], reply, DEADLINE_MS, (outcome) => {
       if (outcome.kind === 'answer' || outcome.reason === 'closed') return
-      const next = outcome.reason === 'lost' ? own : OUTCOME_OPEN
-      if (tries < TRIES_MAX) clock.after(RETRY_DELAY_MS, () => this.#tell(peerId, number, next, tries + 1))
+      if (tries < TRIES_MAX)
+        clock.after(RETRY_DELAY_MS, () => this.#tell(peerId, number, OUTCOME_OPEN, tries + 1))
     })
   }
 }

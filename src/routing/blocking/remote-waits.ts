@@ -276,7 +276,7 @@ export class RemoteWaits {
     peers.ask(peerId, verbs.unwait, [number, number], NOTHING, DEADLINE_MS, (outcome) => {
       const reason = outcome.kind === 'failed' ? outcome.reason : ''
       const wait = this.#byNumber.get(number)
-      if ((reason === 'overload' || reason === 'lost') && tries < TRIES_MAX) {
+      if (reason === 'overload' && tries < TRIES_MAX) {
         clock.after(RETRY_DELAY_MS, () => this.#end(peerId, number, tries + 1))
       } else if (wait !== undefined && reason === 'closed') this.#onRefused(wait)
       else if (wait !== undefined && reason !== '') this.#leaveOpen(wait)

@@ -44,10 +44,10 @@ export interface ForwardTracer {
 export class Frame {
   /** Number of this frame among all that this node sends. */
   number = 0
-  /** The peer, and the number of the frame sent to it before this one; -1: the peer takes frames in any order. */
+  /** The peer, and the number of the frame sent to it before this one; 0: none. */
   peerId = ''
-  previous = -1
-  /** How often this frame was not run because it, or a frame before it, was lost. */
+  previous = 0
+  /** How often this frame was not run because a frame before it was missing. */
   timesLost = 0
   /** Requests that have no reply yet. */
   openCount = 0

@@ -1,9 +1,10 @@
 /**
  * Frame order [Machine]: takes a peer's frames of requests only in the order in which they were sent (go-back-N).
  *
- *   1 2 x 4 5   3 is lost: 4 and 5 are not run, and the sender learns that 2 was the last frame taken
+ *   1 2 x 4 5   3 is missing: 4 and 5 are not run, and the sender learns that 2 was the last frame taken
  *   3' 4' 5'    so the sender sends 3 and all frames after it again, under new numbers
  *
+ * TCP loses no frame, but a frame is missing when its link has broken, or when the receiver had no room for it.
  * So no request overtakes another one of its client, and none is run twice. A frame that comes late, on a link that was
  * given up, is not run any more.
  */

@@ -22,8 +22,8 @@ export interface ForwardAnswer {
 
 export type ForwardOutcome =
   | ForwardAnswer
-  /** This frame, or one before it, was lost and not run. `lastTaken`: the last frame taken; undefined: the one before this. */
-  | { readonly kind: 'lost'; readonly lastTaken: number | undefined }
+  /** A frame before this one is missing, so this one was not run (frame-order.ts). */
+  | { readonly kind: 'lost'; readonly lastTaken: number }
   /** `isOverloaded`: the peer gets no requests for now, and this frame was not run. */
   | { readonly kind: 'failed'; readonly hasRunMaybe: boolean; readonly isOverloaded: boolean }
 
@@ -207,7 +207,7 @@ export class ReplyFetcher {
 }
 
 function wasNotHeard(outcome: ForwardOutcome): boolean {
-  return outcome.kind === 'lost' || (outcome.kind === 'failed' && !outcome.hasRunMaybe)
+  return outcome.kind === 'failed' && !outcome.hasRunMaybe
 }
 
 function firstOrderOf({ items }: Fetch): number {

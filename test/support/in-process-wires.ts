@@ -1,11 +1,19 @@
 /**
- * In-process wires [Machine]: wires between nodes of one process, for tests and simulations. They behave like
+ * In-process wires: wires between nodes of one process, for tests and simulations. They behave like
  * TCP: every write is copied and arrives later, in order. While the network is cut, data is retried until it
  * gets through. `write` returns false while the window is full, until it has drained. A peer whose machine
  * crashes sends nothing at all. Hooks set the latency and cut connections; without hooks there is no delay.
  */
 import { Buffer } from 'node:buffer'
-import type { AcceptWire, Address, LaterPort, Wire, WireEnd, WireEvents, Wires } from './wires.ts'
+import type {
+  AcceptWire,
+  Address,
+  LaterPort,
+  Wire,
+  WireEnd,
+  WireEvents,
+  Wires,
+} from '../../src/transport/wires.ts'
 
 export interface InProcessHooks {
   /** How long bytes take from one address to the other; -1 while the network between them is cut. */

@@ -1,11 +1,12 @@
 /**
- * In-process network [Machine]: transports in one process that reach each other through a shared registry.
+ * In-process network: transports in one process that reach each other through a shared registry.
  *
  * It behaves like the sockets: bytes are copied, nothing arrives during the call, and an undelivered packet is lost or
  * reported as a failure. So a mesh of many nodes fits into one test or program. Delivery uses the registry's `after`, real
  * or simulated.
  */
-import type { Address, Datagrams, Streams, Timing } from '../ports.ts'
+import type { Address, Datagrams, Streams, Timing } from '../../gossip/ports.ts'
+import type { TellSink, ToldMessage } from '../../gossip/user-messages.ts'
 
 /** Packets in flight; further datagrams are lost and further streams fail. */
 const IN_FLIGHT_COUNT_MAX = 65_536
@@ -119,5 +120,20 @@ export class InProcessClusterTransport implements Datagrams, Streams {
 
   sendStream(to: Address, bytes: Uint8Array): void {
     if (this.#isStarted) this.#network.carry(this, to, bytes, true)
+  }
+}
+
+/** Records what it receives; the oldest messages are dropped beyond the limit. */
+export class RecordingSink implements TellSink {
+  readonly messages: ToldMessage[] = []
+  readonly #countMax: number
+
+  constructor(countMax = 10_000) {
+    this.#countMax = countMax
+  }
+
+  receive(message: ToldMessage): void {
+    if (this.messages.length === this.#countMax) this.messages.shift()
+    this.messages.push(message)
   }
 }

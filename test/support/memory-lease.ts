@@ -1,11 +1,11 @@
 /**
- * Memory lease [Machine]: the lease in memory, for tests, the simulator and meshes within one process.
+ * Memory lease: the lease in memory, for tests, the simulator and meshes within one process.
  *
  * All nodes of a simulation share one register. Lost and late requests and replies are injected, so that a grant whose
  * reply comes late or never can be tested.
  */
-import type { Timing } from '../ports.ts'
-import type { LeaseAnswer, LeasePort } from './lease.ts'
+import type { Timing } from '../../gossip/ports.ts'
+import type { LeaseAnswer, LeasePort } from '../../gossip/split-brain/lease.ts'
 
 /** Faults between a node and the register, asked once per request. */
 export interface LeaseWeather {
