@@ -7,7 +7,7 @@ import { Claims } from '../../src/replication/ownership/claims.ts'
 test('promises stay correct when more node names were seen than there are numbers for them', () => {
   const claims = new Claims()
   claims.promise(5, 'kept', 3)
-  for (let i = 0; i < 70_000; i++) claims.promise(6, `n${i}`, i)
+  for (let i = 0; i < 70_000; i++) claims.promise(6, `n${i}`, i + 1)
   assert.deepEqual([claims.holderOf(5), claims.holderOf(6), claims.holderOf(7)], ['kept', 'n69999', ''])
   assert.deepEqual(
     [

@@ -85,7 +85,7 @@ test('a notice that could not be delivered is sent again, and a delivered one is
   world.run(2000)
   assert.deepEqual([first.claims.termOf(slot), third.claims.termOf(slot)], [8, 8])
   assert.deepEqual([third.claims.holderOf(slot), first.serves(keyOf(world, 0))], [first.id, true])
-  third.claims.promise(slot, third.id, 5)
+  third.claims.promiseIfCurrent(slot, third.id, 8)
   world.refresh(false)
   world.run(100)
   const told = third.countAsked('stale-primaries')

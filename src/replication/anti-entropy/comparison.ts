@@ -7,6 +7,7 @@
  * One request is under way at a time, and each waits for the byte budget of the tick. An entry that the other owner may have
  * deleted is not pushed on this node's word alone: the zombie check asks all owners about it (zombie-check.ts).
  */
+import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
@@ -185,6 +186,7 @@ export class Comparison {
       keys += next.keys
       this.#differing.pop()
     }
+    if (buckets.slots.length === 0) assertionFailed('A portion has at least one slot.')
     this.#compare(buckets)
   }
 

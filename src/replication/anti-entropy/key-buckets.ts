@@ -5,6 +5,7 @@
  *   { u16 slot | u8 bits }*                                 the request for sums; reply: { i32 | i32 }* per bucket
  *   u16 count | { u16 slot | u8 bits | u32 count | { u16 bucket }* }*                          the chosen buckets
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import type { Entries } from '../../store/entries.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -58,6 +59,7 @@ export class KeyBuckets {
 
   /** Chooses the buckets whose sums differ from those of another owner. Returns how many; -1: the sums are malformed. */
   choose(input: ByteReader): number {
+    if (this.#sums.length !== 2 * this.count) assertionFailed('Buckets are scanned before they are compared.')
     this.#isChosen = new Uint8Array(this.count)
     let chosen = 0
     for (let bucket = 0; bucket < this.count; bucket++) {

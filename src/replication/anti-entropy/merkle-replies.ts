@@ -91,9 +91,9 @@ export class MerkleReplies {
     this.#tree.share(roles, from.peer.id)
     if (level < LEAF_LEVEL) this.#tree.measure(space, level)
     const parents = level === 0 ? 1 : nodeCount(Math.min(level, LEAF_LEVEL) - 1)
-    while (!input.isAtEnd) {
+    for (let count = 0; !input.isAtEnd; count++) {
       const parent = input.u16()
-      if (input.isBroken || level > LEAF_LEVEL || parent >= parents)
+      if (input.isBroken || level > LEAF_LEVEL || parent >= parents || count >= parents)
         return from.fail(correlation, 'invalid tree nodes')
       this.#writeChildren(level, parent)
     }

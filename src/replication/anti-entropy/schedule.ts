@@ -9,6 +9,7 @@
  * comparisons would save next to nothing, and would let a difference last longer than the directive says. Clients come first:
  * each tick has a byte budget, and while the event loop lags, no comparison begins or goes on.
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { Spans } from '../../tracing/spans.ts'
 import type { SlotRoles } from '../ownership/slot-roles.ts'
@@ -239,10 +240,12 @@ export class AntiEntropy {
   }
 
   #start({ done, peerId, slot }: Order, nowMs: number): void {
+    if (this.#running !== null) assertionFailed('One comparison runs at a time.', { peerId })
     const parts: ComparisonParts = {
       ...this.#parts,
       isUrgent: done !== undefined,
       pace: (bytes, next) => {
+        if (this.#parked !== null) assertionFailed('A comparison takes one step at a time.', { peerId })
         this.#bytesLeft -= bytes
         if (this.#bytesLeft > 0 && !this.#isLagging) next()
         else this.#parked = next
@@ -267,6 +270,7 @@ export class AntiEntropy {
   #onDone(repair: Comparison): void {
     const { open, peerId, result, slot, startedMs, tree } = repair
     const nowMs = this.#ports.monotonicMs()
+    if (this.#running !== repair) assertionFailed('A comparison ends once.', { peerId })
     this.#running = null
     this.#note(repair, nowMs - this.#startedMs)
     const compared = slot === -1 ? tree.isShared : only(tree.isShared, slot)

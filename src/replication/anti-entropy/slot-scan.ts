@@ -3,6 +3,7 @@
  * the budget of this tick lasts, else a portion per tick. An entry that changes between two portions is visited before or
  * after its change, or not at all. Scans leave out entries that are just changing anyway.
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { Entries } from '../../store/entries.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 
@@ -82,6 +83,7 @@ export class SlotScans {
     for (const ref of refs) walk.visit(at, holder, ref, !isAmongRemovals)
     // A slot costs some time even if it is empty.
     this.#keysLeft -= refs.length + 1
+    if (position.hash !== 0 && position.hash <= hash) assertionFailed('A scan moves forward.', { slot })
     if (position.hash !== 0) return
     if (isAmongRemovals) position.at++
     position.isAmongRemovals = !isAmongRemovals

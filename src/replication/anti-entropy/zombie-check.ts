@@ -7,6 +7,7 @@
  *   a quorum cannot hold the entry  it was deleted, or never confirmed: it is deleted here too
  *   else                            some owner cannot be reached: the entry stays, and the next comparison finds it again
  */
+import { assertionFailed } from '../../assertion.ts'
 import { supersedes } from '../../store/conflict-rule.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { type ExchangeParts, pullKeys } from '../owner-queries/key-pull.ts'
@@ -97,9 +98,11 @@ export class ZombieCheck {
 
   #decide(late: readonly PossibleZombie[]): void {
     this.#asked -= late.length
+    if (this.#asked < 0) assertionFailed('A zombie check ends once.')
     const pushes = new Map<string, PossibleZombie[]>()
     const pulls = new Map<string, PossibleZombie[]>()
     for (const key of late) {
+      if (2 * key.quorum <= key.peerIds.length + 1) assertionFailed('A quorum is a majority of the owners.')
       // The entry may have changed meanwhile.
       if (!this.#look(key) || this.#standing.version !== key.version) continue
       if (key.newerAt !== '') {
@@ -137,7 +140,7 @@ function noteStanding(
 ): void {
   const isKnown = here === STANDS_NOWHERE || here === STANDS_AS_ENTRY || here === STANDS_AS_TOMBSTONE
   if (!isKnown) return
-  key.unknown--
+  if (--key.unknown < 0) assertionFailed('An owner counts once for a key.', { peerId })
   const isNewer = here !== STANDS_NOWHERE && supersedes(version, term, key.version, key.term)
   if (isNewer) key.newerAt = peerId
   else if (here === STANDS_AS_ENTRY && version === key.version && term === key.term) key.holders++

@@ -5,6 +5,7 @@
  * A replica confirms a marked batch only if it has the whole tail before it. So one confirmed batch commits all earlier ones.
  * Batches are read only while a tail is open, or after a command with several effects: other writes pay nothing.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
 import { keyNameOf } from '../peer-port.ts'
@@ -63,6 +64,7 @@ export class PrimaryTails implements BatchMarker {
     const versions = marked.map(({ last }) => last)
     for (const tail of marked) {
       const { committed, last, lastSent, scope, term } = tail
+      if (last < lastSent) assertionFailed('The marks of a tail only rise.', { scope, last, lastSent })
       writeMark({ slot: scope, term, committed, previous: lastSent, last }, batch.writer)
       tail.lastSent = last
     }
@@ -117,6 +119,7 @@ export class PrimaryTails implements BatchMarker {
   }
 
   #commit(tail: Tail, upTo: number): void {
+    if (upTo > tail.last) assertionFailed('A primary commits only writes that it has made.', { upTo })
     // The writes after the last one of several keys need no tail.
     const isOver = upTo >= tail.lastAtomic
     this.#parts.tails.commit(tail, isOver ? tail.last : upTo)

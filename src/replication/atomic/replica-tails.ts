@@ -7,6 +7,7 @@
  *   else the batch waits, and all behind it -> the primary is asked -> committed meanwhile, or its snapshot is here: applied
  *                                                                   -> no reply: the batches count as lost
  */
+import { assertionFailed } from '../../assertion.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { hasRoomFor } from '../../transport/frame.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
@@ -114,6 +115,7 @@ export class ReplicaTails {
     while (count < batches.length && this.#apply(batches[count]!))
       queue.bytes -= batches[count++]!.bytes.length
     batches.splice(0, count)
+    if (batches.length === 0 && queue.bytes !== 0) assertionFailed('An empty queue has no bytes.', { sender })
     if (count === 0) this.#lose(sender, queue)
     else if (batches.length > 0) this.#askSoon(sender, queue)
     else this.#queues.delete(sender)
@@ -150,6 +152,7 @@ export class ReplicaTails {
     const { space, tails } = this.#parts
     const additions = new Map<number, Addition>()
     for (const mark of marks) {
+      if (mark.slot !== tails.scopeOf(mark.slot)) return undefined
       if (this.#isOutranked(mark.slot, mark.term)) refused.add(mark.slot)
       else additions.set(mark.slot, { mark, effects: new EffectFit(space, this.#standing) })
     }

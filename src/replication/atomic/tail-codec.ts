@@ -53,7 +53,7 @@ function readMark(input: ByteReader): Mark {
 export function readMarks(bytes: Buffer): Mark[] | undefined {
   const input = new ByteReader(bytes, 0, bytes.length)
   const marks: Mark[] = []
-  while (!input.isAtEnd) marks.push(readMark(input))
+  while (!input.isAtEnd && marks.length <= SLOT_COUNT) marks.push(readMark(input))
   return input.isBroken || marks.length > SLOT_COUNT ? undefined : marks
 }
 

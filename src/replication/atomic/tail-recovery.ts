@@ -90,7 +90,8 @@ export class TailRecovery implements RecoveredTails {
     const input = new ByteReader(bytes, start, end)
     const out = new ByteWriter()
     let isAnswered = true
-    while (isAnswered && !input.isAtEnd) isAnswered = this.#answer(input, out)
+    for (let count = 0; isAnswered && !input.isAtEnd; count++)
+      isAnswered = count < SLOT_COUNT && this.#answer(input, out)
     if (isAnswered) from.answer(correlation, [], out.bytes, 0, out.length)
     else from.fail(correlation, 'not a list of tails, or the tails are too long')
     out.clear()

@@ -2,6 +2,7 @@
  * Tail [Machine]: the keys of the uncommitted writes of one scope (tails.ts). Nearly every write is committed before anybody asks
  * for its key. So a tail keeps the bytes of its latest batches, and makes names of their keys only on demand.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
 
 /** A longer batch is not copied: the names of its keys are made at once. */
@@ -80,6 +81,7 @@ export class Tail {
   }
 
   commit(upTo: number): void {
+    if (!(upTo >= this.committed)) assertionFailed('The committed version only rises.', { upTo })
     this.committed = upTo
     const unread = this.#unread
     while (unread.length > 0 && unread[0]!.last <= upTo) this.#unreadCount -= unread.shift()!.starts.length

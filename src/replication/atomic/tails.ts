@@ -12,10 +12,12 @@
  *
  * The scope of a tail is one slot. With `placement together` all slots are one scope, which has the number 0.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { carriedBytesMax } from '../../transport/frame.ts'
+import { TERM_MAX } from '../ownership/claims.ts'
 import { type KeyName, keyNameOf } from '../peer-port.ts'
 import { Tail, type Writes } from './tail.ts'
 
@@ -57,6 +59,7 @@ export class Tails {
 
   /** The tail of this term, which is not below the served term. */
   open(scope: number, term: number, committed: number): Tail {
+    if (scope !== this.scopeOf(scope)) assertionFailed('Slots that are together share one tail.', { scope })
     this.noteServed(scope, term)
     let tail = this.byScope.get(scope)
     if (tail === undefined) this.byScope.set(scope, (tail = new Tail(scope, term, committed)))
@@ -64,6 +67,7 @@ export class Tails {
   }
 
   add(tail: Tail, writes: Writes): void {
+    if (this.byScope.get(tail.scope) !== tail) assertionFailed('Only an open tail takes writes.')
     tail.add(writes)
     this.#count(tail, tail.size)
     if (this.keyCount > this.limits.keysMax) this.compact(tail)
@@ -95,13 +99,16 @@ export class Tails {
 
   /** Ends the tail, and leaves its keys as they are. */
   forget(tail: Tail): void {
+    if (this.byScope.get(tail.scope) !== tail) assertionFailed('A tail ends once.', { scope: tail.scope })
     this.byScope.delete(tail.scope)
     this.#count(tail, 0)
+    if (this.byScope.size === 0 && this.keyCount !== 0) assertionFailed('Only open tails have keys.')
   }
 
   /** Call `rollBack` after the writes that came with this news: they may build on the keys of the former tail. */
   noteServed(scope: number, term: number): void {
     if (term <= this.servedTerms[scope]!) return
+    if (term > TERM_MAX) assertionFailed('A served term was checked before.', { scope, term })
     this.#events.onNewTerm(scope)
     this.servedTerms[scope] = term
     const tail = this.byScope.get(scope)
@@ -121,6 +128,7 @@ export class Tails {
 
   /** Removes the keys without a trace, except those that a later primary has written. */
   discardKeys(tail: Tail): KeyName[] {
+    if (this.byScope.get(tail.scope) === tail) assertionFailed('Only a tail that has ended is rolled back.')
     const standing = this.#standing
     const discarded = [...tail.keys.keys()].map(keyNameOf).filter(({ database, key }) => {
       standing.look(database, key, 0, key.length)

@@ -7,6 +7,7 @@
  *
  * The reply goes through the queried slots in their order; its runs need not be those of the query.
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { COMPLETE, EMPTY, HELD, OWNED, SlotSummary } from './slot-summary.ts'
@@ -49,6 +50,7 @@ export class QueryReader {
   claimTerm = 0
   readonly #input: ByteReader
   #left = 0
+  #total = 0
 
   constructor(input: ByteReader) {
     this.#input = input
@@ -66,7 +68,8 @@ export class QueryReader {
       this.#left = input.u16()
       this.slot = (word & (SLOT_COUNT - 1)) - 1
       this.claimTerm = (word & CLAIM) === 0 ? 0 : input.u32()
-      const isSound = this.#left > 0 && this.slot + this.#left < SLOT_COUNT
+      this.#total += this.#left
+      const isSound = this.#left > 0 && this.slot + this.#left < SLOT_COUNT && this.#total <= SLOT_COUNT
       if (!isSound) input.isBroken = true
       if (input.isBroken) return false
     }
@@ -93,7 +96,7 @@ export class AnswerWriter {
     const all = summary.isEmpty ? flags | EMPTY : flags
     const isSame = all === this.#flags && promisedTerm === this.#term && tailState === this.#tailState
     if (this.#mark < 0 || !isSame) this.#begin(all, promisedTerm, tailState)
-    this.#count++
+    if (++this.#count > SLOT_COUNT) assertionFailed('A reply has no more slots than exist.')
     if ((all & EMPTY) === 0) summary.write(this.#out)
   }
 

@@ -7,6 +7,7 @@
  *
  * An owner that refuses may not have heard yet that owners have changed. It is asked again before the slowest has replied.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import type { Answer, Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
@@ -112,6 +113,8 @@ export class DigestQuery {
 
   /** Adds a slot to ask these peers about; `claimTerm` 0: it is not claimed. Returns its place. */
   add(slot: number, claimTerm: number, peerIds: readonly string[]): number {
+    if (this.isFull || !this.isOver)
+      assertionFailed('A slot joins only an unsent query that is not full.', { slot })
     const place = this.#count++
     this.slots[place] = slot
     this.#claimTerms[place] = claimTerm
@@ -125,6 +128,7 @@ export class DigestQuery {
 
   /** Ends at once when there is no owner to ask. `nowMs`: of the clock that `askAgain` uses, if it is called. */
   start(fingerprint: number, nowMs = 0): void {
+    if (!this.isOver) assertionFailed('A digest query starts once.')
     this.slots = this.slots.subarray(0, this.#count)
     this.#fingerprint = fingerprint
     this.#endMs = nowMs + this.#parts.deadlineMs()
@@ -141,7 +145,7 @@ export class DigestQuery {
       if (refuser.dueMs > nowMs || nowMs >= this.#endMs) continue
       refuser.dueMs = Number.POSITIVE_INFINITY
       this.#asked++
-      this.#failed--
+      if (--this.#failed < 0) assertionFailed('Only an owner that refused is queried again.')
       this.#ask(refuser, nowMs)
     }
   }
@@ -180,9 +184,10 @@ export class DigestQuery {
   }
 
   #conclude(answer: DigestReply | undefined): void {
-    this.#asked--
+    if (--this.#asked < 0) assertionFailed('Each request of a digest query has one result.')
     if (answer === undefined) this.#failed++
     else {
+      if (this.hasHeard(answer.peerId)) assertionFailed('An owner counts once.', { peerId: answer.peerId })
       this.answers.push(answer)
       this.#events.onAnswer(this, answer)
     }

@@ -2,6 +2,7 @@
  * Key versions [Rule]: asks the other owners of some keys which version of each they have. Each owner gets one frame.
  * For an owner that does not reply, `heard` is not called.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
@@ -27,6 +28,7 @@ export function askVersions<Key extends OwnedKey>(
   const byPeer = new Map<string, Key[]>()
   for (const key of keys) for (const peerId of key.peerIds) pushTo(byPeer, peerId, key)
   let open = byPeer.size
+  if (open === 0) assertionFailed('Versions are requested from at least one owner.')
   for (const [peerId, asked] of byPeer) {
     const body = new ByteWriter()
     for (const key of asked) writeKeyName(key, body)
@@ -35,10 +37,11 @@ export function askVersions<Key extends OwnedKey>(
         const input = new ByteReader(outcome.bytes, outcome.start, outcome.end)
         for (const key of asked) {
           const [here, version, term] = [input.u8(), input.f64(), input.u32()]
-          if (!input.isBroken) heard(key, peerId, here, version, term)
+          if (!input.isBroken && Number.isSafeInteger(version)) heard(key, peerId, here, version, term)
         }
       }
-      if (--open === 0) done()
+      if (--open < 0) assertionFailed('Each request for versions has one result.', { peerId })
+      if (open === 0) done()
     }
     peers.ask(peerId, verbs.read, [READ_STANDINGS], body.bytes, DEADLINE_MS, answered, 0, body.length)
   }

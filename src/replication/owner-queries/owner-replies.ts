@@ -32,7 +32,7 @@ import {
   takeMarks,
   writeMarks,
 } from './slot-summary.ts'
-import { writePage } from './version-page.ts'
+import { CURSOR_MAX, writePage } from './version-page.ts'
 
 /** Flags of a read. */
 export const READ_STANDINGS = 0
@@ -156,7 +156,7 @@ export class OwnerReplies {
   /** Refuses while an owner ranked before the claimant may be primary, so that claimants do not take turns for ever. */
   #grant(slot: number, claimant: string, term: number, outclaimed: number[]): number {
     const { claims, roles, selfId } = this.#parts
-    if (term <= claims.termOf(slot) || !this.#accepts(slot, claimant)) return 0
+    if (!claims.mayGrant(slot, term) || !this.#accepts(slot, claimant)) return 0
     const isOurs = claims.holderOf(slot) === selfId
     claims.promise(slot, claimant, term)
     if (isOurs && roles.primaryId(slot) === selfId) outclaimed.push(slot)
@@ -175,6 +175,7 @@ export class OwnerReplies {
   #onVersions(from: Correspondent, { correlation, fields }: Arrival): void {
     const slot = fields[0] as number
     if (slot >= SLOT_COUNT) return from.fail(correlation, 'no such slot')
+    if ((fields[1] as number) > CURSOR_MAX) return from.fail(correlation, 'no such cursor')
     const nowMs = this.#begin()
     const next = writePage(this.#parts.space, slot, fields[1] as number, nowMs, this.#out)
     from.answer(correlation, [next], this.#out.bytes, 0, this.#out.length)

@@ -13,6 +13,7 @@ export const PAGE_BYTES = 1024 * 1024
 /** A key longer than this is listed nowhere: no frame could carry it. */
 const LISTED_BYTES_MAX = 48 * 1024 * 1024
 const REMOVALS = 0x100000000
+export const CURSOR_MAX = 2 * REMOVALS - 1
 
 export function writePage(
   space: Keyspace,

@@ -9,6 +9,7 @@
  * register, the term the ballot). Versions carry the term they were made under (conflict-rule.ts). A promise lasts as
  * long as the process: a restarted owner confirms nothing before the other owners have told it what they promised.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 
 /** The number of no node. */
@@ -16,6 +17,9 @@ const NONE = 0
 const NAMES_MAX = 0xffff
 /** Terms may jump by this much. At ten claims a second that is more than a day. */
 const TERM_JUMP_MAX = 2 ** 20
+/** A digest reply has 31 bits for a term. Peers may use only the lower half, so own claims never wrap. */
+export const TERM_MAX = 2 ** 31 - 1
+const PEER_TERM_MAX = 2 ** 30
 
 export class Claims {
   /** Called once this owner knows what it has promised in the slot, including promises before its restart. */
@@ -37,15 +41,20 @@ export class Claims {
 
   /** Only while `isBlank`: then no acknowledgement waits for `onInformed`. */
   informAll(): void {
+    if (!this.isBlank) assertionFailed('Only a node without promises skips their recovery.')
     this.#isInformed.fill(1)
   }
 
   promiseAll(id: string, term: number): void {
+    if (!this.isBlank) assertionFailed('Only a node without promises promises all slots at once.')
     this.#terms.fill(term)
     this.#holders.fill(this.#numberOfLast(id))
   }
 
   promise(slot: number, id: string, term: number): void {
+    const promised = this.#terms[slot]!
+    if (!(term > promised)) assertionFailed('A new promise has a higher term.', { slot, id, term, promised })
+    if (term > TERM_MAX) assertionFailed('A term fits into 31 bits.', { slot, id, term })
     this.#terms[slot] = term
     this.#holders[slot] = this.#numberOfLast(id)
   }
@@ -91,7 +100,13 @@ export class Claims {
 
   /** False: the term is so high that there cannot have been so many claims. */
   isPossible(slot: number, term: number): boolean {
-    return term - this.#terms[slot]! <= TERM_JUMP_MAX
+    return term <= PEER_TERM_MAX && term - this.#terms[slot]! <= TERM_JUMP_MAX
+  }
+
+  /** May a peer claim the slot under this term? An owner that knows no term yet cannot measure the jump. */
+  mayGrant(slot: number, term: number): boolean {
+    const promised = this.#terms[slot]!
+    return term > promised && (promised === 0 ? term <= PEER_TERM_MAX : this.isPossible(slot, term))
   }
 
   /**
@@ -102,7 +117,8 @@ export class Claims {
   promiseIfCurrent(slot: number, senderId: string, term: number): boolean {
     const promised = this.#terms[slot]!
     if (term < promised || !this.isPossible(slot, term)) return false
-    this.promise(slot, senderId, term)
+    this.#terms[slot] = term
+    this.#holders[slot] = this.#numberOfLast(senderId)
     return true
   }
 

@@ -14,6 +14,7 @@
  * A decommissioned node has handed on its data and counts as heard. So does a node whose data the operator declared
  * lost. The intervals are what this node has seen itself: after a restart there are none.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { NO_MEMBER, NO_TABLE, OwnerLists, type OwnersTable } from './owners-table.ts'
 
@@ -138,6 +139,7 @@ export class PastOwners {
     // The cache compares bits, and bits are reused.
     this.#known = null
     const bit = this.#freeBit()
+    if (this.#intervals.some((other) => other.bit === bit)) assertionFailed('Each interval has its own bit.')
     const lists = new OwnerLists(before)
     const [haveStayed, wereOwners] = [areAmong(before, now), areAmong(now, before)]
     let lost = 0
@@ -180,6 +182,7 @@ export class PastOwners {
       for (const id of lists.of(slot)) ids.add(id)
       if (!all) break
     }
+    if (ids.size === 0) assertionFailed('A slot waits only for intervals that exist.', { slot, open })
     this.#known = { slot, open, all, ids: [...ids] }
     return this.#known.ids
   }
@@ -222,6 +225,7 @@ export class PastOwners {
     const replies = this.#replies
     replies.clear()
     for (const id of lists.of(slot)) replies.add(dataLost.has(id) ? HEARD : replyOf(id))
+    if (replies.count === 0) assertionFailed('A slot that lost an owner had owners.', { slot })
   }
 
   /** Stops waiting for this member's reply; false: it owned nothing in any interval. */

@@ -10,6 +10,7 @@
  * serialises writes). A new primary starts as recovering. A primary serves only while it hears enough owners for a
  * quorum. That is checked before each turn, so a process that was frozen notices before it replies.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { READING_MS } from '../../transport/client-clock.ts'
 import { FLUX_MS, PRESENCE_INTERVAL_MS } from './failover-timing.ts'
@@ -203,7 +204,11 @@ export class SlotRoles {
   }
 
   noteRecovered(slot: number): void {
-    if (this.roles[slot] === RECOVERING) this.roles[slot] = SERVING
+    if (this.roles[slot] !== RECOVERING) return
+    if (this.primaryId(slot) !== this.#selfId) assertionFailed('Only the primary serves a slot.', { slot })
+    if (!this.owns(slot)) assertionFailed('A primary owns its slot.', { slot })
+    if (slot < this.#recoveringFrom) assertionFailed('The search finds every recovering slot.', { slot })
+    this.roles[slot] = SERVING
   }
 
   /** This node was away: its slots may have had another primary meanwhile. */
@@ -280,6 +285,7 @@ export class SlotRoles {
 
   /** Groups slots by their other owners; slots that this node does not own are in a group without peers. */
   #adopt(table: OwnersTable): void {
+    if (table.owners.length !== table.copies * SLOT_COUNT) assertionFailed('A placement covers all slots.')
     this.table = table
     this.lists = new OwnerLists(table)
     const { all } = this.lists

@@ -26,8 +26,10 @@ export function bindVotes(table: Verbs, ports: VotePorts): void {
     const isSound = fields[0] !== true || takeMarks(input, ports.space, (...mark) => ports.onFlush(...mark))
     refused.clear()
     for (let index = 0; !input.isAtEnd && !input.isBroken; index++) {
-      const slot = input.u16() % SLOT_COUNT
-      if (ports.vote(slot, from.peer.id, input.u32())) continue
+      const slot = input.u16()
+      const term = input.u32()
+      if (slot >= SLOT_COUNT || index >= SLOT_COUNT) input.isBroken = true
+      if (input.isBroken || ports.vote(slot, from.peer.id, term)) continue
       refused.u16(index)
       refused.u32(ports.promisedTermOf(slot))
     }

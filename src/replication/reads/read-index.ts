@@ -11,6 +11,7 @@
  * No bytes per key are sent. One request to the same owners is under way at a time; commands that run meanwhile share
  * the next one. Votes count for the owners and the term at the moment the command ran, never for later ones.
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { PatientClock } from '../../scheduling/clock.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import type { EffectLog } from '../../store/effects/effect-log.ts'
@@ -221,6 +222,7 @@ export class ReadIndex {
     const { effects, space } = this.#parts
     const { tombstones } = space
     const standing = this.#standing
+    if (space.terms[slot] === 0) assertionFailed('A slot is served only under a claimed term.', { slot })
     standing.look(database, key, start, end)
     const { here, ref, term, version } = standing
     if (here === 'nothing') return
@@ -276,7 +278,7 @@ export class ReadIndex {
     bySlot.set(reading.slot, reading)
     if (other === undefined) return
     // The lower of two terms is over, and replies that depend on it are refused.
-    if (other.term === reading.term) reading.barriers.push(...other.barriers)
+    if (other.term === reading.term) for (const barrier of other.barriers) reading.barriers.push(barrier)
     else this.#refuse(other)
   }
 
@@ -363,6 +365,9 @@ export class ReadIndex {
     const { answers, failures, group, isHeld, readings, spare, wantsAll } = round
     const needed = wantsAll ? group.peerIds.length : group.acksForQuorum
     const unheard = group.peerIds.length - answers - failures
+    if (2 * needed < group.peerIds.length)
+      assertionFailed('A read needs the votes of a majority.', { needed })
+    if (unheard < spare.length) assertionFailed('An owner votes once in a round.', { answers, failures })
     for (const reading of readings) {
       if (reading.barriers.length === 0) continue
       const votes = answers - reading.refusals
@@ -391,6 +396,7 @@ export class ReadIndex {
 
   #conclude({ barriers }: Reading, isConfirmed: boolean): void {
     this.waiting -= barriers.length
+    if (this.waiting < 0) assertionFailed('A waiting reply ends once.')
     for (const barrier of barriers.splice(0)) {
       if (isConfirmed) barrier.onBatchConfirmed()
       else barrier.onReadRefused()

@@ -2,6 +2,7 @@
  * Read repair [Machine]: after a read at ALL the primary compares the keys with every owner, and sends its entries, or
  * removals, to owners that have older ones. The reply does not wait for this: the primary knows all that was confirmed.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { askVersions, type OwnedKey, pushTo } from '../owner-queries/key-versions.ts'
@@ -52,6 +53,7 @@ export class ReadRepair {
     }
     askVersions(this.#parts.peers, keys, heard, () => {
       this.count -= keys.length
+      if (this.count < 0) assertionFailed('A read repair ends once.')
       for (const [peerId, missed] of behind) {
         this.counters.repaired += missed.length
         this.#parts.transfers.send(peerId, missed, () => {})

@@ -9,6 +9,7 @@
  * this node is the primary, then its replicas. Streams give way to the clients of the node they come from (pacing.ts). The
  * caller tries a failed slot again.
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { ExchangeParts } from '../owner-queries/key-pull.ts'
 import { Pacing, Throttle } from './pacing.ts'
@@ -135,6 +136,7 @@ export class ImportingSlots {
       if (this.#queued > 0) this.#beginAll()
     }
     this.#isPumping = false
+    if (this.#queued < 0) assertionFailed('A slot leaves the import queue once.')
   }
 
   #beginAll(): void {
@@ -256,6 +258,7 @@ export class ImportingSlots {
       this.#streams += change
       lane.streams += change
     }
+    if (this.#hotStreams < 0 || lane.streams < 0) assertionFailed('A slot stream ends once.', { isHot })
   }
 
   /** True: the stream sends its next request now. False: it pauses, and goes on by itself. */
@@ -282,7 +285,7 @@ export class ImportingSlots {
     if (this.#take(queue, wanted) === undefined) return
     this.#comparisons++
     const pull: SlotPull = new SlotPull(this.#parts, wanted.peerId, wanted.slot, (isDone) => {
-      this.#comparisons--
+      if (--this.#comparisons < 0) assertionFailed('A slot pull ends once.', { slot: wanted.slot })
       this.throttle.onMoved(pull.bytes)
       this.#onDone(wanted, isDone)
       this.pump()

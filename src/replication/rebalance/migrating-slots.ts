@@ -9,6 +9,7 @@
  * An unreachable owner is not waited for if a quorum has everything: then the data is as safe as any confirmed write. Until a
  * slot is dropped, this node's replies still count for owners that recover the slot (past-owners.ts).
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { DigestQuery } from '../owner-queries/digest-query.ts'
@@ -261,7 +262,7 @@ export class MigratingSlots {
         for (let place = 0; place < from.slots.length; place++) this.#onAnswer(from, place, answer)
       },
       onEnd: (from: DigestQuery) => {
-        this.#queriesUnderWay--
+        if (--this.#queriesUnderWay < 0) assertionFailed('A digest query ends once.')
         for (const slot of from.slots) this.#onDigests(from, slot)
         this.#pump()
       },
@@ -275,6 +276,7 @@ export class MigratingSlots {
       this.#questions.set(slot, { own, agreed: new Set(), behind: [] })
       pending.ask(slot, query, query.add(slot, 0, roles.ownersOf(slot)))
     }
+    if (!query.isFull) assertionFailed('The count of due slots is right.', { slotsMax })
     this.#queriesUnderWay++
     this.counters.queries++
     query.start(this.#ports.fingerprint())
@@ -307,12 +309,13 @@ export class MigratingSlots {
   }
 
   #push(slot: number, question: Question): void {
-    const peerId = question.behind.shift()!
+    const peerId = question.behind.shift()
+    if (peerId === undefined) assertionFailed('A slot is pushed to an owner that is behind.', { slot })
     const { exchange, transfers } = this.#parts
     this.#pending.turnTo(slot, EXCHANGING)
     this.#pushesUnderWay++
     const push: SlotPush = new SlotPush(exchange, transfers, peerId, slot, (isDone) => {
-      this.#pushesUnderWay--
+      if (--this.#pushesUnderWay < 0) assertionFailed('A push ends once.', { slot })
       const isComplete = isDone && push.refused === 0
       if (isComplete) question.agreed.add(peerId)
       if (this.#questions.get(slot) === question) {
@@ -356,6 +359,8 @@ export class MigratingSlots {
   }
 
   #dropPart(slot: number): void {
+    if (this.#parts.roles.owns(slot)) assertionFailed('An owner never drops its slot.', { slot })
+    if (this.#pending.has(slot)) assertionFailed('A slot is dropped only after its handover.', { slot })
     const isOver = !this.#dropSome(slot)
     this.#dropped = isOver ? -1 : slot
     if (!isOver) return

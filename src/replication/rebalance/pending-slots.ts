@@ -6,6 +6,7 @@
  *
  * A slot that begins anew forgets its digest query, so replies that still come for it are ignored.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { DigestQuery } from '../owner-queries/digest-query.ts'
 
@@ -99,6 +100,7 @@ export class PendingSlots {
   }
 
   turnTo(slot: number, phase: number): void {
+    if (this.phases[slot] === undefined) assertionFailed('A pending slot is a hash slot.', { slot })
     this.counts[this.phases[slot]!]!--
     this.counts[phase]!++
     this.phases[slot] = phase
@@ -106,6 +108,7 @@ export class PendingSlots {
   }
 
   ask(slot: number, query: DigestQuery, place: number): void {
+    if (this.phases[slot] !== DUE) assertionFailed('Only a due slot is queried.', { slot })
     this.turnTo(slot, ASKED)
     this.queries[slot] = query
     this.places[slot] = place
@@ -116,6 +119,7 @@ export class PendingSlots {
    * A pull or push begins. The slot may begin anew before it has ended: the result tells whether the slot still waits for it.
    */
   exchange(slot: number): () => boolean {
+    if (this.phases[slot] !== READY) assertionFailed('A pull or push follows enough replies.', { slot })
     const number = ++this.#lastExchange
     this.#latestExchange[slot] = number
     this.exchanges[slot]!++
@@ -131,6 +135,8 @@ export class PendingSlots {
   }
 
   restUntil(slot: number, dueMs: number): void {
+    if (!this.has(slot)) assertionFailed('Only a pending slot pauses.', { slot })
+    if (!(dueMs < Number.POSITIVE_INFINITY)) assertionFailed('A pause ends.', { slot })
     this.turnTo(slot, RESTING)
     this.queries[slot] = null
     this.#dueMs[slot] = dueMs

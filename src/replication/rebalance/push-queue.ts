@@ -4,6 +4,7 @@
  *   offer(peer, slot)        -> queue in the background -> slot push
  *   bring(peer, slot, done)  -> a short queue of its own: a caller waits for it
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { ExchangeParts } from '../owner-queries/key-pull.ts'
 import type { Transfers } from '../writes/transfers.ts'
 import { SlotPush } from './slot-push.ts'
@@ -69,7 +70,7 @@ export class PushQueue {
     if (next === undefined) return
     this.#awaitedUnderWay++
     this.#push(next, (isDone) => {
-      this.#awaitedUnderWay--
+      if (--this.#awaitedUnderWay < 0) assertionFailed('An awaited push ends once.', { slot: next.slot })
       next.done(isDone)
       this.#bringNext()
     })
@@ -82,7 +83,7 @@ export class PushQueue {
       this.#underWay++
       this.counters.pushes++
       this.#push(push, (isDone) => {
-        this.#underWay--
+        if (--this.#underWay < 0) assertionFailed('A queued push ends once.', { slot: push.slot })
         if (!isDone) this.counters.pushesFailed++
         this.#pump()
       })

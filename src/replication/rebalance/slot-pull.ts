@@ -48,7 +48,9 @@ export class SlotPull {
   #onPage(outcome: Outcome): void {
     if (outcome.kind === 'failed') return this.#done(false)
     const { bytes, start, end } = outcome
-    this.#cursor = outcome.fields[0] as number
+    const cursor = outcome.fields[0] as number
+    if (cursor !== 0 && cursor <= this.#cursor) return this.#done(false)
+    this.#cursor = cursor
     this.#parts.space.nowMs = this.#parts.wallMs()
     const wanted: KeyName[] = []
     const list = new VersionList(new ByteReader(bytes, start, end))

@@ -2,6 +2,7 @@
  * Slot push [Machine]: the counterpart of a slot pull. It offers the versions of one slot to another owner page by page, and
  * sends the entries and removals that are news there. One request is under way at a time.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
@@ -46,7 +47,9 @@ export class SlotPush {
     page.clear()
     const nowMs = wallMs()
     space.nowMs = nowMs
-    this.#cursor = writePage(space, this.slot, this.#cursor, nowMs, page)
+    const next = writePage(space, this.slot, this.#cursor, nowMs, page)
+    if (next !== 0 && next <= this.#cursor) assertionFailed('A cursor only rises.', { slot: this.slot, next })
+    this.#cursor = next
     if (page.length === 0) return this.#done(true)
     counters.pages++
     const answered = (outcome: Outcome) => this.#onAnswer(outcome)

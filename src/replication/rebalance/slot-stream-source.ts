@@ -62,6 +62,7 @@ export class SlotStreamSource {
     this.#space.nowMs = this.#ports.wallMs()
     const input = new ByteReader(bytes, start, end)
     let cursor = fields[0] as number
+    if (cursor >= 2 * REMOVALS) return from.fail(correlation, 'no such cursor')
     let told = 0
     while (!input.isAtEnd && told < frameSlots && out.length < frameBytes) {
       const slot = input.u16()

@@ -3,6 +3,7 @@
  * whole entries and removals; one request is under way at a time. Each slot is reported as soon as all of it is here, so that
  * requests for it wait no longer. After a failure, the remaining slots are reported as failed.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
@@ -46,6 +47,7 @@ export class SlotStream {
   }
 
   #onAnswer(outcome: Outcome): void {
+    if (!this.#isAsking) assertionFailed('A slot stream gets one result for each request.')
     this.#isAsking = false
     if (outcome.kind === 'failed') return this.#fail()
     const [told, cursor, isServing] = outcome.fields as [number, number, boolean]

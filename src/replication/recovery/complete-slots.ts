@@ -2,6 +2,7 @@
  * Complete slots [Data]: the slots of which this node has a complete copy: it has recovered the slot and lost nothing since.
  * A slot this node has just gained is missing until it is recovered. So are all slots after this node was out of the mesh.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 
 export class CompleteSlots {
@@ -35,6 +36,7 @@ export class CompleteSlots {
       this.ownedCount += isOwned ? 1 : -1
       if (isOwned) this.missing++
     }
+    if (this.missing > this.ownedCount) assertionFailed('Only owned slots are missing.', { slot })
     return isNew
   }
 
@@ -67,6 +69,7 @@ export class CompleteSlots {
   learn(slot: number): boolean {
     if (this.#isComplete[slot] === 1) return false
     if (this.#isOwned[slot] === 1) this.missing--
+    if (this.missing < 0) assertionFailed('Each missing slot is counted.', { slot })
     this.#isComplete[slot] = 1
     return true
   }

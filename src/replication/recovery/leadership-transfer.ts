@@ -10,6 +10,7 @@
  * Without this, owners would promise the slots to the new primary while effects and votes of the old primary are on their
  * way, and then reject them. If the old primary does not reply in time, the claim alone deposes it (claims.ts).
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
@@ -85,12 +86,13 @@ export class LeadershipTransfer {
     this.#slots.clear()
     for (const [servers, slots] of groups) {
       const ids = servers.filter((id) => id === this.#parts.selfId || this.#ports.mayAnswer(id))
-      let left = ids.length
+      let left = Math.max(1, ids.length)
       const onDone = (): void => {
+        if (--left < 0) assertionFailed('Each old primary yields once.')
         // After another change of owners, the recovery of these slots has begun anew.
-        if (--left <= 0 && placement === this.#ports.fingerprint()) this.#ports.onTakenOver(slots)
+        if (left === 0 && placement === this.#ports.fingerprint()) this.#ports.onTakenOver(slots)
       }
-      if (left === 0) onDone()
+      if (ids.length === 0) onDone()
       for (const id of ids) this.#askOnce(id, onDone)
     }
   }

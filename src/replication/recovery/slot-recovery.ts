@@ -47,10 +47,11 @@
  * Uncommitted writes of several keys are adopted as a whole, in the last step (atomic/tail-recovery.ts). With `placement
  * together` they span slots, so the primary makes a joint claim: one query and one term for all slots, which finish together.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { DigestQuery, type DigestQueryEvents } from '../owner-queries/digest-query.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
-import { GRANTED, SlotSummary } from '../owner-queries/slot-summary.ts'
+import { GRANTED, OWNED, SlotSummary } from '../owner-queries/slot-summary.ts'
 import { RECOVERING, SERVING } from '../ownership/slot-roles.ts'
 import { ASKED, DUE, FINISHED, PendingSlots, READY, RESTING } from '../rebalance/pending-slots.ts'
 import { CompleteSlots } from './complete-slots.ts'
@@ -248,7 +249,7 @@ export class SlotRecovery implements DigestQueryEvents {
   }
 
   onEnd(query: DigestQuery): void {
-    this.#queries.delete(query)
+    if (!this.#queries.delete(query)) assertionFailed('A digest query ends once.')
     const { phases, queries } = this.#pending
     const nowMs = this.#ports.monotonicMs()
     for (const slot of query.slots) {
@@ -319,8 +320,12 @@ export class SlotRecovery implements DigestQueryEvents {
   /** True if enough owners have replied. Then this node also knows again what it had promised before a restart. */
   #concludeQuery(slot: number): boolean {
     const mayGoOn = this.#recoveryQuorum.mayGoOn(slot, this.limits.formerAttemptsMax)
-    if (mayGoOn) this.#parts.claims.inform(slot)
-    return mayGoOn
+    if (!mayGoOn) return false
+    const replies = this.#pending.queries[slot]!.countOf(this.#pending.places[slot]!, OWNED)
+    const peers = this.#parts.roles.peersOf(slot).length
+    if (2 * replies < peers) assertionFailed('A recovery hears a majority.', { slot, replies, peers })
+    this.#parts.claims.inform(slot)
+    return true
   }
 
   /** Advances every slot that can advance, within the limits. */
@@ -354,6 +359,7 @@ export class SlotRecovery implements DigestQueryEvents {
       if (query.isFull) break
       this.#ask(slot, query, nowMs)
     }
+    if (!query.isFull) assertionFailed('The count of due slots is right.', { slotsMax })
     this.#queries.add(query)
     this.counters.queries++
     query.start(this.#ports.fingerprint(), nowMs)
@@ -392,6 +398,8 @@ export class SlotRecovery implements DigestQueryEvents {
     const { isClaim, places, queries } = this.#pending
     const { answers } = queries[slot]!
     const place = places[slot]!
+    if (queries[slot]!.slots[place] !== slot)
+      assertionFailed('A slot reads its own replies.', { slot, place })
     this.#own.measure(this.#parts.exchange.space, slot)
     // Check all replies again after each pull. It may have brought an old value of a key that expired at another owner.
     // That owner's digest was equal before, because digests leave out the tombstones of expired keys.
@@ -442,7 +450,7 @@ export class SlotRecovery implements DigestQueryEvents {
     const done = (isDone: boolean): void => {
       if (!isDone) this.counters.exchangesFailed++
       if (isNeeded()) this.#onExchanged(slot, answer, isDone, onDone)
-      this.#exchangesUnderWay--
+      if (--this.#exchangesUnderWay < 0) assertionFailed('A pull or push ends once.', { slot })
       this.#pump()
     }
     return { isNeeded, done }
@@ -493,7 +501,12 @@ export class SlotRecovery implements DigestQueryEvents {
     if (this.memory.learn(slot)) this.counters.madeComplete++
     this.#parts.claims.inform(slot)
     if (term === 0 || this.#parts.roles.roles[slot] !== RECOVERING) return
-    this.#parts.exchange.space.terms[slot] = term
+    const { claims, exchange, selfId } = this.#parts
+    const served = exchange.space.terms[slot]!
+    if (claims.termOf(slot) !== term || claims.holderOf(slot) !== selfId)
+      assertionFailed('A primary begins to serve only under its own promise.', { slot, term })
+    if (term <= served) assertionFailed('Each recovery raises the term.', { slot, term, served })
+    exchange.space.terms[slot] = term
     this.counters.recovered++
     this.#justRecovered.push(slot)
   }

@@ -7,6 +7,7 @@
  *
  * This owner still keeps its promise until a higher claim comes (claims.ts).
  */
+import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
@@ -80,6 +81,7 @@ export class StalePrimaryNotices {
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (!this.#isToBeTold(slot)) continue
       const primary = this.#parts.roles.primaries[slot]!
+      if (primary === NO_MEMBER) assertionFailed('A slot that is served elsewhere has a primary.', { slot })
       const portion = portions.get(primary)
       if (portion === undefined) portions.set(primary, [slot])
       else if (portion.length < this.limits.slotsPerTick) portion.push(slot)
