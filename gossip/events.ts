@@ -113,6 +113,8 @@ export class EventBus<E> {
       try {
         if (subscriber.filter === undefined || subscriber.filter(event)) subscriber.listener(event)
       } catch (error) {
+        // A listener whose own state is impossible must stop its node. This package cannot import the class.
+        if (error instanceof Error && error.name === 'AssertionFailure') throw error
         this.report(error, event)
       }
     }

@@ -43,6 +43,10 @@ function endOfLine(bytes: Uint8Array, at: number): number {
 
 function numberAt(bytes: Uint8Array, at: number): number {
   let value = 0
-  for (let byte = bytes[at]!; byte !== CR; byte = bytes[++at]!) value = value * 10 + byte - 48
+  for (let byte = bytes[at]!; byte !== CR; byte = bytes[++at]!) {
+    // A negative length would lead back to an earlier line, for ever.
+    if (!(byte >= 48 && byte <= 57)) throw new Error('these bytes are not a reply')
+    value = value * 10 + byte - 48
+  }
   return value
 }

@@ -2,6 +2,7 @@
  * Open HTTP [Door]: connects the HTTP routes to one node, and opens the HTTP port for them.
  */
 import { monotonicMs } from '../../gossip/index.ts'
+import { AssertionFailure } from '../assertion.ts'
 import { Management } from '../mesh/management/management.ts'
 import { OverviewFeed } from '../mesh/management/overview-feed.ts'
 import type { MeshNode } from '../mesh/node.ts'
@@ -37,8 +38,10 @@ export async function openHttp(
 ): Promise<RunningHttp> {
   const { log, ports } = node.state
   const { after } = options.timers ?? new TimerGroup()
-  const onError = (error: unknown): void =>
+  const onError = (error: unknown): void => {
+    if (error instanceof AssertionFailure) throw error
     log.warning('unexpected error', { what: 'http', error: `${error}` })
+  }
   const client = new OwnClient(node, {
     wallMs: () => ports.wallMs(),
     after,

@@ -15,6 +15,7 @@ import {
   splitAddress,
   type UdpDoor,
 } from '../../gossip/index.ts'
+import { AssertionFailure } from '../assertion.ts'
 import type { Config } from '../config/index.ts'
 import { splitSentence } from '../config/split-brain.ts'
 import type { Log } from '../log/log.ts'
@@ -118,7 +119,10 @@ async function openBus(
     port: settings.busPort,
     onDatagram: datagramsFor(mesh, mayEnter, datagrams),
     onTurn: () => mesh.membership.onTurn(),
-    onError: (what, error) => log.warning(what, { error: String(error) }),
+    onError: (what, error) => {
+      if (error instanceof AssertionFailure) throw error
+      log.warning(what, { error: String(error) })
+    },
   })
   const accept: AcceptWire = (wire, remote) => mesh.pool.accept(wire, remote)
   const listener = await wires

@@ -480,6 +480,7 @@ export class MeshNode implements MeshParts {
         selfId: this.settings.id,
         roles,
         batches,
+        claims: replication.claims,
         readIndex: replication.readIndex,
         copies: this.atomic.copies,
         replica,

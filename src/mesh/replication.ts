@@ -112,6 +112,7 @@ export class MeshReplication {
     const { batches, node, pool, replica, roles, selfId } = parts
     const { effects, space } = node
     const { claims } = this
+    replica.claims = claims
     claims.onInformed = (slot, term) => replica.onInformed(slot, term)
     const ask = pool.ask.bind(pool)
     const { after, monotonicMs, wallMs } = ports.clock

@@ -5,6 +5,7 @@
 import type { Args } from '../../resp/index.ts'
 import { policyRules } from '../config/index.ts'
 import type { Node } from '../node/node.ts'
+import type { Claims } from '../replication/ownership/claims.ts'
 import type { SlotRoles } from '../replication/ownership/slot-roles.ts'
 import type { PeerPort } from '../replication/peer-port.ts'
 import type { ReadIndex } from '../replication/reads/read-index.ts'
@@ -34,6 +35,7 @@ export interface RoutingParts {
   readonly selfId: string
   readonly roles: SlotRoles
   readonly batches: Batches
+  readonly claims: Claims
   readonly readIndex: ReadIndex
   readonly copies: ReplicaCopies
   readonly replica: Replica

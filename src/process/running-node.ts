@@ -6,6 +6,7 @@
 import { isIP } from 'node:net'
 import { joinAddress } from '../../gossip/index.ts'
 import { dropIdleLarge, type RunningServer, startServer } from '../../resp/index.ts'
+import { AssertionFailure } from '../assertion.ts'
 import { upstashVariables } from '../config/http-tokens.ts'
 import type { Config } from '../config/index.ts'
 import { VERSION } from '../config/version.ts'
@@ -207,6 +208,7 @@ function listen(node: Node, hosts: readonly string[]): Promise<RunningServer> {
       ? {}
       : { accept: (from) => (isOwnAddress(from) ? undefined : refusesStranger(config)) }),
     onError: (what, error) => {
+      if (error instanceof AssertionFailure) throw error
       log.warning('unexpected error', { what, error: error instanceof Error ? error.stack : String(error) })
     },
   }).catch(advised('for clients: choose another --port'))

@@ -6,6 +6,7 @@
  * after a short delay. If no reply comes, reads are routed again; a write may have been run, and its client is told so.
  */
 import type { Args } from '../../resp/index.ts'
+import { assertionFailed } from '../assertion.ts'
 import { NO_SCRIPT } from '../commands/scripting/script-lookup.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { errorOf } from '../tracing/spans.ts'
@@ -164,6 +165,7 @@ export class Forwards {
 
   #leave(peerId: string, frame: Frame): void {
     this.#open.delete(peerId)
+    if (frame.isAnswered || frame.openCount !== 0) assertionFailed('A frame in flight is not reused.')
     this.counters.frames++
     frame.peerId = peerId
     frame.openCount = frame.items.length
@@ -257,8 +259,10 @@ export class Forwards {
     const own = Buffer.from(bytes.subarray(ends[0]!, ends[items.length]!))
     for (let at = 0; at < items.length; at++) {
       const item = items[at]!
+      // A fetch has brought the reply already. If the peer sends a second one, it is dropped.
+      if (item.isDone) continue
       if (isDeferred(bytes, start, at)) {
-        if (!item.isDone) this.fetcher.add(peerId, clientOf(item.clientFlags), frame, item)
+        this.fetcher.add(peerId, clientOf(item.clientFlags), frame, item)
         continue
       }
       this.#fill(frame, item, own, ends[at]! - ends[0]!, ends[at + 1]! - ends[0]!)
@@ -270,13 +274,16 @@ export class Forwards {
 
   /** The item has its reply, or was sent again. */
   #complete(item: ForwardItem, frame: Frame): void {
+    if (item.isDone) assertionFailed('Each forwarded request gets one reply.', { slot: item.slot })
     item.isDone = true
     item.trace?.span?.end('no_reply')
     this.count--
     const bytes = item.end - item.start
     this.bytes -= bytes
     this.flow.remove(clientOf(item.clientFlags), bytes)
-    frame.openCount--
+    if (--frame.openCount < 0) assertionFailed('A frame gets no more replies than it has requests.')
+    if (this.count > 0 ? this.bytes < 0 : this.count < 0 || this.bytes !== 0)
+      assertionFailed('The totals are those of the open requests.', { count: this.count, bytes: this.bytes })
     if (!this.#isRoomWanted || !this.#hasRoomFor(this.flow.limits.longBytes)) return
     this.#isRoomWanted = false
     this.#ports.clock.after(0, () => this.#ports.onRoom())

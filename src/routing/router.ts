@@ -10,9 +10,11 @@
  * reply to the turn's barrier (turn-barriers.ts).
  */
 import type { Args } from '../../resp/index.ts'
-import { PUBSUB, READONLY } from '../commands/command.ts'
+import { assertionFailed } from '../assertion.ts'
+import { PUBSUB, READONLY, WRITE } from '../commands/command.ts'
 import type { CommandRow } from '../commands/command-row.ts'
 import { needsWriteQuorum } from '../commands/scripting/script-lookup.ts'
+import type { Claims } from '../replication/ownership/claims.ts'
 import { ELSEWHERE, NOBODY, SERVING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
 import { stricter } from '../session/consistency-level.ts'
 import type { ConsistencyPolicy } from '../session/consistency-policy.ts'
@@ -59,6 +61,7 @@ export interface RouterParts extends TurnBarriersParts {
   readonly selfId: string
   readonly isEdge?: boolean
   readonly roles: SlotRoles
+  readonly claims: Pick<Claims, 'termOf'>
   readonly copies: ReplicaCopies
   readonly eviction: FullOwners
   readonly parking: Parking
@@ -171,7 +174,23 @@ export class Router implements RequestRouter {
   }
 
   onWritten(session: Session, length: number): void {
+    const { batches, claims, roles, space } = this.#parts
+    const slot = batches.lastSlot
+    const isServed = roles.roles[slot] === SERVING && space.terms[slot] === claims.termOf(slot)
+    if (!isServed && batches.hasTouched) this.#assertExempt(slot)
     this.#barriers.onWritten(session, length)
+  }
+
+  /**
+   * A transaction, a script or a blocked request may lose its slot after it was routed: replicas then refuse its effects.
+   * The keys that `findKeys` names depend on the client's words, which are never asserted.
+   */
+  #assertExempt(slot: number): void {
+    const { call, claims, roles, space } = this.#parts
+    if ((call.row.flags & WRITE) === 0 || call.row.findKeys !== undefined || call.node.waiters.isWaking)
+      return
+    const state = { slot, role: roles.roles[slot], term: space.terms[slot], promised: claims.termOf(slot) }
+    assertionFailed('A primary writes only in slots that it serves, under the promised term.', state)
   }
 
   forget(session: Session): void {
@@ -335,7 +354,9 @@ export class Router implements RequestRouter {
 
   #sendOn(session: Session, row: CommandRow, args: Args, slot: number): boolean {
     const { forwards, parking, roles, waits } = this.#parts
-    const peerId = roles.primaryId(slot)!
+    const peerId = roles.primaryId(slot)
+    if (peerId === undefined || peerId === this.#parts.selfId)
+      assertionFailed('A request is forwarded only if another node is the primary.', { slot, peerId })
     if (this.#redirects(session, row, args)) {
       const address = this.settings.clientAddressOf(peerId, session)
       if (address !== undefined) return this.#refuse(session, `MOVED ${slot} ${address}`)

@@ -46,4 +46,5 @@ test('a reply of any kind ends where the next one begins, in both protocols', ()
 
 test('bytes that are not a reply throw', () => {
   assert.throws(() => replyEnd(Buffer.from('+never ends'), 0), /not a reply/)
+  assert.throws(() => replyEnd(Buffer.from('*9\r\n$*\r\n'), 0), /not a reply/, 'this length counted as -6')
 })

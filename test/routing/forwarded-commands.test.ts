@@ -10,7 +10,8 @@ import type { CommandRow } from '../../src/commands/command-row.ts'
 import { rawsAt, requestBody } from '../../src/routing/forwarding/forward-codec.ts'
 import { Forwarded } from '../../src/routing/forwarding/forwarded-requests.ts'
 import { RequestWriter } from '../../src/routing/forwarding/request-writer.ts'
-import { TRANSACTION } from '../../src/routing/internal-commands/internal-commands.ts'
+import { STORE, TAKE } from '../../src/routing/internal-commands/conditional-store.ts'
+import { TRANSACTION, VERSIONS } from '../../src/routing/internal-commands/internal-commands.ts'
 import { keyOf, MeshStage, type StageNode } from './mesh-stage.ts'
 
 const NOT_FOR_PEERS = '-ERR this command is only for clients of this node, not for other nodes\r\n'
@@ -90,4 +91,17 @@ test('a transaction that holds an administrative command runs only where its cli
     there!.client().ask('MULTI', `SET ${KEY} 2`, 'CONFIG GET port', 'EXEC', `GET ${KEY}`),
     /-CROSSSLOT 'config\|get' cannot be part of a transaction that another node runs\r\n\$1\r\n1\r\n$/,
   )
+})
+
+test('internal commands that no coordinator sends are refused, and change nothing', () => {
+  const node = new MeshStage(1).nodes[0]!
+  forward(node, ['SET', KEY, '1'])
+  for (const words of [['EXEC'], ['DISCARD'], ['WATCH', KEY]]) {
+    const queue = Buffer.concat([rawOf(words), rawOf(['INCR', KEY])])
+    assert.match(forward(node, [TRANSACTION, queue.toString('latin1')]), /^-EXECABORT /)
+  }
+  for (const name of [STORE, TAKE]) assert.match(forward(node, [name, KEY, 'any']), /^-ERR unknown command/)
+  const version = forward(node, [VERSIONS, KEY]).split('\r\n')[2]!
+  assert.equal(forward(node, [TAKE, KEY, 'any', KEY, version]), '-ERR malformed entry\r\n')
+  assert.equal(forward(node, ['GET', KEY]), '$1\r\n1\r\n')
 })

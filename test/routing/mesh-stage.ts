@@ -254,6 +254,7 @@ export class StageNode {
       {
         selfId: id,
         copies: { admitRead: () => true },
+        claims: { termOf: (slot) => space.terms[slot]! },
         space,
         call,
         roles,

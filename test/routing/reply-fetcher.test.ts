@@ -77,3 +77,24 @@ test('a lost fetch is sent again, and a deferred request is never mistaken for o
   while (asked.length > 0) asked.shift()!(lost)
   assert.deepEqual([replies.at(-1), lostWith], ['2: lost', [FAILED]])
 })
+
+test('a malformed piece ends the fetch, and the outcome of its request is unknown', () => {
+  const cut = (end: number): ForwardOutcome => {
+    const body = new ByteWriter()
+    for (const value of [0, 0, 3, 0]) body.u32(value)
+    body.sizedText('abc')
+    return { kind: 'answer', bytes: body.copy().subarray(0, end), start: 0, end }
+  }
+  const cases: ((one: ReturnType<typeof stage>) => void)[] = [
+    ({ asked }) => asked.shift()!(cut(10)),
+    ({ asked }) => asked.shift()!(cut(22)),
+    ({ answer }) => answer([0, 2, 0, 'abc']),
+    ({ answer }) => answer([0, 4, 0, 'ab'], [0, 6, 2, 'cdef']),
+  ]
+  for (const send of cases) {
+    const one = stage()
+    one.add(0)
+    send(one)
+    assert.deepEqual([one.replies, one.lostWith, one.asked.length], [['1: lost'], [FAILED], 0])
+  }
+})

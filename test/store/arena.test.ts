@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { AssertionFailure } from '../../src/assertion.ts'
 import {
   Arena,
   CELL_BYTES_MAX,
@@ -284,4 +285,36 @@ test('sparse segments are emptied and freed, whether their pages are full, half 
   for (const { ref } of cells) arena.free(ref)
   for (const { bytes, ref } of runs) arena.freeRun(ref, bytes)
   assert.deepEqual([arena.usedBytes, arena.pagesInUse], [0, 0])
+})
+
+test('a cell that is freed twice fails an assertion, at any place in the list of free cells', () => {
+  const arena = new Arena()
+  const [kept, ...refs] = Array.from({ length: 4 }, () => arena.allocate(48))
+  for (const ref of refs) arena.free(ref)
+  for (const ref of refs) assert.throws(() => arena.free(ref), /A cell is freed only once/)
+  arena.free(kept!)
+  assert.throws(() => arena.free(kept!), AssertionFailure, 'its page is closed')
+})
+
+test('a live cell may hold data that looks like a link, and a free cell must not be written', () => {
+  const arena = new Arena()
+  const [ref, other] = [arena.allocate(48), arena.allocate(48)]
+  const write = (word: number): void => {
+    arena.u32[ref >>> SEGMENT_SHIFT]![(ref & SEGMENT_MASK) << 2] = word
+  }
+  write(other)
+  arena.free(ref)
+  write(7)
+  assert.throws(() => arena.allocate(48), /Nothing writes to a free cell/)
+})
+
+test('impossible sizes, and runs that are freed wrongly, fail an assertion', () => {
+  const arena = new Arena()
+  for (const bytes of [0, CELL_BYTES_MAX + 1]) assert.throws(() => arena.allocate(bytes), AssertionFailure)
+  assert.throws(() => arena.allocateRun(512 * PAGE_BYTES), AssertionFailure)
+  assert.throws(() => arena.freeRun(arena.allocate(48), PAGE_BYTES), AssertionFailure)
+  const run = arena.allocateRun(PAGE_BYTES)
+  assert.throws(() => arena.free(run), AssertionFailure)
+  arena.freeRun(run, PAGE_BYTES)
+  assert.throws(() => arena.freeRun(run, PAGE_BYTES), AssertionFailure)
 })

@@ -6,6 +6,8 @@
  *   u32 count | { f64 after | f64 up to }*                                          lost
  */
 import { ByteReader, type ByteWriter } from '../../store/byte-writer.ts'
+import { DATABASE_COUNT } from '../../store/entry.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Acknowledgement, Refusal, RefusalReason } from './received-batches.ts'
 
 const REASONS: readonly RefusalReason[] = [
@@ -50,6 +52,8 @@ export function decodeAcknowledgement(
   for (let left = countOf(input); left > 0 && !input.isBroken; left--) {
     lost.push({ after: input.f64(), upTo: input.f64() })
   }
+  if (refusals.some(({ database, slot }) => slot >= SLOT_COUNT || database >= DATABASE_COUNT))
+    return undefined
   return input.isBroken || !input.isAtEnd ? undefined : acknowledgement
 }
 

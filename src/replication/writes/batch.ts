@@ -8,6 +8,7 @@
  * Each peer counts once for a batch: applied, refused, or lost with its link. When the outstanding peers can no longer
  * satisfy a barrier, the write is unconfirmed (unconfirmed-writes.ts).
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { ByteWriter } from '../../store/byte-writer.ts'
 import type { Group } from '../ownership/owners-table.ts'
 import type { AcknowledgementReminder } from './acknowledgement-reminder.ts'
@@ -99,14 +100,20 @@ export class Batch {
   }
 
   #judge(): void {
+    const peers = this.group.peerIds.length
+    if (this.#acks + this.#nays > peers) assertionFailed('Each peer counts once for a batch.', { peers })
     if (this.onAnswered !== null && this.isAnswered) this.onAnswered(this.#acks)
     if (this.#acks >= this.group.acksForQuorum) this.#confirm('quorum')
     else if (!this.mayBeConfirmed) this.#markUnconfirmed('quorum')
-    if (this.#acks >= this.group.peerIds.length) this.#confirm('all')
+    if (this.#acks >= peers) this.#confirm('all')
     else if (this.#nays > 0) this.#markUnconfirmed('all')
   }
 
   #confirm(level: 'quorum' | 'all'): void {
+    const copies = this.#acks + 1
+    const owners = this.group.peerIds.length + 1
+    if (level === 'all' ? copies < owners : 2 * copies <= owners)
+      assertionFailed('A write is confirmed only when enough owners hold it.', { level, copies, owners })
     for (const barrier of this.#take(level)) barrier.onBatchConfirmed()
   }
 

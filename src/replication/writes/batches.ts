@@ -12,6 +12,7 @@
  * names 0. Where no acknowledgement comes, an empty frame follows: it reveals lost batches, and is acknowledged.
  * Effects that a peer did not get, or did not confirm before its link ended, go to `onMissed`: a hint will follow.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { hasRoomFor, slowestBytesPerMs } from '../../transport/frame.ts'
 import type { Group } from '../ownership/owners-table.ts'
@@ -47,6 +48,8 @@ export class Batches {
   }
   limits: BatchLimits
   marker: BatchMarker | null = null
+  /** The slot of the latest effect. */
+  lastSlot = 0
   readonly #ports: BatchPorts
   readonly #lanes = new Map<string, Lane>()
   readonly #waiting: Batch[] = []
@@ -60,6 +63,7 @@ export class Batches {
   readonly #openGroups: number[] = []
   #touched: Batch[] = []
   #last = 0
+  #lastSent = 0
   #flushExpectedUntilMs = Number.NEGATIVE_INFINITY
   #isHurried = false
   readonly #frame: EffectFrame = {
@@ -93,6 +97,8 @@ export class Batches {
 
   /** The owners have changed: open batches still leave to the old ones. */
   onGroups(groups: readonly Group[], groupOf: Uint16Array): void {
+    for (const { acksForQuorum, peerIds } of groups)
+      if (2 * acksForQuorum < peerIds.length) assertionFailed('A quorum is a majority.', { acksForQuorum })
     this.flush()
     this.#groups = groups
     this.#groupOf = groupOf
@@ -108,6 +114,7 @@ export class Batches {
   /** The writer for the next effect on this slot. */
   writerFor(slot: number): ByteWriter {
     const batch = this.openFor(slot)
+    this.lastSlot = slot
     if (this.#touched.at(-1) !== batch) this.#touched.push(batch)
     return batch.writer
   }
@@ -211,6 +218,8 @@ export class Batches {
       lane.batches.splice(0, lane.next)
       lane.next = 0
     }
+    if (lane.batches.length + lane.late.size === 0 ? lane.bytes !== 0 : lane.bytes < 0)
+      assertionFailed('The unconfirmed bytes are those of the batches in flight.', { bytes: lane.bytes })
     this.#dropAnswered()
   }
 
@@ -254,6 +263,7 @@ export class Batches {
 
   #begin(group: number): Batch {
     const writer = this.#spares.pop() ?? new ByteWriter()
+    if (writer.length !== 0) assertionFailed('A batch begins without effects.', { bytes: writer.length })
     const batch = new Batch(++this.#last, writer, this.#groups[group]!)
     this.#open[group] = batch
     this.#openGroups.push(group)
@@ -262,6 +272,9 @@ export class Batches {
   }
 
   #send(group: Group, batch: Batch, nowMs: number): void {
+    if (batch.number <= this.#lastSent) assertionFailed('Batch numbers rise.', { number: batch.number })
+    if (batch.group !== group) assertionFailed('A batch goes to the owners for which it was opened.')
+    this.#lastSent = batch.number
     batch.sentMs = nowMs
     this.counters.batches++
     this.counters.bytes += batch.writer.length

@@ -1,6 +1,7 @@
 /**
  * Effect reader [Machine]: reads the key and the versions of each effect in some bytes (effect-log.ts), without applying it.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { ByteReader } from '../../store/byte-writer.ts'
 import {
   EFFECT_EDIT,
@@ -64,7 +65,7 @@ export class EffectReader {
   /** False at the end. For effects that this node has recorded itself: malformed ones are a bug, and it throws. */
   next(): boolean {
     if (this.read()) return true
-    if (this.isBroken) throw new Error('own effects are malformed')
+    if (this.isBroken) assertionFailed('The effects of this node are well-formed.', { start: this.start })
     return false
   }
 

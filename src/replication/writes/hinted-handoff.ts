@@ -8,6 +8,7 @@
  * Hints beyond the limits, or past their time, are dropped. The owner then needs a repair (its slots are compared),
  * once it is back and has received the hints that are left.
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { Spans } from '../../tracing/spans.ts'
 import { type KeyName, keyNameOf, nameOf } from '../peer-port.ts'
@@ -239,6 +240,7 @@ export class Hints {
     absence.bytes = 0
     absence.names.clear()
     absence.portion = []
+    if (this.count < 0 || this.bytes < 0) assertionFailed('The totals include the hints of each owner.')
   }
 
   #replay(absence: Absence): void {
@@ -273,6 +275,8 @@ export class Hints {
     absence.bytesLeft -= result.bytes
     if (result.isDone) this.#onReplayed(absence, portion, result.refused)
     else this.#keep(absence, portion)
+    if (absence.names.size === 0 ? absence.bytes !== 0 : absence.bytes <= 0)
+      assertionFailed('The bytes of an owner are those of its hints.', { bytes: absence.bytes })
     if (result.isDone) this.#replay(absence)
   }
 

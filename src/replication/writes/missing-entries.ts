@@ -3,6 +3,7 @@
  * lacks, and the effects that wait for it. Each key has one request at a time, however many effects wait. If the reply
  * is too old or does not come, the sender of the latest waiting effect is asked next.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { supersedes } from '../../store/conflict-rule.ts'
 import { nameOf } from '../peer-port.ts'
 import type { ReceivedBatches, Refusal } from './received-batches.ts'
@@ -57,14 +58,18 @@ export class MissingEntries {
     }
     const own = Buffer.from(key.subarray(start, end))
     const pull: Pull = { slot, database, key: own, waits: [], asked: sender, attempts: 1 }
-    this.#byName.set(nameOf(database, key, start, end), pull)
+    const name = nameOf(database, key, start, end)
+    if (this.#byName.has(name)) assertionFailed('A key has one pull at a time.', { slot })
+    this.#byName.set(name, pull)
     return pull
   }
 
   close(pull: Pull): void {
     this.waitCount -= pull.waits.length
     pull.waits.length = 0
-    this.#byName.delete(nameOf(pull.database, pull.key, 0, pull.key.length))
+    if (!this.#byName.delete(nameOf(pull.database, pull.key, 0, pull.key.length)))
+      assertionFailed('A pull is closed only once.', { slot: pull.slot })
+    if (this.size === 0 && this.waitCount !== 0) assertionFailed('Each waiting effect has a pull.')
   }
 
   /** False: too many effects wait already. */

@@ -7,6 +7,8 @@
  * sender's `floor` says that it awaits nothing older. Beyond the limit exceptions get coarser: whole batches count as
  * lost, never the other way round.
  */
+import { assertionFailed } from '../../assertion.ts'
+
 /** `flushed`: this replica has emptied the database up to a later version. */
 export type RefusalReason = 'gap' | 'ahead' | 'outranked' | 'skewed' | 'broken' | 'full' | 'late' | 'flushed'
 
@@ -65,7 +67,8 @@ export class ReceivedBatches {
 
   /** One effect of the batch no longer waits. */
   endWait(batch: number): void {
-    const left = this.#waiting.get(batch)! - 1
+    const left = (this.#waiting.get(batch) ?? 0) - 1
+    if (left < 0) assertionFailed('The wait of an effect ends only once.', { batch })
     if (left === 0) this.#waiting.delete(batch)
     else this.#waiting.set(batch, left)
   }

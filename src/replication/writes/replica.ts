@@ -9,6 +9,7 @@
  * our clock are refused before the clock observes them, so that one bad clock cannot spoil all others. `admit` promises
  * the slot to the sender, if no node with a higher term is its primary.
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { Replay, ReplayOutcome } from '../../commands/replay.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { supersedes } from '../../store/conflict-rule.ts'
@@ -18,6 +19,7 @@ import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
+import type { Claims } from '../ownership/claims.ts'
 import { writeRemoval } from './entry-transfer.ts'
 import { MissingEntries, type Pull } from './missing-entries.ts'
 import {
@@ -36,6 +38,8 @@ const NO_KEY = Buffer.alloc(0)
 export class Replica {
   readonly limits: ReplicaLimits = { driftMsMax: 120_000, exceptionsMax: 1024 }
   tails: TailHooks | null = null
+  /** Only for assertions: `admit` decides which effects are refused. */
+  claims: Pick<Claims, 'termOf'> | null = null
   readonly pulls = new MissingEntries()
   readonly counters = {
     applied: 0,
@@ -67,6 +71,7 @@ export class Replica {
 
   /** Uses the bytes during the call only. Send `acknowledgementFor(batch.sender)` afterwards. */
   onEffects(batch: EffectBatch, admit: AdmitSender, nowMs: number): Verdict {
+    if (this.#space.forcedVersion !== 0) assertionFailed('A batch is not applied inside another change.')
     const received = this.#receivedFrom(batch)
     received.forgetBefore(batch.floor)
     if (!received.onBatch(batch.number, batch.previous)) this.counters.lostBatches++
@@ -205,9 +210,14 @@ export class Replica {
     const { ahead } = this.#space
     ahead.place(input.bytes, replay.keyStart, replay.keyEnd)
     this.#slot = ahead.slot
+    // Read first: a primary that `admit` deposes may claim a higher term within the call.
+    const promised = this.claims?.termOf(ahead.slot) ?? 0
     if (!admit(ahead.slot, replay.term)) return 'outranked'
     // Refuses only effects that need memory: removals and earlier expiries free some. Whole entries do not pass here.
     if (this.#ports.isFull?.() === true && replay.isGrowth) return 'full'
+    const { term } = replay
+    if (term < promised)
+      assertionFailed('No effect below a promise is applied.', { slot: this.#slot, term, promised })
     const reason = this.#applyRead(input.bytes, nowMs)
     if (reason !== 'ahead') return reason
     if (replay.version <= (this.#space.tombstones?.flushVersion[replay.database] ?? 0)) return 'flushed'

@@ -5,6 +5,8 @@
  * A turn may write into several groups, so a barrier waits for several batches, and for the votes on what the turn has
  * read (read-index.ts). It reports once, when nothing is left to wait for.
  */
+import { assertionFailed } from '../../assertion.ts'
+
 export interface BarrierOwner {
   onConfirmed(): void
   /** `hasOpenWrites` and `hasRefusedReads` tell what has failed. */
@@ -30,17 +32,19 @@ export class Barrier {
   }
 
   expectOneMore(): void {
+    if (this.#isSealed && this.#waitingFor === 0) assertionFailed('A barrier ends only once.')
     this.#waitingFor++
   }
 
   /** Nothing more will be added. A barrier never reports before this call. */
   seal(): void {
+    if (this.#isSealed) assertionFailed('A barrier is sealed only once.', { waitingFor: this.#waitingFor })
     this.#isSealed = true
     if (this.#waitingFor === 0) this.#open()
   }
 
   onBatchConfirmed(): void {
-    this.#waitingFor--
+    if (--this.#waitingFor < 0) assertionFailed('A barrier gets only the results that it waits for.')
     if (this.#isSealed && this.#waitingFor === 0) this.#open()
   }
 

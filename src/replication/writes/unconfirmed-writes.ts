@@ -9,6 +9,7 @@
  * knowing the write, and its version would win (Raft 5.4.2). The outcome stays open when time is up, or when another
  * node has replaced the write.
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { EffectLog } from '../../store/effects/effect-log.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
@@ -117,7 +118,7 @@ export class UnconfirmedWrites {
   }
 
   #end(pending: Unconfirmed): void {
-    this.#unconfirmed.delete(pending)
+    if (!this.#unconfirmed.delete(pending)) assertionFailed('An unconfirmed write ends only once.')
     this.size -= pending.writes.length
   }
 }

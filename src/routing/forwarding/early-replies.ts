@@ -7,6 +7,7 @@
  * last, and need not wait until the primary has its acknowledgement. A coordinator that could not apply the batch asks for
  * the outcome. Confirmed replies are forgotten here; unconfirmed ones are kept for that question.
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { RespondForwarded } from './forwarded-requests.ts'
 
 const NOTHING = Buffer.alloc(0)
@@ -37,7 +38,7 @@ export class EarlyReplies {
   /** An empty body: the early replies were right. Undefined: the outcome is unknown. */
   complete(number: number, body: Buffer | undefined, length: number): void {
     const respond = this.#open.get(number)
-    this.#open.delete(number)
+    if (!this.#open.delete(number)) assertionFailed('Early replies get one outcome.', { number })
     if (respond) return respond(body, length)
     if (body !== undefined && length === 0) return
     this.#unconfirmed.set(number, body === undefined ? NOTHING : Buffer.from(body.subarray(0, length)))

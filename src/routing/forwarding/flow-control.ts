@@ -5,6 +5,7 @@
  * The requests of other clients queue behind those under way. So no more bytes may be under way than were answered within a
  * moment (25 ms) before. A long value is usually cheap to write, but costly where hundreds of small ones are evicted for it.
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { SessionLink } from '../../session/session.ts'
 
 export interface FlowLimits {
@@ -74,7 +75,9 @@ export class FlowControl {
     if (bytes < this.limits.longBytes) return
     this.bytes -= bytes
     this.#measure(bytes)
-    const sender = this.#senders.get(client)!
+    const sender = this.#senders.get(client)
+    if (sender === undefined || sender.bytes < bytes)
+      assertionFailed('Only bytes in flight are removed.', { client, bytes, inFlight: sender?.bytes })
     sender.bytes -= bytes
     if (sender.held !== null && sender.bytes <= this.#allowance() / 2) {
       sender.held.release()

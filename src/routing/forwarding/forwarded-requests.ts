@@ -13,6 +13,7 @@ import {
   RequestParser,
   SlabPool,
 } from '../../../resp/index.ts'
+import { assertionFailed } from '../../assertion.ts'
 import { Barrier, type BarrierOwner } from '../../replication/writes/reply-barrier.ts'
 import { Session, type SessionLink } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
@@ -156,6 +157,8 @@ export class Forwarded implements SessionLink, BarrierOwner {
 
   /** Sends the replies before the writes are confirmed; the outcome follows under `number`. `tell` copies the bytes. */
   tellEarly(number: number, tell: (body: Buffer, length: number) => void): void {
+    if (this.#isSentEarly || this.#isOver) assertionFailed('A frame gets its replies only once.', { number })
+    if (this.#sharedBatch === 0) assertionFailed('Early replies name the batch that confirms them.')
     this.#isSentEarly = true
     answer.clear()
     writeEarly(this.#sharedBatch, number, answer)
@@ -165,6 +168,7 @@ export class Forwarded implements SessionLink, BarrierOwner {
 
   /** Runs all requests that can run now. The body may be reused afterwards. */
   run(): void {
+    if (this.#isRunning) assertionFailed('The requests of a frame run one after the other.')
     this.#isRunning = true
     this.#host.onTurnStart()
     while (!this.#isWaiting && this.#ends.length < this.#count) if (!this.#runNext()) break
@@ -198,6 +202,7 @@ export class Forwarded implements SessionLink, BarrierOwner {
    * has applied all batches up to this one; 0: that is not enough.
    */
   barrierFor(wantsAll: boolean, isWrite: boolean, batch = 0): Barrier {
+    if (this.#ends.length >= this.#count) assertionFailed('Only a running request joins a barrier.')
     const held = isWrite ? this.#writes : this.#reads
     held.push(this.#ends.length)
     const isShared = batch > 0 && (this.#barrier === null || this.#sharedBatch > 0)
@@ -303,6 +308,7 @@ export class Forwarded implements SessionLink, BarrierOwner {
   }
 
   #answerWith(replies: Buffer, ends: readonly number[]): void {
+    if (ends.length !== this.#count) assertionFailed('Each request of a frame has one reply.')
     const isHeld = !this.#isSentEarly && this.#isJudged && this.#hold(this.#course!, replies, ends)
     answer.clear()
     writeReplies(replies, ends, this.#deferred, answer)

@@ -3,7 +3,7 @@
  * their outermost structure is read. An error of any part is the reply to the request.
  */
 import { REPLY_TOO_LONG } from '../../commands/reply-limit.ts'
-import { PARTLY } from './refusals.ts'
+import { MALFORMED, PARTLY } from './refusals.ts'
 
 const MINUS = 45
 const DOLLAR = 36
@@ -69,13 +69,13 @@ export function sumOf(replies: readonly Buffer[]): Buffer {
 
 /** The number of elements of an array, and where the first one begins. */
 export function elementsOf(reply: Buffer, start = 0): { readonly count: number; readonly at: number } {
-  if (reply[start] !== ASTERISK) throw new Error('this reply is not an array')
   const lineEnd = reply.indexOf('\r\n', start, 'latin1')
   return { count: Number(reply.toString('latin1', start + 1, lineEnd)), at: lineEnd + 2 }
 }
 
 /** All elements of all arrays, as pieces of one reply. */
 export function concatOf(replies: readonly Buffer[]): readonly Buffer[] {
+  if (replies.some((reply) => reply[0] !== ASTERISK)) return [MALFORMED]
   const pieces: Buffer[] = [NOTHING]
   let total = 0
   for (const reply of replies) {

@@ -6,6 +6,7 @@
  * A request that waits too long is handed to `onExpired`. A session that closes takes its request with it.
  */
 import type { Args } from '../../../resp/index.ts'
+import { assertionFailed } from '../../assertion.ts'
 import { keepArgs } from '../../session/kept-args.ts'
 import type { Session } from '../../session/session.ts'
 import { DOWN, NO_MESH, OVERLOADED } from './refusals.ts'
@@ -72,6 +73,7 @@ export class Parking {
 
   /** False: there is no room, and the caller has to refuse the request. */
   park(session: Session, args: Args, slot: number, refusal?: string): boolean {
+    if (this.has(session)) assertionFailed('A session has at most one parked request.', { slot })
     const { bytesMax, countMax, startMs, waitMs } = this.limits
     const bytes = args.requestEnd - args.requestStart
     const isTooMuch = this.#bytes > 0 && this.#bytes + bytes > bytesMax
@@ -94,6 +96,7 @@ export class Parking {
   forget(session: Session): void {
     this.#bytes -= this.#bySession.get(session)?.bytes ?? 0
     this.#bySession.delete(session)
+    if (this.count === 0 && this.#bytes !== 0) assertionFailed('Only parked requests count as bytes.')
   }
 
   /** These slots are recovered or have another primary: resume their requests. */

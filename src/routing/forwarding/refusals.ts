@@ -39,6 +39,9 @@ export const UNCONFIRMED = replyOf(
   'TIMEOUT the write was run but not confirmed by enough owners in time: its outcome is unknown',
 )
 
+/** A peer has sent a reply that cannot be joined with those of the other parts. */
+export const MALFORMED = replyOf('ERR another node has sent a malformed reply: send the request again')
+
 /** Follows the error of a write that was split by node, if not all parts have failed. */
 export const PARTLY = ' (other parts of the request were run)'
 

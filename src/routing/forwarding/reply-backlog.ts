@@ -8,6 +8,7 @@
  *
  * So the replies of other clients never queue behind many long ones, and a reply that no client reads is not even built.
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { clientOf, isRead, writeHead, writeRequests } from './forward-codec.ts'
@@ -168,8 +169,10 @@ export class ReplyBacklog {
   }
 
   #run(peerId: string, client: number, backlog: Backlog, bytes: number, done: () => void): void {
+    if (backlog.isRunning) assertionFailed('The deferred requests of a client run in order.', { client })
     const batch = takeBatch(backlog.requests)
     this.count -= batch.length
+    if (this.count < 0) assertionFailed('Each deferred request is counted.', { count: this.count })
     backlog.isRunning = true
     const course = new BatchCourse(this, backlog, batch, bytes)
     this.#ports.run(peerId, writeBatch(batch), course, () => {
@@ -225,7 +228,7 @@ export class ReplyBacklog {
 
   #release({ length, source }: DeferredReply): void {
     this.heldBytes -= length
-    source.repliesCount--
+    if (--source.repliesCount < 0 || this.heldBytes < 0) assertionFailed('A reply is released only once.')
     if (source.repliesCount === 0) this.#ports.give(source.buffer)
   }
 }

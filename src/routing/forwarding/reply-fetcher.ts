@@ -9,6 +9,7 @@
  * If a client has left, its reads are cancelled. A reply that the primary no longer knows is lost: `onLost` decides.
  */
 import { takeLarge } from '../../../resp/index.ts'
+import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { SessionLink } from '../../session/session.ts'
 import type { ForwardItem, Frame } from './forward-frame.ts'
@@ -129,7 +130,7 @@ export class ReplyFetcher {
     const share = totalBytes / Math.min(this.limits.askedCountMax, this.#askedCount + this.#wanted.length)
     const bytes = Math.floor(Math.max(pieceBytesMin, Math.min(pieceBytesMax, share)))
     this.#ports.askReplies(peerId, client, hasLeft ? 0 : bytes, (outcome) => {
-      this.#askedCount--
+      if (--this.#askedCount < 0) assertionFailed('Each fetch gets one result.', { peerId })
       const hasCome = outcome.kind === 'answer' && outcome.end > outcome.start
       if (hasCome) this.#onPieces(fetch, outcome.bytes, outcome.start, outcome.end)
       else if (!hasLeft && wasNotHeard(outcome) && ++fetch.unheardCount <= UNHEARD_MAX) {
@@ -165,15 +166,19 @@ export class ReplyFetcher {
     })
   }
 
+  /** Malformed pieces end the fetch as if it had failed. */
   #onPieces(fetch: Fetch, bytes: Buffer, start: number, end: number): void {
     let at = start
     while (at < end) {
+      if (at + PIECE_HEAD_BYTES > end) return this.#lose(fetch, MAYBE_RUN)
       const frame = this.#ports.frameOf(bytes.readUInt32LE(at))
       const place = bytes.readUInt32LE(at + 4)
       const length = bytes.readUInt32LE(at + 8)
       const offset = bytes.readUInt32LE(at + 12)
       const pieceAt = at + PIECE_HEAD_BYTES
       at = pieceAt + bytes.readUInt32LE(at + 16)
+      const isTooLong = offset === fetch.partialBytes && length > (fetch.partial?.length ?? length)
+      if (at > end || offset + at - pieceAt > length || isTooLong) return this.#lose(fetch, MAYBE_RUN)
       const reply = gather(fetch, length, offset, bytes, pieceAt, at)
       const item = frame?.items[place]
       if (reply === undefined || frame === undefined || item === undefined || item.isDone) continue
@@ -188,7 +193,8 @@ export class ReplyFetcher {
     fetch.partialBytes = 0
     for (const [item, frame] of [...fetch.items]) {
       this.#forget(fetch, item)
-      this.#ports.onLost(frame, item, outcome)
+      // A peer may have sent the reply in the fetch of another client.
+      if (!item.isDone) this.#ports.onLost(frame, item, outcome)
     }
   }
 

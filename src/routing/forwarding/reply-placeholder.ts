@@ -2,6 +2,7 @@
  * Reply placeholder [Machine]: reserves the place of a client's reply while the reply is being gathered. `hold` stops the
  * client's next requests until then, where they must not overtake this one.
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { Session } from '../../session/session.ts'
 import { NOTHING } from './merge-replies.ts'
 
@@ -32,7 +33,7 @@ export class ReplyPlaceholder {
 
   /** `reply`: in one buffer, or in pieces. */
   fill(reply: Buffer | readonly Buffer[]): void {
-    if (this.#isFilled) throw new Error('a reply was set twice')
+    if (this.#isFilled) assertionFailed('Each request gets one reply.', { place: this.#place })
     this.#isFilled = true
     const { link } = this.#session
     if (this.#isMuted) link.fillSlot(this.#place, NOTHING)

@@ -9,9 +9,10 @@
  * because its slots have moved, it is split again by the current primaries.
  */
 import { type Args, replyEnd } from '../../../resp/index.ts'
+import { assertionFailed } from '../../assertion.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
 import { arrayHead, errorAmong, isError } from './merge-replies.ts'
-import { UNREACHABLE } from './refusals.ts'
+import { MALFORMED, UNREACHABLE } from './refusals.ts'
 import { type AskingParts, type PartTaker, wordsOf } from './sub-request-sender.ts'
 
 /** What all parts have in common. */
@@ -80,15 +81,21 @@ export class SplitRequest implements PartTaker {
     return replies
   }
 
-  /** Passes on each key's element of the replies, which are arrays, in the order of the keys. */
-  eachElement(take: (bytes: Buffer, start: number, end: number) => void): void {
+  /** Passes on each key's element of the replies, which are arrays, in the order of the keys. False: one is malformed. */
+  eachElement(take: (bytes: Buffer, start: number, end: number) => void): boolean {
     for (const piece of this.#pieces) if (piece.reply !== null) piece.at = piece.reply.indexOf(LF) + 1
     for (const number of this.#pieceOf) {
       const piece = this.#pieces[number]!
       const start = piece.at
-      piece.at = replyEnd(piece.reply!, start)
+      try {
+        piece.at = replyEnd(piece.reply!, start)
+      } catch {
+        return false
+      }
+      if (piece.at > piece.reply!.length) return false
       take(piece.reply!, start, piece.at)
     }
+    return true
   }
 
   /** One array with the elements of all keys, in pieces if they are too long to be copied. */
@@ -97,26 +104,28 @@ export class SplitRequest implements PartTaker {
     const pieces = [head]
     const bytes = this.replies.reduce((sum, { length }) => sum + length, head.length)
     if (bytes > this.keyCount * LONG_ELEMENT_BYTES) {
-      this.eachElement((reply, start, end) => pieces.push(reply.subarray(start, end)))
-      return pieces
+      const isSound = this.eachElement((reply, start, end) => pieces.push(reply.subarray(start, end)))
+      return isSound ? pieces : MALFORMED
     }
     const whole = Buffer.allocUnsafe(bytes)
     let at = head.copy(whole)
-    this.eachElement((reply, start, end) => {
+    const isSound = this.eachElement((reply, start, end) => {
       at += reply.copy(whole, at, start, end)
     })
-    return whole.subarray(0, at)
+    return isSound ? whole.subarray(0, at) : MALFORMED
   }
 
   fillSlot(place: number, reply: Buffer): void {
+    if (this.#pieces[place]!.reply !== null) assertionFailed('Each part gets one reply.', { place })
     this.#pieces[place]!.reply = reply
     this.#hasError ||= isError(reply)
-    this.#unanswered--
+    if (--this.#unanswered < 0) assertionFailed('A split request ends only once.', { place })
     if (this.#unanswered > 0) return
     this.#done(this.#hasError ? errorAmong(this.replies, this.#nature.isWrite) : undefined, this)
   }
 
   reroute(place: number, tries: number, raw: Buffer): void {
+    if (this.#pieces[place]!.reply !== null) assertionFailed('A part that has run is not sent again.')
     this.#unanswered--
     this.#split(place, wordsOf(raw), tries)
   }

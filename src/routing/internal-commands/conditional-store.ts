@@ -73,6 +73,7 @@ export class ConditionalStore {
     const { ref: source, term, version } = this.#standing
     if (source === 0 || this.#standing.word !== args.text(SOURCE_STANDING)) return writer.integer(0)
     this.#look(database, args)
+    if (this.#standing.ref === source) return writer.error(BROKEN)
     if (!this.#holds(args.text(CONDITION), false)) return writer.nil()
     const { length } = writer
     if (this.#standing.ref !== 0) space.remove(this.#standing.ref)

@@ -2,6 +2,7 @@
  * Fetch keys [Rule]: sends one query about several keys to their primaries. Each primary replies with one string for each of
  * its keys.
  */
+import { MALFORMED } from '../forwarding/refusals.ts'
 import { SplitRequest } from '../forwarding/split-request.ts'
 import { type AskingParts, wordsOf } from '../forwarding/sub-request-sender.ts'
 
@@ -24,9 +25,10 @@ export function askAboutKeys(parts: AskingParts, question: Question, done: Answe
   return new SplitRequest(parts, nature, wordsOf(writer.end()), (error, request) => {
     const answers: Buffer[] = []
     if (error === undefined) {
-      request.eachElement((bytes, start, end) => {
+      const isSound = request.eachElement((bytes, start, end) => {
         answers.push(bytes.subarray(bytes.indexOf('\r\n', start, 'latin1') + 2, end - 2))
       })
+      if (!isSound) return done(MALFORMED, [])
     }
     done(error, answers)
   })

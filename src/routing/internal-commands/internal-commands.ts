@@ -82,8 +82,9 @@ export class InternalCommands {
     else if (args.is(0, ENTRIES)) this.#answerRead(session, args)
     else if (args.is(0, SOURCES)) this.#answerConfirmed(session, args, false)
     else if (args.is(0, MOVING)) this.#answerConfirmed(session, args, true)
-    else if (args.is(0, STORE)) this.#write(session, args, () => writes.store(session, args))
-    else if (args.is(0, TAKE)) this.#write(session, args, () => this.#take(session, args))
+    else if (args.is(0, STORE) && args.count > 3)
+      this.#write(session, args, () => writes.store(session, args))
+    else if (args.is(0, TAKE) && args.count > 4) this.#write(session, args, () => this.#take(session, args))
     else if (args.is(0, TRANSACTION)) this.#runTransaction(session, args)
     else return false
     return true
@@ -222,7 +223,12 @@ export class InternalCommands {
     const parser = new RequestParser(defaultParserLimits())
     const words = new Args()
     parser.feed(requests)
-    while (parser.next(words, true) === READY) dispatch.onRequest(session, words)
+    while (parser.next(words, true) === READY) {
+      // These would run at once. No coordinator sends them, so the transaction is refused.
+      if (words.is(0, 'EXEC') || words.is(0, 'DISCARD') || words.is(0, 'WATCH'))
+        session.transaction!.hasError = true
+      else dispatch.onRequest(session, words)
+    }
     writer.truncate(before)
     const transaction = session.transaction!
     queued.read(transaction)

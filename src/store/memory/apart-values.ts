@@ -5,6 +5,7 @@
  * to the system. The C library's heap would not give them back: it returns only free memory at its very end, where some
  * block always lies. Longer strings come from the system one by one, and return to it by garbage collection.
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { EvacuationStats } from './evacuation.ts'
 import { Pages } from './pages.ts'
 import { widened } from './wide-row.ts'
@@ -40,6 +41,7 @@ export class ApartValues {
   }
 
   give(handle: number): void {
+    if (this.#buffers[handle] === undefined) assertionFailed('A value is freed only once.', { handle })
     this.#leave(handle)
     this.#buffers[handle] = undefined
     this.#free.push(handle)
@@ -53,6 +55,7 @@ export class ApartValues {
     return this.#lengths[handle]!
   }
   setLength(handle: number, length: number): void {
+    if (length > this.#buffers[handle]!.length) assertionFailed('A value fits into its buffer.', { length })
     this.#lengths[handle] = length
   }
   /** All bytes that the value costs. */

@@ -7,9 +7,12 @@
  *
  *   page of class 48 B |cell|cell|free->cell|...|untouched|
  *
+ * The first word of a free cell names the next free cell of its page; the last one names itself.
+ *
  * A block larger than a cell takes adjacent whole pages (a run). To compact data, pages are set aside: they get no new
  * cells while the owners of the old cells move them elsewhere.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { FIRST_SEGMENT_BYTES, PAGE_BYTES, Pages, SEGMENT_MASK, SEGMENT_SHIFT, UNIT_BYTES } from './pages.ts'
 import { widened } from './wide-row.ts'
 
@@ -83,16 +86,18 @@ export class Arena {
   allocate(byteCount: number): number {
     const sizeClass = classOf(byteCount)
     const units = CLASS_UNITS[sizeClass]!
-    let page = this.#classHead[sizeClass]!
+    let page = this.#classHead[sizeClass] ?? 0
     if (page === 0) page = this.#openPage(sizeClass)
     let ref = this.#pageFree[page]!
     if (ref !== 0) {
-      this.#pageFree[page] = this.u32[ref >>> SEGMENT_SHIFT]![(ref & SEGMENT_MASK) << 2]!
+      this.#pageFree[page] = this.#nextFree(ref)
     } else {
       const touched = this.#pageTouched[page]!
       ref = (page << PAGE_SHIFT) + touched * units
       this.#pageTouched[page] = touched + 1
     }
+    // With an old link in its first word, `free` would have to search for this cell.
+    this.u32[ref >>> SEGMENT_SHIFT]![(ref & SEGMENT_MASK) << 2] = 0
     this.usedBytes += units << 4
     const live = this.#pageLive[page]! + 1
     this.#pageLive[page] = live
@@ -104,8 +109,11 @@ export class Arena {
     const page = ref >>> PAGE_SHIFT
     const sizeClass = this.#pageClass[page]!
     const units = CLASS_UNITS[sizeClass]!
+    const words = this.u32[ref >>> SEGMENT_SHIFT]!
+    const word = (ref & SEGMENT_MASK) << 2
+    if (sizeClass === NO_CLASS || words[word]! >>> PAGE_SHIFT === page) this.#assertLive(ref, page)
     this.usedBytes -= units << 4
-    this.u32[ref >>> SEGMENT_SHIFT]![(ref & SEGMENT_MASK) << 2] = this.#pageFree[page]!
+    words[word] = this.#pageFree[page]! || ref
     this.#pageFree[page] = ref
     const live = this.#pageLive[page]!
     this.#pageLive[page] = live - 1
@@ -146,6 +154,7 @@ export class Arena {
   freeRun(ref: number, byteCount: number): void {
     const count = Math.ceil(byteCount / PAGE_BYTES)
     const page = ref >>> PAGE_SHIFT
+    if (this.#pageClass[page] !== NO_CLASS) assertionFailed('A cell is not freed as a run.', { ref })
     this.#pageNext.fill(0, page, page + count)
     this.pages.give(page, count)
     this.usedBytes -= count * PAGE_BYTES
@@ -164,6 +173,8 @@ export class Arena {
     for (let page = this.#classHead[sizeClass]!; page !== 0; ) {
       const behind = next[page]!
       const live = this.#pageLive[page]!
+      if (this.#pageClass[page] !== sizeClass || live >= cells)
+        assertionFailed('A listed page has a free cell of its class.', { page, sizeClass, live })
       next[page] = byLive[live]!
       byLive[live] = page
       holes += cells - live
@@ -228,13 +239,13 @@ export class Arena {
     const touched = this.#pageTouched[page]!
     const isFree = this.#isFreeCell
     isFree.fill(0, 0, touched)
-    for (let ref = this.#pageFree[page]!; ref !== 0; ) {
+    for (let ref = this.#pageFree[page]!; ref !== 0; ref = this.#nextFree(ref))
       isFree[(ref - first) / units] = 1
-      ref = this.u32[ref >>> SEGMENT_SHIFT]![(ref & SEGMENT_MASK) << 2]!
-    }
     let count = 0
     const from = Math.max(0, (fromRef - first) / units)
     for (let cell = from; cell < touched; cell++) if (isFree[cell] === 0) into[count++] = first + cell * units
+    if (from === 0 && count !== this.#pageLive[page])
+      assertionFailed('A cell is live or free.', { page, count })
     return count
   }
 
@@ -247,7 +258,23 @@ export class Arena {
     this.pages.reset()
   }
 
+  /** 0: this is the last free cell of its page. */
+  #nextFree(ref: number): number {
+    const next = this.u32[ref >>> SEGMENT_SHIFT]![(ref & SEGMENT_MASK) << 2]!
+    if ((next ^ ref) >>> PAGE_SHIFT !== 0) assertionFailed('Nothing writes to a free cell.', { ref })
+    return next === ref ? 0 : next
+  }
+
+  /** The data of a live cell looks like a link once in 2^19 times. Only the list of free cells can tell the difference. */
+  #assertLive(ref: number, page: number): void {
+    if (this.#pageClass[page] === NO_CLASS) assertionFailed('A freed cell lies in a page of cells.', { ref })
+    for (let free = this.#pageFree[page]!; free !== 0; free = this.#nextFree(free))
+      if (free === ref) assertionFailed('A cell is freed only once.', { ref })
+  }
+
   #openPage(sizeClass: number): number {
+    if (sizeClass < 0 || sizeClass >= CLASS_COUNT)
+      assertionFailed('A cell has 1 to 32768 bytes.', { sizeClass })
     const page = this.pages.take(1)
     if (this.pages.end > this.#pageClass.length) this.#widenPageRows()
     this.#pageClass[page] = sizeClass
@@ -263,6 +290,7 @@ export class Arena {
     this.#pageClass[page] = NO_CLASS
     this.#pageNext[page] = 0
     this.pages.give(page, 1)
+    if (this.pagesInUse === 0 && this.usedBytes !== 0) assertionFailed('An empty arena uses no bytes.')
   }
 
   #isFull(page: number): boolean {

@@ -2,6 +2,7 @@
  * Large values [Machine]: the collections too large for a cell, each under the handle that its entry stores. Frees
  * removed collections in small steps, and moves the cells of live ones out of pages set aside.
  */
+import { assertionFailed } from '../../assertion.ts'
 import type { LargeValue } from '../collections/large-value.ts'
 import { LazyFree } from './lazy-free.ts'
 import { widened } from './wide-row.ts'
@@ -41,7 +42,9 @@ export class LargeValues {
 
   /** Removes the collection; returns its last noted bytes. */
   remove(handle: number): number {
-    this.lazyFree.take(this.#values[handle]!)
+    const value = this.#values[handle]
+    if (value === undefined) assertionFailed('A collection is removed only once.', { handle })
+    this.lazyFree.take(value)
     this.#values[handle] = undefined
     this.#free.push(handle)
     return this.#bytes[handle]!

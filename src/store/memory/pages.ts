@@ -11,6 +11,7 @@
  * Sparse segments are closed in order to empty them: pages freed there are not taken again, and the segment is released
  * with its last page. Released memory returns to the system only when V8 has collected the segment's ArrayBuffer.
  */
+import { assertionFailed } from '../../assertion.ts'
 import { widened } from './wide-row.ts'
 
 export const PAGE_BYTES = 1 << 17
@@ -80,9 +81,11 @@ export class Pages {
 
   /** Takes `count` adjacent pages (at most a segment) and returns the first; their content is undefined. */
   take(count: number): number {
+    if (!(count >= 1 && count < this.#pagesEach)) assertionFailed('A run fits into a segment.', { count })
     let page = count === 1 ? this.#state.indexOf(FREE, this.#firstFree) : this.#findRun(count)
     if (page === -1) page = this.#addNext()
     if (page === this.#firstFree || count === 1) this.#firstFree = page + count
+    if (this.#state[page + count - 1] !== FREE) assertionFailed('Only free pages are taken.', { page, count })
     this.#state.fill(TAKEN, page, page + count)
     this.takenCount += count
     const segment = Math.floor(page / this.#pagesEach)
@@ -104,6 +107,8 @@ export class Pages {
 
   give(page: number, count: number): void {
     const segment = Math.floor(page / this.#pagesEach)
+    if (this.#state[page] !== TAKEN || this.#state[page + count - 1] !== TAKEN)
+      assertionFailed('A page is freed only once.', { page, count })
     const isClosed = this.#isClosed[segment] === 1
     this.#state.fill(isClosed ? AWAY : FREE, page, page + count)
     this.takenCount -= count
@@ -171,6 +176,8 @@ export class Pages {
       if (segment >= RESET_SEGMENTS_KEPT) this.#drop(segment)
       else this.#free(segment)
     }
+    if (this.takenCount !== 0)
+      assertionFailed('Each taken page lies in a segment.', { left: this.takenCount })
   }
 
   #isEmpty(segment: number): boolean {
@@ -238,6 +245,7 @@ export class Pages {
   }
 
   #drop(segment: number): void {
+    if (this.#taken[segment] !== 0) assertionFailed('Only an empty segment is released.', { segment })
     const first = segment * this.#pagesEach
     this.#state.fill(AWAY, first, first + this.#pagesEach)
     this.reservedBytes -= this.bytes[segment]!.length

@@ -1,0 +1,75 @@
+// Assertions on the path of a write: a wrong call fails one, and wrong bytes of a peer are refused instead.
+
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { AssertionFailure } from '../../src/assertion.ts'
+import {
+  decodeAcknowledgement,
+  encodeExceptions,
+} from '../../src/replication/writes/acknowledgement-codec.ts'
+import { Batch } from '../../src/replication/writes/batch.ts'
+import { EffectReader } from '../../src/replication/writes/effect-reader.ts'
+import { ReceivedBatches } from '../../src/replication/writes/received-batches.ts'
+import { Barrier } from '../../src/replication/writes/reply-barrier.ts'
+import { ByteWriter } from '../../src/store/byte-writer.ts'
+import { keyOf, MeshStage } from '../routing/mesh-stage.ts'
+import { type Owner, Stage, slotOfKey } from './replica-stage.ts'
+
+test('an effect below a promise is refused, and fails an assertion only if the check is skipped', () => {
+  const [primary, other] = new Stage(2).owners as [Owner, Owner]
+  const bytes = primary.effectsOf('SET key value')
+  other.replica.claims = { termOf: () => 2 }
+  assert.equal(other.take({ bytes }, () => false).refusals[0]?.reason, 'outranked')
+  assert.throws(() => other.take({ bytes }, () => true), /No effect below a promise/)
+  assert.equal(other.look('key').here, 'nothing')
+})
+
+test('a router that lets a write run in a recovering slot fails an assertion', () => {
+  const stage = new MeshStage(3)
+  const primary = stage.nodes[0]!
+  const key = keyOf(0, 'key')
+  stage.isRecoveryHeld = true
+  primary.roles.demote(slotOfKey(key))
+  primary.router.route = () => true
+  assert.throws(() => primary.client().send(`SET ${key} value`), /only in slots that it serves/)
+})
+
+test('a barrier ends once', () => {
+  for (const call of ['seal', 'expectOneMore', 'onBatchConfirmed', 'onBatchFailed'] as const) {
+    const barrier = new Barrier(false, { onConfirmed() {}, onUnconfirmed() {} })
+    barrier.seal()
+    assert.throws(() => barrier[call](), AssertionFailure, call)
+  }
+})
+
+test('a peer counts once for a batch, and a minority confirms nothing', () => {
+  const batchOf = (...peerIds: string[]) => new Batch(1, new ByteWriter(), { peerIds, acksForQuorum: 1 })
+  const batch = batchOf('b')
+  batch.onNay()
+  assert.throws(() => batch.onAck(), /Each peer counts once/)
+  assert.throws(() => batchOf('b', 'c', 'd').onAck(), /only when enough owners hold it/)
+})
+
+test('the wait of an effect ends once', () => {
+  const received = new ReceivedBatches(8)
+  received.wait(1)
+  received.endWait(1)
+  assert.throws(() => received.endWait(1), AssertionFailure)
+})
+
+test('malformed effects fail an assertion only if this node has recorded them', () => {
+  const bytes = Buffer.from('no effect')
+  assert.equal(new EffectReader(bytes, bytes.length).read(), false)
+  assert.throws(() => new EffectReader(bytes, bytes.length).next(), AssertionFailure)
+})
+
+test('an acknowledgement that names an impossible slot or database is malformed', () => {
+  const isDecoded = (slot: number, database: number): boolean => {
+    const out = new ByteWriter()
+    const refusal = { batch: 1, index: 0, slot, database, key: Buffer.from('k'), reason: 'gap' as const }
+    encodeExceptions({ upTo: 1, waiting: [], refusals: [refusal], lost: [] }, out)
+    return decodeAcknowledgement(1, out.bytes, 0, out.length) !== undefined
+  }
+  assert.deepEqual([isDecoded(16_383, 15), isDecoded(-1, 0)], [true, true])
+  assert.deepEqual([isDecoded(16_384, 0), isDecoded(0, 16)], [false, false])
+})
