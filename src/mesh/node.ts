@@ -479,6 +479,7 @@ export class MeshNode implements MeshParts {
         selfId: this.settings.id,
         roles,
         batches,
+        claims: replication.claims,
         readIndex: replication.readIndex,
         copies: this.atomic.copies,
         replica,
