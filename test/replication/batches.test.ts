@@ -403,3 +403,33 @@ test('an empty frame reveals the loss of the last batch, and a slow replica gets
   for (let ms = 0; ms < 2000; ms += 50) later(50)
   assert.ok(sent.length - 6 <= 8, `${sent.length - 6} empty frames to two peers in two seconds`)
 })
+
+test('a reminder never overtakes an open batch, which its acknowledgement would confirm', () => {
+  const { batches, later, sent, write } = house([['b']])
+  write(0, 'x').barrier.seal()
+  batches.flush()
+  write(0, 'y').barrier.seal()
+  later(100)
+  batches.flush()
+  later(100)
+  assert.deepEqual(
+    sent.map(({ number, bytes }) => `${number} ${bytes}`),
+    ['1 x', '2 y', '3 '],
+  )
+})
+
+test('a barrier for all owners fails at once if it joins a batch that one owner has refused', () => {
+  const { ack, batches, write } = house([['b', 'c']])
+  write(0, 'x').barrier.seal()
+  batches.flush()
+  ack('b', 1, { refusals: [refusal(1)] })
+  const ends: string[] = []
+  const barrier = new Barrier(true, {
+    onConfirmed: () => void ends.push('confirmed'),
+    onUnconfirmed: () => void ends.push('unconfirmed'),
+  })
+  batches.joinWaiting(barrier)
+  barrier.seal()
+  ack('c', 1)
+  assert.deepEqual(ends, ['unconfirmed'])
+})

@@ -4,6 +4,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { ELSEWHERE } from '../../src/replication/ownership/slot-roles.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { ownersInTurn } from '../support/owners-in-turn.ts'
 import { keyOf, MeshStage, type StageNode } from './mesh-stage.ts'
@@ -249,6 +250,20 @@ test('6: a possibly deleted value is returned only after the other owners were a
   primary.late[0]!.done(true)
   stage.settle(() => client.isAnswered)
   assert.equal(client.read(), '$1\r\nv\r\n')
+})
+
+test('a primary that loses the slot while it asks about a possibly deleted value neither writes nor returns it', () => {
+  const all = scene(`SET ${KEY} v`)
+  const { client, primary, stage } = all
+  claimAnew(all, 99)
+  stage.nowMs += 5 * 3600 * 1000
+  client.send(`GET ${KEY}`)
+  pass(stage, 100)
+  primary.roles.roles[SLOT] = ELSEWHERE
+  primary.late[0]!.done(true)
+  assert.equal(primary.batches.hasTouched, false)
+  pass(stage, 100)
+  assert.doesNotMatch(client.read(), /^\$/)
 })
 
 test('7: an owner that does not know its promises does not vote', () => {

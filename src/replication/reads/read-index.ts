@@ -242,10 +242,11 @@ export class ReadIndex {
     barrier.expectOneMore()
     const term = this.#parts.space.terms[slot]!
     this.#ports.resolvePossiblyDeleted(name, (isAlive) => {
-      const { effects, space } = this.#parts
+      const { effects, roles, space } = this.#parts
       this.#standing.look(name.database, name.key, 0, name.key.length)
       const { here, ref } = this.#standing
-      if (!isAlive || here !== 'entry' || space.terms[slot] !== term) return barrier.onReadRefused()
+      const isServed = roles.roles[slot] === SERVING && space.terms[slot] === term
+      if (!isAlive || here !== 'entry' || !isServed) return barrier.onReadRefused()
       effects.renew(ref)
       this.#add(slot, term, barrier, wantsAll)
       barrier.onBatchConfirmed()

@@ -71,8 +71,10 @@ export class Batch {
     if (this.#acks >= (barrier.wantsAll ? this.group.peerIds.length : this.group.acksForQuorum)) return
     const barriers = barrier.wantsAll ? this.#allBarriers : this.#quorumBarriers
     if (barriers.at(-1) === barrier) return
-    barriers.push(barrier)
     barrier.expectOneMore()
+    // A peer has missed the batch, so all owners will never confirm it.
+    if (barrier.wantsAll && this.#nays > 0) barrier.onBatchFailed()
+    else barriers.push(barrier)
   }
 
   onAck(): void {

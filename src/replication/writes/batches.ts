@@ -235,7 +235,9 @@ export class Batches {
 
   /** Fails barriers that have waited too long. The batches stay: their peers may still acknowledge, or leave. */
   onTick(nowMs: number): void {
-    for (const [peerId, lane] of this.#lanes) this.#remind(peerId, lane, nowMs)
+    // A reminder has a higher number than an open batch. Its acknowledgement would confirm that batch before it has arrived.
+    if (this.#openGroups.length === 0)
+      for (const [peerId, lane] of this.#lanes) this.#remind(peerId, lane, nowMs)
     for (const batch of this.#waiting) {
       if (nowMs - batch.sentMs < this.limits.confirmMs) break
       if (!batch.isWaitedFor || nowMs < this.#deadlineOf(batch)) continue
@@ -250,7 +252,7 @@ export class Batches {
     const oldest = lane.batches[lane.next]
     if (oldest === undefined || !lane.reminder.remindIfDue(oldest.sentMs, nowMs)) return
     const frame = this.#frame
-    frame.number = ++this.#last
+    frame.number = this.#lastSent = ++this.#last
     frame.previous = lane.last
     frame.floor = floorOf(lane, oldest)
     frame.isAwaited = true
