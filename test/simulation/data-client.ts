@@ -6,7 +6,7 @@
  */
 import type { Address } from '../../gossip/index.ts'
 import type { Wire } from '../../src/transport/wires.ts'
-import { encodeRequest, ReplyParser } from '../support/reply.ts'
+import { encodeRequest, type Reply, ReplyParser } from '../support/reply.ts'
 import type { SimulatedWires } from '../support/simulated-wires.ts'
 import type { SimulatedWorld } from '../support/simulated-world.ts'
 import { CLIENTS_DOOR } from './data-node.ts'
@@ -142,7 +142,7 @@ export class DataClient {
 
   #onBytes(chunk: Buffer): void {
     this.#parser.feed(chunk)
-    for (let reply = this.#parser.next(); reply !== undefined; reply = this.#parser.next()) {
+    for (let reply = this.#nextReply(); reply !== undefined; reply = this.#nextReply()) {
       if (this.#areLast.shift() === false) continue
       if (!this.#isGreeted) {
         this.#isGreeted = true
@@ -158,6 +158,16 @@ export class DataClient {
         this.defects.push(error)
       }
       if (this.#waiting.length === 0) this.#after(this.#thinkMs(), () => this.#ask())
+    }
+  }
+
+  #nextReply(): Reply | undefined {
+    try {
+      return this.#parser.next()
+    } catch (error) {
+      this.defects.push(error)
+      this.#giveUp()
+      return undefined
     }
   }
 
