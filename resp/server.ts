@@ -43,6 +43,8 @@ export interface ServerOptions {
   accept?(remoteAddress: string): string | undefined
   /** Errors that are not sent to a client as a reply. */
   onError?(what: string, error: unknown): void
+  /** Wraps the callbacks of sockets and timers. Without it, an error outside of a request is uncaught. */
+  guard?<A = void, B = void>(run: (a: A, b: B) => void): (a: A, b: B) => void
 }
 
 export interface RunningServer {
@@ -50,7 +52,7 @@ export interface RunningServer {
   readonly connections: ReadonlyMap<number, Connection>
   /** Sends output written outside of requests now, instead of at the end of this event loop turn. */
   flush(): void
-  /** Stops accepting, sends all pending replies, and disconnects remaining clients after `graceMs`. */
+  /** Stops accepting, sends all pending replies, and disconnects remaining clients after `graceMs`. With 0 nothing is sent. */
   close(graceMs?: number): Promise<void>
 }
 
@@ -91,6 +93,8 @@ class Listener implements RunningServer {
   /** Runs while any client is connected. */
   #ticker: NodeJS.Timeout | undefined
   #nextId: number
+  readonly #events: SocketEvents
+  readonly #tick: () => void
   /** One for each `close` that waits: a later call may cut the grace time short. */
   readonly #onEmpty: (() => void)[]
 
@@ -98,10 +102,27 @@ class Listener implements RunningServer {
     this.port = options.port
     this.connections = new Map()
     this.#options = options
+    const { guard = (run) => run } = options
+    const onImmediate = guard(() => this.#onImmediate())
+    const onMoment = guard(() => this.#turns.onMoment())
     this.#turns = new TurnQueue(
-      () => setImmediate(() => this.#onImmediate()),
-      () => setTimeout(() => this.#turns.onMoment(), KEPT_MS),
+      () => setImmediate(onImmediate),
+      () => setTimeout(onMoment, KEPT_MS),
     )
+    this.#tick = guard(() => this.#onTick())
+    this.#events = {
+      onRead: guard(({ connection }, length) => {
+        if (connection !== undefined) this.#onData(connection, this.#chunk.subarray(0, length))
+      }),
+      onWritten: guard(({ connection, queuedBytes }) => {
+        if (connection?.hasUnsent) connection.onDrain(queuedBytes)
+      }),
+      onEnd: guard(({ connection }) => connection?.onEnd()),
+      onClosed: guard((outlet, hadError) => {
+        if (outlet.connection === undefined) this.#refused.delete(outlet)
+        else this.#onClose(outlet, outlet.connection, hadError ? 'error' : 'client')
+      }),
+    }
     this.#room = {
       args: new Args(),
       scan: new RequestScan(),
@@ -149,7 +170,8 @@ class Listener implements RunningServer {
     for (const server of this.#servers) server.close()
     this.#servers.length = 0
     for (const outlet of this.#refused.keys()) outlet.destroy()
-    for (const connection of this.connections.values()) connection.closeAfterFlush()
+    if (graceMs === 0) for (const outlet of this.#outlets) outlet.destroy()
+    else for (const connection of this.connections.values()) connection.closeAfterFlush()
     if (this.#outlets.size > 0) {
       const timer = setTimeout(() => {
         for (const outlet of this.#outlets) outlet.socket.destroy()
@@ -165,7 +187,7 @@ class Listener implements RunningServer {
   #onAccepted(handle: AcceptedHandle): void {
     const { limits, stats, accept } = this.#options
     stats.connectionsReceived++
-    this.#ticker ??= setInterval(() => this.#onTick(), tickMs).unref()
+    this.#ticker ??= setInterval(this.#tick, tickMs).unref()
     const outlet = new SocketOutlet(handle, this.#chunk, this.#events)
     const refusal =
       this.connections.size >= limits.clientsMax && !this.#makeRoom()
@@ -236,20 +258,6 @@ class Listener implements RunningServer {
     this.#turns.flush()
   }
 
-  readonly #events: SocketEvents = {
-    onRead: ({ connection }, length) => {
-      if (connection !== undefined) this.#onData(connection, this.#chunk.subarray(0, length))
-    },
-    onWritten: ({ connection, queuedBytes }) => {
-      if (connection?.hasUnsent) connection.onDrain(queuedBytes)
-    },
-    onEnd: ({ connection }) => connection?.onEnd(),
-    onClosed: (outlet, hadError) => {
-      if (outlet.connection === undefined) this.#refused.delete(outlet)
-      else this.#onClose(outlet, outlet.connection, hadError ? 'error' : 'client')
-    },
-  }
-
   #onClose(outlet: SocketOutlet, connection: Connection, reason: CloseReason): void {
     this.connections.delete(connection.id)
     this.#outlets.delete(outlet)
@@ -259,8 +267,8 @@ class Listener implements RunningServer {
     } catch (error) {
       this.#options.onError?.('close', error)
     }
-    this.#turns.flush()
     if (this.#outlets.size === 0) for (const resolve of this.#onEmpty.splice(0)) resolve()
+    this.#turns.flush()
   }
 
   #onFault(connection: Connection, error: unknown): void {

@@ -23,3 +23,18 @@ export class AssertionFailure extends Error {
 export function assertionFailed(rule: string, state: AssertionState = {}): never {
   throw new AssertionFailure(`${rule} State: ${JSON.stringify(state)}`)
 }
+
+/** Wraps a callback that the event loop calls: what it throws ends one node, and not the process that hosts the node. */
+export type Guard = <A = void, B = void>(run: (a: A, b: B) => void) => (a: A, b: B) => void
+
+export function guardOf(onFailure: (error: unknown) => void): Guard {
+  return (run) => (a, b) => {
+    try {
+      run(a, b)
+    } catch (error) {
+      onFailure(error)
+    }
+  }
+}
+
+export const unguarded: Guard = (run) => run

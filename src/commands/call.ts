@@ -34,6 +34,7 @@ export interface RunningRow {
   readonly name: string
   readonly flags: number
   readonly effect: 'self' | 'declared' | undefined
+  readonly findKeys: unknown
   handler(call: Call): void
   mayWrite(args: Args): boolean
   mayWait(args: Args): boolean

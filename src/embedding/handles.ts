@@ -15,6 +15,8 @@ export interface EmbeddedNode extends AsyncDisposable {
   readonly busAddress: string
   /** Resolves when the node has ended, also by the command SHUTDOWN. */
   readonly closed: Promise<void>
+  /** Set when `closed` resolves, if the node has stopped because of a defect of its own. It is also a warning of the process. */
+  readonly error: Error | undefined
   /** Ends the node in good order, like SIGTERM: it hands its keys over and leaves its mesh. */
   close(): Promise<void>
   /** Ends the node at once, like a crash: its peers see a failure. */

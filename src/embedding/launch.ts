@@ -71,7 +71,9 @@ async function untilReady(nodes: readonly RunningNode[], order: Launch, timeoutM
   const endMs = monotonicMs() + timeoutMs
   while (!members.every((member) => isSettled(member, members))) {
     if (order.isCancelled?.() || !nodes.every((node) => node.isRunning))
-      throw new Error('the node was closed before it was ready')
+      throw (
+        nodes.find(({ failure }) => failure)?.failure ?? new Error('the node was closed before it was ready')
+      )
     const { life } = members[0]!.membership
     const { silentSeeds } = members[0]!.readiness
     if (monotonicMs() > endMs) {

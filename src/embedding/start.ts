@@ -71,6 +71,7 @@ class NodeHandle implements EmbeddedNode {
   readonly httpUrl: string
   readonly busAddress: string
   readonly closed: Promise<void>
+  error: Error | undefined
   #running: RunningNode | undefined
 
   constructor(running: RunningNode) {
@@ -86,6 +87,9 @@ class NodeHandle implements EmbeddedNode {
     this.#running = running
     this.closed = running.closed.then(() => {
       this.#running = undefined
+      this.error = running.failure
+      if (this.error !== undefined)
+        process.emitWarning(`The node ${this.name} has stopped. ${this.error}`, 'HyperCacheWarning')
     })
   }
 

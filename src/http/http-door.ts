@@ -8,6 +8,7 @@ import { Buffer } from 'node:buffer'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import { type AcceptedHandle, acceptFrom, SocketOutlet } from '../../resp/index.ts'
+import type { TimerGroup } from '../scheduling/timers.ts'
 import { ConnectionPlaces } from '../transport/connection-places.ts'
 import { isOwnAddress } from '../transport/own-addresses.ts'
 import { HttpRouter } from './http-router.ts'
@@ -27,6 +28,7 @@ export class HttpDoor {
   readonly places: ConnectionPlaces<HttpConnection>
   readonly room: HttpRoom
   readonly #context: HttpContext
+  readonly #timers: TimerGroup
   readonly #batch: CommandBatch
   readonly #held: HeldReplies
   readonly #servers: Server[] = []
@@ -39,7 +41,13 @@ export class HttpDoor {
   #ticker: NodeJS.Timeout | undefined
   #onEmpty: (() => void)[] = []
 
-  constructor(context: HttpContext, limits: HttpLimits, onError: (error: unknown) => void) {
+  constructor(
+    context: HttpContext,
+    limits: HttpLimits,
+    timers: TimerGroup,
+    onError: (error: unknown) => void,
+  ) {
+    this.#timers = timers
     this.#context = context
     this.#batch = new CommandBatch(context.node.table)
     this.#held = new HeldReplies(limits.repliesBytesMax)
@@ -57,7 +65,7 @@ export class HttpDoor {
       unreadBytes: 0,
       onOutputFull: () => this.#dropSlowestReader(),
       onError,
-      soon: (run) => void setImmediate(run),
+      soon: timers.soon,
     }
   }
 
@@ -83,7 +91,10 @@ export class HttpDoor {
     this.room.isDraining = true
     for (const server of this.#servers.splice(0)) server.close()
     if (this.#connections.size === 0) return
-    for (const connection of this.#connections) connection.onShutdown()
+    for (const connection of this.#connections) {
+      if (graceMs === 0) connection.destroy()
+      else connection.onShutdown()
+    }
     const timer = setTimeout(() => {
       for (const connection of this.#connections) connection.destroy()
     }, graceMs)
@@ -92,10 +103,11 @@ export class HttpDoor {
   }
 
   #onAccepted(handle: AcceptedHandle): void {
+    const { guard } = this.#timers
     const outlet = new SocketOutlet(handle, this.#chunk, {
-      onRead: (_outlet, length) => connection.onChunk(this.#chunk.subarray(0, length)),
-      onWritten: ({ queuedBytes }) => connection.onDrain(queuedBytes),
-      onEnd: () => connection.onEnd(),
+      onRead: guard((_outlet, length) => connection.onChunk(this.#chunk.subarray(0, length))),
+      onWritten: guard(({ queuedBytes }) => connection.onDrain(queuedBytes)),
+      onEnd: guard<SocketOutlet>(() => connection.onEnd()),
       onClosed: () => this.#onClosed(connection),
     })
     const remoteAddress = outlet.socket.remoteAddress ?? ''
@@ -110,7 +122,8 @@ export class HttpDoor {
     )
     if (this.#connections.size === 0) {
       this.#onTick()
-      this.#ticker = setInterval(() => this.#onTick(), TICK_MS).unref()
+      const tick = guard(() => this.#onTick())
+      this.#ticker = setInterval(tick, TICK_MS).unref()
     }
     this.#connections.add(connection)
     if (this.places.makeRoomFor(remoteAddress, () => isFromThisMachine))

@@ -2,13 +2,12 @@
  * Open HTTP [Door]: connects the HTTP routes to one node, and opens the HTTP port for them.
  */
 import { monotonicMs } from '../../gossip/index.ts'
-import { AssertionFailure } from '../assertion.ts'
 import { Management } from '../mesh/management/management.ts'
 import { OverviewFeed } from '../mesh/management/overview-feed.ts'
 import type { MeshNode } from '../mesh/node.ts'
 import { scrape } from '../metrics/metrics.ts'
 import type { Node } from '../node/node.ts'
-import { TimerGroup } from '../scheduling/timers.ts'
+import type { TimerGroup } from '../scheduling/timers.ts'
 import { HttpDoor } from './http-door.ts'
 import { NodeItems } from './node-items.ts'
 import { OwnClient } from './own-client.ts'
@@ -20,7 +19,9 @@ export interface HttpOptions {
   /** 0 takes any free port, the same for all hosts. */
   readonly port: number
   readonly limits?: Partial<HttpLimits>
-  readonly timers?: TimerGroup
+  readonly timers: TimerGroup
+  /** A request has thrown, and its connection is closed. */
+  onError(error: unknown): void
 }
 
 export interface RunningHttp {
@@ -36,18 +37,10 @@ export async function openHttp(
   mesh: MeshNode | undefined,
   options: HttpOptions,
 ): Promise<RunningHttp> {
-  const { log, ports } = node.state
-  const { after } = options.timers ?? new TimerGroup()
-  const onError = (error: unknown): void => {
-    if (error instanceof AssertionFailure) throw error
-    log.warning('unexpected error', { what: 'http', error: `${error}` })
-  }
-  const client = new OwnClient(node, {
-    wallMs: () => ports.wallMs(),
-    after,
-    onError,
-    soon: (run) => void setImmediate(run),
-  })
+  const { ports } = node.state
+  const { onError, timers } = options
+  const { after, soon } = timers
+  const client = new OwnClient(node, { wallMs: () => ports.wallMs(), after, onError, soon })
   const copies = mesh && {
     take: (bytes: Buffer) => mesh.replica.onTransfer(bytes, ports.wallMs()),
     termOf: (slot: number) => Math.max(mesh.replication.claims.termOf(slot), node.space.terms[slot]!),
@@ -71,7 +64,7 @@ export async function openHttp(
     isOrderingDeparture: false,
   }
   const limits = { ...defaultHttpLimits(), ...options.limits }
-  const door = new HttpDoor(context, limits, onError)
+  const door = new HttpDoor(context, limits, timers, onError)
   await door.listen(options.hosts, options.port)
   node.state.httpPlaces = door.places.counters
   node.state.httpResponses = door.room.responses

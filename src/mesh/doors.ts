@@ -15,7 +15,7 @@ import {
   splitAddress,
   type UdpDoor,
 } from '../../gossip/index.ts'
-import { AssertionFailure } from '../assertion.ts'
+import { AssertionFailure, type Guard } from '../assertion.ts'
 import type { Config } from '../config/index.ts'
 import { splitSentence } from '../config/split-brain.ts'
 import type { Log } from '../log/log.ts'
@@ -44,7 +44,8 @@ export interface RunningMesh {
    * other nodes still take requests from this one. It needs a timeout of its own.
    */
   leave(lastWork: () => Promise<unknown>): Promise<void>
-  close(): Promise<void>
+  /** `hasFailed`: nothing more may leave, so the sockets are closed first. */
+  close(hasFailed: boolean): Promise<void>
 }
 
 export interface MeshDoorOptions {
@@ -68,8 +69,9 @@ export async function openMesh(
   settings: MeshSettings,
   options: MeshDoorOptions,
 ): Promise<RunningMesh> {
+  const { guard, soon } = options.timers
   const timing = timingOf(options.timers)
-  const wires = new TcpWires()
+  const wires = new TcpWires(guard)
   let bus: Bus | undefined
   const sendDatagram: SendDatagram = (to, bytes) => bus?.udp.sendDatagram(to, bytes)
   // Fault injection exists only where enable-debug-command allows it, so other nodes pay nothing for it.
@@ -78,11 +80,11 @@ export async function openMesh(
   const speaker = speakerOf(settings, node.state.log, faults)
   const mesh = new MeshNode(node, settings, {
     ...timing,
-    soon: (run) => void setImmediate(run),
+    soon,
     randomBytes: (count) => randomBytes(count),
     sendDatagram: datagrams === null ? sendDatagram : (to, bytes) => datagrams.send(to, bytes),
     wires: faults?.wrap(wires) ?? wires,
-    ...{ speaker, lease: leaseOf(node.state.config, settings.cluster), isThisMachine: isOwnAddress },
+    ...{ speaker, lease: leaseOf(node.state.config, settings.cluster, guard), isThisMachine: isOwnAddress },
     placeOf: (address) => placeOf(address, settings.host),
   })
   node.state.mesh = new MeshStatus(mesh, faults)
@@ -91,13 +93,16 @@ export async function openMesh(
   if (!settings.isEdge) bus = await openBus(mesh, options, { wires, faults, datagrams })
   const seeds = seedNames(options, settings.busPort, log)
   addressesHere.add(mesh.busAddress)
-  const close = async (): Promise<void> => {
+  const stop = guard(() => mesh.stop())
+  const close = async (hasFailed: boolean): Promise<void> => {
     seeds.stop()
-    mesh.stop()
     addressesHere.delete(mesh.busAddress)
-    await Promise.all([bus?.udp.close(), bus?.listener.close(), speaker.close(), wires.destroy()])
+    if (!hasFailed) stop()
+    const closed = [bus?.udp.close(), bus?.listener.close(), speaker.close(), wires.destroy()]
+    if (hasFailed) stop()
+    await Promise.all(closed)
   }
-  const start = (): Promise<void> => startWith(mesh, seeds)
+  const start = (): Promise<void> => startWith(mesh, seeds, guard)
   return { mesh, close, start, leave: (lastWork) => leave(mesh, options.timers, lastWork) }
 }
 
@@ -108,7 +113,7 @@ interface Bus {
 
 async function openBus(
   mesh: MeshNode,
-  { bindHosts }: MeshDoorOptions,
+  { bindHosts, timers }: MeshDoorOptions,
   { wires, faults, datagrams }: { wires: TcpWires; faults: Faults | null; datagrams: DatagramFaults | null },
 ): Promise<Bus> {
   const { settings } = mesh
@@ -118,11 +123,11 @@ async function openBus(
     host: bindHosts[0]!,
     port: settings.busPort,
     onDatagram: datagramsFor(mesh, mayEnter, datagrams),
-    onTurn: () => mesh.membership.onTurn(),
-    onError: (what, error) => {
+    onTurn: timers.guard(() => mesh.membership.onTurn()),
+    onError: timers.guard((what, error) => {
       if (error instanceof AssertionFailure) throw error
       log.warning(what, { error: String(error) })
-    },
+    }),
   })
   const accept: AcceptWire = (wire, remote) => mesh.pool.accept(wire, remote)
   const listener = await wires
@@ -151,11 +156,15 @@ function datagramsFor(
   }
 }
 
-function leaseOf(config: Config, cluster: string): LeasePort | undefined {
+function leaseOf(config: Config, cluster: string, guard: Guard): LeasePort | undefined {
   const endpoints = config.words('split-brain-lease')
-  return endpoints.length === 0
-    ? undefined
-    : new EtcdLease({ endpoints, key: `hypercache/${cluster}/split-brain` })
+  if (endpoints.length === 0) return undefined
+  const lease = new EtcdLease({ endpoints, key: `hypercache/${cluster}/split-brain` })
+  return {
+    acquire: (holderId, ttlMs, callback) => lease.acquire(holderId, ttlMs, guard(callback)),
+    renew: (epoch, callback) => lease.renew(epoch, guard(callback)),
+    release: (epoch) => lease.release(epoch),
+  }
 }
 
 function tellOfNewPassword({ state }: Node, settings: MeshSettings): void {
@@ -209,15 +218,15 @@ async function leave(mesh: MeshNode, timers: TimerGroup, lastWork: () => Promise
       timers.cancel(timeout)
       await lastWork()
       timers.after(decommission.leftMs! + LEAVE_MS, resolve)
-      go()
+      timers.guard(go)()
     })
     if (!mesh.membership.isRunning) resolve()
   })
 }
 
-async function startWith(mesh: MeshNode, seeds: SeedNames): Promise<void> {
+async function startWith(mesh: MeshNode, seeds: SeedNames, guard: Guard): Promise<void> {
   await new Promise<void>((resolve) => seeds.ask(resolve))
-  mesh.start(seeds.addresses)
+  guard(() => mesh.start(seeds.addresses))()
   const { edge, membership, node } = mesh
   if (edge !== undefined)
     return seeds.follow(

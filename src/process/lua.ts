@@ -4,6 +4,7 @@
  */
 import { createRequire } from 'node:module'
 import type { ScriptEngine } from '../lua/redis/host.ts'
+import type { TimerGroup } from '../scheduling/timers.ts'
 import type { LuaPorts } from '../scripting/script.ts'
 import { WorkerScriptThread } from './script-thread/thread.ts'
 
@@ -23,10 +24,10 @@ export function releaseLuaHost(): void {
   engine?.releaseHost()
 }
 
-export function luaPorts(): LuaPorts & { readonly thread: WorkerScriptThread } {
+export function luaPorts({ soon }: TimerGroup): LuaPorts & { readonly thread: WorkerScriptThread } {
   const workerModules = [...(IS_SOURCE ? ['tsx/cjs'] : []), `./script-thread/worker.${EXTENSION}`]
   return {
     engine: loadEngine,
-    thread: new WorkerScriptThread(() => workerModules.map((name) => load.resolve(name))),
+    thread: new WorkerScriptThread(() => workerModules.map((name) => load.resolve(name)), soon),
   }
 }

@@ -11,6 +11,9 @@ import { RunningNode } from './running-node.ts'
 import { standardOutlet } from './standard-output.ts'
 import { boundGarbage, keepCode, optimiseForWork, optimiseRarely } from './system.ts'
 
+/** EX_SOFTWARE of sysexits.h. */
+const EXIT_DEFECT = 70
+
 /** `hypercache start`: resolves when the ports are open. */
 export async function runNode(argv: readonly string[]): Promise<void> {
   hideSecrets()
@@ -33,7 +36,7 @@ export async function runNode(argv: readonly string[]): Promise<void> {
   running.node.state.configFile = configFile
   void running.closed.then(async () => {
     if (config.is('tracing')) await flushSpans(log)
-    process.exit(0)
+    process.exit(running.failure === undefined ? 0 : EXIT_DEFECT)
   })
   watchProcess(log, (reason) => void running.stop(reason))
   await running.listen()
@@ -55,6 +58,6 @@ function watchProcess(log: Log, stop: (reason: string) => void): void {
   process.once('disconnect', () => stop('disconnected'))
   process.on('uncaughtException', (error) => {
     log.warning('uncaught exception, exiting', { error: error.stack ?? String(error) })
-    process.exit(70)
+    process.exit(EXIT_DEFECT)
   })
 }

@@ -6,7 +6,7 @@
 import { isIP } from 'node:net'
 import { joinAddress } from '../../gossip/index.ts'
 import { dropIdleLarge, type RunningServer, startServer } from '../../resp/index.ts'
-import { AssertionFailure } from '../assertion.ts'
+import { AssertionFailure, guardOf } from '../assertion.ts'
 import { upstashVariables } from '../config/http-tokens.ts'
 import type { Config } from '../config/index.ts'
 import { VERSION } from '../config/version.ts'
@@ -27,17 +27,22 @@ import { freshId, systemPorts } from './system.ts'
 const GRACE_MS = 5000
 /** How often a leaving node checks if its clients have gone. */
 const HANDOFF_LOOK_MS = 10
+const FAILED = 'this node stops because of a defect in the program: start it again, and report this line'
+
+type OnError = (what: string, error: unknown) => void
 
 export class RunningNode {
   readonly node: Node
   /** Resolves when all ports, timers and threads of the node are closed, whoever asked for that. */
   readonly closed: Promise<void>
+  /** Why the node has stopped by itself: an assertion has failed, or code outside of a request has thrown. */
+  failure: Error | undefined
   mesh: RunningMesh | undefined
   http: RunningHttp | undefined
   #server: RunningServer | undefined
   #hosts: readonly string[] = []
-  readonly #timers = new TimerGroup()
-  readonly #lua = luaPorts()
+  readonly #timers = new TimerGroup(guardOf((error) => this.#fail(error)))
+  readonly #lua = luaPorts(this.#timers)
   #phase: 'running' | 'draining' | 'closing' = 'running'
   #onClosed!: () => void
 
@@ -60,10 +65,10 @@ export class RunningNode {
     const { config } = node.state
     const hosts = await Promise.all(bindHosts(config.words('bind')).map(addressOf))
     this.#hosts = hosts
-    this.#server = await listen(node, hosts)
+    this.#server = await listen(node, hosts, this.#timers, this.#onError)
     node.state.port = this.#server.port
     if (config.is('mesh')) this.mesh = await openBus(node, hosts, this.#timers)
-    if (config.is('http')) this.http = await answerHttp(node, this.mesh, hosts, this.#timers)
+    if (config.is('http')) this.http = await answerHttp(node, this.mesh, hosts, this.#timers, this.#onError)
   }
 
   /** Joins or founds the mesh. `onReady`: the node would answer a write to any key. */
@@ -85,7 +90,10 @@ export class RunningNode {
     if (!this.isRunning) return this.closed
     this.#phase = 'draining'
     this.node.state.log.notice('stopping', { reason })
-    void this.#drain().then(() => this.kill())
+    void this.#drain().then(
+      () => this.kill(),
+      (error) => this.#fail(error),
+    )
     return this.closed
   }
 
@@ -95,9 +103,25 @@ export class RunningNode {
     this.#phase = 'closing'
     this.#timers.close()
     this.node.state.spans?.close()
-    const parts = [this.#lua.thread.end(), this.mesh?.close(), this.#server?.close(0), this.http?.close(0)]
-    void Promise.all(parts).then(releaseShared).then(this.#onClosed)
+    const parts = [this.#lua.thread.end(), this.#server?.close(0), this.http?.close(0)]
+    parts.push(this.mesh?.close(this.failure !== undefined))
+    void Promise.allSettled(parts).then(releaseShared).then(this.#onClosed)
     return this.closed
+  }
+
+  /** A request that throws ends only its own connection, unless it has shown that the state of the node is wrong. */
+  readonly #onError: OnError = (what, error) => {
+    if (error instanceof AssertionFailure) return this.#fail(error)
+    const text = error instanceof Error ? error.stack : String(error)
+    this.node.state.log.warning('unexpected error', { what, error: text })
+  }
+
+  /** All sockets close within this call, so no reply and no acknowledgement leaves the wrong state. Later errors follow from it. */
+  #fail(error: unknown): void {
+    if (this.failure !== undefined) return
+    this.failure = error instanceof Error ? error : new Error(String(error))
+    this.node.state.log.tell('warning', 'node-failed', FAILED, { error: this.failure.stack })
+    void this.kill()
   }
 
   /**
@@ -175,12 +199,18 @@ async function answerHttp(
   mesh: RunningMesh | undefined,
   hosts: readonly string[],
   timers: TimerGroup,
+  onError: OnError,
 ): Promise<RunningHttp | undefined> {
   const { config, log } = node.state
   const isChosen = config.number('http-port') !== 0
   const port = isChosen ? config.number('http-port') : node.state.port + HTTP_OFFSET
   try {
-    return await openHttp(node, mesh?.mesh, { hosts, port, timers })
+    return await openHttp(node, mesh?.mesh, {
+      hosts,
+      port,
+      timers,
+      onError: (error) => onError('http', error),
+    })
   } catch (error) {
     if (isChosen) advised('for HTTP: choose another --http-port, or --http no')(error as PortError)
     log.warning('HTTP listener disabled', { port, error: (error as Error).message })
@@ -193,8 +223,13 @@ function logHttpAddress({ state: { config, log } }: Node, hosts: readonly string
   log.notice('serving HTTP', { page: `${url}/`, rest: upstashVariables(url, config) })
 }
 
-function listen(node: Node, hosts: readonly string[]): Promise<RunningServer> {
-  const { config, log } = node.state
+function listen(
+  node: Node,
+  hosts: readonly string[],
+  { guard }: TimerGroup,
+  onError: OnError,
+): Promise<RunningServer> {
+  const { config } = node.state
   return startServer({
     hosts,
     port: config.number('port'),
@@ -207,10 +242,8 @@ function listen(node: Node, hosts: readonly string[]): Promise<RunningServer> {
     ...(hosts.every(isLoopback)
       ? {}
       : { accept: (from) => (isOwnAddress(from) ? undefined : refusesStranger(config)) }),
-    onError: (what, error) => {
-      if (error instanceof AssertionFailure) throw error
-      log.warning('unexpected error', { what, error: error instanceof Error ? error.stack : String(error) })
-    },
+    guard,
+    onError,
   }).catch(advised('for clients: choose another --port'))
 }
 

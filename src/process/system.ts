@@ -89,7 +89,7 @@ export function optimiseForWork(): void {
 export function systemPorts(
   stop: (reason: string) => void,
   timers = new TimerGroup(),
-  lua = luaPorts(),
+  lua = luaPorts(timers),
 ): NodePorts {
   return {
     wallMs: () => Date.now(),

@@ -4,6 +4,7 @@
  * apart, once for each. No timer keeps the process alive.
  */
 import { monotonicMs } from '../../gossip/index.ts'
+import { type Guard, unguarded } from '../assertion.ts'
 
 interface Moment {
   readonly timeout: NodeJS.Timeout
@@ -47,9 +48,20 @@ function onMoment(dueMs: number): void {
 export class TimerGroup {
   readonly #waiting = new Set<Timer>()
   #isClosed = false
+  /** For all other callbacks of this node. */
+  readonly guard: Guard
+  readonly #run: (run: () => void) => void
+
+  constructor(guard = unguarded) {
+    this.guard = guard
+    this.#run = guard((run: () => void) => run())
+  }
+
+  /** Runs at the end of this round of the event loop. */
+  readonly soon = (run: () => void): void => void setImmediate(this.#run, run)
 
   readonly after = (delayMs: number, run: () => void): Timer => {
-    const timer = after(delayMs, () => this.#waiting.delete(timer) && run())
+    const timer = after(delayMs, () => this.#waiting.delete(timer) && this.#run(run))
     if (this.#isClosed) cancel(timer)
     else this.#waiting.add(timer)
     return timer

@@ -261,8 +261,9 @@ export class Link implements Correspondent, WireEvents {
     try {
       if (!this.#reader.onBytes(chunk, this)) this.#refuseBytes('invalid frame length')
     } catch (error) {
-      this.close('fault')
+      // First the owner: if it stops the node, nothing more may leave.
       this.context.onFault(error)
+      this.close('fault')
     }
   }
 

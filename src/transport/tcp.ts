@@ -9,6 +9,7 @@ import { Buffer } from 'node:buffer'
 import net from 'node:net'
 import { joinAddress, splitAddress } from '../../gossip/index.ts'
 import { type AcceptedHandle, acceptFrom } from '../../resp/index.ts'
+import { type Guard, unguarded } from '../assertion.ts'
 import type { AcceptWire, Address, Wire, WireEnd, WireEvents, Wires } from './wires.ts'
 
 /** The most bytes that one read can bring. */
@@ -46,25 +47,26 @@ class TcpWire implements Wire {
   #isClosed: boolean
   #end: WireEnd
 
-  constructor(socket: net.Socket) {
+  constructor(socket: net.Socket, guard: Guard) {
     this.#socket = socket
     this.events = undefined
     this.#isInside = false
     this.#isTaken = false
     this.#isClosed = false
     this.#end = 'closed'
-    this.#done = (error) => {
+    this.#done = guard((error?: Error | null) => {
       if (error) socket.destroy(error)
       else if (this.#isInside) this.#isTaken = true
       else if (!this.#isClosed) this.events?.onDrain()
-    }
+    })
     socket.on('error', (error) => {
       this.#end = endOf(error)
     })
-    socket.on('close', () => {
+    const onClose = guard(() => {
       this.#isClosed = true
       this.events?.onClosed(this.#end)
     })
+    socket.on('close', onClose)
   }
 
   write(bytes: Buffer): boolean {
@@ -107,8 +109,10 @@ export class TcpWires implements Wires {
   /** All sockets read into this buffer; a listener copies the bytes it needs later. */
   readonly #chunk: Buffer
   readonly #sockets = new Set<net.Socket>()
+  readonly #guard: Guard
 
-  constructor() {
+  constructor(guard = unguarded) {
+    this.#guard = guard
     this.#chunk = Buffer.allocUnsafeSlow(readBytes)
   }
 
@@ -122,7 +126,10 @@ export class TcpWires implements Wires {
     const socket = isPort ? net.connect({ ...options, host, port }) : new net.Socket().destroy()
     wire = this.#wireOf(socket)
     wire.events = events
-    socket.on('connect', () => events.onOpen())
+    socket.on(
+      'connect',
+      this.#guard(() => events.onOpen()),
+    )
     return wire
   }
 
@@ -137,7 +144,10 @@ export class TcpWires implements Wires {
         const server = net.createServer()
         servers.push(server)
         port = await listening(server, host, port)
-        acceptFrom(server, (handle) => this.#onAccepted(handle, options))
+        acceptFrom(
+          server,
+          this.#guard((handle) => this.#onAccepted(handle, options)),
+        )
         server.on('error', (error) => options.onError?.(error))
       }
     } catch (error) {
@@ -155,7 +165,7 @@ export class TcpWires implements Wires {
 
   #wireOf(socket: net.Socket): TcpWire {
     this.#sockets.add(socket.once('close', () => this.#sockets.delete(socket)))
-    return new TcpWire(socket)
+    return new TcpWire(socket, this.#guard)
   }
 
   #onAccepted(handle: AcceptedHandle, options: ListenOptions): void {
@@ -180,10 +190,11 @@ export class TcpWires implements Wires {
 
   #readInto(onRead: (chunk: Buffer) => void): net.OnReadOpts {
     const buffer = this.#chunk
+    const guarded = this.#guard(onRead)
     return {
       buffer,
       callback(length) {
-        onRead(buffer.subarray(0, length))
+        guarded(buffer.subarray(0, length))
         return true
       },
     }

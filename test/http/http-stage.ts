@@ -10,6 +10,7 @@ import type { HttpLimits } from '../../src/http/protocol/limits.ts'
 import { Log } from '../../src/log/log.ts'
 import { Node } from '../../src/node/node.ts'
 import { systemPorts } from '../../src/process/system.ts'
+import { TimerGroup } from '../../src/scheduling/timers.ts'
 import { eventually } from '../process/attended.ts'
 
 export interface Answer {
@@ -57,7 +58,13 @@ export class HttpStage {
     limits: Partial<HttpLimits> = {},
   ): Promise<HttpStage> {
     const stage = new HttpStage({ 'http-items': 'yes', ...settings })
-    stage.http = await openHttp(stage.node, undefined, { hosts: ['127.0.0.1'], port: 0, limits })
+    stage.http = await openHttp(stage.node, undefined, {
+      hosts: ['127.0.0.1'],
+      port: 0,
+      limits,
+      timers: new TimerGroup(),
+      onError: (error) => void stage.errors.push(error),
+    })
     return stage
   }
 

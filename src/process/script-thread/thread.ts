@@ -28,6 +28,7 @@ interface Running {
 
 export class WorkerScriptThread implements ScriptThread {
   readonly #modules: () => readonly string[]
+  readonly #soon: (run: () => void) => void
   #running: Running | undefined
   #idleTimer: NodeJS.Timeout | undefined
   #interruption: string | undefined
@@ -36,8 +37,9 @@ export class WorkerScriptThread implements ScriptThread {
   #hasEnded = false
 
   /** `modules`: the files that the worker loads. */
-  constructor(modules: () => readonly string[]) {
+  constructor(modules: () => readonly string[], soon: (run: () => void) => void) {
     this.#modules = modules
+    this.#soon = soon
   }
 
   start(job: ScriptJob, events: ScriptThreadEvents): void {
@@ -52,7 +54,7 @@ export class WorkerScriptThread implements ScriptThread {
       this.#failure = error
       this.#close()
     }
-    setImmediate(() => this.#serve(events))
+    this.#soon(() => this.#serve(events))
   }
 
   interrupt(error: string): void {
@@ -87,7 +89,7 @@ export class WorkerScriptThread implements ScriptThread {
       else channel.send(REPLY, events.onCall(HOST_CALLS[tag]!, decodeArgs(bytes)))
     }
     events.onTick()
-    setImmediate(() => this.#serve(events))
+    this.#soon(() => this.#serve(events))
   }
 
   #spawn(): Running {
