@@ -26,7 +26,7 @@ test('npm start compiles when a file is new, changed or deleted, and not when on
   const directory = mkdtempSync(join(tmpdir(), 'hypercache-start-'))
   const at = (name: string): string => join(directory, name)
   const hasCompiled = (): boolean => {
-    const words = ['src/start.mjs', '--version']
+    const words = ['src/packaging/start.mjs', '--version']
     const { output, status, stdout } = spawnSync(process.execPath, words, {
       cwd: directory,
       encoding: 'utf8',

@@ -9,7 +9,7 @@ import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 
-const ROOT = fileURLToPath(new URL('../', import.meta.url))
+const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const FOLDERS = ['src', 'resp', 'gossip']
 const FILES = ['package.json', 'package-lock.json', 'tsconfig.json']
 const MAIN = `${ROOT}dist/src/main.js`

@@ -8,8 +8,8 @@
 import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { build } from 'esbuild'
-import { licencesOf } from './packaging/licences.mjs'
-import { saveCodeCache } from './process/code-cache.mjs'
+import { saveCodeCache } from '../process/code-cache.mjs'
+import { licencesOf } from './licences.mjs'
 
 const COMMON = {
   ...{ bundle: true, platform: 'node', target: 'node20', format: 'esm', metafile: true },
