@@ -2,7 +2,7 @@
 #   docker build -f examples/deploy/Dockerfile -t hypercache-mesh:0.1.0 .
 
 # Both stages need the same Node.js: the build saves bytecode with which a node starts faster.
-ARG BASE=node:22-bookworm-slim
+ARG BASE=node:24-bookworm-slim
 
 FROM $BASE AS build
 WORKDIR /build

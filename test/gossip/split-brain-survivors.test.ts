@@ -16,6 +16,7 @@ import { weightOf } from '../../gossip/split-brain/role-weighted-quorum.ts'
 import type { SplitBrainSettings } from '../../gossip/split-brain/settings.ts'
 import type { PartitionView, ViewedMember } from '../../gossip/split-brain/view.ts'
 import { Prng, seedOf, seedOfRun } from '../support/prng.ts'
+import { sized } from '../support/thorough.ts'
 import { atomr, pekko } from './split-brain-scenes.ts'
 import {
   afterLeadersAct,
@@ -28,7 +29,7 @@ import {
 } from './split-brain-worlds.ts'
 
 const SEED = seedOfRun()
-const WORLDS = 100_000
+const WORLDS = sized(10_000, 100_000)
 const WEIGHTS = new Map([
   ['core', 5],
   ['worker', 2],

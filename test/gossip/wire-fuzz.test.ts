@@ -3,6 +3,7 @@ import test from 'node:test'
 import type { Message } from '../../gossip/messages.ts'
 import { RATE_LIMITS } from '../../gossip/wire/rate-limit.ts'
 import { MESSENGER_LIMITS } from '../../gossip/wire/wire-ports.ts'
+import { sized } from '../support/thorough.ts'
 import { ASK, Desk, droppedCount, dropsOf, keyOf, LIST, NOTE, rngOf, SAY } from './wire-desk.ts'
 
 /** No packet may be refused because of limits before it was examined. */
@@ -78,7 +79,7 @@ function anyMessage(rng: Rng): Message {
   }
 }
 
-test('of a million junk, cut, altered, repeated and wrongly keyed packets none is heard, and every one is counted', (t) => {
+test('of many junk, cut, altered, repeated and wrongly keyed packets none is heard, and every one is counted', (t) => {
   t.diagnostic(`SEED=${seed}`)
   const rng = rngOf(seed)
   const receiver = new Desk('b', { keys: [keyOf(1), keyOf(2)], limits: UNRATED })
@@ -92,7 +93,7 @@ test('of a million junk, cut, altered, repeated and wrongly keyed packets none i
     receiver.messenger.onDatagram('10.0.0.1:7946', bytes)
   }
 
-  while (fedCount < 1_000_000) {
+  while (fedCount < sized(100_000, 1_000_000)) {
     receiver.nowMs += 1
     const message = anyMessage(rng)
     const good = honest.packetOf(message).bytes

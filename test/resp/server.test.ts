@@ -14,6 +14,8 @@ import {
   startServer,
 } from '../../resp/index.ts'
 
+const NEVER_MS = 2 ** 31 - 1
+
 async function listen(change: Partial<ServerOptions> = {}) {
   const limits = defaultServerLimits()
   const stats = newConnectionStats()
@@ -260,26 +262,33 @@ test('clients that never read cost no more than the output limit', async () => {
   await server.close()
 })
 
-test('closing answers requests in flight, and ends even if a client stays connected', async () => {
+test('closing replies to requests in flight, and ends when the clients have gone', async () => {
   const { server, ...address } = await listen()
   const client = await connect(address)
-  const idle = net.connect({ ...address, allowHalfOpen: true })
-  await new Promise((resolve) => idle.once('connect', resolve))
-  idle.resume()
-  await client.call('PING')
   const late = client.call('LATER')
   while ([...server.connections.values()].every((each) => each.slots.count === 0))
     await new Promise(setImmediate)
-  const closed = server.close(50)
+  const closed = server.close(NEVER_MS)
   assert.deepEqual(await late, Buffer.from('later'))
   await closed
+  assert.equal(server.connections.size, 0)
+})
+
+test('closing ends after the grace period even if a client stays connected', async () => {
+  const { server, ...address } = await listen()
+  const idle = net.connect({ ...address, allowHalfOpen: true }).on('error', () => {})
+  idle.resume()
+  while (server.connections.size === 0) await new Promise(setImmediate)
+  await server.close(1)
   assert.equal(server.connections.size, 0)
   idle.destroy()
 })
 
 test('one port can listen on several hosts', async () => {
-  const { server, port } = await listen({ hosts: ['127.0.0.1', '127.0.0.2'] })
-  for (const host of ['127.0.0.1', '127.0.0.2']) {
+  // macOS has only one IPv4 address on loopback, and a Linux container may have no IPv6.
+  const hosts = ['127.0.0.1', process.platform === 'darwin' ? '::1' : '127.0.0.2']
+  const { server, port } = await listen({ hosts })
+  for (const host of hosts) {
     const client = await connect({ host, port })
     assert.deepEqual(await client.call('PING'), Buffer.from('PONG'))
     await client.close()

@@ -1,10 +1,8 @@
-/* Copies of a catalog agree, and libraries move between Redis and a node. */
+/* Copies of a catalog agree. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import fc from 'fast-check'
 import { Catalog, TOMBSTONES_MAX } from '../../src/scripting/catalog.ts'
-import { decodeFunctionDump, encodeFunctionDump } from '../../src/scripting/function-dump.ts'
-import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
 
 const newCatalog = (): Catalog => new Catalog({ onChanged() {} })
 
@@ -39,17 +37,4 @@ test('tombstones and the entries of peers are limited', () => {
   assert.equal(catalog.changedSince(0).length, TOMBSTONES_MAX)
   catalog.bytesMax = 2 ** 20
   assert.equal(catalog.merge({ name: 'large', version: 1, source: 'x'.repeat(2 ** 20) }), false)
-})
-
-test('Redis restores our dump, and we read its compressed dump', { skip: !hasRealRedis() }, async (t) => {
-  const server = await startRealRedis()
-  t.after(() => server.kill())
-  const client = await server.connect()
-  const sources = [0, 100, 10_000].map(
-    (n) => `#!lua name=l${n}\nredis.register_function('f${n}', function() end) --${'abc'.repeat(n)}`,
-  )
-  assert.equal((await client.call('FUNCTION', 'RESTORE', encodeFunctionDump(sources))).value, 'OK')
-  const dump = Buffer.from(String((await client.call('FUNCTION', 'DUMP')).value), 'latin1')
-  assert.deepEqual([...decodeFunctionDump(dump, 2 ** 20)].sort(), sources)
-  assert.match(String(decodeFunctionDump(dump, 20_000)), /^ERR /)
 })

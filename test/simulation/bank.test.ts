@@ -1,10 +1,11 @@
-// Bank transfers under all faults. SIM=500 runs more seeds; `npm run sim -- bank` runs thousands.
+// Bank transfers under all faults. `npm run sim -- bank` runs thousands.
 import assert from 'node:assert/strict'
-import { freshSeeds, seeded } from '../support/seeded.ts'
+import { firstSeeds, seeded } from '../support/seeded.ts'
+import { sized } from '../support/thorough.ts'
 import { runBank } from './bank.ts'
 import { story } from './data-report.ts'
 
-const SEEDS = [...Array.from({ length: 12 }, (_, at) => 1 + at), ...freshSeeds(Number(process.env.SIM ?? 0))]
+const SEEDS = firstSeeds(sized(2, 12))
 
 seeded(
   'under every trouble the sum never changes, no confirmed transfer is lost, and no owner shows half',

@@ -1,13 +1,13 @@
 // Commands that block nodes for seconds, alone and together with all other faults.
 
 import assert from 'node:assert/strict'
-import { freshSeeds, seeded } from '../support/seeded.ts'
+import { firstSeeds, seeded } from '../support/seeded.ts'
+import { sized } from '../support/thorough.ts'
 import { runData } from './data.ts'
 import { story } from './data-report.ts'
 import { HELD_UP, type TroubleKind } from './troubles.ts'
 
-const SEEDS_FRESH = Number(process.env.SIM ?? 0)
-const SEEDS = Array.from({ length: 20 }, (_, at) => 1 + at)
+const SEEDS = firstSeeds(sized(2, 20))
 
 function runWith(kinds: readonly TroubleKind[]): (seed: number) => void {
   return (seed) => {
@@ -18,4 +18,3 @@ function runWith(kinds: readonly TroubleKind[]): (seed: number) => void {
 
 seeded('while nodes are busy for seconds all promises are kept', SEEDS, runWith(['busy']))
 seeded('so they are when others die and links break meanwhile', SEEDS, runWith(HELD_UP))
-seeded('all promises are kept for new random seeds', freshSeeds(SEEDS_FRESH), runWith(HELD_UP))

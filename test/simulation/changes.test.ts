@@ -1,12 +1,11 @@
 // Members join and leave during all other faults, so that slots change their owners under every fault.
 
 import assert from 'node:assert/strict'
-import { freshSeeds, seeded } from '../support/seeded.ts'
+import { seeded } from '../support/seeded.ts'
 import { runData } from './data.ts'
 import { story } from './data-report.ts'
 import { CHANGES, type TroubleKind } from './troubles.ts'
 
-const SEEDS_FRESH = Number(process.env.SIM ?? 0)
 const CHAOS_MS = 30_000
 const FEW: readonly TroubleKind[] = [
   ...(['join', 'leave', 'join', 'leave', 'kill', 'freeze'] as const),
@@ -27,4 +26,3 @@ seeded(
 )
 seeded('while nodes join and leave all promises are kept', [1, 2, 3], runWith(['join', 'leave']))
 seeded('so they are when others die and links break meanwhile', [1, 2, 3, 4], runWith(CHANGES))
-seeded('all promises are kept for new random seeds', freshSeeds(SEEDS_FRESH), runWith(CHANGES))

@@ -1,17 +1,16 @@
 /*
  * Whole nodes under every fault, drawn from seeds: confirmed writes are kept, removed keys stay removed, all replies
  * fit one order, and after the faults the mesh is calm, serves all keys and has equal owners within a time limit.
- * SEED=... replays a failed run; SIM=5000 runs more seeds; `npm run sim -- data --from ...` prints the whole history.
+ * SEED=... replays a failed run; `npm run sim -- data --from ...` prints the whole history.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { freshSeeds, seeded } from '../support/seeded.ts'
+import { firstSeeds, seeded } from '../support/seeded.ts'
+import { sized } from '../support/thorough.ts'
 import { runData } from './data.ts'
 import { story } from './data-report.ts'
 
-/** The other half is in data-again.test.ts, which runs in a separate process. */
-const SEEDS_FIXED = Array.from({ length: 100 }, (_, at) => 1 + at)
-const SEEDS_FRESH = Number(process.env.SIM ?? 0)
+const SEEDS_FIXED = firstSeeds(sized(8, 200))
 
 /** Seeds that once revealed a defect, with its description. What a seed does changes with the code. */
 const PINNED: readonly (readonly [seed: number, defect: string])[] = [
@@ -59,4 +58,3 @@ test('one seed is one run', () => {
 
 for (const [seed, defect] of PINNED) seeded(`no more: ${defect}`, [seed], run)
 seeded('all promises are kept under every trouble', SEEDS_FIXED, run)
-seeded('all promises are kept for new random seeds', freshSeeds(SEEDS_FRESH), run)

@@ -5,11 +5,12 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { ReplyType } from '../support/reply.ts'
-import { seeded } from '../support/seeded.ts'
+import { firstSeeds, seeded } from '../support/seeded.ts'
+import { sized } from '../support/thorough.ts'
 import { judgeFlushes, runFlushes } from './flushes.ts'
 import { conclude, type Operation } from './history.ts'
 
-const SEEDS = Array.from({ length: 10 }, (_, at) => 1 + at)
+const SEEDS = firstSeeds(sized(2, 10))
 
 function run(offsetMs: number): (seed: number) => void {
   return (seed) => assert.deepEqual(runFlushes(seed, offsetMs), [])

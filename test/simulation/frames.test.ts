@@ -1,13 +1,13 @@
 // Links that lose single frames, alone and together with all other faults.
 
 import assert from 'node:assert/strict'
-import { freshSeeds, seeded } from '../support/seeded.ts'
+import { firstSeeds, seeded } from '../support/seeded.ts'
+import { sized } from '../support/thorough.ts'
 import { runData } from './data.ts'
 import { story } from './data-report.ts'
 import { LOST_FRAMES, type TroubleKind } from './troubles.ts'
 
-const SEEDS_FRESH = Number(process.env.SIM ?? 0)
-const SEEDS = Array.from({ length: 20 }, (_, at) => 1 + at)
+const SEEDS = firstSeeds(sized(2, 20))
 
 function runWith(kinds: readonly TroubleKind[]): (seed: number) => void {
   return (seed) => {
@@ -26,4 +26,3 @@ seeded(
   runWith(['frames']),
 )
 seeded('so they are when others die and links break meanwhile', SEEDS, runWith(LOST_FRAMES))
-seeded('all promises are kept for new random seeds', freshSeeds(SEEDS_FRESH), runWith(LOST_FRAMES))

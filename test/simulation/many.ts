@@ -8,42 +8,12 @@
  * Nodes, rules and checks are the same as in run.ts.
  */
 import { spawn } from 'node:child_process'
-import { readFile } from 'node:fs/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { build, type Plugin } from 'esbuild'
+import { ALL_SLOTS, bundleSources } from '../support/source-bundle.ts'
 import { mergedSummary, type Summary, sentenceOf } from './data-report.ts'
 
-const TOP = new URL('../../', import.meta.url)
-const PORTION = 125
-const SLOTS = 'SLOT_COUNT = 16384'
-/** For CommonJS packages, as in the build of the server. */
-const REQUIRE = "import{createRequire as bundled}from'node:module';const require=bundled(import.meta.url);"
-
-function withSlots(count: string): Plugin {
-  return {
-    name: 'slots',
-    setup({ onLoad }) {
-      onLoad({ filter: /store[/\\]index[/\\]hash-slot\.ts$/ }, async ({ path }) => {
-        const source = await readFile(path, 'utf8')
-        if (!source.includes(SLOTS)) throw new Error(`${path} says otherwise how many slots there are`)
-        return { contents: source.replace(SLOTS, `SLOT_COUNT = ${count}`), loader: 'ts' }
-      })
-    },
-  }
-}
-
-async function bundled(slots: string): Promise<string> {
-  const outfile = fileURLToPath(new URL(`node_modules/.cache/simulation-${slots}.mjs`, TOP))
-  await build({
-    entryPoints: [fileURLToPath(new URL('run.ts', import.meta.url))],
-    ...{ outfile, bundle: true, platform: 'node', format: 'esm', target: 'node20', logLevel: 'warning' },
-    external: ['msgpackr-extract'],
-    banner: { js: REQUIRE },
-    plugins: [withSlots(slots)],
-  })
-  return outfile
-}
+const PORTION_MAX = 125
 
 /** Returns the output of the process, unless it goes to the own output. */
 function run(file: string, args: readonly string[], isHeard: boolean): Promise<string> {
@@ -70,11 +40,12 @@ async function share(
   workers: number,
 ): Promise<void> {
   const summaries: Summary[] = []
+  const portion = Math.min(PORTION_MAX, Math.ceil(count / workers))
   let next = first
   const work = async (): Promise<void> => {
     while (next < first + count) {
       const from = next
-      next = Math.min(from + PORTION, first + count)
+      next = Math.min(from + portion, first + count)
       // The last value of a repeated option counts.
       const said = await run(file, [...args, '--from', `${from}`, '--seeds', `${next - from}`], true)
       const lines = said.trimEnd().split('\n')
@@ -88,6 +59,9 @@ async function share(
   await Promise.all(Array.from({ length: workers }, work))
   const all = mergedSummary(summaries)
   process.stdout.write(`${sentenceOf(all, first)}\n${JSON.stringify(all)}\n`)
+  const options = args.join(' ').replace(/ --(?:from|seeds|workers) \S+| --brief/g, '')
+  for (const seed of all.failedSeeds.length > 0 ? all.failedSeeds : [first])
+    process.stdout.write(`Repeat seed ${seed}: npm run sim -- ${options} --from ${seed} --seeds 1\n`)
 }
 
 const argv = process.argv.slice(2)
@@ -96,11 +70,14 @@ const { values } = parseArgs({
   strict: false,
   options: {
     workers: { type: 'string' },
-    slots: { type: 'string', default: '16384' },
+    slots: { type: 'string', default: String(ALL_SLOTS) },
     from: { type: 'string', default: '1' },
     seeds: { type: 'string', default: '20' },
   },
 })
-const file = await bundled(String(values.slots))
+if (!(Number(values.seeds) >= 1)) throw new Error('No seed would run. Set --seeds to 1 or more.')
+const folder = `dist/simulation/${values.slots}`
+await bundleSources(['test/simulation/run.ts'], folder, Number(values.slots))
+const file = fileURLToPath(new URL(`../../${folder}/run.mjs`, import.meta.url))
 if (values.workers === undefined) await run(file, argv, false)
 else await share(file, argv, Number(values.from), Number(values.seeds), Number(values.workers))

@@ -11,7 +11,6 @@
  * thousands gets enough memory. Every table names its seed.
  */
 import { execFileSync } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { runBank } from './bank.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
@@ -41,7 +40,7 @@ function measured<Name extends keyof typeof MEASURES>(
   name: Name,
   ...args: Parameters<(typeof MEASURES)[Name]>
 ): ReturnType<(typeof MEASURES)[Name]> {
-  const file = fileURLToPath(import.meta.url)
+  const file = process.argv[1]!
   const flags = [`--max-old-space-size=${HEAP_MEGABYTES_MAX}`, '--import', 'tsx']
   const output = execFileSync(process.execPath, [...flags, file, 'measure', name, ...args.map(String)], {
     encoding: 'utf8',

@@ -1,11 +1,7 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import path from 'node:path'
 import test from 'node:test'
 import { hashOf, hashSecret, placeAll, SLOT_COUNT, slotOf } from '../../src/store/index/hash-slot.ts'
 import { Prng } from '../support/prng.ts'
-import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
 
 const slot = (key: Uint8Array): number => slotOf(key, 0, key.length)
 const slotOfText = (key: string): number => slot(Buffer.from(key, 'latin1'))
@@ -45,26 +41,6 @@ test('the hash is HalfSipHash-1-3', () => {
   const bytes = Uint8Array.from(SIPHASH_VECTORS.keys())
   const hashes = SIPHASH_VECTORS.map((_, length) => hashOf(secret, bytes, 0, length))
   assert.deepEqual(hashes, SIPHASH_VECTORS)
-})
-
-test('slots agree with CLUSTER KEYSLOT of Redis, for keys with any bytes', async (t) => {
-  if (!hasRealRedis()) return t.skip()
-  const directory = mkdtempSync(path.join(tmpdir(), 'keyslot-'))
-  const redis = await startRealRedis(['--cluster-enabled', 'yes', '--dir', directory])
-  try {
-    const prng = new Prng(1)
-    const socket = await redis.connect()
-    for (let i = 0; i < 1500; i++) {
-      const key = prng.bytes(prng.below(30))
-      for (let at = 0; at < key.length; at++) if (prng.chance(0.2)) key[at] = prng.pick([123, 125])
-      const reply = await socket.call('CLUSTER', 'KEYSLOT', key)
-      assert.equal(String(reply.value), String(slot(key)), key.toString('hex'))
-    }
-    socket.destroy()
-  } finally {
-    await redis.kill()
-    rmSync(directory, { recursive: true })
-  }
 })
 
 /** Pearson's statistic of hashes over 4096 buckets, divided by its expectation: about 1 for good hashes. */

@@ -1,13 +1,15 @@
 /*
  * Seeded tests: run once for each of several seeds, and name the seed that failed.
  *
- * `SEED=5 node --import tsx --test file` runs every test of the file with only that seed, so that any failure can be
+ * `SEED=5 npm test -- FILE` runs every test of the file with only that seed, so that any failure can be
  * repeated.
  */
+import assert from 'node:assert/strict'
 import test from 'node:test'
 
 export function seeded(name: string, seeds: readonly number[], run: (seed: number) => void): void {
   test(name, () => {
+    assert.ok(seeds.length > 0, 'This test would run no seed. Give it at least one.')
     const given = process.env.SEED
     for (const seed of given === undefined ? seeds : [Number(given)]) {
       try {
@@ -23,4 +25,9 @@ export function seeded(name: string, seeds: readonly number[], run: (seed: numbe
 /** New random seeds. */
 export function freshSeeds(count: number): number[] {
   return Array.from({ length: count }, () => Math.floor(Math.random() * 2 ** 31))
+}
+
+/** The seeds 1 to `count`. */
+export function firstSeeds(count: number): number[] {
+  return Array.from({ length: count }, (_, at) => 1 + at)
 }

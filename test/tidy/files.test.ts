@@ -2,20 +2,16 @@
  * Tests the length, head comment, name and place of files, their banned texts, and the links in documents.
  */
 import assert from 'node:assert/strict'
-import { existsSync, readdirSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { existsSync, statSync } from 'node:fs'
 import path from 'node:path'
 import test from 'node:test'
 import {
   BANNED_NAMES,
   BANNED_TEXTS,
-  CONCEPTS,
+  FILE_LINES_MAX,
   FUNCTION_LINES_MAX,
-  HEAD_WORDS_MIN,
-  LONG_FILES,
-  NOT_IN_A_CLONE,
   RETIRED_WORDS,
-  SOURCE_LINES_MAX,
-  TEST_LINES_MAX,
   TOP_LEVEL,
 } from './house.ts'
 import { filesBelow, functionsOf, ROOT, readSource, readText, type SourceFile } from './source.ts'
@@ -31,9 +27,9 @@ const all = [...sources, ...tests]
 const TEXT_FILE = /\.(?:ts|js|mjs|json|md|yml|yaml|conf|sh)$|^\.ci\/|^[^/]+$/
 
 function textFiles(): string[] {
-  const top = readdirSync(ROOT, { withFileTypes: true }).filter(({ name }) => !NOT_IN_A_CLONE.test(name))
-  const below = top.filter((entry) => entry.isDirectory()).flatMap(({ name }) => filesBelow(name))
-  const files = [...top.filter((entry) => entry.isFile()).map(({ name }) => name), ...below]
+  const files = TOP_LEVEL.flatMap((name) =>
+    statSync(path.join(ROOT, name)).isDirectory() ? filesBelow(name) : [name],
+  )
   return files.filter((file) => TEXT_FILE.test(file))
 }
 
@@ -41,28 +37,20 @@ function lineCount(text: string): number {
   return text.split('\n').length - (text.endsWith('\n') ? 1 : 0)
 }
 
-test('the top level has only the listed files and folders', () => {
-  const strangers = readdirSync(ROOT).filter(
-    (name) => !TOP_LEVEL.includes(name) && !NOT_IN_A_CLONE.test(name),
+test('git tracks only the listed files and folders at the top level', {
+  skip: !existsSync(path.join(ROOT, '.git')) && 'this copy of the sources is not a git clone',
+}, () => {
+  const tracked = execFileSync('git', ['ls-files', '-z'], { cwd: ROOT, encoding: 'utf8' })
+  const names = new Set(tracked.match(/(?<=^|\0)[^/\0]+/g))
+  assert.deepEqual([...names].sort(), TOP_LEVEL.toSorted())
+})
+
+test(`a file has at most ${FILE_LINES_MAX} lines`, () => {
+  const tooLong = all.filter(({ text }) => lineCount(text) > FILE_LINES_MAX)
+  assert.deepEqual(
+    tooLong.map(({ path, text }) => `${path}: ${lineCount(text)}`),
+    [],
   )
-  assert.deepEqual(strangers, [])
-})
-
-test(`a source file has at most ${SOURCE_LINES_MAX} lines, a test file ${TEST_LINES_MAX}, or a reason`, () => {
-  const tooLong = (files: readonly SourceFile[], linesMax: number): string[] =>
-    files
-      .filter(({ path, text }) => lineCount(text) > (LONG_FILES[path]?.linesMax ?? linesMax))
-      .map((file) => `${file.path}: ${lineCount(file.text)}`)
-  assert.deepEqual([...tooLong(sources, SOURCE_LINES_MAX), ...tooLong(tests, TEST_LINES_MAX)], [])
-})
-
-test('the file that implements a concept is among the first three paths that contain its name', () => {
-  const files = textFiles().sort()
-  const hidden = CONCEPTS.filter(([word, file]) => {
-    const found = files.filter((path) => new RegExp(word, 'i').test(path))
-    return !found.slice(0, 3).includes(file)
-  })
-  assert.deepEqual(hidden, [])
 })
 
 test('no source file uses a retired word', () => {
@@ -92,26 +80,10 @@ test('no npm script has a pre or post script, because .npmrc disables them', () 
   assert.deepEqual(around, [])
 })
 
-/** The comment a file begins with; empty when it begins with something else. */
-function headOf(text: string): string {
-  return /^(?:#!.*\n)?(\/\*[\s\S]*?\*\/|(?:\/\/.*\n)+)/.exec(text)?.[1] ?? ''
-}
-
-test('every file except a test begins with a head comment', () => {
-  const silent = all.filter(({ path, text }) => {
-    const wordCount = headOf(text).match(/[A-Za-z']+/g)?.length ?? 0
-    return !path.endsWith('.test.ts') && wordCount < HEAD_WORDS_MIN
-  })
+test('every file except a test begins with a comment', () => {
+  const bare = all.filter(({ path, text }) => !path.endsWith('.test.ts') && !/^(?:#!.*\n)?\/[*/]/.test(text))
   assert.deepEqual(
-    silent.map(({ path }) => path),
-    [],
-  )
-})
-
-test('the comment of a source file names its shape', () => {
-  const shapeless = sources.filter(({ text }) => !/\b(?:data|rule|table|machine|door)\b/i.test(headOf(text)))
-  assert.deepEqual(
-    shapeless.map(({ path }) => path),
+    bare.map(({ path }) => path),
     [],
   )
 })

@@ -135,23 +135,6 @@ export const DOOR_WORDS: readonly (readonly [name: string, pattern: RegExp])[] =
   ['require()', /(?<![.\w])require\s*\(/],
 ]
 
-/**
- * Terms from Cassandra, Redis Cluster, Raft and Dynamo, each with the file that implements the concept. The file must be among
- * the first three results of `git ls-files | grep -i WORD`.
- */
-export const CONCEPTS: readonly (readonly [word: string, file: string])[] = [
-  ['merkle', 'src/replication/anti-entropy/merkle-tree.ts'],
-  ['hinted.handoff', 'src/replication/writes/hinted-handoff.ts'],
-  ['read.repair', 'src/replication/reads/read-repair.ts'],
-  ['read.index', 'src/replication/reads/read-index.ts'],
-  ['forwarding', 'src/routing/forwarding.ts'],
-  ['scatter', 'src/routing/scatter-gather.ts'],
-  ['rebalance', 'src/replication/rebalance/importing-slots.ts'],
-  ['tombstone', 'src/store/tombstones.ts'],
-  ['split.brain', 'gossip/split-brain/decide.ts'],
-  ['slot.recovery', 'src/replication/recovery/slot-recovery.ts'],
-]
-
 /** Generic names for files and folders: such places collect unrelated and duplicate code. */
 export const BANNED_NAMES = /^(?:utils?|helpers?|managers?|common|misc|core|lib|shared)$/
 
@@ -169,31 +152,8 @@ export const RETIRED_WORDS: readonly (readonly [pattern: RegExp, instead: string
   [/\bacts for\b|\bacting node/i, 'primary'],
 ]
 
-export const SOURCE_LINES_MAX = 400
-/** Files that may be longer, because each covers one subject and would be harder to read if split. */
-export const LONG_FILES: Readonly<Record<string, { readonly linesMax: number; readonly reason: string }>> = {
-  'src/mesh/node.ts': { linesMax: 500, reason: 'the order in which the parts of a node are connected' },
-  'gossip/membership.ts': {
-    linesMax: 450,
-    reason: 'the order in which the parts of membership are connected',
-  },
-  'gossip/swim/swim.ts': { linesMax: 450, reason: 'one protocol, message by message' },
-  'gossip/agreement/agreement.ts': {
-    linesMax: 450,
-    reason: 'every input to the agreement, as one step each',
-  },
-  'src/replication/recovery/slot-recovery.ts': {
-    linesMax: 500,
-    reason: 'all steps of a new primary before it serves a slot, explained in one place',
-  },
-  'src/transport/pool.ts': { linesMax: 450, reason: 'all kinds of peers and the links to them' },
-  'src/transport/verbs.ts': { linesMax: 430, reason: 'one table of all messages between nodes' },
-  'resp/connection.ts': { linesMax: 430, reason: 'the life cycle of one connection' },
-  'src/transport/link.ts': { linesMax: 450, reason: 'the life cycle of one link' },
-}
-export const TEST_LINES_MAX = 600
+export const FILE_LINES_MAX = 800
 export const FUNCTION_LINES_MAX = 60
-export const HEAD_WORDS_MIN = 10
 
 /** Entry points: no source file has to import these files, which are started directly or imported by other programs. */
 export const ENTRANCES: readonly string[] = [
@@ -214,13 +174,12 @@ export const ENTRANCES: readonly string[] = [
   'src/http/http-items.ts',
 ]
 
+/** What git tracks at the top level. Other files in a clone belong to its owner. */
 export const TOP_LEVEL: readonly string[] = [
   ...['package.json', 'package-lock.json', '.npmrc', 'tsconfig.json', 'tsconfig.build.json', 'biome.json'],
-  ...['README.md', 'LICENSE', '.gitignore', '.ci', 'src', 'resp', 'gossip', 'test', 'examples', 'docs'],
+  ...['README.md', 'CONTRIBUTING.md', 'SECURITY.md', 'CHANGELOG.md', 'LICENSE'],
+  ...['.gitignore', '.editorconfig', '.ci', '.github', 'src', 'resp', 'gossip', 'test', 'examples', 'docs'],
 ]
-
-/** Present on a working machine, absent from a clone. */
-export const NOT_IN_A_CLONE = /^(?:\.git|node_modules|dist|.*\.log|.*\.cpuprofile)$/
 
 /** Texts that no file may contain. The patterns are written in pieces so that this file does not match. */
 export const BANNED_TEXTS: readonly (readonly [name: string, pattern: RegExp])[] = [

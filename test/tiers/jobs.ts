@@ -1,0 +1,136 @@
+/*
+ * Turns a tier of table.ts into jobs, one process each, and reads the result of a job from its output.
+ */
+import { writeFileSync } from 'node:fs'
+import path from 'node:path'
+import { ALL_SLOTS, bundleSources } from '../support/source-bundle.ts'
+import { sized } from '../support/thorough.ts'
+import { filesBelow, ROOT, readText } from '../tidy/source.ts'
+import { LONGEST_FIRST, ROWS, type Row, TIERS, type TierName } from './table.ts'
+
+export interface Job {
+  readonly name: string
+  /** Names the files of the job in the folder of its tier. */
+  readonly id: string
+  /** The arguments of `node`. */
+  readonly argv: readonly string[]
+  readonly repeat: string
+  /** A part is a program of its own, and counts as one test. */
+  readonly isPart: boolean
+  readonly bundle?: { readonly files: readonly string[]; readonly slotCount: number }
+}
+
+export interface Totals {
+  tests: number
+  failed: number
+  skipped: number
+}
+
+export interface Report extends Totals {
+  readonly error: string | undefined
+  /** The lines of the output that explain the error. */
+  readonly details: readonly string[]
+  readonly skips: readonly string[]
+}
+
+/** Such a hook would apply to the tests of all files in the process. */
+const FILE_HOOK = /^(?:test\.)?(?:before|after)(?:Each)?\(/m
+const REPORTER = '--test-reporter=spec'
+const LAST_LINES = 20
+
+export function testFiles(): string[] {
+  return filesBelow('test', '.test.ts').filter((file) => !file.startsWith('test/embedding/consumer/'))
+}
+
+/** The rows that name the file, or else those that name its folder. A correct table gives exactly one. */
+export function rowsOf(file: string): Row[] {
+  const naming = (name: string): Row[] => ROWS.filter(({ paths }) => paths.includes(name))
+  return naming(file).length > 0 ? naming(file) : naming(`${path.posix.dirname(file)}/`)
+}
+
+const idOf = (name: string): string => name.replace(/^test\/|\/$|\.test\.ts$/g, '').replace(/\W/g, '-')
+
+function fileJob(name: string, files: readonly string[], row: Row, folder: string): Job {
+  const id = idOf(name)
+  const repeat = `${TIERS[row.tier].command} -- ${process.env.THOROUGH ? '--thorough ' : ''}${name}`
+  const job = { name, id, repeat, isPart: false }
+  if (row.mode === 'tsx') return { ...job, argv: ['--import', 'tsx', REPORTER, name] }
+  const bundle = { files, slotCount: sized(row.slotCount ?? ALL_SLOTS, ALL_SLOTS) }
+  return { ...job, argv: ['--enable-source-maps', REPORTER, `${folder}/${id}.mjs`], bundle }
+}
+
+function fileJobs(files: readonly string[], folder: string): Job[] {
+  const groups = new Map<string, string[]>()
+  for (const file of files) {
+    const isShared = rowsOf(file)[0]!.mode === 'folder' && !FILE_HOOK.test(readText(file))
+    const name = isShared ? `${path.posix.dirname(file)}/` : file
+    groups.set(name, [...(groups.get(name) ?? []), file])
+  }
+  const rankOf = ({ name }: Job): number =>
+    LONGEST_FIRST.includes(name) ? LONGEST_FIRST.indexOf(name) : LONGEST_FIRST.length
+  return [...groups]
+    .map(([name, members]) => fileJob(name, members, rowsOf(members[0]!)[0]!, folder))
+    .sort((a, b) => rankOf(a) - rankOf(b))
+}
+
+/** The selected jobs of a tier, or the text of an error. An empty selection means all. */
+export function jobsOf(tier: TierName, selection: readonly string[], folder: string): Job[] | string {
+  const all = testFiles()
+  const unplaced = all.find((file) => rowsOf(file).length !== 1)
+  if (unplaced !== undefined) return `${unplaced} is not in exactly one tier. Correct test/tiers/table.ts.`
+  const files = all.filter((file) => rowsOf(file)[0]!.tier === tier)
+  const { command, parts } = TIERS[tier]
+  const partJobs = Object.entries(parts()).map(([name, argv]): Job => {
+    const repeat = `${command} -- ${name}`
+    return { name, id: idOf(name), argv: ['--import', 'tsx', ...argv], repeat, isPart: true }
+  })
+  for (const word of selection) {
+    if (files.some((file) => file.startsWith(word)) || partJobs.some(({ name }) => name === word)) continue
+    const other = all.find((file) => file.startsWith(word))
+    if (other !== undefined)
+      return `${word} is in another tier. Run: ${TIERS[rowsOf(other)[0]!.tier].command} -- ${word}`
+    const names = [...(files.length > 0 ? ['a path below test/'] : []), ...partJobs.map(({ name }) => name)]
+    return `${command} has nothing that is named ${word}. Choose from: ${names.join(', ')}.`
+  }
+  const isAll = selection.length === 0
+  return [
+    ...fileJobs(
+      files.filter((file) => isAll || selection.some((word) => file.startsWith(word))),
+      folder,
+    ),
+    ...partJobs.filter(({ name }) => isAll || selection.includes(name)),
+  ]
+}
+
+/** Writes the bundles that the jobs run. */
+export async function compile(jobs: readonly Job[], folder: string): Promise<void> {
+  const entries = new Map<number, string[]>()
+  for (const { bundle, id } of jobs) {
+    if (bundle === undefined) continue
+    const entry = `${folder}/${id}.js`
+    const imports = bundle.files.map((file) => `import ${JSON.stringify(ROOT + file)}\n`)
+    writeFileSync(ROOT + entry, imports.join(''))
+    entries.set(bundle.slotCount, [...(entries.get(bundle.slotCount) ?? []), entry])
+  }
+  await Promise.all([...entries].map(([slotCount, files]) => bundleSources(files, folder, slotCount)))
+}
+
+/** `output` of a test file is that of the spec reporter of Node.js. `exitError` is set if the process has failed. */
+export function reportOf(job: Pick<Job, 'isPart'>, output: string, exitError: string | undefined): Report {
+  const lines = output.trimEnd().split('\n')
+  const count = (name: string): number =>
+    Number(lines.findLast((line) => line.startsWith(`ℹ ${name} `))?.split(' ')[2] ?? 0)
+  const tests = job.isPart ? 1 : count('tests')
+  const failed = count('fail') + count('cancelled')
+  const error = failed > 0 ? `${failed} failed` : (exitError ?? (tests === 0 ? 'it ran no test' : undefined))
+  const summaryAt = lines.lastIndexOf('✖ failing tests:')
+  const details = summaryAt === -1 ? lines.slice(-LAST_LINES) : lines.slice(summaryAt + 1)
+  return {
+    tests,
+    failed: error === undefined ? 0 : Math.max(failed, 1),
+    skipped: count('skipped'),
+    error,
+    details: details.filter((line) => !/^\s*$|^\s+at .*\bnode:/.test(line)),
+    skips: lines.filter((line) => /^\s*﹣ /.test(line)).map((line) => line.trim().slice(2)),
+  }
+}

@@ -1,0 +1,103 @@
+/*
+ * Runs one tier of table.ts: `npm test`, `npm run test:system`, `npm run test:seeds` and `npm run test:long`.
+ *
+ * Arguments select a part of the tier. `test/store` selects the test files whose path begins so; a word is the name of a part.
+ * `--thorough` gives random tests their full size, and simulations all hash slots.
+ * The whole output of each job stays in dist/tests/TIER. Failures are printed again at the end, because CI may keep only the
+ * last lines.
+ */
+import { execFileSync, spawn } from 'node:child_process'
+import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
+import { parseArgs } from 'node:util'
+import { ROOT } from '../tidy/source.ts'
+import { compile, type Job, jobsOf, reportOf, type Totals } from './jobs.ts'
+import { TIERS, type TierName } from './table.ts'
+
+const FAILURE_LINES_MAX = 40
+
+const { positionals, values } = parseArgs({
+  allowPositionals: true,
+  options: { thorough: { type: 'boolean' } },
+})
+if (values.thorough) process.env.THOROUGH = '1'
+const [tierName, ...selection] = positionals as [TierName, ...string[]]
+const tier = TIERS[tierName]
+const folder = `dist/tests/${tierName}`
+const startMs = performance.now()
+const totals: Totals = { tests: 0, failed: 0, skipped: 0 }
+const skips: string[] = []
+const failures: string[] = []
+
+const secondsSince = (ms: number): string => `${((performance.now() - ms) / 1000).toFixed(0)} s`
+const sentenceOf = ({ tests, failed, skipped }: Totals): string =>
+  `${tests} tests, ${failed} failed, ${skipped} skipped`
+
+/** Resolves with the reason if the process fails. The output goes to a file: a pipe stays open while an orphan lives. */
+function execute(job: Job, logFile: string): Promise<string | undefined> {
+  const log = openSync(logFile, 'w')
+  const child = spawn(process.execPath, job.argv, {
+    stdio: ['ignore', log, log],
+    env: { HYPERCACHE_NODE: 'dist', ...process.env, FORCE_COLOR: undefined },
+    timeout: tier.jobMinutesMax * 60_000,
+    killSignal: 'SIGKILL',
+  })
+  closeSync(log)
+  return new Promise((resolve, reject) => {
+    child.once('error', reject).once('exit', (code, signal) => {
+      if (child.killed) resolve(`it did not end within ${tier.jobMinutesMax} minutes`)
+      else resolve(code === 0 ? undefined : `it ended with ${signal ?? `exit code ${code}`}`)
+    })
+  })
+}
+
+async function run(job: Job): Promise<void> {
+  const jobStartMs = performance.now()
+  const logFile = `${folder}/${job.id}.log`
+  if (job.isPart) console.log(`start  ${job.name}: the output goes to ${logFile}`)
+  const exitError = await execute(job, logFile)
+  const output = readFileSync(logFile, 'utf8')
+  const report = reportOf(job, output, exitError)
+  for (const key of ['tests', 'failed', 'skipped'] as const) totals[key] += report[key]
+  skips.push(...report.skips.map((line) => `${job.name}: ${line}`))
+  if (report.error !== undefined || job.isPart || selection.length > 0) console.log(output.trimEnd())
+  const status = report.error === undefined ? 'ok    ' : 'FAILED'
+  console.log(`${status} ${job.name}: ${sentenceOf(report)}, ${secondsSince(jobStartMs)}`)
+  if (report.error === undefined) return
+  const head = `FAILED ${job.name}: ${report.error}. See ${logFile}. Repeat it: ${job.repeat}`
+  failures.push([...report.details.slice(0, FAILURE_LINES_MAX), head].join('\n'))
+}
+
+async function runInLanes(jobs: Job[], laneCount: number): Promise<void> {
+  const lane = async (): Promise<void> => {
+    for (let job = jobs.shift(); job !== undefined; job = jobs.shift()) await run(job)
+  }
+  await Promise.all(Array.from({ length: laneCount }, lane))
+}
+
+process.chdir(ROOT)
+const jobs = jobsOf(tierName, selection, folder)
+if (typeof jobs === 'string') {
+  console.error(jobs)
+  process.exit(2)
+}
+rmSync(folder, { recursive: true, force: true })
+mkdirSync(folder, { recursive: true })
+// `npm start` compiles the program if a source has changed. So tests never start an outdated bundle.
+execFileSync(process.execPath, ['src/packaging/start.mjs', '--version'], { stdio: 'inherit' })
+await compile(jobs, folder)
+await runInLanes(
+  jobs.filter(({ isPart }) => !isPart),
+  Number(process.env.LANES ?? Math.ceil(availableParallelism() * tier.lanesPerCore)),
+)
+// A part uses all cores, or measures the machine.
+await runInLanes(
+  jobs.filter(({ isPart }) => isPart),
+  1,
+)
+
+if (totals.tests === totals.skipped) failures.push('FAILED: no test ran.')
+for (const line of skips) console.log(`skipped ${line}`)
+for (const text of failures) console.log(`\n${text}`)
+console.log(`\n${tier.command}: ${sentenceOf(totals)}, ${secondsSince(startMs)}`)
+if (failures.length > 0) process.exitCode = 1

@@ -1,0 +1,220 @@
+/*
+ * The tiers of tests, and the tier of every test file. CONTRIBUTING.md says when each tier runs.
+ */
+import { createHash } from 'node:crypto'
+import { availableParallelism } from 'node:os'
+import { CHANGES, HELD_UP } from '../simulation/troubles.ts'
+import { filesBelow, readText } from '../tidy/source.ts'
+
+export type TierName = 'quick' | 'system' | 'seeds' | 'long'
+
+/** Programs by name: the arguments of `node --import tsx`. */
+type Parts = Readonly<Record<string, readonly string[]>>
+
+interface Tier {
+  readonly command: string
+  /** Above 1 where tests wait for other processes much of the time. */
+  readonly lanesPerCore: number
+  /** A job that hangs is killed after this time, so that its output is seen. */
+  readonly jobMinutesMax: number
+  parts(): Parts
+}
+
+export interface Row {
+  readonly tier: TierName
+  /**
+   * `folder`: the files of a folder share one bundle and one process. `file`: each file has a bundle and a process.
+   * `tsx`: each file runs from its source, which it must if it starts a node in its own process.
+   */
+  readonly mode: 'folder' | 'file' | 'tsx'
+  readonly slotCount?: number
+  /** Folders and files. The row of a file wins over the row of its folder. */
+  readonly paths: readonly string[]
+}
+
+/** Most of a simulated run is work for each hash slot, empty or not. With fewer slots it takes half the time. */
+const FEW_SLOTS = 1024
+
+const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: number, seedsLong: number])[] = [
+  ['data', 'data', 40, 3000],
+  ['bank', 'bank', 10, 1000],
+  ['scenarios', 'data --scenario all', 10, 500],
+  ['changes', `data --chaos 30 --kinds ${CHANGES}`, 4, 200],
+  ['busy', `data --kinds ${HELD_UP}`, 6, 300],
+  ['edges', 'data --edges 4', 4, 200],
+]
+
+/** The same sources get the same seeds, so a failure of CI can be repeated. Every change of the product gets new seeds. */
+function seedOfSources(): number {
+  const hash = createHash('sha256')
+  for (const folder of ['src', 'gossip', 'resp'])
+    for (const file of filesBelow(folder, '.ts')) hash.update(`${file}\0${readText(file)}\0`)
+  return hash.digest().readUInt32BE() >>> 2
+}
+
+function simulations(firstSeed: number, isLong: boolean): Parts {
+  const common = `--brief --slots ${FEW_SLOTS} --workers ${availableParallelism()}`
+  const parts: Record<string, string[]> = {}
+  let from = firstSeed
+  for (const [name, argv, seedsCi, seedsLong] of SIMULATIONS) {
+    const count = isLong ? seedsLong : seedsCi
+    parts[name] = `test/simulation/many.ts ${argv} ${common} --from ${from} --seeds ${count}`.split(' ')
+    from += count
+  }
+  return parts
+}
+
+export const TIERS: Readonly<Record<TierName, Tier>> = {
+  quick: { command: 'npm test', lanesPerCore: 1, jobMinutesMax: 30, parts: () => ({}) },
+  system: { command: 'npm run test:system', lanesPerCore: 1.5, jobMinutesMax: 15, parts: () => ({}) },
+  seeds: {
+    command: 'npm run test:seeds',
+    lanesPerCore: 1,
+    jobMinutesMax: 15,
+    parts: () => simulations(seedOfSources(), false),
+  },
+  long: {
+    command: 'npm run test:long',
+    lanesPerCore: 1,
+    jobMinutesMax: 300,
+    parts: () => ({
+      thorough: ['test/tiers/run.ts', 'quick', '--thorough'],
+      ...simulations(Math.floor(Math.random() * 2 ** 30), true),
+      kpi: ['test/kpi/run.ts'],
+      soak: ['test/soak/run.ts'],
+      'soak:bullmq': ['test/soak/bullmq.ts'],
+    }),
+  },
+}
+
+export const ROWS: readonly Row[] = [
+  {
+    tier: 'quick',
+    mode: 'folder',
+    paths: [
+      'test/commands/',
+      'test/config/',
+      'test/gossip/',
+      'test/log/',
+      'test/lua/',
+      'test/node/',
+      'test/placement/',
+      'test/replication/',
+      'test/resp/',
+      'test/routing/',
+      'test/scripting/',
+      'test/session/',
+      'test/simulation/',
+      'test/soak/',
+      'test/store/',
+      'test/support/',
+      'test/tidy/',
+      'test/tiers/',
+      'test/transport/',
+      'test/client/reply-reader.test.ts',
+      'test/http/item-json.test.ts',
+    ],
+  },
+  { tier: 'quick', mode: 'file', paths: ['test/process/three-nodes.test.ts'] },
+  {
+    tier: 'quick',
+    mode: 'file',
+    slotCount: FEW_SLOTS,
+    paths: [
+      'test/simulation/atomic-writes.test.ts',
+      'test/simulation/bank.test.ts',
+      'test/simulation/busy.test.ts',
+      'test/simulation/data.test.ts',
+      'test/simulation/flushes.test.ts',
+      'test/simulation/frames.test.ts',
+    ],
+  },
+  {
+    tier: 'system',
+    mode: 'tsx',
+    paths: [
+      'test/client/',
+      'test/conformance/',
+      'test/deploy/',
+      'test/embedding/',
+      'test/fuzz/',
+      'test/http/',
+      'test/kpi/',
+      'test/libraries/',
+      'test/management/',
+      'test/metrics/',
+      'test/namespaces/',
+      'test/page/',
+      'test/process/',
+      'test/tracing/',
+      // These need redis-server, etcd or processes of their own.
+      'test/config/oracle.test.ts',
+      'test/gossip/split-brain-etcd.test.ts',
+      'test/lua/memory.test.ts',
+      'test/lua/random-scripts.test.ts',
+    ],
+  },
+  // Simulations that are too slow for `npm test`.
+  { tier: 'system', mode: 'file', paths: ['test/log/simulated-meshes.test.ts'] },
+  {
+    tier: 'system',
+    mode: 'file',
+    slotCount: FEW_SLOTS,
+    paths: [
+      'test/simulation/absence.test.ts',
+      'test/simulation/edge-nodes.test.ts',
+      'test/simulation/first-meshes.test.ts',
+      'test/simulation/healed.test.ts',
+      'test/simulation/lasting-splits.test.ts',
+      'test/simulation/progress.test.ts',
+      'test/simulation/strategies.test.ts',
+    ],
+  },
+  // Fixed seeds of simulations for which CI runs new seeds.
+  {
+    tier: 'long',
+    mode: 'file',
+    paths: ['test/simulation/changes.test.ts', 'test/simulation/scenarios.test.ts'],
+  },
+  // Real meshes under load for a long time. CI has the same faults in the simulator, and in shorter tests of real meshes.
+  {
+    tier: 'long',
+    mode: 'tsx',
+    paths: [
+      'test/client/node-failures.test.ts',
+      'test/process/fresh-meshes.test.ts',
+      'test/process/mesh-absence.test.ts',
+      'test/process/mesh-availability.test.ts',
+      'test/process/mesh-busy.test.ts',
+      'test/process/mesh-churn.test.ts',
+      'test/process/mesh-eviction.test.ts',
+      'test/process/mesh-kills.test.ts',
+      'test/process/mesh-repair.test.ts',
+    ],
+  },
+]
+
+/** These jobs start first and in this sequence, so that no long job runs alone at the end. */
+export const LONGEST_FIRST: readonly string[] = [
+  'test/replication/',
+  'test/simulation/',
+  'test/store/',
+  'test/routing/',
+  'test/commands/',
+  'test/gossip/',
+  'test/placement/',
+  'test/conformance/mesh.test.ts',
+  'test/namespaces/readme.test.ts',
+  'test/libraries/libraries.test.ts',
+  'test/process/mesh-failures.test.ts',
+  'test/process/mesh-rebalance.test.ts',
+  'test/namespaces/mesh.test.ts',
+  'test/page/mesh.test.ts',
+  'test/process/examples.test.ts',
+  'test/process/mesh-chaos.test.ts',
+  'test/process/mesh-scripts.test.ts',
+  'test/process/rolling-restart.test.ts',
+  'test/process/waiting.test.ts',
+  'test/simulation/progress.test.ts',
+  'test/embedding/package.test.ts',
+]
