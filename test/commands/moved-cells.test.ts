@@ -7,6 +7,7 @@ import test from 'node:test'
 import { digestOfAll } from '../../src/commands/server/data-digest.ts'
 import { dropIdleSegments } from '../../src/store/memory/held-memory.ts'
 import { Prng, seedOfRun } from '../support/prng.ts'
+import { sized } from '../support/thorough.ts'
 import { NodeStage } from './node-stage.ts'
 
 const SETTINGS = {
@@ -84,7 +85,7 @@ test('replies do not change, whatever defragmentation moves while commands run',
   const both = (...words: string[]): void =>
     assert.equal(moving.say(...words), resting.say(...words), `seed ${seed}: ${words.slice(0, 3).join(' ')}`)
   const { defragmentation, space } = moving.node
-  for (let round = 0; round < 6; round++) {
+  for (let round = 0; round < sized(3, 6); round++) {
     for (let i = 0; i < PASSERS_BY; i++) {
       both(...random.pick(COMMANDS)(random))
       moving.say('MSET', ...passersBy(i, (size) => ['x'.repeat(size)]))

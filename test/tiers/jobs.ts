@@ -36,6 +36,12 @@ export interface Report extends Totals {
 /** Such a hook would apply to the tests of all files in the process. */
 const FILE_HOOK = /^(?:test\.)?(?:before|after)(?:Each)?\(/m
 const REPORTER = '--test-reporter=spec'
+/**
+ * A node loads the Lua engine with `require`, from its source. All cores run tests, so threads of the garbage collector would
+ * only add work; a large young generation makes it run less often.
+ */
+const BUNDLE_FLAGS =
+  '--require tsx/cjs --enable-source-maps --single-threaded-gc --min-semi-space-size=32'.split(' ')
 const LAST_LINES = 20
 
 export function testFiles(): string[] {
@@ -56,7 +62,7 @@ function fileJob(name: string, files: readonly string[], row: Row, folder: strin
   const job = { name, id, repeat, isPart: false }
   if (row.mode === 'tsx') return { ...job, argv: ['--import', 'tsx', REPORTER, name] }
   const bundle = { files, slotCount: sized(row.slotCount ?? ALL_SLOTS, ALL_SLOTS) }
-  return { ...job, argv: ['--enable-source-maps', REPORTER, `${folder}/${id}.mjs`], bundle }
+  return { ...job, argv: [...BUNDLE_FLAGS, REPORTER, `${folder}/${id}.mjs`], bundle }
 }
 
 function fileJobs(files: readonly string[], folder: string): Job[] {

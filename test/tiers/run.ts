@@ -60,7 +60,8 @@ async function run(job: Job): Promise<void> {
   const report = reportOf(job, output, exitError)
   for (const key of ['tests', 'failed', 'skipped'] as const) totals[key] += report[key]
   skips.push(...report.skips.map((line) => `${job.name}: ${line}`))
-  if (report.error !== undefined || job.isPart || selection.length > 0) console.log(output.trimEnd())
+  if (job.isPart || selection.length > 0) console.log(output.trimEnd())
+  else if (report.error !== undefined) console.log(output.replace(/^\s*✔ .*\n/gm, '').trimEnd())
   const status = report.error === undefined ? 'ok    ' : 'FAILED'
   console.log(`${status} ${job.name}: ${sentenceOf(report)}, ${secondsSince(jobStartMs)}`)
   if (report.error === undefined) return
