@@ -34,7 +34,6 @@ export class Connection {
   outputLimits: OutputLimits = unlimitedOutput()
   /** Subscribers and monitors send nothing for long times: `timeout` does not apply to them. */
   isIdleExempt = false
-  readonly connectedMs: number
   /** When the client was last seen authenticated; before that, when it connected. */
   knownMs: number
   lastActiveMs: number
@@ -78,7 +77,6 @@ export class Connection {
   ) {
     this.id = id
     this.writer = new ReplyWriter(room.slabs)
-    this.connectedMs = nowMs
     this.knownMs = nowMs
     this.lastActiveMs = nowMs
     this.#room = room
