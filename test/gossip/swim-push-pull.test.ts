@@ -8,7 +8,7 @@ import type { MemberRecord } from '../../gossip/member.ts'
 import type { Message } from '../../gossip/messages.ts'
 import { BUCKET_COUNT, bucketOf, hashOfId } from '../../gossip/swim/digest.ts'
 import { Members } from '../../gossip/swim/members.ts'
-import { DEAD, type Entry, PING, PUSH_PULL, SUSPECT, SYNC } from '../../gossip/swim/messages.ts'
+import { ACK, DEAD, type Entry, PING, PUSH_PULL, SUSPECT, SYNC } from '../../gossip/swim/messages.ts'
 import { recordOf, Stage } from './swim-stage.ts'
 
 function entryOf(record: MemberRecord, rank = 0): Entry {
@@ -173,6 +173,26 @@ test('without changes a large mesh compares lists less often, with changes at ev
   stage.forget()
   stage.pass(1000)
   assert.equal(stage.sent(SYNC).length, 1)
+})
+
+// Guards gossip/swim/swim.ts: without datagrams no gossip arrives, so member lists are the only source of news.
+test('lists are compared six times as often while a member is reachable only by streams', () => {
+  const stage = Stage.among(1, { pushPullIntervalMs: 30_000 })
+  const comparisonsIn = (durationMs: number, isStream: boolean): number => {
+    let count = 0
+    for (let passedMs = 0; passedMs < durationMs; passedMs += 50) {
+      stage.forget()
+      stage.pass(50)
+      count += stage.sent(SYNC).length
+      for (const { message, way } of stage.sent(PING))
+        if ((way === 'stream') === isStream) stage.hear('n1', [ACK, message[1]], isStream)
+    }
+    return count
+  }
+  assert.equal(comparisonsIn(60_000, false), 2)
+  comparisonsIn(60_000, true)
+  assert.equal(stage.swim.isUdpBlocked('n1'), true)
+  assert.equal(comparisonsIn(60_000, true), 12)
 })
 
 test('an unknown member that pings us gets a request for its list, once per interval', () => {

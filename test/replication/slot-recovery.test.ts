@@ -257,6 +257,24 @@ function contested(): { world: OwnersWorld; nodes: Three; key: string } {
   return all
 }
 
+// Guards src/store/conflict-rule.ts: the higher term wins, whichever version is later.
+test('an unconfirmed write of a deposed primary loses to an earlier confirmed write of its successor', () => {
+  const { world, nodes, key } = three()
+  const [first, second, third] = nodes
+  world.kill(0)
+  world.run(600)
+  write(second, `INCRBY ${key} 10`, third)
+  world.run(100)
+  // The first was only cut off, and does not know that it is deposed.
+  write(first, `INCRBY ${key} 1`)
+  assert.ok(first.look(key).version > second.look(key).version)
+  world.revive(0)
+  first.roles.demote(slotOfKey(key))
+  world.run(600)
+  assert.equal(first.serves(key), true)
+  for (const node of nodes) assert.equal(node.get(key), '10', node.id)
+})
+
 test('a primary that grants a claim stops serving the slot', () => {
   const { world, nodes, key } = contested()
   const [first, second] = nodes

@@ -8,10 +8,6 @@ import { CHANGES, type TroubleKind } from './troubles.ts'
 
 const SEEDS_FRESH = Number(process.env.SIM ?? 0)
 const CHAOS_MS = 30_000
-const FEW: readonly TroubleKind[] = [
-  ...(['join', 'leave', 'join', 'leave', 'kill', 'freeze'] as const),
-  ...(['split', 'alone', 'loss', 'slow', 'power', 'one-way'] as const),
-]
 
 function runWith(kinds: readonly TroubleKind[]): (seed: number) => void {
   return (seed) => {
@@ -20,11 +16,6 @@ function runWith(kinds: readonly TroubleKind[]): (seed: number) => void {
   }
 }
 
-seeded(
-  'no more: restarted nodes waited for ever to join a mesh in which no member was up',
-  [35],
-  runWith(FEW),
-)
 seeded('while nodes join and leave all promises are kept', [1, 2, 3], runWith(['join', 'leave']))
 seeded('so they are when others die and links break meanwhile', [1, 2, 3, 4], runWith(CHANGES))
 seeded('all promises are kept for new random seeds', freshSeeds(SEEDS_FRESH), runWith(CHANGES))

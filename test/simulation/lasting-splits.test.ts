@@ -1,7 +1,7 @@
 /*
  * Whole nodes in splits that last until the smaller side is evicted, with three copies in five nodes: the new owners
- * of some keys must wait for the former ones, and evicted nodes come back with their data. These seeds once revealed
- * a defect; `npm run kpi -- --only lasting-splits-three-copies --seed ...` runs more of them.
+ * of some keys must wait for the former ones, and evicted nodes come back with their data.
+ * `npm run kpi -- --only lasting-splits-three-copies --seed ...` runs more seeds.
  */
 import assert from 'node:assert/strict'
 import { seeded } from '../support/seeded.ts'
@@ -11,12 +11,6 @@ import { LASTING } from './troubles.ts'
 
 const CHAOS_MS = 60_000
 
-const PINNED: readonly (readonly [seed: number, defect: string])[] = [
-  [19, 'two sides buried each other, as one believed what the other had said before it was cut off'],
-  [8, 'an owner that acted no longer stopped waiting for former owners, and all waited for it'],
-  [53, 'a removed node brought back an old value, because the newer value had expired without a tombstone'],
-]
-
 const SEEDS = [3]
 
 function run(seed: number): void {
@@ -25,5 +19,4 @@ function run(seed: number): void {
   if (report.complaints.length > 0) assert.fail(story(report))
 }
 
-for (const [seed, defect] of PINNED) seeded(`no more: ${defect}`, [seed], run)
 seeded('three copies in five nodes: whoever is given up, all promises are kept', SEEDS, run)

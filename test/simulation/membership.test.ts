@@ -46,12 +46,17 @@ seeded(
   },
 )
 
-seeded('liveness soon knows every agreed member, though rumours have missed some', [59, 98, 206], (seed) => {
-  const swim = { probeIntervalMs: 500, pingTimeoutMs: 250, gossipIntervalMs: 100 }
-  const mesh = new SimulatedMesh({ seed, size: 5, startsPerSecond: 1000, membership: { swim } })
-  assert.ok(mesh.formWhole())
-  const isAllKnown = (): boolean => mesh.awake.every((one) => one.life.swim.size === 5)
-  awaitThat(mesh, 'each knows all', isAllKnown, 3000)
+// Guards gossip/founding.ts, `isOver`, and its use in gossip/membership.ts: a mesh without a member that is up can admit
+// no node, so the nodes that wait for it must forget it.
+test('nodes found a new mesh if all members restart while a newcomer waits to be admitted', () => {
+  const mesh = formed(1, 2)
+  // The leader admits no node while a member is frozen.
+  mesh.pause(1)
+  const { agreement } = mesh.start(2).life
+  awaitThat(mesh, 'the newcomer knows the members', () => agreement.state.members.size > 0)
+  assert.notEqual(agreement.status, 'up')
+  for (const index of [0, 1]) mesh.start(index, [addressOf(2)])
+  awaitWhole(mesh, 3, 120_000)
 })
 
 seeded(

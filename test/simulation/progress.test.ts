@@ -23,10 +23,3 @@ function join(seed: number): void {
 }
 
 seeded('nobody gets an error while slots change hands, at first and when a fourth node joins', [1, 2], join)
-// With these seeds single requests during a change of primary got -TIMEOUT or -TRYAGAIN, although quorum reads no
-// longer failed.
-seeded(
-  'a client gets no error for a request at the moment at which the primary of the slot changes',
-  [10, 13, 21, 24],
-  join,
-)

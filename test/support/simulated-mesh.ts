@@ -191,7 +191,7 @@ export function subjectOf(event: GossipEvent): string | undefined {
 }
 
 /** The state that all members start with in a mesh where all are up. */
-function grown(records: readonly MemberRecord[]): Remembered {
+export function grown(records: readonly MemberRecord[]): Remembered {
   const members = new Map<string, StateMember>()
   for (const [at, { id, birth, address, roles }] of records.entries()) {
     members.set(id, { id, birth, address, roles, status: 'up', upNumber: at + 1 })

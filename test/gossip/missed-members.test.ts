@@ -1,0 +1,29 @@
+/*
+ * Gossip reaches every member only with high probability (SWIM 4.1). The agreement may know a member that SWIM has missed.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { Membership } from '../../gossip/index.ts'
+import { addressOf, grown, idOf } from '../support/simulated-mesh.ts'
+import { SimulatedWorld } from '../support/simulated-world.ts'
+
+/** No probe and no exchange of member lists is due during the test: either would find the member too. */
+const SLOW = { probeIntervalMs: 3_600_000, pushPullIntervalMs: 3_600_000, pauseMs: 7_200_000 }
+
+// Guards gossip/life.ts: a member requests the member list of each agreed member that SWIM does not know.
+test('SWIM soon knows an agreed member that all gossip has missed', () => {
+  const world = new SimulatedWorld({ seed: 1 })
+  const members = [0, 1, 2].map((index) => {
+    const self = { id: idOf(index), address: addressOf(index) }
+    const member = new Membership(self, { cluster: 'test', swim: SLOW }, world.portsFor(self.address))
+    world.attach(self.address, member)
+    return member
+  })
+  const records = members.map(({ self }) => self)
+  const [first, ...others] = members as [Membership, ...Membership[]]
+  first.start([], { ...grown(records), records: records.slice(0, 2) })
+  for (const member of others) member.start([], grown(records))
+  assert.equal(first.life.swim.get(idOf(2)), undefined)
+  world.runFor(3000)
+  assert.equal(first.life.swim.get(idOf(2))?.liveness, 'alive')
+})

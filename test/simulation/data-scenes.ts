@@ -1,0 +1,81 @@
+/*
+ * Data scenes: the steps of a scripted test with whole nodes. The script names each fault and each request, so the
+ * result does not depend on the seed. SEED=... runs a scene with other latencies.
+ */
+import assert from 'node:assert/strict'
+import { slotOf } from '../../src/store/index/hash-slot.ts'
+import { DataClient } from './data-client.ts'
+import { DataMesh } from './data-mesh.ts'
+import type { Operation } from './history.ts'
+
+const LIMIT_MS = 120_000
+
+export function runUntil(mesh: DataMesh, what: string, isSo: () => boolean, everyMs = 100): void {
+  if (!mesh.world.runUntil(isSo, LIMIT_MS, everyMs))
+    assert.fail(`not within ${LIMIT_MS / 1000} s: ${what}; ${mesh.describe()}`)
+  assert.deepEqual(mesh.faults, [])
+}
+
+export function runUntilCalm(mesh: DataMesh): void {
+  runUntil(mesh, 'the mesh is calm', () => mesh.isCalm, 250)
+}
+
+/** A calm mesh of three nodes, each with a copy of every key. */
+export function threeNodes(directives: Readonly<Record<string, string>> = {}): DataMesh {
+  const mesh = new DataMesh({
+    seed: Number(process.env.SEED ?? 1),
+    size: 3,
+    replicationFactor: 3,
+    areDatagramsBlocked: false,
+    directivesOf: () => directives,
+  })
+  runUntilCalm(mesh)
+  return mesh
+}
+
+/** Is this node the primary of the key, in its own view? */
+export function isPrimary(mesh: DataMesh, number: number, key: string): boolean {
+  const { roles, settings } = mesh.nodes[number]!.mesh
+  return roles.primaryId(slotOf(Buffer.from(key), 0, key.length)) === settings.id
+}
+
+/** A key whose primary is this node. */
+export function keyAt(mesh: DataMesh, number: number): string {
+  for (let i = 0; ; i++) if (isPrimary(mesh, number, `k${i}`)) return `k${i}`
+}
+
+/** How many members own slots, in the view of this node. */
+export function ownerCountAt(mesh: DataMesh, number: number): number {
+  return mesh.nodes[number]!.mesh.placement.members.length
+}
+
+/** A client of one node that sends a request at QUORUM again and again, without a pause. */
+export function repeat(mesh: DataMesh, number: number, request: string, times = Infinity): DataClient {
+  const history: Operation[] = []
+  const client: DataClient = new DataClient(mesh.world, mesh.wires, history, {
+    name: 'client',
+    addresses: [mesh.addresses[number]!],
+    readLevel: 'quorum',
+    thinkMsMin: 0,
+    thinkMsMax: 0,
+    pipeline: 1,
+    next: () => {
+      if (history.length + 1 >= times) client.isStopped = true
+      return request.split(' ')
+    },
+  })
+  return client
+}
+
+/** Sends one request at QUORUM to a node, and returns the reply as text: `OK`, `2`, `nil` or `-CLUSTERDOWN`. */
+export function send(mesh: DataMesh, number: number, request: string): string {
+  const client = repeat(mesh, number, request, 1)
+  runUntil(mesh, `a reply to ${request}`, () => client.isDone, 1)
+  return replyOf(client.history[0]!)
+}
+
+export function replyOf({ reply }: Operation): string {
+  if (reply === undefined) return 'no reply'
+  if (reply.type === 'error') return `-${String(reply.value).split(' ', 1)[0]}`
+  return reply.type === 'nil' ? 'nil' : String(reply.value)
+}

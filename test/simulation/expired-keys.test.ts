@@ -1,0 +1,48 @@
+/*
+ * Whole nodes: an owner misses a write whose value then expires. It still holds the value before, which has no expiry.
+ * That value must not come back.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import type { DataMesh } from './data-mesh.ts'
+import { keyAt, ownerCountAt, runUntil, runUntilCalm, send, threeNodes } from './data-scenes.ts'
+
+/** Longer than the tombstone of an expired key lives while no owner is away (src/store/tombstones.ts). */
+const ABSENCE_MS = 60_000
+
+/** All owners store a value without expiry. Then node 2 is cut off. */
+function cutOffWithValue(mesh: DataMesh, key: string): void {
+  assert.equal(send(mesh, 0, `SET ${key} old`), 'OK')
+  mesh.world.runFor(100)
+  mesh.world.partition([mesh.addresses[2]!])
+}
+
+// Guards src/store/tombstones.ts, `keepsExpired`: in a mesh an expired key leaves a tombstone, also while no owner is
+// known to be away.
+test('an owner that was cut off for a moment does not bring back the value before an expired one', () => {
+  const mesh = threeNodes()
+  const key = keyAt(mesh, 0)
+  cutOffWithValue(mesh, key)
+  assert.equal(send(mesh, 0, `SET ${key} new PX 50`), 'OK')
+  mesh.world.runFor(500)
+  // The write never reaches node 2, because its sender loses power.
+  mesh.crash(0, true)
+  mesh.world.heal()
+  mesh.start(0)
+  runUntilCalm(mesh)
+  assert.equal(send(mesh, 2, `GET ${key}`), 'nil')
+})
+
+// Guards src/replication/ownership/evicted-members.ts: the tombstones of expired keys stay while a removed node may
+// come back.
+test('a node that the mesh had removed does not bring back the value before an expired one', () => {
+  const mesh = threeNodes()
+  const key = keyAt(mesh, 2)
+  cutOffWithValue(mesh, key)
+  runUntil(mesh, 'node 2 is removed', () => ownerCountAt(mesh, 0) === 2 && ownerCountAt(mesh, 1) === 2)
+  assert.equal(send(mesh, 0, `SET ${key} new PX 50`), 'OK')
+  mesh.world.runFor(ABSENCE_MS)
+  mesh.world.heal()
+  runUntilCalm(mesh)
+  assert.equal(send(mesh, 2, `GET ${key}`), 'nil')
+})
