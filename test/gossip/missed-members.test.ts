@@ -12,7 +12,8 @@ const SLOW = { probeIntervalMs: 3_600_000, pushPullIntervalMs: 3_600_000, pauseM
 
 // Guards gossip/life.ts: a member requests the member list of each agreed member that SWIM does not know.
 test('SWIM soon knows an agreed member that all gossip has missed', () => {
-  const world = new SimulatedWorld({ seed: 1 })
+  // Gossip travels by datagram, so none arrives.
+  const world = new SimulatedWorld({ seed: 1, links: { areDatagramsBlocked: true } })
   const members = [0, 1, 2].map((index) => {
     const self = { id: idOf(index), address: addressOf(index) }
     const member = new Membership(self, { cluster: 'test', swim: SLOW }, world.portsFor(self.address))

@@ -48,13 +48,17 @@ seeded(
 
 // Guards gossip/founding.ts, `isOver`, and its use in gossip/membership.ts: a mesh without a member that is up can admit
 // no node, so the nodes that wait for it must forget it.
-test('nodes found a new mesh if all members restart while a newcomer waits to be admitted', () => {
-  const mesh = formed(1, 2)
-  // The leader admits no node while a member is frozen.
+test('restarted nodes found a new mesh if only a dead newcomer is left of the old one', () => {
+  const mesh = formed(1, 3)
+  // While a member is frozen, the leader neither moves a newcomer up nor removes a member.
   mesh.pause(1)
-  const { agreement } = mesh.start(2).life
-  awaitThat(mesh, 'the newcomer knows the members', () => agreement.state.members.size > 0)
-  assert.notEqual(agreement.status, 'up')
+  mesh.start(3)
+  const knowsNewcomer = (index: number) => () => mesh.at(index).life.agreement.state.members.has(idOf(3))
+  awaitThat(mesh, 'the leader lists the newcomer', knowsNewcomer(0))
+  // No node can prove that the newcomer is dead, so none may take the mesh over (gossip/agreement/abandoned-mesh.ts).
+  mesh.crash(3)
+  mesh.start(2)
+  awaitThat(mesh, 'the restarted node has the old state', knowsNewcomer(2))
   for (const index of [0, 1]) mesh.start(index, [addressOf(2)])
   awaitWhole(mesh, 3, 120_000)
 })
