@@ -7,28 +7,15 @@ import { RepairedSlots } from '../replication/anti-entropy/repaired-slots.ts'
 import { AntiEntropy } from '../replication/anti-entropy/schedule.ts'
 import { SlotScans } from '../replication/anti-entropy/slot-scan.ts'
 import { ZombieCheck } from '../replication/anti-entropy/zombie-check.ts'
-import type { ExchangeParts } from '../replication/owner-queries/key-pull.ts'
-import { RECOVERING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
+import type { OwnerParts } from '../replication/owner-queries/key-pull.ts'
+import { RECOVERING } from '../replication/ownership/slot-roles.ts'
 import type { SlotRecovery } from '../replication/recovery/slot-recovery.ts'
-import type { Transfers } from '../replication/writes/transfers.ts'
-import type { Clock } from '../scheduling/clock.ts'
 import type { RepairState } from '../session/mesh-interface.ts'
-import type { Verbs } from '../transport/verb-handlers.ts'
 
-export interface MeshAntiEntropyParts {
-  readonly exchange: ExchangeParts
-  readonly roles: SlotRoles
+export interface MeshAntiEntropyParts extends OwnerParts {
   readonly recovery: SlotRecovery
-  readonly transfers: Transfers
-}
-
-export interface MeshAntiEntropyPorts {
-  readonly clock: Clock
-  random32(): number
-  fingerprint(): number
   /** `repair-interval` in milliseconds; 0: repair is off. */
   intervalMs(): number
-  mayAnswer(peerId: string): boolean
   /** True if an owner is away, was evicted and may return, or has pending hints. */
   isAnyBehind(): boolean
 }
@@ -42,42 +29,22 @@ export class MeshAntiEntropy {
   readonly answers: MerkleReplies
   readonly antiEntropy: AntiEntropy
   readonly #parts: MeshAntiEntropyParts
-  readonly #ports: MeshAntiEntropyPorts
 
-  constructor(parts: MeshAntiEntropyParts, ports: MeshAntiEntropyPorts) {
+  constructor(parts: MeshAntiEntropyParts) {
+    const { recovery, roles, space } = parts
     this.#parts = parts
-    this.#ports = ports
-    const { exchange, roles, recovery, transfers } = parts
-    const { replica, space } = exchange
-    const { clock } = ports
-    const { repaired } = this
-    const scans = new SlotScans(space)
-    const fingerprint = (): number => ports.fingerprint()
+    this.scans = new SlotScans(space)
+    this.zombieCheck = new ZombieCheck(parts)
     const mayCompare = (slot: number): boolean =>
       recovery.isComplete(slot) && roles.roles[slot] !== RECOVERING
-    this.scans = scans
-    this.zombieCheck = new ZombieCheck({ exchange, roles, transfers })
-    this.answers = new MerkleReplies(
-      { space, roles, replica, scans },
-      { wallMs: clock.wallMs, fingerprint, mayCompare },
-    )
-    this.antiEntropy = new AntiEntropy(
-      {
-        ...{ exchange, roles, transfers, scans, repaired, fingerprint, mayCompare },
-        onPossiblyDeleted: (keys) => this.zombieCheck.resolve(keys),
-      },
-      {
-        monotonicMs: clock.monotonicMs,
-        random32: () => ports.random32(),
-        intervalMs: () => ports.intervalMs(),
-        mayStart: () => recovery.pendingCount === 0 && recovery.missingCount === 0,
-        mayAsk: (peerId) => ports.mayAnswer(peerId),
-      },
-    )
-  }
-
-  bind(table: Verbs): void {
-    this.answers.bind(table)
+    const comparing = { ...parts, scans: this.scans, mayCompare }
+    this.answers = new MerkleReplies(comparing)
+    this.antiEntropy = new AntiEntropy({
+      ...comparing,
+      repaired: this.repaired,
+      onPossiblyDeleted: (keys) => this.zombieCheck.resolve(keys),
+      mayStart: () => recovery.pendingCount === 0 && recovery.missingCount === 0,
+    })
   }
 
   /** True while a comparison runs or is ordered: its next step needs a tick. */
@@ -101,43 +68,16 @@ export class MeshAntiEntropy {
     }
   }
 
-  /** For INFO and MESH INFO. */
-  figures(): (readonly [name: string, value: number])[] {
-    const { counters } = this.antiEntropy
-    const { tombstones } = this.#parts.exchange.space
-    return [
-      ['mesh_repair_cycles', counters.cycles],
-      ['mesh_repair_cycles_clean', counters.clean],
-      ['mesh_repair_cycles_moving', counters.moving],
-      ['mesh_repair_cycles_dirty', counters.dirty],
-      ['mesh_repair_cycles_failed', counters.failed],
-      ['mesh_repair_slots_compared', counters.slotsCompared],
-      ['mesh_repair_slots_differing', counters.slotsDiffering],
-      ['mesh_repair_keys_listed', counters.keysListed],
-      ['mesh_repair_keys_pulled', counters.keysPulled],
-      ['mesh_repair_keys_pushed', counters.keysPushed],
-      ['mesh_repair_bytes', counters.bytes],
-      ['mesh_repair_last_ms', counters.lastMs],
-      ['mesh_late_asked', this.zombieCheck.counters.asked],
-      ['mesh_late_confirmed', this.zombieCheck.counters.confirmed],
-      ['mesh_late_removed', this.zombieCheck.counters.removed],
-      ['mesh_late_undecided', this.zombieCheck.counters.undecided],
-      ['mesh_tombstones', tombstones?.count ?? 0],
-      ['mesh_tombstones_collected', tombstones?.counters.collected ?? 0],
-      ['mesh_tombstones_dropped', tombstones?.counters.dropped ?? 0],
-    ]
-  }
-
   /**
    * Purges expired tombstones in small steps: those of deletes once every owner of the slot was compared since; those of
    * expired keys while no owner is behind, because each owner sees the expiry itself.
    */
   #tendTombstones(): void {
-    const { tombstones } = this.#parts.exchange.space
+    const { tombstones } = this.#parts.space
     if (tombstones === null) return
-    const isAnyBehind = this.#ports.isAnyBehind()
+    const isAnyBehind = this.#parts.isAnyBehind()
     tombstones.collect(
-      this.#ports.clock.wallMs(),
+      this.#parts.clock.wallMs(),
       tombstones.limits.ageMsMin,
       TOMBSTONE_BUDGET_US,
       (slot, removedMs, hasExpired) =>

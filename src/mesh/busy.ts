@@ -7,13 +7,12 @@
  *
  * After `busy-timeout` the notices end, and peers treat the node like any other silent node.
  */
-import { isGone, type Membership } from '../../gossip/index.ts'
-import type { PeerStatuses } from '../routing/peer-status.ts'
-import type { Clock } from '../scheduling/clock.ts'
+import { isGone } from '../../gossip/index.ts'
 import { type BusyOrders, busyNoticeKey, decodeBusyNotice, isBusyNotice } from '../transport/busy-notice.ts'
 import { BusyPeers } from '../transport/busy-peers.ts'
 import { ClientClock } from '../transport/client-clock.ts'
-import type { MeshSettings } from './settings.ts'
+import type { EdgeLinks } from './edge/edge-links.ts'
+import type { MeshParts } from './parts.ts'
 
 /** The thread that sends busy notices while the event loop of this node is blocked. */
 export interface BusyPort {
@@ -24,52 +23,48 @@ export interface BusyPort {
   tell(orders: BusyOrders): void
 }
 
-export interface MeshBusyPorts {
-  readonly clock: Clock
-  busyTimeoutMs(): number
-  readonly peerStatuses: PeerStatuses
-  readonly membership: Membership
-  /** The link to this peer must not count as silent. */
-  onSignOfLife(id: string): void
-  /** Passes a valid notice on to edge nodes. */
-  relay(notice: Uint8Array): void
+export interface MeshBusyParts extends MeshParts {
+  readonly edgeLinks: EdgeLinks
 }
 
 export class MeshBusy {
   readonly peers = new BusyPeers()
   readonly clock: ClientClock
   readonly #key: Uint8Array
-  readonly #ports: MeshBusyPorts
+  readonly #parts: MeshBusyParts
   readonly #speaker: BusyPort
   readonly #isEdge: boolean
   #told = ''
   /** How long the thread was awake between the last two ticks. */
   #awakeMs = 0
 
-  constructor({ cluster, isEdge, secret }: MeshSettings, speaker: BusyPort, ports: MeshBusyPorts) {
+  constructor(parts: MeshBusyParts, speaker: BusyPort) {
+    const { cluster, isEdge, secret } = parts.settings
     this.#key = busyNoticeKey(cluster, secret)
     this.#isEdge = isEdge
     this.#speaker = speaker
-    this.#ports = ports
-    this.clock = new ClientClock(ports.clock.monotonicMs)
+    this.#parts = parts
+    this.clock = new ClientClock(parts.clock.monotonicMs)
+    parts.node.state.config.onChange('busy-timeout', () => this.onMembers())
+    if (isEdge) parts.handlers.bind('busy-notice', (_from, { body }) => this.onDatagram(body))
   }
 
   /** False: the datagram is no busy notice. */
   onDatagram(bytes: Uint8Array): boolean {
     if (!isBusyNotice(bytes)) return false
     const notice = decodeBusyNotice(bytes, this.#key)
-    const { membership } = this.#ports
+    const { membership } = this.#parts
     // A busy notice does not revive a member that is dead or gone: the member has to refute that itself.
     if (notice === undefined || this.#liveBirthOf(notice.id) !== notice.birth) return true
-    if (!this.peers.onNotice(notice, this.#ports.clock.monotonicMs())) return true
+    if (!this.peers.onNotice(notice, this.#parts.clock.monotonicMs())) return true
     membership.onSignOfLife(notice.id)
-    this.#ports.onSignOfLife(notice.id)
-    this.#ports.relay(bytes)
+    this.#parts.pool.onSignOfLife(notice.id)
+    this.#parts.edgeLinks.relayBusyNotice(bytes)
     return true
   }
 
   #liveBirthOf(id: string): number | undefined {
-    const { membership, peerStatuses } = this.#ports
+    const { membership, peerStatuses } = this.#parts
     // The data node that relays a notice has checked the liveness.
     if (this.#isEdge) return peerStatuses.get(id)?.record.birth
     const member = membership.life.swim.get(id)
@@ -82,7 +77,7 @@ export class MeshBusy {
   }
 
   isBusy(id: string): boolean {
-    return this.peers.isBusy(id, this.#ports.clock.monotonicMs())
+    return this.peers.isBusy(id, this.#parts.clock.monotonicMs())
   }
 
   onTick(nowMs: number): void {
@@ -92,16 +87,16 @@ export class MeshBusy {
 
   expectTick(dueMs: number): void {
     this.clock.tickDueMs = dueMs
-    this.#speaker.beat(dueMs - this.#ports.clock.monotonicMs())
+    this.#speaker.beat(dueMs - this.#parts.clock.monotonicMs())
   }
 
   /** Called when the live peers or `busy-timeout` have changed. */
   onMembers(): void {
     // No node waits for an edge node.
     if (this.#isEdge) return
-    const { peerStatuses, membership } = this.#ports
+    const { peerStatuses, membership } = this.#parts
     const peers = [...peerStatuses.all()].filter(({ isAlive }) => isAlive).map(({ record }) => record.address)
-    const limitMs = this.#ports.busyTimeoutMs()
+    const limitMs = this.#parts.node.state.config.number('busy-timeout') * 1000
     const { birth } = membership.self
     const told = [birth, limitMs, ...peers].join(' ')
     if (told === this.#told) return

@@ -14,9 +14,14 @@ import { NO_MEMBER, type OwnerLists } from '../replication/ownership/owners-tabl
 import { NOBODY, RECOVERING } from '../replication/ownership/slot-roles.ts'
 import type { MeshEvent } from '../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
+import type { MeshBusy } from './busy.ts'
 import { gossipText } from './gossip-events.ts'
 import { NodeNames } from './node-names.ts'
 import type { MeshParts } from './parts.ts'
+
+export interface EventLogParts extends MeshParts {
+  readonly busy: MeshBusy
+}
 
 const EVENTS_MAX = 256
 /** Interval of checks while a change waits to be reported. */
@@ -33,7 +38,7 @@ export class MeshEventLog implements OperatorLog {
   readonly names: NodeNames
   readonly memberMessages: MemberMessages = new MemberMessages(this)
   readonly #dropped = new DroppedPackets(this)
-  readonly #mesh: MeshParts
+  readonly #mesh: EventLogParts
   readonly #events: MeshEvent[] = []
   /** By id, the members that this node decided to remove, and the decider: this node's split-brain resolver or its operator. */
   readonly #givenUpHere = new Map<string, string>()
@@ -43,7 +48,7 @@ export class MeshEventLog implements OperatorLog {
   #lists: OwnerLists | undefined
   #slotCounts: readonly number[] = []
 
-  constructor(mesh: MeshParts) {
+  constructor(mesh: EventLogParts) {
     this.#mesh = mesh
     this.names = new NodeNames(mesh.settings, mesh.peerStatuses)
     mesh.membership.events.subscribe((event) => this.#onGossip(event))

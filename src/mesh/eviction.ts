@@ -6,13 +6,9 @@
  *   nothing can go       peers are told that this node is full: a primary then refuses writes that would grow this node, as a
  *                        replica that cannot store a write would leave the write unconfirmed
  */
-import type { Node } from '../node/node.ts'
-import type { SlotRoles } from '../replication/ownership/slot-roles.ts'
-import type { PeerPort } from '../replication/peer-port.ts'
-import type { Clock } from '../scheduling/clock.ts'
-import type { EvictionElsewhere } from '../store/eviction/eviction.ts'
+import type { MeshContext } from '../replication/ownership/context.ts'
+import type { Eviction, EvictionElsewhere } from '../store/eviction/eviction.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
-import type { Verbs } from '../transport/verb-handlers.ts'
 import { verbs } from '../transport/verbs.ts'
 
 /** Several owners may ask a primary for the same room at once. Small pieces limit how much it evicts for nothing. */
@@ -32,36 +28,24 @@ interface Debt {
   retryAtMs: number
 }
 
-export interface EvictionPorts {
-  readonly roles: SlotRoles
-  pool(): PeerPort
-  readonly clock: Clock
-  wake(): void
-}
-
 export class MeshEviction implements EvictionElsewhere {
   readonly counters = { requested: 0 }
   awaitedBytes = 0
-  readonly #node: Node
-  readonly #ports: EvictionPorts
+  readonly #eviction: Eviction
+  readonly #parts: MeshContext
   readonly #debts = new Map<string, Debt>()
   /** Peers that have reported to be full. */
   readonly #full = new Set<string>()
   #isFull = false
 
-  constructor(node: Node, ports: EvictionPorts) {
-    this.#node = node
-    this.#ports = ports
-    node.eviction.elsewhere = this
-  }
-
-  bind(table: Verbs): void {
-    const node = this.#node
-    table.bind('evict', (from, { correlation, fields }) => {
+  constructor(eviction: Eviction, parts: MeshContext) {
+    this.#eviction = eviction
+    this.#parts = parts
+    parts.handlers.bind('evict', (from, { correlation, fields }) => {
       const slots = this.#slotsSharedWith(from.peer.id)
-      from.answer(correlation, [node.eviction.evictFor(slots, fields[0] as number)])
+      from.answer(correlation, [eviction.evictFor(slots, fields[0] as number)])
     })
-    table.bind('full', (from, { correlation, fields }) => {
+    parts.handlers.bind('full', (from, { correlation, fields }) => {
       if (fields[0] === true) this.#full.add(from.peer.id)
       else this.#full.delete(from.peer.id)
       from.answer(correlation, [])
@@ -69,13 +53,13 @@ export class MeshEviction implements EvictionElsewhere {
   }
 
   ask(slot: number, bytes: number): boolean {
-    const id = this.#ports.roles.primaryId(slot)
+    const id = this.#parts.roles.primaryId(slot)
     if (id === undefined) return false
     const debt = this.#debtOf(id)
-    if (this.#ports.clock.monotonicMs() < debt.retryAtMs) return false
+    if (this.#parts.clock.monotonicMs() < debt.retryAtMs) return false
     debt.dueBytes += bytes
     this.awaitedBytes += bytes
-    this.#ports.wake()
+    this.#parts.wake()
     return true
   }
 
@@ -85,7 +69,7 @@ export class MeshEviction implements EvictionElsewhere {
 
   /** True if another owner of this slot is full. */
   isFullAt(slot: number): boolean {
-    return this.#full.size !== 0 && this.#ports.roles.peersOf(slot).some((id) => this.#full.has(id))
+    return this.#full.size !== 0 && this.#parts.roles.peersOf(slot).some((id) => this.#full.has(id))
   }
 
   onLinkUp(peerId: string): void {
@@ -105,7 +89,7 @@ export class MeshEviction implements EvictionElsewhere {
 
   /** Called at the end of each round of the event loop. */
   flush(): void {
-    const { eviction } = this.#node
+    const eviction = this.#eviction
     const isOver = eviction.isOverLimit()
     this.#tell(isOver && !eviction.makeRoom())
     if (this.awaitedBytes === 0) return
@@ -119,23 +103,23 @@ export class MeshEviction implements EvictionElsewhere {
   #tell(isFull: boolean): void {
     if (isFull === this.#isFull) return
     this.#isFull = isFull
-    const peerIds = this.#ports.roles.groups.flatMap((group) => group.peerIds)
+    const peerIds = this.#parts.roles.groups.flatMap((group) => group.peerIds)
     for (const id of new Set(peerIds)) this.#tellPeer(id)
   }
 
   /** If the link ends, this notice is lost; `onLinkUp` repeats it. */
   #tellPeer(id: string): void {
-    this.#ports.pool().ask(id, verbs.full, [this.#isFull], NOTHING, DEADLINE_MS, () => {})
+    this.#parts.peers.ask(id, verbs.full, [this.#isFull], NOTHING, DEADLINE_MS, () => {})
   }
 
   #askPeer(id: string, debt: Debt): void {
-    const { maxmemoryBytes } = this.#node.eviction.settings
+    const { maxmemoryBytes } = this.#eviction.settings
     const pieceBytes = Math.min(PIECE_BYTES_MAX, Math.max(PIECE_BYTES_MIN, maxmemoryBytes * PIECE_SHARE))
     const bytes = Math.ceil(Math.min(debt.dueBytes, pieceBytes))
     debt.dueBytes = Math.max(0, debt.dueBytes - bytes)
     debt.askedBytes = bytes
     this.counters.requested++
-    this.#ports.pool().ask(id, verbs.evict, [bytes], NOTHING, DEADLINE_MS, (outcome) => {
+    this.#parts.peers.ask(id, verbs.evict, [bytes], NOTHING, DEADLINE_MS, (outcome) => {
       const hasEvicted = outcome.kind === 'answer' && (outcome.fields[0] as number) > 0
       this.#endRequest(debt, hasEvicted)
     })
@@ -147,9 +131,9 @@ export class MeshEviction implements EvictionElsewhere {
     debt.askedBytes = 0
     if (!hasEvicted) {
       this.#drop(debt)
-      debt.retryAtMs = this.#ports.clock.monotonicMs() + RETRY_MS
+      debt.retryAtMs = this.#parts.clock.monotonicMs() + RETRY_MS
     }
-    this.#ports.wake()
+    this.#parts.wake()
   }
 
   #drop(debt: Debt): void {
@@ -168,7 +152,7 @@ export class MeshEviction implements EvictionElsewhere {
 
   /** 1 for each slot that the peer owns too; null: the peer owns all slots of this node. */
   #slotsSharedWith(id: string): Uint8Array | null {
-    const { groupOf, groups } = this.#ports.roles
+    const { groupOf, groups } = this.#parts.roles
     // Slots that this node does not own have a group without peers.
     const isShared = groups.map(({ peerIds }) => peerIds.length === 0 || peerIds.includes(id))
     if (isShared.every(Boolean)) return null

@@ -1,84 +1,199 @@
 /**
- * Mesh figures [Table]: what a mesh node counts and measures, as names and values: for INFO, MESH INFO and the metrics.
+ * Mesh figures [Table]: what a mesh node counts and measures. Each figure is one row: its name in INFO and MESH INFO, its value,
+ * and the metric that shows it. Words, and counters of rare intermediate steps, have no metric.
  */
+import { metrics } from '../metrics/mesh-metrics.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
-import type { Pressure } from '../scheduling/pressure.ts'
-import type { MeshInterface } from '../session/mesh-interface.ts'
+import type { Figure, FigureMetric, MeshInterface } from '../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
-import type { Pool } from '../transport/pool.ts'
-import { limitLines } from './limits.ts'
 import type { MeshNode } from './node.ts'
-import { handOffLines } from './rebalance-status.ts'
-
-type Figure = readonly [name: string, value: string | number]
 
 export function figuresOf(mesh: MeshNode, status: MeshInterface): readonly Figure[] {
-  const { batches, writes, forwards, membership, pool, readiness } = mesh
-  const { replica, roles, routing, settings } = mesh
-  const { unconfirmed } = mesh.replication
-  const snapshot = membership.snapshot()
-  const { counters: messages } = mesh.pubsub.relay
+  const { edge, edgeLinks, members, peerStatuses, readiness, roles, settings } = mesh
+  const snapshot = mesh.membership.snapshot()
+  const peersAlive = [...peerStatuses.all()].filter(({ isAlive }) => isAlive).length
+  const { pressure } = mesh.node.state
   return [
     ['mesh_enabled', 1],
     ['mesh_state', status.state],
     ['mesh_name', settings.cluster],
     ['mesh_node_id', settings.id],
     ['mesh_node_name', settings.name],
-    ['mesh_ready', readiness.isReady ? 1 : 0],
-    ...nodeCounts(mesh),
+    ['mesh_ready', readiness.isReady ? 1 : 0, metrics.ready],
+    ['mesh_nodes', members.agreed.size, metrics.nodes, 'known'],
+    ['mesh_nodes_alive', peersAlive + (settings.isEdge ? 0 : 1), metrics.nodes, 'alive'],
+    ['mesh_edge_nodes', edgeLinks.count, metrics.edge_nodes],
     ['mesh_leader', snapshot.leader ?? ''],
-    ['mesh_converged', (mesh.edge?.isConverged ?? snapshot.isConverged) ? 1 : 0],
-    ['mesh_epoch', status.epoch],
+    ['mesh_converged', (edge?.isConverged ?? snapshot.isConverged) ? 1 : 0, metrics.converged],
+    ['mesh_epoch', status.epoch, metrics.membership_epoch],
     ['mesh_fingerprint', status.fingerprint],
-    ['mesh_replication_factor', mesh.members.replicationFactor],
-    ['mesh_slots_acting', slotsIn(roles.roles, SERVING)],
-    ['mesh_slots_unsettled', status.slotsSuspect],
-    ['mesh_batches_sent', batches.counters.batches],
-    ['mesh_batches_unconfirmed', batches.counters.expired],
-    ['mesh_effects_applied', replica.counters.applied],
-    ['mesh_effects_gaps', replica.counters.gaps],
-    ...Object.entries(replica.counters.refused).map(
-      ([reason, count]) => [`mesh_effects_refused_${reason}`, count] as const,
-    ),
-    ['mesh_promised', promisesOf(mesh)],
-    ['mesh_batches_refused', batches.counters.refusals],
-    ['mesh_batches_missed', batches.counters.missed],
-    ...mesh.atomic.figures(),
-    ['mesh_doubts_opened', unconfirmed.counters.opened],
-    ['mesh_doubts_confirmed', unconfirmed.counters.renewed],
-    [
-      'mesh_doubts_left_open',
-      unconfirmed.counters.leftOpen + unconfirmed.counters.overwritten + unconfirmed.counters.dropped,
-    ],
-    ...watchingFigures(mesh),
-    ...handOffLines(mesh.replication),
-    ['mesh_requests_forwarded', forwards.counters.forwarded],
-    ['mesh_requests_rerouted', forwards.counters.rerouted],
-    ['mesh_requests_failed', forwards.counters.failed],
-    ['mesh_requests_parked', routing.parking.count],
-    ['mesh_waits_elsewhere', routing.waits.remote.count],
-    ['mesh_waits_served', routing.waits.served.count],
-    ['mesh_evictions_requested', writes.eviction.counters.requested],
-    ['mesh_nodes_full', writes.eviction.fullCount],
-    ['mesh_messages_sent', messages.sent + messages.shardSent],
-    ['mesh_messages_received', messages.received + messages.shardReceived],
-    ['mesh_messages_dropped', messages.dropped],
-    ...linkFigures(pool),
-    ...mesh.replication.repair.figures(),
-    ...limitLines(mesh),
-    ['mesh_awareness', snapshot.awarenessScore],
-    ...pressureLines(mesh.node.state.pressure),
+    ['mesh_replication_factor', members.replicationFactor, metrics.replication_factor],
+    ['mesh_slots_acting', slotsIn(roles.roles, SERVING), metrics.slots, 'acting'],
+    ['mesh_slots_unsettled', status.slotsSuspect, metrics.slots, 'unsettled'],
+    ...writeFigures(mesh),
+    ...failureFigures(mesh),
+    ...rebalanceFigures(mesh),
+    ...requestFigures(mesh),
+    ...repairFigures(mesh),
+    ...status
+      .limits()
+      .map(
+        ({ most, name, now, shed }): Figure => [
+          `mesh_limit_${name.replaceAll('-', '_')}`,
+          `now=${now},most=${most},shed=${shed}`,
+        ],
+      ),
+    ['mesh_awareness', snapshot.awarenessScore, metrics.awareness],
+    ['loop_lag_ms', Math.round(pressure.lagMs)],
+    ['loop_lag_ms_max', Math.round(pressure.lagMsMax)],
+    ['loop_late_cycles', pressure.counters.lateCycles],
+    ['background_budgets_cut', pressure.counters.budgetsCut],
   ]
 }
 
-/** Edge nodes are no members, and are counted apart. */
-function nodeCounts({ edgeLinks, members, peerStatuses, settings }: MeshNode): readonly Figure[] {
-  const peersAlive = [...peerStatuses.all()].filter(({ isAlive }) => isAlive).length
+function writeFigures(mesh: MeshNode): Figure[] {
+  const { atomic, batches, replica } = mesh
+  const { dropped, leftOpen, opened, overwritten, renewed } = mesh.replication.unconfirmed.counters
   return [
-    ['mesh_nodes', members.agreed.size],
-    ['mesh_nodes_alive', peersAlive + (settings.isEdge ? 0 : 1)],
-    ['mesh_edge_nodes', edgeLinks.count],
+    ['mesh_batches_sent', batches.counters.batches, metrics.batches_sent_total],
+    ['mesh_batches_unconfirmed', batches.counters.expired, metrics.batches_unconfirmed_total, 'expired'],
+    ['mesh_effects_applied', replica.counters.applied, metrics.effects_applied_total],
+    ['mesh_effects_gaps', replica.counters.gaps, metrics.effects_gaps_total],
+    ...figuresByReason('mesh_effects_refused', replica.counters.refused, metrics.effects_refused_total),
+    ['mesh_promised', promisesOf(mesh)],
+    ['mesh_batches_refused', batches.counters.refusals, metrics.batches_unconfirmed_total, 'refused'],
+    ['mesh_batches_missed', batches.counters.missed, metrics.batches_unconfirmed_total, 'missed'],
+    ['mesh_batches_waited', atomic.incoming.counters.waited],
+    ['mesh_tails_adopted', atomic.tails.counters.adopted],
+    ['mesh_tails_rolled_back', atomic.tails.counters.rolledBack],
+    ['mesh_doubts_opened', opened],
+    ['mesh_doubts_confirmed', renewed, metrics.doubts_total, 'confirmed'],
+    ['mesh_doubts_left_open', leftOpen + overwritten + dropped, metrics.doubts_total, 'open'],
   ]
+}
+
+function failureFigures({ eventLog, members, membership, pool, replication }: MeshNode): Figure[] {
+  const beats = membership.heartbeats!.counters
+  const { hintedDropped, hintedExpired, hintedQueued, hintedReplayed } = replication.hints.counters
+  const { compared, repaired } = replication.readRepair.counters
+  return [
+    ['mesh_heartbeats_sent', beats.peersBeaten, metrics.heartbeats_total, 'sent'],
+    ['mesh_heartbeats_received', beats.heartbeatsReceived, metrics.heartbeats_total, 'received'],
+    ['mesh_heartbeats_missed', beats.heartbeatsMissed, metrics.heartbeats_total, 'missed'],
+    ['mesh_members_suspected', members.counters.suspected, metrics.member_failures_total, 'suspect'],
+    ['mesh_members_dead', members.counters.dead, metrics.member_failures_total, 'dead'],
+    ['mesh_members_removed', members.counters.removed, metrics.member_failures_total, 'removed'],
+    ['mesh_hints_queued', hintedQueued, metrics.hints_total, 'queued'],
+    ['mesh_hints_replayed', hintedReplayed, metrics.hints_total, 'replayed'],
+    ['mesh_hints_expired', hintedExpired, metrics.hints_total, 'expired'],
+    ['mesh_hints_dropped', hintedDropped, metrics.hints_total, 'dropped'],
+    ['mesh_read_repairs_compared', compared, metrics.read_repairs_total, 'compared'],
+    ['mesh_read_repairs_repaired', repaired, metrics.read_repairs_total, 'repaired'],
+    ...figuresByReason('mesh_packets_dropped', eventLog.dropCounts, metrics.gossip_packets_dropped_total),
+    [
+      'mesh_connections_displaced',
+      pool.greetings.counters.displaced,
+      metrics.bus_connections_displaced_total,
+    ],
+  ]
+}
+
+function rebalanceFigures({ replication }: MeshNode): Figure[] {
+  const { answers, contents, importing, migrating, recovery, transfers } = replication
+  const { bytesPulled, keysPulled, keysPushed } = replication.exchange.counters
+  const { completed, completedMs, lastMs, placesGained, placesLost, plans } = replication.rebalance.counters
+  const [throttledMs, yieldedMs] = [Math.round(importing.throttle.waitedMs), Math.round(importing.yieldedMs)]
+  const oversized = contents.counters.oversized + answers.counters.oversized + transfers.counters.oversized
+  return [
+    ['mesh_rebalance_plans', plans],
+    ['mesh_rebalance_completed', completed, metrics.rebalances_total],
+    ['mesh_rebalance_completed_ms', completedMs, metrics.rebalance_seconds_total],
+    ['mesh_rebalance_last_ms', lastMs, metrics.rebalance_last_seconds],
+    ['mesh_rebalance_places_gained', placesGained, metrics.rebalance_places_total, 'gained'],
+    ['mesh_rebalance_places_lost', placesLost, metrics.rebalance_places_total, 'lost'],
+    ['mesh_rebalance_slots_missing', recovery.missingCount, metrics.slots, 'missing'],
+    ['mesh_rebalance_keys_in', keysPulled, metrics.rebalance_keys_total, 'in'],
+    ['mesh_rebalance_bytes_in', bytesPulled, metrics.rebalance_bytes_total, 'in'],
+    ['mesh_rebalance_keys_pushed', keysPushed, metrics.rebalance_keys_total, 'pushed'],
+    ['mesh_rebalance_keys_out', contents.counters.entries, metrics.rebalance_keys_total, 'out'],
+    ['mesh_rebalance_bytes_out', contents.counters.bytes, metrics.rebalance_bytes_total, 'out'],
+    ['mesh_rebalance_succeeded', importing.counters.succeeded, metrics.rebalance_slots_total, 'succeeded'],
+    ['mesh_rebalance_failed', importing.counters.failed, metrics.rebalance_slots_total, 'failed'],
+    ['mesh_rebalance_retries', recovery.counters.retries, metrics.rebalance_slots_total, 'retried'],
+    ['mesh_rebalance_dropped', importing.counters.dropped, metrics.rebalance_slots_total, 'dropped'],
+    ['mesh_rebalance_throttled_ms', throttledMs, metrics.rebalance_waited_milliseconds_total, 'throttle'],
+    ['mesh_rebalance_yielded_ms', yieldedMs, metrics.rebalance_waited_milliseconds_total, 'clients'],
+    ['mesh_slots_handing_over', migrating.pendingCount, metrics.slots, 'handing_over'],
+    ['mesh_slots_dropped', migrating.counters.dropped],
+    ['mesh_keys_dropped', migrating.counters.keysDropped],
+    ['mesh_entries_oversized', oversized, metrics.entries_oversized_total],
+  ]
+}
+
+function requestFigures({ eviction, forwards, pool, pubsub, routing }: MeshNode): Figure[] {
+  const { counters: messages } = pubsub.relay
+  const { circuitsOpened, silentLinks } = pool.context.counters
+  return [
+    ['mesh_requests_forwarded', forwards.counters.forwarded, metrics.requests_forwarded_total, 'forwarded'],
+    ['mesh_requests_rerouted', forwards.counters.rerouted, metrics.requests_forwarded_total, 'rerouted'],
+    ['mesh_requests_failed', forwards.counters.failed, metrics.requests_forwarded_total, 'failed'],
+    ['mesh_requests_parked', routing.parking.count, metrics.requests_parked],
+    ['mesh_waits_elsewhere', routing.waits.remote.count, metrics.waits, 'elsewhere'],
+    ['mesh_waits_served', routing.waits.served.count, metrics.waits, 'here'],
+    ['mesh_evictions_requested', eviction.counters.requested, metrics.evictions_requested_total],
+    ['mesh_nodes_full', eviction.fullCount, metrics.nodes_full],
+    ['mesh_messages_sent', messages.sent + messages.shardSent, metrics.messages_total, 'sent'],
+    [
+      'mesh_messages_received',
+      messages.received + messages.shardReceived,
+      metrics.messages_total,
+      'received',
+    ],
+    ['mesh_messages_dropped', messages.dropped, metrics.messages_total, 'dropped'],
+    ['mesh_circuits_open', pool.openCircuitsCount, metrics.circuits_open],
+    ['mesh_circuits_opened', circuitsOpened, metrics.circuits_opened_total],
+    ['mesh_links_silent', silentLinks, metrics.links_silent_total],
+  ]
+}
+
+function repairFigures({ node, replication }: MeshNode): Figure[] {
+  const { antiEntropy, zombieCheck } = replication.repair
+  const { counters } = antiEntropy
+  const { tombstones } = node.space
+  return [
+    ['mesh_repair_cycles', counters.cycles],
+    ['mesh_repair_cycles_clean', counters.clean, metrics.repair_cycles_total, 'clean'],
+    ['mesh_repair_cycles_moving', counters.moving, metrics.repair_cycles_total, 'moving'],
+    ['mesh_repair_cycles_dirty', counters.dirty, metrics.repair_cycles_total, 'dirty'],
+    ['mesh_repair_cycles_failed', counters.failed, metrics.repair_cycles_total, 'failed'],
+    ['mesh_repair_slots_compared', counters.slotsCompared],
+    ['mesh_repair_slots_differing', counters.slotsDiffering],
+    ['mesh_repair_keys_listed', counters.keysListed],
+    ['mesh_repair_keys_pulled', counters.keysPulled, metrics.repair_keys_total, 'in'],
+    ['mesh_repair_keys_pushed', counters.keysPushed, metrics.repair_keys_total, 'out'],
+    ['mesh_repair_bytes', counters.bytes, metrics.repair_bytes_total],
+    ['mesh_repair_last_ms', counters.lastMs, metrics.repair_last_seconds],
+    ['mesh_late_asked', zombieCheck.counters.asked],
+    ['mesh_late_confirmed', zombieCheck.counters.confirmed],
+    ['mesh_late_removed', zombieCheck.counters.removed],
+    ['mesh_late_undecided', zombieCheck.counters.undecided],
+    ['mesh_tombstones', tombstones?.count ?? 0, metrics.tombstones],
+    [
+      'mesh_tombstones_collected',
+      tombstones?.counters.collected ?? 0,
+      metrics.tombstones_gone_total,
+      'collected',
+    ],
+    ['mesh_tombstones_dropped', tombstones?.counters.dropped ?? 0, metrics.tombstones_gone_total, 'dropped'],
+  ]
+}
+
+function figuresByReason(
+  name: string,
+  counts: Readonly<Record<string, number>>,
+  metric: FigureMetric,
+): Figure[] {
+  return Object.entries(counts).map(([reason, count]) => [`${name}_${reason}`, count, metric, reason])
 }
 
 /** For how many slots this node has promised each primary to take its effects: `name=slots`. */
@@ -89,48 +204,6 @@ function promisesOf({ eventLog, replication }: MeshNode): string {
     if (holder !== '') counts.set(holder, (counts.get(holder) ?? 0) + 1)
   }
   return [...counts].map(([id, slots]) => `${eventLog.names.of(id)}=${slots}`).join(',')
-}
-
-/** Heartbeats, suspicions, deaths, hints, and values repaired after reads. */
-function watchingFigures({ replication, members, membership, eventLog, pool }: MeshNode): readonly Figure[] {
-  const beats = membership.heartbeats!.counters
-  const { hintedDropped, hintedExpired, hintedQueued, hintedReplayed } = replication.hints.counters
-  return [
-    ['mesh_heartbeats_sent', beats.peersBeaten],
-    ['mesh_heartbeats_received', beats.heartbeatsReceived],
-    ['mesh_heartbeats_missed', beats.heartbeatsMissed],
-    ['mesh_members_suspected', members.counters.suspected],
-    ['mesh_members_dead', members.counters.dead],
-    ['mesh_members_removed', members.counters.removed],
-    ['mesh_hints_queued', hintedQueued],
-    ['mesh_hints_replayed', hintedReplayed],
-    ['mesh_hints_expired', hintedExpired],
-    ['mesh_hints_dropped', hintedDropped],
-    ['mesh_read_repairs_compared', replication.readRepair.counters.compared],
-    ['mesh_read_repairs_repaired', replication.readRepair.counters.repaired],
-    ...Object.entries(eventLog.dropCounts).map(
-      ([reason, count]): Figure => [`mesh_packets_dropped_${reason}`, count],
-    ),
-    ['mesh_connections_displaced', pool.greetings.counters.displaced],
-  ]
-}
-
-function pressureLines({ counters, lagMs, lagMsMax }: Pressure): readonly Figure[] {
-  return [
-    ['loop_lag_ms', Math.round(lagMs)],
-    ['loop_lag_ms_max', Math.round(lagMsMax)],
-    ['loop_late_cycles', counters.lateCycles],
-    ['background_budgets_cut', counters.budgetsCut],
-  ]
-}
-
-function linkFigures({ openCircuitsCount, context }: Pool): readonly Figure[] {
-  const { circuitsOpened, silentLinks } = context.counters
-  return [
-    ['mesh_circuits_open', openCircuitsCount],
-    ['mesh_circuits_opened', circuitsOpened],
-    ['mesh_links_silent', silentLinks],
-  ]
 }
 
 export function slotsIn(roles: Uint8Array, role: number): number {

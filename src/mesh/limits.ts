@@ -58,11 +58,10 @@ const ROWS: readonly Row[] = [
   {
     name: 'deferred-replies-bytes',
     beyond: 'reads run when their replies are fetched',
-    read: ({ requests: { backlog } }) => [
-      backlog.heldBytes,
-      backlog.limits.heldBytes,
-      backlog.counters.takenBack,
-    ],
+    read: ({ routing }) => {
+      const { counters, heldBytes, limits } = routing.requests.backlog
+      return [heldBytes, limits.heldBytes, counters.takenBack]
+    },
   },
   {
     name: 'evaluated-scripts',
@@ -266,12 +265,5 @@ export function limitsOf(mesh: MeshNode): readonly Bound[] {
   return ROWS.map(({ beyond, name, read }) => {
     const [now, most, shed] = read(mesh)
     return { name, now, most, shed, beyond }
-  })
-}
-
-/** For INFO: one line per row. */
-export function limitLines(mesh: MeshNode): [name: string, value: string][] {
-  return limitsOf(mesh).map(({ most, name, now, shed }) => {
-    return [`mesh_limit_${name.replaceAll('-', '_')}`, `now=${now},most=${most},shed=${shed}`]
   })
 }

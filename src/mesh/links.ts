@@ -2,27 +2,31 @@
  * Mesh links [Rule]: creates the pool of links of a node, and tells the parts of the node when a link comes up or ends.
  */
 import { HEARD_WHILE_IDLE_MS } from '../scheduling/idle-mode.ts'
-import { Pool, type PoolOptions } from '../transport/pool.ts'
+import { Pool } from '../transport/pool.ts'
 import type { PoolEvents } from '../transport/pool-ports.ts'
+import type { MeshPorts, Wires } from '../transport/wires.ts'
+import type { MeshBusy } from './busy.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
 import type { EdgeNode, EdgeParts } from './edge/edge-node.ts'
-import { linkEvents } from './parts.ts'
 import type { MeshPubsub } from './pubsub.ts'
 
 interface LinkParts extends EdgeParts {
   readonly busAddress: string
+  readonly busy: MeshBusy
   readonly edge: EdgeNode | undefined
   readonly edgeLinks: EdgeLinks
   readonly pubsub: MeshPubsub
 }
 
-type LinkPorts = Pick<PoolOptions, 'patientMs' | 'ports' | 'verbs' | 'wake' | 'wires'>
-
-/** `onMembers`: called when the status of a peer has changed. */
-export function makePool(mesh: LinkParts, ports: LinkPorts, onMembers: () => void): Pool {
+export function makePool(mesh: LinkParts, ports: MeshPorts, wires: Wires): Pool {
   const { cluster, id, isEdge, layout, secret } = mesh.settings
   return new Pool({
-    ...ports,
+    ports,
+    wires,
+    verbs: mesh.handlers,
+    pause: mesh.node.state.pause,
+    patientMs: mesh.clock.patientMs,
+    wake: mesh.wake,
     identity: {
       cluster,
       id,
@@ -39,28 +43,53 @@ export function makePool(mesh: LinkParts, ports: LinkPorts, onMembers: () => voi
     onFault: (error) => {
       throw error
     },
-    events: mesh.edge ?? withEdgeLinks(mesh, linkEvents(mesh, onMembers)),
+    events: mesh.edge ?? linkEvents(mesh),
   })
 }
 
-/** Gossip and replication never hear of the links of edge nodes. */
-function withEdgeLinks(mesh: LinkParts, ofMembers: PoolEvents): PoolEvents {
+/** The events of a data node. Gossip and replication never hear of the links of edge nodes. */
+function linkEvents(mesh: LinkParts): PoolEvents {
   return {
-    ...ofMembers,
     onLinkUp: (peerId, link) => {
-      if (!link.peer.isEdge) return ofMembers.onLinkUp(peerId, link)
-      // Scripts first: the edge node serves as soon as it has the member list.
-      mesh.scripts.onLinkUp(peerId, true)
-      mesh.edgeLinks.onLinkUp(link)
-      mesh.pubsub.onMembers()
+      // Scripts first: an edge node serves as soon as it has the member list.
+      mesh.scripts.onLinkUp(peerId, link.peer.isEdge)
+      if (link.peer.isEdge) {
+        mesh.edgeLinks.onLinkUp(link)
+        return mesh.pubsub.onMembers()
+      }
+      mesh.replication.past.onBirth(peerId, link.peer.birth)
+      mesh.peerStatuses.onLinkUp(peerId, mesh.clock.monotonicMs())
+      mesh.onMembers(false)
+      mesh.replication.hints.onPeerUp(peerId)
+      mesh.eviction.onLinkUp(peerId)
+      mesh.routing.scatterGather.databases.onLinkUp(peerId)
+      mesh.routing.waits.onLinkUp(peerId)
     },
     onLinkDown: (peerId, isLost) => {
-      if (!mesh.edgeLinks.has(peerId)) return ofMembers.onLinkDown(peerId, isLost)
-      mesh.edgeLinks.onLinkDown(peerId)
+      if (mesh.edgeLinks.has(peerId)) {
+        mesh.edgeLinks.onLinkDown(peerId)
+        mesh.scripts.onLinkDown(peerId)
+        mesh.routing.requests.backlog.forget(peerId)
+        mesh.routing.waits.served.forget(peerId)
+        return mesh.pubsub.onMembers()
+      }
+      mesh.peerStatuses.onLinkDown(peerId, isLost)
+      mesh.batches.onPeerGone(peerId)
+      mesh.eviction.onPeerGone(peerId)
+      mesh.replication.atomic.incoming.onPeerGone(peerId)
+      mesh.replication.hints.onPeerDown(peerId)
+      mesh.routing.requests.backlog.forget(peerId)
+      mesh.routing.waits.onLinkDown(peerId)
       mesh.scripts.onLinkDown(peerId)
-      mesh.requests.onLinkDown(peerId)
-      mesh.routing.waits.served.forget(peerId)
-      mesh.pubsub.onMembers()
+      mesh.membership.onLinkDown(peerId)
+      mesh.onMembers(false)
+    },
+    onUnreachable: (address, peerId, wasRefused) => {
+      mesh.membership.onStreamFailed(address)
+      if (peerId === '') return
+      mesh.peerStatuses.onLinkDown(peerId, wasRefused)
+      if (wasRefused) mesh.membership.onLinkDown(peerId)
+      mesh.onMembers(false)
     },
   }
 }

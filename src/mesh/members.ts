@@ -5,8 +5,8 @@
  * Ownership follows from agreed membership, so it is equal on all nodes. The choice of the primary follows from what this
  * node itself believes of its peers.
  */
-
 import {
+  type Address,
   type GossipEvent,
   type GossipPorts,
   type LeasePort,
@@ -15,49 +15,44 @@ import {
   type StateMember,
 } from '../../gossip/index.ts'
 import { differingDirectives } from '../config/index.ts'
+import type { Node } from '../node/node.ts'
 import { KnownPlacements } from '../placement/known-placements.ts'
 import { Placement } from '../placement/placement.ts'
-import { type Plan, planOf } from '../placement/plan.ts'
+import { planOf } from '../placement/plan.ts'
 import { Decommission } from '../replication/rebalance/decommission.ts'
 import { encodeNodeMeta, type NodeMeta, PeerStatuses } from '../routing/peer-status.ts'
-import type { Pause } from '../scheduling/pause.ts'
 import { hostOf } from '../session/announced-address.ts'
 import type { Session } from '../session/session.ts'
+import type { Pool } from '../transport/pool.ts'
+import type { Verbs } from '../transport/verb-handlers.ts'
+import { verbs } from '../transport/verbs.ts'
 import type { ListedMember, MemberList } from './edge/member-list.ts'
+import type { MeshReplication } from './replication.ts'
 import { dcOf, gossipLabel, type MeshSettings, priorityOf, weightOf, zoneOf } from './settings.ts'
 
-export interface MembersPorts extends GossipPorts {
-  /** Gossip goes on during a long script, but its events change no owners before the script has ended. */
-  readonly pause: Pause
-  /** Used by the split-brain strategy that needs a lease. */
+export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
+  /** External lease that decides a split, if the split-brain strategy uses one. */
   readonly lease?: LeasePort | undefined
-  /** See MembershipOptions. */
-  readonly placeOf?: (address: string) => string
+  /** Addresses with equal results count as one place (a machine has several). Default: each address is its own place. */
+  readonly placeOf?: (address: Address) => string
+  /** True if `host` is an address of this machine. Default: none is. */
+  isThisMachine?(host: string): boolean
 }
 
-export interface MembersHooks {
+/** The pool and replication are created after the members, and are not read before gossip starts. */
+export interface MembersParts {
+  readonly node: Node
+  readonly settings: MeshSettings
+  readonly busAddress: Address
+  readonly handlers: Verbs
+  readonly pool: Pool
+  readonly replication: MeshReplication
+  readonly eventLog: { onDiffering(name: string, directives: readonly string[]): void }
+  wake(): void
   /** `canDialChanged`: the peers or their addresses have changed, not only their statuses. */
-  onChanged(canDialChanged: boolean): void
-  /** A peer has other values of directives that must be equal on all nodes. Called once for each change. */
-  onDiffering(name: string, directives: readonly string[]): void
-  /** The slot owners change; `plan` says which slots have to move. */
-  onPlaced(plan: Plan): void
+  onMembers(canDialChanged: boolean): void
   /** The peer was evicted for good: drop all state kept for it. */
   onGone(id: string): void
-  /** The member left in good order and has handed over its data. */
-  onExited(id: string): void
-  /** The mesh removed this node, which joins again as a new member. */
-  onOut(): void
-  /** An expected heartbeat has not arrived. */
-  onHeartbeatMissed(): void
-  /** When the last frame of the peer arrived. */
-  linkHeardMs(id: string): number
-  /** Id of the node at this address, if that node can open gossip sealed for it alone. */
-  gossipReceiverAt(address: string): string | undefined
-  clientPort(): number
-  isThisMachine(host: string): boolean
-  /** Slots that this node no longer owns but has not handed over yet. */
-  pendingCount(): number
 }
 
 /** Shared by all nodes of one process. */
@@ -73,7 +68,8 @@ export class MeshMembers {
   /** How often this node suspected a peer or took one for dead, and how many members left or were removed. */
   readonly counters = { suspected: 0, dead: 0, removed: 0 }
   readonly #settings: MeshSettings
-  readonly #hooks: MembersHooks
+  readonly #parts: MembersParts
+  readonly #ports: MembersPorts
   /** Marks of the peers whose marks differed from ours, so that each difference is reported once. */
   readonly #marksSeen = new Map<string, string>()
   /** The agreed members at the last tick. */
@@ -81,9 +77,12 @@ export class MeshMembers {
   /** On an edge node, whose gossip never starts: the members as a data node has listed them. */
   #followed: MemberList | undefined
 
-  constructor(settings: MeshSettings, address: string, ports: MembersPorts, hooks: MembersHooks) {
+  constructor(parts: MembersParts, ports: MembersPorts) {
+    const { busAddress: address, handlers, node, settings } = parts
+    const { idleMode, pause } = node.state
+    this.#parts = parts
+    this.#ports = ports
     this.#settings = settings
-    this.#hooks = hooks
     const { gossipKeys, id, membership, roles } = settings
     this.membership = new Membership(
       { id, address, roles, meta: this.#nodeMeta() },
@@ -91,13 +90,22 @@ export class MeshMembers {
         cluster: gossipLabel(settings),
         keys: gossipKeys,
         lease: ports.lease,
-        receiverAt: (peerAddress) => hooks.gossipReceiverAt(peerAddress),
-        onHeartbeatMissed: () => hooks.onHeartbeatMissed(),
+        receiverAt: (peerAddress) => parts.pool.idAt(peerAddress),
+        onHeartbeatMissed: () => idleMode.end(),
         ...(ports.placeOf && { placeOf: ports.placeOf }),
         ...membership,
       },
-      ports,
+      {
+        ...ports,
+        after: pause.timers('control', ports.after),
+        sendStream: (to, bytes) => {
+          // Copy the bytes: all packers share one buffer, and the frame header is packed before the body is read.
+          parts.pool.sendToAddress(to, verbs.gossip, [], Buffer.from(bytes))
+          parts.wake()
+        },
+      },
     )
+    handlers.bind('gossip', (from, { body }) => this.membership.onStream(from.peer.address, body))
     this.peerStatuses = new PeerStatuses(
       id,
       () => this.isReady,
@@ -108,9 +116,10 @@ export class MeshMembers {
       leave: () => this.membership.leave(true),
       go: () => this.membership.go(),
       isOwner: () => this.placement.numberOf(id) >= 0,
-      pendingCount: () => hooks.pendingCount(),
+      pendingCount: () => parts.replication.migrating.pendingCount,
     })
-    this.membership.events.subscribe((event) => ports.pause.run('data', () => this.#onGossip(event)))
+    // Gossip goes on during a long script, but its events change no owners before the script has ended.
+    this.membership.events.subscribe((event) => pause.run('data', () => this.#onGossip(event)))
   }
 
   get agreed(): ReadonlyMap<string, StateMember> {
@@ -144,7 +153,7 @@ export class MeshMembers {
   #forget(id: string): void {
     this.peerStatuses.forget(id)
     this.#marksSeen.delete(id)
-    this.#hooks.onGone(id)
+    this.#parts.onGone(id)
   }
 
   get isUp(): boolean {
@@ -181,7 +190,7 @@ export class MeshMembers {
     if (this.isReady || !this.isUp) return this.isReady
     this.isReady = true
     if (!this.#settings.isEdge) this.membership.updateSelf({ meta: this.#nodeMeta() })
-    this.#hooks.onChanged(false)
+    this.#parts.onMembers(false)
     return true
   }
 
@@ -195,7 +204,7 @@ export class MeshMembers {
 
   /** 0 for a node on another machine, whose addresses are not those of this machine. */
   listensOnAll({ host, listensOnAll = 0 }: NodeMeta): number {
-    return listensOnAll !== 0 && this.#hooks.isThisMachine(host) ? listensOnAll : 0
+    return listensOnAll !== 0 && this.#ports.isThisMachine?.(host) ? listensOnAll : 0
   }
 
   /** Peers in reach that store what they are sent. */
@@ -214,13 +223,13 @@ export class MeshMembers {
 
   /** When the peer was last heard, by a heartbeat or by any frame on its link. */
   #heardMs(id: string): number {
-    return Math.max(this.beatMs(id), this.#hooks.linkHeardMs(id))
+    return Math.max(this.beatMs(id), this.#parts.pool.to(id)?.heardAtMs ?? Number.NEGATIVE_INFINITY)
   }
 
   #nodeMeta(): Buffer {
     const { client, httpPort, marks, name } = this.#settings
     return encodeNodeMeta({
-      clientPort: this.#hooks.clientPort(),
+      clientPort: client.port || this.#parts.node.state.port,
       httpPort,
       isReady: this.isReady,
       host: client.host,
@@ -236,7 +245,7 @@ export class MeshMembers {
     if (marks === undefined || marks === (this.#marksSeen.get(id) ?? this.#settings.marks)) return
     this.#marksSeen.set(id, marks)
     const directives = differingDirectives(this.#settings.marks, marks)
-    if (directives.length > 0) this.#hooks.onDiffering(name || id, directives)
+    if (directives.length > 0) this.#parts.eventLog.onDiffering(name || id, directives)
   }
 
   #onGossip(event: GossipEvent): void {
@@ -249,16 +258,16 @@ export class MeshMembers {
       case 'peer_updated':
         this.peerStatuses.onGossip(event.record!, true)
         this.#compareSettings(event.id)
-        return this.#hooks.onChanged(true)
+        return this.#parts.onMembers(true)
       case 'peer_suspect':
       case 'peer_dead':
       case 'peer_left':
         if (event.record !== undefined)
           this.peerStatuses.onGossip(event.record, event.type === 'peer_suspect')
-        return this.#hooks.onChanged(false)
+        return this.#parts.onMembers(false)
       case 'peer_evicted':
         this.#forget(event.id)
-        return this.#hooks.onChanged(true)
+        return this.#parts.onMembers(true)
       case 'member_joined':
         // The new member will soon own slots. Compute that placement now, so that requests wait less at the change.
         this.#placementOf('up', 'joining')
@@ -270,15 +279,15 @@ export class MeshMembers {
         return this.#onAgreed()
       case 'member_exited':
         this.#onAgreed()
-        return this.#hooks.onExited(event.member.id)
+        return void this.#parts.replication.markDataLost(event.member.id)
       case 'member_removed':
         this.#onAgreed()
-        if (event.previous === 'exiting') this.#hooks.onExited(event.member.id)
+        if (event.previous === 'exiting') this.#parts.replication.markDataLost(event.member.id)
         return
       case 'self_downed':
       case 'self_removed':
         this.isReady = false
-        this.#hooks.onOut()
+        this.#parts.replication.onOut()
         return this.#onAgreed()
       case 'self_reborn':
         this.membership.updateSelf({ meta: this.#nodeMeta() })
@@ -316,11 +325,13 @@ export class MeshMembers {
   #onAgreed(): void {
     const placement = this.#placementOf('up')
     if (placement.fingerprint !== this.placement.fingerprint) {
-      this.#hooks.onPlaced(planOf(this.placement, placement))
+      const { past, rebalance } = this.#parts.replication
+      for (const { id, record } of this.peerStatuses.all()) past.onBirth(id, record.birth)
+      rebalance.onPlaced(planOf(this.placement, placement))
       this.placement = placement
     }
     // A node without slots has nothing to catch up with.
     if (placement.numberOf(this.#settings.id) === -1 && placement.copies > 0) this.becomeReady()
-    this.#hooks.onChanged(true)
+    this.#parts.onMembers(true)
   }
 }

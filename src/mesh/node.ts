@@ -8,16 +8,11 @@
  * Each round of the event loop ends with `flush`, which sends batches, forwards and acknowledgements. The simulator and main
  * build the same mesh node.
  */
-
-import {
-  type Address,
-  type GossipPorts,
-  joinAddress,
-  type LeasePort,
-  type Membership,
-} from '../../gossip/index.ts'
+import { type Address, joinAddress, type Membership } from '../../gossip/index.ts'
 import type { Node } from '../node/node.ts'
 import type { Placement } from '../placement/placement.ts'
+import type { AtomicWrites } from '../replication/atomic/atomic-writes.ts'
+import type { MeshContext } from '../replication/ownership/context.ts'
 import { PRESENCE_MS } from '../replication/ownership/failover-timing.ts'
 import { SlotRoles } from '../replication/ownership/slot-roles.ts'
 import type { Batches } from '../replication/writes/batches.ts'
@@ -30,37 +25,27 @@ import { IDLE_INTERVAL_MS } from '../scheduling/idle-mode.ts'
 import { Tombstones } from '../store/tombstones.ts'
 import type { Pool } from '../transport/pool.ts'
 import { Verbs } from '../transport/verb-handlers.ts'
-import { verbs } from '../transport/verbs.ts'
 import type { Wires } from '../transport/wires.ts'
-import { MeshAtomicWrites } from './atomic-writes.ts'
 import { type BusyPort, MeshBusy } from './busy.ts'
 import { EdgeLinks } from './edge/edge-links.ts'
 import { EdgeNode } from './edge/edge-node.ts'
 import { MeshEventLog } from './event-log.ts'
+import { MeshEviction } from './eviction.ts'
 import { makePool } from './links.ts'
 import { Management } from './management/management.ts'
 import { UdpProbes } from './management/udp-probes.ts'
-import { MeshMembers } from './members.ts'
+import { type MembersPorts, MeshMembers } from './members.ts'
 import { isAwaited, isCalm, type MeshParts, roleEvents } from './parts.ts'
 import { MeshPubsub } from './pubsub.ts'
 import { MeshReadiness } from './readiness.ts'
 import { MeshReplication } from './replication.ts'
-import { MeshRequests } from './requests.ts'
 import { MeshRouting } from './routing.ts'
 import { MeshScripts } from './scripts.ts'
 import type { MeshSettings } from './settings.ts'
-import { traceMesh } from './tracing/trace-mesh.ts'
-import { MeshWrites } from './writes.ts'
 
-export interface MeshNodePorts extends Omit<GossipPorts, 'sendStream'> {
+export interface MeshNodePorts extends MembersPorts {
   readonly wires: Wires
   readonly speaker: BusyPort
-  /** External lease that decides a split, if the split-brain strategy uses one. */
-  readonly lease?: LeasePort | undefined
-  /** Addresses with equal results count as one place (a machine has several). Default: each address is its own place. */
-  readonly placeOf?: (address: Address) => string
-  /** True if `host` is an address of this machine. Default: none is. */
-  isThisMachine?(host: string): boolean
   /** Calls `run` when this round of the event loop has ended. */
   soon(run: () => void): void
 }
@@ -81,7 +66,7 @@ export class MeshNode implements MeshParts {
   readonly pool: Pool
   readonly roles: SlotRoles
   readonly replication: MeshReplication
-  readonly atomic: MeshAtomicWrites
+  readonly eviction: MeshEviction
   readonly routing: MeshRouting
   readonly pubsub: MeshPubsub
   readonly scripts: MeshScripts
@@ -90,11 +75,9 @@ export class MeshNode implements MeshParts {
   readonly udpProbes: UdpProbes
   readonly readiness: MeshReadiness
   readonly clock: PatientClock
-  readonly #ports: MeshNodePorts
-  readonly #bound = new Verbs()
-  readonly writes: MeshWrites
-  readonly requests: MeshRequests
+  readonly handlers = new Verbs()
   readonly tombstones: Tombstones
+  readonly soon: MeshNodePorts['soon']
   #isFlushAsked = false
   #isStopped = false
   #workFrames = 0
@@ -108,57 +91,67 @@ export class MeshNode implements MeshParts {
   constructor(node: Node, settings: MeshSettings, ports: MeshNodePorts) {
     this.node = node
     this.settings = settings
-    this.#ports = ports
+    this.soon = ports.soon
     const { monotonicMs, wallMs } = ports
     const after = node.state.pause.timers('data', ports.after)
     this.clock = { after, monotonicMs, wallMs, patientMs: () => this.busy.clock.nowMs() }
     this.tombstones = new Tombstones(node.space, () => monotonicMs() * 1000)
     this.tombstones.keepsExpired = true
     this.tombstones.limits.ageMsMin = node.state.config.number('tombstones-min-age') * 1000
-    this.members = this.#makeMembers()
-    const onChanged = (): void => this.#onMembers(false)
-    this.edge = settings.isEdge ? new EdgeNode(this, { soon: ports.soon, onChanged }) : undefined
-    this.roles = new SlotRoles(
-      settings.id,
-      this.edge ?? this.peerStatuses,
-      roleEvents(this),
-      () => PRESENCE_MS,
-    )
-    this.roles.isTogether = settings.isTogether
-    this.busy = this.#makeBusy()
-    this.writes = this.#makeWrites()
-    const links = { ports, wires: ports.wires, verbs: this.#bound, patientMs: this.clock.patientMs }
-    this.pool = makePool(this, { ...links, wake: () => this.#wake() }, onChanged)
-    this.pool.context.pause = node.state.pause
-    node.state.pause.onEnd = () => this.flush()
-    this.replication = this.#makeReplication()
-    this.replication.follow(node.state.config)
-    this.atomic = new MeshAtomicWrites(this)
-    this.requests = this.#makeRequests()
-    this.routing = this.#makeRouting()
-    this.routing.scatterGather.databases.order.onChanged = () => this.edgeLinks.onMembers()
-    this.pubsub = this.#makePubsub()
+    this.members = new MeshMembers(this, ports)
+    this.edge = settings.isEdge ? new EdgeNode(this) : undefined
+    const belief = this.edge ?? this.peerStatuses
+    this.roles = new SlotRoles(settings.id, belief, roleEvents(this), () => PRESENCE_MS, settings.isTogether)
+    this.busy = new MeshBusy(this, ports.speaker)
+    this.pool = makePool(this, ports, ports.wires)
+    const context: MeshContext = {
+      selfId: settings.id,
+      node: node.state,
+      space: node.space,
+      effects: node.effects,
+      roles: this.roles,
+      peers: this.pool,
+      handlers: this.handlers,
+      clock: this.clock,
+      wake: this.wake,
+      fingerprint: () => this.placement.fingerprint,
+      mayAnswer: (peerId) => this.peerStatuses.mayHold(peerId),
+      isServing: () => node.state.statistics.isServing,
+    }
+    this.eviction = new MeshEviction(node.eviction, context)
+    this.replication = this.#makeReplication(context)
+    this.routing = this.#makeRouting(context)
+    this.pubsub = new MeshPubsub(this)
     this.scripts = new MeshScripts(this)
     this.eventLog = new MeshEventLog(this)
     this.udpProbes = new UdpProbes(this, ports)
     this.management = new Management(node.state, this, ports)
-    this.#bindVerbs()
-    traceMesh(this, this.pool, this.#bound, this.eventLog.names)
-    this.readiness = new MeshReadiness(this, {
-      log: node.state.log,
-      clock: this.clock,
-      hasRecovered: () => this.replication.hasRecovered,
-      isSilent: () => node.state.pause.stage === 'silent',
-    })
+    this.readiness = new MeshReadiness(this)
+    this.#attach()
+  }
+
+  /** A Node is whole without a mesh, and is created first. These are its hooks that a mesh fills. */
+  #attach(): void {
+    const { effects, eviction, state } = this.node
+    const { idleMode, pause, pressure, scripting, spans } = state
+    const { atomic, tracer } = this.replication
+    effects.route = tracer ?? this.batches
+    effects.onSeveral = (before) => atomic.marker.onCommand(before)
+    eviction.elsewhere = this.eviction
+    scripting.peers = this.scripts
+    pause.onEnd = () => this.flush()
+    if (spans !== null) {
+      spans.nodeName = this.settings.name
+      spans.peerName = (peerId) => this.eventLog.names.of(peerId)
+    }
     // From here on requests pass the router, because other nodes may own slots.
     this.#route()
-    const { idleMode } = node.state
-    idleMode.mayBegin = () => this.#isIdle && isCalm(this, this.eventLog.memberMessages.isWaiting)
+    idleMode.mayBegin = () => this.#isIdle && this.#isCalm
     idleMode.onEnd(() => {
       this.#isIdle = false
       this.#expectTick(TICK_MS)
     })
-    node.state.pressure.onLag = (lagMs) => {
+    pressure.onLag = (lagMs) => {
       this.membership.onLoopLag(lagMs)
       this.eventLog.onLag(lagMs)
     }
@@ -181,15 +174,19 @@ export class MeshNode implements MeshParts {
   }
 
   get batches(): Batches {
-    return this.writes.batches
+    return this.replication.writes.batches
   }
 
   get replica(): Replica {
-    return this.writes.replica
+    return this.replication.writes.replica
+  }
+
+  get atomic(): AtomicWrites {
+    return this.replication.atomic
   }
 
   get forwards(): Forwards {
-    return this.requests.forwards
+    return this.routing.requests.forwards
   }
 
   get busAddress(): Address {
@@ -225,10 +222,11 @@ export class MeshNode implements MeshParts {
     if (this.node.state.idleMode.isOn) this.#lookWhileIdle()
     this.pool.context.expectFlush()
     this.forwards.flush()
-    this.writes.flush()
-    this.requests.flush()
+    this.eviction.flush()
+    this.replication.writes.flush()
+    this.routing.requests.flush()
     this.replication.flush()
-    this.pubsub.flush()
+    this.pubsub.relay.flush()
     this.pool.flush()
     if (!this.#isIdle || !this.#hasWorked) return
     this.#isIdle = false
@@ -249,16 +247,13 @@ export class MeshNode implements MeshParts {
     this.edge?.look()
     this.edgeLinks.onTick(nowMs)
     this.routing.onTick(nowMs)
-    this.requests.backlog.onTick(nowMs)
     this.pool.onTick(nowMs)
     // Keep a link to every live peer: a broken link is the fastest sign of a failure.
     for (const { id, isAlive, isLinkUp } of this.peerStatuses.all()) {
       // The link may have come up before gossip knew the peer.
       if (isAlive && !isLinkUp && this.pool.to(id) !== undefined) this.peerStatuses.onLinkUp(id, nowMs)
     }
-    this.batches.onTick(this.clock.patientMs())
     this.replication.onTick(nowMs, this.node.state.pressure.share)
-    this.atomic.onTick()
     this.members.onTick(nowMs)
     this.pubsub.onTick(nowMs)
     this.scripts.onTick(nowMs)
@@ -287,52 +282,29 @@ export class MeshNode implements MeshParts {
     this.clock.after(tickMs - nowMs, () => tickMs === this.#tickMs && this.#tick())
   }
 
+  get #isCalm(): boolean {
+    return !this.eventLog.memberMessages.isWaiting && isCalm(this) && this.readiness.isReady
+  }
+
   /** True if the links carried more than routine signs of life since the last tick. */
   get #hasWorked(): boolean {
     return this.pool.context.counters.workFrames !== this.#workFrames
   }
 
-  #wake(): void {
+  readonly wake = (): void => {
     if (this.#isFlushAsked) return
     this.#isFlushAsked = true
-    this.#ports.soon(() => this.flush())
+    this.soon(() => this.flush())
   }
 
-  #makeMembers(): MeshMembers {
-    const ports = {
-      ...this.#ports,
-      after: this.node.state.pause.timers('control', this.#ports.after),
-      pause: this.node.state.pause,
-      sendStream: (to: Address, bytes: Uint8Array) => {
-        // Copy the bytes: all packers share one buffer, and the frame header is packed before the body is read.
-        this.pool.sendToAddress(to, verbs.gossip, [], Buffer.from(bytes))
-        this.#wake()
-      },
-    }
-    return new MeshMembers(this.settings, this.busAddress, ports, {
-      onChanged: (canDialChanged) => this.#onMembers(canDialChanged),
-      onDiffering: (name, directives) => this.eventLog.onDiffering(name, directives),
-      onPlaced: (plan) => {
-        for (const { id, record } of this.peerStatuses.all()) this.replication.past.onBirth(id, record.birth)
-        this.replication.onPlaced(plan)
-      },
-      onGone: (id) => {
-        this.writes.forget(id)
-        this.busy.peers.forget(id)
-        this.replication.onGone(id)
-      },
-      onExited: (id) => this.replication.markDataLost(id),
-      onOut: () => this.replication.onOut(),
-      onHeartbeatMissed: () => this.node.state.idleMode.end(),
-      linkHeardMs: (id) => this.pool.to(id)?.heardAtMs ?? Number.NEGATIVE_INFINITY,
-      gossipReceiverAt: (address) => this.pool.idAt(address),
-      clientPort: () => this.settings.client.port || this.node.state.port,
-      isThisMachine: (host) => this.#ports.isThisMachine?.(host) ?? false,
-      pendingCount: () => this.replication.migrating.pendingCount,
-    })
+  onGone(id: string): void {
+    this.replica.forget(id)
+    this.eviction.forget(id)
+    this.busy.peers.forget(id)
+    this.replication.onGone(id)
   }
 
-  #onMembers(canDialChanged: boolean): void {
+  onMembers(canDialChanged: boolean): void {
     if (canDialChanged) {
       this.roles.onNews(this.clock.monotonicMs())
       const peers = [...this.peerStatuses.all()].map(({ id, record }) => ({ id, address: record.address }))
@@ -347,7 +319,6 @@ export class MeshNode implements MeshParts {
       const hasPeers = this.roles.groups.some(({ peerIds }) => peerIds.length > 0)
       this.node.effects.isOn = hasPeers
       if (hasPeers) this.node.space.tombstones = this.tombstones
-      this.atomic.copies.forget()
       this.replication.onOwners()
     }
     this.replication.repair.antiEntropy.onMembers()
@@ -355,10 +326,9 @@ export class MeshNode implements MeshParts {
     this.edgeLinks.onMembers()
     this.eventLog.onNews()
     this.readiness.look()
-    if (this.node.state.idleMode.isOn && !isCalm(this, this.eventLog.memberMessages.isWaiting))
-      this.node.state.idleMode.end()
+    if (this.node.state.idleMode.isOn && !this.#isCalm) this.node.state.idleMode.end()
     this.#route()
-    this.#wake()
+    this.wake()
   }
 
   /** Requests pass the router only while other nodes may own slots, so a node that is alone does not pay for the mesh. */
@@ -370,126 +340,43 @@ export class MeshNode implements MeshParts {
     node.state.servedSlots = isAlone ? null : this.roles.roles
   }
 
-  #makeBusy(): MeshBusy {
-    const { peerStatuses, membership, node, settings } = this
-    node.state.config.onChange('busy-timeout', () => this.busy.onMembers())
-    return new MeshBusy(settings, this.#ports.speaker, {
-      peerStatuses,
-      membership,
-      clock: this.clock,
-      busyTimeoutMs: () => node.state.config.number('busy-timeout') * 1000,
-      onSignOfLife: (id) => this.pool.onSignOfLife(id),
-      relay: (notice) => this.edgeLinks.relayBusyNotice(notice),
+  #makeReplication(context: MeshContext): MeshReplication {
+    return new MeshReplication({
+      ...context,
+      pool: this.pool,
+      replay: this.node.replay,
+      eviction: this.node.eviction,
+      isAnyAway: () => this.members.isAnyAway,
+      onReady: (peerId) => this.peerStatuses.onReady(peerId) && this.onMembers(false),
+      waitingSlots: () => this.routing.parking.slots,
+      onRecovered: (slots) => {
+        slots.forEach(this.roles.noteRecovered, this.roles)
+        this.replication.unconfirmed.onTick(this.clock.patientMs())
+        this.routing.release(slots)
+        this.#route()
+      },
+      onAllComplete: () => this.members.becomeReady(),
     })
   }
 
-  #bindVerbs(): void {
-    this.#bound.bind('gossip', (from, arrival) => {
-      this.membership.onStream(from.peer.address, arrival.body)
-    })
-    this.edge?.bind(this.#bound)
-    this.writes.bind(this.#bound)
-    this.atomic.bind(this.#bound)
-    this.requests.bind(this.#bound)
-    this.replication.bind(this.#bound)
-    this.routing.bind(this.#bound)
-    this.pubsub.bind(this.#bound)
-    this.scripts.bind(this.#bound)
-  }
-
-  #makeWrites(): MeshWrites {
-    return new MeshWrites(this.node, {
-      roles: this.roles,
-      clock: this.clock,
-      wake: () => this.#wake(),
-      pool: () => this.pool,
-      onMissed: (peerId, bytes, length) => this.replication.hints.remember(peerId, bytes, length),
-      onRefused: (peerId, refusal) => this.replication.onRefused(peerId, refusal),
-      onUnconfirmed: (...words) => this.replication.unconfirmed.open(...words),
-      onLost: (bytes, length) => this.replication.readIndex.onLost(bytes, length),
-      pull: (owner, database, key) => this.replication.pull(owner, database, key),
-      noteTerm: (slot, term) => this.replication.noteTerm(slot, term),
-      isInformed: (slot) => this.replication.claims.isInformed(slot),
-      isComplete: (slot) => this.replication.recovery.isComplete(slot),
-    })
-  }
-
-  #makePubsub(): MeshPubsub {
-    const { peerStatuses, members, pool, settings } = this
-    return new MeshPubsub(this.node.state, {
-      settings,
-      peerStatuses,
+  #makeRouting(context: MeshContext): MeshRouting {
+    const { batches, edge, eviction, members, pool, replica } = this
+    const { dispatch, executor, state } = this.node
+    return new MeshRouting({
+      ...context,
+      batches,
+      dispatch,
+      edge,
+      eviction,
+      executor,
+      members,
       pool,
-      edge: this.edge,
-      edgeLinks: this.edgeLinks,
-      membership: members.membership,
-      clock: this.clock,
-      wake: () => this.#wake(),
+      replica,
+      readIndex: this.replication.readIndex,
+      copies: this.atomic.copies,
+      soon: (run) => this.soon(() => state.pause.run('data', run)),
+      wasSpokenFor: (pauseMs) => this.busy.wasSpokenFor(pauseMs),
+      onDatabasesSwapped: () => this.edgeLinks.onMembers(),
     })
-  }
-
-  #makeReplication(): MeshReplication {
-    const { batches, pool, replica, roles } = this
-    const { config } = this.node.state
-    return new MeshReplication(
-      { selfId: this.settings.id, node: this.node, roles, batches, replica, pool },
-      {
-        clock: this.clock,
-        random32: () => this.node.state.ports.random32(),
-        isRepairing: () => config.is('repair'),
-        repairIntervalMs: () => (config.is('repair') ? config.number('repair-interval') * 1000 : 0),
-        isAnyAway: () => this.members.isAnyAway,
-        wake: () => this.#wake(),
-        fingerprint: () => this.placement.fingerprint,
-        mayAnswer: (peerId) => this.peerStatuses.mayHold(peerId),
-        onReady: (peerId) => this.peerStatuses.onReady(peerId) && this.#onMembers(false),
-        waitingSlots: () => this.routing.parking.slots,
-        isServing: () => this.node.state.statistics.isServing,
-        onRecovered: (slots) => {
-          slots.forEach(this.roles.noteRecovered, this.roles)
-          this.replication.unconfirmed.onTick(this.clock.patientMs())
-          this.routing.release(slots)
-          this.#route()
-        },
-        onAllComplete: () => this.members.becomeReady(),
-      },
-    )
-  }
-
-  #makeRequests(): MeshRequests {
-    return new MeshRequests(this.node, {
-      clock: this.clock,
-      soon: (run) => this.#ports.soon(() => this.node.state.pause.run('data', run)),
-      selfId: this.settings.id,
-      wake: () => this.#wake(),
-      pool: () => this.pool,
-      fingerprint: () => this.placement.fingerprint,
-      primaryId: (slot) => this.roles.primaryId(slot),
-      router: () => this.routing.router,
-      scatterGather: () => this.routing.scatterGather,
-      hasApplied: (peerId, batch) => this.replica.hasApplied(peerId, batch),
-    })
-  }
-
-  #makeRouting(): MeshRouting {
-    const { batches, forwards, replication, members, pool, replica, roles } = this
-    return new MeshRouting(
-      this.node,
-      {
-        selfId: this.settings.id,
-        roles,
-        batches,
-        readIndex: replication.readIndex,
-        copies: this.atomic.copies,
-        replica,
-        forwards,
-        host: this.requests.host,
-        peers: pool,
-        eviction: this.writes.eviction,
-        clientAddressOf: (peerId, session) => members.clientAddressOf(peerId, session),
-        reachablePeers: () => members.reachableIds,
-      },
-      { clock: this.clock, edge: this.edge, wasSpokenFor: (pauseMs) => this.busy.wasSpokenFor(pauseMs) },
-    )
   }
 }

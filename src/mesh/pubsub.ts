@@ -3,28 +3,19 @@
  * nodes, and tells the subscribers of the membership channels what this node sees of each member.
  */
 import { type GossipEvent, heartbeatChannel, type Membership } from '../../gossip/index.ts'
-import { decodeNodeMeta, type PeerStatuses } from '../routing/peer-status.ts'
+import { decodeNodeMeta } from '../routing/peer-status.ts'
 import type { Counted, Hearing, MessageFrame } from '../routing/pubsub/message-queue.ts'
 import { PubsubRelay } from '../routing/pubsub/pubsub-relay.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import type { Channels } from '../session/channels.ts'
-import type { NodeState } from '../session/node-state.ts'
 import { type Answered, nothing } from '../transport/link-ports.ts'
-import type { Pool } from '../transport/pool.ts'
-import type { Verbs } from '../transport/verb-handlers.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
-import type { MeshSettings } from './settings.ts'
+import type { MeshParts } from './parts.ts'
 
-export interface MeshPubsubPorts {
-  readonly settings: MeshSettings
-  readonly membership: Membership
-  readonly peerStatuses: PeerStatuses
-  readonly pool: Pool
+export interface MeshPubsubPorts extends MeshParts {
   readonly edgeLinks: EdgeLinks
   readonly edge: { readonly relayId: string | undefined } | undefined
-  readonly clock: Clock
-  wake(): void
 }
 
 /** How long SPUBLISH waits for the subscriber counts of other nodes; nodes that are silent for longer are not counted. */
@@ -33,14 +24,12 @@ const COUNT_DEADLINE_MS = 1000
 export class MeshPubsub {
   readonly relay: PubsubRelay
   readonly channel: MeshChannel
-  readonly #state: NodeState
   readonly #ports: MeshPubsubPorts
 
-  constructor(state: NodeState, ports: MeshPubsubPorts) {
-    this.#state = state
+  constructor(ports: MeshPubsubPorts) {
     this.#ports = ports
     const { peerStatuses, membership, pool, settings } = ports
-    const { channels } = state
+    const { channels } = ports.node.state
     this.relay = new PubsubRelay(channels, {
       peers: () => this.#peers(),
       send: (peerId, count, body, length) =>
@@ -48,7 +37,7 @@ export class MeshPubsub {
       ask: (peerId, count, body, length, counted) => this.#ask(peerId, count, body, length, counted),
       hear: (peerId, answered) => this.#hear(peerId, answered),
       toEdges: (frame) => this.#toEdges(frame),
-      wake: () => ports.wake(),
+      wake: ports.wake,
     })
     this.channel = new MeshChannel({
       cluster: settings.cluster,
@@ -58,21 +47,18 @@ export class MeshPubsub {
       nameOf: (id) => (id === settings.id ? settings.name : peerStatuses.get(id)?.nodeMeta.name || id),
       clock: ports.clock,
     })
-  }
-
-  bind(table: Verbs): void {
-    table.bind('publish', (_from, { bytes, end, fields, start }) => {
+    ports.handlers.bind('publish', (_from, { bytes, end, fields, start }) => {
       this.relay.onMessages(fields[0] as number, bytes, start, end)
     })
-    table.bind('edge-publish', (from, { body, fields }) => {
+    ports.handlers.bind('edge-publish', (from, { body, fields }) => {
       const [count, isShard] = fields as [number, boolean]
       if (from.peer.isEdge) this.#passOn(count, isShard, body, from.peer.id)
       else if (isShard) this.relay.onShardMessages(count, body, 0, body.length)
       else this.relay.onMessages(count, body, 0, body.length)
     })
-    table.bind('shard-publish', (from, { bytes, correlation, end, fields, start }) => {
+    ports.handlers.bind('shard-publish', (from, { bytes, correlation, end, fields, start }) => {
       if (fields[0] === 0) {
-        this.#state.channels.slow.whenCaughtUp(() => from.answer(correlation, []))
+        this.#ports.node.state.channels.slow.whenCaughtUp(() => from.answer(correlation, []))
         return
       }
       const answer = this.relay.onShardMessages(fields[0] as number, bytes, start, end)
@@ -84,17 +70,12 @@ export class MeshPubsub {
   /** Called when the peers have changed. Without peers, publishing needs no relay and is as cheap as on a standalone node. */
   onMembers(): void {
     const isAlone = this.#ports.peerStatuses.all().next().done === true && this.#ports.edgeLinks.count === 0
-    this.#state.relay = isAlone ? null : this.relay
+    this.#ports.node.state.relay = isAlone ? null : this.relay
   }
 
   onTick(nowMs: number): void {
     this.relay.onTick(nowMs)
     this.channel.onTick(nowMs)
-  }
-
-  /** Called at the end of each round of the event loop. */
-  flush(): void {
-    this.relay.flush()
   }
 
   /** Edge nodes have no links to each other, so one data node passes their messages on. */

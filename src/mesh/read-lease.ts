@@ -12,12 +12,9 @@ import { SERVING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
 import type { ReadIndex } from '../replication/reads/read-index.ts'
 import type { Clock } from '../scheduling/clock.ts'
 
-export interface ReadLeaseParts {
+export interface LeaseParts {
   readonly roles: SlotRoles
   readonly readIndex: Pick<ReadIndex, 'confirm'>
-}
-
-export interface LeasePorts {
   readonly clock: Clock
   /** True if a thread told the peers during the pause that this process lives. */
   wasSpokenFor(pauseMs: number): boolean
@@ -28,27 +25,25 @@ export interface LeasePorts {
 export class ReadLease {
   /** True: plain reads need votes. */
   isOver = false
-  readonly #parts: ReadLeaseParts
-  readonly #ports: LeasePorts
+  readonly #parts: LeaseParts
   #lookedMs: number
   #pauses = 0
 
-  constructor(parts: ReadLeaseParts, ports: LeasePorts) {
+  constructor(parts: LeaseParts) {
     this.#parts = parts
-    this.#ports = ports
-    this.#lookedMs = ports.clock.monotonicMs()
+    this.#lookedMs = parts.clock.monotonicMs()
   }
 
   /** Called before each turn and at each tick: detects pauses of this process and checks if enough owners are heard. */
   look(): void {
-    this.#ports.edge?.onTurn()
+    this.#parts.edge?.onTurn()
     const { roles } = this.#parts
-    const nowMs = this.#ports.clock.monotonicMs()
+    const nowMs = this.#parts.clock.monotonicMs()
     const pauseMs = nowMs - this.#lookedMs
     this.#lookedMs = nowMs
     if (pauseMs > PAUSE_MS) {
       this.#pauses++
-      if (this.#ports.wasSpokenFor(pauseMs)) this.#renew(nowMs)
+      if (this.#parts.wasSpokenFor(pauseMs)) this.#renew(nowMs)
       else roles.recoverAll()
     }
     roles.look(nowMs)

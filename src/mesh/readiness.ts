@@ -5,27 +5,12 @@
  * A starting node parks requests for keys only until it knows the slot owners. From then on other nodes can answer them while
  * this node still catches up.
  */
-import type { Log } from '../log/log.ts'
 import { NOBODY, type SlotRoles } from '../replication/ownership/slot-roles.ts'
 import { NO_OWNERS } from '../routing/forwarding/parking.ts'
-import type { Clock } from '../scheduling/clock.ts'
-import type { MeshMembers } from './members.ts'
-import type { MeshRouting } from './routing.ts'
+import type { MeshParts } from './parts.ts'
 
-export interface ReadinessParts {
-  readonly members: MeshMembers
-  readonly roles: SlotRoles
-  readonly routing: MeshRouting
-  readonly edge?: { readonly isLinking: boolean; readonly silentSeeds: readonly string[] } | undefined
-}
-
-export interface ReadinessPorts {
-  readonly log: Log
-  readonly clock: Clock
-  /** True if no slot of this node is recovering or being copied. */
-  hasRecovered(): boolean
-  /** True if a script has run for so long that the peers take this node for dead. */
-  isSilent(): boolean
+export interface ReadinessParts extends MeshParts {
+  readonly edge: { readonly isLinking: boolean; readonly silentSeeds: readonly string[] } | undefined
 }
 
 /** A node that finds no mesh warns after this time; earlier the other nodes may still be starting. */
@@ -33,22 +18,22 @@ const LONELY_MS = 5000
 
 export class MeshReadiness {
   readonly #parts: ReadinessParts
-  readonly #ports: ReadinessPorts
   readonly #startedMs: number
   #hasComplained = false
   #knowsOwners = false
   #hasBeenReady = false
   #onReady: (() => void) | undefined
 
-  constructor(parts: ReadinessParts, ports: ReadinessPorts) {
+  constructor(parts: ReadinessParts) {
     this.#parts = parts
-    this.#ports = ports
-    this.#startedMs = ports.clock.monotonicMs()
+    this.#startedMs = parts.clock.monotonicMs()
     parts.routing.router.isClosed = true
   }
 
   get isReady(): boolean {
-    return this.#hasBeenReady && !this.#ports.isSilent() && this.#parts.members.isReady && this.#canWrite()
+    const { members, node } = this.#parts
+    // In the stage `silent`, a script has run for so long that the peers take this node for dead.
+    return this.#hasBeenReady && node.state.pause.stage !== 'silent' && members.isReady && this.#canWrite()
   }
 
   get silentSeeds(): readonly string[] {
@@ -72,14 +57,15 @@ export class MeshReadiness {
     if (!members.isUp) this.#complain()
     if (routing.router.isClosed) return
     // While slots still recover here, their clients would have to wait.
-    if (!members.isReady || !this.#ports.hasRecovered() || !this.#canWrite()) return
+    if (!members.isReady || !this.#parts.replication.hasRecovered || !this.#canWrite()) return
     this.#hasBeenReady = true
     this.#onReady?.()
   }
 
   /** Logs once, if the start takes long, which nodes this node waits for. */
   #complain(): void {
-    const { clock, log } = this.#ports
+    const { clock, node } = this.#parts
+    const { log } = node.state
     if (this.#hasComplained || clock.monotonicMs() - this.#startedMs < LONELY_MS) return
     this.#hasComplained = true
     const { silentSeeds } = this

@@ -78,34 +78,3 @@ function queueFigures({ importing, migrating, recovery }: MeshReplication): [nam
     ['hand-over-retries', migrating.counters.retries],
   ]
 }
-
-/** The same for INFO: counters since the process started. */
-export function handOffLines(replication: MeshReplication): [name: string, value: number][] {
-  const { answers, contents, exchangeCounters, importing, migrating, rebalance, recovery, transfers } =
-    replication
-  const oversized = contents.counters.oversized + answers.counters.oversized + transfers.counters.oversized
-  return [
-    ['mesh_rebalance_plans', rebalance.counters.plans],
-    ['mesh_rebalance_completed', rebalance.counters.completed],
-    ['mesh_rebalance_completed_ms', rebalance.counters.completedMs],
-    ['mesh_rebalance_last_ms', rebalance.counters.lastMs],
-    ['mesh_rebalance_places_gained', rebalance.counters.placesGained],
-    ['mesh_rebalance_places_lost', rebalance.counters.placesLost],
-    ['mesh_rebalance_slots_missing', recovery.missingCount],
-    ['mesh_rebalance_keys_in', exchangeCounters.keysPulled],
-    ['mesh_rebalance_bytes_in', exchangeCounters.bytesPulled],
-    ['mesh_rebalance_keys_pushed', exchangeCounters.keysPushed],
-    ['mesh_rebalance_keys_out', contents.counters.entries],
-    ['mesh_rebalance_bytes_out', contents.counters.bytes],
-    ['mesh_rebalance_succeeded', importing.counters.succeeded],
-    ['mesh_rebalance_failed', importing.counters.failed],
-    ['mesh_rebalance_retries', recovery.counters.retries],
-    ['mesh_rebalance_dropped', importing.counters.dropped],
-    ['mesh_rebalance_throttled_ms', Math.round(importing.throttle.waitedMs)],
-    ['mesh_rebalance_yielded_ms', Math.round(importing.yieldedMs)],
-    ['mesh_slots_handing_over', migrating.pendingCount],
-    ['mesh_slots_dropped', migrating.counters.dropped],
-    ['mesh_keys_dropped', migrating.counters.keysDropped],
-    ['mesh_entries_oversized', oversized],
-  ]
-}

@@ -1,53 +1,39 @@
 /**
- * Mesh routing [Machine]: connects the parts that decide where requests run: the router, parked requests, blocking requests,
- * and scatter-gather requests for several nodes.
+ * Mesh routing [Machine]: connects the parts that decide where requests run: the router, forwarded, parked and blocking
+ * requests, and scatter-gather requests for several nodes.
  */
 import type { Args } from '../../resp/index.ts'
 import { policyRules } from '../config/index.ts'
-import type { Node } from '../node/node.ts'
 import type { SlotRoles } from '../replication/ownership/slot-roles.ts'
-import type { PeerPort } from '../replication/peer-port.ts'
-import type { ReadIndex } from '../replication/reads/read-index.ts'
-import type { Batches } from '../replication/writes/batches.ts'
-import type { Replica } from '../replication/writes/replica.ts'
 import { BlockingRequests } from '../routing/blocking/blocking-requests.ts'
-import type { ForwardedHost } from '../routing/forwarding/forwarded-requests.ts'
+import { ForwardProtocol, type ProtocolParts } from '../routing/forwarding/forward-protocol.ts'
 import { expiryOf, Parking } from '../routing/forwarding/parking.ts'
 import type { RouterSettings } from '../routing/forwarding/router-settings.ts'
-import type { ReplicaCopies } from '../routing/forwarding/slot-rule.ts'
-import type { Forwards } from '../routing/forwarding.ts'
+import type { RoutingParts } from '../routing/forwarding/routing-parts.ts'
+import { InternalCommands } from '../routing/internal-commands/internal-commands.ts'
 import { type FullOwners, Router } from '../routing/router.ts'
 import { ScatterGather } from '../routing/scatter-gather.ts'
-import type { PatientClock } from '../scheduling/clock.ts'
 import { useConfiguredLevels } from '../session/consistency.ts'
 import type { Level } from '../session/consistency-level.ts'
 import { ConsistencyPolicy } from '../session/consistency-policy.ts'
+import type { NodeState } from '../session/node-state.ts'
 import type { Session } from '../session/session.ts'
-import type { Verbs } from '../transport/verb-handlers.ts'
-import { type LeasePorts, ReadLease } from './read-lease.ts'
+import { verbs } from '../transport/verbs.ts'
+import type { MeshMembers } from './members.ts'
+import { type LeaseParts, ReadLease } from './read-lease.ts'
+import { ForwardSpans } from './tracing/forward-spans.ts'
+import { FrameContexts } from './tracing/frame-contexts.ts'
 
-export interface RoutingPorts extends LeasePorts {
-  readonly clock: PatientClock
-}
-
-export interface RoutingParts {
-  readonly selfId: string
-  readonly roles: SlotRoles
-  readonly batches: Batches
-  readonly readIndex: ReadIndex
-  readonly copies: ReplicaCopies
-  readonly replica: Replica
-  readonly forwards: Forwards
-  readonly host: ForwardedHost
-  readonly peers: PeerPort
+export interface MeshRoutingParts
+  extends Omit<ProtocolParts, 'tracer'>,
+    Pick<LeaseParts, 'edge' | 'wasSpokenFor'>,
+    Pick<RoutingParts, 'batches' | 'readIndex' | 'copies' | 'onDatabasesSwapped'> {
+  readonly members: MeshMembers
   readonly eviction: FullOwners
-  clientAddressOf(id: string, session: Session): string | undefined
-  reachablePeers(): readonly string[]
 }
 
 /** Applies these directives now and after each change. */
-function followConfig({ state }: Node, settings: RouterSettings): void {
-  const { clients, config } = state
+function followConfig({ clients, config }: NodeState, settings: RouterSettings): void {
   const follow = (): void => {
     settings.redirects = config.text('redirect') === 'moved'
     settings.allowsStaleReads = config.is('allow-stale-reads')
@@ -70,65 +56,62 @@ function followConfig({ state }: Node, settings: RouterSettings): void {
 }
 
 export class MeshRouting {
+  readonly requests: ForwardProtocol
   readonly lease: ReadLease
   readonly parking: Parking
+  readonly internal: InternalCommands
   readonly scatterGather: ScatterGather
   readonly waits: BlockingRequests
   readonly router: Router
-  readonly #host: ForwardedHost
   readonly #roles: SlotRoles
 
-  constructor(node: Node, parts: RoutingParts, ports: RoutingPorts) {
-    const { executor, space, state } = node
-    const { call } = executor
-    const { roles } = parts
-    const { clock } = ports
-    this.#host = parts.host
+  constructor(given: MeshRoutingParts) {
+    const { clock, edge, executor, handlers, members, node, pool, roles } = given
     this.#roles = roles
+    const tracer =
+      node.spans && new ForwardSpans(node.spans, new FrameContexts(pool, handlers, verbs.forwardContexts))
+    this.requests = new ForwardProtocol({ ...given, tracer }, this)
+    const run = (session: Session, args: Args): void => this.requests.resume(session, args)
     this.parking = new Parking(
-      (session, args) => this.#resume(session, args),
+      run,
       (session, slot, refusal) => {
         if (refusal !== undefined) roles.onGivenUp()
         const error = refusal ?? expiryOf(slot)
-        state.statistics.countError(error.slice(0, error.indexOf(' ')))
+        node.statistics.countError(error.slice(0, error.indexOf(' ')))
         session.writer.error(error)
         if (session.transaction === null) return
         // The request was EXEC. Left open, its queue would run with the client's next transaction.
         session.transaction = null
-        state.watches.unwatch(session)
+        node.watches.unwatch(session)
       },
       clock.patientMs,
     )
-    const { parking } = this
     const settings: RouterSettings = {
-      isTogether: state.config.text('placement') === 'together',
+      isTogether: roles.isTogether,
       redirects: false,
       allowsStaleReads: false,
       replyBytesMax: 0,
       policy: null,
-      clientAddressOf: (peerId, session) => parts.clientAddressOf(peerId, session),
+      clientAddressOf: (peerId, session) => members.clientAddressOf(peerId, session),
     }
     followConfig(node, settings)
-    const shared = { ...parts, space, call, parking, clock, isEdge: ports.edge !== undefined }
-    this.scatterGather = new ScatterGather({ ...shared, node: state, dispatch: node.dispatch, settings })
-    this.waits = new BlockingRequests({ ...shared, run: (session, args) => this.#resume(session, args) })
-    this.lease = new ReadLease(parts, ports)
+    const parts = {
+      ...given,
+      isEdge: edge !== undefined,
+      call: executor.call,
+      forwards: this.requests.forwards,
+      host: this.requests.host,
+      parking: this.parking,
+      settings,
+      run,
+      reachablePeers: () => members.reachableIds,
+    }
+    this.internal = new InternalCommands(parts)
+    this.scatterGather = new ScatterGather(parts, this.internal)
+    this.waits = new BlockingRequests(parts)
+    this.lease = new ReadLease(parts)
     const { lease, scatterGather, waits } = this
-    this.router = new Router({ ...shared, lease, scatterGather, waits }, settings)
-  }
-
-  bind(table: Verbs): void {
-    this.scatterGather.bind(table)
-    this.waits.bind(table)
-  }
-
-  onLinkUp(peerId: string): void {
-    this.scatterGather.onLinkUp(peerId)
-    this.waits.onLinkUp(peerId)
-  }
-
-  onLinkDown(peerId: string): void {
-    this.waits.onLinkDown(peerId)
+    this.router = new Router({ ...parts, lease, scatterGather, waits })
   }
 
   /** Resumes requests parked for these slots: the slots have recovered, or have another primary. */
@@ -142,14 +125,7 @@ export class MeshRouting {
     if (this.parking.count > 0)
       this.release([...this.parking.slots].filter((slot) => this.#roles.isServed(slot)))
     this.parking.onTick()
-    this.waits.onTick(nowMs)
-  }
-
-  /** A resumed request is a turn of its own: without the end of that turn, a write would never be answered. */
-  #resume(session: Session, args: Args): void {
-    this.#host.onTurnStart()
-    this.scatterGather.onRequest(session, args)
-    this.#host.onTurnEnd(session)
-    this.router.onTurnEnd(session)
+    this.waits.remote.onTick(nowMs)
+    this.requests.backlog.onTick(nowMs)
   }
 }

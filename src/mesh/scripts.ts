@@ -4,9 +4,7 @@
  * replicated like those of any command.
  */
 import { Args } from '../../resp/index.ts'
-import type { Node } from '../node/node.ts'
 import { CatalogSync } from '../replication/catalog-sync.ts'
-import type { PeerPort } from '../replication/peer-port.ts'
 import { errorReply, NOTHING } from '../routing/forwarding/merge-replies.ts'
 import { TOO_FEW_OWNERS, UNCONFIRMED } from '../routing/forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../routing/forwarding/reply-placeholder.ts'
@@ -16,18 +14,12 @@ import { readLibraryShebang } from '../scripting/shebang.ts'
 import { ownSession } from '../session/own-session.ts'
 import type { PendingReply, ScriptPeers } from '../session/scripting.ts'
 import type { Arrival, Correspondent } from '../transport/link-ports.ts'
-import type { Verbs } from '../transport/verb-handlers.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MeshBusy } from './busy.ts'
-import type { MeshMembers } from './members.ts'
+import type { MeshParts } from './parts.ts'
 
-export interface MeshScriptsParts {
-  readonly node: Node
-  readonly settings: { readonly id: string }
-  readonly members: MeshMembers
+export interface MeshScriptsParts extends MeshParts {
   readonly busy: MeshBusy
-  readonly pool: PeerPort
-  readonly forwards: { flush(): void }
 }
 
 /** The only commands that a peer may run by the verb `running-script`, by number. */
@@ -45,26 +37,22 @@ export class MeshScripts implements ScriptPeers {
   #repairedMs = 0
 
   constructor(parts: MeshScriptsParts) {
-    const { scripting } = parts.node.state
-    const peers = parts.pool
+    const { handlers, pool: peers } = parts
     this.#parts = parts
-    this.#scripts = new CatalogSync(scripting.cache.catalog, {
+    const { cache, libraries } = parts.node.state.scripting
+    this.#scripts = new CatalogSync(cache.catalog, {
       peers,
+      handlers,
       verb: verbs.scripts,
       isValid: isScript,
     })
-    this.#libraries = new CatalogSync(scripting.libraries.catalog, {
+    this.#libraries = new CatalogSync(libraries.catalog, {
       peers,
+      handlers,
       verb: verbs.libraries,
       isValid: isLibrary,
     })
-    scripting.peers = this
-  }
-
-  bind(table: Verbs): void {
-    table.bind('scripts', (from, arrival) => this.#scripts.onEntries(from, arrival))
-    table.bind('libraries', (from, arrival) => this.#libraries.onEntries(from, arrival))
-    table.bind('running-script', (from, arrival) => this.#onRunningScript(from, arrival))
+    handlers.bind('running-script', (from, arrival) => this.#onRunningScript(from, arrival))
   }
 
   onLinkUp(peerId: string, isEdge = false): void {

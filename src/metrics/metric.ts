@@ -4,6 +4,7 @@
  */
 import type { CommandTable } from '../commands/command-table.ts'
 import type { MemoryFigures } from '../commands/server/memory-figures.ts'
+import type { Figure } from '../session/mesh-interface.ts'
 import type { NodeState } from '../session/node-state.ts'
 
 /** Prefix of all names. A published name keeps its meaning. */
@@ -29,8 +30,7 @@ export interface Scene {
   readonly node: NodeState
   readonly table: CommandTable
   readonly memory: MemoryFigures
-  /** MESH INFO by name. */
-  readonly mesh: ReadonlyMap<string, string | number>
+  readonly mesh: readonly Figure[]
 }
 
 export function one(value: number): readonly Sample[] {

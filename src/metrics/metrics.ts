@@ -18,7 +18,7 @@ export interface Exposition {
 export async function scrape(node: NodeState, table: CommandTable): Promise<Exposition> {
   const { Registry } = await import('prom-client')
   const collection = new Registry()
-  const scene: Scene = { node, table, memory: memoryFigures(node), mesh: new Map(node.mesh.figures()) }
+  const scene: Scene = { node, table, memory: memoryFigures(node), mesh: node.mesh.figures() }
   const rows = node.mesh.isOn ? [...nodeMetrics, ...meshMetrics] : nodeMetrics
   for (const row of rows) collection.registerMetric(registered(row, scene))
   return { contentType: collection.contentType, text: await collection.metrics() }

@@ -10,11 +10,13 @@
 import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
 import { ByteReader, ByteWriter } from '../store/byte-writer.ts'
 import type { Arrival, Correspondent } from '../transport/link-ports.ts'
+import type { Verbs } from '../transport/verb-handlers.ts'
 import type { VerbRow } from '../transport/verbs.ts'
 import type { PeerPort } from './peer-port.ts'
 
 export interface CatalogSyncPorts {
   readonly peers: PeerPort
+  readonly handlers: Verbs
   readonly verb: VerbRow
   /** True if the name belongs to the source. */
   isValid(entry: CatalogEntry): boolean
@@ -40,6 +42,7 @@ export class CatalogSync {
   constructor(catalog: Catalog, ports: CatalogSyncPorts) {
     this.catalog = catalog
     this.#ports = ports
+    ports.handlers.bind(ports.verb.name, (from, arrival) => this.#onEntries(from, arrival))
   }
 
   onLinkUp(peerId: string): void {
@@ -74,7 +77,7 @@ export class CatalogSync {
     )
   }
 
-  onEntries(from: Correspondent, { body, correlation, fields }: Arrival): void {
+  #onEntries(from: Correspondent, { body, correlation, fields }: Arrival): void {
     const { catalog } = this
     const entries = decodeEntries(body)
     if (!entries?.every(this.#ports.isValid)) return from.fail(correlation, 'malformed catalog entries')

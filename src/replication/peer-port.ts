@@ -23,6 +23,12 @@ export interface PeerPort {
   ): void
 }
 
+/** Flags of the verb `read`. */
+export const READ_STANDINGS = 0
+export const READ_ENTRIES = 1
+/** Only from a complete copy: no entry in the reply then means that there is no such key. */
+export const READ_AUTHORITATIVE = 2
+
 /** A key in a physical database; `key` holds its own copy of the bytes. */
 export interface KeyName {
   readonly database: number

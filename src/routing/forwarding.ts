@@ -40,6 +40,7 @@ export interface ForwardLimits {
 }
 
 export interface ForwardPorts extends Pick<FetcherPorts, 'askReplies' | 'clock' | 'linkOf'> {
+  readonly tracer?: ForwardTracer | null
   /**
    * Sends a frame of requests, copied within the call. `answered` is called once, never within the call. `previous`: the
    * number of the frame that the peer must take before this one, or 0.
@@ -90,7 +91,6 @@ export class Forwards {
   /** Forwarded requests without a reply, including those that wait for their next attempt. */
   count = 0
   bytes = 0
-  tracer: ForwardTracer | null = null
   readonly #ports: ForwardPorts
   readonly fetcher: ReplyFetcher
   readonly flow: FlowControl
@@ -108,9 +108,7 @@ export class Forwards {
     this.#ports = ports
     this.flow = new FlowControl((client) => ports.linkOf(client), ports.clock.monotonicMs)
     this.fetcher = new ReplyFetcher({
-      clock: ports.clock,
-      askReplies: (peerId, client, bytes, answered) => ports.askReplies(peerId, client, bytes, answered),
-      linkOf: (client) => ports.linkOf(client),
+      ...ports,
       frameOf: (number) => this.#sent.get(number),
       onReply: (frame, item, bytes, start, end) => {
         this.#fill(frame, item, bytes, start, end)
@@ -177,7 +175,7 @@ export class Forwards {
     const body = this.#body
     body.clear()
     writeRequests(frame.items.length, number, frame.heads, frame.raws, body)
-    this.tracer?.beforeSend(frame)
+    this.#ports.tracer?.beforeSend(frame)
     this.#ports.ask(peerId, frame.previous, body.bytes, body.length, (outcome) => {
       // If the frame was sent again under another number, only the outcome of that attempt counts.
       if (frame.number !== number || this.#sent.get(number) !== frame) return
@@ -223,7 +221,7 @@ export class Forwards {
     writeHead(headOf(item.database, item.isWrite), item.clientFlags, frame.heads)
     item.order = ++this.#lastOrder
     frame.items.push(item)
-    this.tracer?.onAttempt(peerId, item)
+    this.#ports.tracer?.onAttempt(peerId, item)
     this.count++
     this.bytes += end - start
     this.flow.add(clientOf(item.clientFlags), end - start)

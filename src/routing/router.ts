@@ -13,14 +13,14 @@ import type { Args } from '../../resp/index.ts'
 import { PUBSUB, READONLY } from '../commands/command.ts'
 import type { CommandRow } from '../commands/command-row.ts'
 import { needsWriteQuorum } from '../commands/scripting/script-lookup.ts'
-import { ELSEWHERE, NOBODY, SERVING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
+import { ELSEWHERE, NOBODY, SERVING } from '../replication/ownership/slot-roles.ts'
 import { stricter } from '../session/consistency-level.ts'
 import type { ConsistencyPolicy } from '../session/consistency-policy.ts'
 import type { RequestRouter, ScriptScope } from '../session/request-router.ts'
 import type { Session } from '../session/session.ts'
 import { carriedBytesMax } from '../transport/frame.ts'
 import type { BlockingRequests } from './blocking/blocking-requests.ts'
-import { NO_OWNERS, NO_ROOM, type Parking } from './forwarding/parking.ts'
+import { NO_OWNERS, NO_ROOM } from './forwarding/parking.ts'
 import {
   CROSS_SLOT,
   DOWN,
@@ -33,13 +33,7 @@ import {
 } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
 import type { RouterSettings } from './forwarding/router-settings.ts'
-import {
-  isOneSlot,
-  isTogether,
-  needsOneSlot,
-  type ReplicaCopies,
-  readsRelatedKeys,
-} from './forwarding/slot-rule.ts'
+import { isOneSlot, isTogether, needsOneSlot, readsRelatedKeys } from './forwarding/slot-rule.ts'
 import { itemOf, TurnBarriers, type TurnBarriersParts, UNHEARD } from './forwarding/turn-barriers.ts'
 import { refusesShardChannels } from './pubsub/shard-channels.ts'
 import { namesOtherSlots } from './scatter/gather-and-run.ts'
@@ -56,12 +50,7 @@ export interface FullOwners {
 }
 
 export interface RouterParts extends TurnBarriersParts {
-  readonly selfId: string
-  readonly isEdge?: boolean
-  readonly roles: SlotRoles
-  readonly copies: ReplicaCopies
   readonly eviction: FullOwners
-  readonly parking: Parking
   readonly scatterGather: ScatterGather
   readonly waits: BlockingRequests
 }
@@ -75,12 +64,12 @@ export class Router implements RequestRouter {
   readonly #barriers: TurnBarriers
   readonly #scripts: ScriptRouting
 
-  constructor(parts: RouterParts, settings: RouterSettings) {
+  constructor(parts: RouterParts) {
     this.#parts = parts
     this.#keys = new RequestKeys(parts.call)
     this.#barriers = new TurnBarriers(parts)
-    this.#scripts = new ScriptRouting(parts, settings)
-    this.settings = settings
+    this.#scripts = new ScriptRouting(parts)
+    this.settings = parts.settings
   }
 
   get hasWritten(): boolean {
@@ -152,7 +141,7 @@ export class Router implements RequestRouter {
       transaction.readLevel = stricter(transaction.readLevel, session.readLevel)
       transaction.writeLevel = stricter(transaction.writeLevel, session.writeLevel)
     }
-    return this.#parts.scatterGather.refusesQueued(session, row, args)
+    return this.#parts.scatterGather.transactions.refusesQueued(session, row, args)
   }
 
   refusesInScript(session: Session, row: CommandRow, args: Args, script: ScriptScope): string | undefined {
@@ -177,12 +166,12 @@ export class Router implements RequestRouter {
   forget(session: Session): void {
     this.onTurnEnd(session)
     this.#parts.parking.forget(session)
-    this.#parts.scatterGather.forget(session)
-    this.#parts.waits.forget(session)
+    this.#parts.scatterGather.databases.forget(session)
+    this.#parts.waits.remote.forget(session)
   }
 
   unblock(session: Session, withError: boolean): boolean {
-    return this.#parts.waits.unblock(session, withError)
+    return this.#parts.waits.remote.unblock(session, withError)
   }
 
   acknowledgements(session: Session): number {
@@ -199,10 +188,7 @@ export class Router implements RequestRouter {
 
   /** Without its links, an edge node would lose a message, or answer from an old copy of the scripts. */
   #needsPeers(row: CommandRow): boolean {
-    return (
-      needsOwners(row) ||
-      (this.#parts.isEdge === true && /^(?:publish$|script\||function\|)/.test(row.fullName))
-    )
+    return needsOwners(row) || (this.#parts.isEdge && /^(?:publish$|script\||function\|)/.test(row.fullName))
   }
 
   /** A forwarded request keeps the consistency levels that its coordinator has determined. */
@@ -216,14 +202,14 @@ export class Router implements RequestRouter {
   }
 
   #admitKeyless(session: Session, row: CommandRow, args: Args): boolean {
-    if (row.name === 'exec') return this.#parts.scatterGather.routeExec(session, row, args)
+    if (row.name === 'exec') return this.#parts.scatterGather.transactions.routeExec(session, args)
     if (row.spread !== 'all-nodes') return true
     return this.#parts.scatterGather.onAllNodes(session, row, args)
   }
 
   /** Several keys: their primary is this node, or one other node, or they have several primaries. */
   #admitKeys(session: Session, row: CommandRow, args: Args): boolean {
-    if (row.name === 'watch') return this.#parts.scatterGather.routeWatch(session, row, args)
+    if (row.name === 'watch') return this.#parts.scatterGather.transactions.routeWatch(session, row, args)
     if ((row.flags & PUBSUB) !== 0) return this.#admitChannels(session, row, args)
     const keys = this.#keys
     keys.read(row, args)

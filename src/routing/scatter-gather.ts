@@ -12,115 +12,49 @@
  * The router refuses all other commands over several slots before they come here (slot-rule.ts).
  */
 import type { Args } from '../../resp/index.ts'
-import type { Call } from '../commands/call.ts'
 import { WRITE } from '../commands/command.ts'
 import type { CommandRow } from '../commands/command-row.ts'
 import { commandTableOf } from '../commands/command-table.ts'
-import type { Dispatch } from '../commands/dispatch.ts'
 import { NO_MEMBER } from '../replication/ownership/owners-table.ts'
-import type { ReadIndex } from '../replication/reads/read-index.ts'
 import type { Session } from '../session/session.ts'
-import type { Verbs } from '../transport/verb-handlers.ts'
-import type { MultiStepParts } from './cross-slot/multi-step.ts'
 import { runInSteps } from './cross-slot/multi-step-commands.ts'
-import type { ForwardedHost } from './forwarding/forwarded-requests.ts'
-import type { Parking } from './forwarding/parking.ts'
 import { Primaries } from './forwarding/primaries.ts'
 import { NOT_SERVED } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
 import { RequestWriter } from './forwarding/request-writer.ts'
-import type { RouterSettings } from './forwarding/router-settings.ts'
+import type { RoutingParts } from './forwarding/routing-parts.ts'
 import { isReadOf, readsRelatedKeys } from './forwarding/slot-rule.ts'
-import {
-  type AskingParts,
-  SubRequestSender,
-  type SubRequestSenderParts,
-} from './forwarding/sub-request-sender.ts'
-import { ConditionalStore } from './internal-commands/conditional-store.ts'
-import { InternalCommands } from './internal-commands/internal-commands.ts'
-import { QueuedKeys } from './internal-commands/queued-keys.ts'
+import { type AskingParts, SubRequestSender } from './forwarding/sub-request-sender.ts'
+import type { InternalCommands } from './internal-commands/internal-commands.ts'
 import { AllNodes } from './scatter/all-nodes.ts'
-import { FlushAndSwap, type FlushAndSwapParts } from './scatter/flush-and-swap.ts'
-import { gatherAndRun } from './scatter/gather-and-run.ts'
+import { FlushAndSwap } from './scatter/flush-and-swap.ts'
+import { type GatherParts, gatherAndRun } from './scatter/gather-and-run.ts'
 import { ScratchStore } from './scatter/scratch-store.ts'
 import { runBySlot } from './scatter/split-by-node.ts'
 import { Transactions } from './transactions/transactions.ts'
 
-export interface ScatterGatherParts extends FlushAndSwapParts, SubRequestSenderParts {
-  readonly call: Call
-  readonly dispatch: Dispatch
-  readonly parking: Parking
-  readonly readIndex: ReadIndex
-  readonly settings: RouterSettings
-  /** Runs sub-requests here as if another node had forwarded them. Its `onRequest` must call `ScatterGather.onRequest`. */
-  readonly host: ForwardedHost
-}
-
 export class ScatterGather {
+  readonly transactions: Transactions
   readonly databases: FlushAndSwap
   readonly counters = { bySlot: 0 }
-  readonly #parts: ScatterGatherParts
-  readonly #asking: AskingParts
+  readonly #parts: AskingParts
   readonly #allNodes: AllNodes
-  readonly #multiStep: MultiStepParts
-  readonly #remote: InternalCommands
-  readonly #transactions: Transactions
+  readonly #multiStep: GatherParts
 
-  constructor(parts: ScatterGatherParts) {
-    const { call, clock, dispatch, node, roles, settings } = parts
-    const { groups } = call.space
-    const writer = new RequestWriter()
+  constructor(parts: RoutingParts, remote: InternalCommands) {
+    const { call, node, roles, space } = parts
     const sender = new SubRequestSender(parts)
-    const primaries = new Primaries(roles)
-    const shared = {
-      ...parts,
-      groups,
-      writer,
-      sender,
-      primaries,
-      queued: new QueuedKeys(call),
+    const asking = { ...parts, groups: space.groups, writer: new RequestWriter(), sender }
+    this.#parts = asking
+    this.#allNodes = new AllNodes({ ...asking, primaries: new Primaries(roles) })
+    this.#multiStep = withScratchStore(asking, () => new ScratchStore(node, commandTableOf(call)))
+    this.transactions = new Transactions({
+      ...asking,
+      remote,
+      queued: remote.queued,
       keys: new RequestKeys(call),
-    }
-    this.#parts = parts
-    this.#asking = { groups, roles, sender, writer, settings }
-    this.#allNodes = new AllNodes(shared)
-    this.#multiStep = withScratchStore(
-      { ...this.#asking, clock },
-      () => new ScratchStore(node, commandTableOf(call)),
-    )
-    this.#remote = new InternalCommands({ ...shared, writes: new ConditionalStore(call, dispatch) })
-    this.#transactions = new Transactions({ ...shared, remote: this.#remote })
+    })
     this.databases = new FlushAndSwap(parts)
-  }
-
-  bind(bound: Verbs): void {
-    this.databases.bind(bound)
-  }
-
-  onLinkUp(peerId: string): void {
-    this.databases.onLinkUp(peerId)
-  }
-
-  /** The client has disconnected. */
-  forget(session: Session): void {
-    this.databases.forget(session)
-  }
-
-  /** Entry point for requests forwarded by other nodes, and for requests that were parked. */
-  onRequest(session: Session, args: Args): void {
-    if (!this.#remote.takes(session, args)) this.#parts.dispatch.onRequest(session, args)
-  }
-
-  refusesQueued(session: Session, row: CommandRow, args: Args): string | undefined {
-    return this.#transactions.refusesQueued(session, row, args)
-  }
-
-  routeExec(session: Session, _row: CommandRow, args: Args): boolean {
-    return this.#transactions.routeExec(session, args)
-  }
-
-  routeWatch(session: Session, row: CommandRow, args: Args): boolean {
-    return this.#transactions.routeWatch(session, row, args)
   }
 
   /** Requests forwarded by a coordinator come here too: this node's part of the result waits until its slots are recovered. */
@@ -146,7 +80,7 @@ export class ScatterGather {
   #begin(session: Session, row: CommandRow, args: Args, keys: RequestKeys): void {
     if (row.spread === 'by-slot') {
       this.counters.bySlot++
-      runBySlot(this.#asking, session, row, args)
+      runBySlot(this.#parts, session, row, args)
     } else if (isReadOf(row, keys)) {
       this.counters.bySlot++
       gatherAndRun(this.#multiStep, session, row, args, keys)
@@ -155,7 +89,7 @@ export class ScatterGather {
 }
 
 /** Creates the scratch store on first use: it takes memory, and most nodes never need it. */
-function withScratchStore(parts: Omit<MultiStepParts, 'scratch'>, make: () => ScratchStore): MultiStepParts {
+function withScratchStore(parts: AskingParts, make: () => ScratchStore): GatherParts {
   let scratch: ScratchStore | null = null
   return {
     ...parts,

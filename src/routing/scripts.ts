@@ -2,20 +2,17 @@
  * Scripts [Machine]: what routing adds for scripts. The coordinator makes sure that the primary has the script. The primary
  * checks the keys of each command of the script, because a script may use keys that it has not declared.
  */
-import { Args } from '../../resp/index.ts'
-import type { Call } from '../commands/call.ts'
+import type { Args } from '../../resp/index.ts'
 import { PUBSUB, WRITE } from '../commands/command.ts'
 import type { CommandRow } from '../commands/command-row.ts'
 import { ALLOW_CROSS_SLOT, NO_SHEBANG, NO_WRITES } from '../lua/redis/script-flags.ts'
-import { SERVING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
+import { SERVING } from '../replication/ownership/slot-roles.ts'
 import { memoryOf } from '../scripting/catalog.ts'
-import type { ScriptCache } from '../scripting/script-cache.ts'
 import type { ScriptScope } from '../session/request-router.ts'
 import type { Session } from '../session/session.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
-import type { RouterSettings } from './forwarding/router-settings.ts'
-import { isTogether, type ReplicaCopies } from './forwarding/slot-rule.ts'
-import { wordsOf } from './forwarding/sub-request-sender.ts'
+import type { RoutingParts } from './forwarding/routing-parts.ts'
+import { isTogether } from './forwarding/slot-rule.ts'
 import { namesOtherSlots } from './scatter/gather-and-run.ts'
 
 const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node'
@@ -23,20 +20,12 @@ const OTHER_SLOT = 'ERR Script attempted to access keys that do not hash to the 
 const NO_QUORUM = 'ERR Script attempted to execute a command while the cluster is down'
 const ALL_NODES = 'ERR Script attempted to run a command over the keys of all nodes'
 
-interface ScriptRoutingParts {
-  readonly call: Call
-  readonly roles: SlotRoles
-  readonly copies: ReplicaCopies
-}
-
 export class ScriptRouting {
-  readonly #parts: ScriptRoutingParts
-  readonly #settings: RouterSettings
+  readonly #parts: RoutingParts
   readonly #keys: RequestKeys
 
-  constructor(parts: ScriptRoutingParts, settings: RouterSettings) {
+  constructor(parts: RoutingParts) {
     this.#parts = parts
-    this.#settings = settings
     this.#keys = new RequestKeys(parts.call)
   }
 
@@ -68,7 +57,7 @@ export class ScriptRouting {
         script,
       )
     }
-    const hasAllKeys = isTogether(roles, this.#settings) && roles.roles[0] === SERVING
+    const hasAllKeys = isTogether(roles, this.#parts.settings) && roles.roles[0] === SERVING
     if (row.spread === 'all-nodes') {
       // KEYS and SCAN see the keys of this primary. Libraries look for the keys of their own group that way.
       const isLocalRead = (row.flags & WRITE) === 0 && script.hasKeys && !session.isReadonly
@@ -91,24 +80,11 @@ export class ScriptRouting {
       const readsReplica = session.isReadonly && (script.flags & NO_WRITES) !== 0
       if (!(readsReplica && roles.owns(slot) && copies.admitRead(slot))) return NOT_LOCAL
     } else if (roles.hasLapses && roles.isLapsed(slot)) {
-      if ((row.flags & WRITE) !== 0 || !this.#settings.allowsStaleReads) return NO_QUORUM
+      if ((row.flags & WRITE) !== 0 || !this.#parts.settings.allowsStaleReads) return NO_QUORUM
     }
     if (script.slot === -1) script.slot = slot
     const mayCross =
-      (script.flags & (NO_SHEBANG | ALLOW_CROSS_SLOT)) !== 0 || isTogether(roles, this.#settings)
+      (script.flags & (NO_SHEBANG | ALLOW_CROSS_SLOT)) !== 0 || isTogether(roles, this.#parts.settings)
     return slot === script.slot || mayCross ? undefined : OTHER_SLOT
   }
-}
-
-/** The EVAL that does what this raw EVALSHA asks for; undefined: it is no EVALSHA, or the script is not in the cache. */
-export function withScript(cache: ScriptCache, request: Buffer): Buffer | undefined {
-  const args = wordsOf(request)
-  const script = args.is(0, 'EVALSHA') || args.is(0, 'EVALSHA_RO') ? cache.find(args, 1) : undefined
-  if (script === undefined) return undefined
-  const head = Args.from(args.is(0, 'EVALSHA') ? 'EVAL' : 'EVAL_RO', script.source).bytes
-  return Buffer.concat([
-    Buffer.from(`*${args.count}`),
-    head.subarray('*2'.length),
-    args.bytes.subarray(args.ends[1]! + 2, args.requestEnd),
-  ])
 }

@@ -135,6 +135,18 @@ export interface Bound {
   readonly beyond: string
 }
 
+/** A line of MESH INFO, the metric that shows it, and its value of that metric's label. */
+export type Figure = readonly [name: string, value: string | number, metric?: FigureMetric, label?: string]
+
+export interface FigureMetric {
+  readonly help: string
+  readonly label?: string
+  /** The values of the label, if a scrape lists them in another sequence than MESH INFO. */
+  readonly sequence?: readonly string[]
+  /** The factor from the unit of the figure to the unit of the metric. */
+  readonly scale?: number
+}
+
 export interface MeshEvent {
   readonly atMs: number
   readonly text: string
@@ -184,7 +196,7 @@ export interface MeshInterface {
   /** What the split-brain resolver would decide now, as text. */
   explainSplit(): string
   /** Figures for MESH INFO and for the mesh section of INFO, in order. */
-  figures(): readonly (readonly [name: string, value: string | number])[]
+  figures(): readonly Figure[]
   /** Injected faults between this node and its peers; null when debugging was not enabled at start. */
   readonly faults: Faults | null
   /** Undefined when done or started; else an error reply without its dash. */

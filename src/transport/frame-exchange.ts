@@ -14,7 +14,7 @@ import { Breaker } from './circuit-breaker.ts'
 import { hasRoomFor, longBodyBytesMax, prefixBytes, slowestBytesPerMs } from './frame.ts'
 import type { FlushableLink, LinkContext } from './link-context.ts'
 import { Output } from './link-output.ts'
-import { type Answered, type Correspondent, type FailReason, type LinkLimits, nothing } from './link-ports.ts'
+import { type Answered, type FailReason, type LinkLimits, nothing } from './link-ports.ts'
 import { detailLengthMax, ownNumberMax, type VerbRow, verbs } from './verbs.ts'
 
 /** Added to the size of every ask, however short, when limits are checked. */
@@ -103,10 +103,10 @@ export class Exchange {
     this.#markAnswered(correlation)
     const bytes = end - start
     if (bytes > longBodyBytesMax) {
-      this.#putFailure(correlation, 'unanswered', 'the reply is too long')
+      this.putFailure(correlation, 'unanswered', 'the reply is too long')
     } else if (!hasRoomFor(bytes, this.output.queuedBytes, this.context.limits.answersBytesMax)) {
       this.context.counters.repliesWithheld++
-      this.#putFailure(correlation, 'unanswered', 'the peer does not read its replies')
+      this.putFailure(correlation, 'unanswered', 'the peer does not read its replies')
     } else {
       this.put(verbs.answer, correlation, fields, body, start, end)
     }
@@ -114,7 +114,7 @@ export class Exchange {
 
   fail(correlation: number, detail: string, isOpen: boolean): void {
     this.#markAnswered(correlation)
-    this.#putFailure(correlation, isOpen ? 'unanswered' : 'refused', detail)
+    this.putFailure(correlation, isOpen ? 'unanswered' : 'refused', detail)
   }
 
   /** Queues a frame, exempt from all limits. */
@@ -153,39 +153,6 @@ export class Exchange {
     this.announce()
   }
 
-  /** A frame of an identified peer. Returns what is wrong with the frame, or an empty string. */
-  onFrame(
-    from: Correspondent,
-    number: number,
-    correlation: number,
-    fields: readonly unknown[],
-    bytes: Buffer,
-    bodyAt: number,
-    end: number,
-  ): string {
-    if (number === verbs.answer.number) return this.#onAnswer(correlation, fields, bytes, bodyAt, end)
-    const row = this.context.verbs.rowOf(number)
-    const isOwn = number <= ownNumberMax
-    if (row === undefined || (!isOwn && this.context.verbs.handlerOf(number) === undefined)) {
-      this.context.counters.unknownVerbs++
-      if (correlation !== 0) this.#putFailure(correlation, 'refused', 'unknown verb')
-      return ''
-    }
-    const isAsk = row.answer !== undefined || number === verbs.failure.number
-    if (!areFields(row.fields, fields) || end - bodyAt > row.bodyBytesMax || isAsk !== (correlation !== 0))
-      return `malformed ${row.name} frame`
-    if (!isOwn) return this.#serve(from, row, correlation, fields, bytes, bodyAt, end)
-    if (number === verbs.failure.number) {
-      const ask = this.#takeAnswered(correlation)
-      if (ask !== undefined)
-        this.context.failAsk(ask, FAILURES[fields[0] as number] ?? 'unanswered', fields[1] as string)
-      return ''
-    }
-    if (row.answer === undefined) return `${row.name} frame after the handshake`
-    this.put(verbs.answer, correlation, [], nothing, 0, 0)
-    return ''
-  }
-
   /** `isBusy`: the peer has reported that it is busy, so missed deadlines do not count for the circuit breaker. */
   onTick(nowMs: number, isBusy: boolean): void {
     this.asks.takeExpired(nowMs, this.context.patientMs(), (ask) => {
@@ -201,7 +168,8 @@ export class Exchange {
     this.owed.clear()
   }
 
-  #onAnswer(
+  /** Returns what is wrong with the reply, or an empty string. */
+  onAnswer(
     correlation: number,
     fields: readonly unknown[],
     bytes: Buffer,
@@ -222,30 +190,21 @@ export class Exchange {
     return ''
   }
 
-  #serve(
-    from: Correspondent,
-    row: VerbRow,
-    correlation: number,
-    fields: readonly unknown[],
-    bytes: Buffer,
-    bodyAt: number,
-    end: number,
-  ): string {
-    const { arrival, limits, counters } = this.context
-    if (row.isRoutine !== true) counters.workFrames++
-    if (correlation !== 0) {
-      if (this.owed.has(correlation)) return 'duplicate number of a request that is still open'
-      if (this.owed.size >= limits.owedCountMax || this.output.queuedBytes > limits.outputBytesMax) {
-        counters.asksRefused++
-        this.#putFailure(correlation, 'overload', 'too many requests are waiting')
-        return ''
-      }
-      this.owed.add(correlation)
+  onFailure(correlation: number, reason: number, detail: string): void {
+    const ask = this.#takeAnswered(correlation)
+    if (ask !== undefined) this.context.failAsk(ask, FAILURES[reason] ?? 'unanswered', detail)
+  }
+
+  /** True: this node owes the peer a reply from now on. False: the request was refused. */
+  admitRequest(correlation: number): boolean {
+    const { counters, limits } = this.context
+    if (this.owed.size >= limits.owedCountMax || this.output.queuedBytes > limits.outputBytesMax) {
+      counters.asksRefused++
+      this.putFailure(correlation, 'overload', 'too many requests are waiting')
+      return false
     }
-    arrival.set(correlation, fields, bytes, bodyAt, end)
-    this.context.verbs.handlerOf(row.number)!(from, arrival)
-    arrival.clear()
-    return ''
+    this.owed.add(correlation)
+    return true
   }
 
   /** Undefined: the ask has failed before. Replies to pings do not close the circuit: they only show a living process. */
@@ -289,7 +248,7 @@ export class Exchange {
     return correlation
   }
 
-  #putFailure(correlation: number, reason: FailReason, detail: string): void {
+  putFailure(correlation: number, reason: FailReason, detail: string): void {
     const fields = [FAILURES.indexOf(reason), detail.slice(0, detailLengthMax)]
     this.put(verbs.failure, correlation, fields, nothing, 0, 0)
   }

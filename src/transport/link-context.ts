@@ -16,6 +16,7 @@ import {
   Answer,
   type Answered,
   Arrival,
+  defaultLinkLimits,
   type FailReason,
   type LinkCounters,
   type LinkLimits,
@@ -28,16 +29,18 @@ import type { MeshPorts } from './wires.ts'
 export interface LinkContextOptions {
   readonly identity: MeshIdentity
   readonly ports: MeshPorts
-  readonly limits: LinkLimits
   readonly verbs: Verbs
   readonly log: Log
-  /** The clock for requests that clients wait for (client-clock.ts). */
-  patientMs(): number
-  /** Has the peer reported that it is busy? */
-  isBusy(id: string): boolean
-  /** Do heartbeats of the peer arrive? */
-  isBeating(id: string): boolean
-  /** There is something to flush; not called again until the flush. */
+  readonly linkLimits?: Partial<LinkLimits>
+  /** Holds back frames and the ends of links while a long script runs. Default: there is never a pause. */
+  readonly pause?: Pause
+  /** The clock for requests that clients wait for (client-clock.ts). Default: the monotonic clock. */
+  patientMs?(): number
+  /** Has the peer reported that it is busy? Default: never. */
+  isBusy?(id: string): boolean
+  /** Do heartbeats of the peer arrive? Default: no. */
+  isBeating?(id: string): boolean
+  /** There is something to flush at the end of this turn; not called again until the flush. */
   wake(): void
   /** A handler or a callback has thrown; its link is closed. */
   onFault(error: unknown): void
@@ -76,8 +79,7 @@ export class LinkContext {
   tickDueMs = Number.NEGATIVE_INFINITY
   /** The node is idle, so ticks are rare. */
   isIdle = false
-  /** Holds back frames and the ends of links while a long script runs. */
-  pause = new Pause()
+  readonly pause: Pause
   readonly #options: LinkContextOptions
   #linksCount: number
   #dirty: FlushableLink[]
@@ -87,7 +89,8 @@ export class LinkContext {
   constructor(options: LinkContextOptions) {
     this.identity = options.identity
     this.ports = options.ports
-    this.limits = options.limits
+    this.limits = { ...defaultLinkLimits(), ...options.linkLimits }
+    this.pause = options.pause ?? new Pause()
     this.verbs = options.verbs
     this.log = options.log
     this.counters = newLinkCounters()
@@ -105,15 +108,15 @@ export class LinkContext {
   }
 
   patientMs(): number {
-    return this.#options.patientMs()
+    return this.#options.patientMs?.() ?? this.ports.monotonicMs()
   }
 
   isBusy(id: string): boolean {
-    return this.#options.isBusy(id)
+    return this.#options.isBusy?.(id) ?? false
   }
 
   isBeating(id: string): boolean {
-    return this.#options.isBeating(id)
+    return this.#options.isBeating?.(id) ?? false
   }
 
   nextSerial(): number {

@@ -4,27 +4,18 @@
  */
 import type { Buffer } from 'node:buffer'
 import { splitAddress } from '../../gossip/index.ts'
-import type { Log } from '../log/log.ts'
-import type { RepeatLimit } from '../log/repeat-limit.ts'
 import { frameOf } from './frame.ts'
 import type { LinkContext } from './link-context.ts'
 import type { CloseReason, Refusal } from './link-ports.ts'
 import { NO_SECRET, refusalText, refusedHereText, turnedAwayText } from './refusal-texts.ts'
 import { verbs } from './verbs.ts'
 
-/** What the links of a node share for logging. */
-export interface LinkLogParts {
-  readonly log: Log
-  readonly told: RepeatLimit
-  readonly ports: { monotonicMs(): number }
-}
-
 export class LinkLog {
-  readonly #parts: LinkLogParts
+  readonly #parts: LinkContext
   readonly #direction: 'to' | 'from'
   readonly #remote: string
 
-  constructor(parts: LinkLogParts, direction: 'to' | 'from', remote: string) {
+  constructor(parts: LinkContext, direction: 'to' | 'from', remote: string) {
     this.#parts = parts
     this.#direction = direction
     this.#remote = remote

@@ -5,8 +5,10 @@
  * link. The worst that bytes from a peer can do is to close the link. Frames may be queued while the link is dialled.
  */
 import { Buffer } from 'node:buffer'
+import type { InputKind } from '../scheduling/pause.ts'
 import type { Circuit } from './circuit-breaker.ts'
-import { FrameReader, frameBytesMax, frameOf, headerLengthBytes } from './frame.ts'
+import { FrameReader, frameBytesMax, frameOf } from './frame.ts'
+import { dispatchFrame, type ReceivingLink } from './frame-dispatch.ts'
 import { Exchange } from './frame-exchange.ts'
 import { type Greeting, Handshake } from './handshake.ts'
 import { HandshakeDeadline } from './handshake-deadline.ts'
@@ -16,7 +18,6 @@ import { LinkLog } from './link-log.ts'
 import {
   type Answered,
   type CloseReason,
-  type Correspondent,
   type FarewellReason,
   type LinkOwner,
   noPeer,
@@ -30,7 +31,7 @@ import type { Wire, WireEnd, WireEvents } from './wires.ts'
 
 export type LinkState = 'opening' | 'greeting' | 'up' | 'closed'
 
-export class Link implements Correspondent, WireEvents {
+export class Link implements ReceivingLink, WireEvents {
   readonly context: LinkContext
   /** Who dialled: this node (`to`) or the peer (`from`). */
   readonly direction: 'to' | 'from'
@@ -259,7 +260,7 @@ export class Link implements Correspondent, WireEvents {
     this.deadline.onBytes()
     this.context.counters.bytesIn += chunk.length
     try {
-      if (!this.#reader.onBytes(chunk, this)) this.#refuseBytes('invalid frame length')
+      if (!this.#reader.onBytes(chunk, this)) this.refuseBytes('invalid frame length')
     } catch (error) {
       this.close('fault')
       this.context.onFault(error)
@@ -283,38 +284,18 @@ export class Link implements Correspondent, WireEvents {
 
   /** One frame, from the reader. */
   onFrame(bytes: Buffer, start: number, end: number): boolean {
-    const headerAt = start + headerLengthBytes
-    const bodyAt = headerAt + bytes.readUInt16BE(start)
-    const fields = bodyAt <= end ? this.context.headers.decode(bytes, headerAt, bodyAt) : undefined
-    if (fields === undefined) {
-      this.#refuseBytes('unreadable header')
-      return false
-    }
-    const number = fields.shift() as number
-    const correlation = fields.shift() as number
-    if (this.context.pause.isOn && this.#holdFrame(number, bytes.subarray(start, end))) return this.#isOpen()
-    this.context.counters.framesIn++
-    if (this.state === 'up') this.#onPeerFrame(number, correlation, fields, bytes, bodyAt, end)
-    else this.#onGreeting(number, fields, bytes.subarray(headerAt, bodyAt))
-    return this.#isOpen()
+    return dispatchFrame(this, this.#exchange, bytes, start, end) && this.#isOpen()
   }
 
-  /** False: the frame need not wait for the end of the pause. */
-  #holdFrame(number: number, frame: Buffer): boolean {
+  holdFrame(kind: InputKind, frame: Buffer): void {
     const { pause } = this.context
-    const kind = (this.isUp ? this.context.verbs.rowOf(number)?.kind : undefined) ?? 'data'
-    if (!pause.holds(kind)) return false
     // An unknown sender must not fill the queue. A peer dials again.
-    if (!this.#isEndHeld) this.close('deadline')
-    else {
-      const copy = Buffer.from(frame)
-      pause.run(kind, () => this.#isOpen() && this.onFrame(copy, 0, copy.length), copy.length)
-      if (pause.isFull) {
-        this.#wire?.pause()
-        pause.run('data', () => this.#wire?.resume())
-      }
-    }
-    return true
+    if (!this.#isEndHeld) return this.close('deadline')
+    const copy = Buffer.from(frame)
+    pause.run(kind, () => this.#isOpen() && this.onFrame(copy, 0, copy.length), copy.length)
+    if (!pause.isFull) return
+    this.#wire?.pause()
+    pause.run('data', () => this.#wire?.resume())
   }
 
   /** Replication reacts to the end of a link, so that end waits for a long script too. */
@@ -322,25 +303,12 @@ export class Link implements Correspondent, WireEvents {
     return this.context.pause.isOn && (this.isUp || this.direction === 'to')
   }
 
-  #onPeerFrame(
-    number: number,
-    correlation: number,
-    fields: readonly unknown[],
-    bytes: Buffer,
-    bodyAt: number,
-    end: number,
-  ): void {
-    const complaint = this.#exchange.onFrame(this, number, correlation, fields, bytes, bodyAt, end)
-    if (complaint !== '') {
-      this.#refuseBytes(complaint)
-    } else if (number === verbs.goodbye.number) {
-      this.farewell.isHeard = true
-      this.owner.onGoodbye(this, fields[0] === 'leaving' ? 'leaving' : 'duplicate')
-    }
-    if (this.farewell.isSaid) this.#exchange.announce()
+  onGoodbye(reason: FarewellReason): void {
+    this.farewell.isHeard = true
+    this.owner.onGoodbye(this, reason)
   }
 
-  #onGreeting(number: number, fields: readonly unknown[], header: Buffer): void {
+  onGreeting(number: number, fields: readonly unknown[], header: Buffer): void {
     const step = this.#handshake.onGreeting(number, fields, () => Buffer.from(header))
     if (step.send !== undefined) this.#greet(step.send)
     if (step.turnedAway !== undefined) {
@@ -411,7 +379,7 @@ export class Link implements Correspondent, WireEvents {
     return nowMs - this.#patience.heardAtMs < limits.pingBesideBeatsMs && this.context.isBeating(this.peer.id)
   }
 
-  #refuseBytes(why: string): void {
+  refuseBytes(why: string): void {
     this.context.counters.badFrames++
     this.#log.badFrame(why)
     this.close('bad-frame')

@@ -6,17 +6,13 @@
  */
 import type { Buffer } from 'node:buffer'
 import { splitAddress } from '../../gossip/index.ts'
-import type { Log } from '../log/log.ts'
 import { ConnectionPlaces } from './connection-places.ts'
 import { Link } from './link.ts'
-import { LinkContext } from './link-context.ts'
+import { LinkContext, type LinkContextOptions } from './link-context.ts'
 import {
   type Answered,
   type CloseReason,
-  defaultLinkLimits,
-  type LinkLimits,
   type LinkOwner,
-  type MeshIdentity,
   nothing,
   type PeerIdentity,
   type Refusal,
@@ -31,28 +27,13 @@ import {
   type PoolEvents,
   type PoolLimits,
 } from './pool-ports.ts'
-import type { Verbs } from './verb-handlers.ts'
 import type { VerbRow } from './verbs.ts'
 import type { Address, MeshPorts, Wire, WireEvents, Wires } from './wires.ts'
 
-export interface PoolOptions {
-  readonly identity: MeshIdentity
+export interface PoolOptions extends LinkContextOptions {
   readonly wires: Wires
-  readonly ports: MeshPorts
-  readonly verbs: Verbs
   readonly events: PoolEvents
-  readonly log: Log
   readonly limits?: Partial<PoolLimits>
-  readonly linkLimits?: Partial<LinkLimits>
-  /** The clock for requests that clients wait for. Default: the monotonic clock. */
-  patientMs?(): number
-  /** Has the peer reported that it is busy? Default: never. */
-  isBusy?(id: string): boolean
-  /** Do heartbeats of the peer arrive? Default: no. */
-  isBeating?(id: string): boolean
-  /** There is something to flush: call `flush` at the end of this turn. */
-  wake(): void
-  onFault(error: unknown): void
 }
 
 /** Events for a wire that is not accepted. */
@@ -74,19 +55,8 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   #isLeaving: boolean
 
   constructor(options: PoolOptions) {
-    const { identity, ports, verbs, log } = options
-    this.context = new LinkContext({
-      identity,
-      ports,
-      verbs,
-      log,
-      limits: { ...defaultLinkLimits(), ...options.linkLimits },
-      patientMs: () => options.patientMs?.() ?? ports.monotonicMs(),
-      isBusy: (id) => options.isBusy?.(id) ?? false,
-      isBeating: (id) => options.isBeating?.(id) ?? false,
-      wake: () => options.wake(),
-      onFault: (error) => options.onFault(error),
-    })
+    const { identity, ports } = options
+    this.context = new LinkContext(options)
     this.selfId = identity.id
     this.limits = { ...defaultPoolLimits(), ...options.limits }
     this.ports = ports

@@ -2,7 +2,7 @@
  * Verbs [Table]: the messages between peers, one row per verb.
  *
  * A row declares what a link must check before a handler sees a frame: its fields, the limit of
- * its body, and the shape of its reply. The module that owns a verb binds a handler to its name.
+ * its body, and the shape of its reply. The part that owns a verb binds a handler to its name, in its constructor.
  * To add a verb, add a row with a new number and call `bind` once.
  */
 import {

@@ -3,12 +3,11 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import test from 'node:test'
 import { Registry } from 'prom-client'
-import { figuresRead, meshMetrics, notMetrics } from '../../src/metrics/mesh-metrics.ts'
+import { meshMetrics } from '../../src/metrics/mesh-metrics.ts'
 import { METRIC_PREFIX } from '../../src/metrics/metric.ts'
 import { nodeMetrics } from '../../src/metrics/node-metrics.ts'
 import { withStage } from '../http/http-stage.ts'
-import { MeshProcesses } from '../support/mesh-processes.ts'
-import type { Reply } from '../support/reply.ts'
+import { figuresOf, MeshProcesses } from '../support/mesh-processes.ts'
 import { metricsPage } from './metrics-page.ts'
 
 const PAGE = new URL('../../docs/run/monitoring.md', import.meta.url)
@@ -65,25 +64,19 @@ test('a node has fewer than two thousand series even after every command was cal
     assert.ok(told.size < SERIES_MAX, `${told.size} series`)
   }))
 
-test('every figure of MESH INFO is a metric or listed as an exception', async () => {
+test('every metric of a mesh has a sample, and shows the figure of MESH INFO', async () => {
   const mesh = await MeshProcesses.start(3)
   try {
     const client = await mesh.at(0).connect()
-    const reply = await client.call('MESH', 'INFO')
-    const names = (reply.value as readonly Reply[])
-      .map(({ value }) => String(value))
-      .filter((_, at) => at % 2 === 0)
+    const figures = figuresOf(await client.call('MESH', 'INFO'))
     client.destroy()
-    const isKnown = (name: string) =>
-      figuresRead.has(name) || Object.keys(notMetrics).some((beginning) => name.startsWith(beginning))
-    assert.deepEqual(
-      names.filter((name) => !isKnown(name)),
-      [],
-    )
-    assert.deepEqual(
-      [...figuresRead].filter((name) => !names.includes(name)),
-      [],
-    )
+    const samples = await samplesOf(`http://127.0.0.1:${mesh.at(0).port + 2000}/metrics`)
+    const sampled = new Set([...samples.keys()].map((series) => series.split('{')[0]))
+    const withoutSample = meshMetrics.map(({ name }) => name).filter((name) => !sampled.has(name))
+    // No owner is away, so there are no hints.
+    assert.deepEqual(withoutSample, ['hints', 'hint_bytes'])
+    assert.equal(samples.get('nodes{state="known"}'), 3)
+    assert.equal(samples.get('replication_factor'), Number(figures.get('mesh_replication_factor')))
   } finally {
     await mesh.kill()
   }

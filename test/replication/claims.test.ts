@@ -64,9 +64,8 @@ test('a term promised by other owners binds as well, to the primary that uses it
 })
 
 test('an owner that loses a slot before it has learnt its promises confirms nothing there, and stops withholding confirmations for it', () => {
-  const claims = new Claims()
   const told: [slot: number, term: number][] = []
-  claims.onInformed = (...what) => void told.push(what)
+  const claims = new Claims((...what) => void told.push(what))
   claims.promise(1, 'a', 4)
   claims.inform(1)
   claims.release(1)

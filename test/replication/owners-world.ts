@@ -9,18 +9,19 @@ import { Config } from '../../src/config/index.ts'
 import { Log } from '../../src/log/log.ts'
 import { MeshAntiEntropy } from '../../src/mesh/anti-entropy.ts'
 import { Node } from '../../src/node/node.ts'
-import type { ExchangeParts } from '../../src/replication/owner-queries/key-pull.ts'
-import {
-  OwnerReplies,
-  READ_AUTHORITATIVE,
-  READ_ENTRIES,
-} from '../../src/replication/owner-queries/owner-replies.ts'
+import type { ExchangeParts, OwnerParts } from '../../src/replication/owner-queries/key-pull.ts'
+import { OwnerReplies } from '../../src/replication/owner-queries/owner-replies.ts'
 import { Claims } from '../../src/replication/ownership/claims.ts'
+import { CompleteSlots } from '../../src/replication/ownership/complete-slots.ts'
 import type { OwnersTable } from '../../src/replication/ownership/owners-table.ts'
 import { PastOwners } from '../../src/replication/ownership/past-owners.ts'
 import { SERVING, SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
-import { type PeerPort, writeKeyName } from '../../src/replication/peer-port.ts'
-import { bindVotes } from '../../src/replication/reads/primary-votes.ts'
+import {
+  type PeerPort,
+  READ_AUTHORITATIVE,
+  READ_ENTRIES,
+  writeKeyName,
+} from '../../src/replication/peer-port.ts'
 import { ReadIndex } from '../../src/replication/reads/read-index.ts'
 import { ImportingSlots } from '../../src/replication/rebalance/importing-slots.ts'
 import { MigratingSlots } from '../../src/replication/rebalance/migrating-slots.ts'
@@ -69,7 +70,7 @@ export class WorldNode implements PeerPort {
   readonly space: Keyspace
   readonly tombstones: Tombstones
   readonly roles: SlotRoles
-  readonly claims = new Claims()
+  readonly claims = new Claims((slot, term) => this.replica.onInformed(slot, term))
   readonly stalePrimaries: StalePrimaryNotices
   readonly replica: Replica
   readonly transfers: Transfers
@@ -80,6 +81,7 @@ export class WorldNode implements PeerPort {
   readonly migrating: MigratingSlots
   readonly recovery: SlotRecovery
   readonly exchange: ExchangeParts
+  readonly parts: OwnerParts
   readonly hints: Hints
   readonly readIndex: ReadIndex
   readonly answers: OwnerReplies
@@ -135,109 +137,86 @@ export class WorldNode implements PeerPort {
       isComplete: (slot) => this.recovery.isComplete(slot),
     })
     const wallMs = () => this.wallMs()
-    const isServing = () => this.isServing
     const monotonicMs = () => world.clock.nowMs
-    const ask = this.ask.bind(this)
-    this.transfers = new Transfers(this.space, this.replica, {
-      ask,
-      wallMs,
-    })
-    const { claims, replica, roles, space, transfers } = this
-    this.stalePrimaries = new StalePrimaryNotices({
-      roles,
-      claims,
+    const after = (delayMs: number, run: () => void) => world.clock.after(delayMs, run)
+    const clock = { monotonicMs, patientMs: monotonicMs, wallMs, after }
+    const { claims, past, replica, roles, space } = this
+    const context = {
+      selfId: this.id,
+      node: this.node.state,
+      effects: this.node.effects,
       peers: this,
-      fingerprint: () => world.fingerprint,
-    })
+      handlers: this.verbs,
+      completeSlots: new CompleteSlots(),
+      claims,
+      clock,
+      past,
+      roles,
+      space,
+      fingerprint: () => world.fingerprint - (world.unaware.has(this.id) ? 1 : 0),
+      mayAnswer: (peerId: string) => !this.buried.has(peerId) && world.isAlive(peerId),
+      isServing: () => this.isServing,
+      wake: () => this.#wake(),
+      admitEffects: (slot: number, senderId: string, term: number) =>
+        claims.promiseIfCurrent(slot, senderId, term),
+      noteTerm: (slot: number, term: number) => this.#noteTerm(slot, term),
+      onOutclaimed: (slots: readonly number[]) => this.recovery.onOutclaimed(slots),
+    }
+    this.transfers = new Transfers(context, replica)
     const counters = { pages: 0, keysPulled: 0, keysPushed: 0, bytesPulled: 0 }
     const exchange = { space, replica, peers: this, wallMs, deadlineMs: () => 200, counters }
     this.exchange = exchange
-    const fingerprint = () => world.fingerprint - (world.unaware.has(this.id) ? 1 : 0)
-    this.repairs = new PushQueue(exchange, transfers)
-    this.contents = new SlotStreamSource(space, { wallMs, isServing })
-    const mayAnswer = (peerId: string) => !this.buried.has(peerId) && world.isAlive(peerId)
-    const monotonicUs = () => ports.monotonicUs() + this.lookUs * this.looks++
-    const after = (delayMs: number, run: () => void) => world.clock.after(delayMs, run)
+    const { transfers } = this
+    const parts = { ...context, replica, transfers, exchange }
+    this.parts = parts
+    this.stalePrimaries = new StalePrimaryNotices({ ...parts, fingerprint: () => world.fingerprint })
+    this.repairs = new PushQueue(parts)
+    this.contents = new SlotStreamSource(parts)
     this.importing = new ImportingSlots(exchange, { monotonicMs, after, waitingSlots: () => this.waiting })
-    const migratingPorts = { monotonicMs, monotonicUs, fingerprint, mayAnswer, after, isServing }
-    this.migrating = new MigratingSlots({ roles, transfers, exchange }, migratingPorts)
-    const { importing, past, repairs } = this
-    claims.onInformed = (slot, term) => replica.onInformed(slot, term)
+    const slowClock = { ...clock, monotonicMs: () => monotonicMs() + (this.lookUs * this.looks++) / 1000 }
+    this.migrating = new MigratingSlots({ ...parts, clock: slowClock })
     const takenOver: number[] = []
-    this.recovery = new SlotRecovery(
-      { selfId: this.id, roles, claims, repairs, past, importing, exchange },
-      {
-        monotonicMs,
-        fingerprint,
-        mayAnswer: (peerId) => !this.buried.has(peerId),
-        takeOver: (slot) => {
-          if (takenOver.push(slot) === 1)
-            world.clock.after(0, () => this.recovery.onTakenOver(takenOver.splice(0)))
-        },
-        waitingSlots: () => this.waiting,
-        onRecovered: (slots) => {
-          for (const slot of slots) roles.noteRecovered(slot)
-          this.recoveredSlots.push(...slots)
-        },
-        onAllComplete: () => {
-          if (this.isMember) world.clock.after(1, () => world.announce(this))
-          return this.isMember
-        },
+    this.recovery = new SlotRecovery({
+      ...parts,
+      repairs: this.repairs,
+      importing: this.importing,
+      mayAnswer: (peerId) => !this.buried.has(peerId),
+      takeOver: (slot) => {
+        if (takenOver.push(slot) === 1)
+          world.clock.after(0, () => this.recovery.onTakenOver(takenOver.splice(0)))
       },
-    )
+      waitingSlots: () => this.waiting,
+      onRecovered: (slots) => {
+        for (const slot of slots) roles.noteRecovered(slot)
+        this.recoveredSlots.push(...slots)
+      },
+      onAllComplete: () => {
+        if (this.isMember) world.clock.after(1, () => world.announce(this))
+        return this.isMember
+      },
+    })
     this.hints = new Hints(transfers, {
-      monotonicMs,
+      ...parts,
       repair: (peerId, done) => this.repair.antiEntropy.repairPeer(peerId, done),
     })
-    // The test delivers effects, so none are in flight.
-    const batches = { hasTouched: false, forgetTouched() {}, joinWaiting() {} }
-    this.readIndex = new ReadIndex(
-      { space, effects: this.node.effects, roles, claims, batches },
-      {
-        ask,
-        monotonicMs,
-        patientMs: monotonicMs,
-        wake: () => this.#wake(),
-        noteTerm: (slot, term) => this.#noteTerm(slot, term),
-        compare: () => {},
-        isShared: (slot) => this.recovery.memory.isShared(slot),
-        resolvePossiblyDeleted: (key, done) => this.repair.zombieCheck.resolve([key], done),
-      },
-    )
-    this.answers = new OwnerReplies(
-      { selfId: this.id, space, roles, claims, replica },
-      {
-        wallMs,
-        fingerprint,
-        isComplete: (slot) => this.recovery.isComplete(slot),
-        isHeld: (slot) => this.migrating.isHeld(slot),
-        needsPastOwners: (slot) => past.areNeeded(slot),
-        neededPastOwners: (slot) => this.migrating.neededPastOwners(slot),
-        hasPulls: (slot) => this.pulling.has(slot),
-        onOutclaimed: (slots) => this.recovery.onOutclaimed(slots),
-      },
-    )
-    const { recovery } = this
-    this.repair = new MeshAntiEntropy(
-      { exchange, roles, recovery, transfers },
-      {
-        ...{ clock: { monotonicMs, wallMs, after }, fingerprint, random32: ports.random32 },
-        intervalMs: () => this.repairIntervalMs,
-        mayAnswer: (peerId) => !this.buried.has(peerId) && world.isAlive(peerId),
-        isAnyBehind: () => false,
-      },
-    )
-    this.answers.bind(this.verbs)
-    bindVotes(this.verbs, {
-      space,
-      vote: (slot, primary, term) => roles.owns(slot) && claims.promiseIfCurrent(slot, primary, term),
-      promisedTermOf: (slot) => claims.termOf(slot),
-      onFlush: (database, version) => replica.onFlush(database, version, this.wallMs()),
+    this.readIndex = new ReadIndex({
+      ...parts,
+      // The test delivers effects, so none are in flight.
+      batches: { hasTouched: false, forgetTouched() {}, joinWaiting() {} },
+      readRepair: { compare() {} },
+      resolvePossiblyDeleted: (key, done) => this.repair.zombieCheck.resolve([key], done),
     })
-    this.stalePrimaries.bind(this.verbs)
-    this.transfers.bind(this.verbs)
-    this.contents.bind(this.verbs)
-    this.repair.bind(this.verbs)
+    this.answers = new OwnerReplies({
+      ...parts,
+      migrating: this.migrating,
+      hasPulls: (slot) => this.pulling.has(slot),
+    })
+    this.repair = new MeshAntiEntropy({
+      ...parts,
+      recovery: this.recovery,
+      intervalMs: () => this.repairIntervalMs,
+      isAnyBehind: () => false,
+    })
   }
 
   wallMs(): number {
@@ -368,10 +347,7 @@ export class WorldNode implements PeerPort {
 
   onOwners(): void {
     this.past.follow(this.roles.table)
-    this.migrating.onOwners(
-      (slot) => this.recovery.isComplete(slot),
-      (slot) => this.past.wereNeeded(slot),
-    )
+    this.migrating.onOwners()
     this.recovery.onOwners()
   }
 

@@ -14,8 +14,7 @@ function scene(): {
   read(...keys: string[]): void
 } {
   const { key, nodes, world } = three()
-  const [{ space, transfers }] = nodes
-  const repair = new ReadRepair({ space, peers: nodes[0], transfers })
+  const repair = new ReadRepair(nodes[0].parts)
   const read = (...keys: string[]): void => {
     for (const one of keys) repair.compare({ database: 0, key: Buffer.from(one) }, ['n1', 'n2'])
     repair.flush()

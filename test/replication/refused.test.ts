@@ -2,40 +2,31 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { MeshReplication } from '../../src/mesh/replication.ts'
-import type { Batches } from '../../src/replication/writes/batches.ts'
 import type { RefusalReason } from '../../src/replication/writes/received-batches.ts'
 import type { Pool } from '../../src/transport/pool.ts'
+import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { OwnersWorld, slotOfKey } from './owners-world.ts'
 
 function healingOf(): MeshReplication {
   const [first] = OwnersWorld.noteRecovered(2).nodes
-  const { id, node, replica, roles } = first!
-  const batches = {} as Batches
-  const pool = { ask: () => {} } as unknown as Pool
-  return new MeshReplication(
-    { selfId: id, node, roles, batches, replica, pool },
-    {
-      clock: { monotonicMs: () => 0, patientMs: () => 0, wallMs: () => 0, after: () => {} },
-      random32: () => 1,
-      isRepairing: () => true,
-      repairIntervalMs: () => 0,
-      isAnyAway: () => false,
-      wake: () => {},
-      fingerprint: () => 0,
-      mayAnswer: () => true,
-      onReady: () => {},
-      waitingSlots: () => [],
-      isServing: () => false,
-      onRecovered: () => {},
-      onAllComplete: () => true,
-    },
-  )
+  return new MeshReplication({
+    ...first!.parts,
+    handlers: new Verbs(),
+    pool: {} as Pool,
+    replay: first!.node.replay,
+    eviction: first!.node.eviction,
+    isAnyAway: () => false,
+    onReady: () => {},
+    waitingSlots: () => [],
+    onRecovered: () => {},
+    onAllComplete: () => true,
+  })
 }
 
 function hintsAfter(reason: RefusalReason): number {
   const replication = healingOf()
   const key = Buffer.from('k')
-  replication.onRefused('n1', { batch: 1, index: 0, slot: slotOfKey('k'), database: 0, key, reason })
+  replication.writes.onRefused('n1', { batch: 1, index: 0, slot: slotOfKey('k'), database: 0, key, reason })
   return replication.hints.count
 }
 

@@ -116,7 +116,7 @@ test('a node that was unreachable learns the order of the databases when its lin
   assert.equal(stage.nodes[0]!.client().ask('SWAPDB 0 5', 'SWAPDB 5 1'), '+OK\r\n+OK\r\n')
   stage.alive.add('node-2')
   stage.update()
-  stage.nodes[0]!.scatterGather.onLinkUp('node-2')
+  stage.nodes[0]!.scatterGather.databases.onLinkUp('node-2')
   stage.settle(() => true)
   assert.deepEqual(stage.nodes[2]!.node.space.databaseMap, stage.nodes[0]!.node.space.databaseMap)
 })
@@ -131,7 +131,7 @@ test('a node that learns the order of the databases during a flush empties the r
   const client = stage.nodes[2]!.client()
   client.send('FLUSHDB')
   // Its links are up: messages of the peers arrive before their replies.
-  stage.nodes[0]!.scatterGather.onLinkUp('node-2')
+  stage.nodes[0]!.scatterGather.databases.onLinkUp('node-2')
   stage.settle(() => client.isAnswered)
   assert.equal(client.read(), '+OK\r\n')
   assert.equal(stage.nodes[0]!.client().ask('EXISTS one', 'SELECT 1', 'EXISTS zero'), ':0\r\n+OK\r\n:1\r\n')

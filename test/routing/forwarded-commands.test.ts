@@ -17,10 +17,11 @@ const NOT_FOR_PEERS = '-ERR this command is only for clients of this node, not f
 const KEY = keyOf(0, 'key')
 
 /** The reply to one request in a frame of the verb `forward`. */
-function forward({ node, scatterGather, router }: StageNode, words: readonly string[]): string {
+function forward(stageNode: StageNode, words: readonly string[]): string {
+  const { node, router } = stageNode
   const host = {
     slabs: new SlabPool(),
-    onRequest: scatterGather.onRequest.bind(scatterGather),
+    onRequest: stageNode.serve.bind(stageNode),
     onTurnStart: () => {
       node.executor.beginTurn(node.state.ports.wallMs())
       router.onTurnStart()

@@ -10,10 +10,10 @@ import { MeshEviction } from '../../src/mesh/eviction.ts'
 import { ReadLease } from '../../src/mesh/read-lease.ts'
 import { Node } from '../../src/node/node.ts'
 import { loadEngine } from '../../src/process/lua.ts'
+import type { MeshContext } from '../../src/replication/ownership/context.ts'
 import type { OwnersTable } from '../../src/replication/ownership/owners-table.ts'
 import { SERVING, SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
 import type { KeyName } from '../../src/replication/peer-port.ts'
-import { bindVotes } from '../../src/replication/reads/primary-votes.ts'
 import { ReadIndex } from '../../src/replication/reads/read-index.ts'
 import { Batches } from '../../src/replication/writes/batches.ts'
 import { writeLiving } from '../../src/replication/writes/entry-transfer.ts'
@@ -21,6 +21,7 @@ import { Replica } from '../../src/replication/writes/replica.ts'
 import { UnconfirmedWrites } from '../../src/replication/writes/unconfirmed-writes.ts'
 import { BlockingRequests } from '../../src/routing/blocking/blocking-requests.ts'
 import { frameNumberOf, rawsAt } from '../../src/routing/forwarding/forward-codec.ts'
+import { withScript } from '../../src/routing/forwarding/forward-protocol.ts'
 import {
   Forwarded,
   type ForwardedHost,
@@ -31,11 +32,11 @@ import { ReplyBacklog } from '../../src/routing/forwarding/reply-backlog.ts'
 import type { ForwardOutcome } from '../../src/routing/forwarding/reply-fetcher.ts'
 import type { RouterSettings } from '../../src/routing/forwarding/router-settings.ts'
 import { Forwards } from '../../src/routing/forwarding.ts'
+import { InternalCommands } from '../../src/routing/internal-commands/internal-commands.ts'
 import type { Counted } from '../../src/routing/pubsub/message-queue.ts'
 import { PubsubRelay } from '../../src/routing/pubsub/pubsub-relay.ts'
 import { Router } from '../../src/routing/router.ts'
 import { ScatterGather } from '../../src/routing/scatter-gather.ts'
-import { withScript } from '../../src/routing/scripts.ts'
 import type { Clock } from '../../src/scheduling/clock.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
 import type { Session } from '../../src/session/session.ts'
@@ -172,6 +173,7 @@ export class StageNode {
   readonly #stage: MeshStage
   readonly #bound = new Verbs()
   readonly #host: ForwardedHost
+  readonly #internal: InternalCommands
 
   constructor(stage: MeshStage, id: string, seed: number) {
     this.#stage = stage
@@ -208,15 +210,24 @@ export class StageNode {
       noteTerm: () => true,
       acknowledge: (sender) => this.#acknowledge(stage.node(sender)),
     })
-    this.eviction = new MeshEviction(this.node, {
+    const context: MeshContext = {
+      selfId: id,
+      node: state,
+      space,
+      effects,
       roles: this.roles,
-      pool: () => ({ ask: (...words) => this.#ask(...words) }),
-      clock,
+      peers: { ask: (...words) => this.#ask(...words) },
+      handlers: this.#bound,
+      clock: { ...clock, patientMs: monotonicMs },
+      fingerprint: () => 0,
+      mayAnswer: (peer) => stage.alive.has(peer),
+      isServing: () => false,
       wake: () => {},
-    })
-    this.eviction.bind(this.#bound)
-    this.readIndex = this.#makeReadIndex(monotonicMs)
-    this.unconfirmed = new UnconfirmedWrites({ space, effects, roles: this.roles, batches: this.batches })
+    }
+    this.eviction = new MeshEviction(this.node.eviction, context)
+    this.node.eviction.elsewhere = this.eviction
+    this.readIndex = this.#makeReadIndex(context)
+    this.unconfirmed = new UnconfirmedWrites({ ...context, batches: this.batches })
     this.forwards = new Forwards({
       ask: (peer, _previous, body, length, answered) => this.#forward(peer, body, length, answered),
       askReplies: (peer, client, bytes, answered) => this.#askReplies(peer, client, bytes, answered),
@@ -241,32 +252,30 @@ export class StageNode {
       },
       give: (buffer) => this.#host.slabs.give(buffer),
     })
-    const { batches, forwards, parking, roles, settings } = this
-    const call = executor.call
-    this.scatterGather = this.#makeSpreads()
-    this.scatterGather.bind(this.#bound)
-    this.waits = this.#makeWaits()
-    this.waits.bind(this.#bound)
-    const { eviction, readIndex, scatterGather, waits } = this
-    const lease = new ReadLease({ roles, readIndex }, { clock, wasSpokenFor: () => this.isSpokenFor })
-    this.router = new Router(
-      {
-        selfId: id,
-        copies: { admitRead: () => true },
-        space,
-        call,
-        roles,
-        batches,
-        eviction,
-        readIndex,
-        lease,
-        forwards,
-        parking,
-        scatterGather,
-        waits,
-      },
+    const { batches, eviction, forwards, parking, readIndex, replica, roles, settings } = this
+    const parts = {
+      ...context,
+      batches,
+      forwards,
+      parking,
+      readIndex,
+      replica,
       settings,
-    )
+      isEdge: false,
+      call: executor.call,
+      dispatch: this.node.dispatch,
+      copies: { admitRead: () => true },
+      host: this.#host,
+      run: (session: Session, args: Args) => this.#resume(session, args),
+      reachablePeers: () => [...stage.alive].filter((peer) => peer !== id),
+      onDatabasesSwapped: () => {},
+    }
+    this.#internal = new InternalCommands(parts)
+    this.scatterGather = new ScatterGather(parts, this.#internal)
+    this.waits = new BlockingRequests(parts)
+    const { scatterGather, waits } = this
+    const lease = new ReadLease({ ...parts, wasSpokenFor: () => this.isSpokenFor })
+    this.router = new Router({ ...parts, eviction, lease, scatterGather, waits })
     this.relay = this.#makeRelay()
     state.relay = stage.count === 1 ? null : this.relay
     state.router = this.router
@@ -300,7 +309,7 @@ export class StageNode {
     this.readIndex.onTick(this.#stage.nowMs)
     this.unconfirmed.onTick(this.#stage.nowMs)
     this.parking.onTick()
-    this.waits.onTick(this.#stage.nowMs)
+    this.waits.remote.onTick(this.#stage.nowMs)
   }
 
   turn(session: Session, args: Args): void {
@@ -334,31 +343,22 @@ export class StageNode {
     return out.copy()
   }
 
-  #makeReadIndex(monotonicMs: () => number): ReadIndex {
-    const { effects, space } = this.node
-    const { batches, promised, roles } = this
+  #makeReadIndex(context: MeshContext): ReadIndex {
+    const { batches, promised, replica, roles } = this
     const termOf = (slot: number): number =>
-      promised.get(slot) ?? (roles.roles[slot] === SERVING ? space.terms[slot]! : 0)
-    bindVotes(this.#bound, {
-      space,
-      vote: (slot, primary, term) =>
-        !this.uninformed.has(slot) && roles.acceptsFrom(slot, primary) && (promised.get(slot) ?? 0) <= term,
-      promisedTermOf: termOf,
-      onFlush: (database, version) => this.replica.onFlush(database, version, this.wallMs()),
+      promised.get(slot) ?? (roles.roles[slot] === SERVING ? context.space.terms[slot]! : 0)
+    return new ReadIndex({
+      ...context,
+      batches,
+      replica,
+      claims: { termOf, isInformed: (slot) => !this.uninformed.has(slot) },
+      completeSlots: { isShared: () => false },
+      readRepair: { compare() {} },
+      admitEffects: (slot, primary, term) =>
+        roles.acceptsFrom(slot, primary) && (promised.get(slot) ?? 0) <= term,
+      noteTerm: (slot, term) => void promised.set(slot, term),
+      resolvePossiblyDeleted: (name, done) => void this.late.push({ name, done }),
     })
-    return new ReadIndex(
-      { space, effects, roles, batches, claims: { termOf } },
-      {
-        ask: (...words) => this.#ask(...words),
-        monotonicMs,
-        patientMs: monotonicMs,
-        wake: () => {},
-        noteTerm: (slot, term) => void promised.set(slot, term),
-        compare: () => {},
-        isShared: () => false,
-        resolvePossiblyDeleted: (name, done) => void this.late.push({ name, done }),
-      },
-    )
   }
 
   #makeRoles(): SlotRoles {
@@ -389,7 +389,7 @@ export class StageNode {
     const { executor, space } = this.node
     return {
       slabs: new SlabPool(),
-      onRequest: (session, args) => this.scatterGather.onRequest(session, args),
+      onRequest: (session, args) => this.serve(session, args),
       onTurnStart: () => {
         executor.beginTurn(this.wallMs())
         this.router.onTurnStart()
@@ -403,50 +403,14 @@ export class StageNode {
 
   #resume(session: Session, args: Args): void {
     this.#host.onTurnStart()
-    this.scatterGather.onRequest(session, args)
+    this.serve(session, args)
     this.#host.onTurnEnd(session)
     this.router.onTurnEnd(session)
   }
 
-  #makeWaits(): BlockingRequests {
-    const { forwards, parking, roles } = this
-    const { executor } = this.node
-    return new BlockingRequests({
-      selfId: this.id,
-      call: executor.call,
-      roles,
-      forwards,
-      parking,
-      host: this.#host,
-      peers: { ask: (...words) => this.#ask(...words) },
-      run: (session, args) => this.#resume(session, args),
-      clock: this.clock,
-    })
-  }
-
-  #makeSpreads(): ScatterGather {
-    const stage = this.#stage
-    const { batches, forwards, parking, replica, roles, settings } = this
-    const { dispatch, executor, space, state } = this.node
-    const call = executor.call
-    return new ScatterGather({
-      readIndex: this.readIndex,
-      selfId: this.id,
-      node: state,
-      space,
-      call,
-      dispatch,
-      roles,
-      batches,
-      replica,
-      forwards,
-      parking,
-      settings,
-      host: this.#host,
-      peers: { ask: (...words) => this.#ask(...words) },
-      clock: this.clock,
-      reachablePeers: () => [...stage.alive].filter((peer) => peer !== this.id),
-    })
+  /** Serves a request that another node has forwarded, or that has waited. */
+  serve(session: Session, args: Args): void {
+    if (!this.#internal.takes(session, args)) this.node.dispatch.onRequest(session, args)
   }
 
   #makeRelay(): PubsubRelay {

@@ -99,11 +99,11 @@ test('RENAME moves the latest value if it changes meanwhile', () => {
     const stage = new MeshStage(3)
     const client = stage.nodes[0]!.client()
     client.ask(`SET ${A} old`)
-    const { scatterGather } = stage.nodes[1]!
-    const onRequest = scatterGather.onRequest.bind(scatterGather)
-    scatterGather.onRequest = (session, args) => {
+    const primary = stage.nodes[1]!
+    const onRequest = primary.serve.bind(primary)
+    primary.serve = (session, args) => {
       if (args.is(0, 'MESH-STORE') && args.is(3, '') === false) {
-        scatterGather.onRequest = onRequest
+        primary.serve = onRequest
         meanwhile(stage, 0, 'SET', A, 'new')
       }
       onRequest(session, args)
@@ -118,9 +118,9 @@ const LONG = Array.from({ length: 600 }, (_, i) => `member-${i}-${'x'.repeat(90)
 
 /** Runs before each request with this name that a node receives. */
 function onRequests(stage: MeshStage, number: number, name: string, run: (words: string[]) => void): void {
-  const { scatterGather } = stage.nodes[number]!
-  const onRequest = scatterGather.onRequest.bind(scatterGather)
-  scatterGather.onRequest = (session, args) => {
+  const primary = stage.nodes[number]!
+  const onRequest = primary.serve.bind(primary)
+  primary.serve = (session, args) => {
     if (args.is(0, name)) run(Array.from({ length: args.count }, (_, i) => args.text(i)))
     onRequest(session, args)
   }
@@ -130,10 +130,10 @@ test('RENAME has an open outcome if it has written the new key and its second at
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   client.ask(`SET ${A} old`)
-  const { scatterGather } = stage.nodes[1]!
-  const onRequest = scatterGather.onRequest.bind(scatterGather)
+  const primary = stage.nodes[1]!
+  const onRequest = primary.serve.bind(primary)
   let stores = 0
-  scatterGather.onRequest = (session, args) => {
+  primary.serve = (session, args) => {
     if (args.is(0, 'MESH-STORE')) {
       if (++stores > 1) return session.writer.error('OOM no room')
       meanwhile(stage, 0, 'SET', A, 'new')
@@ -232,9 +232,9 @@ test('if the old key cannot be removed, the value stays under both keys, and the
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   client.ask(`SET ${B} x`)
-  const { scatterGather } = stage.nodes[2]!
-  const onRequest = scatterGather.onRequest.bind(scatterGather)
-  scatterGather.onRequest = (session, args) => {
+  const primary = stage.nodes[2]!
+  const onRequest = primary.serve.bind(primary)
+  primary.serve = (session, args) => {
     if (args.is(0, 'MESH-STORE')) stage.nodes[0]!.deafTo.add('node-1')
     onRequest(session, args)
   }

@@ -5,22 +5,12 @@
  * Any edge node may be frozen at any time. So nothing here waits for one, and its state ends with its link.
  */
 import { edgesChanged } from '../../log/edge-sentences.ts'
-import type { Node } from '../../node/node.ts'
 import { hasRoomFor } from '../../transport/frame.ts'
 import type { Link } from '../../transport/link.ts'
 import { nothing } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import type { MeshMembers } from '../members.ts'
-import type { MeshRouting } from '../routing.ts'
-import type { MeshSettings } from '../settings.ts'
+import type { MeshParts } from '../parts.ts'
 import { encodeMembers } from './member-list.ts'
-
-interface EdgeLinksParts {
-  readonly node: Node
-  readonly members: MeshMembers
-  readonly routing: MeshRouting
-  readonly settings: MeshSettings
-}
 
 /** Edge nodes may come and go all the time: at most one log line in this time. */
 const LOG_MS = 10_000
@@ -28,7 +18,7 @@ const LOG_MS = 10_000
 export class EdgeLinks {
   /** Messages that one edge node has not taken yet, and those of all together. Long messages may take as much again. */
   readonly limits = { messageBytesEach: 32 * 2 ** 20, messageBytes: 256 * 2 ** 20 }
-  readonly #mesh: EdgeLinksParts
+  readonly #mesh: MeshParts
   readonly #links = new Map<string, Link>()
   /** Links that lack the present member list. */
   readonly #behind = new Set<Link>()
@@ -38,7 +28,7 @@ export class EdgeLinks {
   #unlogged = { connected: 0, gone: 0 }
   #loggedMs = Number.NEGATIVE_INFINITY
 
-  constructor(mesh: EdgeLinksParts) {
+  constructor(mesh: MeshParts) {
     this.#mesh = mesh
   }
 

@@ -14,24 +14,18 @@ import type { MemberBelief } from '../../replication/ownership/slot-roles.ts'
 import { backoffMs } from '../../transport/backoff.ts'
 import type { Link } from '../../transport/link.ts'
 import { nothing } from '../../transport/link-ports.ts'
-import type { Pool } from '../../transport/pool.ts'
 import type { PoolEvents } from '../../transport/pool-ports.ts'
-import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshEventLog } from '../event-log.ts'
 import type { MeshParts } from '../parts.ts'
+import type { MeshScripts } from '../scripts.ts'
 import { bestOf, decodeMemberList, type MemberList } from './member-list.ts'
 
 export interface EdgeParts extends MeshParts {
-  readonly pool: Pool
   readonly eventLog: MeshEventLog
-}
-
-export interface EdgePorts {
+  readonly scripts: MeshScripts
   /** Calls `run` after the input of this round of the event loop was read. */
   soon(run: () => void): void
-  /** Other data nodes are in reach now. */
-  onChanged(): void
 }
 
 /** How long requests wait for a link. After that only the keys of that node are refused. */
@@ -46,7 +40,6 @@ export class EdgeNode implements MemberBelief, PoolEvents {
   /** True: requests are parked. */
   isLinking = false
   readonly #mesh: EdgeParts
-  readonly #ports: EdgePorts
   /** By data node, the oldest link first: the latest list on its present link. */
   readonly #lists = new Map<string, MemberList & { orderVersion: number; order: Uint8Array }>()
   /** Data nodes whose links have not answered since a freeze. */
@@ -62,11 +55,18 @@ export class EdgeNode implements MemberBelief, PoolEvents {
   #ranWallMs: number
   #thawedMs: number | undefined
 
-  constructor(mesh: EdgeParts, ports: EdgePorts) {
+  constructor(mesh: EdgeParts) {
     this.#mesh = mesh
-    this.#ports = ports
     this.#ranMs = mesh.clock.monotonicMs()
     this.#ranWallMs = mesh.clock.wallMs()
+    mesh.handlers.bind('members', (from, { body, correlation, fields }) => {
+      const [replicationFactor, orderVersion, order] = fields as [number, number, Uint8Array]
+      const list = decodeMemberList(replicationFactor, body)
+      if (list === undefined) return from.fail(correlation, 'malformed member list')
+      from.answer(correlation, [])
+      this.#lists.set(from.peer.id, { ...list, orderVersion, order })
+      this.look()
+    })
   }
 
   get linkedCount(): number {
@@ -111,18 +111,6 @@ export class EdgeNode implements MemberBelief, PoolEvents {
     if (seeds.length === 0) log.warning(sentences.NO_SEEDS)
   }
 
-  bind(table: Verbs): void {
-    table.bind('busy-notice', (_from, { body }) => this.#mesh.busy.onDatagram(body))
-    table.bind('members', (from, { body, correlation, fields }) => {
-      const [replicationFactor, orderVersion, order] = fields as [number, number, Uint8Array]
-      const list = decodeMemberList(replicationFactor, body)
-      if (list === undefined) return from.fail(correlation, 'malformed member list')
-      from.answer(correlation, [])
-      this.#lists.set(from.peer.id, { ...list, orderVersion, order })
-      this.look()
-    })
-  }
-
   onLinkUp(id: string): void {
     const { clock, peerStatuses, routing, scripts } = this.#mesh
     peerStatuses.onLinkUp(id, clock.monotonicMs())
@@ -136,7 +124,7 @@ export class EdgeNode implements MemberBelief, PoolEvents {
     this.#unproven.delete(id)
     peerStatuses.onLinkDown(id, false)
     scripts.onLinkDown(id)
-    routing.onLinkDown(id)
+    routing.waits.onLinkDown(id)
     this.look()
     // Requests wait, so dial when the backoff ends, not at the tick after that.
     clock.after(pool.limits.backoff.firstMs, () => pool.to(id))
@@ -163,7 +151,7 @@ export class EdgeNode implements MemberBelief, PoolEvents {
     if (best !== undefined && !isEarly) this.#followed = best
     const hasChanged = this.#lookAtLinks(nowMs)
     if (this.#followed !== former) this.#follow(this.#followed!, former)
-    else if (hasChanged) this.#ports.onChanged()
+    else if (hasChanged) this.#mesh.onMembers(false)
     if (best === undefined) return this.#seek(nowMs)
     this.#seekCount = 0
     if (this.#thawedMs === undefined || this.isLinking) return
@@ -249,6 +237,6 @@ export class EdgeNode implements MemberBelief, PoolEvents {
       isAnswered = outcome.kind === 'answer'
       if (isAnswered && this.#unproven.delete(id)) this.look()
     })
-    this.#mesh.clock.after(waitMs, () => this.#ports.soon(() => isAnswered || link.close('dropped')))
+    this.#mesh.clock.after(waitMs, () => this.#mesh.soon(() => isAnswered || link.close('dropped')))
   }
 }

@@ -9,17 +9,17 @@ import type { NodeState } from '../../session/node-state.ts'
 import { TYPE_NAMES } from '../../store/entry.ts'
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
 import { KeyState } from '../../store/key-state.ts'
-import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshEventLog } from '../event-log.ts'
 import type { MeshParts } from '../parts.ts'
+import type { MeshReadiness } from '../readiness.ts'
 import type { AgentMethods, InputOf, OutputOf } from './agent-requests.ts'
 import { RecentLatency } from './recent-latency.ts'
 import type { KeyCopy, NodeFigures } from './reports.ts'
 import type { UdpProbes } from './udp-probes.ts'
 
 export interface ManagedMesh extends MeshParts {
-  readonly pool: Pool
+  readonly readiness: MeshReadiness
   readonly eventLog: MeshEventLog
   readonly udpProbes: UdpProbes
 }

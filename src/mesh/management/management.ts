@@ -37,7 +37,7 @@ export class Management {
     this.clock = clock
     this.#mesh = mesh
     this.#agent = new Agent(node, mesh)
-    mesh?.pool.context.verbs.bind('manage', (from, { body, correlation, fields }) => {
+    mesh?.handlers.bind('manage', (from, { body, correlation, fields }) => {
       const name = fields[0] as RequestName
       const input = Object.hasOwn(AGENT_REQUESTS, name)
         ? readJson<InputOf<RequestName>>(AGENT_REQUESTS[name].input, body.toString())

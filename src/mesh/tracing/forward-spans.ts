@@ -3,9 +3,14 @@
  * `Execute` at the primary lasts from the arrival of the frame until the replies leave.
  */
 import { EARLY_BYTES, earlyOf, frameNumberOf, replyEndsOf } from '../../routing/forwarding/forward-codec.ts'
-import type { ForwardItem, ForwardTracer, Frame } from '../../routing/forwarding/forward-frame.ts'
+import type {
+  ForwardItem,
+  ForwardTracer,
+  Frame,
+  FrameTracer,
+} from '../../routing/forwarding/forward-frame.ts'
 import type { Forwarded } from '../../routing/forwarding/forwarded-requests.ts'
-import type { Session, SessionTracer } from '../../session/session.ts'
+import type { Session } from '../../session/session.ts'
 import { errorOf, type Spans } from '../../tracing/spans.ts'
 import type { Traceparent } from '../../tracing/traceparent.ts'
 import type { Span } from '../../tracing/tracer-port.ts'
@@ -35,7 +40,6 @@ export class ForwardSpans implements ForwardTracer {
     if (contexts !== undefined) this.#contexts.send(peerId, number, contexts)
   }
 
-  /** A well-formed frame of requests has arrived. Null: none of them is traced. */
   onFrame(peerId: string, body: Buffer): TracedFrame | null {
     const contexts = this.#contexts.take(peerId, frameNumberOf(body))
     if (contexts === undefined) return null
@@ -49,7 +53,7 @@ export class ForwardSpans implements ForwardTracer {
   }
 }
 
-export class TracedFrame implements SessionTracer {
+class TracedFrame implements FrameTracer {
   span: Span | null = null
   readonly #byIndex: ReadonlyMap<number, Span>
   readonly #count: number
@@ -63,7 +67,6 @@ export class TracedFrame implements SessionTracer {
     this.span = this.#byIndex.get((session.link as Forwarded).requestIndex) ?? null
   }
 
-  /** `body`: the replies, early or final; undefined: the requests were malformed. */
   onReplies(body: Buffer | undefined, length: number): void {
     const ends = body && replyEndsOf(body, earlyOf(body, 0, length) ? EARLY_BYTES : 0, length, this.#count)
     for (const [index, span] of this.#byIndex)

@@ -11,19 +11,16 @@ import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
 import { type VerbRow, verbs } from '../../transport/verbs.ts'
-import { type ExchangeParts, pullKeys } from '../owner-queries/key-pull.ts'
+import { pullKeys } from '../owner-queries/key-pull.ts'
 import { SlotSummary } from '../owner-queries/slot-summary.ts'
-import type { SlotRoles } from '../ownership/slot-roles.ts'
 import { type KeyName, nameOf } from '../peer-port.ts'
 import { VersionList } from '../writes/entry-transfer.ts'
-import type { Transfers } from '../writes/transfers.ts'
 import { isPossiblyDeleted } from '../writes/zombie-rule.ts'
 import { bitsFor, FRESH_MS, isOldEnough } from './bucket-digest.ts'
 import { BucketList, bucketDigestOf } from './bucket-scan.ts'
 import { KeyBuckets } from './key-buckets.ts'
-import { keysIn, takeHead, writeHead } from './merkle-replies.ts'
+import { keysIn, type MerkleReplyParts, takeHead, writeHead } from './merkle-replies.ts'
 import { childrenOf, LEAF_LEVEL, leafParentOf, MerkleTree } from './merkle-tree.ts'
-import type { SlotScans } from './slot-scan.ts'
 
 /** Long enough for scans of the largest slots. */
 const DEADLINE_MS = 30_000
@@ -31,13 +28,7 @@ const PORTION_KEYS = 16_384
 const PORTION_SLOTS = 1024
 const NO_FIELDS: readonly number[] = []
 
-export interface ComparisonParts {
-  readonly exchange: ExchangeParts
-  readonly roles: SlotRoles
-  readonly transfers: Transfers
-  readonly scans: SlotScans
-  readonly fingerprint: () => number
-  readonly mayCompare: (slot: number) => boolean
+export interface ComparisonParts extends MerkleReplyParts {
   /** Calls `next` when the byte budget allows more work, in this tick or a later one. `bytes`: moved since the last call. */
   readonly pace: (bytes: number, next: () => void) => void
   /** Possibly deleted keys: the other owner does not know them, and may have forgotten their removal. */

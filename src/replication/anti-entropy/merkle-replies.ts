@@ -11,15 +11,13 @@
  *
  * A request changes nothing here except the marks, which travel in the heads.
  */
-import type { Clock } from '../../scheduling/clock.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
-import type { Verbs } from '../../transport/verb-handlers.ts'
+import type { OwnerParts } from '../owner-queries/key-pull.ts'
 import { SlotSummary, takeMarks, writeMarks } from '../owner-queries/slot-summary.ts'
-import type { SlotRoles } from '../ownership/slot-roles.ts'
 import { VersionList } from '../writes/entry-transfer.ts'
 import type { Replica } from '../writes/replica.ts'
 import { isPossiblyDeleted } from '../writes/zombie-rule.ts'
@@ -29,15 +27,8 @@ import { KeyBuckets } from './key-buckets.ts'
 import { childrenOf, LEAF_LEVEL, MerkleTree, nodeCount } from './merkle-tree.ts'
 import type { SlotScans } from './slot-scan.ts'
 
-export interface MerkleReplyParts {
-  readonly space: Keyspace
-  readonly roles: SlotRoles
-  readonly replica: Replica
+export interface MerkleReplyParts extends OwnerParts {
   readonly scans: SlotScans
-}
-
-export interface MerkleReplyPorts extends Pick<Clock, 'wallMs'> {
-  fingerprint(): number
   /** Has this node recovered the slot, so that a comparison makes sense? */
   mayCompare(slot: number): boolean
 }
@@ -60,30 +51,25 @@ export function takeHead(input: ByteReader, space: Keyspace, replica: Replica, n
 
 export class MerkleReplies {
   readonly #parts: MerkleReplyParts
-  readonly #ports: MerkleReplyPorts
   readonly #tree = new MerkleTree()
   readonly #summary = new SlotSummary()
   readonly #standing: KeyState
   readonly #out = new ByteWriter()
 
-  constructor(parts: MerkleReplyParts, ports: MerkleReplyPorts) {
+  constructor(parts: MerkleReplyParts) {
     this.#parts = parts
-    this.#ports = ports
     this.#standing = new KeyState(parts.space)
-  }
-
-  bind(table: Verbs): void {
-    table.bind('tree', (from, arrival) => this.#onTree(from, arrival))
-    table.bind('bucket-digests', (from, arrival) => this.#onBucketDigests(from, arrival))
-    table.bind('compare', (from, arrival) => this.#onCompare(from, arrival))
+    parts.handlers.bind('tree', (from, arrival) => this.#onTree(from, arrival))
+    parts.handlers.bind('bucket-digests', (from, arrival) => this.#onBucketDigests(from, arrival))
+    parts.handlers.bind('compare', (from, arrival) => this.#onCompare(from, arrival))
   }
 
   #onTree(from: Correspondent, { correlation, fields, bytes, start, end }: Arrival): void {
-    if (fields[0] !== this.#ports.fingerprint()) return from.fail(correlation, 'placement differs')
+    if (fields[0] !== this.#parts.fingerprint()) return from.fail(correlation, 'placement differs')
     const { replica, roles, space } = this.#parts
     const level = fields[1] as number
     const input = new ByteReader(bytes, start, end)
-    if (!takeHead(input, space, replica, this.#ports.wallMs()))
+    if (!takeHead(input, space, replica, this.#parts.clock.wallMs()))
       return from.fail(correlation, 'invalid flush marks')
     const out = this.#out
     out.clear()
@@ -113,14 +99,14 @@ export class MerkleReplies {
 
   #writeSlot(slot: number): void {
     if (this.#tree.isShared[slot] === 0) return
-    this.#out.u8(this.#ports.mayCompare(slot) ? 1 : 0)
+    this.#out.u8(this.#parts.mayCompare(slot) ? 1 : 0)
     this.#summary.measure(this.#parts.space, slot)
     this.#summary.write(this.#out)
     this.#out.u32(keysIn(this.#parts.space, slot))
   }
 
   #onBucketDigests(from: Correspondent, { correlation, fields, bytes, start, end }: Arrival): void {
-    if (fields[0] !== this.#ports.fingerprint()) return from.fail(correlation, 'placement differs')
+    if (fields[0] !== this.#parts.fingerprint()) return from.fail(correlation, 'placement differs')
     const input = new ByteReader(bytes, start, end)
     const asOfMs = input.f64()
     const buckets = KeyBuckets.readQuestion(input)
@@ -136,7 +122,7 @@ export class MerkleReplies {
   }
 
   #onCompare(from: Correspondent, { correlation, fields, bytes, start, end }: Arrival): void {
-    if (fields[0] !== this.#ports.fingerprint()) return from.fail(correlation, 'placement differs')
+    if (fields[0] !== this.#parts.fingerprint()) return from.fail(correlation, 'placement differs')
     const input = new ByteReader(bytes, start, end)
     const asOfMs = input.f64()
     const buckets = KeyBuckets.readChosen(input)
@@ -146,7 +132,7 @@ export class MerkleReplies {
     const out = new ByteWriter()
     if (!this.#writeVerdicts(new VersionList(input), asOfMs, out))
       return from.fail(correlation, 'not a list of versions')
-    const list = new BucketList(space, buckets, asOfMs, this.#ports.wallMs())
+    const list = new BucketList(space, buckets, asOfMs, this.#parts.clock.wallMs())
     const answered = () => {
       out.u8(list.isCut ? 1 : 0)
       out.raw(list.out.bytes, 0, list.out.length)
@@ -161,7 +147,7 @@ export class MerkleReplies {
     const wanted: number[] = []
     const older: number[] = []
     const late: number[] = []
-    space.nowMs = this.#ports.wallMs()
+    space.nowMs = this.#parts.clock.wallMs()
     for (let index = 0; list.next(); index++) {
       const slot = space.groups.slotOf(list.bytes, list.start, list.end)
       if (!roles.owns(slot)) continue
@@ -170,7 +156,7 @@ export class MerkleReplies {
       } else if (
         list.isEntry &&
         isPossiblyDeleted(space, standing, list.version) &&
-        this.#ports.mayCompare(slot)
+        this.#parts.mayCompare(slot)
       )
         late.push(index)
       else wanted.push(index)

@@ -9,12 +9,8 @@
  * comparisons would save next to nothing, and would let a difference last longer than the directive says. Clients come first:
  * each tick has a byte budget, and while the event loop lags, no comparison begins or goes on.
  */
-import type { Clock } from '../../scheduling/clock.ts'
-import type { Spans } from '../../tracing/spans.ts'
-import type { SlotRoles } from '../ownership/slot-roles.ts'
 import { Comparison, type ComparisonParts, type ComparisonResult } from './comparison.ts'
 import type { RepairedSlots } from './repaired-slots.ts'
-import type { SlotScans } from './slot-scan.ts'
 
 export interface AntiEntropyLimits {
   /** Pause before the next comparison with the same owner, in intervals. The rest of the interval is for the repairs. */
@@ -31,19 +27,11 @@ export interface AntiEntropyLimits {
 }
 
 export interface AntiEntropyParts extends Omit<ComparisonParts, 'pace' | 'isUrgent'> {
-  readonly scans: SlotScans
-  readonly roles: SlotRoles
   readonly repaired: RepairedSlots
-}
-
-export interface AntiEntropyPorts extends Pick<Clock, 'monotonicMs'> {
-  /** 32 random bits (jitter). */
-  random32(): number
   /** Differences are to be repaired within this time; 0: only by hand. */
   intervalMs(): number
   /** This node is ready, and none of its slots is recovering. */
   mayStart(): boolean
-  mayAsk(peerId: string): boolean
 }
 
 /** The comparisons with one other owner, for status reports. */
@@ -110,9 +98,7 @@ export class AntiEntropy {
   readonly durations = new DurationHistogram()
   /** When the next tick is due. */
   tickDueMs = Number.NEGATIVE_INFINITY
-  spans: Spans | null = null
   readonly #parts: AntiEntropyParts
-  readonly #ports: AntiEntropyPorts
   readonly #pairs = new Map<string, Pair>()
   readonly #orders: Order[] = []
   #running: Comparison | null = null
@@ -126,9 +112,8 @@ export class AntiEntropy {
   /** The interval when the directive was last read. */
   #intervalMs = 0
 
-  constructor(parts: AntiEntropyParts, ports: AntiEntropyPorts) {
+  constructor(parts: AntiEntropyParts) {
     this.#parts = parts
-    this.#ports = ports
   }
 
   get orderCount(): number {
@@ -143,7 +128,7 @@ export class AntiEntropy {
   onMembers(): void {
     const { roles } = this.#parts
     const ids = new Set(roles.groups.flatMap(({ peerIds }) => peerIds))
-    const there = [...ids].filter((id) => this.#ports.mayAsk(id))
+    const there = [...ids].filter((id) => this.#parts.mayAnswer(id))
     const owners = `${this.#parts.fingerprint()} ${there.sort().join()}`
     if (owners === this.#owners) return
     this.#owners = owners
@@ -154,9 +139,9 @@ export class AntiEntropy {
 
   /** Makes a comparison with every other owner due soon. */
   #hasten(): void {
-    this.#intervalMs = this.#ports.intervalMs()
+    this.#intervalMs = this.#parts.intervalMs()
     for (const pair of this.#pairs.values()) {
-      pair.dueMs = this.#ports.monotonicMs() + this.limits.soonMs * this.#random()
+      pair.dueMs = this.#parts.clock.monotonicMs() + this.limits.soonMs * this.#random()
     }
   }
 
@@ -190,19 +175,19 @@ export class AntiEntropy {
       this.counters.ticksLagged++
       return
     }
-    if (this.#ports.intervalMs() !== this.#intervalMs) this.#hasten()
+    if (this.#parts.intervalMs() !== this.#intervalMs) this.#hasten()
     this.#parts.scans.onTick()
     this.#resume()
     if (this.#running === null) this.#startNext(nowMs)
   }
 
   rows(): ComparisonRow[] {
-    const nowMs = this.#ports.monotonicMs()
+    const nowMs = this.#parts.clock.monotonicMs()
     return [...this.#pairs.values()].map(({ dueMs, endedMs, peerId, verdict }) => {
       const isRunning = this.#running?.peerId === peerId
       return {
         nodeId: peerId,
-        state: isRunning ? 'running' : this.#ports.mayAsk(peerId) ? 'waiting' : 'away',
+        state: isRunning ? 'running' : this.#parts.mayAnswer(peerId) ? 'waiting' : 'away',
         intervalMs: this.#intervalMs,
         dueInMs: isRunning ? 0 : Math.max(0, Math.round(dueMs - nowMs)),
         comparedMsAgo: Number.isFinite(endedMs) ? Math.round(nowMs - endedMs) : -1,
@@ -220,19 +205,19 @@ export class AntiEntropy {
   }
 
   #startNext(nowMs: number): void {
-    const mayStart = this.#ports.mayStart()
+    const mayStart = this.#parts.mayStart()
     // An owner that lacks writes does not wait for this node's recovery: slots that recover are left out.
     while (mayStart || this.#orders[0]?.done !== undefined) {
       const order = this.#orders.shift()
       if (order === undefined) break
-      if (this.#ports.mayAsk(order.peerId)) return this.#start(order, nowMs)
+      if (this.#parts.mayAnswer(order.peerId)) return this.#start(order, nowMs)
       this.counters.ordersDropped++
       order.done?.(false)
     }
-    if (!mayStart || this.#ports.intervalMs() === 0) return
+    if (!mayStart || this.#parts.intervalMs() === 0) return
     let first: Pair | undefined
     for (const pair of this.#pairs.values()) {
-      if (pair.dueMs > nowMs || !this.#ports.mayAsk(pair.peerId)) continue
+      if (pair.dueMs > nowMs || !this.#parts.mayAnswer(pair.peerId)) continue
       if (first === undefined || pair.dueMs < first.dueMs) first = pair
     }
     if (first !== undefined) this.#start({ peerId: first.peerId, slot: -1 }, nowMs)
@@ -249,7 +234,7 @@ export class AntiEntropy {
       },
     }
     this.#startedMs = nowMs
-    const span = this.spans?.startWith(peerId, 'MerkleSync', 'client')
+    const span = this.#parts.node.spans?.startWith(peerId, 'MerkleSync', 'client')
     this.#running = new Comparison(parts, peerId, slot, (repair) => {
       const { result } = repair
       span?.end(result.isDone ? undefined : 'incomplete', {
@@ -266,7 +251,7 @@ export class AntiEntropy {
 
   #onDone(repair: Comparison): void {
     const { open, peerId, result, slot, startedMs, tree } = repair
-    const nowMs = this.#ports.monotonicMs()
+    const nowMs = this.#parts.clock.monotonicMs()
     this.#running = null
     this.#note(repair, nowMs - this.#startedMs)
     const compared = slot === -1 ? tree.isShared : only(tree.isShared, slot)
@@ -281,7 +266,7 @@ export class AntiEntropy {
     if (slot !== -1) return
     const { restShareMax, restShareMin } = this.limits
     const restShare = restShareMin + (restShareMax - restShareMin) * this.#random()
-    pair.dueMs = nowMs + this.#ports.intervalMs() * restShare
+    pair.dueMs = nowMs + this.#parts.intervalMs() * restShare
   }
 
   #note({ result }: Comparison, tookMs: number): void {
@@ -299,7 +284,7 @@ export class AntiEntropy {
   }
 
   #random(): number {
-    return (this.#ports.random32() >>> 0) / 0x100000000
+    return (this.#parts.node.ports.random32() >>> 0) / 0x100000000
   }
 }
 

@@ -9,21 +9,13 @@
  */
 import { supersedes } from '../../store/conflict-rule.ts'
 import { KeyState } from '../../store/key-state.ts'
-import { type ExchangeParts, pullKeys } from '../owner-queries/key-pull.ts'
+import { type OwnerParts, pullKeys } from '../owner-queries/key-pull.ts'
 import { askVersions, type OwnedKey, pushTo } from '../owner-queries/key-versions.ts'
 import { STANDS_AS_ENTRY, STANDS_AS_TOMBSTONE, STANDS_NOWHERE } from '../owner-queries/owner-replies.ts'
-import type { SlotRoles } from '../ownership/slot-roles.ts'
 import type { KeyName } from '../peer-port.ts'
-import type { Transfers } from '../writes/transfers.ts'
 
 /** Keys being checked at the same time. More are found again when their slots are compared next. */
 const KEYS_MAX = 16_384
-
-export interface ZombieCheckParts {
-  readonly exchange: ExchangeParts
-  readonly roles: SlotRoles
-  readonly transfers: Transfers
-}
 
 interface PossibleZombie extends OwnedKey {
   readonly version: number
@@ -38,11 +30,11 @@ interface PossibleZombie extends OwnedKey {
 
 export class ZombieCheck {
   readonly counters = { asked: 0, confirmed: 0, outdated: 0, removed: 0, undecided: 0 }
-  readonly #parts: ZombieCheckParts
+  readonly #parts: OwnerParts
   readonly #standing: KeyState
   #asked = 0
 
-  constructor(parts: ZombieCheckParts) {
+  constructor(parts: OwnerParts) {
     this.#parts = parts
     this.#standing = new KeyState(parts.exchange.space)
   }

@@ -26,6 +26,7 @@ export class ConsistentCopies {
 
   constructor(parts: TailParts) {
     this.#parts = parts
+    parts.handlers.bind('scope-digest', (from, arrival) => this.#onAsked(from, arrival))
   }
 
   has(slot: number): boolean {
@@ -51,7 +52,7 @@ export class ConsistentCopies {
     if (this.#asked.size > 0) this.#asked.clear()
   }
 
-  onAsked(from: Correspondent, { correlation, fields }: Arrival): void {
+  #onAsked(from: Correspondent, { correlation, fields }: Arrival): void {
     const { batches, roles } = this.#parts
     const scope = fields[0] as number
     if (roles.roles[scope] !== SERVING) return from.fail(correlation, 'not the primary')

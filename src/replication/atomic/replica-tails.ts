@@ -1,6 +1,7 @@
 /**
- * Replica tails [Machine]: the replica's side of uncommitted tails (tails.ts). Every batch passes here on its way to replica.ts.
- * The writes of a marked batch are applied all at once, and only on top of the whole tail before them:
+ * Replica tails [Machine]: the replica's side of uncommitted tails (tails.ts). Marked batches, and the batches behind a
+ * waiting one, come here from writes/effect-frames.ts. The writes of a marked batch are applied all at once, and only on top
+ * of the whole tail before them:
  *
  *   the tail is here, and all effects fit   -> applied
  *   a later term is promised                -> all refused
@@ -9,8 +10,8 @@
  */
 import { KeyState } from '../../store/key-state.ts'
 import { hasRoomFor } from '../../transport/frame.ts'
+import type { ArrivedBatch } from '../writes/effect-frames.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
-import type { EffectBatch } from '../writes/replica-ports.ts'
 import { EffectFit } from './effect-fit.ts'
 import { keepable } from './tail.ts'
 import type { Mark } from './tail-codec.ts'
@@ -19,19 +20,9 @@ import type { TailSnapshots } from './tail-snapshots.ts'
 
 /** By then other replicas have mostly committed the tail, and the primary need not send its values. */
 const ASK_AFTER_MS = 10
-const NO_SCOPES: ReadonlySet<number> = new Set()
 
-export interface MarkedBatch extends EffectBatch {
+export interface MarkedBatch extends ArrivedBatch {
   readonly marks: readonly Mark[]
-  readonly isAwaited: boolean
-}
-
-export interface ReplicaTailPorts {
-  /** Applies and acknowledges the batch. Its effects in the scopes `refused` are outranked. */
-  apply(batch: MarkedBatch, refused: ReadonlySet<number>): void
-  /** Acknowledges the batch as lost. */
-  lose(batch: MarkedBatch): void
-  isFull(): boolean
 }
 
 interface Queue {
@@ -51,20 +42,22 @@ export class ReplicaTails {
   readonly counters = { waited: 0, lost: 0 }
   readonly #parts: TailParts
   readonly #snapshots: TailSnapshots
-  readonly #ports: ReplicaTailPorts
   readonly #standing: KeyState
   readonly #queues = new Map<string, Queue>()
 
-  constructor(parts: TailParts, snapshots: TailSnapshots, ports: ReplicaTailPorts) {
+  constructor(parts: TailParts, snapshots: TailSnapshots) {
     this.#parts = parts
     this.#snapshots = snapshots
-    this.#ports = ports
     this.#standing = new KeyState(parts.space)
   }
 
   /** Of the primary with the most. */
   get waitingBytes(): number {
     return Math.max(0, ...[...this.#queues.values()].map(({ bytes }) => bytes))
+  }
+
+  isWaiting(sender: string): boolean {
+    return this.#queues.has(sender)
   }
 
   /** Uses the bytes during the call only. */
@@ -122,13 +115,13 @@ export class ReplicaTails {
   #lose(sender: string, { batches }: Queue): void {
     this.#queues.delete(sender)
     this.counters.lost += batches.length
-    for (const batch of batches) this.#ports.lose(batch)
+    for (const batch of batches) this.#parts.writes.lose(batch)
   }
 
   /** False: the batch has to wait, and nothing has changed. */
   #apply(batch: MarkedBatch): boolean {
     if (batch.marks.length === 0) {
-      this.#ports.apply(batch, NO_SCOPES)
+      this.#parts.writes.apply(batch, null)
       return true
     }
     const { tails } = this.#parts
@@ -141,7 +134,7 @@ export class ReplicaTails {
       tails.add(tail, { bytes, starts: effects.starts, last: mark.last })
       tails.commit(tail, mark.committed)
     }
-    this.#ports.apply(batch, refused)
+    this.#parts.writes.apply(batch, refused.size === 0 ? null : (slot) => refused.has(tails.scopeOf(slot)))
     return true
   }
 
@@ -179,7 +172,7 @@ export class ReplicaTails {
     const tail = tails.byScope.get(mark.slot)
     const heldUpTo = Math.max(mark.committed, tail?.term === mark.term ? tail.last : 0)
     if (mark.last <= heldUpTo) return true
-    if (this.#ports.isFull() || replica.isSkewed(mark.last, clock.wallMs())) return false
+    if (this.#parts.eviction.isOverCeiling() || replica.isSkewed(mark.last, clock.wallMs())) return false
     return effects.isFitting && mark.previous <= heldUpTo
   }
 }

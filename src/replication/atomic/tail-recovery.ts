@@ -55,6 +55,7 @@ export class TailRecovery implements RecoveredTails {
   constructor(parts: TailRecoveryParts) {
     this.#parts = parts
     this.#standing = new KeyState(parts.space)
+    parts.handlers.bind('collect-tails', (from, arrival) => this.#onAsked(from, arrival))
   }
 
   collect(
@@ -85,7 +86,7 @@ export class TailRecovery implements RecoveredTails {
     peers.ask(peerId, verbs.collectTails, [], body.bytes, DEADLINE_MS, answered, 0, body.length)
   }
 
-  onAsked(from: Correspondent, { bytes, correlation, end, start }: Arrival): void {
+  #onAsked(from: Correspondent, { bytes, correlation, end, start }: Arrival): void {
     this.#parts.primary.update()
     const input = new ByteReader(bytes, start, end)
     const out = new ByteWriter()

@@ -25,24 +25,16 @@ import {
 } from './tail-codec.ts'
 import { DEADLINE_MS, type TailParts } from './tail-parts.ts'
 
-export interface SnapshotPorts {
-  /** Is this replica importing the slot, and has no owner reported a later term? Then the tail may hold confirmed writes. */
-  isImporting(slot: number, term: number): boolean
-  /** Deposes a primary with a lower term. False: the term is impossibly high. */
-  noteTerm(slot: number, term: number): boolean
-}
-
 export class TailSnapshots {
   readonly #parts: TailParts
   readonly #primary: PrimaryTails
-  readonly #ports: SnapshotPorts
   readonly #standing: KeyState
 
-  constructor(parts: TailParts, primary: PrimaryTails, ports: SnapshotPorts) {
+  constructor(parts: TailParts, primary: PrimaryTails) {
     this.#parts = parts
     this.#primary = primary
-    this.#ports = ports
     this.#standing = new KeyState(parts.space)
+    parts.handlers.bind('tails', (from, arrival) => this.#onAsked(from, arrival))
   }
 
   /** Replaces the entries of a frame that are in tails by snapshots of these tails. */
@@ -118,7 +110,7 @@ export class TailSnapshots {
     peers.ask(primaryId, verbs.tails, [wantsEntries], body.bytes, DEADLINE_MS, answered, 0, body.length)
   }
 
-  onAsked(from: Correspondent, { body, correlation, fields }: Arrival): void {
+  #onAsked(from: Correspondent, { body, correlation, fields }: Arrival): void {
     const marks = readMarks(body)
     if (marks === undefined) return from.fail(correlation, 'not a list of marks')
     this.#primary.update()
@@ -149,7 +141,7 @@ export class TailSnapshots {
     if (term < tails.servedTerms[scope]! || (last > committed && !this.#mayTake(snapshot))) return false
     // This node has made these writes itself.
     if (term === space.terms[scope]) return true
-    if (!this.#ports.noteTerm(scope, term)) return false
+    if (!this.#parts.noteTerm(scope, term)) return false
     const tail = tails.open(scope, term, 0)
     const entries = new EffectReader(snapshot.entries, snapshot.entries.length)
     const starts: number[] = []
@@ -163,6 +155,6 @@ export class TailSnapshots {
   #mayTake({ last, slot, term }: Mark): boolean {
     const { claims, clock, replica, roles, tails } = this.#parts
     if (!roles.owns(slot) || replica.isSkewed(last, clock.wallMs())) return false
-    return term >= claims.termOf(tails.scopeOf(slot)) || this.#ports.isImporting(slot, term)
+    return term >= claims.termOf(tails.scopeOf(slot)) || this.#parts.isImporting(slot, term)
   }
 }

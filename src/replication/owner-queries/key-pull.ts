@@ -6,9 +6,10 @@ import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { type KeyName, type PeerPort, writeKeyName } from '../peer-port.ts'
+import type { OwnerContext } from '../ownership/context.ts'
+import { type KeyName, type PeerPort, READ_ENTRIES, writeKeyName } from '../peer-port.ts'
 import type { Replica } from '../writes/replica.ts'
-import { READ_ENTRIES } from './owner-replies.ts'
+import type { Transfers } from '../writes/transfers.ts'
 
 /** What pulls and pushes need. */
 export interface ExchangeParts {
@@ -19,6 +20,13 @@ export interface ExchangeParts {
   /** How long a reply with a page, or with a page's entries, may take. */
   readonly deadlineMs: () => number
   readonly counters: { pages: number; keysPulled: number; keysPushed: number; bytesPulled: number }
+}
+
+/** What a part needs to query other owners and to move entries. */
+export interface OwnerParts extends OwnerContext {
+  readonly replica: Replica
+  readonly transfers: Transfers
+  readonly exchange: ExchangeParts
 }
 
 export interface PulledKeys {

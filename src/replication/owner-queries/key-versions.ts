@@ -5,8 +5,7 @@
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { type KeyName, type PeerPort, writeKeyName } from '../peer-port.ts'
-import { READ_STANDINGS } from './owner-replies.ts'
+import { type KeyName, type PeerPort, READ_STANDINGS, writeKeyName } from '../peer-port.ts'
 
 const DEADLINE_MS = 5000
 

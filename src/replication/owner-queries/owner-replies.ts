@@ -6,21 +6,16 @@
  * reply includes everything that they will ever have confirmed with this owner's help. Effects that still wait for a
  * whole entry could yet be confirmed: a claim of their slot is granted only after that entry has arrived.
  */
-import type { Clock } from '../../scheduling/clock.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
-import type { Keyspace } from '../../store/keyspace.ts'
 import { carriedBytesMax } from '../../transport/frame.ts'
 import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
-import type { Verbs } from '../../transport/verb-handlers.ts'
-import type { Claims } from '../ownership/claims.ts'
-import type { SlotRoles } from '../ownership/slot-roles.ts'
-import { KeyNames } from '../peer-port.ts'
+import { KeyNames, READ_AUTHORITATIVE, READ_STANDINGS } from '../peer-port.ts'
 import { dropIfOversized, VersionList, writeStanding } from '../writes/entry-transfer.ts'
-import type { Replica } from '../writes/replica.ts'
 import { isPossiblyDeleted } from '../writes/zombie-rule.ts'
 import { AnswerWriter, QueryReader } from './digest-query-codec.ts'
+import type { OwnerParts } from './key-pull.ts'
 import {
   COMPLETE,
   GRANTED,
@@ -33,33 +28,12 @@ import {
 } from './slot-summary.ts'
 import { writePage } from './version-page.ts'
 
-/** Flags of a read. */
-export const READ_STANDINGS = 0
-export const READ_ENTRIES = 1
-/** Only from a complete copy: no entry in the reply then means that there is no such key. */
-export const READ_AUTHORITATIVE = 2
-
 /** State of a key in a reply. This one comes with the version up to which its database was flushed, or 0. */
 export const STANDS_NOWHERE = 0
 export const STANDS_AS_ENTRY = 1
 export const STANDS_AS_TOMBSTONE = 2
 /** This node's copy of the slot is incomplete: it does not know. */
 export const STANDS_UNKNOWN = 3
-
-export interface AnswerPorts extends Pick<Clock, 'wallMs'> {
-  fingerprint(): number
-  isComplete(slot: number): boolean
-  /** This node owned the slot, had a complete copy, and still has it. */
-  isHeld(slot: number): boolean
-  /** Must past owners still reply before the slot may be served? */
-  needsPastOwners(slot: number): boolean
-  /** The same for a slot that this node no longer owns, as of the moment it lost the slot. */
-  neededPastOwners(slot: number): boolean
-  /** Do effects on this slot wait for a whole entry here? */
-  hasPulls(slot: number): boolean
-  /** This node was the primary of these slots until another owner claimed them. */
-  onOutclaimed(slots: readonly number[]): void
-}
 
 export interface AnswerLimits {
   /** Bytes of whole entries in one reply; beyond, the asker asks again for the rest. */
@@ -68,19 +42,17 @@ export interface AnswerLimits {
   entryBytesMax: number
 }
 
-export interface AnswerParts {
-  readonly selfId: string
-  readonly space: Keyspace
-  readonly roles: SlotRoles
-  readonly claims: Claims
-  readonly replica: Replica
+export interface AnswerParts extends OwnerParts {
+  /** The slots that this node no longer owns (rebalance/migrating-slots.ts). */
+  readonly migrating: { isHeld(slot: number): boolean; neededPastOwners(slot: number): boolean }
+  /** Do effects on this slot wait for a whole entry here? */
+  hasPulls(slot: number): boolean
 }
 
 export class OwnerReplies {
   limits: AnswerLimits = { entriesBytes: 1024 * 1024, entryBytesMax: carriedBytesMax }
   readonly counters = { outclaimed: 0, oversized: 0 }
   readonly #parts: AnswerParts
-  readonly #ports: AnswerPorts
   readonly #standing: KeyState
   readonly #summary = new SlotSummary()
   readonly #out = new ByteWriter()
@@ -88,21 +60,17 @@ export class OwnerReplies {
   #owners: readonly string[] | null = null
   #isAccepted = false
 
-  constructor(parts: AnswerParts, ports: AnswerPorts) {
+  constructor(parts: AnswerParts) {
     this.#parts = parts
-    this.#ports = ports
     this.#standing = new KeyState(parts.space)
-  }
-
-  bind(verbs: Verbs): void {
-    verbs.bind('digests', (from, arrival) => this.#onDigests(from, arrival))
-    verbs.bind('versions', (from, arrival) => this.#onVersions(from, arrival))
-    verbs.bind('offer', (from, arrival) => this.#onOffer(from, arrival))
-    verbs.bind('read', (from, arrival) => this.#onRead(from, arrival))
+    parts.handlers.bind('digests', (from, arrival) => this.#onDigests(from, arrival))
+    parts.handlers.bind('versions', (from, arrival) => this.#onVersions(from, arrival))
+    parts.handlers.bind('offer', (from, arrival) => this.#onOffer(from, arrival))
+    parts.handlers.bind('read', (from, arrival) => this.#onRead(from, arrival))
   }
 
   #onDigests(from: Correspondent, { correlation, fields, bytes, start, end }: Arrival): void {
-    if (fields[0] !== this.#ports.fingerprint()) return from.fail(correlation, 'placement differs')
+    if (fields[0] !== this.#parts.fingerprint()) return from.fail(correlation, 'placement differs')
     const { claims, replica, space } = this.#parts
     const nowMs = this.#begin()
     const input = new ByteReader(bytes, start, end)
@@ -127,18 +95,18 @@ export class OwnerReplies {
     else from.answer(correlation, [], this.#out.bytes, 0, this.#out.length)
     if (outclaimed.length === 0) return
     this.counters.outclaimed += outclaimed.length
-    this.#ports.onOutclaimed(outclaimed)
+    this.#parts.onOutclaimed(outclaimed)
   }
 
   #ownershipOf(slot: number): number {
     if (!this.#parts.roles.owns(slot)) return 0
-    const memory = this.#ports.isComplete(slot) ? OWNED | COMPLETE : OWNED
-    return this.#ports.needsPastOwners(slot) ? memory | NEEDS_PAST : memory
+    const memory = this.#parts.completeSlots.isComplete(slot) ? OWNED | COMPLETE : OWNED
+    return this.#parts.past.areNeeded(slot) ? memory | NEEDS_PAST : memory
   }
 
   #formerOwnershipOf(slot: number): number {
-    if (!this.#ports.isHeld(slot)) return HELD
-    return this.#ports.neededPastOwners(slot) ? HELD | COMPLETE | NEEDS_PAST : HELD | COMPLETE
+    if (!this.#parts.migrating.isHeld(slot)) return HELD
+    return this.#parts.migrating.neededPastOwners(slot) ? HELD | COMPLETE | NEEDS_PAST : HELD | COMPLETE
   }
 
   /**
@@ -158,7 +126,7 @@ export class OwnerReplies {
     const isOurs = claims.holderOf(slot) === selfId
     claims.promise(slot, claimant, term)
     if (isOurs && roles.primaryId(slot) === selfId) outclaimed.push(slot)
-    if (this.#ports.hasPulls(slot)) return 0
+    if (this.#parts.hasPulls(slot)) return 0
     return GRANTED
   }
 
@@ -193,7 +161,11 @@ export class OwnerReplies {
     const { roles, space } = this.#parts
     const slot = this.#parts.space.groups.slotOf(bytes, start, end)
     if (!roles.owns(slot)) return false
-    return !isEntry || !isPossiblyDeleted(space, this.#standing, version) || !this.#ports.isComplete(slot)
+    return (
+      !isEntry ||
+      !isPossiblyDeleted(space, this.#standing, version) ||
+      !this.#parts.completeSlots.isComplete(slot)
+    )
   }
 
   #onRead(from: Correspondent, { correlation, fields, bytes, start, end }: Arrival): void {
@@ -238,7 +210,7 @@ export class OwnerReplies {
   }
 
   #begin(): number {
-    const nowMs = this.#ports.wallMs()
+    const nowMs = this.#parts.clock.wallMs()
     this.#parts.space.nowMs = nowMs
     this.#out.clear()
     return nowMs

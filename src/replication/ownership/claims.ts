@@ -17,9 +17,11 @@ const NAMES_MAX = 0xffff
 /** Terms may jump by this much. At ten claims a second that is more than a day. */
 const TERM_JUMP_MAX = 2 ** 20
 
+/** Called once this owner knows what it has promised in the slot, including promises before its restart. */
+type OnInformed = (slot: number, promisedTerm: number) => void
+
 export class Claims {
-  /** Called once this owner knows what it has promised in the slot, including promises before its restart. */
-  onInformed: (slot: number, promisedTerm: number) => void = () => {}
+  readonly #onInformed: OnInformed
   /** By slot: the promised primary, as index of `#names`. */
   readonly #holders = new Uint16Array(SLOT_COUNT)
   readonly #terms = new Uint32Array(SLOT_COUNT)
@@ -29,6 +31,10 @@ export class Claims {
   #lastId = ''
   #lastNumber = NONE
   #hasLearnt = false
+
+  constructor(onInformed: OnInformed = () => {}) {
+    this.#onInformed = onInformed
+  }
 
   /** This process has never promised a slot, nor heard of a term. So it has taken no effects and served no slot either. */
   get isBlank(): boolean {
@@ -81,7 +87,7 @@ export class Claims {
   inform(slot: number): void {
     if (this.#isInformed[slot] === 1) return
     this.#isInformed[slot] = 1
-    this.onInformed(slot, this.#terms[slot]!)
+    this.#onInformed(slot, this.#terms[slot]!)
   }
 
   /** Empty: the slot is promised to no node, or to one unknown here. */
@@ -110,7 +116,7 @@ export class Claims {
   release(slot: number): void {
     this.#holders[slot] = NONE
     // A former owner confirms nothing: batches whose acknowledgement was withheld for this slot count as lost.
-    if (this.#isInformed[slot] === 0) this.onInformed(slot, Number.POSITIVE_INFINITY)
+    if (this.#isInformed[slot] === 0) this.#onInformed(slot, Number.POSITIVE_INFINITY)
   }
 
   /** Remembers the last id: effects and claims come in runs of one sender. */

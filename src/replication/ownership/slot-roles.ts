@@ -48,7 +48,7 @@ export class SlotRoles {
   readonly #isOwned = new Uint8Array(SLOT_COUNT)
   readonly counters = { updates: 0, primariesGained: 0, primariesLost: 0, lapses: 0 }
   /** `placement together`: a transaction may use any slots, so the primary serves all of them or none. */
-  isTogether = false
+  readonly isTogether: boolean
   groups: readonly Group[] = []
   table: OwnersTable = NO_TABLE
   lists = new OwnerLists(NO_TABLE)
@@ -72,7 +72,14 @@ export class SlotRoles {
   readonly #presenceMs: () => number
 
   /** `presenceMs`: how long the last sign of life of an owner counts; the suspicion time. */
-  constructor(selfId: string, belief: MemberBelief, events: RoleEvents, presenceMs: () => number) {
+  constructor(
+    selfId: string,
+    belief: MemberBelief,
+    events: RoleEvents,
+    presenceMs: () => number,
+    isTogether = false,
+  ) {
+    this.isTogether = isTogether
     this.#selfId = selfId
     this.#belief = belief
     this.#events = events

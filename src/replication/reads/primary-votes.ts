@@ -4,32 +4,30 @@
  */
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import type { Keyspace } from '../../store/keyspace.ts'
-import type { Verbs } from '../../transport/verb-handlers.ts'
 import { takeMarks } from '../owner-queries/slot-summary.ts'
+import type { Claims } from '../ownership/claims.ts'
+import type { MeshContext, OwnerContext } from '../ownership/context.ts'
+import type { Replica } from '../writes/replica.ts'
 
-export interface VotePorts {
-  readonly space: Keyspace
-  /**
-   * Promises the slot to this primary. False: this node does not own the slot, does not know what it has promised there, or has
-   * promised a higher term.
-   */
-  vote(slot: number, primaryId: string, term: number): boolean
-  promisedTermOf(slot: number): number
-  onFlush(database: number, version: number): boolean
+export interface VoteParts extends MeshContext, Pick<OwnerContext, 'admitEffects'> {
+  readonly claims: Pick<Claims, 'isInformed' | 'termOf'>
+  readonly replica: Replica
 }
 
-export function bindVotes(table: Verbs, ports: VotePorts): void {
+export function bindVotes({ admitEffects, claims, clock, handlers, replica, roles, space }: VoteParts): void {
+  const onFlush = (database: number, version: number) => replica.onFlush(database, version, clock.wallMs())
   const refused = new ByteWriter()
-  table.bind('read-index', (from, { bytes, correlation, end, fields, start }) => {
+  handlers.bind('read-index', (from, { bytes, correlation, end, fields, start }) => {
     const input = new ByteReader(bytes, start, end)
-    const isSound = fields[0] !== true || takeMarks(input, ports.space, (...mark) => ports.onFlush(...mark))
+    const isSound = fields[0] !== true || takeMarks(input, space, onFlush)
     refused.clear()
     for (let index = 0; !input.isAtEnd && !input.isBroken; index++) {
       const slot = input.u16() % SLOT_COUNT
-      if (ports.vote(slot, from.peer.id, input.u32())) continue
+      const term = input.u32()
+      // A vote is a promise, so an owner votes only if it knows what it has promised before.
+      if (roles.owns(slot) && claims.isInformed(slot) && admitEffects(slot, from.peer.id, term)) continue
       refused.u16(index)
-      refused.u32(ports.promisedTermOf(slot))
+      refused.u32(claims.termOf(slot))
     }
     if (!isSound || input.isBroken) from.fail(correlation, 'not a list of slots')
     else from.answer(correlation, [], refused.bytes, 0, refused.length)

@@ -11,40 +11,28 @@
  * No bytes per key are sent. One request to the same owners is under way at a time; commands that run meanwhile share
  * the next one. Votes count for the owners and the term at the moment the command ran, never for later ones.
  */
-import type { PatientClock } from '../../scheduling/clock.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
-import type { EffectLog } from '../../store/effects/effect-log.ts'
 import { KeyState } from '../../store/key-state.ts'
-import type { Keyspace } from '../../store/keyspace.ts'
 import type { Answer, Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { writeMarks } from '../owner-queries/slot-summary.ts'
-import type { Claims } from '../ownership/claims.ts'
+import type { CompleteSlots } from '../ownership/complete-slots.ts'
 import type { Group } from '../ownership/owners-table.ts'
-import { SERVING, type SlotRoles } from '../ownership/slot-roles.ts'
-import type { KeyName, PeerPort } from '../peer-port.ts'
+import { SERVING } from '../ownership/slot-roles.ts'
+import type { KeyName } from '../peer-port.ts'
 import type { Batches } from '../writes/batches.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
 import { Barrier } from '../writes/reply-barrier.ts'
 import { isForgettable } from '../writes/zombie-rule.ts'
+import { bindVotes, type VoteParts } from './primary-votes.ts'
+import type { ReadRepair } from './read-repair.ts'
 
-export interface ReadIndexParts {
-  readonly space: Keyspace
-  readonly effects: EffectLog
-  readonly roles: SlotRoles
-  readonly claims: Pick<Claims, 'termOf'>
+export interface ReadIndexParts extends VoteParts {
   readonly batches: Pick<Batches, 'hasTouched' | 'forgetTouched' | 'joinWaiting'>
-}
-
-export interface ReadIndexPorts extends PeerPort, Pick<PatientClock, 'monotonicMs' | 'patientMs'> {
-  /** There is something to flush at the end of this round of the event loop. */
-  wake(): void
+  readonly completeSlots: Pick<CompleteSlots, 'isShared'>
+  readonly readRepair: Pick<ReadRepair, 'compare'>
   /** An owner has promised the slot under this term. */
   noteTerm(slot: number, term: number): void
-  /** Did a quorum have the same entries of the slot when this node claimed it? */
-  isShared(slot: number): boolean
-  /** A reply requires all owners: compares their versions, without the reply waiting for that. */
-  compare(key: KeyName, peerIds: readonly string[]): void
   /** Checks a possibly deleted key (zombie-check.ts). `done` follows, not within the call. */
   resolvePossiblyDeleted(key: KeyName, done: (isAlive: boolean) => void): void
 }
@@ -96,7 +84,6 @@ export class ReadIndex {
   /** Waiting replies, counted once for each of their slots. */
   waiting = 0
   readonly #parts: ReadIndexParts
-  readonly #ports: ReadIndexPorts
   readonly #standing: KeyState
   /** Slots that the last commands have read, until their reply joins. */
   readonly #slots: number[] = []
@@ -119,10 +106,10 @@ export class ReadIndex {
   readonly #marksTold = new Map<string, number>()
   readonly #body = new ByteWriter()
 
-  constructor(parts: ReadIndexParts, ports: ReadIndexPorts) {
+  constructor(parts: ReadIndexParts) {
     this.#parts = parts
-    this.#ports = ports
     this.#standing = new KeyState(parts.space)
+    bindVotes(parts)
   }
 
   /** Has a command without effects run since the last reply? */
@@ -135,7 +122,8 @@ export class ReadIndex {
     const { batches, roles } = this.#parts
     const peerIds = roles.peersOf(slot)
     if (peerIds.length === 0) return
-    if (wantsAll) this.#ports.compare({ database, key: Buffer.from(key.subarray(start, end)) }, peerIds)
+    if (wantsAll)
+      this.#parts.readRepair.compare({ database, key: Buffer.from(key.subarray(start, end)) }, peerIds)
     if (this.#slots.at(-1) !== slot) this.#slots.push(slot)
     this.#wantsAll ||= wantsAll
     const hadTouched = batches.hasTouched
@@ -151,7 +139,7 @@ export class ReadIndex {
     for (const slot of this.#slots) this.#add(slot, space.terms[slot]!, barrier, this.#wantsAll)
     for (const { name, slot } of this.#late) this.#resolve(name, slot, barrier, this.#wantsAll)
     this.forget()
-    this.#ports.wake()
+    this.#parts.wake()
   }
 
   forget(): void {
@@ -176,7 +164,7 @@ export class ReadIndex {
     const barrier = new Barrier(false, { onConfirmed: () => done(true), onUnconfirmed: () => done(false) })
     for (const slot of slots) this.#add(slot, this.#parts.space.terms[slot]!, barrier, false)
     barrier.seal()
-    this.#ports.wake()
+    this.#parts.wake()
   }
 
   /** The barrier waits for all replies that wait now. */
@@ -197,13 +185,13 @@ export class ReadIndex {
     for (const round of this.#rounds) if (nowMs - round.sinceMs >= SPARE_MS) this.#askSpare(round)
     if (this.#unanswered.length === 0) return
     const unanswered = this.#unanswered
-    const patientMs = this.#ports.patientMs()
+    const patientMs = this.#parts.clock.patientMs()
     this.#unanswered = []
     for (const reading of unanswered) {
       if (patientMs - reading.sinceMs >= this.limits.confirmMs) this.#refuse(reading)
       else this.#gather(reading)
     }
-    this.#ports.wake()
+    this.#parts.wake()
   }
 
   /** No quorum will confirm these effects of ours: what they wrote is written again before any client reads it. */
@@ -229,7 +217,7 @@ export class ReadIndex {
       if (isOwn && !tombstones!.isUnreplicatedExpiry(database, key, start, end)) return
       effects.renewRemoval(database, key, start, end)
     } else if (isOwn) return
-    else if (isForgettable(space, version) && !this.#ports.isShared(slot)) {
+    else if (isForgettable(space, version) && !this.#parts.completeSlots.isShared(slot)) {
       this.#late.push({ name: { database, key: Buffer.from(key.subarray(start, end)) }, slot })
       return
     } else effects.renew(ref)
@@ -239,7 +227,7 @@ export class ReadIndex {
   #resolve(name: KeyName, slot: number, barrier: Barrier, wantsAll: boolean): void {
     barrier.expectOneMore()
     const term = this.#parts.space.terms[slot]!
-    this.#ports.resolvePossiblyDeleted(name, (isAlive) => {
+    this.#parts.resolvePossiblyDeleted(name, (isAlive) => {
       const { effects, space } = this.#parts
       this.#standing.look(name.database, name.key, 0, name.key.length)
       const { here, ref } = this.#standing
@@ -247,7 +235,7 @@ export class ReadIndex {
       effects.renew(ref)
       this.#add(slot, term, barrier, wantsAll)
       barrier.onBatchConfirmed()
-      this.#ports.wake()
+      this.#parts.wake()
     })
   }
 
@@ -264,7 +252,7 @@ export class ReadIndex {
     const next = wantsAll ? this.#nextOfAll : this.#next
     const reading = next.get(group)?.get(slot)
     if (reading?.term === term) return void reading.barriers.push(barrier)
-    const sinceMs = this.#ports.patientMs()
+    const sinceMs = this.#parts.clock.patientMs()
     this.#gather({ slot, term, group, wantsAll, sinceMs, barriers: [barrier], refusals: 0 })
   }
 
@@ -295,7 +283,7 @@ export class ReadIndex {
     const first = peerIds.includes(this.#quickest) ? [this.#quickest] : []
     const owners = [...first, ...peerIds.filter((id) => id !== this.#quickest)]
     const spare = owners.splice(wantsAll ? owners.length : group.acksForQuorum)
-    const sinceMs = this.#ports.monotonicMs()
+    const sinceMs = this.#parts.clock.monotonicMs()
     const round: Round = { group, wantsAll, readings, sinceMs, spare, answers: 0, failures: 0, isHeld: false }
     this.#rounds.add(round)
     if (!wantsAll) this.#asked.set(group, round)
@@ -342,7 +330,7 @@ export class ReadIndex {
       this.#judge(round)
     }
     const { bytes, length } = body
-    this.#ports.ask(peerId, verbs.readIndex, [hasMarks], bytes, this.limits.askMs, answered, 0, length)
+    this.#parts.peers.ask(peerId, verbs.readIndex, [hasMarks], bytes, this.limits.askMs, answered, 0, length)
   }
 
   /** Notes for which slots an owner does not vote for this node. False: the reply is malformed. */
@@ -354,7 +342,7 @@ export class ReadIndex {
       const promisedTerm = input.u32()
       if (reading === undefined) return false
       reading.refusals++
-      if (promisedTerm > reading.term) this.#ports.noteTerm(reading.slot, promisedTerm)
+      if (promisedTerm > reading.term) this.#parts.noteTerm(reading.slot, promisedTerm)
     }
     return true
   }
@@ -376,7 +364,7 @@ export class ReadIndex {
     const isNextDue = isOver || answers >= needed || unheard === 0
     if (this.#asked.get(group) !== round || !isNextDue) return
     this.#asked.delete(group)
-    if (this.#next.has(group)) this.#ports.wake()
+    if (this.#next.has(group)) this.#parts.wake()
   }
 
   #askAgain(reading: Reading): void {

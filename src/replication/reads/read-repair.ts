@@ -3,17 +3,10 @@
  * removals, to owners that have older ones. The reply does not wait for this: the primary knows all that was confirmed.
  */
 import { KeyState } from '../../store/key-state.ts'
-import type { Keyspace } from '../../store/keyspace.ts'
+import type { OwnerParts } from '../owner-queries/key-pull.ts'
 import { askVersions, type OwnedKey, pushTo } from '../owner-queries/key-versions.ts'
 import { STANDS_AS_ENTRY, STANDS_UNKNOWN } from '../owner-queries/owner-replies.ts'
-import type { KeyName, PeerPort } from '../peer-port.ts'
-import type { Transfers } from '../writes/transfers.ts'
-
-export interface ReadRepairParts {
-  readonly space: Keyspace
-  readonly peers: PeerPort
-  readonly transfers: Transfers
-}
+import type { KeyName } from '../peer-port.ts'
 
 export class ReadRepair {
   /** Keys being compared; more are left to the next read and to anti-entropy. With `isOn` false, all are. */
@@ -21,11 +14,11 @@ export class ReadRepair {
   readonly counters = { compared: 0, repaired: 0, dropped: 0 }
   /** Keys being compared. */
   count = 0
-  readonly #parts: ReadRepairParts
+  readonly #parts: OwnerParts
   readonly #standing: KeyState
   #next: OwnedKey[] = []
 
-  constructor(parts: ReadRepairParts) {
+  constructor(parts: OwnerParts) {
     this.#parts = parts
     this.#standing = new KeyState(parts.space)
   }

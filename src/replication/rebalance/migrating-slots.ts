@@ -9,30 +9,13 @@
  * An unreachable owner is not waited for if a quorum has everything: then the data is as safe as any confirmed write. Until a
  * slot is dropped, this node's replies still count for owners that recover the slot (past-owners.ts).
  */
-import type { Clock } from '../../scheduling/clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { DigestQuery } from '../owner-queries/digest-query.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
-import type { ExchangeParts } from '../owner-queries/key-pull.ts'
+import type { OwnerParts } from '../owner-queries/key-pull.ts'
 import { SlotSummary } from '../owner-queries/slot-summary.ts'
-import type { SlotRoles } from '../ownership/slot-roles.ts'
-import type { Transfers } from '../writes/transfers.ts'
 import { ASKED, DUE, EXCHANGING, PendingSlots, READY } from './pending-slots.ts'
 import { SlotPush } from './slot-push.ts'
-
-export interface MigrationParts {
-  readonly roles: SlotRoles
-  readonly transfers: Transfers
-  readonly exchange: ExchangeParts
-}
-
-export interface MigrationPorts extends Pick<Clock, 'monotonicMs' | 'after'> {
-  monotonicUs(): number
-  fingerprint(): number
-  mayAnswer(peerId: string): boolean
-  /** Is this node serving clients, so that they would notice its background work? */
-  isServing(): boolean
-}
 
 export interface MigrationLimits {
   queriesMax: number
@@ -90,8 +73,7 @@ export class MigratingSlots {
     dropped: 0,
     keysDropped: 0,
   }
-  readonly #parts: MigrationParts
-  readonly #ports: MigrationPorts
+  readonly #parts: OwnerParts
   readonly #wasComplete = new Uint8Array(SLOT_COUNT)
   readonly #neededPastOwners = new Uint8Array(SLOT_COUNT)
   /** READY: some owner lacks something that can be pushed to it. */
@@ -112,9 +94,8 @@ export class MigratingSlots {
   readonly #now = new SlotSummary()
   readonly #refs: number[] = []
 
-  constructor(parts: MigrationParts, ports: MigrationPorts) {
+  constructor(parts: OwnerParts) {
     this.#parts = parts
-    this.#ports = ports
   }
 
   /** Slots whose new owners may lack something that this node holds. */
@@ -141,12 +122,10 @@ export class MigratingSlots {
     return this.#pending.has(slot) || this.#dropping.has(slot)
   }
 
-  /**
-   * Owners have changed. `wasComplete`: did this node have a complete copy before? `neededPastOwners`: did that copy still
-   * need replies of past owners?
-   */
-  onOwners(wasComplete: (slot: number) => boolean, neededPastOwners: (slot: number) => boolean): void {
-    const { ownsAll } = this.#parts.roles
+  /** Owners have changed. Call this before slot recovery hears of it: that forgets which of the lost slots were complete. */
+  onOwners(): void {
+    const { completeSlots, past, roles } = this.#parts
+    const { ownsAll } = roles
     this.#isLeaving = !ownsAll
     if (ownsAll && this.pendingCount + this.droppingCount === 0) return void this.#wasComplete.fill(0)
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
@@ -155,9 +134,9 @@ export class MigratingSlots {
         this.#forget(slot)
         continue
       }
-      if (wasComplete(slot)) {
+      if (completeSlots.isComplete(slot)) {
         this.#wasComplete[slot] = 1
-        this.#neededPastOwners[slot] = neededPastOwners(slot) ? 1 : 0
+        this.#neededPastOwners[slot] = past.wereNeeded(slot) ? 1 : 0
       }
       // The owners may have changed since the last query: query all of them again.
       if (this.holds(slot) || this.isHeld(slot) || this.#hasContent(slot)) this.#add(slot)
@@ -236,7 +215,7 @@ export class MigratingSlots {
   }
 
   #restFor(slot: number, restMs: number): void {
-    const nowMs = this.#ports.monotonicMs()
+    const nowMs = this.#parts.clock.monotonicMs()
     this.#questions.delete(slot)
     this.#restedMs[slot] = nowMs
     this.#pending.restUntil(slot, nowMs + restMs)
@@ -247,7 +226,7 @@ export class MigratingSlots {
     const { pushesBesideClientsMax, pushesMax, queriesLeavingMax, queriesMax } = this.limits
     const atOnce = this.#isLeaving ? queriesLeavingMax : queriesMax
     while (this.#queriesUnderWay < atOnce && pending.counts[DUE]! > 0) this.#query()
-    const most = this.#ports.isServing() ? pushesBesideClientsMax : pushesMax
+    const most = this.#parts.isServing() ? pushesBesideClientsMax : pushesMax
     for (let slot = pending.next(READY, 0); slot >= 0; slot = pending.next(READY, slot)) {
       if (this.#pushesUnderWay >= most) return
       this.#push(slot, this.#questions.get(slot)!)
@@ -277,7 +256,7 @@ export class MigratingSlots {
     }
     this.#queriesUnderWay++
     this.counters.queries++
-    query.start(this.#ports.fingerprint())
+    query.start(this.#parts.fingerprint())
   }
 
   #onAnswer(query: DigestQuery, place: number, answer: DigestReply): void {
@@ -303,7 +282,7 @@ export class MigratingSlots {
 
   #haveAllSaid(slot: number, { agreed, behind }: Question): boolean {
     const owners = this.#parts.roles.ownersOf(slot)
-    return owners.every((id) => agreed.has(id) || behind.includes(id) || !this.#ports.mayAnswer(id))
+    return owners.every((id) => agreed.has(id) || behind.includes(id) || !this.#parts.mayAnswer(id))
   }
 
   #push(slot: number, question: Question): void {
@@ -328,7 +307,7 @@ export class MigratingSlots {
     const owners = this.#parts.roles.ownersOf(slot)
     const isSafe =
       agreed.size > owners.length >> 1 &&
-      owners.every((id) => agreed.has(id) || !this.#ports.mayAnswer(id)) &&
+      owners.every((id) => agreed.has(id) || !this.#parts.mayAnswer(id)) &&
       this.#isUnchanged(slot, own)
     if (!isSafe) return this.#backOff(slot)
     this.#take(slot)
@@ -344,15 +323,15 @@ export class MigratingSlots {
   /** Drops slots until the time budget is used up; continues after a pause. */
   #drop(): void {
     const { dropBudgetUs, dropPauseMs } = this.limits
-    const endUs = this.#ports.monotonicUs() + dropBudgetUs
+    const endUs = this.#parts.clock.monotonicMs() * 1000 + dropBudgetUs
     for (const [slot, own] of this.#dropping) {
       if (slot === this.#dropped || this.#isUnchanged(slot, own)) this.#dropPart(slot)
       else this.#add(slot)
-      if (this.#ports.monotonicUs() >= endUs) break
+      if (this.#parts.clock.monotonicMs() * 1000 >= endUs) break
     }
     this.#isDropDue = this.#dropping.size > 0
     if (!this.#isDropDue) return
-    this.#ports.after(dropPauseMs, () => this.#drop())
+    this.#parts.clock.after(dropPauseMs, () => this.#drop())
   }
 
   #dropPart(slot: number): void {

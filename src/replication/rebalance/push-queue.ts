@@ -4,7 +4,7 @@
  *   offer(peer, slot)        -> queue in the background -> slot push
  *   bring(peer, slot, done)  -> a short queue of its own: a caller waits for it
  */
-import type { ExchangeParts } from '../owner-queries/key-pull.ts'
+import type { ExchangeParts, OwnerParts } from '../owner-queries/key-pull.ts'
 import type { Transfers } from '../writes/transfers.ts'
 import { SlotPush } from './slot-push.ts'
 
@@ -36,7 +36,7 @@ export class PushQueue {
   #underWay = 0
   #awaitedUnderWay = 0
 
-  constructor(exchange: ExchangeParts, transfers: Transfers) {
+  constructor({ exchange, transfers }: OwnerParts) {
     this.#exchange = exchange
     this.#transfers = transfers
   }

@@ -3,16 +3,9 @@
  * how many of their slots are here, and how fast the rest is coming. It counts what importing, recovery and migration do.
  */
 import type { Plan, PlanRange } from '../../placement/plan.ts'
-import type { Clock } from '../../scheduling/clock.ts'
-import type { Spans } from '../../tracing/spans.ts'
 import type { Span } from '../../tracing/tracer-port.ts'
-
-export interface RebalancePorts extends Pick<Clock, 'monotonicMs'> {
-  isComplete(slot: number): boolean
-  /** Since the process began. */
-  keysMoved(): number
-  bytesMoved(): number
-}
+import type { OwnerParts } from '../owner-queries/key-pull.ts'
+import type { CompleteSlots } from '../ownership/complete-slots.ts'
 
 export type RangeState = 'planned' | 'moving' | 'done'
 
@@ -46,10 +39,8 @@ const RATE_MS = 2000
 
 export class Rebalance {
   readonly counters = { plans: 0, placesGained: 0, placesLost: 0, completed: 0, completedMs: 0, lastMs: 0 }
-  spans: Spans | null = null
   #span: Span | null = null
-  readonly #selfId: string
-  readonly #ports: RebalancePorts
+  readonly #parts: OwnerParts
   #gains: readonly PlanRange[] = []
   #primariesChanged = 0
   #startMs = 0
@@ -63,39 +54,39 @@ export class Rebalance {
   #keysPerSecond = 0
   #bytesPerSecond = 0
 
-  constructor(selfId: string, ports: RebalancePorts) {
-    this.#selfId = selfId
-    this.#ports = ports
+  constructor(parts: OwnerParts) {
+    this.#parts = parts
   }
 
   onPlaced(plan: Plan): void {
-    const { bytesMoved, isComplete, keysMoved, monotonicMs } = this.#ports
+    const { clock, completeSlots, exchange, selfId } = this.#parts
     this.counters.plans++
     for (const { end, gained, lost, start } of plan.ranges) {
-      if (gained.includes(this.#selfId)) this.counters.placesGained += end - start + 1
-      if (lost.includes(this.#selfId)) this.counters.placesLost += end - start + 1
+      if (gained.includes(selfId)) this.counters.placesGained += end - start + 1
+      if (lost.includes(selfId)) this.counters.placesLost += end - start + 1
     }
     // Slots from an earlier change are still on their way, unless this node has lost them again.
-    const isOver = (slot: number): boolean => isComplete(slot) || isTaken(plan, slot, this.#selfId)
+    const isOver = (slot: number): boolean => completeSlots.isComplete(slot) || isTaken(plan, slot, selfId)
     const kept = this.#gains.flatMap((range) => remainders(range, isOver))
-    const gained = plan.ranges.filter((range) => range.gained.includes(this.#selfId))
+    const gained = plan.ranges.filter((range) => range.gained.includes(selfId))
     if (kept.length === 0) {
       this.#endSpan()
-      this.#startMs = monotonicMs()
-      this.#keysAtStart = keysMoved()
-      this.#bytesAtStart = bytesMoved()
+      this.#startMs = clock.monotonicMs()
+      this.#keysAtStart = exchange.counters.keysPulled
+      this.#bytesAtStart = exchange.counters.bytesPulled
     }
     this.#gains = [...kept, ...gained]
     this.#primariesChanged = plan.primariesChanged
     this.#endMs = 0
-    if (this.#gains.length > 0) this.#span ??= this.spans?.start('Rebalance', 'internal', null) ?? null
+    if (this.#gains.length > 0)
+      this.#span ??= this.#parts.node.spans?.start('Rebalance', 'internal', null) ?? null
   }
 
   onTick(nowMs: number): void {
     if (nowMs - this.#lookedMs >= RATE_MS) {
       const seconds = (nowMs - this.#lookedMs) / 1000
-      const keys = this.#ports.keysMoved()
-      const bytes = this.#ports.bytesMoved()
+      const keys = this.#parts.exchange.counters.keysPulled
+      const bytes = this.#parts.exchange.counters.bytesPulled
       this.#keysPerSecond = Math.round((keys - this.#keysSeen) / seconds)
       this.#bytesPerSecond = Math.round((bytes - this.#bytesSeen) / seconds)
       this.#keysSeen = keys
@@ -123,7 +114,7 @@ export class Rebalance {
 
   ranges(): RangeProgress[] {
     return this.#gains.map(({ before, end, start }) => {
-      const slotsDone = countWhole(start, end, this.#ports.isComplete)
+      const slotsDone = countWhole(start, end, this.#parts.completeSlots)
       const state = slotsDone > end - start ? 'done' : slotsDone > 0 ? 'moving' : 'planned'
       return { first: start, last: end, from: before, slotsDone, state }
     })
@@ -139,7 +130,8 @@ export class Rebalance {
       slotsDone += range.slotsDone
       counts[range.state]++
     }
-    const elapsedMs = ranges.length === 0 ? 0 : (this.#endMs || this.#ports.monotonicMs()) - this.#startMs
+    const elapsedMs =
+      ranges.length === 0 ? 0 : (this.#endMs || this.#parts.clock.monotonicMs()) - this.#startMs
     const left = slotsPlanned - slotsDone
     const paceMs = slotsDone === 0 ? -1 : (elapsedMs / slotsDone) * left
     return {
@@ -149,8 +141,8 @@ export class Rebalance {
       rangesMoving: counts.moving,
       rangesDone: counts.done,
       primariesChanged: this.#primariesChanged,
-      keys: this.#ports.keysMoved() - this.#keysAtStart,
-      bytes: this.#ports.bytesMoved() - this.#bytesAtStart,
+      keys: this.#parts.exchange.counters.keysPulled - this.#keysAtStart,
+      bytes: this.#parts.exchange.counters.bytesPulled - this.#bytesAtStart,
       keysPerSecond: this.#keysPerSecond,
       bytesPerSecond: this.#bytesPerSecond,
       elapsedMs: Math.round(elapsedMs),
@@ -160,16 +152,16 @@ export class Rebalance {
 
   /** Stops at the first slot that is not here yet: this runs with every tick. */
   #hasAllSlots(): boolean {
-    const { isComplete } = this.#ports
+    const { completeSlots } = this.#parts
     for (const { end, start } of this.#gains)
-      for (let slot = start; slot <= end; slot++) if (!isComplete(slot)) return false
+      for (let slot = start; slot <= end; slot++) if (!completeSlots.isComplete(slot)) return false
     return true
   }
 }
 
-function countWhole(first: number, last: number, isComplete: (slot: number) => boolean): number {
+function countWhole(first: number, last: number, completeSlots: CompleteSlots): number {
   let count = 0
-  for (let slot = first; slot <= last; slot++) if (isComplete(slot)) count++
+  for (let slot = first; slot <= last; slot++) if (completeSlots.isComplete(slot)) count++
   return count
 }
 

@@ -9,20 +9,12 @@
  * The cursor is one of this node's own key hashes; above 2^32 it is among the removals. Changes behind the cursor reach the
  * receiver as effects, because it is an owner of the slot.
  */
-import type { Clock } from '../../scheduling/clock.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import type { Keyspace } from '../../store/keyspace.ts'
 import { carriedBytesMax } from '../../transport/frame.ts'
 import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
-import type { Verbs } from '../../transport/verb-handlers.ts'
+import type { OwnerParts } from '../owner-queries/key-pull.ts'
 import { dropIfOversized, writeLiving, writeRemoval } from '../writes/entry-transfer.ts'
-import type { TailHooks } from '../writes/tail-hooks.ts'
-
-export interface StreamSourcePorts extends Pick<Clock, 'wallMs'> {
-  /** Is this node serving clients, so that they would notice its background work? */
-  isServing(): boolean
-}
 
 export interface StreamSourceLimits {
   /** Bytes in one reply: about a millisecond of work on either side. A single entry may be longer. */
@@ -39,27 +31,21 @@ const STEP_KEYS = 32
 
 export class SlotStreamSource {
   limits: StreamSourceLimits = { frameBytes: 128 * 1024, frameSlots: 1024, entryBytesMax: carriedBytesMax }
-  tails: TailHooks | null = null
   readonly counters = { entries: 0, bytes: 0, oversized: 0 }
-  readonly #space: Keyspace
-  readonly #ports: StreamSourcePorts
+  readonly #parts: OwnerParts
   readonly #out = new ByteWriter()
   readonly #refs: number[] = []
 
-  constructor(space: Keyspace, ports: StreamSourcePorts) {
-    this.#space = space
-    this.#ports = ports
-  }
-
-  bind(table: Verbs): void {
-    table.bind('stream', (from, arrival) => this.#onStream(from, arrival))
+  constructor(parts: OwnerParts) {
+    this.#parts = parts
+    parts.handlers.bind('stream', (from, arrival) => this.#onStream(from, arrival))
   }
 
   #onStream(from: Correspondent, { correlation, fields, bytes, start, end }: Arrival): void {
     const { frameBytes, frameSlots } = this.limits
     const out = this.#out
     out.clear()
-    this.#space.nowMs = this.#ports.wallMs()
+    this.#parts.space.nowMs = this.#parts.clock.wallMs()
     const input = new ByteReader(bytes, start, end)
     let cursor = fields[0] as number
     let told = 0
@@ -69,9 +55,9 @@ export class SlotStreamSource {
       cursor = this.#write(slot, cursor)
       if (cursor === 0) told++
     }
-    this.tails?.attach(out)
+    this.#parts.replica.tails?.attach(out)
     this.counters.bytes += out.length
-    from.answer(correlation, [told, cursor, this.#ports.isServing()], out.bytes, 0, out.length)
+    from.answer(correlation, [told, cursor, this.#parts.isServing()], out.bytes, 0, out.length)
   }
 
   /** Writes until the frame is full or the slot ends. Returns the cursor to go on from; 0: the slot has ended. */
@@ -86,7 +72,7 @@ export class SlotStreamSource {
   }
 
   #writeEntries(slot: number, cursor: number): number {
-    const { entries, index, nowMs } = this.#space
+    const { entries, index, nowMs } = this.#parts.space
     const refs = this.#refs
     refs.length = 0
     let next = index.walk(slot, cursor, STEP_KEYS, refs)
@@ -109,12 +95,12 @@ export class SlotStreamSource {
   #writeEntry(ref: number): void {
     const out = this.#out
     const start = out.length
-    writeLiving(this.#space, ref, out)
+    writeLiving(this.#parts.space, ref, out)
     if (!dropIfOversized(out, start, this.limits, this.counters)) this.counters.entries++
   }
 
   #writeRemovals(slot: number, cursor: number): number {
-    const { tombstones } = this.#space
+    const { tombstones } = this.#parts.space
     if (tombstones === null) return 0
     const { entries } = tombstones
     const refs = this.#refs

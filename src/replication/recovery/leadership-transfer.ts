@@ -10,33 +10,21 @@
  * Without this, owners would promise the slots to the new primary while effects and votes of the old primary are on their
  * way, and then reject them. If the old primary does not reply in time, the claim alone deposes it (claims.ts).
  */
-import type { Clock } from '../../scheduling/clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { RECOVERING, SERVING, type SlotRoles } from '../ownership/slot-roles.ts'
-import type { PeerPort } from '../peer-port.ts'
+import type { OwnerContext } from '../ownership/context.ts'
+import { RECOVERING, SERVING } from '../ownership/slot-roles.ts'
 import type { ReadIndex } from '../reads/read-index.ts'
 import type { Batches } from '../writes/batches.ts'
 import { Barrier } from '../writes/reply-barrier.ts'
 
-export interface TransferOfLeadershipPorts extends PeerPort, Pick<Clock, 'after'> {
-  fingerprint(): number
-  mayAnswer(id: string): boolean
-  wake(): void
+export interface TransferOfLeadershipParts extends OwnerContext {
+  readonly batches: Batches
+  readonly readIndex: ReadIndex
   /** This peer has complete copies of all its slots, and may become a primary. */
   onReady(peerId: string): void
   /** The old primaries have finished with these slots, or do not reply: their owners can be queried. */
   onTakenOver(slots: readonly number[]): void
-  /** This node stops serving these slots, or recovering them. It claims them again only if it remains their primary. */
-  onYielded(slots: readonly number[]): void
-}
-
-export interface TransferOfLeadershipParts {
-  readonly selfId: string
-  readonly roles: SlotRoles
-  readonly batches: Batches
-  readonly readIndex: ReadIndex
 }
 
 /** Time the old primary has to finish; after that its slots are claimed all the same. */
@@ -47,23 +35,18 @@ const NOTHING = Buffer.alloc(0)
 
 export class LeadershipTransfer {
   readonly #parts: TransferOfLeadershipParts
-  readonly #ports: TransferOfLeadershipPorts
   /** Slots to be taken over, by the list of nodes that may still serve them. */
   readonly #slots = new Map<readonly string[], number[]>()
   /** Nodes with a yield request under way, each with its callbacks. */
   readonly #asked = new Map<string, (() => void)[]>()
 
-  constructor(parts: TransferOfLeadershipParts, ports: TransferOfLeadershipPorts) {
+  constructor(parts: TransferOfLeadershipParts) {
     this.#parts = parts
-    this.#ports = ports
-  }
-
-  bind(table: Verbs): void {
-    table.bind('yield', (from, { correlation, fields }) => {
+    parts.handlers.bind('yield', (from, { correlation, fields }) => {
       const { id } = from.peer
       // The sender reports itself ready before gossip does: two nodes that become ready at once do not both claim a slot.
-      if (fields[1] === true) this.#ports.onReady(id)
-      if (fields[0] !== this.#ports.fingerprint()) return from.fail(correlation, 'placement differs')
+      if (fields[1] === true) this.#parts.onReady(id)
+      if (fields[0] !== this.#parts.fingerprint()) return from.fail(correlation, 'placement differs')
       if (fields[1] === true) this.#yieldTo(id)
       this.#finish(() => from.answer(correlation, []))
     })
@@ -74,21 +57,21 @@ export class LeadershipTransfer {
     const slots = this.#slots.get(servers)
     if (slots !== undefined) return void slots.push(slot)
     this.#slots.set(servers, [slot])
-    this.#ports.wake()
+    this.#parts.wake()
   }
 
   /** At the end of a round of the event loop: asks each of those nodes once. */
   flush(): void {
     if (this.#slots.size === 0) return
-    const placement = this.#ports.fingerprint()
+    const placement = this.#parts.fingerprint()
     const groups = [...this.#slots]
     this.#slots.clear()
     for (const [servers, slots] of groups) {
-      const ids = servers.filter((id) => id === this.#parts.selfId || this.#ports.mayAnswer(id))
+      const ids = servers.filter((id) => id === this.#parts.selfId || this.#parts.mayAnswer(id))
       let left = ids.length
       const onDone = (): void => {
         // After another change of owners, the recovery of these slots has begun anew.
-        if (--left <= 0 && placement === this.#ports.fingerprint()) this.#ports.onTakenOver(slots)
+        if (--left <= 0 && placement === this.#parts.fingerprint()) this.#parts.onTakenOver(slots)
       }
       if (left === 0) onDone()
       for (const id of ids) this.#askOnce(id, onDone)
@@ -110,11 +93,12 @@ export class LeadershipTransfer {
   #ask(id: string, patienceMs: number, done: () => void): void {
     const again = (): void => this.#ask(id, patienceMs - AGAIN_MS, done)
     const { roles, selfId } = this.#parts
-    const fields = [this.#ports.fingerprint(), roles.mayBePrimary(selfId)]
-    this.#ports.ask(id, verbs.yield, fields, NOTHING, patienceMs, (outcome) => {
+    const fields = [this.#parts.fingerprint(), roles.mayBePrimary(selfId)]
+    this.#parts.peers.ask(id, verbs.yield, fields, NOTHING, patienceMs, (outcome) => {
       const hasRefused = outcome.kind === 'failed' && outcome.reason === 'refused'
       // A node that is not ready is no primary, whichever placement it knows: do not ask it again.
-      if (hasRefused && patienceMs > AGAIN_MS && roles.mayBePrimary(id)) this.#ports.after(AGAIN_MS, again)
+      if (hasRefused && patienceMs > AGAIN_MS && roles.mayBePrimary(id))
+        this.#parts.clock.after(AGAIN_MS, again)
       else done()
     })
   }
@@ -126,7 +110,7 @@ export class LeadershipTransfer {
       const role = roles.roles[slot]
       if ((role === SERVING || role === RECOVERING) && roles.acceptsFrom(slot, id)) slots.push(slot)
     }
-    if (slots.length > 0) this.#ports.onYielded(slots)
+    if (slots.length > 0) this.#parts.onOutclaimed(slots)
   }
 
   /** Calls `done` once every write and read that this primary has begun is confirmed or has failed. */

@@ -1,20 +1,16 @@
 /**
- * Recovery ports [Data]: the parts and ports that slot recovery works with, and its limits.
+ * Recovery ports [Data]: the parts that slot recovery works with, and its limits.
  */
-import type { Clock } from '../../scheduling/clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
-import type { ExchangeParts } from '../owner-queries/key-pull.ts'
-import type { Claims } from '../ownership/claims.ts'
-import type { PastOwners } from '../ownership/past-owners.ts'
-import type { SlotRoles } from '../ownership/slot-roles.ts'
+import type { OwnerParts } from '../owner-queries/key-pull.ts'
 import type { ImportingSlots } from '../rebalance/importing-slots.ts'
 import type { PushQueue } from '../rebalance/push-queue.ts'
 
-export interface RecoveryPorts extends Pick<Clock, 'monotonicMs'> {
-  fingerprint(): number
-  /** Is this owner believed to be alive? */
-  mayAnswer(peerId: string): boolean
+export interface RecoveryParts extends OwnerParts {
+  readonly repairs: PushQueue
+  readonly importing: ImportingSlots
+  readonly tails?: RecoveredTails
   /** These nodes, perhaps this node too, may still serve the slot: `onTakenOver` follows when they have finished. */
   takeOver(slot: number, servers: readonly string[]): void
   /** Slots that commands wait for: they are recovered first. */
@@ -72,14 +68,4 @@ export const RECOVERY_LIMITS: RecoveryLimits = {
   backoffMsMin: 20,
   backoffMsMax: 500,
   reclaimMs: 100,
-}
-
-export interface RecoveryParts {
-  readonly selfId: string
-  readonly roles: SlotRoles
-  readonly claims: Claims
-  readonly repairs: PushQueue
-  readonly past: PastOwners
-  readonly importing: ImportingSlots
-  readonly exchange: ExchangeParts
 }

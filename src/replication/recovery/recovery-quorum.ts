@@ -16,17 +16,13 @@
 import type { DigestQuery } from '../owner-queries/digest-query.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
 import { COMPLETE, NEEDS_PAST, OWNED, type SlotSummary } from '../owner-queries/slot-summary.ts'
+import type { OwnerContext } from '../ownership/context.ts'
 import type { Group } from '../ownership/owners-table.ts'
-import { HEARD, HEARD_COMPLETE, HEARD_RECOVERED, type PastOwners, UNHEARD } from '../ownership/past-owners.ts'
-import type { SlotRoles } from '../ownership/slot-roles.ts'
+import { HEARD, HEARD_COMPLETE, HEARD_RECOVERED, UNHEARD } from '../ownership/past-owners.ts'
 import type { PendingSlots } from '../rebalance/pending-slots.ts'
 
-export interface RecoveryQuorumParts {
-  readonly selfId: string
-  readonly roles: SlotRoles
-  readonly past: PastOwners
+export interface RecoveryQuorumParts extends Pick<OwnerContext, 'selfId' | 'roles' | 'past' | 'mayAnswer'> {
   readonly pending: PendingSlots
-  readonly mayAnswer: (peerId: string) => boolean
   readonly isComplete: (slot: number) => boolean
 }
 

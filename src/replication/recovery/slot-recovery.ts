@@ -51,16 +51,11 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { DigestQuery, type DigestQueryEvents } from '../owner-queries/digest-query.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
 import { GRANTED, SlotSummary } from '../owner-queries/slot-summary.ts'
+import type { CompleteSlots } from '../ownership/complete-slots.ts'
 import { RECOVERING, SERVING } from '../ownership/slot-roles.ts'
 import { ASKED, DUE, FINISHED, PendingSlots, READY, RESTING } from '../rebalance/pending-slots.ts'
-import { CompleteSlots } from './complete-slots.ts'
 import { TAKE_OVER_MS } from './leadership-transfer.ts'
-import {
-  RECOVERY_LIMITS,
-  type RecoveredTails,
-  type RecoveryParts,
-  type RecoveryPorts,
-} from './recovery-ports.ts'
+import { RECOVERY_LIMITS, type RecoveryParts } from './recovery-ports.ts'
 import { RecoveryQuorum } from './recovery-quorum.ts'
 
 const NO_REPLIES: readonly DigestReply[] = []
@@ -72,7 +67,6 @@ interface Exchange {
 
 export class SlotRecovery implements DigestQueryEvents {
   limits = { ...RECOVERY_LIMITS }
-  tails: RecoveredTails | null = null
   readonly counters = {
     queries: 0,
     recovered: 0,
@@ -83,8 +77,7 @@ export class SlotRecovery implements DigestQueryEvents {
     retries: 0,
   }
   readonly #parts: RecoveryParts
-  readonly #ports: RecoveryPorts
-  readonly memory = new CompleteSlots()
+  readonly memory: CompleteSlots
   /** When this node last claimed each slot, or lost it to another node's claim. */
   readonly #claimedMs = new Float64Array(SLOT_COUNT).fill(Number.NEGATIVE_INFINITY)
   readonly #pending = new PendingSlots()
@@ -97,15 +90,11 @@ export class SlotRecovery implements DigestQueryEvents {
   readonly #justRecovered: number[] = []
   readonly #own = new SlotSummary()
 
-  constructor(parts: RecoveryParts, ports: RecoveryPorts) {
+  constructor(parts: RecoveryParts) {
     this.#parts = parts
-    this.#ports = ports
-    const { past, roles, selfId } = parts
-    this.#recoveryQuorum = new RecoveryQuorum({
-      ...{ selfId, roles, past, pending: this.#pending },
-      mayAnswer: (peerId) => ports.mayAnswer(peerId),
-      isComplete: (slot) => this.isComplete(slot),
-    })
+    this.memory = parts.completeSlots
+    const isComplete = (slot: number): boolean => this.isComplete(slot)
+    this.#recoveryQuorum = new RecoveryQuorum({ ...parts, pending: this.#pending, isComplete })
   }
 
   /** Slots that are still recovering. */
@@ -142,7 +131,7 @@ export class SlotRecovery implements DigestQueryEvents {
     if (this.#recoverFirstMesh([])) return
     const { claims, roles } = this.#parts
     const change = this.#latestChange()
-    const nowMs = this.#ports.monotonicMs()
+    const nowMs = this.#parts.clock.monotonicMs()
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const isOwned = roles.owns(slot)
       const isNew = this.memory.own(slot, isOwned)
@@ -171,7 +160,7 @@ export class SlotRecovery implements DigestQueryEvents {
   /** This node has become the primary of these slots, or must recover them again. */
   onRecovering(slots: readonly number[]): void {
     if (slots.length === SLOT_COUNT && this.#recoverFirstMesh(slots)) return
-    const nowMs = this.#ports.monotonicMs()
+    const nowMs = this.#parts.clock.monotonicMs()
     for (const slot of slots) this.#begin(slot, true, nowMs)
     this.#pump()
   }
@@ -182,7 +171,7 @@ export class SlotRecovery implements DigestQueryEvents {
    */
   onOutclaimed(slots: readonly number[]): void {
     const { roles } = this.#parts
-    const nowMs = this.#ports.monotonicMs()
+    const nowMs = this.#parts.clock.monotonicMs()
     for (const slot of roles.isTogether ? roles.roles.keys() : slots) {
       this.#claimedMs[slot] = nowMs
       if (roles.roles[slot] === RECOVERING) this.#begin(slot, true)
@@ -215,8 +204,13 @@ export class SlotRecovery implements DigestQueryEvents {
 
   prepare(query: DigestQuery, answer: DigestReply, done: (isDone: boolean) => void): void {
     const { isClaim, queries } = this.#pending
-    if (this.tails === null) return done(true)
-    this.tails.collect(query.slots, answer, (slot) => queries[slot] === query && isClaim[slot] === 1, done)
+    if (this.#parts.tails === undefined) return done(true)
+    this.#parts.tails.collect(
+      query.slots,
+      answer,
+      (slot) => queries[slot] === query && isClaim[slot] === 1,
+      done,
+    )
   }
 
   onAnswer(query: DigestQuery, answer: DigestReply): void {
@@ -250,7 +244,7 @@ export class SlotRecovery implements DigestQueryEvents {
   onEnd(query: DigestQuery): void {
     this.#queries.delete(query)
     const { phases, queries } = this.#pending
-    const nowMs = this.#ports.monotonicMs()
+    const nowMs = this.#parts.clock.monotonicMs()
     for (const slot of query.slots) {
       if (queries[slot] !== query || phases[slot] !== ASKED) continue
       if (this.#concludeQuery(slot)) this.#pending.turnTo(slot, READY)
@@ -259,7 +253,7 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#pump()
   }
 
-  #begin(slot: number, isClaim: boolean, nowMs = this.#ports.monotonicMs()): void {
+  #begin(slot: number, isClaim: boolean, nowMs = this.#parts.clock.monotonicMs()): void {
     this.#pending.drop(slot)
     const change = this.#latestChange()
     const isAlone = this.#recoveryQuorum.areNone(slot)
@@ -267,7 +261,7 @@ export class SlotRecovery implements DigestQueryEvents {
     // No node is left to query: this copy is all there is.
     if (isHeard) {
       this.#noteRecovered(slot, isClaim ? this.#claim(slot, nowMs) : 0)
-      return isClaim ? this.tails?.adopt(slot, NO_REPLIES) : undefined
+      return isClaim ? this.#parts.tails?.adopt(slot, NO_REPLIES) : undefined
     }
     const dueMs = isClaim ? this.#claimedMs[slot]! + this.limits.reclaimMs : 0
     const holder = this.#parts.claims.holderOf(slot)
@@ -275,7 +269,7 @@ export class SlotRecovery implements DigestQueryEvents {
     if (isAlone) return this.#backOff(slot, nowMs, [slot])
     if (dueMs > nowMs) return this.#pending.restUntil(slot, dueMs)
     this.#pending.restUntil(slot, nowMs + TAKE_OVER_MS)
-    this.#ports.takeOver(slot, this.#recoveryQuorum.serversOf(slot, holder))
+    this.#parts.takeOver(slot, this.#recoveryQuorum.serversOf(slot, holder))
   }
 
   /** `#begin` for all slots at once, if this node has never had a peer or a term. `claimed`: all slots or none. */
@@ -289,9 +283,9 @@ export class SlotRecovery implements DigestQueryEvents {
     if (claimed.length > 0) {
       claims.promiseAll(selfId, 1)
       exchange.space.terms.fill(1)
-      this.#claimedMs.fill(this.#ports.monotonicMs())
+      this.#claimedMs.fill(this.#parts.clock.monotonicMs())
       this.counters.recovered += SLOT_COUNT
-      this.#ports.onRecovered(claimed)
+      this.#parts.onRecovered(claimed)
     }
     this.#pump()
     return true
@@ -303,7 +297,7 @@ export class SlotRecovery implements DigestQueryEvents {
 
   #backOff(
     slot: number,
-    nowMs = this.#ports.monotonicMs(),
+    nowMs = this.#parts.clock.monotonicMs(),
     slots = this.#isJoint ? this.#pending.slots : [slot],
   ): void {
     const { backoffMsMax, backoffMsMin } = this.limits
@@ -334,9 +328,9 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#isAdvancing = false
     this.#parts.importing.isUrgent = this.#isJoint
     this.#parts.importing.pump()
-    if (this.#justRecovered.length > 0) this.#ports.onRecovered(this.#justRecovered.splice(0))
+    if (this.#justRecovered.length > 0) this.#parts.onRecovered(this.#justRecovered.splice(0))
     if (this.memory.missing > 0 || this.memory.ownedCount === 0) this.#hasReportedReady = false
-    else if (!this.#hasReportedReady) this.#hasReportedReady = this.#ports.onAllComplete()
+    else if (!this.#hasReportedReady) this.#hasReportedReady = this.#parts.onAllComplete()
     this.#recoveryQuorum.forget()
   }
 
@@ -345,8 +339,8 @@ export class SlotRecovery implements DigestQueryEvents {
     if (this.#isJoint) this.#parts.claims.levelTerms()
     const slotsMax = Math.min(this.#isJoint ? SLOT_COUNT : this.limits.slotsPerQuery, counts[DUE]!)
     const query = new DigestQuery(this.#parts.exchange, this, slotsMax)
-    const nowMs = this.#ports.monotonicMs()
-    for (const slot of this.#ports.waitingSlots()) {
+    const nowMs = this.#parts.clock.monotonicMs()
+    for (const slot of this.#parts.waitingSlots()) {
       if (query.isFull) break
       if (phases[slot] === DUE) this.#ask(slot, query, nowMs)
     }
@@ -356,7 +350,7 @@ export class SlotRecovery implements DigestQueryEvents {
     }
     this.#queries.add(query)
     this.counters.queries++
-    query.start(this.#ports.fingerprint(), nowMs)
+    query.start(this.#parts.fingerprint(), nowMs)
   }
 
   #ask(slot: number, query: DigestQuery, nowMs: number): void {
@@ -378,7 +372,7 @@ export class SlotRecovery implements DigestQueryEvents {
     const { pullsMax } = this.limits
     const { counts, phases } = this.#pending
     if (counts[READY] === 0) return
-    for (const slot of this.#ports.waitingSlots()) {
+    for (const slot of this.#parts.waitingSlots()) {
       if (phases[slot] === READY && this.#exchangesUnderWay < pullsMax) this.#advance(slot, true)
     }
     for (let slot = this.#pending.next(READY, 0); slot >= 0; slot = this.#pending.next(READY, slot)) {
@@ -470,9 +464,9 @@ export class SlotRecovery implements DigestQueryEvents {
     const areHeld = slots.every(
       (each) => claims.holderOf(each) === selfId && claims.termOf(each) === terms[each],
     )
-    if (!areHeld || this.tails?.mayAdopt(slot, answers) === false) return this.#backOff(slot)
+    if (!areHeld || this.#parts.tails?.mayAdopt(slot, answers) === false) return this.#backOff(slot)
     for (const each of slots) this.#end(each, answers)
-    this.tails?.adopt(slot, answers)
+    this.#parts.tails?.adopt(slot, answers)
   }
 
   #end(slot: number, answers: readonly DigestReply[]): void {

@@ -10,20 +10,10 @@
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
-import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
-import type { Claims } from '../ownership/claims.ts'
+import type { OwnerContext } from '../ownership/context.ts'
 import { NO_MEMBER, NO_TABLE, type OwnersTable } from '../ownership/owners-table.ts'
-import { ELSEWHERE, type SlotRoles } from '../ownership/slot-roles.ts'
-import type { PeerPort } from '../peer-port.ts'
-
-export interface StalePrimaryParts {
-  readonly roles: SlotRoles
-  readonly claims: Claims
-  readonly peers: PeerPort
-  /** Of the placement. Nodes with different placements ignore each other's notices: the sender may have been removed. */
-  readonly fingerprint: () => number
-}
+import { ELSEWHERE } from '../ownership/slot-roles.ts'
 
 export interface StalePrimaryLimits {
   /** Slots in one notice to a primary, per tick. They are recovered together, and their requests wait meanwhile. */
@@ -35,7 +25,7 @@ export interface StalePrimaryLimits {
 
 export class StalePrimaryNotices {
   limits: StalePrimaryLimits = { slotsPerTick: 1024, answerMs: 1500, restMs: 250 }
-  readonly #parts: StalePrimaryParts
+  readonly #parts: OwnerContext
   /** By slot: the primary notified last, by its number as a member, and the term it was told. */
   readonly #toldTo = new Uint16Array(SLOT_COUNT).fill(NO_MEMBER)
   readonly #toldTerms = new Uint32Array(SLOT_COUNT)
@@ -46,12 +36,10 @@ export class StalePrimaryNotices {
   #isDue = false
   #retryAtMs = 0
 
-  constructor(parts: StalePrimaryParts) {
+  constructor(parts: OwnerContext) {
     this.#parts = parts
-  }
-
-  bind(table: Verbs): void {
-    table.bind('stale-primaries', (from, { correlation, bytes, end, fields, start }) => {
+    parts.handlers.bind('stale-primaries', (from, { correlation, bytes, end, fields, start }) => {
+      // A notice under another placement is ignored: its sender may have been removed.
       if (fields[0] !== this.#parts.fingerprint()) from.fail(correlation, 'placement differs')
       else if (this.#onNotice(new ByteReader(bytes, start, end))) from.answer(correlation, [])
       else from.fail(correlation, 'not a list of terms')

@@ -2,6 +2,7 @@
  * Batch ports [Data]: what batches (batches.ts) send and report, and their limits.
  */
 import type { Clock } from '../../scheduling/clock.ts'
+import type { Batch } from './batch.ts'
 import type { Refusal } from './received-batches.ts'
 import type { Barrier } from './reply-barrier.ts'
 
@@ -20,7 +21,16 @@ export interface EffectFrame {
   marksLength: number
 }
 
+/** Marks the batches that replicas must apply as a whole (atomic/primary-tails.ts). */
+export interface BatchMarker {
+  /** Reads the latest effects of the open batches. */
+  update(): void
+  /** The batch is about to leave: writes its marks behind the effects. */
+  mark(batch: Batch): void
+}
+
 export interface BatchPorts extends Pick<Clock, 'monotonicMs'> {
+  marker?(): BatchMarker
   /** Sends a frame of effects; false: it was not sent. Batches below `floor` await no acknowledgement any more. */
   sendEffects(peerId: string, frame: EffectFrame): boolean
   /** The peer refused to apply this effect. */

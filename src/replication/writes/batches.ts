@@ -26,14 +26,6 @@ const SPARE_WRITERS_MAX = 64
 const CONFIRMED_KEPT = 256
 const NO_BATCHES: readonly Batch[] = []
 
-/** Marks the batches that replicas must apply as a whole (atomic/primary-tails.ts). */
-export interface BatchMarker {
-  /** Reads the latest effects of the open batches. */
-  update(): void
-  /** The batch is about to leave: writes its marks behind the effects. */
-  mark(batch: Batch): void
-}
-
 export class Batches {
   readonly counters = {
     batches: 0,
@@ -46,7 +38,6 @@ export class Batches {
     reminders: 0,
   }
   limits: BatchLimits
-  marker: BatchMarker | null = null
   readonly #ports: BatchPorts
   readonly #lanes = new Map<string, Lane>()
   readonly #waiting: Batch[] = []
@@ -168,7 +159,7 @@ export class Batches {
   }
 
   #sendOpen(): void {
-    this.marker?.update()
+    this.#ports.marker?.().update()
     empty(this.#touched)
     const nowMs = this.#ports.monotonicMs()
     for (const group of this.#openGroups) {
@@ -267,7 +258,7 @@ export class Batches {
     this.counters.bytes += batch.writer.length
     const { isAwaited, writer } = batch
     const { length } = writer
-    this.marker?.mark(batch)
+    this.#ports.marker?.().mark(batch)
     const marksLength = writer.length - length
     writer.length = length
     for (const peerId of group.peerIds) {

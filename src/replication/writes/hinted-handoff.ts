@@ -8,8 +8,7 @@
  * Hints beyond the limits, or past their time, are dropped. The owner then needs a repair (its slots are compared),
  * once it is back and has received the hints that are left.
  */
-import type { Clock } from '../../scheduling/clock.ts'
-import type { Spans } from '../../tracing/spans.ts'
+import type { MeshContext } from '../ownership/context.ts'
 import { type KeyName, keyNameOf, nameOf } from '../peer-port.ts'
 import { EffectReader } from './effect-reader.ts'
 import type { TransferResult, Transfers } from './transfers.ts'
@@ -50,7 +49,7 @@ const HINT_LIMITS: HintLimits = {
 /** Memory that a name needs beside its characters: string, set entry. */
 export const HINT_OVERHEAD_BYTES = 64
 
-export interface HintPorts extends Pick<Clock, 'monotonicMs'> {
+export interface HintPorts extends MeshContext {
   /** The owner has received all hints, but some were dropped: compare its slots. `done(false)`: try again later. */
   repair(peerId: string, done: (isDone: boolean) => void): void
 }
@@ -96,7 +95,6 @@ export class Hints {
   readonly counters = freshCounters()
   count = 0
   bytes = 0
-  spans: Spans | null = null
   readonly #transfers: Transfers
   readonly #ports: HintPorts
   readonly #absences = new Map<string, Absence>()
@@ -157,7 +155,7 @@ export class Hints {
   }
 
   rows(): HintRow[] {
-    const nowMs = this.#ports.monotonicMs()
+    const nowMs = this.#ports.clock.monotonicMs()
     const rows: HintRow[] = []
     for (const absence of this.#absences.values()) {
       const count = countOf(absence)
@@ -213,7 +211,7 @@ export class Hints {
       absence.needsRepair = true
       return
     }
-    if (countOf(absence) === 0) absence.sinceMs = this.#ports.monotonicMs()
+    if (countOf(absence) === 0) absence.sinceMs = this.#ports.clock.monotonicMs()
     absence.names.add(name)
     absence.bytes += bytes
     this.bytes += bytes
@@ -256,7 +254,7 @@ export class Hints {
     }
     absence.portion = portion
     absence.keysLeft -= portion.length
-    const span = this.spans?.startWith(absence.peerId, 'HintReplay', 'client')
+    const span = this.#ports.node.spans?.startWith(absence.peerId, 'HintReplay', 'client')
     this.#transfers.send(absence.peerId, keys, (result) => {
       span?.end(result.isDone ? undefined : 'no_reply', {
         'mesh.keys': keys.length,

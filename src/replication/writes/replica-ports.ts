@@ -2,8 +2,10 @@
  * Replica ports [Data]: what the replica (replica.ts) is given, what it asks for and reports, and its limits.
  */
 import type { Refusal } from './received-batches.ts'
+import type { TailHooks } from './tail-hooks.ts'
 
 export interface ReplicaPorts {
+  tails?(): TailHooks
   /** Ask this owner for the whole entry; exactly one `onPulled` follows, after this call has returned. */
   pull(owner: string, slot: number, database: number, key: Buffer): void
   /** A whole entry of this term arrives: a node was primary under it. False: the term is impossibly high. */

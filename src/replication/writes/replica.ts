@@ -35,7 +35,6 @@ const NO_KEY = Buffer.alloc(0)
 
 export class Replica {
   readonly limits: ReplicaLimits = { driftMsMax: 120_000, exceptionsMax: 1024 }
-  tails: TailHooks | null = null
   readonly pulls = new MissingEntries()
   readonly counters = {
     applied: 0,
@@ -63,6 +62,10 @@ export class Replica {
     this.#replay = replay
     this.#ports = ports
     this.#standing = new KeyState(space)
+  }
+
+  get tails(): TailHooks | undefined {
+    return this.#ports.tails?.()
   }
 
   /** Uses the bytes during the call only. Send `acknowledgementFor(batch.sender)` afterwards. */

@@ -3,20 +3,16 @@
  * repair name only the keys. What is stored under them when the frame is written is sent, entry or removal; the receiver
  * takes what is newer than its own. Each transfer has one frame under way at a time. The caller retries what fails.
  */
-import type { Clock } from '../../scheduling/clock.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'
-import type { Keyspace } from '../../store/keyspace.ts'
 import { carriedBytesMax } from '../../transport/frame.ts'
 import type { Arrival, Correspondent, Outcome } from '../../transport/link-ports.ts'
-import type { Verbs } from '../../transport/verb-handlers.ts'
 import { type VerbRow, verbs } from '../../transport/verbs.ts'
-import type { KeyName, PeerPort } from '../peer-port.ts'
+import type { MeshContext } from '../ownership/context.ts'
+import type { KeyName } from '../peer-port.ts'
 import { dropIfOversized, writeStanding } from './entry-transfer.ts'
 import type { RefusalReason } from './received-batches.ts'
 import type { Replica } from './replica.ts'
-
-export interface TransferPorts extends PeerPort, Pick<Clock, 'wallMs'> {}
 
 /** Peers of the previous build use this field to ask for the term of a slot. */
 const NO_SLOT = 16_384
@@ -65,22 +61,17 @@ export class Transfers {
     framesIn: 0,
     keysIn: 0,
   }
-  readonly #space: Keyspace
+  readonly #parts: MeshContext
   readonly #replica: Replica
-  readonly #ports: TransferPorts
   readonly #standing: KeyState
   readonly #out = new ByteWriter()
 
-  constructor(space: Keyspace, replica: Replica, ports: TransferPorts) {
-    this.#space = space
+  constructor(parts: MeshContext, replica: Replica) {
+    this.#parts = parts
     this.#replica = replica
-    this.#ports = ports
-    this.#standing = new KeyState(space)
-  }
-
-  bind(table: Verbs): void {
-    table.bind('transfer', (from, arrival) => this.#onTransfer(from, arrival, false))
-    table.bind('confirmed', (from, arrival) => this.#onTransfer(from, arrival, true))
+    this.#standing = new KeyState(parts.space)
+    parts.handlers.bind('transfer', (from, arrival) => this.#onTransfer(from, arrival, false))
+    parts.handlers.bind('confirmed', (from, arrival) => this.#onTransfer(from, arrival, true))
   }
 
   /**
@@ -110,7 +101,7 @@ export class Transfers {
     const { keys, peerId, result } = transfer
     const out = this.#out
     out.clear()
-    this.#space.nowMs = this.#ports.wallMs()
+    this.#parts.space.nowMs = this.#parts.clock.wallMs()
     let count = 0
     while (transfer.next < keys.length && out.length < this.limits.frameBytes) {
       if (this.#write(keys[transfer.next++]!, result)) count++
@@ -123,14 +114,14 @@ export class Transfers {
     result.bytes += out.length
     const { deadlineMs } = this.limits
     const answered = (outcome: Outcome) => this.#onAnswered(transfer, outcome)
-    this.#ports.ask(peerId, transfer.verb, [NO_SLOT], out.bytes, deadlineMs, answered, 0, out.length)
+    this.#parts.peers.ask(peerId, transfer.verb, [NO_SLOT], out.bytes, deadlineMs, answered, 0, out.length)
   }
 
   #write({ database, key }: KeyName, result: TransferResult): boolean {
     const out = this.#out
     const start = out.length
     this.#standing.look(database, key, 0, key.length)
-    if (!writeStanding(this.#space, this.#standing, database, key, 0, key.length, out)) {
+    if (!writeStanding(this.#parts.space, this.#standing, database, key, 0, key.length, out)) {
       result.absent++
       return false
     }
@@ -153,7 +144,7 @@ export class Transfers {
   }
 
   #onTransfer(from: Correspondent, { correlation, body }: Arrival, isConfirmed: boolean): void {
-    const nowMs = this.#ports.wallMs()
+    const nowMs = this.#parts.clock.wallMs()
     const replica = this.#replica
     const { applied, refusals } = isConfirmed ? replica.onTransfer(body, nowMs) : replica.onSent(body, nowMs)
     const countOf = (wanted: RefusalReason): number =>

@@ -9,19 +9,16 @@
  * knowing the write, and its version would win (Raft 5.4.2). The outcome stays open when time is up, or when another
  * node has replaced the write.
  */
-import type { EffectLog } from '../../store/effects/effect-log.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
-import { SERVING, type SlotRoles } from '../ownership/slot-roles.ts'
+import type { MeshContext } from '../ownership/context.ts'
+import { SERVING } from '../ownership/slot-roles.ts'
 import type { SlottedKey } from '../peer-port.ts'
 import type { Batches } from './batches.ts'
 import { EffectReader } from './effect-reader.ts'
 import type { Barrier } from './reply-barrier.ts'
 
-export interface UnconfirmedWritesParts {
-  readonly space: Keyspace
-  readonly effects: EffectLog
-  readonly roles: SlotRoles
+export interface UnconfirmedWritesParts extends MeshContext {
   readonly batches: Pick<Batches, 'forgetTouched' | 'joinTouched'>
 }
 

@@ -9,35 +9,15 @@
  * Requests over keys that may have several primaries are refused before they come here: no node could wait for all keys at once.
  */
 import type { Args } from '../../../resp/index.ts'
-import type { Call } from '../../commands/call.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
-import type { SlotRoles } from '../../replication/ownership/slot-roles.ts'
-import type { PeerPort } from '../../replication/peer-port.ts'
-import type { Clock } from '../../scheduling/clock.ts'
 import type { Session } from '../../session/session.ts'
 import type { TakenOut } from '../../session/waiters.ts'
-import type { Verbs } from '../../transport/verb-handlers.ts'
-import type { ForwardedHost } from '../forwarding/forwarded-requests.ts'
-import type { Parking } from '../forwarding/parking.ts'
 import { RequestKeys } from '../forwarding/request-keys.ts'
 import { RequestWriter } from '../forwarding/request-writer.ts'
-import type { Forwards } from '../forwarding.ts'
+import type { RoutingParts } from '../forwarding/routing-parts.ts'
 import { LocalWaits } from './local-waits.ts'
 import { RemoteWaits } from './remote-waits.ts'
 import { readWaitMs } from './wait-request.ts'
-
-export interface BlockingRequestsParts {
-  readonly selfId: string
-  readonly call: Call
-  readonly roles: SlotRoles
-  readonly forwards: Forwards
-  readonly parking: Parking
-  readonly host: ForwardedHost
-  readonly peers: PeerPort
-  /** Runs a request as a turn of its own. */
-  readonly run: (session: Session, args: Args) => void
-  readonly clock: Clock
-}
 
 const TOO_MANY_WAITS =
   'TRYAGAIN too many clients of this node are blocked on keys of other nodes: nothing was run'
@@ -45,24 +25,15 @@ const TOO_MANY_WAITS =
 export class BlockingRequests {
   readonly served: LocalWaits
   readonly remote: RemoteWaits
-  readonly #parts: BlockingRequestsParts
+  readonly #parts: RoutingParts
   readonly #keys: RequestKeys
   readonly #movedSlots = new Set<number>()
 
-  constructor(parts: BlockingRequestsParts) {
-    const { call, clock, forwards, host, parking, peers, roles, selfId } = parts
-    const { waiters } = call.node
-    this.served = new LocalWaits({ selfId, host, waiters, parking, peers, clock })
-    const { served } = this
-    const writer = new RequestWriter()
-    this.remote = new RemoteWaits({ selfId, roles, forwards, writer, served, peers, clock })
+  constructor(parts: RoutingParts) {
+    this.served = new LocalWaits(parts)
+    this.remote = new RemoteWaits({ ...parts, writer: new RequestWriter(), served: this.served })
     this.#parts = parts
-    this.#keys = new RequestKeys(call)
-  }
-
-  bind(bound: Verbs): void {
-    this.served.bind(bound)
-    this.remote.bind(bound)
+    this.#keys = new RequestKeys(parts.call)
   }
 
   /** False: the timeout is invalid, and the command itself will reply with the error. */
@@ -77,14 +48,6 @@ export class BlockingRequests {
     return true
   }
 
-  unblock(session: Session, withError: boolean): boolean {
-    return this.remote.unblock(session, withError)
-  }
-
-  forget(session: Session): void {
-    this.remote.forget(session)
-  }
-
   /**
    * These slots have another primary now, or are recovering. May be called in the middle of a command, so the blocked clients
    * are looked up a moment later.
@@ -95,10 +58,6 @@ export class BlockingRequests {
     const isFirst = this.#movedSlots.size === 0
     for (const slot of slots) this.#movedSlots.add(slot)
     if (isFirst) clock.after(0, () => this.#move())
-  }
-
-  onTick(nowMs: number): void {
-    this.remote.onTick(nowMs)
   }
 
   onLinkUp(peerId: string): void {

@@ -10,31 +10,18 @@
  * does not reach that node, the popped element is lost, as in Redis when a client has disconnected by then.
  */
 import type { Args } from '../../../resp/index.ts'
-import type { PeerPort } from '../../replication/peer-port.ts'
 import type { Barrier } from '../../replication/writes/reply-barrier.ts'
-import type { Clock } from '../../scheduling/clock.ts'
-import type { Waiters } from '../../session/waiters.ts'
-import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { rawsAt, replyOf, requestBody } from '../forwarding/forward-codec.ts'
 import { Forwarded, type ForwardedHost, withSmallBuffers } from '../forwarding/forwarded-requests.ts'
 import { errorReply } from '../forwarding/merge-replies.ts'
-import type { Parking } from '../forwarding/parking.ts'
 import { NOT_PRIMARY, OUTCOME_OPEN } from '../forwarding/refusals.ts'
+import type { RoutingParts } from '../forwarding/routing-parts.ts'
 
 /**
  * Called when a wait is being served, and when it is over; `isOver`: with this reply. Earlier bytes are its rewritten request.
  */
 export type Woken = (number: number, isOver: boolean, reply: Buffer) => void
-
-export interface LocalWaitsParts {
-  readonly selfId: string
-  readonly host: ForwardedHost
-  readonly waiters: Waiters
-  readonly parking: Parking
-  readonly peers: PeerPort
-  readonly clock: Clock
-}
 
 /** In place of a number: all waits that were begun before. */
 export const EVERY_WAIT = 0
@@ -63,7 +50,7 @@ class ServedWait extends Forwarded {
 export class LocalWaits {
   readonly limits = { perPeerMax: 16_384 }
   readonly counters = { refused: 0 }
-  readonly #parts: LocalWaitsParts
+  readonly #parts: RoutingParts
   readonly #host: ForwardedHost
   readonly #byPeer = new Map<string, Map<number, ServedWait>>()
   /** Peers whose waits ended with a link. They may not have noticed that. */
@@ -71,9 +58,19 @@ export class LocalWaits {
   /** For waits of this node's own clients. */
   #woken: Woken = () => {}
 
-  constructor(parts: LocalWaitsParts) {
+  constructor(parts: RoutingParts) {
     this.#parts = parts
     this.#host = withSmallBuffers(parts.host)
+    parts.handlers.bind('wait', (from, { body, correlation, fields }) => {
+      const [number, database, clientFlags] = fields as [number, number, number]
+      const isTaken = this.begin(from.peer.id, number, database, clientFlags, body)
+      from.answer(correlation, [isTaken])
+    })
+    parts.handlers.bind('unwait', (from, { correlation, fields }) => {
+      const [first, last] = fields as [number, number]
+      this.end(from.peer.id, first, last)
+      from.answer(correlation, [])
+    })
   }
 
   get count(): number {
@@ -87,19 +84,6 @@ export class LocalWaits {
     let count = 0
     for (const waits of this.#byPeer.values()) count = Math.max(count, waits.size)
     return count
-  }
-
-  bind(bound: Verbs): void {
-    bound.bind('wait', (from, { body, correlation, fields }) => {
-      const [number, database, clientFlags] = fields as [number, number, number]
-      const isTaken = this.begin(from.peer.id, number, database, clientFlags, body)
-      from.answer(correlation, [isTaken])
-    })
-    bound.bind('unwait', (from, { correlation, fields }) => {
-      const [first, last] = fields as [number, number]
-      this.end(from.peer.id, first, last)
-      from.answer(correlation, [])
-    })
   }
 
   /** Sets the listener for waits of this node's own clients. */
@@ -129,7 +113,7 @@ export class LocalWaits {
     )
     wait.onServing = () => this.#tellServing(peerId, number)
     wait.onBlocked = () =>
-      this.#tellRewritten(peerId, number, this.#parts.waiters.rewrittenOf(wait.session), 0)
+      this.#tellRewritten(peerId, number, this.#parts.node.waiters.rewrittenOf(wait.session), 0)
     waits.set(number, wait)
     wait.run()
     return true
@@ -140,23 +124,23 @@ export class LocalWaits {
    * peer is told so: the outcome was sent before, or the wait ended with a link.
    */
   end(peerId: string, first: number, last: number): void {
-    const { parking, waiters } = this.#parts
+    const { node, parking } = this.#parts
     const waits = this.#waitsOf(peerId)
     if (first === last && !waits.has(first)) return this.#tell(peerId, first, errorReply(NOT_PRIMARY), 0)
     const ended = first === last ? [first] : [...waits.keys()]
     for (const number of ended) {
       const wait = waits.get(number)
       if (wait === undefined || wait.hasRun || number < first || number > last) continue
-      if (!waiters.unblock(wait.session, false)) parking.expire(wait.session)
+      if (!node.waiters.unblock(wait.session, false)) parking.expire(wait.session)
     }
   }
 
   /** The peer cannot be told any more: its waits end. */
   onLinkDown(peerId: string): void {
-    const { parking, waiters } = this.#parts
+    const { node, parking } = this.#parts
     const waits = this.#waitsOf(peerId)
     for (const { session } of waits.values()) {
-      waiters.forget(session)
+      node.waiters.forget(session)
       parking.forget(session)
     }
     if (waits.size > 0) this.#unheard.add(peerId)

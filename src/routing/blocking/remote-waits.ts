@@ -14,31 +14,22 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
-import type { SlotRoles } from '../../replication/ownership/slot-roles.ts'
-import type { PeerPort } from '../../replication/peer-port.ts'
-import type { Clock } from '../../scheduling/clock.ts'
 import type { Session } from '../../session/session.ts'
 import { UNBLOCKED_ERROR } from '../../session/waiters.ts'
 import type { Answered } from '../../transport/link-ports.ts'
-import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { errorReply } from '../forwarding/merge-replies.ts'
 import { CROSS_SLOT, OUTCOME_OPEN, UNREACHABLE } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
-import type { Forwards } from '../forwarding.ts'
+import type { RoutingParts } from '../forwarding/routing-parts.ts'
 import { EVERY_WAIT, type LocalWaits } from './local-waits.ts'
 import { isNothing, nilFor, withoutEnd } from './wait-request.ts'
 
-export interface RemoteWaitsParts {
-  readonly selfId: string
-  readonly roles: SlotRoles
-  readonly forwards: Forwards
+export interface RemoteWaitsParts extends RoutingParts {
   readonly writer: RequestWriter
   readonly served: LocalWaits
-  readonly peers: PeerPort
-  readonly clock: Clock
 }
 
 interface Wait {
@@ -96,6 +87,11 @@ export class RemoteWaits {
     this.#firstNumber = Math.floor(parts.clock.wallMs()) * NUMBERS_PER_MS
     this.#lastNumber = this.#firstNumber
     parts.served.listen((number, isOver, reply) => this.#onWoken(parts.selfId, number, isOver, reply))
+    parts.handlers.bind('woken', (from, { body, correlation, fields }) => {
+      const [number, isOver] = fields as [number, boolean]
+      this.#onWoken(from.peer.id, number, isOver, Buffer.from(body))
+      from.answer(correlation, [])
+    })
   }
 
   get count(): number {
@@ -104,14 +100,6 @@ export class RemoteWaits {
 
   get isFull(): boolean {
     return this.count >= this.limits.countMax
-  }
-
-  bind(bound: Verbs): void {
-    bound.bind('woken', (from, { body, correlation, fields }) => {
-      const [number, isOver] = fields as [number, boolean]
-      this.#onWoken(from.peer.id, number, isOver, Buffer.from(body))
-      from.answer(correlation, [])
-    })
   }
 
   /** `waitMs`: how long from now; Infinity: for ever. */

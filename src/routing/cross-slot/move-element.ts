@@ -11,7 +11,8 @@
 import { WRONG_TYPE } from '../../commands/arguments.ts'
 import { integerOf, isError, isNil, textOf } from '../forwarding/merge-replies.ts'
 import { askSubRequest, type Replied } from '../forwarding/sub-request-sender.ts'
-import type { MultiStepParts, MultiStepRequest } from './multi-step.ts'
+import type { GatherParts } from '../scatter/gather-and-run.ts'
+import type { MultiStepRequest } from './multi-step.ts'
 import { AT_BOTH } from './rename.ts'
 
 const TRIES_MAX = 16
@@ -23,13 +24,13 @@ const FROM_TAIL = '-1'
 
 /** LMOVE and RPOPLPUSH. */
 export class MovedElement {
-  readonly #parts: MultiStepParts
+  readonly #parts: GatherParts
   readonly #request: MultiStepRequest
   readonly #takesHead: boolean
   readonly #addsHead: boolean
   #tries = 0
 
-  constructor(parts: MultiStepParts, request: MultiStepRequest) {
+  constructor(parts: GatherParts, request: MultiStepRequest) {
     const { args, row } = request
     this.#parts = parts
     this.#request = request
@@ -81,11 +82,11 @@ export class MovedElement {
 
 /** SMOVE. */
 export class MovedMember {
-  readonly #parts: MultiStepParts
+  readonly #parts: GatherParts
   readonly #request: MultiStepRequest
   readonly #member: string
 
-  constructor(parts: MultiStepParts, request: MultiStepRequest) {
+  constructor(parts: GatherParts, request: MultiStepRequest) {
     this.#parts = parts
     this.#request = request
     this.#member = request.args.text(3)
@@ -134,7 +135,7 @@ export class MovedMember {
 }
 
 function askKey(
-  parts: MultiStepParts,
+  parts: GatherParts,
   request: MultiStepRequest,
   isWrite: boolean,
   number: number,

@@ -9,12 +9,13 @@ import type { Session } from '../../session/session.ts'
 import { isError, isNil } from '../forwarding/merge-replies.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
 import { askSubRequest } from '../forwarding/sub-request-sender.ts'
+import type { GatherParts } from '../scatter/gather-and-run.ts'
 import { MovedElement, MovedMember } from './move-element.ts'
-import { type MultiStepParts, MultiStepRequest } from './multi-step.ts'
+import { MultiStepRequest } from './multi-step.ts'
 import { RenamedKey } from './rename.ts'
 import { storeResult } from './store-result.ts'
 
-type Begin = (parts: MultiStepParts, request: MultiStepRequest) => void
+type Begin = (parts: GatherParts, request: MultiStepRequest) => void
 
 const BY_SPREAD: Partial<Record<Spread, Begin>> = {
   'to-first': storeResult,
@@ -26,7 +27,7 @@ const BY_SPREAD: Partial<Record<Spread, Begin>> = {
 }
 
 export function runInSteps(
-  parts: MultiStepParts,
+  parts: GatherParts,
   session: Session,
   row: CommandRow,
   args: Args,
@@ -39,7 +40,7 @@ export function runInSteps(
  * LMPOP and ZMPOP: the keys are tried one after the other, in the order the client named them, until one has elements. A key
  * that is filled after its turn is passed over.
  */
-function popFromFirst(parts: MultiStepParts, request: MultiStepRequest): void {
+function popFromFirst(parts: GatherParts, request: MultiStepRequest): void {
   const { args, keys, row } = request
   const refusal = parts.scratch.run({ ...request, entries: [] })
   parts.scratch.clear()

@@ -5,7 +5,6 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
-import type { Clock } from '../../scheduling/clock.ts'
 import { keepArgs } from '../../session/kept-args.ts'
 import type { Session } from '../../session/session.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
@@ -16,10 +15,6 @@ import { bringAll, type GatherParts } from '../scatter/gather-and-run.ts'
 import type { ScratchKey } from '../scatter/scratch-store.ts'
 
 const UNCONFIRMED_SOURCE = 'TRYAGAIN a source value is not confirmed by enough owners: nothing was written'
-
-export interface MultiStepParts extends GatherParts {
-  readonly clock: Clock
-}
 
 export class MultiStepRequest {
   readonly row: CommandRow
@@ -61,7 +56,7 @@ export class MultiStepRequest {
  * entry is empty if its key does not exist.
  */
 export function bringSources(
-  parts: MultiStepParts,
+  parts: GatherParts,
   request: MultiStepRequest,
   sources: readonly Buffer[],
   brought: (error: Buffer | undefined, entries: readonly Buffer[]) => void,

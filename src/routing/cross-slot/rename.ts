@@ -14,9 +14,9 @@ import { isError, isNil, textOf } from '../forwarding/merge-replies.ts'
 import { askSubRequest } from '../forwarding/sub-request-sender.ts'
 import { ABSENT, ANY, STORE, TAKE } from '../internal-commands/conditional-store.ts'
 import { MOVING, SOURCES } from '../internal-commands/internal-commands.ts'
-import { BROUGHT_BYTES_MAX, TOO_LARGE } from '../scatter/gather-and-run.ts'
+import { BROUGHT_BYTES_MAX, type GatherParts, TOO_LARGE } from '../scatter/gather-and-run.ts'
 import type { KeyEvent } from '../scatter/scratch-store.ts'
-import { bringSources, type MultiStepParts, type MultiStepRequest } from './multi-step.ts'
+import { bringSources, type MultiStepRequest } from './multi-step.ts'
 
 const TRIES_MAX = 8
 const ENTRY_STANDS = 'entry '
@@ -32,14 +32,14 @@ export const AT_BOTH =
   'TIMEOUT copied to the new key, but the removal of the old key is not confirmed: both may exist'
 
 export class RenamedKey {
-  readonly #parts: MultiStepParts
+  readonly #parts: GatherParts
   readonly #request: MultiStepRequest
   /** The condition for writing the new key. */
   #condition: string
   #tries = 0
   #takesLeft: number
 
-  constructor(parts: MultiStepParts, request: MultiStepRequest) {
+  constructor(parts: GatherParts, request: MultiStepRequest) {
     this.#parts = parts
     this.#request = request
     this.#condition = request.row.name === 'renamenx' ? ABSENT : ANY

@@ -13,13 +13,13 @@ import { DATABASE_COUNT } from '../../store/entry.ts'
 import { errorReply, isError, isNil } from '../forwarding/merge-replies.ts'
 import { askSubRequest } from '../forwarding/sub-request-sender.ts'
 import { ABSENT, ANY, STORE } from '../internal-commands/conditional-store.ts'
-import { BROUGHT_BYTES_MAX, TOO_LARGE } from '../scatter/gather-and-run.ts'
+import { BROUGHT_BYTES_MAX, type GatherParts, TOO_LARGE } from '../scatter/gather-and-run.ts'
 import type { ScratchKey } from '../scatter/scratch-store.ts'
-import { bringSources, type MultiStepParts, type MultiStepRequest } from './multi-step.ts'
+import { bringSources, type MultiStepRequest } from './multi-step.ts'
 
 const NONE = Buffer.from(':0\r\n', 'latin1')
 
-export function storeResult(parts: MultiStepParts, request: MultiStepRequest): void {
+export function storeResult(parts: GatherParts, request: MultiStepRequest): void {
   const { scratch } = parts
   const { args, database, protocol, row } = request
   const isFirst = row.spread === 'to-first'

@@ -1,7 +1,7 @@
 /**
  * Forward frame [Data]: the requests of one round that travel to one node, kept until each of them has its reply.
  */
-import type { Session, SessionLink } from '../../session/session.ts'
+import type { Session, SessionLink, SessionTracer } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Traceparent } from '../../tracing/traceparent.ts'
 import type { Span } from '../../tracing/tracer-port.ts'
@@ -39,6 +39,13 @@ export interface ForwardTracer {
   /** Sets `trace` if the request is sampled. */
   onAttempt(peerId: string, item: ForwardItem): void
   beforeSend(frame: Frame): void
+  /** A well-formed frame of requests has arrived. Null: none of them is traced. */
+  onFrame(peerId: string, body: Buffer): FrameTracer | null
+}
+
+export interface FrameTracer extends SessionTracer {
+  /** `body`: the replies, early or final; undefined: the requests were malformed. */
+  onReplies(body: Buffer | undefined, length: number): void
 }
 
 export class Frame {

@@ -3,17 +3,15 @@
  * any forwarded request. On this node it runs at once, as if a peer had forwarded it. So slot recovery, confirmation and
  * refusal work the same wherever a part runs, and the client's next request cannot overtake the part.
  */
-
 import { Args, defaultParserLimits, READY, RequestParser } from '../../../resp/index.ts'
-import type { SlotRoles } from '../../replication/ownership/slot-roles.ts'
-import type { Clock } from '../../scheduling/clock.ts'
 import type { KeyGroups } from '../../store/index/key-groups.ts'
-import { type Forwards, isNotPrimary } from '../forwarding.ts'
+import { isNotPrimary } from '../forwarding.ts'
 import { rawsAt, replyOf, requestBody } from './forward-codec.ts'
 import type { ReplyTaker } from './forward-frame.ts'
 import { Forwarded, type ForwardedHost, withSmallBuffers } from './forwarded-requests.ts'
 import { OUTCOME_OPEN, UNREACHABLE } from './refusals.ts'
 import type { RequestWriter } from './request-writer.ts'
+import type { RoutingParts } from './routing-parts.ts'
 
 export interface Part {
   /** Copied when it is sent. */
@@ -26,12 +24,10 @@ export interface Part {
 }
 
 /** What is needed to send sub-requests. */
-export interface AskingParts {
+export interface AskingParts extends RoutingParts {
   readonly groups: KeyGroups
-  readonly roles: SlotRoles
   readonly sender: SubRequestSender
   readonly writer: RequestWriter
-  readonly settings: { readonly replyBytesMax: number }
 }
 
 /** Receives the reply of a part, and chooses a new node when the first one did not run the part. */
@@ -48,21 +44,14 @@ export interface Asker {
 
 export type Replied = (reply: Buffer) => void
 
-export interface SubRequestSenderParts {
-  readonly selfId: string
-  readonly forwards: Forwards
-  readonly host: ForwardedHost
-  readonly clock: Clock
-}
-
 const RETRY_DELAY_MS = 40
 const TRIES_MAX = 8
 
 export class SubRequestSender {
-  readonly #parts: SubRequestSenderParts
+  readonly #parts: RoutingParts
   readonly #host: ForwardedHost
 
-  constructor(parts: SubRequestSenderParts) {
+  constructor(parts: RoutingParts) {
     this.#parts = parts
     this.#host = withSmallBuffers(parts.host)
   }

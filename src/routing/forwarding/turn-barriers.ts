@@ -3,21 +3,17 @@
  * writes, or has voted for their reads (read-index.ts). All such replies of one turn of a client share one barrier.
  */
 import type { Args } from '../../../resp/index.ts'
-import type { Call } from '../../commands/call.ts'
 import { READONLY, SCRIPT_MAY_WRITE } from '../../commands/command.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { needsWriteQuorum } from '../../commands/scripting/script-lookup.ts'
-import type { ReadIndex } from '../../replication/reads/read-index.ts'
-import type { Batches } from '../../replication/writes/batches.ts'
 import type { Barrier } from '../../replication/writes/reply-barrier.ts'
 import type { Session } from '../../session/session.ts'
-import type { Keyspace } from '../../store/keyspace.ts'
-import type { Forwards } from '../forwarding.ts'
 import { clientFlagsOf } from './forward-codec.ts'
 import type { ForwardItem, ReplyTaker } from './forward-frame.ts'
 import { Forwarded } from './forwarded-requests.ts'
 import { HeldReplies, type RunAgain } from './held-replies.ts'
 import { RequestKeys } from './request-keys.ts'
+import type { RoutingParts } from './routing-parts.ts'
 
 /** Longer requests that changed nothing are not kept for a second run, which is rarely needed. */
 const REPEATED_BYTES_MAX = 16_384
@@ -25,14 +21,9 @@ const REPEATED_BYTES_MAX = 16_384
 /** For clients that turned their replies off (CLIENT REPLY). */
 export const UNHEARD: ReplyTaker = { fillSlot() {} }
 
-export interface TurnBarriersParts {
-  readonly space: Keyspace
-  readonly call: Call
-  readonly batches: Batches
-  readonly readIndex: ReadIndex
+export interface TurnBarriersParts extends RoutingParts {
   /** `isOver`: even reads at level ONE need votes of other owners. `look` checks that before each turn. */
   readonly lease: { readonly isOver: boolean; look(): void }
-  readonly forwards: Forwards
 }
 
 export class TurnBarriers {

@@ -14,18 +14,13 @@
  */
 import { Args, defaultParserLimits, READY, RequestParser } from '../../../resp/index.ts'
 import { MAY_WRITE } from '../../commands/command.ts'
-import type { Dispatch } from '../../commands/dispatch.ts'
-import { RECOVERING, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
-import type { ReadIndex } from '../../replication/reads/read-index.ts'
-import type { Batches } from '../../replication/writes/batches.ts'
+import { RECOVERING, SERVING } from '../../replication/ownership/slot-roles.ts'
 import { writeLiving } from '../../replication/writes/entry-transfer.ts'
 import type { Session } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { SENT_BYTES_MAX } from '../../store/effects/effect-log.ts'
 import { KeyState } from '../../store/key-state.ts'
-import type { Keyspace } from '../../store/keyspace.ts'
 import { Forwarded } from '../forwarding/forwarded-requests.ts'
-import type { Parking } from '../forwarding/parking.ts'
 import {
   ALL_NODES,
   CROSS_SLOT,
@@ -35,10 +30,10 @@ import {
   TOO_FEW_OWNERS,
   TOO_MANY_WAITING,
 } from '../forwarding/refusals.ts'
-import type { RouterSettings } from '../forwarding/router-settings.ts'
+import type { RoutingParts } from '../forwarding/routing-parts.ts'
 import { isTogether } from '../forwarding/slot-rule.ts'
-import { type ConditionalStore, STORE, TAKE } from './conditional-store.ts'
-import type { QueuedKeys } from './queued-keys.ts'
+import { ConditionalStore, STORE, TAKE } from './conditional-store.ts'
+import { QueuedKeys } from './queued-keys.ts'
 
 export const VERSIONS = 'MESH-VERSIONS'
 export const ENTRIES = 'MESH-ENTRIES'
@@ -52,32 +47,24 @@ const WORDS_PER_WATCH = 3
 /** The version word of a key without entry and tombstone. */
 const NEVER_HEARD_OF = 'none 0 0'
 
-export interface InternalCommandsParts {
-  readonly space: Keyspace
-  readonly roles: SlotRoles
-  readonly batches: Batches
-  readonly readIndex: ReadIndex
-  readonly writes: ConditionalStore
-  readonly parking: Parking
-  readonly dispatch: Dispatch
-  readonly queued: QueuedKeys
-  readonly settings: RouterSettings
-}
-
 export class InternalCommands {
-  readonly #parts: InternalCommandsParts
+  readonly queued: QueuedKeys
+  readonly #writes: ConditionalStore
+  readonly #parts: RoutingParts
   readonly #standing: KeyState
   readonly #entry = new ByteWriter()
 
-  constructor(parts: InternalCommandsParts) {
+  constructor(parts: RoutingParts) {
     this.#parts = parts
+    this.queued = new QueuedKeys(parts.call)
+    this.#writes = new ConditionalStore(parts.call, parts.dispatch)
     this.#standing = new KeyState(parts.space)
   }
 
   /** True: the request was an internal command, and has been handled. */
   takes(session: Session, args: Args): boolean {
     if (!session.isProxied) return false
-    const { writes } = this.#parts
+    const writes = this.#writes
     if (args.is(0, VERSIONS)) this.#answerKeys(session, args, false)
     else if (args.is(0, ENTRIES)) this.#answerRead(session, args)
     else if (args.is(0, SOURCES)) this.#answerConfirmed(session, args, false)
@@ -111,17 +98,18 @@ export class InternalCommands {
 
   /** The slot rule for the transaction that `queued` has read; `slots` includes those of watched keys. */
   refusesSlots(slots: ReadonlySet<number>): string | undefined {
-    const { queued, roles, settings } = this.#parts
+    const { roles, settings } = this.#parts
     // The order of the databases does not travel with the effects, so other owners could not apply it as one with them.
-    if (isTogether(roles, settings)) return queued.hasSwap && roles.table.copies > 1 ? SWAP_QUEUED : undefined
-    if (queued.hasAllNodes) return ALL_NODES
+    if (isTogether(roles, settings))
+      return this.queued.hasSwap && roles.table.copies > 1 ? SWAP_QUEUED : undefined
+    if (this.queued.hasAllNodes) return ALL_NODES
     return slots.size > 1 ? CROSS_SLOT : undefined
   }
 
   /** `obstacle` for the same transaction. If it may touch keys that it does not name, it waits for all slots. */
   obstacleOfExec(session: Session, args: Args, slots: ReadonlySet<number>): string | 'parked' | undefined {
-    const { queued, roles, settings } = this.#parts
-    const needsAll = queued.hasUnnamedKeys && isTogether(roles, settings)
+    const { roles, settings } = this.#parts
+    const needsAll = this.queued.hasUnnamedKeys && isTogether(roles, settings)
     const needed = needsAll ? [Math.max(0, roles.recoveringSlot)] : slots
     return this.obstacle(session, args, needed, (session.transaction!.flags & MAY_WRITE) !== 0)
   }
@@ -173,7 +161,7 @@ export class InternalCommands {
   /** The source key is removed once a quorum has this effect. An owner that gets it later would query for the whole value. */
   #take(session: Session, args: Args): void {
     this.#parts.batches.hurry()
-    this.#parts.writes.take(session, args)
+    this.#writes.take(session, args)
   }
 
   /** False: refused or parked. For an entry of `longBytes` or more, the reply has only the version word. */
@@ -213,7 +201,7 @@ export class InternalCommands {
   }
 
   #runTransaction(session: Session, args: Args): void {
-    const { dispatch, queued } = this.#parts
+    const { dispatch } = this.#parts
     const { writer } = session
     const before = writer.length
     const requestsAt = args.count - 1
@@ -225,8 +213,8 @@ export class InternalCommands {
     while (parser.next(words, true) === READY) dispatch.onRequest(session, words)
     writer.truncate(before)
     const transaction = session.transaction!
-    queued.read(transaction)
-    const slots = new Set(queued.slots)
+    this.queued.read(transaction)
+    const slots = new Set(this.queued.slots)
     for (let i = 1; i < requestsAt; i += WORDS_PER_WATCH) {
       slots.add(this.#parts.space.groups.slotOf(args.bytes, args.starts[i + 1]!, args.ends[i + 1]!))
     }

@@ -3,17 +3,14 @@
  * own slots, once they are all recovered; until then the request waits. So a count during a failover is late rather than
  * wrong.
  */
-
 import type { Args } from '../../../resp/index.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { readCursor } from '../../commands/element-scan.ts'
 import { CURSORS_PER_SLOT } from '../../commands/keys/walk-keys.ts'
-import { NOBODY, RECOVERING, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
-import type { NodeState } from '../../session/node-state.ts'
+import { NOBODY, RECOVERING, SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { Session } from '../../session/session.ts'
 import { randomIndex } from '../../store/collections/random-choice.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import type { KeyGroups } from '../../store/index/key-groups.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import {
   concatOf,
@@ -24,13 +21,10 @@ import {
   sumOf,
   tooLong,
 } from '../forwarding/merge-replies.ts'
-import type { Parking } from '../forwarding/parking.ts'
 import type { Primaries, Primary } from '../forwarding/primaries.ts'
 import { DOWN, NOT_PRIMARY, NOT_SERVED, TOO_MANY_WAITING, UNREACHABLE } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
-import type { RequestWriter } from '../forwarding/request-writer.ts'
-import type { RouterSettings } from '../forwarding/router-settings.ts'
-import type { PartTaker, SubRequestSender } from '../forwarding/sub-request-sender.ts'
+import type { AskingParts, PartTaker } from '../forwarding/sub-request-sender.ts'
 import { ScanWalk } from './scan.ts'
 
 const COUNT = Buffer.from('*1\r\n$6\r\ndbsize\r\n', 'latin1')
@@ -38,16 +32,8 @@ const DRAW = Buffer.from('*1\r\n$9\r\nrandomkey\r\n', 'latin1')
 const NIL_2 = Buffer.from('$-1\r\n', 'latin1')
 const NIL_3 = Buffer.from('_\r\n', 'latin1')
 
-export interface AllNodesParts {
-  readonly selfId: string
-  readonly node: NodeState
-  readonly groups: KeyGroups
-  readonly roles: SlotRoles
+export interface AllNodesParts extends AskingParts {
   readonly primaries: Primaries
-  readonly parking: Parking
-  readonly sender: SubRequestSender
-  readonly writer: RequestWriter
-  readonly settings: RouterSettings
 }
 
 export class AllNodes {

@@ -9,10 +9,11 @@ import { DATABASE_COUNT } from '../../store/entry.ts'
 export class DatabaseOrder {
   /** 0: the initial order. */
   version = 0
-  onChanged: () => void = () => {}
+  readonly #onChanged: () => void
   readonly #node: NodeState
 
-  constructor(node: NodeState) {
+  constructor(node: NodeState, onChanged: () => void) {
+    this.#onChanged = onChanged
     this.#node = node
   }
 
@@ -23,7 +24,7 @@ export class DatabaseOrder {
   swap(first: number, second: number, nowMs: number): void {
     this.version = this.#node.space.hlc.next(nowMs, this.version)
     this.#swapHere(first, second)
-    this.onChanged()
+    this.#onChanged()
   }
 
   /** Applies the order if it is newer; false: these bytes are no order. */
@@ -37,7 +38,7 @@ export class DatabaseOrder {
       const other = databaseMap.indexOf(order[logical]!)
       if (other !== logical) this.#swapHere(logical, other)
     }
-    this.onChanged()
+    this.#onChanged()
     return true
   }
 

@@ -16,25 +16,18 @@ import { readInteger } from '../../commands/arguments.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { isFlushMode } from '../../commands/keys/databases.ts'
 import { NO_MEMBER, type OwnersTable } from '../../replication/ownership/owners-table.ts'
-import { SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
-import type { PeerPort } from '../../replication/peer-port.ts'
-import type { Batches } from '../../replication/writes/batches.ts'
-import type { Replica } from '../../replication/writes/replica.ts'
+import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import { Barrier } from '../../replication/writes/reply-barrier.ts'
-import type { Clock } from '../../scheduling/clock.ts'
 import type { Level } from '../../session/consistency-level.ts'
-import type { NodeState } from '../../session/node-state.ts'
 import type { Session } from '../../session/session.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import type { Keyspace } from '../../store/keyspace.ts'
-import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { errorReply } from '../forwarding/merge-replies.ts'
 import { FLUSH_LATE, NOT_PRIMARY, TOO_FEW_OWNERS } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
-import type { Forwards } from '../forwarding.ts'
+import type { RoutingParts } from '../forwarding/routing-parts.ts'
 import { DatabaseOrder } from './database-order.ts'
 
 const ALL_DATABASES = -1
@@ -47,44 +40,26 @@ const DECIDING_SLOT = 0
 const NOTHING = Buffer.alloc(0)
 const OPEN = 'TIMEOUT the request was run but not confirmed by enough owners in time: its outcome is unknown'
 
-export interface FlushAndSwapParts {
-  readonly selfId: string
-  readonly isEdge?: boolean
-  readonly node: NodeState
-  readonly space: Keyspace
-  readonly roles: SlotRoles
-  readonly replica: Replica
-  readonly batches: Batches
-  readonly forwards: Forwards
-  readonly peers: PeerPort
-  /** All reachable peers that may hold data. */
-  reachablePeers(): readonly string[]
-  readonly clock: Clock
-}
-
 /** Asks one peer; `answered` gets the version of its reply, or 0. */
 type Ask = (peerId: string, answered: (version: number) => void) => void
 
 export class FlushAndSwap {
-  readonly #parts: FlushAndSwapParts
+  readonly #parts: RoutingParts
   readonly order: DatabaseOrder
   readonly #waiting = new Set<Session>()
 
-  constructor(parts: FlushAndSwapParts) {
+  constructor(parts: RoutingParts) {
     this.#parts = parts
-    this.order = new DatabaseOrder(parts.node)
-  }
-
-  bind(bound: Verbs): void {
-    bound.bind('flush', (from, arrival) => {
+    this.order = new DatabaseOrder(parts.node, parts.onDatabasesSwapped)
+    parts.handlers.bind('flush', (from, arrival) => {
       const [number, version] = arrival.fields as [number, number]
       if (number > DATABASE_COUNT) return from.fail(arrival.correlation, 'no such database')
       from.answer(arrival.correlation, [this.#flushHere(number - 1, version)])
     })
-    bound.bind('drain', (from, { correlation }) => {
+    parts.handlers.bind('drain', (from, { correlation }) => {
       this.#drainHere(() => from.answer(correlation, []))
     })
-    bound.bind('order', (from, arrival) => {
+    parts.handlers.bind('order', (from, arrival) => {
       const version = arrival.fields[0] as number
       const isTaken = this.order.offer(arrival.body, version)
       if (isTaken) from.answer(arrival.correlation, [])

@@ -10,25 +10,19 @@
  * the node that runs EXEC compares it. Of the session commands, only those whose rows allow it run at another node
  * (Command.travels): subscriptions and administration stay at the client's node.
  */
-
 import type { Args } from '../../../resp/index.ts'
-import type { Call } from '../../commands/call.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
-import { SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
-import type { NodeState } from '../../session/node-state.ts'
+import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { Session } from '../../session/session.ts'
 import type { Transaction } from '../../session/transaction.ts'
-import type { KeyGroups } from '../../store/index/key-groups.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { OK } from '../forwarding/merge-replies.ts'
 import { ALL_NODES, CROSS_SLOT, NOT_SERVED } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
-import type { RequestWriter } from '../forwarding/request-writer.ts'
-import type { RouterSettings } from '../forwarding/router-settings.ts'
 import { isOneSlot, isTogether } from '../forwarding/slot-rule.ts'
-import type { SubRequestSender } from '../forwarding/sub-request-sender.ts'
+import type { AskingParts } from '../forwarding/sub-request-sender.ts'
 import { askAboutKeys } from '../internal-commands/fetch-keys.ts'
 import { type InternalCommands, refusalOfExec, VERSIONS } from '../internal-commands/internal-commands.ts'
 import type { QueuedKeys } from '../internal-commands/queued-keys.ts'
@@ -36,18 +30,10 @@ import { isSubscribing } from '../pubsub/shard-channels.ts'
 import { namesOtherSlots } from '../scatter/gather-and-run.ts'
 import { ForwardedTransaction } from './forwarded-transaction.ts'
 
-export interface TransactionsParts {
-  readonly selfId: string
-  readonly node: NodeState
-  readonly groups: KeyGroups
-  readonly call: Call
-  readonly roles: SlotRoles
-  readonly sender: SubRequestSender
-  readonly writer: RequestWriter
+export interface TransactionsParts extends AskingParts {
   readonly queued: QueuedKeys
   readonly keys: RequestKeys
   readonly remote: InternalCommands
-  readonly settings: RouterSettings
 }
 
 export class Transactions {

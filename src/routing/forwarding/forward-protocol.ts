@@ -1,10 +1,26 @@
 /**
- * Mesh requests [Machine]: connects the parts that forward requests: sends requests to the primary of their keys, and runs
- * requests that other nodes forward to this one.
+ * Forward protocol [Machine]: the frames that carry requests to the primary of their keys, and their replies, on both sides.
+ *
+ *   `forward`   the primary takes frames in sequence (frame-order.ts), and gives each request to dispatch, as a connection does
+ *               with the request of a client (forwarded-requests.ts). The replies may leave early (early-replies.ts).
+ *   `verdict`   the coordinator could not apply the effects of early replies, and requests their outcome
+ *   `fetch`     the coordinator requests long replies that the primary has kept back (reply-backlog.ts)
  */
-import { SlabPool } from '../../resp/index.ts'
-import type { Node } from '../node/node.ts'
-import { EarlyReplies } from '../routing/forwarding/early-replies.ts'
+import { Args, SlabPool } from '../../../resp/index.ts'
+import type { Dispatch } from '../../commands/dispatch.ts'
+import type { Executor } from '../../commands/execute.ts'
+import type { MeshContext } from '../../replication/ownership/context.ts'
+import type { Replica } from '../../replication/writes/replica.ts'
+import type { ScriptCache } from '../../scripting/script-cache.ts'
+import type { RequestRouter } from '../../session/request-router.ts'
+import type { Session, SessionLink, SessionTracer } from '../../session/session.ts'
+import { ByteWriter } from '../../store/byte-writer.ts'
+import type { Answered, Correspondent } from '../../transport/link-ports.ts'
+import type { Pool } from '../../transport/pool.ts'
+import type { Verbs } from '../../transport/verb-handlers.ts'
+import { verbs } from '../../transport/verbs.ts'
+import { Forwards } from '../forwarding.ts'
+import { EarlyReplies } from './early-replies.ts'
 import {
   EARLY_BYTES,
   earlyOf,
@@ -13,41 +29,33 @@ import {
   lastTakenOf,
   rawsAt,
   writeBehindLost,
-} from '../routing/forwarding/forward-codec.ts'
+} from './forward-codec.ts'
+import type { ForwardTracer } from './forward-frame.ts'
 import {
   Forwarded,
   type ForwardedHost,
   type ReplyCourse,
   type RespondForwarded,
-} from '../routing/forwarding/forwarded-requests.ts'
-import { FrameOrder } from '../routing/forwarding/frame-order.ts'
-import { ReplyBacklog } from '../routing/forwarding/reply-backlog.ts'
-import type { ForwardOutcome } from '../routing/forwarding/reply-fetcher.ts'
-import { Forwards } from '../routing/forwarding.ts'
-import type { Router } from '../routing/router.ts'
-import type { ScatterGather } from '../routing/scatter-gather.ts'
-import { withScript } from '../routing/scripts.ts'
-import type { Clock } from '../scheduling/clock.ts'
-import type { SessionLink, SessionTracer } from '../session/session.ts'
-import { ByteWriter } from '../store/byte-writer.ts'
-import type { Answered, Correspondent } from '../transport/link-ports.ts'
-import type { Pool } from '../transport/pool.ts'
-import type { Verbs } from '../transport/verb-handlers.ts'
-import { verbs } from '../transport/verbs.ts'
-import type { ForwardSpans } from './tracing/forward-spans.ts'
+} from './forwarded-requests.ts'
+import { FrameOrder } from './frame-order.ts'
+import { ReplyBacklog } from './reply-backlog.ts'
+import type { ForwardOutcome } from './reply-fetcher.ts'
+import { wordsOf } from './sub-request-sender.ts'
 
-export interface RequestsPorts {
-  readonly selfId: string
-  readonly clock: Clock
+export interface ProtocolParts extends MeshContext {
+  readonly pool: Pool
+  readonly executor: Executor
+  readonly dispatch: Dispatch
+  readonly replica: Replica
+  readonly tracer: ForwardTracer | null
+  /** Calls `run` when this round of the event loop has ended, and no long script runs. */
   soon(run: () => void): void
-  wake(): void
-  pool(): Pool
-  fingerprint(): number
-  primaryId(slot: number): string | undefined
-  router(): Router
-  scatterGather(): ScatterGather
-  /** True if this node has applied all effects of the peer up to this batch. */
-  hasApplied(peerId: string, batch: number): boolean
+}
+
+/** The parts that need the forwards, and are therefore created later. They are not read before the first request. */
+export interface RequestListeners {
+  readonly router: Pick<RequestRouter, 'onTurnStart' | 'onTurnEnd'> & { onRoom(): void }
+  readonly internal: { takes(session: Session, args: Args): boolean }
 }
 
 const DEADLINE_MS = 4000
@@ -58,49 +66,47 @@ const NOTHING = Buffer.alloc(0)
  */
 const [SLABS_MAX, SLAB_BYTES] = [512, 16_384]
 
-export class MeshRequests {
+export class ForwardProtocol {
   readonly forwards: Forwards
   readonly backlog: ReplyBacklog
   readonly host: ForwardedHost
-  tracer: ForwardSpans | null = null
-  readonly #node: Node
-  readonly #ports: RequestsPorts
+  readonly #parts: ProtocolParts
+  readonly #listeners: RequestListeners
   readonly #early: EarlyReplies
   readonly #order: FrameOrder
   readonly #behindLost = new ByteWriter()
   /** Early replies, to be sent once the effects of their writes are on their way. */
   readonly #toTell: (() => void)[] = []
 
-  constructor(node: Node, ports: RequestsPorts) {
-    this.#node = node
-    this.#ports = ports
-    this.#early = new EarlyReplies(ports.clock.wallMs())
-    this.#order = new FrameOrder((peerId) => ports.pool().isUp(peerId))
+  constructor(parts: ProtocolParts, listeners: RequestListeners) {
+    const { clock, executor, node, pool, roles, selfId, space } = parts
+    this.#parts = parts
+    this.#listeners = listeners
+    this.#early = new EarlyReplies(clock.wallMs())
+    this.#order = new FrameOrder((peerId) => pool.isUp(peerId))
     this.forwards = new Forwards({
+      ...parts,
       ask: (peerId, previous, body, length, answered) => {
-        if (peerId === ports.selfId) this.#askSelf(body, length, answered)
+        if (peerId === selfId) this.#askSelf(body, length, answered)
         else this.#ask(peerId, previous, body, length, answered)
       },
       askReplies: (peerId, client, bytes, answered) => this.#askReplies(peerId, client, bytes, answered),
       linkOf: (client) => this.#linkOf(client),
-      primaryId: (slot) => ports.primaryId(slot),
-      clock: ports.clock,
-      wake: () => ports.wake(),
-      withScript: (request) => withScript(node.state.scripting.cache, request),
-      onRoom: () => ports.router().onRoom(),
+      primaryId: (slot) => roles.primaryId(slot),
+      withScript: (request) => withScript(node.scripting.cache, request),
+      onRoom: () => listeners.router.onRoom(),
     })
-    const { executor, space } = node
     this.host = {
       slabs: new SlabPool(SLABS_MAX, SLAB_BYTES),
       onRequest: (session, args) => {
         // Forwarded frames wait for a long script, and get here only once it counts as busy.
-        const { long } = node.state.scripting
-        if (long === null) ports.scatterGather().onRequest(session, args)
+        const { long } = node.scripting
+        if (long === null) this.#dispatch(session, args)
         else session.writer.error(long.busyError)
       },
       onTurnStart: () => {
-        executor.beginTurn(ports.clock.wallMs())
-        ports.router().onTurnStart()
+        executor.beginTurn(clock.wallMs())
+        listeners.router.onTurnStart()
       },
       onTurnEnd: () => {
         executor.endTurn()
@@ -108,14 +114,28 @@ export class MeshRequests {
       },
     }
     this.backlog = new ReplyBacklog({
-      clock: ports.clock,
-      queuedBytesTo: (peerId) => ports.pool().linkHealth(peerId)?.queuedBytes,
+      clock,
+      queuedBytesTo: (peerId) => pool.linkHealth(peerId)?.queuedBytes,
       run: (peerId, body, course, done) => this.#serve(peerId, body, done, course),
       give: (buffer) => this.host.slabs.give(buffer),
     })
+    this.#bind(parts.handlers)
   }
 
-  bind(table: Verbs): void {
+  /** Runs a request that has waited. It is a turn of its own: without the end of that turn, a write would get no reply. */
+  resume(session: Session, args: Args): void {
+    this.host.onTurnStart()
+    this.#dispatch(session, args)
+    this.host.onTurnEnd(session)
+    this.#listeners.router.onTurnEnd(session)
+  }
+
+  /** The commands that only nodes send have no row in the table of commands, so that no client finds them. */
+  #dispatch(session: Session, args: Args): void {
+    if (!this.#listeners.internal.takes(session, args)) this.#parts.dispatch.onRequest(session, args)
+  }
+
+  #bind(table: Verbs): void {
     table.bind('forward', (from, { body, correlation, fields }) => {
       const { birth, id } = from.peer
       const isSound = rawsAt(body) >= 0
@@ -125,13 +145,13 @@ export class MeshRequests {
       this.#behindLost.clear()
       writeBehindLost(this.#order.lastOf(id, birth), this.#behindLost)
       from.answer(correlation, [], this.#behindLost.bytes, 0, this.#behindLost.length)
-      this.#ports.wake()
+      this.#parts.wake()
     })
     table.bind('verdict', (from, { correlation, fields }) => {
       this.#early.ask(fields[0] as number, (body, length) => {
         if (body === undefined) from.fail(correlation, 'the outcome is no longer known', true)
         else from.answer(correlation, [], body, 0, length)
-        this.#ports.wake()
+        this.#parts.wake()
       })
     })
     table.bind('fetch', (from, arrival) => {
@@ -139,14 +159,9 @@ export class MeshRequests {
       const [client, bytes] = fields as [number, number]
       this.backlog.serve(from.peer.id, client, bytes, (body, length) => {
         from.answer(correlation, [], body, 0, length)
-        this.#ports.wake()
+        this.#parts.wake()
       })
     })
-  }
-
-  /** Drops the replies that the peer would have fetched over this link. */
-  onLinkDown(peerId: string): void {
-    this.backlog.forget(peerId)
   }
 
   /** Called after the effects of this round were sent: the requesting node applies them before it reads the early replies. */
@@ -158,13 +173,13 @@ export class MeshRequests {
     const { id } = from.peer
     let number = 0
     const isSound = rawsAt(body) >= 0
-    const traced = isSound ? this.tracer?.onFrame(id, body) : null
+    const traced = isSound ? this.#parts.tracer?.onFrame(id, body) : null
     const respond: RespondForwarded = (replies, length) => {
       if (number !== 0) return this.#early.complete(number, replies, length)
       traced?.onReplies(replies, length)
       if (replies === undefined) from.fail(correlation, 'malformed forward frame', true)
       else from.answer(correlation, [], replies, 0, length)
-      this.#ports.wake()
+      this.#parts.wake()
     }
     if (!isSound) return respond(undefined, 0)
     const course = this.backlog.courseOf(id, frameNumberOf(body))
@@ -195,11 +210,11 @@ export class MeshRequests {
       if (outcome.kind !== 'answer' || early === undefined) return answered(outcome)
       const { bytes, end } = outcome
       const start = outcome.start + EARLY_BYTES
-      if (this.#ports.hasApplied(peerId, early.batch)) answered({ kind: 'answer', bytes, start, end })
+      if (this.#parts.replica.hasApplied(peerId, early.batch)) answered({ kind: 'answer', bytes, start, end })
       else this.#askVerdict(peerId, early.number, Buffer.from(bytes.subarray(start, end)), answered)
     })
-    const fields = [this.#ports.fingerprint(), previous]
-    this.#ports.pool().ask(peerId, verbs.forward, fields, body, DEADLINE_MS, onAnswered, 0, length)
+    const fields = [this.#parts.fingerprint(), previous]
+    this.#parts.pool.ask(peerId, verbs.forward, fields, body, DEADLINE_MS, onAnswered, 0, length)
   }
 
   #askReplies(
@@ -208,12 +223,12 @@ export class MeshRequests {
     bytes: number,
     answered: (outcome: ForwardOutcome) => void,
   ): void {
-    this.#ports.pool().ask(peerId, verbs.fetch, [client, bytes], NOTHING, DEADLINE_MS, toldTo(answered))
-    this.#ports.wake()
+    this.#parts.pool.ask(peerId, verbs.fetch, [client, bytes], NOTHING, DEADLINE_MS, toldTo(answered))
+    this.#parts.wake()
   }
 
   #linkOf(client: number): SessionLink | undefined {
-    const { clients } = this.#node.state
+    const { clients } = this.#parts.node
     const id = idOfClient(client, clients.latestId, (one) => clients.get(one) !== undefined)
     return id === undefined ? undefined : clients.get(id)!.link
   }
@@ -230,7 +245,7 @@ export class MeshRequests {
       else if (outcome.start < outcome.end) answered(outcome)
       else answered({ kind: 'answer', bytes: told, start: 0, end: told.length })
     })
-    this.#ports.pool().ask(peerId, verbs.verdict, [number], NOTHING, DEADLINE_MS, onAnswered)
+    this.#parts.pool.ask(peerId, verbs.verdict, [number], NOTHING, DEADLINE_MS, onAnswered)
   }
 
   /** This node may have become the primary of a request that was queued for forwarding. */
@@ -240,7 +255,7 @@ export class MeshRequests {
       if (bytes === undefined) answered({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
       else answered({ kind: 'answer', bytes, start: 0, end })
     }
-    this.#ports.soon(() => this.#serve(this.#ports.selfId, own, respond))
+    this.#parts.soon(() => this.#serve(this.#parts.selfId, own, respond))
   }
 
   #serve(
@@ -252,7 +267,7 @@ export class MeshRequests {
     tracer: SessionTracer | null = null,
   ): Forwarded {
     const at = rawsAt(body)
-    const forwarded = new Forwarded(this.host, from, body, at, this.#ports.clock.wallMs(), respond, course)
+    const forwarded = new Forwarded(this.host, from, body, at, this.#parts.clock.wallMs(), respond, course)
     forwarded.session.maySuspend = maySuspend
     forwarded.session.tracer = tracer
     forwarded.run()
@@ -271,4 +286,17 @@ function toldTo(answered: (outcome: ForwardOutcome) => void): Answered {
     const hasRunMaybe = outcome.reason !== 'refused' && !isOverloaded
     answered({ kind: 'failed', hasRunMaybe, isOverloaded })
   }
+}
+
+/** The EVAL that does what this raw EVALSHA asks for; undefined: it is no EVALSHA, or the script is not in the cache. */
+export function withScript(cache: ScriptCache, request: Buffer): Buffer | undefined {
+  const args = wordsOf(request)
+  const script = args.is(0, 'EVALSHA') || args.is(0, 'EVALSHA_RO') ? cache.find(args, 1) : undefined
+  if (script === undefined) return undefined
+  const head = Args.from(args.is(0, 'EVALSHA') ? 'EVAL' : 'EVAL_RO', script.source).bytes
+  return Buffer.concat([
+    Buffer.from(`*${args.count}`),
+    head.subarray('*2'.length),
+    args.bytes.subarray(args.ends[1]! + 2, args.requestEnd),
+  ])
 }

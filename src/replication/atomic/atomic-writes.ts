@@ -1,0 +1,140 @@
+/**
+ * Atomic writes [Machine]: keeps the keys of a transaction or script together. It creates the parts of this folder, and it is
+ * what batches, the replica and transfers of entries call (docs/inside/atomic-writes.md).
+ */
+import type { ByteWriter } from '../../store/byte-writer.ts'
+import { pullKeys } from '../owner-queries/key-pull.ts'
+import { pushTo } from '../owner-queries/key-versions.ts'
+import { ELSEWHERE } from '../ownership/slot-roles.ts'
+import type { KeyName } from '../peer-port.ts'
+import type { MigratingSlots } from '../rebalance/migrating-slots.ts'
+import type { ArrivedBatch, BatchHooks } from '../writes/effect-frames.ts'
+import type { TailHooks } from '../writes/tail-hooks.ts'
+import type { UnconfirmedWrites } from '../writes/unconfirmed-writes.ts'
+import { ConsistentCopies } from './consistent-copies.ts'
+import { PrimaryTails } from './primary-tails.ts'
+import { ReplicaTails } from './replica-tails.ts'
+import { type Mark, readMarks } from './tail-codec.ts'
+import type { TailParts } from './tail-parts.ts'
+import { TailRecovery } from './tail-recovery.ts'
+import { TailSnapshots } from './tail-snapshots.ts'
+import { Tails } from './tails.ts'
+
+export interface AtomicWritesParts extends Omit<TailParts, 'tails'> {
+  readonly unconfirmed: UnconfirmedWrites
+  readonly migrating: MigratingSlots
+  /** This node has forgotten keys of the scope. */
+  onRolledBack(scope: number): void
+}
+
+/** Tails keep the bytes of a batch for at most so many ticks. */
+const COMPACT_TICKS = 4
+
+export class AtomicWrites implements TailHooks, BatchHooks {
+  readonly tails: Tails
+  readonly marker: PrimaryTails
+  readonly incoming: ReplicaTails
+  readonly recovery: TailRecovery
+  readonly copies: ConsistentCopies
+  readonly #parts: AtomicWritesParts
+  readonly #snapshots: TailSnapshots
+  /** Primaries that are being asked whether tails are committed. */
+  readonly #asked = new Set<string>()
+  #ticks = 0
+
+  constructor(given: AtomicWritesParts) {
+    this.#parts = given
+    this.tails = new Tails(given.space, given.roles.isTogether, {
+      onNewTerm: (scope) => {
+        this.marker.update()
+        this.copies.forget(scope)
+      },
+      onRolledBack: (scope, keys) => this.#fetchAgain(scope, keys),
+    })
+    const parts = { ...given, tails: this.tails }
+    this.marker = new PrimaryTails(parts)
+    this.#snapshots = new TailSnapshots(parts, this.marker)
+    this.recovery = new TailRecovery({ ...parts, primary: this.marker, snapshots: this.#snapshots })
+    this.copies = new ConsistentCopies(parts)
+    this.incoming = new ReplicaTails(parts, this.#snapshots)
+  }
+
+  isWaiting(sender: string): boolean {
+    return this.incoming.isWaiting(sender)
+  }
+
+  onBatch({ bytes, floor, isAwaited, number, previous, sender }: ArrivedBatch, markBytes: Buffer): void {
+    const marks = readMarks(markBytes)
+    // A malformed batch is left out: the next one reveals it as lost.
+    if (marks !== undefined)
+      this.incoming.onBatch({ sender, number, previous, floor, isAwaited, bytes, marks })
+  }
+
+  onEffect(slot: number, term: number): void {
+    this.tails.noteServed(this.tails.scopeOf(slot), term)
+  }
+
+  onGap(): void {
+    this.copies.forget()
+  }
+
+  attach(frame: ByteWriter): void {
+    this.#snapshots.attach(frame)
+  }
+
+  admit(frame: Buffer): Buffer {
+    return this.#snapshots.admit(frame)
+  }
+
+  onEntry(slot: number, term: number): void {
+    this.copies.forget(this.tails.scopeOf(slot))
+    this.onEffect(slot, term)
+  }
+
+  onApplied(): void {
+    this.tails.rollBack()
+  }
+
+  stateOf(slot: number): number {
+    const scope = this.tails.scopeOf(slot)
+    this.marker.update()
+    return 2 * this.tails.servedTerms[scope]! + (this.tails.byScope.has(scope) ? 1 : 0)
+  }
+
+  onTick(): void {
+    this.marker.onTick()
+    this.copies.onTick()
+    if (this.tails.byScope.size === 0) return
+    if (++this.#ticks % COMPACT_TICKS === 0)
+      for (const tail of this.tails.byScope.values()) this.tails.compact(tail)
+    this.#askAboutIdleTails()
+  }
+
+  /** No batch follows the last write of a slot to tell that it is committed. */
+  #askAboutIdleTails(): void {
+    const { migrating, roles } = this.#parts
+    const byPrimary = new Map<string, Mark[]>()
+    for (const tail of this.tails.byScope.values()) {
+      const { committed, last, scope, term } = tail
+      const { droppingCount, pendingCount } = migrating
+      const hasMigrated =
+        !roles.owns(scope) && roles.ownersOf(scope).length > 0 && pendingCount + droppingCount === 0
+      if (hasMigrated) this.tails.forget(tail)
+      else if (tail.idleTicks++ > 0 && roles.roles[scope] === ELSEWHERE)
+        pushTo(byPrimary, roles.primaryId(scope)!, { slot: scope, term, committed, previous: 0, last })
+    }
+    for (const [primaryId, marks] of byPrimary) {
+      if (this.#asked.has(primaryId)) continue
+      this.#asked.add(primaryId)
+      this.#snapshots.ask(primaryId, marks, false, () => this.#asked.delete(primaryId))
+    }
+  }
+
+  /** If the pull fails, anti-entropy finds the keys. */
+  #fetchAgain(scope: number, keys: readonly KeyName[]): void {
+    const { exchange, onRolledBack, roles } = this.#parts
+    onRolledBack(scope)
+    if (roles.owns(scope) && roles.roles[scope] === ELSEWHERE)
+      pullKeys(exchange, roles.primaryId(scope)!, keys, () => {})
+  }
+}

@@ -1,0 +1,236 @@
+/**
+ * Effect frames [Machine]: the frames that replicate writes, in both directions.
+ *
+ *   primary   batches.ts -> `effects` -> replica   applies the batch (replica.ts)
+ *             batches.ts <- `acknowledge` <-       at the end of the round, or later if no reply waits for it
+ *
+ * Only a batch with marks, or one behind a batch that waits, takes the longer way through atomic/replica-tails.ts.
+ */
+import type { Replay } from '../../commands/replay.ts'
+import { ByteWriter } from '../../store/byte-writer.ts'
+import type { Eviction } from '../../store/eviction/eviction.ts'
+import type { Span } from '../../tracing/tracer-port.ts'
+import type { Answered, Arrival } from '../../transport/link-ports.ts'
+import type { Pool } from '../../transport/pool.ts'
+import { verbs } from '../../transport/verbs.ts'
+import type { OwnerContext } from '../ownership/context.ts'
+import { READ_AUTHORITATIVE, READ_ENTRIES, writeKeyName } from '../peer-port.ts'
+import { decodeAcknowledgement, encodeExceptions } from './acknowledgement-codec.ts'
+import type { BatchMarker, EffectFrame } from './batch-ports.ts'
+import { Batches } from './batches.ts'
+import type { Hints } from './hinted-handoff.ts'
+import type { Refusal } from './received-batches.ts'
+import { Replica } from './replica.ts'
+import type { EffectBatch } from './replica-ports.ts'
+import type { TailHooks } from './tail-hooks.ts'
+import type { UnconfirmedWrites } from './unconfirmed-writes.ts'
+
+export interface ArrivedBatch extends EffectBatch {
+  /** A reply at the sender waits for the acknowledgement. */
+  readonly isAwaited: boolean
+}
+
+export interface EffectFramesParts extends OwnerContext {
+  readonly pool: Pool
+  readonly replay: Replay
+  readonly eviction: Eviction
+}
+
+/** The parts that need the batches or the replica, and are therefore created later. They are not read before the first write. */
+export interface WriteListeners {
+  readonly hints: Hints
+  readonly unconfirmed: UnconfirmedWrites
+  readonly readIndex: { onLost(bytes: Buffer, length: number): void }
+  readonly atomic: TailHooks & BatchHooks
+  readonly tracer: {
+    beforeSend(peerId: string, batch: number): void
+    beforeApply(peerId: string, batch: number): readonly Span[] | undefined
+  } | null
+}
+
+/** What batches have to do with uncommitted writes of several keys (atomic/atomic-writes.ts). */
+export interface BatchHooks {
+  readonly marker: BatchMarker
+  /** Does an earlier batch of this primary wait for its tail? */
+  isWaiting(sender: string): boolean
+  /** Calls `apply` or `lose`, now or later. The bytes are used during the call only. */
+  onBatch(batch: ArrivedBatch, marks: Buffer): void
+  /** An effect is about to be applied. */
+  onEffect(slot: number, term: number): void
+  /** A batch is lost, or was not applied in full. */
+  onGap(): void
+}
+
+/** Effects and acknowledgements that no client waits for leave with the next frame to the peer, or after this time. */
+const UNHURRIED_MS = 5
+const PULL_DEADLINE_MS = 1500
+
+export class EffectFrames {
+  readonly batches: Batches
+  readonly replica: Replica
+  readonly #parts: EffectFramesParts
+  readonly #listeners: WriteListeners
+  readonly #names = new ByteWriter()
+  readonly #exceptions = new ByteWriter()
+  readonly #owed = new Set<string>()
+  /** Peers with delayed output: acknowledgements not yet written, and (`#unsent`) effects queued on their links. */
+  readonly #owedLater = new Set<string>()
+  readonly #unsent = new Set<string>()
+  #hasTimer = false
+
+  constructor(parts: EffectFramesParts, listeners: WriteListeners) {
+    const { claims, clock, completeSlots, eviction, handlers, noteTerm, replay, space, wake } = parts
+    this.#parts = parts
+    this.#listeners = listeners
+    this.batches = new Batches({
+      monotonicMs: clock.patientMs,
+      wake,
+      marker: () => listeners.atomic.marker,
+      sendEffects: (peerId, frame) => this.#send(peerId, frame),
+      hurry: () => this.#sendUnsent(),
+      onRefused: (peerId, refusal) => this.onRefused(peerId, refusal),
+      onMissed: (peerId, bytes, length) => listeners.hints.remember(peerId, bytes, length),
+      onUnconfirmed: (...words) => listeners.unconfirmed.open(...words),
+      onLost: (bytes, length) => listeners.readIndex.onLost(bytes, length),
+    })
+    this.replica = new Replica(space, replay, {
+      noteTerm,
+      tails: () => listeners.atomic,
+      pull: (owner, _slot, database, key) => this.#pull(owner, database, key),
+      acknowledge: (sender) => this.#owe(sender),
+      isInformed: (slot) => claims.isInformed(slot),
+      isComplete: (slot) => completeSlots.isComplete(slot),
+      isFull: () => eviction.isOverCeiling(),
+    })
+    handlers.bind('effects', (from, arrival) => this.#onEffects(from.peer.id, arrival))
+    handlers.bind('acknowledge', (from, { bytes, end, fields, start }) => {
+      const acknowledgement = decodeAcknowledgement(fields[0] as number, bytes, start, end)
+      if (acknowledgement !== undefined) this.batches.onAcknowledged(from.peer.id, acknowledgement)
+    })
+  }
+
+  #onEffects(sender: string, { bytes: frame, end, fields, start }: Arrival): void {
+    const [number, previous, floor, isAwaited, length] = fields as [number, number, number, boolean, number]
+    // A malformed batch is left out: the next one reveals it as lost.
+    if (length > end - start) return
+    const batch = { sender, number, previous, floor, isAwaited, bytes: frame.subarray(start, start + length) }
+    const { atomic } = this.#listeners
+    if (start + length === end && !atomic.isWaiting(sender)) this.apply(batch, null)
+    else atomic.onBatch(batch, frame.subarray(start + length, end))
+  }
+
+  /** Applies and acknowledges the batch. Its effects in the slots for which `isRefused` holds are outranked. */
+  apply(batch: ArrivedBatch, isRefused: ((slot: number) => boolean) | null): void {
+    const { admitEffects, clock, roles } = this.#parts
+    const { atomic, tracer } = this.#listeners
+    const admit = (slot: number, term: number): boolean => {
+      if (isRefused?.(slot) || !roles.owns(slot) || !admitEffects(slot, batch.sender, term)) return false
+      atomic.onEffect(slot, term)
+      return true
+    }
+    const { counters } = this.replica
+    const { lostBatches } = counters
+    const spans = tracer?.beforeApply(batch.sender, batch.number)
+    const { refusals, waiting } = this.replica.onEffects(batch, admit, clock.wallMs())
+    if (spans !== undefined) for (const span of spans) span.end(refusals[0]?.reason)
+    const isInOrder = batch.previous !== 0 && counters.lostBatches === lostBatches
+    if (!isInOrder || waiting > 0 || refusals.length > 0) atomic.onGap()
+    atomic.onApplied()
+    if (batch.isAwaited) this.#owe(batch.sender)
+    else this.#oweLater(batch.sender)
+  }
+
+  /** Acknowledges the batch as lost. */
+  lose(batch: ArrivedBatch): void {
+    this.#listeners.atomic.onGap()
+    this.replica.onLost(batch)
+    this.#owe(batch.sender)
+  }
+
+  /** A replica refused an effect of this node: it knows something newer, or it lacks the version that the effect builds on. */
+  onRefused(peerId: string, { database, key, reason, slot }: Refusal): void {
+    if (reason === 'full') return void this.#parts.eviction.relieve()
+    if (slot < 0 || reason === 'skewed') return
+    // Keep a hint in any case: it sends the entry as it is by then, and the newer version wins.
+    this.#listeners.hints.rememberKey(peerId, database, key)
+    if (reason !== 'gap') this.#parts.roles.demote(slot)
+  }
+
+  /** An effect builds on a version that this replica lacks: fetch the whole entry from the node that made the effect. */
+  #pull(owner: string, database: number, key: Buffer): void {
+    const { clock, peers } = this.#parts
+    const names = this.#names
+    names.clear()
+    writeKeyName({ database, key }, names)
+    const fields = [READ_ENTRIES | READ_AUTHORITATIVE]
+    const answered: Answered = (outcome) =>
+      this.replica.onPulled(database, key, outcome.kind === 'answer' ? outcome.body : null, clock.wallMs())
+    peers.ask(owner, verbs.read, fields, names.bytes, PULL_DEADLINE_MS, answered, 0, names.length)
+  }
+
+  /** Called at the end of each round of the event loop. */
+  flush(): void {
+    this.batches.flush()
+    for (const sender of this.#owedLater) if (this.#isWritingTo(sender)) this.#owed.add(sender)
+    for (const sender of this.#owed) this.#acknowledge(sender)
+    this.#owed.clear()
+  }
+
+  #send(peerId: string, frame: EffectFrame): boolean {
+    const { bytes, floor, isAwaited, isHurried, length, marksLength, number, previous } = frame
+    const { context } = this.#parts.pool
+    const link = this.#parts.pool.to(peerId)
+    context.isUnhurried = !isHurried
+    this.#listeners.tracer?.beforeSend(peerId, number)
+    const fields = [number, previous, floor, isAwaited, length]
+    const isSent = link?.send(verbs.effects, fields, bytes, 0, length + marksLength) ?? false
+    context.isUnhurried = false
+    if (isSent && !isHurried) {
+      this.#unsent.add(peerId)
+      this.#endLeisure()
+    }
+    return isSent
+  }
+
+  #owe(sender: string): void {
+    this.#owed.add(sender)
+    this.#parts.wake()
+  }
+
+  #oweLater(sender: string): void {
+    this.#owedLater.add(sender)
+    this.#endLeisure()
+  }
+
+  /** Starts the timer that sends delayed effects and acknowledgements on their own. */
+  #endLeisure(): void {
+    if (this.#hasTimer) return
+    this.#hasTimer = true
+    this.#parts.clock.after(UNHURRIED_MS, () => {
+      this.#hasTimer = false
+      for (const sender of this.#owedLater) this.#owe(sender)
+      this.#sendUnsent()
+    })
+  }
+
+  #sendUnsent(): void {
+    for (const peerId of this.#unsent) {
+      const link = this.#parts.pool.to(peerId)
+      if (link !== undefined && link.queuedBytes > 0) this.#parts.pool.context.onOutput(link)
+    }
+    this.#unsent.clear()
+  }
+
+  /** True if this round sends something to the peer. Delayed effects on its link do not count. */
+  #isWritingTo(peerId: string): boolean {
+    return !this.#unsent.has(peerId) && (this.#parts.pool.to(peerId)?.queuedBytes ?? 0) > 0
+  }
+
+  #acknowledge(sender: string): void {
+    this.#owedLater.delete(sender)
+    const acknowledgement = this.replica.acknowledgementFor(sender)
+    encodeExceptions(acknowledgement, this.#exceptions)
+    const { bytes, length } = this.#exceptions
+    this.#parts.pool.send(sender, verbs.acknowledge, [acknowledgement.upTo], bytes, 0, length)
+  }
+}

@@ -1,0 +1,37 @@
+/**
+ * Routing parts [Data]: what the router and the strategies behind it share, besides the context of the node.
+ */
+import type { Args } from '../../../resp/index.ts'
+import type { Call } from '../../commands/call.ts'
+import type { Dispatch } from '../../commands/dispatch.ts'
+import type { MeshContext } from '../../replication/ownership/context.ts'
+import type { ReadIndex } from '../../replication/reads/read-index.ts'
+import type { Batches } from '../../replication/writes/batches.ts'
+import type { Replica } from '../../replication/writes/replica.ts'
+import type { Session } from '../../session/session.ts'
+import type { Forwards } from '../forwarding.ts'
+import type { ForwardedHost } from './forwarded-requests.ts'
+import type { Parking } from './parking.ts'
+import type { RouterSettings } from './router-settings.ts'
+import type { ReplicaCopies } from './slot-rule.ts'
+
+export interface RoutingParts extends MeshContext {
+  readonly isEdge: boolean
+  readonly call: Call
+  readonly dispatch: Dispatch
+  readonly batches: Batches
+  readonly replica: Replica
+  readonly readIndex: ReadIndex
+  readonly copies: ReplicaCopies
+  readonly forwards: Forwards
+  readonly parking: Parking
+  /** Runs sub-requests here as if another node had forwarded them. */
+  readonly host: ForwardedHost
+  readonly settings: RouterSettings
+  /** Runs a request that has waited, as a turn of its own. */
+  run(session: Session, args: Args): void
+  /** All reachable peers that may hold data. */
+  reachablePeers(): readonly string[]
+  /** SWAPDB has changed which logical database is which physical one. */
+  onDatabasesSwapped(): void
+}

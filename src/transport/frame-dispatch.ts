@@ -1,0 +1,112 @@
+/**
+ * Frame dispatch [Rule]: the entry point of every frame of a peer, as commands/dispatch.ts is for the request of a client. The
+ * steps below are in the sequence in which a frame passes them. Nothing reaches a part of the node before its shape is checked.
+ */
+import type { Buffer } from 'node:buffer'
+import { areFields } from '../../gossip/index.ts'
+import type { InputKind } from '../scheduling/pause.ts'
+import { headerLengthBytes } from './frame.ts'
+import type { Exchange } from './frame-exchange.ts'
+import type { LinkClose } from './link-close.ts'
+import { type Correspondent, type FarewellReason, nothing } from './link-ports.ts'
+import { ownNumberMax, verbs } from './verbs.ts'
+
+/** The link on which a frame has arrived (link.ts). */
+export interface ReceivingLink extends Correspondent {
+  readonly isUp: boolean
+  readonly farewell: LinkClose
+  /** Dispatches a copy of the frame when the pause allows its kind. */
+  holdFrame(kind: InputKind, frame: Buffer): void
+  onGreeting(number: number, fields: readonly unknown[], header: Buffer): void
+  onGoodbye(reason: FarewellReason): void
+  /** Logs the error and closes the link. */
+  refuseBytes(error: string): void
+}
+
+/** False: the header is unreadable, so the bytes behind the frame must not be read either. */
+export function dispatchFrame(
+  link: ReceivingLink,
+  exchange: Exchange,
+  bytes: Buffer,
+  start: number,
+  end: number,
+): boolean {
+  const { counters, headers, pause, verbs: handlers } = exchange.context
+  // 1. Decode the header: the number of the verb, the correlation of a request or reply (0: neither), and the fields.
+  const headerAt = start + headerLengthBytes
+  const bodyAt = headerAt + bytes.readUInt16BE(start)
+  const fields = bodyAt <= end ? headers.decode(bytes, headerAt, bodyAt) : undefined
+  if (fields === undefined) {
+    link.refuseBytes('unreadable header')
+    return false
+  }
+  const number = fields.shift() as number
+  const correlation = fields.shift() as number
+  // 2. While a long script runs, half of its writes may be in the store. A frame that could see them waits (pause.ts).
+  if (pause.isOn) {
+    const kind = (link.isUp ? handlers.rowOf(number)?.kind : undefined) ?? 'data'
+    if (pause.holds(kind)) {
+      link.holdFrame(kind, bytes.subarray(start, end))
+      return true
+    }
+  }
+  counters.framesIn++
+  // 3. Until the peer has proved who it is, every frame belongs to the handshake.
+  if (!link.isUp) {
+    link.onGreeting(number, fields, bytes.subarray(headerAt, bodyAt))
+    return true
+  }
+  const error = dispatchVerb(link, exchange, number, correlation, fields, bytes, bodyAt, end)
+  if (error !== '') link.refuseBytes(error)
+  // The frame may have ended the last request for which a retiring link stays open. The next flush checks that.
+  if (link.farewell.isSaid) exchange.announce()
+  return true
+}
+
+/** Returns what is wrong with the frame, or an empty string. */
+function dispatchVerb(
+  link: ReceivingLink,
+  exchange: Exchange,
+  number: number,
+  correlation: number,
+  fields: readonly unknown[],
+  bytes: Buffer,
+  bodyAt: number,
+  end: number,
+): string {
+  const { arrival, counters, verbs: handlers } = exchange.context
+  // 4. A reply is checked against the verb of its request, and goes to the callback of that request.
+  if (number === verbs.answer.number) return exchange.onAnswer(correlation, fields, bytes, bodyAt, end)
+  // 5. A verb that no part of this node has bound is refused, and the link stays open.
+  const row = handlers.rowOf(number)
+  const handler = handlers.handlerOf(number)
+  if (row === undefined || (number > ownNumberMax && handler === undefined)) {
+    counters.unknownVerbs++
+    if (correlation !== 0) exchange.putFailure(correlation, 'refused', 'unknown verb')
+    return ''
+  }
+  // 6. The fields and the length of the body must match the row of the verb (verbs.ts).
+  const isAsk = row.answer !== undefined || number === verbs.failure.number
+  if (!areFields(row.fields, fields) || end - bodyAt > row.bodyBytesMax || isAsk !== (correlation !== 0))
+    return `malformed ${row.name} frame`
+  // 7. The link serves its own verbs: failure, ping and goodbye.
+  if (handler === undefined) {
+    if (number === verbs.failure.number)
+      exchange.onFailure(correlation, fields[0] as number, fields[1] as string)
+    else if (row.answer === undefined) return `${row.name} frame after the handshake`
+    else exchange.put(verbs.answer, correlation, [], nothing, 0, 0)
+    if (number === verbs.goodbye.number) link.onGoodbye(fields[0] === 'leaving' ? 'leaving' : 'duplicate')
+    return ''
+  }
+  if (row.isRoutine !== true) counters.workFrames++
+  // 8. A request is refused if too many requests of this peer are open, or if the peer does not read its replies.
+  if (correlation !== 0) {
+    if (exchange.owed.has(correlation)) return 'duplicate number of a request that is still open'
+    if (!exchange.admitRequest(correlation)) return ''
+  }
+  // 9. The part that has bound the verb serves the frame. It checks the body, and takes the trace contexts that came before it.
+  arrival.set(correlation, fields, bytes, bodyAt, end)
+  handler(link, arrival)
+  arrival.clear()
+  return ''
+}
