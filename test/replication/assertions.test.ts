@@ -22,6 +22,7 @@ import { SlotPull } from '../../src/replication/rebalance/slot-pull.ts'
 import { ByteWriter } from '../../src/store/byte-writer.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { Answer, type Answered, Arrival, type Correspondent } from '../../src/transport/link-ports.ts'
+import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { type VerbRow, verbs } from '../../src/transport/verbs.ts'
 import { three } from './owners-scenes.ts'
 import { OwnersWorld, slotOfKey, tableOf, type WorldNode } from './owners-world.ts'
@@ -233,13 +234,13 @@ test('a version that is no whole number counts as no reply', () => {
 test('a batch is not applied if its mark names a single slot while all slots are together', () => {
   const { claims, replica, roles, space, world } = OwnersWorld.noteRecovered(1).nodes[0]!
   const tails = new Tails(space, true, TAIL_EVENTS)
-  const parts = { claims, clock: world.clock, replica, roles, space, tails } as unknown as TailParts
   const applied = [0, 7].map((slot) => {
     let isApplied = false
     const apply = (): void => {
       isApplied = true
     }
-    const incoming = new ReplicaTails(parts, {} as TailSnapshots, { apply, lose() {}, isFull: () => false })
+    const parts = { claims, clock: world.clock, replica, roles, space, tails, writes: { apply } }
+    const incoming = new ReplicaTails(parts as unknown as TailParts, {} as TailSnapshots)
     const marks = [{ slot, term: 9, committed: 1, previous: 0, last: 1 }]
     const batch = { sender: 'a', number: 1, previous: 0, floor: 0, bytes: NOTHING }
     incoming.onBatch({ ...batch, marks, isAwaited: true })
@@ -251,15 +252,16 @@ test('a batch is not applied if its mark names a single slot while all slots are
 test('a request for more tails than there are slots is refused', () => {
   const { space } = loneNode()
   const tails = new Tails(space, false, TAIL_EVENTS)
-  const parts = { space, tails, primary: { update() {} }, snapshots: { write: () => true } }
-  const recovery = new TailRecovery(parts as unknown as TailRecoveryParts)
+  const handlers = new Verbs()
+  const parts = { handlers, space, tails, primary: { update() {} }, snapshots: { write: () => true } }
+  new TailRecovery(parts as unknown as TailRecoveryParts)
   const results: string[] = []
   const from = { answer: () => results.push('answer'), fail: () => results.push('failed') }
   for (const count of [SLOT_COUNT, SLOT_COUNT + 1]) {
     const arrival = new Arrival()
     const body = Buffer.alloc(11 * count)
     arrival.set(1, [], body, 0, body.length)
-    recovery.onAsked(from as unknown as Correspondent, arrival)
+    handlers.handlerOf(verbs.collectTails.number)!(from as unknown as Correspondent, arrival)
   }
   assert.deepEqual(results, ['answer', 'failed'])
 })

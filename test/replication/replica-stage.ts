@@ -51,6 +51,7 @@ export class Owner {
   /** Whether the owner knows its promises. */
   isInformed = true
   readonly #stage: Stage
+  promisedTerm = 0
 
   constructor(stage: Stage, number: number, seed: number) {
     this.#stage = stage
@@ -74,6 +75,7 @@ export class Owner {
     this.replica = new Replica(this.space, this.node.replay, {
       pull: (owner, slot, database, key) => this.asked.push({ owner, slot, database, key }),
       noteTerm: () => true,
+      promisedTerm: () => this.promisedTerm,
       acknowledge: (sender) => this.told.push(sender),
       isFull: () => this.isFull,
       isInformed: () => this.isInformed,

@@ -18,7 +18,7 @@ import { type Owner, Stage, slotOfKey } from './replica-stage.ts'
 test('an effect below a promise is refused, and fails an assertion only if the check is skipped', () => {
   const [primary, other] = new Stage(2).owners as [Owner, Owner]
   const bytes = primary.effectsOf('SET key value')
-  other.replica.claims = { termOf: () => 2 }
+  other.promisedTerm = 2
   assert.equal(other.take({ bytes }, () => false).refusals[0]?.reason, 'outranked')
   assert.throws(() => other.take({ bytes }, () => true), /No effect below a promise/)
   assert.equal(other.look('key').here, 'nothing')

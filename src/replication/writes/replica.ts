@@ -19,7 +19,6 @@ import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
-import type { Claims } from '../ownership/claims.ts'
 import { writeRemoval } from './entry-transfer.ts'
 import { MissingEntries, type Pull } from './missing-entries.ts'
 import {
@@ -37,9 +36,6 @@ const NO_KEY = Buffer.alloc(0)
 
 export class Replica {
   readonly limits: ReplicaLimits = { driftMsMax: 120_000, exceptionsMax: 1024 }
-  tails: TailHooks | null = null
-  /** Only for assertions: `admit` decides which effects are refused. */
-  claims: Pick<Claims, 'termOf'> | null = null
   readonly pulls = new MissingEntries()
   readonly counters = {
     applied: 0,
@@ -67,6 +63,10 @@ export class Replica {
     this.#replay = replay
     this.#ports = ports
     this.#standing = new KeyState(space)
+  }
+
+  get tails(): TailHooks | undefined {
+    return this.#ports.tails?.()
   }
 
   /** Uses the bytes during the call only. Send `acknowledgementFor(batch.sender)` afterwards. */
@@ -211,7 +211,7 @@ export class Replica {
     ahead.place(input.bytes, replay.keyStart, replay.keyEnd)
     this.#slot = ahead.slot
     // Read first: a primary that `admit` deposes may claim a higher term within the call.
-    const promised = this.claims?.termOf(ahead.slot) ?? 0
+    const promised = this.#ports.promisedTerm?.(ahead.slot) ?? 0
     if (!admit(ahead.slot, replay.term)) return 'outranked'
     // Refuses only effects that need memory: removals and earlier expiries free some. Whole entries do not pass here.
     if (this.#ports.isFull?.() === true && replay.isGrowth) return 'full'
