@@ -9,7 +9,7 @@ import {
   type GossipEvent,
   type RunningMembership,
   startMembership,
-  type ToldMessage,
+  type UserMessage,
 } from '../gossip/index.ts'
 
 const PATIENCE_MS = 60_000
@@ -30,8 +30,8 @@ async function until(isTrue: () => boolean): Promise<void> {
   }
 }
 
-const messages: ToldMessage[] = []
-const sink = { receive: (message: ToldMessage) => messages.push(message) }
+const messages: UserMessage[] = []
+const sink = { receive: (message: UserMessage) => messages.push(message) }
 
 function start(id: string, seeds: string[], port = 0, onEvent = (_: GossipEvent) => {}) {
   const cluster = 'five-members'
@@ -77,7 +77,7 @@ say('eve is started again at the same address')
 await until(() => areAllUp(members))
 say('all 5 are up again')
 
-ada.membership.tell('eve', '/greetings', 'text', Buffer.from('welcome back'))
+ada.membership.send('eve', '/greetings', 'text', Buffer.from('welcome back'))
 await until(() => messages.length > 0)
 say(`eve has a message from ${messages[0]!.fromId}: ${Buffer.from(messages[0]!.payload)}`)
 for (const member of members.reverse()) {

@@ -20,7 +20,7 @@ let slowestMs = 0
 const errors: string[] = []
 
 /** After a TIMEOUT nobody knows whether a write was run. A SET can be repeated safely; an INCR might count twice. */
-async function untilAnswered<T>(command: () => Promise<T>): Promise<T> {
+async function withRetries<T>(command: () => Promise<T>): Promise<T> {
   for (;;) {
     try {
       return await command()
@@ -33,8 +33,8 @@ async function untilAnswered<T>(command: () => Promise<T>): Promise<T> {
 
 async function placeOrder(key: string): Promise<void> {
   const startMs = performance.now()
-  await untilAnswered(() => cache.set(key, 'paid', 'EX', 600))
-  const value = await untilAnswered(() => cache.get(key))
+  await withRetries(() => cache.set(key, 'paid', 'EX', 600))
+  const value = await withRetries(() => cache.get(key))
   if (value !== 'paid') throw new Error(`${key} is lost`)
   done++
   slowestMs = Math.max(slowestMs, performance.now() - startMs)
@@ -61,7 +61,7 @@ for (let second = 1; second <= SECONDS; second++) {
 
 clearInterval(timer)
 await Promise.all(orders)
-const values = await Promise.all(orders.map((_, i) => untilAnswered(() => cache.get(`order:${i}`))))
+const values = await Promise.all(orders.map((_, i) => withRetries(() => cache.get(`order:${i}`))))
 const kept = values.filter((value) => value === 'paid').length
 console.log(`${orders.length} orders were written, ${kept} are there`)
 await cache.quit()

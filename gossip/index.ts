@@ -53,7 +53,7 @@ export { ATOMR_DEFAULTS, PEKKO_DEFAULTS, type SplitBrainSettings } from './split
 export { LAN_CONFIG, LOCAL_CONFIG, type SwimConfig, WAN_CONFIG } from './swim/config.ts'
 export { isGone } from './swim/precedence.ts'
 export { type RunningMembership, type SystemOptions, startMembership } from './system.ts'
-export type { TellSink, ToldMessage } from './user-messages.ts'
+export type { MessageSink, UserMessage } from './user-messages.ts'
 export { joinAddress, splitAddress } from './wire/socket-address.ts'
 export { openUdp, type UdpDoor } from './wire/udp.ts'
 export { isWellFormed } from './wire/well-formed.ts'

@@ -194,7 +194,7 @@ export class Life {
     this.agreement.down(decision.ids)
   }
 
-  #tell(type: MembershipEventType, record: MemberRecord): void {
+  #emit(type: MembershipEventType, record: MemberRecord): void {
     const event: MembershipEvent = { type, id: record.id, record, wallMs: this.#ports.wallMs() }
     this.#hooks.emit(event)
   }
@@ -205,35 +205,35 @@ export class Life {
         this.#idByAddress.set(record.address, record.id)
         this.#silent.delete(record.id)
         this.agreement.onAlive(record)
-        this.#tell('peer_joined', record)
+        this.#emit('peer_joined', record)
       },
       onAlive: (record) => {
         this.#idByAddress.set(record.address, record.id)
         this.#silent.delete(record.id)
         this.agreement.onAlive(record)
-        this.#tell('peer_alive', record)
+        this.#emit('peer_alive', record)
       },
-      onSuspect: (record) => this.#tell('peer_suspect', record),
+      onSuspect: (record) => this.#emit('peer_suspect', record),
       onDead: (record) => {
         this.#silent.add(record.id)
         this.agreement.onUnreachable(record.id)
-        this.#tell('peer_dead', record)
+        this.#emit('peer_dead', record)
       },
       onLeft: (record) => {
         this.#silent.add(record.id)
         this.agreement.onUnreachable(record.id)
-        this.#tell('peer_left', record)
+        this.#emit('peer_left', record)
         this.#dismiss()
       },
       onUpdated: (record, former) => {
         this.#forgetAddress(former)
         this.#idByAddress.set(record.address, record.id)
-        this.#tell('peer_updated', record)
+        this.#emit('peer_updated', record)
       },
       onEvicted: (record) => {
         this.#forgetAddress(record)
         if (!this.agreement.state.members.has(record.id)) this.#silent.delete(record.id)
-        this.#tell('peer_evicted', record)
+        this.#emit('peer_evicted', record)
       },
       onUdpBlocked: (id) => this.#hooks.emit({ type: 'udp_blocked', id }),
       onUdpRestored: (id) => this.#hooks.emit({ type: 'udp_restored', id }),
@@ -265,7 +265,7 @@ export class Life {
     this.#silent.delete(id)
     this.#forgetAddress(view.record)
     this.#rememberFarewell(view.record.address)
-    this.#tell('peer_evicted', view.record)
+    this.#emit('peer_evicted', view.record)
   }
 
   #rememberFarewell(address: Address): void {

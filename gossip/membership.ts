@@ -28,7 +28,7 @@ import { LAN_CONFIG, type SwimConfig } from './swim/config.ts'
 import type { SelfUpdate } from './swim/local-member.ts'
 import type { MemberView } from './swim/members.ts'
 import { SWIM_ROWS } from './swim/messages.ts'
-import { TELL, TELL_ROWS, type TellSink, tellOf, toldOf } from './user-messages.ts'
+import { type MessageSink, USER, USER_ROWS, userFrameOf, userMessageOf } from './user-messages.ts'
 import { Codec } from './wire/codec.ts'
 import { Keyring } from './wire/keyring.ts'
 import { WireMessenger } from './wire/messenger.ts'
@@ -48,7 +48,7 @@ export interface MembershipOptions {
   readonly keys?: readonly Uint8Array[]
   /** See MessengerHooks. */
   readonly receiverAt?: (address: Address) => string | undefined
-  readonly sink?: TellSink
+  readonly sink?: MessageSink
   /**
    * One machine may have several addresses; addresses with equal names count as one place. Default: each address is its own
    * place.
@@ -84,7 +84,7 @@ export interface MembershipSnapshot extends AgreementSnapshot {
   readonly awarenessScore: number
 }
 
-const ALL_ROWS = [...SWIM_ROWS, ...AGREEMENT_ROWS, ...TELL_ROWS, ...BEAT_ROWS]
+const ALL_ROWS = [...SWIM_ROWS, ...AGREEMENT_ROWS, ...USER_ROWS, ...BEAT_ROWS]
 
 export class Membership {
   readonly events: EventBus<GossipEvent>
@@ -92,11 +92,11 @@ export class Membership {
   readonly keyring: Keyring
   readonly heartbeats: HeartbeatMonitor | undefined
   readonly timings: MembershipTimings
-  readonly counters = { tells: 0, tellsReceived: 0, tellsRefused: 0, rebirths: 0, messagesUnknown: 0 }
+  readonly counters = { userSent: 0, userReceived: 0, userRefused: 0, rebirths: 0, messagesUnknown: 0 }
   readonly #cluster: string
   readonly #ports: GossipPorts
   readonly #settings: LifeSettings
-  readonly #sink: TellSink | undefined
+  readonly #sink: MessageSink | undefined
   readonly #isReborn: boolean
   #life: Life
   #phase: 'new' | 'running' | 'leaving' | 'stopped'
@@ -232,14 +232,14 @@ export class Membership {
   }
 
   /** Sends a user message to a member; false if the member is unknown or the message is invalid or too large. */
-  tell(toId: string, path: string, manifest: string, payload: Uint8Array, senderPath = ''): boolean {
+  send(toId: string, path: string, manifest: string, payload: Uint8Array, senderPath = ''): boolean {
     const member = this.#life.swim.get(toId)
-    const message = tellOf(path, manifest, payload, senderPath)
+    const message = userFrameOf(path, manifest, payload, senderPath)
     if (member === undefined || message === undefined || !this.isRunning) {
-      this.counters.tellsRefused++
+      this.counters.userRefused++
       return false
     }
-    this.counters.tells++
+    this.counters.userSent++
     this.messenger.sendReliably(member.record.address, message)
     return true
   }
@@ -303,9 +303,9 @@ export class Membership {
 
   #receive(sender: Sender, message: Message): void {
     if (message[0] === BEAT) this.#onBeat(sender, message as unknown as Beat)
-    else if (message[0] === TELL) {
-      this.counters.tellsReceived++
-      this.#sink?.receive(toldOf(sender.id, message))
+    else if (message[0] === USER) {
+      this.counters.userReceived++
+      this.#sink?.receive(userMessageOf(sender.id, message))
     } else this.#life.onMessage(sender, message)
   }
 

@@ -59,7 +59,7 @@ export class Seeking {
       if (life.isOver || life.agreement.state.members.size > 0) return
       const { id } = life.swim.self
       const others = [...life.swim.members()].filter((one) => isThere(one) && one.record.id !== id)
-      if (others.length <= IDLE_MAX) for (const { record } of others) life.agreement.ask(record.address)
+      if (others.length <= IDLE_MAX) for (const { record } of others) life.agreement.pull(record.address)
       this.foundIfDue(life)
       this.#ports.after(this.#timings.seekingMs, seek)
     }

@@ -7,28 +7,28 @@
  */
 import { isBytes, isName, type Message, type MessageRow } from './messages.ts'
 
-export const TELL = 40
+export const USER = 40
 
-const TELL_PATH_BYTES_MAX = 256
-const TELL_PAYLOAD_BYTES_MAX = 4 * 1024 * 1024
+const PATH_BYTES_MAX = 256
+const PAYLOAD_BYTES_MAX = 4 * 1024 * 1024
 
-const isPath = isName(TELL_PATH_BYTES_MAX)
+const isPath = isName(PATH_BYTES_MAX)
 /** Printable like a path, or empty: no reply path, no manifest. */
 const isPathOrNone = (value: unknown): boolean => value === '' || isPath(value)
 
-export type Tell = readonly [
-  kind: typeof TELL,
+export type UserFrame = readonly [
+  kind: typeof USER,
   path: string,
   manifest: string,
   payload: Uint8Array,
   senderPath: string,
 ]
 
-export const TELL_ROWS: readonly MessageRow[] = [
-  { kind: TELL, name: 'tell', fields: [isPath, isPathOrNone, isBytes(TELL_PAYLOAD_BYTES_MAX), isPathOrNone] },
+export const USER_ROWS: readonly MessageRow[] = [
+  { kind: USER, name: 'user', fields: [isPath, isPathOrNone, isBytes(PAYLOAD_BYTES_MAX), isPathOrNone] },
 ]
 
-export interface ToldMessage {
+export interface UserMessage {
   readonly fromId: string
   readonly path: string
   readonly manifest: string
@@ -38,23 +38,23 @@ export interface ToldMessage {
 }
 
 /** Receives incoming user messages. */
-export interface TellSink {
-  receive(message: ToldMessage): void
+export interface MessageSink {
+  receive(message: UserMessage): void
 }
 
 /** Undefined if a field is invalid or too large. */
-export function tellOf(
+export function userFrameOf(
   path: string,
   manifest: string,
   payload: Uint8Array,
   senderPath: string,
-): Tell | undefined {
-  const message: Tell = [TELL, path, manifest, payload, senderPath]
-  const isSound = TELL_ROWS[0]!.fields.every((check, at) => check(message[at + 1]))
+): UserFrame | undefined {
+  const message: UserFrame = [USER, path, manifest, payload, senderPath]
+  const isSound = USER_ROWS[0]!.fields.every((check, at) => check(message[at + 1]))
   return isSound ? message : undefined
 }
 
-export function toldOf(fromId: string, message: Message): ToldMessage {
-  const [, path, manifest, payload, senderPath] = message as Tell
+export function userMessageOf(fromId: string, message: Message): UserMessage {
+  const [, path, manifest, payload, senderPath] = message as UserFrame
   return { fromId, path, manifest, payload: Uint8Array.from(payload), senderPath }
 }

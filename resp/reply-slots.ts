@@ -28,7 +28,7 @@ export interface LongReplies {
 
 /** Is notified when pending replies have been sent. */
 export interface AnswerListener {
-  onAnswered(): void
+  onReply(): void
 }
 
 export class ReplySlots {
@@ -110,7 +110,7 @@ export class ReplySlots {
   }
 
   /** Notifies once, as soon as all replies pending now were sent. One listener at a time. */
-  tellWhenAnswered(listener: AnswerListener): void {
+  notifyOnReply(listener: AnswerListener): void {
     this.#listener = listener
     this.#awaited = this.#first + this.count
   }
@@ -197,7 +197,7 @@ export class ReplySlots {
       this.count--
       if (reply === inPieces) this.#leaveInPieces(slot)
       else this.#leave(reply, start, end)
-      if (this.#first === this.#awaited) this.#listener!.onAnswered()
+      if (this.#first === this.#awaited) this.#listener!.onReply()
     }
     if (this.count === 0) {
       this.#releaseUpTo(this.#base + writer.length)

@@ -38,13 +38,13 @@ export class TurnQueue<Taker extends TurnTaker> implements Turns {
 
   later(connection: Taker): void {
     this.#waiting.push(connection)
-    this.#ask()
+    this.#schedule()
   }
 
   dirty(connection: Taker): void {
     this.#dirty.push(connection)
     if (this.#dirty.length >= dirtyMax) this.flush()
-    else this.#ask()
+    else this.#schedule()
   }
 
   /** Called as requested by `wake`: returns the next connection, if any. */
@@ -61,7 +61,7 @@ export class TurnQueue<Taker extends TurnTaker> implements Turns {
         this.#waiting = this.#waiting.slice(this.#next)
         this.#next = 0
       }
-      this.#ask()
+      this.#schedule()
     }
     return connection
   }
@@ -101,7 +101,7 @@ export class TurnQueue<Taker extends TurnTaker> implements Turns {
     this.#wakeSoon!()
   }
 
-  #ask(): void {
+  #schedule(): void {
     if (this.#isAwaited) return
     this.#isAwaited = true
     this.#wake()

@@ -102,7 +102,7 @@ export class Agreement {
     const known = {
       state: () => this.state,
       isReachable: (id: string) => hooks.isReachable(id),
-      tell: (to: string) => this.#exchange.sendStatus(to),
+      sendStatus: (to: string) => this.#exchange.sendStatus(to),
     }
     this.#farewells = new Farewells(ports, { ...known, letGo: () => this.#letGo() })
     this.#handover = new LeaderHandover((state) => this.#leaderIn(state))
@@ -208,7 +208,7 @@ export class Agreement {
   // Input from peers and from SWIM
 
   /** Asks the node at `address` for its mesh: it replies with its state, or says that it has none. */
-  ask(address: string): void {
+  pull(address: string): void {
     this.#exchange.sendStatus(address)
   }
 
@@ -314,7 +314,7 @@ export class Agreement {
     const { seen } = this.#history
     this.#history.seen = seen.with(this.#self.id)
     // The leader removes an exiting member only after this mark.
-    if (isExiting && this.#history.seen !== seen) this.#farewells.ask(this.leaderId)
+    if (isExiting && this.#history.seen !== seen) this.#farewells.requestRemoval(this.leaderId)
   }
 
   #noticeEnd(): void {

@@ -5,7 +5,7 @@
 export interface AgreementCounters {
   statusesSent: number
   clocksSent: number
-  mergesAsked: number
+  mergeRequests: number
   envelopesSent: number
   /** Envelopes sent that contained a complete state. */
   fullStatesSent: number
@@ -32,7 +32,7 @@ export function newCounters(): AgreementCounters {
   return {
     statusesSent: 0,
     clocksSent: 0,
-    mergesAsked: 0,
+    mergeRequests: 0,
     envelopesSent: 0,
     fullStatesSent: 0,
     seenSent: 0,

@@ -96,11 +96,11 @@ export function reachabilityEvents(
   state: MeshState,
   emit: (event: AgreementEvent) => void,
 ): void {
-  const tell = (type: 'member_unreachable' | 'member_reachable', id: string): void => {
+  const report = (type: 'member_unreachable' | 'member_reachable', id: string): void => {
     const member = state.members.get(id)
     // An exiting member is silent once it has gone: only its removal is reported.
     if (member !== undefined && member.status !== 'exiting') emit({ type, member })
   }
-  for (const id of after.keys()) if (!before.has(id)) tell('member_unreachable', id)
-  for (const id of before.keys()) if (!after.has(id)) tell('member_reachable', id)
+  for (const id of after.keys()) if (!before.has(id)) report('member_unreachable', id)
+  for (const id of before.keys()) if (!after.has(id)) report('member_reachable', id)
 }

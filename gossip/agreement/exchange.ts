@@ -141,14 +141,14 @@ export class Exchange {
       case 'send-envelope':
         return this.#sendBehind(from, digest, remote)
       case 'request-merge':
-        return this.#askMerge(from, history.state.version)
+        return this.#requestMerge(from, history.state.version)
       case 'merge-both':
         this.#sendBehind(from, digest, remote)
-        return this.#askMerge(from, history.state.version)
+        return this.#requestMerge(from, history.state.version)
       case 'same':
         // Equal clocks but different contents: only an exchange of both complete states repairs that.
         this.#sendWhole(from)
-        return this.#askMerge(from, EMPTY_CLOCK)
+        return this.#requestMerge(from, EMPTY_CLOCK)
     }
   }
 
@@ -190,8 +190,8 @@ export class Exchange {
     answer(this.#messenger, to, [SEEN, this.#history.digest, this.#history.seen.bits, isReply])
   }
 
-  #askMerge(to: string, clock: VectorClock): void {
-    this.#counters.mergesAsked++
+  #requestMerge(to: string, clock: VectorClock): void {
+    this.#counters.mergeRequests++
     this.#messenger.sendReliably(to, [MERGE, this.#history.digest, encodeClock(clock)])
   }
 

@@ -14,7 +14,7 @@ export interface FarewellHooks {
   readonly letGo: () => void
   readonly isReachable: (id: string) => boolean
   /** Sends the version held here to the node at `address`. */
-  readonly tell: (address: Address) => void
+  readonly sendStatus: (address: Address) => void
 }
 
 /** Delay before the leader acts, so that messages arriving together are handled at once. */
@@ -50,9 +50,9 @@ export class Farewells {
   }
 
   /** Tells the leader that this node is ready to be removed. */
-  ask(leaderId: string | undefined): void {
+  requestRemoval(leaderId: string | undefined): void {
     const leader = this.#hooks.state().members.get(leaderId ?? '')
-    if (leader !== undefined) this.#hooks.tell(leader.address)
+    if (leader !== undefined) this.#hooks.sendStatus(leader.address)
   }
 
   /** Tells removed members of their removal: other members forget them as soon as they learn of it. */
@@ -60,7 +60,7 @@ export class Farewells {
     const { members } = this.#hooks.state()
     if (members === before) return
     for (const { address, id, status } of before.values())
-      if (status === 'exiting' && !members.has(id)) this.#hooks.tell(address)
+      if (status === 'exiting' && !members.has(id)) this.#hooks.sendStatus(address)
   }
 
   /** Something was received: the leader may be able to take the next step. */

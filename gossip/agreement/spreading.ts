@@ -16,7 +16,7 @@ export interface SpreadingHooks {
   readonly isSeenByAll: () => boolean
   readonly isReachable: (id: string) => boolean
   readonly drawPeer: () => Peer | undefined
-  readonly tell: (to: string) => void
+  readonly sendStatus: (to: string) => void
 }
 
 /** Rounds beyond those that a rumour needs to reach all members, for lost messages and for the way back. */
@@ -57,7 +57,7 @@ export class Spreading {
 
   /** Called once a second, or less often if no node is known to miss this version. */
   onTick(): void {
-    this.#tellOne()
+    this.#sendToOne()
   }
 
   stop(): void {
@@ -78,13 +78,13 @@ export class Spreading {
       return
     }
     this.#roundsLeft--
-    for (let told = 0; told < this.#config.spreadFanOut; told++) this.#tellOne()
+    for (let sent = 0; sent < this.#config.spreadFanOut; sent++) this.#sendToOne()
     this.#arm(this.#config.spreadIntervalMs)
   }
 
-  #tellOne(): void {
-    const { state, drawPeer, isReachable, tell } = this.#hooks
+  #sendToOne(): void {
+    const { state, drawPeer, isReachable, sendStatus } = this.#hooks
     const peer = chooseTarget(state(), this.#ports, drawPeer, isReachable, this.#settings)
-    if (peer !== undefined) tell(peer.address)
+    if (peer !== undefined) sendStatus(peer.address)
   }
 }

@@ -185,7 +185,7 @@ export class HeartbeatMonitor {
     if (entry === undefined) return false
     this.forget(entry)
     this.counters.peersRemoved++
-    this.tell('peer_left', id)
+    this.emit('peer_left', id)
     return true
   }
 
@@ -210,7 +210,7 @@ export class HeartbeatMonitor {
     this.replica.markAlive(nodeId, true)
     if (!wasSilent) return 'refreshed'
     this.counters.peersRevived++
-    this.tell('peer_alive', nodeId)
+    this.emit('peer_alive', nodeId)
     return 'revived'
   }
 
@@ -287,14 +287,14 @@ export class HeartbeatMonitor {
     entry.stage = stage
     if (stage === 'suspect') {
       this.counters.peersSuspected++
-      this.tell('peer_suspect', entry.id)
+      this.emit('peer_suspect', entry.id)
     } else if (stage === 'dead') {
       this.counters.peersDead++
-      this.tell('peer_dead', entry.id)
+      this.emit('peer_dead', entry.id)
     } else {
       this.forget(entry)
       this.counters.peersEvicted++
-      this.tell('peer_evicted', entry.id)
+      this.emit('peer_evicted', entry.id)
     }
   }
 
@@ -306,7 +306,7 @@ export class HeartbeatMonitor {
     this.rounds.add(entry)
     this.counters.peersJoined++
     this.replica.markAlive(id, true)
-    this.tell('peer_joined', id)
+    this.emit('peer_joined', id)
     return true
   }
 
@@ -317,7 +317,7 @@ export class HeartbeatMonitor {
     this.replica.remove(entry.id)
   }
 
-  private tell(type: MembershipEventType, id: string): void {
+  private emit(type: MembershipEventType, id: string): void {
     this.events.emit({ type, id, wallMs: this.ports.wallMs() })
   }
 }

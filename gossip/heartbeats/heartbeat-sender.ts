@@ -9,7 +9,7 @@ import { PHI_DEFAULTS, type PhiConfig, PhiDetector } from './phi.ts'
 
 export interface HeartbeatSenderPorts {
   /** Requests a heartbeat; the reply comes as `onAnswer` with the same sequence. */
-  askBeat(id: string, sequence: number): void
+  requestBeat(id: string, sequence: number): void
   onUnavailable(id: string): void
   onAvailable(id: string): void
 }
@@ -18,14 +18,14 @@ export interface HeartbeatSenderPorts {
 export interface PeerHeartbeat {
   readonly id: string
   readonly detector: PhiDetector
-  readonly askedCount: number
-  readonly answeredCount: number
+  readonly requestCount: number
+  readonly replyCount: number
   /** The last status that was reported. */
   readonly isAvailable: boolean
 }
 
 export class HeartbeatSender {
-  readonly counters = { asked: 0, answered: 0, answersIgnored: 0, unavailable: 0, available: 0 }
+  readonly counters = { requests: 0, replies: 0, answersIgnored: 0, unavailable: 0, available: 0 }
   private readonly config: PhiConfig
   private readonly ports: HeartbeatSenderPorts
   private readonly watched = new Map<string, Watched>()
@@ -63,9 +63,9 @@ export class HeartbeatSender {
     }
     for (const peer of this.watched.values()) {
       peer.detector.expect(nowMs)
-      peer.askedCount++
-      this.counters.asked++
-      this.ports.askBeat(peer.id, peer.askedCount)
+      peer.requestCount++
+      this.counters.requests++
+      this.ports.requestBeat(peer.id, peer.requestCount)
     }
   }
 
@@ -73,13 +73,13 @@ export class HeartbeatSender {
   onAnswer(id: string, sequence: number, nowMs: number): void {
     const peer = this.watched.get(id)
     // Each request is answered at most once. A late reply to an earlier request adds nothing to a newer reply.
-    if (peer === undefined || sequence <= peer.answeredSequence || sequence > peer.askedCount) {
+    if (peer === undefined || sequence <= peer.replySequence || sequence > peer.requestCount) {
       this.counters.answersIgnored++
       return
     }
-    this.counters.answered++
-    peer.answeredCount++
-    peer.answeredSequence = sequence
+    this.counters.replies++
+    peer.replyCount++
+    peer.replySequence = sequence
     peer.detector.onBeat(nowMs)
     if (peer.isAvailable) return
     peer.isAvailable = true
@@ -91,9 +91,9 @@ export class HeartbeatSender {
 class Watched implements PeerHeartbeat {
   readonly id: string
   readonly detector: PhiDetector
-  askedCount = 0
-  answeredCount = 0
-  answeredSequence = 0
+  requestCount = 0
+  replyCount = 0
+  replySequence = 0
   isAvailable = true
 
   constructor(id: string, config: PhiConfig) {

@@ -1,14 +1,14 @@
 /**
  * Decide [Rule]: from a view to a decision: which members to down, and why.
  *
- * The strategy returns a verdict, and this file turns it into member ids. Indirectly connected members are downed first,
+ * The strategy returns an outcome, and this file turns it into member ids. Indirectly connected members are downed first,
  * and the strategy judges the remaining members once more. If these still contain indirectly connected members, all are
  * downed. Deadlines, leaders and the lease are handled by resolver.ts.
  */
 import type { MemberStatus } from '../agreement/mesh-state.ts'
 import { memberDc } from '../datacenter.ts'
 import { atomrSidesOf } from './atomr-sides.ts'
-import { type Decision, type DowningAction, STAY_WHOLE, type Verdict } from './decision.ts'
+import { type Decision, type DowningAction, type Outcome, STAY_WHOLE } from './decision.ts'
 import { cleanRest, hasCleanSplit, indirectlyConnected } from './indirect.ts'
 import { isDownable, type Partition, partitionOf } from './partition.ts'
 import type { SplitBrainSettings } from './settings.ts'
@@ -24,14 +24,14 @@ export function decide(view: PartitionView, settings: SplitBrainSettings): Decis
   }
   const partition = partitionOf(view, settings.role)
   if (partition === undefined || !isTorn(partition)) return STAY_WHOLE
-  const verdict = strategy.decide(partition, settings)
-  const ids = idsFor(partition, verdict.action, strategy, settings)
+  const outcome = strategy.decide(partition, settings)
+  const ids = idsFor(partition, outcome.action, strategy, settings)
   if (ids === undefined) {
     const reason = 'some members are still indirectly connected after the others were left out'
     return { action: 'down-all', ids: selectIds(partition, () => true), reason }
   }
-  return decisionOf(verdict, (action) =>
-    action === verdict.action ? ids : idsFor(partition, action, strategy, settings)!,
+  return decisionOf(outcome, (action) =>
+    action === outcome.action ? ids : idsFor(partition, action, strategy, settings)!,
   )
 }
 
@@ -51,22 +51,21 @@ export function isSplit(view: PartitionView, settings: SplitBrainSettings): bool
   if (self === undefined) return false
   const dc = memberDc(self)
   return view.members.some(
-    (member) =>
-      !member.isReachable && member !== self && isStillAsked(member.status) && memberDc(member) === dc,
+    (member) => !member.isReachable && member !== self && isProbed(member.status) && memberDc(member) === dc,
   )
 }
 
 function isTorn({ members, unreachable }: Partition): boolean {
-  return unreachable.size > 0 && members.some(({ id, status }) => isStillAsked(status) && unreachable.has(id))
+  return unreachable.size > 0 && members.some(({ id, status }) => isProbed(status) && unreachable.has(id))
 }
 
 /** Members that are down already need no decision. */
-function isStillAsked(status: MemberStatus): boolean {
+function isProbed(status: MemberStatus): boolean {
   return status !== 'down' && status !== 'removed'
 }
 
-function decisionOf(verdict: Verdict, idsOf: (action: DowningAction) => readonly string[]): Decision {
-  const { action, reason, lease } = verdict
+function decisionOf(outcome: Outcome, idsOf: (action: DowningAction) => readonly string[]): Decision {
+  const { action, reason, lease } = outcome
   const decision = { action, ids: idsOf(action), reason }
   if (lease === undefined) return decision
   const denied = {

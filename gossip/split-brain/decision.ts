@@ -1,7 +1,7 @@
 /**
- * Decision [Data]: the verdict of a strategy, and the decision made from it.
+ * Decision [Data]: the outcome of a strategy, and the decision made from it.
  *
- * A verdict names a group of members, never single ids; one rule (decide.ts) turns it into the ids to down. So no strategy
+ * An outcome names a group of members, never single ids; one rule (decide.ts) turns it into the ids to down. So no strategy
  * can down a member by its own computation. Groups are seen from the deciding node: `down-reachable` means that this side
  * gives up.
  */
@@ -25,7 +25,7 @@ export interface LeaseTerms {
   readonly whenDenied: DowningAction
 }
 
-export interface Verdict {
+export interface Outcome {
   readonly action: DowningAction
   readonly reason: string
   readonly lease?: LeaseTerms

@@ -3,17 +3,17 @@
  * Pekko's and atomr's rules are the same here.
  */
 import type { AtomrSides } from './atomr-sides.ts'
-import type { Verdict } from './decision.ts'
+import type { Outcome } from './decision.ts'
+import { downAll, stay } from './outcomes.ts'
 import type { Partition } from './partition.ts'
-import { downAll, stay } from './verdicts.ts'
 
-export function downEveryone(partition: Partition): Verdict {
+export function downEveryone(partition: Partition): Outcome {
   return partition.unreachable.size === 0
     ? stay('no member is unreachable')
     : downAll('a member is unreachable')
 }
 
-export function downEveryoneAtomr(sides: AtomrSides): Verdict {
+export function downEveryoneAtomr(sides: AtomrSides): Outcome {
   return sides.unreachable.length === 0
     ? stay('no member is unreachable')
     : downAll('a member is unreachable')

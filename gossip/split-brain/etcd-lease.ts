@@ -70,26 +70,26 @@ export class EtcdLease implements LeasePort {
     this.grant = undefined
   }
 
-  acquire(holderId: string, ttlMs: number, answered: (answer: LeaseAnswer) => void): void {
+  acquire(holderId: string, ttlMs: number, callback: (answer: LeaseAnswer) => void): void {
     void this.inTurn(() => this.tryAcquire(holderId, ttlMs)).then((answer) => {
       if (answer.isHeld) this.counters.granted++
       else this.counters.denied++
-      answered(answer)
+      callback(answer)
     })
   }
 
-  renew(epoch: number, answered: (answer: LeaseAnswer) => void): void {
-    void this.inTurn(() => this.tryRenew(epoch)).then(answered)
+  renew(epoch: number, callback: (answer: LeaseAnswer) => void): void {
+    void this.inTurn(() => this.tryRenew(epoch)).then(callback)
   }
 
   release(epoch: number): void {
     void this.inTurn(() => this.revoke(epoch))
   }
 
-  private inTurn(ask: () => Promise<LeaseAnswer>): Promise<LeaseAnswer> {
+  private inTurn(operation: () => Promise<LeaseAnswer>): Promise<LeaseAnswer> {
     if (this.queuedCount >= QUESTIONS_COUNT_MAX) return Promise.resolve(NOT_HELD)
     this.queuedCount++
-    const turn = this.queue.then(ask).finally(() => this.queuedCount--)
+    const turn = this.queue.then(operation).finally(() => this.queuedCount--)
     this.queue = turn
     return turn
   }

@@ -6,8 +6,9 @@
  * that only the other side knows. With atomr a tie downs the whole mesh.
  */
 import { type AtomrSides, countUp } from './atomr-sides.ts'
-import type { Verdict } from './decision.ts'
+import type { Outcome } from './decision.ts'
 import { hasIndirectlyConnected } from './indirect.ts'
+import { downAll, downIndirectlyConnected, downReachable, downSelf, downUnreachable } from './outcomes.ts'
 import {
   AFTER_ACT,
   AS_KNOWN,
@@ -20,9 +21,8 @@ import {
   type Tally,
   tally,
 } from './partition.ts'
-import { downAll, downIndirectlyConnected, downReachable, downSelf, downUnreachable } from './verdicts.ts'
 
-export function keepMajority(partition: Partition): Verdict {
+export function keepMajority(partition: Partition): Outcome {
   if (hasIndirectlyConnected(partition)) return downIndirectlyConnected()
   const counts = tally(partition, AS_KNOWN)
   if (counts.here + counts.there === 0) return downAll('no member counts for the decision')
@@ -42,7 +42,7 @@ function majority(
   { here, there }: Tally,
   assumedHere: Assumption,
   assumedThere: Assumption,
-): Verdict {
+): Outcome {
   const count = `${here} reachable against ${there}`
   if (here > there) return downUnreachable(`the majority is on this side: ${count}`)
   if (here < there) return downReachable(`the majority is on the other side: ${count}`)
@@ -53,7 +53,7 @@ function majority(
     : downUnreachable(`a tie, and ${lowest.address}, the lowest address, is on this side: ${count}`)
 }
 
-export function keepMajorityAtomr(sides: AtomrSides): Verdict {
+export function keepMajorityAtomr(sides: AtomrSides): Outcome {
   const here = countUp(sides.reachable)
   const there = countUp(sides.unreachable)
   const count = `${here} up and reachable against ${there}`

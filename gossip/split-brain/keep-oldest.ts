@@ -8,8 +8,16 @@
  */
 import type { StateMember } from '../agreement/mesh-state.ts'
 import type { AtomrSides } from './atomr-sides.ts'
-import type { Verdict } from './decision.ts'
+import type { Outcome } from './decision.ts'
 import { hasIndirectlyConnected } from './indirect.ts'
+import {
+  downAll,
+  downIndirectlyConnected,
+  downReachable,
+  downSelf,
+  downUnreachable,
+  stay,
+} from './outcomes.ts'
 import {
   AS_KNOWN,
   AT_LEAST,
@@ -20,16 +28,8 @@ import {
   tally,
 } from './partition.ts'
 import type { SplitBrainSettings } from './settings.ts'
-import {
-  downAll,
-  downIndirectlyConnected,
-  downReachable,
-  downSelf,
-  downUnreachable,
-  stay,
-} from './verdicts.ts'
 
-export function keepOldest(partition: Partition, settings: SplitBrainSettings): Verdict {
+export function keepOldest(partition: Partition, settings: SplitBrainSettings): Outcome {
   if (hasIndirectlyConnected(partition)) return downIndirectlyConnected()
   const { downIfAlone } = settings
   const oldest = firstMember(partition, compareByAge, AS_KNOWN)
@@ -51,7 +51,7 @@ function sideOfOldest(
   oldest: StateMember,
   { here, there }: Tally,
   downIfAlone: boolean,
-): Verdict {
+): Outcome {
   const name = `${oldest.id}, the oldest,`
   if (partition.unreachable.has(oldest.id)) {
     return downIfAlone && there === 1 && here >= 2
@@ -63,7 +63,7 @@ function sideOfOldest(
     : downUnreachable(`${name} is on this side`)
 }
 
-export function keepOldestAtomr(sides: AtomrSides, settings: SplitBrainSettings): Verdict {
+export function keepOldestAtomr(sides: AtomrSides, settings: SplitBrainSettings): Outcome {
   const here = lowestUpNumber(sides.reachable)
   const there = lowestUpNumber(sides.unreachable)
   if (here === undefined)

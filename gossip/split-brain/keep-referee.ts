@@ -6,13 +6,13 @@
  * Pekko, so a referee that is still joining does not count.
  */
 import type { AtomrSides } from './atomr-sides.ts'
-import type { Verdict } from './decision.ts'
+import type { Outcome } from './decision.ts'
 import { hasIndirectlyConnected } from './indirect.ts'
+import { downAll, downIndirectlyConnected, downReachable, downSelf, downUnreachable } from './outcomes.ts'
 import { AS_KNOWN, isCounted, type Partition, tally } from './partition.ts'
 import type { SplitBrainSettings } from './settings.ts'
-import { downAll, downIndirectlyConnected, downReachable, downSelf, downUnreachable } from './verdicts.ts'
 
-export function keepReferee(partition: Partition, settings: SplitBrainSettings): Verdict {
+export function keepReferee(partition: Partition, settings: SplitBrainSettings): Outcome {
   if (hasIndirectlyConnected(partition)) return downIndirectlyConnected()
   const { referee, downAllIfLessThan } = settings
   const { here, there } = tally(partition, AS_KNOWN)
@@ -28,7 +28,7 @@ export function keepReferee(partition: Partition, settings: SplitBrainSettings):
   return downUnreachable(`the referee ${referee} is on this side`)
 }
 
-export function keepRefereeAtomr(sides: AtomrSides, settings: SplitBrainSettings): Verdict {
+export function keepRefereeAtomr(sides: AtomrSides, settings: SplitBrainSettings): Outcome {
   const { referee, downAllIfLessThan } = settings
   if (!sides.reachable.some((member) => member.address === referee)) {
     return downSelf(`the referee ${referee} is not reachable`)

@@ -8,11 +8,11 @@
 import type { LeaseAnswer, LeasePort } from './lease.ts'
 
 export interface LeaseCounters {
-  leasesAsked: number
+  leaseRequests: number
   leasesHeld: number
   leasesDenied: number
   /** Also counted as denied. */
-  leasesUnanswered: number
+  leaseTimeouts: number
   /** Granted after this node had stopped waiting, and released. */
   leasesLate: number
   leasesLost: number
@@ -22,7 +22,7 @@ export interface LeaseCounters {
 export type LeaseOutcome = 'waiting' | 'held' | 'denied'
 
 interface Question {
-  readonly askedMs: number
+  readonly sentMs: number
   readonly ttlMs: number
   answer: LeaseAnswer | undefined
 }
@@ -60,11 +60,11 @@ export class LeaseHolder {
     return this.holding !== undefined && nowMs < this.holding.endsMs ? this.holding.epoch : undefined
   }
 
-  ask(holderId: string, nowMs: number, ttlMs: number): void {
+  request(holderId: string, nowMs: number, ttlMs: number): void {
     if (this.question !== undefined) throw new Error('the lease has already been requested')
-    const question: Question = { askedMs: nowMs, ttlMs, answer: undefined }
+    const question: Question = { sentMs: nowMs, ttlMs, answer: undefined }
     this.question = question
-    this.counters.leasesAsked++
+    this.counters.leaseRequests++
     this.port.acquire(holderId, ttlMs, (answer) => {
       if (this.question === question) question.answer = answer
       else this.onLateAnswer(answer)
@@ -75,16 +75,16 @@ export class LeaseHolder {
   outcome(nowMs: number, answerMsMax: number): LeaseOutcome {
     const { question } = this
     if (question === undefined) throw new Error('the lease has not been requested')
-    const { askedMs, ttlMs, answer } = question
+    const { sentMs, ttlMs, answer } = question
     if (answer === undefined) {
-      if (nowMs - askedMs < answerMsMax) return 'waiting'
+      if (nowMs - sentMs < answerMsMax) return 'waiting'
       this.question = undefined
-      this.counters.leasesUnanswered++
+      this.counters.leaseTimeouts++
       this.counters.leasesDenied++
       return 'denied'
     }
     this.question = undefined
-    if (!answer.isHeld || nowMs >= askedMs + ttlMs) {
+    if (!answer.isHeld || nowMs >= sentMs + ttlMs) {
       if (answer.isHeld) this.port.release(answer.epoch)
       this.counters.leasesDenied++
       return 'denied'
@@ -93,8 +93,8 @@ export class LeaseHolder {
     this.holding = {
       epoch: answer.epoch,
       ttlMs,
-      endsMs: askedMs + ttlMs,
-      renewAtMs: askedMs + ttlMs * RENEW_PART,
+      endsMs: sentMs + ttlMs,
+      renewAtMs: sentMs + ttlMs * RENEW_PART,
       awaited: new Map(),
       releaseAfterMs: 0,
       releaseAtMs: undefined,

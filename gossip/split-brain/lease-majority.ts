@@ -6,14 +6,14 @@
  * lease only to break a tie: it never keeps a minority alive.
  */
 import type { AtomrSides } from './atomr-sides.ts'
-import type { Verdict } from './decision.ts'
+import type { Outcome } from './decision.ts'
 import { hasIndirectlyConnected } from './indirect.ts'
 import { keepMajorityAtomr } from './keep-majority.ts'
+import { downIndirectlyConnected, downUnreachable } from './outcomes.ts'
 import { AS_KNOWN, compareByAddress, firstMember, type Partition, tally } from './partition.ts'
 import type { SplitBrainSettings } from './settings.ts'
-import { downIndirectlyConnected, downUnreachable } from './verdicts.ts'
 
-export function leaseMajority(partition: Partition, settings: SplitBrainSettings): Verdict {
+export function leaseMajority(partition: Partition, settings: SplitBrainSettings): Outcome {
   if (hasIndirectlyConnected(partition)) {
     const lease = { delayMs: 0, whenDenied: 'down-reachable-and-indirectly-connected' } as const
     return { ...downIndirectlyConnected(), lease }
@@ -22,8 +22,8 @@ export function leaseMajority(partition: Partition, settings: SplitBrainSettings
   const isSmaller = isMinority(partition, here, there)
   const delayMs = isSmaller ? settings.minorityDelayMs : 0
   const part = isSmaller ? 'this side is the smaller one' : 'this side is not the smaller one'
-  const verdict = downUnreachable(`${part}: ${here} reachable against ${there}`)
-  return { ...verdict, lease: { delayMs, whenDenied: 'down-reachable' } }
+  const outcome = downUnreachable(`${part}: ${here} reachable against ${there}`)
+  return { ...outcome, lease: { delayMs, whenDenied: 'down-reachable' } }
 }
 
 /** Without any counted member no side is the minority. */
@@ -33,7 +33,7 @@ function isMinority(partition: Partition, here: number, there: number): boolean 
   return lowest !== undefined && partition.unreachable.has(lowest.id)
 }
 
-export function leaseMajorityAtomr(sides: AtomrSides, settings: SplitBrainSettings): Verdict {
+export function leaseMajorityAtomr(sides: AtomrSides, settings: SplitBrainSettings): Outcome {
   const majority = keepMajorityAtomr(sides)
   if (majority.action !== 'down-all' || settings.isLeaseAcquired === false) return majority
   if (settings.isLeaseAcquired) return downUnreachable(`${majority.reason}, and this side has the lease`)

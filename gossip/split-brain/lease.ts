@@ -17,9 +17,9 @@ export interface LeasePort {
    * Grants the lease for at least `ttlMs` from now on, unless another holder has it. The current holder gets it again, with
    * the same epoch.
    */
-  acquire(holderId: string, ttlMs: number, answered: (answer: LeaseAnswer) => void): void
+  acquire(holderId: string, ttlMs: number, callback: (answer: LeaseAnswer) => void): void
   /** Starts the full TTL again. */
-  renew(epoch: number, answered: (answer: LeaseAnswer) => void): void
+  renew(epoch: number, callback: (answer: LeaseAnswer) => void): void
   /** If this fails, the lease ends after its TTL. */
   release(epoch: number): void
 }

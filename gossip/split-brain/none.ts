@@ -1,9 +1,9 @@
 /**
  * none [Rule]: no member is ever downed and both sides go on; an operator or another system handles splits.
  */
-import type { Verdict } from './decision.ts'
-import { stay } from './verdicts.ts'
+import type { Outcome } from './decision.ts'
+import { stay } from './outcomes.ts'
 
-export function leaveAsItIs(): Verdict {
+export function leaveAsItIs(): Outcome {
   return stay('no strategy is set')
 }

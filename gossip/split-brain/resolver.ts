@@ -52,8 +52,8 @@ export interface ResolverCounters extends LeaseCounters {
 /** A decision that needs the lease. */
 interface LeaseWait {
   readonly decision: Decision
-  readonly askAtMs: number
-  isAsked: boolean
+  readonly dueAtMs: number
+  isRequested: boolean
   /** The births of all members when the decision was made. */
   readonly births: ReadonlyMap<string, number>
 }
@@ -77,10 +77,10 @@ export class SplitBrainResolver {
       leaseWaitsDropped: 0,
       waitsForUnheard: 0,
       quorumLosses: 0,
-      leasesAsked: 0,
+      leaseRequests: 0,
       leasesHeld: 0,
       leasesDenied: 0,
-      leasesUnanswered: 0,
+      leaseTimeouts: 0,
       leasesLate: 0,
       leasesLost: 0,
       leasesReleased: 0,
@@ -178,8 +178,8 @@ export class SplitBrainResolver {
     for (const member of view.members) births.set(member.id, member.birth)
     if (this.lease!.heldEpoch(nowMs) !== undefined) return this.handUnderLease(view, decision, births, nowMs)
     const { delayMs } = decision.lease
-    this.leaseWait = { decision, askAtMs: nowMs + delayMs, isAsked: false, births }
-    if (delayMs === 0) this.askLease(this.leaseWait, self, nowMs)
+    this.leaseWait = { decision, dueAtMs: nowMs + delayMs, isRequested: false, births }
+    if (delayMs === 0) this.requestLease(this.leaseWait, self, nowMs)
     return undefined
   }
 
@@ -190,9 +190,9 @@ export class SplitBrainResolver {
     shouldAct: boolean,
   ): Decision | undefined {
     const wait = this.leaseWait!
-    if (!wait.isAsked) {
+    if (!wait.isRequested) {
       if (!shouldAct || !this.watch.isDue(nowMs, this.settings)) this.dropLeaseWait()
-      else if (nowMs >= wait.askAtMs) this.askLease(wait, self, nowMs)
+      else if (nowMs >= wait.dueAtMs) this.requestLease(wait, self, nowMs)
       return undefined
     }
     const outcome = this.lease!.outcome(nowMs, this.settings.leaseAnswerMsMax)
@@ -203,9 +203,9 @@ export class SplitBrainResolver {
   }
 
   /** The holder is one life of a node, so that its next life is another holder. */
-  private askLease(wait: LeaseWait, self: ViewedMember, nowMs: number): void {
-    wait.isAsked = true
-    this.lease!.ask(`${self.id}/${self.birth}`, nowMs, this.settings.leaseTtlMs)
+  private requestLease(wait: LeaseWait, self: ViewedMember, nowMs: number): void {
+    wait.isRequested = true
+    this.lease!.request(`${self.id}/${self.birth}`, nowMs, this.settings.leaseTtlMs)
   }
 
   private handUnderLease(
@@ -243,14 +243,14 @@ export class SplitBrainResolver {
 
   private dropLeaseWait(): void {
     if (this.leaseWait === undefined) return
-    if (this.leaseWait.isAsked) this.lease!.forgetQuestion()
+    if (this.leaseWait.isRequested) this.lease!.forgetQuestion()
     this.leaseWait = undefined
     this.counters.leaseWaitsDropped++
   }
 
   private checkLease(settings: SplitBrainSettings): void {
-    const isAsked = settings.strategy === 'lease-majority' && settings.isLeaseAcquired === undefined
-    if (isAsked && this.lease === undefined) throw new Error('lease-majority needs a lease')
+    const needsLease = settings.strategy === 'lease-majority' && settings.isLeaseAcquired === undefined
+    if (needsLease && this.lease === undefined) throw new Error('lease-majority needs a lease')
   }
 }
 

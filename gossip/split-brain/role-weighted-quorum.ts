@@ -7,13 +7,13 @@
  */
 import type { StateMember } from '../agreement/mesh-state.ts'
 import type { AtomrSides } from './atomr-sides.ts'
-import type { Verdict } from './decision.ts'
+import type { Outcome } from './decision.ts'
 import { hasIndirectlyConnected } from './indirect.ts'
+import { downAll, downIndirectlyConnected, downReachable, downSelf, downUnreachable } from './outcomes.ts'
 import { AS_KNOWN, isCounted, type Partition } from './partition.ts'
 import type { SplitBrainSettings } from './settings.ts'
-import { downAll, downIndirectlyConnected, downReachable, downSelf, downUnreachable } from './verdicts.ts'
 
-export function roleWeightedQuorum(partition: Partition, settings: SplitBrainSettings): Verdict {
+export function roleWeightedQuorum(partition: Partition, settings: SplitBrainSettings): Outcome {
   const { roleWeights, minWeight } = settings
   let here = 0
   let total = 0
@@ -33,7 +33,7 @@ export function roleWeightedQuorum(partition: Partition, settings: SplitBrainSet
     : downReachable(`a reachable weight of ${here} is below the minimum of ${minWeight}`)
 }
 
-export function roleWeightedQuorumAtomr(sides: AtomrSides, settings: SplitBrainSettings): Verdict {
+export function roleWeightedQuorumAtomr(sides: AtomrSides, settings: SplitBrainSettings): Outcome {
   const { roleWeights, minWeight } = settings
   let here = 0
   for (const member of sides.reachable) if (member.status === 'up') here += weightOf(member, roleWeights)

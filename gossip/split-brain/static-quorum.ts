@@ -5,13 +5,13 @@
  * whole mesh if there are more. atomr does not check it, and counts every member that is not down.
  */
 import type { AtomrSides } from './atomr-sides.ts'
-import type { Verdict } from './decision.ts'
+import type { Outcome } from './decision.ts'
 import { hasIndirectlyConnected } from './indirect.ts'
+import { downAll, downIndirectlyConnected, downReachable, downSelf, downUnreachable } from './outcomes.ts'
 import { AS_KNOWN, type Partition, tally } from './partition.ts'
 import type { SplitBrainSettings } from './settings.ts'
-import { downAll, downIndirectlyConnected, downReachable, downSelf, downUnreachable } from './verdicts.ts'
 
-export function staticQuorum(partition: Partition, settings: SplitBrainSettings): Verdict {
+export function staticQuorum(partition: Partition, settings: SplitBrainSettings): Outcome {
   const { quorumSize } = settings
   const { here, there } = tally(partition, AS_KNOWN)
   const countMax = quorumSize * 2 - 1
@@ -24,7 +24,7 @@ export function staticQuorum(partition: Partition, settings: SplitBrainSettings)
     : downReachable(`${here} reachable members are below the quorum of ${quorumSize}`)
 }
 
-export function staticQuorumAtomr(sides: AtomrSides, settings: SplitBrainSettings): Verdict {
+export function staticQuorumAtomr(sides: AtomrSides, settings: SplitBrainSettings): Outcome {
   const { quorumSize } = settings
   const here = sides.reachable.length
   return here >= quorumSize

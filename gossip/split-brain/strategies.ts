@@ -3,7 +3,7 @@
  * Parsing, deciding and explaining use this table, so a new strategy is one file and one row.
  */
 import type { AtomrSides } from './atomr-sides.ts'
-import type { Verdict } from './decision.ts'
+import type { Outcome } from './decision.ts'
 import { downEveryone, downEveryoneAtomr } from './down-all.ts'
 import { keepMajority, keepMajorityAtomr } from './keep-majority.ts'
 import { keepOldest, keepOldestAtomr } from './keep-oldest.ts'
@@ -36,8 +36,8 @@ export interface StrategyRow {
   readonly options: readonly OptionName[]
   /** The strategy cannot decide without these. */
   readonly required: readonly OptionName[]
-  decide(partition: Partition, settings: SplitBrainSettings): Verdict
-  decideAtomr(sides: AtomrSides, settings: SplitBrainSettings): Verdict
+  decide(partition: Partition, settings: SplitBrainSettings): Outcome
+  decideAtomr(sides: AtomrSides, settings: SplitBrainSettings): Outcome
 }
 
 export const STRATEGIES: readonly StrategyRow[] = [

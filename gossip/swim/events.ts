@@ -72,7 +72,7 @@ export class SwimCounters {
   evictions = 0
   joinsTried = 0
   syncsEqual = 0
-  syncsAnswered = 0
+  syncsServed = 0
   syncsRefused = 0
   entriesReceived = 0
   streamFailures = 0

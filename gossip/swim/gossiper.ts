@@ -61,7 +61,7 @@ export class Gossiper {
     const { config, members, broadcasts, timers } = this.#context
     this.#isArmed = false
     this.#turnMs = timers.nowMs()
-    const targets = members.pick(config.gossipFanOut, this.#isWorthTelling)
+    const targets = members.pick(config.gossipFanOut, this.#isGossipTarget)
     for (const target of targets) {
       const messages = this.take(config.gossipBytes)
       if (messages.length === 0) break
@@ -73,7 +73,7 @@ export class Gossiper {
     this.#arm(this.#localMember.isLeaving ? FAREWELL_INTERVAL_MS : config.gossipIntervalMs)
   }
 
-  #isWorthTelling = (member: Member): boolean => {
+  #isGossipTarget = (member: Member): boolean => {
     if (member.liveness === 'alive' || member.liveness === 'suspect') return true
     return member.liveness === 'dead' && this.#turnMs - member.changedMs < this.#context.config.gossipToDeadMs
   }

@@ -46,8 +46,8 @@ export function nackAfterMs(pingTimeoutMs: number): number {
  * A failed probe may be our own fault: each relay that sent no nack adds a point to the health score, and so does a failure
  * without any relay.
  */
-export function failedProbeDelta(relaysAsked: number, nacksReceived: number): number {
-  return relaysAsked === 0 ? 1 : relaysAsked - nacksReceived
+export function failedProbeDelta(relayCount: number, nacksReceived: number): number {
+  return relayCount === 0 ? 1 : relayCount - nacksReceived
 }
 
 /** Limit for one lag: the score falls by only one per answered probe, so a high score would slow this node down for long. */

@@ -23,7 +23,7 @@ export class Probe {
     this.deadlineMs = deadlineMs
   }
 
-  get relaysAsked(): number {
+  get relayCount(): number {
     return this.#relayIds.length
   }
 
@@ -31,11 +31,11 @@ export class Probe {
     return this.#nackIds.length
   }
 
-  askRelays(ids: readonly string[]): void {
+  useRelays(ids: readonly string[]): void {
     this.#relayIds = ids
   }
 
-  isAnsweredBy(id: string): boolean {
+  acceptsAckFrom(id: string): boolean {
     return id === this.target.id || this.#relayIds.includes(id)
   }
 

@@ -87,7 +87,7 @@ export class Prober {
     const { counters, awareness, config } = this.#context
     if (!sender.isStream) this.#onDatagramAnswer(sender.id)
     const probe = this.#probes.get(sequence)
-    if (probe === undefined || !probe.isAnsweredBy(sender.id)) return false
+    if (probe === undefined || !probe.acceptsAckFrom(sender.id)) return false
     this.#probes.delete(sequence)
     counters.acks++
     this.#rumours.suspicions.onAnswer(probe.target.id)
@@ -158,7 +158,7 @@ export class Prober {
       config.relayCount,
       (member) => member.liveness === 'alive' && member.record.id !== id,
     )
-    probe.askRelays(relays.map((relay) => relay.record.id))
+    probe.useRelays(relays.map((relay) => relay.record.id))
     for (const relay of relays) messenger.send(relay.record.address, [RELAY, probe.sequence, id])
     if (!probe.isStreamFirst) messenger.sendReliably(address, pingOf(probe))
     timers.after(Math.max(0, probe.deadlineMs - timers.nowMs()), () => this.#onDeadline(probe))
@@ -169,7 +169,7 @@ export class Prober {
     const { counters, awareness, config, members } = this.#context
     this.#probes.delete(probe.sequence)
     counters.probesFailed++
-    awareness.add(failedProbeDelta(probe.relaysAsked, probe.nacksReceived), config.awarenessMax)
+    awareness.add(failedProbeDelta(probe.relayCount, probe.nacksReceived), config.awarenessMax)
     const { id, birth, incarnation } = probe.target
     this.#rumours.hearSuspect(id, birth, incarnation, members.self.record.id, true, undefined)
   }

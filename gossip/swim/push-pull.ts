@@ -51,31 +51,31 @@ export class PushPullExchange {
   }
 
   callSeeds(): void {
-    for (const seed of this.#seeds) this.ask(seed)
+    for (const seed of this.#seeds) this.syncWith(seed)
   }
 
   /** Called once per interval; without news only every n-th call compares lists. */
   onTick(): void {
     this.#ticksWaited++
     if (!this.#hasNews && this.#ticksWaited < pushPullScale(this.#context.members.aliveCount)) return
-    this.askAround()
+    this.syncWithAny()
   }
 
   /** Asks one random member, and one seed at which we know no living member: it may belong to a mesh split from this one. */
-  askAround(): void {
+  syncWithAny(): void {
     const { members, rng } = this.#context
     this.#ticksWaited = 0
     this.#hasNews = false
     const [partner] = members.pick(1, isAlive)
-    if (partner !== undefined) this.ask(partner.record.address)
+    if (partner !== undefined) this.syncWith(partner.record.address)
     if (this.#seeds.length === 0) return
     const seed = this.#seeds[Math.floor(rng.random() * this.#seeds.length)]!
-    if (this.#isSilent(seed)) this.ask(seed)
+    if (this.#isSilent(seed)) this.syncWith(seed)
   }
 
   /** Asks every seed at which we know no living member. */
   callSilentSeeds(): void {
-    for (const seed of this.#seeds) if (this.#isSilent(seed)) this.ask(seed)
+    for (const seed of this.#seeds) if (this.#isSilent(seed)) this.syncWith(seed)
   }
 
   #isSilent(seed: Address): boolean {
@@ -99,7 +99,7 @@ export class PushPullExchange {
     } else if (!this.#mayAnswer()) {
       counters.syncsRefused++
     } else {
-      counters.syncsAnswered++
+      counters.syncsServed++
       this.#sendBuckets(sender.address, wanted, isJoin)
     }
   }
@@ -117,7 +117,7 @@ export class PushPullExchange {
   }
 
   /** Compares lists with one member, preferably one that knows more than we do. */
-  ask(address: Address): void {
+  syncWith(address: Address): void {
     const { messenger, members, counters } = this.#context
     const isLonely = members.aliveCount <= 1
     if (isLonely) counters.joinsTried++

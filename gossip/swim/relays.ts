@@ -12,8 +12,8 @@ import { ACK, NACK, PING } from './messages.ts'
 import { isGone } from './precedence.ts'
 
 interface RelayedPing {
-  readonly askerAddress: string
-  readonly askerSequence: number
+  readonly originAddress: string
+  readonly originSequence: number
   readonly targetId: string
 }
 
@@ -31,11 +31,11 @@ export class Relays {
     return this.#pings.size
   }
 
-  onRelay(asker: Sender, askerSequence: number, targetId: string): void {
+  onRelay(origin: Sender, originSequence: number, targetId: string): void {
     const { members, messenger, config, counters, timers } = this.#context
     const target = members.get(targetId)
     if (target === undefined || target === members.self || isGone(target.liveness)) {
-      messenger.send(asker.address, [NACK, askerSequence])
+      messenger.send(origin.address, [NACK, originSequence])
       return
     }
     if (this.#pings.size >= config.relaysMax) {
@@ -44,7 +44,7 @@ export class Relays {
     }
     counters.relaysServed++
     const sequence = this.#nextSequence()
-    const request: RelayedPing = { askerAddress: asker.address, askerSequence, targetId }
+    const request: RelayedPing = { originAddress: origin.address, originSequence, targetId }
     this.#pings.set(sequence, request)
     messenger.send(target.record.address, [PING, sequence, targetId, target.record.birth])
     timers.after(nackAfterMs(config.pingTimeoutMs), () => this.#onSilence(sequence))
@@ -55,7 +55,7 @@ export class Relays {
     const request = this.#pings.get(sequence)
     if (request === undefined || request.targetId !== sender.id) return false
     this.#pings.delete(sequence)
-    this.#context.messenger.send(request.askerAddress, [ACK, request.askerSequence])
+    this.#context.messenger.send(request.originAddress, [ACK, request.originSequence])
     return true
   }
 
@@ -67,7 +67,7 @@ export class Relays {
     const request = this.#pings.get(sequence)
     if (request === undefined) return
     const { messenger, timers, config } = this.#context
-    messenger.send(request.askerAddress, [NACK, request.askerSequence])
+    messenger.send(request.originAddress, [NACK, request.originSequence])
     timers.after(config.pingTimeoutMs, () => this.#pings.delete(sequence))
   }
 }

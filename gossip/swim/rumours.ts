@@ -161,7 +161,7 @@ export class Rumours {
       this.#accuseDeparted(record, bearer)
     } else if (this.#hasRoom(record)) {
       this.departed.forget(record.id)
-      this.#tell(record.id, aliveOf(record))
+      this.#spread(record.id, aliveOf(record))
       this.#add(record)
     }
   }
@@ -199,7 +199,7 @@ export class Rumours {
     const { record: former, liveness } = member
     this.suspicions.end(record.id)
     members.change(member, record, 'alive', timers.nowMs())
-    this.#tell(record.id, aliveOf(record))
+    this.#spread(record.id, aliveOf(record))
     if (liveness === 'left') events.onJoined(record)
     else if (liveness !== 'alive' || record.birth !== former.birth) events.onAlive(record)
     if (liveness !== 'left' && !hasSameDetails(record, former)) events.onUpdated(record, former)
@@ -212,7 +212,7 @@ export class Rumours {
     counters.suspicions++
     members.change(member, record, 'suspect', timers.nowMs())
     this.suspicions.begin(record.id, accuserId)
-    this.#tell(record.id, suspectOf(record, accuserId))
+    this.#spread(record.id, suspectOf(record, accuserId))
     if (wasAlive) events.onSuspect(record, accuserId)
   }
 
@@ -227,7 +227,7 @@ export class Rumours {
     if (liveness !== 'suspect' || members.get(accuserId) === undefined) return
     if (this.suspicions.confirm(record.id, accuserId)) counters.confirmations++
     else if (accuserId !== members.self.record.id || this.suspicions.isConfirmed(record.id)) return
-    this.#tell(record.id, suspectOf(record, accuserId))
+    this.#spread(record.id, suspectOf(record, accuserId))
   }
 
   #believeGone(
@@ -242,7 +242,7 @@ export class Rumours {
     const record = withLife(member.record, birth, incarnation)
     this.suspicions.end(record.id)
     members.change(member, record, liveness, timers.nowMs())
-    this.#tell(record.id, deadOf(record, accuserId))
+    this.#spread(record.id, deadOf(record, accuserId))
     if (liveness === former) return
     if (liveness === 'left') events.onLeft(record)
     else if (former !== 'left') {
@@ -270,7 +270,7 @@ export class Rumours {
     if (!this.departed.remember(record, isForGood, config.departedMax)) counters.departedForgotten++
   }
 
-  #tell(subjectId: string, message: Message): void {
+  #spread(subjectId: string, message: Message): void {
     if (this.isQuiet) return this.#context.broadcasts.drop(subjectId)
     const { broadcasts, config, counters } = this.#context
     if (!broadcasts.add(subjectId, message, config.broadcastsMax)) counters.broadcastsDropped++

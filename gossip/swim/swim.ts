@@ -199,7 +199,7 @@ export class Swim {
 
   /** Compares lists with the member at `address`, which gossip may have missed. */
   compareWith(address: Address): void {
-    if (this.#phase === 'running') this.#pushPull.ask(address)
+    if (this.#phase === 'running') this.#pushPull.syncWith(address)
   }
 
   /** For a node in no mesh: asks every seed at which no living member is known, even if other members are alive. */
@@ -301,7 +301,7 @@ export class Swim {
     const { record } = member
     if (birth === record.birth) member.beatMs = this.#context.timers.nowMs()
     const isNewer = birth > record.birth || (birth === record.birth && incarnation > record.incarnation)
-    if (isNewer) this.#pushPull.ask(sender.address)
+    if (isNewer) this.#pushPull.syncWith(sender.address)
   }
 
   #dispatch(sender: Sender, message: SwimMessage): void {
@@ -370,7 +370,7 @@ export class Swim {
     const nowMs = timers.nowMs()
     if (this.#phase !== 'running' || nowMs - this.#strangerMs < config.probeIntervalMs) return
     this.#strangerMs = nowMs
-    this.#pushPull.ask(sender.address)
+    this.#pushPull.syncWith(sender.address)
   }
 
   #onProbeTick(): void {
@@ -415,6 +415,6 @@ export class Swim {
     this.#relays.clear()
     this.#rumours.suspicions.extendAll(lateMs)
     this.#localMember.reassure()
-    this.#pushPull.askAround()
+    this.#pushPull.syncWithAny()
   }
 }

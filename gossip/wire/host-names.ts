@@ -23,8 +23,8 @@ export const HOST_NAME_LIMITS: HostNameLimits = {
 
 interface KnownName {
   host: string | undefined
-  isAsking: boolean
-  askAgainMs: number
+  isResolving: boolean
+  expiresMs: number
   waiting: WaitingDatagram[]
 }
 
@@ -35,16 +35,16 @@ export interface WaitingDatagram {
 
 export class HostNames {
   readonly #limits: HostNameLimits
-  readonly #ask: (name: string) => void
+  readonly #lookUp: (name: string) => void
   /** Oldest first: the name added first is dropped first. */
   readonly #names: Map<string, KnownName>
-  readonly counters: { asked: number; notFound: number; datagramsLost: number }
+  readonly counters: { lookups: number; notFound: number; datagramsLost: number }
 
-  constructor(ask: (name: string) => void, limits: HostNameLimits = HOST_NAME_LIMITS) {
+  constructor(lookUp: (name: string) => void, limits: HostNameLimits = HOST_NAME_LIMITS) {
     this.#limits = limits
-    this.#ask = ask
+    this.#lookUp = lookUp
     this.#names = new Map()
-    this.counters = { asked: 0, notFound: 0, datagramsLost: 0 }
+    this.counters = { lookups: 0, notFound: 0, datagramsLost: 0 }
   }
 
   get namesCount(): number {
@@ -54,13 +54,13 @@ export class HostNames {
   /** The address of the host; undefined if it is not known yet: then the datagram waits, or is dropped. */
   hostFor(name: string, datagram: WaitingDatagram, nowMs: number): string | undefined {
     const known = this.#names.get(name) ?? this.#add(name)
-    if (!known.isAsking && nowMs >= known.askAgainMs) {
-      known.isAsking = true
-      this.counters.asked++
-      this.#ask(name)
+    if (!known.isResolving && nowMs >= known.expiresMs) {
+      known.isResolving = true
+      this.counters.lookups++
+      this.#lookUp(name)
     }
     if (known.host !== undefined) return known.host
-    if (known.isAsking && known.waiting.length < this.#limits.waitingCountMax) {
+    if (known.isResolving && known.waiting.length < this.#limits.waitingCountMax) {
       known.waiting.push({ port: datagram.port, bytes: new Uint8Array(datagram.bytes) })
     } else {
       this.counters.datagramsLost++
@@ -73,9 +73,9 @@ export class HostNames {
     const known = this.#names.get(name)
     if (known === undefined) return []
     const { waiting } = known
-    known.isAsking = false
+    known.isResolving = false
     known.waiting = []
-    known.askAgainMs = nowMs + (host === undefined ? this.#limits.notFoundMs : this.#limits.foundMs)
+    known.expiresMs = nowMs + (host === undefined ? this.#limits.notFoundMs : this.#limits.foundMs)
     if (host !== undefined) {
       known.host = host
       return waiting
@@ -95,8 +95,8 @@ export class HostNames {
     }
     const known: KnownName = {
       host: undefined,
-      isAsking: false,
-      askAgainMs: Number.NEGATIVE_INFINITY,
+      isResolving: false,
+      expiresMs: Number.NEGATIVE_INFINITY,
       waiting: [],
     }
     this.#names.set(name, known)

@@ -158,11 +158,11 @@ export class TcpDoor implements Streams {
 
   #refuse(to: Address): void {
     this.counters.framesRefused++
-    if (this.#refused.size === 0) setImmediate(() => this.#tellRefused())
+    if (this.#refused.size === 0) setImmediate(() => this.#reportRefused())
     if (this.#refused.size < this.#limits.outboundCountMax) this.#refused.add(to)
   }
 
-  #tellRefused(): void {
+  #reportRefused(): void {
     const refused = [...this.#refused]
     this.#refused.clear()
     if (this.#closing !== undefined) return

@@ -10,9 +10,9 @@ import type { LengthLimits, Words } from './request.ts'
 import type { Ring, Shard } from './ring.ts'
 
 /** A mesh in trouble must not get requests from every client at every node. */
-const ASKED_MAX = 3
+const QUERIED_MAX = 3
 
-type Ask = (pool: NodePool, words: Words) => Promise<unknown>
+type Send = (pool: NodePool, words: Words) => Promise<unknown>
 
 interface View {
   readonly shards: Shard[]
@@ -26,7 +26,7 @@ export class Discovery {
   hasRing = false
   limits: LengthLimits = { 'client-query-buffer-limit': '0', 'proto-max-bulk-len': '0' }
   readonly #ring: Ring
-  readonly #ask: Ask
+  readonly #send: Send
   readonly #refreshMs: number
   #timer: NodeJS.Timeout | undefined
   /** The shortest delay that was asked for since the last refresh began. */
@@ -34,16 +34,16 @@ export class Discovery {
   #isReading = false
   #isClosed = false
 
-  constructor(ring: Ring, ask: Ask, refreshMs: number) {
+  constructor(ring: Ring, send: Send, refreshMs: number) {
     this.#ring = ring
-    this.#ask = ask
+    this.#send = send
     this.#refreshMs = refreshMs
   }
 
   /** Returns the commands of the mesh. */
   async bootstrap(): Promise<CommandInfo[]> {
     const answers = this.#ring.seeds.map((seed) =>
-      Promise.all([this.#viewOf(seed), this.#ask(seed, ['COMMAND'])]),
+      Promise.all([this.#viewOf(seed), this.#send(seed, ['COMMAND'])]),
     )
     const [view, commands] = await Promise.any(answers).catch(({ errors }: { errors: CacheError[] }) => {
       // A wrong password says more than a seed that is down.
@@ -76,7 +76,7 @@ export class Discovery {
     }
     if (this.#isReading) return
     this.#isReading = true
-    for (const pool of this.#ring.inTurn().slice(0, ASKED_MAX)) {
+    for (const pool of this.#ring.inTurn().slice(0, QUERIED_MAX)) {
       // The pool reports a node that does not answer.
       const view = await this.#viewOf(pool).catch(() => undefined)
       if (this.#isClosed) return
@@ -96,10 +96,10 @@ export class Discovery {
   async #viewOf(pool: NodePool): Promise<View> {
     const [keyGroups, shards, info, limits] = await Promise.all([
       // A node of an earlier release lacks this command. Keys of groups are then forwarded.
-      this.#ask(pool, ['MESH', 'KEYGROUPS']).catch(() => []),
-      this.#ask(pool, ['CLUSTER', 'SHARDS']),
-      this.#ask(pool, ['CLUSTER', 'INFO']),
-      this.#ask(pool, ['CONFIG', 'GET', ...Object.keys(this.limits)]),
+      this.#send(pool, ['MESH', 'KEYGROUPS']).catch(() => []),
+      this.#send(pool, ['CLUSTER', 'SHARDS']),
+      this.#send(pool, ['CLUSTER', 'INFO']),
+      this.#send(pool, ['CONFIG', 'GET', ...Object.keys(this.limits)]),
     ])
     return { shards, keyGroups, limits, isOk: String(info).includes('cluster_state:ok') } as View
   }

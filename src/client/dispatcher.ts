@@ -48,7 +48,7 @@ export class Dispatcher implements RequestListener {
     }
     this.#settings = settings
     this.ring = new Ring({ settings, requests: this, connections: this.#connections, onDown })
-    this.discovery = new Discovery(this.ring, (pool, words) => this.#ask(pool, words), settings.refreshMs)
+    this.discovery = new Discovery(this.ring, (pool, words) => this.#request(pool, words), settings.refreshMs)
   }
 
   /** Resolves with the reply to the last command. */
@@ -111,7 +111,7 @@ export class Dispatcher implements RequestListener {
     await Promise.all(connections.map(({ closed }) => closed))
   }
 
-  #ask(pool: NodePool, words: Words): Promise<unknown> {
+  #request(pool: NodePool, words: Words): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const { connectTimeoutMs, levels, timeoutMs } = this.#settings
       const request = new Request([words], resolve, reject)

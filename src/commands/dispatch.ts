@@ -79,14 +79,14 @@ export class Dispatch {
       const kept = session.database
       session.database = this.#executor.call.space.logicalDatabase(database)
       const { length } = session.writer
-      const hasAnswered = this.#executor.execute(session, row as CommandRow, args, true)
+      const hasReplied = this.#executor.execute(session, row as CommandRow, args, true)
       session.database = kept
       const { router } = this.#node
       if (router?.hasWritten) {
         router.onWritten(session, length)
         router.onTurnEnd(session)
       }
-      return hasAnswered
+      return hasReplied
     })
   }
 

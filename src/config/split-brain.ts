@@ -43,11 +43,11 @@ export function splitBrainSettings(config: DirectiveValues): ParsedSettings {
 }
 
 function inOurNames(error: string): string {
-  let told = error
+  let message = error
   for (const [name, option] of Object.entries(OPTIONS)) {
-    told = told.replace(new RegExp(`(?<![\\w-])${option}(?![\\w-]| =)`, 'g'), name)
+    message = message.replace(new RegExp(`(?<![\\w-])${option}(?![\\w-]| =)`, 'g'), name)
   }
-  return told.replace('stable-after', 'evict-timeout less dead-timeout')
+  return message.replace('stable-after', 'evict-timeout less dead-timeout')
 }
 
 /**

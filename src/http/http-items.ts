@@ -6,7 +6,7 @@
  * A refused connection means that nothing was done; a connection that breaks later leaves the outcome open.
  */
 import { Buffer } from 'node:buffer'
-import { Agent, request as ask, type IncomingMessage } from 'node:http'
+import { Agent, request as httpRequest, type IncomingMessage } from 'node:http'
 import {
   foundOf,
   getQuery,
@@ -62,26 +62,26 @@ export class HttpItems implements ItemPort {
   }
 
   set(order: SetOrder, done: (outcome: Stored | Problem) => void): void {
-    this.#ask('POST', '/internal/set', setJson(order), (json) =>
+    this.#request('POST', '/internal/set', setJson(order), (json) =>
       done(isProblem(json) ? json : storedOf(json)),
     )
   }
 
   get(order: GetOrder, done: (outcome: Found | Problem) => void): void {
     const path = `/internal/get?${getQuery(order)}`
-    this.#ask('GET', path, undefined, (json) => done(isProblem(json) ? json : foundOf(json)))
+    this.#request('GET', path, undefined, (json) => done(isProblem(json) ? json : foundOf(json)))
   }
 
   remove(order: RemoveOrder, done: (outcome: Removed | Problem) => void): void {
     const path = `/internal/del?${removeQuery(order)}`
-    this.#ask('DELETE', path, undefined, (json) => done(isProblem(json) ? json : removedOf(json)))
+    this.#request('DELETE', path, undefined, (json) => done(isProblem(json) ? json : removedOf(json)))
   }
 
   close(): void {
     this.#agent.destroy()
   }
 
-  #ask(method: string, path: string, json: Json | undefined, done: (json: unknown) => void): void {
+  #request(method: string, path: string, json: Json | undefined, done: (json: unknown) => void): void {
     const { deadlineMs = DEADLINE_MS, host, port, token = '', waitingMax = WAITING_MAX } = this.#options
     if (this.#waiting >= waitingMax) {
       setImmediate(() => done(overloaded))
@@ -101,7 +101,7 @@ export class HttpItems implements ItemPort {
       ...(token === '' ? {} : { authorization: `Bearer ${token}` }),
       ...(body === undefined ? {} : { 'content-type': 'application/json', 'content-length': body.length }),
     }
-    const request = ask({ agent: this.#agent, host, port, method, path, headers })
+    const request = httpRequest({ agent: this.#agent, host, port, method, path, headers })
     const timer = setTimeout(() => request.destroy(), deadlineMs)
     let hasConnected = false
     request.on('socket', (socket) => {

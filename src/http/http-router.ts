@@ -45,11 +45,11 @@ export class HttpRouter implements HttpConversation {
     const fixed = FIXED_PATHS.has(head.path)
       ? head.path
       : PREFIXES.find(({ prefix }) => head.path.startsWith(prefix))?.path
-    const asked = head.method === 'HEAD' ? 'GET' : head.method
+    const wanted = head.method === 'HEAD' ? 'GET' : head.method
     // The status page and the REST API share the path `/`.
-    if (fixed === undefined || (fixed === '/' && asked !== 'GET')) return this.#routeRest(head)
+    if (fixed === undefined || (fixed === '/' && wanted !== 'GET')) return this.#routeRest(head)
     const rows = ROUTES.filter(({ path }) => path === fixed)
-    const route = rows.find(({ method }) => method === asked)
+    const route = rows.find(({ method }) => method === wanted)
     return route === undefined ? wrongMethod(rows.map(({ method }) => method)) : this.#admit(route, head)
   }
 
@@ -83,8 +83,8 @@ export class HttpRouter implements HttpConversation {
     const parameter = percentDecoded(head.path.slice(prefixOf(route.path).length))
     if (query === undefined || parameter === undefined) return answerOf(MALFORMED)
     query.delete(TOKEN_PARAMETER)
-    return (body, answered) =>
-      route.serve(this.#context, { head, access, query, parameter, body: Buffer.from(body) }, answered)
+    return (body, respond) =>
+      route.serve(this.#context, { head, access, query, parameter, body: Buffer.from(body) }, respond)
   }
 
   #accessFor({ access: needed }: Route, head: HttpHead): Access | Problem | undefined {

@@ -103,9 +103,9 @@ export function outcomeJson(outcome: Stored | Found | Removed | Problem, order: 
     case 'problem':
       return { error: outcome.error, code: outcome.code }
     case 'stored':
-      return { ...outcome.standing }
+      return { ...outcome.current }
     case 'removed':
-      return { removed: outcome.count, ...outcome.standing }
+      return { removed: outcome.count, ...outcome.current }
     case 'found': {
       if (outcome.item === undefined) return { found: false }
       const { expiresAtMs, term, value, version } = outcome.item
@@ -122,12 +122,12 @@ export function problemOf(status: number, json: unknown): Problem {
 }
 
 export function storedOf(json: unknown): Stored | Problem {
-  return isJson(json) ? { kind: 'stored', standing: standingOf(json) } : BAD_ANSWER
+  return isJson(json) ? { kind: 'stored', current: stampIn(json) } : BAD_ANSWER
 }
 
 export function removedOf(json: unknown): Removed | Problem {
   if (!isJson(json) || typeof json.removed !== 'number') return BAD_ANSWER
-  return { kind: 'removed', count: json.removed, standing: standingOf(json) }
+  return { kind: 'removed', count: json.removed, current: stampIn(json) }
 }
 
 export function foundOf(json: unknown): Found | Problem {
@@ -136,10 +136,10 @@ export function foundOf(json: unknown): Found | Problem {
   const { item } = json
   if (!isJson(item)) return BAD_ANSWER
   const value = readBytes(item, 'value')
-  const standing = standingOf(item)
+  const current = stampIn(item)
   const expiresAtMs = readCount(item, 'expires_at')
-  if (isProblem(value) || isProblem(expiresAtMs) || standing === undefined) return BAD_ANSWER
-  return { kind: 'found', item: { value, expiresAtMs, ...standing } }
+  if (isProblem(value) || isProblem(expiresAtMs) || current === undefined) return BAD_ANSWER
+  return { kind: 'found', item: { value, expiresAtMs, ...current } }
 }
 
 function bytesJson(name: string, bytes: Buffer): Json {
@@ -151,7 +151,7 @@ function levelQuery(level: Level | undefined): string {
   return level === undefined ? '' : `&consistency=${level}`
 }
 
-function standingOf({ term, version }: Json): Stamp | undefined {
+function stampIn({ term, version }: Json): Stamp | undefined {
   return isCount(version) && isCount(term) ? { version, term } : undefined
 }
 

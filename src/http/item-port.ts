@@ -44,10 +44,10 @@ export interface Item extends Stamp {
   readonly expiresAtMs: number
 }
 
-/** `standing`: the version now under the key, that of the copy or a newer one. Undefined: the order was no copy. */
+/** `current`: the version now under the key, that of the copy or a newer one. Undefined: the order was no copy. */
 export interface Stored {
   readonly kind: 'stored'
-  readonly standing: Stamp | undefined
+  readonly current: Stamp | undefined
 }
 
 export interface Found {
@@ -58,7 +58,7 @@ export interface Found {
 export interface Removed {
   readonly kind: 'removed'
   readonly count: number
-  readonly standing: Stamp | undefined
+  readonly current: Stamp | undefined
 }
 
 /** Why an order failed. `OUTCOME_UNKNOWN`: it may have been done; with every other code it was not. */

@@ -4,12 +4,12 @@
 import { isProblem, outcomeJson, readGet, readRemove, readSet } from './item-json.ts'
 import { type Problem, problem } from './item-port.ts'
 import {
-  type Answered,
   answerOf,
   type HttpAnswer,
   type HttpContext,
   type HttpHead,
   jsonOf,
+  type Respond,
   type Route,
   type Visit,
 } from './route.ts'
@@ -28,28 +28,28 @@ function refuses({ node }: HttpContext, { headers, method }: HttpHead): Problem 
   return method === 'POST' && !JSON_TYPE.test(headers.get('content-type') ?? '') ? NOT_JSON : undefined
 }
 
-function set({ items }: HttpContext, { body, head }: Visit, answered: Answered): void {
+function set({ items }: HttpContext, { body, head }: Visit, respond: Respond): void {
   const order = readSet(jsonOf(body))
-  if (isProblem(order)) return answered(answerOf(order))
+  if (isProblem(order)) return respond(answerOf(order))
   items
     .portFor(head.remoteAddress, head.headers.get('traceparent'))
-    .set(order, (outcome) => answered(outcomeAnswer(outcome, order)))
+    .set(order, (outcome) => respond(outcomeAnswer(outcome, order)))
 }
 
-function get({ items }: HttpContext, { head, query }: Visit, answered: Answered): void {
+function get({ items }: HttpContext, { head, query }: Visit, respond: Respond): void {
   const order = readGet(query)
-  if (isProblem(order)) return answered(answerOf(order))
+  if (isProblem(order)) return respond(answerOf(order))
   items
     .portFor(head.remoteAddress, head.headers.get('traceparent'))
-    .get(order, (outcome) => answered(outcomeAnswer(outcome, order)))
+    .get(order, (outcome) => respond(outcomeAnswer(outcome, order)))
 }
 
-function remove({ items }: HttpContext, { head, query }: Visit, answered: Answered): void {
+function remove({ items }: HttpContext, { head, query }: Visit, respond: Respond): void {
   const order = readRemove(query)
-  if (isProblem(order)) return answered(answerOf(order))
+  if (isProblem(order)) return respond(answerOf(order))
   items
     .portFor(head.remoteAddress, head.headers.get('traceparent'))
-    .remove(order, (outcome) => answered(outcomeAnswer(outcome, order)))
+    .remove(order, (outcome) => respond(outcomeAnswer(outcome, order)))
 }
 
 function outcomeAnswer(

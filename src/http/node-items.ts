@@ -6,7 +6,7 @@
 import { Buffer } from 'node:buffer'
 import type { Node } from '../node/node.ts'
 import { writeRemoval, writeStringEntry } from '../replication/writes/entry-transfer.ts'
-import type { Verdict } from '../replication/writes/replica-ports.ts'
+import type { ApplyResult } from '../replication/writes/replica-ports.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { KeyState } from '../store/key-state.ts'
 import {
@@ -27,7 +27,7 @@ import type { OwnClient, OwnReplies, OwnRequest } from './own-client.ts'
 
 /** Applies copies in the way in which data from other owners are applied. */
 export interface CopiesPort {
-  take(bytes: Buffer): Verdict
+  take(bytes: Buffer): ApplyResult
   /** The highest term this node knows of for the slot. */
   termOf(slot: number): number
 }
@@ -82,36 +82,36 @@ export class NodeItems {
   #set(requester: Requester, order: SetOrder, done: (outcome: Stored | Problem) => void): void {
     const { database, expiresAtMs, key, stamp, ttlMs, value } = order
     if (stamp !== undefined) {
-      const standing = this.#takeCopy(order, stamp, (physical) => {
+      const current = this.#takeCopy(order, stamp, (physical) => {
         writeStringEntry(physical, key, value, expiresAtMs, stamp.version, stamp.term, this.#bytes)
       })
-      return this.#client.soon(() => done('kind' in standing ? standing : { kind: 'stored', standing }))
+      return this.#client.soon(() => done('kind' in current ? current : { kind: 'stored', current }))
     }
     const words: (string | Buffer)[] = ['SET', key, value]
     if (ttlMs !== 0) words.push('PX', String(ttlMs))
     if (expiresAtMs !== 0) words.push('PXAT', String(expiresAtMs))
-    this.#ask(requester, { ...order, database }, [words], (reply) => {
-      done('kind' in reply ? reply : { kind: 'stored', standing: undefined })
+    this.#request(requester, { ...order, database }, [words], (reply) => {
+      done('kind' in reply ? reply : { kind: 'stored', current: undefined })
     })
   }
 
   #get(requester: Requester, order: GetOrder, done: (outcome: Found | Problem) => void): void {
     const requests: OwnRequest[] = [['MESH', 'ITEM', order.key]]
     if (order.isOwnCopyEnough) requests.unshift(['READONLY'])
-    this.#ask(requester, order, requests, (reply) => done('kind' in reply ? reply : foundIn(reply.value)))
+    this.#request(requester, order, requests, (reply) => done('kind' in reply ? reply : foundIn(reply.value)))
   }
 
   #remove(requester: Requester, order: RemoveOrder, done: (outcome: Removed | Problem) => void): void {
     const { key, stamp } = order
     if (stamp !== undefined) {
-      const standing = this.#takeCopy(order, stamp, (physical) => {
+      const current = this.#takeCopy(order, stamp, (physical) => {
         writeRemoval(physical, key, 0, key.length, stamp.version, stamp.term, this.#bytes)
       })
-      const outcome = 'kind' in standing ? standing : ({ kind: 'removed', count: 0, standing } as const)
+      const outcome = 'kind' in current ? current : ({ kind: 'removed', count: 0, current } as const)
       return this.#client.soon(() => done(outcome))
     }
-    this.#ask(requester, order, [['DEL', key]], (reply) => {
-      done('kind' in reply ? reply : { kind: 'removed', count: Number(reply.value), standing: undefined })
+    this.#request(requester, order, [['DEL', key]], (reply) => {
+      done('kind' in reply ? reply : { kind: 'removed', count: Number(reply.value), current: undefined })
     })
   }
 
@@ -129,15 +129,15 @@ export class NodeItems {
     if (physical === undefined) return badRequest('no such database')
     this.#bytes.clear()
     write(physical)
-    const verdict = this.#copies.take(this.#bytes.copy())
-    if (verdict.refusals.some(({ reason }) => reason === 'skewed')) return SKEWED
+    const result = this.#copies.take(this.#bytes.copy())
+    if (result.refusals.some(({ reason }) => reason === 'skewed')) return SKEWED
     this.#keyState.look(physical, key, 0, key.length)
     const { term, version } = this.#keyState
     return version === 0 ? stamp : { version, term }
   }
 
   /** Sends the requests at the level and database of the order; passes on the last reply, or the first error. */
-  #ask(
+  #request(
     { remote, traceparent }: Requester,
     { database, level }: Pick<GetOrder, 'database' | 'level'>,
     requests: readonly OwnRequest[],
@@ -147,7 +147,7 @@ export class NodeItems {
     if (level !== undefined) setupRequests.push(['MESH', 'CONSISTENCY', 'READ', level, 'WRITE', level])
     if (database !== 0) setupRequests.push(['SELECT', String(database)])
     if (traceparent !== undefined) setupRequests.push(['MESH', 'TRACE', traceparent])
-    this.#client.ask(remote, [...setupRequests, ...requests], (replies) => done(lastOf(replies)))
+    this.#client.request(remote, [...setupRequests, ...requests], (replies) => done(lastOf(replies)))
   }
 }
 

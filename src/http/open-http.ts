@@ -53,10 +53,10 @@ export async function openHttp(
     mesh,
     client,
     items: new NodeItems(node, client, copies),
-    scrape: (told) =>
-      void scrape(node.state, node.table).then(told, (error) => {
+    scrape: (callback) =>
+      void scrape(node.state, node.table).then(callback, (error) => {
         onError(error)
-        told(undefined)
+        callback(undefined)
       }),
     isDraining: false,
     management,

@@ -52,7 +52,7 @@ export class OwnClient {
   readonly #ports: OwnClientPorts
   readonly #turns: TurnQueue<Connection>
   readonly #room: ConstructorParameters<typeof Connection>[1]
-  /** Calls of `ask` without an answer, the oldest first. */
+  /** Calls of `request` without an answer, the oldest first. */
   readonly #open = new Set<{ readonly dueMs: number; readonly end: () => void }>()
   #isWatching = false
 
@@ -119,17 +119,17 @@ export class OwnClient {
     }
   }
 
-  /** `remote`: the requester, for operators. `answered` gets undefined if no reply came in time; it never runs in this call. */
-  ask(
+  /** `remote`: the requester, for operators. `callback` gets undefined if no reply came in time; it never runs in this call. */
+  request(
     remote: string,
     requests: readonly OwnRequest[],
-    answered: (replies: OwnReplies | undefined) => void,
+    callback: (replies: OwnReplies | undefined) => void,
   ): void {
     const replies: unknown[] = []
     const end = (result?: OwnReplies): void => {
       if (!this.#open.delete(call)) return
       connection.close()
-      this.#ports.soon(() => answered(result))
+      this.#ports.soon(() => callback(result))
     }
     const take = (reply: unknown): void => {
       if (replies.push(reply) === requests.length) end(replies)

@@ -58,10 +58,10 @@ export interface HttpAnswer {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-export type Answered = (answer: HttpAnswer) => void
+export type Respond = (answer: HttpAnswer) => void
 
-/** Serves a request whose head was accepted, and calls `answered` once. `body` is valid only during the call. */
-export type Handler = (body: Buffer, answered: Answered) => void
+/** Serves a request whose head was accepted, and calls `respond` once. `body` is valid only during the call. */
+export type Handler = (body: Buffer, respond: Respond) => void
 
 /** The parts of one node that routes use. */
 export interface HttpContext {
@@ -70,8 +70,8 @@ export interface HttpContext {
   readonly mesh: MeshNode | undefined
   readonly client: OwnClient
   readonly items: NodeItems
-  /** Calls `told` once with all metrics; undefined: they could not be read. */
-  readonly scrape: (told: (exposition: Exposition | undefined) => void) => void
+  /** Calls `callback` once with all metrics; undefined: they could not be read. */
+  readonly scrape: (callback: (exposition: Exposition | undefined) => void) => void
   /** The node is shutting down: load balancers should use other nodes. */
   isDraining: boolean
   readonly management: Management
@@ -88,8 +88,8 @@ export interface Route {
   readonly access: Access | 'public' | 'page'
   /** A further check before the body is read. */
   readonly refuses?: (context: HttpContext, head: HttpHead) => Problem | undefined
-  /** Calls `answered` once. */
-  readonly serve: (context: HttpContext, visit: Visit, answered: Answered) => void
+  /** Calls `respond` once. */
+  readonly serve: (context: HttpContext, visit: Visit, respond: Respond) => void
 }
 
 export const INTERNAL = problem(500, 'INTERNAL', 'internal error')

@@ -55,6 +55,6 @@ export class DroppedPackets {
     if (total === 0) return
     const parts = [...byText].sort(([, a], [, b]) => b - a).map(([text, count]) => `${count} ${text}`)
     const sentence = `${counted(total, 'packet')} of gossip dropped in the last minute: ${parts.join('; ')}`
-    this.#operatorLog.tell('warning', 'packets-dropped', sentence, fields)
+    this.#operatorLog.report('warning', 'packets-dropped', sentence, fields)
   }
 }

@@ -106,7 +106,7 @@ export class Log {
    * Logs a complete sentence with names and figures. `event` is its kind, and the key of the rate limit. People see the
    * sentence alone, machines the fields too.
    */
-  tell(level: LogLevel, event: string, sentence: string, fields: LogFields = {}): void {
+  report(level: LogLevel, event: string, sentence: string, fields: LogFields = {}): void {
     if (!this.isOn(level)) return
     const now = this.output.nowMs()
     if (!this.admits(level, event, now)) return

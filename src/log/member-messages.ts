@@ -14,7 +14,7 @@ import type { OperatorLog } from './operator-log.ts'
 type State = 'met' | 'here' | 'suspected' | 'away' | 'removed' | 'left'
 type News = Exclude<State, 'met'>
 
-interface Told {
+interface Entry {
   readonly id: string
   name: string
   birth: number
@@ -51,7 +51,7 @@ export const FORMER_MAX = 1024
 
 export class MemberMessages {
   readonly #operatorLog: OperatorLog
-  readonly #told = new Map<string, Told>()
+  readonly #entries = new Map<string, Entry>()
   /** Undefined: this node has never been ready. */
   #isIn: boolean | undefined
   #outMs = 0
@@ -67,20 +67,20 @@ export class MemberMessages {
   }
 
   get nodesCount(): number {
-    return this.#told.size
+    return this.#entries.size
   }
 
   /** True while a change waits to be reported: call `look` again even if nothing else happens. */
   get isWaiting(): boolean {
     if (this.#quorumNewsMs !== Number.POSITIVE_INFINITY) return true
-    for (const { next } of this.#told.values()) if (next !== undefined) return true
+    for (const { next } of this.#entries.values()) if (next !== undefined) return true
     return false
   }
 
   /** The node is no longer a member. `by`: who decided so; empty: the node left by itself. */
   onRemoved(id: string, by: string): void {
-    const told = this.#told.get(id)
-    if (told !== undefined) told.removedBy = by
+    const entry = this.#entries.get(id)
+    if (entry !== undefined) entry.removedBy = by
   }
 
   look(view: MemberView, nowMs: number): void {
@@ -91,10 +91,10 @@ export class MemberMessages {
       present.add(node.id)
       this.#see(node, view, nowMs)
     }
-    for (const told of this.#told.values()) {
-      if (!present.has(told.id)) this.#miss(told, nowMs)
+    for (const entry of this.#entries.values()) {
+      if (!present.has(entry.id)) this.#miss(entry, nowMs)
     }
-    for (const kind of KINDS) this.#tellDue(kind, view, nowMs)
+    for (const kind of KINDS) this.#reportDue(kind, view, nowMs)
     this.#lookAtQuorum(view, nowMs)
     this.#forgetFormer()
   }
@@ -105,19 +105,19 @@ export class MemberMessages {
       this.#isIn = false
       this.#outMs = this.#lostShare > 0 ? this.#lostMs : nowMs
       // If all keys were reported as unavailable, the operator knows enough.
-      if (this.#lostShare < 1) this.#operatorLog.tell('warning', 'removed-here', sentences.removedHere())
+      if (this.#lostShare < 1) this.#operatorLog.report('warning', 'removed-here', sentences.removedHere())
       this.#contactMs = 0
       this.#quorumNewsMs = Number.POSITIVE_INFINITY
-      for (const told of this.#told.values()) told.next = undefined
+      for (const entry of this.#entries.values()) entry.next = undefined
     }
-    const isInContact = view.others.some(({ standing }) => standing === 'ready')
+    const isInContact = view.others.some(({ state }) => state === 'ready')
     if (this.#contactMs !== 0 || !isInContact) return
     this.#contactMs = nowMs
     this.#keysReceivedBefore = view.keysReceived
   }
 
   #enter(view: MemberView, nowMs: number): void {
-    const here = view.others.filter(({ standing }) => standing === 'ready')
+    const here = view.others.filter(({ state }) => state === 'ready')
     const learnt = {
       keys: view.keysReceived - this.#keysReceivedBefore,
       ms: this.#contactMs === 0 ? 0 : nowMs - this.#contactMs,
@@ -126,93 +126,93 @@ export class MemberMessages {
     const fields = { nodes: names, keys: learnt.keys, ms: Math.round(learnt.ms) }
     if (this.#isIn === false) {
       const awayMs = nowMs - this.#outMs
-      this.#operatorLog.tell('warning', 'back-here', sentences.backHere(names, awayMs, learnt), fields)
+      this.#operatorLog.report('warning', 'back-here', sentences.backHere(names, awayMs, learnt), fields)
     } else if (here.length > 0) {
-      this.#operatorLog.tell('notice', 'joined-here', sentences.joinedHere(names, learnt), fields)
+      this.#operatorLog.report('notice', 'joined-here', sentences.joinedHere(names, learnt), fields)
     }
     this.#isIn = true
     this.#lostShare = 0
     for (const { birth, id, name } of here) {
-      const told = this.#toldOf(id, name, birth, nowMs)
-      Object.assign(told, { name, birth, state: 'here', sinceMs: nowMs, next: undefined, removedBy: '' })
+      const entry = this.#entryOf(id, name, birth, nowMs)
+      Object.assign(entry, { name, birth, state: 'here', sinceMs: nowMs, next: undefined, removedBy: '' })
     }
   }
 
-  #toldOf(id: string, name: string, birth: number, nowMs: number): Told {
-    let told = this.#told.get(id)
-    if (told === undefined) {
+  #entryOf(id: string, name: string, birth: number, nowMs: number): Entry {
+    let entry = this.#entries.get(id)
+    if (entry === undefined) {
       const fresh = { next: undefined, nextMs: 0, returnedMs: 0, keysSentBefore: 0, removedBy: '' }
-      told = { id, name, birth, state: 'met', sinceMs: nowMs, hasServed: false, ...fresh }
-      this.#told.set(id, told)
+      entry = { id, name, birth, state: 'met', sinceMs: nowMs, hasServed: false, ...fresh }
+      this.#entries.set(id, entry)
     }
-    return told
+    return entry
   }
 
-  #see({ birth, id, name, standing }: SeenNode, view: MemberView, nowMs: number): void {
-    const told = this.#toldOf(id, name, birth, nowMs)
-    told.name = name
-    const isBack = standing === 'ready' || standing === 'catching-up' || standing === 'joining'
-    if (!isBack) told.returnedMs = 0
-    else if (told.returnedMs === 0) {
-      told.returnedMs = nowMs
-      told.keysSentBefore = view.keysSent
+  #see({ birth, id, name, state }: SeenNode, view: MemberView, nowMs: number): void {
+    const entry = this.#entryOf(id, name, birth, nowMs)
+    entry.name = name
+    const isBack = state === 'ready' || state === 'catching-up' || state === 'joining'
+    if (!isBack) entry.returnedMs = 0
+    else if (entry.returnedMs === 0) {
+      entry.returnedMs = nowMs
+      entry.keysSentBefore = view.keysSent
     }
-    const isRestarted = standing === 'ready' && told.birth !== birth
-    if (standing === 'ready') told.hasServed = true
-    if (standing === 'ready') this.#consider(told, 'here', nowMs, isRestarted)
-    else if (standing === 'away') this.#consider(told, 'away', nowMs)
-    else if (standing === 'suspect' && told.state === 'here') this.#consider(told, 'suspected', nowMs)
-    else told.next = undefined
-    if (isRestarted && told.state !== 'here') told.birth = birth
+    const isRestarted = state === 'ready' && entry.birth !== birth
+    if (state === 'ready') entry.hasServed = true
+    if (state === 'ready') this.#consider(entry, 'here', nowMs, isRestarted)
+    else if (state === 'away') this.#consider(entry, 'away', nowMs)
+    else if (state === 'suspect' && entry.state === 'here') this.#consider(entry, 'suspected', nowMs)
+    else entry.next = undefined
+    if (isRestarted && entry.state !== 'here') entry.birth = birth
   }
 
   /** The node is no longer among the members. */
-  #miss(told: Told, nowMs: number): void {
-    if (told.state === 'met') this.#told.delete(told.id)
+  #miss(entry: Entry, nowMs: number): void {
+    if (entry.state === 'met') this.#entries.delete(entry.id)
     // Its end was reported, and a return that has not lasted is no news.
-    else if (told.state === 'removed' || told.state === 'left') told.next = undefined
-    else this.#consider(told, told.removedBy === '' ? 'left' : 'removed', nowMs)
+    else if (entry.state === 'removed' || entry.state === 'left') entry.next = undefined
+    else this.#consider(entry, entry.removedBy === '' ? 'left' : 'removed', nowMs)
   }
 
-  #consider(told: Told, news: News, nowMs: number, isNewsAnyway = false): void {
-    if (told.state === news && !isNewsAnyway) told.next = undefined
-    else if (told.next !== news) {
-      told.next = news
-      told.nextMs = nowMs
+  #consider(entry: Entry, news: News, nowMs: number, isNewsAnyway = false): void {
+    if (entry.state === news && !isNewsAnyway) entry.next = undefined
+    else if (entry.next !== news) {
+      entry.next = news
+      entry.nextMs = nowMs
     }
   }
 
-  #tellDue(kind: News, view: MemberView, nowMs: number): void {
-    const all = [...this.#told.values()].filter(({ next }) => next === kind)
+  #reportDue(kind: News, view: MemberView, nowMs: number): void {
+    const all = [...this.#entries.values()].filter(({ next }) => next === kind)
     if (all.length === 0) return
     const { calmMs, mostMs } = PATIENCE[kind]
     const times = all.map(({ hasServed, nextMs }) => nextMs + (hasServed ? 0 : CONTACT_MS))
     if (nowMs - Math.max(...times) < calmMs && nowMs - Math.min(...times) < mostMs) return
-    if (kind === 'here') this.#tellHere(all, view, nowMs)
-    else if (kind === 'away') this.#tellAway(all, view)
-    else if (kind === 'suspected') this.#tell('notice', kind, sentences.suspected(namesOf(all)), all)
-    else this.#tellEnd(kind, all, view)
-    for (const told of all) {
+    if (kind === 'here') this.#reportHere(all, view, nowMs)
+    else if (kind === 'away') this.#reportAway(all, view)
+    else if (kind === 'suspected') this.#report('notice', kind, sentences.suspected(namesOf(all)), all)
+    else this.#reportEnd(kind, all, view)
+    for (const entry of all) {
       // The removal of a node that was away does not change since when the node is silent.
-      if (kind !== 'removed' || told.state !== 'away') told.sinceMs = told.nextMs
-      told.state = kind
-      told.next = undefined
+      if (kind !== 'removed' || entry.state !== 'away') entry.sinceMs = entry.nextMs
+      entry.state = kind
+      entry.next = undefined
       if (kind === 'here') {
-        told.birth = view.others.find(({ id }) => id === told.id)!.birth
-        told.removedBy = ''
+        entry.birth = view.others.find(({ id }) => id === entry.id)!.birth
+        entry.removedBy = ''
       }
     }
   }
 
-  #tellHere(all: readonly Told[], view: MemberView, nowMs: number): void {
+  #reportHere(all: readonly Entry[], view: MemberView, nowMs: number): void {
     const fresh = all.filter(({ state }) => state === 'met')
     if (fresh.length > 0) {
-      this.#tell('notice', 'joined', sentences.joined(namesOf(fresh), membersCount(view)), fresh)
+      this.#report('notice', 'joined', sentences.joined(namesOf(fresh), membersCount(view)), fresh)
     }
     const back = all.filter(({ state }) => state !== 'met')
     if (back.length === 0) return
     const isQuorumBack = this.#lostShare > 0 && view.lostShare === 0 && view.isRecovered
-    const returnedMs = Math.min(...back.map((told) => told.returnedMs))
+    const returnedMs = Math.min(...back.map((entry) => entry.returnedMs))
     const caughtUp = {
       keys: view.keysSent - Math.min(...back.map(({ keysSentBefore }) => keysSentBefore)),
       ms: Math.max(...back.map(({ nextMs }) => nextMs)) - returnedMs,
@@ -220,26 +220,28 @@ export class MemberMessages {
     const awayMs = returnedMs - Math.min(...back.map(({ sinceMs }) => sinceMs))
     const sentence = sentences.back(namesOf(back), { awayMs, caughtUp, isQuorumBack })
     const more = { awayMs: Math.round(awayMs), keys: caughtUp.keys }
-    this.#tell(isQuorumBack ? 'warning' : 'notice', 'back', sentence, back, more)
+    this.#report(isQuorumBack ? 'warning' : 'notice', 'back', sentence, back, more)
     if (isQuorumBack) this.#noteQuorum(0, nowMs)
   }
 
-  #tellAway(all: readonly Told[], view: MemberView): void {
+  #reportAway(all: readonly Entry[], view: MemberView): void {
     const { lostShare } = view
     const servers = view.serversFor(all.map(({ id }) => id))
     const consequence = lostShare > 0 ? sentences.lostQuorum(view) : sentences.servedBy(servers, all.length)
     const sentence = sentences.away(namesOf(all), consequence)
-    this.#tell('warning', 'away', sentence, all, { servers, lostShare })
+    this.#report('warning', 'away', sentence, all, { servers, lostShare })
     if (lostShare > 0) this.#noteQuorum(lostShare, Math.min(...all.map(({ nextMs }) => nextMs)))
   }
 
-  #tellEnd(kind: 'left' | 'removed', all: readonly Told[], view: MemberView): void {
+  #reportEnd(kind: 'left' | 'removed', all: readonly Entry[], view: MemberView): void {
     const names = namesOf(all)
     const leftCount = membersCount(view)
-    if (kind === 'left') return this.#tell('notice', kind, sentences.left(names, leftCount), all)
+    if (kind === 'left') return this.#report('notice', kind, sentences.left(names, leftCount), all)
     const by = all[0]!.removedBy
-    const silentMs = Math.max(...all.map((told) => (told.state === 'away' ? told.nextMs - told.sinceMs : 0)))
-    this.#tell('warning', kind, sentences.removed(names, by, silentMs, leftCount), all, { by })
+    const silentMs = Math.max(
+      ...all.map((entry) => (entry.state === 'away' ? entry.nextMs - entry.sinceMs : 0)),
+    )
+    this.#report('warning', kind, sentences.removed(names, by, silentMs, leftCount), all, { by })
   }
 
   /** Reports lost and regained keys that the messages about nodes did not mention. */
@@ -253,7 +255,7 @@ export class MemberMessages {
       lostShare > 0
         ? ['quorum-lost', sentences.lostQuorum(view)]
         : ['quorum-back', sentences.quorumBack(this.#quorumNewsMs - this.#lostMs)]
-    this.#operatorLog.tell('warning', event!, sentence!, { lostShare })
+    this.#operatorLog.report('warning', event!, sentence!, { lostShare })
     this.#noteQuorum(lostShare, this.#quorumNewsMs)
   }
 
@@ -263,23 +265,23 @@ export class MemberMessages {
     this.#quorumNewsMs = Number.POSITIVE_INFINITY
   }
 
-  #tell(
+  #report(
     level: 'notice' | 'warning',
     event: string,
     sentence: string,
-    all: readonly Told[],
+    all: readonly Entry[],
     more: Readonly<Record<string, unknown>> = {},
   ): void {
-    this.#operatorLog.tell(level, event, sentence, { nodes: namesOf(all), ...more })
+    this.#operatorLog.report(level, event, sentence, { nodes: namesOf(all), ...more })
   }
 
   #forgetFormer(): void {
-    if (this.#told.size <= FORMER_MAX) return
-    let surplus = this.#told.size - FORMER_MAX
-    for (const { id, state } of this.#told.values()) {
+    if (this.#entries.size <= FORMER_MAX) return
+    let surplus = this.#entries.size - FORMER_MAX
+    for (const { id, state } of this.#entries.values()) {
       if (surplus === 0) return
       if (state !== 'left' && state !== 'removed') continue
-      this.#told.delete(id)
+      this.#entries.delete(id)
       surplus--
     }
   }

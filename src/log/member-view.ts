@@ -6,7 +6,7 @@
  * `ready`: it serves; `catching-up`: in reach, still learning what it missed; `suspect`: suspected by gossip, but its link is
  * up; `away`: out of reach; `leaving`: on its way out, as requested; `joining`: in reach, not a member yet or again.
  */
-export type Standing = 'ready' | 'catching-up' | 'suspect' | 'away' | 'leaving' | 'joining'
+export type MemberState = 'ready' | 'catching-up' | 'suspect' | 'away' | 'leaving' | 'joining'
 
 export interface SeenNode {
   readonly id: string
@@ -14,7 +14,7 @@ export interface SeenNode {
   readonly name: string
   /** Start time of the process: it changes with each restart. */
   readonly birth: number
-  readonly standing: Standing
+  readonly state: MemberState
 }
 
 export interface MemberView {
@@ -38,9 +38,9 @@ export interface MemberView {
 
 /** This node included, unless it is an edge node. */
 export function membersCount({ isEdge, others }: MemberView): number {
-  return others.filter(({ standing }) => standing !== 'joining').length + (isEdge ? 0 : 1)
+  return others.filter(({ state }) => state !== 'joining').length + (isEdge ? 0 : 1)
 }
 
 export function absentCount({ others }: MemberView): number {
-  return others.filter(({ standing }) => standing === 'away').length
+  return others.filter(({ state }) => state === 'away').length
 }

@@ -18,8 +18,8 @@ export interface MemorySettings {
 
 export class MemoryMessages {
   readonly #operatorLog: OperatorLog
-  #isToldFull = false
-  #toldMs = 0
+  #hasLoggedFull = false
+  #loggedMs = 0
   #changedMs = 0
   #wasFull = false
   #hasWarned = false
@@ -38,23 +38,23 @@ export class MemoryMessages {
     const sentence =
       `memory is ${Math.min(percent, 100)} % full (maxmemory ${Math.round(maxmemoryBytes / MEBIBYTE)} MB): at 100 % writes are refused. ` +
       'For a cache, set maxmemory-policy allkeys-lru. For queues and locks, add memory'
-    this.#operatorLog.tell('warning', 'memory-nearly-full', sentence, { usedBytes, maxmemoryBytes })
+    this.#operatorLog.report('warning', 'memory-nearly-full', sentence, { usedBytes, maxmemoryBytes })
   }
 
   /** `isFull`: writes that need room are refused. */
   look(isFull: boolean, { maxmemoryBytes, policy }: MemorySettings, nowMs: number): void {
     if (isFull !== this.#wasFull) this.#changedMs = nowMs
     this.#wasFull = isFull
-    if (isFull === this.#isToldFull || nowMs - this.#changedMs < LASTING_MS) return
-    this.#isToldFull = isFull
+    if (isFull === this.#hasLoggedFull || nowMs - this.#changedMs < LASTING_MS) return
+    this.#hasLoggedFull = isFull
     if (isFull) {
-      this.#toldMs = this.#changedMs
+      this.#loggedMs = this.#changedMs
       const limit = `maxmemory ${Math.round(maxmemoryBytes / MEBIBYTE)} MB, ${policy}`
       const sentence = `memory is full (${limit}): writes that need memory are refused`
-      this.#operatorLog.tell('warning', 'memory-full', sentence, { maxmemoryBytes, policy })
+      this.#operatorLog.report('warning', 'memory-full', sentence, { maxmemoryBytes, policy })
     } else {
-      const fullMs = this.#changedMs - this.#toldMs
-      this.#operatorLog.tell(
+      const fullMs = this.#changedMs - this.#loggedMs
+      this.#operatorLog.report(
         'warning',
         'memory-relieved',
         `memory is below the limit again after ${lasted(fullMs)}: writes are accepted`,

@@ -7,7 +7,7 @@ import type { LogFields } from './log.ts'
 export type MessageLevel = 'verbose' | 'notice' | 'warning'
 
 export interface OperatorLog {
-  tell(level: MessageLevel, event: string, sentence: string, fields?: LogFields): void
+  report(level: MessageLevel, event: string, sentence: string, fields?: LogFields): void
 }
 
 /** More names than this are only counted, so that a sentence stays short in a mesh of hundreds of nodes. */

@@ -7,23 +7,23 @@ export const AGAIN_MS = 600_000
 export const KINDS_MAX = 256
 
 export class RepeatLimit {
-  readonly #toldMs = new Map<string, number>()
+  readonly #loggedMs = new Map<string, number>()
 
   get count(): number {
-    return this.#toldMs.size
+    return this.#loggedMs.size
   }
 
   /** True: log it now. */
   noteIfDue(what: string, nowMs: number): boolean {
-    const toldMs = this.#toldMs.get(what)
-    if (toldMs !== undefined && nowMs - toldMs < AGAIN_MS) return false
+    const loggedMs = this.#loggedMs.get(what)
+    if (loggedMs !== undefined && nowMs - loggedMs < AGAIN_MS) return false
     // The map is ordered by the time of logging, so the oldest entries come first.
-    for (const [other, otherMs] of this.#toldMs) {
+    for (const [other, otherMs] of this.#loggedMs) {
       if (nowMs - otherMs < AGAIN_MS) break
-      this.#toldMs.delete(other)
+      this.#loggedMs.delete(other)
     }
-    if (this.#toldMs.size >= KINDS_MAX) return false
-    this.#toldMs.set(what, nowMs)
+    if (this.#loggedMs.size >= KINDS_MAX) return false
+    this.#loggedMs.set(what, nowMs)
     return true
   }
 }

@@ -20,7 +20,7 @@ export interface BusyPort {
   beat(nextMs: number): void
   /** How long the thread has been awake since the last beat. Time in which the whole process was stopped does not count. */
   awakeMs(): number
-  tell(orders: BusyOrders): void
+  configure(orders: BusyOrders): void
 }
 
 export interface MeshBusyParts extends MeshParts {
@@ -34,7 +34,7 @@ export class MeshBusy {
   readonly #parts: MeshBusyParts
   readonly #speaker: BusyPort
   readonly #isEdge: boolean
-  #told = ''
+  #lastKey = ''
   /** How long the thread was awake between the last two ticks. */
   #awakeMs = 0
 
@@ -98,9 +98,9 @@ export class MeshBusy {
     const peers = [...peerStatuses.all()].filter(({ isAlive }) => isAlive).map(({ record }) => record.address)
     const limitMs = this.#parts.node.state.config.number('busy-timeout') * 1000
     const { birth } = membership.self
-    const told = [birth, limitMs, ...peers].join(' ')
-    if (told === this.#told) return
-    this.#told = told
-    this.#speaker.tell({ peers, birth, limitMs })
+    const key = [birth, limitMs, ...peers].join(' ')
+    if (key === this.#lastKey) return
+    this.#lastKey = key
+    this.#speaker.configure({ peers, birth, limitMs })
   }
 }

@@ -89,7 +89,7 @@ export async function openMesh(
   })
   node.state.mesh = new MeshStatus(mesh, faults)
   const { log } = node.state
-  tellOfNewPassword(node, settings)
+  logNewPassword(node, settings)
   if (!settings.isEdge) bus = await openBus(mesh, options, { wires, faults, datagrams })
   const seeds = seedNames(options, settings.busPort, log)
   addressesHere.add(mesh.busAddress)
@@ -167,7 +167,7 @@ function leaseOf(config: Config, cluster: string, guard: Guard): LeasePort | und
   }
 }
 
-function tellOfNewPassword({ state }: Node, settings: MeshSettings): void {
+function logNewPassword({ state }: Node, settings: MeshSettings): void {
   const notice = passwordNotice(settings)
   if (notice !== undefined) state.config.onChange('requirepass', () => state.log.warning(notice))
 }
@@ -225,7 +225,7 @@ async function leave(mesh: MeshNode, timers: TimerGroup, lastWork: () => Promise
 }
 
 async function startWith(mesh: MeshNode, seeds: SeedNames, guard: Guard): Promise<void> {
-  await new Promise<void>((resolve) => seeds.ask(resolve))
+  await new Promise<void>((resolve) => seeds.lookUp(resolve))
   guard(() => mesh.start(seeds.addresses))()
   const { edge, membership, node } = mesh
   if (edge !== undefined)
@@ -253,10 +253,10 @@ export async function addressesOf(name: string, family: number): Promise<string[
 function seedNames({ bindHosts, seeds, timers }: MeshDoorOptions, busPort: number, log: Log): SeedNames {
   return new SeedNames(seeds, busPort, {
     ...timingOf(timers),
-    resolve: (name, answered) => {
+    resolve: (name, callback) => {
       // The seeds listen as this node does, and its UDP socket has only that IP version.
-      addressesOf(name, isIP(bindHosts[0]!)).then(answered, (error: NodeJS.ErrnoException) =>
-        answered([], error.code ?? error.message),
+      addressesOf(name, isIP(bindHosts[0]!)).then(callback, (error: NodeJS.ErrnoException) =>
+        callback([], error.code ?? error.message),
       )
     },
     onTrouble: (name, why) => log.warning('cannot resolve seed, retrying', { name, why }),

@@ -7,7 +7,7 @@ import { type DropCounts, DroppedPackets } from '../log/dropped-packets.ts'
 import type { LogFields } from '../log/log.ts'
 import { MemberMessages } from '../log/member-messages.ts'
 import * as sentences from '../log/member-sentences.ts'
-import type { MemberView, SeenNode, Standing } from '../log/member-view.ts'
+import type { MemberState, MemberView, SeenNode } from '../log/member-view.ts'
 import type { MessageLevel, OperatorLog } from '../log/operator-log.ts'
 import { PAUSE_MS } from '../replication/ownership/failover-timing.ts'
 import { NO_MEMBER, type OwnerLists } from '../replication/ownership/owners-table.ts'
@@ -44,7 +44,7 @@ export class MeshEventLog implements OperatorLog {
   readonly #givenUpHere = new Map<string, string>()
   #hasNews = true
   #lookedMs = 0
-  #busyToldMs = Number.NEGATIVE_INFINITY
+  #busyLoggedMs = Number.NEGATIVE_INFINITY
   #lists: OwnerLists | undefined
   #slotCounts: readonly number[] = []
 
@@ -59,9 +59,9 @@ export class MeshEventLog implements OperatorLog {
     return this.#events
   }
 
-  tell(level: MessageLevel, event: string, sentence: string, fields?: LogFields): void {
+  report(level: MessageLevel, event: string, sentence: string, fields?: LogFields): void {
     this.#note(sentence, level === 'verbose')
-    this.#mesh.node.state.log.tell(level, event, sentence, fields)
+    this.#mesh.node.state.log.report(level, event, sentence, fields)
   }
 
   /** Called when anything about the members has changed. */
@@ -71,7 +71,7 @@ export class MeshEventLog implements OperatorLog {
 
   onDiffering(name: string, directives: readonly string[]): void {
     const fields = { nodes: [name], directives }
-    this.tell('warning', 'other-settings', sentences.otherSettings(name, directives), fields)
+    this.report('warning', 'other-settings', sentences.otherSettings(name, directives), fields)
   }
 
   /** An operator has removed the member through this node. */
@@ -84,9 +84,9 @@ export class MeshEventLog implements OperatorLog {
     if (lagMs < PAUSE_MS || !this.#mesh.isReady) return
     const nowMs = this.#mesh.clock.monotonicMs()
     const isBusy = this.#mesh.busy.wasSpokenFor(lagMs)
-    if (isBusy && nowMs - this.#busyToldMs < BUSY_MS) return
-    if (isBusy) this.#busyToldMs = nowMs
-    this.tell(isBusy ? 'notice' : 'warning', 'stood-still', sentences.stoodStill(lagMs, isBusy), {
+    if (isBusy && nowMs - this.#busyLoggedMs < BUSY_MS) return
+    if (isBusy) this.#busyLoggedMs = nowMs
+    this.report(isBusy ? 'notice' : 'warning', 'stood-still', sentences.stoodStill(lagMs, isBusy), {
       ms: Math.round(lagMs),
     })
   }
@@ -116,7 +116,7 @@ export class MeshEventLog implements OperatorLog {
   sayGoodbye(keysSentBefore: number): void {
     const slots = this.#mesh.members.decommission.abandonedCount
     const keys = this.keysSent - keysSentBefore
-    this.tell(slots > 0 ? 'warning' : 'notice', 'goodbye', sentences.goodbye(keys, slots), { keys, slots })
+    this.report(slots > 0 ? 'warning' : 'notice', 'goodbye', sentences.goodbye(keys, slots), { keys, slots })
   }
 
   #onGossip(event: GossipEvent): void {
@@ -131,7 +131,7 @@ export class MeshEventLog implements OperatorLog {
     const text = gossipText(event, this.names)
     if (text === undefined) return
     this.#note(text, !WARNINGS.has(event.type))
-    this.#mesh.node.state.log.tell(WARNINGS.has(event.type) ? 'warning' : 'verbose', event.type, text)
+    this.#mesh.node.state.log.report(WARNINGS.has(event.type) ? 'warning' : 'verbose', event.type, text)
   }
 
   /** The leader removes an exiting member that is dead without downing it first, as if it had handed over its keys. */
@@ -171,18 +171,18 @@ export class MeshEventLog implements OperatorLog {
     const others: SeenNode[] = []
     for (const { birth, id, status } of members.values()) {
       if (id === settings.id || status === 'down' || JOINING.has(status)) continue
-      others.push({ id, birth, name: this.names.of(id), standing: this.#standingOf(id, status) })
+      others.push({ id, birth, name: this.names.of(id), state: this.#stateOf(id, status) })
     }
     // A restarted node is no member for a moment, but nobody has removed it: report it as joining.
     for (const { id, record } of peerStatuses.all()) {
       const status = members.get(id)?.status ?? 'down'
       const isJoining = (status === 'down' || JOINING.has(status)) && peerStatuses.mayHold(id)
-      if (isJoining) others.push({ id, birth: record.birth, name: this.names.of(id), standing: 'joining' })
+      if (isJoining) others.push({ id, birth: record.birth, name: this.names.of(id), state: 'joining' })
     }
     return others
   }
 
-  #standingOf(id: string, status: string): Standing {
+  #stateOf(id: string, status: string): MemberState {
     const { peerStatuses, replication, membership } = this.#mesh
     if (status !== 'up') return 'leaving'
     if (!peerStatuses.mayHold(id)) return 'away'

@@ -24,7 +24,7 @@ const NOTHING = Buffer.alloc(0)
 interface Debt {
   /** Bytes still to be requested, and bytes in the request under way. */
   dueBytes: number
-  askedBytes: number
+  pendingBytes: number
   retryAtMs: number
 }
 
@@ -52,7 +52,7 @@ export class MeshEviction implements EvictionElsewhere {
     })
   }
 
-  ask(slot: number, bytes: number): boolean {
+  request(slot: number, bytes: number): boolean {
     const id = this.#parts.roles.primaryId(slot)
     if (id === undefined) return false
     const debt = this.#debtOf(id)
@@ -73,7 +73,7 @@ export class MeshEviction implements EvictionElsewhere {
   }
 
   onLinkUp(peerId: string): void {
-    if (this.#isFull) this.#tellPeer(peerId)
+    if (this.#isFull) this.#notifyPeer(peerId)
   }
 
   onPeerGone(peerId: string): void {
@@ -91,35 +91,35 @@ export class MeshEviction implements EvictionElsewhere {
   flush(): void {
     const eviction = this.#eviction
     const isOver = eviction.isOverLimit()
-    this.#tell(isOver && !eviction.makeRoom())
+    this.#setFull(isOver && !eviction.makeRoom())
     if (this.awaitedBytes === 0) return
     for (const [id, debt] of this.#debts) {
       // There is room again: drop what was not requested yet.
       if (!isOver) this.#drop(debt)
-      else if (debt.askedBytes === 0 && debt.dueBytes > 0) this.#askPeer(id, debt)
+      else if (debt.pendingBytes === 0 && debt.dueBytes > 0) this.#requestEviction(id, debt)
     }
   }
 
-  #tell(isFull: boolean): void {
+  #setFull(isFull: boolean): void {
     if (isFull === this.#isFull) return
     this.#isFull = isFull
     const peerIds = this.#parts.roles.groups.flatMap((group) => group.peerIds)
-    for (const id of new Set(peerIds)) this.#tellPeer(id)
+    for (const id of new Set(peerIds)) this.#notifyPeer(id)
   }
 
   /** If the link ends, this notice is lost; `onLinkUp` repeats it. */
-  #tellPeer(id: string): void {
-    this.#parts.peers.ask(id, verbs.full, [this.#isFull], NOTHING, DEADLINE_MS, () => {})
+  #notifyPeer(id: string): void {
+    this.#parts.peers.request(id, verbs.full, [this.#isFull], NOTHING, DEADLINE_MS, () => {})
   }
 
-  #askPeer(id: string, debt: Debt): void {
+  #requestEviction(id: string, debt: Debt): void {
     const { maxmemoryBytes } = this.#eviction.settings
     const pieceBytes = Math.min(PIECE_BYTES_MAX, Math.max(PIECE_BYTES_MIN, maxmemoryBytes * PIECE_SHARE))
     const bytes = Math.ceil(Math.min(debt.dueBytes, pieceBytes))
     debt.dueBytes = Math.max(0, debt.dueBytes - bytes)
-    debt.askedBytes = bytes
+    debt.pendingBytes = bytes
     this.counters.requested++
-    this.#parts.peers.ask(id, verbs.evict, [bytes], NOTHING, DEADLINE_MS, (outcome) => {
+    this.#parts.peers.request(id, verbs.evict, [bytes], NOTHING, DEADLINE_MS, (outcome) => {
       const hasEvicted = outcome.kind === 'answer' && (outcome.fields[0] as number) > 0
       this.#endRequest(debt, hasEvicted)
     })
@@ -127,8 +127,8 @@ export class MeshEviction implements EvictionElsewhere {
 
   /** The primary has replied to the request, or the request has failed. */
   #endRequest(debt: Debt, hasEvicted: boolean): void {
-    this.awaitedBytes -= debt.askedBytes
-    debt.askedBytes = 0
+    this.awaitedBytes -= debt.pendingBytes
+    debt.pendingBytes = 0
     if (!hasEvicted) {
       this.#drop(debt)
       debt.retryAtMs = this.#parts.clock.monotonicMs() + RETRY_MS
@@ -144,7 +144,7 @@ export class MeshEviction implements EvictionElsewhere {
   #debtOf(id: string): Debt {
     let debt = this.#debts.get(id)
     if (debt === undefined) {
-      debt = { dueBytes: 0, askedBytes: 0, retryAtMs: 0 }
+      debt = { dueBytes: 0, pendingBytes: 0, retryAtMs: 0 }
       this.#debts.set(id, debt)
     }
     return debt

@@ -173,7 +173,7 @@ function repairFigures({ node, replication }: MeshNode): Figure[] {
     ['mesh_repair_keys_pushed', counters.keysPushed, metrics.repair_keys_total, 'out'],
     ['mesh_repair_bytes', counters.bytes, metrics.repair_bytes_total],
     ['mesh_repair_last_ms', counters.lastMs, metrics.repair_last_seconds],
-    ['mesh_late_asked', zombieCheck.counters.asked],
+    ['mesh_late_asked', zombieCheck.counters.queried],
     ['mesh_late_confirmed', zombieCheck.counters.confirmed],
     ['mesh_late_removed', zombieCheck.counters.removed],
     ['mesh_late_undecided', zombieCheck.counters.undecided],

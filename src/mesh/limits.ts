@@ -142,7 +142,7 @@ const ROWS: readonly Row[] = [
     beyond: 'they fail without having run: forwards with -TRYAGAIN, repair pauses',
     read: (mesh) => {
       const { counters, limits } = mesh.pool.context
-      return [worst(mesh, ({ waitingCount }) => waitingCount), limits.asksCountMax, counters.asksShed]
+      return [worst(mesh, ({ waitingCount }) => waitingCount), limits.pendingCountMax, counters.requestsShed]
     },
   },
   {

@@ -14,7 +14,7 @@ const ID = /\b[0-9a-f]{40}\b/g
 export class NodeNames {
   readonly #settings: MeshSettings
   readonly #peerStatuses: PeerStatuses
-  readonly #told = new Map<string, string>()
+  readonly #names = new Map<string, string>()
 
   constructor(settings: MeshSettings, peerStatuses: PeerStatuses) {
     this.#settings = settings
@@ -22,13 +22,13 @@ export class NodeNames {
   }
 
   get count(): number {
-    return this.#told.size
+    return this.#names.size
   }
 
   of(id: string): string {
     if (id === this.#settings.id) return this.#settings.name
     const belief = this.#peerStatuses.get(id)
-    if (belief === undefined) return this.#told.get(id) ?? `node ${id.slice(0, 8)}`
+    if (belief === undefined) return this.#names.get(id) ?? `node ${id.slice(0, 8)}`
     const { record, nodeMeta } = belief
     // The previous build announces the node id as the name if the operator gave none.
     if (nodeMeta.name !== '' && nodeMeta.name !== id) return nodeMeta.name
@@ -39,10 +39,10 @@ export class NodeNames {
   /** The node has announced its record: remember its name. */
   learn(id: string): void {
     const name = this.of(id)
-    this.#told.delete(id)
-    this.#told.set(id, name)
-    for (const oldest of this.#told.keys()) {
-      if (this.#told.size > NAMES_MAX) this.#told.delete(oldest)
+    this.#names.delete(id)
+    this.#names.set(id, name)
+    for (const oldest of this.#names.keys()) {
+      if (this.#names.size > NAMES_MAX) this.#names.delete(oldest)
       break
     }
   }

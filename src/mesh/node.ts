@@ -78,7 +78,7 @@ export class MeshNode implements MeshParts {
   readonly handlers = new Verbs()
   readonly tombstones: Tombstones
   readonly soon: MeshNodePorts['soon']
-  #isFlushAsked = false
+  #isFlushDue = false
   #isStopped = false
   #workFrames = 0
   #workedMs = 0
@@ -216,7 +216,7 @@ export class MeshNode implements MeshParts {
 
   /** Called at the end of each round of the event loop. */
   flush(): void {
-    this.#isFlushAsked = false
+    this.#isFlushDue = false
     // The effects of a long script leave together, when it has ended.
     if (this.node.state.pause.isOn) return this.pool.flush()
     if (this.node.state.idleMode.isOn) this.#lookWhileIdle()
@@ -292,8 +292,8 @@ export class MeshNode implements MeshParts {
   }
 
   readonly wake = (): void => {
-    if (this.#isFlushAsked) return
-    this.#isFlushAsked = true
+    if (this.#isFlushDue) return
+    this.#isFlushDue = true
     this.soon(() => this.flush())
   }
 

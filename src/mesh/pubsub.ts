@@ -8,7 +8,7 @@ import type { Counted, Hearing, MessageFrame } from '../routing/pubsub/message-q
 import { PubsubRelay } from '../routing/pubsub/pubsub-relay.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import type { Channels } from '../session/channels.ts'
-import { type Answered, nothing } from '../transport/link-ports.ts'
+import { type Callback, nothing } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
 import type { MeshParts } from './parts.ts'
@@ -34,8 +34,8 @@ export class MeshPubsub {
       peers: () => this.#peers(),
       send: (peerId, count, body, length) =>
         pool.to(peerId)?.send(verbs.publish, [count], body, 0, length) ?? false,
-      ask: (peerId, count, body, length, counted) => this.#ask(peerId, count, body, length, counted),
-      hear: (peerId, answered) => this.#hear(peerId, answered),
+      request: (peerId, count, body, length, counted) => this.#request(peerId, count, body, length, counted),
+      hear: (peerId, callback) => this.#hear(peerId, callback),
       toEdges: (frame) => this.#toEdges(frame),
       wake: ports.wake,
     })
@@ -98,14 +98,14 @@ export class MeshPubsub {
     for (const { id, isAlive } of this.#ports.peerStatuses.all()) if (isAlive) yield id
   }
 
-  #ask(peerId: string, count: number, body: Buffer, length: number, counted: Counted): boolean {
+  #request(peerId: string, count: number, body: Buffer, length: number, counted: Counted): boolean {
     const link = this.#ports.pool.to(peerId)
     if (link === undefined) return false
-    const answered: Answered = (outcome) => {
+    const done: Callback = (outcome) => {
       if (outcome.kind === 'answer') counted(outcome.bytes, outcome.start, outcome.end)
       else counted(undefined, 0, 0)
     }
-    link.ask(verbs.shardPublish, [count], body, COUNT_DEADLINE_MS, answered, 0, length)
+    link.request(verbs.shardPublish, [count], body, COUNT_DEADLINE_MS, done, 0, length)
     return true
   }
 
@@ -113,11 +113,18 @@ export class MeshPubsub {
    * Asks the peer to reply once its subscribers have received all earlier messages. The question is a `shard-publish` frame
    * without messages: frames are served in order, so the peer has delivered all messages before it.
    */
-  #hear(peerId: string, answered: (hearing: Hearing) => void): void {
-    this.#ports.pool.ask(peerId, verbs.shardPublish, [0], nothing, Number.POSITIVE_INFINITY, (outcome) => {
-      if (outcome.kind === 'answer') answered('heard')
-      else answered(outcome.reason === 'overload' ? 'later' : 'gone')
-    })
+  #hear(peerId: string, callback: (hearing: Hearing) => void): void {
+    this.#ports.pool.request(
+      peerId,
+      verbs.shardPublish,
+      [0],
+      nothing,
+      Number.POSITIVE_INFINITY,
+      (outcome) => {
+        if (outcome.kind === 'answer') callback('heard')
+        else callback(outcome.reason === 'overload' ? 'later' : 'gone')
+      },
+    )
   }
 }
 
@@ -161,7 +168,7 @@ export class MeshChannel {
   readonly #parts: MeshChannelParts
   /** When each member had last been heard at the previous heartbeat message. */
   #heardMs = new Map<string, number>()
-  #toldMs = Number.NEGATIVE_INFINITY
+  #sentMs = Number.NEGATIVE_INFINITY
 
   constructor(parts: MeshChannelParts) {
     this.#parts = parts
@@ -171,14 +178,14 @@ export class MeshChannel {
   onTick(nowMs: number): void {
     const { channels, membership, selfId } = this.#parts
     const { heartbeats } = membership
-    if (!channels.hasListeners || nowMs - this.#toldMs < HEARTBEAT_MS) return
+    if (!channels.hasListeners || nowMs - this.#sentMs < HEARTBEAT_MS) return
     if (heartbeats === undefined || !heartbeats.isRunning) return
-    this.#toldMs = nowMs
-    this.#tell('heartbeat', selfId)
+    this.#sentMs = nowMs
+    this.#publish('heartbeat', selfId)
     const heardMs = new Map<string, number>()
     for (const peer of heartbeats.peers()) {
       heardMs.set(peer.id, peer.heardMs)
-      if (peer.heardMs > (this.#heardMs.get(peer.id) ?? peer.heardMs)) this.#tell('heartbeat', peer.id)
+      if (peer.heardMs > (this.#heardMs.get(peer.id) ?? peer.heardMs)) this.#publish('heartbeat', peer.id)
     }
     this.#heardMs = heardMs
   }
@@ -187,20 +194,20 @@ export class MeshChannel {
     if (!this.#parts.channels.hasListeners) return
     if ('member' in event) {
       const { id, birth, status } = event.member
-      this.#tell(event.type, id, { birth, status: event.type === 'member_removed' ? 'removed' : status })
+      this.#publish(event.type, id, { birth, status: event.type === 'member_removed' ? 'removed' : status })
     } else if ('record' in event && event.record !== undefined) {
       const { id, birth, meta } = event.record
-      this.#tell(event.type, id, { birth, name: decodeNodeMeta(meta).name || this.#parts.nameOf(id) })
+      this.#publish(event.type, id, { birth, name: decodeNodeMeta(meta).name || this.#parts.nameOf(id) })
     } else if ('id' in event) {
-      this.#tell(event.type, event.id)
+      this.#publish(event.type, event.id)
     } else if (event.type === 'leader_changed') {
-      if (event.to !== undefined) this.#tell('leader_changed', event.to)
+      if (event.to !== undefined) this.#publish('leader_changed', event.to)
     } else if (event.type.startsWith('self_')) {
-      this.#tell(event.type, this.#parts.selfId)
+      this.#publish(event.type, this.#parts.selfId)
     }
   }
 
-  #tell(event: string, node: string, known: Partial<MembershipMessage> = {}): void {
+  #publish(event: string, node: string, known: Partial<MembershipMessage> = {}): void {
     const { channels, cluster, membership } = this.#parts
     const { agreement, swim } = membership.life
     const believed = swim.get(node)

@@ -19,7 +19,7 @@ const LONELY_MS = 5000
 export class MeshReadiness {
   readonly #parts: ReadinessParts
   readonly #startedMs: number
-  #hasComplained = false
+  #hasWarned = false
   #knowsOwners = false
   #hasBeenReady = false
   #onReady: (() => void) | undefined
@@ -54,7 +54,7 @@ export class MeshReadiness {
     routing.router.isClosed = !this.#knowsOwners || edge?.isLinking === true
     if (wasClosed && !routing.router.isClosed) routing.release([NO_OWNERS])
     if (this.#hasBeenReady) return
-    if (!members.isUp) this.#complain()
+    if (!members.isUp) this.#warnIfAlone()
     if (routing.router.isClosed) return
     // While slots still recover here, their clients would have to wait.
     if (!members.isReady || !this.#parts.replication.hasRecovered || !this.#canWrite()) return
@@ -63,11 +63,11 @@ export class MeshReadiness {
   }
 
   /** Logs once, if the start takes long, which nodes this node waits for. */
-  #complain(): void {
+  #warnIfAlone(): void {
     const { clock, node } = this.#parts
     const { log } = node.state
-    if (this.#hasComplained || clock.monotonicMs() - this.#startedMs < LONELY_MS) return
-    this.#hasComplained = true
+    if (this.#hasWarned || clock.monotonicMs() - this.#startedMs < LONELY_MS) return
+    this.#hasWarned = true
     const { silentSeeds } = this
     if (silentSeeds.length === 0) log.warning('waiting for the mesh to let this node in')
     else

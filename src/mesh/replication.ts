@@ -43,7 +43,7 @@ export interface ReplicationParts
   onReady(peerId: string): void
 }
 
-const ASK_DEADLINE_MS = 1500
+const DEADLINE_MS = 1500
 
 const FOLLOWED = [
   ...(['rebalance', 'rebalance-rate', 'rebalance-concurrency', 'rebalance-yield'] as const),
@@ -96,7 +96,7 @@ export class MeshReplication {
       node.spans &&
       new FanoutSpans(node.spans, new FrameContexts(pool, handlers, verbs.effectContexts), batches)
     this.transfers = new Transfers(context, replica)
-    const deadlineMs = (): number => ASK_DEADLINE_MS
+    const deadlineMs = (): number => DEADLINE_MS
     const counters = this.exchangeCounters
     this.exchange = { space, replica, peers, wallMs: clock.wallMs, deadlineMs, counters }
     const parts = { ...context, batches, replica, transfers: this.transfers, exchange: this.exchange }

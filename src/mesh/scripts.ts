@@ -85,27 +85,27 @@ export class MeshScripts implements ScriptPeers {
     this.#parts.forwards.flush()
     const release = reply === null ? undefined : holdBack(reply)
     const confirmed = new Set<string>()
-    let unanswered = this.#linked.size
+    let pendingCount = this.#linked.size
     for (const peerId of this.#linked) {
       sync.send(peerId, entries, (digest) => {
         if (digest !== undefined) confirmed.add(peerId)
-        if (--unanswered > 0) return
+        if (--pendingCount > 0) return
         // Scripts are a cache: a client that gets -NOSCRIPT sends its script again.
         release?.(sync === this.#scripts || this.#isMajority(confirmed) ? undefined : UNCONFIRMED)
       })
     }
   }
 
-  askRunning(command: string, reply: PendingReply): void {
+  queryRunning(command: string, reply: PendingReply): void {
     if (this.#linked.size === 0) return
     const { busy, members, pool } = this.#parts
     const fields = [RUNNING_SCRIPT_COMMANDS.indexOf(command), reply.session.protocol === 3]
     const release = holdBack(reply)
     let found: Buffer | undefined
     let failure: Buffer | undefined
-    let unanswered = this.#linked.size
+    let pendingCount = this.#linked.size
     for (const peerId of this.#linked) {
-      pool.ask(peerId, verbs.runningScript, fields, NOTHING, DEADLINE_MS, (outcome) => {
+      pool.request(peerId, verbs.runningScript, fields, NOTHING, DEADLINE_MS, (outcome) => {
         if (outcome.kind === 'answer' && outcome.body.length > 0) found ??= Buffer.from(outcome.body)
         else if (outcome.kind !== 'answer' && busy.isBusy(peerId)) {
           const address = members.clientAddressOf(peerId, reply.session) ?? peerId
@@ -113,7 +113,7 @@ export class MeshScripts implements ScriptPeers {
             `TIMEOUT the busy node ${address} does not reply: send ${command} to that node`,
           )
         }
-        if (--unanswered === 0) release(found ?? failure)
+        if (--pendingCount === 0) release(found ?? failure)
       })
     }
   }

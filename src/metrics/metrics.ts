@@ -30,6 +30,6 @@ function registered(row: Metric, scene: Scene): Registered {
   const values = row.read(scene).map(({ labels, suffix, value }) => {
     return { value, labels: labels ?? {}, metricName: `${name}${suffix ?? ''}` }
   })
-  const told = { name, help: row.help, type: row.kind, aggregator: 'sum', values }
-  return { ...told, get: () => Promise.resolve(told) } as unknown as Registered
+  const metric = { name, help: row.help, type: row.kind, aggregator: 'sum', values }
+  return { ...metric, get: () => Promise.resolve(metric) } as unknown as Registered
 }

@@ -222,15 +222,15 @@ export class Node {
   }
 
   /** Applies the directive notify-keyspace-events. */
-  tellEvents(flags: number): void {
+  setEventFlags(flags: number): void {
     const { space, state } = this
     state.notifyFlags = flags
     if (space.observer === null) return
     space.observer.onCreated =
-      (flags & EVENT_NEW) === 0 ? null : (database, ref) => this.#tell(EVENT_NEW, 'new', database, ref)
+      (flags & EVENT_NEW) === 0 ? null : (database, ref) => this.#notify(EVENT_NEW, 'new', database, ref)
   }
 
-  #tell(eventClass: number, event: string, database: number, ref: number): void {
+  #notify(eventClass: number, event: string, database: number, ref: number): void {
     const entries = this.space.entries
     const start = entries.keyStart(ref)
     const end = start + entries.keyLength(ref)
@@ -253,7 +253,7 @@ export class Node {
         // If a key expires or is evicted, only its primary publishes the event, not every owner of a copy.
         const slot = space.slotOfRef(ref)
         if (!isServed(state.servedSlots, slot)) return
-        this.#tell(reason === 'expired' ? EVENT_EXPIRED : EVENT_EVICTED, reason, database, ref)
+        this.#notify(reason === 'expired' ? EVENT_EXPIRED : EVENT_EVICTED, reason, database, ref)
       },
     }
   }

@@ -21,7 +21,7 @@ export interface AdjustedNode {
   readonly serverLimits: ServerLimits
   readonly outputLimits: Readonly<Record<'normal' | 'pubsub', OutputLimits>>
   cycleMs: number
-  tellEvents(flags: number): void
+  setEventFlags(flags: number): void
 }
 
 type Apply = (node: AdjustedNode, config: Config) => void
@@ -147,7 +147,7 @@ const SETTINGS: readonly Setting[] = [
   },
   {
     directives: ['notify-keyspace-events'],
-    apply: (node, config) => node.tellEvents(config.number('notify-keyspace-events')),
+    apply: (node, config) => node.setEventFlags(config.number('notify-keyspace-events')),
   },
   {
     directives: ['hz'],

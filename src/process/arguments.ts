@@ -21,7 +21,7 @@ export function readArguments(
   const loaded = loadConfig({ argv, environment: process.env, readFile, ownFlags, containerBytes })
   if (loaded.action === 'help') say(help ?? helpText())
   else if (loaded.action === 'version') sayVersion()
-  else if (loaded.errors.length > 0) complain(loaded.errors)
+  else if (loaded.errors.length > 0) reportErrors(loaded.errors)
   else return loaded
   return undefined
 }
@@ -44,7 +44,7 @@ export function say(text: string): void {
   process.stdout.write(`${text}\n`)
 }
 
-export function complain(errors: readonly string[]): void {
+export function reportErrors(errors: readonly string[]): void {
   for (const error of errors) process.stderr.write(`hypercache: ${error}\n`)
   process.exitCode = 2
 }

@@ -4,7 +4,7 @@
  */
 import { connect, ReplyError } from '../../resp/index.ts'
 import { containerNotice } from '../config/container-memory.ts'
-import { complain, hideSecrets, readArguments, readFile, say, sayVersion } from './arguments.ts'
+import { hideSecrets, readArguments, readFile, reportErrors, say, sayVersion } from './arguments.ts'
 import {
   COMMANDS,
   type CommandName,
@@ -36,14 +36,14 @@ export async function runCommand([word = 'mesh', ...rest]: readonly string[]): P
   const name = commandNamed(word)
   if (name === undefined && word.startsWith('--')) return startMesh([word, ...rest])
   if (name === undefined || name === 'start')
-    return complain([`unknown command '${word.slice(0, 64)}': hypercache --help lists the commands`])
-  if (isOperatorCommand(name)) return askMesh(name, rest)
+    return reportErrors([`unknown command '${word.slice(0, 64)}': hypercache --help lists the commands`])
+  if (isOperatorCommand(name)) return runOnMesh(name, rest)
   // The help of mesh is longer than its row.
   if (name !== 'mesh' && COMMANDS.help.aliases.some((flag) => rest.includes(flag))) return say(helpOf(name))
   await RUNNERS[name](rest)
 }
 
-async function askMesh(name: OperatorCommand, argv: readonly string[]): Promise<void> {
+async function runOnMesh(name: OperatorCommand, argv: readonly string[]): Promise<void> {
   const { env: environment, stderr: err, stdout: out } = process
   // The reader of a pipe has seen enough, as in `hypercache status --watch | head`.
   out.on('error', ({ code }: NodeJS.ErrnoException) => process.exit(code === 'EPIPE' ? 0 : 1))
@@ -55,7 +55,7 @@ async function startMesh(argv: readonly string[]): Promise<void> {
   const loaded = readArguments(argv, MESH_HELP.trimEnd(), OWN_FLAGS)
   if (loaded === undefined) return
   const { nodes, environment, errors } = planLocalMesh(argv, loaded, process.stdout.isTTY === true)
-  if (errors.length > 0) return complain(errors)
+  if (errors.length > 0) return reportErrors(errors)
   if (loaded.containerBytes !== undefined)
     say(`hypercache: ${containerNotice(loaded.containerBytes, nodes.length)}`)
   const password = loaded.config.text('requirepass')

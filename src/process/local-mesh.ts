@@ -131,8 +131,8 @@ function defaultFlags(config: Config, isTerminal: boolean): string[] {
   if (isTerminal && config.text('log-format') === 'auto') words.push('--log-format', 'pretty')
   // Without a secret only local peers may connect, without a password only local clients: so announce the loopback address.
   const isForAnyone = config.text('mesh-secret') !== '' && config.text('requirepass') !== ''
-  const isTold = config.text('advertise') !== '' || literalHost(config.words('bind')) !== undefined
-  if (!isForAnyone && !isTold) words.push('--advertise', LOOPBACK)
+  const hasAddress = config.text('advertise') !== '' || literalHost(config.words('bind')) !== undefined
+  if (!isForAnyone && !hasAddress) words.push('--advertise', LOOPBACK)
   return words
 }
 

@@ -77,12 +77,12 @@ export class RunningNode {
     await this.mesh?.start()
     for (const notice of notices) log.notice(notice)
     if (this.http !== undefined) logHttpAddress(this.node, this.#hosts, this.http.port)
-    const tellReady = (): void => {
+    const reportReady = (): void => {
       log.notice('ready to accept connections', { port, pid: process.pid, version: VERSION })
       onReady?.()
     }
-    if (this.mesh === undefined) tellReady()
-    else this.mesh.mesh.readiness.whenReady(tellReady)
+    if (this.mesh === undefined) reportReady()
+    else this.mesh.mesh.readiness.whenReady(reportReady)
   }
 
   /** Ends the node in good order. */
@@ -120,7 +120,7 @@ export class RunningNode {
   #fail(error: unknown): void {
     if (this.failure !== undefined) return
     this.failure = error instanceof Error ? error : new Error(String(error))
-    this.node.state.log.tell('warning', 'node-failed', FAILED, { error: this.failure.stack })
+    this.node.state.log.report('warning', 'node-failed', FAILED, { error: this.failure.stack })
     void this.kill()
   }
 
@@ -139,7 +139,7 @@ export class RunningNode {
     const closeClients = () => Promise.all([this.#server?.close(GRACE_MS), http?.close()])
     await mesh?.leave(closeClients)
     await closeClients()
-    if (mesh === undefined) node.state.log.tell('notice', 'goodbye', 'goodbye')
+    if (mesh === undefined) node.state.log.report('notice', 'goodbye', 'goodbye')
     else mesh.mesh.eventLog.sayGoodbye(keysSentBefore)
   }
 }
@@ -170,9 +170,9 @@ async function endLongScript(
 }
 
 async function sendClientsOn({ state: { handoff, log } }: Node, wait: () => Promise<void>): Promise<void> {
-  const told = handoff.begin()
+  const count = handoff.begin()
   while (handoff.waitingCount() > 0) await wait()
-  if (told > 0) log.notice('clients were redirected to other nodes', { clients: told })
+  if (count > 0) log.notice('clients were redirected to other nodes', { clients: count })
 }
 
 /** A name such as `localhost` is resolved once, so that all ports get the same address. */

@@ -25,7 +25,7 @@ export interface CatalogSyncPorts {
 interface PeerProgress {
   /** The peer has all changes of this node's catalog up to this count. */
   changeCount: number
-  isAsked: boolean
+  isPending: boolean
   /** Repairs that leave this peer out. */
   restCount: number
 }
@@ -46,7 +46,7 @@ export class CatalogSync {
   }
 
   onLinkUp(peerId: string): void {
-    const progress = { changeCount: 0, isAsked: false, restCount: 0 }
+    const progress = { changeCount: 0, isPending: false, restCount: 0 }
     this.#progress.set(peerId, progress)
     // Without a comparison first: the entries must be there before the first request that this node forwards.
     if (this.catalog.changeCount > 0) this.#catchUp(peerId, progress, false)
@@ -60,20 +60,20 @@ export class CatalogSync {
   repair(): void {
     for (const [peerId, progress] of this.#progress) {
       if (progress.restCount > 0) progress.restCount--
-      else if (!progress.isAsked && progress.changeCount < this.catalog.changeCount)
+      else if (!progress.isPending && progress.changeCount < this.catalog.changeCount)
         this.#catchUp(peerId, progress, true)
     }
   }
 
-  /** `answered` gets the peer's digest, or undefined if the peer has not taken the entries. */
+  /** `callback` gets the peer's digest, or undefined if the peer has not taken the entries. */
   send(
     peerId: string,
     entries: readonly CatalogEntry[],
-    answered: (digest: number | undefined) => void,
+    callback: (digest: number | undefined) => void,
   ): void {
     const { peers, verb } = this.#ports
-    peers.ask(peerId, verb, [this.catalog.flushVersion], encodeEntries(entries), DEADLINE_MS, (outcome) =>
-      answered(outcome.kind === 'answer' ? (outcome.fields[0] as number) : undefined),
+    peers.request(peerId, verb, [this.catalog.flushVersion], encodeEntries(entries), DEADLINE_MS, (outcome) =>
+      callback(outcome.kind === 'answer' ? (outcome.fields[0] as number) : undefined),
     )
   }
 
@@ -89,9 +89,9 @@ export class CatalogSync {
 
   #catchUp(peerId: string, progress: PeerProgress, comparesFirst: boolean): void {
     const { changeCount, digest } = this.catalog
-    progress.isAsked = true
+    progress.isPending = true
     this.send(peerId, comparesFirst ? [] : this.catalog.changedSince(progress.changeCount), (theirs) => {
-      progress.isAsked = false
+      progress.isPending = false
       if (theirs === undefined) progress.restCount = comparesFirst ? 0 : REST_COUNT
       else if (comparesFirst && theirs !== digest) this.#catchUp(peerId, progress, false)
       else progress.changeCount = changeCount

@@ -6,25 +6,25 @@
  */
 import { ByteReader, type ByteWriter } from '../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../store/entry.ts'
-import type { Answered } from '../transport/link-ports.ts'
+import type { Callback } from '../transport/link-ports.ts'
 import type { VerbRow } from '../transport/verbs.ts'
 
 export interface PeerPort {
-  /** The body is used during the call only; `answered` follows exactly once, and not within it. */
-  ask(
+  /** The body is used during the call only; `callback` follows exactly once, and not within it. */
+  request(
     peerId: string,
     verb: VerbRow,
     fields: readonly unknown[],
     body: Buffer,
     deadlineMs: number,
-    answered: Answered,
+    callback: Callback,
     start?: number,
     end?: number,
   ): void
 }
 
 /** Flags of the verb `read`. */
-export const READ_STANDINGS = 0
+export const READ_VERSIONS = 0
 export const READ_ENTRIES = 1
 /** Only from a complete copy: no entry in the reply then means that there is no such key. */
 export const READ_AUTHORITATIVE = 2

@@ -10,7 +10,7 @@ import { assertionFailed } from '../assertion.ts'
 import { NO_SCRIPT } from '../commands/scripting/script-lookup.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { errorOf } from '../tracing/spans.ts'
-import { Correlations, isAfter } from '../transport/asks.ts'
+import { Correlations, isAfter } from '../transport/pending-requests.ts'
 import { FlowControl } from './forwarding/flow-control.ts'
 import {
   clientOf,
@@ -40,18 +40,18 @@ export interface ForwardLimits {
   frameBytes: number
 }
 
-export interface ForwardPorts extends Pick<FetcherPorts, 'askReplies' | 'clock' | 'linkOf'> {
+export interface ForwardPorts extends Pick<FetcherPorts, 'fetch' | 'clock' | 'linkOf'> {
   readonly tracer?: ForwardTracer | null
   /**
-   * Sends a frame of requests, copied within the call. `answered` is called once, never within the call. `previous`: the
+   * Sends a frame of requests, copied within the call. `callback` is called once, never within the call. `previous`: the
    * number of the frame that the peer must take before this one, or 0.
    */
-  ask(
+  request(
     peerId: string,
     previous: number,
     body: Buffer,
     length: number,
-    answered: (outcome: ForwardOutcome) => void,
+    callback: (outcome: ForwardOutcome) => void,
   ): void
   /** The current primary of the slot, which may be this node; undefined: there is none. */
   primaryId(slot: number): string | undefined
@@ -160,7 +160,7 @@ export class Forwards {
 
   #leave(peerId: string, frame: Frame): void {
     this.#open.delete(peerId)
-    if (frame.isAnswered || frame.openCount !== 0) assertionFailed('A frame in flight is not reused.')
+    if (frame.hasReply || frame.openCount !== 0) assertionFailed('A frame in flight is not reused.')
     this.counters.frames++
     frame.peerId = peerId
     frame.openCount = frame.items.length
@@ -178,7 +178,7 @@ export class Forwards {
     body.clear()
     writeRequests(frame.items.length, number, frame.heads, frame.raws, body)
     this.#ports.tracer?.beforeSend(frame)
-    this.#ports.ask(peerId, frame.previous, body.bytes, body.length, (outcome) => {
+    this.#ports.request(peerId, frame.previous, body.bytes, body.length, (outcome) => {
       // If the frame was sent again under another number, only the outcome of that attempt counts.
       if (frame.number !== number || this.#sent.get(number) !== frame) return
       // The peer did not take this frame, so the next frame must not name it as its predecessor.
@@ -235,7 +235,7 @@ export class Forwards {
       outcome.kind === 'answer'
         ? replyEndsOf(outcome.bytes, outcome.start, outcome.end, items.length)
         : undefined
-    frame.isAnswered = true
+    frame.hasReply = true
     if (ends === undefined) {
       for (const item of items) {
         if (item.isDone) continue
@@ -280,7 +280,7 @@ export class Forwards {
   }
 
   #finish(frame: Frame): void {
-    if (frame.openCount > 0 || !frame.isAnswered) return
+    if (frame.openCount > 0 || !frame.hasReply) return
     this.#sent.delete(frame.number)
     frame.clear()
     if (this.#spares.length < SPARES_MAX) this.#spares.push(frame)
@@ -306,8 +306,8 @@ export class Forwards {
   }
 
   /** A command that ran and changed nothing may run again only if its client has sent no request since. */
-  #runsAgain({ asker, request }: ForwardItem, reply: Buffer): boolean {
-    return isNotPrimary(reply) || (asker !== null && asker.requestCount === request && STALE.equals(reply))
+  #runsAgain({ origin, request }: ForwardItem, reply: Buffer): boolean {
+    return isNotPrimary(reply) || (origin !== null && origin.requestCount === request && STALE.equals(reply))
   }
 
   #onSilence(frame: Frame, item: ForwardItem, outcome: ForwardOutcome): void {

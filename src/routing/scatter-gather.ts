@@ -24,7 +24,7 @@ import { RequestKeys } from './forwarding/request-keys.ts'
 import { RequestWriter } from './forwarding/request-writer.ts'
 import type { RoutingParts } from './forwarding/routing-parts.ts'
 import { isReadOf, readsRelatedKeys } from './forwarding/slot-rule.ts'
-import { type AskingParts, SubRequestSender } from './forwarding/sub-request-sender.ts'
+import { type SubRequestParts, SubRequestSender } from './forwarding/sub-request-sender.ts'
 import type { InternalCommands } from './internal-commands/internal-commands.ts'
 import { AllNodes } from './scatter/all-nodes.ts'
 import { FlushAndSwap } from './scatter/flush-and-swap.ts'
@@ -37,19 +37,19 @@ export class ScatterGather {
   readonly transactions: Transactions
   readonly databases: FlushAndSwap
   readonly counters = { bySlot: 0 }
-  readonly #parts: AskingParts
+  readonly #parts: SubRequestParts
   readonly #allNodes: AllNodes
   readonly #multiStep: GatherParts
 
   constructor(parts: RoutingParts, remote: InternalCommands) {
     const { call, node, roles, space } = parts
     const sender = new SubRequestSender(parts)
-    const asking = { ...parts, groups: space.groups, writer: new RequestWriter(), sender }
-    this.#parts = asking
-    this.#allNodes = new AllNodes({ ...asking, primaries: new Primaries(roles) })
-    this.#multiStep = withScratchStore(asking, () => new ScratchStore(node, commandTableOf(call)))
+    const shared = { ...parts, groups: space.groups, writer: new RequestWriter(), sender }
+    this.#parts = shared
+    this.#allNodes = new AllNodes({ ...shared, primaries: new Primaries(roles) })
+    this.#multiStep = withScratchStore(shared, () => new ScratchStore(node, commandTableOf(call)))
     this.transactions = new Transactions({
-      ...asking,
+      ...shared,
       remote,
       queued: remote.queued,
       keys: new RequestKeys(call),
@@ -89,7 +89,7 @@ export class ScatterGather {
 }
 
 /** Creates the scratch store on first use: it takes memory, and most nodes never need it. */
-function withScratchStore(parts: AskingParts, make: () => ScratchStore): GatherParts {
+function withScratchStore(parts: SubRequestParts, make: () => ScratchStore): GatherParts {
   let scratch: ScratchStore | null = null
   return {
     ...parts,

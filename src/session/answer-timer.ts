@@ -52,7 +52,7 @@ export class AnswerTimer {
     if (this.#isParked) this.#expect(this.#nowUs())
   }
 
-  onAnswered(): void {
+  onReply(): void {
     this.#note(this.#nowUs())
   }
 
@@ -66,6 +66,6 @@ export class AnswerTimer {
     this.#isParked = isBlocked
     if (isBlocked) return
     if (slots.openCount === 0) this.#note(nowUs)
-    else slots.tellWhenAnswered(this)
+    else slots.notifyOnReply(this)
   }
 }

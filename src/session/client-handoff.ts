@@ -27,7 +27,7 @@ export class ClientHandoff {
   readonly #clients: Clients
   readonly #mesh: () => MeshInterface
   readonly #ports: HandoffPorts
-  readonly #told = new Map<Session, number>()
+  readonly #notified = new Map<Session, number>()
   /** When the handoff began; NaN: this node is not leaving. */
   #beganMs = Number.NaN
   #turn = 0
@@ -46,15 +46,15 @@ export class ClientHandoff {
   /** Undefined: the client unsubscribes. */
   subscribe(session: Session, endpoint: MovingEndpoint | undefined): void {
     session.movingEndpoint = endpoint
-    if (this.isLeaving) this.#tell(session)
+    if (this.isLeaving) this.#notify(session)
   }
 
   /** This node is about to leave. Returns how many clients were notified. */
   begin(): number {
     this.#beganMs = this.#ports.wallMs()
     this.#turn = this.#ports.random32() >>> 0
-    for (const session of this.#clients.all()) this.#tell(session)
-    return this.#told.size
+    for (const session of this.#clients.all()) this.#notify(session)
+    return this.#notified.size
   }
 
   /** How many notified clients are still connected and active. */
@@ -63,14 +63,14 @@ export class ClientHandoff {
     // Absolute value, as the wall clock may have been set back.
     if (Math.abs(nowMs - this.#beganMs) >= PATIENCE_SECONDS * 1000) return 0
     let count = 0
-    for (const [session, toldMs] of this.#told) {
-      if (this.#clients.get(session.id) !== session) this.#told.delete(session)
-      else if (session.isBlocked || nowMs - Math.max(toldMs, session.lastActiveMs) < IDLE_MS) count++
+    for (const [session, sinceMs] of this.#notified) {
+      if (this.#clients.get(session.id) !== session) this.#notified.delete(session)
+      else if (session.isBlocked || nowMs - Math.max(sinceMs, session.lastActiveMs) < IDLE_MS) count++
     }
     return count
   }
 
-  #tell(session: Session): void {
+  #notify(session: Session): void {
     const { movingEndpoint, subscriptions, writer } = session
     // node-redis loses its subscriptions when it moves. It restores them when the connection is closed instead.
     if (movingEndpoint === undefined || writer.protocol === 2 || subscriptions !== null) return
@@ -83,7 +83,7 @@ export class ClientHandoff {
     if (endpoint === undefined) writer.nil()
     else writer.bulkText(endpoint)
     session.link.markDirty()
-    this.#told.set(session, this.#ports.wallMs())
+    this.#notified.set(session, this.#ports.wallMs())
   }
 
   /** Distributes the clients over the nodes that stay, preferably those in this node's data centre. */
@@ -108,10 +108,10 @@ export function isStaying({ circuit, health, isLinkUp, isSelf, port, status }: M
 function endpointOf(node: MeshNode, session: Session, wanted: MovingEndpoint): string | undefined {
   const host = hostOf(node, session)
   const readable = [wanted === 'name' ? node.hostname : host, host, node.hostname]
-  const told = readable.find((one) => one !== '' && !HAS_COLON.test(one))
-  if (told === undefined) return undefined
-  const isOutOfReach = isLoopbackHost(told) && !isLoopbackHost(hostIn(session.link.localAddress))
-  return isOutOfReach ? undefined : `${told}:${node.port}`
+  const endpoint = readable.find((one) => one !== '' && !HAS_COLON.test(one))
+  if (endpoint === undefined) return undefined
+  const isOutOfReach = isLoopbackHost(endpoint) && !isLoopbackHost(hostIn(session.link.localAddress))
+  return isOutOfReach ? undefined : `${endpoint}:${node.port}`
 }
 
 function dataCentreOf(node: MeshNode | undefined): string {

@@ -115,7 +115,7 @@ export interface RepairState {
   readonly owners: readonly {
     readonly nodeId: string
     readonly state: string
-    readonly verdict: string
+    readonly outcome: string
     readonly intervalMs: number
     readonly dueInMs: number
     /** -1: never. */

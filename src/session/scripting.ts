@@ -48,5 +48,5 @@ export interface ScriptPeers {
   /** Sends changes of this node to all peers. */
   share(catalog: Catalog, entries: readonly CatalogEntry[], reply: PendingReply | null): void
   /** Passes a KILL or STATS request to all peers. If a peer runs a script, its reply replaces that of this node. */
-  askRunning(command: string, reply: PendingReply): void
+  queryRunning(command: string, reply: PendingReply): void
 }

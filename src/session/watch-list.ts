@@ -7,7 +7,7 @@
 export interface RemoteKey {
   readonly database: number
   readonly key: Buffer
-  readonly standing: string
+  readonly token: string
 }
 
 /** Once touched, a session stays marked until UNWATCH, EXEC or DISCARD, so its keys need not be watched any longer. */

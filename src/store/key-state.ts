@@ -45,8 +45,8 @@ export class KeyState {
     this.term = 0
   }
 
-  /** Version and term as one word of text, `none ...` after a removal. WATCH and RENAME see by it if the key has changed. */
-  get word(): string {
+  /** The version token: version and term as text, `none ...` after a removal. WATCH and RENAME compare it to detect a change. */
+  get token(): string {
     return `${this.here === 'entry' ? 'entry' : 'none'} ${this.version} ${this.term}`
   }
 

@@ -65,7 +65,7 @@ export class BusyThread {
   }
 
   /** Sets the peers to notify and the time limit. The thread starts as soon as there is a peer. */
-  tell(orders: BusyOrders): void {
+  configure(orders: BusyOrders): void {
     const peers = orders.peers.filter((address) => this.#settings.sharesLoop?.(address) !== true)
     if (this.#isClosed || (this.#worker === undefined && peers.length === 0)) return
     this.#worker ??= this.#begin()

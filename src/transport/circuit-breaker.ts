@@ -26,13 +26,13 @@ export class Breaker {
   readonly #random: () => number
   #deadlinesCount = 0
   #opensCount = 0
-  #answeredAtMs: number
+  #repliedAtMs: number
   #probeAtMs = 0
 
   constructor(limits: BreakerLimits, random: () => number, nowMs: number) {
     this.#limits = limits
     this.#random = random
-    this.#answeredAtMs = nowMs
+    this.#repliedAtMs = nowMs
   }
 
   /** Takes the permission to send one request. While the circuit is open, that request is the probe. */
@@ -46,7 +46,7 @@ export class Breaker {
 
   /** The peer has replied, if only with a refusal. */
   onAnswer(nowMs: number): void {
-    this.#answeredAtMs = nowMs
+    this.#repliedAtMs = nowMs
     this.#deadlinesCount = 0
     this.#opensCount = 0
     this.circuit = 'closed'
@@ -63,7 +63,7 @@ export class Breaker {
     this.#deadlinesCount++
     if (this.circuit === 'probing') this.circuit = 'open'
     if (this.circuit === 'open') return false
-    const isQuiet = nowMs - this.#answeredAtMs >= this.#limits.quietMs
+    const isQuiet = nowMs - this.#repliedAtMs >= this.#limits.quietMs
     if (this.#deadlinesCount < this.#limits.deadlinesMax || !isQuiet) return false
     this.circuit = 'open'
     this.#waitFrom(nowMs)

@@ -86,8 +86,8 @@ function dispatchVerb(
     return ''
   }
   // 6. The fields and the length of the body must match the row of the verb (verbs.ts).
-  const isAsk = row.answer !== undefined || number === verbs.failure.number
-  if (!areFields(row.fields, fields) || end - bodyAt > row.bodyBytesMax || isAsk !== (correlation !== 0))
+  const isRequest = row.answer !== undefined || number === verbs.failure.number
+  if (!areFields(row.fields, fields) || end - bodyAt > row.bodyBytesMax || isRequest !== (correlation !== 0))
     return `malformed ${row.name} frame`
   // 7. The link serves its own verbs: failure, ping and goodbye.
   if (handler === undefined) {

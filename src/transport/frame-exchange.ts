@@ -9,16 +9,16 @@
 import type { Buffer } from 'node:buffer'
 import { areFields } from '../../gossip/index.ts'
 import { slabBytes } from '../../resp/index.ts'
-import { type Ask, Asks } from './asks.ts'
 import { Breaker } from './circuit-breaker.ts'
 import { hasRoomFor, longBodyBytesMax, prefixBytes, slowestBytesPerMs } from './frame.ts'
 import type { FlushableLink, LinkContext } from './link-context.ts'
 import { Output } from './link-output.ts'
-import { type Answered, type FailReason, type LinkLimits, nothing } from './link-ports.ts'
+import { type Callback, type FailReason, type LinkLimits, nothing } from './link-ports.ts'
+import { type PendingRequest, PendingRequests } from './pending-requests.ts'
 import { detailLengthMax, ownNumberMax, type VerbRow, verbs } from './verbs.ts'
 
-/** Added to the size of every ask, however short, when limits are checked. */
-const askOverheadBytes = 64
+/** Added to the size of every request, however short, when limits are checked. */
+const overheadBytes = 64
 
 /** Weight of the latest reply in the moving average. */
 const ANSWER_SHARE = 1 / 16
@@ -29,7 +29,7 @@ const FAILURES: readonly FailReason[] = ['refused', 'overload', 'unanswered']
 export class Exchange {
   readonly context: LinkContext
   readonly output: Output
-  readonly asks: Asks
+  readonly pending: PendingRequests
   readonly breaker: Breaker
   /** Requests of the peer that this node has not replied to yet. */
   readonly owed: Set<number>
@@ -43,7 +43,7 @@ export class Exchange {
   constructor(context: LinkContext, link: FlushableLink) {
     this.context = context
     this.output = new Output(context.slabs)
-    this.asks = new Asks()
+    this.pending = new PendingRequests()
     const { limits, ports } = context
     this.breaker = new Breaker(limits.breaker, () => ports.random(), ports.monotonicMs())
     this.owed = new Set()
@@ -67,40 +67,40 @@ export class Exchange {
     return true
   }
 
-  ask(
+  request(
     verb: VerbRow,
     fields: readonly unknown[],
     body: Buffer,
     deadlineMs: number,
-    answered: Answered,
+    callback: Callback,
     start: number,
     end: number,
   ): void {
     requireShape(verb, fields, true)
-    this.context.counters.asks++
+    this.context.counters.requests++
     if (!this.isAccepting) {
-      this.context.fail(answered, 'closed', 'the link is gone')
+      this.context.fail(callback, 'closed', 'the link is gone')
       return
     }
-    const bytes = end - start + askOverheadBytes
-    const complaint = this.#complaint(verb, bytes, deadlineMs)
-    if (complaint !== '') {
-      this.context.fail(answered, 'overload', complaint)
+    const bytes = end - start + overheadBytes
+    const error = this.#refusal(verb, bytes, deadlineMs)
+    if (error !== '') {
+      this.context.fail(callback, 'overload', error)
       return
     }
-    const correlation = this.#awaitAnswer(verb, bytes, deadlineMs, answered)
+    const correlation = this.#awaitAnswer(verb, bytes, deadlineMs, callback)
     this.put(verb, correlation, fields, body, start, end)
   }
 
   /** A request of the link itself, exempt from all limits. Returns its correlation. */
-  askAnyway(verb: VerbRow, fields: readonly unknown[], deadlineMs: number, answered: Answered): number {
-    const correlation = this.#awaitAnswer(verb, askOverheadBytes, deadlineMs, answered)
+  forceRequest(verb: VerbRow, fields: readonly unknown[], deadlineMs: number, callback: Callback): number {
+    const correlation = this.#awaitAnswer(verb, overheadBytes, deadlineMs, callback)
     this.put(verb, correlation, fields, nothing, 0, 0)
     return correlation
   }
 
   answer(correlation: number, fields: readonly unknown[], body: Buffer, start: number, end: number): void {
-    this.#markAnswered(correlation)
+    this.#markReplied(correlation)
     const bytes = end - start
     if (bytes > longBodyBytesMax) {
       this.putFailure(correlation, 'unanswered', 'the reply is too long')
@@ -113,7 +113,7 @@ export class Exchange {
   }
 
   fail(correlation: number, detail: string, isOpen: boolean): void {
-    this.#markAnswered(correlation)
+    this.#markReplied(correlation)
     this.putFailure(correlation, isOpen ? 'unanswered' : 'refused', detail)
   }
 
@@ -149,22 +149,22 @@ export class Exchange {
   /** Takes over the queue of a link that has never been up. */
   adopt(other: Exchange): void {
     this.output.takeFrom(other.output)
-    other.asks.takeAll((ask) => this.asks.add(ask))
+    other.pending.takeAll((request) => this.pending.add(request))
     this.announce()
   }
 
   /** `isBusy`: the peer has reported that it is busy, so missed deadlines do not count for the circuit breaker. */
   onTick(nowMs: number, isBusy: boolean): void {
-    this.asks.takeExpired(nowMs, this.context.patientMs(), (ask) => {
+    this.pending.takeExpired(nowMs, this.context.patientMs(), (request) => {
       if (!isBusy && this.breaker.onDeadline(nowMs)) this.context.counters.circuitsOpened++
-      this.context.failAsk(ask, 'deadline', 'no reply in time')
+      this.context.failRequest(request, 'deadline', 'no reply in time')
     })
   }
 
   onClosed(reason: string): void {
     this.isAccepting = false
     this.context.counters.framesDropped += this.output.drop()
-    this.asks.takeAll((ask) => this.context.failAsk(ask, 'closed', reason))
+    this.pending.takeAll((request) => this.context.failRequest(request, 'closed', reason))
     this.owed.clear()
   }
 
@@ -176,30 +176,30 @@ export class Exchange {
     bodyAt: number,
     end: number,
   ): string {
-    const ask = this.#takeAnswered(correlation)
-    if (ask === undefined) return ''
-    const shape = ask.verb.answer!
+    const request = this.#takePending(correlation)
+    if (request === undefined) return ''
+    const shape = request.verb.answer!
     if (!areFields(shape.fields, fields) || end - bodyAt > shape.bodyBytesMax) {
-      this.context.failAsk(ask, 'closed', 'the reply is malformed')
-      return `malformed reply to ${ask.verb.name}`
+      this.context.failRequest(request, 'closed', 'the reply is malformed')
+      return `malformed reply to ${request.verb.name}`
     }
     const { reply } = this.context
     reply.set(correlation, fields, bytes, bodyAt, end)
-    ask.answered(reply)
+    request.callback(reply)
     reply.clear()
     return ''
   }
 
   onFailure(correlation: number, reason: number, detail: string): void {
-    const ask = this.#takeAnswered(correlation)
-    if (ask !== undefined) this.context.failAsk(ask, FAILURES[reason] ?? 'unanswered', detail)
+    const request = this.#takePending(correlation)
+    if (request !== undefined) this.context.failRequest(request, FAILURES[reason] ?? 'unanswered', detail)
   }
 
   /** True: this node owes the peer a reply from now on. False: the request was refused. */
   admitRequest(correlation: number): boolean {
     const { counters, limits } = this.context
     if (this.owed.size >= limits.owedCountMax || this.output.queuedBytes > limits.outputBytesMax) {
-      counters.asksRefused++
+      counters.requestsRefused++
       this.putFailure(correlation, 'overload', 'too many requests are waiting')
       return false
     }
@@ -207,44 +207,44 @@ export class Exchange {
     return true
   }
 
-  /** Undefined: the ask has failed before. Replies to pings do not close the circuit: they only show a living process. */
-  #takeAnswered(correlation: number): Ask | undefined {
-    const ask = this.asks.take(correlation)
+  /** Undefined: the request has failed before. Replies to pings do not close the circuit: they only show a living process. */
+  #takePending(correlation: number): PendingRequest | undefined {
+    const request = this.pending.take(correlation)
     const nowMs = this.context.ports.monotonicMs()
-    if (ask === undefined) {
+    if (request === undefined) {
       this.context.counters.lateAnswers++
       this.breaker.onLateAnswer(nowMs)
       return undefined
     }
-    this.answerMs += (nowMs - ask.sentAtMs - this.answerMs) * ANSWER_SHARE
-    if (ask.verb.number > ownNumberMax) this.breaker.onAnswer(nowMs)
-    return ask
+    this.answerMs += (nowMs - request.sentAtMs - this.answerMs) * ANSWER_SHARE
+    if (request.verb.number > ownNumberMax) this.breaker.onAnswer(nowMs)
+    return request
   }
 
-  #complaint(verb: VerbRow, bytes: number, deadlineMs: number): string {
+  #refusal(verb: VerbRow, bytes: number, deadlineMs: number): string {
     const { limits, ports } = this.context
-    if (bytes - askOverheadBytes > verb.bodyBytesMax) return 'the body is too long'
+    if (bytes - overheadBytes > verb.bodyBytesMax) return 'the body is too long'
     const fullness = this.#fullness(bytes, limits)
-    if (fullness !== '') this.context.counters.asksShed++
+    if (fullness !== '') this.context.counters.requestsShed++
     if (fullness !== '' || deadlineMs === Number.POSITIVE_INFINITY) return fullness
     return this.breaker.tryAcquire(ports.monotonicMs()) ? '' : 'the peer does not reply'
   }
 
   #fullness(bytes: number, limits: LinkLimits): string {
-    const { asks, output } = this
-    if (asks.count >= limits.asksCountMax) return 'too many requests are waiting'
-    if (!hasRoomFor(bytes, asks.bytes, limits.asksBytesMax)) return 'too many bytes are waiting'
+    const { pending, output } = this
+    if (pending.count >= limits.pendingCountMax) return 'too many requests are waiting'
+    if (!hasRoomFor(bytes, pending.bytes, limits.pendingBytesMax)) return 'too many bytes are waiting'
     if (!hasRoomFor(bytes, output.queuedBytes, limits.outputBytesMax)) return 'the peer does not read'
     return ''
   }
 
-  #awaitAnswer(verb: VerbRow, bytes: number, deadlineMs: number, answered: Answered): number {
+  #awaitAnswer(verb: VerbRow, bytes: number, deadlineMs: number, callback: Callback): number {
     const correlation = this.context.correlations.next()
-    if (this.asks.has(correlation)) throw new Error('a request is still open after four billion others')
+    if (this.pending.has(correlation)) throw new Error('a request is still open after four billion others')
     const sentAtMs = this.context.ports.monotonicMs()
     const fromMs = verb.isPatient === true ? this.context.patientMs() : sentAtMs
     const deadlineAtMs = fromMs + deadlineMs + bytes / slowestBytesPerMs
-    this.asks.add({ correlation, verb, bytes, sentAtMs, deadlineAtMs, answered })
+    this.pending.add({ correlation, verb, bytes, sentAtMs, deadlineAtMs, callback })
     return correlation
   }
 
@@ -253,12 +253,12 @@ export class Exchange {
     this.put(verbs.failure, correlation, fields, nothing, 0, 0)
   }
 
-  #markAnswered(correlation: number): void {
+  #markReplied(correlation: number): void {
     if (!this.owed.delete(correlation)) throw new Error(`no open request has the number ${correlation}`)
   }
 }
 
-function requireShape(verb: VerbRow, fields: readonly unknown[], isAsk: boolean): void {
-  if (fields.length !== verb.fields.length || (verb.answer !== undefined) !== isAsk)
+function requireShape(verb: VerbRow, fields: readonly unknown[], isRequest: boolean): void {
+  if (fields.length !== verb.fields.length || (verb.answer !== undefined) !== isRequest)
     throw new Error(`wrong fields for verb ${verb.name}`)
 }

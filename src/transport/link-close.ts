@@ -7,17 +7,17 @@ export class LinkClose {
   /** This node starts no new requests. */
   isSaid: boolean
   /** The peer has served everything that was sent before our goodbye. */
-  isAnswered: boolean
+  hasReply: boolean
   /** The peer starts no new requests. */
   isHeard: boolean
 
   constructor() {
     this.isSaid = false
-    this.isAnswered = false
+    this.hasReply = false
     this.isHeard = false
   }
 
   isDone(waitingCount: number, owedCount: number, isOutputEmpty: boolean): boolean {
-    return this.isAnswered && this.isHeard && waitingCount === 0 && owedCount === 0 && isOutputEmpty
+    return this.hasReply && this.isHeard && waitingCount === 0 && owedCount === 0 && isOutputEmpty
   }
 }

@@ -10,12 +10,11 @@ import { SlabPool } from '../../resp/index.ts'
 import type { Log } from '../log/log.ts'
 import { RepeatLimit } from '../log/repeat-limit.ts'
 import { Pause } from '../scheduling/pause.ts'
-import { type Ask, Correlations } from './asks.ts'
 import { HeaderCodec } from './frame-header.ts'
 import {
   Answer,
-  type Answered,
   Arrival,
+  type Callback,
   defaultLinkLimits,
   type FailReason,
   type LinkCounters,
@@ -23,6 +22,7 @@ import {
   type MeshIdentity,
   newLinkCounters,
 } from './link-ports.ts'
+import { Correlations, type PendingRequest } from './pending-requests.ts'
 import type { Verbs } from './verb-handlers.ts'
 import type { MeshPorts } from './wires.ts'
 
@@ -51,7 +51,7 @@ export interface FlushableLink {
 }
 
 interface Failure {
-  readonly answered: Answered
+  readonly callback: Callback
   readonly reason: FailReason
   readonly detail: string
 }
@@ -62,7 +62,7 @@ export class LinkContext {
   readonly limits: LinkLimits
   readonly verbs: Verbs
   readonly log: Log
-  readonly told = new RepeatLimit()
+  readonly repeats = new RepeatLimit()
   readonly counters: LinkCounters
   readonly slabs: SlabPool
   readonly headers: HeaderCodec
@@ -133,13 +133,13 @@ export class LinkContext {
     this.#wake()
   }
 
-  failAsk(ask: Ask, reason: FailReason, detail: string): void {
-    this.fail(ask.answered, reason, detail)
+  failRequest(request: PendingRequest, reason: FailReason, detail: string): void {
+    this.fail(request.callback, reason, detail)
   }
 
-  fail(answered: Answered, reason: FailReason, detail: string): void {
-    this.counters.asksFailed[reason]++
-    this.#failures.push({ answered, reason, detail })
+  fail(callback: Callback, reason: FailReason, detail: string): void {
+    this.counters.requestsFailed[reason]++
+    this.#failures.push({ callback, reason, detail })
     this.#wake()
   }
 
@@ -160,7 +160,7 @@ export class LinkContext {
     const { isOn: isPaused } = this.pause
     if (failures.length > 0 && !isPaused) {
       this.#failures = []
-      for (const { answered, reason, detail } of failures) this.#tell(answered, reason, detail)
+      for (const { callback, reason, detail } of failures) this.#deliver(callback, reason, detail)
     }
     const dirty = this.#dirty
     if (dirty.length > 0) {
@@ -171,9 +171,9 @@ export class LinkContext {
     if ((this.#failures.length > 0 && !isPaused) || this.#dirty.length > 0) this.#wake()
   }
 
-  #tell(answered: Answered, reason: FailReason, detail: string): void {
+  #deliver(callback: Callback, reason: FailReason, detail: string): void {
     try {
-      answered({ kind: 'failed', reason, detail })
+      callback({ kind: 'failed', reason, detail })
     } catch (error) {
       this.onFault(error)
     }

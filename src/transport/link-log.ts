@@ -59,9 +59,9 @@ export class LinkLog {
   }
 
   #seldom(event: string, reason: string, sentence: string): void {
-    const { log, ports, told } = this.#parts
-    if (!told.noteIfDue(`${event} ${reason} ${this.#host}`, ports.monotonicMs())) return
-    log.tell('warning', event, sentence, { address: this.#remote, reason })
+    const { log, ports, repeats } = this.#parts
+    if (!repeats.noteIfDue(`${event} ${reason} ${this.#host}`, ports.monotonicMs())) return
+    log.report('warning', event, sentence, { address: this.#remote, reason })
   }
 
   #routine(message: string, reason?: string): void {
@@ -77,10 +77,10 @@ export class LinkLog {
  * refusal are rare, so that neither operator is told too often.
  */
 export function refusalFor(context: LinkContext, remote: string): Buffer | undefined {
-  const { counters, headers, log, ports, told } = context
+  const { counters, headers, log, ports, repeats } = context
   const { host } = splitAddress(remote)
   counters.refusals.secret++
-  if (!told.noteIfDue(`stranger ${host}`, ports.monotonicMs())) return undefined
-  log.tell('warning', 'turned-away', turnedAwayText(host, NO_SECRET), { address: remote, reason: 'secret' })
+  if (!repeats.noteIfDue(`stranger ${host}`, ports.monotonicMs())) return undefined
+  log.report('warning', 'turned-away', turnedAwayText(host, NO_SECRET), { address: remote, reason: 'secret' })
   return frameOf(headers.encode(verbs.refusal.number, 0, ['secret']))
 }

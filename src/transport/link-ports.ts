@@ -1,6 +1,6 @@
 /**
  * Link ports [Data]: the inputs and outputs of a link: identity of the peer, arriving frames,
- * results of asks, limits and counters. Handlers and callbacks see one frame at a time through an
+ * results of requests, limits and counters. Handlers and callbacks see one frame at a time through an
  * object that is reused for the next one. So a frame allocates nothing but its fields.
  */
 import { Buffer } from 'node:buffer'
@@ -98,24 +98,24 @@ export interface Failed {
 
 export type Outcome = Answer | Failed
 
-/** Called exactly once for every ask, never inside the call that asks. */
-export type Answered = (outcome: Outcome) => void
+/** Called exactly once for every request, never inside the call that sends it. */
+export type Callback = (outcome: Outcome) => void
 
 /** The other end of a link, as handlers see it. */
 export interface Correspondent {
   readonly peer: PeerIdentity
   /** False: not sent, and counted. */
   send(verb: VerbRow, fields: readonly unknown[], body?: Buffer, start?: number, end?: number): boolean
-  ask(
+  request(
     verb: VerbRow,
     fields: readonly unknown[],
     body: Buffer,
     deadlineMs: number,
-    answered: Answered,
+    callback: Callback,
     start?: number,
     end?: number,
   ): void
-  /** Call once for every ask that arrived; without effect when the link is gone. */
+  /** Call once for every request that arrived; without effect when the link is gone. */
   answer(correlation: number, fields: readonly unknown[], body?: Buffer, start?: number, end?: number): void
   /** `isOpen`: the request may have been executed in part. */
   fail(correlation: number, detail: string, isOpen?: boolean): void
@@ -129,7 +129,7 @@ export interface LinkOwner<Link> {
   /** The peer starts no new requests on this link. */
   onGoodbye(link: Link, reason: FarewellReason): void
   /** The peer has served everything that was sent before our goodbye. */
-  onGoodbyeAnswered(link: Link): void
+  onGoodbyeReply(link: Link): void
   /** Called once; no other event follows. */
   onClosed(link: Link, reason: CloseReason): void
 }
@@ -168,9 +168,9 @@ export interface LinkLimits {
   greetingMs: number
   /** The part of `greetingMs` in which a node that dialled us must send its first byte. */
   firstByteMs: number
-  /** Asks that wait for a reply; above this, new ones fail with `overload`. A single ask may be longer than `asksBytesMax`. */
-  asksCountMax: number
-  asksBytesMax: number
+  /** Pending requests; above this, new ones fail with `overload`. A single one may be longer than `pendingBytesMax`. */
+  pendingCountMax: number
+  pendingBytesMax: number
   /** Output that the peer has not taken. Above this, new frames fail or are dropped, and new requests of the peer are refused. */
   outputBytesMax: number
   /** Above this much output, replies are replaced by failures. */
@@ -201,8 +201,8 @@ export function defaultLinkLimits(): LinkLimits {
     greetingFrameBytesMax: 4096,
     greetingMs: 5000,
     firstByteMs: 1000,
-    asksCountMax: 4096,
-    asksBytesMax: bodyBytesMax / 2,
+    pendingCountMax: 4096,
+    pendingBytesMax: bodyBytesMax / 2,
     outputBytesMax: bodyBytesMax,
     answersBytesMax: 4 * bodyBytesMax,
     owedCountMax: 8192,
@@ -236,21 +236,21 @@ export interface LinkCounters {
   faults: number
   /** Frames of verbs that are unknown or have no handler. */
   unknownVerbs: number
-  asks: number
-  asksFailed: Record<FailReason, number>
+  requests: number
+  requestsFailed: Record<FailReason, number>
   /** How often a circuit opened because the peer did not reply. */
   circuitsOpened: number
   /** Replies to asks that had already failed. */
   lateAnswers: number
   /** Requests of peers that were refused for lack of room. */
-  asksRefused: number
+  requestsRefused: number
   /** Replies that were replaced by a failure because the peer does not read. */
   repliesWithheld: number
   /** One-way frames that were not accepted, and frames of any kind left in the queue of a closed link. */
   framesDropped: number
-  /** Of the one-way frames not accepted, and of the asks that failed at once: those for lack of room. */
+  /** Of the one-way frames not accepted, and of the requests that failed at once: those for lack of room. */
   framesShed: number
-  asksShed: number
+  requestsShed: number
 }
 
 export function newLinkCounters(): LinkCounters {
@@ -269,14 +269,14 @@ export function newLinkCounters(): LinkCounters {
     badFrames: 0,
     faults: 0,
     unknownVerbs: 0,
-    asks: 0,
-    asksFailed: { deadline: 0, closed: 0, refused: 0, overload: 0, unanswered: 0 },
+    requests: 0,
+    requestsFailed: { deadline: 0, closed: 0, refused: 0, overload: 0, unanswered: 0 },
     circuitsOpened: 0,
     lateAnswers: 0,
-    asksRefused: 0,
+    requestsRefused: 0,
     repliesWithheld: 0,
     framesDropped: 0,
     framesShed: 0,
-    asksShed: 0,
+    requestsShed: 0,
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Link [Machine]: one connection to a peer: the handshake, then frames in both directions until it ends.
  *
- * Frames leave in order and only once. Every ask ends exactly once: by a reply, a failure, its deadline or the end of the
+ * Frames leave in order and only once. Every request ends exactly once: by a reply, a failure, its deadline or the end of the
  * link. The worst that bytes from a peer can do is to close the link. Frames may be queued while the link is dialled.
  */
 import { Buffer } from 'node:buffer'
@@ -16,7 +16,7 @@ import { LinkClose } from './link-close.ts'
 import type { LinkContext } from './link-context.ts'
 import { LinkLog } from './link-log.ts'
 import {
-  type Answered,
+  type Callback,
   type CloseReason,
   type FarewellReason,
   type LinkOwner,
@@ -111,9 +111,9 @@ export class Link implements ReceivingLink, WireEvents {
     return this.#exchange.isAccepting
   }
 
-  /** Asks of this node that wait for a reply. */
+  /** Requests of this node that wait for a reply. */
   get waitingCount(): number {
-    return this.#exchange.asks.count
+    return this.#exchange.pending.count
   }
 
   get owedCount(): number {
@@ -143,16 +143,16 @@ export class Link implements ReceivingLink, WireEvents {
   }
 
   /** `deadlineMs` counts from now; Infinity: wait as long as the link lives. */
-  ask(
+  request(
     verb: VerbRow,
     fields: readonly unknown[],
     body: Buffer,
     deadlineMs: number,
-    answered: Answered,
+    callback: Callback,
     start = 0,
     end = body.length,
   ): void {
-    this.#exchange.ask(verb, fields, body, deadlineMs, answered, start, end)
+    this.#exchange.request(verb, fields, body, deadlineMs, callback, start, end)
   }
 
   answer(
@@ -174,11 +174,11 @@ export class Link implements ReceivingLink, WireEvents {
     if (this.state !== 'up' || this.farewell.isSaid) return
     this.farewell.isSaid = true
     this.#exchange.isAccepting = false
-    this.#exchange.askAnyway(verbs.goodbye, [reason], this.context.limits.farewellMs, (outcome) => {
+    this.#exchange.forceRequest(verbs.goodbye, [reason], this.context.limits.farewellMs, (outcome) => {
       if (outcome.kind === 'failed') this.close('silent')
       if (this.state === 'closed') return
-      this.farewell.isAnswered = true
-      this.owner.onGoodbyeAnswered(this)
+      this.farewell.hasReply = true
+      this.owner.onGoodbyeReply(this)
       this.#closeIfDone()
     })
   }
@@ -200,7 +200,7 @@ export class Link implements ReceivingLink, WireEvents {
     this.#exchange.adopt(other.#exchange)
   }
 
-  /** Closes at once: queued output that the wire still accepts leaves, and every ask fails. */
+  /** Closes at once: queued output that the wire still accepts leaves, and every request fails. */
   close(reason: CloseReason): void {
     if (this.state === 'closed') return
     const wire = this.#wire
@@ -235,7 +235,7 @@ export class Link implements ReceivingLink, WireEvents {
       this.deadline.onPause(gapMs)
     }
     const { pendingBytes } = this.#reader
-    // A long reply may take longer than its deadline to arrive: while its bytes come in, no ask expires.
+    // A long reply may take longer than its deadline to arrive: while its bytes come in, no request expires.
     if (!this.#patience.isReceivingLong(nowMs, pendingBytes, limits.pingIdleMs)) {
       this.#exchange.onTick(nowMs, this.context.isBusy(this.peer.id))
     }
@@ -362,15 +362,15 @@ export class Link implements ReceivingLink, WireEvents {
   #listen(nowMs: number): void {
     const { counters, isIdle, limits } = this.context
     const pingIdleMs = isIdle ? limits.pingIdleAtRestMs : limits.pingIdleMs
-    const { asks } = this.#exchange
-    if (isIdle && asks.count === 0 && this.#isHeardByBeats(nowMs))
+    const { pending } = this.#exchange
+    if (isIdle && pending.count === 0 && this.#isHeardByBeats(nowMs))
       this.#patience.limitSilence(nowMs, limits.pingIdleMs)
-    else if (asks.count > 0 && this.#patience.isTooQuiet(nowMs, limits.silenceMs, this.queuedBytes)) {
+    else if (pending.count > 0 && this.#patience.isTooQuiet(nowMs, limits.silenceMs, this.queuedBytes)) {
       counters.silentLinks++
       this.close('silent')
-    } else if (this.#patience.quietMs(nowMs) >= pingIdleMs && !asks.has(this.#pingCorrelation)) {
+    } else if (this.#patience.quietMs(nowMs) >= pingIdleMs && !pending.has(this.#pingCorrelation)) {
       this.#patience.limitSilence(nowMs, limits.pingIdleMs)
-      this.#pingCorrelation = this.#exchange.askAnyway(verbs.ping, [], Number.POSITIVE_INFINITY, ignore)
+      this.#pingCorrelation = this.#exchange.forceRequest(verbs.ping, [], Number.POSITIVE_INFINITY, ignore)
     }
   }
 
@@ -387,8 +387,8 @@ export class Link implements ReceivingLink, WireEvents {
   }
 
   #closeIfDone(): void {
-    const { asks, owed, output } = this.#exchange
-    if (this.farewell.isDone(asks.count, owed.size, output.isEmpty)) this.close('retired')
+    const { pending, owed, output } = this.#exchange
+    if (this.farewell.isDone(pending.count, owed.size, output.isEmpty)) this.close('retired')
   }
 
   #isOpen(): boolean {

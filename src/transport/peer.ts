@@ -154,7 +154,7 @@ export class Peer implements LinkOwner<Link> {
     else link.retire('leaving')
   }
 
-  onGoodbyeAnswered(link: Link): void {
+  onGoodbyeReply(link: Link): void {
     if (this.#retiring.has(link)) {
       this.#retiring.get(link)?.uncork()
       this.#retiring.set(link, undefined)

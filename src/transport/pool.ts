@@ -10,7 +10,7 @@ import { ConnectionPlaces } from './connection-places.ts'
 import { Link } from './link.ts'
 import { LinkContext, type LinkContextOptions } from './link-context.ts'
 import {
-  type Answered,
+  type Callback,
   type CloseReason,
   type LinkOwner,
   nothing,
@@ -156,20 +156,20 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     return false
   }
 
-  /** `answered` is called exactly once, at the end of this turn at the earliest. */
-  ask(
+  /** `callback` is called exactly once, at the end of this turn at the earliest. */
+  request(
     id: string,
     verb: VerbRow,
     fields: readonly unknown[],
     body: Buffer,
     deadlineMs: number,
-    answered: Answered,
+    callback: Callback,
     start = 0,
     end = body.length,
   ): void {
     const link = this.#linkTo(id)
-    if (link === undefined) this.context.fail(answered, 'closed', 'the peer is unreachable')
-    else link.ask(verb, fields, body, deadlineMs, answered, start, end)
+    if (link === undefined) this.context.fail(callback, 'closed', 'the peer is unreachable')
+    else link.request(verb, fields, body, deadlineMs, callback, start, end)
   }
 
   /**
@@ -276,7 +276,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
 
   onGoodbye(): void {}
 
-  onGoodbyeAnswered(): void {}
+  onGoodbyeReply(): void {}
 
   onClosed(link: Link): void {
     this.greetings.leave(link)

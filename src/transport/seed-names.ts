@@ -16,7 +16,7 @@ import type { Address } from './wires.ts'
 
 export interface SeedPorts extends Pick<Clock, 'monotonicMs' | 'after'> {
   /** All addresses of a name, or none and the reason. Calls back once, later. */
-  resolve(name: string, answered: (addresses: readonly string[], why?: string) => void): void
+  resolve(name: string, callback: (addresses: readonly string[], why?: string) => void): void
   /** A name that resolved before fails now, or resolves again. */
   onTrouble(name: string, why: string): void
   onRelief(name: string, addresses: readonly string[]): void
@@ -57,8 +57,8 @@ export class SeedNames {
   /** The last known addresses of each name. */
   readonly #found = new Map<string, readonly string[]>()
   readonly #troubled = new Set<string>()
-  #isAsking = false
-  #askedMs = Number.NEGATIVE_INFINITY
+  #isResolving = false
+  #lookupMs = Number.NEGATIVE_INFINITY
   #waitMs: number
   /** The highest number of living nodes so far; with fewer, a node is missing. */
   #most = 0
@@ -83,18 +83,18 @@ export class SeedNames {
   }
 
   /** Resolves every name. `done` is called when all lookups have ended; inside this call only if there are no names. */
-  ask(done: () => void): void {
+  lookUp(done: () => void): void {
     const names = [...new Set(this.#seeds.map(({ host }) => host))].filter((host) => !isLiteral(host))
     if (names.length === 0) return done()
-    this.#isAsking = true
-    this.#askedMs = this.#ports.monotonicMs()
+    this.#isResolving = true
+    this.#lookupMs = this.#ports.monotonicMs()
     let waiting = names.length
     for (const name of names) {
       this.#ports.resolve(name, (addresses, why = 'the name has no addresses') => {
         this.#onAnswer(name, addresses, why)
         waiting--
         if (waiting > 0) return
-        this.#isAsking = false
+        this.#isResolving = false
         done()
       })
     }
@@ -107,7 +107,7 @@ export class SeedNames {
     const look = (): void => {
       if (this.#isStopped) return
       if (this.#isDue(aliveCount())) {
-        this.ask(() => {
+        this.lookUp(() => {
           const { addresses } = this
           if (this.#isStopped || addresses.join() === known) return
           known = addresses.join()
@@ -132,13 +132,13 @@ export class SeedNames {
       this.#missingSinceMs = 0
     } else if (isFirstMiss) this.#missingSinceMs = nowMs
     else if (nowMs - this.#missingSinceMs > missedMs) this.#most = aliveCount
-    if (this.#isAsking) return false
+    if (this.#isResolving) return false
     if (isFirstMiss) return true
     if (aliveCount > 1) {
       this.#waitMs = aloneMs
-      return nowMs - this.#askedMs >= (aliveCount < this.#most ? intervalMs : calmMs)
+      return nowMs - this.#lookupMs >= (aliveCount < this.#most ? intervalMs : calmMs)
     }
-    if (nowMs - this.#askedMs < this.#waitMs) return false
+    if (nowMs - this.#lookupMs < this.#waitMs) return false
     this.#waitMs = Math.min(this.#waitMs * 2, intervalMs)
     return true
   }

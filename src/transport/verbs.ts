@@ -150,9 +150,9 @@ export const verbs = {
     answer: values,
   },
   /** What became of early replies: their number. Reply: the final replies, or nothing if the early ones were right. */
-  verdict: {
+  outcome: {
     number: 57,
-    name: 'verdict',
+    name: 'outcome',
     isPatient: true,
     fields: [isCount],
     bodyBytesMax: 0,

@@ -10,7 +10,7 @@ import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { RespSocket } from '../support/resp-socket.ts'
 import { contest, contestantOfLanes, contestOfNodes, type Figures } from './contest.ts'
-import { type Asking, slotMapOf } from './lanes.ts'
+import { type LoadShape, slotMapOf } from './lanes.ts'
 import { CONNECTIONS, KEY_SPACE } from './load.ts'
 import { bytesPerKey, geometricMean, inTurn, median, medianBy, startMs } from './measures.ts'
 import type { Report } from './report.ts'
@@ -79,7 +79,7 @@ export async function measureAgainst(
     const slow = new Set(middles().flatMap((one) => (ratioOf(one) > MEAN_MAX ? [one.row] : [])))
     await measure((row) => slow.has(row))
   }
-  tell(report, middles())
+  print(report, middles())
   return isFastEnough(middles())
 }
 
@@ -113,10 +113,10 @@ async function* loadsOfMeshes({ isWanted, rounds, theirs }: Task): AsyncGenerato
   try {
     const maps = await Promise.all(sides.map(({ ports }) => slotMapOf(ports[0]!)))
     for (const side of sides) await fill(side, KEY_SPACE, ['key:'])
-    const loads = wanted.map(({ asking, row }) => ({
+    const loads = wanted.map(({ shape, row }) => ({
       row,
-      requests: MESH_REQUESTS[asking.pipeline]!,
-      contestants: sides.map((side, i) => contestantOfLanes(side, maps[i]!, asking)),
+      requests: MESH_REQUESTS[shape.pipeline]!,
+      contestants: sides.map((side, i) => contestantOfLanes(side, maps[i]!, shape)),
     }))
     for (const { contestants, requests } of loads)
       for (const { run } of contestants) await run(requests * WARM_UP_ROUNDS)
@@ -128,12 +128,12 @@ async function* loadsOfMeshes({ isWanted, rounds, theirs }: Task): AsyncGenerato
 }
 
 /** A plain client sends a request to any node, a cluster-aware client to the primary of the key. */
-function meshLoads(): { readonly row: string; readonly asking: Asking }[] {
+function meshLoads(): { readonly row: string; readonly shape: LoadShape }[] {
   return PIPELINES.flatMap((pipeline) =>
     (['SET', 'GET'] as const).flatMap((command) =>
       (['any', 'direct'] as const).map((manner) => ({
         row: `mesh: ${command} at QUORUM, ${manner === 'any' ? 'plain' : 'aware'} client, pipeline ${pipeline}`,
-        asking: { command, connections: CONNECTIONS, pipeline, manner, greeting: AT_QUORUM },
+        shape: { command, connections: CONNECTIONS, pipeline, manner, greeting: AT_QUORUM },
       })),
     ),
   )
@@ -192,7 +192,7 @@ function isFastEnough(found: readonly Finding[]): boolean {
   return geometricMean(ratios) <= MEAN_MAX && Math.max(...ratios) <= ROW_MAX
 }
 
-function tell(report: Report, found: readonly Finding[]): void {
+function print(report: Report, found: readonly Finding[]): void {
   for (const { ours, rates, row, theirs, unit } of found) {
     if (rates !== undefined)
       report.add({ what: row, unit: 'requests/s', ours: rates[0], theirs: rates[1], isRate: true })

@@ -34,22 +34,22 @@ const READ_BYTES = 65_536
 export async function runLanes(lanes: readonly Lane[], batchCount: number): Promise<Course> {
   const waitsMs = new Float64Array(batchCount)
   let sent = 0
-  let answered = 0
+  let replyCount = 0
   const runners = lanes.map((lane) => new Runner(lane))
   try {
     await Promise.all(runners.map((runner) => runner.ready))
     const startedMs = performance.now()
     await new Promise<void>((resolve, reject) => {
-      const onAnswered = (runner: Runner, waitMs: number): void => {
-        waitsMs[answered++] = waitMs
-        if (answered === batchCount) resolve()
+      const onReply = (runner: Runner, waitMs: number): void => {
+        waitsMs[replyCount++] = waitMs
+        if (replyCount === batchCount) resolve()
         else if (sent < batchCount) {
           sent++
           runner.send()
         }
       }
       for (const runner of runners) {
-        runner.onAnswered = onAnswered
+        runner.onReply = onReply
         runner.onFailed = reject
         if (sent++ < batchCount) runner.send()
       }
@@ -66,7 +66,7 @@ export function percentile(sorted: Float64Array, share: number): number {
 }
 
 class Runner {
-  onAnswered: (runner: Runner, waitMs: number) => void = () => {}
+  onReply: (runner: Runner, waitMs: number) => void = () => {}
   onFailed: (error: Error) => void = () => {}
   /** Resolves when the lane is connected and its greeting, if any, is answered. */
   readonly ready: Promise<void>
@@ -82,7 +82,7 @@ class Runner {
     this.#socket = net.connect({ port: lane.port, host: '127.0.0.1', noDelay: true, onread })
     this.ready = new Promise((resolve, reject) => {
       this.onFailed = reject
-      this.onAnswered = () => resolve()
+      this.onReply = () => resolve()
       this.#socket.on('error', (error) => this.onFailed(error))
       this.#socket.on('close', () => this.onFailed(new Error(`port ${lane.port} has closed a connection`)))
       this.#socket.once('connect', () => {
@@ -112,7 +112,7 @@ class Runner {
     this.#dueBytes -= count
     if (this.#dueBytes < 0 || (buffer as Buffer).subarray(0, count).includes(this.#lane.errorMark ?? MINUS))
       this.onFailed(new Error(`answer: ${Buffer.from(buffer.subarray(0, count)).toString('latin1', 0, 200)}`))
-    else if (this.#dueBytes === 0) this.onAnswered(this, performance.now() - this.#sentMs)
+    else if (this.#dueBytes === 0) this.onReply(this, performance.now() - this.#sentMs)
     return true
   }
 }

@@ -6,7 +6,7 @@
  */
 import type { ChildServer } from '../support/child-server.ts'
 import { percentile, runLanes } from './closed-loop.ts'
-import { type Asking, lanesOf, type SlotMap } from './lanes.ts'
+import { type LoadShape, lanesOf, type SlotMap } from './lanes.ts'
 import { benchmark, prepare } from './load.ts'
 import { median, medianBy } from './measures.ts'
 import { type Side, sideOfOne } from './sides.ts'
@@ -94,12 +94,12 @@ export async function contestOfNodes(
 }
 
 /** The bench's own client, for what redis-benchmark cannot send. */
-export function contestantOfLanes(side: Side, map: SlotMap, asking: Asking): Contestant {
-  const lanes = lanesOf(side.ports, map, asking)
+export function contestantOfLanes(side: Side, map: SlotMap, shape: LoadShape): Contestant {
+  const lanes = lanesOf(side.ports, map, shape)
   return {
     side,
     async run(requests) {
-      const { seconds, waitsMs } = await runLanes(lanes, Math.ceil(requests / asking.pipeline))
+      const { seconds, waitsMs } = await runLanes(lanes, Math.ceil(requests / shape.pipeline))
       return {
         perSecond: requests / seconds,
         p50: percentile(waitsMs, 0.5),

@@ -16,7 +16,7 @@ export type SlotMap = readonly number[]
 /** Where a request goes: to any node, to the primary of the key, or to a node that is not the primary. */
 export type Manner = 'any' | 'direct' | 'proxied'
 
-export interface Asking {
+export interface LoadShape {
   readonly command: 'SET' | 'GET'
   readonly connections: number
   readonly pipeline: number
@@ -48,18 +48,18 @@ export async function slotMapOf(port: number): Promise<SlotMap> {
 }
 
 /** Assigns the connections to `ports` round-robin. */
-export function lanesOf(ports: readonly number[], map: SlotMap, asking: Asking): Lane[] {
-  const { command, connections, greeting, pipeline, waitEvery = 0 } = asking
+export function lanesOf(ports: readonly number[], map: SlotMap, shape: LoadShape): Lane[] {
+  const { command, connections, greeting, pipeline, waitEvery = 0 } = shape
   const waits = waitEvery === 0 ? 0 : pipeline / waitEvery
   const answerBytes = pipeline * ANSWER_BYTES[command] + waits * WAIT_ANSWER_BYTES
   return Array.from({ length: connections }, (_, i) => {
     const port = ports[i % ports.length]!
-    const batches = Array.from({ length: BATCHES }, () => batch(port, map, asking))
+    const batches = Array.from({ length: BATCHES }, () => batch(port, map, shape))
     return { port, batches, answerBytes, greeting: greeting && encodeRequest(greeting) }
   })
 }
 
-function batch(port: number, map: SlotMap, { command, manner, pipeline, waitEvery = 0 }: Asking): Buffer {
+function batch(port: number, map: SlotMap, { command, manner, pipeline, waitEvery = 0 }: LoadShape): Buffer {
   const parts: Buffer[] = []
   for (let i = 1; i <= pipeline; i++) {
     const key = drawKey(port, map, manner)

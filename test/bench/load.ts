@@ -68,9 +68,9 @@ export function loadKeys(port: number, count: number, valueBytes: number, prefix
   )
   const numberEnd = one.indexOf(prefix) + prefix.length + 12
   let sent = 0
-  let answeredBytes = 0
+  let repliedBytes = 0
   const send = (): void => {
-    while (sent < count && sent - answeredBytes / OK_BYTES < BATCH * BATCHES_IN_FLIGHT) {
+    while (sent < count && sent - repliedBytes / OK_BYTES < BATCH * BATCHES_IN_FLIGHT) {
       const size = Math.min(BATCH, count - sent)
       const batch = Buffer.alloc(one.length * size)
       for (let index = 0; index < size; index++) {
@@ -87,8 +87,8 @@ export function loadKeys(port: number, count: number, valueBytes: number, prefix
   socket.once('error', reject)
   socket.on('data', (chunk: Buffer) => {
     if (chunk[0] === 45) reject(new Error(chunk.toString('latin1', 0, 200)))
-    answeredBytes += chunk.length
-    if (answeredBytes < count * OK_BYTES) return send()
+    repliedBytes += chunk.length
+    if (repliedBytes < count * OK_BYTES) return send()
     socket.destroy()
     resolve((performance.now() - started) / 1000)
   })

@@ -71,10 +71,10 @@ function run(port: number, pipeline: Pipeline): Promise<void> {
     const { count, replyBytes } = pipeline
     const socket = net.connect({ port, host: '127.0.0.1' })
     let sent = 0
-    let answered = 0
+    let replyCount = 0
     let rest: Buffer = Buffer.alloc(0)
     const send = (): void => {
-      while (sent < count && sent - answered < BATCH * BATCHES_IN_FLIGHT) {
+      while (sent < count && sent - replyCount < BATCH * BATCHES_IN_FLIGHT) {
         const end = Math.min(sent + BATCH, count)
         let text = ''
         for (; sent < end; sent++) text += pipeline.request(sent)
@@ -84,18 +84,18 @@ function run(port: number, pipeline: Pipeline): Promise<void> {
     socket.setNoDelay(true)
     socket.once('connect', send)
     socket.once('error', reject)
-    socket.once('close', () => reject(new Error(`closed after ${answered} of ${count} replies`)))
+    socket.once('close', () => reject(new Error(`closed after ${replyCount} of ${count} replies`)))
     socket.on('data', (chunk: Buffer) => {
       const bytes = rest.length === 0 ? chunk : Buffer.concat([rest, chunk])
       let at = 0
       try {
-        for (; at + replyBytes <= bytes.length; at += replyBytes) pipeline.check(answered++, bytes, at)
+        for (; at + replyBytes <= bytes.length; at += replyBytes) pipeline.check(replyCount++, bytes, at)
       } catch (error) {
         socket.destroy()
         return reject(error as Error)
       }
       rest = bytes.subarray(at)
-      if (answered < count) return send()
+      if (replyCount < count) return send()
       socket.destroy()
       resolve()
     })
@@ -130,17 +130,18 @@ async function load(server: ChildServer, from: number, count: number): Promise<n
 async function readSample(server: ChildServer): Promise<number> {
   const started = performance.now()
   const prng = new Prng(1)
-  const asked = Uint32Array.from({ length: sampleCount }, () => prng.below(keyCount))
+  const sampled = Uint32Array.from({ length: sampleCount }, () => prng.below(keyCount))
   await run(server.port, {
     count: sampleCount,
     replyBytes: '$8\r\n12345678\r\n'.length,
     request: (i) => {
-      const key = keyOf(asked[i]!)
+      const key = keyOf(sampled[i]!)
       return `*2\r\n$3\r\nGET\r\n$${key.length}\r\n${key}\r\n`
     },
     check: (i, chunk, at) => {
       const found = chunk.toString('latin1', at + 4, at + 12)
-      if (found !== valueFor(asked[i]!)) throw new Error(`${keyOf(asked[i]!)} is ${JSON.stringify(found)}`)
+      if (found !== valueFor(sampled[i]!))
+        throw new Error(`${keyOf(sampled[i]!)} is ${JSON.stringify(found)}`)
     },
   })
   return (performance.now() - started) / 1000

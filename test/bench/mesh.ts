@@ -8,7 +8,7 @@
 import type { Reply } from '../support/reply.ts'
 import { RespSocket } from '../support/resp-socket.ts'
 import { type Contestant, contest, contestantOfLanes, type Figures } from './contest.ts'
-import { type Asking, type Manner, type SlotMap, slotMapOf } from './lanes.ts'
+import { type LoadShape, type Manner, type SlotMap, slotMapOf } from './lanes.ts'
 import { CONNECTIONS, KEY_SPACE, redisBenchmark } from './load.ts'
 import type { Report, Row } from './report.ts'
 import { fill, type Side, startInProcess, startMesh, startRedis } from './sides.ts'
@@ -99,10 +99,10 @@ class MeshBench {
   async confirmedSets(): Promise<void> {
     for (const pipeline of [1, 16]) {
       const what = `SET 3 B, pipeline ${pipeline}, confirmed`
-      const asking = { command: 'SET', connections: CONNECTIONS, pipeline } as const
-      const ours = this.#lanes(this.#mesh, { ...asking, manner: 'direct' })
-      const each = this.#lanes(this.#redis, { ...asking, manner: 'any', waitEvery: 1 })
-      const last = this.#lanes(this.#redis, { ...asking, manner: 'any', waitEvery: pipeline })
+      const shape = { command: 'SET', connections: CONNECTIONS, pipeline } as const
+      const ours = this.#lanes(this.#mesh, { ...shape, manner: 'direct' })
+      const each = this.#lanes(this.#redis, { ...shape, manner: 'any', waitEvery: 1 })
+      const last = this.#lanes(this.#redis, { ...shape, manner: 'any', waitEvery: pipeline })
       const contestants = pipeline === 1 ? [ours, each] : [ours, each, last]
       const [a, b, c] = await this.#contest(contestants, WAIT_REQUESTS[pipeline]!)
       this.#rate(what, a!, b!, 'SET, WAIT 1 of redis-server', CONFIRMED[pipeline])
@@ -182,12 +182,12 @@ class MeshBench {
   /** One request in flight per node; reads and writes at QUORUM. */
   #one(side: Side, command: 'SET' | 'GET', manner: Manner, map = this.#map): Contestant {
     const greeting = ['MESH', 'CONSISTENCY', 'READ', 'QUORUM', 'WRITE', 'QUORUM']
-    const asking = { command, connections: LATENCY_CONNECTIONS, pipeline: 1, manner, greeting }
-    return this.#lanes(side, asking, map)
+    const shape = { command, connections: LATENCY_CONNECTIONS, pipeline: 1, manner, greeting }
+    return this.#lanes(side, shape, map)
   }
 
-  #lanes(side: Side, asking: Asking, map = this.#map): Contestant {
-    return contestantOfLanes(side, map, asking)
+  #lanes(side: Side, shape: LoadShape, map = this.#map): Contestant {
+    return contestantOfLanes(side, map, shape)
   }
 
   // Report

@@ -39,7 +39,7 @@ class PatternLoad {
   readonly #isMesh: boolean
   readonly #errors: Errors = new Map()
   #waitsMs: number[] = []
-  #answered = 0
+  #replyCount = 0
   #turns = 0
   #endMs = Number.POSITIVE_INFINITY
 
@@ -53,14 +53,14 @@ class PatternLoad {
     try {
       const clients = connections.map((connection) => this.#clientOf(connection))
       await Promise.all(connections.map((connection) => this.#greet(connection)))
-      for (const command of this.#pattern.prepare) await clients[0]!.ask(...command)
-      this.#answered = 0
+      for (const command of this.#pattern.prepare) await clients[0]!.request(...command)
+      this.#replyCount = 0
       this.#waitsMs = []
       this.#endMs = performance.now() + seconds * 1000
       await Promise.all(Array.from({ length: loops }, (_, i) => this.#loop(clients[i % clients.length]!)))
       const waits = Float64Array.from(this.#waitsMs).sort()
       const p99Ms = waits.length === 0 ? ANSWER_MS : percentile(waits, 0.99)
-      return { perSecond: this.#answered / seconds, p99Ms, errors: this.#errors }
+      return { perSecond: this.#replyCount / seconds, p99Ms, errors: this.#errors }
     } finally {
       for (const connection of connections) connection.disconnect()
     }
@@ -92,7 +92,7 @@ class PatternLoad {
 
   #clientOf(connection: Redis): Client {
     return {
-      ask: (name, ...words) => this.#measure(() => connection.call(name, ...words)),
+      request: (name, ...words) => this.#measure(() => connection.call(name, ...words)),
       transaction: (...commands) => this.#measure(() => execute(connection, commands)),
     }
   }
@@ -101,7 +101,7 @@ class PatternLoad {
     const sentMs = performance.now()
     try {
       const answer = await send()
-      if (performance.now() < this.#endMs) this.#answered++
+      if (performance.now() < this.#endMs) this.#replyCount++
       return answer
     } catch (error) {
       this.#fail(error as Error)

@@ -9,7 +9,7 @@ export type Command = readonly [name: string, ...args: Word[]]
 
 export interface Client {
   /** Returns undefined when the command has failed: the failure is counted, and the pattern goes on. */
-  ask(...command: Command): Promise<unknown>
+  request(...command: Command): Promise<unknown>
   /** MULTI, the commands, EXEC. */
   transaction(...commands: readonly Command[]): Promise<unknown>
 }
@@ -39,59 +39,59 @@ function filled(command: Command, count: number, wordsOf: (i: number) => readonl
 
 const spread = (n: number, i: number): string => `key:${(n * 7919 + i * 104_729) % KEY_SPACE}`
 
-async function readAndWrite({ ask }: Client, n: number, key: string): Promise<void> {
-  await ask('GET', key)
-  await ask('SET', key, `value ${n}`)
+async function readAndWrite({ request }: Client, n: number, key: string): Promise<void> {
+  await request('GET', key)
+  await request('SET', key, `value ${n}`)
 }
 
 export const PATTERNS: readonly Pattern[] = [
   {
     name: 'locks',
     prepare: [['DEL', 'locks']],
-    async turn({ ask }, n) {
-      const isHeld = (await ask('SET', 'locks', `owner ${n}`, 'NX', 'PX', 5)) === 'OK'
+    async turn({ request }, n) {
+      const isHeld = (await request('SET', 'locks', `owner ${n}`, 'NX', 'PX', 5)) === 'OK'
       // About half of the lock holders let the lock expire.
-      if (isHeld && n % 2 === 0) await ask('DEL', 'locks')
+      if (isHeld && n % 2 === 0) await request('DEL', 'locks')
     },
   },
   {
     name: 'counters',
     prepare: [['DEL', 'counters']],
-    async turn({ ask }) {
-      await ask('INCR', 'counters')
-      await ask('INCRBY', 'counters', 5)
-      await ask('GET', 'counters')
+    async turn({ request }) {
+      await request('INCR', 'counters')
+      await request('INCRBY', 'counters', 5)
+      await request('GET', 'counters')
     },
   },
   {
     name: 'tags',
     prepare: [['DEL', 'tags'], ...filled(['SADD', 'tags'], KNOWN_TAGS, (i) => [`known ${i}`])],
-    turn: ({ ask }, n) => ask('SADD', 'tags', `known ${n % KNOWN_TAGS}`, `new ${n}`),
+    turn: ({ request }, n) => request('SADD', 'tags', `known ${n % KNOWN_TAGS}`, `new ${n}`),
   },
   {
     name: 'leaderboards',
     prepare: [['DEL', 'leaderboards']],
-    async turn({ ask }, n) {
-      await ask('ZADD', 'leaderboards', (n * 7919) % 100_000, `player ${n % 1000}`)
-      await ask('ZREVRANGE', 'leaderboards', 0, 9)
+    async turn({ request }, n) {
+      await request('ZADD', 'leaderboards', (n * 7919) % 100_000, `player ${n % 1000}`)
+      await request('ZREVRANGE', 'leaderboards', 0, 9)
     },
   },
   {
     name: 'feeds',
     prepare: [['DEL', 'feeds']],
-    async turn({ ask }, n) {
-      await ask('LPUSH', 'feeds', `post ${n}`)
-      await ask('LTRIM', 'feeds', 0, 99)
-      await ask('LRANGE', 'feeds', 0, 9)
+    async turn({ request }, n) {
+      await request('LPUSH', 'feeds', `post ${n}`)
+      await request('LTRIM', 'feeds', 0, 99)
+      await request('LRANGE', 'feeds', 0, 9)
     },
   },
   {
     name: 'sessions',
     prepare: [['DEL', 'sessions']],
-    async turn({ ask }, n) {
-      await ask('HSET', 'sessions', 'user', 'ann', 'page', n, 'theme', 'dark')
-      await ask('EXPIRE', 'sessions', 1800)
-      await ask('HGETALL', 'sessions')
+    async turn({ request }, n) {
+      await request('HSET', 'sessions', 'user', 'ann', 'page', n, 'theme', 'dark')
+      await request('EXPIRE', 'sessions', 1800)
+      await request('HGETALL', 'sessions')
     },
   },
   {
@@ -100,36 +100,36 @@ export const PATTERNS: readonly Pattern[] = [
       ['DEL', 'large-hash'],
       ...filled(['HSET', 'large-hash'], HASH_FIELDS, (i) => [`field ${i}`, 'value']),
     ],
-    async turn({ ask }, n) {
+    async turn({ request }, n) {
       // Half of these fields are there already.
-      await ask('HSETNX', 'large-hash', `field ${n % (2 * HASH_FIELDS)}`, 'value')
-      await ask('HGET', 'large-hash', `field ${(n * 7919) % HASH_FIELDS}`)
+      await request('HSETNX', 'large-hash', `field ${n % (2 * HASH_FIELDS)}`, 'value')
+      await request('HGET', 'large-hash', `field ${(n * 7919) % HASH_FIELDS}`)
     },
   },
   {
     name: 'queues',
     prepare: [['DEL', '{queues}:waiting', '{queues}:running']],
-    async turn({ ask }, n) {
-      await ask('LPUSH', '{queues}:waiting', `job ${n}`)
-      await ask('LMOVE', '{queues}:waiting', '{queues}:running', 'RIGHT', 'LEFT')
-      await ask('RPOP', '{queues}:running')
+    async turn({ request }, n) {
+      await request('LPUSH', '{queues}:waiting', `job ${n}`)
+      await request('LMOVE', '{queues}:waiting', '{queues}:running', 'RIGHT', 'LEFT')
+      await request('RPOP', '{queues}:running')
     },
   },
   {
     name: 'bitmaps',
     prepare: [['DEL', 'bitmaps']],
-    async turn({ ask }, n) {
-      await ask('SETBIT', 'bitmaps', (n * 7919) % 100_000, 1)
-      await ask('BITCOUNT', 'bitmaps')
+    async turn({ request }, n) {
+      await request('SETBIT', 'bitmaps', (n * 7919) % 100_000, 1)
+      await request('BITCOUNT', 'bitmaps')
     },
   },
   {
     name: 'large-values',
     prepare: [['SET', 'large-values', LARGE_VALUE]],
-    async turn({ ask }, n) {
+    async turn({ request }, n) {
       const condition = n % 4 === 0 ? ['NX'] : []
-      await ask('SET', 'large-values', LARGE_VALUE, ...condition)
-      await ask('GET', 'large-values')
+      await request('SET', 'large-values', LARGE_VALUE, ...condition)
+      await request('GET', 'large-values')
     },
   },
   {
@@ -151,60 +151,60 @@ export const PATTERNS: readonly Pattern[] = [
   {
     name: 'many-keys',
     prepare: filled(['MSET'], KEY_SPACE, (i) => [`key:${i}`, 'value']),
-    async turn({ ask }, n) {
-      await ask('MGET', ...Array.from({ length: 20 }, (_, i) => spread(n, i)))
-      await ask('MSET', ...Array.from({ length: 10 }, (_, i) => [spread(n, i), `value ${n}`]).flat())
+    async turn({ request }, n) {
+      await request('MGET', ...Array.from({ length: 20 }, (_, i) => spread(n, i)))
+      await request('MSET', ...Array.from({ length: 10 }, (_, i) => [spread(n, i), `value ${n}`]).flat())
     },
   },
   {
     name: 'rate-limiters',
     prepare: [['DEL', 'rate-limiters']],
-    async turn({ ask }) {
-      await ask('INCR', 'rate-limiters')
-      await ask('EXPIRE', 'rate-limiters', 1, 'NX')
-      await ask('PTTL', 'rate-limiters')
+    async turn({ request }) {
+      await request('INCR', 'rate-limiters')
+      await request('EXPIRE', 'rate-limiters', 1, 'NX')
+      await request('PTTL', 'rate-limiters')
     },
   },
   {
     name: 'tokens',
     prepare: [['DEL', 'tokens']],
-    async turn({ ask }, n) {
-      await ask('GETSET', 'tokens', `token ${n}`)
-      await ask('GETDEL', 'tokens')
+    async turn({ request }, n) {
+      await request('GETSET', 'tokens', `token ${n}`)
+      await request('GETDEL', 'tokens')
     },
   },
   {
     name: 'idempotency-keys',
     prepare: [['DEL', 'idempotency-keys']],
-    async turn({ ask }, n) {
-      await ask('SADD', 'idempotency-keys', `request ${n % 1000}`)
-      await ask('SREM', 'idempotency-keys', `request ${(n + 500) % 1000}`)
+    async turn({ request }, n) {
+      await request('SADD', 'idempotency-keys', `request ${n % 1000}`)
+      await request('SREM', 'idempotency-keys', `request ${(n + 500) % 1000}`)
     },
   },
   {
     name: 'sliding-windows',
     prepare: [['DEL', 'sliding-windows']],
-    async turn({ ask }, n) {
-      await ask('ZADD', 'sliding-windows', n, `request ${n}`)
-      await ask('ZREMRANGEBYSCORE', 'sliding-windows', '-inf', n - 1000)
-      await ask('ZCARD', 'sliding-windows')
+    async turn({ request }, n) {
+      await request('ZADD', 'sliding-windows', n, `request ${n}`)
+      await request('ZREMRANGEBYSCORE', 'sliding-windows', '-inf', n - 1000)
+      await request('ZCARD', 'sliding-windows')
     },
   },
   {
     name: 'cache-aside',
     prepare: [['DEL', ...Array.from({ length: 10 }, (_, i) => `cache-aside:${i}`)]],
-    async turn({ ask }, n) {
+    async turn({ request }, n) {
       const key = `cache-aside:${n % 10}`
-      if ((await ask('GET', key)) === null) await ask('SET', key, `page ${n}`, 'EX', 1)
+      if ((await request('GET', key)) === null) await request('SET', key, `page ${n}`, 'EX', 1)
     },
   },
   {
     name: 'presence',
     prepare: [['DEL', 'presence']],
-    async turn({ ask }) {
-      await ask('SETEX', 'presence', 30, 'online')
-      await ask('EXISTS', 'presence')
-      await ask('TTL', 'presence')
+    async turn({ request }) {
+      await request('SETEX', 'presence', 30, 'online')
+      await request('EXISTS', 'presence')
+      await request('TTL', 'presence')
     },
   },
 ]

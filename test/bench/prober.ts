@@ -11,7 +11,7 @@ const INTERVAL_MS = 1
 
 const waits: number[] = []
 const sentAt: number[] = []
-let answeredBytes = 0
+let repliedBytes = 0
 let ownLatenessMs = 0
 let lastTick = performance.now()
 
@@ -19,8 +19,8 @@ const socket = net.connect({ port: Number(process.argv[2]), host: '127.0.0.1' })
 socket.setNoDelay(true)
 socket.on('data', (chunk: Buffer) => {
   const now = performance.now()
-  answeredBytes += chunk.length
-  while (waits.length < Math.floor(answeredBytes / PONG_BYTES)) waits.push(now - sentAt[waits.length]!)
+  repliedBytes += chunk.length
+  while (waits.length < Math.floor(repliedBytes / PONG_BYTES)) waits.push(now - sentAt[waits.length]!)
 })
 socket.once('connect', () => {
   lastTick = performance.now()

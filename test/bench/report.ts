@@ -53,8 +53,8 @@ export class Report {
     const cells = [what, format(ours), format(theirs), (ours / theirs).toFixed(2)]
     if (this.#columns === 'ours and targets') {
       const bound = target === undefined ? '' : `${isRate ? '>=' : '<='} ${target}`
-      const verdict = { true: 'yes', false: '**no**', undefined: '' }[`${holds(row)}`]!
-      cells.push(bound, verdict, unit, against ?? '')
+      const outcome = { true: 'yes', false: '**no**', undefined: '' }[`${holds(row)}`]!
+      cells.push(bound, outcome, unit, against ?? '')
     } else cells.push(unit)
     return `| ${cells.join(' | ')} |`
   }

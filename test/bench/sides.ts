@@ -212,7 +212,7 @@ async function quietMesh(ports: readonly number[]): Promise<void> {
 }
 
 /** Polls until the condition is true; an exception counts as false. Throws after the deadline. */
-async function until(claim: () => Promise<boolean>, complaint: string): Promise<void> {
+async function until(claim: () => Promise<boolean>, message: string): Promise<void> {
   const deadlineMs = performance.now() + DEADLINE_MS
   for (let reason = ''; ; await pause(LOOK_MS)) {
     try {
@@ -220,7 +220,7 @@ async function until(claim: () => Promise<boolean>, complaint: string): Promise<
     } catch (error) {
       reason = String(error)
     }
-    if (performance.now() > deadlineMs) throw new Error(`${complaint} ${reason}`)
+    if (performance.now() > deadlineMs) throw new Error(`${message} ${reason}`)
   }
 }
 

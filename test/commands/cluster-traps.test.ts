@@ -34,11 +34,11 @@ test('CLUSTER SLOTS covers every slot, for any number of nodes and copies and an
       const roles = new SlotRoles(ids[0]!, belief, { onRecovering() {}, onLost() {} }, () => 3000)
       const placement = placementOf(members, { replicationFactor })
       roles.update(placement, 0)
-      const told = new SlotRanges(roles)
-      assert.equal(covered(told.of(ids)), SLOTS)
+      const ranges = new SlotRanges(roles)
+      assert.equal(covered(ranges.of(ids)), SLOTS)
       for (const id of ids.slice(0, Math.ceil(count / 2))) gone.add(id)
       roles.update(placement, 1)
-      assert.equal(covered(told.of(ids)), SLOTS, 'slots without anybody to act keep their owners')
+      assert.equal(covered(ranges.of(ids)), SLOTS, 'slots without anybody to act keep their owners')
     }
   }
   // The defect: as many equal segments as fit, and the remaining slots have no owner.
@@ -50,14 +50,14 @@ test('the fourth element of a node in CLUSTER SLOTS is a list, even if it is emp
   const nodes = ['a', 'b'].map((letter) => member(letter))
   const stage = new Stage({}, meshOf(nodes, [{ first: 0, last: SLOTS - 1, owners: [0, 1] }]))
   const [range] = stage.say('CLUSTER SLOTS').value as readonly Reply[]
-  const told = (range!.value as readonly Reply[]).slice(2)
-  assert.equal(told.length, 2)
-  for (const node of told) {
+  const listed = (range!.value as readonly Reply[]).slice(2)
+  assert.equal(listed.length, 2)
+  for (const node of listed) {
     const metadata = (node.value as readonly Reply[])[3]
     // The defect: nil, which clients cannot iterate.
     assert.deepEqual([metadata!.type, metadata!.value], ['array', []])
   }
-  assert.equal(((told[0]!.value as readonly Reply[])[2] as Reply).value, idOf('a'))
+  assert.equal(((listed[0]!.value as readonly Reply[])[2] as Reply).value, idOf('a'))
 })
 
 test('a node that listens on every address is shown with a reachable address', () => {

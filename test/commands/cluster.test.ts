@@ -203,13 +203,13 @@ test('CLUSTER LINKS describes each connection', () => {
 })
 
 test('MEET, FORGET, RESET and FAILOVER forward the request, and return the reason of a refusal', () => {
-  const asked: string[] = []
+  const requests: string[] = []
   const mesh = meshOf(THREE, RANGES, {
-    meet: (host, busPort) => void asked.push(`meet ${host} ${busPort}`),
+    meet: (host, busPort) => void requests.push(`meet ${host} ${busPort}`),
     // E is no longer a member, but recovery may still wait for its data.
     forget: (id) =>
-      id === B || id === idOf('e') ? void asked.push(`forget ${id}`) : `ERR Unknown node ${id}`,
-    leave: () => void asked.push('leave'),
+      id === B || id === idOf('e') ? void requests.push(`forget ${id}`) : `ERR Unknown node ${id}`,
+    leave: () => void requests.push('leave'),
     failover: () => 'ERR nobody could take over',
     failureReports: (id) => (id === B ? 2 : 0),
   })
@@ -227,7 +227,7 @@ test('MEET, FORGET, RESET and FAILOVER forward the request, and return the reaso
   assert.equal(stage.text('CLUSTER RESET hard'), 'OK')
   assert.equal(stage.text('CLUSTER FAILOVER FORCE'), 'ERR nobody could take over')
   assert.equal(stage.text(`CLUSTER COUNT-FAILURE-REPORTS ${B}`), '2')
-  assert.deepEqual(asked, [
+  assert.deepEqual(requests, [
     'meet 10.0.0.9 17000',
     'meet nine.example 7009',
     `forget ${B}`,

@@ -68,7 +68,7 @@ for (const hasSmallLimits of [false, true]) {
     const pair = new EffectPair(seed)
     if (hasSmallLimits) shrinkLimits(pair)
     const recent: string[] = []
-    const told = (): string => `SEED=${seed}\n${recent.slice(-8).join('\n')}`
+    const context = (): string => `SEED=${seed}\n${recent.slice(-8).join('\n')}`
     for (let i = 0; i < REQUESTS; i++) {
       const argv = bytesOf(draw(random))
       const isForAll = RUN_BY_EVERY_NODE.test(String(argv[0]))
@@ -80,17 +80,17 @@ for (const hasSmallLimits of [false, true]) {
       const outcomes = pair.replay(pair.takeEffects())
       assert.ok(
         outcomes.every((outcome) => outcome === 'applied'),
-        `${outcomes.join()} ${told()}`,
+        `${outcomes.join()} ${context()}`,
       )
       if (random.chance(0.02)) pair.b.expiry.run(pair.nowMs, 1e9)
       if (i % 50 !== 0) continue
       pair.expireAll()
-      assert.deepEqual(dump(pair.b.space), dump(pair.a.space), told())
+      assert.deepEqual(dump(pair.b.space), dump(pair.a.space), context())
     }
     pair.expireAll()
-    assert.deepEqual(dump(pair.b.space), dump(pair.a.space), told())
+    assert.deepEqual(dump(pair.b.space), dump(pair.a.space), context())
     const [ofA, ofB] = digestsOf(pair)
-    assert.deepEqual(ofB, ofA, told())
+    assert.deepEqual(ofB, ofA, context())
     assert.deepEqual([...pair.b.space.keyCount], [...pair.a.space.keyCount])
     assert.deepEqual([...pair.b.space.expiries.perDatabase], [...pair.a.space.expiries.perDatabase])
   })

@@ -12,7 +12,7 @@ const RANGES = [
   { first: 8192, last: 16383, owners: [1] },
 ]
 
-function standing(slot: number): SlotStatus {
+function status(slot: number): SlotStatus {
   return {
     slot,
     owners: [
@@ -26,7 +26,7 @@ function standing(slot: number): SlotStatus {
 }
 
 function stageOf(changes: Partial<MeshInterface> = {}): Stage {
-  return new Stage({}, meshOf(NODES, RANGES, { explainSlot: standing, ...changes }))
+  return new Stage({}, meshOf(NODES, RANGES, { explainSlot: status, ...changes }))
 }
 
 test('MESH MEMBERS returns the nodes and their health', () => {
@@ -69,7 +69,7 @@ test('MESH OWNERS and EXPLAIN return the owners of a key, and which node serves 
     'slot', 12182, 'state', 'elsewhere', 'owners', ['node-b', 'node-a'], 'acting-primary', 'node-a', 'served-here', 'yes',
     'explanation', 'node-b is suspected',
   ])
-  const unserved = stageOf({ explainSlot: (slot) => ({ ...standing(slot), primaryId: undefined }) })
+  const unserved = stageOf({ explainSlot: (slot) => ({ ...status(slot), primaryId: undefined }) })
   assert.equal((plain(unserved.say('MESH EXPLAIN foo')) as unknown[])[7], 'none')
   assert.equal(stage.text('MESH EXPLAIN SPLIT'), 'nothing is split')
   assert.equal(stage.text('MESH EXPLAIN split'), 'nothing is split')
@@ -161,7 +161,7 @@ test('MESH REPAIR starts comparisons of all slots or of one, and returns their r
       cycleTimes: [{ upToMs: 8, count: 2 }],
       owners: [
         {
-          ...{ nodeId: idOf('b'), state: 'waiting', verdict: 'clean', intervalMs: 30_000 },
+          ...{ nodeId: idOf('b'), state: 'waiting', outcome: 'clean', intervalMs: 30_000 },
           ...{ dueInMs: 5, comparedMsAgo: -1, slotsLeft: 0 },
         },
       ],

@@ -26,9 +26,9 @@ test('a leaving node returns a node that stays', () => {
 
 test('the other nodes are listed as sentinels, with a flag if they have failed, and there are no replicas', () => {
   const stage = new Stage({}, meshOf([member('a'), member('b'), member('c', { health: 'failed' })], []))
-  const told = (plain(stage.say('SENTINEL SENTINELS x')) as unknown[]).map(fieldsOf)
+  const listed = (plain(stage.say('SENTINEL SENTINELS x')) as unknown[]).map(fieldsOf)
   assert.deepEqual(
-    told.map(({ flags, ip }) => [ip, flags]),
+    listed.map(({ flags, ip }) => [ip, flags]),
     [
       ['10.0.0.2', 'sentinel'],
       ['10.0.0.3', 's_down,sentinel,disconnected'],

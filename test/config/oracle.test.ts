@@ -20,7 +20,7 @@ const OUR_DEFAULTS: Readonly<Record<string, string>> = {
   'active-defrag-threshold-upper': 'resident memory is to stay near the limit',
 }
 
-const TOLD_AT_START = 'peers are told where the node is when it joins'
+const ANNOUNCED_AT_START = 'peers are told where the node is when it joins'
 
 /** Directives whose CONFIG SET differs, with the reason. */
 const OUR_CHANGES: Readonly<Record<string, string>> = {
@@ -28,9 +28,9 @@ const OUR_CHANGES: Readonly<Record<string, string>> = {
   bind: 'the listening socket is opened once, at start',
   dir: 'the directory the oracle was started in',
   'replica-priority': 'members agree about it when the node joins',
-  'cluster-announce-ip': TOLD_AT_START,
-  'cluster-announce-port': TOLD_AT_START,
-  'cluster-announce-bus-port': TOLD_AT_START,
+  'cluster-announce-ip': ANNOUNCED_AT_START,
+  'cluster-announce-port': ANNOUNCED_AT_START,
+  'cluster-announce-bus-port': ANNOUNCED_AT_START,
   'slave-priority': 'members agree about it when the node joins',
   activedefrag: 'the oracle refuses for want of its own allocator',
   'repl-backlog-size': 'accepted without effect; the oracle rounds up to what it allocates',

@@ -329,8 +329,8 @@ class Stage {
    * the key.
    */
   private async listenEverywhere({ argv, client }: Action): Promise<void> {
-    const [asked, ...others] = (await this.server.connectAll?.()) ?? []
-    asked?.destroy()
+    const [target, ...others] = (await this.server.connectAll?.()) ?? []
+    target?.destroy()
     for (const other of others) {
       if (this.protocol === 3) await other.call('HELLO', '3')
       other.send(encodeRequest(argv))

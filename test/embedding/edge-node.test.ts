@@ -5,7 +5,7 @@ import { type EmbeddedNode, startMesh, startNode } from '../../src/index.ts'
 import type { Finding, Overview } from '../../src/mesh/management/reports.ts'
 import { pause } from '../soak/workload.ts'
 
-async function ask<Body>({ httpUrl }: EmbeddedNode, path: string, body?: unknown): Promise<Body> {
+async function request<Body>({ httpUrl }: EmbeddedNode, path: string, body?: unknown): Promise<Body> {
   const post = { method: 'POST', body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }
   return (await (await fetch(httpUrl + path, body === undefined ? {} : post)).json()) as Body
 }
@@ -14,16 +14,19 @@ test('an embedded edge node serves REST, shows its mesh, and passes the checkup'
   const mesh = await startMesh({ nodes: 2, replicationFactor: 2 })
   context.after(() => mesh.close())
   const edge = await mesh.add({ id: 'edge', virtualNodes: 0, replicationFactor: 3 })
-  assert.deepEqual(await ask(edge, '/', ['SET', 'k', 'v']), { result: 'OK' })
-  assert.deepEqual(await ask(mesh.nodes[0], '/get/k'), { result: 'v' })
-  const { nodes, replicationFactor } = await ask<Overview>(edge, '/cluster/overview')
+  assert.deepEqual(await request(edge, '/', ['SET', 'k', 'v']), { result: 'OK' })
+  assert.deepEqual(await request(mesh.nodes[0], '/get/k'), { result: 'v' })
+  const { nodes, replicationFactor } = await request<Overview>(edge, '/cluster/overview')
   assert.deepEqual([replicationFactor, ...nodes.map(({ name }) => name)], [2, 'edge', 'node-1', 'node-2'])
-  const { findings } = await ask<{ findings: Finding[] }>(edge, '/cluster/doctor')
+  const { findings } = await request<{ findings: Finding[] }>(edge, '/cluster/doctor')
   assert.deepEqual(
     findings.filter(({ level }) => level !== 'ok'),
     [],
   )
-  assert.match((await ask<{ error: string }>(edge, '/cluster/leave', { node: 'edge' })).error, /no member/)
+  assert.match(
+    (await request<{ error: string }>(edge, '/cluster/leave', { node: 'edge' })).error,
+    /no member/,
+  )
 })
 
 test('an edge node follows a data node that restarts with another id', {
@@ -36,6 +39,6 @@ test('an edge node follows a data node that restarts with another id', {
   await first.kill()
   const second = await startNode({ mesh: true, busPort: Number(first.busAddress.split(':')[1]) })
   context.after(() => second.kill())
-  await ask(second, '/', ['SET', 'k', 'second'])
-  while ((await ask<{ result?: string }>(edge, '/get/k')).result !== 'second') await pause(50)
+  await request(second, '/', ['SET', 'k', 'second'])
+  while ((await request<{ result?: string }>(edge, '/get/k')).result !== 'second') await pause(50)
 })

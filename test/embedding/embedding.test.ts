@@ -10,7 +10,7 @@ import { type EmbeddedNode, startMesh, startNode } from '../../src/index.ts'
 import { eventually } from '../process/attended.ts'
 
 /** The replies to these commands, as text. */
-async function ask({ host, port, url }: EmbeddedNode, ...commands: string[]): Promise<string[]> {
+async function request({ host, port, url }: EmbeddedNode, ...commands: string[]): Promise<string[]> {
   const password = decodeURIComponent(new URL(url).password)
   const client = await connect({ host, port, deadlineMs: 60_000, ...(password && { password }) })
   const replies = await client.pipeline(commands.map((command) => command.split(' ')))
@@ -20,9 +20,9 @@ async function ask({ host, port, url }: EmbeddedNode, ...commands: string[]): Pr
 
 const KEYS = Array.from({ length: 30 }, (_, i) => `key:${i}`)
 const writeAll = async (node: EmbeddedNode) =>
-  assert.deepEqual(new Set(await ask(node, ...KEYS.map((key) => `SET ${key} ${key}`))), new Set(['OK']))
+  assert.deepEqual(new Set(await request(node, ...KEYS.map((key) => `SET ${key} ${key}`))), new Set(['OK']))
 const readAll = async (node: EmbeddedNode) =>
-  assert.deepEqual(await ask(node, 'MESH CONSISTENCY READ QUORUM', ...KEYS.map((key) => `GET ${key}`)), [
+  assert.deepEqual(await request(node, 'MESH CONSISTENCY READ QUORUM', ...KEYS.map((key) => `GET ${key}`)), [
     'OK',
     ...KEYS,
   ])
@@ -36,7 +36,7 @@ test('options are directives, the environment is not read, and the log goes to t
     requirepass: 'p@ss wörd',
     log: (line) => messages.push(JSON.parse(line).msg),
   })
-  assert.deepEqual(await ask(node, 'CONFIG GET maxmemory', 'CONFIG GET maxclients', 'CONFIG GET bind'), [
+  assert.deepEqual(await request(node, 'CONFIG GET maxmemory', 'CONFIG GET maxclients', 'CONFIG GET bind'), [
     'maxmemory,1048576',
     'maxclients,10000',
     'bind,127.0.0.1',
@@ -94,10 +94,10 @@ test('twenty nodes side by side share no keys, scripts, settings or statistics',
   const nodes = await Promise.all(Array.from({ length: 20 }, () => startNode()))
   t.after(() => Promise.all(nodes.map((node) => node.close())))
   const script = "return(redis.call('INCR',KEYS[1]))"
-  const [sha] = await ask(nodes[0]!, `SCRIPT LOAD ${script}`, 'CONFIG SET hz 20', 'INCR n')
+  const [sha] = await request(nodes[0]!, `SCRIPT LOAD ${script}`, 'CONFIG SET hz 20', 'INCR n')
   await nodes[0]!.close()
   for (const node of nodes.slice(1)) {
-    const replies = await ask(
+    const replies = await request(
       node,
       `SCRIPT EXISTS ${sha}`,
       `EVAL ${script} 1 n`,
@@ -112,7 +112,7 @@ test('twenty nodes side by side share no keys, scripts, settings or statistics',
 test('SHUTDOWN ends the node and not the process', async (t) => {
   const exit = t.mock.method(process, 'exit', () => {})
   await using node = await startNode()
-  await assert.rejects(ask(node, 'SHUTDOWN'))
+  await assert.rejects(request(node, 'SHUTDOWN'))
   await node.closed
   await assert.rejects(connect(node), { code: 'ECONNREFUSED' })
   assert.equal(exit.mock.callCount(), 0)
@@ -122,7 +122,7 @@ test('kill ends a node that is closing in the middle of an endless script', asyn
   const node = await startNode({ busyReplyThreshold: 10 })
   const client = await connect({ ...node, deadlineMs: 0 })
   const ended = assert.rejects(client.call('EVAL', "redis.call('SET', 'a', 1) while true do end", 0))
-  await eventually('BUSY', async () => /BUSY/.test((await ask(node, 'GET a'))[0]!), 60_000)
+  await eventually('BUSY', async () => /BUSY/.test((await request(node, 'GET a'))[0]!), 60_000)
   await Promise.all([node.close(), node.kill(), ended])
 })
 

@@ -139,10 +139,10 @@ const value = oneOf(...VALUES)
 const counted = (key: Generator): Generator => {
   return (random) => {
     const keys = repeated(key, 1, 3)(random)
-    const told = random.chance(0.96)
+    const isHonest = random.chance(0.96)
       ? keys.length
       : random.pick([0, -1, keys.length + 1, keys.length - 1, 'x'])
-    return [String(told), ...keys]
+    return [String(isHonest), ...keys]
   }
 }
 

@@ -283,13 +283,13 @@ test('a new member gets the full state', () => {
 })
 
 test('a peer with a known earlier version gets only the changes, whichever side starts', () => {
-  for (const asker of ['left', 'right'] as const) {
+  for (const requester of ['left', 'right'] as const) {
     const sides = agreed()
     const { left, right, said } = sides
     grow(left.history, 'b1', 'a0')
-    sides[asker].exchange.sendStatus(asker === 'left' ? 'r1' : 'l1')
+    sides[requester].exchange.sendStatus(requester === 'left' ? 'r1' : 'l1')
     assert.equal(said.at(-1), 'l1 envelope')
-    assert.equal(said.length, asker === 'left' ? 3 : 2)
+    assert.equal(said.length, requester === 'left' ? 3 : 2)
     assert.equal(left.counters.fullStatesSent, 1, 'only the one that made them agree')
     assert.equal(right.history.digest, left.history.digest)
   }

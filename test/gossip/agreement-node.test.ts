@@ -71,7 +71,7 @@ class Stage {
     this.agreement.onMessage({ id: from, address: addressOf(from), isStream: true }, envelope)
   }
 
-  told(): string[] {
+  reported(): string[] {
     return this.events.map((event) => ('member' in event ? `${event.type} ${event.member.id}` : event.type))
   }
 
@@ -89,7 +89,7 @@ test('a node that founds a mesh is up at once, converged and the leader', () => 
   assert.equal(stage.agreement.status, 'up')
   assert.equal(stage.agreement.leaderId, 'a1')
   assert.equal(stage.agreement.isConverged, true)
-  assert.deepEqual(stage.told(), ['member_joined a1', 'member_up a1', 'leader_changed', 'convergence'])
+  assert.deepEqual(stage.reported(), ['member_joined a1', 'member_up a1', 'leader_changed', 'convergence'])
   assert.equal(stage.agreement.form(), false)
 })
 
@@ -97,7 +97,7 @@ test('a new member learns of all others', () => {
   const stage = new Stage('b1')
   stage.hear(stateOf([up('a1', 1), member('b1', 'joining')], { clock: { a1: 2 }, seen: ['a1'] }))
   stage.tick()
-  assert.deepEqual(stage.told(), [
+  assert.deepEqual(stage.reported(), [
     'member_joined a1',
     'member_up a1',
     'member_joined b1',
@@ -146,7 +146,7 @@ test('a leaving member becomes exiting and removed, and is notified of its end o
   assert.equal(stage.agreement.leave(), false)
   stage.tick(5)
   assert.equal(stage.agreement.isMember, false)
-  assert.deepEqual(stage.told().slice(4), [
+  assert.deepEqual(stage.reported().slice(4), [
     'member_left a1',
     'member_exited a1',
     'member_removed a1',
@@ -162,12 +162,12 @@ test('a downed member is notified once and has no more influence', () => {
   stage.hear(stateOf([up('a1', 1), up('b1', 2)], { clock: { a1: 2 } }))
   stage.hear(stateOf([up('a1', 1), member('b1', 'down', { upNumber: 2 })], { clock: { a1: 3 } }))
   stage.tick(3)
-  assert.equal(stage.told().filter((one) => one === 'self_downed').length, 1)
+  assert.equal(stage.reported().filter((one) => one === 'self_downed').length, 1)
   assert.equal(stage.agreement.leave(), false)
   stage.hear(
     stateOf([up('a1', 1)], { clock: { a1: 4 }, tombstones: { b1: { birth: 1, removedWallMs: 1000 } } }),
   )
-  assert.equal(stage.told().filter((one) => one === 'self_removed').length, 1)
+  assert.equal(stage.reported().filter((one) => one === 'self_removed').length, 1)
 })
 
 test('a member that downs itself keeps telling others about it', () => {
@@ -189,7 +189,7 @@ test('downing or removing a former process does not affect the new one', () => {
     stateOf([up('a1', 1)], { clock: { a1: 3 }, tombstones: { b1: { birth: 5, removedWallMs: 1000 } } }),
   )
   assert.equal(
-    stage.told().some((one) => one.startsWith('self_')),
+    stage.reported().some((one) => one.startsWith('self_')),
     false,
   )
 })
@@ -197,7 +197,7 @@ test('downing or removing a former process does not affect the new one', () => {
 test('a later process with the same id ends this one', () => {
   const stage = new Stage('b1', {}, 5)
   stage.hear(stateOf([up('a1', 1), member('b1', 'joining', { birth: 6 })], { clock: { a1: 2 } }))
-  assert.equal(stage.told().includes('self_removed'), true)
+  assert.equal(stage.reported().includes('self_removed'), true)
 })
 
 test('an observer records a silent member as unreachable, and withdraws that later', () => {
@@ -213,7 +213,7 @@ test('an observer records a silent member as unreachable, and withdraws that lat
   stage.tick()
   assert.equal(stage.agreement.snapshot().unreachableCount, 0)
   assert.deepEqual(
-    stage.told().filter((one) => one.startsWith('member_un') || one.startsWith('member_re')),
+    stage.reported().filter((one) => one.startsWith('member_un') || one.startsWith('member_re')),
     ['member_unreachable b1', 'member_reachable b1'],
   )
 })
@@ -302,7 +302,7 @@ test('events are delivered one after the other, even if a listener gives another
     if (event.type === 'member_joined' && event.member.id === 'b1') stage.agreement.down(['b1'])
   }
   stage.hear(stateOf([up('a1', 1), up('b1', 2), up('c1', 3)], { clock: { a1: 2 } }))
-  assert.deepEqual(stage.told(), [
+  assert.deepEqual(stage.reported(), [
     ...[
       'member_joined a1',
       'member_up a1',

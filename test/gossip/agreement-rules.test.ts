@@ -480,11 +480,11 @@ test('without peers there is no target for gossip', () => {
 
 function eventsBetween(before: MeshState, after: MeshState): string[] {
   const ids = new Set([...before.members.keys(), ...after.members.keys()])
-  const told: string[] = []
+  const reported: string[] = []
   memberEvents(before, after, ids, (event: AgreementEvent) => {
-    if ('member' in event) told.push(`${event.type} ${event.member.id} ${event.member.birth}`)
+    if ('member' in event) reported.push(`${event.type} ${event.member.id} ${event.member.birth}`)
   })
-  return told
+  return reported
 }
 
 test('a new member is reported as joined first, then with its present status', () => {
@@ -500,13 +500,13 @@ test('a new member is reported as joined first, then with its present status', (
 
 test('each change of status has its own event', () => {
   const path: MemberStatus[] = ['joining', 'weakly-up', 'up', 'leaving', 'exiting', 'down']
-  const told = path
+  const reported = path
     .slice(1)
     .flatMap((status, at) =>
       eventsBetween(stateOf([member('a1', path[at]!)]), stateOf([member('a1', status)])),
     )
   assert.deepEqual(
-    told.map((one) => one.split(' ')[0]),
+    reported.map((one) => one.split(' ')[0]),
     ['member_weakly_up', 'member_up', 'member_left', 'member_exited', 'member_downed'],
   )
 })
@@ -520,10 +520,10 @@ test('a restarted process is reported as a removal and a new member', () => {
 })
 
 test('reachability events report members that became unreachable or reachable', () => {
-  const told: string[] = []
+  const reported: string[] = []
   const silent = (...ids: string[]) => new Map(ids.map((id) => [id, 'unreachable']))
   reachabilityEvents(silent('a1', 'x1'), silent('b1'), stateOf([member('a1'), member('b1')]), (event) => {
-    if ('member' in event) told.push(`${event.type} ${event.member.id}`)
+    if ('member' in event) reported.push(`${event.type} ${event.member.id}`)
   })
-  assert.deepEqual(told, ['member_unreachable b1', 'member_reachable a1'])
+  assert.deepEqual(reported, ['member_unreachable b1', 'member_reachable a1'])
 })

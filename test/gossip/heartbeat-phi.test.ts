@@ -113,43 +113,43 @@ test('an invalid detector configuration is refused with an error', () => {
 })
 
 function senderOf() {
-  const told: string[] = []
-  const asked: string[] = []
+  const reported: string[] = []
+  const requests: string[] = []
   const sender = new HeartbeatSender({
-    askBeat: (id, sequence) => asked.push(`${id} ${sequence}`),
-    onUnavailable: (id) => told.push(`${id} unavailable`),
-    onAvailable: (id) => told.push(`${id} available`),
+    requestBeat: (id, sequence) => requests.push(`${id} ${sequence}`),
+    onUnavailable: (id) => reported.push(`${id} unavailable`),
+    onAvailable: (id) => reported.push(`${id} available`),
   })
-  return { sender, told, asked }
+  return { sender, reported, requests }
 }
 
 test('the sender pings each watched peer at each interval and reports a silence and its end once each', () => {
-  const { sender, told, asked } = senderOf()
+  const { sender, reported, requests } = senderOf()
   sender.watch(['b', 'c'])
   for (let second = 0; second < 60; second++) {
     sender.onTick(second * 1000)
     sender.onAnswer('b', second + 1, second * 1000 + 5)
     if (second < 20 || second >= 40) sender.onAnswer('c', second + 1, second * 1000 + 5)
   }
-  assert.deepEqual(asked.slice(0, 4), ['b 1', 'c 1', 'b 2', 'c 2'])
-  assert.deepEqual(told, ['c unavailable', 'c available'])
+  assert.deepEqual(requests.slice(0, 4), ['b 1', 'c 1', 'b 2', 'c 2'])
+  assert.deepEqual(reported, ['c unavailable', 'c available'])
   assert.deepEqual(sender.counters, {
-    asked: 120,
-    answered: 100,
+    requests: 120,
+    replies: 100,
     answersIgnored: 0,
     unavailable: 1,
     available: 1,
   })
-  assert.equal(sender.peer('c')?.answeredCount, 40)
+  assert.equal(sender.peer('c')?.replyCount, 40)
 })
 
 test('a peer that never replies is detected', () => {
-  const { sender, told } = senderOf()
+  const { sender, reported } = senderOf()
   sender.watch(['b'])
   for (let second = 0; second <= 5; second++) sender.onTick(second * 1000)
-  assert.deepEqual(told, [])
+  assert.deepEqual(reported, [])
   sender.onTick(6000)
-  assert.deepEqual(told, ['b unavailable'])
+  assert.deepEqual(reported, ['b unavailable'])
 })
 
 test('replies of unknown peers, repeated ones and those without a request are ignored and counted', () => {
@@ -161,7 +161,7 @@ test('replies of unknown peers, repeated ones and those without a request are ig
   sender.onAnswer('b', 1, 20)
   sender.onAnswer('b', 99, 30)
   sender.onAnswer('x', 1, 40)
-  assert.equal(sender.counters.answered, 1)
+  assert.equal(sender.counters.replies, 1)
   assert.equal(sender.counters.answersIgnored, 4)
 })
 
@@ -181,11 +181,11 @@ test('a new set of watched peers keeps the histories of those that stay and drop
 })
 
 test('an event handler can change the watched peers', () => {
-  const told: string[] = []
+  const reported: string[] = []
   const sender: HeartbeatSender = new HeartbeatSender({
-    askBeat() {},
+    requestBeat() {},
     onUnavailable(id) {
-      told.push(id)
+      reported.push(id)
       sender.watch(['d'])
     },
     onAvailable() {},
@@ -193,7 +193,7 @@ test('an event handler can change the watched peers', () => {
   sender.watch(['b', 'c'])
   sender.onTick(0)
   sender.onTick(60_000)
-  assert.deepEqual(told, ['b'])
+  assert.deepEqual(reported, ['b'])
   assert.deepEqual(
     [...sender.peers()].map((peer) => peer.id),
     ['d'],

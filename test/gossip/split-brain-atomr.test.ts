@@ -230,19 +230,19 @@ test('atomr runtime: healing clears the timer', () => {
 })
 
 test('atomr runtime: the loss and the return of the quorum are each reported once', () => {
-  const told: string[] = []
+  const reported: string[] = []
   const resolver = new SplitBrainResolver(
     atomr({ strategy: 'static-quorum', quorumSize: 3, stableAfterMs: 0 }),
-    { onQuorumLost: () => told.push('lost'), onQuorumRegained: () => told.push('regained') },
+    { onQuorumLost: () => reported.push('lost'), onQuorumRegained: () => reported.push('regained') },
   )
   const split = viewOfText('a | b c')
   for (const nowMs of [0, 1, 2]) assert.equal(said(resolver.onTick(split, nowMs, false)), 'down-self a')
-  assert.deepEqual(told, ['lost'])
+  assert.deepEqual(reported, ['lost'])
   const whole = viewOfText('a b c')
   resolver.onTick(whole, 3, false)
   resolver.onTick(whole, 4, false)
-  assert.deepEqual(told, ['lost', 'regained'])
+  assert.deepEqual(reported, ['lost', 'regained'])
   resolver.onTick(viewOfText('a | b c'), 5, false)
-  assert.deepEqual(told, ['lost', 'regained', 'lost'])
+  assert.deepEqual(reported, ['lost', 'regained', 'lost'])
   assert.equal(resolver.counters.quorumLosses, 2)
 })

@@ -264,9 +264,9 @@ test('requests above a limit are refused without asking etcd', async () => {
 test('a result is never delivered inside the call, and a wrong number of endpoints is refused', async () => {
   const lease = new EtcdLease({ endpoints: ['not a url'], key: 'k' })
   let isInside = true
-  const answered = new Promise<boolean>((resolve) => lease.acquire('a', 1, () => resolve(isInside)))
+  const replied = new Promise<boolean>((resolve) => lease.acquire('a', 1, () => resolve(isInside)))
   isInside = false
-  assert.equal(await answered, false)
+  assert.equal(await replied, false)
   assert.throws(() => new EtcdLease({ endpoints: [], key: 'k' }), /endpoints/)
   assert.throws(() => new EtcdLease({ endpoints: Array(10).fill('http://x'), key: 'k' }), /endpoints/)
 })

@@ -166,7 +166,7 @@ test('a second split while the lease is held is decided with the same epoch, wit
   const decision = node.resolver.onTick(viewOfText('a b c | d'), 42_000, true)
   assert.equal(said(decision), 'down-unreachable d')
   assert.equal(decision!.epoch, 1)
-  assert.equal(node.resolver.counters.leasesAsked, 1)
+  assert.equal(node.resolver.counters.leaseRequests, 1)
 })
 
 test('a late reply counts as a denial; if it is a grant, the lease is released', () => {
@@ -182,7 +182,7 @@ test('a late reply counts as a denial; if it is a grant, the lease is released',
   assert.equal(lease.currentHolder(), 'a/1')
   world.runTo(27_000)
   assert.equal(lease.currentHolder(), undefined)
-  assert.equal(node.resolver.counters.leasesUnanswered, 1)
+  assert.equal(node.resolver.counters.leaseTimeouts, 1)
   assert.equal(node.resolver.counters.leasesLate, 1)
 })
 
@@ -229,7 +229,7 @@ test('a split that changes or heals during the delay of the smaller side causes 
     node.tick(20_000, 'd e | a b c')
     node.tick(21_000, sides)
     assert.equal(node.tick(23_000, sides), 'nothing')
-    assert.equal(node.resolver.counters.leasesAsked, 0)
+    assert.equal(node.resolver.counters.leaseRequests, 0)
     assert.equal(node.resolver.counters.leaseWaitsDropped, 1)
   }
 })
@@ -246,7 +246,7 @@ test('a node that is no longer responsible, is downed or has new settings does n
   node.tick(45_000, 'd e | a b c')
   node.resolver.configure(pekko({ strategy: 'none' }))
   assert.equal(node.tick(50_000, 'd e | a b c'), 'nothing')
-  assert.equal(node.resolver.counters.leasesAsked, 0)
+  assert.equal(node.resolver.counters.leaseRequests, 0)
   assert.ok(node.resolver.counters.leaseWaitsDropped >= 2)
 })
 

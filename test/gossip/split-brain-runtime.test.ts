@@ -256,17 +256,20 @@ test('settings changed at run time apply to the present split, from the same sta
 })
 
 test('the loss and the return of the quorum are reported once each, if this node is among the downed', () => {
-  const told: string[] = []
-  const ports = { onQuorumLost: () => told.push('lost'), onQuorumRegained: () => told.push('regained') }
+  const reported: string[] = []
+  const ports = {
+    onQuorumLost: () => reported.push('lost'),
+    onQuorumRegained: () => reported.push('regained'),
+  }
   const resolver = new SplitBrainResolver(settings, ports)
   assert.equal(ticks(resolver, true, [0, 'c | a b'], [20_000, 'c | a b']), 'down-reachable c')
   ticks(resolver, true, [40_000, 'c | a b'])
-  assert.deepEqual(told, ['lost'])
+  assert.deepEqual(reported, ['lost'])
   ticks(resolver, true, [41_000, 'c a b'], [42_000, 'c a b'])
-  assert.deepEqual(told, ['lost', 'regained'])
+  assert.deepEqual(reported, ['lost', 'regained'])
   const winner = new SplitBrainResolver(settings, ports)
   ticks(winner, true, [0, 'a b | c'], [20_000, 'a b | c'], [21_000, 'a b c'])
-  assert.equal(told.length, 2)
+  assert.equal(reported.length, 2)
 })
 
 test('a decision without members to down is ignored, and does not restart the deadline', () => {

@@ -83,10 +83,10 @@ const CHOICES: Readonly<Record<string, Choice>> = {
 
 /** The side with the shortest delay gets the lease; the delays come from the decisions. */
 function fastest(prng: Prng) {
-  return (asked: readonly { readonly lease?: { readonly delayMs: number } }[]): number => {
+  return (contenders: readonly { readonly lease?: { readonly delayMs: number } }[]): number => {
     let first = 0
     let firstMs = Number.POSITIVE_INFINITY
-    for (const [index, { lease }] of asked.entries()) {
+    for (const [index, { lease }] of contenders.entries()) {
       const arrivesMs = lease!.delayMs + prng.below(3000)
       if (arrivesMs < firstMs) [first, firstMs] = [index, arrivesMs]
     }

@@ -107,7 +107,7 @@ function recordsOf(selfId: string, otherId: string, members: readonly ViewedMemb
 }
 
 /** The side that gets the lease of a data centre if it is requested: a correct service grants it once. */
-export type LeaseJudge = (asked: readonly Decision[]) => number
+export type LeaseJudge = (contenders: readonly Decision[]) => number
 
 /** The sides that survive in each data centre if each decision is carried out on its own side. */
 export function survivorsOf(
@@ -119,8 +119,8 @@ export function survivorsOf(
   for (const dc of new Set(outlooks.map((outlook) => outlook.dc))) {
     const lookers = outlooks.filter((outlook) => outlook.dc === dc)
     const decisions = lookers.map((outlook) => decide(outlook.view, settingsFor(outlook)))
-    const asking = decisions.filter((decision) => decision.lease !== undefined)
-    const granted = asking.length === 0 ? undefined : asking[grantsTo(asking)]
+    const contenders = decisions.filter((decision) => decision.lease !== undefined)
+    const granted = contenders.length === 0 ? undefined : contenders[grantsTo(contenders)]
     const alive: number[] = []
     for (const [index, decision] of decisions.entries()) {
       const final = decision.lease === undefined || decision === granted ? decision : decision.lease.denied

@@ -214,15 +214,15 @@ test('above its limit the memory of evicted members forgets and counts the oldes
 
 test('a probe counts replies of its target and its relays, and one refusal of each relay', () => {
   const probe = new Probe(7, recordOf('n1'), false, 1000)
-  assert.equal(probe.isAnsweredBy('n1'), true)
-  assert.equal(probe.isAnsweredBy('n2'), false)
-  probe.askRelays(['n2', 'n3'])
-  assert.equal(probe.isAnsweredBy('n2'), true)
+  assert.equal(probe.acceptsAckFrom('n1'), true)
+  assert.equal(probe.acceptsAckFrom('n2'), false)
+  probe.useRelays(['n2', 'n3'])
+  assert.equal(probe.acceptsAckFrom('n2'), true)
   assert.equal(probe.onNack('n2'), true)
   assert.equal(probe.onNack('n2'), false)
   assert.equal(probe.onNack('n1'), false)
   assert.equal(probe.nacksReceived, 1)
-  assert.equal(probe.relaysAsked, 2)
+  assert.equal(probe.relayCount, 2)
 })
 
 test('a record shares its unchanged parts with another and copies the rest', () => {
@@ -250,21 +250,21 @@ test('a pause is reported once, before the first late timer, and cancelled timer
       due.push({ atMs: nowMs + delayMs, run })
     },
   }
-  const told: string[] = []
-  const timers = new Timers(ports, 100, (lateMs) => told.push(`pause ${lateMs}`))
-  timers.after(10, () => told.push('first'))
-  timers.after(50, () => told.push('second'))
+  const reported: string[] = []
+  const timers = new Timers(ports, 100, (lateMs) => reported.push(`pause ${lateMs}`))
+  timers.after(10, () => reported.push('first'))
+  timers.after(50, () => reported.push('second'))
   nowMs = 500.7
   for (const timer of due.splice(0)) timer.run()
-  assert.deepEqual(told, ['pause 490', 'first', 'second'])
-  timers.after(10, () => told.push('in time'))
+  assert.deepEqual(reported, ['pause 490', 'first', 'second'])
+  timers.after(10, () => reported.push('in time'))
   nowMs = 600
   for (const timer of due.splice(0)) timer.run()
-  assert.deepEqual(told.slice(3), ['in time'])
-  timers.after(10, () => told.push('never'))
+  assert.deepEqual(reported.slice(3), ['in time'])
+  timers.after(10, () => reported.push('never'))
   timers.end()
   for (const timer of due.splice(0)) timer.run()
-  assert.equal(told.length, 4)
-  timers.after(10, () => told.push('never'))
+  assert.equal(reported.length, 4)
+  timers.after(10, () => reported.push('never'))
   assert.equal(due.length, 0, 'a timer was set after the end')
 })

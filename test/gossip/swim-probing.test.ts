@@ -87,18 +87,18 @@ test('a failed probe costs one health point for each silent relay, and none if a
   silent.pass(1000)
   assert.equal(silent.swim.awarenessScore, 3)
 
-  const answered = Stage.among(8)
-  const ping = answered.passUntilSent(PING)
-  answered.pass(500)
-  for (const { to } of answered.sent(RELAY)) {
+  const replied = Stage.among(8)
+  const ping = replied.passUntilSent(PING)
+  replied.pass(500)
+  for (const { to } of replied.sent(RELAY)) {
     const id = `n${Number(to.split(':')[1]) - 7000}`
-    answered.hear(id, [NACK, ping.message[1]])
-    answered.hear(id, [NACK, ping.message[1]])
+    replied.hear(id, [NACK, ping.message[1]])
+    replied.hear(id, [NACK, ping.message[1]])
   }
-  answered.pass(500)
-  assert.equal(answered.livenessOf(ping.message[2] as string), 'suspect')
-  assert.equal(answered.swim.awarenessScore, 0)
-  assert.equal(answered.swim.counters.nacks, 3)
+  replied.pass(500)
+  assert.equal(replied.livenessOf(ping.message[2] as string), 'suspect')
+  assert.equal(replied.swim.awarenessScore, 0)
+  assert.equal(replied.swim.counters.nacks, 3)
 })
 
 test('without relays a failed probe costs one health point', () => {
@@ -151,23 +151,23 @@ test('three members: an unconfirmed suspicion lasts four seconds; then the membe
 test('ten members: confirmations shorten the suspicion, are forwarded once each, and only two count', () => {
   const stage = Stage.among(9)
   const confirm = (accuser: string): void => stage.hear(accuser, [SUSPECT, 'n1', 1000, 0, accuser])
-  const told = (): unknown[] => {
+  const reported = (): unknown[] => {
     const accusers = stage.swim.takeBroadcasts(1400).map((message) => message[4])
     while (stage.swim.takeBroadcasts(1400).length > 0);
     return accusers
   }
   confirm('n2')
-  assert.deepEqual(told(), ['n2'])
+  assert.deepEqual(reported(), ['n2'])
   confirm('n2')
-  assert.deepEqual(told(), [])
+  assert.deepEqual(reported(), [])
   confirm('n3')
-  assert.deepEqual(told(), ['n3'])
+  assert.deepEqual(reported(), ['n3'])
   confirm('n99')
-  assert.deepEqual(told(), [], 'a stranger confirms nothing')
+  assert.deepEqual(reported(), [], 'a stranger confirms nothing')
   confirm('n4')
-  assert.deepEqual(told(), ['n4'])
+  assert.deepEqual(reported(), ['n4'])
   confirm('n5')
-  assert.deepEqual(told(), [])
+  assert.deepEqual(reported(), [])
   passAnswering(stage, 3980, ['n1'])
   assert.equal(stage.livenessOf('n1'), 'suspect')
   stage.pass(20)
@@ -182,9 +182,11 @@ test('a node repeats its own suspicion until enough others have confirmed it', (
     let count = 0
     for (let at = 0; at < forMs; at += 10) {
       passAnswering(stage, 10, ['n1'])
-      const told = stage.swim.takeBroadcasts(1400)
+      const reported = stage.swim.takeBroadcasts(1400)
       if (
-        told.some(([kind, subject, , , accuser]) => kind === SUSPECT && subject === 'n1' && accuser === 'n0')
+        reported.some(
+          ([kind, subject, , , accuser]) => kind === SUSPECT && subject === 'n1' && accuser === 'n0',
+        )
       )
         count++
       while (stage.swim.takeBroadcasts(1400).length > 0);

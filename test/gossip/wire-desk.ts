@@ -24,13 +24,13 @@ import {
   type MessengerLimits,
 } from '../../gossip/wire/wire-ports.ts'
 
-export const ASK = 1
+export const QUERY = 1
 export const SAY = 2
 export const NOTE = 3
 export const LIST = 4
 
 export const ROWS: readonly MessageRow[] = [
-  { kind: ASK, name: 'ask', fields: [isU32, isId] },
+  { kind: QUERY, name: 'query', fields: [isU32, isId] },
   { kind: SAY, name: 'say', fields: [isBytes(20_000_000)] },
   { kind: NOTE, name: 'note', fields: [isName(64), isCount] },
   { kind: LIST, name: 'list', fields: [isListOf(isU32, 100_000)] },

@@ -4,7 +4,7 @@ import type { Message } from '../../gossip/messages.ts'
 import { RATE_LIMITS } from '../../gossip/wire/rate-limit.ts'
 import { MESSENGER_LIMITS } from '../../gossip/wire/wire-ports.ts'
 import { sized } from '../support/thorough.ts'
-import { ASK, Desk, droppedCount, dropsOf, keyOf, LIST, NOTE, rngOf, SAY } from './wire-desk.ts'
+import { Desk, droppedCount, dropsOf, keyOf, LIST, NOTE, QUERY, rngOf, SAY } from './wire-desk.ts'
 
 /** No packet may be refused because of limits before it was examined. */
 const UNRATED = {
@@ -69,7 +69,7 @@ function isSame(a: Uint8Array, b: Uint8Array): boolean {
 function anyMessage(rng: Rng): Message {
   switch (rng() % 4) {
     case 0:
-      return [ASK, rng() >>> 0, 'b']
+      return [QUERY, rng() >>> 0, 'b']
     case 1:
       return [SAY, junk(rng() % 60, rng)]
     case 2:

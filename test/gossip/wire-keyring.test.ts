@@ -3,7 +3,7 @@ import test from 'node:test'
 import { KEYS_COUNT_MAX, Keyring, type KeyringAnswer } from '../../gossip/wire/keyring.ts'
 import { FLAG_FOR_ONE } from '../../gossip/wire/packet-header.ts'
 import { ReplayGuard, ReplayWindow, STALE_MS, WINDOW_COUNT } from '../../gossip/wire/replay-window.ts'
-import { ASK, Desk, dropsOf, keyOf, NOTE } from './wire-desk.ts'
+import { Desk, dropsOf, keyOf, NOTE, QUERY } from './wire-desk.ts'
 
 const quiet = { onKeyWorn: () => undefined }
 
@@ -97,11 +97,11 @@ test('keys of every length and ids of every length seal and open', () => {
     for (const idLength of [1, 64]) {
       const sender = new Desk('a'.repeat(idLength), { keys: [keyOf(1, length)] })
       const receiver = new Desk('b', { keys: [keyOf(2), keyOf(1, length)] })
-      const packet = sender.packetOf([ASK, 1, 'b'])
+      const packet = sender.packetOf([QUERY, 1, 'b'])
       assert.equal(packet.bytes.length, 13 + idLength + 12 + 10 + 6 + 16)
       receiver.take('a:1', packet)
       assert.deepEqual(receiver.heard[0]!.sender, { id: sender.id, address: 'a:1', isStream: false })
-      assert.deepEqual(receiver.messages(), [[ASK, 1, 'b']])
+      assert.deepEqual(receiver.messages(), [[QUERY, 1, 'b']])
     }
   }
 })
@@ -203,7 +203,7 @@ test('a packet of another key, mesh, sender or path does not open', () => {
 
 test('no single flipped bit of a sealed packet gets through', () => {
   const receiver = new Desk('b', { keys: [keyOf(1)] })
-  const { bytes } = new Desk('a', { keys: [keyOf(1)] }).packetOf([ASK, 7, 'b'])
+  const { bytes } = new Desk('a', { keys: [keyOf(1)] }).packetOf([QUERY, 7, 'b'])
   for (let bit = 0; bit < bytes.length * 8; bit++) {
     const altered = bytes.slice()
     altered[bit >> 3]! ^= 1 << (bit & 7)
@@ -334,9 +334,9 @@ test('a packet that is sealed for one member is noise to every other, and older 
   const keys = [keyOf(1)]
   const [a, b, c] = ['a', 'b', 'c'].map((id) => new Desk(id, { keys })) as [Desk, Desk, Desk]
   a.receivers.set('b:1', 'b')
-  a.messenger.send('b:1', [ASK, 1, 'b'])
-  a.messenger.sendReliably('b:1', [ASK, 2, 'b'])
-  a.messenger.send('older:1', [ASK, 3, 'b'])
+  a.messenger.send('b:1', [QUERY, 1, 'b'])
+  a.messenger.sendReliably('b:1', [QUERY, 2, 'b'])
+  a.messenger.send('older:1', [QUERY, 3, 'b'])
   const [datagram, stream, forOlder] = a.sent()
   for (const packet of [datagram!, stream!]) c.take('x:1', packet)
   assert.deepEqual([c.messages(), dropsOf(c)], [[], { sealed: 2 }])

@@ -79,15 +79,15 @@ test('a clock that stands still or goes back gives no tokens and takes none', ()
   assert.equal(limit.admit('a:1', true, 0), false)
 })
 
-function namesWith(limits: Partial<typeof HOST_NAME_LIMITS> = {}): { names: HostNames; asked: string[] } {
-  const asked: string[] = []
-  return { names: new HostNames((name) => asked.push(name), { ...HOST_NAME_LIMITS, ...limits }), asked }
+function namesWith(limits: Partial<typeof HOST_NAME_LIMITS> = {}): { names: HostNames; lookups: string[] } {
+  const lookups: string[] = []
+  return { names: new HostNames((name) => lookups.push(name), { ...HOST_NAME_LIMITS, ...limits }), lookups }
 }
 
 const datagram = { port: 1, bytes: new Uint8Array([1, 2]) }
 
 test('a name is looked up once, and what waited for it is sent then', () => {
-  const { names, asked } = namesWith()
+  const { names, lookups } = namesWith()
   const bytes = new Uint8Array([1, 2])
   assert.equal(names.hostFor('n', { port: 1, bytes }, 0), undefined)
   bytes.fill(9)
@@ -97,15 +97,15 @@ test('a name is looked up once, and what waited for it is sent then', () => {
     { port: 2, bytes: new Uint8Array([9, 9]) },
   ])
   assert.equal(names.hostFor('n', datagram, 6), '10.0.0.1')
-  assert.deepEqual(asked, ['n'])
+  assert.deepEqual(lookups, ['n'])
 })
 
 test('a name that was found keeps its address while it is looked up again, also in vain', () => {
-  const { names, asked } = namesWith()
+  const { names, lookups } = namesWith()
   names.hostFor('n', datagram, 0)
   names.onAnswer('n', '10.0.0.1', 0)
   assert.equal(names.hostFor('n', datagram, 30_000), '10.0.0.1')
-  assert.deepEqual(asked, ['n', 'n'])
+  assert.deepEqual(lookups, ['n', 'n'])
   assert.deepEqual(names.onAnswer('n', undefined, 30_001), [])
   assert.equal(names.hostFor('n', datagram, 30_002), '10.0.0.1')
   names.hostFor('n', datagram, 32_001)
@@ -114,13 +114,13 @@ test('a name that was found keeps its address while it is looked up again, also 
 })
 
 test('a name that is not found loses what waited and is not asked for again at once', () => {
-  const { names, asked } = namesWith()
+  const { names, lookups } = namesWith()
   names.hostFor('n', datagram, 0)
   assert.deepEqual(names.onAnswer('n', undefined, 1), [])
   assert.equal(names.hostFor('n', datagram, 2), undefined)
-  assert.deepEqual(names.counters, { asked: 1, notFound: 1, datagramsLost: 2 })
+  assert.deepEqual(names.counters, { lookups: 1, notFound: 1, datagramsLost: 2 })
   names.hostFor('n', datagram, 2001)
-  assert.deepEqual(asked, ['n', 'n'])
+  assert.deepEqual(lookups, ['n', 'n'])
 })
 
 test('names and the datagrams that wait for them are bounded', () => {

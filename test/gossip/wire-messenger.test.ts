@@ -8,7 +8,7 @@ import {
   DATAGRAM_BYTES_MAX,
   STREAM_BYTES_MAX,
 } from '../../gossip/wire/wire-ports.ts'
-import { ASK, codec, Desk, droppedCount, dropsOf, keyOf, LIST, NOTE, SAY } from './wire-desk.ts'
+import { codec, Desk, droppedCount, dropsOf, keyOf, LIST, NOTE, QUERY, SAY } from './wire-desk.ts'
 
 function say(bytes: number): Message {
   return [SAY, new Uint8Array(bytes).fill(7)]
@@ -22,17 +22,20 @@ function sized(bytes: number): Message {
 
 test('a message arrives with the id of its sender, the address it came from, and its path', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
-  a.messenger.send(b.address, [ASK, 1, 'b'])
-  a.messenger.sendReliably(b.address, [ASK, 2, 'b'])
+  a.messenger.send(b.address, [QUERY, 1, 'b'])
+  a.messenger.sendReliably(b.address, [QUERY, 2, 'b'])
   for (const packet of a.sent()) b.take('10.0.0.9:5', packet)
   assert.deepEqual(b.heard, [
-    { sender: { id: 'a', address: '10.0.0.9:5', isStream: false }, message: [ASK, 1, 'b'] },
-    { sender: { id: 'a', address: '10.0.0.9:5', isStream: true }, message: [ASK, 2, 'b'] },
+    { sender: { id: 'a', address: '10.0.0.9:5', isStream: false }, message: [QUERY, 1, 'b'] },
+    { sender: { id: 'a', address: '10.0.0.9:5', isStream: true }, message: [QUERY, 2, 'b'] },
   ])
 })
 
 test('a plain header costs thirteen bytes and the id', () => {
-  assert.equal(new Desk('abc').packetOf([ASK, 1, 'b']).bytes.length, 13 + 3 + 1 + codec.sizeOf([ASK, 1, 'b']))
+  assert.equal(
+    new Desk('abc').packetOf([QUERY, 1, 'b']).bytes.length,
+    13 + 3 + 1 + codec.sizeOf([QUERY, 1, 'b']),
+  )
 })
 
 for (const keys of [[], [keyOf(1)]]) {
@@ -128,7 +131,7 @@ test('what one packet holds survives that its bytes are used again', () => {
 test('each kind of bad packet is dropped for its own reason and reaches nobody', () => {
   const a = new Desk('a')
   const b = new Desk('b')
-  const good = a.packetOf([ASK, 1, 'b']).bytes
+  const good = a.packetOf([QUERY, 1, 'b']).bytes
   const altered = (change: (bytes: Uint8Array) => void) => {
     const bytes = good.slice()
     change(bytes)
@@ -140,7 +143,7 @@ test('each kind of bad packet is dropped for its own reason and reaches nobody',
     ['magic', altered((bytes) => void (bytes[0] = 0))],
     ['magic', altered((bytes) => void (bytes[1] = 2))],
     ['magic', good.slice(0, 14)],
-    ['label', new Desk('a', { label: 'another' }).packetOf([ASK, 1, 'b']).bytes],
+    ['label', new Desk('a', { label: 'another' }).packetOf([QUERY, 1, 'b']).bytes],
     ['header', altered((bytes) => void (bytes[2] = 4))],
     ['header', altered((bytes) => void (bytes[2] = 2))],
     ['header', altered((bytes) => void (bytes[3] = 1))],
@@ -148,8 +151,8 @@ test('each kind of bad packet is dropped for its own reason and reaches nobody',
     ['header', altered((bytes) => void (bytes[12] = 65))],
     ['header', altered((bytes) => void (bytes[13] = 0x20))],
     ['header', altered((bytes) => void (bytes[13] = 0xff))],
-    ['own', new Desk('b').packetOf([ASK, 1, 'b']).bytes],
-    ['sealed', new Desk('a', { keys: [keyOf(1)] }).packetOf([ASK, 1, 'b']).bytes],
+    ['own', new Desk('b').packetOf([QUERY, 1, 'b']).bytes],
+    ['sealed', new Desk('a', { keys: [keyOf(1)] }).packetOf([QUERY, 1, 'b']).bytes],
     ['sealed', altered((bytes) => void (bytes[2] = 1))],
     ['decode', good.slice(0, -1)],
     ['decode', altered((bytes) => void (bytes[16] = 99))],
@@ -163,14 +166,14 @@ test('each kind of bad packet is dropped for its own reason and reaches nobody',
   assert.deepEqual(b.heard, [])
   assert.equal(droppedCount(b.messenger.counters), cases.length)
   b.messenger.onDatagram('a:1', good)
-  assert.deepEqual(b.messages(), [[ASK, 1, 'b']])
+  assert.deepEqual(b.messages(), [[QUERY, 1, 'b']])
 })
 
 test('bad frames of a stream are dropped and counted like datagrams', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
   b.messenger.onStream('a:1', new Uint8Array(STREAM_BYTES_MAX + 1))
   b.messenger.onStream('a:1', new Uint8Array(100))
-  b.messenger.onStream('a:1', a.packetOf([ASK, 1, 'b']).bytes)
+  b.messenger.onStream('a:1', a.packetOf([QUERY, 1, 'b']).bytes)
   assert.deepEqual(dropsOf(b), { oversize: 1, magic: 1, header: 1 })
   assert.equal(b.messenger.counters.streamsReceived, 3)
 })
@@ -188,7 +191,7 @@ test('a label has one to 255 bytes', () => {
 
 test('one source cannot send more than its share, and others are heard all the same', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
-  const packet = a.packetOf([ASK, 1, 'b'])
+  const packet = a.packetOf([QUERY, 1, 'b'])
   for (let count = 0; count < 1000; count++) b.take('10.0.0.1:1', packet)
   assert.equal(b.heard.length, 400)
   b.take('10.0.0.2:1', packet)
@@ -202,7 +205,7 @@ test('one source cannot send more than its share, and others are heard all the s
 test('a flood from ever new addresses leaves members their part of the whole', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
   b.knownAddresses = new Set(['member:1'])
-  const packet = a.packetOf([ASK, 1, 'b'])
+  const packet = a.packetOf([QUERY, 1, 'b'])
   for (let count = 0; count < 30_000; count++) b.take(`stranger:${count}`, packet)
   assert.equal(b.heard.length, 15_000)
   b.take('member:1', packet)
@@ -213,7 +216,7 @@ test('a flood from ever new addresses leaves members their part of the whole', (
 test('streams of members are not rated, those of strangers are', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
   b.knownAddresses = new Set(['member:1'])
-  a.messenger.sendReliably('b:1', [ASK, 1, 'b'])
+  a.messenger.sendReliably('b:1', [QUERY, 1, 'b'])
   const [frame] = a.sent()
   for (let count = 0; count < 1000; count++) b.take('member:1', frame!)
   for (let count = 0; count < 1000; count++) b.take('stranger:1', frame!)
@@ -222,7 +225,7 @@ test('streams of members are not rated, those of strangers are', () => {
 
 test('after two milliseconds of work the rest of a turn is dropped, and the next turn begins anew', () => {
   const [a, b] = [new Desk('a'), new Desk('b', { limits: { turnDatagramsMin: 0 } })]
-  const packet = a.packetOf([ASK, 1, 'b'])
+  const packet = a.packetOf([QUERY, 1, 'b'])
   b.onMessage = () => {
     b.nowMs += 0.5
   }
@@ -236,7 +239,7 @@ test('after two milliseconds of work the rest of a turn is dropped, and the next
 
 test('a slow machine loses no heartbeat: the first 16 datagrams of a turn are read however long that takes', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
-  const packet = a.packetOf([ASK, 1, 'b'])
+  const packet = a.packetOf([QUERY, 1, 'b'])
   b.onMessage = () => {
     b.nowMs += 5
   }
@@ -248,7 +251,7 @@ test('a slow machine loses no heartbeat: the first 16 datagrams of a turn are re
 test('a receiver that throws leaves the messenger in order', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
   b.knownAddresses = new Set()
-  const packet = a.packetOf([ASK, 1, 'b'])
+  const packet = a.packetOf([QUERY, 1, 'b'])
   b.onMessage = () => assert.fail('on purpose')
   assert.throws(() => b.take('a:1', packet), /on purpose/)
   b.messenger.sendReliably('a:1', say(3000))
@@ -260,17 +263,17 @@ test('strangers are answered with no more bytes than they sent, and without broa
   const b = new Desk('b')
   b.knownAddresses = new Set()
   b.broadcasts = [[NOTE, 'gossip', 1]]
-  const question = a.packetOf([ASK, 1, 'b'])
+  const question = a.packetOf([QUERY, 1, 'b'])
   b.onMessage = (sender) => {
-    b.messenger.send(sender.address, [ASK, 2, 'b'])
-    b.messenger.send(sender.address, [ASK, 3, 'b'])
+    b.messenger.send(sender.address, [QUERY, 2, 'b'])
+    b.messenger.send(sender.address, [QUERY, 3, 'b'])
     b.messenger.sendPacked(sender.address, [
-      [ASK, 4, 'b'],
-      [ASK, 5, 'b'],
+      [QUERY, 4, 'b'],
+      [QUERY, 5, 'b'],
     ])
     b.messenger.send(sender.address, say(5000))
-    b.messenger.sendReliably(sender.address, [ASK, 6, 'b'])
-    b.messenger.send('other:1', [ASK, 7, 'b'])
+    b.messenger.sendReliably(sender.address, [QUERY, 6, 'b'])
+    b.messenger.send('other:1', [QUERY, 7, 'b'])
   }
   b.take('forged:1', question)
   const answers = b.sent()
@@ -283,10 +286,10 @@ test('strangers are answered with no more bytes than they sent, and without broa
   assert.equal(b.broadcasts.length, 1)
 
   b.onMessage = undefined
-  b.messenger.send('forged:1', [ASK, 8, 'b'])
+  b.messenger.send('forged:1', [QUERY, 8, 'b'])
   assert.deepEqual(b.sent(), [])
   b.nowMs += 60_000
-  b.messenger.send('forged:1', [ASK, 9, 'b'])
+  b.messenger.send('forged:1', [QUERY, 9, 'b'])
   assert.equal(b.sent().length, 1)
 })
 
@@ -294,30 +297,30 @@ test('whatever a stranger asks, what it is sent back never exceeds what it sent'
   const a = new Desk('asker')
   const b = new Desk('b')
   b.knownAddresses = new Set()
-  let [askedBytes, answeredBytes] = [0, 0]
+  let [requestBytes, repliedBytes] = [0, 0]
   b.onMessage = (sender) => {
     b.messenger.send(sender.address, say((b.heard.length * 37) % 200))
-    if (b.heard.length % 3 === 0) b.messenger.send(sender.address, [ASK, 1, 'b'])
+    if (b.heard.length % 3 === 0) b.messenger.send(sender.address, [QUERY, 1, 'b'])
   }
   for (let count = 0; count < 2000; count++) {
     b.nowMs += 10
     const packet = a.packetOf(say((count * 53) % 150))
-    askedBytes += packet.bytes.length
+    requestBytes += packet.bytes.length
     b.take('forged:1', packet)
-    for (const answer of b.sent()) answeredBytes += answer.bytes.length
-    assert.ok(answeredBytes <= askedBytes)
+    for (const answer of b.sent()) repliedBytes += answer.bytes.length
+    assert.ok(repliedBytes <= requestBytes)
   }
   assert.equal(b.heard.length, 2000)
-  assert.ok(answeredBytes > askedBytes / 2)
+  assert.ok(repliedBytes > requestBytes / 2)
 })
 
 test('members, streams and holders of a key are answered in full', () => {
-  const answers = (asker: Desk, answerer: Desk, isReliable: boolean) => {
+  const answers = (requester: Desk, answerer: Desk, isReliable: boolean) => {
     answerer.broadcasts = [[NOTE, 'gossip', 1]]
     answerer.onMessage = (sender) => answerer.messenger.send(sender.address, say(1000))
-    if (isReliable) asker.messenger.sendReliably('b:1', [ASK, 1, 'b'])
-    else asker.messenger.send('b:1', [ASK, 1, 'b'])
-    for (const packet of asker.sent()) answerer.take('a:1', packet)
+    if (isReliable) requester.messenger.sendReliably('b:1', [QUERY, 1, 'b'])
+    else requester.messenger.send('b:1', [QUERY, 1, 'b'])
+    for (const packet of requester.sent()) answerer.take('a:1', packet)
     return answerer.sent().length
   }
   const member = new Desk('b')
@@ -343,11 +346,11 @@ test('the memory of strangers is bounded', () => {
 
 test('the figures of what was sent and what arrived agree', () => {
   const [a, b] = [new Desk('a'), new Desk('b')]
-  a.messenger.send('b:1', [ASK, 1, 'b'])
+  a.messenger.send('b:1', [QUERY, 1, 'b'])
   a.messenger.send('b:1', [LIST, new Array(3000).fill(70_000)])
   a.messenger.sendPacked('b:1', [
-    [ASK, 2, 'b'],
-    [ASK, 3, 'b'],
+    [QUERY, 2, 'b'],
+    [QUERY, 3, 'b'],
   ])
   for (const packet of a.sent()) b.take('a:1', packet)
   const [out, into] = [a.messenger.counters, b.messenger.counters]

@@ -7,7 +7,7 @@ import type { Message, Sender } from '../../gossip/messages.ts'
 import { Keyring } from '../../gossip/wire/keyring.ts'
 import { WireMessenger } from '../../gossip/wire/messenger.ts'
 import { openUdp, type UdpDoor, type UdpOptions } from '../../gossip/wire/udp.ts'
-import { ASK, codec, Desk, droppedCount, keyOf, NOTE } from './wire-desk.ts'
+import { codec, Desk, droppedCount, keyOf, NOTE, QUERY } from './wire-desk.ts'
 
 const LOOPBACK = '127.0.0.1'
 
@@ -65,7 +65,7 @@ async function openMessenger(t: TestContext, id: string, keys: readonly Uint8Arr
     {
       receive: (sender, message) => {
         heard.push({ sender, message })
-        if (message[0] === ASK) messenger.send(sender.address, [NOTE, 'answer', message[1]])
+        if (message[0] === QUERY) messenger.send(sender.address, [NOTE, 'answer', message[1]])
         wake()
       },
       takeBroadcasts: () => [],
@@ -145,7 +145,7 @@ test('a name is looked up once and its datagrams wait for it', async (t) => {
     b.heard.map(({ bytes }) => bytes[0]),
     [0, 1, 2, 3, 4],
   )
-  assert.equal(a.door.names.counters.asked, 1)
+  assert.equal(a.door.names.counters.lookups, 1)
 })
 
 test('a receiver that throws is reported and the socket lives on', async (t) => {
@@ -233,8 +233,8 @@ for (const keys of [[], [keyOf(1)]]) {
   test(`a node ${mode} keys survives 20,000 bad datagrams a second and answers an honest one among them`, async (t) => {
     const server = await openMessenger(t, 'server', keys)
     const client = await openMessenger(t, 'client', keys, server.address)
-    const good = new Desk('client', { keys }).packetOf([ASK, 1, 'server']).bytes
-    const foreign = new Desk('client', { keys: [keyOf(9)] }).packetOf([ASK, 1, 'server']).bytes
+    const good = new Desk('client', { keys }).packetOf([QUERY, 1, 'server']).bytes
+    const foreign = new Desk('client', { keys: [keyOf(9)] }).packetOf([QUERY, 1, 'server']).bytes
     const packets = [
       foreign,
       good.slice(0, 20),
@@ -244,12 +244,12 @@ for (const keys of [[], [keyOf(1)]]) {
       good.map((byte, at) => (at === good.length - 1 ? byte ^ 0x80 : byte)),
     ]
     let sequence = 0
-    const isAnswered = async (mayGoOn: () => boolean) => {
+    const hasReply = async (mayGoOn: () => boolean) => {
       const first = ++sequence
       const hasAnswer = () => client.messages.some(({ message }) => (message[2] as number) >= first)
       // A datagram may be lost, so the client asks again.
       for (; !hasAnswer() && mayGoOn(); sequence++) {
-        client.messenger.send(server.address, [ASK, sequence, 'server'])
+        client.messenger.send(server.address, [QUERY, sequence, 'server'])
         await Promise.race([client.nextHeard(), new Promise((resolve) => setTimeout(resolve, 20))])
       }
       return hasAnswer()
@@ -258,9 +258,9 @@ for (const keys of [[], [keyOf(1)]]) {
     const flooding = flood(packets, server.door.port, 1500).finally(() => {
       isFlooding = false
     })
-    assert.ok(await isAnswered(() => isFlooding), 'no honest question was answered during the flood')
+    assert.ok(await hasReply(() => isFlooding), 'no honest question was answered during the flood')
     const sentCount = await flooding
-    assert.ok(await isAnswered(() => true))
+    assert.ok(await hasReply(() => true))
 
     const { counters } = server.messenger
     assert.equal(counters.datagramsReceived, server.door.counters.received)

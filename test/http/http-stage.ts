@@ -72,7 +72,7 @@ export class HttpStage {
     return `http://127.0.0.1:${this.http.port}`
   }
 
-  async ask(
+  async request(
     method: string,
     path: string,
     json?: unknown,

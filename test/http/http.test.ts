@@ -23,18 +23,26 @@ function get(items: ItemPort, order: Partial<GetOrder> = {}): Promise<Record<str
 test('a key can be set, read with version and expiry, and removed over HTTP', () =>
   withStage({}, {}, async (stage) => {
     const key = '%00k'
-    const stored = await stage.ask('POST', '/internal/set', {
+    const stored = await stage.request('POST', '/internal/set', {
       ...{ key: 'AGs=', key_encoding: 'base64', value: '/wA=', value_encoding: 'base64' },
       ...{ expiration_ms: 60_000, consistency: 'all', database: 2 },
     })
     assert.deepEqual([stored.status, stored.json], [200, {}])
-    assert.equal((await stage.ask('GET', `/internal/get?key=${key}`)).json.found, false, 'another database')
-    const { json } = await stage.ask('GET', `/internal/get?key=${key}&database=2`)
+    assert.equal(
+      (await stage.request('GET', `/internal/get?key=${key}`)).json.found,
+      false,
+      'another database',
+    )
+    const { json } = await stage.request('GET', `/internal/get?key=${key}&database=2`)
     const item = json.item as Record<string, unknown>
     assert.deepEqual([item.value, item.value_encoding, item.key], ['/wA=', 'base64', '\0k'])
     assert.ok((item.version as number) > 0 && (item.expires_at as number) > Date.now())
-    assert.deepEqual((await stage.ask('DELETE', `/internal/del?key=${key}&database=2`)).json, { removed: 1 })
-    assert.deepEqual((await stage.ask('DELETE', `/internal/del?key=${key}&database=2`)).json, { removed: 0 })
+    assert.deepEqual((await stage.request('DELETE', `/internal/del?key=${key}&database=2`)).json, {
+      removed: 1,
+    })
+    assert.deepEqual((await stage.request('DELETE', `/internal/del?key=${key}&database=2`)).json, {
+      removed: 0,
+    })
   }))
 
 test('requests get the same results within the process and over HTTP', () =>
@@ -46,12 +54,12 @@ test('requests get the same results within the process and over HTTP', () =>
       [near, far],
       [far, near],
     ] as const) {
-      assert.deepEqual(await set(items, { key }), { kind: 'stored', standing: undefined })
+      assert.deepEqual(await set(items, { key }), { kind: 'stored', current: undefined })
       assert.deepEqual(await get(other, { key }), await get(items, { key }))
       const removed = (by: ItemPort) =>
         new Promise((resolve) => by.remove({ ...ORDER, key, stamp: undefined }, resolve))
-      assert.deepEqual(await removed(other), { kind: 'removed', count: 1, standing: undefined })
-      assert.deepEqual(await removed(items), { kind: 'removed', count: 0, standing: undefined })
+      assert.deepEqual(await removed(other), { kind: 'removed', count: 1, current: undefined })
+      assert.deepEqual(await removed(items), { kind: 'removed', count: 0, current: undefined })
       const copy = await set(items, { stamp: { version: 5, term: 1 } })
       assert.equal((copy as { code?: string }).code, 'NO_MESH')
       assert.equal(((await get(items, { database: 15 })) as { kind: string }).kind, 'found')
@@ -61,16 +69,16 @@ test('requests get the same results within the process and over HTTP', () =>
 
 test('errors of Redis have a code in the response', () =>
   withStage({ maxmemory: '1', databases: '4' }, {}, async (stage) => {
-    const full = await stage.ask('POST', '/internal/set', { key: 'k', value: 'v' })
+    const full = await stage.request('POST', '/internal/set', { key: 'k', value: 'v' })
     assert.deepEqual([full.status, full.json.code], [507, 'OUT_OF_MEMORY'])
-    const beyond = await stage.ask('GET', '/internal/get?key=k&database=9')
+    const beyond = await stage.request('GET', '/internal/get?key=k&database=9')
     assert.deepEqual([beyond.status, beyond.json.code], [400, 'BAD_REQUEST'])
   }))
 
 test('a value that is not a string gives an error', () =>
   withStage({}, {}, async (stage) => {
-    await new Promise((resolve) => stage.http.context.client.ask('here', [['RPUSH', 'k', 'v']], resolve))
-    const { json, status } = await stage.ask('GET', '/internal/get?key=k')
+    await new Promise((resolve) => stage.http.context.client.request('here', [['RPUSH', 'k', 'v']], resolve))
+    const { json, status } = await stage.request('GET', '/internal/get?key=k')
     assert.deepEqual([status, json.code], [409, 'WRONG_TYPE'])
   }))
 
@@ -81,29 +89,29 @@ test('requests for keys need the token, health checks do not', () =>
     async (stage) => {
       for (const token of ['', 'open-sesame,-ope', 'open-sesame,-openo', 'the-secret-of-the-mesh']) {
         const headers = token === '' ? {} : { authorization: `Bearer ${token}` }
-        const answer = await stage.ask('POST', '/internal/set', { key: 'k', value: 'v' }, headers)
+        const answer = await stage.request('POST', '/internal/set', { key: 'k', value: 'v' }, headers)
         assert.deepEqual([answer.status, answer.json.code], [401, 'UNAUTHORIZED'], token)
         assert.equal(answer.headers.get('www-authenticate'), 'Bearer')
       }
       const authorization = 'Bearer open-sesame,-open'
       assert.equal(
-        (await stage.ask('POST', '/internal/set', { key: 'k', value: 'v' }, { authorization })).status,
+        (await stage.request('POST', '/internal/set', { key: 'k', value: 'v' }, { authorization })).status,
         200,
       )
-      assert.equal((await stage.ask('GET', '/healthz')).status, 200)
+      assert.equal((await stage.request('GET', '/healthz')).status, 200)
     },
   ))
 
 test('the password of clients is a token too', () =>
   withStage({ requirepass: 'other' }, {}, async (stage) => {
-    assert.equal((await stage.ask('GET', '/internal/get?key=k')).status, 401)
+    assert.equal((await stage.request('GET', '/internal/get?key=k')).status, 401)
     const headers = { authorization: 'Bearer other' }
-    assert.equal((await stage.ask('GET', '/internal/get?key=k', undefined, headers)).status, 200)
+    assert.equal((await stage.request('GET', '/internal/get?key=k', undefined, headers)).status, 200)
   }))
 
 test('requests of web pages, and with a foreign host name that points to this machine, are refused', () =>
   withStage({}, {}, async (stage) => {
-    const page = await stage.ask('GET', '/internal/get?key=k', undefined, { origin: 'http://127.0.0.1' })
+    const page = await stage.request('GET', '/internal/get?key=k', undefined, { origin: 'http://127.0.0.1' })
     assert.equal(page.status, 403)
     const end = 'connection: close\r\n\r\n'
     const rebound = await stage.raw(`GET /internal/get?key=k HTTP/1.1\r\nhost: evil.example\r\n${end}`)
@@ -114,17 +122,17 @@ test('requests of web pages, and with a foreign host name that points to this ma
 
 test('unknown paths and wrong methods get their own errors', () =>
   withStage({}, {}, async (stage) => {
-    assert.equal((await stage.ask('GET', '/internal/gets')).status, 400)
-    assert.equal((await stage.ask('GET', '/../etc/passwd')).status, 400)
-    const wrong = await stage.ask('PUT', '/internal/set', { key: 'k', value: 'v' })
+    assert.equal((await stage.request('GET', '/internal/gets')).status, 400)
+    assert.equal((await stage.request('GET', '/../etc/passwd')).status, 400)
+    const wrong = await stage.request('PUT', '/internal/set', { key: 'k', value: 'v' })
     assert.deepEqual([wrong.status, wrong.headers.get('allow')], [405, 'POST'])
-    const plain = await stage.ask('POST', '/internal/set', '{}', { 'content-type': 'text/plain' })
+    const plain = await stage.request('POST', '/internal/set', '{}', { 'content-type': 'text/plain' })
     assert.equal(plain.status, 415)
     for (const broken of ['{', 'null', '"x"', '[1]', '{"key":"k","value":1}'])
-      assert.equal((await stage.ask('POST', '/internal/set', broken)).status, 400, broken)
+      assert.equal((await stage.request('POST', '/internal/set', broken)).status, 400, broken)
     for (const query of ['key=%', 'key=a&key=b', '', 'key=k&x=1'])
-      assert.equal((await stage.ask('GET', `/internal/get?${query}`)).status, 400, query)
-    assert.equal((await stage.ask('HEAD', '/healthz')).status, 200)
+      assert.equal((await stage.request('GET', `/internal/get?${query}`)).status, 400, query)
+    assert.equal((await stage.request('HEAD', '/healthz')).status, 200)
     assert.deepEqual(stage.errors, [])
   }))
 
@@ -137,7 +145,7 @@ test('a body that is too large is refused before or while it is sent, and the co
     assert.match(chunked, /^HTTP\/1\.1 413 [\s\S]*connection: close/i)
     const waiting = await stage.raw(`${head}expect: 100-continue\r\ncontent-length: 5000\r\n\r\n`)
     assert.match(waiting, /^HTTP\/1\.1 413 /)
-    assert.equal((await stage.ask('POST', '/internal/set', { key: 'k', value: 'v' })).status, 200)
+    assert.equal((await stage.request('POST', '/internal/set', { key: 'k', value: 'v' })).status, 200)
   }))
 
 test('the bodies of all requests together are limited', () =>
@@ -146,15 +154,15 @@ test('the bodies of all requests together are limited', () =>
     const headers = { 'content-type': 'application/json', 'content-length': body.length }
     const options = { port: stage.http.port, method: 'POST', path: '/internal/set', headers }
     const slow = http.request({ ...options, host: '127.0.0.1', agent: false })
-    const answered = new Promise<number>((resolve) =>
+    const replied = new Promise<number>((resolve) =>
       slow.on('response', ({ statusCode }) => resolve(statusCode!)),
     )
     slow.write(body.slice(0, 800))
     let refused: number | undefined
-    while (refused !== 503) refused = (await stage.ask('POST', '/internal/set', body)).status
+    while (refused !== 503) refused = (await stage.request('POST', '/internal/set', body)).status
     slow.end(body.slice(800))
-    assert.equal(await answered, 200)
-    assert.equal((await stage.ask('POST', '/internal/set', body)).status, 200)
+    assert.equal(await replied, 200)
+    assert.equal((await stage.request('POST', '/internal/set', body)).status, 200)
   }))
 
 test('a connection with an endless head or body is closed', () =>
@@ -192,19 +200,19 @@ test('silent connections are closed and never keep a health check out', () =>
     { firstByteMs: 300, connections: { countMax: 256, perHostMax: 192, knownCountMax: 32 } },
     async (stage) => {
       const silent = await Promise.all(Array.from({ length: 400 }, () => RespSocket.connect(stage.http.port)))
-      assert.equal((await stage.ask('GET', '/healthz')).status, 200)
+      assert.equal((await stage.request('GET', '/healthz')).status, 200)
       for (const socket of silent) assert.ok(await socket.closed())
     },
   ))
 
 test('a leaving node reports that it is not ready, and keeps answering', () =>
   withStage({}, {}, async (stage: HttpStage) => {
-    assert.deepEqual((await stage.ask('GET', '/readyz')).json, { status: 'ready' })
+    assert.deepEqual((await stage.request('GET', '/readyz')).json, { status: 'ready' })
     stage.http.drain()
-    const { json, status } = await stage.ask('GET', '/readyz')
+    const { json, status } = await stage.request('GET', '/readyz')
     assert.deepEqual([status, json], [503, { status: 'draining' }])
-    assert.equal((await stage.ask('GET', '/healthz')).status, 200)
-    assert.equal((await stage.ask('GET', '/internal/get?key=k')).status, 200)
+    assert.equal((await stage.request('GET', '/healthz')).status, 200)
+    assert.equal((await stage.request('GET', '/internal/get?key=k')).status, 200)
   }))
 
 test('a request to an unreachable node fails as not done, and one to a silent node with an unknown outcome', async () => {
@@ -226,7 +234,7 @@ test('a request to an unreachable node fails as not done, and one to a silent no
 
 test('requests within the process leave no memory behind', () =>
   withStage({}, {}, async (stage) => {
-    for (let i = 0; i < 20; i++) await stage.ask('POST', '/internal/set', { key: `k${i}`, value: 'v' })
+    for (let i = 0; i < 20; i++) await stage.request('POST', '/internal/set', { key: `k${i}`, value: 'v' })
     await new Promise((resolve) => setImmediate(resolve))
     assert.equal(stage.node.state.clients.count, 0)
   }))

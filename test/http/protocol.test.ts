@@ -52,9 +52,9 @@ function parse(stream: string, size = stream.length): { bodies: string[]; output
     outlet,
     { remoteAddress: '', isFromThisMachine: true },
     {
-      route: () => (body, answered) => {
+      route: () => (body, respond) => {
         result.bodies.push(body.toString('latin1'))
-        answered({ status: 200, body: '' })
+        respond({ status: 200, body: '' })
       },
       onEnd() {},
       onClose() {},
@@ -186,10 +186,10 @@ test('maxclients limits the HTTP connections with a token, and health checks sti
   withStage({ maxclients: '1' }, {}, async (stage) => {
     const first = await stage.connect(get('/ping'))
     await first.until(/PONG/)
-    assert.equal((await stage.ask('GET', '/ping')).status, 503)
-    assert.equal((await stage.ask('GET', '/healthz')).status, 200)
+    assert.equal((await stage.request('GET', '/ping')).status, 503)
+    assert.equal((await stage.request('GET', '/healthz')).status, 200)
     first.socket.destroy()
-    await eventually('there is room', async () => (await stage.ask('GET', '/ping')).status === 200)
+    await eventually('there is room', async () => (await stage.request('GET', '/ping')).status === 200)
   }))
 
 for (const limits of [{ unreadMs: 1 }, { unreadMs: 1e9, unreadBytesMax: 2 ** 20 }]) {

@@ -22,12 +22,12 @@ test('a request without a token may have no body, so it takes no room from the b
 
 test('a response is refused if its escapes make it too large', () =>
   withStage({}, {}, async (stage) => {
-    await stage.ask('POST', '/', ['setrange', 'zeros', Math.ceil(JSON_BYTES_MAX / '\\u0000'.length), 'x'])
+    await stage.request('POST', '/', ['setrange', 'zeros', Math.ceil(JSON_BYTES_MAX / '\\u0000'.length), 'x'])
     const response = await fetch(`${stage.url}/get/zeros`)
     assert.equal(response.status, 400)
     assert.match(await response.text(), /max response size.*base64/)
     assert.equal(
-      (await stage.ask('GET', '/get/zeros', undefined, { 'upstash-encoding': 'base64' })).status,
+      (await stage.request('GET', '/get/zeros', undefined, { 'upstash-encoding': 'base64' })).status,
       200,
     )
   }))
@@ -67,7 +67,7 @@ test('the replies of all unfinished requests are limited, and the request that h
       ['echo', 'x'.repeat(bytes)],
       ['blpop', 'list', 0],
     ]
-    const hold = (bytes: number) => stage.ask('POST', '/pipeline', pipeline(bytes))
+    const hold = (bytes: number) => stage.request('POST', '/pipeline', pipeline(bytes))
     const body = JSON.stringify(pipeline(2500))
     const leaver = await stage.connect(
       `POST /pipeline HTTP/1.1\r\nhost: localhost\r\ncontent-length: ${body.length}\r\n\r\n${body}`,
@@ -79,11 +79,11 @@ test('the replies of all unfinished requests are limited, and the request that h
     await blocked(1)
     const small = hold(2000)
     assert.match(String((await large).json.error), /^ERR too many large responses/)
-    await stage.ask('GET', '/rpush/list/a')
+    await stage.request('GET', '/rpush/list/a')
     assert.equal((await small).status, 200)
     // Requests that have ended in any way hold nothing.
     const last = hold(4900)
     await blocked(1)
-    await stage.ask('GET', '/rpush/list/a')
+    await stage.request('GET', '/rpush/list/a')
     assert.equal((await last).status, 200)
   }))

@@ -49,9 +49,9 @@ test('a command can be a path, a path with a body and a query, or a JSON array',
     assert.equal(await rest(stage, '/SET/k?PXAT=9000000000000&NX&_token=x', '[]'), '200 {"result":"OK"}')
     assert.equal(await rest(stage, '/pexpiretime/k/'), '200 {"result":9000000000000}')
     assert.equal(await rest(stage, '/mget/k/none'), '200 {"result":["[]",null]}')
-    assert.deepEqual((await stage.ask('PUT', '/append/k', 'x')).json, { result: 3 })
-    assert.equal((await stage.ask('HEAD', '/get/k')).status, 200)
-    assert.equal((await stage.ask('DELETE', '/del/k')).status, 405)
+    assert.deepEqual((await stage.request('PUT', '/append/k', 'x')).json, { result: 3 })
+    assert.equal((await stage.request('HEAD', '/get/k')).status, 200)
+    assert.equal((await stage.request('DELETE', '/del/k')).status, 405)
     assert.equal(await rest(stage, '/get'), `400 {"error":"ERR wrong number of arguments for 'get' command"}`)
     assert.match(await rest(stage, '/json.get/k'), /^400 .*ERR unknown command 'json.get'/)
     assert.match(await rest(stage, '/get/%zz'), /^400 .*percent-encoding/)
@@ -65,8 +65,8 @@ test('the path /post is an unknown command, and no attack', () =>
 
 test('fixed routes win over REST paths', () =>
   withStage({}, {}, async (stage) => {
-    assert.deepEqual((await stage.ask('GET', '/healthz')).json, { status: 'ok' })
-    assert.equal((await stage.ask('POST', '/healthz')).status, 405)
+    assert.deepEqual((await stage.request('GET', '/healthz')).json, { status: 'ok' })
+    assert.equal((await stage.request('POST', '/healthz')).status, 405)
     assert.equal(await rest(stage, '/cluster/keyslot/foo'), '200 {"result":12182}')
   }))
 
@@ -87,7 +87,7 @@ test('any JSON string, number or boolean arrives as its text', () =>
       fc.boolean(),
     )
     const words = fc.sample(word, { numRuns: 3000, seed: 1 })
-    const { json } = await stage.ask(
+    const { json } = await stage.request(
       'POST',
       '/pipeline',
       words.map((each) => ['echo', each]),
@@ -122,7 +122,7 @@ test('no command runs if any part of the body is malformed', () =>
 
 test('each command of a pipeline has its own result or error', () =>
   withStage({}, {}, async (stage) => {
-    const { json, status } = await stage.ask('POST', '/pipeline', [
+    const { json, status } = await stage.request('POST', '/pipeline', [
       ['multi'],
       ['set', 'k', 'v'],
       ['select', 1],
@@ -250,7 +250,7 @@ test('each token allows its own commands', () =>
     assert.match(await rest(stage, '/ping'), /^401 /)
     assert.equal(await rest(stage, `/set/k/v?_token=${TOKENS['http-token']}`), '200 {"result":"OK"}')
     assert.equal((await fetch(`${stage.url}/metrics`, { headers: READER! })).status, 200)
-    assert.equal((await stage.ask('DELETE', '/internal/del?key=k', undefined, READER)).status, 403)
+    assert.equal((await stage.request('DELETE', '/internal/del?key=k', undefined, READER)).status, 403)
     await rest(stage, `/config/set/http-token/${'n'.repeat(16)}`, undefined, ADMIN)
     assert.match(await rest(stage, '/ping', undefined, WRITER), /^401 /)
   }))

@@ -65,7 +65,7 @@ async function failing(
     await accident()
     await pause(isQuick ? LAST_MS_QUICK : LAST_MS)
     await workload.stop()
-    const { complaints, doneCount, failedShare } = ledger
+    const { violations, doneCount, failedShare } = ledger
     const { sending } = workload
     return {
       values: {
@@ -74,8 +74,8 @@ async function failing(
         unsent: wantedOf(sending) - sending.sent,
       },
       unit: '',
-      holds: failedShare < FAILED_SHARE && complaints.length === 0,
-      ...(complaints.length === 0 ? {} : { note: complaints[0]! }),
+      holds: failedShare < FAILED_SHARE && violations.length === 0,
+      ...(violations.length === 0 ? {} : { note: violations[0]! }),
     }
   } finally {
     workload.end()

@@ -42,7 +42,7 @@ const ANSWER_MS = 120_000
 const MINUS = 45
 
 /** Sends `count` requests in pipelines of `depth`, one pipeline at a time, and reports every error. */
-export async function ask(
+export async function sendAll(
   { fail }: Stage,
   port: number,
   count: number,
@@ -80,9 +80,9 @@ function read({ fail }: Stage, port: number, requests: Buffer, bytes: number, le
   return new Promise((resolve) => {
     const socket = net.connect({ port, host: '127.0.0.1' })
     let got = 0
-    const end = (complaint: string): void => {
+    const end = (message: string): void => {
       clearTimeout(timer)
-      if (!socket.destroyed && complaint !== '') fail(complaint)
+      if (!socket.destroyed && message !== '') fail(message)
       socket.destroy()
       resolve()
     }
@@ -113,7 +113,7 @@ async function together(count: number, run: (i: number) => Promise<void>): Promi
 /** Fills the set or sorted set `key` with `count` members. */
 async function collect(stage: Stage, command: string, key: string, count: number): Promise<void> {
   const each = 100
-  await ask(stage, stage.ports[0], count / each, 50, (i) => {
+  await sendAll(stage, stage.ports[0], count / each, 50, (i) => {
     const members = Array.from({ length: each }, (_, k) => `m${i * each + k}`)
     return [
       command,
@@ -128,14 +128,14 @@ async function evictOneSlot(stage: Stage): Promise<void> {
   const [port] = stage.ports
   const value = 'x'.repeat(600)
   await loadKeys(port, 150_000, 600, '{tenant}:').catch(({ message }: Error) => stage.fail(message))
-  await ask(stage, port, 3000, 50, (i) => ['SET', `other:${i}`, value])
+  await sendAll(stage, port, 3000, 50, (i) => ['SET', `other:${i}`, value])
 }
 
 async function evictMixedSizes(stage: Stage): Promise<void> {
   const [port, second] = stage.ports
   const value = 'x'.repeat(30_000)
   await loadKeys(port, 600_000 * stage.share, 3).catch(({ message }: Error) => stage.fail(message))
-  await ask(stage, second, 3000, 200, (i) => ['SET', `large:${i}`, value])
+  await sendAll(stage, second, 3000, 200, (i) => ['SET', `large:${i}`, value])
   await loadKeys(port, 300_000 * stage.share, 3, 'k:').catch(({ message }: Error) => stage.fail(message))
 }
 
@@ -159,7 +159,7 @@ export const SCENES: readonly Scene[] = [
   {
     name: 'long-pipeline-of-reads',
     async prepare(stage) {
-      await ask(stage, stage.ports[0], 1, 1, () => ['SET', 'b', 'x'.repeat(MILLION)])
+      await sendAll(stage, stage.ports[0], 1, 1, () => ['SET', 'b', 'x'.repeat(MILLION)])
     },
     async play(stage) {
       for (const port of stage.ports)
@@ -169,7 +169,7 @@ export const SCENES: readonly Scene[] = [
   {
     name: 'reply-of-70-mb',
     async prepare(stage) {
-      await ask(stage, stage.ports[0], 70, 1, (i) => ['SET', `b${i}`, 'x'.repeat(MILLION)])
+      await sendAll(stage, stage.ports[0], 70, 1, (i) => ['SET', `b${i}`, 'x'.repeat(MILLION)])
     },
     async play(stage) {
       const request = encodeRequest(['MGET', ...Array.from({ length: 70 }, (_, i) => `b${i}`)])
@@ -179,7 +179,7 @@ export const SCENES: readonly Scene[] = [
   {
     name: 'many-read-large-values',
     async prepare(stage) {
-      await ask(stage, stage.ports[0], 1, 1, () => ['SET', 'b', 'x'.repeat(MILLION)])
+      await sendAll(stage, stage.ports[0], 1, 1, () => ['SET', 'b', 'x'.repeat(MILLION)])
     },
     async play(stage) {
       const count = 200 * stage.share
@@ -195,7 +195,7 @@ export const SCENES: readonly Scene[] = [
       const value = 'x'.repeat(MILLION)
       const startMs = performance.now()
       await together(30, (i) =>
-        ask(stage, stage.ports[i % 3]!, 100 * stage.share, 50, (at) => ['SET', `w${i}:${at % 3}`, value]),
+        sendAll(stage, stage.ports[i % 3]!, 100 * stage.share, 50, (at) => ['SET', `w${i}:${at % 3}`, value]),
       )
       stage.took('writes', performance.now() - startMs)
     },
@@ -203,7 +203,7 @@ export const SCENES: readonly Scene[] = [
   {
     name: 'readers-that-leave',
     async prepare(stage) {
-      await ask(stage, stage.ports[0], 1, 1, () => ['SET', 'b', 'x'.repeat(MILLION)])
+      await sendAll(stage, stage.ports[0], 1, 1, () => ['SET', 'b', 'x'.repeat(MILLION)])
     },
     async play(stage) {
       for (const port of stage.ports)
@@ -241,11 +241,11 @@ export const SCENES: readonly Scene[] = [
       let isOver = false
       const writers = together(10, async (writer) => {
         while (!isOver)
-          await ask(stage, stage.ports[writer % 3]!, 500, 1, (i) => ['SET', `w${writer}:${i}`, 'x'])
+          await sendAll(stage, stage.ports[writer % 3]!, 500, 1, (i) => ['SET', `w${writer}:${i}`, 'x'])
       })
       for (let flush = 0; flush < 20; flush++) {
         await pause(100 + 45 * flush)
-        await ask(stage, stage.ports[flush % 3]!, 1, 1, () => ['FLUSHALL'])
+        await sendAll(stage, stage.ports[flush % 3]!, 1, 1, () => ['FLUSHALL'])
       }
       isOver = true
       await writers
@@ -276,7 +276,7 @@ async function publish(stage: Stage): Promise<void> {
     socket.write(encodeRequest(['SUBSCRIBE', ...Array.from({ length: CHANNELS }, (_, at) => channelOf(at))]))
   }
   await arrives(() => Math.min(...got), before)
-  await ask(stage, stage.ports[0], CHANNELS, 50, (i) => ['PUBLISH', channelOf(i), message])
+  await sendAll(stage, stage.ports[0], CHANNELS, 50, (i) => ['PUBLISH', channelOf(i), message])
   await arrives(() => Math.min(...got), before + CHANNELS * each)
   const lost = got.reduce((sum, bytes) => sum + CHANNELS - Math.round((bytes - before) / each), 0)
   for (let i = 0; i < lost; i++) stage.fail('a message did not arrive')

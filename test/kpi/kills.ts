@@ -38,7 +38,7 @@ async function measure({ isQuick, say, seed }: Task): Promise<Finding> {
     }
     await workload.stop()
     const unread = await workload.readAll()
-    for (const complaint of ledger.complaints) say(complaint)
+    for (const violation of ledger.violations) say(violation)
     const { doneCount, failedShare, lostCount, resurrectedCount } = ledger
     return {
       values: {
@@ -51,7 +51,7 @@ async function measure({ isQuick, say, seed }: Task): Promise<Finding> {
         'longest until whole, s': longestMs / 1000,
       },
       unit: '',
-      holds: ledger.complaints.length === 0 && unread === 0,
+      holds: ledger.violations.length === 0 && unread === 0,
     }
   } finally {
     workload.end()

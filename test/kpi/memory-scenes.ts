@@ -8,7 +8,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { Prng } from '../support/prng.ts'
 import { RespSocket } from '../support/resp-socket.ts'
-import { ask, type Scene, type Stage } from './collapse-scenes.ts'
+import { type Scene, type Stage, sendAll } from './collapse-scenes.ts'
 
 const MEGABYTE = 2 ** 20
 const FILL_BYTES = 150 * MEGABYTE
@@ -72,7 +72,7 @@ async function fill(stage: Stage, kinds: readonly Kind[], bytes: number, cycle: 
         requests.push(...kind.requests(key))
       }
       const depth = Math.ceil((PORTION_BYTES * requests.length) / turnBytes)
-      await ask(stage, stage.ports[0], requests.length, depth, (i) => requests[i]!)
+      await sendAll(stage, stage.ports[0], requests.length, depth, (i) => requests[i]!)
     }
   }
   return keys
@@ -112,7 +112,7 @@ function cycles(name: string, kinds: readonly Kind[], shareKept: number): Scene 
         keys = keys.concat(await fill(stage, kinds, FILL_BYTES * stage.share, cycle))
         const gone = keys.filter(() => !random.chance(shareKept))
         const isGone = new Set(gone)
-        await ask(stage, stage.ports[0], gone.length, 1000, (i) => ['DEL', gone[i]!])
+        await sendAll(stage, stage.ports[0], gone.length, 1000, (i) => ['DEL', gone[i]!])
         keys = keys.filter((key) => !isGone.has(key))
         const [resident, isLittle] = await settle(stage)
         held.push(Math.round(resident / MEGABYTE))

@@ -36,8 +36,8 @@ function comeAndGo(command: string): Race['run'] {
 }
 
 async function setOneByOne({ name, ports }: Side, requests: number): Promise<number> {
-  const asking = { command: 'SET', connections: CLIENTS, pipeline: 1, manner: 'any' } as const
-  const lanes = lanesOf([ports[0]!], [], name === 'redis' ? { ...asking, waitEvery: 1 } : asking)
+  const shape = { command: 'SET', connections: CLIENTS, pipeline: 1, manner: 'any' } as const
+  const lanes = lanesOf([ports[0]!], [], name === 'redis' ? { ...shape, waitEvery: 1 } : shape)
   return (await runLanes(lanes, requests)).seconds
 }
 

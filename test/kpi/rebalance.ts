@@ -48,7 +48,7 @@ interface Join {
 
 /** One connection with one request in flight. */
 class Client {
-  readonly complaints: string[] = []
+  readonly errors: string[] = []
   latenciesMs: number[] = []
   wrongNils = 0
   readonly #socket: RespSocket
@@ -81,7 +81,7 @@ class Client {
       const startMs = performance.now()
       const reply = await (isRead ? this.#socket.call('GET', key) : this.#socket.call('SET', key, value))
       this.latenciesMs.push(performance.now() - startMs)
-      if (reply.type === 'error') this.complaints.push(String(reply.value))
+      if (reply.type === 'error') this.errors.push(String(reply.value))
       else if (isRead && reply.value === null) this.wrongNils++
     }
   }
@@ -150,10 +150,10 @@ async function measureJoin({ isQuick, say, seed }: Task, clientCount: number): P
     const moved = gained.reduce((sum, count, i) => sum + count - (gainedBefore[i] ?? 0), 0)
     const slotCounts = await figureOfAll(mesh, 'mesh_slots_acting')
     for (const client of clients) await client.stop()
-    for (const { complaints } of clients) for (const complaint of complaints) say(complaint)
+    for (const { errors } of clients) for (const error of errors) say(error)
     const share = SLOT_COUNT / 4
     return {
-      failed: clients.reduce((sum, { complaints }) => sum + complaints.length, 0),
+      failed: clients.reduce((sum, { errors }) => sum + errors.length, 0),
       wrongNils: clients.reduce((sum, { wrongNils }) => sum + wrongNils, 0),
       before,
       during,

@@ -16,9 +16,9 @@ const [BEGIN, END] = ['<!-- kpi -->', '<!-- /kpi -->']
 const NOT_YET = 'not measured yet'
 
 export function lineOf({ finding, row, seconds }: Measured): string {
-  const verdict = finding.holds ? 'holds' : 'FAILS'
+  const outcome = finding.holds ? 'holds' : 'FAILS'
   const note = finding.note === undefined ? '' : ` (${finding.note})`
-  return `${verdict}  ${row.name}: ${foundText(finding)}; target ${row.target}; ${seconds.toFixed(0)} s${note}`
+  return `${outcome}  ${row.name}: ${foundText(finding)}; target ${row.target}; ${seconds.toFixed(0)} s${note}`
 }
 
 export function recordOf({ finding, row, seconds }: Measured): object {

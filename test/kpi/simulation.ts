@@ -28,8 +28,8 @@ async function measure({ say, seed }: Task, goal: number, options: Partial<RunOp
     const run = runData({ ...options, seed: seed + runs++ })
     partitions += partitionsIn(run)
     operations += run.operations
-    if (run.complaints.length > 0) failed.push(run.seed)
-    for (const complaint of run.complaints) say(`seed ${run.seed}: ${complaint}`)
+    if (run.violations.length > 0) failed.push(run.seed)
+    for (const violation of run.violations) say(`seed ${run.seed}: ${violation}`)
     say(`${partitions} partitions in ${runs} runs, ${operations} operations, ${failed.length} runs failed`)
   }
   return {

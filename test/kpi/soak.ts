@@ -9,7 +9,7 @@ const RATE = 5000
 
 async function measure({ isQuick, say, seed }: Task): Promise<Finding> {
   const report = await soak({ minutes: isQuick ? 1 : 30, ratePerSecond: RATE, seed, say })
-  for (const complaint of report.complaints) say(complaint)
+  for (const violation of report.violations) say(violation)
   say(lineOf(report))
   return {
     values: {

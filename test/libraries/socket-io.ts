@@ -49,7 +49,7 @@ async function twoServers(site: Site, clients: (Redis | Cluster)[], options: Par
 }
 
 /** The adapter counts the servers with PUBSUB NUMSUB, and waits for that many answers. */
-async function askAllServers(site: Site, clients: (Redis | Cluster)[]): Promise<void> {
+async function queryAllServers(site: Site, clients: (Redis | Cluster)[]): Promise<void> {
   const { near, far } = await twoServers(site, clients)
   await waitUntil('two servers are counted', async () => (await near.namespace.adapter.serverCount()) === 2)
   const ids = [near.client.id, far.client.id].sort()
@@ -84,14 +84,14 @@ export const socketIo: Library = {
       assert.equal(far.client.recovered, true)
     },
     'fetchSockets and acknowledgements, all servers at one node': (site) =>
-      askAllServers(site, [site.ioredis(), site.ioredis()]),
+      queryAllServers(site, [site.ioredis(), site.ioredis()]),
   },
   meshFlows: {
     async 'fetchSockets and acknowledgements, cluster-aware clients'(site) {
       const clients = [site.entry, site.other].map((seed) =>
         site.watch(new Cluster([seed]), (one) => one.disconnect()),
       )
-      await askAllServers(site, clients)
+      await queryAllServers(site, clients)
     },
   },
 }

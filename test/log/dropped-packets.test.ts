@@ -7,7 +7,7 @@ import { DroppedPackets } from '../../src/log/dropped-packets.ts'
 
 test('dropped packets are logged once a minute by reason, and routine drops are not', () => {
   const lines: string[] = []
-  const dropped = new DroppedPackets({ tell: (_level, _event, sentence) => lines.push(sentence) })
+  const dropped = new DroppedPackets({ report: (_level, _event, sentence) => lines.push(sentence) })
   const counts = { ...freshCounters().dropped, stranger: 0 }
   const pass = (fromMs: number, toMs: number): void => {
     for (let nowMs = fromMs; nowMs < toMs; nowMs += 50) dropped.onTick(() => counts, nowMs)

@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { FORMER_MAX, MemberMessages } from '../../src/log/member-messages.ts'
-import type { MemberView, SeenNode, Standing } from '../../src/log/member-view.ts'
+import type { MemberState, MemberView, SeenNode } from '../../src/log/member-view.ts'
 
 const STEP_MS = 250
 
@@ -23,7 +23,7 @@ class World {
   nowMs = 1_000_000
   readonly #lines: string[] = []
   readonly story = new MemberMessages({
-    tell: (level, _event, sentence) => this.#lines.push(`${level}: ${sentence}`),
+    report: (level, _event, sentence) => this.#lines.push(`${level}: ${sentence}`),
   })
 
   constructor(...names: readonly string[]) {
@@ -32,15 +32,15 @@ class World {
     this.heard()
   }
 
-  set(standing: Standing, ...names: readonly string[]): void {
+  set(state: MemberState, ...names: readonly string[]): void {
     for (const name of names) {
       const birth = this.nodes.get(name)?.birth ?? 1
-      this.nodes.set(name, { id: `id of ${name}`, name, birth, standing })
+      this.nodes.set(name, { id: `id of ${name}`, name, birth, state })
     }
   }
 
   restart(name: string): void {
-    this.nodes.set(name, { id: `id of ${name}`, name, birth: this.nowMs, standing: 'ready' })
+    this.nodes.set(name, { id: `id of ${name}`, name, birth: this.nowMs, state: 'ready' })
   }
 
   remove(name: string, by: string): void {
@@ -138,8 +138,8 @@ test('a removed node that is a member again only for a moment gets no line', () 
   world.remove('node-3', 'node-1')
   world.pass(1000)
   assert.equal(world.heard().length, 1)
-  for (const standing of ['ready', 'away'] as const) {
-    world.set(standing, 'node-3')
+  for (const state of ['ready', 'away'] as const) {
+    world.set(state, 'node-3')
     world.pass(0)
     world.nodes.delete('node-3')
     world.pass(10_000)

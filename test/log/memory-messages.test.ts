@@ -6,7 +6,9 @@ import { MemoryMessages } from '../../src/log/memory-messages.ts'
 
 test('full memory is logged once, and so is its end; short peaks are not', () => {
   const lines: string[] = []
-  const story = new MemoryMessages({ tell: (level, _event, sentence) => lines.push(`${level}: ${sentence}`) })
+  const story = new MemoryMessages({
+    report: (level, _event, sentence) => lines.push(`${level}: ${sentence}`),
+  })
   const settings = { maxmemoryBytes: 100 * 2 ** 20, policy: 'noeviction' }
   const pass = (isFull: boolean, fromMs: number, toMs: number): void => {
     for (let nowMs = fromMs; nowMs < toMs; nowMs += 100) story.look(isFull, settings, nowMs)
@@ -28,7 +30,7 @@ test('full memory is logged once, and so is its end; short peaks are not', () =>
 test('at 80 % a node that evicts nothing warns once and names allkeys-lru', () => {
   const warnings = (maxmemoryBytes: number, policy: string): string[] => {
     const lines: string[] = []
-    const messages = new MemoryMessages({ tell: (_level, _event, sentence) => lines.push(sentence) })
+    const messages = new MemoryMessages({ report: (_level, _event, sentence) => lines.push(sentence) })
     for (const used of [10, 79, 80, 85, 75, 81, 69, 90])
       messages.lookAtUsage(used, { maxmemoryBytes, policy })
     return lines.map((line) => line.replace(/^memory is (\d+) % full.*allkeys-lru.*/, '$1'))

@@ -26,7 +26,7 @@ const STRANGER = '10.0.0.4'
 /** A mesh in which `gone` of `count` nodes do not answer. */
 function lost(count: number, gone: number, lostShare: number): MemberView {
   const others = Array.from({ length: count - 1 }, (_, index): SeenNode => {
-    return { id: `${index}`, name: `${index}`, birth: 1, standing: index < gone ? 'away' : 'ready' }
+    return { id: `${index}`, name: `${index}`, birth: 1, state: index < gone ? 'away' : 'ready' }
   })
   return { others, lostShare, missingCount: 1 } as unknown as MemberView
 }
@@ -34,7 +34,7 @@ function lost(count: number, gone: number, lostShare: number): MemberView {
 /** When memory is nearly full, when it is full, and when it has room again. */
 function memoryLines(): string[] {
   const lines: string[] = []
-  const messages = new MemoryMessages({ tell: (_level, _event, sentence) => lines.push(sentence) })
+  const messages = new MemoryMessages({ report: (_level, _event, sentence) => lines.push(sentence) })
   const settings = { maxmemoryBytes: 100 * 1_048_576, policy: 'noeviction' }
   messages.lookAtUsage(80 * 1_048_576, settings)
   for (const [isFull, seconds] of [

@@ -36,17 +36,17 @@ class Night {
 
   /** The messages of each node since the last call. */
   read(): Record<string, string[]> {
-    const told = Object.fromEntries([...this.#lines].sort(([a], [b]) => (a < b ? -1 : 1)))
+    const logged = Object.fromEntries([...this.#lines].sort(([a], [b]) => (a < b ? -1 : 1)))
     this.#lines.clear()
-    return told
+    return logged
   }
 }
 
 test('a starting mesh logs its nodes, and nothing more afterwards', () => {
   const night = new Night(3)
-  const told = Object.values(night.read()).flat()
-  assert.ok(told.length >= 3 && told.length <= 9, told.join('\n'))
-  for (const line of told)
+  const logged = Object.values(night.read()).flat()
+  assert.ok(logged.length >= 3 && logged.length <= 9, logged.join('\n'))
+  for (const line of logged)
     assert.match(line, /^looking for the nodes|^this node has joined n|joined the mesh: \d nodes$/)
   night.pass(10 * CALM_MS)
   assert.deepEqual(night.read(), {})
@@ -111,7 +111,7 @@ test('the failure of a third of a larger mesh takes only a few lines', () => {
   night.read()
   for (let number = 0; number < 4; number++) night.mesh.crash(number, false)
   night.pass(CALM_MS)
-  const told = night.read()
-  assert.equal(Object.keys(told).length, 8)
-  for (const lines of Object.values(told)) assert.ok(lines.length <= 4, lines.join('\n'))
+  const logged = night.read()
+  assert.equal(Object.keys(logged).length, 8)
+  for (const lines of Object.values(logged)) assert.ok(lines.length <= 4, lines.join('\n'))
 })

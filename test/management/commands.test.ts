@@ -21,7 +21,7 @@ import { freePort } from '../support/child-server.ts'
 import { filesBelow } from '../tidy/source.ts'
 import {
   agreed,
-  ask,
+  callApi,
   fill,
   hypercache,
   NO_EVICTION,
@@ -55,7 +55,7 @@ test('status, members, explain and repair show a mesh and mend it', async () => 
   )
 
   // A write of a minute ago that only one owner has.
-  await ask(b, 'POST /internal/set', {
+  await callApi(b, 'POST /internal/set', {
     key: '{--kä}2',
     value: 'v',
     replicate: false,
@@ -110,10 +110,10 @@ test('a drain shows its progress, and fails if the time for the handover runs ou
   await using mesh = await startMesh({ nodes: 3, replicationFactor: 2 })
   const [a, b] = mesh.nodes
   await fill(a, 2000)
-  await ask(a, 'POST /cluster/rebalance', { paused: true })
+  await callApi(a, 'POST /cluster/rebalance', { paused: true })
   const draining = hypercache(a, 'drain node-2 --force --handover-timeout 3')
   await b.closed
-  await ask(a, 'POST /cluster/rebalance')
+  await callApi(a, 'POST /cluster/rebalance')
   const { code, err, out } = await draining
   assert.match(err, /node-2 has yet to hand over \d+ slots/)
   assert.match(out, /node-2 ran out of time/)
@@ -129,12 +129,12 @@ test('a drain fails if the node dies during the handover, and the events do not 
   }
   await fill(a, 2000)
   await eventWith(/joined/)
-  await ask(a, 'POST /cluster/rebalance', { paused: true })
+  await callApi(a, 'POST /cluster/rebalance', { paused: true })
   const draining = hypercache(a, 'drain node-2 --force')
   await overviewWhen(a, ({ nodes }) => nodes[1]!.status === 'exiting')
   await b.kill()
   const event = await eventWith(/node-2 (?:has left|was removed)/)
-  await ask(a, 'POST /cluster/rebalance')
+  await callApi(a, 'POST /cluster/rebalance')
   const { code, out } = await draining
   assert.match(out, /^node-2 failed with about \d+ slots left/)
   assert.equal(code, 1)
@@ -157,11 +157,11 @@ test('ping finds the address to which the node is bound, and fails if the node r
   await using node = await startNode({ mesh: false, bind: '127.0.0.2', requirepass: 'a-long-password' })
   // A value that reads `help` asks for no help.
   const words = ['ping', '--bind', '127.0.0.2', '--port', `${node.port}`, '--id', 'help']
-  const [refused, answered] = [
+  const [refused, accepted] = [
     new Launched(words),
     new Launched([...words, '--requirepass', 'a-long-password']),
   ]
-  assert.deepEqual([await answered.exited, answered.stdout], [0, 'PONG\n'])
+  assert.deepEqual([await accepted.exited, accepted.stdout], [0, 'PONG\n'])
   assert.deepEqual([await refused.exited, refused.stdout], [1, ''])
   assert.match(refused.stderr, /^hypercache: NOAUTH/)
 })

@@ -10,7 +10,7 @@ import { preferCurrentBuild } from '../process/current-build.ts'
 import { Launched } from '../process/launched.ts'
 import { freePort } from '../support/child-server.ts'
 import { MeshProcesses } from '../support/mesh-processes.ts'
-import { ask, hypercache, NO_EVICTION, overviewWhen, send, until } from './operator.ts'
+import { callApi, hypercache, NO_EVICTION, overviewWhen, send, until } from './operator.ts'
 
 preferCurrentBuild()
 
@@ -107,7 +107,7 @@ test('a node that cannot join is explained at both ends', async (context) => {
 test('a node that has left says so, and does not blame the network', async () => {
   await using mesh = await startMesh({ nodes: 2 })
   const [, gone] = mesh.nodes
-  await ask(gone, 'POST /cluster/leave', { node: gone.name })
+  await callApi(gone, 'POST /cluster/leave', { node: gone.name })
   await overviewWhen(gone, ({ nodes }) => nodes.some(({ state }) => state === 'left'))
   const { code, err, out } = await hypercache(gone, 'doctor')
   assert.match(out + err, /^hypercache: this node has left its mesh/)

@@ -39,7 +39,7 @@ function stage() {
 
 test('a thousand watchers share one gathering a second, which leaves nodes idle and ends with the last watcher', (context) => {
   const { feed, management, peer, world } = stage()
-  const { mock } = context.mock.method(management, 'askEach')
+  const { mock } = context.mock.method(management, 'requestAll')
   let received = 0
   const stops = Array.from({ length: 1000 }, () => feed.watch(() => received++))
   world.runFor(10_000)
@@ -70,7 +70,7 @@ test('a peer refuses unknown and malformed requests', () => {
     ['copy', '{"key":1,"database":0}'],
   ]) {
     const reason = within(100, (done) =>
-      pool.ask(peer.mesh.settings.id, verbs.manage, [name], Buffer.from(body!), 1000, (outcome) =>
+      pool.request(peer.mesh.settings.id, verbs.manage, [name], Buffer.from(body!), 1000, (outcome) =>
         done(outcome.kind === 'failed' && outcome.reason),
       ),
     )

@@ -8,7 +8,7 @@ import { descriptions } from '../../src/http/management/descriptions.ts'
 import { restRoutes } from '../../src/http/management/openapi.ts'
 import { ROUTES } from '../../src/http/routes.ts'
 import { startMesh, startNode } from '../../src/index.ts'
-import { ajv, ask, type Checked, documentOf, succeeded } from './operator.ts'
+import { ajv, type Checked, callApi, documentOf, succeeded } from './operator.ts'
 
 function operationsOf({ paths }: Checked): Map<string, Checked> {
   return new Map(
@@ -43,11 +43,16 @@ test('each operation of the document answers as described', async () => {
   await using mesh = await startMesh({ httpItems: true })
   const [node, other] = mesh.nodes
   const operations = operationsOf(await documentOf(node))
-  await ask(node, 'POST /internal/set', { key: 'k', value: 'v', expiration_ms: 600_000, consistency: 'all' })
+  await callApi(node, 'POST /internal/set', {
+    key: 'k',
+    value: 'v',
+    expiration_ms: 600_000,
+    consistency: 'all',
+  })
   for (const [name, { parameters = [] }] of operations) {
     const query = parameters.some((one: Checked) => one.in === 'query' && one.required) ? '?key=k' : ''
     if (!name.startsWith('POST'))
-      await ask(node, name.replace('{file}', 'main.js').replace(/\{\w+\}/, 'k') + query)
+      await callApi(node, name.replace('{file}', 'main.js').replace(/\{\w+\}/, 'k') + query)
   }
   const batch = [
     ['SET', 'k', 1],
@@ -64,7 +69,7 @@ test('each operation of the document answers as described', async () => {
     '/cluster/leave': { node: 'node-2', force: true },
     '/cluster/drain': { node: 'node-3', force: true },
   }
-  for (const [path, body] of Object.entries(bodies)) await ask(node, `POST ${path}`, body)
+  for (const [path, body] of Object.entries(bodies)) await callApi(node, `POST ${path}`, body)
   assert.deepEqual([...succeeded].sort(), [...operations.keys()].sort())
 })
 
@@ -81,7 +86,7 @@ test('each operation refuses the tokens below the described one, and changes of 
     if (/^POST \/cluster|doctor/.test(name)) assert.equal(needed, 3, name)
     if (/ \/(?:cluster|dist|internal)/.test(name)) assert.ok(needed > 0, name)
     for (const [level, token] of tokens.entries()) {
-      const { body, status } = await ask(node, name, undefined, { authorization: `Bearer ${token}` })
+      const { body, status } = await callApi(node, name, undefined, { authorization: `Bearer ${token}` })
       assert.equal(
         status === 401 || status === 403 || /^NOPERM/.test(body.error),
         level < needed,

@@ -32,7 +32,7 @@ export async function documentOf({ httpUrl }: Target): Promise<Checked> {
 }
 
 /** `request`: method and path. Of a stream, the body is the text of its first event. */
-export async function ask(
+export async function callApi(
   node: Target,
   request: string,
   json?: unknown,
@@ -73,7 +73,7 @@ export async function ask(
 }
 
 export async function get(node: Target, path: string): Promise<Checked> {
-  const { body, status } = await ask(node, `GET ${path}`)
+  const { body, status } = await callApi(node, `GET ${path}`)
   assert.equal(status, 200, JSON.stringify(body))
   return body
 }

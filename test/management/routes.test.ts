@@ -6,8 +6,8 @@ import test from 'node:test'
 import { type EmbeddedNode, startMesh, startNode } from '../../src/index.ts'
 import {
   agreed,
-  ask,
   type Checked,
+  callApi,
   eventsOf,
   fill,
   get,
@@ -126,9 +126,9 @@ test('one node reports for a whole mesh', async (context) => {
         peers.flatMap(({ isLinkUp, name }: Checked) => (isLinkUp ? [] : name)),
         ['node-4'],
       )
-      assert.equal((await ask(a, 'POST /cluster/drain', { node: 'node-2' })).body.code, 'UNSAFE')
-      assert.equal((await ask(a, 'POST /cluster/leave', { node: 'node-4' })).body.code, 'UNREACHABLE')
-      assert.equal((await ask(a, 'POST /cluster/leave', { node: 'node-4', force: true })).status, 202)
+      assert.equal((await callApi(a, 'POST /cluster/drain', { node: 'node-2' })).body.code, 'UNSAFE')
+      assert.equal((await callApi(a, 'POST /cluster/leave', { node: 'node-4' })).body.code, 'UNREACHABLE')
+      assert.equal((await callApi(a, 'POST /cluster/leave', { node: 'node-4', force: true })).status, 202)
       await settled(b, 3)
     },
   )
@@ -145,14 +145,14 @@ test('a node joins, rebalancing is paused and resumed, and of two nodes only one
   const options = { meshName: `joined-${process.pid}`, replicationFactor: 1 }
   await using a = await startNode({ ...options, id: 'a' })
   await using b = await startNode({ ...options, id: 'b' })
-  await ask(b, 'POST /cluster/join', { address: a.busAddress })
+  await callApi(b, 'POST /cluster/join', { address: a.busAddress })
   await Promise.all([settled(a, 2), settled(b, 2)])
   await fill(a, 100)
-  await ask(a, 'POST /cluster/rebalance', { paused: true, bytesPerSecond: 123_456_789 })
+  await callApi(a, 'POST /cluster/rebalance', { paused: true, bytesPerSecond: 123_456_789 })
   assert.equal((await send(b, ['CONFIG', 'GET', 'rebalance-rate']))[0][1].value, '123456789')
-  assert.match((await ask(a, 'POST /cluster/leave', { node: 'a' })).body.error, /rebalancing is paused/)
-  await ask(a, 'POST /cluster/rebalance')
-  const answers = await Promise.all(['a', 'b'].map((node) => ask(a, 'POST /cluster/leave', { node })))
+  assert.match((await callApi(a, 'POST /cluster/leave', { node: 'a' })).body.error, /rebalancing is paused/)
+  await callApi(a, 'POST /cluster/rebalance')
+  const answers = await Promise.all(['a', 'b'].map((node) => callApi(a, 'POST /cluster/leave', { node })))
   assert.deepEqual(answers.map(({ status }) => status).sort(), [202, 409])
   const [gone, staying] = answers[0]!.status === 202 ? [a, b] : [b, a]
   await settled(staying, 1)
@@ -194,11 +194,11 @@ test('wrong requests get a clear error, and change nothing', async () => {
     ['POST /cluster/join', { address: 'host:1' }, 409, /--mesh no/],
   ]
   for (const [request, json, status, error] of cases) {
-    const answer = await ask(node, request, json)
+    const answer = await callApi(node, request, json)
     assert.equal(answer.status, status, request)
     assert.match(answer.body.error, error)
   }
-  const foreign = await ask(
+  const foreign = await callApi(
     node,
     'POST /cluster/drain',
     { node: 'only', force: true },
@@ -214,8 +214,8 @@ test('a node in a long script is slow from both sides, and does not blame its pe
   const killed = assert.rejects(send(b, ['EVAL', 'while true do end', '0']), /killed/)
   for (const node of [b, a])
     await overviewWhen(node, ({ summary }) => summary.endsWith('wait: node-2 is slow.'))
-  assert.equal((await ask(a, 'POST /cluster/drain', { node: 'node-2' })).body.code, 'BUSY')
-  assert.equal((await ask(b, 'GET /internal/keys')).body.code, 'BUSY')
+  assert.equal((await callApi(a, 'POST /cluster/drain', { node: 'node-2' })).body.code, 'BUSY')
+  assert.equal((await callApi(b, 'GET /internal/keys')).body.code, 'BUSY')
   assert.match((await get(a, '/cluster/owners/k')).summary, /No answer from node-2/)
   await send(b, ['SCRIPT', 'KILL'])
   await killed

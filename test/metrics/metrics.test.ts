@@ -30,14 +30,14 @@ test('names follow the conventions of Prometheus, and each appears once', () => 
 
 test('a scrape returns the requests of clients by command, and does not reset counters', () =>
   withStage({}, {}, async (stage) => {
-    for (let i = 0; i < 3; i++) await stage.ask('POST', '/internal/set', { key: 'k', value: 'v' })
-    await stage.ask('GET', '/internal/get?key=none')
-    const told = await samplesOf(`${stage.url}/metrics`)
-    assert.equal(told.get('keys{database="0"}'), 1)
-    assert.equal(told.get('command_duration_seconds_count{command="set"}'), 3)
-    assert.equal(told.get('command_duration_seconds_bucket{command="set",le="+Inf"}'), 3)
-    assert.ok(told.get('memory_bytes{kind="used"}')! > 0)
-    await stage.ask('POST', '/internal/set', { key: 'k', value: 'v' })
+    for (let i = 0; i < 3; i++) await stage.request('POST', '/internal/set', { key: 'k', value: 'v' })
+    await stage.request('GET', '/internal/get?key=none')
+    const samples = await samplesOf(`${stage.url}/metrics`)
+    assert.equal(samples.get('keys{database="0"}'), 1)
+    assert.equal(samples.get('command_duration_seconds_count{command="set"}'), 3)
+    assert.equal(samples.get('command_duration_seconds_bucket{command="set",le="+Inf"}'), 3)
+    assert.ok(samples.get('memory_bytes{kind="used"}')! > 0)
+    await stage.request('POST', '/internal/set', { key: 'k', value: 'v' })
     const again = await samplesOf(`${stage.url}/metrics`)
     assert.equal(again.get('command_duration_seconds_count{command="set"}'), 4)
   }))
@@ -60,8 +60,8 @@ test('a node has fewer than two thousand series even after every command was cal
   withStage({}, {}, async (stage) => {
     const { statistics } = stage.node.state
     for (const { number } of stage.node.table.byNumber) statistics.add(number, 1, 100)
-    const told = await samplesOf(`${stage.url}/metrics`)
-    assert.ok(told.size < SERIES_MAX, `${told.size} series`)
+    const samples = await samplesOf(`${stage.url}/metrics`)
+    assert.ok(samples.size < SERIES_MAX, `${samples.size} series`)
   }))
 
 test('every metric of a mesh has a sample, and shows the figure of MESH INFO', async () => {

@@ -72,7 +72,7 @@ class Scene {
     const deadlineMs = performance.now() + WHOLE_MS
     let unread = await this.workload.readAll()
     while (unread > 0 && performance.now() < deadlineMs) unread = await this.workload.readAll()
-    assert.deepEqual(this.workload.ledger.complaints, [], `SEED=${this.seed}`)
+    assert.deepEqual(this.workload.ledger.violations, [], `SEED=${this.seed}`)
     assert.equal(unread, 0, 'every key is told by every node')
   }
 }

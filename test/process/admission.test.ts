@@ -23,26 +23,26 @@ const VISIT = `
 `
 
 async function refusesStrangers(near: RespSocket, port: number, outside: Namespaces): Promise<void> {
-  const ask = (to: number, text: string): string => {
+  const request = (to: number, text: string): string => {
     const argv = ['-e', VISIT, outside.observer, String(to), text]
     return execFileSync(...outside.place(0).launch(process.execPath, argv), { encoding: 'latin1' })
   }
-  const refusal = ask(port, '')
+  const refusal = request(port, '')
   assert.match(refusal, /^-DENIED Redis is running in protected mode/)
   assert.equal(await figure(near, 'rejected_connections'), 1)
   if (hasRealRedis()) {
     const real = await startRealRedis(['--bind', '0.0.0.0'])
-    const theirs = ask(real.port, '')
+    const theirs = request(real.port, '')
     await real.kill()
     assert.equal(refusal, theirs)
   }
   assert.equal(show(await near.call('CONFIG', 'SET', 'requirepass', 'secret')), '+OK')
   assert.equal(
-    ask(port, 'PING\r\nAUTH secret\r\nPING\r\n'),
+    request(port, 'PING\r\nAUTH secret\r\nPING\r\n'),
     '-NOAUTH Authentication required.\r\n+OK\r\n+PONG\r\n',
   )
   await near.call('CONFIG', 'SET', 'requirepass', '', 'protected-mode', 'no')
-  assert.equal(ask(port, 'PING\r\n'), '+PONG\r\n')
+  assert.equal(request(port, 'PING\r\n'), '+PONG\r\n')
 }
 
 async function withOpenNode(run: (near: RespSocket, port: number) => Promise<void>): Promise<void> {

@@ -24,16 +24,16 @@ export async function gapAfter(
   mesh: MeshProcesses,
   accident: (victim: MeshMember) => void | Promise<void>,
 ): Promise<Gap> {
-  const [asked, victim] = [mesh.at(0), mesh.at(1)]
-  const counting = new Counting(asked, COUNTERS)
+  const [target, victim] = [mesh.at(0), mesh.at(1)]
+  const counting = new Counting(target, COUNTERS)
   await counting.progress(SUCCESSES)
-  const its = await keysActedForBy(victim, counting.keys, asked)
+  const its = await keysActedForBy(victim, counting.keys, target)
   assert.ok(its.length > 0, 'some counters live with the victim')
   const sinceMs = performance.now()
   await accident(victim)
   await counting.progress(SUCCESSES)
   await counting.stop()
-  await counting.assertAllCounted(asked)
+  await counting.assertAllCounted(target)
   const { failedShare } = counting
   return { gapMs: counting.longestGapMs(sinceMs, its), failedShare, story: counting.describe() }
 }

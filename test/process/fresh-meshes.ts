@@ -54,11 +54,11 @@ export async function freshStart(
   }
   const readyMs = nodes.map((node) => node.readyMs)
   const firstMs = Math.min(...readyMs)
-  const tell = (isEarly: boolean) =>
+  const report = (isEarly: boolean) =>
     tally.failures.filter(({ sentMs }) => sentMs < firstMs === isEarly).map(({ text }) => text)
   const { longestWaitMs, writes } = tally
   const output = nodes.map((node) => node.output)
-  return { readyMs, writes, failures: tell(false), earlyFailures: tell(true), longestWaitMs, output }
+  return { readyMs, writes, failures: report(false), earlyFailures: report(true), longestWaitMs, output }
 }
 
 class FreshNode {

@@ -7,13 +7,13 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { GossipProcess, type Told } from '../support/gossip-process.ts'
+import { GossipProcess, type MemberEvent } from '../support/gossip-process.ts'
 
 const DEATH = ['peer_suspect', 'peer_dead', 'member_downed', 'member_removed', 'peer_evicted']
 
 /** The events from now on. */
 function marks(members: readonly GossipProcess[]): Map<GossipProcess, number> {
-  return new Map(members.map((one) => [one, one.told.length]))
+  return new Map(members.map((one) => [one, one.events.length]))
 }
 
 async function areAllUp(members: readonly GossipProcess[]): Promise<void> {
@@ -22,7 +22,7 @@ async function areAllUp(members: readonly GossipProcess[]): Promise<void> {
 
 function hasUp(one: GossipProcess, id: string, birth: number): Promise<unknown> {
   return one.hears(
-    (told) => told.type === 'member_up' && told.id === id && told.birth === birth,
+    (event) => event.type === 'member_up' && event.id === id && event.birth === birth,
     `that ${id} is up`,
   )
 }
@@ -34,7 +34,7 @@ async function pausesAndReturns(paused: GossipProcess, others: readonly GossipPr
   await Promise.any(others.map((one) => one.hearsOf('peer_suspect', paused.id, from.get(one))))
   paused.signal('SIGCONT')
   const doubters = others.filter((one) =>
-    one.told.slice(from.get(one)).some((told) => told.type === 'peer_suspect' && told.id === paused.id),
+    one.events.slice(from.get(one)).some((event) => event.type === 'peer_suspect' && event.id === paused.id),
   )
   assert.ok(doubters.length > 0, 'nobody has noticed')
   await Promise.all(doubters.map((one) => one.hearsOf('peer_alive', paused.id, from.get(one))))
@@ -46,8 +46,8 @@ async function diesForAll(lost: GossipProcess, others: readonly GossipProcess[])
   await lost.exited
   await Promise.all(others.map((one) => one.hearsOf('peer_evicted', lost.id, from.get(one))))
   for (const one of others) {
-    const story = one.told.slice(from.get(one)).filter((told) => told.id === lost.id)
-    const types = story.map((told) => told.type).filter((type) => DEATH.includes(type))
+    const story = one.events.slice(from.get(one)).filter((event) => event.id === lost.id)
+    const types = story.map((event) => event.type).filter((type) => DEATH.includes(type))
     assert.deepEqual(types, DEATH, `what ${one.id} has heard`)
   }
 }
@@ -55,9 +55,9 @@ async function diesForAll(lost: GossipProcess, others: readonly GossipProcess[])
 /** Only the killed member was ever evicted, and no other one rejoined. */
 function areUntouched(members: readonly GossipProcess[], killed: string, back: GossipProcess): void {
   for (const one of members) {
-    const given = one.told.filter(({ type }) => ['peer_evicted', 'member_downed'].includes(type))
-    assert.deepEqual([...new Set(given.map((told) => told.id))], one === back ? [] : [killed], one.id)
-    const own = one.told.filter(({ type }) => type.startsWith('self_'))
+    const given = one.events.filter(({ type }) => ['peer_evicted', 'member_downed'].includes(type))
+    assert.deepEqual([...new Set(given.map((event) => event.id))], one === back ? [] : [killed], one.id)
+    const own = one.events.filter(({ type }) => type.startsWith('self_'))
     assert.deepEqual(own, [], one.id)
   }
 }
@@ -66,10 +66,10 @@ async function leavesForAll(leaver: GossipProcess, others: readonly GossipProces
   const from = marks(others)
   leaver.leave()
   assert.equal(await leaver.exited, 0)
-  assert.equal(leaver.told.at(-1)!.type, 'self_left')
+  assert.equal(leaver.events.at(-1)!.type, 'self_left')
   for (const one of others) {
     await one.hearsOf('peer_evicted', leaver.id, from.get(one))
-    const isDoubted = one.told.slice(from.get(one)).some(({ type }) => type === 'peer_suspect')
+    const isDoubted = one.events.slice(from.get(one)).some(({ type }) => type === 'peer_suspect')
     assert.equal(isDoubted, false, `${one.id} has doubted one that left`)
   }
 }
@@ -92,7 +92,8 @@ test('five processes form a mesh over one seed, tolerate a pause, evict a killed
   assert.notEqual(back.address, eve.address)
   await areAllUp([ada, bob, cy, dee, back])
   for (const one of [ada, bob, cy, dee]) {
-    const isNewLife = (told: Told): boolean => told.type === 'peer_joined' && told.birth === back.birth
+    const isNewLife = (event: MemberEvent): boolean =>
+      event.type === 'peer_joined' && event.birth === back.birth
     await one.hears(isNewLife, 'that eve lives again')
   }
   areUntouched([ada, bob, cy, dee, back], 'eve', back)

@@ -10,7 +10,7 @@ import { freePort } from '../support/child-server.ts'
 import { MeshMember, withMesh } from '../support/mesh-processes.ts'
 import { eventually } from './attended.ts'
 
-const TOLD_MS = 60_000
+const LOGGED_MS = 60_000
 const SAME_SECRET =
   'Give all nodes the same --mesh-secret (on one machine, and without one, the same --requirepass).'
 
@@ -20,8 +20,8 @@ function story({ server }: MeshMember): string[] {
   return lines.map((line) => String(JSON.parse(line).msg).replace(/\b[\d.]+ (?:s|min)\b/g, '_ s'))
 }
 
-async function tells(member: MeshMember, sentence: string): Promise<void> {
-  await eventually(`${member.name} tells: ${sentence}`, () => story(member).includes(sentence), TOLD_MS)
+async function logs(member: MeshMember, sentence: string): Promise<void> {
+  await eventually(`${member.name} tells: ${sentence}`, () => story(member).includes(sentence), LOGGED_MS)
 }
 
 test('for a killed node, a frozen node and a lost majority the log names nodes and consequences', {
@@ -31,22 +31,22 @@ test('for a killed node, a frozen node and a lost majority the log names nodes a
     const [first, second, third] = mesh.members as [MeshMember, MeshMember, MeshMember]
     await third.kill()
     for (const other of [first, second]) {
-      await tells(other, 'node-3 does not answer: node-1 and node-2 serve its keys')
+      await logs(other, 'node-3 does not answer: node-1 and node-2 serve its keys')
     }
     await mesh.restart(third)
     await mesh.formed(3, 60_000)
     await eventually(
       'its return is told',
       () => story(first).some((line) => /^node-3 is back after _ s/.test(line)),
-      TOLD_MS,
+      LOGGED_MS,
     )
 
     second.freeze()
     for (const other of [first, third]) {
-      await tells(other, 'node-2 does not answer: node-1 and node-3 serve its keys')
+      await logs(other, 'node-2 does not answer: node-1 and node-3 serve its keys')
     }
     second.thaw()
-    await tells(second, 'this node was paused for _ s: its process was stopped, or got no CPU time')
+    await logs(second, 'this node was paused for _ s: its process was stopped, or got no CPU time')
     await mesh.formed(3, 60_000)
 
     await Promise.all([second.kill(), third.kill()])
@@ -57,7 +57,7 @@ test('for a killed node, a frozen node and a lost majority the log names nodes a
           /2 of 3 nodes are gone, no reads or writes until one returns$/.test(line),
         )
       },
-      TOLD_MS,
+      LOGGED_MS,
     )
     assert.doesNotMatch(story(first).join('\n'), /[0-9a-f]{40}/)
   })
@@ -79,20 +79,20 @@ test('both nodes log why a node with another secret, or of another machine witho
   try {
     const open = await start(0, [])
     const stranger = await start(1, [open.bus])
-    await tells(
+    await logs(
       open,
       `${stranger.host} tried to join and was refused: this node has no mesh-secret. Give all nodes the same --mesh-secret.`,
     )
     const why = `its mesh-secret differs from that of this node, or one of them has none. ${SAME_SECRET}`
-    await tells(stranger, `${open.bus} has refused this node: ${why}`)
+    await logs(stranger, `${open.bus} has refused this node: ${why}`)
 
     const closed = await start(2, [], '--mesh-secret', 'the secret of this test')
     const mistaken = await start(3, [closed.bus], '--mesh-secret', 'another one, by mistake')
-    await tells(
+    await logs(
       closed,
       `${mistaken.host} tried to join and was refused: its mesh-secret differs from that of this node, or one of them has none. ${SAME_SECRET}`,
     )
-    await tells(mistaken, `${closed.bus} has refused this node: ${why}`)
+    await logs(mistaken, `${closed.bus} has refused this node: ${why}`)
   } finally {
     await Promise.all(members.map((member) => member.kill()))
     network.remove()

@@ -43,9 +43,9 @@ test('with a long evict-timeout a frozen node stays a member, and gets its hints
 
     mesh.at(2).thaw()
     const areReplayed = async (): Promise<boolean> => {
-      const told = await Promise.all(clients.map(infoOf))
-      for (const info of told) assert.equal(info('hints_dropped') + info('hints_expired'), 0)
-      return told.reduce((sum, info) => sum + info('hints_replayed'), 0) >= missed
+      const reported = await Promise.all(clients.map(infoOf))
+      for (const info of reported) assert.equal(info('hints_dropped') + info('hints_expired'), 0)
+      return reported.reduce((sum, info) => sum + info('hints_replayed'), 0) >= missed
     }
     await eventually('all hints are replayed', areReplayed, REPLAYED_MS_MAX)
     const response = await fetch(`http://127.0.0.1:${mesh.at(0).port + 2000}/metrics`)

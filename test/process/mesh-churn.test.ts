@@ -36,7 +36,7 @@ async function restartAll(mesh: MeshProcesses, clients: SteadyClients): Promise<
     await stopped(member)
     await mesh.restart(member)
     await mesh.formed(3, FORMED_MS)
-    await clients.ask(member)
+    await clients.request(member)
     clients.report(`${member.name} has restarted`)
   }
 }
@@ -49,7 +49,7 @@ test('nodes join, leave and restart under load, and clients of the others see no
     await withMesh(3, [], async (mesh) => {
       const clients = new SteadyClients(3)
       await clients.fill(mesh.at(0))
-      for (const member of mesh.members) await clients.ask(member)
+      for (const member of mesh.members) await clients.request(member)
       for (let round = 0; round < ROUNDS; round++) {
         await joinAndLeave(mesh, clients)
         await restartAll(mesh, clients)

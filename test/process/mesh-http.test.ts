@@ -51,7 +51,7 @@ class Caller {
   }
 }
 
-const STORED: Stored = { kind: 'stored', standing: undefined }
+const STORED: Stored = { kind: 'stored', current: undefined }
 
 async function anyNodeAnswersAtEveryLevel(callers: readonly Caller[]): Promise<void> {
   for (const level of ['one', 'quorum', 'all'] as Level[]) {
@@ -69,9 +69,9 @@ async function copiesAreTakenByVersion(mesh: MeshProcesses, callers: readonly Ca
   const { version, term } = (await callers[0]!.item(key))!
   for (const caller of callers) {
     const older = await caller.set(key, 'older', { stamp: { version: version - 1, term } })
-    assert.deepEqual(older, { kind: 'stored', standing: { version, term } })
+    assert.deepEqual(older, { kind: 'stored', current: { version, term } })
     const newer = { version: version + 5, term }
-    assert.deepEqual(await caller.set(key, 'newer', { stamp: newer }), { kind: 'stored', standing: newer })
+    assert.deepEqual(await caller.set(key, 'newer', { stamp: newer }), { kind: 'stored', current: newer })
     assert.equal(String((await caller.item(key, { isOwnCopyEnough: true }))?.value), 'newer')
     for (const forged of [
       { version: 2 ** 52, term },
@@ -115,7 +115,7 @@ async function aDeadNodeIsMissedByNobody(mesh: MeshProcesses, callers: readonly 
     const outcome = await near.set(KEYS[1]!, 'x', { level: 'all' })
     return outcome.kind === 'problem' && outcome.code === 'NOT_DONE'
   })
-  assert.deepEqual(await near.remove(KEYS[1]!), { kind: 'removed', count: 1, standing: undefined })
+  assert.deepEqual(await near.remove(KEYS[1]!), { kind: 'removed', count: 1, current: undefined })
   await mesh.restart(mesh.at(2))
   await mesh.formed(3)
   for (const [i, key] of KEYS.entries()) {

@@ -50,8 +50,8 @@ test('five kills and a freeze, one after the other: nothing acknowledged is lost
       }
       await workload.stop()
       const unread = await workload.readAll()
-      const { complaints, failedShare } = ledger
-      assert.deepEqual(complaints, [], `SEED=${seed}`)
+      const { violations, failedShare } = ledger
+      assert.deepEqual(violations, [], `SEED=${seed}`)
       assert.equal(unread, 0, 'every key is told by every node')
       assert.ok(failedShare < FAILED_SHARE_MAX, `${failedShare} of all requests failed`)
     } finally {

@@ -24,9 +24,9 @@ const ANSWERS: Readonly<Record<string, object>> = {
 }
 
 test('with lease-majority a killed node is removed as soon as the lease is held, at the configured times', async () => {
-  const asked: string[] = []
+  const requests: string[] = []
   const etcd = createServer((request, response) => {
-    asked.push(request.url!)
+    requests.push(request.url!)
     request.resume()
     response.end(JSON.stringify(ANSWERS[request.url!]))
   })
@@ -35,7 +35,7 @@ test('with lease-majority a killed node is removed as soon as the lease is held,
   const strategy = ['--split-brain-strategy', 'lease-majority', '--split-brain-lease', address]
   try {
     await withMesh(3, [...TIMES, '--evict-timeout', '4000', ...strategy], async (mesh) => {
-      assert.deepEqual(asked, [], 'nobody asks while all are there')
+      assert.deepEqual(requests, [], 'nobody asks while all are there')
       const client = await mesh.at(0).connect()
       await mesh.at(2).kill()
       await eventually(
@@ -43,7 +43,7 @@ test('with lease-majority a killed node is removed as soon as the lease is held,
         async () => figuresOf(await client.call('MESH', 'INFO')).get('mesh_nodes') === '2',
         REMOVED_MS_MAX,
       )
-      assert.deepEqual(asked.slice(0, 2), ['/v3/lease/grant', '/v3/kv/txn'])
+      assert.deepEqual(requests.slice(0, 2), ['/v3/lease/grant', '/v3/kv/txn'])
       client.destroy()
     })
   } finally {

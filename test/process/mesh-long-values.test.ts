@@ -74,7 +74,7 @@ test('a value longer than an ordinary frame is replicated, read at any node, ext
     await mesh.at(1).kill()
     for (const i of [0, 1, 2]) {
       const length = String(LENGTH + (i === 2 ? 4 : 0))
-      await until(mesh.at(0), ['STRLEN', `long:${i}`], ({ value: answered }) => answered === length)
+      await until(mesh.at(0), ['STRLEN', `long:${i}`], ({ value: actual }) => actual === length)
     }
     await mesh.restart(mesh.at(1))
     await until(mesh.at(1), ['CLUSTER', 'INFO'], ({ value: info }) => /cluster_state:ok/.test(String(info)))

@@ -200,7 +200,7 @@ async function messagesAreCounted(mesh: MeshProcesses): Promise<void> {
   }
 }
 
-interface Told {
+interface Received {
   readonly channel: string
   readonly event: string
   readonly node: string
@@ -213,13 +213,13 @@ interface Told {
 
 async function membersAreSeen(mesh: MeshProcesses): Promise<void> {
   const listeners = await connectAll(mesh)
-  const told = listeners.map((): Told[] => [])
+  const received = listeners.map((): Received[] => [])
   const look = (): void => {
     for (const [at, listener] of listeners.entries()) {
       for (const reply of listener.replies.splice(0)) {
         const [kind, , channel, message] = wordsOf(reply)
         if (kind === 'pmessage')
-          told[at]!.push({ ...(JSON.parse(message!) as Omit<Told, 'channel'>), channel: channel! })
+          received[at]!.push({ ...(JSON.parse(message!) as Omit<Received, 'channel'>), channel: channel! })
       }
     }
   }
@@ -227,11 +227,11 @@ async function membersAreSeen(mesh: MeshProcesses): Promise<void> {
   const names = mesh.members.map(({ name }) => name)
   await eventually('every node tells of every heartbeat', () => {
     look()
-    return told.every((ones) =>
+    return received.every((ones) =>
       names.every((name) => ones.some((one) => one.event === 'heartbeat' && one.name === name)),
     )
   })
-  for (const one of told.flat()) {
+  for (const one of received.flat()) {
     assert.equal(one.channel, `__system.membership.hypercache.${one.node}`)
     assert.deepEqual([one.status, one.liveness], ['up', 'alive'])
     assert.ok(one.birth > 0 && one.at >= one.birth && Number.isInteger(one.at))
@@ -243,7 +243,7 @@ async function membersAreSeen(mesh: MeshProcesses): Promise<void> {
     'the others tell of its end',
     () => {
       look()
-      return told.slice(0, 2).every((ones) => {
+      return received.slice(0, 2).every((ones) => {
         return ends.every((event) => ones.some((one) => one.event === event && one.name === gone.name))
       })
     },

@@ -33,8 +33,8 @@ async function missingAt(member: MeshMember): Promise<string[]> {
 }
 
 /** Reads and writes one key after the other, without pauses, until it is stopped; returns the errors. */
-function load(client: RespSocket, seed: number): () => Promise<{ done: number; complaints: string[] }> {
-  const complaints: string[] = []
+function load(client: RespSocket, seed: number): () => Promise<{ done: number; errors: string[] }> {
+  const errors: string[] = []
   let done = 0
   let isOver = false
   const run = async (): Promise<void> => {
@@ -45,7 +45,7 @@ function load(client: RespSocket, seed: number): () => Promise<{ done: number; c
         ? await client.call('SET', key, `value:${i}.${done}`)
         : await client.call('GET', key)
       const isGood = isWrite ? reply.value === 'OK' : String(reply.value).startsWith(`value:${i}`)
-      if (!isGood) complaints.push(`${isWrite ? 'SET' : 'GET'} ${key}: ${reply.value}`)
+      if (!isGood) errors.push(`${isWrite ? 'SET' : 'GET'} ${key}: ${reply.value}`)
       done++
     }
   }
@@ -54,7 +54,7 @@ function load(client: RespSocket, seed: number): () => Promise<{ done: number; c
     isOver = true
     await running
     client.destroy()
-    return { done, complaints }
+    return { done, errors }
   }
 }
 
@@ -71,7 +71,7 @@ async function underLoad(
   const found = await Promise.all(stops.map((stop) => stop()))
   assert.ok(found.every(({ done }) => done > 10))
   assert.deepEqual(
-    found.flatMap(({ complaints }) => complaints).filter((one) => allowedErrors?.test(one) !== true),
+    found.flatMap(({ errors }) => errors).filter((one) => allowedErrors?.test(one) !== true),
     [],
   )
   for (const member of mesh.running) assert.deepEqual(await missingAt(member), [], member.name)

@@ -20,8 +20,8 @@ export async function primariesOf(member: MeshMember, keys: readonly string[]): 
 export async function keysActedForBy(
   member: MeshMember,
   keys: readonly string[],
-  asker: MeshMember,
+  requester: MeshMember,
 ): Promise<string[]> {
-  const names = await primariesOf(asker, keys)
+  const names = await primariesOf(requester, keys)
   return keys.filter((_, i) => names[i] === member.name)
 }

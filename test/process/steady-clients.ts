@@ -10,7 +10,7 @@ import type { RespSocket } from '../support/resp-socket.ts'
 
 const KEYS = 2000
 const PORTION = 200
-const COMPLAINTS_MAX = 200
+const VIOLATIONS_MAX = 200
 /** The pause between two requests of one client, so that the nodes have load and free time. */
 const BREATH_MS = 2
 
@@ -24,7 +24,7 @@ export class SteadyClients {
   errorCount = 0
   wrongCount = 0
   longestMs = 0
-  readonly complaints: string[] = []
+  readonly violations: string[] = []
   readonly #clientsEach: number
   readonly #workers = new Map<MeshMember, Worker[]>()
   readonly #sums: number[] = []
@@ -42,7 +42,7 @@ export class SteadyClients {
     client.destroy()
   }
 
-  async ask(member: MeshMember): Promise<void> {
+  async request(member: MeshMember): Promise<void> {
     const clients = await Promise.all(Array.from({ length: this.#clientsEach }, () => member.connect()))
     const workers = clients.map((client) => this.#begin(member, client))
     this.#workers.set(member, workers)
@@ -69,7 +69,7 @@ export class SteadyClients {
   }
 
   assertServed(): void {
-    assert.deepEqual(this.complaints, [])
+    assert.deepEqual(this.violations, [])
     assert.ok(this.doneCount > 1000, `${this.doneCount} requests`)
   }
 
@@ -97,7 +97,7 @@ export class SteadyClients {
         this.errorCount++
         // It is unknown whether the increment was applied; the next reply shows it.
         if (kind === 1) this.#sums[number] = Number.NaN
-        this.#complain(name, argv, String(value), tookMs)
+        this.#addViolation(name, argv, String(value), tookMs)
         continue
       }
       const before = this.#sums[number]!
@@ -110,14 +110,14 @@ export class SteadyClients {
             : value === `value:${i}`
       if (isRight) continue
       this.wrongCount++
-      this.#complain(name, argv, `${value}${kind === 1 ? `, not ${before + 1}` : ''}`, tookMs)
+      this.#addViolation(name, argv, `${value}${kind === 1 ? `, not ${before + 1}` : ''}`, tookMs)
     }
     client.destroy()
   }
 
-  #complain(name: string, argv: readonly string[], answer: string, tookMs: number): void {
-    if (this.complaints.length >= COMPLAINTS_MAX) return
-    this.complaints.push(
+  #addViolation(name: string, argv: readonly string[], answer: string, tookMs: number): void {
+    if (this.violations.length >= VIOLATIONS_MAX) return
+    this.violations.push(
       `${new Date().toISOString().slice(14, 23)} ${name} ${argv.join(' ')}: ${answer} (${Math.round(tookMs)} ms)`,
     )
   }

@@ -11,7 +11,7 @@ import type { TailSnapshots } from '../../src/replication/atomic/tail-snapshots.
 import { Tails } from '../../src/replication/atomic/tails.ts'
 import { DigestQuery } from '../../src/replication/owner-queries/digest-query.ts'
 import { writeQuery } from '../../src/replication/owner-queries/digest-query-codec.ts'
-import { askVersions } from '../../src/replication/owner-queries/key-versions.ts'
+import { queryVersions } from '../../src/replication/owner-queries/key-versions.ts'
 import { STANDS_AS_ENTRY } from '../../src/replication/owner-queries/owner-replies.ts'
 import { writeMarks } from '../../src/replication/owner-queries/slot-summary.ts'
 import { Claims, TERM_MAX } from '../../src/replication/ownership/claims.ts'
@@ -21,7 +21,7 @@ import { PendingSlots } from '../../src/replication/rebalance/pending-slots.ts'
 import { SlotPull } from '../../src/replication/rebalance/slot-pull.ts'
 import { ByteWriter } from '../../src/store/byte-writer.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
-import { Answer, type Answered, Arrival, type Correspondent } from '../../src/transport/link-ports.ts'
+import { Answer, Arrival, type Callback, type Correspondent } from '../../src/transport/link-ports.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { type VerbRow, verbs } from '../../src/transport/verbs.ts'
 import { three } from './owners-scenes.ts'
@@ -43,7 +43,7 @@ function bytesOf(fill: (out: ByteWriter) => void): Buffer {
 /** Sends one request to the third node, and returns the reason of its refusal or `answer`. */
 function request(from: WorldNode, verb: VerbRow, fields: readonly unknown[], body: Buffer): string {
   let result = ''
-  from.ask('n2', verb, fields, body, 200, (outcome) => {
+  from.request('n2', verb, fields, body, 200, (outcome) => {
     result = outcome.kind === 'failed' ? outcome.detail : outcome.kind
   })
   from.world.run(10)
@@ -51,9 +51,9 @@ function request(from: WorldNode, verb: VerbRow, fields: readonly unknown[], bod
 }
 
 /** Peers whose replies the test makes. */
-function heldRequests(): { peers: PeerPort; callbacks: Answered[] } {
-  const callbacks: Answered[] = []
-  return { callbacks, peers: { ask: (...words) => void callbacks.push(words[5]) } }
+function heldRequests(): { peers: PeerPort; callbacks: Callback[] } {
+  const callbacks: Callback[] = []
+  return { callbacks, peers: { request: (...words) => void callbacks.push(words[5]) } }
 }
 
 function replyOf(fields: readonly unknown[], body: Buffer): Answer {
@@ -120,7 +120,7 @@ test('a pending slot skips no phase', () => {
   const pending = new PendingSlots()
   const query = new DigestQuery(loneNode().exchange, { onAnswer() {}, onEnd() {} }, 1)
   fails(() => pending.restUntil(7, 0), 'Only a pending slot pauses.')
-  fails(() => pending.ask(7, query, 0), 'Only a due slot is queried.')
+  fails(() => pending.request(7, query, 0), 'Only a due slot is queried.')
   pending.begin(7, true, '', 1)
   fails(() => pending.exchange(7), 'A pull or push follows enough replies.')
   fails(() => pending.restUntil(7, Number.NaN), 'A pause ends.')
@@ -214,7 +214,7 @@ test('a version that is no whole number counts as no reply', () => {
   const { callbacks, peers } = heldRequests()
   const key = { database: 0, key: Buffer.from('k'), peerIds: ['a'] }
   const versions: number[] = []
-  askVersions(
+  queryVersions(
     peers,
     [key, key],
     (_key, _peerId, _here, version) => void versions.push(version),

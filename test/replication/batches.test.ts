@@ -114,7 +114,7 @@ test('a barrier over two groups waits for both, and is never released before it 
 
 test('a replica may delay the confirmation of writes that no reply waits for', () => {
   const { batches, sent, write } = house([['b', 'c']])
-  const tell = (): void => {
+  const notify = (): void => {
     batches.flush()
     assert.deepEqual(
       sent.splice(0).map(({ isAwaited }) => isAwaited),
@@ -123,11 +123,11 @@ test('a replica may delay the confirmation of writes that no reply waits for', (
   }
   let isHurried = false
   write(0, 'one').barrier.isAwaited = false
-  tell()
+  notify()
   isHurried = true
   write(0, 'two').barrier.isAwaited = false
   write(0, 'three')
-  tell()
+  notify()
 })
 
 test('as many replicas as a quorum needs are asked to confirm at once: those that have confirmed the latest batches', () => {
@@ -135,8 +135,8 @@ test('as many replicas as a quorum needs are asked to confirm at once: those tha
   const hurried = (wantsAll = false): string => {
     write(0, 'text', wantsAll)
     batches.flush()
-    const told = sent.splice(0).filter(({ isHurried }) => isHurried)
-    return told.map(({ peerId }) => peerId).join('')
+    const notices = sent.splice(0).filter(({ isHurried }) => isHurried)
+    return notices.map(({ peerId }) => peerId).join('')
   }
   assert.equal(hurried(), 'bc')
   ack('b', 1)
@@ -282,11 +282,11 @@ test('each frame of a link names the previous frame and the oldest awaited one, 
   round(1)
   batches.onPeerGone('b')
   round(0)
-  const told = (peerId: string) =>
+  const notices = (peerId: string) =>
     sent
       .filter((one) => one.peerId === peerId)
       .map(({ number, previous, floor }) => [number, previous, floor])
-  assert.deepEqual(told('b'), [
+  assert.deepEqual(notices('b'), [
     [1, 0, 1],
     [2, 1, 1],
     [3, 2, 1],
@@ -294,7 +294,7 @@ test('each frame of a link names the previous frame and the oldest awaited one, 
     [5, 0, 5],
   ])
   assert.deepEqual(
-    told('c').map(([number, previous]) => [number, previous]),
+    notices('c').map(([number, previous]) => [number, previous]),
     [
       [2, 0],
       [3, 2],

@@ -34,7 +34,7 @@ test('a replica without free memory refuses effects that need memory, and counts
   }
   assert.deepEqual(dump(replica.space), before)
   assert.equal(replica.replica.counters.refused.full, 3)
-  assert.equal(replica.asked.length, 0, 'no whole entry is fetched for what there is no room for')
+  assert.equal(replica.requests.length, 0, 'no whole entry is fetched for what there is no room for')
 })
 
 test('a full replica still accepts removals, expiries and effects that make values shorter', () => {

@@ -64,13 +64,13 @@ test('a term promised by other owners binds as well, to the primary that uses it
 })
 
 test('an owner that loses a slot before it has learnt its promises confirms nothing there, and stops withholding confirmations for it', () => {
-  const told: [slot: number, term: number][] = []
-  const claims = new Claims((...what) => void told.push(what))
+  const reported: [slot: number, term: number][] = []
+  const claims = new Claims((...what) => void reported.push(what))
   claims.promise(1, 'a', 4)
   claims.inform(1)
   claims.release(1)
   claims.release(2)
-  assert.deepEqual(told, [
+  assert.deepEqual(reported, [
     [1, 4],
     [2, Number.POSITIVE_INFINITY],
   ])

@@ -50,7 +50,7 @@ class Run {
   readonly stage: Stage
   readonly random: Prng
   readonly latest = new Map<string, Latest>()
-  readonly told: string[] = []
+  readonly acknowledged: string[] = []
   #sent: Sent[] = []
   #number = 0
 
@@ -68,7 +68,7 @@ class Run {
       .replace(/\bk\b/, random.pick(KEYS))
       .replace(/\bK\b/, random.pick(KEYS))
       .replaceAll(/\bv\b/g, random.pick(['v', 'w', '5', 'long'.repeat(30)]))
-    this.told.push(`${sender.id} ${line}`)
+    this.acknowledged.push(`${sender.id} ${line}`)
     const bytes = sender.effectsOf(line)
     this.note(sender)
     if (bytes.length === 0) return
@@ -100,8 +100,8 @@ class Run {
       to.take({ sender: sender.id, number, previous: number - 1, bytes })
     }
     for (const owner of this.stage.owners) {
-      while (owner.asked.length > 0 && (isAll || random.chance(0.5))) {
-        const { owner: id, key } = owner.asked[0]!
+      while (owner.requests.length > 0 && (isAll || random.chance(0.5))) {
+        const { owner: id, key } = owner.requests[0]!
         const other = this.stage.owners.find((candidate) => candidate.id === id)!
         owner.onPulled(random.chance(0.2) ? null : other.entryOf(key.toString('latin1')))
       }
@@ -120,7 +120,7 @@ class Run {
 
   check(): void {
     const { owners } = this.stage
-    const why = this.told.slice(-40).join('\n')
+    const why = this.acknowledged.slice(-40).join('\n')
     for (const owner of owners) owner.expireAll()
     for (const owner of owners) {
       assert.deepEqual(dump(owner.space), dump(owners[0]!.space), why)

@@ -43,7 +43,7 @@ test('defect 3: owners compare only shared slots, and keys that a peer never own
   assert.deepEqual(outcomes, [true, true])
   assert.deepEqual([first.get(shared), first.get(foreign), second.get(foreign)], ['v', 'v', ''])
   assert.equal(first.tombstones.count + second.tombstones.count, 0)
-  const pages = first.asked.filter(({ verb }) => verb === 'offer' || verb === 'transfer')
+  const pages = first.requests.filter(({ verb }) => verb === 'offer' || verb === 'transfer')
   assert.deepEqual(pages, [], 'nothing differs where both are owners')
   // The defect: one digest over all keys of a node always differs, and keys that the peer does not own were removed.
   assert.notDeepEqual(

@@ -126,13 +126,13 @@ test('defect 8: an acknowledgement tells for every effect whether it is applied,
   const requests = ['SET k v', 'RPUSH l b', 'SET outranked v', 'SET last v']
   const bytes = Buffer.concat(requests.map((request) => primary.effectsOf(request)))
   const outranked = slotOfKey('outranked')
-  const verdict = replica.take({ number: 5, bytes }, (slot) => slot !== outranked)
-  assert.deepEqual([verdict.applied, verdict.waiting, verdict.refusals.length], [2, 1, 1])
-  const told = replica.replica.acknowledgementFor('owner-0')
-  assert.deepEqual([told.upTo, told.waiting, told.refusals[0]!.index], [5, [5], 2])
+  const result = replica.take({ number: 5, bytes }, (slot) => slot !== outranked)
+  assert.deepEqual([result.applied, result.waiting, result.refusals.length], [2, 1, 1])
+  const ack = replica.replica.acknowledgementFor('owner-0')
+  assert.deepEqual([ack.upTo, ack.waiting, ack.refusals[0]!.index], [5, [5], 2])
   // The defect: the reply is a plain number, which claims that all four effects were applied.
-  const plainly = told.upTo >= 5
-  const honestly = plainly && !told.waiting.includes(5) && !told.refusals.some(({ batch }) => batch === 5)
+  const plainly = ack.upTo >= 5
+  const honestly = plainly && !ack.waiting.includes(5) && !ack.refusals.some(({ batch }) => batch === 5)
   assert.deepEqual([plainly, honestly], [true, false])
   replica.onPulled(null)
   assert.equal(replica.replica.acknowledgementFor('owner-0').refusals.length, 2)

@@ -39,7 +39,7 @@ test('digest queries and replies are decoded as they were encoded, for any slots
     const reader = new QueryReader(readerOf(question))
     const out = new ByteWriter()
     const answer = new AnswerWriter(out)
-    const told: [number, number, SlotSummary][] = []
+    const reported: [number, number, SlotSummary][] = []
     for (const place of places) {
       assert.equal(reader.next(), true)
       assert.deepEqual([reader.slot, reader.claimTerm], [slots[place], terms[place]])
@@ -49,7 +49,7 @@ test('digest queries and replies are decoded as they were encoded, for any slots
         : summaryOf(prng.bits() | 0, prng.bits() | 0, prng.bits() >>> 0)
       const flags = prng.chance(0.9) ? OWNED | COMPLETE : OWNED | GRANTED
       const term = prng.chance(0.9) ? 3 : prng.below(1000)
-      told.push([isEmpty ? flags | EMPTY : flags, term, summary])
+      reported.push([isEmpty ? flags | EMPTY : flags, term, summary])
       answer.add(flags, term, summary, 0)
     }
     answer.end()
@@ -57,7 +57,7 @@ test('digest queries and replies are decoded as they were encoded, for any slots
     const heard = new DigestReply('b', slots.length)
     assert.equal(heard.read(readerOf(out), places), true, `seed ${seed}`)
     for (const [at, place] of places.entries()) {
-      const [flags, term, summary] = told[at]!
+      const [flags, term, summary] = reported[at]!
       assert.deepEqual([heard.flags[place], heard.promisedTerms[place]], [flags, term])
       assert.equal(heard.isEqual(place, summary), true)
     }

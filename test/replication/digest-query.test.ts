@@ -4,30 +4,30 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { DigestQuery } from '../../src/replication/owner-queries/digest-query.ts'
 import type { ExchangeParts } from '../../src/replication/owner-queries/key-pull.ts'
-import type { Answered } from '../../src/transport/link-ports.ts'
+import type { Callback } from '../../src/transport/link-ports.ts'
 
 const DEADLINE_MS = 1000
 
 interface Question {
   readonly to: string
   readonly deadlineMs: number
-  readonly answered: Answered
+  readonly callback: Callback
 }
 
 /** A digest query for one slot, sent to these owners at time 0, with its requests and results. */
 function queryOf(...ids: string[]) {
-  const asked: Question[] = []
+  const requests: Question[] = []
   const ended: boolean[] = []
   const peers = {
-    ask(
+    request(
       to: string,
       _verb: unknown,
       _fields: unknown,
       _body: unknown,
       deadlineMs: number,
-      answered: Answered,
+      callback: Callback,
     ) {
-      asked.push({ to, deadlineMs, answered })
+      requests.push({ to, deadlineMs, callback })
     },
   }
   const parts = {
@@ -42,23 +42,23 @@ function queryOf(...ids: string[]) {
   const query = new DigestQuery(parts, events, 1)
   query.add(7, 0, ids)
   query.start(1, 0)
-  return { asked, ended, query }
+  return { requests, ended, query }
 }
 
 const REFUSED = { kind: 'failed', reason: 'refused', detail: 'placement differs' } as const
 const SILENT = { kind: 'failed', reason: 'deadline', detail: '' } as const
 
 test('an owner that refuses is asked again with exponential backoff, within the deadline of the query', () => {
-  const { asked, ended, query } = queryOf('a', 'b')
+  const { requests, ended, query } = queryOf('a', 'b')
   const times: number[] = []
-  asked.shift()!.answered(REFUSED)
-  asked.shift()
+  requests.shift()!.callback(REFUSED)
+  requests.shift()
   for (let nowMs = 0; nowMs < 2 * DEADLINE_MS; nowMs += 10) {
-    query.askAgain(nowMs)
-    for (const { answered, deadlineMs, to } of asked.splice(0)) {
+    query.retry(nowMs)
+    for (const { callback, deadlineMs, to } of requests.splice(0)) {
       times.push(nowMs)
       assert.deepEqual([to, deadlineMs], ['a', DEADLINE_MS - nowMs])
-      answered(REFUSED)
+      callback(REFUSED)
     }
   }
   assert.deepEqual(times, [20, 60, 140, 300, 620])
@@ -66,16 +66,16 @@ test('an owner that refuses is asked again with exponential backoff, within the 
 })
 
 test('a digest query ends when all owners have refused, without further requests', () => {
-  const { asked, ended, query } = queryOf('a', 'b')
-  for (const { answered } of asked.splice(0)) answered(REFUSED)
+  const { requests, ended, query } = queryOf('a', 'b')
+  for (const { callback } of requests.splice(0)) callback(REFUSED)
   assert.deepEqual([ended, query.isOver], [[false], true])
-  query.askAgain(500)
-  assert.deepEqual(asked, [])
+  query.retry(500)
+  assert.deepEqual(requests, [])
 })
 
 test('an owner that is silent or unreachable is not asked again', () => {
-  const { asked, query } = queryOf('a', 'b')
-  asked[0]!.answered(SILENT)
-  query.askAgain(500)
-  assert.equal(asked.length, 2)
+  const { requests, query } = queryOf('a', 'b')
+  requests[0]!.callback(SILENT)
+  query.retry(500)
+  assert.equal(requests.length, 2)
 })

@@ -46,8 +46,8 @@ test('gained slots are streamed many in a frame, with their tombstones, and with
   }
   world.replace(moved(world, keys, [1, 2]))
   world.run(400)
-  assert.deepEqual([third.countAsked('versions'), third.countAsked('read')], [0, 0])
-  assert.equal(third.countAsked('stream') < 60, true, `${third.countAsked('stream')} frames`)
+  assert.deepEqual([third.countRequests('versions'), third.countRequests('read')], [0, 0])
+  assert.equal(third.countRequests('stream') < 60, true, `${third.countRequests('stream')} frames`)
   for (const key of keys) {
     assert.equal(third.recovery.isComplete(slotOfKey(key)), true)
     assert.deepEqual([third.get(`{${key}}a`), third.get(`{${key}}b`)], ['a', 'b'])
@@ -132,7 +132,7 @@ test('a slot that a new owner fetches is not pushed to it as well while other ho
       keys.filter((key) => !first.serves(key)),
       [],
     )
-    assert.deepEqual([first.countAsked('offer'), first.countAsked('transfer')], [0, 0])
+    assert.deepEqual([first.countRequests('offer'), first.countRequests('transfer')], [0, 0])
     assert.equal(countIn(fourth, keys), 0)
   }
 })
@@ -160,19 +160,19 @@ test('a slot larger than a frame arrives completely, and a slot that is already 
   for (let i = 0; i < 3000; i++) write(first, `SET {${key}}${i} ${'x'.repeat(200)}`, second)
   world.replace(moved(world, [key], [1, 2]))
   world.run(400)
-  assert.equal(third.countAsked('stream') >= 5, true)
+  assert.equal(third.countRequests('stream') >= 5, true)
   assert.deepEqual(dump(third.space), dump(second.space))
-  assert.equal(third.countAsked('read'), 0)
+  assert.equal(third.countRequests('read'), 0)
   // The fourth node received nearly everything from another node before it became an owner.
   for (let i = 0; i < 2999; i++) {
     const name = { database: 0, key: Buffer.from(`{${key}}${i}`) }
     second.transfers.send('n3', [name], () => {})
   }
   world.run(50)
-  fourth.asked.length = 0
+  fourth.requests.length = 0
   world.replace(moved(world, [key], [1, 3]))
   world.run(400)
-  assert.deepEqual([fourth.countAsked('stream'), fourth.countAsked('read')], [0, 1])
+  assert.deepEqual([fourth.countRequests('stream'), fourth.countRequests('read')], [0, 1])
   assert.deepEqual(dump(fourth.space), dump(second.space))
 })
 

@@ -4,14 +4,14 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { ExchangeParts } from '../../src/replication/owner-queries/key-pull.ts'
 import { ImportingSlots } from '../../src/replication/rebalance/importing-slots.ts'
-import type { Answered } from '../../src/transport/link-ports.ts'
+import type { Callback } from '../../src/transport/link-ports.ts'
 import type { VerbRow } from '../../src/transport/verbs.ts'
 
 const SLOTS = 16_384
 
 /** The import queue of an empty node; the test answers each request. */
 class Stage {
-  readonly asked: Answered[] = []
+  readonly requests: Callback[] = []
   readonly verbs: string[] = []
   readonly peers: string[] = []
   /** The outcomes by slot. */
@@ -23,14 +23,14 @@ class Stage {
   readonly later: { delayMs: number; run: () => void }[] = []
 
   constructor() {
-    const ask = (...words: readonly unknown[]): void => {
+    const request = (...words: readonly unknown[]): void => {
       this.peers.push(words[0] as string)
       this.verbs.push((words[1] as VerbRow).name)
-      this.asked.push(words[5] as Answered)
+      this.requests.push(words[5] as Callback)
     }
     const parts = {
       space: { index: { countOf: (slot: number) => this.keys.get(slot) ?? 0 } },
-      peers: { ask },
+      peers: { request },
       wallMs: () => 0,
       deadlineMs: () => 1000,
       counters: { pages: 0, keysPulled: 0, keysPushed: 0, bytesPulled: 0 },
@@ -69,7 +69,7 @@ test('slots that are no longer needed leave the import queue, however many there
   assert.equal(stage.ended.size, SLOTS)
   assert.ok([...stage.ended.values()].every((ends) => ends.length === 1 && ends[0] === false))
   assert.deepEqual(
-    [stage.importing.queuedCount, stage.importing.underWayCount, stage.asked.length],
+    [stage.importing.queuedCount, stage.importing.underWayCount, stage.requests.length],
     [0, 0, 0],
   )
 })
@@ -80,7 +80,7 @@ test('a slot that is queued again while others leave the queue is neither lost n
   stage.want(2, 'second', yes)
   stage.importing.pump()
   stage.importing.pump()
-  for (const answered of stage.asked) answered({ kind: 'failed', reason: 'closed', detail: '' })
+  for (const callback of stage.requests) callback({ kind: 'failed', reason: 'closed', detail: '' })
   assert.deepEqual(
     [...stage.ended],
     [
@@ -114,7 +114,7 @@ test('all sources send their slots in parallel, in whatever order the slots were
   for (let slot = 0; slot < 300; slot++) stage.want(slot, `${slot}`, yes, undefined, true, `n${slot >> 6}`)
   stage.importing.pump()
   assert.deepEqual(stage.peers, ['n0', 'n1', 'n2', 'n3'])
-  stage.asked[1]!({ kind: 'failed', reason: 'closed', detail: '' })
+  stage.requests[1]!({ kind: 'failed', reason: 'closed', detail: '' })
   assert.deepEqual(stage.peers.slice(4), ['n1'], 'the one that gives nothing just now, and was first to wait')
 })
 
@@ -123,7 +123,7 @@ function answerAfter(stage: Stage, tookMs: number, isServing: boolean): void {
   stage.nowMs += tookMs
   const body = Buffer.alloc(1)
   const fields = [1, 0, isServing]
-  stage.asked.at(-1)!({ kind: 'answer', fields, body, bytes: body, start: 0, end: 1 } as never)
+  stage.requests.at(-1)!({ kind: 'answer', fields, body, bytes: body, start: 0, end: 1 } as never)
 }
 
 test('a stream pauses between frames when clients of its source wait longer, except for slots that requests wait for', () => {
@@ -142,11 +142,11 @@ test('a stream pauses between frames when clients of its source wait longer, exc
     answerAfter(stage, 1, isServing)
     for (let frame = 0; frame < 8 && stage.later.length === 0; frame++) answerAfter(stage, 40, isServing)
     assert.equal(stage.later.length > 0, rests, `${isServing} ${isHot} ${isYielding}`)
-    const askedCount = stage.asked.length
+    const requestCount = stage.requests.length
     for (const { delayMs, run } of stage.later) {
       assert.ok(delayMs > 0 && stage.importing.yieldedMs >= delayMs)
       run()
     }
-    assert.equal(stage.asked.length, askedCount + stage.later.length, 'then it goes on')
+    assert.equal(stage.requests.length, requestCount + stage.later.length, 'then it goes on')
   }
 })

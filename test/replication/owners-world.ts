@@ -31,7 +31,7 @@ import { SlotRecovery } from '../../src/replication/recovery/slot-recovery.ts'
 import { StalePrimaryNotices } from '../../src/replication/recovery/stale-primary-notice.ts'
 import { Hints } from '../../src/replication/writes/hinted-handoff.ts'
 import { Replica } from '../../src/replication/writes/replica.ts'
-import type { Verdict } from '../../src/replication/writes/replica-ports.ts'
+import type { ApplyResult } from '../../src/replication/writes/replica-ports.ts'
 import { Barrier } from '../../src/replication/writes/reply-barrier.ts'
 import { Transfers } from '../../src/replication/writes/transfers.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
@@ -41,7 +41,7 @@ import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { KeyState } from '../../src/store/key-state.ts'
 import type { Keyspace } from '../../src/store/keyspace.ts'
 import { Tombstones } from '../../src/store/tombstones.ts'
-import { Answer, type Answered, Arrival, type Correspondent } from '../../src/transport/link-ports.ts'
+import { Answer, Arrival, type Callback, type Correspondent } from '../../src/transport/link-ports.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { type VerbRow, verbs } from '../../src/transport/verbs.ts'
 import { ownersInTurn } from '../support/owners-in-turn.ts'
@@ -97,7 +97,7 @@ export class WorldNode implements PeerPort {
   lookUs = 0
   looks = 0
   readonly session = ownSession()
-  readonly standing: KeyState
+  readonly keyState: KeyState
   isReady = false
   /** Only a member can announce that it is ready. */
   isMember = true
@@ -108,7 +108,7 @@ export class WorldNode implements PeerPort {
   /** Slots for which this node reports that effects wait for full entries. */
   readonly pulling = new Set<number>()
   /** Requests sent, by verb. */
-  readonly asked: { to: string; verb: string; bytes: number }[] = []
+  readonly requests: { to: string; verb: string; bytes: number }[] = []
   hasWoken = false
 
   constructor(world: OwnersWorld, number: number, seed: number) {
@@ -128,7 +128,7 @@ export class WorldNode implements PeerPort {
     this.node.effects.isOn = true
     this.tombstones = new Tombstones(this.space, ports.monotonicUs)
     this.space.tombstones = this.tombstones
-    this.standing = new KeyState(this.space)
+    this.keyState = new KeyState(this.space)
     this.roles = this.#makeRoles()
     this.replica = new Replica(this.space, this.node.replay, {
       pull: (owner, _slot, database, key) => this.#pull(owner, database, key),
@@ -260,26 +260,26 @@ export class WorldNode implements PeerPort {
     const body = new ByteWriter()
     writeKeyName({ database, key }, body)
     const fields = [READ_ENTRIES | READ_AUTHORITATIVE]
-    this.ask(owner, verbs.read, fields, body.copy(), 200, (outcome) => {
+    this.request(owner, verbs.read, fields, body.copy(), 200, (outcome) => {
       const bytes = outcome.kind === 'answer' ? outcome.body : null
       this.replica.onPulled(database, key, bytes, this.wallMs())
     })
   }
 
-  ask(
+  request(
     peerId: string,
     verb: VerbRow,
     fields: readonly unknown[],
     body: Buffer,
     deadlineMs: number,
-    answered: Answered,
+    callback: Callback,
     start = 0,
     end = body.length,
   ): void {
-    this.asked.push({ to: peerId, verb: verb.name, bytes: end - start })
+    this.requests.push({ to: peerId, verb: verb.name, bytes: end - start })
     if (!areFields(verb.fields, fields)) throw new Error(`this is no ${verb.name}`)
     const own = Buffer.from(body.subarray(start, end))
-    this.world.carry(this, peerId, verb, fields, own, deadlineMs, answered)
+    this.world.carry(this, peerId, verb, fields, own, deadlineMs, callback)
   }
 
   run(request: string): string {
@@ -301,7 +301,7 @@ export class WorldNode implements PeerPort {
   }
 
   /** Applies effects as if another node had sent them. */
-  take(sender: string, bytes: Buffer): Verdict {
+  take(sender: string, bytes: Buffer): ApplyResult {
     const admit = (slot: number, term: number) => {
       const isOurs = this.roles.roles[slot] === SERVING
       const isAccepted = this.roles.owns(slot) && this.claims.promiseIfCurrent(slot, sender, term)
@@ -329,8 +329,8 @@ export class WorldNode implements PeerPort {
   look(key: string): KeyState {
     this.space.nowMs = this.wallMs()
     const bytes = Buffer.from(key, 'latin1')
-    this.standing.look(0, bytes, 0, bytes.length)
-    return this.standing
+    this.keyState.look(0, bytes, 0, bytes.length)
+    return this.keyState
   }
 
   get(key: string): string {
@@ -351,8 +351,8 @@ export class WorldNode implements PeerPort {
     this.recovery.onOwners()
   }
 
-  countAsked(verb: string): number {
-    return this.asked.filter((one) => one.verb === verb).length
+  countRequests(verb: string): number {
+    return this.requests.filter((one) => one.verb === verb).length
   }
 }
 
@@ -389,7 +389,7 @@ export class OwnersWorld {
     world.run(200)
     for (const node of world.nodes) {
       if (!node.isReady || node.recovery.pendingCount > 0) throw new Error(`${node.id} has not settled`)
-      node.asked.length = 0
+      node.requests.length = 0
       node.recoveredSlots.length = 0
     }
     return world
@@ -476,13 +476,13 @@ export class OwnersWorld {
     fields: readonly unknown[],
     body: Buffer,
     deadlineMs: number,
-    answered: Answered,
+    callback: Callback,
   ): void {
     let isOpen = true
     const fail = (reason: 'deadline' | 'closed' | 'refused', detail = '') => {
       if (!isOpen) return
       isOpen = false
-      if (this.isThere(from)) answered({ kind: 'failed', reason, detail })
+      if (this.isThere(from)) callback({ kind: 'failed', reason, detail })
     }
     if (this.#dead.has(to)) return this.clock.after(0, () => fail('closed'))
     this.clock.after(deadlineMs, () => fail('deadline'))
@@ -493,7 +493,7 @@ export class OwnersWorld {
       const correspondent = {
         peer,
         send: () => false,
-        ask: () => {},
+        request: () => {},
         fail: (_correlation: number, detail: string) =>
           this.#later(to, from.id, () => fail('refused', detail)),
         answer: (_correlation: number, words: readonly unknown[], bytes = body, start = 0, end = 0) => {
@@ -504,7 +504,7 @@ export class OwnersWorld {
             isOpen = false
             const answer = new Answer()
             answer.set(1, words, own, 0, own.length)
-            answered(answer)
+            callback(answer)
           })
         },
       }

@@ -49,9 +49,9 @@ test('a tombstone is sent only to owners that still have the key', () => {
 test('each owner gets one frame of queries, however many keys were read', () => {
   const { key, nodes, read } = scene()
   const [first] = nodes
-  first.asked.length = 0
+  first.requests.length = 0
   read(key, `${key}1`, `${key}2`)
-  assert.equal(first.countAsked('read'), 2)
+  assert.equal(first.countRequests('read'), 2)
 })
 
 test('keys above the limit are repaired at the next read', () => {

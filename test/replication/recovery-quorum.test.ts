@@ -37,7 +37,7 @@ class Stage {
     })
     for (const slot of slots) {
       this.pending.begin(slot, isClaim, '', 1)
-      this.pending.ask(slot, this.query, this.query.add(slot, 0, this.recoveryQuorum.of(slot)))
+      this.pending.markQueried(slot, this.query, this.query.add(slot, 0, this.recoveryQuorum.of(slot)))
       this.whole.add(slot)
     }
   }

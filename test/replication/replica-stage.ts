@@ -10,11 +10,11 @@ import {
   listEntries,
   listRemovals,
   VersionList,
+  writeKeyState,
   writeRemoval,
-  writeStanding,
 } from '../../src/replication/writes/entry-transfer.ts'
 import { Replica } from '../../src/replication/writes/replica.ts'
-import type { EffectBatch, Verdict } from '../../src/replication/writes/replica-ports.ts'
+import type { ApplyResult, EffectBatch } from '../../src/replication/writes/replica-ports.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
 import { ownSession } from '../../src/session/own-session.ts'
 import { ByteReader, ByteWriter } from '../../src/store/byte-writer.ts'
@@ -26,7 +26,7 @@ import { Prng } from '../support/prng.ts'
 
 export const ANYWHERE = (_slot: number): boolean => true
 
-export interface Asked {
+export interface PullRequest {
   owner: string
   slot: number
   database: number
@@ -39,12 +39,12 @@ export class Owner {
   readonly space: Keyspace
   readonly tombstones: Tombstones
   readonly replica: Replica
-  readonly standing: KeyState
+  readonly keyState: KeyState
   readonly session = ownSession()
   /** Pulls without a reply yet. */
-  asked: Asked[] = []
+  requests: PullRequest[] = []
   /** Senders that got a new acknowledgement. */
-  told: string[] = []
+  acknowledged: string[] = []
   /** The offset of this owner's wall clock. */
   skewMs = 0
   isFull = false
@@ -71,12 +71,12 @@ export class Owner {
     this.node.effects.isOn = true
     this.tombstones = new Tombstones(this.space, ports.monotonicUs)
     this.space.tombstones = this.tombstones
-    this.standing = new KeyState(this.space)
+    this.keyState = new KeyState(this.space)
     this.replica = new Replica(this.space, this.node.replay, {
-      pull: (owner, slot, database, key) => this.asked.push({ owner, slot, database, key }),
+      pull: (owner, slot, database, key) => this.requests.push({ owner, slot, database, key }),
       noteTerm: () => true,
       promisedTerm: () => this.promisedTerm,
-      acknowledge: (sender) => this.told.push(sender),
+      acknowledge: (sender) => this.acknowledged.push(sender),
       isFull: () => this.isFull,
       isInformed: () => this.isInformed,
     })
@@ -105,7 +105,7 @@ export class Owner {
     return bytes
   }
 
-  take(batch: Partial<EffectBatch> & { bytes: Buffer }, mayBePrimary = ANYWHERE): Verdict {
+  take(batch: Partial<EffectBatch> & { bytes: Buffer }, mayBePrimary = ANYWHERE): ApplyResult {
     return this.replica.onEffects(
       { sender: 'owner-0', number: 1, previous: 0, floor: 0, ...batch },
       mayBePrimary,
@@ -116,21 +116,21 @@ export class Owner {
   look(key: string): KeyState {
     this.space.nowMs = this.nowMs
     const bytes = Buffer.from(key, 'latin1')
-    this.standing.look(0, bytes, 0, bytes.length)
-    return this.standing
+    this.keyState.look(0, bytes, 0, bytes.length)
+    return this.keyState
   }
 
   /** The reply of this owner to a pull of the key. */
   entryOf(key: string): Buffer {
     const out = new ByteWriter()
     const bytes = Buffer.from(key, 'latin1')
-    writeStanding(this.space, this.look(key), 0, bytes, 0, bytes.length, out)
+    writeKeyState(this.space, this.look(key), 0, bytes, 0, bytes.length, out)
     return out.copy()
   }
 
   /** Delivers the reply to the oldest open pull. */
   onPulled(bytes: Buffer | null): void {
-    const { database, key } = this.asked.shift()!
+    const { database, key } = this.requests.shift()!
     this.replica.onPulled(database, key, bytes, this.nowMs)
   }
 
@@ -151,7 +151,7 @@ export class Owner {
     const versions = new VersionList(new ByteReader(list.copy(), 0, list.length))
     const wanted: string[] = []
     while (versions.next())
-      if (versions.isNewerThanHere(this.standing))
+      if (versions.isNewerThanHere(this.keyState))
         wanted.push(versions.bytes.toString('latin1', versions.start, versions.end))
     if (versions.isBroken) throw new Error('a list of versions is broken')
     for (const key of wanted) this.replica.onTransfer(other.entryOf(key), this.nowMs)

@@ -33,17 +33,17 @@ test('effects of the primary are applied, and acknowledged up to their batch', (
 
 test('a gap fetches the full entry once, and its batch waits for it', () => {
   const { primary, replica } = behind()
-  const verdict = replica.take({ number: 1, bytes: primary.effectsOf('RPUSH l b') })
-  assert.deepEqual([verdict.applied, verdict.waiting, verdict.refusals], [0, 1, []])
+  const result = replica.take({ number: 1, bytes: primary.effectsOf('RPUSH l b') })
+  assert.deepEqual([result.applied, result.waiting, result.refusals], [0, 1, []])
   replica.take({ number: 2, previous: 1, bytes: primary.effectsOf('RPUSH l c') })
   replica.take({ number: 3, previous: 2, bytes: primary.effectsOf('SET other v') })
-  assert.equal(replica.asked.length, 1)
-  assert.deepEqual([replica.asked[0]!.owner, replica.asked[0]!.slot], ['owner-0', slotOfKey('l')])
+  assert.equal(replica.requests.length, 1)
+  assert.deepEqual([replica.requests[0]!.owner, replica.requests[0]!.slot], ['owner-0', slotOfKey('l')])
   const before = replica.replica.acknowledgementFor('owner-0')
   assert.deepEqual([before.upTo, before.waiting], [3, [1, 2]])
-  assert.deepEqual(replica.told, [])
+  assert.deepEqual(replica.acknowledged, [])
   replica.onPulled(primary.entryOf('l'))
-  assert.deepEqual(replica.told, ['owner-0'])
+  assert.deepEqual(replica.acknowledged, ['owner-0'])
   assert.deepEqual(replica.replica.acknowledgementFor('owner-0').waiting, [])
   assert.deepEqual(dump(replica.space), dump(primary.space))
   assert.deepEqual([replica.replica.pulls.size, replica.replica.counters.pulls], [0, 1])
@@ -73,7 +73,7 @@ test('a fetched entry older than waiting effects fills the part it covers, and t
   replica.take({ number: 2, previous: 1, bytes: primary.effectsOf('RPUSH l c') })
   replica.onPulled(answer)
   assert.deepEqual(replica.replica.acknowledgementFor('owner-0').waiting, [2])
-  assert.equal(replica.asked.length, 1)
+  assert.equal(replica.requests.length, 1)
   replica.onPulled(primary.entryOf('l'))
   assert.deepEqual(replica.replica.acknowledgementFor('owner-0').waiting, [])
   assert.deepEqual(dump(replica.space), dump(primary.space))
@@ -88,7 +88,7 @@ test('a pull that fails or always returns an older entry ends as a refused gap, 
   primary.effectsOf('RPUSH l x')
   replica.take({ number: 3, previous: 2, bytes: primary.effectsOf('RPUSH l c') })
   let tries = 0
-  for (; replica.asked.length > 0; tries++) replica.onPulled(old)
+  for (; replica.requests.length > 0; tries++) replica.onPulled(old)
   assert.equal(tries, replica.replica.pulls.limits.attemptsMax)
   const { waiting, refusals } = replica.replica.acknowledgementFor('owner-0')
   assert.deepEqual(waiting, [])
@@ -112,7 +112,7 @@ test('a full entry that arrives by another way closes the gap as well', () => {
   const again = behind()
   again.replica.take({ number: 1, bytes: again.primary.effectsOf('RPUSH l b') })
   again.replica.replica.onTransfer(again.primary.entryOf('l'), again.stage.nowMs)
-  assert.deepEqual(again.replica.told, ['owner-0'])
+  assert.deepEqual(again.replica.acknowledged, ['owner-0'])
   assert.deepEqual(again.replica.replica.acknowledgementFor('owner-0').waiting, [])
 })
 
@@ -132,17 +132,17 @@ test('if the primary no longer knows a key because it expired, the replica drops
 
 test('an expired key is recorded as expired, with or without an older value here, and forgotten when the primary forgets it', () => {
   const stage = new Stage(3)
-  const [teller, holder, newcomer] = stage.owners as [Owner, Owner, Owner]
+  const [notifier, holder, newcomer] = stage.owners as [Owner, Owner, Owner]
   for (const { tombstones } of stage.owners) tombstones.keepsExpired = true
-  holder.take({ bytes: teller.effectsOf('SET k old') })
-  teller.run('SET k new PX 1000')
+  holder.take({ bytes: notifier.effectsOf('SET k old') })
+  notifier.run('SET k new PX 1000')
   stage.nowMs += 2000
-  const end = teller.entryOf('k')
+  const end = notifier.entryOf('k')
   stage.nowMs += 40_000
   for (const owner of [holder, newcomer]) {
     assert.equal(owner.replica.onTransfer(end, owner.nowMs).applied, 1)
     assert.equal(owner.look('k').here, 'tombstone')
-    assert.equal(owner.look('k').version, teller.look('k').version)
+    assert.equal(owner.look('k').version, notifier.look('k').version)
     assert.equal(
       owner.tombstones.collect(owner.nowMs, 4 * 3_600_000, 1e6, () => true),
       1,
@@ -159,16 +159,16 @@ test('after a change of primary the new primary is asked if the former one does 
   young.replica.onTransfer(old.entryOf('l'), stage.nowMs)
   replica.take({ sender: 'owner-1', bytes: young.effectsOf('RPUSH l c') })
   assert.deepEqual(
-    replica.asked.map(({ owner }) => owner),
+    replica.requests.map(({ owner }) => owner),
     ['owner-0'],
   )
   replica.onPulled(null)
   assert.deepEqual(
-    replica.asked.map(({ owner }) => owner),
+    replica.requests.map(({ owner }) => owner),
     ['owner-1'],
   )
   replica.onPulled(young.entryOf('l'))
-  assert.deepEqual(replica.told.sort(), ['owner-0', 'owner-1'])
+  assert.deepEqual(replica.acknowledged.sort(), ['owner-0', 'owner-1'])
   assert.deepEqual(dump(replica.space), dump(young.space))
 })
 
@@ -176,10 +176,10 @@ test('effects of a node that is not the primary of a slot are refused for that s
   const { owners } = new Stage(2)
   const [primary, replica] = owners as [Owner, Owner]
   const bytes = primary.effectsOf('MSET a 1 b 2')
-  const verdict = replica.take({ bytes }, (slot) => slot === slotOfKey('b'))
-  assert.equal(verdict.applied, 1)
+  const result = replica.take({ bytes }, (slot) => slot === slotOfKey('b'))
+  assert.equal(result.applied, 1)
   assert.deepEqual(
-    verdict.refusals.map(({ index, slot, key, reason }) => [index, slot, key.toString(), reason]),
+    result.refusals.map(({ index, slot, key, reason }) => [index, slot, key.toString(), reason]),
     [[0, slotOfKey('a'), 'a', 'outranked']],
   )
   assert.deepEqual([replica.look('a').here, replica.look('b').here], ['nothing', 'entry'])
@@ -197,9 +197,9 @@ test('an effect older than the local entry or tombstone is refused as behind', (
   replica.take({ sender: 'owner-1', bytes: other.effectsOf('SET k new') })
   other.effectsOf('SET gone x')
   replica.take({ sender: 'owner-1', number: 2, previous: 1, bytes: other.effectsOf('DEL gone') })
-  const verdict = replica.take({ bytes: Buffer.concat(old) })
+  const result = replica.take({ bytes: Buffer.concat(old) })
   assert.deepEqual(
-    verdict.refusals.map(({ reason, key }) => `${reason} ${key.toString()}`),
+    result.refusals.map(({ reason, key }) => `${reason} ${key.toString()}`),
     ['ahead k', 'ahead k', 'ahead gone'],
   )
   assert.equal(replica.run('GET k'), '$3\r\nnew\r\n')
@@ -210,10 +210,10 @@ test('a malformed effect is refused with all effects after it, and does no harm'
   const { owners } = new Stage(2)
   const [primary, replica] = owners as [Owner, Owner]
   const good = primary.effectsOf('SET k v')
-  const verdict = replica.take({ bytes: Buffer.concat([good, Buffer.from([9, 9, 9]), good]) })
-  assert.equal(verdict.applied, 1)
+  const result = replica.take({ bytes: Buffer.concat([good, Buffer.from([9, 9, 9]), good]) })
+  assert.equal(result.applied, 1)
   assert.deepEqual(
-    verdict.refusals.map(({ index, slot, reason }) => [index, slot, reason]),
+    result.refusals.map(({ index, slot, reason }) => [index, slot, reason]),
     [[1, -1, 'broken']],
   )
   const random = new Prng(3)
@@ -223,7 +223,7 @@ test('a malformed effect is refused with all effects after it, and does no harm'
     changed[random.below(changed.length)]! ^= 1 << random.below(8)
     replica.take({ number: round + 2, previous: round + 1, bytes: changed })
     replica.replica.onTransfer(changed.subarray(0, random.below(changed.length)), primary.nowMs)
-    while (replica.asked.length > 0) replica.onPulled(random.bytes(random.below(60)))
+    while (replica.requests.length > 0) replica.onPulled(random.bytes(random.below(60)))
   }
   assert.equal(replica.replica.pulls.waitCount, 0)
   assert.ok(wallMsOf(replica.space.hlc.last) <= primary.nowMs + replica.replica.limits.driftMsMax)
@@ -242,9 +242,9 @@ test('a version too far ahead of the clock of the replica is refused and counted
   const stage = new Stage(2)
   const [primary, replica] = stage.owners as [Owner, Owner]
   primary.skewMs = 3_600_000
-  const verdict = replica.take({ bytes: primary.effectsOf('SET k v') })
+  const result = replica.take({ bytes: primary.effectsOf('SET k v') })
   assert.deepEqual(
-    verdict.refusals.map(({ reason }) => reason),
+    result.refusals.map(({ reason }) => reason),
     ['skewed'],
   )
   const transfer = replica.replica.onTransfer(primary.entryOf('k'), stage.nowMs)
@@ -357,10 +357,10 @@ test('exceptions above the limit are reported for larger ranges, never omitted',
   assert.equal(upTo, 200)
   assert.ok(refusals.length <= 3 && lost.length <= 3)
   for (const number of refused) {
-    const isTold =
+    const isNotified =
       refusals.some(({ batch }) => batch === number) ||
       lost.some((range) => number > range.after && number <= range.upTo)
-    assert.ok(isTold, `batch ${number} counts as applied`)
+    assert.ok(isNotified, `batch ${number} counts as applied`)
   }
 })
 

@@ -59,7 +59,7 @@ test('two equal owners detect that by their Merkle roots, in less than a kilobyt
   const { counters } = first.repair.antiEntropy
   assert.deepEqual([counters.cycles, counters.clean, counters.slotsCompared], [1, 1, 16_384])
   assert.ok(counters.bytes < 1024, `${counters.bytes} bytes`)
-  assert.equal(first.countAsked('tree'), 1, 'one question')
+  assert.equal(first.countRequests('tree'), 1, 'one question')
 })
 
 test('both owners get the entries and tombstones in which they differ, and nothing else is sent', () => {

@@ -19,7 +19,7 @@ test('empty nodes that start together recover every slot and become ready, a sin
     for (const node of world.nodes) {
       assert.equal(node.isReady, true)
       assert.deepEqual([node.recovery.pendingCount, node.recovery.missingCount], [0, 0])
-      if (count === 1) assert.deepEqual(node.asked, [])
+      if (count === 1) assert.deepEqual(node.requests, [])
       served += node.recoveredSlots.length
     }
     assert.equal(served, 16384)
@@ -85,7 +85,7 @@ test('an empty slot recovers with one query and without a list of versions', () 
   world.run(10)
   const [, second] = nodes
   assert.equal(second.serves(key), true)
-  assert.deepEqual([second.countAsked('versions'), second.countAsked('read')], [0, 0])
+  assert.deepEqual([second.countRequests('versions'), second.countRequests('read')], [0, 0])
 })
 
 test('no slot recovers without a quorum, and all do as soon as there is one', () => {
@@ -191,13 +191,13 @@ test("nodes with different placements refuse each other's queries", () => {
   const { world, nodes, key } = three()
   const [, second] = nodes
   const own = world.fingerprint
-  const ask = second.ask.bind(second)
-  second.ask = (id, verb, fields, ...rest) =>
-    ask(id, verb, verb.name === 'digests' ? [own + 1] : fields, ...rest)
+  const request = second.request.bind(second)
+  second.request = (id, verb, fields, ...rest) =>
+    request(id, verb, verb.name === 'digests' ? [own + 1] : fields, ...rest)
   world.kill(0)
   world.run(600)
   const before = second.serves(key)
-  second.ask = ask
+  second.request = request
   world.run(600)
   assert.deepEqual([before, second.serves(key)], [false, true])
 })
@@ -332,7 +332,7 @@ test('slots that requests wait for recover first', () => {
 })
 
 /** Slots in a question, behind its marks. */
-function slotsAsked(body: Buffer): number {
+function slotsQueried(body: Buffer): number {
   const question = new QueryReader(new ByteReader(body, 128, body.length))
   let count = 0
   while (question.next()) count++
@@ -347,14 +347,14 @@ test('recovery never exceeds its limits of parallel transfers', () => {
   const sizes: number[] = []
   const open = { digests: 0, lists: 0 }
   let listsMax = 0
-  const ask = second.ask.bind(second)
-  second.ask = (id, verb, fields, body, deadlineMs, answered, ...range) => {
+  const request = second.request.bind(second)
+  second.request = (id, verb, fields, body, deadlineMs, callback, ...range) => {
     const kind = verb.name === 'digests' ? 'digests' : 'lists'
-    if (verb.name === 'digests') sizes.push(slotsAsked(body.subarray(range[0] ?? 0, range[1])))
+    if (verb.name === 'digests') sizes.push(slotsQueried(body.subarray(range[0] ?? 0, range[1])))
     if (verb.name !== 'offer' && verb.name !== 'transfer') open[kind]++
     listsMax = Math.max(listsMax, open.lists)
     assert.equal(open.digests <= 4, true)
-    ask(
+    request(
       id,
       verb,
       fields,
@@ -362,7 +362,7 @@ test('recovery never exceeds its limits of parallel transfers', () => {
       deadlineMs,
       (outcome) => {
         if (verb.name !== 'offer' && verb.name !== 'transfer') open[kind]--
-        answered(outcome)
+        callback(outcome)
       },
       ...range,
     )
@@ -386,7 +386,7 @@ test('a slot with many pages and long values arrives completely', () => {
   world.kill(0)
   world.run(500)
   assert.equal(second.serves(key), true)
-  assert.equal(second.countAsked('read') > 4, true)
+  assert.equal(second.countRequests('read') > 4, true)
   assert.deepEqual(dump(second.space), dump(third.space))
   assert.equal(second.tombstones.count, third.tombstones.count)
 })
@@ -523,7 +523,7 @@ test('malformed requests are refused without effect', () => {
     const body = random.bytes(random.below(verb.name === 'digests' ? 300 : 60))
     const fields = verb.fields.map(() => random.below(20_000))
     if (verb.name === 'digests') fields[0] = world.fingerprint
-    first.ask('n1', verb, fields, body, 200, ({ kind }) => void outcomes.push(kind))
+    first.request('n1', verb, fields, body, 200, ({ kind }) => void outcomes.push(kind))
   }
   world.run(300)
   assert.equal(outcomes.length, 2000)
@@ -537,15 +537,15 @@ test('only a recovered owner answers an authoritative read', () => {
   const body = new ByteWriter()
   writeKeyName({ database: 0, key: Buffer.from(key) }, body)
   const outcomes: string[] = []
-  const ask = (flags: number) =>
-    first.ask('n1', verbs.read, [flags], body.copy(), 200, ({ kind }) => void outcomes.push(kind))
-  ask(READ_AUTHORITATIVE | READ_ENTRIES)
+  const request = (flags: number) =>
+    first.request('n1', verbs.read, [flags], body.copy(), 200, ({ kind }) => void outcomes.push(kind))
+  request(READ_AUTHORITATIVE | READ_ENTRIES)
   world.run(10)
   world.kill(1)
   world.cut(1, 2)
   world.restart(1)
-  ask(READ_AUTHORITATIVE | READ_ENTRIES)
-  ask(READ_ENTRIES)
+  request(READ_AUTHORITATIVE | READ_ENTRIES)
+  request(READ_ENTRIES)
   world.run(100)
   assert.deepEqual(outcomes, ['answer', 'failed', 'answer'])
 })

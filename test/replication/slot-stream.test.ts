@@ -32,7 +32,7 @@ test('a frame of a slot stream ends with the value that fills it, and each value
     write(first, `SET {${key}}:expired:${i} v PX 1`, second)
   }
   const third = restartThird(world)
-  assert.ok(third.countAsked('stream') >= count, `${third.countAsked('stream')} frames`)
+  assert.ok(third.countRequests('stream') >= count, `${third.countRequests('stream')} frames`)
   assert.equal(first.contents.counters.entries + second.contents.counters.entries, 2 * count)
   for (let i = 0; i < count; i++)
     assert.ok(third.has(`{${key}}:long:${i}`) && third.has(`{${key}}:short:${i}`))

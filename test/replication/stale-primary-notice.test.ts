@@ -80,7 +80,7 @@ test('a notice that could not be delivered is sent again, and a delivered one is
   world.refresh(false)
   world.run(2000)
   assert.ok(first.claims.termOf(slot) < 7)
-  assert.ok(third.countAsked('stale-primaries') > 0)
+  assert.ok(third.countRequests('stale-primaries') > 0)
   world.mend()
   world.run(2000)
   assert.deepEqual([first.claims.termOf(slot), third.claims.termOf(slot)], [8, 8])
@@ -88,12 +88,12 @@ test('a notice that could not be delivered is sent again, and a delivered one is
   third.claims.promiseIfCurrent(slot, third.id, 8)
   world.refresh(false)
   world.run(100)
-  const told = third.countAsked('stale-primaries')
+  const sent = third.countRequests('stale-primaries')
   for (let i = 0; i < 10; i++) {
     world.refresh(false)
     world.run(100)
   }
-  assert.equal(third.countAsked('stale-primaries'), told)
+  assert.equal(third.countRequests('stale-primaries'), sent)
 })
 
 test('no notice is sent while promises match the primaries', () => {
@@ -102,10 +102,10 @@ test('no notice is sent while promises match the primaries', () => {
   world.run(1000)
   world.revive(0)
   world.run(1000)
-  for (const node of nodes) node.asked.length = 0
+  for (const node of nodes) node.requests.length = 0
   world.refresh(false)
   world.run(1000)
-  for (const node of nodes) assert.equal(node.countAsked('stale-primaries'), 0)
+  for (const node of nodes) assert.equal(node.countRequests('stale-primaries'), 0)
 })
 
 test('notices with another placement, malformed terms or impossible terms are ignored', () => {
@@ -113,10 +113,10 @@ test('notices with another placement, malformed terms or impossible terms are ig
   const [first, second] = nodes
   const slot = slotOfKey(key)
   const term = first.claims.termOf(slot)
-  const tell = (bytes: readonly number[], fingerprint = world.fingerprint): string[] => {
+  const notify = (bytes: readonly number[], fingerprint = world.fingerprint): string[] => {
     const outcomes: string[] = []
     const body = Buffer.from(bytes)
-    second.ask(first.id, verbs.stalePrimaries, [fingerprint], body, 200, (outcome) =>
+    second.request(first.id, verbs.stalePrimaries, [fingerprint], body, 200, (outcome) =>
       outcomes.push(outcome.kind),
     )
     world.run(10)
@@ -124,9 +124,9 @@ test('notices with another placement, malformed terms or impossible terms are ig
   }
   const low = slot & 255
   const high = slot >> 8
-  assert.deepEqual(tell([low]), ['failed'])
-  assert.deepEqual(tell([0xff, 0xff, 9, 0, 0, 0]), ['failed'])
-  assert.deepEqual(tell([low, high, 0xff, 0xff, 0xff, 0xff]), ['answer'])
-  assert.deepEqual(tell([low, high, 9, 0, 0, 0], world.fingerprint + 1), ['failed'], 'of another placement')
+  assert.deepEqual(notify([low]), ['failed'])
+  assert.deepEqual(notify([0xff, 0xff, 9, 0, 0, 0]), ['failed'])
+  assert.deepEqual(notify([low, high, 0xff, 0xff, 0xff, 0xff]), ['answer'])
+  assert.deepEqual(notify([low, high, 9, 0, 0, 0], world.fingerprint + 1), ['failed'], 'of another placement')
   assert.deepEqual([first.claims.termOf(slot), first.serves(key)], [term, true])
 })

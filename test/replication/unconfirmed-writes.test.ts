@@ -35,7 +35,7 @@ function pass(stage: MeshStage, ms: number): void {
   stage.settle(() => stage.nowMs >= untilMs)
 }
 
-function standingAt({ node }: StageNode): string {
+function keyStateAt({ node }: StageNode): string {
   const { space } = node
   const ref = space.peek(0, Buffer.from(KEY), 0, KEY.length)
   if (ref !== 0) return `entry ${space.entries.termOf(ref)}`
@@ -51,13 +51,13 @@ test('a write that was lost with its links is written again and confirmed', () =
   ] as const) {
     const all = scene()
     const { client, others, primary, stage } = all
-    for (const request of requests.slice(0, -1)) client.ask(request)
+    for (const request of requests.slice(0, -1)) client.request(request)
     lose(all, requests.at(-1)!)
     assert.deepEqual([client.read(), primary.unconfirmed.size], ['', 1])
     primary.losesEffectsTo.clear()
-    stage.settle(() => client.isAnswered)
+    stage.settle(() => client.hasReply)
     assert.deepEqual([client.read(), primary.unconfirmed.size], [reply, 0])
-    for (const other of others) assert.equal(standingAt(other), standingAt(primary))
+    for (const other of others) assert.equal(keyStateAt(other), keyStateAt(primary))
   }
 })
 
@@ -67,9 +67,9 @@ test('a write of a former term is repeated under the present term, because anoth
   lose(all, `SET ${KEY} v`)
   primary.losesEffectsTo.clear()
   primary.node.space.terms[SLOT] = 99
-  stage.settle(() => client.isAnswered)
+  stage.settle(() => client.hasReply)
   assert.equal(client.read(), '+OK\r\n')
-  for (const node of [primary, ...others]) assert.equal(standingAt(node), 'entry 99')
+  for (const node of [primary, ...others]) assert.equal(keyStateAt(node), 'entry 99')
 })
 
 test('the outcome is unknown when another node has replaced the write', () => {
@@ -82,7 +82,7 @@ test('the outcome is unknown when another node has replaced the write', () => {
   space.setString(0, Buffer.from(KEY), 0, KEY.length, Buffer.from('other'), 0, 5, false)
   primary.replica.onTransfer(others[0]!.entryOf(0, Buffer.from(KEY)), primary.wallMs())
   primary.losesEffectsTo.clear()
-  stage.settle(() => client.isAnswered)
+  stage.settle(() => client.hasReply)
   assert.match(client.read(), /^-TIMEOUT /)
   assert.equal(primary.unconfirmed.counters.overwritten, 1)
 })
@@ -117,7 +117,7 @@ test('a write that a later flush has removed needs no confirmation', () => {
   const { client, primary, stage } = all
   lose(all, `SET ${KEY} v`)
   primary.replica.onFlush(-1, primary.node.space.hlc.last, primary.wallMs())
-  stage.settle(() => client.isAnswered)
+  stage.settle(() => client.hasReply)
   assert.equal(client.read(), '+OK\r\n')
 })
 

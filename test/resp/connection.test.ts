@@ -45,13 +45,16 @@ class FakeOutlet implements Outlet {
 function house({ keeps = false } = {}) {
   let wakes = 0
   const moments = {
-    asked: 0,
+    requests: 0,
     pass() {
-      moments.asked = 0
+      moments.requests = 0
       turns.onMoment()
     },
   }
-  const turns: TurnQueue<Connection> = new TurnQueue(() => wakes++, keeps ? () => void moments.asked++ : null)
+  const turns: TurnQueue<Connection> = new TurnQueue(
+    () => wakes++,
+    keeps ? () => void moments.requests++ : null,
+  )
   const limits = defaultConnectionLimits()
   const stats = newConnectionStats()
   let clockMs = 1000
@@ -244,7 +247,7 @@ test('output that waits for missing replies is sent after a short delay, with on
   const { turns, join, moments } = house({ keeps: true })
   const guests = [join(), join()]
   for (const { say } of guests) say('PING\r\nSLOT\r\nPING\r\nSLOT\r\n')
-  assert.equal(moments.asked, 1)
+  assert.equal(moments.requests, 1)
   guests[0]!.connection.fillSlot(guests[0]!.slots[0]!, Buffer.from(':1\r\n'))
   turns.flush()
   guests[1]!.connection.destroy('killed')
@@ -252,10 +255,10 @@ test('output that waits for missing replies is sent after a short delay, with on
   assert.equal(guests[0]!.heard(), '+PONG\r\n:1\r\n+PONG\r\n')
   assert.equal(guests[1]!.heard(), '')
   guests[0]!.say('PING\r\nSLOT\r\n')
-  assert.equal(moments.asked, 0, 'all of it stands behind a reply that is owed')
+  assert.equal(moments.requests, 0, 'all of it stands behind a reply that is owed')
   guests[0]!.connection.fillSlot(guests[0]!.slots[1]!, Buffer.from(':2\r\n'))
   turns.flush()
-  assert.equal(moments.asked, 1, 'the next wait is a new one')
+  assert.equal(moments.requests, 1, 'the next wait is a new one')
   guests[0]!.connection.fillSlot(guests[0]!.slots[2]!, Buffer.from(':3\r\n'))
   turns.flush()
   assert.equal(guests[0]!.heard(), '+PONG\r\n:1\r\n+PONG\r\n:2\r\n+PONG\r\n:3\r\n')

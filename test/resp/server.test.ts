@@ -217,12 +217,12 @@ test('a client that half-closes gets the whole reply, even if it reads late', as
       let bytes = 0
       socket.on('error', reject)
       socket.on('end', () => resolve(bytes))
-      const isAnswered = () => [...server.connections.values()].every((each) => each.bytesOut > length)
-      const readWhenAnswered = (): void => {
-        if (socket.writableFinished && isAnswered()) socket.on('data', (chunk) => (bytes += chunk.length))
-        else setImmediate(readWhenAnswered)
+      const hasReply = () => [...server.connections.values()].every((each) => each.bytesOut > length)
+      const readAfterReplies = (): void => {
+        if (socket.writableFinished && hasReply()) socket.on('data', (chunk) => (bytes += chunk.length))
+        else setImmediate(readAfterReplies)
       }
-      readWhenAnswered()
+      readAfterReplies()
     })
     assert.equal(heard, `$${length}\r\n\r\n`.length + length)
   }

@@ -13,7 +13,7 @@ function filled(copies = 3): { stage: MeshStage; names: string[] } {
   const stage = new MeshStage(3, copies)
   const client = stage.nodes[0]!.client()
   const names = Array.from({ length: COUNT }, (_, i) => `name:${i}`)
-  client.ask(...names.map((name) => `SET ${name} x`))
+  client.request(...names.map((name) => `SET ${name} x`))
   return { stage, names: names.sort() }
 }
 
@@ -26,7 +26,7 @@ function scan(client: StageClient, ...options: string[]): { names: string[]; cal
   let cursor = '0'
   let calls = 0
   do {
-    const [next, ...found] = bulksOf(client.ask(['SCAN', cursor, ...options].join(' ')))
+    const [next, ...found] = bulksOf(client.request(['SCAN', cursor, ...options].join(' ')))
     cursor = next!
     names.push(...found)
     calls++
@@ -37,26 +37,26 @@ function scan(client: StageClient, ...options: string[]): { names: string[]; cal
 test('DBSIZE counts every key once, whatever the number of copies and the node that is asked', () => {
   for (const copies of [1, 2, 3]) {
     const { stage } = filled(copies)
-    for (const node of stage.nodes) assert.equal(node.client().ask('DBSIZE'), `:${COUNT}\r\n`)
+    for (const node of stage.nodes) assert.equal(node.client().request('DBSIZE'), `:${COUNT}\r\n`)
   }
 })
 
 test('each database counts only its own keys', () => {
   const { stage } = filled()
   const client = stage.nodes[1]!.client()
-  client.ask('SELECT 3', 'SET a 1', 'SET b 1')
-  assert.equal(client.ask('DBSIZE', 'SELECT 0', 'DBSIZE'), `:2\r\n+OK\r\n:${COUNT}\r\n`)
+  client.request('SELECT 3', 'SET a 1', 'SET b 1')
+  assert.equal(client.request('DBSIZE', 'SELECT 0', 'DBSIZE'), `:2\r\n+OK\r\n:${COUNT}\r\n`)
 })
 
 test('KEYS returns the keys of all nodes', () => {
   const { names, stage } = filled()
   const client = stage.nodes[2]!.client()
-  assert.deepEqual(bulksOf(client.ask('KEYS *')).sort(), names)
+  assert.deepEqual(bulksOf(client.request('KEYS *')).sort(), names)
   assert.deepEqual(
-    bulksOf(client.ask('KEYS name:1?')).sort(),
+    bulksOf(client.request('KEYS name:1?')).sort(),
     names.filter((name) => /^name:1.$/.test(name)),
   )
-  assert.equal(client.ask('KEYS nothing*'), '*0\r\n')
+  assert.equal(client.request('KEYS nothing*'), '*0\r\n')
 })
 
 test('SCAN visits all nodes and returns every key exactly once', () => {
@@ -74,7 +74,7 @@ test('a SCAN can continue at another node at any time', () => {
   let cursor = '0'
   let calls = 0
   do {
-    const [next, ...some] = bulksOf(clients[calls++ % 3]!.ask(`SCAN ${cursor}`))
+    const [next, ...some] = bulksOf(clients[calls++ % 3]!.request(`SCAN ${cursor}`))
     cursor = next!
     found.push(...some)
   } while (cursor !== '0')
@@ -84,7 +84,7 @@ test('a SCAN can continue at another node at any time', () => {
 test('a SCAN of a nearly empty mesh takes far fewer calls than there are slot ranges', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask('SET only 1')
+  client.request('SET only 1')
   const { calls, names } = scan(client)
   assert.deepEqual(names, ['only'])
   assert.ok(calls < 16384 / 200, `${calls} calls`)
@@ -93,19 +93,19 @@ test('a SCAN of a nearly empty mesh takes far fewer calls than there are slot ra
 test('an invalid cursor is refused, and one beyond the last slot ends the SCAN', () => {
   const { stage } = filled()
   const client = stage.nodes[0]!.client()
-  assert.equal(client.ask('SCAN nonsense'), '-ERR invalid cursor\r\n')
-  assert.equal(client.ask('SCAN 18446744073709551615'), '*2\r\n$1\r\n0\r\n*0\r\n')
-  assert.equal(client.ask('SCAN 0 COUNT nonsense'), '-ERR value is not an integer or out of range\r\n')
+  assert.equal(client.request('SCAN nonsense'), '-ERR invalid cursor\r\n')
+  assert.equal(client.request('SCAN 18446744073709551615'), '*2\r\n$1\r\n0\r\n*0\r\n')
+  assert.equal(client.request('SCAN 0 COUNT nonsense'), '-ERR value is not an integer or out of range\r\n')
 })
 
 test('a SCAN continues when a node ahead of it is gone', () => {
   const { names, stage } = filled()
   const client = stage.nodes[0]!.client()
-  const [cursor, ...found] = bulksOf(client.ask('SCAN 0 COUNT 100'))
+  const [cursor, ...found] = bulksOf(client.request('SCAN 0 COUNT 100'))
   stage.kill(1)
   let next = cursor!
   while (next !== '0') {
-    const [after, ...some] = bulksOf(client.ask(`SCAN ${next}`))
+    const [after, ...some] = bulksOf(client.request(`SCAN ${next}`))
     next = after!
     found.push(...some)
   }
@@ -116,12 +116,12 @@ test('a random key may be any node\u2019s, and nil when there is none', () => {
   const { stage } = filled()
   const client = stage.nodes[0]!.client()
   const drawn = new Set<string>()
-  for (let i = 0; i < 120; i++) drawn.add(bulksOf(client.ask('RANDOMKEY'))[0]!)
+  for (let i = 0; i < 120; i++) drawn.add(bulksOf(client.request('RANDOMKEY'))[0]!)
   assert.ok(drawn.size > 60)
   const empty = stage.nodes[0]!.client()
-  assert.equal(empty.ask('SELECT 9', 'RANDOMKEY'), '+OK\r\n$-1\r\n')
-  empty.ask('HELLO 3')
-  assert.equal(empty.ask('RANDOMKEY'), '_\r\n')
+  assert.equal(empty.request('SELECT 9', 'RANDOMKEY'), '+OK\r\n$-1\r\n')
+  empty.request('HELLO 3')
+  assert.equal(empty.request('RANDOMKEY'), '_\r\n')
 })
 
 test('DBSIZE waits for a node that is recovering, instead of omitting its keys', () => {
@@ -133,7 +133,7 @@ test('DBSIZE waits for a node that is recovering, instead of omitting its keys',
   stage.settle(() => true)
   assert.equal(client.read(), '')
   for (const number of [0, 2]) stage.nodes[number]!.recoverSlots(Array.from({ length: 16384 }, (_, at) => at))
-  stage.settle(() => client.isAnswered)
+  stage.settle(() => client.hasReply)
   assert.equal(client.read(), `:${COUNT}\r\n`)
 })
 
@@ -142,7 +142,7 @@ test('DBSIZE starts again when a node fails in the middle of it', () => {
   const client = stage.nodes[0]!.client()
   client.send('DBSIZE', 'KEYS name:1')
   stage.kill(2)
-  stage.settle(() => client.isAnswered)
+  stage.settle(() => client.hasReply)
   assert.equal(client.read(), `:${COUNT}\r\n*1\r\n$6\r\nname:1\r\n`)
 })
 
@@ -150,5 +150,5 @@ test('DBSIZE is refused while some slots have no primary', () => {
   const { stage } = filled(1)
   stage.kill(1)
   const client = stage.nodes[0]!.client()
-  assert.match(client.ask('DBSIZE'), /^-CLUSTERDOWN /)
+  assert.match(client.request('DBSIZE'), /^-CLUSTERDOWN /)
 })

@@ -21,38 +21,41 @@ function begin(stage: MeshStage, number: number, ...lines: string[]): StageClien
 }
 
 function after(stage: MeshStage, ...clients: StageClient[]): string[] {
-  stage.settle(() => clients.every((client) => client.isAnswered))
-  for (const client of clients) assert.ok(client.isAnswered, 'a client still waits')
+  stage.settle(() => clients.every((client) => client.hasReply))
+  for (const client of clients) assert.ok(client.hasReply, 'a client still waits')
   return clients.map((client) => client.read())
 }
 
 test('a client blocked at one node gets an element pushed at a second node, with the primary at a third', () => {
   const stage = new MeshStage(3)
   const waiting = begin(stage, 0, `BLPOP ${B} 0`)
-  assert.equal(waiting.isAnswered, false)
-  assert.equal(stage.nodes[2]!.client().ask(`RPUSH ${B} x y`), ':2\r\n')
+  assert.equal(waiting.hasReply, false)
+  assert.equal(stage.nodes[2]!.client().request(`RPUSH ${B} x y`), ':2\r\n')
   assert.deepEqual(after(stage, waiting), [POPPED(B, 'x')])
-  assert.equal(stage.nodes[0]!.client().ask(`LRANGE ${B} 0 -1`), '*1\r\n$1\r\ny\r\n')
+  assert.equal(stage.nodes[0]!.client().request(`LRANGE ${B} 0 -1`), '*1\r\n$1\r\ny\r\n')
   for (const node of stage.nodes) assert.equal(node.keyCount, 1, 'every owner has taken part')
 })
 
 test('every blocking command replies at once if an element exists', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask(`RPUSH ${B} 1 2 3 4 5 6`, `ZADD ${C} 1 a 2 b 3 c`)
-  assert.equal(client.ask(`BRPOP ${B} 1`), POPPED(B, '6'))
-  assert.equal(client.ask(`BLMOVE ${B} ${B} LEFT RIGHT 1`), '$1\r\n1\r\n')
-  assert.equal(client.ask(`BRPOPLPUSH ${B} ${B} 1`), '$1\r\n1\r\n')
-  assert.equal(client.ask(`BLMPOP 1 1 ${B} LEFT COUNT 2`), `*2\r\n$4\r\n${B}\r\n*2\r\n$1\r\n1\r\n$1\r\n2\r\n`)
-  assert.equal(client.ask(`BZPOPMIN ${C} 1`), `*3\r\n$4\r\n${C}\r\n$1\r\na\r\n$1\r\n1\r\n`)
-  assert.equal(client.ask(`BZPOPMAX ${C} 1`), `*3\r\n$4\r\n${C}\r\n$1\r\nc\r\n$1\r\n3\r\n`)
-  assert.match(client.ask(`BZMPOP 1 1 ${C} MIN`), /^\*2\r\n/)
+  client.request(`RPUSH ${B} 1 2 3 4 5 6`, `ZADD ${C} 1 a 2 b 3 c`)
+  assert.equal(client.request(`BRPOP ${B} 1`), POPPED(B, '6'))
+  assert.equal(client.request(`BLMOVE ${B} ${B} LEFT RIGHT 1`), '$1\r\n1\r\n')
+  assert.equal(client.request(`BRPOPLPUSH ${B} ${B} 1`), '$1\r\n1\r\n')
+  assert.equal(
+    client.request(`BLMPOP 1 1 ${B} LEFT COUNT 2`),
+    `*2\r\n$4\r\n${B}\r\n*2\r\n$1\r\n1\r\n$1\r\n2\r\n`,
+  )
+  assert.equal(client.request(`BZPOPMIN ${C} 1`), `*3\r\n$4\r\n${C}\r\n$1\r\na\r\n$1\r\n1\r\n`)
+  assert.equal(client.request(`BZPOPMAX ${C} 1`), `*3\r\n$4\r\n${C}\r\n$1\r\nc\r\n$1\r\n3\r\n`)
+  assert.match(client.request(`BZMPOP 1 1 ${C} MIN`), /^\*2\r\n/)
 })
 
 test('clients blocked on a key are served in the order of their arrival, whichever nodes they are connected to', () => {
   const stage = new MeshStage(3)
   const clients = [2, 1, 0, 1].map((number) => begin(stage, number, `BLPOP ${B} 0`))
-  stage.nodes[0]!.client().ask(`RPUSH ${B} 1 2 3 4`)
+  stage.nodes[0]!.client().request(`RPUSH ${B} 1 2 3 4`)
   assert.deepEqual(
     after(stage, ...clients),
     ['1', '2', '3', '4'].map((value) => POPPED(B, value)),
@@ -68,7 +71,7 @@ test('a timeout replies nil in the protocol of the client, and nothing is popped
   assert.match(after(stage, waiting)[0]!, /_\r\n$/)
   assert.ok(stage.nowMs - startMs >= 2500, 'not before')
   assert.ok(stage.nowMs - startMs < 4000, 'and not long after')
-  assert.equal(stage.nodes[1]!.client().ask(`RPUSH ${B} x`, `LLEN ${B}`), ':1\r\n:1\r\n')
+  assert.equal(stage.nodes[1]!.client().request(`RPUSH ${B} x`, `LLEN ${B}`), ':1\r\n:1\r\n')
   assert.equal(stage.nodes[0]!.waits.remote.count + stage.nodes[1]!.waits.served.count, 0)
 })
 
@@ -76,7 +79,7 @@ test('a wait without a timeout outlasts every deadline between nodes', () => {
   const stage = new MeshStage(3)
   const waiting = begin(stage, 0, `BLPOP ${B} 0`)
   for (let i = 0; i < 4; i++) stage.settle()
-  stage.nodes[1]!.client().ask(`RPUSH ${B} x`)
+  stage.nodes[1]!.client().request(`RPUSH ${B} x`)
   assert.deepEqual(after(stage, waiting), [POPPED(B, 'x')])
 })
 
@@ -108,7 +111,7 @@ test('nothing is popped for a disconnected client', () => {
   const next = begin(stage, 2, `BLPOP ${B} 0`)
   stage.nodes[0]!.router.forget(gone.session)
   stage.settle(() => true)
-  stage.nodes[1]!.client().ask(`RPUSH ${B} x`)
+  stage.nodes[1]!.client().request(`RPUSH ${B} x`)
   assert.deepEqual(after(stage, next), [POPPED(B, 'x')])
   assert.equal(gone.read(), '')
 })
@@ -120,7 +123,7 @@ test('when the primary fails, blocked clients wait at the next primary for the r
   const brief = begin(stage, 0, `BLPOP {${B}}none 5`)
   stage.kill(1)
   stage.settle(() => stage.nowMs > startMs + 1000)
-  stage.nodes[0]!.client().ask(`RPUSH ${B} 1 2 3`)
+  stage.nodes[0]!.client().request(`RPUSH ${B} 1 2 3`)
   assert.deepEqual(
     after(stage, ...clients).sort(),
     ['1', '2', '3'].map((value) => POPPED(B, value)),
@@ -133,7 +136,7 @@ test('a new primary serves its own clients that are blocked on its keys', () => 
   const stage = new MeshStage(3)
   const waiting = begin(stage, 2, `BLPOP ${B} 0`)
   stage.kill(1)
-  stage.nodes[0]!.client().ask(`RPUSH ${B} x`)
+  stage.nodes[0]!.client().request(`RPUSH ${B} x`)
   assert.deepEqual(after(stage, waiting), [POPPED(B, 'x')])
 })
 
@@ -145,7 +148,7 @@ test('blocked clients of a primary follow their keys to the next primary', () =>
   stage.table = ownersInTurn(['node-2', 'node-0', 'node-1'], 3)
   stage.update()
   assert.deepEqual(after(stage, brief), ['*-1\r\n'])
-  stage.nodes[2]!.client().ask(`RPUSH ${B} x y`)
+  stage.nodes[2]!.client().request(`RPUSH ${B} x y`)
   const replies = after(stage, waiting, remote)
   assert.deepEqual(replies.sort(), [POPPED(B, 'x'), POPPED(B, 'y')])
   for (const node of stage.nodes) assert.equal(node.node.state.waiters.count, 0)
@@ -160,7 +163,7 @@ test('a single node keeps the order of its blocked clients when the roles of its
   stage.settle(() => true)
   assert.equal(state.waiters.count, 1)
   assert.equal(stage.nodes[1]!.waits.remote.count, 0)
-  stage.nodes[1]!.client().ask(`RPUSH ${B} x`)
+  stage.nodes[1]!.client().request(`RPUSH ${B} x`)
   assert.deepEqual(after(stage, waiting), [POPPED(B, 'x')])
 })
 
@@ -172,7 +175,7 @@ test('a blocked client gets an element that arrived while its node recovered the
   stage.settle(() => stage.nodes[1]!.parking.count === 2)
   stage.isRecoveryHeld = false
   stage.nodes[1]!.recoverSlots([...Array(16384).keys()])
-  assert.equal(stage.nodes[1]!.client().ask(`RPUSH ${B} x y`), ':2\r\n')
+  assert.equal(stage.nodes[1]!.client().request(`RPUSH ${B} x y`), ':2\r\n')
   assert.deepEqual(after(stage, ...clients).sort(), [POPPED(B, 'x'), POPPED(B, 'y')])
 })
 
@@ -195,10 +198,10 @@ const MOVES: readonly (readonly [what: string, entries: number[], move: (stage: 
 for (const [what, entries, move] of MOVES) {
   test(`XREAD with $ misses no entry when ${what}`, () => {
     const stage = new MeshStage(3)
-    stage.nodes[2]!.client().ask(`XADD ${B} 1 f old`)
+    stage.nodes[2]!.client().request(`XADD ${B} 1 f old`)
     const readers = entries.map((number) => begin(stage, number, `XREAD BLOCK 0 STREAMS ${B} $`))
     move(stage)
-    assert.equal(stage.nodes[2]!.client().ask(`XADD ${B} 2 f new`), '$3\r\n2-0\r\n')
+    assert.equal(stage.nodes[2]!.client().request(`XADD ${B} 2 f new`), '$3\r\n2-0\r\n')
     for (const reply of after(stage, ...readers)) assert.match(reply, FIRST_ENTRY)
   })
 }
@@ -211,7 +214,7 @@ test('a READONLY client at a replica waits for a stream at the primary, and BLOC
   reader.send(`XREAD BLOCK 9223372036854775807 STREAMS ${B} $`)
   assert.deepEqual(after(stage, begin(stage, 0, `XREAD BLOCK 1500 STREAMS ${B} $`)), ['*-1\r\n'])
   assert.ok(stage.nowMs - startMs >= 1500 && stage.nowMs - startMs < 3000)
-  stage.nodes[0]!.client().ask(`XADD ${B} 2 f v`)
+  stage.nodes[0]!.client().request(`XADD ${B} 2 f v`)
   assert.match(after(stage, reader)[0]!, FIRST_ENTRY)
 })
 
@@ -224,18 +227,18 @@ test('XREAD takes nothing, so a silent primary gives it nil and not an unknown o
 test('streams of several slots cannot be read in one request', () => {
   const client = new MeshStage(3).nodes[0]!.client()
   for (const start of ['XREAD', 'XREAD BLOCK 0', 'XREADGROUP GROUP g c'])
-    assert.match(client.ask(`${start} STREAMS ${A} ${B} 0 0`), /^-CROSSSLOT /)
+    assert.match(client.request(`${start} STREAMS ${A} ${B} 0 0`), /^-CROSSSLOT /)
 })
 
 test('of a thousand waiting consumers each gets one entry, and only its request runs again', (context) => {
   const stage = new MeshStage(3)
   const producer = stage.nodes[1]!.client()
-  producer.ask(`XGROUP CREATE ${B} g $ MKSTREAM`)
+  producer.request(`XGROUP CREATE ${B} g $ MKSTREAM`)
   const consumers = Array.from({ length: 1000 }, (_, i) =>
     begin(stage, i % 3, `XREADGROUP GROUP g c${i} BLOCK 0 STREAMS ${B} >`),
   )
   const execute = context.mock.method(stage.nodes[1]!.node.executor, 'execute')
-  producer.ask(...consumers.map((_, i) => `XADD ${B} * to c${i}`))
+  producer.request(...consumers.map((_, i) => `XADD ${B} * to c${i}`))
   for (const [i, reply] of after(stage, ...consumers).entries())
     assert.ok(reply.endsWith(`\nc${i}\r\n`), reply)
   assert.equal(execute.mock.callCount(), 2000)
@@ -246,9 +249,9 @@ test('a wait from a closed link pops nothing', () => {
   const waiting = begin(stage, 0, `BLPOP ${B} 0`)
   stage.relink(0, 1)
   stage.settle(() => stage.nodes[1]!.waits.served.count === 1)
-  stage.nodes[1]!.client().ask(`RPUSH ${B} x y`)
+  stage.nodes[1]!.client().request(`RPUSH ${B} x y`)
   assert.deepEqual(after(stage, waiting), [POPPED(B, 'x')])
-  assert.equal(stage.nodes[2]!.client().ask(`LLEN ${B}`), ':1\r\n')
+  assert.equal(stage.nodes[2]!.client().request(`LLEN ${B}`), ':1\r\n')
 })
 
 test('a peer that did not notice the end of a link learns which waits are over', () => {
@@ -256,11 +259,11 @@ test('a peer that did not notice the end of a link learns which waits are over',
   const waiting = begin(stage, 0, `BLPOP ${B} 0`)
   stage.nodes[0]!.waits.onLinkDown('node-1')
   stage.nodes[0]!.waits.onLinkUp('node-1')
-  stage.settle(() => stage.nodes[0]!.waits.remote.counters.askedAgain === 1)
+  stage.settle(() => stage.nodes[0]!.waits.remote.counters.retries === 1)
   stage.settle(() => true)
-  stage.nodes[1]!.client().ask(`RPUSH ${B} x y`)
+  stage.nodes[1]!.client().request(`RPUSH ${B} x y`)
   assert.deepEqual(after(stage, waiting), [POPPED(B, 'x')])
-  assert.equal(stage.nodes[2]!.client().ask(`LLEN ${B}`), ':1\r\n')
+  assert.equal(stage.nodes[2]!.client().request(`LLEN ${B}`), ':1\r\n')
 })
 
 test('waits at a node that is gone without closing its link move to the next primary', () => {
@@ -271,7 +274,7 @@ test('waits at a node that is gone without closing its link move to the next pri
   stage.settle(() => stage.nowMs > startMs + 3000)
   stage.alive.delete('node-1')
   stage.update()
-  stage.nodes[2]!.client().ask(`RPUSH ${B} x`)
+  stage.nodes[2]!.client().request(`RPUSH ${B} x`)
   assert.deepEqual(after(stage, waiting), [POPPED(B, 'x')])
 })
 
@@ -291,7 +294,7 @@ test('a peer that alone noticed the end of a link reports it, and its waits are 
   assert.equal(stage.nodes[1]!.node.state.waiters.count, 0)
   stage.nodes[1]!.waits.onLinkUp('node-0')
   stage.settle(() => stage.nodes[1]!.waits.served.count === 1)
-  stage.nodes[1]!.client().ask(`RPUSH ${B} x`)
+  stage.nodes[1]!.client().request(`RPUSH ${B} x`)
   assert.deepEqual(after(stage, waiting), [POPPED(B, 'x')])
 })
 
@@ -314,7 +317,7 @@ test('when the link closes while a pop is being confirmed, the outcome is unknow
   stage.nodes[1]!.deafTo.add('node-2')
   stage.nodes[1]!.client().send(`RPUSH ${B} x`)
   stage.settle(() => true)
-  assert.equal(waiting.isAnswered, false)
+  assert.equal(waiting.hasReply, false)
   stage.kill(1)
   assert.match(after(stage, waiting)[0]!, /^-TIMEOUT /)
 })
@@ -330,44 +333,44 @@ test('a slot without a primary does not block its clients for ever', () => {
 test('requests pipelined after a blocking one run after it, in their order', () => {
   const stage = new MeshStage(3)
   const waiting = begin(stage, 0, `RPUSH ${C} a`, `BLPOP ${B} 0`, `RPUSH ${C} b`, `LRANGE ${C} 0 -1`)
-  assert.equal(stage.nodes[2]!.client().ask(`LLEN ${C}`), ':1\r\n')
-  stage.nodes[2]!.client().ask(`RPUSH ${B} x`)
+  assert.equal(stage.nodes[2]!.client().request(`LLEN ${C}`), ':1\r\n')
+  stage.nodes[2]!.client().request(`RPUSH ${B} x`)
   assert.deepEqual(after(stage, waiting), [`:1\r\n${POPPED(B, 'x')}:2\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n`])
 })
 
 test('a blocking command sees what its client pushed before it', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  assert.equal(client.ask(`RPUSH ${B} x`, `BLPOP ${B} 0`), `:1\r\n${POPPED(B, 'x')}`)
+  assert.equal(client.request(`RPUSH ${B} x`, `BLPOP ${B} 0`), `:1\r\n${POPPED(B, 'x')}`)
 })
 
 test('an invalid request gets its error at once, and no command blocks inside MULTI', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask(`SET ${C} text`)
-  assert.match(client.ask(`BLPOP ${B} -1`), /^-ERR timeout is negative/)
-  assert.match(client.ask(`BLPOP ${B} soon`), /^-ERR timeout is not a float/)
-  assert.match(client.ask(`BLPOP ${C} 0`), /^-WRONGTYPE /)
-  assert.match(client.ask(`BLPOP ${A} ${B} 0`), /^-CROSSSLOT /)
-  assert.equal(client.ask('MULTI', `BLPOP ${B} 0`, 'EXEC'), '+OK\r\n+QUEUED\r\n*1\r\n*-1\r\n')
+  client.request(`SET ${C} text`)
+  assert.match(client.request(`BLPOP ${B} -1`), /^-ERR timeout is negative/)
+  assert.match(client.request(`BLPOP ${B} soon`), /^-ERR timeout is not a float/)
+  assert.match(client.request(`BLPOP ${C} 0`), /^-WRONGTYPE /)
+  assert.match(client.request(`BLPOP ${A} ${B} 0`), /^-CROSSSLOT /)
+  assert.equal(client.request('MULTI', `BLPOP ${B} 0`, 'EXEC'), '+OK\r\n+QUEUED\r\n*1\r\n*-1\r\n')
 })
 
 test('with CLIENT REPLY OFF a blocking pop still removes its element, without a reply', () => {
   const stage = new MeshStage(3)
   const waiting = begin(stage, 0, 'CLIENT REPLY OFF', `BLPOP ${B} 0`, 'CLIENT REPLY ON')
-  stage.nodes[2]!.client().ask(`RPUSH ${B} x`)
+  stage.nodes[2]!.client().request(`RPUSH ${B} x`)
   assert.deepEqual(after(stage, waiting), ['+OK\r\n'])
-  assert.equal(stage.nodes[2]!.client().ask(`LLEN ${B}`), ':0\r\n')
+  assert.equal(stage.nodes[2]!.client().request(`LLEN ${B}`), ':0\r\n')
 })
 
 test("blocking requests above the limits are refused, at the client's node and at the primary", () => {
   const stage = new MeshStage(3)
   stage.nodes[0]!.waits.remote.limits.countMax = 1
   const waiting = begin(stage, 0, `BLPOP ${B} 0`)
-  assert.match(stage.nodes[0]!.client().ask(`BLPOP ${C} 0`), /^-TRYAGAIN too many clients/)
+  assert.match(stage.nodes[0]!.client().request(`BLPOP ${C} 0`), /^-TRYAGAIN too many clients/)
   stage.nodes[1]!.waits.served.limits.perPeerMax = 1
   stage.nodes[0]!.waits.remote.limits.countMax = 9
-  assert.match(stage.nodes[0]!.client().ask(`BLPOP ${B} 0`), /^-CLUSTERDOWN /)
+  assert.match(stage.nodes[0]!.client().request(`BLPOP ${B} 0`), /^-CLUSTERDOWN /)
   stage.nodes[0]!.router.unblock(waiting.session, false)
   assert.deepEqual(after(stage, waiting), ['*-1\r\n'])
 })
@@ -375,9 +378,9 @@ test("blocking requests above the limits are refused, at the client's node and a
 test('WAIT returns how many replicas have confirmed the writes before it', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  assert.equal(client.ask(`SET ${B} x`, 'WAIT 1 0'), '+OK\r\n:1\r\n')
+  assert.equal(client.request(`SET ${B} x`, 'WAIT 1 0'), '+OK\r\n:1\r\n')
   client.session.writeLevel = 'all'
-  assert.equal(client.ask(`SET ${B} x`, 'WAIT 2 0'), '+OK\r\n:2\r\n')
+  assert.equal(client.request(`SET ${B} x`, 'WAIT 2 0'), '+OK\r\n:2\r\n')
   client.session.writeLevel = 'one'
-  assert.equal(client.ask(`SET ${B} x`, 'WAIT 1 0'), '+OK\r\n:0\r\n')
+  assert.equal(client.request(`SET ${B} x`, 'WAIT 1 0'), '+OK\r\n:0\r\n')
 })

@@ -25,7 +25,7 @@ function stage(): { mesh: MeshStage; near: StageNode; far: StageNode } {
     totalBytes: 1400,
     pieceBytesMin: 700,
     pieceBytesMax: 1400,
-    askedCountMax: 2,
+    pendingMax: 2,
     unsentBytes: 1000,
     waitingBytes: 2000,
   }
@@ -40,9 +40,9 @@ function requireNothingLeft(near: StageNode, far: StageNode): void {
 test('many long replies arrive completely and in order, together with short ones', () => {
   const { far, near } = stage()
   const client = near.client()
-  client.ask(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
+  client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
   const rounds = Array.from({ length: 20 }, (_, i) => i + 1)
-  const replies = client.ask(...rounds.flatMap(() => [`GET ${BIG}`, `INCR ${SMALL}`, `GET ${SMALL}`]))
+  const replies = client.request(...rounds.flatMap(() => [`GET ${BIG}`, `INCR ${SMALL}`, `GET ${SMALL}`]))
   const expected = rounds.map((i) => `$1000\r\n${LONG}\r\n:${i}\r\n$${String(i).length}\r\n${i}\r\n`)
   assert.equal(replies, expected.join(''))
   assert.ok(far.backlog.counters.deferred > 0)
@@ -52,13 +52,13 @@ test('many long replies arrive completely and in order, together with short ones
 test('a client does not wait for long replies of other clients in the same frame', () => {
   const { far, near } = stage()
   const [greedy, modest] = [near.client(), near.client()]
-  greedy.ask(`SET ${BIG} ${LONG}`)
+  greedy.request(`SET ${BIG} ${LONG}`)
   greedy.unsentBytes = 5000
   greedy.send(...new Array<string>(50).fill(`GET ${BIG}`))
-  assert.equal(modest.ask(`SET ${SMALL} 1`), '+OK\r\n')
-  assert.equal(greedy.isAnswered, false)
+  assert.equal(modest.request(`SET ${SMALL} 1`), '+OK\r\n')
+  assert.equal(greedy.hasReply, false)
   greedy.unsentBytes = 0
-  assert.equal(greedy.ask('PING'), `${`$1000\r\n${LONG}\r\n`.repeat(50)}+PONG\r\n`)
+  assert.equal(greedy.request('PING'), `${`$1000\r\n${LONG}\r\n`.repeat(50)}+PONG\r\n`)
   requireNothingLeft(near, far)
 })
 
@@ -66,8 +66,8 @@ test('a long reply is fetched in several pieces', () => {
   const { far, near } = stage()
   const client = near.client()
   const value = 'abcdefg'.repeat(2000)
-  client.ask(`SET ${BIG} ${value}`)
-  assert.equal(client.ask(`GET ${BIG}`, `STRLEN ${BIG}`), `$14000\r\n${value}\r\n:14000\r\n`)
+  client.request(`SET ${BIG} ${value}`)
+  assert.equal(client.request(`GET ${BIG}`, `STRLEN ${BIG}`), `$14000\r\n${value}\r\n:14000\r\n`)
   assert.equal(near.forwards.fetcher.counters.fetched, 2)
   requireNothingLeft(near, far)
 })
@@ -75,14 +75,14 @@ test('a long reply is fetched in several pieces', () => {
 test('after a client has disconnected, its deferred reads do not run and its writes do', () => {
   const { far, mesh, near } = stage()
   const client = near.client()
-  client.ask(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
+  client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
   client.unsentBytes = 5000
   client.send(...Array.from({ length: 30 }, () => [`GET ${BIG}`, `INCR ${SMALL}`]).flat())
   const other = near.client()
-  assert.equal(other.ask(`GET ${SMALL}`), '$1\r\n1\r\n')
+  assert.equal(other.request(`GET ${SMALL}`), '$1\r\n1\r\n')
   client.leave()
   mesh.settle()
-  assert.equal(other.ask(`GET ${SMALL}`), '$2\r\n30\r\n')
+  assert.equal(other.request(`GET ${SMALL}`), '$2\r\n30\r\n')
   assert.ok(far.backlog.counters.cancelled > 20)
   requireNothingLeft(near, far)
 })
@@ -90,19 +90,19 @@ test('after a client has disconnected, its deferred reads do not run and its wri
 test('deferred requests are kept for five minutes: then writes run, and reads run only if they are still fetched', () => {
   const { far, mesh, near } = stage()
   const [client, other] = [near.client(), near.client()]
-  client.ask(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
+  client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
   client.unsentBytes = 5000
   client.send(...Array.from({ length: 30 }, () => [`GET ${BIG}`, `INCR ${SMALL}`]).flat())
-  other.ask('PING')
+  other.request('PING')
   const nowMs = far.backlog.clock.monotonicMs()
   far.backlog.onTick(nowMs + far.backlog.limits.restMs - 1)
   assert.ok(far.backlog.count > 0)
   far.backlog.onTick(nowMs + far.backlog.limits.restMs)
   mesh.settle()
   assert.deepEqual([far.backlog.count, far.backlog.heldBytes], [0, 0])
-  assert.equal(other.ask(`GET ${SMALL}`), '$2\r\n30\r\n')
+  assert.equal(other.request(`GET ${SMALL}`), '$2\r\n30\r\n')
   client.unsentBytes = 0
-  const replies = client.ask('PING')
+  const replies = client.request('PING')
   assert.equal(replies.split(LONG).length - 1, 30)
   assert.ok(replies.endsWith('+PONG\r\n'))
   requireNothingLeft(near, far)
@@ -111,14 +111,14 @@ test('deferred requests are kept for five minutes: then writes run, and reads ru
 test('when a node with deferred replies is gone, reads are sent again, and the outcome of writes is unknown', () => {
   const { far, near } = stage()
   const client = near.client()
-  client.ask(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
+  client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
   client.unsentBytes = 5000
   client.send(...new Array<string>(5).fill(`GET ${BIG}`), `INCR ${SMALL}`)
-  near.client().ask('PING')
+  near.client().request('PING')
   far.backlog.forget(near.id)
   client.unsentBytes = 0
   const open = '-TIMEOUT no reply from the primary of the slot: the write may or may not have been run\r\n'
-  assert.equal(client.ask('PING'), `${`$1000\r\n${LONG}\r\n`.repeat(5)}${open}+PONG\r\n`)
+  assert.equal(client.request('PING'), `${`$1000\r\n${LONG}\r\n`.repeat(5)}${open}+PONG\r\n`)
   requireNothingLeft(near, far)
 })
 
@@ -130,9 +130,9 @@ test('a client that sends much to another node waits for it, and without room ot
   assert.ok(near.forwards.count < 4)
   near.client().send(...new Array<string>(3).fill(`APPEND ${BIG} ${LONG}`))
   near.client().send(`APPEND ${BIG} ${LONG}`)
-  assert.equal(other.ask(`SET ${SMALL} 1`), '+OK\r\n')
+  assert.equal(other.request(`SET ${SMALL} 1`), '+OK\r\n')
   mesh.settle()
-  assert.equal(greedy.ask(`STRLEN ${BIG}`).split('\r\n').at(-2), ':14000')
+  assert.equal(greedy.request(`STRLEN ${BIG}`).split('\r\n').at(-2), ':14000')
   assert.equal(near.forwards.flow.bytes, 0)
   requireNothingLeft(near, far)
 })
@@ -140,13 +140,13 @@ test('a client that sends much to another node waits for it, and without room ot
 test('when too many replies wait, reads run again once their replies are fetched', () => {
   const { far, mesh, near } = stage()
   far.backlog.limits = { ...far.backlog.limits, replyBytes: 500, answerBytes: 500, heldBytes: 5000 }
-  near.client().ask(`SET ${BIG} ${LONG}`)
+  near.client().request(`SET ${BIG} ${LONG}`)
   const clients = Array.from({ length: 30 }, () => near.client())
   for (const client of clients) {
     client.unsentBytes = 5000
     client.send(`GET ${BIG}`)
   }
-  near.client().ask('PING')
+  near.client().request('PING')
   assert.ok(far.backlog.heldBytes <= 6100, `${far.backlog.heldBytes}`)
   assert.ok(far.backlog.counters.takenBack > 20)
   for (const client of clients) client.unsentBytes = 0

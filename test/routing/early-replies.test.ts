@@ -10,45 +10,45 @@ import { EARLY_BYTES, earlyOf, rawsAt, requestBody } from '../../src/routing/for
 import { Forwarded, type ForwardedHost } from '../../src/routing/forwarding/forwarded-requests.ts'
 
 const TRUTH = Buffer.from('the true replies')
-const AS_TOLD = ''
+const UNCHANGED = ''
 const NOBODY_KNOWS = 'nobody knows'
 
-function askers(early: EarlyReplies) {
+function requesters(early: EarlyReplies) {
   const heard = new Map<number, string>()
-  const ask = (number: number): void =>
-    early.ask(number, (body, length) => {
+  const request = (number: number): void =>
+    early.awaitOutcome(number, (body, length) => {
       heard.set(number, body === undefined ? NOBODY_KNOWS : body.toString('latin1', 0, length))
     })
-  return { heard, ask }
+  return { heard, request }
 }
 
 test('the requesting node learns whether early replies were confirmed, whether it asks before or after the confirmation', () => {
   const early = new EarlyReplies(1000)
-  const { ask, heard } = askers(early)
-  const [confirmed, failed, broken, asked, askedAndFailed] = Array.from({ length: 5 }, () => early.open())
-  ask(asked!)
-  ask(askedAndFailed!)
+  const { request, heard } = requesters(early)
+  const [confirmed, failed, broken, awaited, awaitedAndFailed] = Array.from({ length: 5 }, () => early.open())
+  request(awaited!)
+  request(awaitedAndFailed!)
   assert.equal(heard.size, 0, 'nothing is known yet')
-  for (const number of [confirmed!, asked!]) early.complete(number, Buffer.alloc(0), 0)
-  for (const number of [failed!, askedAndFailed!]) early.complete(number, TRUTH, TRUTH.length)
+  for (const number of [confirmed!, awaited!]) early.complete(number, Buffer.alloc(0), 0)
+  for (const number of [failed!, awaitedAndFailed!]) early.complete(number, TRUTH, TRUTH.length)
   early.complete(broken!, undefined, 0)
-  for (const number of [confirmed!, failed!, broken!]) ask(number)
-  const texts = [confirmed, failed, broken, asked, askedAndFailed].map((number) => heard.get(number!))
-  assert.deepEqual(texts, [AS_TOLD, `${TRUTH}`, NOBODY_KNOWS, AS_TOLD, `${TRUTH}`])
+  for (const number of [confirmed!, failed!, broken!]) request(number)
+  const texts = [confirmed, failed, broken, awaited, awaitedAndFailed].map((number) => heard.get(number!))
+  assert.deepEqual(texts, [UNCHANGED, `${TRUTH}`, NOBODY_KNOWS, UNCHANGED, `${TRUTH}`])
 })
 
 test('early replies of an earlier process, or of frames with forgotten unconfirmed writes, are not confirmed', () => {
   const former = new EarlyReplies(1000).open()
   const early = new EarlyReplies(2000)
   early.limits.unconfirmedMax = 1
-  const { ask, heard } = askers(early)
+  const { request, heard } = requesters(early)
   const numbers = Array.from({ length: 4 }, () => early.open())
   early.complete(numbers[0]!, Buffer.alloc(0), 0)
   for (const number of numbers.slice(1, 3)) early.complete(number, TRUTH, TRUTH.length)
   early.complete(numbers[3]!, Buffer.alloc(0), 0)
-  for (const number of [former, ...numbers, numbers[3]! + 1]) ask(number)
+  for (const number of [former, ...numbers, numbers[3]! + 1]) request(number)
   const forgotten = [NOBODY_KNOWS, NOBODY_KNOWS, NOBODY_KNOWS]
-  assert.deepEqual([...heard.values()], [...forgotten, `${TRUTH}`, AS_TOLD, NOBODY_KNOWS])
+  assert.deepEqual([...heard.values()], [...forgotten, `${TRUTH}`, UNCHANGED, NOBODY_KNOWS])
 })
 
 /**
@@ -56,7 +56,7 @@ test('early replies of an earlier process, or of frames with forgotten unconfirm
  * early replies if that is allowed.
  */
 function serve(batches: readonly number[], { wantsAll = false, isWrite = true } = {}) {
-  const told: string[] = []
+  const reported: string[] = []
   const answers: (string | undefined)[] = []
   let barrier: Barrier | undefined
   const host: ForwardedHost = {
@@ -77,16 +77,16 @@ function serve(batches: readonly number[], { wantsAll = false, isWrite = true } 
   })
   forwarded.run()
   if (forwarded.sharedBatch > 0)
-    forwarded.tellEarly(4, (bytes, length) => {
+    forwarded.replyEarly(4, (bytes, length) => {
       const { batch, number } = earlyOf(bytes, 0, length)!
-      told.push(`${batch} ${number} ${bytes.toString('latin1', EARLY_BYTES + 8, length)}`)
+      reported.push(`${batch} ${number} ${bytes.toString('latin1', EARLY_BYTES + 8, length)}`)
     })
-  return { answers, barrier: barrier!, told }
+  return { answers, barrier: barrier!, reported }
 }
 
 test('a frame is answered early up to its last batch, and needs no second message if that was confirmed', () => {
-  const { answers, barrier, told } = serve([7, 9, 8])
-  assert.deepEqual(told, ['9 4 +OK\r\n'])
+  const { answers, barrier, reported } = serve([7, 9, 8])
+  assert.deepEqual(reported, ['9 4 +OK\r\n'])
   assert.equal(barrier.isAwaited, false, 'no owner has to hurry')
   for (let i = 0; i < 3; i++) barrier.onBatchConfirmed()
   assert.deepEqual(answers, [''])
@@ -103,8 +103,8 @@ test('a frame is not answered early if one of its writes needs more copies than 
     [0, 7],
     [7, 0],
   ]) {
-    const { answers, barrier, told } = serve(batches)
-    assert.deepEqual(told, [])
+    const { answers, barrier, reported } = serve(batches)
+    assert.deepEqual(reported, [])
     assert.equal(barrier.isAwaited, true)
     for (let i = 0; i < 2; i++) barrier.onBatchConfirmed()
     assert.deepEqual(

@@ -26,7 +26,7 @@ function limit(node: StageNode, policy: string, bytes: number): void {
 }
 
 function countOf(stage: MeshStage, tag: string): number {
-  const keys = stage.nodes[0]!.client().ask(`KEYS ${tag}*`)
+  const keys = stage.nodes[0]!.client().request(`KEYS ${tag}*`)
   return Number(/^\*(\d+)/.exec(keys)![1])
 }
 
@@ -35,8 +35,8 @@ test('a node that is full of replica keys refuses no writes, and keeps the keys 
   const [tenant, other] = [tagOf(0), tagOf(1)]
   for (const node of stage.nodes) limit(node, 'allkeys-lru', 1_000_000)
   const [first, second] = [stage.nodes[0]!.client(), stage.nodes[1]!.client()]
-  for (let i = 0; i < 3000; i++) assert.equal(first.ask(`SET ${tenant}:${i} ${VALUE}`), OK)
-  for (let i = 0; i < 300; i++) assert.equal(second.ask(`SET ${other}:${i} ${VALUE}`), OK)
+  for (let i = 0; i < 3000; i++) assert.equal(first.request(`SET ${tenant}:${i} ${VALUE}`), OK)
+  for (let i = 0; i < 300; i++) assert.equal(second.request(`SET ${other}:${i} ${VALUE}`), OK)
   stage.settle()
   for (const { node } of stage.nodes) assert.ok(!node.eviction.isOverLimit(), `${node.space.usedBytes()}`)
   const [tenants, others] = [countOf(stage, tenant), countOf(stage, other)]
@@ -48,7 +48,7 @@ test('a full node requests the eviction of no more memory than it needs', () => 
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   const tags = [0, 1, 2].map(tagOf)
-  for (let i = 0; i < 3000; i++) client.ask(`SET ${tags[i % 3]}:${i} ${VALUE}`)
+  for (let i = 0; i < 3000; i++) client.request(`SET ${tags[i % 3]}:${i} ${VALUE}`)
   for (const node of stage.nodes) limit(node, 'allkeys-random', -1_000_000)
   for (const { node } of stage.nodes) node.eviction.makeRoom(4096)
   stage.settle()
@@ -68,21 +68,21 @@ test('with noeviction a write is refused as soon as one owner is full, and runs 
   for (const node of stage.nodes) limit(node, 'noeviction', node.id === 'node-2' ? 20_000 : 10_000_000)
   const client = stage.nodes[0]!.client()
   let stored = 0
-  while (stored < 1000 && client.ask(`SET ${tag}:${stored} ${VALUE}`) === OK) stored++
+  while (stored < 1000 && client.request(`SET ${tag}:${stored} ${VALUE}`) === OK) stored++
   assert.ok(stored > 10 && stored < 100, `${stored}`)
-  assert.match(client.ask(`SET ${tag} v`), OUT_OF_MEMORY)
-  assert.match(stage.nodes[1]!.client().ask(`SET ${tag} v`), OUT_OF_MEMORY)
-  assert.match(client.ask(`GET ${tag}:1`), /^\$500/)
-  for (let i = 0; i < 10; i++) client.ask(`DEL ${tag}:${i}`)
-  assert.equal(client.ask(`SET ${tag} v`), OK)
+  assert.match(client.request(`SET ${tag} v`), OUT_OF_MEMORY)
+  assert.match(stage.nodes[1]!.client().request(`SET ${tag} v`), OUT_OF_MEMORY)
+  assert.match(client.request(`GET ${tag}:1`), /^\$500/)
+  for (let i = 0; i < 10; i++) client.request(`DEL ${tag}:${i}`)
+  assert.equal(client.request(`SET ${tag} v`), OK)
 })
 
 test('a full node evicts keys of its own slots if the other primary is unreachable', () => {
   const stage = new MeshStage(3)
   const [tenant, own] = [tagOf(0), tagOf(1)]
   const client = stage.nodes[1]!.client()
-  for (let i = 0; i < 100; i++) client.ask(`SET ${tenant}:${i} ${VALUE}`, `SET ${own}:${i} ${VALUE}`)
+  for (let i = 0; i < 100; i++) client.request(`SET ${tenant}:${i} ${VALUE}`, `SET ${own}:${i} ${VALUE}`)
   stage.nodes[1]!.deafTo.add('node-0')
   limit(stage.nodes[1]!, 'allkeys-lru', -10_000)
-  for (let i = 100; i < 300; i++) assert.equal(client.ask(`SET ${own}:${i} ${VALUE}`), OK)
+  for (let i = 100; i < 300; i++) assert.equal(client.request(`SET ${own}:${i} ${VALUE}`), OK)
 })

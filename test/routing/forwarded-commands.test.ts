@@ -75,7 +75,7 @@ test('such commands are also refused in a forwarded transaction', () => {
     const reply = forward(node!, [TRANSACTION, queue.toString('latin1')])
     assert.match(reply, /^-EXECABORT /, row.fullName)
   }
-  assert.equal(node!.client().ask(`EXISTS ${KEY}`), ':0\r\n')
+  assert.equal(node!.client().request(`EXISTS ${KEY}`), ':0\r\n')
 })
 
 test('forwarded requests with keys run, alone and in a transaction', () => {
@@ -87,9 +87,9 @@ test('forwarded requests with keys run, alone and in a transaction', () => {
 test('a transaction that holds an administrative command runs only where its client is connected', () => {
   const [here, there] = new MeshStage(3).nodes
   const queue = ['MULTI', `SET ${KEY} 1`, 'CONFIG GET port', 'EXEC', `EXISTS ${KEY}`]
-  assert.match(here!.client().ask(...queue), /\*2\r\n\+OK\r\n\*2\r\n.*:1\r\n$/s)
+  assert.match(here!.client().request(...queue), /\*2\r\n\+OK\r\n\*2\r\n.*:1\r\n$/s)
   assert.match(
-    there!.client().ask('MULTI', `SET ${KEY} 2`, 'CONFIG GET port', 'EXEC', `GET ${KEY}`),
+    there!.client().request('MULTI', `SET ${KEY} 2`, 'CONFIG GET port', 'EXEC', `GET ${KEY}`),
     /-CROSSSLOT 'config\|get' cannot be part of a transaction that another node runs\r\n\$1\r\n1\r\n$/,
   )
 })

@@ -12,7 +12,7 @@ import { MALFORMED } from '../../src/routing/forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../../src/routing/forwarding/reply-placeholder.ts'
 import { RequestWriter } from '../../src/routing/forwarding/request-writer.ts'
 import { SplitRequest } from '../../src/routing/forwarding/split-request.ts'
-import type { AskingParts } from '../../src/routing/forwarding/sub-request-sender.ts'
+import type { SubRequestParts } from '../../src/routing/forwarding/sub-request-sender.ts'
 import { ownSession } from '../../src/session/own-session.ts'
 
 const OK = Buffer.from('+OK\r\n')
@@ -26,7 +26,7 @@ function splitWith(reply: string): SplitRequest {
     roles: { primaries: [0], table: { members: ['p'] } },
     sender: { send: () => true },
     writer: new RequestWriter(),
-  } as unknown as AskingParts
+  } as unknown as SubRequestParts
   const nature = { name: 'mget', step: 1, isWrite: false, database: 0, clientFlags: 0 }
   const request = new SplitRequest(parts, nature, Args.from('MGET', 'a', 'b'), ignore)
   request.fillSlot(0, Buffer.from(reply))

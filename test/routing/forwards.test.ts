@@ -10,18 +10,19 @@ import { buffersMade } from '../support/made-buffers.ts'
 const SHED: ForwardOutcome = { kind: 'failed', hasRunMaybe: false, isOverloaded: true }
 
 function stage() {
-  const asked: {
+  const requests: {
     peerId: string
     previous: number
     bytes: number
-    answered: (outcome: ForwardOutcome) => void
+    callback: (outcome: ForwardOutcome) => void
   }[] = []
   const replies: string[] = []
   const rooms: number[] = []
   const due: { delayMs: number; run: () => void }[] = []
   const forwards: Forwards = new Forwards({
-    ask: (peerId, previous, _body, bytes, answered) => void asked.push({ peerId, previous, bytes, answered }),
-    askReplies: () => {},
+    request: (peerId, previous, _body, bytes, callback) =>
+      void requests.push({ peerId, previous, bytes, callback }),
+    fetch: () => {},
     linkOf: () => undefined,
     primaryId: () => 'p',
     clock: {
@@ -44,7 +45,7 @@ function stage() {
       database: 0,
       clientFlags: 0,
       tries: 0,
-      asker: null,
+      origin: null,
       request: 0,
       order: 0,
       isDone: false,
@@ -57,53 +58,53 @@ function stage() {
     run()
     return delayMs
   }
-  return { forwards, asked, replies, due, send, wait }
+  return { forwards, requests, replies, due, send, wait }
 }
 
 test('forwarded requests are counted until their replies arrive, and above the limit there is no room', () => {
-  const { asked, forwards, send } = stage()
+  const { requests, forwards, send } = stage()
   forwards.limits.countMax = 2
   assert.equal(forwards.hasRoom(1), true)
   send('SET a 1')
   send('SET b 2')
   assert.deepEqual([forwards.count, forwards.hasRoom(1), forwards.counters.delayed], [2, false, 1])
   forwards.flush()
-  asked[0]!.answered({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
+  requests[0]!.callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
   assert.deepEqual([forwards.count, forwards.bytes, forwards.hasRoom(1)], [0, 0, true])
 })
 
 test('the bytes of forwarded requests are counted as well, also while they wait for a retry', () => {
-  const { asked, forwards, send, wait } = stage()
+  const { requests, forwards, send, wait } = stage()
   forwards.limits.bytesMax = 100
   send(`SET a ${'x'.repeat(100)}`)
   assert.equal(forwards.hasRoom(1), false)
   const { bytes } = forwards
   forwards.flush()
-  asked[0]!.answered({ kind: 'failed', hasRunMaybe: false, isOverloaded: false })
+  requests[0]!.callback({ kind: 'failed', hasRunMaybe: false, isOverloaded: false })
   assert.deepEqual([forwards.count, forwards.bytes], [1, bytes])
   wait()
   assert.deepEqual([forwards.count, forwards.bytes], [1, bytes])
   forwards.flush()
-  asked[1]!.answered({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
+  requests[1]!.callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
   assert.deepEqual([forwards.count, forwards.bytes], [0, 0])
 })
 
 test('a round too long for one frame is sent in several, in order', () => {
-  const { asked, forwards, send } = stage()
+  const { requests, forwards, send } = stage()
   forwards.limits.frameBytes = 200
   for (let i = 0; i < 5; i++) send(`SET key:${i} ${'x'.repeat(60)}`)
   forwards.flush()
-  assert.equal(asked.length, 3)
-  assert.ok(asked.every(({ bytes }) => bytes < 300))
+  assert.equal(requests.length, 3)
+  assert.ok(requests.every(({ bytes }) => bytes < 300))
 })
 
 test('a request to an overloaded node is repeated twice, and then the client gets -TRYAGAIN', () => {
   for (const isWrite of [true, false]) {
-    const { asked, due, forwards, replies, send, wait } = stage()
+    const { requests, due, forwards, replies, send, wait } = stage()
     send('GET a', isWrite)
     for (let attempt = 0; attempt < 3; attempt++) {
       forwards.flush()
-      asked[attempt]!.answered(SHED)
+      requests[attempt]!.callback(SHED)
       if (attempt < 2) assert.equal(wait(), [40, 80][attempt])
     }
     assert.equal(due.length, 0)
@@ -115,28 +116,28 @@ test('a request to an overloaded node is repeated twice, and then the client get
 })
 
 test('a frame that was refused for lack of room does not block the next one', () => {
-  const { asked, forwards, send } = stage()
+  const { requests, forwards, send } = stage()
   send('SET a 1')
   forwards.flush()
-  asked[0]!.answered({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
+  requests[0]!.callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
   send('SET a 2')
   forwards.flush()
-  asked[1]!.answered(SHED)
+  requests[1]!.callback(SHED)
   send('SET a 3')
   forwards.flush()
   assert.deepEqual(
-    asked.map(({ previous }) => previous),
+    requests.map(({ previous }) => previous),
     [0, 1, 1],
   )
 })
 
 test('the memory of answered requests is reused for the next ones', () => {
-  const { asked, forwards, replies, send } = stage()
+  const { requests, forwards, replies, send } = stage()
   const bytes = Buffer.from([1, 0, 0, 0, 4, 0, 0, 0, ...Buffer.from(':12\r')])
   const sendAndAnswer = (): void => {
     send('INCR a')
     forwards.flush()
-    asked.shift()!.answered({ kind: 'answer', bytes, start: 0, end: bytes.length })
+    requests.shift()!.callback({ kind: 'answer', bytes, start: 0, end: bytes.length })
   }
   sendAndAnswer()
   const made = buffersMade(() => {

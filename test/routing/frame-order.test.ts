@@ -20,27 +20,27 @@ function lossyPair(lossShare: number, seed: number) {
   const replies: string[] = []
   let isBreaking = false
   const forwards: Forwards = new Forwards({
-    ask: (_peerId, previous, body, length, answered) => {
+    request: (_peerId, previous, body, length, callback) => {
       const own = Buffer.from(body.subarray(0, length))
       if (isBreaking) {
         isBreaking = false
-        return clock.after(1, () => answered({ kind: 'failed', hasRunMaybe: true, isOverloaded: false }))
+        return clock.after(1, () => callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false }))
       }
       if (rng() < lossShare)
-        return clock.after(2, () => answered({ kind: 'failed', hasRunMaybe: false, isOverloaded: true }))
+        return clock.after(2, () => callback({ kind: 'failed', hasRunMaybe: false, isOverloaded: true }))
       clock.after(1, () => {
         if (order.takes('a', BIRTH, previous, frameNumberOf(own))) {
           const numbers = [...own.toString('latin1', rawsAt(own)).matchAll(/k\r\n\$\d+\r\n(\d+)/g)]
           ran.push(...numbers.map((match) => Number(match[1])))
           const bytes = repliesTo(numbers.length)
-          clock.after(1, () => answered({ kind: 'answer', bytes, start: 0, end: bytes.length }))
+          clock.after(1, () => callback({ kind: 'answer', bytes, start: 0, end: bytes.length }))
         } else {
           const lastTaken = order.lastOf('a', BIRTH)
-          clock.after(1, () => answered({ kind: 'lost', lastTaken }))
+          clock.after(1, () => callback({ kind: 'lost', lastTaken }))
         }
       })
     },
-    askReplies: () => {},
+    fetch: () => {},
     linkOf: () => undefined,
     primaryId: () => 'b',
     clock: {
@@ -54,8 +54,8 @@ function lossyPair(lossShare: number, seed: number) {
   })
   const link = { fillSlot: (_place: number, reply: Buffer) => void replies.push(reply.toString('latin1')) }
   const send = (number: number): void => {
-    const asked = { slot: 1, isWrite: true, database: 0, clientFlags: 0, tries: 0, asker: null, request: 0 }
-    const item = { link, place: 0, ...asked, order: 0, isDone: false, start: 0, end: 0 }
+    const fields = { slot: 1, isWrite: true, database: 0, clientFlags: 0, tries: 0, origin: null, request: 0 }
+    const item = { link, place: 0, ...fields, order: 0, isDone: false, start: 0, end: 0 }
     forwards.forward('b', Args.from('SET', 'k', String(number)), item)
   }
   const breakNext = (): void => void (isBreaking = true)

@@ -13,7 +13,7 @@ test('a long round to one node is sent in several frames, in order', () => {
   const node = stage.nodes[0]!
   node.forwards.flow.limits = { totalBytes: 1e9, clientBytes: 1e9, startBytes: 1e9, longBytes: 4096 }
   const client = node.client()
-  const replies = client.ask(
+  const replies = client.request(
     ...Array.from({ length: 5 }, () => `APPEND ${B} ${VALUE}`),
     `SETRANGE ${B} 0 y`,
     `GETRANGE ${B} 0 1`,
@@ -33,32 +33,35 @@ test('a request too long for a frame is refused without effect, whichever node i
     node.turn(session, args)
     const { bytes, length } = session.writer
     assert.match(bytes.toString('latin1', 0, length), /^-ERR the request is too long .*nothing was done/)
-    assert.equal(node.client().ask(`EXISTS ${key}`), ':0\r\n')
+    assert.equal(node.client().request(`EXISTS ${key}`), ':0\r\n')
   }
 })
 
 test('in a mesh a string cannot grow beyond what fits into a frame', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask('CONFIG SET proto-max-bulk-len 2gb')
-  assert.match(client.ask(`SETRANGE ${A} ${carriedBytesMax} x`), /^-ERR string exceeds maximum allowed size/)
-  assert.equal(client.ask(`EXISTS ${A}`), ':0\r\n')
+  client.request('CONFIG SET proto-max-bulk-len 2gb')
+  assert.match(
+    client.request(`SETRANGE ${A} ${carriedBytesMax} x`),
+    /^-ERR string exceeds maximum allowed size/,
+  )
+  assert.equal(client.request(`EXISTS ${A}`), ':0\r\n')
 })
 
 test('a read command is stopped when its reply grows too long, on any node; a pop is not', () => {
   const stage = new MeshStage(3)
   for (const node of stage.nodes) node.settings.replyBytesMax = 2 ** 20
   const client = stage.nodes[0]!.client()
-  for (const node of stage.nodes) node.client().ask('CONFIG SET proto-max-reply-len 1mb')
+  for (const node of stage.nodes) node.client().request('CONFIG SET proto-max-reply-len 1mb')
   const long = 'y'.repeat(300_000)
   const keys = Array.from({ length: 9 }, (_, i) => keyOf(i % 3, `long${i}`))
-  for (const key of keys) client.ask(`SET ${key} ${long}`)
+  for (const key of keys) client.request(`SET ${key} ${long}`)
   const tooLong = /^-ERR the reply would be longer than proto-max-reply-len allows\r\n\+PONG\r\n$/
-  assert.match(client.ask(`MGET ${keys.join(' ')}`, 'PING'), tooLong)
+  assert.match(client.request(`MGET ${keys.join(' ')}`, 'PING'), tooLong)
   for (const key of [A, B]) {
-    client.ask(...new Array<string>(9).fill(`RPUSH ${key} ${long}`))
-    assert.match(client.ask(`LRANGE ${key} 0 -1`, 'PING'), tooLong)
-    assert.equal(client.ask(`LRANGE ${key} 0 0`), `*1\r\n$300000\r\n${long}\r\n`)
-    assert.equal(client.ask(`LPOP ${key} 9`), `*9\r\n${`$300000\r\n${long}\r\n`.repeat(9)}`)
+    client.request(...new Array<string>(9).fill(`RPUSH ${key} ${long}`))
+    assert.match(client.request(`LRANGE ${key} 0 -1`, 'PING'), tooLong)
+    assert.equal(client.request(`LRANGE ${key} 0 0`), `*1\r\n$300000\r\n${long}\r\n`)
+    assert.equal(client.request(`LPOP ${key} 9`), `*9\r\n${`$300000\r\n${long}\r\n`.repeat(9)}`)
   }
 })

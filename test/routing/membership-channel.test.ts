@@ -16,7 +16,7 @@ const member = { id: PEER, birth: 7, address: 'h:1', roles: [], status: 'up' as 
 class Stage {
   nowMs = 1000
   isListening = true
-  readonly told: (readonly [channel: string, message: MembershipMessage])[] = []
+  readonly reported: (readonly [channel: string, message: MembershipMessage])[] = []
   readonly events = new EventBus<GossipEvent>()
   readonly peers: { id: string; heardMs: number }[] = []
   readonly channel: MeshChannel
@@ -27,7 +27,7 @@ class Stage {
     this.#channels.publish = (channel, bytes, start, end, prefix) => {
       assert.equal(prefix, '__system.', 'a subscriber of all client channels does not get the message')
       const text = Buffer.from(bytes.subarray(start, end)).toString('utf8')
-      return this.told.push([channel, JSON.parse(text) as MembershipMessage])
+      return this.reported.push([channel, JSON.parse(text) as MembershipMessage])
     }
     const membership = {
       events: this.events,
@@ -55,14 +55,14 @@ class Stage {
   }
 
   heartbeatsOf(id: string): number {
-    return this.told.filter(([, { event, node }]) => event === 'heartbeat' && node === id).length
+    return this.reported.filter(([, { event, node }]) => event === 'heartbeat' && node === id).length
   }
 }
 
 test('an event is published on the channel of its member, with its liveness and its agreed status', () => {
   const stage = new Stage()
   stage.events.emit({ type: 'peer_suspect', id: PEER, record })
-  assert.deepEqual(stage.told, [
+  assert.deepEqual(stage.reported, [
     [
       `__system.membership.mesh.${PEER}`,
       {
@@ -87,7 +87,7 @@ test('changes of status, of the leader and of this node are published, and inter
   stage.events.emit({ type: 'convergence', isConverged: true })
   stage.events.emit({ type: 'peer_evicted', id: PEER })
   assert.deepEqual(
-    stage.told.map(([, { event, node, status }]) => [event, node, status]),
+    stage.reported.map(([, { event, node, status }]) => [event, node, status]),
     [
       ['member_downed', PEER, 'down'],
       ['member_removed', PEER, 'removed'],
@@ -96,7 +96,7 @@ test('changes of status, of the leader and of this node are published, and inter
       ['peer_evicted', PEER, 'up'],
     ],
   )
-  assert.equal(stage.told.at(-1)![1].liveness, 'evicted')
+  assert.equal(stage.reported.at(-1)![1].liveness, 'evicted')
 })
 
 test('the channel reports once a second that a member was heard, and nothing for a silent member', () => {
@@ -116,5 +116,5 @@ test('nothing is published without subscribers', () => {
   stage.isListening = false
   stage.pass(3000)
   stage.events.emit({ type: 'peer_dead', id: PEER, record })
-  assert.deepEqual(stage.told, [])
+  assert.deepEqual(stage.reported, [])
 })

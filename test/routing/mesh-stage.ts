@@ -43,7 +43,7 @@ import type { Session } from '../../src/session/session.ts'
 import { ByteWriter } from '../../src/store/byte-writer.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { Tombstones } from '../../src/store/tombstones.ts'
-import { Answer, type Answered, Arrival, type Correspondent } from '../../src/transport/link-ports.ts'
+import { Answer, Arrival, type Callback, type Correspondent } from '../../src/transport/link-ports.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import type { VerbRow } from '../../src/transport/verbs.ts'
 import { ownersInTurn } from '../support/owners-in-turn.ts'
@@ -216,7 +216,7 @@ export class StageNode {
       space,
       effects,
       roles: this.roles,
-      peers: { ask: (...words) => this.#ask(...words) },
+      peers: { request: (...words) => this.#request(...words) },
       handlers: this.#bound,
       clock: { ...clock, patientMs: monotonicMs },
       fingerprint: () => 0,
@@ -229,8 +229,8 @@ export class StageNode {
     this.readIndex = this.#makeReadIndex(context)
     this.unconfirmed = new UnconfirmedWrites({ ...context, batches: this.batches })
     this.forwards = new Forwards({
-      ask: (peer, _previous, body, length, answered) => this.#forward(peer, body, length, answered),
-      askReplies: (peer, client, bytes, answered) => this.#askReplies(peer, client, bytes, answered),
+      request: (peer, _previous, body, length, callback) => this.#forward(peer, body, length, callback),
+      fetch: (peer, client, bytes, callback) => this.#fetch(peer, client, bytes, callback),
       linkOf: (client) => this.clients[client - 1],
       primaryId: (slot) => this.roles.primaryId(slot),
       clock,
@@ -423,8 +423,8 @@ export class StageNode {
   #makeRelay(): PubsubRelay {
     const stage = this.#stage
     return new PubsubRelay(this.node.state.channels, {
-      hear: (peer, answered) => {
-        if (!this.deafTo.has(peer)) stage.deliver(() => answered('heard'))
+      hear: (peer, callback) => {
+        if (!this.deafTo.has(peer)) stage.deliver(() => callback('heard'))
       },
       peers: () => [...stage.alive].filter((peer) => peer !== this.id),
       send: (peer, count, body, length) => {
@@ -434,7 +434,7 @@ export class StageNode {
         stage.deliver(() => stage.node(peer).relay.onMessages(count, own, 0, length))
         return true
       },
-      ask: (peer, count, body, length, counted) => {
+      request: (peer, count, body, length, counted) => {
         const own = Buffer.from(body.subarray(0, length))
         stage.messageFrames++
         if (this.deafTo.has(peer)) stage.after(1000, () => counted(undefined, 0, 0))
@@ -489,54 +489,49 @@ export class StageNode {
     this.#stage.deliver(() => sender.batches.onAcknowledged(this.id, acknowledgement))
   }
 
-  #forward(peer: string, body: Buffer, length: number, answered: (outcome: ForwardOutcome) => void): void {
+  #forward(peer: string, body: Buffer, length: number, callback: (outcome: ForwardOutcome) => void): void {
     const own = Buffer.from(body.subarray(0, length))
     if (!this.#stage.alive.has(peer)) {
-      this.#stage.deliver(() => answered({ kind: 'failed', hasRunMaybe: false, isOverloaded: false }))
+      this.#stage.deliver(() => callback({ kind: 'failed', hasRunMaybe: false, isOverloaded: false }))
     } else if (this.deafTo.has(peer)) {
-      this.#stage.after(4000, () => answered({ kind: 'failed', hasRunMaybe: true, isOverloaded: false }))
-    } else this.#stage.deliver(() => this.#stage.node(peer).#serve(this.id, own, answered))
+      this.#stage.after(4000, () => callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false }))
+    } else this.#stage.deliver(() => this.#stage.node(peer).#serve(this.id, own, callback))
   }
 
-  #serve(from: string, body: Buffer, answered: (outcome: ForwardOutcome) => void): void {
+  #serve(from: string, body: Buffer, callback: (outcome: ForwardOutcome) => void): void {
     const nowMs = this.#stage.nowMs + this.skewMs
     const course = this.backlog.courseOf(from, frameNumberOf(body))
-    const respond: RespondForwarded = (reply, length) => this.#answer(answered, reply, length)
+    const respond: RespondForwarded = (reply, length) => this.#answer(callback, reply, length)
     new Forwarded(this.#host, from, body, rawsAt(body), nowMs, respond, course).run()
   }
 
-  #askReplies(
-    peer: string,
-    client: number,
-    bytes: number,
-    answered: (outcome: ForwardOutcome) => void,
-  ): void {
+  #fetch(peer: string, client: number, bytes: number, callback: (outcome: ForwardOutcome) => void): void {
     this.#stage.deliver(() => {
       const { backlog } = this.#stage.node(peer)
-      backlog.serve(this.id, client, bytes, (body, length) => this.#answer(answered, body, length))
+      backlog.serve(this.id, client, bytes, (body, length) => this.#answer(callback, body, length))
     })
   }
 
-  #answer(answered: (outcome: ForwardOutcome) => void, body: Buffer | undefined, length: number): void {
+  #answer(callback: (outcome: ForwardOutcome) => void, body: Buffer | undefined, length: number): void {
     const bytes = body === undefined ? undefined : Buffer.from(body.subarray(0, length))
     this.#stage.deliver(() => {
-      if (bytes === undefined) answered({ kind: 'failed', hasRunMaybe: false, isOverloaded: false })
-      else answered({ kind: 'answer', bytes, start: 0, end: bytes.length })
+      if (bytes === undefined) callback({ kind: 'failed', hasRunMaybe: false, isOverloaded: false })
+      else callback({ kind: 'answer', bytes, start: 0, end: bytes.length })
     })
   }
 
-  #ask(
+  #request(
     peer: string,
     verb: VerbRow,
     fields: readonly unknown[],
     body: Buffer,
     deadlineMs: number,
-    answered: Answered,
+    callback: Callback,
     start = 0,
     end = body.length,
   ): void {
     const own = Buffer.from(body.subarray(start, end))
-    const fail = (reason: 'deadline' | 'closed'): void => answered({ kind: 'failed', reason, detail: '' })
+    const fail = (reason: 'deadline' | 'closed'): void => callback({ kind: 'failed', reason, detail: '' })
     if (!this.#stage.alive.has(peer)) return this.#stage.deliver(() => fail('closed'))
     if (this.deafTo.has(peer)) return this.#stage.after(deadlineMs, () => fail('deadline'))
     this.#stage.deliver(() => {
@@ -548,7 +543,7 @@ export class StageNode {
           const answer = new Answer()
           const body = Buffer.from(bytes?.subarray(at, to) ?? [])
           answer.set(1, words, body, 0, body.length)
-          this.#stage.deliver(() => answered(answer))
+          this.#stage.deliver(() => callback(answer))
         },
         fail: () => this.#stage.deliver(() => fail('closed')),
       }

@@ -21,7 +21,7 @@ class Stage {
   /** The links to these nodes accept no output. */
   readonly unreachable = new Set<string>()
   readonly relay: PubsubRelay
-  readonly #questions: { peerId: string; answered: (hearing: Hearing) => void }[] = []
+  readonly #questions: { peerId: string; callback: (hearing: Hearing) => void }[] = []
   readonly #counts: { peerId: string; counted: Counted }[] = []
 
   constructor() {
@@ -33,9 +33,9 @@ class Stage {
     this.relay = new PubsubRelay(new Channels(), {
       peers: () => this.peers,
       send: take,
-      ask: (peerId, count, _body, _length, counted) =>
+      request: (peerId, count, _body, _length, counted) =>
         take(peerId, count) && this.#counts.push({ peerId, counted }) > 0,
-      hear: (peerId, answered) => void this.#questions.push({ peerId, answered }),
+      hear: (peerId, callback) => void this.#questions.push({ peerId, callback }),
       wake() {},
     })
     this.relay.queues.limits.windowBytes = WINDOW * MESSAGE.length
@@ -47,7 +47,7 @@ class Stage {
   answer(peerId: string, hearing: Hearing): void {
     for (let at = 0; at < this.#questions.length; at++) {
       if (this.#questions[at]!.peerId !== peerId) continue
-      this.#questions.splice(at--, 1)[0]!.answered(hearing)
+      this.#questions.splice(at--, 1)[0]!.callback(hearing)
     }
     for (const { counted } of this.#counts.splice(0)) counted(Buffer.alloc(4), 0, 4)
   }

@@ -29,7 +29,7 @@ function meanwhile(stage: MeshStage, number: number, ...words: string[]): void {
 }
 
 function onEveryNode(stage: MeshStage, client: StageClient, key: string, reply: string): void {
-  assert.equal(client.ask(`EXISTS ${key}`), reply)
+  assert.equal(client.request(`EXISTS ${key}`), reply)
   const bytes = Buffer.from(key)
   for (const { node } of stage.nodes) {
     const ref = node.space.peek(0, bytes, 0, bytes.length)
@@ -40,65 +40,71 @@ function onEveryNode(stage: MeshStage, client: StageClient, key: string, reply: 
 test('results over sets, sorted sets, strings and lists are stored at the primary of the destination', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask(`SADD ${A} 1 2 3`, `SADD ${B} 2 3 4`)
-  assert.equal(client.ask(`SINTERSTORE ${C} ${A} ${B}`, `SCARD ${C}`), ':2\r\n:2\r\n')
-  assert.equal(client.ask(`SUNIONSTORE ${B} ${A} ${B}`, `SCARD ${B}`), ':4\r\n:4\r\n')
-  assert.equal(client.ask(`SDIFFSTORE ${A2} ${A} ${C} none`, `SMEMBERS ${A2}`), ':1\r\n*1\r\n$1\r\n1\r\n')
-  assert.equal(client.ask(`ZUNIONSTORE ${C} 2 ${A} ${B} WEIGHTS 1 2`, `ZSCORE ${C} 2`), ':4\r\n$1\r\n3\r\n')
-  assert.equal(client.ask(`ZRANGESTORE ${B} ${C} 0 1`, `ZCARD ${B}`), ':2\r\n:2\r\n')
-  client.ask(`SET ${A} abc`, `SET ${B} abd`)
-  assert.equal(client.ask(`BITOP AND ${C} ${A} ${B}`, `GET ${C}`), ':3\r\n$3\r\nab`\r\n')
-  client.ask(`DEL ${A} ${B}`, `RPUSH ${A} 3 1 2`)
-  assert.equal(client.ask(`SORT ${A} STORE ${B}`, `LRANGE ${B} 0 0`), ':3\r\n*1\r\n$1\r\n1\r\n')
+  client.request(`SADD ${A} 1 2 3`, `SADD ${B} 2 3 4`)
+  assert.equal(client.request(`SINTERSTORE ${C} ${A} ${B}`, `SCARD ${C}`), ':2\r\n:2\r\n')
+  assert.equal(client.request(`SUNIONSTORE ${B} ${A} ${B}`, `SCARD ${B}`), ':4\r\n:4\r\n')
+  assert.equal(client.request(`SDIFFSTORE ${A2} ${A} ${C} none`, `SMEMBERS ${A2}`), ':1\r\n*1\r\n$1\r\n1\r\n')
+  assert.equal(
+    client.request(`ZUNIONSTORE ${C} 2 ${A} ${B} WEIGHTS 1 2`, `ZSCORE ${C} 2`),
+    ':4\r\n$1\r\n3\r\n',
+  )
+  assert.equal(client.request(`ZRANGESTORE ${B} ${C} 0 1`, `ZCARD ${B}`), ':2\r\n:2\r\n')
+  client.request(`SET ${A} abc`, `SET ${B} abd`)
+  assert.equal(client.request(`BITOP AND ${C} ${A} ${B}`, `GET ${C}`), ':3\r\n$3\r\nab`\r\n')
+  client.request(`DEL ${A} ${B}`, `RPUSH ${A} 3 1 2`)
+  assert.equal(client.request(`SORT ${A} STORE ${B}`, `LRANGE ${B} 0 0`), ':3\r\n*1\r\n$1\r\n1\r\n')
   onEveryNode(stage, client, B, ':1\r\n')
 })
 
 test('an empty result removes the destination, and an error leaves it unchanged', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[1]!.client()
-  client.ask(`SADD ${A} 1`, `SADD ${B} 2`, `SET ${C} text`)
-  assert.match(client.ask(`SUNIONSTORE ${A} ${B} ${C}`), /^-WRONGTYPE /)
-  assert.match(client.ask(`ZUNIONSTORE ${C} 2 ${A} ${B} WEIGHTS 1`), /^-ERR syntax/)
-  assert.equal(client.ask(`SMEMBERS ${A}`), '*1\r\n$1\r\n1\r\n')
-  assert.equal(client.ask(`SINTERSTORE ${C} ${A} ${B}`), ':0\r\n')
+  client.request(`SADD ${A} 1`, `SADD ${B} 2`, `SET ${C} text`)
+  assert.match(client.request(`SUNIONSTORE ${A} ${B} ${C}`), /^-WRONGTYPE /)
+  assert.match(client.request(`ZUNIONSTORE ${C} 2 ${A} ${B} WEIGHTS 1`), /^-ERR syntax/)
+  assert.equal(client.request(`SMEMBERS ${A}`), '*1\r\n$1\r\n1\r\n')
+  assert.equal(client.request(`SINTERSTORE ${C} ${A} ${B}`), ':0\r\n')
   onEveryNode(stage, client, C, ':0\r\n')
 })
 
 test('COPY keeps an existing destination without REPLACE, supports other databases and keeps the time to live', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[2]!.client()
-  client.ask(`SET ${A} one EX 100`, `SET ${B} two`)
-  assert.equal(client.ask(`COPY ${A} ${B}`, `GET ${B}`), ':0\r\n$3\r\ntwo\r\n')
-  assert.equal(client.ask(`COPY ${A} ${B} REPLACE`, `GET ${B}`, `TTL ${B}`), ':1\r\n$3\r\none\r\n:100\r\n')
-  assert.equal(client.ask(`COPY none${A} ${C}`), ':0\r\n')
+  client.request(`SET ${A} one EX 100`, `SET ${B} two`)
+  assert.equal(client.request(`COPY ${A} ${B}`, `GET ${B}`), ':0\r\n$3\r\ntwo\r\n')
   assert.equal(
-    client.ask(`COPY ${A} ${C} DB 3`, `EXISTS ${C}`, 'SELECT 3', `GET ${C}`),
+    client.request(`COPY ${A} ${B} REPLACE`, `GET ${B}`, `TTL ${B}`),
+    ':1\r\n$3\r\none\r\n:100\r\n',
+  )
+  assert.equal(client.request(`COPY none${A} ${C}`), ':0\r\n')
+  assert.equal(
+    client.request(`COPY ${A} ${C} DB 3`, `EXISTS ${C}`, 'SELECT 3', `GET ${C}`),
     ':1\r\n:0\r\n+OK\r\n$3\r\none\r\n',
   )
-  assert.match(client.ask(`COPY ${C} ${A} DB 99`), /^-ERR DB index/)
-  assert.match(client.ask(`COPY ${C} ${A} BOGUS`), /^-ERR syntax/)
+  assert.match(client.request(`COPY ${C} ${A} DB 99`), /^-ERR DB index/)
+  assert.match(client.request(`COPY ${C} ${A} BOGUS`), /^-ERR syntax/)
 })
 
 test('RENAME moves a value with its time to live, and replaces the value of the new key', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask(`RPUSH ${B} a b`, `EXPIRE ${B} 50`, `SET ${C} old`)
+  client.request(`RPUSH ${B} a b`, `EXPIRE ${B} 50`, `SET ${C} old`)
   assert.equal(
-    client.ask(`RENAME ${B} ${C}`, `LRANGE ${C} 0 -1`, `TTL ${C}`),
+    client.request(`RENAME ${B} ${C}`, `LRANGE ${C} 0 -1`, `TTL ${C}`),
     '+OK\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n:50\r\n',
   )
   onEveryNode(stage, client, B, ':0\r\n')
-  assert.match(client.ask(`RENAME ${B} ${C}`), /^-ERR no such key/)
-  client.ask(`SET ${A} x`)
-  assert.equal(client.ask(`RENAMENX ${A} ${C}`, `GET ${A}`), ':0\r\n$1\r\nx\r\n')
-  assert.equal(client.ask(`RENAMENX ${A} ${B}`, `GET ${B}`, `EXISTS ${A}`), ':1\r\n$1\r\nx\r\n:0\r\n')
+  assert.match(client.request(`RENAME ${B} ${C}`), /^-ERR no such key/)
+  client.request(`SET ${A} x`)
+  assert.equal(client.request(`RENAMENX ${A} ${C}`, `GET ${A}`), ':0\r\n$1\r\nx\r\n')
+  assert.equal(client.request(`RENAMENX ${A} ${B}`, `GET ${B}`, `EXISTS ${A}`), ':1\r\n$1\r\nx\r\n:0\r\n')
 })
 
 test('RENAME moves the latest value if it changes meanwhile', () => {
   for (const name of ['RENAME', 'RENAMENX']) {
     const stage = new MeshStage(3)
     const client = stage.nodes[0]!.client()
-    client.ask(`SET ${A} old`)
+    client.request(`SET ${A} old`)
     const primary = stage.nodes[1]!
     const onRequest = primary.serve.bind(primary)
     primary.serve = (session, args) => {
@@ -108,8 +114,8 @@ test('RENAME moves the latest value if it changes meanwhile', () => {
       }
       onRequest(session, args)
     }
-    assert.equal(client.ask(`${name} ${A} ${B}`), name === 'RENAME' ? '+OK\r\n' : ':1\r\n')
-    assert.equal(client.ask(`GET ${B}`), '$3\r\nnew\r\n')
+    assert.equal(client.request(`${name} ${A} ${B}`), name === 'RENAME' ? '+OK\r\n' : ':1\r\n')
+    assert.equal(client.request(`GET ${B}`), '$3\r\nnew\r\n')
     onEveryNode(stage, client, A, ':0\r\n')
   }
 })
@@ -129,7 +135,7 @@ function onRequests(stage: MeshStage, number: number, name: string, run: (words:
 test('RENAME has an open outcome if it has written the new key and its second attempt is refused', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask(`SET ${A} old`)
+  client.request(`SET ${A} old`)
   const primary = stage.nodes[1]!
   const onRequest = primary.serve.bind(primary)
   let stores = 0
@@ -140,8 +146,8 @@ test('RENAME has an open outcome if it has written the new key and its second at
     }
     onRequest(session, args)
   }
-  assert.match(client.ask(`RENAME ${A} ${B}`), /^-TIMEOUT .* both may exist/)
-  assert.equal(client.ask(`GET ${B}`), '$3\r\nold\r\n')
+  assert.match(client.request(`RENAME ${A} ${B}`), /^-TIMEOUT .* both may exist/)
+  assert.equal(client.request(`GET ${B}`), '$3\r\nold\r\n')
 })
 
 test('RENAME of a long value happens at each owner, without sending the value', () => {
@@ -153,13 +159,13 @@ test('RENAME of a long value happens at each owner, without sending the value', 
     const stage = new MeshStage(3)
     const client = stage.nodes[0]!.client()
     const words = command === 'ZADD' ? LONG.map((member, i) => `${i} ${member}`) : LONG
-    client.ask(`${command} ${B} ${words.join(' ')}`, `EXPIRE ${B} 50`, `SET ${C} old`)
+    client.request(`${command} ${B} ${words.join(' ')}`, `EXPIRE ${B} 50`, `SET ${C} old`)
     let longest = 0
     for (const number of [0, 1, 2])
       for (const name of ['MESH-STORE', 'MESH-TAKE'])
         onRequests(stage, number, name, (sent) => (longest = Math.max(longest, sent.join().length)))
     assert.equal(
-      client.ask(`RENAME ${B} ${C}`, `${count} ${C}`, `TTL ${C}`),
+      client.request(`RENAME ${B} ${C}`, `${count} ${C}`, `TTL ${C}`),
       `+OK\r\n:${LONG.length}\r\n:50\r\n`,
     )
     assert.ok(longest < 200)
@@ -171,7 +177,7 @@ test('RENAME of a long value happens at each owner, without sending the value', 
       stage.nodes.reduce((sum, { replica }) => sum + replica.counters.gaps, 0),
       0,
     )
-    assert.equal(client.ask(`RENAMENX ${C} ${B}`, `${count} ${B}`), `:1\r\n:${LONG.length}\r\n`)
+    assert.equal(client.request(`RENAMENX ${C} ${B}`, `${count} ${B}`), `:1\r\n:${LONG.length}\r\n`)
   }
 })
 
@@ -184,8 +190,8 @@ test('an owner that learns of the new key a little later does not need the long 
     if (from === target) stage.after(3, () => take(from, batch))
     else take(from, batch)
   }
-  client.ask(`SADD ${A} ${LONG.join(' ')}`)
-  assert.equal(client.ask(`RENAME ${A} ${B}`, `SCARD ${B}`), `+OK\r\n:${LONG.length}\r\n`)
+  client.request(`SADD ${A} ${LONG.join(' ')}`)
+  assert.equal(client.request(`RENAME ${A} ${B}`, `SCARD ${B}`), `+OK\r\n:${LONG.length}\r\n`)
   stage.settle(() => third!.node.space.keyCount[0] === 1)
   assert.equal(third!.replica.counters.gaps, 0)
 })
@@ -194,14 +200,14 @@ test('RENAME of a long value moves the latest value if it changes meanwhile', ()
   for (const name of ['RENAME', 'RENAMENX']) {
     const stage = new MeshStage(3)
     const client = stage.nodes[2]!.client()
-    client.ask(`SADD ${A} ${LONG.join(' ')}`)
+    client.request(`SADD ${A} ${LONG.join(' ')}`)
     let isDone = false
     onRequests(stage, 1, 'MESH-TAKE', () => {
       if (!isDone) meanwhile(stage, 0, 'SADD', A, 'new')
       isDone = true
     })
-    assert.equal(client.ask(`${name} ${A} ${B}`), name === 'RENAME' ? '+OK\r\n' : ':1\r\n')
-    assert.equal(client.ask(`SISMEMBER ${B} new`, `SCARD ${B}`), `:1\r\n:${LONG.length + 1}\r\n`)
+    assert.equal(client.request(`${name} ${A} ${B}`), name === 'RENAME' ? '+OK\r\n' : ':1\r\n')
+    assert.equal(client.request(`SISMEMBER ${B} new`, `SCARD ${B}`), `:1\r\n:${LONG.length + 1}\r\n`)
     onEveryNode(stage, client, A, ':0\r\n')
   }
 })
@@ -209,9 +215,9 @@ test('RENAME of a long value moves the latest value if it changes meanwhile', ()
 test('RENAMENX of a long value keeps an existing value of the new key', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask(`SADD ${A} ${LONG.join(' ')}`, `SET ${B} there`)
+  client.request(`SADD ${A} ${LONG.join(' ')}`, `SET ${B} there`)
   assert.equal(
-    client.ask(`RENAMENX ${A} ${B}`, `GET ${B}`, `SCARD ${A}`),
+    client.request(`RENAMENX ${A} ${B}`, `GET ${B}`, `SCARD ${A}`),
     `:0\r\n$5\r\nthere\r\n:${LONG.length}\r\n`,
   )
 })
@@ -220,10 +226,10 @@ test('a long value is sent to a primary of the new key that does not have it', (
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   stage.nodes[0]!.losesEffectsTo.add('node-1')
-  client.ask(`SADD ${A} ${LONG.join(' ')}`)
+  client.request(`SADD ${A} ${LONG.join(' ')}`)
   stage.nodes[0]!.losesEffectsTo.clear()
   assert.equal(
-    client.ask(`RENAME ${A} ${B}`, `SCARD ${B}`, `EXISTS ${A}`),
+    client.request(`RENAME ${A} ${B}`, `SCARD ${B}`, `EXISTS ${A}`),
     `+OK\r\n:${LONG.length}\r\n:0\r\n`,
   )
 })
@@ -231,87 +237,87 @@ test('a long value is sent to a primary of the new key that does not have it', (
 test('if the old key cannot be removed, the value stays under both keys, and the client gets an error', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask(`SET ${B} x`)
+  client.request(`SET ${B} x`)
   const primary = stage.nodes[2]!
   const onRequest = primary.serve.bind(primary)
   primary.serve = (session, args) => {
     if (args.is(0, 'MESH-STORE')) stage.nodes[0]!.deafTo.add('node-1')
     onRequest(session, args)
   }
-  assert.match(client.ask(`RENAME ${B} ${C}`), /^-TIMEOUT copied to the new key, but/)
+  assert.match(client.request(`RENAME ${B} ${C}`), /^-TIMEOUT copied to the new key, but/)
   stage.nodes[0]!.deafTo.clear()
-  assert.equal(client.ask(`GET ${C}`, `GET ${B}`), '$1\r\nx\r\n$1\r\nx\r\n')
+  assert.equal(client.request(`GET ${C}`, `GET ${B}`), '$1\r\nx\r\n$1\r\nx\r\n')
 })
 
 test('if the destination cannot be written, the source stays unchanged', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask(`SET ${B} x`, `RPUSH ${A} 1`, `SADD ${A2} m`)
+  client.request(`SET ${B} x`, `RPUSH ${A} 1`, `SADD ${A2} m`)
   client.session.writeLevel = 'all'
   stage.kill(2)
   for (const request of [`RENAME ${B} ${C}`, `LMOVE ${A} ${B}b LEFT LEFT`, `SMOVE ${A2} ${B}s m`]) {
-    assert.match(client.ask(request), /^-(NOREPLICAS|CLUSTERDOWN|CROSSSLOT|WRONGTYPE) /, request)
+    assert.match(client.request(request), /^-(NOREPLICAS|CLUSTERDOWN|CROSSSLOT|WRONGTYPE) /, request)
   }
-  assert.equal(client.ask(`GET ${B}`, `LLEN ${A}`, `SCARD ${A2}`), '$1\r\nx\r\n:1\r\n:1\r\n')
+  assert.equal(client.request(`GET ${B}`, `LLEN ${A}`, `SCARD ${A2}`), '$1\r\nx\r\n:1\r\n:1\r\n')
 })
 
 test('LMOVE and RPOPLPUSH move elements between nodes and return them', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[2]!.client()
-  client.ask(`RPUSH ${A} 1 2 3 4`)
-  assert.equal(client.ask(`LMOVE ${A} ${B} LEFT RIGHT`), '$1\r\n1\r\n')
-  assert.equal(client.ask(`LMOVE ${A} ${B} RIGHT RIGHT`), '$1\r\n4\r\n')
-  assert.equal(client.ask(`RPOPLPUSH ${A} ${B}`), '$1\r\n3\r\n')
-  assert.equal(client.ask(`LRANGE ${B} 0 -1`), '*3\r\n$1\r\n3\r\n$1\r\n1\r\n$1\r\n4\r\n')
-  assert.equal(client.ask(`LRANGE ${A} 0 -1`), '*1\r\n$1\r\n2\r\n')
-  assert.equal(client.ask(`LMOVE none ${B} LEFT LEFT`), '$-1\r\n')
-  assert.equal(client.ask('HELLO 3', `LMOVE none${A} ${B} LEFT LEFT`).slice(-3), '_\r\n')
-  client.ask(`SET ${C} text`)
-  assert.match(client.ask(`LMOVE ${A} ${C} LEFT LEFT`), /^-WRONGTYPE /)
-  assert.match(client.ask(`LMOVE ${C} ${A} LEFT LEFT`), /^-WRONGTYPE /)
-  assert.match(client.ask(`LMOVE ${A} ${B} LEFT MIDDLE`), /^-ERR syntax/)
-  assert.equal(client.ask(`LLEN ${A}`), ':1\r\n')
+  client.request(`RPUSH ${A} 1 2 3 4`)
+  assert.equal(client.request(`LMOVE ${A} ${B} LEFT RIGHT`), '$1\r\n1\r\n')
+  assert.equal(client.request(`LMOVE ${A} ${B} RIGHT RIGHT`), '$1\r\n4\r\n')
+  assert.equal(client.request(`RPOPLPUSH ${A} ${B}`), '$1\r\n3\r\n')
+  assert.equal(client.request(`LRANGE ${B} 0 -1`), '*3\r\n$1\r\n3\r\n$1\r\n1\r\n$1\r\n4\r\n')
+  assert.equal(client.request(`LRANGE ${A} 0 -1`), '*1\r\n$1\r\n2\r\n')
+  assert.equal(client.request(`LMOVE none ${B} LEFT LEFT`), '$-1\r\n')
+  assert.equal(client.request('HELLO 3', `LMOVE none${A} ${B} LEFT LEFT`).slice(-3), '_\r\n')
+  client.request(`SET ${C} text`)
+  assert.match(client.request(`LMOVE ${A} ${C} LEFT LEFT`), /^-WRONGTYPE /)
+  assert.match(client.request(`LMOVE ${C} ${A} LEFT LEFT`), /^-WRONGTYPE /)
+  assert.match(client.request(`LMOVE ${A} ${B} LEFT MIDDLE`), /^-ERR syntax/)
+  assert.equal(client.request(`LLEN ${A}`), ':1\r\n')
 })
 
 test('if another client takes the element first, LMOVE moves the next one', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[2]!.client()
-  client.ask(`RPUSH ${A} 1 2`)
+  client.request(`RPUSH ${A} 1 2`)
   beforeRequest(stage, 1, 'RPUSH', () => meanwhile(stage, 0, 'LPOP', A))
-  assert.equal(client.ask(`LMOVE ${A} ${B} LEFT RIGHT`), '$1\r\n2\r\n')
-  assert.equal(client.ask(`LRANGE ${B} 0 -1`, `EXISTS ${A}`), '*1\r\n$1\r\n2\r\n:0\r\n')
+  assert.equal(client.request(`LMOVE ${A} ${B} LEFT RIGHT`), '$1\r\n2\r\n')
+  assert.equal(client.request(`LRANGE ${B} 0 -1`, `EXISTS ${A}`), '*1\r\n$1\r\n2\r\n:0\r\n')
 })
 
 test('SMOVE moves a member between nodes, and returns 0 if there is none', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask(`SADD ${B} a b`, `SET ${A} text`)
+  client.request(`SADD ${B} a b`, `SET ${A} text`)
   assert.equal(
-    client.ask(`SMOVE ${B} ${C} a`, `SMEMBERS ${C}`, `SMEMBERS ${B}`),
+    client.request(`SMOVE ${B} ${C} a`, `SMEMBERS ${C}`, `SMEMBERS ${B}`),
     ':1\r\n*1\r\n$1\r\na\r\n*1\r\n$1\r\nb\r\n',
   )
   assert.equal(
-    client.ask(`SMOVE ${B} ${C} none`, `SMOVE none ${C} a`, `SMOVE none ${A} a`),
+    client.request(`SMOVE ${B} ${C} none`, `SMOVE none ${C} a`, `SMOVE none ${A} a`),
     ':0\r\n:0\r\n:0\r\n',
   )
-  assert.match(client.ask(`SMOVE ${B} ${A} none`), /^-WRONGTYPE /)
-  assert.match(client.ask(`SMOVE ${A} ${B} x`), /^-WRONGTYPE /)
+  assert.match(client.request(`SMOVE ${B} ${A} none`), /^-WRONGTYPE /)
+  assert.match(client.request(`SMOVE ${A} ${B} x`), /^-WRONGTYPE /)
   beforeRequest(stage, 2, 'SADD', () => meanwhile(stage, 1, 'SREM', B, 'b'))
-  assert.equal(client.ask(`SMOVE ${B} ${C} b`, `SISMEMBER ${C} b`), ':0\r\n:0\r\n')
+  assert.equal(client.request(`SMOVE ${B} ${C} b`, `SISMEMBER ${C} b`), ':0\r\n:0\r\n')
 })
 
 test('LMPOP and ZMPOP pop from the first key with elements, over several nodes', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask(`RPUSH ${C} 1 2 3`, `ZADD ${B} 1 a 2 b`)
+  client.request(`RPUSH ${C} 1 2 3`, `ZADD ${B} 1 a 2 b`)
   assert.equal(
-    client.ask(`LMPOP 3 ${A} ${A2} ${C} RIGHT COUNT 2`),
+    client.request(`LMPOP 3 ${A} ${A2} ${C} RIGHT COUNT 2`),
     `*2\r\n$4\r\n${C}\r\n*2\r\n$1\r\n3\r\n$1\r\n2\r\n`,
   )
-  assert.match(client.ask(`ZMPOP 2 ${A} ${B} MAX`), /\$1\r\nb\r\n/)
-  assert.equal(client.ask(`LMPOP 2 ${A} ${A2}x LEFT`), '*-1\r\n')
-  assert.match(client.ask(`LMPOP 2 ${A} ${B} UP`), /^-ERR syntax/)
-  assert.match(client.ask(`LMPOP 2 ${A} ${B} LEFT`), /^-WRONGTYPE /)
+  assert.match(client.request(`ZMPOP 2 ${A} ${B} MAX`), /\$1\r\nb\r\n/)
+  assert.equal(client.request(`LMPOP 2 ${A} ${A2}x LEFT`), '*-1\r\n')
+  assert.match(client.request(`LMPOP 2 ${A} ${B} UP`), /^-ERR syntax/)
+  assert.match(client.request(`LMPOP 2 ${A} ${B} LEFT`), /^-WRONGTYPE /)
 })
 
 test('a stored result wakes blocked clients, fails transactions that watch the key, and publishes keyspace events', () => {
@@ -320,19 +326,19 @@ test('a stored result wakes blocked clients, fails transactions that watch the k
   const waiting = stage.nodes[2]!.client()
   waiting.send(`BLPOP ${B} 0`)
   const watching = stage.nodes[1]!.client()
-  watching.ask(`WATCH ${B}`, 'MULTI')
+  watching.request(`WATCH ${B}`, 'MULTI')
   const { state } = stage.nodes[1]!.node
-  const told: string[] = []
+  const reported: string[] = []
   state.notifyFlags = -1
   state.notifyKeyspace = (_class, event, _database, key, start, end) => {
-    told.push(`${event} ${Buffer.from(key.subarray(start, end)).toString()}`)
+    reported.push(`${event} ${Buffer.from(key.subarray(start, end)).toString()}`)
   }
-  client.ask(`RPUSH ${A} x y`, `RENAME ${A} ${B}`)
-  stage.settle(() => waiting.isAnswered)
+  client.request(`RPUSH ${A} x y`, `RENAME ${A} ${B}`)
+  stage.settle(() => waiting.hasReply)
   assert.equal(waiting.read(), `*2\r\n$4\r\n${B}\r\n$1\r\nx\r\n`)
-  assert.equal(watching.ask('PING', 'EXEC'), '+QUEUED\r\n*-1\r\n')
+  assert.equal(watching.request('PING', 'EXEC'), '+QUEUED\r\n*-1\r\n')
   assert.deepEqual(
-    told.filter((event) => event.startsWith('rename')),
+    reported.filter((event) => event.startsWith('rename')),
     [`rename_to ${B}`],
   )
 })
@@ -346,14 +352,14 @@ test('no result is stored from an unconfirmed source', () => {
   const writer = primary.client()
   writer.send(`SADD ${B} unconfirmed`)
   stage.settle(() => true)
-  assert.match(client.ask(`SUNIONSTORE ${C} ${A} ${B}`), /^-TRYAGAIN /)
-  assert.equal(client.ask(`EXISTS ${C}`), ':0\r\n')
+  assert.match(client.request(`SUNIONSTORE ${C} ${A} ${B}`), /^-TRYAGAIN /)
+  assert.equal(client.request(`EXISTS ${C}`), ':0\r\n')
 })
 
 test('each step sees the earlier requests of its client, and later requests wait for it', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  const replies = client.ask(
+  const replies = client.request(
     `SET ${A} 1`,
     `RENAME ${A} ${B}`,
     `GET ${B}`,
@@ -367,15 +373,15 @@ test('each step sees the earlier requests of its client, and later requests wait
 test('commands that need all their keys at one moment are refused', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask(`RPUSH ${A} 1`)
+  client.request(`RPUSH ${A} 1`)
   for (const request of [`MSETNX ${A} 1 ${B} 2`, `BLMOVE ${A} ${B} LEFT LEFT 0`, `BLPOP ${A} ${B} 0`]) {
-    assert.match(client.ask(request), /^-CROSSSLOT /, request)
+    assert.match(client.request(request), /^-CROSSSLOT /, request)
   }
 })
 
 /** SORT data for 1, 2 and 3: each weight and name is at another node. */
-function weigh(client: { ask(...requests: string[]): string }): void {
-  client.ask(`RPUSH ${A} 1 2 3`, 'MSET w:1 30 w:2 10 w:3 20', 'MSET n:1 one n:2 two n:3 three')
+function weigh(client: { request(...requests: string[]): string }): void {
+  client.request(`RPUSH ${A} 1 2 3`, 'MSET w:1 30 w:2 10 w:3 20', 'MSET n:1 one n:2 two n:3 three')
 }
 
 test('SORT reads the keys of its patterns from any node, and stores the result', () => {
@@ -384,21 +390,24 @@ test('SORT reads the keys of its patterns from any node, and stores the result',
   for (const node of stage.nodes) {
     const client = node.client()
     const ordered = '*3\r\n$3\r\ntwo\r\n$5\r\nthree\r\n$3\r\none\r\n'
-    assert.equal(client.ask(`SORT ${A} BY w:* GET n:*`), ordered)
-    assert.equal(client.ask(`SORT_RO ${A} BY w:* GET n:*`), ordered)
-    assert.equal(client.ask(`SORT ${A} BY w:* GET n:* STORE ${B}`, `LRANGE ${B} 0 -1`), `:3\r\n${ordered}`)
-    assert.match(client.ask(`SORT ${A} BY n:*`), /^-ERR One or more scores/)
+    assert.equal(client.request(`SORT ${A} BY w:* GET n:*`), ordered)
+    assert.equal(client.request(`SORT_RO ${A} BY w:* GET n:*`), ordered)
+    assert.equal(
+      client.request(`SORT ${A} BY w:* GET n:* STORE ${B}`, `LRANGE ${B} 0 -1`),
+      `:3\r\n${ordered}`,
+    )
+    assert.match(client.request(`SORT ${A} BY n:*`), /^-ERR One or more scores/)
   }
 })
 
 test('SORT with patterns in the hash tag of its key runs at their primary, also in a transaction', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask('RPUSH {t}l 1 2', 'MSET {t}w1 2 {t}w2 1')
+  client.request('RPUSH {t}l 1 2', 'MSET {t}w1 2 {t}w2 1')
   const splitCounts = stage.nodes.map(({ scatterGather }) => scatterGather.counters.bySlot)
   const sorted = '*2\r\n$1\r\n2\r\n$1\r\n1\r\n'
-  assert.equal(client.ask('SORT {t}l BY {t}w*'), sorted)
-  assert.ok(client.ask('MULTI', 'SORT {t}l BY {t}w*', 'EXEC').endsWith(`*1\r\n${sorted}`))
+  assert.equal(client.request('SORT {t}l BY {t}w*'), sorted)
+  assert.ok(client.request('MULTI', 'SORT {t}l BY {t}w*', 'EXEC').endsWith(`*1\r\n${sorted}`))
   assert.deepEqual(
     stage.nodes.map(({ scatterGather }) => scatterGather.counters.bySlot),
     splitCounts,
@@ -409,5 +418,5 @@ test('in a transaction SORT cannot read keys of several nodes', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   weigh(client)
-  assert.match(client.ask('MULTI', `SORT ${A} BY w:*`, 'EXEC'), /^\+OK\r\n-CROSSSLOT .*\r\n-EXECABORT /s)
+  assert.match(client.request('MULTI', `SORT ${A} BY w:*`, 'EXEC'), /^\+OK\r\n-CROSSSLOT .*\r\n-EXECABORT /s)
 })

@@ -9,14 +9,14 @@ const OTHER = `{${LIST}}other`
 const DEAF_MS = 5000
 
 /** The primary of the keys does not reply at first. */
-function askUnheard(...requests: string[]): string {
+function requestUnheard(...requests: string[]): string {
   const stage = new MeshStage(3)
   const node = stage.nodes[0]!
   const client = node.client()
-  client.ask(`RPUSH ${LIST} 2 1`, `SET ${TEXT} a`)
+  client.request(`RPUSH ${LIST} 2 1`, `SET ${TEXT} a`)
   node.deafTo.add('node-1')
   stage.after(DEAF_MS, () => node.deafTo.clear())
-  return client.ask(...requests)
+  return client.request(...requests)
 }
 
 for (const [request, reply] of [
@@ -26,9 +26,9 @@ for (const [request, reply] of [
   [`BITFIELD ${TEXT} GET u8 0 GET u4 0`, '*2\r\n:97\r\n:6\r\n'],
 ] as const) {
   test(`${request.split(' ')[0]} is repeated without a reply if it only reads: ${request}`, () => {
-    assert.equal(askUnheard(request), reply)
+    assert.equal(requestUnheard(request), reply)
     assert.match(
-      askUnheard('MULTI', request, 'EXEC'),
+      requestUnheard('MULTI', request, 'EXEC'),
       new RegExp(`QUEUED\r\n\\*1\r\n${reply.replaceAll(/[$*]/g, '\\$&')}$`),
     )
   })
@@ -40,7 +40,7 @@ test('the same commands are not repeated if they write', () => {
     `GETEX ${TEXT} PERSIST`,
     `BITFIELD ${TEXT} GET u8 0 OVERFLOW SAT INCRBY u8 0 1`,
   ]) {
-    assert.match(askUnheard(request), /^-TIMEOUT .* the write may or may not have been run\r\n$/, request)
-    assert.match(askUnheard('MULTI', request, 'EXEC'), /-TIMEOUT [^\r]*\r\n$/, request)
+    assert.match(requestUnheard(request), /^-TIMEOUT .* the write may or may not have been run\r\n$/, request)
+    assert.match(requestUnheard('MULTI', request, 'EXEC'), /-TIMEOUT [^\r]*\r\n$/, request)
   }
 })

@@ -19,42 +19,46 @@ function stageOf() {
 
 test('a key uses the consistency level of its pattern, whichever node is its primary', () => {
   const { client } = stageOf()
-  for (const key of [A, B]) assert.equal(client.ask(`SET ${key} v`), REFUSED)
-  for (const key of [FREE, OTHER]) assert.equal(client.ask(`SET ${key} v`), '+OK\r\n')
-  assert.equal(client.ask(`SET ${A} v`, `SET ${FREE} v`, `SET ${A} v`), `${REFUSED}+OK\r\n${REFUSED}`)
+  for (const key of [A, B]) assert.equal(client.request(`SET ${key} v`), REFUSED)
+  for (const key of [FREE, OTHER]) assert.equal(client.request(`SET ${key} v`), '+OK\r\n')
+  assert.equal(client.request(`SET ${A} v`, `SET ${FREE} v`, `SET ${A} v`), `${REFUSED}+OK\r\n${REFUSED}`)
 })
 
 test('a request with several keys uses the strictest of their levels', () => {
   const { client } = stageOf()
-  assert.match(client.ask(`DEL ${A} ${FREE}`), /^-NOREPLICAS/)
-  assert.match(client.ask(`MSET ${OTHER} v ${FREE} v`), /^\+OK/)
-  assert.match(client.ask(`MSET ${B} v ${FREE} v`), /NOREPLICAS/)
+  assert.match(client.request(`DEL ${A} ${FREE}`), /^-NOREPLICAS/)
+  assert.match(client.request(`MSET ${OTHER} v ${FREE} v`), /^\+OK/)
+  assert.match(client.request(`MSET ${B} v ${FREE} v`), /NOREPLICAS/)
 })
 
 test('a transaction uses the strictest level of its commands', () => {
   const { client } = stageOf()
   const queued = '+OK\r\n+QUEUED\r\n'
-  assert.equal(client.ask('MULTI', `SET ${FREE} v`, 'EXEC'), `${queued}*1\r\n+OK\r\n`)
-  assert.match(client.ask('MULTI', `SET ${A} v`, 'EXEC'), /NOREPLICAS/)
-  assert.equal(client.ask('MULTI', `SET ${FREE} v`, 'EXEC'), `${queued}*1\r\n+OK\r\n`, 'and not longer')
+  assert.equal(client.request('MULTI', `SET ${FREE} v`, 'EXEC'), `${queued}*1\r\n+OK\r\n`)
+  assert.match(client.request('MULTI', `SET ${A} v`, 'EXEC'), /NOREPLICAS/)
+  assert.equal(client.request('MULTI', `SET ${FREE} v`, 'EXEC'), `${queued}*1\r\n+OK\r\n`, 'and not longer')
 })
 
 test('a level set by the connection takes precedence until RESET', () => {
   const { client } = stageOf()
-  client.ask('MESH CONSISTENCY WRITE quorum')
-  for (const key of [A, B]) assert.equal(client.ask(`SET ${key} v`), '+OK\r\n')
-  client.ask('RESET')
-  assert.equal(client.ask(`SET ${A} v`), REFUSED)
+  client.request('MESH CONSISTENCY WRITE quorum')
+  for (const key of [A, B]) assert.equal(client.request(`SET ${key} v`), '+OK\r\n')
+  client.request('RESET')
+  assert.equal(client.request(`SET ${A} v`), REFUSED)
 })
 
 test('MESH CONSISTENCY returns the levels of the connection, not those of its last key', () => {
   const { client } = stageOf()
-  client.ask(`SET ${A} v`)
-  assert.match(client.ask('MESH CONSISTENCY'), /write\r\n\$6\r\nquorum/)
+  client.request(`SET ${A} v`)
+  assert.match(client.request('MESH CONSISTENCY'), /write\r\n\$6\r\nquorum/)
 })
 
 test('a forwarded request uses the levels that the forwarding node has chosen', () => {
   const { stage } = stageOf()
   const elsewhere = stage.nodes[1]!.client()
-  assert.equal(elsewhere.ask(`SET ${A} v`), '+OK\r\n', 'the policy of the entry node counts, which has none')
+  assert.equal(
+    elsewhere.request(`SET ${A} v`),
+    '+OK\r\n',
+    'the policy of the entry node counts, which has none',
+  )
 })

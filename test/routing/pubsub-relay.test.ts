@@ -16,9 +16,9 @@ function bulks(kind: string, ...words: string[]): string {
 test('a message reaches subscribers and patterns at every node once, and PUBLISH counts those of its own node', () => {
   const stage = new MeshStage(3)
   const listeners = stage.nodes.map((node) => node.client())
-  for (const listener of listeners) listener.ask('SUBSCRIBE news', 'PSUBSCRIBE n*')
+  for (const listener of listeners) listener.request('SUBSCRIBE news', 'PSUBSCRIBE n*')
   for (const node of stage.nodes) {
-    assert.equal(node.client().ask('PUBLISH news hi'), ':2\r\n', 'as Redis Cluster counts')
+    assert.equal(node.client().request('PUBLISH news hi'), ':2\r\n', 'as Redis Cluster counts')
     stage.settle()
     for (const listener of listeners) {
       const expected = bulks('message', 'news', 'hi') + bulks('pmessage', 'n*', 'news', 'hi')
@@ -30,9 +30,9 @@ test('a message reaches subscribers and patterns at every node once, and PUBLISH
 test('the messages of one round are sent in one frame to each other node, in order', () => {
   const stage = new MeshStage(3)
   const listener = stage.nodes[2]!.client()
-  listener.ask('SUBSCRIBE a b')
+  listener.request('SUBSCRIBE a b')
   const publisher = stage.nodes[0]!.client()
-  publisher.ask('PUBLISH a 1', 'PUBLISH b 2', 'PUBLISH a 3', 'PUBLISH c 4')
+  publisher.request('PUBLISH a 1', 'PUBLISH b 2', 'PUBLISH a 3', 'PUBLISH c 4')
   stage.settle()
   assert.equal(stage.messageFrames, 2)
   assert.equal(
@@ -65,13 +65,13 @@ test('clients can subscribe to a shard channel at any node, and SPUBLISH at any 
     const listeners = stage.nodes.map((node) => node.client())
     for (const listener of listeners) {
       assert.equal(
-        listener.ask(`SSUBSCRIBE ${channel}`),
+        listener.request(`SSUBSCRIBE ${channel}`),
         `${bulks('ssubscribe', channel)}:1\r\n`.replace('*2', '*3'),
       )
     }
-    listeners[0]!.ask(`SUBSCRIBE ${channel}`)
+    listeners[0]!.request(`SUBSCRIBE ${channel}`)
     for (const node of stage.nodes) {
-      assert.equal(node.client().ask(`SPUBLISH ${channel} hi`), ':3\r\n')
+      assert.equal(node.client().request(`SPUBLISH ${channel} hi`), ':3\r\n')
       for (const listener of listeners) assert.equal(listener.read(), bulks('smessage', channel, 'hi'))
     }
   }
@@ -79,21 +79,21 @@ test('clients can subscribe to a shard channel at any node, and SPUBLISH at any 
 
 test('replies of SPUBLISH keep their order, and its messages are sent in one frame', () => {
   const stage = new MeshStage(3)
-  stage.nodes[1]!.client().ask(`SSUBSCRIBE ${A} ${B}`)
+  stage.nodes[1]!.client().request(`SSUBSCRIBE ${A} ${B}`)
   const publisher = stage.nodes[0]!.client()
-  const asked = publisher.ask(`SPUBLISH ${A} 1`, 'PING', `SPUBLISH ${C} 2`, `SPUBLISH ${B} 3`, 'PING')
-  assert.equal(asked, ':1\r\n+PONG\r\n:0\r\n:1\r\n+PONG\r\n')
+  const replies = publisher.request(`SPUBLISH ${A} 1`, 'PING', `SPUBLISH ${C} 2`, `SPUBLISH ${B} 3`, 'PING')
+  assert.equal(replies, ':1\r\n+PONG\r\n:0\r\n:1\r\n+PONG\r\n')
   assert.equal(stage.messageFrames, 2)
 })
 
 test('a client can subscribe to shard channels of several slots, and unsubscribe from each', () => {
   const stage = new MeshStage(3)
   const [listener, publisher] = [stage.nodes[0]!.client(), stage.nodes[1]!.client()]
-  listener.ask(`SSUBSCRIBE ${A} ${B} ${C}`)
-  assert.equal(publisher.ask(`SPUBLISH ${C} 1`), ':1\r\n')
+  listener.request(`SSUBSCRIBE ${A} ${B} ${C}`)
+  assert.equal(publisher.request(`SPUBLISH ${C} 1`), ':1\r\n')
   listener.read()
-  assert.match(listener.ask(`SUNSUBSCRIBE ${C} ${B}`), /:1\r\n$/)
-  assert.equal(publisher.ask(`SPUBLISH ${C} 2`, `SPUBLISH ${A} 3`), ':0\r\n:1\r\n')
+  assert.match(listener.request(`SUNSUBSCRIBE ${C} ${B}`), /:1\r\n$/)
+  assert.equal(publisher.request(`SPUBLISH ${C} 2`, `SPUBLISH ${A} 3`), ':0\r\n:1\r\n')
   assert.equal(listener.read(), bulks('smessage', A, '3'))
   assert.equal(
     stage.nodes.every(({ node }) => node.state.channels.shardChannelCount <= 1),
@@ -103,15 +103,15 @@ test('a client can subscribe to shard channels of several slots, and unsubscribe
 
 test('PUBSUB returns the subscribers of the node that gets the request', () => {
   const stage = new MeshStage(2)
-  stage.nodes[0]!.client().ask('SUBSCRIBE a', 'PSUBSCRIBE p*', `SSUBSCRIBE ${B}`)
+  stage.nodes[0]!.client().request('SUBSCRIBE a', 'PSUBSCRIBE p*', `SSUBSCRIBE ${B}`)
   const lines = ['PUBSUB CHANNELS', 'PUBSUB NUMSUB a', 'PUBSUB NUMPAT', 'PUBSUB SHARDCHANNELS']
   const numbers = [`PUBSUB SHARDNUMSUB ${B}`]
-  const here = stage.nodes[0]!.client().ask(...lines, ...numbers)
+  const here = stage.nodes[0]!.client().request(...lines, ...numbers)
   assert.match(
     here,
     /^\*1\r\n\$1\r\na\r\n\*2\r\n\$1\r\na\r\n:1\r\n:1\r\n\*1\r\n\$6\r\nshard\d\r\n\*2\r\n\$6\r\nshard\d\r\n:1\r\n$/,
   )
-  const there = stage.nodes[1]!.client().ask(...lines, ...numbers)
+  const there = stage.nodes[1]!.client().request(...lines, ...numbers)
   assert.match(there, /^\*0\r\n\*2\r\n\$1\r\na\r\n:0\r\n:0\r\n\*0\r\n\*2\r\n\$6\r\nshard\d\r\n:0\r\n$/)
 })
 
@@ -121,12 +121,16 @@ test("with redirects on, SSUBSCRIBE replies -MOVED with the primary of the chann
   node.settings.redirects = true
   const client = node.client()
   for (const line of [`SSUBSCRIBE ${B}`, `SPUBLISH ${B} x`, `SSUBSCRIBE ${B} ${B}`]) {
-    assert.match(client.ask(line), /^-MOVED \d+ node-1:6379\r\n$/)
+    assert.match(client.request(line), /^-MOVED \d+ node-1:6379\r\n$/)
   }
-  assert.match(client.ask(`SSUBSCRIBE ${A} ${B}`), /^-CROSSSLOT /)
-  assert.match(client.ask(`SSUBSCRIBE ${A}`), /:1\r\n$/)
-  assert.equal(node.client().ask('PUBLISH any x'), ':0\r\n')
-  assert.match(client.ask(`SUNSUBSCRIBE ${A} ${B}`), /:0\r\n$/, 'a subscriber of this node may unsubscribe')
+  assert.match(client.request(`SSUBSCRIBE ${A} ${B}`), /^-CROSSSLOT /)
+  assert.match(client.request(`SSUBSCRIBE ${A}`), /:1\r\n$/)
+  assert.equal(node.client().request('PUBLISH any x'), ':0\r\n')
+  assert.match(
+    client.request(`SUNSUBSCRIBE ${A} ${B}`),
+    /:0\r\n$/,
+    'a subscriber of this node may unsubscribe',
+  )
   assert.equal(node.node.state.channels.shardChannelCount, 0)
 })
 
@@ -135,17 +139,17 @@ test('shard channels work at once, even if their slots are recovering', () => {
   stage.isRecoveryHeld = true
   stage.kill(1)
   const client = stage.nodes[0]!.client()
-  assert.match(client.ask(`SSUBSCRIBE ${B}`), /:1\r\n$/)
-  assert.equal(stage.nodes[0]!.client().ask(`SPUBLISH ${B} x`), ':1\r\n')
+  assert.match(client.request(`SSUBSCRIBE ${B}`), /:1\r\n$/)
+  assert.equal(stage.nodes[0]!.client().request(`SPUBLISH ${B} x`), ':1\r\n')
 })
 
 test('PUBLISH in a transaction reaches every node, and returns the number of subscribers at the node that runs EXEC', () => {
   const stage = new MeshStage(3)
   const listeners = stage.nodes.map((node) => node.client())
   const far = `far{${B}}`
-  for (const listener of listeners) listener.ask('SUBSCRIBE plain', `SSUBSCRIBE ${B}`)
+  for (const listener of listeners) listener.request('SUBSCRIBE plain', `SSUBSCRIBE ${B}`)
   const client = stage.nodes[0]!.client()
-  const replies = client.ask('MULTI', `SET ${far} 1`, 'PUBLISH plain x', `SPUBLISH ${B} y`, 'EXEC')
+  const replies = client.request('MULTI', `SET ${far} 1`, 'PUBLISH plain x', `SPUBLISH ${B} y`, 'EXEC')
   assert.match(replies, /\*3\r\n\+OK\r\n:1\r\n:1\r\n$/)
   stage.settle()
   for (const listener of listeners) {
@@ -157,12 +161,15 @@ test('a forwarded transaction cannot subscribe, because the subscription would b
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   for (const line of ['SUBSCRIBE c', 'PSUBSCRIBE c*', 'UNSUBSCRIBE c']) {
-    assert.match(client.ask('MULTI', `SET ${B} 1`, line, 'EXEC'), /-CROSSSLOT '.*subscribe' cannot .*\r\n$/)
+    assert.match(
+      client.request('MULTI', `SET ${B} 1`, line, 'EXEC'),
+      /-CROSSSLOT '.*subscribe' cannot .*\r\n$/,
+    )
   }
-  assert.equal(client.ask(`EXISTS ${B}`), ':0\r\n')
+  assert.equal(client.request(`EXISTS ${B}`), ':0\r\n')
   assert.ok(stage.nodes.every(({ node }) => node.state.channels.channelCount === 0))
   assert.match(
-    client.ask('MULTI', `SET ${A} 1`, 'SUBSCRIBE c', 'EXEC'),
+    client.request('MULTI', `SET ${A} 1`, 'SUBSCRIBE c', 'EXEC'),
     /\r\nsubscribe\r\n\$1\r\nc\r\n:1\r\n$/,
   )
 })
@@ -170,11 +177,11 @@ test('a forwarded transaction cannot subscribe, because the subscription would b
 test('SPUBLISH waits only briefly for a silent node, and messages that may be lost are counted', () => {
   const stage = new MeshStage(3)
   const listeners = stage.nodes.map((node) => node.client())
-  for (const listener of listeners) listener.ask(`SSUBSCRIBE ${A}`)
+  for (const listener of listeners) listener.request(`SSUBSCRIBE ${A}`)
   stage.nodes[0]!.deafTo.add('node-2')
-  assert.equal(stage.nodes[0]!.client().ask(`SPUBLISH ${A} x`), ':2\r\n')
+  assert.equal(stage.nodes[0]!.client().request(`SPUBLISH ${A} x`), ':2\r\n')
   assert.equal(stage.nodes[0]!.relay.counters.dropped, 1)
-  stage.nodes[0]!.client().ask('PUBLISH c x', 'PUBLISH c y')
+  stage.nodes[0]!.client().request('PUBLISH c x', 'PUBLISH c y')
   stage.settle()
   assert.equal(stage.nodes[0]!.relay.counters.dropped, 3)
 })
@@ -182,9 +189,9 @@ test('SPUBLISH waits only briefly for a silent node, and messages that may be lo
 test('PUBLISH works with CLIENT REPLY OFF', () => {
   const stage = new MeshStage(2)
   const listener = stage.nodes[1]!.client()
-  listener.ask(`SSUBSCRIBE ${A}`)
+  listener.request(`SSUBSCRIBE ${A}`)
   const publisher = stage.nodes[0]!.client()
-  assert.equal(publisher.ask('CLIENT REPLY SKIP', `SPUBLISH ${A} x`, 'PING'), '+PONG\r\n')
+  assert.equal(publisher.request('CLIENT REPLY SKIP', `SPUBLISH ${A} x`, 'PING'), '+PONG\r\n')
   assert.equal(listener.read(), bulks('smessage', A, 'x'))
 })
 
@@ -192,11 +199,11 @@ test('keyspace events are published only at the primary', () => {
   const stage = new MeshStage(2)
   const listeners = stage.nodes.map((node) => node.client())
   for (const [at, listener] of listeners.entries()) {
-    stage.nodes[at]!.node.tellEvents(0xffff)
-    listener.ask('PSUBSCRIBE __key*__:*')
+    stage.nodes[at]!.node.setEventFlags(0xffff)
+    listener.request('PSUBSCRIBE __key*__:*')
   }
   const key = keyOf(1, 'key', 2)
-  stage.nodes[0]!.client().ask(`SET ${key} x PX 5000`)
+  stage.nodes[0]!.client().request(`SET ${key} x PX 5000`)
   assert.equal(listeners[0]!.read(), '')
   assert.match(listeners[1]!.read(), /__keyevent@0__:set/)
   stage.nowMs += 6000
@@ -213,7 +220,7 @@ test('keyspace events are published only at the primary', () => {
 
 test('a node without peers does not encode messages', () => {
   const stage = new MeshStage(1)
-  stage.nodes[0]!.client().ask('PUBLISH c x', 'SPUBLISH c x')
+  stage.nodes[0]!.client().request('PUBLISH c x', 'SPUBLISH c x')
   assert.equal(stage.messageFrames, 0)
   assert.deepEqual(stage.nodes[0]!.relay.counters, {
     sent: 0,
@@ -228,7 +235,7 @@ function relayInto(sizes: number[]): PubsubRelay {
   return new PubsubRelay(new Channels(), {
     peers: () => ['other'],
     send: (_peer, count, _body, length) => sizes.push(count, length) > 0,
-    ask: (_peer, count, _body, length) => sizes.push(count, length) > 0,
+    request: (_peer, count, _body, length) => sizes.push(count, length) > 0,
     hear() {},
     wake() {},
   })
@@ -256,22 +263,22 @@ test('many messages in one round are sent in several frames', () => {
 test('a malformed frame delivers the messages before the defect, and is refused for shard channels', () => {
   const relay = relayInto([])
   const channels = new Channels()
-  const told: string[] = []
-  channels.publish = (channel) => told.push(channel)
-  channels.publishToShard = (channel) => told.push(channel)
+  const reported: string[] = []
+  channels.publish = (channel) => reported.push(channel)
+  channels.publishToShard = (channel) => reported.push(channel)
   Object.defineProperty(channels, 'hasListeners', { value: true })
   Object.defineProperty(channels, 'shardChannelCount', { value: 1 })
   const hearing = new PubsubRelay(channels, {
     peers: () => [],
     send: () => true,
-    ask: () => true,
+    request: () => true,
     hear() {},
     wake() {},
   })
   const sound = Buffer.from([1, 0, 0, 0, 97, 1, 0, 0, 0, 120])
   const broken = Buffer.concat([sound, Buffer.from([200, 0, 0, 0, 98])])
   hearing.onMessages(2, broken, 0, broken.length)
-  assert.deepEqual(told, ['a'])
+  assert.deepEqual(reported, ['a'])
   assert.equal(hearing.onShardMessages(2, broken, 0, broken.length), undefined)
   assert.equal(hearing.onShardMessages(1, sound, 0, sound.length)!.length, 4)
   assert.equal(relay.onShardMessages(1, sound, 0, sound.length)!.length, 0, 'nobody listens')

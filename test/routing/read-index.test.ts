@@ -29,7 +29,7 @@ function scene(...requests: string[]): Scene {
   const [primary, second, third] = stage.nodes as [StageNode, StageNode, StageNode]
   const client = primary.client()
   client.session.readLevel = 'quorum'
-  for (const request of requests) assert.doesNotMatch(client.ask(request), /^-/)
+  for (const request of requests) assert.doesNotMatch(client.request(request), /^-/)
   return { stage, primary, second, third, client }
 }
 
@@ -80,17 +80,20 @@ test('all replies of one round share one vote request with six bytes per slot, h
   const { counters } = primary.readIndex
   const { rounds } = counters
   const reads = Array.from({ length: 50 }, (_, i) => `SISMEMBER ${KEY} ${i}`)
-  assert.equal(client.ask(...reads), ':0\r\n'.repeat(50))
+  assert.equal(client.request(...reads), ':0\r\n'.repeat(50))
   assert.deepEqual([counters.rounds - rounds, counters.replies, primary.readIndex.waiting], [1, 50, 0])
 })
 
 test('errors and reads at ONE are answered at once', () => {
   const { client, primary, second, third } = scene(`SADD ${KEY} m`)
   silence(primary, second, third)
-  assert.match(client.ask(`SET ${KEY} v SOMEHOW`, `INCR ${KEY}`), /^-ERR syntax error\r\n-WRONGTYPE .*\r\n$/)
+  assert.match(
+    client.request(`SET ${KEY} v SOMEHOW`, `INCR ${KEY}`),
+    /^-ERR syntax error\r\n-WRONGTYPE .*\r\n$/,
+  )
   client.session.readLevel = 'one'
   client.session.writeLevel = 'one'
-  assert.equal(client.ask(`SISMEMBER ${KEY} m`, `SREM ${KEY} other`), ':1\r\n:0\r\n')
+  assert.equal(client.request(`SISMEMBER ${KEY} m`, `SREM ${KEY} other`), ':1\r\n:0\r\n')
 })
 
 test('reads in a transaction wait for votes like all others', () => {
@@ -115,7 +118,7 @@ test('a read at ALL waits for every owner, and is refused while one is unreachab
   pass(stage)
   assert.equal(client.read(), '$1\r\nv\r\n')
   stage.kill(2)
-  assert.match(client.ask(`GET ${KEY}`), /^-CLUSTERDOWN /)
+  assert.match(client.request(`GET ${KEY}`), /^-CLUSTERDOWN /)
 })
 
 test('a read without a quorum of votes in time is refused, with nothing changed', () => {
@@ -130,7 +133,7 @@ test('a read without a quorum of votes in time is refused, with nothing changed'
     /^-TRYAGAIN the slot changed hands: nothing was changed\r\n$/,
     'the other one runs again',
   )
-  stage.settle(() => client.isAnswered)
+  stage.settle(() => client.hasReply)
   assert.match(client.read(), /^-CLUSTERDOWN /)
   assert.equal(primary.readIndex.waiting, 0)
 })
@@ -141,7 +144,7 @@ test('a vote request that no reply waits for does not delay the next one', () =>
   writer.session.writeLevel = 'one'
   primary.unconfirmed.limits.keysMax = 0
   silence(primary, second, third)
-  writer.ask(`SET ${KEY} v2`)
+  writer.request(`SET ${KEY} v2`)
   client.send(`GET ${KEY}`)
   primary.flush()
   // The effects that the reply waits for are lost before any owner has voted, and before the last owner got the vote
@@ -155,7 +158,7 @@ test('a vote request that no reply waits for does not delay the next one', () =>
 test('replies above the limit are refused at once, and their commands run again when there is room', () => {
   const { client, primary } = scene(`SET ${KEY} v`)
   primary.readIndex.limits.waitingMax = 2
-  const read = (count: number): string => client.ask(...new Array<string>(count).fill(`GET ${KEY}`))
+  const read = (count: number): string => client.request(...new Array<string>(count).fill(`GET ${KEY}`))
   assert.equal(read(4), '$1\r\nv\r\n'.repeat(4), 'nothing had come behind those refused: they run again')
   assert.equal(primary.readIndex.counters.overflowed, 2)
   assert.equal(primary.readIndex.waiting, 0)
@@ -173,7 +176,7 @@ test('1: a primary that does not know it was deposed answers no reads', () => {
 test('1: an acknowledgement that was sent before the command ran is no vote', () => {
   const { client, second, stage, third } = scene(`SET ${KEY} old`)
   client.send(`SET ${KEY} own`)
-  stage.settle(() => client.isAnswered)
+  stage.settle(() => client.hasReply)
   for (const owner of [second, third]) owner.promised.set(SLOT, 99)
   client.send(`SADD ${KEY}`, `SET ${KEY} other NX`)
   pass(stage, 3000)
@@ -185,7 +188,7 @@ test('2: a read returns a write of another client at ONE only once a quorum has 
   const writer = primary.client()
   writer.session.writeLevel = 'one'
   for (const owner of [second, third]) primary.losesEffectsTo.add(owner.id)
-  assert.equal(writer.ask(`SET ${KEY} v2`), '+OK\r\n')
+  assert.equal(writer.request(`SET ${KEY} v2`), '+OK\r\n')
   client.send(`GET ${KEY}`)
   pass(stage)
   assert.equal(client.read(), '', 'v2 is nowhere else')
@@ -196,10 +199,10 @@ test('3: a write whose batch was lost is sent again before a read returns it', (
   const writer = primary.client()
   writer.session.writeLevel = 'one'
   for (const owner of [second, third]) primary.losesEffectsTo.add(owner.id)
-  writer.ask(`SET ${KEY} v2`)
+  writer.request(`SET ${KEY} v2`)
   for (const owner of [second, third]) primary.batches.onPeerGone(owner.id)
   primary.losesEffectsTo.clear()
-  assert.equal(client.ask(`GET ${KEY}`), '$2\r\nv2\r\n')
+  assert.equal(client.request(`GET ${KEY}`), '$2\r\nv2\r\n')
   assert.equal([second, third].filter((owner) => valueAt(owner) === 'v2').length >= 1, true)
 })
 
@@ -208,7 +211,7 @@ test('4: an entry of a former term gets the present term before a read returns i
   const { client, primary, second, third } = all
   claimAnew(all, 99)
   const { renewed } = primary.readIndex.counters
-  assert.equal(client.ask(`GET ${KEY}`, `GET ${KEY}`), '$1\r\nv\r\n'.repeat(2))
+  assert.equal(client.request(`GET ${KEY}`, `GET ${KEY}`), '$1\r\nv\r\n'.repeat(2))
   assert.equal(primary.readIndex.counters.renewed - renewed, 1, 'once is enough')
   for (const { node } of [primary, second, third]) {
     const ref = node.space.peek(0, Buffer.from(KEY), 0, KEY.length)
@@ -219,7 +222,7 @@ test('4: an entry of a former term gets the present term before a read returns i
 test('4: a tombstone of a former term gets the present term as well', () => {
   const all = scene(`SET ${KEY} v`, `DEL ${KEY}`)
   claimAnew(all, 99)
-  assert.equal(all.client.ask(`GET ${KEY}`), '$-1\r\n')
+  assert.equal(all.client.request(`GET ${KEY}`), '$-1\r\n')
   for (const { node } of all.stage.nodes) {
     assert.equal(node.space.tombstones!.look(0, Buffer.from(KEY), 0, KEY.length), true)
     assert.equal(node.space.tombstones!.term, 99)
@@ -235,7 +238,7 @@ test("5: an entry that arrives late as a hint gets the primary's term at the fir
   space.setString(0, Buffer.from(KEY), 0, KEY.length, Buffer.from('late'), 0, 4, false)
   claimAnew(all, 99)
   assert.deepEqual(primary.replica.onSent(second.entryOf(0, Buffer.from(KEY)), primary.wallMs()).refusals, [])
-  assert.equal(client.ask(`GET ${KEY}`), '$4\r\nlate\r\n')
+  assert.equal(client.request(`GET ${KEY}`), '$4\r\nlate\r\n')
   assert.equal(valueAt(third), 'late')
 })
 
@@ -248,7 +251,7 @@ test('6: a possibly deleted value is returned only after the other owners were a
   pass(stage, 100)
   assert.deepEqual([client.read(), primary.late.length], ['', 1])
   primary.late[0]!.done(true)
-  stage.settle(() => client.isAnswered)
+  stage.settle(() => client.hasReply)
   assert.equal(client.read(), '$1\r\nv\r\n')
 })
 
@@ -282,10 +285,10 @@ test('8: a read reports a key as expired only once a quorum has its expiry', () 
   const { client, primary, second, stage, third } = scene(`SET ${KEY} v PX 5000`)
   for (const { node } of stage.nodes) node.space.tombstones!.keepsExpired = true
   primary.skewMs = 60_000
-  assert.equal(client.ask(`GET ${KEY}`), '$-1\r\n')
+  assert.equal(client.request(`GET ${KEY}`), '$-1\r\n')
   assert.deepEqual([valueAt(second), valueAt(third)], [undefined, undefined])
   const { renewed } = primary.readIndex.counters
-  assert.equal(client.ask(`GET ${KEY}`), '$-1\r\n')
+  assert.equal(client.request(`GET ${KEY}`), '$-1\r\n')
   assert.equal(primary.readIndex.counters.renewed, renewed, 'once is enough')
 })
 
@@ -293,7 +296,7 @@ test('9: an owner that missed a flush learns of it with the vote request', () =>
   const { client, primary, second, third } = scene(`SET ${KEY} v`)
   const { hlc } = primary.node.space
   assert.equal(primary.replica.onFlush(-1, hlc.last, primary.wallMs()), true)
-  assert.equal(client.ask(`GET ${KEY}`), '$-1\r\n')
+  assert.equal(client.request(`GET ${KEY}`), '$-1\r\n')
   assert.equal([second, third].filter((owner) => valueAt(owner) === undefined).length >= 1, true)
 })
 
@@ -330,8 +333,8 @@ test('11: without later requests of its client a command runs again at the new p
     stage.table = ownersInTurn(['node-1', 'node-2', 'node-0'], 3)
     stage.update()
     second.node.space.terms[SLOT] = 99
-    second.client().ask(`SET ${KEY} new`)
-    stage.settle(() => client.isAnswered)
+    second.client().request(`SET ${KEY} new`)
+    stage.settle(() => client.hasReply)
     assert.equal(client.read(), '$3\r\nnew\r\n', `from node ${entry}`)
   }
 })
@@ -339,7 +342,7 @@ test('11: without later requests of its client a command runs again at the new p
 test('a read over the keys of several primaries waits for votes', () => {
   const remote = keyOf(1, 'set')
   const { client, primary, stage, third } = scene(`SADD ${KEY} 1 2`, `SADD ${remote} 2 3`)
-  assert.equal(client.ask(`SINTERCARD 2 ${KEY} ${remote}`), ':1\r\n')
+  assert.equal(client.request(`SINTERCARD 2 ${KEY} ${remote}`), ':1\r\n')
   client.session.readLevel = 'all'
   silence(primary, third)
   client.send(`SINTERCARD 2 ${KEY} ${remote}`)

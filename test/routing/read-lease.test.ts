@@ -26,7 +26,7 @@ function scene(isSpokenFor: boolean): Scene {
   const primary = stage.nodes.find(({ id }) => id === stage.nodes[0]!.roles.primaryId(SLOT))!
   const client = primary.client()
   client.session.readLevel = 'one'
-  client.ask(`SET ${KEY} old`)
+  client.request(`SET ${KEY} old`)
   primary.isSpokenFor = isSpokenFor
   return { stage, primary, others: stage.nodes.filter((node) => node !== primary), client }
 }
@@ -37,10 +37,10 @@ test('a primary that was blocked for long answers reads once the other owners ha
   client.send(`GET ${KEY}`)
   assert.equal(primary.roles.roles[SLOT], SERVING)
   assert.equal(client.read(), '', 'not before they have')
-  stage.settle(() => client.isAnswered)
+  stage.settle(() => client.hasReply)
   assert.equal(client.read(), '$3\r\nold\r\n')
   const { rounds } = primary.readIndex.counters
-  assert.equal(client.ask(`GET ${KEY}`), '$3\r\nold\r\n')
+  assert.equal(client.request(`GET ${KEY}`), '$3\r\nold\r\n')
   assert.equal(primary.readIndex.counters.rounds, rounds, 'from then on it needs no votes')
 })
 
@@ -50,7 +50,7 @@ test('a primary that was replaced while it was blocked recovers the slot before 
   for (const owner of others) owner.promised.set(SLOT, 99)
   stage.nowMs += PAUSE_MS
   client.send(`GET ${KEY}`)
-  stage.settle(() => client.isAnswered)
+  stage.settle(() => client.hasReply)
   assert.doesNotMatch(client.read(), /old/)
   assert.equal(primary.roles.roles[SLOT], RECOVERING)
 })

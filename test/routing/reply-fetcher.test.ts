@@ -15,11 +15,11 @@ type Piece = readonly [place: number, length: number, offset: number, text: stri
 function stage() {
   const frame = new Frame()
   frame.items.push({ order: 1 } as ForwardItem, { order: 2 } as ForwardItem)
-  const asked: ((outcome: ForwardOutcome) => void)[] = []
+  const requests: ((outcome: ForwardOutcome) => void)[] = []
   const replies: string[] = []
   const lostWith: (ForwardOutcome | undefined)[] = []
   const fetcher = new ReplyFetcher({
-    askReplies: (_peerId, _client, _bytes, answered) => void asked.push(answered),
+    fetch: (_peerId, _client, _bytes, callback) => void requests.push(callback),
     linkOf: () => ({ hold() {}, release() {}, queuedBytes: 0, unsentBytes: 0 }) as never,
     clock: { monotonicMs: () => 0, wallMs: () => 0, after: (_delayMs, run) => run() },
     frameOf: () => frame,
@@ -37,44 +37,44 @@ function stage() {
       for (const value of [0, place, length, offset]) body.u32(value)
       body.sizedText(text)
     }
-    asked.shift()!({ kind: 'answer', bytes: body.copy(), start: 0, end: body.length })
+    requests.shift()!({ kind: 'answer', bytes: body.copy(), start: 0, end: body.length })
   }
   const add = (place: number): void => {
     fetcher.add('p', CLIENT, frame, frame.items[place]!)
     fetcher.go()
   }
-  return { add, answer, asked, fetcher, lostWith, replies }
+  return { add, answer, requests, fetcher, lostWith, replies }
 }
 
 test('a partly received reply is fetched to its end, even if its frame has no reply yet', () => {
-  const { add, answer, asked, replies } = stage()
+  const { add, answer, requests, replies } = stage()
   add(1)
   // The first reply arrives before this node knows that it was deferred.
   answer([1, 3, 0, 'abc'], [0, 6, 0, 'def'])
   answer([0, 6, 3, 'ghi'])
-  assert.deepEqual([replies, asked.length], [['2: abc', '1: defghi'], 0])
+  assert.deepEqual([replies, requests.length], [['2: abc', '1: defghi'], 0])
 })
 
 test('the rest of an abandoned reply is not mistaken for part of the next one', () => {
-  const { add, answer, asked, replies } = stage()
+  const { add, answer, requests, replies } = stage()
   add(0)
   answer([0, 6, 0, 'abc'])
-  asked.shift()!(FAILED)
+  requests.shift()!(FAILED)
   add(1)
   answer([0, 6, 3, 'def'], [1, 4, 0, 'next'])
-  assert.deepEqual([replies, asked.length], [['1: lost', '2: next'], 0])
+  assert.deepEqual([replies, requests.length], [['1: lost', '2: next'], 0])
 })
 
 test('a refused fetch is sent again, and a deferred request is never mistaken for one that did not run', () => {
   const lost: ForwardOutcome = { kind: 'failed', hasRunMaybe: false, isOverloaded: false }
-  const { add, answer, asked, lostWith, replies } = stage()
+  const { add, answer, requests, lostWith, replies } = stage()
   add(0)
-  asked.shift()!(lost)
-  asked.shift()!({ kind: 'failed', hasRunMaybe: false, isOverloaded: true })
+  requests.shift()!(lost)
+  requests.shift()!({ kind: 'failed', hasRunMaybe: false, isOverloaded: true })
   answer([0, 3, 0, 'abc'])
   assert.deepEqual(replies, ['1: abc'])
   add(1)
-  while (asked.length > 0) asked.shift()!(lost)
+  while (requests.length > 0) requests.shift()!(lost)
   assert.deepEqual([replies.at(-1), lostWith], ['2: lost', [FAILED]])
 })
 
@@ -86,8 +86,8 @@ test('a malformed piece ends the fetch, and the outcome of its request is unknow
     return { kind: 'answer', bytes: body.copy().subarray(0, end), start: 0, end }
   }
   const cases: ((one: ReturnType<typeof stage>) => void)[] = [
-    ({ asked }) => asked.shift()!(cut(10)),
-    ({ asked }) => asked.shift()!(cut(22)),
+    ({ requests }) => requests.shift()!(cut(10)),
+    ({ requests }) => requests.shift()!(cut(22)),
     ({ answer }) => answer([0, 2, 0, 'abc']),
     ({ answer }) => answer([0, 4, 0, 'ab'], [0, 6, 2, 'cdef']),
   ]
@@ -95,6 +95,6 @@ test('a malformed piece ends the fetch, and the outcome of its request is unknow
     const one = stage()
     one.add(0)
     send(one)
-    assert.deepEqual([one.replies, one.lostWith, one.asked.length], [['1: lost'], [FAILED], 0])
+    assert.deepEqual([one.replies, one.lostWith, one.requests.length], [['1: lost'], [FAILED], 0])
   }
 })

@@ -12,7 +12,7 @@ const TWO_KEYS = "redis.call('get',KEYS[1])return(redis.call('exists',ARGV[1]))"
 
 test('a script runs at the primary, and only its effects reach the replicas', () => {
   const stage = new MeshStage(3)
-  assert.equal(stage.nodes[1]!.client().ask(`EVAL ${CALL} 1 ${B} incr ${B}`), ':1\r\n')
+  assert.equal(stage.nodes[1]!.client().request(`EVAL ${CALL} 1 ${B} incr ${B}`), ':1\r\n')
   stage.settle()
   assert.deepEqual(
     stage.nodes.map(({ keyCount, node }) => [keyCount, node.state.scripting.cache.count]),
@@ -26,7 +26,7 @@ test('a script runs at the primary, and only its effects reach the replicas', ()
 
 test('declared keys of two slots are refused, also when one node serves both', () => {
   const client = new MeshStage(3).nodes[1]!.client()
-  assert.match(client.ask(`EVAL ${CALL} 2 ${B} ${B2} ping`), /^-CROSSSLOT .*key-groups/)
+  assert.match(client.request(`EVAL ${CALL} 2 ${B} ${B2} ping`), /^-CROSSSLOT .*key-groups/)
 })
 
 test('a script cannot use the keys of another node', () => {
@@ -34,13 +34,13 @@ test('a script cannot use the keys of another node', () => {
   const client = stage.nodes[0]!.client()
   for (const command of [`set ${A} v`, `mset ${B} v ${A} v`]) {
     assert.match(
-      client.ask(`EVAL ${CALL} 1 ${B} ${command}`),
+      client.request(`EVAL ${CALL} 1 ${B} ${command}`),
       /^-ERR Script attempted to access a non local key/,
     )
   }
-  assert.match(client.ask(`EVAL ${CALL} 1 ${B} sort ${B} by w*`), /do not hash to the same slot/)
+  assert.match(client.request(`EVAL ${CALL} 1 ${B} sort ${B} by w*`), /do not hash to the same slot/)
   for (const rest of [`1 ${B} flushall`, `1 ${B} swapdb 0 1`, '0 keys *'])
-    assert.match(client.ask(`EVAL ${CALL} ${rest}`), /keys of all nodes/)
+    assert.match(client.request(`EVAL ${CALL} ${rest}`), /keys of all nodes/)
   assert.deepEqual(
     stage.nodes.map(({ keyCount }) => keyCount),
     [0, 0, 0],
@@ -49,7 +49,7 @@ test('a script cannot use the keys of another node', () => {
 
 test('the flags of a script decide whether it may use a second slot of its primary', () => {
   const client = new MeshStage(3).nodes[0]!.client()
-  const run = (head: string): string => client.ask(`EVAL ${head}${TWO_KEYS} 1 ${B} ${B2}`)
+  const run = (head: string): string => client.request(`EVAL ${head}${TWO_KEYS} 1 ${B} ${B2}`)
   assert.equal(run(''), ':0\r\n')
   assert.equal(run('#!lua\tflags=allow-cross-slot-keys\n'), ':0\r\n')
   assert.match(run('#!lua\n'), /do not hash to the same slot/)
@@ -58,29 +58,29 @@ test('the flags of a script decide whether it may use a second slot of its prima
 
 test('a forwarded script cannot administer the primary', () => {
   const client = new MeshStage(3).nodes[0]!.client()
-  assert.match(client.ask(`EVAL ${CALL} 1 ${B} slowlog reset`), /not allowed from script/)
+  assert.match(client.request(`EVAL ${CALL} 1 ${B} slowlog reset`), /not allowed from script/)
 })
 
 test('the coordinator sends its own copy of a script that the primary lacks', () => {
   const client = new MeshStage(3).nodes[0]!.client()
-  assert.match(client.ask(`EVALSHA ${shaOf(CALL)} 1 ${B} incr ${B}`), /^-NOSCRIPT /)
-  client.ask(`EVAL ${CALL} 0 ping`)
-  assert.equal(client.ask(`EVALSHA ${shaOf(CALL)} 1 ${B} incr ${B}`, 'PING'), ':1\r\n+PONG\r\n')
+  assert.match(client.request(`EVALSHA ${shaOf(CALL)} 1 ${B} incr ${B}`), /^-NOSCRIPT /)
+  client.request(`EVAL ${CALL} 0 ping`)
+  assert.equal(client.request(`EVALSHA ${shaOf(CALL)} 1 ${B} incr ${B}`, 'PING'), ':1\r\n+PONG\r\n')
 })
 
 test('without its write quorum a script is refused before it starts, unless it cannot write', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   stage.kill(2)
-  client.ask('MESH CONSISTENCY WRITE ALL')
-  assert.match(client.ask(`EVAL ${CALL} 1 ${B} incr ${B}`), /^-NOREPLICAS /)
-  assert.match(client.ask('MULTI', `EVAL ${CALL} 1 ${B} incr ${B}`, 'EXEC'), /-EXECABORT .*NOREPLICAS /)
-  assert.equal(client.ask(`EVAL_RO ${CALL} 1 ${B} exists ${B}`), ':0\r\n')
-  assert.equal(client.ask(`EVAL #!lua\tflags=no-writes\n${CALL} 1 ${B} exists ${B}`), ':0\r\n')
+  client.request('MESH CONSISTENCY WRITE ALL')
+  assert.match(client.request(`EVAL ${CALL} 1 ${B} incr ${B}`), /^-NOREPLICAS /)
+  assert.match(client.request('MULTI', `EVAL ${CALL} 1 ${B} incr ${B}`, 'EXEC'), /-EXECABORT .*NOREPLICAS /)
+  assert.equal(client.request(`EVAL_RO ${CALL} 1 ${B} exists ${B}`), ':0\r\n')
+  assert.equal(client.request(`EVAL #!lua\tflags=no-writes\n${CALL} 1 ${B} exists ${B}`), ':0\r\n')
 })
 
 test('the reply of a script that has written waits for the quorum', () => {
   const stage = new MeshStage(3)
   for (const peer of ['node-0', 'node-2']) stage.nodes[1]!.losesEffectsTo.add(peer)
-  assert.match(stage.nodes[1]!.client().ask(`EVAL ${CALL} 1 ${B} incr ${B}`), /^-TIMEOUT /)
+  assert.match(stage.nodes[1]!.client().request(`EVAL ${CALL} 1 ${B} incr ${B}`), /^-TIMEOUT /)
 })

@@ -12,7 +12,7 @@ const FULL = /^-OOM command not allowed/
 /** The lines that MONITOR at this node has received since, without time and address. */
 function watching(stage: MeshStage, number: number): () => string[] {
   const monitor = stage.nodes[number]!.client()
-  assert.equal(monitor.ask('MONITOR'), '+OK\r\n')
+  assert.equal(monitor.request('MONITOR'), '+OK\r\n')
   return () => [...monitor.read().matchAll(/\] (.*)\r\n/g)].map((line) => line[1]!.replaceAll('"', ''))
 }
 
@@ -23,7 +23,7 @@ test('MONITOR shows each request where its client is connected, once, wherever i
     ...[`SET ${A} 1`, `SET ${B} 2`, `MGET ${A} ${B} ${C}`, `SUNION ${C} none:1`, `RENAME ${A} ${C}`],
     ...['DBSIZE', `RPUSH ${A} x`, `BLPOP ${A} 0`, `RPUSH ${B} y`, `BLPOP ${B} 0`, 'FLUSHALL'],
   ]
-  stage.nodes[0]!.client().ask(...requests)
+  stage.nodes[0]!.client().request(...requests)
   assert.deepEqual(shown[0]!(), requests)
   assert.deepEqual(shown[1]!(), [])
   assert.deepEqual(shown[2]!(), [])
@@ -32,7 +32,7 @@ test('MONITOR shows each request where its client is connected, once, wherever i
 test('MONITOR shows a forwarded transaction: the queued commands, then EXEC', () => {
   const stage = new MeshStage(3)
   const shown = watching(stage, 0)
-  stage.nodes[0]!.client().ask(`WATCH ${B}`, 'MULTI', `SET ${B} 1`, `INCR ${B}`, 'EXEC')
+  stage.nodes[0]!.client().request(`WATCH ${B}`, 'MULTI', `SET ${B} 1`, `INCR ${B}`, 'EXEC')
   assert.deepEqual(shown(), [`WATCH ${B}`, 'MULTI', `SET ${B} 1`, `INCR ${B}`, 'EXEC'])
 })
 
@@ -41,35 +41,44 @@ test('MONITOR shows no refused requests, and parked requests only once', () => {
   stage.isRecoveryHeld = true
   const shown = watching(stage, 1)
   const client = stage.nodes[1]!.client()
-  client.ask(`BLPOP ${A} ${B} 0`)
+  client.request(`BLPOP ${A} ${B} 0`)
   stage.kill(0)
   client.send(`GET ${A}`)
   assert.deepEqual(shown(), [], 'it waits')
   const primaries = stage.nodes[1]!.roles.primaries
   stage.nodes[1]!.recoverSlots([...primaries.keys()])
-  client.ask('DBSIZE')
+  client.request('DBSIZE')
   assert.deepEqual(shown(), [`GET ${A}`, 'DBSIZE'])
 })
 
 test('a full node forwards writes for other nodes, and refuses those for its own keys', () => {
   const stage = new MeshStage(3, 1)
   const client = stage.nodes[0]!.client()
-  client.ask(`SADD ${A} 1`, `SADD ${B} 2`, 'CONFIG SET maxmemory-policy noeviction', 'CONFIG SET maxmemory 1')
-  assert.match(client.ask(`SET ${A} v`), FULL)
-  assert.equal(client.ask(`SET ${C} v`), '+OK\r\n')
-  assert.match(client.ask(`MSET ${A} v ${B}x v`), /OOM command not allowed/, 'its own part has no room')
-  assert.equal(client.ask(`SUNIONSTORE ${C} ${A} ${B}`), ':2\r\n', 'what is read here takes none')
-  assert.match(client.ask(`SUNIONSTORE ${A} ${A} ${B}`), FULL)
-  assert.match(client.ask('MULTI', `SET ${C} v`, 'EXEC'), /\+QUEUED\r\n\*1\r\n\+OK/)
+  client.request(
+    `SADD ${A} 1`,
+    `SADD ${B} 2`,
+    'CONFIG SET maxmemory-policy noeviction',
+    'CONFIG SET maxmemory 1',
+  )
+  assert.match(client.request(`SET ${A} v`), FULL)
+  assert.equal(client.request(`SET ${C} v`), '+OK\r\n')
+  assert.match(client.request(`MSET ${A} v ${B}x v`), /OOM command not allowed/, 'its own part has no room')
+  assert.equal(client.request(`SUNIONSTORE ${C} ${A} ${B}`), ':2\r\n', 'what is read here takes none')
+  assert.match(client.request(`SUNIONSTORE ${A} ${A} ${B}`), FULL)
+  assert.match(client.request('MULTI', `SET ${C} v`, 'EXEC'), /\+QUEUED\r\n\*1\r\n\+OK/)
 })
 
 test('a full primary refuses forwarded writes', () => {
   const stage = new MeshStage(3, 1)
-  stage.nodes[1]!.client().ask('CONFIG SET maxmemory-policy noeviction', 'CONFIG SET maxmemory 1')
+  stage.nodes[1]!.client().request('CONFIG SET maxmemory-policy noeviction', 'CONFIG SET maxmemory 1')
   const client = stage.nodes[0]!.client()
-  assert.match(client.ask(`SET ${B} v`), FULL)
-  assert.match(client.ask(`SUNIONSTORE ${B} ${A} ${C}`, `SADD ${A} 1`), /^:0/, 'nothing is nothing to keep')
-  assert.match(client.ask(`SUNIONSTORE ${B} ${A} ${C}`), FULL)
-  assert.match(client.ask('MULTI', `SET ${B} v`, 'EXEC'), /\+QUEUED\r\n-EXECABORT/)
-  assert.equal(client.ask(`SET ${A} v`), '+OK\r\n')
+  assert.match(client.request(`SET ${B} v`), FULL)
+  assert.match(
+    client.request(`SUNIONSTORE ${B} ${A} ${C}`, `SADD ${A} 1`),
+    /^:0/,
+    'nothing is nothing to keep',
+  )
+  assert.match(client.request(`SUNIONSTORE ${B} ${A} ${C}`), FULL)
+  assert.match(client.request('MULTI', `SET ${B} v`, 'EXEC'), /\+QUEUED\r\n-EXECABORT/)
+  assert.equal(client.request(`SET ${A} v`), '+OK\r\n')
 })

@@ -22,47 +22,47 @@ function house() {
   const roles = new SlotRoles('a', belief, { onRecovering() {}, onLost() {} }, () => 3000)
   const table = halves()
   roles.update(table, 0)
-  return { gone, roles, table, told: new SlotRanges(roles) }
+  return { gone, roles, table, ranges: new SlotRanges(roles) }
 }
 
 test('ranges name the nodes by their index in the list, with the primary first', () => {
-  const { gone, roles, table, told } = house()
-  assert.deepEqual(told.of(IDS), [
+  const { gone, roles, table, ranges } = house()
+  assert.deepEqual(ranges.of(IDS), [
     { first: 0, last: 8191, owners: [1, 2] },
     { first: 8192, last: 16383, owners: [2, 0] },
   ])
   gone.add('b')
   roles.update(table, 1)
-  assert.deepEqual(told.of(IDS).at(-1)!.owners, [0, 2], 'c is the primary in place of b')
-  assert.deepEqual(told.of(['a', 'b']).at(-1)!.owners, [1], 'a node nobody is told of is left out')
+  assert.deepEqual(ranges.of(IDS).at(-1)!.owners, [0, 2], 'c is the primary in place of b')
+  assert.deepEqual(ranges.of(['a', 'b']).at(-1)!.owners, [1], 'a node nobody is told of is left out')
 })
 
 test('adjacent ranges with equal content are merged, whatever the ranks of their owners', () => {
-  const { gone, roles, table, told } = house()
+  const { gone, roles, table, ranges } = house()
   for (let slot = SLOTS / 2; slot < SLOTS; slot++) table.owners.set([1, 0], slot * 2)
-  assert.equal(told.of(IDS).length, 2)
+  assert.equal(ranges.of(IDS).length, 2)
   gone.add('b')
   roles.update(table, 1)
-  assert.deepEqual(told.of(IDS), [{ first: 0, last: 16383, owners: [1, 2] }])
+  assert.deepEqual(ranges.of(IDS), [{ first: 0, last: 16383, owners: [1, 2] }])
 })
 
 test('the ranges are computed once for all clients, until owners, liveness or nodes change', () => {
-  const { gone, roles, table, told } = house()
-  for (let client = 0; client < 100; client++) told.of([...IDS])
-  assert.equal(told.counters.made, 1)
+  const { gone, roles, table, ranges } = house()
+  for (let client = 0; client < 100; client++) ranges.of([...IDS])
+  assert.equal(ranges.counters.made, 1)
   roles.update(halves(), 1)
-  told.of(IDS)
-  assert.equal(told.counters.made, 2, 'other owners')
+  ranges.of(IDS)
+  assert.equal(ranges.counters.made, 2, 'other owners')
   gone.add('a')
   roles.update(table, 2)
-  told.of(IDS)
-  assert.equal(told.counters.made, 3, 'somebody is believed gone')
-  told.of(['a', 'b', 'c', 'd'])
-  assert.equal(told.counters.made, 4, 'another node')
+  ranges.of(IDS)
+  assert.equal(ranges.counters.made, 3, 'somebody is believed gone')
+  ranges.of(['a', 'b', 'c', 'd'])
+  assert.equal(ranges.counters.made, 4, 'another node')
 })
 
 test('without owners there are no ranges', () => {
-  const { roles, told } = house()
+  const { roles, ranges } = house()
   roles.update({ members: [], copies: 0, owners: new Uint16Array(0) }, 1)
-  assert.deepEqual(told.of(IDS), [])
+  assert.deepEqual(ranges.of(IDS), [])
 })

@@ -29,7 +29,9 @@ function repliesOver(stage: MeshStage, a: string, b: string): string[] {
     [`RPUSH ${a} x`, `BLMOVE ${a} ${b} LEFT LEFT 0`],
     [`ZADD ${b} 1 x`, `BZMPOP 0 2 ${a} ${b} MIN`],
   ]
-  return stage.nodes.flatMap((node) => requests.map((lines) => node.client().ask(`DEL ${a} ${b}`, ...lines)))
+  return stage.nodes.flatMap((node) =>
+    requests.map((lines) => node.client().request(`DEL ${a} ${b}`, ...lines)),
+  )
 }
 
 test('with spread two slots are refused although they have the same primary', () => {
@@ -40,9 +42,11 @@ test('with spread two slots are refused although they have the same primary', ()
 test('a read of two slots at QUORUM is served with every placement, because REST reads at that level', () => {
   const [a, b, c] = [keyOf(1, 'a'), keyOf(1, 'b'), keyOf(2, 'c')]
   for (const stage of [new MeshStage(3), togetherStage()]) {
-    stage.nodes[0]!.client().ask(`SADD ${a} 1 2`, `SADD ${b} 2 3`, `SADD ${c} 1 3`)
+    stage.nodes[0]!.client().request(`SADD ${a} 1 2`, `SADD ${b} 2 3`, `SADD ${c} 1 3`)
     for (const node of stage.nodes) {
-      const reply = node.client().ask('MESH CONSISTENCY READ quorum', `SINTER ${a} ${b}`, `SINTER ${a} ${c}`)
+      const reply = node
+        .client()
+        .request('MESH CONSISTENCY READ quorum', `SINTER ${a} ${b}`, `SINTER ${a} ${c}`)
       assert.equal(reply, '+OK\r\n*1\r\n$1\r\n2\r\n*1\r\n$1\r\n1\r\n')
     }
   }
@@ -71,15 +75,15 @@ test('with together a request waits until the new primary has recovered every sl
     for (const entry of [1, 3]) {
       const stage = togetherStage()
       const client = stage.nodes[entry]!.client()
-      client.ask('SET w:x 7', 'RPUSH list x')
+      client.request('SET w:x 7', 'RPUSH list x')
       stage.isRecoveryHeld = true
       stage.kill(0)
       stage.nodes[1]!.recoverSlots(ALL_SLOTS.filter((slot) => slot !== last))
       client.send(...lines)
       stage.settle(() => true)
-      assert.equal(client.isAnswered, false, lines.join())
+      assert.equal(client.hasReply, false, lines.join())
       stage.nodes[1]!.recoverSlots([last])
-      stage.settle(() => client.isAnswered)
+      stage.settle(() => client.hasReply)
       assert.equal(client.read().slice(-ending.length), ending, lines.join())
       assert.equal(stage.nodes[entry]!.scatterGather.counters.bySlot, 0)
     }
@@ -90,36 +94,38 @@ test('with together a flush in a transaction reaches all owners, and SWAPDB in o
   const stage = togetherStage()
   const client = stage.nodes[3]!.client()
   const keyCounts = () => stage.nodes.map(({ keyCount }) => keyCount)
-  client.ask('MSET a 1 b 2 c 3', 'SELECT 1', 'MSET a 1 b 2', 'MULTI', 'FLUSHDB', 'SET d 4', 'EXEC')
+  client.request('MSET a 1 b 2 c 3', 'SELECT 1', 'MSET a 1 b 2', 'MULTI', 'FLUSHDB', 'SET d 4', 'EXEC')
   assert.deepEqual(keyCounts(), [4, 4, 4, 0])
-  client.ask('MULTI', 'FLUSHALL', 'EXEC')
+  client.request('MULTI', 'FLUSHALL', 'EXEC')
   assert.deepEqual(keyCounts(), [0, 0, 0, 0])
-  assert.match(client.ask('MULTI', 'SWAPDB 0 1', 'EXEC'), /-ERR SWAPDB cannot/)
+  assert.match(client.request('MULTI', 'SWAPDB 0 1', 'EXEC'), /-ERR SWAPDB cannot/)
 })
 
 test('a flush in a transaction removes nothing if the names of the keys are too long together', () => {
   const [primary] = togetherStage().nodes
   const client = primary!.client()
-  for (let i = 0; i < 33; i++) client.ask(`SET ${'k'.repeat(2 ** 20)}${i} 1`)
-  assert.match(client.ask('MULTI', 'FLUSHALL', 'EXEC'), /-ERR too many keys to flush/)
+  for (let i = 0; i < 33; i++) client.request(`SET ${'k'.repeat(2 ** 20)}${i} 1`)
+  assert.match(client.request('MULTI', 'FLUSHALL', 'EXEC'), /-ERR too many keys to flush/)
   assert.equal(primary!.keyCount, 33)
 })
 
 test('CLUSTER and MESH EXPLAIN tell the slot of the group', () => {
   const client = new MeshStage(3).nodes[0]!.client()
-  client.ask('MSET bull:mail:1 a bull:video:1 b')
-  assert.equal(client.ask('CLUSTER KEYSLOT bull:mail:1'), `:${MAIL_SLOT}\r\n`)
-  assert.equal(client.ask(`CLUSTER COUNTKEYSINSLOT ${MAIL_SLOT}`), ':1\r\n')
-  assert.equal(client.ask(`CLUSTER GETKEYSINSLOT ${MAIL_SLOT} 9`), '*1\r\n$11\r\nbull:mail:1\r\n')
+  client.request('MSET bull:mail:1 a bull:video:1 b')
+  assert.equal(client.request('CLUSTER KEYSLOT bull:mail:1'), `:${MAIL_SLOT}\r\n`)
+  assert.equal(client.request(`CLUSTER COUNTKEYSINSLOT ${MAIL_SLOT}`), ':1\r\n')
+  assert.equal(client.request(`CLUSTER GETKEYSINSLOT ${MAIL_SLOT} 9`), '*1\r\n$11\r\nbull:mail:1\r\n')
   assert.ok(
-    client.ask('MESH EXPLAIN bull:mail:1').includes(`:${MAIL_SLOT}\r\n$9\r\nkey-group\r\n$6\r\nbull:*\r\n`),
+    client
+      .request('MESH EXPLAIN bull:mail:1')
+      .includes(`:${MAIL_SLOT}\r\n$9\r\nkey-group\r\n$6\r\nbull:*\r\n`),
   )
 })
 
 test('keys of a group that were written one by one are found by the look-ahead of a large store', () => {
   const client = new MeshStage(1).nodes[0]!.client()
-  for (let i = 0; i < 500; i++) client.ask(`SET bull:mail:${i} ${'v'.repeat(1000)}`)
-  assert.equal(client.ask('EXISTS bull:mail:1 bull:mail:2 bull:mail:3'), ':3\r\n')
+  for (let i = 0; i < 500; i++) client.request(`SET bull:mail:${i} ${'v'.repeat(1000)}`)
+  assert.equal(client.request('EXISTS bull:mail:1 bull:mail:2 bull:mail:3'), ':3\r\n')
 })
 
 test('a client gets no -MOVED for a key whose slot it cannot compute', () => {
@@ -132,6 +138,6 @@ test('a client gets no -MOVED for a key whose slot it cannot compute', () => {
     'INCR bull:mail:id',
     'EXEC',
   ]
-  assert.doesNotMatch(node.client().ask(...lines, 'SSUBSCRIBE bull:mail:news'), /-/)
-  assert.match(node.client().ask('GET {bull:mail}1'), /^-MOVED /)
+  assert.doesNotMatch(node.client().request(...lines, 'SSUBSCRIBE bull:mail:news'), /-/)
+  assert.match(node.client().request('GET {bull:mail}1'), /^-MOVED /)
 })

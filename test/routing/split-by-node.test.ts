@@ -8,9 +8,9 @@ const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key'))
 test('values of several nodes are returned in the requested order', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  assert.equal(client.ask(`MSET ${A} a ${B} b ${C} c`), '+OK\r\n')
+  assert.equal(client.request(`MSET ${A} a ${B} b ${C} c`), '+OK\r\n')
   assert.equal(
-    client.ask(`MGET ${C} nothing ${A} ${B} ${C}`),
+    client.request(`MGET ${C} nothing ${A} ${B} ${C}`),
     '*5\r\n$1\r\nc\r\n$-1\r\n$1\r\na\r\n$1\r\nb\r\n$1\r\nc\r\n',
   )
   for (const node of stage.nodes) assert.equal(node.keyCount, 3, 'every owner holds every key')
@@ -19,25 +19,25 @@ test('values of several nodes are returned in the requested order', () => {
 test('a RESP3 client gets RESP3 nulls from every node', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[1]!.client()
-  client.ask('HELLO 3')
-  assert.equal(client.ask(`MGET ${A} ${B} ${C}`), '*3\r\n_\r\n_\r\n_\r\n')
+  client.request('HELLO 3')
+  assert.equal(client.request(`MGET ${A} ${B} ${C}`), '*3\r\n_\r\n_\r\n_\r\n')
 })
 
 test('counts of several nodes add up', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[2]!.client()
-  client.ask(`MSET ${A} 1 ${B} 2 ${C} 3`)
-  assert.equal(client.ask(`EXISTS ${A} ${B} ${C} ${A} none`), ':4\r\n')
-  assert.equal(client.ask(`TOUCH ${A} ${B} none`), ':2\r\n')
-  assert.equal(client.ask(`DEL ${A} ${B}`, `UNLINK ${C} ${A}`), ':2\r\n:1\r\n')
+  client.request(`MSET ${A} 1 ${B} 2 ${C} 3`)
+  assert.equal(client.request(`EXISTS ${A} ${B} ${C} ${A} none`), ':4\r\n')
+  assert.equal(client.request(`TOUCH ${A} ${B} none`), ':2\r\n')
+  assert.equal(client.request(`DEL ${A} ${B}`, `UNLINK ${C} ${A}`), ':2\r\n:1\r\n')
   for (const node of stage.nodes) assert.equal(node.keyCount, 0)
 })
 
 test('a request is not overtaken by those the client sent behind it', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask(`MSET ${A} 1 ${B} 1 ${C} 1`)
-  const replies = client.ask(
+  client.request(`MSET ${A} 1 ${B} 1 ${C} 1`)
+  const replies = client.request(
     `MGET ${A} ${B} ${C}`,
     `SET ${A} 2`,
     `SET ${B} 2`,
@@ -47,7 +47,7 @@ test('a request is not overtaken by those the client sent behind it', () => {
   )
   const three = '*3\r\n$1\r\n1\r\n$1\r\n1\r\n$1\r\n1\r\n'
   assert.equal(replies, `${three}+OK\r\n+OK\r\n:2\r\n+OK\r\n$1\r\n3\r\n`)
-  assert.equal(client.ask(`MGET ${A} ${B}`), '*2\r\n$1\r\n3\r\n$-1\r\n')
+  assert.equal(client.request(`MGET ${A} ${B}`), '*2\r\n$1\r\n3\r\n$-1\r\n')
 })
 
 test('a parked part makes the client wait, and no later request overtakes it', () => {
@@ -56,14 +56,14 @@ test('a parked part makes the client wait, and no later request overtakes it', (
   const node = stage.nodes[0]!
   const slot = [...node.roles.roles.keys()].find((at) => at % 3 === 0)!
   const client = node.client()
-  client.ask(`MSET ${A} 1 ${B} 1`)
+  client.request(`MSET ${A} 1 ${B} 1`)
   for (let at = slot; at < 16384; at += 3) node.roles.demote(at)
   client.send(`MGET ${A} ${B}`, `SET ${B} 2`)
   assert.equal(client.read(), '')
   stage.settle(() => true)
-  assert.equal(client.isAnswered, false)
+  assert.equal(client.hasReply, false)
   node.recoverSlots(Array.from({ length: 16384 }, (_, at) => at))
-  stage.settle(() => client.isAnswered)
+  stage.settle(() => client.hasReply)
   assert.equal(client.read(), '*2\r\n$1\r\n1\r\n$1\r\n1\r\n+OK\r\n')
 })
 
@@ -73,24 +73,24 @@ test('keys of several nodes are refused for a command that needs them at one mom
   const refused =
     "-CROSSSLOT Keys in request don't hash to the same slot; give them a common {tag}, a key-groups rule, or run the mesh with placement together\r\n"
   for (const line of [`MSETNX ${A} 1 ${B} 2`, `BLPOP ${A} ${B} 0`, `BLMOVE ${A} ${C} LEFT LEFT 0`]) {
-    assert.equal(client.ask(line), refused, line)
+    assert.equal(client.request(line), refused, line)
   }
 })
 
 test("an incomplete key-value pair gets Redis' error, and nothing is written", () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  assert.equal(client.ask(`MSET ${A} 1 ${B}`), "-ERR wrong number of arguments for 'mset' command\r\n")
+  assert.equal(client.request(`MSET ${A} 1 ${B}`), "-ERR wrong number of arguments for 'mset' command\r\n")
   for (const node of stage.nodes) assert.equal(node.keyCount, 0)
 })
 
 test('a request follows slots that change their primary', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask(`MSET ${A} a ${B} b ${C} c`)
+  client.request(`MSET ${A} a ${B} b ${C} c`)
   client.send(`MGET ${A} ${B} ${C}`)
   stage.kill(1)
-  stage.settle(() => client.isAnswered)
+  stage.settle(() => client.hasReply)
   assert.equal(client.read(), '*3\r\n$1\r\na\r\n$1\r\nb\r\n$1\r\nc\r\n')
 })
 
@@ -98,7 +98,10 @@ test('a write without a reply is reported as unknown', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   stage.nodes[0]!.deafTo.add('node-1')
-  assert.match(client.ask(`MSET ${A} a ${B} b`), /^-TIMEOUT .*\(other parts of the request were run\)\r\n$/)
+  assert.match(
+    client.request(`MSET ${A} a ${B} b`),
+    /^-TIMEOUT .*\(other parts of the request were run\)\r\n$/,
+  )
 })
 
 test('with too few owners a request over several nodes is refused', () => {
@@ -107,14 +110,14 @@ test('with too few owners a request over several nodes is refused', () => {
   stage.kill(2)
   const client = stage.nodes[0]!.client()
   stage.nowMs += 1000
-  assert.match(client.ask(`MSET ${A} a ${B} b`), /^-NOREPLICAS /)
-  assert.match(client.ask(`MGET ${A} ${B}`), /^-CLUSTERDOWN /)
+  assert.match(client.request(`MSET ${A} a ${B} b`), /^-NOREPLICAS /)
+  assert.match(client.request(`MGET ${A} ${B}`), /^-CLUSTERDOWN /)
 })
 
 test('with CLIENT REPLY OFF the client gets no replies', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask('CLIENT REPLY OFF')
-  assert.equal(client.ask(`MSET ${A} a ${B} b`, `MGET ${A} ${B}`, 'DBSIZE'), '')
-  assert.equal(client.ask('CLIENT REPLY ON', `EXISTS ${A} ${B}`), '+OK\r\n:2\r\n')
+  client.request('CLIENT REPLY OFF')
+  assert.equal(client.request(`MSET ${A} a ${B} b`, `MGET ${A} ${B}`, 'DBSIZE'), '')
+  assert.equal(client.request('CLIENT REPLY ON', `EXISTS ${A} ${B}`), '+OK\r\n:2\r\n')
 })

@@ -43,9 +43,9 @@ export class StageClient implements SessionLink {
   }
 
   /** Sends, waits until every reply has arrived, and returns them in their wire format. */
-  ask(...lines: string[]): string {
+  request(...lines: string[]): string {
     this.send(...lines)
-    this.#stage.settle(() => this.isAnswered)
+    this.#stage.settle(() => this.hasReply)
     return this.read()
   }
 
@@ -55,7 +55,7 @@ export class StageClient implements SessionLink {
     router.forget(this.session)
   }
 
-  get isAnswered(): boolean {
+  get hasReply(): boolean {
     return this.#requests.length === 0 && !this.#isBlocked && !this.#hasOpenSlots()
   }
 

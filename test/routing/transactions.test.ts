@@ -17,9 +17,9 @@ test('a transaction runs at the primary of its keys, and returns one reply', () 
   const stage = new MeshStage(3)
   for (const node of stage.nodes) {
     const client = node.client()
-    client.ask(`DEL ${B} ${B2}`)
+    client.request(`DEL ${B} ${B2}`)
     assert.equal(
-      client.ask('MULTI', `SET ${B} 1`, `INCR ${B2}`, `GET ${B}`, `HGET ${B} f`, 'EXEC', `GET ${B2}`),
+      client.request('MULTI', `SET ${B} 1`, `INCR ${B2}`, `GET ${B}`, `HGET ${B} f`, 'EXEC', `GET ${B2}`),
       '+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n' +
         '*4\r\n+OK\r\n:1\r\n$1\r\n1\r\n-WRONGTYPE Operation against a key holding the wrong kind of value\r\n' +
         '$1\r\n1\r\n',
@@ -31,17 +31,17 @@ test('keys of several nodes are refused when they are queued, and EXEC discards 
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   assert.equal(
-    client.ask('MULTI', `SET ${A} 1`, `SET ${B} 1`, 'EXEC', `EXISTS ${A}`),
+    client.request('MULTI', `SET ${A} 1`, `SET ${B} 1`, 'EXEC', `EXISTS ${A}`),
     `+OK\r\n+QUEUED\r\n${CROSS}${ABORTED}:0\r\n`,
   )
-  assert.equal(client.ask('MULTI', `MSET ${A} 1 ${C} 1`, 'EXEC'), `+OK\r\n${CROSS}${ABORTED}`)
+  assert.equal(client.request('MULTI', `MSET ${A} 1 ${C} 1`, 'EXEC'), `+OK\r\n${CROSS}${ABORTED}`)
 })
 
 test('a node that is the primary of all slots accepts any keys', () => {
   const stage = new MeshStage(1)
   const client = stage.nodes[0]!.client()
   assert.equal(
-    client.ask('MULTI', `SET ${A} 1`, `SET ${B} 1`, 'DBSIZE', 'EXEC'),
+    client.request('MULTI', `SET ${A} 1`, `SET ${B} 1`, 'DBSIZE', 'EXEC'),
     '+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n+OK\r\n+OK\r\n:2\r\n',
   )
 })
@@ -49,20 +49,27 @@ test('a node that is the primary of all slots accepts any keys', () => {
 test('a command over all nodes cannot be part of a transaction', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  assert.match(client.ask('MULTI', 'FLUSHALL', 'EXEC'), /^\+OK\r\n-CROSSSLOT .*\r\n-EXECABORT .*\r\n$/)
+  assert.match(client.request('MULTI', 'FLUSHALL', 'EXEC'), /^\+OK\r\n-CROSSSLOT .*\r\n-EXECABORT .*\r\n$/)
 })
 
 test("a transaction without keys runs at the client's node", () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  assert.equal(client.ask('MULTI', 'PING', 'EXEC'), '+OK\r\n+QUEUED\r\n*1\r\n+PONG\r\n')
+  assert.equal(client.request('MULTI', 'PING', 'EXEC'), '+OK\r\n+QUEUED\r\n*1\r\n+PONG\r\n')
 })
 
 test('a transaction can use many keys with the same hash tag', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[2]!.client()
   assert.equal(
-    client.ask(`WATCH {${B}}x`, 'MULTI', `SET {${B}}x 1`, `SET {${B}}y 2`, `MGET {${B}}x {${B}}y`, 'EXEC'),
+    client.request(
+      `WATCH {${B}}x`,
+      'MULTI',
+      `SET {${B}}x 1`,
+      `SET {${B}}y 2`,
+      `MGET {${B}}x {${B}}y`,
+      'EXEC',
+    ),
     '+OK\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n+OK\r\n+OK\r\n*2\r\n$1\r\n1\r\n$1\r\n2\r\n',
   )
 })
@@ -75,59 +82,59 @@ for (const [title, change] of [
   test(`a watched key of another node that is ${title} meanwhile fails the transaction`, () => {
     const stage = new MeshStage(3)
     const client = stage.nodes[0]!.client()
-    client.ask(`SET ${B} 1`)
-    assert.equal(client.ask(`WATCH ${B}`), '+OK\r\n')
-    stage.nodes[2]!.client().ask(change)
+    client.request(`SET ${B} 1`)
+    assert.equal(client.request(`WATCH ${B}`), '+OK\r\n')
+    stage.nodes[2]!.client().request(change)
     assert.equal(
-      client.ask('MULTI', `SET ${B2} 9`, 'EXEC', `EXISTS ${B2}`),
+      client.request('MULTI', `SET ${B2} 9`, 'EXEC', `EXISTS ${B2}`),
       '+OK\r\n+QUEUED\r\n*-1\r\n:0\r\n',
     )
     // The failed EXEC has ended the watch.
-    assert.equal(client.ask('MULTI', `SET ${B2} 9`, 'EXEC'), '+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n')
+    assert.equal(client.request('MULTI', `SET ${B2} 9`, 'EXEC'), '+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n')
   })
 }
 
 test('an aborted EXEC is a null to clients that speak RESP3', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask('HELLO 3', `WATCH ${B}`)
-  stage.nodes[1]!.client().ask(`SET ${B} 2`)
-  assert.equal(client.ask('MULTI', `SET ${B} 9`, 'EXEC'), '+OK\r\n+QUEUED\r\n_\r\n')
+  client.request('HELLO 3', `WATCH ${B}`)
+  stage.nodes[1]!.client().request(`SET ${B} 2`)
+  assert.equal(client.request('MULTI', `SET ${B} 9`, 'EXEC'), '+OK\r\n+QUEUED\r\n_\r\n')
 })
 
 test('creating and removing a watched key fails the transaction', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask(`WATCH ${B}`)
-  stage.nodes[2]!.client().ask(`SET ${B} 1`, `DEL ${B}`)
-  assert.equal(client.ask('MULTI', `SET ${B} 9`, 'EXEC'), '+OK\r\n+QUEUED\r\n*-1\r\n')
+  client.request(`WATCH ${B}`)
+  stage.nodes[2]!.client().request(`SET ${B} 1`, `DEL ${B}`)
+  assert.equal(client.request('MULTI', `SET ${B} 9`, 'EXEC'), '+OK\r\n+QUEUED\r\n*-1\r\n')
 })
 
 test('a transaction runs if its watched keys are unchanged', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask(`SET ${B} 1`)
+  client.request(`SET ${B} 1`)
   const lines = [`WATCH ${B} ${B2}`, `GET ${B}`, 'MULTI', `SET ${B} 2`, 'EXEC', `GET ${B}`]
-  assert.equal(client.ask(...lines), '+OK\r\n$1\r\n1\r\n+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n$1\r\n2\r\n')
+  assert.equal(client.request(...lines), '+OK\r\n$1\r\n1\r\n+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n$1\r\n2\r\n')
 })
 
 test('UNWATCH and DISCARD also end the watches at other nodes', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   const other = stage.nodes[1]!.client()
-  client.ask(`WATCH ${B}`, 'UNWATCH')
-  other.ask(`SET ${B} 2`)
-  assert.equal(client.ask('MULTI', `GET ${B}`, 'EXEC'), '+OK\r\n+QUEUED\r\n*1\r\n$1\r\n2\r\n')
-  client.ask(`WATCH ${B}`, 'MULTI', 'DISCARD')
-  other.ask(`SET ${B} 3`)
-  assert.equal(client.ask('MULTI', `GET ${B}`, 'EXEC'), '+OK\r\n+QUEUED\r\n*1\r\n$1\r\n3\r\n')
+  client.request(`WATCH ${B}`, 'UNWATCH')
+  other.request(`SET ${B} 2`)
+  assert.equal(client.request('MULTI', `GET ${B}`, 'EXEC'), '+OK\r\n+QUEUED\r\n*1\r\n$1\r\n2\r\n')
+  client.request(`WATCH ${B}`, 'MULTI', 'DISCARD')
+  other.request(`SET ${B} 3`)
+  assert.equal(client.request('MULTI', `GET ${B}`, 'EXEC'), '+OK\r\n+QUEUED\r\n*1\r\n$1\r\n3\r\n')
 })
 
 test('EXEC is refused if the watched keys are on several nodes', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   assert.equal(
-    client.ask(`WATCH ${A} ${B}`, 'MULTI', `SET ${A} 1`, 'EXEC', `EXISTS ${A}`),
+    client.request(`WATCH ${A} ${B}`, 'MULTI', `SET ${A} 1`, 'EXEC', `EXISTS ${A}`),
     `+OK\r\n+OK\r\n+QUEUED\r\n${CROSS}:0\r\n`,
   )
 })
@@ -135,11 +142,11 @@ test('EXEC is refused if the watched keys are on several nodes', () => {
 test('WATCH of own and other keys notices both', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask(`WATCH ${A}`)
-  stage.nodes[1]!.client().ask(`SET ${A} 2`)
-  assert.equal(client.ask('MULTI', `SET ${A} 9`, 'EXEC'), '+OK\r\n+QUEUED\r\n*-1\r\n')
+  client.request(`WATCH ${A}`)
+  stage.nodes[1]!.client().request(`SET ${A} 2`)
+  assert.equal(client.request('MULTI', `SET ${A} 9`, 'EXEC'), '+OK\r\n+QUEUED\r\n*-1\r\n')
   assert.equal(
-    client.ask('MULTI', `WATCH ${B}`, 'DISCARD'),
+    client.request('MULTI', `WATCH ${B}`, 'DISCARD'),
     '+OK\r\n-ERR WATCH inside MULTI is not allowed\r\n+OK\r\n',
   )
 })
@@ -148,7 +155,16 @@ test('SELECT in a forwarded transaction also changes the database of the client'
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
   assert.equal(
-    client.ask('MULTI', `SET ${B} 0`, 'SELECT 2', `SET ${B} 2`, 'EXEC', `GET ${B}`, 'SELECT 0', `GET ${B}`),
+    client.request(
+      'MULTI',
+      `SET ${B} 0`,
+      'SELECT 2',
+      `SET ${B} 2`,
+      'EXEC',
+      `GET ${B}`,
+      'SELECT 0',
+      `GET ${B}`,
+    ),
     '+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n+OK\r\n+OK\r\n+OK\r\n$1\r\n2\r\n+OK\r\n$1\r\n0\r\n',
   )
 })
@@ -156,49 +172,49 @@ test('SELECT in a forwarded transaction also changes the database of the client'
 test('a transaction follows its slots to their new primary', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask(`SET ${B} 1`)
+  client.request(`SET ${B} 1`)
   client.send('MULTI', `INCR ${B}`, 'EXEC')
   stage.kill(1)
-  stage.settle(() => client.isAnswered)
+  stage.settle(() => client.hasReply)
   assert.equal(client.read(), '+OK\r\n+QUEUED\r\n*1\r\n:2\r\n')
 })
 
 test('a transaction waits until its slot has recovered', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask(`WATCH ${B}`)
+  client.request(`WATCH ${B}`)
   stage.isRecoveryHeld = true
   const all = Array.from({ length: 16384 }, (_, at) => at)
   for (const slot of all) stage.nodes[1]!.roles.demote(slot)
   client.send('MULTI', `INCR ${B}`, `INCR ${B}`, 'EXEC')
   stage.settle(() => true)
-  assert.equal(client.isAnswered, false)
+  assert.equal(client.hasReply, false)
   stage.nodes[1]!.recoverSlots(all)
-  stage.settle(() => client.isAnswered)
+  stage.settle(() => client.hasReply)
   assert.equal(client.read(), '+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:2\r\n')
 })
 
 test('with too few owners EXEC is refused and nothing has run', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  client.ask('MULTI', `SET ${A} 1`)
+  client.request('MULTI', `SET ${A} 1`)
   stage.kill(1)
   stage.kill(2)
   stage.nowMs += 1000
-  assert.match(client.ask('EXEC'), /^-EXECABORT Transaction discarded because of: NOREPLICAS /)
+  assert.match(client.request('EXEC'), /^-EXECABORT Transaction discarded because of: NOREPLICAS /)
   assert.equal(stage.nodes[0]!.keyCount, 0)
 })
 
 test('clients cannot use the internal commands between nodes', () => {
   const stage = new MeshStage(3)
-  assert.match(stage.nodes[0]!.client().ask(`MESH-VERSIONS ${A}`), /^-ERR unknown command/)
+  assert.match(stage.nodes[0]!.client().request(`MESH-VERSIONS ${A}`), /^-ERR unknown command/)
 })
 
 test('cluster clients get -MOVED when they queue a command', () => {
   const stage = new MeshStage(3)
   stage.nodes[0]!.settings.redirects = true
   const client = stage.nodes[0]!.client()
-  assert.match(client.ask('MULTI', `SET ${B} 1`, 'EXEC'), /^\+OK\r\n-MOVED \d+ node-1:6379\r\n-EXECABORT/)
+  assert.match(client.request('MULTI', `SET ${B} 1`, 'EXEC'), /^\+OK\r\n-MOVED \d+ node-1:6379\r\n-EXECABORT/)
 })
 
 test('a transaction that is routed again does not release a later request that is parked', () => {

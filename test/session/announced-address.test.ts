@@ -9,27 +9,27 @@ import { decodeNodeMeta, encodeNodeMeta } from '../../src/routing/peer-status.ts
 import { ALL_IPV4, ALL_IPV6, hostOf, listensOnAllOf } from '../../src/session/announced-address.ts'
 import { World } from './conversation.ts'
 
-function toldTo(localAddress: string, host: string, listensOnAll: number): string {
+function announcedTo(localAddress: string, host: string, listensOnAll: number): string {
   const client = new World().client()
   client.link.localAddress = localAddress
   return hostOf({ host, listensOnAll }, client.session)
 }
 
 test('nodes on the same machine that listen on all addresses are announced with the address that the client used', () => {
-  assert.equal(toldTo('127.0.0.1:7000', '10.0.0.1', ALL_IPV4), '127.0.0.1')
-  assert.equal(toldTo('100.64.0.9:7000', '10.0.0.1', ALL_IPV4), '100.64.0.9')
-  assert.equal(toldTo('[::ffff:10.0.0.7]:7000', '10.0.0.1', ALL_IPV4), '10.0.0.7')
-  assert.equal(toldTo('[fd00::1]:7000', '10.0.0.1', ALL_IPV4 | ALL_IPV6), 'fd00::1')
+  assert.equal(announcedTo('127.0.0.1:7000', '10.0.0.1', ALL_IPV4), '127.0.0.1')
+  assert.equal(announcedTo('100.64.0.9:7000', '10.0.0.1', ALL_IPV4), '100.64.0.9')
+  assert.equal(announcedTo('[::ffff:10.0.0.7]:7000', '10.0.0.1', ALL_IPV4), '10.0.0.7')
+  assert.equal(announcedTo('[fd00::1]:7000', '10.0.0.1', ALL_IPV4 | ALL_IPV6), 'fd00::1')
 })
 
 test("a node is announced with its own address if the client's address does not lead to it", () => {
   assert.equal(
-    toldTo('127.0.0.1:7000', '10.0.0.2', 0),
+    announcedTo('127.0.0.1:7000', '10.0.0.2', 0),
     '10.0.0.2',
     'it is elsewhere, or was given an address',
   )
-  assert.equal(toldTo('[fd00::1]:7000', '10.0.0.1', ALL_IPV4), '10.0.0.1', 'it does not listen on IPv6')
-  assert.equal(toldTo('[fe80::1%eth0]:7000', '10.0.0.1', ALL_IPV4 | ALL_IPV6), '10.0.0.1')
+  assert.equal(announcedTo('[fd00::1]:7000', '10.0.0.1', ALL_IPV4), '10.0.0.1', 'it does not listen on IPv6')
+  assert.equal(announcedTo('[fe80::1%eth0]:7000', '10.0.0.1', ALL_IPV4 | ALL_IPV6), '10.0.0.1')
 })
 
 function settingsOf(...argv: readonly string[]) {

@@ -7,7 +7,7 @@ import type { MeshNode } from '../../src/session/mesh-interface.ts'
 import { member, meshOf } from '../commands/mesh-double.ts'
 import { type Client, World } from './conversation.ts'
 
-const ASK = 'CLIENT MAINT_NOTIFICATIONS ON MOVING-ENDPOINT-TYPE'
+const ENABLE = 'CLIENT MAINT_NOTIFICATIONS ON MOVING-ENDPOINT-TYPE'
 
 function meshWorld(...others: readonly MeshNode[]): World {
   const world = new World()
@@ -17,23 +17,23 @@ function meshWorld(...others: readonly MeshNode[]): World {
 
 function modern(world: World): Client {
   const client = world.client()
-  client.ask('HELLO 3')
+  client.request('HELLO 3')
   return client
 }
 
 test('clients that requested notifications are distributed among the remaining nodes, and others get none', () => {
   const world = meshWorld(member('b'), member('c', { port: 7001 }))
   const clients = Array.from({ length: 4 }, () => modern(world))
-  for (const client of clients) assert.equal(client.ask(`${ASK} internal-ip`), '+OK')
+  for (const client of clients) assert.equal(client.request(`${ENABLE} internal-ip`), '+OK')
   const [old, silent] = [world.client(), modern(world)]
-  assert.match(old.ask('CLIENT MAINT_NOTIFICATIONS ON'), /^-ERR .* need RESP3/)
+  assert.match(old.request('CLIENT MAINT_NOTIFICATIONS ON'), /^-ERR .* need RESP3/)
   assert.equal(world.node.handoff.begin(), 4)
-  const told = clients.map((client) => client.read())
+  const notices = clients.map((client) => client.read())
   assert.deepEqual(
-    told.map((push) => push.slice(0, push.lastIndexOf(' $'))),
+    notices.map((push) => push.slice(0, push.lastIndexOf(' $'))),
     [1, 2, 3, 4].map((sequence) => `>4 $6 MOVING :${sequence} :3`),
   )
-  const places = told.map((push) => push.slice(push.lastIndexOf(' ') + 1))
+  const places = notices.map((push) => push.slice(push.lastIndexOf(' ') + 1))
   assert.deepEqual(places.sort(), ['10.0.0.2:7000', '10.0.0.2:7000', '10.0.0.3:7001', '10.0.0.3:7001'])
   assert.equal(old.read() + silent.read(), '')
 })
@@ -49,7 +49,7 @@ test('no client is sent to a node that is leaving, not ready or unreachable, or 
   ]
   const world = meshWorld(...bad.map((changes, i) => member('bcdefg'[i]!, changes)))
   const client = modern(world)
-  client.ask(`${ASK} external-ip`)
+  client.request(`${ENABLE} external-ip`)
   assert.equal(world.node.handoff.begin(), 0)
   assert.equal(client.read(), '')
   assert.equal(world.node.handoff.waitingCount(), 0, 'and nobody is waited for')
@@ -59,7 +59,7 @@ test('a client of another machine is not sent to a loopback address', () => {
   const world = meshWorld(member('b', { host: '127.0.0.1' }))
   const [near, far] = [modern(world), modern(world)]
   far.link.localAddress = '10.0.0.1:7000'
-  for (const client of [near, far]) client.ask(ASK.replace(/ MOVING.*/, ''))
+  for (const client of [near, far]) client.request(ENABLE.replace(/ MOVING.*/, ''))
   world.node.handoff.begin()
   assert.match(near.read(), /127\.0\.0\.1:7000$/)
   assert.equal(far.read(), '')
@@ -68,8 +68,8 @@ test('a client of another machine is not sent to a loopback address', () => {
 test('a client that requests host names gets one, and a client that requests no endpoint gets only the notification', () => {
   const world = meshWorld(member('b', { host: 'fd00::2', hostname: 'two.example' }))
   const [named, free] = [modern(world), modern(world)]
-  named.ask(`${ASK} internal-fqdn`)
-  free.ask(`${ASK} none`)
+  named.request(`${ENABLE} internal-fqdn`)
+  free.request(`${ENABLE} none`)
   world.node.handoff.begin()
   assert.match(named.read(), /\$16 two\.example:7000$/)
   assert.match(free.read(), / _$/)
@@ -80,7 +80,7 @@ test('nodes of the same data centre are preferred', () => {
   const [far, near] = [member('b', { roles: ['dc-east'] }), member('c', { roles: ['dc-west'] })]
   world.node.mesh = meshOf([member('a', { roles: ['dc-west'] }), far, near], [])
   const clients = [modern(world), modern(world)]
-  for (const client of clients) client.ask(`${ASK} internal-ip`)
+  for (const client of clients) client.request(`${ENABLE} internal-ip`)
   world.node.handoff.begin()
   for (const client of clients) assert.match(client.read(), /10\.0\.0\.3:7000$/)
 })
@@ -88,7 +88,7 @@ test('nodes of the same data centre are preferred', () => {
 test('the node waits until these clients have left or are idle, but at most three seconds', () => {
   const world = meshWorld(member('b'))
   const [gone, idle, waiting] = [modern(world), modern(world), modern(world)]
-  for (const client of [gone, idle, waiting]) client.ask(`${ASK} internal-ip`)
+  for (const client of [gone, idle, waiting]) client.request(`${ENABLE} internal-ip`)
   const { clients, handoff } = world.node
   handoff.begin()
   assert.equal(handoff.waitingCount(), 3)
@@ -104,19 +104,19 @@ test('the node waits until these clients have left or are idle, but at most thre
 test('a client that requests notifications while the node leaves gets one at once; one that subscribed, turned them off or sent RESET gets none', () => {
   const world = meshWorld(member('b'))
   const [listener, calm, fresh] = [modern(world), modern(world), modern(world)]
-  for (const client of [listener, calm, fresh]) client.ask(`${ASK} internal-ip`)
-  listener.ask('SUBSCRIBE news')
-  assert.equal(calm.ask('CLIENT MAINT_NOTIFICATIONS OFF'), '+OK')
-  fresh.ask('RESET')
+  for (const client of [listener, calm, fresh]) client.request(`${ENABLE} internal-ip`)
+  listener.request('SUBSCRIBE news')
+  assert.equal(calm.request('CLIENT MAINT_NOTIFICATIONS OFF'), '+OK')
+  fresh.request('RESET')
   assert.equal(world.node.handoff.begin(), 0)
   assert.equal(listener.read() + calm.read() + fresh.read(), '')
   const late = modern(world)
-  assert.match(late.ask(`${ASK} internal-ip`), /^\+OK >4 \$6 MOVING :1 :3 \$13 10\.0\.0\.2:7000$/)
+  assert.match(late.request(`${ENABLE} internal-ip`), /^\+OK >4 \$6 MOVING :1 :3 \$13 10\.0\.0\.2:7000$/)
 })
 
 test('an invalid endpoint type is refused', () => {
   const client = modern(meshWorld())
   for (const words of ['PERHAPS', 'ON MOVING-ENDPOINT-TYPE', 'ON MOVING-ENDPOINT-TYPE planet', 'ON x none']) {
-    assert.equal(client.ask(`CLIENT MAINT_NOTIFICATIONS ${words}`), '-ERR syntax error')
+    assert.equal(client.request(`CLIENT MAINT_NOTIFICATIONS ${words}`), '-ERR syntax error')
   }
 })

@@ -104,16 +104,16 @@ export class Client {
   }
 
   /** Sends a request (words split at spaces, or given one by one); returns all output to this client. */
-  ask(line: string | Buffer, ...words: (string | Buffer)[]): string {
+  request(line: string | Buffer, ...words: (string | Buffer)[]): string {
     const parts = words.length === 0 && typeof line === 'string' ? line.split(' ') : [line, ...words]
     this.#world.request(this.session, Args.from(...parts))
     return this.read()
   }
 
   /** Sends several requests, one after the other; returns the last reply. */
-  askAll(...lines: string[]): string {
+  requestAll(...lines: string[]): string {
     let last = ''
-    for (const line of lines) last = this.ask(line)
+    for (const line of lines) last = this.request(line)
     return last
   }
 

@@ -7,79 +7,79 @@ import { World } from './conversation.ts'
 test('a message reaches the channel and every matching pattern, and PUBLISH returns how many', () => {
   const world = new World()
   const [listener, publisher] = [world.client(), world.client()]
-  listener.askAll('SUBSCRIBE news', 'PSUBSCRIBE n* n?ws x*')
-  assert.equal(publisher.ask('PUBLISH news hi'), ':3')
+  listener.requestAll('SUBSCRIBE news', 'PSUBSCRIBE n* n?ws x*')
+  assert.equal(publisher.request('PUBLISH news hi'), ':3')
   assert.equal(
     listener.read(),
     '*3 $7 message $4 news $2 hi *4 $8 pmessage $2 n* $4 news $2 hi *4 $8 pmessage $4 n?ws $4 news $2 hi',
   )
   assert.ok(listener.link.dirtyCount > 0)
-  assert.equal(publisher.ask('PUBLISH other hi'), ':0')
+  assert.equal(publisher.request('PUBLISH other hi'), ':0')
 })
 
 test('messages of the node itself reach only subscriptions that name its channels, not the pattern *', () => {
   const world = new World()
   const [named, chosen, any] = [world.client(), world.client(), world.client()]
-  named.ask('SUBSCRIBE __system.a')
-  chosen.ask('PSUBSCRIBE __system.*')
-  any.ask('PSUBSCRIBE *')
+  named.request('SUBSCRIBE __system.a')
+  chosen.request('PSUBSCRIBE __system.*')
+  any.request('PSUBSCRIBE *')
   const bytes = Buffer.from('x')
   assert.equal(world.node.channels.publish('__system.a', bytes, 0, 1, '__system.'), 2)
   assert.equal(any.read(), '')
-  assert.equal(any.ask('PING'), '*2 $4 pong $0')
-  assert.equal(world.client().ask('PUBLISH __system.a x'), ':3', 'clients may publish there as anywhere')
+  assert.equal(any.request('PING'), '*2 $4 pong $0')
+  assert.equal(world.client().request('PUBLISH __system.a x'), ':3', 'clients may publish there as anywhere')
 })
 
 test('RESP3 subscribers get pushes and can run any command; a client gets its own message before the reply to PUBLISH', () => {
   const world = new World()
   const client = world.client()
-  client.ask('HELLO 3')
-  assert.equal(client.ask('SUBSCRIBE c'), '>3 $9 subscribe $1 c :1')
-  assert.equal(client.ask('PUBLISH c m'), '>3 $7 message $1 c $1 m :1')
-  assert.equal(client.ask('PING'), '+PONG')
+  client.request('HELLO 3')
+  assert.equal(client.request('SUBSCRIBE c'), '>3 $9 subscribe $1 c :1')
+  assert.equal(client.request('PUBLISH c m'), '>3 $7 message $1 c $1 m :1')
+  assert.equal(client.request('PING'), '+PONG')
 })
 
 test('a subscribed RESP2 client can only (un)subscribe, PING, QUIT and RESET', () => {
   const world = new World()
   const client = world.client()
   assert.equal(
-    client.ask('SUBSCRIBE a b a'),
+    client.request('SUBSCRIBE a b a'),
     '*3 $9 subscribe $1 a :1 *3 $9 subscribe $1 b :2 *3 $9 subscribe $1 a :2',
   )
-  assert.match(client.ask('CLIENT LIST'), /^-ERR Can't execute 'client\|list': only \(P\|S\)SUBSCRIBE/)
-  assert.equal(client.ask('PING'), '*2 $4 pong $0')
-  assert.equal(client.ask('PING x'), '*2 $4 pong $1 x')
-  assert.equal(client.ask('UNSUBSCRIBE'), '*3 $11 unsubscribe $1 a :1 *3 $11 unsubscribe $1 b :0')
-  assert.equal(client.ask('UNSUBSCRIBE'), '*3 $11 unsubscribe $-1 :0')
-  assert.equal(client.ask('GET a'), '$-1')
+  assert.match(client.request('CLIENT LIST'), /^-ERR Can't execute 'client\|list': only \(P\|S\)SUBSCRIBE/)
+  assert.equal(client.request('PING'), '*2 $4 pong $0')
+  assert.equal(client.request('PING x'), '*2 $4 pong $1 x')
+  assert.equal(client.request('UNSUBSCRIBE'), '*3 $11 unsubscribe $1 a :1 *3 $11 unsubscribe $1 b :0')
+  assert.equal(client.request('UNSUBSCRIBE'), '*3 $11 unsubscribe $-1 :0')
+  assert.equal(client.request('GET a'), '$-1')
 })
 
 test('shard channels are separate from channels', () => {
   const world = new World()
   const [listener, publisher] = [world.client(), world.client()]
-  listener.ask('SUBSCRIBE x')
-  assert.equal(listener.ask('SSUBSCRIBE s t'), '*3 $10 ssubscribe $1 s :1 *3 $10 ssubscribe $1 t :2')
-  assert.equal(publisher.ask('SPUBLISH s m'), ':1')
+  listener.request('SUBSCRIBE x')
+  assert.equal(listener.request('SSUBSCRIBE s t'), '*3 $10 ssubscribe $1 s :1 *3 $10 ssubscribe $1 t :2')
+  assert.equal(publisher.request('SPUBLISH s m'), ':1')
   assert.equal(listener.read(), '*3 $8 smessage $1 s $1 m')
-  assert.equal(publisher.ask('PUBLISH s m'), ':0')
-  assert.equal(publisher.ask('PUBSUB SHARDNUMSUB s q'), '*4 $1 s :1 $1 q :0')
-  assert.equal(publisher.ask('PUBSUB SHARDCHANNELS t*'), '*1 $1 t')
-  assert.equal(listener.ask('SUNSUBSCRIBE'), '*3 $12 sunsubscribe $1 s :1 *3 $12 sunsubscribe $1 t :0')
+  assert.equal(publisher.request('PUBLISH s m'), ':0')
+  assert.equal(publisher.request('PUBSUB SHARDNUMSUB s q'), '*4 $1 s :1 $1 q :0')
+  assert.equal(publisher.request('PUBSUB SHARDCHANNELS t*'), '*1 $1 t')
+  assert.equal(listener.request('SUNSUBSCRIBE'), '*3 $12 sunsubscribe $1 s :1 *3 $12 sunsubscribe $1 t :0')
 })
 
 test('PUBSUB returns channels, subscribers and patterns', () => {
   const world = new World()
   const [a, b] = [world.client(), world.client()]
-  a.askAll('SUBSCRIBE c d', 'PSUBSCRIBE p*')
+  a.requestAll('SUBSCRIBE c d', 'PSUBSCRIBE p*')
   a.session.writer.reset(false)
-  b.ask('HELLO 3')
-  b.askAll('SUBSCRIBE c', 'PSUBSCRIBE p*')
-  assert.equal(b.ask('PUBSUB CHANNELS'), '*2 $1 c $1 d')
-  assert.equal(b.ask('PUBSUB CHANNELS d'), '*1 $1 d')
-  assert.equal(b.ask('PUBSUB NUMSUB c d x'), '*6 $1 c :2 $1 d :1 $1 x :0')
-  assert.equal(b.ask('PUBSUB NUMPAT'), ':1')
+  b.request('HELLO 3')
+  b.requestAll('SUBSCRIBE c', 'PSUBSCRIBE p*')
+  assert.equal(b.request('PUBSUB CHANNELS'), '*2 $1 c $1 d')
+  assert.equal(b.request('PUBSUB CHANNELS d'), '*1 $1 d')
+  assert.equal(b.request('PUBSUB NUMSUB c d x'), '*6 $1 c :2 $1 d :1 $1 x :0')
+  assert.equal(b.request('PUBSUB NUMPAT'), ':1')
   assert.match(
-    b.ask('PUBSUB CHANNELS c d'),
+    b.request('PUBSUB CHANNELS c d'),
     /^-ERR unknown subcommand or wrong number of arguments for 'CHANNELS'/,
   )
 })
@@ -88,8 +88,8 @@ test('channel names and messages can contain any bytes', () => {
   const world = new World()
   const [listener, publisher] = [world.client(), world.client()]
   const name = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte))
-  listener.ask('SUBSCRIBE', name, '__proto__')
-  publisher.ask('PUBLISH', name, name)
+  listener.request('SUBSCRIBE', name, '__proto__')
+  publisher.request('PUBLISH', name, name)
   const sent = listener.session.writer.detach()
   const body = Buffer.concat([Buffer.from('$256\r\n'), name, Buffer.from('\r\n')])
   assert.deepEqual(sent, Buffer.concat([Buffer.from('*3\r\n$7\r\nmessage\r\n'), body, body]))
@@ -98,7 +98,7 @@ test('channel names and messages can contain any bytes', () => {
 test('a disconnected client gets no messages, and its subscriptions are removed', () => {
   const world = new World()
   const client = world.client()
-  client.askAll('SUBSCRIBE a', 'PSUBSCRIBE b*', 'SSUBSCRIBE c')
+  client.requestAll('SUBSCRIBE a', 'PSUBSCRIBE b*', 'SSUBSCRIBE c')
   assert.ok(client.link.isListening)
   world.node.channels.forget(client.session)
   const { channels } = world.node
@@ -121,28 +121,28 @@ test('the subscriptions of one client are limited', () => {
 test('keyspace events are published on two channels, one per key and one per event, with the logical database', () => {
   const world = new World()
   const [listener, writer] = [world.client(), world.client()]
-  listener.ask('PSUBSCRIBE __*')
+  listener.request('PSUBSCRIBE __*')
   world.notifies('KEA')
-  writer.askAll('SELECT 1', 'SET q 1')
+  writer.requestAll('SELECT 1', 'SET q 1')
   assert.equal(
     listener.read(),
     '*4 $8 pmessage $3 __* $16 __keyspace@1__:q $3 set *4 $8 pmessage $3 __* $18 __keyevent@1__:set $1 q',
   )
   world.notifies('E$')
-  writer.ask('SET q 2')
+  writer.request('SET q 2')
   assert.equal(listener.read(), '*4 $8 pmessage $3 __* $18 __keyevent@1__:set $1 q')
   world.notifies('Kl')
-  writer.ask('SET q 3')
+  writer.request('SET q 3')
   assert.equal(listener.read(), '')
 })
 
 test('a long message is encoded once for each protocol, for channels and patterns', () => {
   const world = new World()
   const [first, second, newer] = [world.client(), world.client(), world.client()]
-  newer.ask('HELLO 3')
-  for (const client of [first, second, newer]) client.askAll('SUBSCRIBE c', 'PSUBSCRIBE c*')
+  newer.request('HELLO 3')
+  for (const client of [first, second, newer]) client.requestAll('SUBSCRIBE c', 'PSUBSCRIBE c*')
   const message = 'x'.repeat(100_000)
-  assert.equal(world.client().ask('PUBLISH', 'c', message), ':6')
+  assert.equal(world.client().request('PUBLISH', 'c', message), ':6')
   const outputs = [first, second, newer].map(({ link }) => link.shared)
   assert.deepEqual(outputs[0]!.map(String), [
     `*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$100000\r\n${message}\r\n`,
@@ -158,8 +158,8 @@ test('a publisher of long messages waits for a slow subscriber, but at most a se
   const world = new World()
   const [listener, publisher] = [world.client(), world.client()]
   const { slow } = world.node.channels
-  const publish = () => publisher.ask('PUBLISH', 'c', 'x'.repeat(100_000))
-  listener.ask('SUBSCRIBE c')
+  const publish = () => publisher.request('PUBLISH', 'c', 'x'.repeat(100_000))
+  listener.request('SUBSCRIBE c')
   publish()
   assert.equal(publisher.link.holdsCount, 0)
 

@@ -9,7 +9,7 @@ import { DataMesh } from './data-mesh.ts'
 import type { Operation } from './history.ts'
 
 const AWAY_MS = 300_000
-const HINTS_TOLD_MS_MAX = 120_000
+const HINTS_SENT_MS_MAX = 120_000
 const KEYS = 5000
 
 function clientOf(
@@ -18,7 +18,7 @@ function clientOf(
   name: string,
   numbers: readonly number[],
 ): DataClient {
-  let asked = 0
+  let requestCount = 0
   return new DataClient(mesh.world, mesh.wires, history, {
     name,
     addresses: numbers.map((number) => mesh.addresses[number]!),
@@ -27,7 +27,7 @@ function clientOf(
     thinkMsMax: 60,
     next: (draw) => {
       const key = `${name}:${Math.floor(draw() * KEYS)}`
-      return ++asked % 10 === 0 ? ['DEL', key] : ['SET', key, `value ${asked}`]
+      return ++requestCount % 10 === 0 ? ['DEL', key] : ['SET', key, `value ${requestCount}`]
     },
   })
 }
@@ -62,9 +62,9 @@ function absence(seed: number, goAway: (mesh: DataMesh, address: string) => () =
   assert.ok(sumOf(mesh, ({ count }) => count) >= missed, `hints for all of ${missed} keys`)
 
   comeBack()
-  const areTold = (): boolean =>
+  const areDelivered = (): boolean =>
     sumOf(mesh, ({ count }) => count) === 0 && mesh.slotsThatDiffer().length === 0
-  assert.ok(mesh.world.runUntil(areTold, HINTS_TOLD_MS_MAX, 250), mesh.describe())
+  assert.ok(mesh.world.runUntil(areDelivered, HINTS_SENT_MS_MAX, 250), mesh.describe())
   assert.ok(
     mesh.world.runUntil(() => mesh.isCalm, 60_000, 250),
     mesh.describe(),

@@ -21,15 +21,15 @@ function calmMesh(): DataMesh {
 }
 
 /** Sends one request at a time to the first node, for this long. */
-function ask(mesh: DataMesh, command: 'GET' | 'SET' | 'DEL', forMs: number): readonly Operation[] {
+function request(mesh: DataMesh, command: 'GET' | 'SET' | 'DEL', forMs: number): readonly Operation[] {
   const history: Operation[] = []
-  let asked = 0
+  let requestCount = 0
   const client = new DataClient(mesh.world, mesh.wires, history, {
     name: `asks-${command}-${forMs}`,
     addresses: [mesh.addresses[0]!],
     ...{ readLevel: 'one', pipeline: 1, thinkMsMin: 1, thinkMsMax: 2 },
     next: () => {
-      const key = `k${++asked}`
+      const key = `k${++requestCount}`
       return command === 'SET' ? [command, key, 'v'] : [command, key]
     },
   })
@@ -56,12 +56,12 @@ for (const command of ['GET', 'SET', 'DEL'] as const) {
   test(`every ${command} is timed, including the wait for other nodes`, () => {
     const mesh = calmMesh()
     mesh.world.setLinks({ latencyMsMin: LATENCY_MS, latencyMsMax: LATENCY_MS + 1 })
-    const asked = ask(mesh, command, 5000)
+    const operations = request(mesh, command, 5000)
     const { count, longestMs } = waitedFor(mesh, command)
-    assert.equal(count, asked.length)
+    assert.equal(count, operations.length)
     // A round trip. With three owners two thirds of the keys have their primary at another node.
     assert.ok(longestMs >= 2 * LATENCY_MS, `${longestMs} ms`)
-    const slowest = Math.max(...asked.map(({ returnedMs, invokedMs }) => returnedMs - invokedMs))
+    const slowest = Math.max(...operations.map(({ returnedMs, invokedMs }) => returnedMs - invokedMs))
     assert.ok(longestMs <= slowest * 1.13, `${longestMs} ms, and no client has waited longer than ${slowest}`)
   })
 }
@@ -69,8 +69,8 @@ for (const command of ['GET', 'SET', 'DEL'] as const) {
 test('the time of a request includes its wait for a new primary', () => {
   const mesh = calmMesh()
   mesh.world.partition([mesh.addresses[2]!])
-  const asked = ask(mesh, 'SET', 8000)
+  const operations = request(mesh, 'SET', 8000)
   const { count, longestMs } = waitedFor(mesh, 'SET')
-  assert.equal(count, asked.length)
+  assert.equal(count, operations.length)
   assert.ok(longestMs > 500, `${longestMs} ms`)
 })

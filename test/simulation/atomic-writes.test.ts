@@ -9,7 +9,7 @@ import type { Arrival } from '../../src/transport/link-ports.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { Prng } from '../support/prng.ts'
-import { Bank, complaintAbout } from './bank.ts'
+import { Bank, violationIn } from './bank.ts'
 import type { Accounts } from './bank-accounts.ts'
 import { DataClient, transactionOf } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
@@ -48,7 +48,7 @@ class Scene {
     this.until(() => this.mesh.isCalm)
     const key = Buffer.from(this.accounts.keys[0]!)
     this.slot = this.mesh.up[0]!.node.space.groups.slotOf(key, 0, key.length)
-    this.ask(this.primary, this.bank.firstRequests, 500)
+    this.request(this.primary, this.bank.firstRequests, 500)
     this.bank.watch(this.mesh)
   }
 
@@ -65,7 +65,7 @@ class Scene {
   }
 
   /** A new client sends the requests one after the other. Returns those that it has sent within the time. */
-  ask({ address }: DataNode, requests: readonly Request[], forMs = 30, isReadonly = false): Operation[] {
+  request({ address }: DataNode, requests: readonly Request[], forMs = 30, isReadonly = false): Operation[] {
     const name = `c${this.history.length}`
     const left = [...requests]
     const client: DataClient = new DataClient(this.mesh.world, this.mesh.wires, this.history, {
@@ -82,7 +82,7 @@ class Scene {
 
   transfer(node: DataNode, from: string, to: string, forMs?: number): Operation {
     const draw = (): number => (this.#random.bits() >>> 0) / 2 ** 32
-    return this.ask(node, [this.accounts.transfer(from, to, draw)], forMs)[0]!
+    return this.request(node, [this.accounts.transfer(from, to, draw)], forMs)[0]!
   }
 
   /** Both replicas miss a transfer. */
@@ -100,9 +100,9 @@ class Scene {
     assert.equal(this.transfer(next()!, 's0', 's3', 200).outcome, 'done')
     mesh.world.heal()
     this.until(() => mesh.isCalm && mesh.slotsThatDiffer().length === 0)
-    this.ask(old, [this.accounts.audit], 500)
+    this.request(old, [this.accounts.audit], 500)
     assert.deepEqual(mesh.faults, [])
-    return this.bank.watches[1]!.complaint ?? complaintAbout(this.history)
+    return this.bank.watches[1]!.violation ?? violationIn(this.history)
   }
 }
 
@@ -152,19 +152,19 @@ test('beyond the limit of uncommitted keys half of a transfer can last, and both
   const { tails } = scene.primary.mesh.atomic
   tails.limits.keysMax = 2
   assert.match(transferWhileCutOff(scene) ?? '', /shows half/)
-  assert.match(complaintAbout(scene.history) ?? '', /a reader sees that s0 \+ s1/)
+  assert.match(violationIn(scene.history) ?? '', /a reader sees that s0 \+ s1/)
   assert.deepEqual([tails.counters.givenUp, tails.keyCount], [1, 0])
 })
 
 test('the bank notices a confirmed transfer that is lost, and a refused one that was made', (t) => {
   const scene = new Scene(t)
   const { accounts, primary } = scene
-  const [before] = scene.ask(primary, [accounts.audit])
+  const [before] = scene.request(primary, [accounts.audit])
   const transfer = scene.transfer(primary, 'h0', 't0')
-  const [after] = scene.ask(primary, [accounts.audit])
-  assert.equal(complaintAbout([before!, transfer, after!]), undefined)
-  assert.match(complaintAbout([transfer, { ...after!, reply: before!.reply }])!, /is lost/)
-  assert.match(complaintAbout([{ ...transfer, outcome: 'failed' }, after!])!, /was refused, and made/)
+  const [after] = scene.request(primary, [accounts.audit])
+  assert.equal(violationIn([before!, transfer, after!]), undefined)
+  assert.match(violationIn([transfer, { ...after!, reply: before!.reply }])!, /is lost/)
+  assert.match(violationIn([{ ...transfer, outcome: 'failed' }, after!])!, /was refused, and made/)
 })
 
 test('writes are still confirmed when a tail is too long for a frame, or too many batches wait', (t) => {
@@ -188,7 +188,7 @@ test('a replica reads several keys for a READONLY client only while its copy is 
   const isForwarded = (request: Request): boolean => {
     const { counters } = replica.mesh.forwards
     const { forwarded } = counters
-    assert.equal(scene.ask(replica, [request], 100, true)[0]!.outcome, 'done')
+    assert.equal(scene.request(replica, [request], 100, true)[0]!.outcome, 'done')
     return counters.forwarded > forwarded
   }
   const read = ['MGET', ...scene.accounts.keys.slice(0, 4)]
@@ -210,7 +210,7 @@ test('a READONLY read that needs votes changes no version at the replica', (t) =
   ]
   const replica = scene.replicas[0]!
   const { count } = replica.node.effects
-  assert.equal(scene.ask(replica, requests, 100, true)[1]!.outcome, 'done')
+  assert.equal(scene.request(replica, requests, 100, true)[1]!.outcome, 'done')
   assert.deepEqual([replica.node.effects.count, scene.mesh.slotsThatDiffer()], [count, []])
 })
 
@@ -226,7 +226,7 @@ test('writes of one key open no tail, and no batch of a healthy mesh waits', (t)
     if (isMarkedBatch(verb, arrival)) marked++
     return false
   }
-  scene.ask(
+  scene.request(
     scene.primary,
     [transactionOf(['INCR {a}1', 'PEXPIRE {a}1 5']), ['SET', '{a}2', 'x'.repeat(50_000)]],
     100,
@@ -240,7 +240,7 @@ test('writes of one key open no tail, and no batch of a healthy mesh waits', (t)
     'SADD {a}1 x',
     'EXPIRE {a}4 9',
   ]
-  scene.ask(scene.primary, [transactionOf(commands)], 500)
+  scene.request(scene.primary, [transactionOf(commands)], 500)
   assert.equal(marked, 2)
   for (const { mesh } of scene.mesh.up)
     assert.deepEqual([mesh.atomic.incoming.counters.waited, mesh.atomic.tails.byScope.size], [0, 0])
@@ -251,7 +251,7 @@ test('an EXEC that waits in vain for slot recovery ends its transaction', (t) =>
   const { accounts, primary } = scene
   scene.isDropped = (verb) => verb === verbs.digests.number
   primary.mesh.roles.demote(scene.slot)
-  const [exec, ping] = scene.ask(primary, [accounts.opening, ['PING']], 4000)
+  const [exec, ping] = scene.request(primary, [accounts.opening, ['PING']], 4000)
   assert.deepEqual([exec!.outcome, ping!.reply!.value], ['failed', 'PONG'])
 })
 
@@ -264,9 +264,9 @@ test('malformed frames about tails change nothing', (t) => {
   for (let length = 1; length < 100; length++) {
     const body = Buffer.alloc(length, length % 2 === 0 ? 0x80 : 0xff)
     pool.send(id, verbs.effects, [1, 1, 0, false, 0], body)
-    pool.ask(id, verbs.transfer, [0], body, 1000, () => {})
-    pool.ask(id, verbs.tails, [true], body, 1000, ({ kind }) => outcomes.add(kind))
-    pool.ask(id, verbs.collectTails, [], body, 1000, ({ kind }) => outcomes.add(kind))
+    pool.request(id, verbs.transfer, [0], body, 1000, () => {})
+    pool.request(id, verbs.tails, [true], body, 1000, ({ kind }) => outcomes.add(kind))
+    pool.request(id, verbs.collectTails, [], body, 1000, ({ kind }) => outcomes.add(kind))
   }
   assert.equal(scene.transfer(primary, 's0', 's1', 500).outcome, 'done')
   assert.deepEqual([[...outcomes], scene.mesh.faults, scene.mesh.slotsThatDiffer()], [['failed'], [], []])
@@ -285,5 +285,5 @@ test('an importing replica takes a tail even after a later claim, because the cl
   assert.deepEqual([atomic.tails.byScope.has(slot), replication.recovery.missingCount], [true, 0])
   scene.isDropped = () => false
   scene.until(() => scene.mesh.isCalm && scene.mesh.slotsThatDiffer().length === 0)
-  assert.deepEqual([atomic.tails.counters.rolledBack, scene.bank.watches[1]!.complaint], [0, undefined])
+  assert.deepEqual([atomic.tails.counters.rolledBack, scene.bank.watches[1]!.violation], [0, undefined])
 })

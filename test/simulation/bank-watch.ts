@@ -31,7 +31,7 @@ export function readStore({ node }: DataNode, commands: readonly Args[]): Reply[
 
 export class BankWatch {
   /** The first wrong sum that a node would have shown. */
-  complaint: string | undefined
+  violation: string | undefined
   readonly checks = { primary: 0, replica: 0 }
   readonly #mesh: DataMesh
   readonly #prefix: string
@@ -63,6 +63,6 @@ export class BankWatch {
     this.checks[role]++
     const defect = defectIn(readStore(node, this.#reads))
     if (defect === undefined) return
-    this.complaint ??= `at ${this.#mesh.world.nowMs.toFixed(1)} the ${role} ${node.name} shows half in ${this.#prefix} ${defect}`
+    this.violation ??= `at ${this.#mesh.world.nowMs.toFixed(1)} the ${role} ${node.name} shows half in ${this.#prefix} ${defect}`
   }
 }

@@ -12,7 +12,7 @@ seeded(
   SEEDS,
   (seed) => {
     const report = runBank({ seed })
-    if (report.complaints.length > 0) assert.fail(story(report))
+    if (report.violations.length > 0) assert.fail(story(report))
     assert.ok(report.done > 50, `${report.done} operations`)
   },
 )

@@ -73,10 +73,10 @@ export class Bank implements Workload {
 
   judge(history: readonly Operation[]): ReturnType<Workload['judge']> {
     const ofClients = this.branches.map(({ prefix }) =>
-      complaintAbout(history.filter(({ words }) => words.some((word) => word.includes(prefix)))),
+      violationIn(history.filter(({ words }) => words.some((word) => word.includes(prefix)))),
     )
-    const all = [...this.watches.map(({ complaint }) => complaint), ...ofClients]
-    return { complaints: all.filter((complaint) => complaint !== undefined), undecided: [] }
+    const all = [...this.watches.map(({ violation }) => violation), ...ofClients]
+    return { violations: all.filter((violation) => violation !== undefined), undecided: [] }
   }
 }
 
@@ -87,7 +87,7 @@ function shrinkFrames({ mesh: { replication } }: DataNode): void {
 }
 
 /** The first broken promise in the history of one set of accounts, which ends with an audit. */
-export function complaintAbout(history: readonly Operation[]): string | undefined {
+export function violationIn(history: readonly Operation[]): string | undefined {
   /** By ledger line: since when a client knows that the transfer was made. */
   const knownMs = new Map<string, number>()
   const refused = new Set<string>()

@@ -9,7 +9,7 @@ import type { Reply } from '../support/reply.ts'
 import type { Operation } from './history.ts'
 
 /** A broken promise in one sentence; undefined if it was kept. */
-export type Complaint = string | undefined
+export type Violation = string | undefined
 
 function amountOf({ words }: Operation): number {
   if (words[0] === 'INCR') return 1
@@ -21,7 +21,7 @@ function numberOf(reply: Reply | undefined): number {
 }
 
 /** A read includes all increments confirmed before it, and none that were never requested. Amounts are positive. */
-export function counterBounds(history: readonly Operation[]): Complaint {
+export function counterBounds(history: readonly Operation[]): Violation {
   for (const seen of history) {
     if (seen.outcome !== 'done' || !seen.isOrdered) continue
     const value = numberOf(seen.reply)
@@ -39,7 +39,7 @@ export function counterBounds(history: readonly Operation[]): Complaint {
 }
 
 /** No later read returns less than an earlier one. Amounts are positive. */
-export function counterNeverFalls(history: readonly Operation[]): Complaint {
+export function counterNeverFalls(history: readonly Operation[]): Violation {
   const seen = history.filter(({ isOrdered, outcome }) => isOrdered && outcome === 'done')
   for (const before of seen) {
     for (const after of seen) {
@@ -52,7 +52,7 @@ export function counterNeverFalls(history: readonly Operation[]): Complaint {
 }
 
 /** A member whose addition was confirmed exists until it may have been removed, and the reverse. */
-export function setKeepsMembers(history: readonly Operation[]): Complaint {
+export function setKeepsMembers(history: readonly Operation[]): Violation {
   for (const read of history) {
     if (read.outcome !== 'done' || !read.isOrdered || read.words[0] !== 'SMEMBERS') continue
     const members = new Set((read.reply!.value as readonly Reply[]).map(({ value }) => value as string))
@@ -60,8 +60,8 @@ export function setKeepsMembers(history: readonly Operation[]): Complaint {
       ['SADD', 'SREM'],
       ['SREM', 'SADD'],
     ] as const) {
-      const complaint = missing(history, read, members, name, undo)
-      if (complaint !== undefined) return complaint
+      const violation = missing(history, read, members, name, undo)
+      if (violation !== undefined) return violation
     }
   }
   return undefined
@@ -73,7 +73,7 @@ function missing(
   members: ReadonlySet<string>,
   name: 'SADD' | 'SREM',
   undo: 'SADD' | 'SREM',
-): Complaint {
+): Violation {
   for (const change of history) {
     const member = change.words[2]!
     const isKnown = change.words[0] === name && change.outcome === 'done'
@@ -93,7 +93,7 @@ function missing(
 }
 
 /** No value is read after a removal that began after the value was written. Values are written once. */
-export function nothingComesBack(history: readonly Operation[]): Complaint {
+export function nothingComesBack(history: readonly Operation[]): Violation {
   const removals = history.filter(({ outcome, words }) => words[0] === 'DEL' && outcome === 'done')
   for (const read of history) {
     if (read.outcome !== 'done' || !read.isOrdered || read.words[0] !== 'GET') continue
@@ -111,7 +111,7 @@ export function nothingComesBack(history: readonly Operation[]): Complaint {
 /**
  * No read misses an earlier write, or a value that an earlier read returned. Values are written once and not removed.
  */
-export function readsAreCurrent(history: readonly Operation[]): Complaint {
+export function readsAreCurrent(history: readonly Operation[]): Violation {
   const writes = history.filter(({ outcome, words }) => words[0] === 'SET' && outcome === 'done')
   const endsMs = new Map(writes.map(({ returnedMs, words }) => [words[2]!, returnedMs]))
   for (const read of history) {
@@ -131,7 +131,7 @@ export function readsAreCurrent(history: readonly Operation[]): Complaint {
 }
 
 /** The checks for each type of key, by the first letter of its name. */
-export const BOUNDS: Readonly<Record<string, readonly ((history: readonly Operation[]) => Complaint)[]>> = {
+export const BOUNDS: Readonly<Record<string, readonly ((history: readonly Operation[]) => Violation)[]>> = {
   r: [readsAreCurrent],
   d: [nothingComesBack],
   m: [nothingComesBack],

@@ -11,7 +11,7 @@ const CHAOS_MS = 30_000
 function runWith(kinds: readonly TroubleKind[]): (seed: number) => void {
   return (seed) => {
     const report = runData({ seed, chaosMs: CHAOS_MS, kinds })
-    if (report.complaints.length > 0) assert.fail(story(report))
+    if (report.violations.length > 0) assert.fail(story(report))
   }
 }
 

@@ -147,7 +147,7 @@ export class DataClient {
       if (!this.#isGreeted) {
         this.#isGreeted = true
         if (reply.type === 'error') this.defects.push(new Error(`greeted with ${reply.value as string}`))
-        this.#after(this.#thinkMs(), () => this.#ask())
+        this.#after(this.#thinkMs(), () => this.#request())
         continue
       }
       const operation = this.#waiting.shift()
@@ -157,7 +157,7 @@ export class DataClient {
       } catch (error) {
         this.defects.push(error)
       }
-      if (this.#waiting.length === 0) this.#after(this.#thinkMs(), () => this.#ask())
+      if (this.#waiting.length === 0) this.#after(this.#thinkMs(), () => this.#request())
     }
   }
 
@@ -171,7 +171,7 @@ export class DataClient {
     }
   }
 
-  #ask(): void {
+  #request(): void {
     // Requests of a connection that has ended are sent on the next one, once its consistency levels are set.
     if (this.isStopped || !this.#isGreeted || this.#wire === undefined || this.#waiting.length > 0) return
     const { rng } = this.#life

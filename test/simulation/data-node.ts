@@ -113,7 +113,7 @@ export class DataNode {
           this.#spokenMs = 0
         },
         awakeMs: () => this.#spokenMs,
-        tell: (orders) => {
+        configure: (orders) => {
           this.#orders = orders
         },
       },
@@ -200,7 +200,7 @@ function configOf(directives: Readonly<Record<string, string>>): Config {
 function tightenFlow({ forwards, routing }: MeshNode): void {
   const replies = { replyBytes: 8, answerBytes: 16, longBytes: 4 }
   routing.requests.backlog.limits = { ...replies, runMs: 20, queuedBytes: 1e6, heldBytes: 64, restMs: 5000 }
-  const pieces = { totalBytes: 64, pieceBytesMin: 8, pieceBytesMax: 16, askedCountMax: 2 }
+  const pieces = { totalBytes: 64, pieceBytesMin: 8, pieceBytesMax: 16, pendingMax: 2 }
   forwards.fetcher.limits = { ...pieces, unsentBytes: 64, waitingBytes: 64 }
   forwards.flow.limits = { totalBytes: 2000, clientBytes: 500, startBytes: 500, longBytes: 40 }
 }

@@ -11,7 +11,7 @@ export const HEAD =
 
 export function lineOfRun(run: RunReport): string {
   const { calmMs, equalMs, failed, happenings, open, operations, undecided, virtualMs } = run
-  const verdict = run.complaints.length > 0 ? 'FAILED' : 'kept'
+  const outcome = run.violations.length > 0 ? 'FAILED' : 'kept'
   return [
     String(run.seed).padEnd(9),
     `${run.size}/${run.replicationFactor}`.padEnd(13),
@@ -20,14 +20,14 @@ export function lineOfRun(run: RunReport): string {
     secondsOf(equalMs).padEnd(12),
     secondsOf(virtualMs).padEnd(10),
     String(happenings).padEnd(11),
-    undecided.length === 0 ? verdict : `${verdict}, not decided for ${undecided.join(' ')}`,
+    undecided.length === 0 ? outcome : `${outcome}, not decided for ${undecided.join(' ')}`,
   ].join(' ')
 }
 
 /** The errors, the faults, and the whole history of the keys concerned. */
 export function story(run: RunReport): string {
-  const keys = new Set(run.complaints.map((complaint) => complaint.split(':', 1)[0]!))
-  const parts = [`seed ${run.seed}`, ...run.complaints, '', 'troubles', ...run.troubles]
+  const keys = new Set(run.violations.map((violation) => violation.split(':', 1)[0]!))
+  const parts = [`seed ${run.seed}`, ...run.violations, '', 'troubles', ...run.troubles]
   for (const key of keys) {
     const history = run.history.filter((operation) => operation.key === key)
     if (history.length > 0) parts.push('', `history of ${key}`, ...history.map(lineOf))
@@ -54,7 +54,7 @@ export function summaryOf(runs: readonly RunReport[], elapsedMs: number): Summar
   const operations = sum((run) => run.operations)
   return {
     runs: runs.length,
-    failedSeeds: runs.filter(({ complaints }) => complaints.length > 0).map(({ seed }) => seed),
+    failedSeeds: runs.filter(({ violations }) => violations.length > 0).map(({ seed }) => seed),
     operations,
     openShare: sum(({ open }) => open) / operations,
     failedShare: sum(({ failed }) => failed) / operations,
@@ -82,9 +82,9 @@ export function mergedSummary(parts: readonly Summary[]): Summary {
 /** The same as one line for readers. */
 export function sentenceOf(summary: Summary, first: number): string {
   const { failedSeeds, failedShare, openShare, operations, runs } = summary
-  const verdict = failedSeeds.length === 0 ? 'all promises kept' : `FAILED: ${failedSeeds.join(' ')}`
+  const outcome = failedSeeds.length === 0 ? 'all promises kept' : `FAILED: ${failedSeeds.join(' ')}`
   const shares = `${(failedShare * 100).toFixed(1)} % refused, ${(openShare * 100).toFixed(1)} % left open`
-  return `seeds ${first} to ${first + runs - 1}: ${operations} operations, ${shares}; ${verdict}`
+  return `seeds ${first} to ${first + runs - 1}: ${operations} operations, ${shares}; ${outcome}`
 }
 
 function secondsOf(ms: number): string {

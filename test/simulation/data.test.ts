@@ -14,7 +14,7 @@ const SEEDS_FIXED = firstSeeds(sized(8, 200))
 
 function run(seed: number): void {
   const report = runData({ seed })
-  if (report.complaints.length > 0) assert.fail(story(report))
+  if (report.violations.length > 0) assert.fail(story(report))
 }
 
 test('one seed is one run', () => {

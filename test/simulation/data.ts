@@ -52,7 +52,7 @@ export interface RunReport {
   readonly undecided: readonly string[]
   readonly trace: number
   /** Broken promises, one sentence each. */
-  readonly complaints: readonly string[]
+  readonly violations: readonly string[]
   readonly troubles: readonly string[]
   readonly history: readonly Operation[]
 }
@@ -77,7 +77,7 @@ class DataRun {
   readonly #options: RunOptions
   readonly #history: Operation[] = []
   readonly #clients: DataClient[] = []
-  readonly #complaints: string[] = []
+  readonly #violations: string[] = []
   readonly #undecided: string[] = []
   #troubles: Troubles | Scripted | undefined
   readonly #workload: Workload
@@ -106,9 +106,9 @@ class DataRun {
   run(): RunReport {
     if (this.#awaits('the mesh forms', FORM_MS, () => this.mesh.isCalm)) this.#chaos()
     for (const fault of [...this.mesh.faults, ...this.#edges.faults])
-      this.#complain(`a node threw ${describe(fault)}`)
+      this.#addViolation(`a node threw ${describe(fault)}`)
     for (const { defects, name } of this.#clients) {
-      for (const defect of defects) this.#complain(`${name}: ${describe(defect)}`)
+      for (const defect of defects) this.#addViolation(`${name}: ${describe(defect)}`)
     }
     return this.#report()
   }
@@ -117,18 +117,18 @@ class DataRun {
     return this.mesh.world
   }
 
-  #complain(text: string): void {
-    this.#complaints.push(text)
+  #addViolation(text: string): void {
+    this.#violations.push(text)
   }
 
   #awaits(what: string, limitMs: number, isSo: () => boolean): boolean {
     if (this.#world.runUntil(isSo, limitMs, STEP_MS)) return true
-    this.#complain(`not within ${limitMs / 1000} s: ${what}: ${this.mesh.describe()}`)
+    this.#addViolation(`not within ${limitMs / 1000} s: ${what}: ${this.mesh.describe()}`)
     return false
   }
 
   #chaos(): void {
-    this.#askAt(this.mesh.up.slice(0, 1), 'writer', this.#workload.firstRequests)
+    this.#requestAt(this.mesh.up.slice(0, 1), 'writer', this.#workload.firstRequests)
     this.#workload.watch?.(this.mesh)
     this.#addClients()
     const { kinds, pace, scenario } = this.#options
@@ -142,7 +142,7 @@ class DataRun {
       this.#world.runFor(Math.min(STEP_MS, endMs - this.#world.nowMs))
       this.#edges.trouble()
       const { rivals } = this.mesh
-      if (rivals !== undefined) this.#complain(`${rivals} have buried each other and both go on`)
+      if (rivals !== undefined) this.#addViolation(`${rivals} have buried each other and both go on`)
     }
     troubles.end()
     this.#edges.thaw()
@@ -173,22 +173,23 @@ class DataRun {
     if (!isCalm) return
     const late = this.#history.filter(({ invokedMs }) => invokedMs > silentFromMs - AFTER_MS / 2)
     for (const operation of late) {
-      if (operation.outcome !== 'done') this.#complain(`not done though all is calm: ${lineOf(operation)}`)
+      if (operation.outcome !== 'done')
+        this.#addViolation(`not done though all is calm: ${lineOf(operation)}`)
     }
     const startMs = this.#world.nowMs
     const isEqual = (): boolean => this.mesh.slotsThatDiffer().length === 0
     if (!this.#world.runUntil(isEqual, EQUAL_MS, 1000)) {
       const slots = this.mesh.slotsThatDiffer()
-      this.#complain(
+      this.#addViolation(
         `after ${EQUAL_MS / 1000} s owners still differ in slots ${slots.slice(0, 10).join(' ')}`,
       )
     }
     this.#equalMs = this.#world.nowMs - startMs
-    this.#askAt([...this.mesh.up, ...this.#edges.nodes], 'reader', this.#workload.lastRequests)
+    this.#requestAt([...this.mesh.up, ...this.#edges.nodes], 'reader', this.#workload.lastRequests)
   }
 
   /** Sends the requests through each of the nodes, and waits for the replies. */
-  #askAt(nodes: readonly DataNode[], role: string, requests: readonly Request[]): void {
+  #requestAt(nodes: readonly DataNode[], role: string, requests: readonly Request[]): void {
     if (requests.length === 0) return
     const clients = nodes.map(({ address, name }) => {
       let at = 0
@@ -222,8 +223,8 @@ class DataRun {
   }
 
   #judge(): void {
-    const { complaints, undecided } = this.#workload.judge(this.#history)
-    this.#complaints.push(...complaints)
+    const { violations, undecided } = this.#workload.judge(this.#history)
+    this.#violations.push(...violations)
     this.#undecided.push(...undecided)
   }
 
@@ -246,7 +247,7 @@ class DataRun {
       removals: this.mesh.up.reduce((sum, { mesh }) => sum + mesh.members.counters.removed, 0),
       undecided: this.#undecided,
       trace: this.#world.traceHash,
-      complaints: this.#complaints,
+      violations: this.#violations,
       troubles: [...(areDatagramsBlocked ? ['0 datagrams are blocked'] : []), ...(this.#troubles?.log ?? [])],
       history: this.#history,
     }

@@ -68,7 +68,7 @@ function sceneOf(edgeCount: number, size = 3) {
 seeded('histories through edge nodes keep all promises under every trouble', [1, 2, 3, 4, 5, 6], (seed) => {
   const kinds = [CHANGES, HELD_UP, LOST_FRAMES][seed % 3]!
   const report = runData({ seed, kinds, edgeCount: 4, isTogether: seed % 5 === 0 })
-  if (report.complaints.length > 0) assert.fail(story(report))
+  if (report.violations.length > 0) assert.fail(story(report))
   assert.ok(report.history.some(({ client, outcome }) => client.startsWith('edge') && outcome === 'done'))
 })
 

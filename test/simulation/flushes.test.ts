@@ -23,12 +23,12 @@ seeded('nor when the clock of one node is ahead', SEEDS, run(30))
 seeded('nor when it is behind by seconds', SEEDS, run(-3000))
 
 function operation(atMs: number, words: readonly string[], type: ReplyType, value = ''): Operation {
-  const asked: Operation = {
+  const base: Operation = {
     ...{ client: 'c', node: 'n', words, key: words[1]!, isWrite: true, isOrdered: true },
     ...{ invokedMs: atMs, returnedMs: Number.POSITIVE_INFINITY, outcome: 'open', reply: undefined },
   }
-  conclude(asked, { type, value }, atMs + 1)
-  return asked
+  conclude(base, { type, value }, atMs + 1)
+  return base
 }
 
 const SET = operation(0, ['SET', 'k', 'x'], 'status')
@@ -42,11 +42,11 @@ test('the checker detects a key that survived a flush, a lost key, and a counter
     FLUSH,
     operation(20, ['INCR', 'c'], 'integer', '2'),
   ]
-  for (const [history, complaint] of [
+  for (const [history, violation] of [
     [spared, /^older than a flush: /],
     [lost, /^lost: /],
     [remembered, /^too much: /],
   ] as const)
-    assert.match(judgeFlushes(history).join(), complaint)
+    assert.match(judgeFlushes(history).join(), violation)
   assert.deepEqual(judgeFlushes([SET, FLUSH, operation(20, ['GET', 'k'], 'nil')]), [])
 })

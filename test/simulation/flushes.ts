@@ -34,9 +34,9 @@ export function runFlushes(seed: number, offsetMs: number): readonly string[] {
   const mesh = new DataMesh({ seed, size: SIZE, replicationFactor: SIZE, areDatagramsBlocked: false })
   const { addresses, wires, world } = mesh
   const history: Operation[] = []
-  const complaints: string[] = []
+  const violations: string[] = []
   const until = (what: string, isSo: () => boolean): void => {
-    if (!world.runUntil(isSo, LIMIT_MS, 1)) complaints.push(`not within ${LIMIT_MS / 1000} s: ${what}`)
+    if (!world.runUntil(isSo, LIMIT_MS, 1)) violations.push(`not within ${LIMIT_MS / 1000} s: ${what}`)
   }
   const addClient = (name: string, node: number, thinkMsMax: number, next: (turn: number) => Words) => {
     let turn = 0
@@ -69,9 +69,9 @@ export function runFlushes(seed: number, offsetMs: number): readonly string[] {
   until('all writers are answered', () => writers.every(({ isDone }) => isDone))
   world.runFor(QUIET_MS)
   const differing = mesh.slotsThatDiffer()
-  if (differing.length > 0) complaints.push(`the owners of ${differing.length} slots do not hold the same`)
+  if (differing.length > 0) violations.push(`the owners of ${differing.length} slots do not hold the same`)
   const defects = [...mesh.faults, ...[flusher, ...writers].flatMap((client) => client.defects)]
-  return [...complaints, ...defects.map(String), ...judgeFlushes(history)]
+  return [...violations, ...defects.map(String), ...judgeFlushes(history)]
 }
 
 /** The errors in the replies. */
@@ -79,14 +79,14 @@ export function judgeFlushes(history: readonly Operation[]): readonly string[] {
   const flushes = history.filter(({ words }) => words[0] === 'FLUSHALL')
   const flushedBetween = (afterMs: number, beforeMs: number): Operation | undefined =>
     flushes.find(({ invokedMs, returnedMs }) => invokedMs > afterMs && returnedMs < beforeMs)
-  const complaints: string[] = []
+  const violations: string[] = []
   const written = new Map<string, Operation>()
   const counted: Operation[] = []
   for (const operation of history) {
     const { invokedMs, key, outcome, reply, returnedMs, words } = operation
-    const tell = (what: string): void => void complaints.push(`${what}: ${lineOf(operation)}`)
-    if (outcome !== 'done') tell('no good answer')
-    else if (returnedMs - invokedMs > WAYS_MAX * LAN_HABITS.latencyMsMax) tell('late')
+    const violate = (what: string): void => void violations.push(`${what}: ${lineOf(operation)}`)
+    if (outcome !== 'done') violate('no good answer')
+    else if (returnedMs - invokedMs > WAYS_MAX * LAN_HABITS.latencyMsMax) violate('late')
     if (words[0] === 'SET') written.set(key, operation)
     if (words[0] === 'INCR') counted.push(operation)
     if (words[0] !== 'GET' || outcome !== 'done') continue
@@ -95,14 +95,14 @@ export function judgeFlushes(history: readonly Operation[]): readonly string[] {
       (flush) => flush.returnedMs > set.invokedMs && flush.invokedMs < returnedMs,
     )
     const isThere = reply!.type !== 'nil'
-    if (!isThere && !mayBeGone) tell('lost')
-    if (isThere && flushedBetween(set.returnedMs, invokedMs)) tell('older than a flush')
+    if (!isThere && !mayBeGone) violate('lost')
+    if (isThere && flushedBetween(set.returnedMs, invokedMs)) violate('older than a flush')
   }
   for (const operation of counted) {
     // An increment that had its reply before a flush began, which ended before this read began, must not be in the
     // sum.
     const since = counted.filter((other) => !flushedBetween(other.returnedMs, operation.invokedMs))
-    if (Number(operation.reply?.value) > since.length) complaints.push(`too much: ${lineOf(operation)}`)
+    if (Number(operation.reply?.value) > since.length) violations.push(`too much: ${lineOf(operation)}`)
   }
-  return complaints
+  return violations
 }

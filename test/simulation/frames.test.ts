@@ -12,7 +12,7 @@ const SEEDS = firstSeeds(sized(2, 20))
 function runWith(kinds: readonly TroubleKind[]): (seed: number) => void {
   return (seed) => {
     const report = runData({ seed, kinds })
-    if (report.complaints.length > 0) assert.fail(story(report))
+    if (report.violations.length > 0) assert.fail(story(report))
     if (kinds.length === 1) {
       const { failed, open, operations } = report
       assert.ok(failed + open <= operations / 50, `${failed} refused, ${open} left open of ${operations}`)

@@ -16,7 +16,7 @@ const SEEDS = [3]
 function run(seed: number): void {
   const trouble = { kinds: ['split'] as const, pace: LASTING, chaosMs: CHAOS_MS }
   const report = runData({ seed, size: 5, replicationFactor: 3, ...trouble })
-  if (report.complaints.length > 0) assert.fail(story(report))
+  if (report.violations.length > 0) assert.fail(story(report))
 }
 
 seeded('three copies in five nodes: whoever is given up, all promises are kept', SEEDS, run)

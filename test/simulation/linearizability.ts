@@ -19,10 +19,10 @@ export interface Model {
   isIdle?(operation: Operation, all: readonly Operation[]): boolean
 }
 
-export type Verdict = 'linearizable' | 'impossible' | 'undecided'
+export type Result = 'linearizable' | 'impossible' | 'undecided'
 
 export interface Judgement {
-  readonly verdict: Verdict
+  readonly result: Result
   readonly steps: number
   /** The operation that fits nowhere: the first to end among those missing in the longest order found. */
   readonly stuckAt: Operation | undefined
@@ -54,10 +54,10 @@ class Search {
 
   constructor(model: Model, operations: readonly Operation[]) {
     this.#model = model
-    const told = operations.filter(({ outcome }) => outcome !== 'failed')
+    const relevant = operations.filter(({ outcome }) => outcome !== 'failed')
     const isKept = (one: Operation): boolean => one.outcome === 'done' || (one.isWrite && !isIdle(one))
-    const isIdle = (one: Operation): boolean => model.isIdle?.(one, told) ?? false
-    this.#all = told.filter(isKept).sort((a, b) => a.invokedMs - b.invokedMs)
+    const isIdle = (one: Operation): boolean => model.isIdle?.(one, relevant) ?? false
+    this.#all = relevant.filter(isKept).sort((a, b) => a.invokedMs - b.invokedMs)
     this.#isDone = new Uint8Array(this.#all.length)
     this.#kinds = this.#all.map(({ outcome, words }) => (outcome === 'open' ? words.join(' ') : ''))
     this.#closedLeft = this.#all.filter(({ outcome }) => outcome === 'done').length
@@ -69,8 +69,8 @@ class Search {
     const stack: Frame[] = [this.#frame(this.#model.initial, -1)]
     while (stack.length > 0) {
       const top = stack.at(-1)!
-      if (this.#closedLeft === 0) return { verdict: 'linearizable', steps, stuckAt: undefined }
-      if (steps++ > stepsMax) return { verdict: 'undecided', steps, stuckAt: this.#stuckAt }
+      if (this.#closedLeft === 0) return { result: 'linearizable', steps, stuckAt: undefined }
+      if (steps++ > stepsMax) return { result: 'undecided', steps, stuckAt: this.#stuckAt }
       if (top.next === top.choices.length) {
         stack.pop()
         if (top.taken >= 0) this.#undo(top.taken)
@@ -83,7 +83,7 @@ class Search {
       if (this.#isNew(state)) stack.push(this.#frame(state, choice))
       else this.#undo(choice)
     }
-    return { verdict: 'impossible', steps, stuckAt: this.#stuckAt }
+    return { result: 'impossible', steps, stuckAt: this.#stuckAt }
   }
 
   #do(at: number): void {

@@ -19,14 +19,14 @@ function follow(mesh: DataMesh, number: number, listed: () => readonly number[])
   const seeds = new SeedNames([`dns://${NAME}`], BUS_PORT, {
     monotonicMs: () => node.clock.monotonicMs(),
     after: (delayMs, run) => mesh.world.at(mesh.world.nowMs + delayMs, run),
-    resolve: (_name, answered) => {
+    resolve: (_name, callback) => {
       const found = listed().map((one) => `10.0.0.${one + 1}`)
-      mesh.world.at(mesh.world.nowMs + 5, () => answered(found))
+      mesh.world.at(mesh.world.nowMs + 5, () => callback(found))
     },
     onTrouble() {},
     onRelief() {},
   })
-  seeds.ask(() => {})
+  seeds.lookUp(() => {})
   seeds.follow(
     () => node.membership.life.swim.aliveCount,
     (addresses) => node.membership.useSeeds(addresses),
@@ -36,7 +36,7 @@ function follow(mesh: DataMesh, number: number, listed: () => readonly number[])
 /** Writes different keys at each node; returns the total number of keys. */
 function write(mesh: DataMesh): number {
   const clients = mesh.addresses.map((address, number) => {
-    let asked = 0
+    let requestCount = 0
     const history: Operation[] = []
     const client = new DataClient(mesh.world, mesh.wires, history, {
       name: `c${number}`,
@@ -45,11 +45,11 @@ function write(mesh: DataMesh): number {
       thinkMsMin: 1,
       thinkMsMax: 2,
       next: () => {
-        asked++
-        return ['SET', `key:${number}:${asked % KEYS_EACH}`, `value ${number}`]
+        requestCount++
+        return ['SET', `key:${number}:${requestCount % KEYS_EACH}`, `value ${number}`]
       },
     })
-    return { client, hasWritten: () => asked > KEYS_EACH * 2 }
+    return { client, hasWritten: () => requestCount > KEYS_EACH * 2 }
   })
   mesh.world.runUntil(() => clients.every(({ hasWritten }) => hasWritten()), 60_000)
   for (const { client } of clients) client.isStopped = true

@@ -23,7 +23,7 @@ seeded('messages to a member arrive whole and in order, whatever is lost', [1, 2
   const mesh = formed(seed, 3, { membershipOf, links: { lossRate: 0.2, duplicateRate: 0.1 } })
   for (let at = 0; at < 100; at++) {
     const payload = at === 50 ? Buffer.alloc(200_000, 'x') : Buffer.from(`message ${at}`)
-    assert.equal(mesh.at(0).tell(idOf(2), '/inbox', 'text', payload, '/outbox'), true)
+    assert.equal(mesh.at(0).send(idOf(2), '/inbox', 'text', payload, '/outbox'), true)
     // The caller may reuse the payload.
     payload.fill(0)
   }
@@ -34,17 +34,17 @@ seeded('messages to a member arrive whole and in order, whatever is lost', [1, 2
     assert.equal(textOf(payload), at === 50 ? 'x'.repeat(200_000) : `message ${at}`)
   }
   assert.equal(sinks[1]!.messages.length, 0)
-  assert.equal(mesh.at(2).counters.tellsReceived, 100)
+  assert.equal(mesh.at(2).counters.userReceived, 100)
 })
 
 seeded('a message nobody can be sent is refused and counted', [1], (seed) => {
   const mesh = formed(seed, 2)
   const one = mesh.at(0)
-  assert.equal(one.tell('nobody', '/inbox', '', Buffer.from('x')), false)
-  assert.equal(one.tell(idOf(1), 'two words', '', Buffer.from('x')), false)
-  assert.equal(one.tell(idOf(1), '/inbox', '', Buffer.alloc(4 * 1024 * 1024 + 1)), false)
-  assert.equal(one.counters.tellsRefused, 3)
-  assert.equal(one.counters.tells, 0)
+  assert.equal(one.send('nobody', '/inbox', '', Buffer.from('x')), false)
+  assert.equal(one.send(idOf(1), 'two words', '', Buffer.from('x')), false)
+  assert.equal(one.send(idOf(1), '/inbox', '', Buffer.alloc(4 * 1024 * 1024 + 1)), false)
+  assert.equal(one.counters.userRefused, 3)
+  assert.equal(one.counters.userSent, 0)
 })
 
 seeded('keys are rotated - install, use, remove - while the mesh goes on without a doubt', [1, 2], (seed) => {

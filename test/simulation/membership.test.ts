@@ -276,7 +276,7 @@ seeded('a node that must not join again stops sending when the mesh has removed 
   const sent = mesh.world.counters(addressOf(3)).datagramsSent
   mesh.world.runFor(60_000)
   assert.equal(mesh.world.counters(addressOf(3)).datagramsSent, sent)
-  assert.equal(mesh.at(3).tell(idOf(1), 'a', '', new Uint8Array(0)), false)
+  assert.equal(mesh.at(3).send(idOf(1), 'a', '', new Uint8Array(0)), false)
   assert.equal(mesh.isWhole, true)
 })
 

@@ -12,7 +12,7 @@ import type { Model } from './linearizability.ts'
 const NONE = ''
 
 /** The text of a reply; undefined if there was none. A missing key reads as the empty text. */
-function told(reply: Reply | undefined): string | undefined {
+function resultOf(reply: Reply | undefined): string | undefined {
   if (reply === undefined || reply.type === 'error') return undefined
   if (reply.type === 'nil' || reply.type === 'null') return NONE
   if (typeof reply.value === 'string') return reply.value
@@ -21,7 +21,7 @@ function told(reply: Reply | undefined): string | undefined {
 }
 
 function fits(operation: Operation, expected: string): boolean {
-  return operation.outcome === 'open' || told(operation.reply) === expected
+  return operation.outcome === 'open' || resultOf(operation.reply) === expected
 }
 
 function removed(state: string, operation: Operation): string | undefined {
@@ -45,7 +45,7 @@ export const register: Model = {
   // visible.
   isIdle(operation, all) {
     if (operation.words[0] !== 'SET' || all.some(({ words }) => words[0] === 'DEL')) return false
-    return !all.some(({ reply, words }) => words[0] === 'GET' && told(reply) === operation.words[2])
+    return !all.some(({ reply, words }) => words[0] === 'GET' && resultOf(reply) === operation.words[2])
   },
 }
 

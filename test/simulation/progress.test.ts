@@ -11,15 +11,15 @@ const PIPELINES = [1, 4]
 
 for (const [name, load] of Object.entries(HOT_LOADS)) {
   seeded(`sixty clients of one key are served in time and without needless work: ${name}`, [1, 2], (seed) => {
-    const complaints = PIPELINES.flatMap((pipeline) =>
-      runHotKey(seed, load, pipeline).complaints.map((complaint) => `${pipeline} at once: ${complaint}`),
+    const violations = PIPELINES.flatMap((pipeline) =>
+      runHotKey(seed, load, pipeline).violations.map((violation) => `${pipeline} at once: ${violation}`),
     )
-    assert.deepEqual(complaints, [])
+    assert.deepEqual(violations, [])
   })
 }
 
 function join(seed: number): void {
-  assert.deepEqual(runJoin(seed).complaints, [])
+  assert.deepEqual(runJoin(seed).violations, [])
 }
 
 seeded('nobody gets an error while slots change hands, at first and when a fourth node joins', [1, 2], join)

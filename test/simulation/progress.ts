@@ -15,12 +15,12 @@
  */
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { LAN_HABITS } from '../support/simulated-network.ts'
+import { checkHistory } from './check-history.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import { lineOf, type Operation } from './history.ts'
 import { HOT_LOADS, type HotLoad } from './hot-loads.ts'
-import { verdictsOn } from './verdicts.ts'
 
 const WAYS_MAX = 10
 const FRAMES_MAX = 6
@@ -46,7 +46,7 @@ export interface ProgressReport {
   readonly bytes: number
   /** Keys whose history was too complex to be checked. */
   readonly undecided: readonly string[]
-  readonly complaints: readonly string[]
+  readonly violations: readonly string[]
 }
 
 /** One key of a calm mesh. `pipeline`: the number of requests that each client sends at once. */
@@ -69,7 +69,7 @@ export function runHotKey(seed: number, load: HotLoad, pipeline: number): Progre
   ] as const
   const broken = bounds.filter(([value, most]) => value > most)
   const sentences = broken.map(([value, most, what]) => `${value.toFixed(1)} ${what}: ${most} are enough`)
-  return { ...report, complaints: [...report.complaints, ...sentences] }
+  return { ...report, violations: [...report.violations, ...sentences] }
 }
 
 /** All workloads at once, from the moment three nodes are ready until a fourth has joined and has its slots. */
@@ -91,7 +91,7 @@ export function runJoin(seed: number): ProgressReport {
   run.awaitClients()
   const report = run.end()
   if (primaries().some((id, at) => id !== primariesBefore[at])) return report
-  return { ...report, complaints: [...report.complaints, 'no key has changed hands: this run shows nothing'] }
+  return { ...report, violations: [...report.violations, 'no key has changed hands: this run shows nothing'] }
 }
 
 interface Habits {
@@ -103,7 +103,7 @@ class ProgressRun {
   readonly mesh: DataMesh
   readonly #history: Operation[] = []
   readonly #clients: DataClient[] = []
-  readonly #complaints: string[] = []
+  readonly #violations: string[] = []
   #begun = { operations: 0, frames: 0, bytes: 0 }
 
   constructor(seed: number) {
@@ -112,7 +112,7 @@ class ProgressRun {
 
   await(what: string, isSo: () => boolean, everyMs = 100): void {
     if (this.mesh.world.runUntil(isSo, LIMIT_MS, everyMs)) return
-    this.#complaints.push(`not within ${LIMIT_MS / 1000} s: ${what}: ${this.mesh.describe()}`)
+    this.#violations.push(`not within ${LIMIT_MS / 1000} s: ${what}: ${this.mesh.describe()}`)
   }
 
   /** The clients share the workloads and the nodes. */
@@ -182,7 +182,7 @@ class ProgressRun {
         if (errors[word] === 1) failures.push(`the first ${word}: ${lineOf(operation)}`)
       }
     }
-    const { complaints, undecided } = verdictsOn(this.#history)
+    const { violations, undecided } = checkHistory(this.#history)
     return {
       seed: this.mesh.options.seed,
       operations,
@@ -191,13 +191,13 @@ class ProgressRun {
       frames: (ended.frames - begun.frames) / operations,
       bytes: (ended.bytes - begun.bytes) / operations,
       undecided,
-      complaints: [
-        ...this.#complaints,
+      violations: [
+        ...this.#violations,
         ...this.mesh.faults.map((fault) => `a node threw ${fault}`),
         ...this.#clients.flatMap(({ defects, name }) => defects.map((defect) => `${name}: ${defect}`)),
         ...Object.entries(errors).map(([word, count]) => `${count} of ${operations} operations: ${word}`),
         ...failures,
-        ...complaints,
+        ...violations,
       ],
     }
   }

@@ -189,8 +189,8 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       ...(kinds === undefined ? {} : { kinds }),
       ...(copies === undefined ? {} : { replicationFactor: Number(copies) }),
     })
-    if (!values.brief || report.complaints.length > 0) print(json ? recordOf(report) : lineOfRun(report))
-    if (!json && report.complaints.length > 0) print(story(report))
+    if (!values.brief || report.violations.length > 0) print(json ? recordOf(report) : lineOfRun(report))
+    if (!json && report.violations.length > 0) print(story(report))
     runs.push({ ...report, history: [] })
   }
   const summary = summaryOf(runs, performance.now() - startMs)
@@ -201,17 +201,17 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
 
 /** Returns the text after the table. */
 function printProgress(workload: string, atOnce: string, report: ProgressReport): string[] {
-  const { bytes, complaints, errors, frames, operations, seed, slowestMs, undecided } = report
+  const { bytes, violations, errors, frames, operations, seed, slowestMs, undecided } = report
   const failures = Object.entries(errors).map(([word, count]) => `${count} ${word}`)
-  const verdict = complaints.length > 0 ? 'FAILED' : 'kept'
+  const outcome = violations.length > 0 ? 'FAILED' : 'kept'
   print(
     row(
       ...[seed, workload, atOnce, operations, failures.join(', ') || 'none', slowestMs.toFixed(1)],
       ...[frames.toFixed(1), bytes.toFixed(0)],
-      undecided.length === 0 ? verdict : `${verdict}, not decided for ${undecided.join(' ')}`,
+      undecided.length === 0 ? outcome : `${outcome}, not decided for ${undecided.join(' ')}`,
     ),
   )
-  return complaints.map((complaint) => `seed ${seed}, ${workload}, ${atOnce} at once: ${complaint}`)
+  return violations.map((violation) => `seed ${seed}, ${workload}, ${atOnce} at once: ${violation}`)
 }
 
 function runProgressMany(args: readonly string[]): void {
@@ -226,17 +226,17 @@ function runProgressMany(args: readonly string[]): void {
   const costs = ['slowest ms', 'frames each', 'bytes each']
   head('seed', 'workload', 'at once', 'operations', 'errors', ...costs, 'verdict')
   const first = Number(values.from)
-  const complaints: string[] = []
+  const violations: string[] = []
   for (let seed = first; seed < first + Number(values.seeds); seed++) {
     for (const [name, load] of Object.entries(HOT_LOADS)) {
       for (const pipeline of [1, 4]) {
-        complaints.push(...printProgress(name, String(pipeline), runHotKey(seed, load, pipeline)))
+        violations.push(...printProgress(name, String(pipeline), runHotKey(seed, load, pipeline)))
       }
     }
-    complaints.push(...printProgress('all of them while a fourth node joins', 'some', runJoin(seed)))
+    violations.push(...printProgress('all of them while a fourth node joins', 'some', runJoin(seed)))
   }
-  if (complaints.length === 0) return
-  print('', ...complaints)
+  if (violations.length === 0) return
+  print('', ...violations)
   process.exitCode = 1
 }
 

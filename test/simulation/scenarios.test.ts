@@ -13,7 +13,7 @@ for (const scenario of Object.keys(SCENARIOS) as Scenario[]) {
   test(`all promises are kept: ${scenario}`, () => {
     for (const seed of SEEDS) {
       const report = runData({ seed, ...staged(scenario) })
-      if (report.complaints.length > 0) assert.fail(story(report))
+      if (report.violations.length > 0) assert.fail(story(report))
       assert.ok(report.done > 50, `${report.done} operations`)
     }
   })

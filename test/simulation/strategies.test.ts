@@ -16,7 +16,7 @@ for (const strategy of NAMES) {
   seeded(`${strategy}: all promises are kept in a split that lasts`, [1], (seed) => {
     const trouble = { kinds: ['split'] as const, pace: LASTING, chaosMs: CHAOS_MS }
     const report = runData({ seed, size: 5, replicationFactor: 3, strategy, ...trouble })
-    if (report.complaints.length > 0) assert.fail(story(report))
+    if (report.violations.length > 0) assert.fail(story(report))
     assert.equal(report.removals > 0, strategy !== 'none', `${report.removals} removals`)
   })
 }

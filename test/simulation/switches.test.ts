@@ -25,7 +25,7 @@ function awaits(mesh: DataMesh, isSo: () => boolean, limitMs: number): void {
 }
 
 /** Reads or writes every key once, at the first node. */
-function ask(mesh: DataMesh, command: 'GET' | 'SET', name: string): readonly Operation[] {
+function request(mesh: DataMesh, command: 'GET' | 'SET', name: string): readonly Operation[] {
   const history: Operation[] = []
   const client: DataClient = new DataClient(mesh.world, mesh.wires, history, {
     name,
@@ -52,7 +52,7 @@ test('with hinted-handoff no there are no hints for an unreachable owner, and it
   const mesh = calmMesh({ 'evict-timeout': '600000', 'hinted-handoff': 'no', 'repair-interval': '0' })
   mesh.world.partition([mesh.addresses[2]!])
   mesh.world.runFor(15_000)
-  ask(mesh, 'SET', 'missed')
+  request(mesh, 'SET', 'missed')
   assert.ok(mesh.up.every(({ mesh: node }) => node.replication.hints.count === 0))
   mesh.world.heal()
   awaits(mesh, () => mesh.slotsThatDiffer().length === 0, 60_000)
@@ -61,7 +61,7 @@ test('with hinted-handoff no there are no hints for an unreachable owner, and it
 
 test('with repair no an owner does not get lost keys back until repair is switched on', () => {
   const mesh = calmMesh({ repair: 'no' })
-  ask(mesh, 'SET', 'kept')
+  request(mesh, 'SET', 'kept')
   awaits(mesh, () => mesh.slotsThatDiffer().length === 0, 60_000)
   const { space } = mesh.nodes[2]!.node
   const kept: number[] = []
@@ -76,15 +76,15 @@ test('with repair no an owner does not get lost keys back until repair is switch
 
 test('with rebalance no a joining node gets no slots until rebalance is on again, and all keys are served', () => {
   const mesh = calmMesh({ rebalance: 'no' })
-  ask(mesh, 'SET', 'value')
+  request(mesh, 'SET', 'value')
   const number = mesh.grow()
   mesh.world.runFor(30_000)
   const joined = mesh.nodes[number]!
   assert.equal(joined.mesh.placement.members.length, 4, 'it is a member')
   assert.equal(joined.mesh.isReady, false)
   assert.ok(joined.mesh.replication.recovery.missingCount > 0)
-  ask(mesh, 'GET', 'reader')
-  ask(mesh, 'SET', 'writer')
+  request(mesh, 'GET', 'reader')
+  request(mesh, 'SET', 'writer')
   set(mesh, 'rebalance', 'yes')
   awaits(mesh, () => mesh.isCalm && joined.mesh.replication.recovery.missingCount === 0, 60_000)
   assert.equal(joined.mesh.isReady, true)

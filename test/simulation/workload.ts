@@ -2,11 +2,12 @@
  * Workload: what the clients of a run of the data simulator ask, and how their replies are judged. The usual workload
  * writes and reads single keys.
  */
+
+import { checkHistory } from './check-history.ts'
 import type { ClientOptions } from './data-client.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { Operation } from './history.ts'
 import { readOf } from './models.ts'
-import { verdictsOn } from './verdicts.ts'
 
 export type Request = readonly string[]
 
@@ -19,7 +20,7 @@ export interface Workload {
   readonly lastRequests: readonly Request[]
   /** Called when the troubles begin. */
   watch?(mesh: DataMesh): void
-  judge(history: readonly Operation[]): { complaints: readonly string[]; undecided: readonly string[] }
+  judge(history: readonly Operation[]): { violations: readonly string[]; undecided: readonly string[] }
 }
 
 const KEYS = ['r1', 'r2', 'd1', 'm1', 'c1', 'c2', 's1', 's2', 'l1']
@@ -34,7 +35,7 @@ export class SingleKeys implements Workload {
   }))
   readonly firstRequests = []
   readonly lastRequests = KEYS.map(readOf)
-  readonly judge = verdictsOn
+  readonly judge = checkHistory
   #values = 0
 
   #request(draw: () => number): readonly string[] {

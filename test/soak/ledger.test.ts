@@ -21,7 +21,7 @@ class Desk {
     for (let tries = 0; tries < 1000; tries++) {
       const request = this.ledger.next(++this.nowMs)!
       if (wanted(request.operation.words)) return request
-      this.ledger.answered(request, REFUSED, this.nowMs)
+      this.ledger.onReply(request, REFUSED, this.nowMs)
     }
     throw new Error('it never asks for that')
   }
@@ -29,14 +29,14 @@ class Desk {
   /** Writes a value without an expiry; returns the value. */
   put(reply: Reply = OK): string {
     const request = this.want((words) => words[0] === 'SET' && words.length === 3)
-    this.ledger.answered(request, reply, ++this.nowMs)
+    this.ledger.onReply(request, reply, ++this.nowMs)
     return request.operation.words[2]!
   }
 
   get(reply: Reply): string[] {
     const request = this.want((words) => words[0] === 'GET')
-    this.ledger.answered(request, reply, ++this.nowMs)
-    return this.ledger.complaints
+    this.ledger.onReply(request, reply, ++this.nowMs)
+    return this.ledger.violations
   }
 }
 
@@ -62,7 +62,7 @@ test('a deleted key must not come back', () => {
   const desk = new Desk()
   const value = desk.put()
   const request = desk.want(([name]) => name === 'DEL')
-  desk.ledger.answered(request, { type: 'integer', value: '1' }, ++desk.nowMs)
+  desk.ledger.onReply(request, { type: 'integer', value: '1' }, ++desk.nowMs)
   assert.deepEqual(desk.get(NIL), [])
   desk.get(bulk(value))
   assert.deepEqual([desk.ledger.lostCount, desk.ledger.resurrectedCount], [0, 1])
@@ -83,16 +83,16 @@ test('after an unknown outcome a key may have either value, and no other', () =>
     const name = 'r:0'
     desk.nowMs += 60_000
     const request = desk.want((words) => words[0] === 'GET' && words[1] === name)
-    desk.ledger.answered(request, bulk(isDone ? after : before), ++desk.nowMs)
-    assert.deepEqual(desk.ledger.complaints, [])
+    desk.ledger.onReply(request, bulk(isDone ? after : before), ++desk.nowMs)
+    assert.deepEqual(desk.ledger.violations, [])
   }
   const desk = new Desk()
   desk.put()
   desk.put(UNKNOWN)
   desk.nowMs += 60_000
   const request = desk.want((words) => words[0] === 'GET' && words[1] === 'r:0')
-  desk.ledger.answered(request, NIL, ++desk.nowMs)
-  assert.equal(desk.ledger.complaints.length, 1)
+  desk.ledger.onReply(request, NIL, ++desk.nowMs)
+  assert.equal(desk.ledger.violations.length, 1)
 })
 
 test('a key with an expiry exists until then and disappears soon after', () => {
@@ -100,7 +100,7 @@ test('a key with an expiry exists until then and disappears soon after', () => {
     const desk = new Desk()
     const value = desk.put()
     const request = desk.want(([name]) => name === 'PEXPIRE')
-    desk.ledger.answered(request, { type: 'integer', value: '1' }, ++desk.nowMs)
+    desk.ledger.onReply(request, { type: 'integer', value: '1' }, ++desk.nowMs)
     return { desk, value, livesMs: Number(request.operation.words[2]) }
   }
   const early = ended()
@@ -120,20 +120,20 @@ test('a key with an expiry exists until then and disappears soon after', () => {
 test('an unexpected error counts as a failure', () => {
   const desk = new Desk()
   desk.get({ type: 'error', value: 'ERR something odd' })
-  assert.equal(desk.ledger.complaints.length, 1)
+  assert.equal(desk.ledger.violations.length, 1)
 })
 
 test('a key with an unknown outcome gets a last value with an expiry, and is dropped once that is confirmed', () => {
   for (const look of [REFUSED, UNKNOWN, NIL]) {
     const desk = new Desk()
     desk.put()
-    desk.ledger.answered(
+    desk.ledger.onReply(
       desk.want(([name]) => name === 'DEL'),
       UNKNOWN,
       ++desk.nowMs,
     )
     desk.nowMs += 60_000
-    desk.ledger.answered(
+    desk.ledger.onReply(
       desk.want(([name, key]) => name === 'GET' && key === 'r:0'),
       look,
       ++desk.nowMs,
@@ -142,15 +142,15 @@ test('a key with an unknown outcome gets a last value with an expiry, and is dro
       const request = desk.ledger.next(++desk.nowMs)!
       assert.deepEqual(request.operation.words.slice(0, 2), ['SET', 'r:0'])
       assert.equal(request.operation.words[3], 'PX')
-      desk.ledger.answered(request, farewell, ++desk.nowMs)
+      desk.ledger.onReply(request, farewell, ++desk.nowMs)
     }
     desk.nowMs += 60_000
     for (let i = 0; i < 100; i++) {
       const request = desk.ledger.next(++desk.nowMs)!
       assert.notEqual(request.operation.key, 'r:0')
-      desk.ledger.answered(request, REFUSED, desk.nowMs)
+      desk.ledger.onReply(request, REFUSED, desk.nowMs)
     }
-    assert.deepEqual(desk.ledger.complaints, [])
+    assert.deepEqual(desk.ledger.violations, [])
   }
 })
 
@@ -162,7 +162,7 @@ test('a key with an unknown outcome that was read with all others gets its last 
   for (let times = 0; times < 3; times++) {
     for (const request of ledger.readsOfAll(() => ++desk.nowMs)) {
       const isInDoubt = request.operation.key === 'r:0'
-      ledger.answered(request, isInDoubt ? bulk(before) : NIL, ++desk.nowMs)
+      ledger.onReply(request, isInDoubt ? bulk(before) : NIL, ++desk.nowMs)
     }
   }
   let farewells = 0
@@ -174,7 +174,7 @@ test('a key with an unknown outcome that was read with all others gets its last 
     if (isIts && request.operation.isWrite) assert.equal(looks, ++farewells)
     else if (isIts) looks++
     const reply = !isIts ? REFUSED : request.operation.isWrite ? OK : bulk(before)
-    ledger.answered(request, reply, ++desk.nowMs)
+    ledger.onReply(request, reply, ++desk.nowMs)
   }
-  assert.deepEqual([looks, farewells, ledger.complaints], [1, 1, []])
+  assert.deepEqual([looks, farewells, ledger.violations], [1, 1, []])
 })

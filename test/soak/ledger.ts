@@ -22,7 +22,7 @@ const DOUBTS_MAX = 20_000
 const FAREWELL_MS = 1000
 /** The key is no longer in use. */
 const GONE = -1
-const COMPLAINTS_MAX = 100
+const VIOLATIONS_MAX = 100
 const STORY_MAX = 8
 const SHOWN_MAX = 60
 const FAILURE_MAX = 80
@@ -65,7 +65,7 @@ export class Ledger {
   readonly failures = new Map<string, number>()
   /** Keys with an unknown outcome that were dropped without a read because there were too many. */
   unseenCount = 0
-  readonly complaints: string[] = []
+  readonly violations: string[] = []
   readonly #prng: Prng
   readonly #keys: Key[]
   readonly #unconfirmed: { key: Key; sinceMs: number }[] = []
@@ -119,13 +119,13 @@ export class Ledger {
     }
   }
 
-  answered({ key, operation }: Request, reply: Reply, nowMs: number): void {
+  onReply({ key, operation }: Request, reply: Reply, nowMs: number): void {
     key.isBusy = false
-    tell(key, operation, show(reply, SHOWN_MAX), nowMs)
+    record(key, operation, show(reply, SHOWN_MAX), nowMs)
     try {
       conclude(operation, reply, nowMs)
     } catch (error) {
-      this.#complain((error as Error).message)
+      this.#addViolation((error as Error).message)
       key.isOut = true
       return this.#doubt(key, key.states, nowMs)
     }
@@ -139,9 +139,9 @@ export class Ledger {
   }
 
   /** The connection is gone: the outcome stays unknown. */
-  unanswered({ key, operation }: Request, nowMs: number): void {
+  onNoReply({ key, operation }: Request, nowMs: number): void {
     key.isBusy = false
-    tell(key, operation, 'no answer', nowMs)
+    record(key, operation, 'no answer', nowMs)
     operation.outcome = 'open'
     this.openCount++
     this.#noteFailure('no answer')
@@ -182,7 +182,7 @@ export class Ledger {
       if (isAbsent && !operation.isWrite) this.resurrectedCount++
       else this.lostCount++
       const allowed = before.map((state) => (state === NONE ? 'nothing' : state.slice(0, SHOWN_MAX)))
-      this.#complain(`${key.name} holds none of ${allowed.join(' | ')}: ${key.story.join('; ')}`)
+      this.#addViolation(`${key.name} holds none of ${allowed.join(' | ')}: ${key.story.join('; ')}`)
       key.isOut = true
       return this.#doubt(key, key.states, nowMs)
     }
@@ -213,8 +213,8 @@ export class Ledger {
     if (known !== undefined || this.failures.size < FAILURES_MAX) this.failures.set(text, (known ?? 0) + 1)
   }
 
-  #complain(text: string): void {
-    if (this.complaints.length < COMPLAINTS_MAX) this.complaints.push(text)
+  #addViolation(text: string): void {
+    if (this.violations.length < VIOLATIONS_MAX) this.violations.push(text)
   }
 }
 
@@ -234,10 +234,10 @@ function fresh(letter: string, number: number, at: number): Key {
   }
 }
 
-function tell({ story }: Key, { invokedMs, words }: Operation, answer: string, nowMs: number): void {
+function record({ story }: Key, { invokedMs, words }: Operation, answer: string, nowMs: number): void {
   if (story.length === STORY_MAX) story.shift()
-  const asked = words.join(' ').slice(0, SHOWN_MAX)
-  story.push(`${invokedMs.toFixed(0)}-${nowMs.toFixed(0)} ${asked} -> ${answer}`)
+  const command = words.join(' ').slice(0, SHOWN_MAX)
+  story.push(`${invokedMs.toFixed(0)}-${nowMs.toFixed(0)} ${command} -> ${answer}`)
 }
 
 function forget(key: Key): void {
@@ -249,6 +249,6 @@ function forget(key: Key): void {
 /** PEXPIRE changes no value and returns whether the key existed. */
 function stateAfter(state: string, operation: Operation): string | undefined {
   if (operation.words[0] !== 'PEXPIRE') return modelOf(operation.key).step(state, operation)
-  const isTold = operation.outcome === 'done'
-  return isTold && operation.reply!.value !== (state === NONE ? '0' : '1') ? undefined : state
+  const isDone = operation.outcome === 'done'
+  return isDone && operation.reply!.value !== (state === NONE ? '0' : '1') ? undefined : state
 }

@@ -19,8 +19,8 @@ const LOOK_MS = 100
 
 export interface Waiting {
   readonly sentMs: number
-  answered(reply: Reply): void
-  unanswered(): void
+  onReply(reply: Reply): void
+  onNoReply(): void
 }
 
 export class Line {
@@ -77,12 +77,12 @@ export class Line {
     socket.on('data', (chunk: Buffer) => {
       parser.feed(chunk)
       for (let reply = parser.next(); reply !== undefined; reply = parser.next()) {
-        this.#waiting.shift()!.answered(reply)
+        this.#waiting.shift()!.onReply(reply)
       }
     })
     socket.once('close', () => {
       this.#isOpen = false
-      for (const waiting of this.#waiting.splice(0)) waiting.unanswered()
+      for (const waiting of this.#waiting.splice(0)) waiting.onNoReply()
       if (!this.#isOver) setTimeout(() => this.#isOver || this.#dial(), DIAL_MS)
     })
   }
@@ -91,11 +91,11 @@ export class Line {
     const socket = this.#socket!
     this.send(this.#greeting, {
       sentMs: performance.now(),
-      answered: ({ type }) => {
+      onReply: ({ type }) => {
         if (type === 'error') socket.destroy()
         else this.#isOpen = true
       },
-      unanswered: () => {},
+      onNoReply: () => {},
     })
   }
 }

@@ -6,16 +6,16 @@ import test from 'node:test'
 import { Phases } from './phases.ts'
 
 test('each phase gets the growth of the figures during that phase', () => {
-  const figures = { asked: 10, sent: 5 }
+  const figures = { requests: 10, sent: 5 }
   const phases = new Phases('calm', 1000, () => figures)
-  Object.assign(figures, { asked: 20, sent: 15 })
+  Object.assign(figures, { requests: 20, sent: 15 })
   phases.enter('kill', 3000)
-  figures.asked = 30
+  figures.requests = 30
   phases.enter('calm', 4000)
-  Object.assign(figures, { asked: 31, sent: 16 })
+  Object.assign(figures, { requests: 31, sent: 16 })
   phases.enter('over', 4500)
   assert.deepEqual(phases.all(), {
-    calm: { seconds: 2.5, figures: { asked: 11, sent: 11 } },
-    kill: { seconds: 1, figures: { asked: 10, sent: 0 } },
+    calm: { seconds: 2.5, figures: { requests: 11, sent: 11 } },
+    kill: { seconds: 1, figures: { requests: 10, sent: 0 } },
   })
 })

@@ -1,5 +1,5 @@
 /*
- * The verdict of a soak: each single violation makes it fail.
+ * The outcome of a soak: each single violation makes it fail.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -13,7 +13,7 @@ const GOOD: SoakReport = {
   sending: { sent: 950, unsentNoLine: 50, unsentNoKey: 0, unsentLate: 0 },
   ...{ wantedPerSecond: 5000, donePerSecond: 4500, failedShare: 0.05, clientCpuShare: 0.2 },
   ...{ failures: {}, failuresAtTheEnd: {}, phases: { calm: { seconds: 2, figures: { done: 900 } } } },
-  ...{ lost: 0, resurrected: 0, unread: 0, complaints: [], leftOver: [], largest: {} },
+  ...{ lost: 0, resurrected: 0, unread: 0, violations: [], leftOver: [], largest: {} },
   ...{ slopeMegabytesPerHour: 1.5, slopeError: 0.5, slopeOfAll: LEVEL, megabytes: NOTHING },
   slopes: { resident: LEVEL, anonymous: LEVEL, heap: LEVEL, external: LEVEL, store: LEVEL },
   ...{ residentMegabytesMax: 150, limits: { hints: { now: 10, most: 100, shed: 2 } } },
@@ -26,7 +26,7 @@ test('a soak passes if all replies were right, the load was reached, and nothing
 
 test('a soak fails for each single violation', () => {
   const bad: Partial<SoakReport>[] = [
-    { complaints: ['r:1 holds none of'] },
+    { violations: ['r:1 holds none of'] },
     { unread: 1 },
     { leftOver: ['node-1/7 hints 0 900'] },
     { slopeMegabytesPerHour: 2.1 },

@@ -1,6 +1,6 @@
 /*
  * Soak report: the figures, whether they are good enough, and one line for readers. The report contains everything
- * that the verdict is based on.
+ * that the outcome is based on.
  */
 import type { Phase } from './phases.ts'
 import { type Bounded, PARTS, type Part, type Slope } from './samples.ts'
@@ -54,7 +54,7 @@ export interface SoakReport {
   readonly largest: Readonly<Record<string, number>>
   /** Queues that were not back at their former length at the end: `node name before after`. */
   readonly leftOver: readonly string[]
-  readonly complaints: readonly string[]
+  readonly violations: readonly string[]
 }
 
 export function holds(report: SoakReport): boolean {
@@ -63,8 +63,8 @@ export function holds(report: SoakReport): boolean {
   const isBounded = Object.values(report.limits).every(({ most, now }) => now < most)
   const isLevel = slopeMegabytesPerHour < SLOPE_MEGABYTES_MAX && slopeError < SLOPE_ERROR_MEGABYTES_MAX
   const isSteady = report.minutes < SLOPE_MINUTES_MIN || isLevel
-  const isAsTold = report.complaints.length === 0 && report.unread === 0
-  return isAsTold && report.leftOver.length === 0 && isLoaded && isBounded && isSteady
+  const isCorrect = report.violations.length === 0 && report.unread === 0
+  return isCorrect && report.leftOver.length === 0 && isLoaded && isBounded && isSteady
 }
 
 export function lineOf(report: SoakReport): string {

@@ -26,7 +26,7 @@ const report = await soak({
   kinds: ALL_FAULTS.filter((kind) => wanted.includes(kind)),
   say: (line) => console.error(`${new Date().toISOString().slice(11, 19)} ${line}`),
 })
-for (const complaint of report.complaints) console.error(complaint)
+for (const violation of report.violations) console.error(violation)
 console.log(lineOf(report))
 console.log(JSON.stringify(report))
 process.exitCode = holds(report) ? 0 : 1

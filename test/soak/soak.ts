@@ -220,7 +220,7 @@ function reportOf(
     limits: Object.fromEntries(peaksOf(samples)),
     largest: Object.fromEntries(largestOf(samples)),
     failuresAtTheEnd: Object.fromEntries(ledger.failures),
-    complaints: ledger.complaints,
+    violations: ledger.violations,
   }
 }
 

@@ -84,16 +84,16 @@ export class Workload {
   async #readAllAt({ host, port }: Place): Promise<number> {
     const line = new Line(host, port, GREETING)
     const deadlineMs = performance.now() + FINAL_MS
-    let unasked = 0
+    let unsent = 0
     const now = (): number => performance.now()
     for (const request of this.ledger.readsOfAll(now)) {
       while (!line.isUsable && now() < deadlineMs) await pause(TURN_MS)
-      if (line.isUsable) this.#ask(line, request)
-      else unasked++
+      if (line.isUsable) this.#request(line, request)
+      else unsent++
     }
     while (line.underWayCount > 0) await pause(RETRY_MS)
     line.end()
-    return unasked
+    return unsent
   }
 
   #turn(): void {
@@ -113,16 +113,16 @@ export class Workload {
       else if (request === undefined) sending.unsentNoKey++
       else {
         sending.sent++
-        this.#ask(line, request)
+        this.#request(line, request)
       }
     }
   }
 
-  #ask(line: Line, request: Request): void {
+  #request(line: Line, request: Request): void {
     line.send(request.operation.words, {
       sentMs: request.operation.invokedMs,
-      answered: (reply) => this.ledger.answered(request, reply, performance.now()),
-      unanswered: () => this.ledger.unanswered(request, performance.now()),
+      onReply: (reply) => this.ledger.onReply(request, reply, performance.now()),
+      onNoReply: () => this.ledger.onNoReply(request, performance.now()),
     })
   }
 

@@ -196,7 +196,7 @@ test('a tombstone is purged only when it is old enough and every owner of its sl
     store.remove(key)
   }
   const slot = slotOf(Buffer.from('a'), 0, 1)
-  const onlyA = (asked: number): boolean => asked === slot
+  const onlyA = (other: number): boolean => other === slot
   assert.equal(tombstones.collect(NOW + TTL_MS - 1, TTL_MS, 1e9, ALWAYS), 0)
   assert.equal(tombstones.collect(NOW + TTL_MS + 20_000, TTL_MS, 1e9, onlyA), 1)
   assert.deepEqual([store.find('a'), store.find('b') === ''], ['', false])
@@ -230,22 +230,22 @@ test('purging stops when its time is over and continues there later, whatever ch
 test('purging checks all tombstones only at intervals', () => {
   const store = new Store()
   store.addTombstone('k', 1)
-  let asked = 0
+  let requestCount = 0
   const never = (): boolean => {
-    asked++
+    requestCount++
     return false
   }
   for (let ms = 0; ms < 60_000; ms += 100) store.tombstones.collect(NOW + ms, TTL_MS, 1e9, never)
-  assert.ok(asked <= 6, `asked ${asked} times`)
+  assert.ok(requestCount <= 6, `asked ${requestCount} times`)
   store.tombstones.collect(NOW - 3_600_000, TTL_MS, 1e9, never)
-  assert.ok(asked <= 7, 'nor does a clock that goes back stop it')
+  assert.ok(requestCount <= 7, 'nor does a clock that goes back stop it')
   assert.equal(store.tombstones.collect(NOW - 3_500_000, TTL_MS, 1e9, ALWAYS), 1)
 })
 
 test('a flush removes every key up to its version, and none after it', () => {
   const store = new Store()
   const { space, tombstones } = store
-  const standing = new KeyState(space)
+  const keyState = new KeyState(space)
   store.set('a')
   store.remove('a')
   store.set('b')
@@ -255,9 +255,9 @@ test('a flush removes every key up to its version, and none after it', () => {
   const flushed = tombstones.flushVersion[0]!
   assert.ok(flushed > before)
   for (const key of ['a', 'b', 'never seen']) {
-    standing.look(0, Buffer.from(key), 0, key.length)
-    assert.deepEqual([standing.here, standing.flushed], ['nothing', flushed])
-    assert.deepEqual([standing.isOlderThan(flushed, 99), standing.isOlderThan(flushed + 1, 0)], [false, true])
+    keyState.look(0, Buffer.from(key), 0, key.length)
+    assert.deepEqual([keyState.here, keyState.flushed], ['nothing', flushed])
+    assert.deepEqual([keyState.isOlderThan(flushed, 99), keyState.isOlderThan(flushed + 1, 0)], [false, true])
   }
   store.set('b')
   assert.ok(space.newVersion > flushed)

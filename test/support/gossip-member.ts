@@ -13,7 +13,7 @@ function say(words: Readonly<Record<string, unknown>>): void {
 }
 
 /** Only the type of the event and its member. */
-function told(event: GossipEvent): Record<string, unknown> {
+function recordOf(event: GossipEvent): Record<string, unknown> {
   if ('member' in event) return { type: event.type, id: event.member.id, birth: event.member.birth }
   if ('record' in event && event.record !== undefined) {
     const { id, birth, incarnation } = event.record
@@ -32,7 +32,7 @@ const running = await startMembership({
   swim: { probeIntervalMs: 500, pingTimeoutMs: 250, gossipIntervalMs: 100, suspicionMult: 3 },
   splitBrain: { ...PEKKO_DEFAULTS, stableAfterMs: 3000 },
   timings: { tickMs: 250 },
-  onEvent: (event) => say(told(event)),
+  onEvent: (event) => say(recordOf(event)),
 })
 const { self } = running.membership
 say({ type: 'listening', id, birth: self.birth, address: running.address })

@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url'
 const PROGRAM = fileURLToPath(new URL('./gossip-member.ts', import.meta.url))
 const DEADLINE_MS = 30_000
 
-export interface Told {
+export interface MemberEvent {
   readonly type: string
   readonly id?: string
   readonly birth?: number
@@ -25,21 +25,21 @@ process.on('exit', () => {
 
 export class GossipProcess {
   readonly id: string
-  readonly told: Told[] = []
+  readonly events: MemberEvent[] = []
   address = ''
   birth = 0
   readonly exited: Promise<number | null>
   readonly #child: ChildProcessWithoutNullStreams
   #listeners: (() => void)[] = []
-  #complaints = ''
+  #stderr = ''
 
   private constructor(id: string, seeds: readonly string[]) {
     this.id = id
     const child = spawn(process.execPath, ['--import', 'tsx', PROGRAM, id, ...seeds])
     this.#child = child
     running.add(child)
-    child.stderr.on('data', (chunk) => (this.#complaints += chunk))
-    createInterface(child.stdout).on('line', (line) => this.#onTold(JSON.parse(line)))
+    child.stderr.on('data', (chunk) => (this.#stderr += chunk))
+    createInterface(child.stdout).on('line', (line) => this.#onEvent(JSON.parse(line)))
     this.exited = new Promise((resolve) => {
       child.once('close', (code) => {
         running.delete(child)
@@ -50,7 +50,7 @@ export class GossipProcess {
 
   static async start(id: string, seeds: readonly string[]): Promise<GossipProcess> {
     const one = new GossipProcess(id, seeds)
-    const { address, birth } = await one.hears((told) => told.type === 'listening', 'that it listens')
+    const { address, birth } = await one.hears((event) => event.type === 'listening', 'that it listens')
     one.address = address!
     one.birth = birth!
     return one
@@ -63,14 +63,14 @@ export class GossipProcess {
   }
 
   /** The first matching event from position `from` on, present or future. */
-  hears(isIt: (told: Told) => boolean, what: string, from = 0): Promise<Told> {
+  hears(isIt: (event: MemberEvent) => boolean, what: string, from = 0): Promise<MemberEvent> {
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
-        const words = this.told.map(({ type, id = '' }) => `${type} ${id}`).join(', ')
-        reject(new Error(`${this.id} has not told ${what}, but: ${words}${this.#complaints}`))
+        const words = this.events.map(({ type, id = '' }) => `${type} ${id}`).join(', ')
+        reject(new Error(`${this.id} has not told ${what}, but: ${words}${this.#stderr}`))
       }, DEADLINE_MS)
       const look = (): void => {
-        const found = this.told.slice(from).find(isIt)
+        const found = this.events.slice(from).find(isIt)
         if (found === undefined) return
         clearTimeout(timer)
         this.#listeners = this.#listeners.filter((each) => each !== look)
@@ -81,8 +81,8 @@ export class GossipProcess {
     })
   }
 
-  hearsOf(type: string, id: string, from = 0): Promise<Told> {
-    return this.hears((told) => told.type === type && told.id === id, `${type} ${id}`, from)
+  hearsOf(type: string, id: string, from = 0): Promise<MemberEvent> {
+    return this.hears((event) => event.type === type && event.id === id, `${type} ${id}`, from)
   }
 
   signal(signal: NodeJS.Signals): void {
@@ -93,8 +93,8 @@ export class GossipProcess {
     this.#child.stdin.write('leave\n')
   }
 
-  #onTold(told: Told): void {
-    this.told.push(told)
+  #onEvent(event: MemberEvent): void {
+    this.events.push(event)
     for (const look of this.#listeners) look()
   }
 }

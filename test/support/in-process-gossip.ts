@@ -6,7 +6,7 @@
  * or simulated.
  */
 import type { Address, Datagrams, Streams, Timing } from '../../gossip/ports.ts'
-import type { TellSink, ToldMessage } from '../../gossip/user-messages.ts'
+import type { MessageSink, UserMessage } from '../../gossip/user-messages.ts'
 
 /** Packets in flight; further datagrams are lost and further streams fail. */
 const IN_FLIGHT_COUNT_MAX = 65_536
@@ -72,11 +72,11 @@ export class InProcessRegistry {
     }
     this.counters.streamsFailed++
     // One report for all failures up to then, so that a fast sender does not fill the queue.
-    if (from.failing.size === 0) this.#timing.after(0, () => this.#tellFailed(from))
+    if (from.failing.size === 0) this.#timing.after(0, () => this.#reportFailed(from))
     from.failing.add(to)
   }
 
-  #tellFailed(from: InProcessClusterTransport): void {
+  #reportFailed(from: InProcessClusterTransport): void {
     const failed = [...from.failing]
     from.failing.clear()
     if (this.#transports.get(from.address) !== from) return
@@ -124,15 +124,15 @@ export class InProcessClusterTransport implements Datagrams, Streams {
 }
 
 /** Records what it receives; the oldest messages are dropped beyond the limit. */
-export class RecordingSink implements TellSink {
-  readonly messages: ToldMessage[] = []
+export class RecordingSink implements MessageSink {
+  readonly messages: UserMessage[] = []
   readonly #countMax: number
 
   constructor(countMax = 10_000) {
     this.#countMax = countMax
   }
 
-  receive(message: ToldMessage): void {
+  receive(message: UserMessage): void {
     if (this.messages.length === this.#countMax) this.messages.shift()
     this.messages.push(message)
   }

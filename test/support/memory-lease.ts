@@ -51,7 +51,7 @@ export class MemoryLease implements LeasePort {
     return this.holderId
   }
 
-  acquire(holderId: string, ttlMs: number, answered: (answer: LeaseAnswer) => void): void {
+  acquire(holderId: string, ttlMs: number, callback: (answer: LeaseAnswer) => void): void {
     if (this.weather.isQuestionLost()) return
     const holder = this.currentHolder()
     const isHeld = holder === undefined || holder === holderId
@@ -62,17 +62,17 @@ export class MemoryLease implements LeasePort {
       this.endsMs = this.timing.monotonicMs() + ttlMs
       this.counters.granted++
     } else this.counters.denied++
-    this.answer({ isHeld, epoch: this.epoch }, answered)
+    this.answer({ isHeld, epoch: this.epoch }, callback)
   }
 
-  renew(epoch: number, answered: (answer: LeaseAnswer) => void): void {
+  renew(epoch: number, callback: (answer: LeaseAnswer) => void): void {
     if (this.weather.isQuestionLost()) return
     const isHeld = this.currentHolder() !== undefined && epoch === this.epoch
     if (isHeld) {
       this.endsMs = this.timing.monotonicMs() + this.ttlMs
       this.counters.renewed++
     }
-    this.answer({ isHeld, epoch: this.epoch }, answered)
+    this.answer({ isHeld, epoch: this.epoch }, callback)
   }
 
   release(epoch: number): void {
@@ -82,8 +82,8 @@ export class MemoryLease implements LeasePort {
     this.counters.released++
   }
 
-  private answer(answer: LeaseAnswer, answered: (answer: LeaseAnswer) => void): void {
+  private answer(answer: LeaseAnswer, callback: (answer: LeaseAnswer) => void): void {
     if (this.weather.isAnswerLost()) return
-    this.timing.after(this.weather.answerDelayMs(), () => answered(answer))
+    this.timing.after(this.weather.answerDelayMs(), () => callback(answer))
   }
 }

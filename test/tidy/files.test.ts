@@ -102,15 +102,15 @@ test('names are kebab-case, and no name is generic like utils or helpers', () =>
 })
 
 test('no file holds unfinished notes, package registries or paths of one machine', () => {
-  const complaints: string[] = []
+  const violations: string[] = []
   for (const file of textFiles()) {
     const text = readText(file)
     for (const [name, pattern] of BANNED_TEXTS) {
       const at = text.search(pattern)
-      if (at !== -1) complaints.push(`${file}:${text.slice(0, at + 1).split('\n').length} holds ${name}`)
+      if (at !== -1) violations.push(`${file}:${text.slice(0, at + 1).split('\n').length} holds ${name}`)
     }
   }
-  assert.deepEqual(complaints, [])
+  assert.deepEqual(violations, [])
 })
 
 /** The anchors that GitHub generates from the headings of a file. */
@@ -126,7 +126,7 @@ function anchorsOf(file: string): string[] {
 }
 
 test('links between documents point to existing files and headings', () => {
-  const complaints: string[] = []
+  const violations: string[] = []
   for (const file of textFiles().filter((name) => name.endsWith('.md'))) {
     const prose = readText(file).replace(/```[\s\S]*?```/g, '')
     for (const [, link] of prose.matchAll(/\]\(([^)\s]+)\)/g)) {
@@ -135,10 +135,10 @@ test('links between documents point to existing files and headings', () => {
       const target = name === '' ? file : path.join(path.dirname(file), name!)
       const isThere = existsSync(path.join(ROOT, target))
       if (!isThere || (anchor !== undefined && !anchorsOf(target).includes(anchor)))
-        complaints.push(`${file}: ${link}`)
+        violations.push(`${file}: ${link}`)
     }
   }
-  assert.deepEqual(complaints, [])
+  assert.deepEqual(violations, [])
 })
 
 test('files and folders named in documents exist', () => {

@@ -151,6 +151,12 @@ export const RETIRED_WORDS: readonly (readonly [pattern: RegExp, instead: string
   [/\bluck\b/i, 'random'],
   [/\bgraves?\b|buried/i, 'tombstone'],
   [/\bacts for\b|\bacting node/i, 'primary'],
+  [/\bstanding|Standing|STANDING|version word/, 'key state, version token or member state'],
+  [/\b(tell|told)[A-Z]|[a-z](Tell|Told)|[.#](tell|told)\b/, 'send, notify, report or result'],
+  [/[a-z]Answered|\bAnswered\b(?! [a-z])|[.#]answered|\banswered[A-Z(]/, 'callback or reply'],
+  [/\bask(ed)?[A-Z(]|[a-z]Ask|[.#]ask(?!s_lost)|\basker|\ban ask\b/, 'request'],
+  [/Verdict/, 'outcome'],
+  [/complaint/i, 'error'],
 ]
 
 export const FILE_LINES_MAX = 800

@@ -20,8 +20,8 @@ const sources: readonly SourceFile[] = ['src', 'resp', 'gossip']
 const paths = new Set(sources.map(({ path }) => path))
 
 /** Compares the full list, so that one run shows all violations. */
-function expectNone(complaints: readonly string[]): void {
-  assert.deepEqual(complaints, [])
+function expectNone(violations: readonly string[]): void {
+  assert.deepEqual(violations, [])
 }
 
 function isIn(path: string, place: string): boolean {
@@ -41,7 +41,7 @@ test('every file has its place in the table of layers', () => {
 })
 
 test('imports stay in their place or go to a lower layer, including type imports', () => {
-  const complaints: string[] = []
+  const violations: string[] = []
   for (const { path, imports } of sources) {
     for (const { specifier, target } of imports) {
       if (!specifier.startsWith('.')) continue
@@ -49,10 +49,10 @@ test('imports stay in their place or go to a lower layer, including type imports
       const to = layerOf(target)
       const isDown =
         from !== undefined && to !== undefined && (to.level < from.level || to.place === from.place)
-      if (!isDown) complaints.push(`${path} imports ${target}`)
+      if (!isDown) violations.push(`${path} imports ${target}`)
     }
   }
-  expectNone(complaints)
+  expectNone(violations)
 })
 
 test('only the key groups use the plain hash slot: all other code asks them for the slot of a key', () => {
@@ -89,57 +89,57 @@ test('there are no import cycles, including type imports', () => {
 })
 
 test('every relative import names an existing file with its extension', () => {
-  const complaints: string[] = []
+  const violations: string[] = []
   for (const { path, imports } of sources) {
     for (const { specifier, target } of imports) {
-      if (specifier.startsWith('.') && !paths.has(target)) complaints.push(`${path} imports ${target}`)
+      if (specifier.startsWith('.') && !paths.has(target)) violations.push(`${path} imports ${target}`)
     }
   }
-  expectNone(complaints)
+  expectNone(violations)
 })
 
 test('resp and gossip are imported only through their index.ts', () => {
-  const complaints: string[] = []
+  const violations: string[] = []
   for (const { path, imports } of sources) {
     for (const { target } of imports) {
       const room = ROOMS_WITH_A_FACE.find((place) => isIn(target, place) && !isIn(path, place))
-      if (room !== undefined && target !== `${room}index.ts`) complaints.push(`${path} imports ${target}`)
+      if (room !== undefined && target !== `${room}index.ts`) violations.push(`${path} imports ${target}`)
     }
   }
-  expectNone(complaints)
+  expectNone(violations)
 })
 
 test('every package imported is a dependency that may be bundled', () => {
   const declared = Object.keys(JSON.parse(readText('package.json')).devDependencies).filter((name) =>
     BUNDLED_PACKAGES.includes(name),
   )
-  const complaints: string[] = []
+  const violations: string[] = []
   for (const { path, imports } of sources) {
     for (const { specifier } of imports) {
       const isPackage = !specifier.startsWith('.') && !specifier.startsWith('node:')
       if (isPackage && !declared.some((name) => specifier === name || specifier.startsWith(`${name}/`))) {
-        complaints.push(`${path} imports ${specifier}`)
+        violations.push(`${path} imports ${specifier}`)
       }
     }
   }
-  expectNone(complaints)
+  expectNone(violations)
 })
 
 test('only doors use Node.js, clocks, timers, random numbers and promises', () => {
-  const complaints: string[] = []
+  const violations: string[] = []
   for (const { path, imports, code } of sources) {
     if (DOORS[path] !== undefined) continue
     for (const { specifier } of imports) {
       const isOutside = specifier.startsWith('node:') && !HARMLESS_MODULES.includes(specifier)
-      if (isOutside) complaints.push(`${path} imports ${specifier}`)
+      if (isOutside) violations.push(`${path} imports ${specifier}`)
     }
     const lines = code.split('\n')
     for (const [name, pattern] of DOOR_WORDS) {
       const line = lines.findIndex((text) => pattern.test(text))
-      if (line !== -1) complaints.push(`${path}:${line + 1} says ${name}`)
+      if (line !== -1) violations.push(`${path}:${line + 1} says ${name}`)
     }
   }
-  expectNone(complaints)
+  expectNone(violations)
 })
 
 test('every door exists', () => {

@@ -80,7 +80,7 @@ test('while the event loop is blocked, a thread sends busy notices', async () =>
   })
   const beating = setInterval(() => thread.beat(20), 20)
   const birth = 42
-  thread.tell({ peers: [`127.0.0.1:${socket.address().port}`], birth, limitMs: 60_000 })
+  thread.configure({ peers: [`127.0.0.1:${socket.address().port}`], birth, limitMs: 60_000 })
   try {
     // The first report shows that the thread runs; before that nothing can be expected of it.
     for (;;) {
@@ -108,7 +108,7 @@ test('an idle node sends few heartbeats, and the thread waits longer before it s
   await new Promise<void>((resolve) => socket.bind(0, '127.0.0.1', resolve))
   const thread = new BusyThread({ id: NOTICE.id, key: KEY, isSilent: () => false, onError: assert.fail })
   try {
-    thread.tell({ peers: [`127.0.0.1:${socket.address().port}`], birth: 42, limitMs: 60_000 })
+    thread.configure({ peers: [`127.0.0.1:${socket.address().port}`], birth: 42, limitMs: 60_000 })
     thread.beat(1000)
     await new Promise((resolve) => socket.once('message', resolve))
     assert.ok(thread.awakeMs() >= 1000, `it spoke after ${thread.awakeMs()} ms`)

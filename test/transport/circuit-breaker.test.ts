@@ -89,9 +89,9 @@ test('a peer that replies only to pings gets single requests, and all requests o
   const outcomes: string[] = []
   const note = (outcome: Outcome) =>
     outcomes.push(outcome.kind === 'answer' ? 'answer' : `${outcome.reason}: ${outcome.detail}`)
-  const ask = () => a.pool.ask('b', verbs.forward, [1, 0], Buffer.alloc(1), 500, note)
+  const request = () => a.pool.request('b', verbs.forward, [1, 0], Buffer.alloc(1), 500, note)
   for (let second = 0; second < 20; second++) {
-    for (let i = 0; i < 10; i++) ask()
+    for (let i = 0; i < 10; i++) request()
     world.run(1000)
   }
   assert.ok(a.pool.isUp('b'), 'pings are answered')
@@ -101,7 +101,7 @@ test('a peer that replies only to pings gets single requests, and all requests o
   assert.deepEqual([a.pool.context.counters.circuitsOpened, a.pool.linkHealth('b')?.circuit], [1, 'open'])
   isDeaf = false
   for (let i = 0; i < 11; i++) {
-    ask()
+    request()
     world.run(1000)
   }
   assert.equal(outcomes.at(-1), 'answer')
@@ -112,15 +112,15 @@ test('requests without a deadline are sent even if the circuit is open', () => {
   const { a, b, world } = linkedPair()
   let heard = 0
   b.verbs.bind('forward', () => void heard++)
-  const ask = (deadlineMs: number) =>
-    a.pool.ask('b', verbs.forward, [1, 0], Buffer.alloc(1), deadlineMs, () => {})
+  const request = (deadlineMs: number) =>
+    a.pool.request('b', verbs.forward, [1, 0], Buffer.alloc(1), deadlineMs, () => {})
   for (let i = 0; i < 30; i++) {
-    ask(200)
+    request(200)
     world.run(100)
   }
   assert.equal(a.pool.linkHealth('b')?.circuit, 'open')
   const before = heard
-  ask(Number.POSITIVE_INFINITY)
+  request(Number.POSITIVE_INFINITY)
   world.run(10)
   assert.equal(heard, before + 1)
 })
@@ -135,7 +135,7 @@ test('a peer that replied too late for a long time gets all requests within a se
   })
   const circuitAfter = (steps: number) => {
     for (const end = step + steps; step < end; step++) {
-      a.pool.ask('b', verbs.forward, [1, 0], Buffer.alloc(1), 500, () => {})
+      a.pool.request('b', verbs.forward, [1, 0], Buffer.alloc(1), 500, () => {})
       world.run(100)
       for (const one of owed) if (one.step + delaySteps <= step) one.reply()
       owed = owed.filter((one) => one.step + delaySteps > step)

@@ -24,11 +24,11 @@ function pairOf(linkLimits: Partial<LinkLimits> = {}, isBeating = () => false) {
   world.run(10)
   assert.ok(a.pool.isUp('b') && b.pool.isUp('a'))
   const outcomes: string[] = []
-  const ask = (text: string, deadlineMs = 1000) =>
-    a.pool.ask('b', verbs.forward, [1, 0], Buffer.from(text), deadlineMs, (outcome) =>
+  const request = (text: string, deadlineMs = 1000) =>
+    a.pool.request('b', verbs.forward, [1, 0], Buffer.from(text), deadlineMs, (outcome) =>
       outcomes.push(`${text.slice(0, 8)} ${textOf(outcome)}`),
     )
-  return { world, a, b, outcomes, ask }
+  return { world, a, b, outcomes, request }
 }
 
 test('one-way frames arrive in order with their bodies', () => {
@@ -44,7 +44,7 @@ test('one-way frames arrive in order with their bodies', () => {
 })
 
 test('requests are answered in any order, at any time, and each exactly once', () => {
-  const { world, a, b, outcomes, ask } = pairOf()
+  const { world, a, b, outcomes, request } = pairOf()
   b.verbs.bind('forward', (from, arrival) => {
     const { correlation } = arrival
     const text = arrival.body.toString()
@@ -52,7 +52,7 @@ test('requests are answered in any order, at any time, and each exactly once', (
     if (delayMs === 0) from.answer(correlation, [], Buffer.from('at once'))
     else world.clock.after(delayMs, () => from.answer(correlation, [], Buffer.from(`after ${text}`)))
   })
-  for (const delayMs of ['30', '10', '0', '20']) ask(delayMs)
+  for (const delayMs of ['30', '10', '0', '20']) request(delayMs)
   assert.deepEqual(outcomes, [])
   world.run(40)
   assert.deepEqual(outcomes, [
@@ -66,11 +66,11 @@ test('requests are answered in any order, at any time, and each exactly once', (
 })
 
 test('a refusal, an unknown verb and an unbound verb fail the request and keep the link open', () => {
-  const { world, a, b, outcomes, ask } = pairOf()
-  ask('unbound')
+  const { world, a, b, outcomes, request } = pairOf()
+  request('unbound')
   world.run(5)
   b.verbs.bind('forward', (from, arrival) => from.fail(arrival.correlation, 'not the primary'))
-  ask('bound')
+  request('bound')
   const unknown = {
     number: 99,
     name: 'tomorrow',
@@ -79,7 +79,7 @@ test('a refusal, an unknown verb and an unbound verb fail the request and keep t
     answer: { fields: [], bodyBytesMax: 0 },
   }
   const link = a.pool.to('b')!
-  link.ask(unknown, [], body, 1000, (outcome) => outcomes.push(`tomorrow ${textOf(outcome)}`))
+  link.request(unknown, [], body, 1000, (outcome) => outcomes.push(`tomorrow ${textOf(outcome)}`))
   link.send({ ...unknown, answer: undefined }, [], body)
   world.run(5)
   assert.deepEqual(outcomes, [
@@ -92,12 +92,12 @@ test('a refusal, an unknown verb and an unbound verb fail the request and keep t
 })
 
 test('a request fails at its deadline, and a later reply is only counted', () => {
-  const { world, a, b, outcomes, ask } = pairOf()
+  const { world, a, b, outcomes, request } = pairOf()
   b.verbs.bind('forward', (from, { correlation }) =>
     world.clock.after(300, () => from.answer(correlation, [], body)),
   )
-  ask('short', 100)
-  ask('long', 1000)
+  request('short', 100)
+  request('long', 1000)
   world.run(99)
   assert.deepEqual(outcomes, [])
   world.run(60)
@@ -105,7 +105,7 @@ test('a request fails at its deadline, and a later reply is only counted', () =>
   world.run(300)
   assert.equal(outcomes[1], 'long answer hello')
   assert.equal(a.pool.context.counters.lateAnswers, 1)
-  assert.equal(a.pool.context.counters.asksFailed.deadline, 1)
+  assert.equal(a.pool.context.counters.requestsFailed.deadline, 1)
 })
 
 test('a request for whole entries does not expire while the client clock stands still for a busy peer', () => {
@@ -117,7 +117,7 @@ test('a request for whole entries does not expire while the client clock stands 
   const expired: string[] = []
   for (const name of ['stream', 'read', 'digests'] as const) {
     b.verbs.bind(name, () => {})
-    a.pool.ask('b', verbs[name], [1], body, 100, () => expired.push(name))
+    a.pool.request('b', verbs[name], [1], body, 100, () => expired.push(name))
   }
   world.run(1000)
   assert.deepEqual(expired, ['digests'])
@@ -127,16 +127,16 @@ test('a request for whole entries does not expire while the client clock stands 
 })
 
 test('when the link closes, every open request fails once', () => {
-  const { world, a, b, outcomes, ask } = pairOf()
+  const { world, a, b, outcomes, request } = pairOf()
   b.verbs.bind('forward', () => {})
-  ask('one', Number.POSITIVE_INFINITY)
-  ask('two')
+  request('one', Number.POSITIVE_INFINITY)
+  request('two')
   world.run(5)
   world.kill('b')
-  ask('three')
+  request('three')
   world.run(5)
   assert.deepEqual(outcomes, ['one closed: reset', 'two closed: reset', 'three closed: reset'])
-  ask('four')
+  request('four')
   assert.equal(outcomes.length, 3, 'never inside the call')
   world.run(3000)
   assert.deepEqual(outcomes[3], 'four closed: the peer is unreachable')
@@ -145,11 +145,11 @@ test('when the link closes, every open request fails once', () => {
 })
 
 test('the number and the bytes of open requests are limited', () => {
-  const { world, a, b, outcomes, ask } = pairOf({ asksCountMax: 3, asksBytesMax: 1000 })
+  const { world, a, b, outcomes, request } = pairOf({ pendingCountMax: 3, pendingBytesMax: 1000 })
   b.verbs.bind('forward', (from, { correlation }) =>
     world.clock.after(5, () => from.answer(correlation, [], body)),
   )
-  for (const text of ['1', '2', '3', '4']) ask(text)
+  for (const text of ['1', '2', '3', '4']) request(text)
   world.run(10)
   assert.deepEqual(outcomes.splice(0), [
     '4 overload: too many requests are waiting',
@@ -157,25 +157,25 @@ test('the number and the bytes of open requests are limited', () => {
     '2 answer hello',
     '3 answer hello',
   ])
-  ask('x'.repeat(5000))
-  ask('y'.repeat(500))
+  request('x'.repeat(5000))
+  request('y'.repeat(500))
   world.run(10)
   assert.deepEqual(outcomes.splice(0), [
     'yyyyyyyy overload: too many bytes are waiting',
     'xxxxxxxx answer hello',
   ])
-  const { asksFailed, asksShed } = a.pool.context.counters
-  assert.deepEqual([asksFailed.overload, asksShed], [2, 2])
+  const { requestsFailed, requestsShed } = a.pool.context.counters
+  assert.deepEqual([requestsFailed.overload, requestsShed], [2, 2])
 })
 
 test('a request longer than the limit is sent if those before it are within the limit, with a deadline by its length', () => {
-  const { world, b, outcomes, ask } = pairOf({ asksBytesMax: 1000 })
+  const { world, b, outcomes, request } = pairOf({ pendingBytesMax: 1000 })
   b.verbs.bind('forward', (from, { correlation }) =>
     world.clock.after(150, () => from.answer(correlation, [], body)),
   )
-  ask('1', 1000)
-  ask('x'.repeat(1_000_000), 100)
-  ask('y'.repeat(5000), 1000)
+  request('1', 1000)
+  request('x'.repeat(1_000_000), 100)
+  request('y'.repeat(5000), 1000)
   world.run(400)
   assert.deepEqual(outcomes.splice(0), [
     'yyyyyyyy overload: too many bytes are waiting',
@@ -185,7 +185,7 @@ test('a request longer than the limit is sent if those before it are within the 
 })
 
 test('output for a peer that does not read is limited', () => {
-  const { world, a, b, outcomes, ask } = pairOf({ outputBytesMax: 3000000 })
+  const { world, a, b, outcomes, request } = pairOf({ outputBytesMax: 3000000 })
   b.verbs.bind('publish', () => {})
   a.faults.set('b:7000', { isCutOut: true })
   const chunk = Buffer.alloc(1000000)
@@ -194,7 +194,7 @@ test('output for a peer that does not read is limited', () => {
     if (a.pool.send('b', verbs.publish, [0], chunk)) sentCount++
     world.run(1)
   }
-  ask('x')
+  request('x')
   world.run(1)
   assert.ok(sentCount >= 3 && sentCount <= 5, `${sentCount}`)
   const { framesDropped, framesShed } = a.pool.context.counters
@@ -207,15 +207,15 @@ test('output for a peer that does not read is limited', () => {
 })
 
 test('requests above the limit of open replies fail, and so do replies that the peer does not read', () => {
-  const { world, a, b, outcomes, ask } = pairOf({ owedCountMax: 2, answersBytesMax: 2500000 })
+  const { world, a, b, outcomes, request } = pairOf({ owedCountMax: 2, answersBytesMax: 2500000 })
   const owed: (() => void)[] = []
   b.verbs.bind('forward', (from, { correlation }) =>
     owed.push(() => from.answer(correlation, [], Buffer.alloc(2000000))),
   )
-  for (const text of ['1', '2', '3']) ask(text)
+  for (const text of ['1', '2', '3']) request(text)
   world.run(5)
   assert.deepEqual(outcomes.splice(0), ['3 overload: too many requests are waiting'])
-  assert.equal(b.pool.context.counters.asksRefused, 1)
+  assert.equal(b.pool.context.counters.requestsRefused, 1)
   for (const answer of owed) answer()
   world.run(5)
   assert.equal(outcomes.length, 2)
@@ -225,12 +225,12 @@ test('requests above the limit of open replies fail, and so do replies that the 
 })
 
 test('an idle link is pinged and stays open; a silent one is closed if requests wait', () => {
-  const { world, a, b, outcomes, ask } = pairOf()
+  const { world, a, b, outcomes, request } = pairOf()
   world.run(20000)
   assert.ok(a.pool.isUp('b') && b.pool.isUp('a'))
   assert.equal(a.pool.context.counters.linksReady, 1)
   b.verbs.bind('forward', () => {})
-  ask('blocking', Number.POSITIVE_INFINITY)
+  request('blocking', Number.POSITIVE_INFINITY)
   world.run(20000)
   assert.deepEqual(outcomes, [], 'a peer that answers pings may take its time')
   world.network.vanish('b:7000')
@@ -239,14 +239,14 @@ test('an idle link is pinged and stays open; a silent one is closed if requests 
   assert.deepEqual(outcomes, ['blocking closed: silent'])
   assert.equal(a.pool.context.counters.silentLinks, 1)
   assert.ok(a.events.includes('down b lost'))
-  ask('after')
+  request('after')
   world.run(100)
   assert.deepEqual(outcomes[1], 'after closed: the peer is unreachable', 'no request waits for a silent peer')
 })
 
 test('an idle link pings every ten seconds while heartbeats arrive, and a later request does not close it', () => {
   let isBeating = true
-  const { world, a, b, outcomes, ask } = pairOf({}, () => isBeating)
+  const { world, a, b, outcomes, request } = pairOf({}, () => isBeating)
   world.run(1000)
   for (const { pool } of [a, b]) pool.context.isIdle = true
   const framesBefore = a.pool.context.counters.framesOut
@@ -255,7 +255,7 @@ test('an idle link pings every ten seconds while heartbeats arrive, and a later 
   assert.ok(framesCount >= 3 && framesCount <= 6, `${framesCount} frames`)
   world.run(8000)
   b.verbs.bind('forward', () => {})
-  ask('x', Number.POSITIVE_INFINITY)
+  request('x', Number.POSITIVE_INFINITY)
   world.run(500)
   assert.deepEqual(outcomes, [])
   isBeating = false
@@ -265,9 +265,9 @@ test('an idle link pings every ten seconds while heartbeats arrive, and a later 
 })
 
 test('after its own pause a node does not treat its peers as silent', () => {
-  const { world, a, ask, b, outcomes } = pairOf()
+  const { world, a, request, b, outcomes } = pairOf()
   b.verbs.bind('forward', (from, { correlation }) => from.answer(correlation, [], body))
-  ask('x', 100000)
+  request('x', 100000)
   const link = a.pool.to('b')!
   world.clock.nowMs += 60000
   link.onTick(world.clock.nowMs)
@@ -293,7 +293,7 @@ test('malformed frames of a known verb close the link and are counted', () => {
   const cases: [string, (stranger: Stranger) => void][] = [
     ['wrong arity', (s) => s.say(verbs.publish.number, 0, [])],
     ['wrong type', (s) => s.say(verbs.publish.number, 0, ['x'])],
-    ['an ask without a number', (s) => s.say(verbs.forward.number, 0, [1, 0])],
+    ['a request without a number', (s) => s.say(verbs.forward.number, 0, [1, 0])],
     ['a statement with a number', (s) => s.say(verbs.publish.number, 5, [1])],
     ['a body where none may be', (s) => s.say(verbs.ping.number, 5, [], body)],
     ['a second hello', (s) => s.say(verbs.hello.number, 0, s.introduction())],

@@ -7,46 +7,46 @@ import { Clock } from './mesh-world.ts'
 function stageOf(...words: string[]) {
   const clock = new Clock()
   const book: Record<string, string[]> = {}
-  const asked: string[] = []
+  const requests: string[] = []
   const said: string[] = []
   const seeds = new SeedNames(words, 16379, {
     monotonicMs: () => clock.nowMs,
     after: (ms, run) => clock.after(ms, run),
-    resolve: (name, answered) => {
-      asked.push(name)
-      clock.after(5, () => answered(book[name] ?? [], 'ENOTFOUND'))
+    resolve: (name, callback) => {
+      requests.push(name)
+      clock.after(5, () => callback(book[name] ?? [], 'ENOTFOUND'))
     },
     onTrouble: (name, why) => said.push(`${name}: ${why}`),
     onRelief: (name, addresses) => said.push(`${name} is ${addresses.join()}`),
   })
-  const told: string[] = []
-  const stage = { clock, book, asked, said, seeds, told, alive: 1 }
+  const reported: string[] = []
+  const stage = { clock, book, requests, said, seeds, reported, alive: 1 }
   const follow = () =>
     seeds.follow(
       () => stage.alive,
-      (addresses) => told.push(addresses.join()),
+      (addresses) => reported.push(addresses.join()),
     )
   const begin = (): string[] => {
-    seeds.ask(() => told.push('ready'))
+    seeds.lookUp(() => reported.push('ready'))
     clock.run(10)
     follow()
-    told.length = 0
-    asked.length = 0
+    reported.length = 0
+    requests.length = 0
     return seeds.addresses
   }
   return Object.assign(stage, { begin })
 }
 
 test('addresses are used as they are, without a lookup', () => {
-  const { asked, begin, clock, seeds } = stageOf('10.0.0.1:1', '[fe80::1]:2', '10.0.0.1:1')
+  const { requests, begin, clock, seeds } = stageOf('10.0.0.1:1', '[fe80::1]:2', '10.0.0.1:1')
   let isDone = false
-  seeds.ask(() => {
+  seeds.lookUp(() => {
     isDone = true
   })
   assert.ok(isDone, 'there is nothing to wait for')
   assert.deepEqual(begin(), ['10.0.0.1:1', '[fe80::1]:2'])
   clock.run(100_000)
-  assert.deepEqual(asked, [])
+  assert.deepEqual(requests, [])
 })
 
 test('a name means its first address, a dns:// name all of them in a fixed order', () => {
@@ -68,7 +68,7 @@ test('an unresolved name still counts as a seed, so that its node founds no mesh
   assert.deepEqual(stage.said, ['many: ENOTFOUND'], 'said once')
   stage.book.many = ['10.0.0.1']
   stage.clock.run(40_000)
-  assert.deepEqual(stage.told, ['10.0.0.1:16379'])
+  assert.deepEqual(stage.reported, ['10.0.0.1:16379'])
   assert.deepEqual(stage.said.at(-1), 'many is 10.0.0.1')
 })
 
@@ -76,16 +76,19 @@ test('without peers names are resolved again with backoff, and rarely once there
   const stage = stageOf('dns://many')
   stage.begin()
   stage.clock.run(10_000)
-  assert.ok(stage.asked.length >= 3 && stage.asked.length <= 5, `${stage.asked.length}`)
+  assert.ok(stage.requests.length >= 3 && stage.requests.length <= 5, `${stage.requests.length}`)
   stage.clock.run(200_000)
-  const rare = stage.asked.length
+  const rare = stage.requests.length
   stage.clock.run(300_000)
-  assert.ok(stage.asked.length - rare <= 11, `${stage.asked.length - rare} in five minutes`)
+  assert.ok(stage.requests.length - rare <= 11, `${stage.requests.length - rare} in five minutes`)
   stage.alive = 3
   stage.clock.run(40_000)
-  stage.asked.length = 0
+  stage.requests.length = 0
   stage.clock.run(1_200_000)
-  assert.ok(stage.asked.length >= 19 && stage.asked.length <= 20, `${stage.asked.length} in twenty minutes`)
+  assert.ok(
+    stage.requests.length >= 19 && stage.requests.length <= 20,
+    `${stage.requests.length} in twenty minutes`,
+  )
 })
 
 test('after the loss of a peer names are resolved at once, then more often for a while', () => {
@@ -94,18 +97,18 @@ test('after the loss of a peer names are resolved at once, then more often for a
   stage.begin()
   stage.alive = 3
   stage.clock.run(5000)
-  stage.asked.length = 0
+  stage.requests.length = 0
   stage.alive = 2
   stage.book.many = ['10.0.0.1', '10.0.0.7']
   stage.clock.run(1100)
-  assert.deepEqual(stage.asked, ['many'])
-  assert.deepEqual(stage.told, ['10.0.0.1:16379,10.0.0.7:16379'])
+  assert.deepEqual(stage.requests, ['many'])
+  assert.deepEqual(stage.reported, ['10.0.0.1:16379,10.0.0.7:16379'])
   stage.clock.run(100_000)
-  assert.ok(stage.asked.length >= 3 && stage.asked.length <= 5, `${stage.asked.length}`)
+  assert.ok(stage.requests.length >= 3 && stage.requests.length <= 5, `${stage.requests.length}`)
   stage.clock.run(900_000)
-  stage.asked.length = 0
+  stage.requests.length = 0
   stage.clock.run(900_000)
-  assert.ok(stage.asked.length <= 15, `${stage.asked.length} in a quarter of an hour`)
+  assert.ok(stage.requests.length <= 15, `${stage.requests.length} in a quarter of an hour`)
 })
 
 test('a failed lookup keeps the known addresses', () => {
@@ -115,7 +118,7 @@ test('a failed lookup keeps the known addresses', () => {
   delete stage.book.many
   stage.clock.run(100_000)
   assert.deepEqual(stage.seeds.addresses, ['10.0.0.1:16379'])
-  assert.deepEqual(stage.told, [])
+  assert.deepEqual(stage.reported, [])
 })
 
 test('there is one lookup at a time, and none reports after a stop', () => {
@@ -124,18 +127,18 @@ test('there is one lookup at a time, and none reports after a stop', () => {
   const seeds = new SeedNames(['dns://many'], 1, {
     monotonicMs: () => clock.nowMs,
     after: (ms, run) => clock.after(ms, run),
-    resolve: (_name, answered) => answers.push(answered),
+    resolve: (_name, callback) => answers.push(callback),
     onTrouble: () => {},
     onRelief: () => {},
   })
-  const told: string[] = []
+  const reported: string[] = []
   seeds.follow(
     () => 1,
-    (addresses) => told.push(addresses.join()),
+    (addresses) => reported.push(addresses.join()),
   )
   clock.run(500_000)
   assert.equal(answers.length, 1)
   seeds.stop()
   answers[0]!(['10.0.0.1'])
-  assert.deepEqual(told, [])
+  assert.deepEqual(reported, [])
 })

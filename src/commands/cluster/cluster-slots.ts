@@ -13,11 +13,11 @@ export function writeSlots(reply: ReplyWriter, mesh: MeshInterface, session: Ses
   const ranges = mesh.ranges().filter(({ owners }) => owners.length > 0)
   reply.array(ranges.length)
   for (const { first, last, owners } of ranges) {
-    const told = owners.map((owner) => nodes[owner]!).filter((node, rank) => rank === 0 || isReadable(node))
-    reply.array(2 + told.length)
+    const listed = owners.map((owner) => nodes[owner]!).filter((node, rank) => rank === 0 || isReadable(node))
+    reply.array(2 + listed.length)
     reply.integer(first)
     reply.integer(last)
-    for (const node of told) writeEndpoint(reply, node, session)
+    for (const node of listed) writeEndpoint(reply, node, session)
   }
 }
 

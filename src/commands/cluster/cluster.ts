@@ -192,26 +192,26 @@ function asking(call: Call): void {
   call.reply.ok()
 }
 
-const ASKS = { flags: STALE, group: 'cluster', since: '3.0.0', complexity: 'O(1)' } as const
-const COMMANDS = { ...ASKS, flags: ADMIN | STALE | NO_ASYNC_LOADING } as const
+const READS = { flags: STALE, group: 'cluster', since: '3.0.0', complexity: 'O(1)' } as const
+const COMMANDS = { ...READS, flags: ADMIN | STALE | NO_ASYNC_LOADING } as const
 const PER_NODE = 'O(N) where N is the number of nodes'
 
 // biome-ignore format: a row a line, as in a table of contents
 const subcommands: readonly Command[] = [
-  { ...ASKS, name: 'help', arity: 2, flags: LOADING | STALE, serve: help, since: '5.0.0', syntax: '', summary: 'Explains the sub-commands of CLUSTER' },
-  { ...ASKS, name: 'info', arity: 2, serve: info, syntax: '', summary: 'Returns whether the mesh serves all slots, and statistics' },
-  { ...ASKS, name: 'nodes', arity: 2, serve: nodes, complexity: PER_NODE, syntax: '', summary: 'Returns every node with its address, state and slots, as lines' },
-  { ...ASKS, name: 'slots', arity: 2, serve: slots, complexity: PER_NODE, syntax: '', summary: 'Returns which nodes own which slots, range by range' },
-  { ...ASKS, name: 'shards', arity: 2, serve: shards, complexity: PER_NODE, since: '7.0.0', syntax: '', summary: 'Returns which nodes own which slots, primary by primary' },
-  { ...ASKS, name: 'links', arity: 2, serve: links, complexity: PER_NODE, since: '7.0.0', syntax: '', summary: 'Returns the connections to other nodes' },
-  { ...ASKS, name: 'myid', arity: 2, serve: myId, syntax: '', summary: 'Returns the id of the node' },
-  { ...ASKS, name: 'myshardid', arity: 2, serve: myShardId, since: '7.2.0', syntax: '', summary: 'Returns the id of the shard the node is part of' },
-  { ...ASKS, name: 'keyslot', arity: 3, serve: keySlot, complexity: 'O(N) where N is the number of bytes in the key', syntax: 'key', summary: 'Returns the slot of a key' },
-  { ...ASKS, name: 'countkeysinslot', arity: 3, serve: countKeysInSlot, syntax: 'slot', summary: 'Counts the keys of a slot that this node holds' },
-  { ...ASKS, name: 'getkeysinslot', arity: 4, serve: getKeysInSlot, complexity: 'O(N) where N is the number of requested keys', syntax: 'slot count', summary: 'Returns keys of a slot that this node holds' },
-  { ...ASKS, name: 'replicas', arity: 3, flags: ADMIN | STALE, serve: replicas, complexity: PER_NODE, since: '5.0.0', syntax: 'node-id', summary: 'Returns the replicas of the slots that a node is the primary of' },
-  { ...ASKS, name: 'slaves', arity: 3, flags: ADMIN | STALE, serve: replicas, complexity: PER_NODE, syntax: 'node-id', summary: 'Returns the replicas of the slots that a node is the primary of' },
-  { ...ASKS, name: 'count-failure-reports', arity: 3, flags: ADMIN | STALE, serve: countFailureReports, complexity: 'O(N) where N is the number of failure reports', syntax: 'node-id', summary: 'Counts the nodes that report a node as failing' },
+  { ...READS, name: 'help', arity: 2, flags: LOADING | STALE, serve: help, since: '5.0.0', syntax: '', summary: 'Explains the sub-commands of CLUSTER' },
+  { ...READS, name: 'info', arity: 2, serve: info, syntax: '', summary: 'Returns whether the mesh serves all slots, and statistics' },
+  { ...READS, name: 'nodes', arity: 2, serve: nodes, complexity: PER_NODE, syntax: '', summary: 'Returns every node with its address, state and slots, as lines' },
+  { ...READS, name: 'slots', arity: 2, serve: slots, complexity: PER_NODE, syntax: '', summary: 'Returns which nodes own which slots, range by range' },
+  { ...READS, name: 'shards', arity: 2, serve: shards, complexity: PER_NODE, since: '7.0.0', syntax: '', summary: 'Returns which nodes own which slots, primary by primary' },
+  { ...READS, name: 'links', arity: 2, serve: links, complexity: PER_NODE, since: '7.0.0', syntax: '', summary: 'Returns the connections to other nodes' },
+  { ...READS, name: 'myid', arity: 2, serve: myId, syntax: '', summary: 'Returns the id of the node' },
+  { ...READS, name: 'myshardid', arity: 2, serve: myShardId, since: '7.2.0', syntax: '', summary: 'Returns the id of the shard the node is part of' },
+  { ...READS, name: 'keyslot', arity: 3, serve: keySlot, complexity: 'O(N) where N is the number of bytes in the key', syntax: 'key', summary: 'Returns the slot of a key' },
+  { ...READS, name: 'countkeysinslot', arity: 3, serve: countKeysInSlot, syntax: 'slot', summary: 'Counts the keys of a slot that this node holds' },
+  { ...READS, name: 'getkeysinslot', arity: 4, serve: getKeysInSlot, complexity: 'O(N) where N is the number of requested keys', syntax: 'slot count', summary: 'Returns keys of a slot that this node holds' },
+  { ...READS, name: 'replicas', arity: 3, flags: ADMIN | STALE, serve: replicas, complexity: PER_NODE, since: '5.0.0', syntax: 'node-id', summary: 'Returns the replicas of the slots that a node is the primary of' },
+  { ...READS, name: 'slaves', arity: 3, flags: ADMIN | STALE, serve: replicas, complexity: PER_NODE, syntax: 'node-id', summary: 'Returns the replicas of the slots that a node is the primary of' },
+  { ...READS, name: 'count-failure-reports', arity: 3, flags: ADMIN | STALE, serve: countFailureReports, complexity: 'O(N) where N is the number of failure reports', syntax: 'node-id', summary: 'Counts the nodes that report a node as failing' },
   { ...COMMANDS, name: 'meet', arity: -4, serve: meet, syntax: 'ip port [cluster-bus-port]', summary: 'Joins the mesh of another node' },
   { ...COMMANDS, name: 'forget', arity: 3, serve: forget, syntax: 'node-id', summary: 'Removes a node from the mesh' },
   { ...COMMANDS, name: 'failover', arity: -2, serve: failover, syntax: '[FORCE|TAKEOVER]', summary: 'Hands the slots this node is primary of over to their next owners' },

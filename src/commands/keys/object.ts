@@ -84,7 +84,7 @@ function policyOf(call: Call): string {
   return call.node.config.text('maxmemory-policy')
 }
 
-const ASKING = {
+const INSPECTS = {
   arity: 3,
   flags: READONLY,
   keys: { first: 2, last: 2, step: 1 },
@@ -105,28 +105,28 @@ export const objectCommand: Command = {
   syntax: '',
   subcommands: [
     {
-      ...ASKING,
+      ...INSPECTS,
       name: 'encoding',
       run: encoding,
       since: '2.2.3',
       summary: 'Returns the encoding of a value',
     },
     {
-      ...ASKING,
+      ...INSPECTS,
       name: 'refcount',
       run: referenceCount,
       since: '2.2.3',
       summary: 'Returns the number of references to a value',
     },
     {
-      ...ASKING,
+      ...INSPECTS,
       name: 'idletime',
       run: idleTime,
       since: '2.2.3',
       summary: 'Returns for how many seconds a key has not been accessed',
     },
     {
-      ...ASKING,
+      ...INSPECTS,
       name: 'freq',
       run: frequency,
       since: '4.0.0',

@@ -50,7 +50,7 @@ function status({ node, reply }: Call): void {
   }
   reply.bulkText('owners')
   reply.array(owners.length)
-  for (const { nodeId, state, verdict, ...rest } of owners) {
+  for (const { nodeId, state, outcome: verdict, ...rest } of owners) {
     const numbers = Object.entries(rest)
     reply.map(3 + numbers.length)
     for (const [name, text] of Object.entries({ name: names.get(nodeId) ?? nodeId, state, verdict })) {

@@ -92,7 +92,7 @@ function writeRanges({ node, reply }: Call, state: SlotState): void {
   }
 }
 
-const ASKS = {
+const READS = {
   flags: LOADING | STALE,
   group: 'cluster',
   since: '0.1.0',
@@ -100,7 +100,7 @@ const ASKS = {
 } as const
 
 export const rebalanceCommand: Command = {
-  ...ASKS,
+  ...READS,
   name: 'rebalance',
   arity: 3,
   serve: rebalance,
@@ -109,7 +109,7 @@ export const rebalanceCommand: Command = {
 }
 
 export const slotsCommand: Command = {
-  ...ASKS,
+  ...READS,
   name: 'slots',
   arity: -2,
   serve: slots,

@@ -113,21 +113,21 @@ function keyGroups({ reply, space }: Call): void {
   for (const pattern of space.groups.patterns) reply.bulkText(pattern)
 }
 
-function standingOf(call: Call): SlotStatus {
+function slotStatusOf(call: Call): SlotStatus {
   const { args, node } = call
   return node.mesh.explainSlot(call.space.groups.slotOf(args.bytes, args.starts[2]!, args.ends[2]!))
 }
 
 function owners(call: Call): void {
   const { reply } = call
-  const standing = standingOf(call)
-  reply.array(standing.owners.length)
-  for (const { name, id, health } of standing.owners) {
+  const status = slotStatusOf(call)
+  reply.array(status.owners.length)
+  for (const { name, id, health } of status.owners) {
     reply.map(4)
     writeValue(reply, 'name', name)
     writeValue(reply, 'id', id)
     writeValue(reply, 'health', health)
-    writeValue(reply, 'acts-as', id === standing.primaryId ? 'primary' : 'replica')
+    writeValue(reply, 'acts-as', id === status.primaryId ? 'primary' : 'replica')
   }
 }
 
@@ -137,21 +137,21 @@ function explain(call: Call): void {
     reply.bulkUtf8(node.mesh.explainSplit())
     return
   }
-  const standing = standingOf(call)
-  const primary = standing.owners.find((owner) => owner.id === standing.primaryId)
+  const status = slotStatusOf(call)
+  const primary = status.owners.find((owner) => owner.id === status.primaryId)
   const pattern = call.space.groups.patternOf(args.bytes, args.starts[2]!, args.ends[2]!)
   reply.map(pattern === undefined ? 6 : 7)
-  writeValue(reply, 'slot', standing.slot)
+  writeValue(reply, 'slot', status.slot)
   if (pattern !== undefined) writeValue(reply, 'key-group', pattern)
-  writeValue(reply, 'state', node.mesh.slotState(standing.slot))
+  writeValue(reply, 'state', node.mesh.slotState(status.slot))
   writeWords(
     reply,
     'owners',
-    standing.owners.map((owner) => owner.name),
+    status.owners.map((owner) => owner.name),
   )
-  writeValue(reply, 'acting-primary', primary?.name ?? standing.primaryId ?? 'none')
-  writeValue(reply, 'served-here', standing.isServedHere ? 'yes' : 'no')
-  writeValue(reply, 'explanation', standing.explanation)
+  writeValue(reply, 'acting-primary', primary?.name ?? status.primaryId ?? 'none')
+  writeValue(reply, 'served-here', status.isServedHere ? 'yes' : 'no')
+  writeValue(reply, 'explanation', status.explanation)
 }
 
 function hints(call: Call): void {
@@ -261,28 +261,28 @@ function writeWords(reply: ReplyWriter, name: string, words: readonly string[]):
   for (const word of words) reply.bulkUtf8(word)
 }
 
-const ASKS = { flags: LOADING | STALE, group: 'cluster', since: '0.1.0', complexity: 'O(1)' } as const
+const READS = { flags: LOADING | STALE, group: 'cluster', since: '0.1.0', complexity: 'O(1)' } as const
 const PER_NODE = 'O(N) where N is the number of nodes'
 
 // biome-ignore format: a row a line, as in a table of contents
 const subcommands: readonly Command[] = [
-  { ...ASKS, name: 'members', arity: 2, serve: members, complexity: PER_NODE, syntax: '', summary: 'Returns the nodes of the mesh and their health' },
-  { ...ASKS, name: 'ring', arity: 2, serve: ring, complexity: 'O(N) where N is the number of slot ranges', syntax: '', summary: 'Returns which nodes own which slots' },
-  { ...ASKS, name: 'keygroups', arity: 2, serve: keyGroups, syntax: '', summary: 'Returns the patterns of the key groups, for clients that compute slots' },
-  { ...ASKS, name: 'owners', arity: 3, serve: owners, syntax: 'key', summary: 'Returns the owners of a key in order of rank' },
-  { ...ASKS, name: 'explain', arity: 3, serve: explain, syntax: 'key|SPLIT', summary: 'Returns which node serves a key and why, or how a split would be decided' },
-  { ...ASKS, name: 'hints', arity: 2, serve: hints, complexity: PER_NODE, syntax: '', summary: 'Returns the hints for unreachable nodes' },
-  { ...ASKS, name: 'events', arity: -2, serve: events, complexity: 'O(N) where N is the number of events', syntax: '[count]', summary: 'Returns the latest membership events' },
-  { ...ASKS, name: 'limits', arity: 2, serve: limits, syntax: '', summary: 'Returns the size and the limit of everything that can grow' },
-  { ...ASKS, name: 'info', arity: 2, serve: info, syntax: '', summary: 'Returns statistics of the mesh' },
-  { ...ASKS, name: 'consistency', arity: -2, serve: consistency, syntax: '[READ one|quorum|all] [WRITE one|quorum|all]', summary: 'Sets or returns the consistency levels of this connection' },
-  { ...ASKS, name: 'chaos', arity: -3, flags: ADMIN | NOSCRIPT | LOADING | STALE, serve: chaos, complexity: PER_NODE, syntax: CHAOS_SYNTAX, summary: 'Disturbs the traffic between this node and others, for tests' },
-  { ...ASKS, name: 'trace', arity: 3, flags: NOSCRIPT | LOADING | STALE, serve: trace, syntax: 'traceparent|OFF', summary: 'Sets the trace context of this connection' },
+  { ...READS, name: 'members', arity: 2, serve: members, complexity: PER_NODE, syntax: '', summary: 'Returns the nodes of the mesh and their health' },
+  { ...READS, name: 'ring', arity: 2, serve: ring, complexity: 'O(N) where N is the number of slot ranges', syntax: '', summary: 'Returns which nodes own which slots' },
+  { ...READS, name: 'keygroups', arity: 2, serve: keyGroups, syntax: '', summary: 'Returns the patterns of the key groups, for clients that compute slots' },
+  { ...READS, name: 'owners', arity: 3, serve: owners, syntax: 'key', summary: 'Returns the owners of a key in order of rank' },
+  { ...READS, name: 'explain', arity: 3, serve: explain, syntax: 'key|SPLIT', summary: 'Returns which node serves a key and why, or how a split would be decided' },
+  { ...READS, name: 'hints', arity: 2, serve: hints, complexity: PER_NODE, syntax: '', summary: 'Returns the hints for unreachable nodes' },
+  { ...READS, name: 'events', arity: -2, serve: events, complexity: 'O(N) where N is the number of events', syntax: '[count]', summary: 'Returns the latest membership events' },
+  { ...READS, name: 'limits', arity: 2, serve: limits, syntax: '', summary: 'Returns the size and the limit of everything that can grow' },
+  { ...READS, name: 'info', arity: 2, serve: info, syntax: '', summary: 'Returns statistics of the mesh' },
+  { ...READS, name: 'consistency', arity: -2, serve: consistency, syntax: '[READ one|quorum|all] [WRITE one|quorum|all]', summary: 'Sets or returns the consistency levels of this connection' },
+  { ...READS, name: 'chaos', arity: -3, flags: ADMIN | NOSCRIPT | LOADING | STALE, serve: chaos, complexity: PER_NODE, syntax: CHAOS_SYNTAX, summary: 'Disturbs the traffic between this node and others, for tests' },
+  { ...READS, name: 'trace', arity: 3, flags: NOSCRIPT | LOADING | STALE, serve: trace, syntax: 'traceparent|OFF', summary: 'Sets the trace context of this connection' },
   itemCommand,
   rebalanceCommand,
   repairCommand,
   slotsCommand,
-  { ...ASKS, name: 'help', arity: 2, serve: help, syntax: '', summary: 'Explains the sub-commands of MESH' },
+  { ...READS, name: 'help', arity: 2, serve: help, syntax: '', summary: 'Explains the sub-commands of MESH' },
 ]
 
 export const meshCommands: readonly Command[] = [

@@ -11,7 +11,7 @@ import { ALLOW_BUSY, type Command, DENYOOM, LOADING, NOSCRIPT, STALE, WRITE } fr
 import { writeWords } from '../documentation/command-info.ts'
 import { misusedSubcommand, writeHelp } from '../help-lines.ts'
 import { isFlushMode } from '../keys/databases.ts'
-import { askOtherNodes, kill, replyWhenShared } from './mesh-wide.ts'
+import { kill, queryOtherNodes, replyWhenShared } from './mesh-wide.ts'
 
 const POLICIES: readonly InstallPolicy[] = ['APPEND', 'REPLACE', 'FLUSH']
 
@@ -134,7 +134,7 @@ function stats(call: Call): void {
   reply.integer(libraries.count)
   reply.bulkText('functions_count')
   reply.integer(libraries.functionCount)
-  if (long === null) askOtherNodes(call, 'FUNCTION STATS', start)
+  if (long === null) queryOtherNodes(call, 'FUNCTION STATS', start)
 }
 
 function writeRunning(reply: ReplyWriter, { args, elapsedMs, script }: RunningScript): void {

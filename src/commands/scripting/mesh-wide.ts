@@ -30,9 +30,9 @@ export function replyWhenShared(
 }
 
 /** This node runs no script and has replied so, from `start` on. The script may run on another node. */
-export function askOtherNodes(call: Call, command: string, start: number): void {
+export function queryOtherNodes(call: Call, command: string, start: number): void {
   const pending = pendingReply(call, start)
-  if (pending !== null) call.node.scripting.peers?.askRunning(command, pending)
+  if (pending !== null) call.node.scripting.peers?.queryRunning(command, pending)
 }
 
 export function kill(call: Call, kind: ScriptKind): void {
@@ -41,7 +41,7 @@ export function kill(call: Call, kind: ScriptKind): void {
   if (long === null) {
     const start = reply.mark()
     reply.error('NOTBUSY No scripts in execution right now.')
-    askOtherNodes(call, `${kind} KILL`, start)
+    queryOtherNodes(call, `${kind} KILL`, start)
   } else if (long.script.kind !== kind) reply.error(long.busyError)
   else if (long.tryKill()) reply.ok()
   else reply.error(UNKILLABLE)

@@ -310,8 +310,8 @@ function latencyStats(call: Call): string[] {
     if (statistics.calls[row.number] === 0) continue
     const shares = percentiles.map((percentile) => {
       const share = Number(percentile) / 100
-      const answered = router === null ? undefined : statistics.answers.percentileUs(row.fullName, share)
-      const us = answered ?? statistics.percentileUs(row.number, share)
+      const measured = router === null ? undefined : statistics.answers.percentileUs(row.fullName, share)
+      const us = measured ?? statistics.percentileUs(row.number, share)
       return `p${percentile}=${us.toFixed(3)}`
     })
     lines.push(`latency_percentiles_usec_${row.fullName}:${shares.join(',')}`)

@@ -75,25 +75,25 @@ function doctor(call: Call): void {
 function histogram(call: Call): void {
   const { args, reply, node } = call
   const table = commandTableOf(call)
-  const asked: CommandRow[] = []
-  if (args.count === 2) asked.push(...table.byNumber)
+  const wanted: CommandRow[] = []
+  if (args.count === 2) wanted.push(...table.byNumber)
   for (let i = 2; i < args.count; i++) {
     const row = table.named(args.text(i))
-    if (row !== undefined) asked.push(row, ...row.subcommands)
+    if (row !== undefined) wanted.push(row, ...row.subcommands)
   }
   const { statistics, config } = node
   const isOn = config.is('latency-tracking')
-  const rows = asked.filter((row) => isOn && statistics.calls[row.number]! > 0)
+  const rows = wanted.filter((row) => isOn && statistics.calls[row.number]! > 0)
   reply.map(rows.length)
   for (const row of rows) {
     reply.bulkText(row.fullName)
     reply.map(2)
     // In a mesh a write mostly waits for other nodes, so the histogram covers the time until the reply.
-    const answered = node.router === null ? undefined : statistics.answers.histogramOf(row.fullName)
+    const measured = node.router === null ? undefined : statistics.answers.histogramOf(row.fullName)
     reply.bulkText('calls')
-    reply.integer(answered?.calls ?? statistics.calls[row.number]!)
+    reply.integer(measured?.calls ?? statistics.calls[row.number]!)
     reply.bulkText('histogram_usec')
-    const steps = answered?.steps ?? statistics.histogram(row.number)
+    const steps = measured?.steps ?? statistics.histogram(row.number)
     reply.map(steps.length)
     for (const step of steps) {
       reply.integer(step.upToUs)

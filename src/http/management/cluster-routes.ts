@@ -27,8 +27,8 @@ const events: DescribedRoute = {
   summary: 'The overview each second, as server-sent events',
   mediaType: 'text/event-stream',
   output: text('Events named overview. Their data is the JSON of GET /cluster/overview.'),
-  serve: ({ overviews }, _visit, answered) =>
-    answered({ status: 200, events: (stream) => overviews.watch((json) => stream.send(json, 'overview')) }),
+  serve: ({ overviews }, _visit, respond) =>
+    respond({ status: 200, events: (stream) => overviews.watch((json) => stream.send(json, 'overview')) }),
 }
 
 const members = operation('GET', '/cluster/members', 'read', {

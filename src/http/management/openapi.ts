@@ -32,9 +32,9 @@ export function openApiRoute(routes: () => readonly Route[]): Route {
     method: 'GET',
     path: '/openapi.json',
     access: 'page',
-    serve: (_context, _visit, answered) => {
+    serve: (_context, _visit, respond) => {
       body ??= JSON.stringify(documentOf([...routes(), ...restRoutes()]))
-      answered({ status: 200, body })
+      respond({ status: 200, body })
     },
   }
 }

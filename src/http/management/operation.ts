@@ -44,17 +44,17 @@ export function operation<Input, Output extends Json>(
 ): DescribedRoute {
   const input = closed(row.input ?? { type: 'object' })
   const status = method === 'POST' ? 202 : 200
-  const serve: Route['serve'] = (context, visit, answered) => {
-    const refuse = (error: string): void => answered(answerOf(badRequest(error)))
+  const serve: Route['serve'] = (context, visit, respond) => {
+    const refuse = (error: string): void => respond(answerOf(badRequest(error)))
     if (visit.body.length > BODY_BYTES_MAX) return refuse('the body is too long')
     if (method === 'POST' && visit.query.size > 0)
       return refuse('send the fields as JSON in the body, not in the query')
     const given = method === 'POST' ? bodyOf(visit) : parametersOf(visit, path, input)
     const mismatch = mismatchOf(input, given, 'the JSON body')
     if (mismatch !== undefined) return refuse(mismatch)
-    if (needsData && context.node.state.pause.isOn) return answered(answerOf(BUSY))
+    if (needsData && context.node.state.pause.isOn) return respond(answerOf(BUSY))
     const done = (json: Output | Problem): void =>
-      answered(isProblem(json) ? answerOf(json) : { status, json })
+      respond(isProblem(json) ? answerOf(json) : { status, json })
     run(context, given as Input, done, visit.head)
   }
   return { ...row, method, path, access, input, statuses: [status], serve }

@@ -117,7 +117,7 @@ function orderDeparture(
     )
   const risk = force || state === 'draining' || state === 'left' ? undefined : riskOfLeaving(overview, target)
   if (risk !== undefined) return done(problem(409, 'UNSAFE', risk))
-  management.ask(id, verb, { from, timeoutSeconds }, (reply) => {
+  management.request(id, verb, { from, timeoutSeconds }, (reply) => {
     if (reply === 'silent') return done(outcomeUnknown)
     if (reply === 'unsupported')
       return done(
@@ -147,7 +147,7 @@ function orderToAll<Name extends 'repair' | 'rebalance'>(verb: Name, summary: st
     output: confirmationsOf<object>(output),
     run: ({ management, node }, order, done) => {
       const members = membersOf(node.state.mesh).filter(({ virtualNodes }) => virtualNodes > 0)
-      management.askEach(members, verb, order, (replies) =>
+      management.requestAll(members, verb, order, (replies) =>
         done({
           nodes: members.map(({ id, name }) => ({
             id,

@@ -43,9 +43,9 @@ function readFiles(): Map<string, HttpAnswer> {
   return answers
 }
 
-const serve: Route['serve'] = (_context, { parameter }, answered) => {
+const serve: Route['serve'] = (_context, { parameter }, respond) => {
   files ??= readFiles()
-  answered(files.get(parameter || INDEX) ?? answerOf(problem(404, 'NOT_FOUND', 'the page has no such file')))
+  respond(files.get(parameter || INDEX) ?? answerOf(problem(404, 'NOT_FOUND', 'the page has no such file')))
 }
 
 export const PAGE_ROUTES: readonly Route[] = [

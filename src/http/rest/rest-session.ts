@@ -11,7 +11,7 @@ import { useConfiguredLevels } from '../../session/consistency.ts'
 import { LEVELS, type Level } from '../../session/consistency-level.ts'
 import { parseTraceparent } from '../../tracing/traceparent.ts'
 import type { OwnConnection, ReplyListener } from '../own-client.ts'
-import type { Access, Answered, Handler, HttpAnswer, HttpContext, HttpHead } from '../route.ts'
+import type { Access, Handler, HttpAnswer, HttpContext, HttpHead, Respond } from '../route.ts'
 import type { CommandBatch, Refusal } from './command-batch.ts'
 import { BAD_ESCAPE, COMMAND_IN_PATH, ENDPOINTS, type Endpoint, pathWords } from './endpoints.ts'
 import { openStream, refusesStream, STREAM_PATH } from './event-streams.ts'
@@ -43,7 +43,7 @@ interface Running {
   readonly count: number
   readonly refusals: readonly Refusal[]
   readonly collector: ReplyCollector
-  readonly answered: Answered
+  readonly respond: Respond
 }
 
 export class RestSession implements ReplyListener, ReplyHolder {
@@ -65,9 +65,9 @@ export class RestSession implements ReplyListener, ReplyHolder {
     if (STREAM_PATH.test(head.path)) return this.#routeStream(head, access)
     const request = requestOf(head, access)
     if (typeof request === 'string') return failure(request)
-    return (body, answered) => {
+    return (body, respond) => {
       try {
-        this.#run(request, body, answered)
+        this.#run(request, body, respond)
       } finally {
         this.#batch.clear()
       }
@@ -95,7 +95,7 @@ export class RestSession implements ReplyListener, ReplyHolder {
     this.#held.release(this)
     const answer = answerFor(running, replies)
     this.#running = undefined
-    running.answered(answer)
+    running.respond(answer)
   }
 
   onClosed(): void {
@@ -110,7 +110,7 @@ export class RestSession implements ReplyListener, ReplyHolder {
   #abort(error: string): void {
     const running = this.#running
     this.close()
-    running?.answered(failure(error))
+    running?.respond(failure(error))
   }
 
   /** The body is ignored: the SDK sends `[]`. */
@@ -120,21 +120,21 @@ export class RestSession implements ReplyListener, ReplyHolder {
     const error = refusesStream(words, access)
     if (error !== undefined) return failure(error)
     const { client } = this.#context
-    return (_body, answered) =>
-      answered({
+    return (_body, respond) =>
+      respond({
         status: 200,
         headers: REST_HEADERS,
         events: (stream) => openStream(client, this.#ends, words, stream),
       })
   }
 
-  #run(request: RestRequest, body: Buffer, answered: Answered): void {
+  #run(request: RestRequest, body: Buffer, respond: Respond): void {
     const batch = this.#batch
     const error = request.endpoint.read(batch, request.access, body, request.head)
-    if (error !== undefined) return answered(failure(error))
+    if (error !== undefined) return respond(failure(error))
     const { bytes, count, refusals } = batch
-    const running = { request, count, refusals, collector: new ReplyCollector(count), answered }
-    if (count === 0) return answered(answerFor(running, bytes))
+    const running = { request, count, refusals, collector: new ReplyCollector(count), respond }
+    if (count === 0) return respond(answerFor(running, bytes))
     this.#running = running
     this.#connection ??= this.#context.client.connect(this.#ends, this)
     const { session } = this.#connection

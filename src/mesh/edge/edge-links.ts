@@ -65,7 +65,7 @@ export class EdgeLinks {
     this.#orderVersion = order.version
     this.#agreed = members.agreed
     for (const link of this.#behind) {
-      link.ask(verbs.members, fields, list, Number.POSITIVE_INFINITY, (outcome) => {
+      link.request(verbs.members, fields, list, Number.POSITIVE_INFINITY, (outcome) => {
         if (outcome.kind === 'failed' && outcome.reason !== 'refused' && link.isUp) this.#behind.add(link)
       })
     }
@@ -79,7 +79,7 @@ export class EdgeLinks {
     const { connected, gone } = this.#unlogged
     if (connected + gone === 0 || nowMs - this.#loggedMs < LOG_MS) return
     const fields = { connected, gone, count: this.count }
-    this.#mesh.node.state.log.tell('notice', 'edge-nodes', edgesChanged(fields), fields)
+    this.#mesh.node.state.log.report('notice', 'edge-nodes', edgesChanged(fields), fields)
     this.#unlogged = { connected: 0, gone: 0 }
     this.#loggedMs = nowMs
   }

@@ -156,7 +156,7 @@ export class EdgeNode implements MemberBelief, PoolEvents {
     this.#seekCount = 0
     if (this.#thawedMs === undefined || this.isLinking) return
     const ms = Math.round(nowMs - this.#thawedMs)
-    this.#mesh.eventLog.tell('notice', 'edge-thawed', sentences.thawed(ms, this.linkedCount), { ms })
+    this.#mesh.eventLog.report('notice', 'edge-thawed', sentences.thawed(ms, this.linkedCount), { ms })
     this.#thawedMs = undefined
   }
 
@@ -231,12 +231,12 @@ export class EdgeNode implements MemberBelief, PoolEvents {
   /** The link is not closed at once, because replies may have arrived on it during the freeze. */
   #prove(link: Link, waitMs: number): void {
     const { id } = link.peer
-    let isAnswered = false
+    let hasReply = false
     this.#unproven.add(id)
-    link.ask(verbs.ping, [], nothing, Number.POSITIVE_INFINITY, (outcome) => {
-      isAnswered = outcome.kind === 'answer'
-      if (isAnswered && this.#unproven.delete(id)) this.look()
+    link.request(verbs.ping, [], nothing, Number.POSITIVE_INFINITY, (outcome) => {
+      hasReply = outcome.kind === 'answer'
+      if (hasReply && this.#unproven.delete(id)) this.look()
     })
-    this.#mesh.clock.after(waitMs, () => this.#mesh.soon(() => isAnswered || link.close('dropped')))
+    this.#mesh.clock.after(waitMs, () => this.#mesh.soon(() => hasReply || link.close('dropped')))
   }
 }

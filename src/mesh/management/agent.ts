@@ -100,7 +100,7 @@ export class Agent implements AgentMethods {
     // An idle link that a firewall has cut counts as up for many seconds.
     const emptyProbe = Buffer.from(JSON.stringify({ ids: [] }))
     for (const id of ids)
-      this.#mesh?.pool.to(id)?.ask(verbs.manage, ['probe'], emptyProbe, PROBE_MS, () => {})
+      this.#mesh?.pool.to(id)?.request(verbs.manage, ['probe'], emptyProbe, PROBE_MS, () => {})
     return { wallMs: this.#node.ports.wallMs() }
   }
 

@@ -34,7 +34,7 @@ export function checkUp(management: Management, done: (checkup: Checkup) => void
   const startedMs = clock.monotonicMs()
   const clocks = new Map<string, ClockReading>()
   const collect = (): void =>
-    management.askEach(members, 'facts', { withinMs: clock.monotonicMs() - startedMs }, (replies) => {
+    management.requestAll(members, 'facts', { withinMs: clock.monotonicMs() - startedMs }, (replies) => {
       const checkup = { examined: [] as Examined[], silent: [] as Member[], unsupported: [] as Member[] }
       for (const member of members) {
         const [facts, reading] = [replies.get(member.id)!, clocks.get(member.id)]
@@ -46,18 +46,18 @@ export function checkUp(management: Management, done: (checkup: Checkup) => void
     })
   const probe = (round: number): void => {
     if (round > PROBE_ROUNDS) return collect()
-    const askedMs = clock.monotonicMs()
+    const sentMs = clock.monotonicMs()
     const onReply = (id: string, reply: Reply<'probe'>): void => {
       const wallMs = outputOf(reply)?.wallMs
-      const errorMs = (clock.monotonicMs() - askedMs) / 2
+      const errorMs = (clock.monotonicMs() - sentMs) / 2
       // A node that misses a round may have sent no probes, and must not be taken for one without UDP.
       if (wallMs === undefined) clocks.delete(id)
       else if (round === 0 || errorMs < clocks.get(id)!.errorMs)
         clocks.set(id, { offsetMs: wallMs - (clock.wallMs() - errorMs), errorMs })
     }
-    const asked = members.filter(({ id }) => round === 0 || clocks.has(id))
+    const targets = members.filter(({ id }) => round === 0 || clocks.has(id))
     const next = (): void => clock.after(PAUSE_MS, () => probe(round + 1))
-    management.askEach(asked, 'probe', { ids: [...clocks.keys()] }, next, onReply)
+    management.requestAll(targets, 'probe', { ids: [...clocks.keys()] }, next, onReply)
   }
   probe(0)
 }

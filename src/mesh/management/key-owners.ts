@@ -20,7 +20,7 @@ export function lookUpOwners(
     primaryId,
     slot,
   } = mesh.explainSlot(space.groups.slotOf(key, 0, key.length))
-  management.askEach(nodes, 'copy', { key: key.toString('latin1'), database }, (copies) => {
+  management.requestAll(nodes, 'copy', { key: key.toString('latin1'), database }, (copies) => {
     const owners = nodes.map(({ id, name }): KeyOwners['owners'][number] => {
       return {
         id,
@@ -29,11 +29,11 @@ export function lookUpOwners(
         copy: outputOf(copies.get(id)) ?? null,
       }
     })
-    done({ slot, explanation, ...verdictOn(owners), owners })
+    done({ slot, explanation, ...diagnose(owners), owners })
   })
 }
 
-function verdictOn(owners: KeyOwners['owners']): Pick<KeyOwners, 'isAgreed' | 'summary'> {
+function diagnose(owners: KeyOwners['owners']): Pick<KeyOwners, 'isAgreed' | 'summary'> {
   const copies = owners.flatMap(({ copy }) => copy ?? [])
   if (copies.length === 0) return { isAgreed: false, summary: 'No owner has answered.' }
   const newest = copies.reduce((best, copy) => (isNewer(copy, best) ? copy : best))

@@ -49,7 +49,7 @@ export class Management {
   }
 
   /** Calls `done` once, perhaps before it returns. */
-  ask<Name extends RequestName>(
+  request<Name extends RequestName>(
     id: string,
     name: Name,
     input: InputOf<Name>,
@@ -66,7 +66,7 @@ export class Management {
       this.#overdue.add(id)
       done('silent')
     })
-    pool.ask(id, verbs.manage, [name], Buffer.from(JSON.stringify(input)), ORDER_MS, (outcome) => {
+    pool.request(id, verbs.manage, [name], Buffer.from(JSON.stringify(input)), ORDER_MS, (outcome) => {
       this.#overdue.delete(id)
       if (isOver) return
       isOver = true
@@ -77,7 +77,7 @@ export class Management {
   }
 
   /** Asks these nodes at the same time. `onReply` sees each reply when it arrives. */
-  askEach<Name extends RequestName>(
+  requestAll<Name extends RequestName>(
     nodes: readonly { readonly id: string }[],
     name: Name,
     input: InputOf<Name>,
@@ -87,7 +87,7 @@ export class Management {
     const replies = new Map<string, Reply<Name>>()
     if (nodes.length === 0) done(replies)
     for (const { id } of nodes) {
-      this.ask(id, name, input, (reply) => {
+      this.request(id, name, input, (reply) => {
         onReply?.(id, reply)
         if (replies.set(id, reply).size === nodes.length) done(replies)
       })

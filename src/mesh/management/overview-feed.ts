@@ -31,17 +31,17 @@ export class OverviewFeed {
   watch(send: (json: string) => void): () => void {
     this.#watchers.add(send)
     if (this.#isWatched) this.next((overview) => this.#watchers.has(send) && send(JSON.stringify(overview)))
-    else this.#tellWatchers()
+    else this.#notifyWatchers()
     return () => void this.#watchers.delete(send)
   }
 
-  #tellWatchers(): void {
+  #notifyWatchers(): void {
     this.#isWatched = this.#watchers.size > 0
     if (!this.#isWatched) return
     this.next((overview) => {
       const json = JSON.stringify(overview)
       for (const send of this.#watchers) send(json)
-      this.#management.clock.after(WATCH_MS, () => this.#tellWatchers())
+      this.#management.clock.after(WATCH_MS, () => this.#notifyWatchers())
     })
   }
 
@@ -52,8 +52,8 @@ export class OverviewFeed {
     this.#waiting = []
     this.#isBusy = true
     // During a long script this node reads no replies, and would blame its peers. Their states then come from gossip.
-    const asked = node.mesh.nodes().filter(({ isSelf }) => isSelf || !node.pause.isOn)
-    this.#management.askEach(asked, 'report', {}, (reports) => {
+    const targets = node.mesh.nodes().filter(({ isSelf }) => isSelf || !node.pause.isOn)
+    this.#management.requestAll(targets, 'report', {}, (reports) => {
       clock.after(REST_MS, () => {
         this.#isBusy = false
         this.#gather()

@@ -64,7 +64,7 @@ export function overviewOf({ config, mesh, ports }: NodeState, reports: Replies<
   return {
     name: config.text('mesh-name'),
     atMs: ports.wallMs(),
-    ...verdictOn(nodes, mesh.state === 'ok'),
+    ...diagnose(nodes, mesh.state === 'ok'),
     replicationFactor: mesh.replicationFactor ?? config.number('replication-factor'),
     keys: nodes.reduce((sum, { figures }) => sum + (figures?.keysServed ?? 0), 0),
     opsPerSecond: nodes.reduce((sum, { figures }) => sum + (figures?.opsPerSecond ?? 0), 0),
@@ -88,7 +88,7 @@ function stateOf({ health, status }: Member, report: Reply<'report'> | undefined
 }
 
 /** Nodes without data may be frozen or away at any time, so they do not make a mesh degraded. */
-function verdictOn(nodes: readonly NodeOverview[], isReady: boolean): Pick<Overview, 'state' | 'summary'> {
+function diagnose(nodes: readonly NodeOverview[], isReady: boolean): Pick<Overview, 'state' | 'summary'> {
   const troubled = nodes.filter(({ state }) => state !== 'serving')
   if (troubled.length === 0)
     return { state: 'ok', summary: `${counted(nodes.length, 'node')}, all keys are served.` }

@@ -61,7 +61,7 @@ export class FanoutSpans implements EffectRoute {
     })
     if (span === null) return
     this.#fanouts.set(batch.number, fanouts.set(request, span))
-    batch.onAnswered ??= (acks) => {
+    batch.onAllReplies ??= (acks) => {
       this.#fanouts.delete(batch.number)
       for (const fanout of fanouts.values())
         fanout.end(acks < acksForQuorum ? 'no_quorum' : undefined, { 'mesh.acks': acks })

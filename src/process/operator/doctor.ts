@@ -34,9 +34,9 @@ function finding(level: Finding['level'], check: Finding['check'], text: string,
 }
 
 async function checkMesh(api: NodeApi): Promise<readonly Finding[]> {
-  const { findings } = await api.ask('/cluster/doctor', DIAGNOSIS)
+  const { findings } = await api.request('/cluster/doctor', DIAGNOSIS)
   if (api.isOnlyWay) return findings
-  const { members } = await api.ask('/cluster/members', MEMBERS)
+  const { members } = await api.request('/cluster/members', MEMBERS)
   const own = (await Promise.all(members.map((member) => checkAccess(api, member)))).flat()
   if (own.length === 0)
     own.push(finding('ok', 'ports', 'This machine reaches the client port and the HTTP port of each node.'))
@@ -65,7 +65,8 @@ async function checkAccess(api: NodeApi, member: Member): Promise<Finding[]> {
       client,
       'Cluster clients use this address. Check the firewall, --bind and --advertise.',
     )
-  const answer = http ?? (await api.at(member, CONNECT_MS).ask('/cluster/members', MEMBERS).catch(failureOf))
+  const answer =
+    http ?? (await api.at(member, CONNECT_MS).request('/cluster/members', MEMBERS).catch(failureOf))
   if (typeof answer === 'string') closed('HTTP', httpPort, answer, 'Check the firewall and --http.')
   else if (answer instanceof Failure && ['UNAUTHORIZED', 'FORBIDDEN'].includes(answer.code))
     found.push(

@@ -39,7 +39,7 @@ async function follow(err: Output, look: () => Promise<string | Result>): Promis
 export async function repair({ api, flags, terminal }: Invocation): Promise<Result> {
   const order = { slot: fieldOf(flags.get('slot')) }
   const first = new Map((await api.overview()).nodes.map(({ figures, id }) => [id, figures?.repair]))
-  const { nodes } = await api.ask('/cluster/repair', confirmationsOf(AGENT_REQUESTS.repair.output), order)
+  const { nodes } = await api.request('/cluster/repair', confirmationsOf(AGENT_REQUESTS.repair.output), order)
   const comparisons = sumOf(nodes, ({ result }) => result?.comparisons)
   const missed = nodes.filter(({ result }) => result === null).map(({ name }) => name)
   const working = new Set(nodes.filter(({ result }) => result !== null))
@@ -85,7 +85,7 @@ export async function drain({ api, flags, operand, terminal }: Invocation): Prom
     force: flags.has('force'),
     timeoutSeconds: fieldOf(flags.get('handover-timeout')),
   }
-  const { id, message, name, timeoutSeconds } = await api.ask('/cluster/drain', DEPARTURE, order)
+  const { id, message, name, timeoutSeconds } = await api.request('/cluster/drain', DEPARTURE, order)
   terminal.err.write(`${printable(message)}\n`)
   // The node cannot report that it has given up, because it stops then. So its last report before the timeout decides.
   const lateMs = performance.now() + timeoutSeconds * 1000 - 3 * LOOK_MS

@@ -44,8 +44,8 @@ export class NodeApi {
 
   /** A loopback address of a member means the machine of the node that has named it. */
   hostOf({ host }: Member): string {
-    const asked = new URL(this.url).hostname.replace(/^\[|\]$/g, '')
-    return ['', '127.0.0.1', '::1'].includes(host) ? asked : host
+    const urlHost = new URL(this.url).hostname.replace(/^\[|\]$/g, '')
+    return ['', '127.0.0.1', '::1'].includes(host) ? urlHost : host
   }
 
   at(member: Member, deadlineMs?: number): NodeApi {
@@ -54,11 +54,11 @@ export class NodeApi {
   }
 
   overview(): Promise<Overview> {
-    return this.ask('/cluster/overview', OVERVIEW)
+    return this.request('/cluster/overview', OVERVIEW)
   }
 
   /** GET, or POST if there is an order. */
-  async ask<Value>(path: string, schema: Schema<Value>, order?: object): Promise<Value> {
+  async request<Value>(path: string, schema: Schema<Value>, order?: object): Promise<Value> {
     const { body, status } = await this.#send(path, order).catch((error: NodeJS.ErrnoException) => {
       const why = error.name === 'AbortError' ? 'timeout' : (error.code ?? error.message)
       const advice = 'Name a running node with --host and --port, or with --url'

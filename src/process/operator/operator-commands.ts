@@ -68,12 +68,12 @@ async function status({ api }: Invocation): Promise<Result> {
 }
 
 async function members({ api }: Invocation): Promise<Result> {
-  const json = await api.ask('/cluster/members', MEMBERS)
+  const json = await api.request('/cluster/members', MEMBERS)
   return { json, text: membersText(json.members, (member) => member.host || api.hostOf(member)), isOk: true }
 }
 
 async function explain({ api, flags, operand }: Invocation): Promise<Result> {
   const query = new URLSearchParams({ key: operand, database: flags.get('database') ?? '0' })
-  const json = await api.ask(`/dist/owners?${query}`, KEY_OWNERS)
+  const json = await api.request(`/dist/owners?${query}`, KEY_OWNERS)
   return { json, text: ownersText(json), isOk: json.isAgreed }
 }

@@ -58,18 +58,18 @@ class ReplayHost implements ScriptHost {
       this.isReplaying = replies.length < replies.bytes.length
       if (!this.isReplaying && fingerprint !== this.#fingerprint) this.error = DIVERGED
     } else {
-      replies.bytes = this.#ask(HOST_CALLS.indexOf(kind), encodeArgs(args))
+      replies.bytes = this.#request(HOST_CALLS.indexOf(kind), encodeArgs(args))
       replies.length = replies.bytes.length
     }
     return this.error === undefined ? start : INTERRUPTED
   }
 
   interruption(): string | undefined {
-    if (this.error === undefined && channel.isInterrupted) this.#ask(WHY_INTERRUPTED, Buffer.alloc(0))
+    if (this.error === undefined && channel.isInterrupted) this.#request(WHY_INTERRUPTED, Buffer.alloc(0))
     return this.error
   }
 
-  #ask(tag: number, bytes: Buffer): Buffer {
+  #request(tag: number, bytes: Buffer): Buffer {
     channel.send(tag, bytes)
     while (!channel.waitForTurn(Number.POSITIVE_INFINITY));
     const reply = channel.receive()

@@ -83,7 +83,7 @@ export class Comparison {
   hasFailed = false
   readonly #parts: ComparisonParts
   readonly #done: (repair: Comparison) => void
-  readonly #standing: KeyState
+  readonly #keyState: KeyState
   /** Of the placement that says which slots are shared. An owner with another placement refuses the requests. */
   readonly #fingerprint: number
   readonly #summary = new SlotSummary()
@@ -98,7 +98,7 @@ export class Comparison {
     this.peerId = peerId
     this.slot = slot
     this.#done = done
-    this.#standing = new KeyState(parts.exchange.space)
+    this.#keyState = new KeyState(parts.exchange.space)
     this.#fingerprint = parts.fingerprint()
     this.startedMs = parts.exchange.wallMs()
   }
@@ -110,17 +110,17 @@ export class Comparison {
   start(): void {
     this.tree.share(this.#parts.roles, this.peerId)
     this.result.slotsCompared = this.slot === -1 ? this.tree.sharedCount : this.tree.isShared[this.slot]!
-    if (this.slot === -1) this.#askTree(0, [0])
-    else this.#askTree(LEAF_LEVEL, [leafParentOf(this.slot)])
+    if (this.slot === -1) this.#queryTree(0, [0])
+    else this.#queryTree(LEAF_LEVEL, [leafParentOf(this.slot)])
   }
 
   // Which slots differ
 
-  #askTree(level: number, parents: readonly number[]): void {
+  #queryTree(level: number, parents: readonly number[]): void {
     const body = new ByteWriter()
     writeHead(this.#parts.exchange.space, body)
     for (const parent of parents) body.u16(parent)
-    this.#ask(verbs.tree, [level], body, (input) => this.#onTree(level, parents, input))
+    this.#request(verbs.tree, [level], body, (input) => this.#onTree(level, parents, input))
   }
 
   #onTree(level: number, parents: readonly number[], input: ByteReader): boolean {
@@ -140,7 +140,7 @@ export class Comparison {
     }
     if (input.isBroken) return false
     if (differing.length === 0) this.#end()
-    else this.#go(() => this.#askTree(level + 1, differing))
+    else this.#go(() => this.#queryTree(level + 1, differing))
     return true
   }
 
@@ -188,7 +188,7 @@ export class Comparison {
       const body = new ByteWriter()
       body.f64(this.#asOfMs)
       buckets.writeQuery(body)
-      this.#ask(verbs.bucketDigests, NO_FIELDS, body, (input) => this.#onBucketDigests(buckets, input))
+      this.#request(verbs.bucketDigests, NO_FIELDS, body, (input) => this.#onBucketDigests(buckets, input))
     }
     if (!scans.start(bucketDigestOf(exchange.space, buckets, this.#asOfMs, onDigested))) this.#fail()
   }
@@ -215,7 +215,7 @@ export class Comparison {
       body.f64(this.#asOfMs)
       buckets.writeChosen(body)
       body.raw(list.out.bytes, 0, list.out.length)
-      this.#ask(verbs.compare, NO_FIELDS, body, (input) => this.#onCompared(buckets, list, input))
+      this.#request(verbs.compare, NO_FIELDS, body, (input) => this.#onCompared(buckets, list, input))
     }
     if (!scans.start(list.walk(listed))) this.#fail()
   }
@@ -248,15 +248,15 @@ export class Comparison {
   }
 
   #readTheirs(list: VersionList, pushes: Map<string, KeyName>, pulls: Map<string, KeyName>): boolean {
-    const standing = this.#standing
+    const keyState = this.#keyState
     const { space, wallMs } = this.#parts.exchange
     space.nowMs = wallMs()
     while (list.next()) {
       this.result.keysListed++
-      if (list.isNewerThanHere(standing)) {
+      if (list.isNewerThanHere(keyState)) {
         // A possibly deleted key is not pulled: its holder checks it when it begins a comparison itself.
-        if (!list.isEntry || !isPossiblyDeleted(space, standing, list.version)) note(pulls, list)
-      } else if (list.isOlderThanHere(standing) && isOldEnough(standing.version, this.#asOfMs)) {
+        if (!list.isEntry || !isPossiblyDeleted(space, keyState, list.version)) note(pulls, list)
+      } else if (list.isOlderThanHere(keyState) && isOldEnough(keyState.version, this.#asOfMs)) {
         note(pushes, list)
       }
     }
@@ -298,7 +298,7 @@ export class Comparison {
 
   // Requests, one at a time
 
-  #ask(
+  #request(
     verb: VerbRow,
     fields: readonly number[],
     body: ByteWriter,
@@ -306,7 +306,7 @@ export class Comparison {
   ): void {
     const { exchange } = this.#parts
     this.#note(body.length)
-    const answered = (outcome: Outcome): void => {
+    const done = (outcome: Outcome): void => {
       if (outcome.kind === 'failed') return this.#fail()
       this.#note(outcome.end - outcome.start)
       if (!read(new ByteReader(outcome.bytes, outcome.start, outcome.end))) this.#fail()
@@ -314,7 +314,7 @@ export class Comparison {
     const words = [this.#fingerprint, ...fields]
     // A tree is read off at once: an owner out of reach is found out soon, if somebody waits for this repair.
     const deadlineMs = this.#parts.isUrgent && verb === verbs.tree ? exchange.deadlineMs() : DEADLINE_MS
-    exchange.peers.ask(this.peerId, verb, words, body.bytes, deadlineMs, answered, 0, body.length)
+    exchange.peers.request(this.peerId, verb, words, body.bytes, deadlineMs, done, 0, body.length)
   }
 
   #note(bytes: number): void {

@@ -53,12 +53,12 @@ export class MerkleReplies {
   readonly #parts: MerkleReplyParts
   readonly #tree = new MerkleTree()
   readonly #summary = new SlotSummary()
-  readonly #standing: KeyState
+  readonly #keyState: KeyState
   readonly #out = new ByteWriter()
 
   constructor(parts: MerkleReplyParts) {
     this.#parts = parts
-    this.#standing = new KeyState(parts.space)
+    this.#keyState = new KeyState(parts.space)
     parts.handlers.bind('tree', (from, arrival) => this.#onTree(from, arrival))
     parts.handlers.bind('bucket-digests', (from, arrival) => this.#onBucketDigests(from, arrival))
     parts.handlers.bind('compare', (from, arrival) => this.#onCompare(from, arrival))
@@ -112,12 +112,12 @@ export class MerkleReplies {
     const buckets = KeyBuckets.readQuestion(input)
     if (buckets === undefined) return from.fail(correlation, 'not a list of slots')
     const { space, scans } = this.#parts
-    const answered = () => {
+    const respond = () => {
       const out = new ByteWriter()
       buckets.writeSums(out)
       from.answer(correlation, [], out.bytes, 0, out.length)
     }
-    if (!scans.start(bucketDigestOf(space, buckets, asOfMs, answered)))
+    if (!scans.start(bucketDigestOf(space, buckets, asOfMs, respond)))
       from.fail(correlation, 'too many comparisons')
   }
 
@@ -130,20 +130,20 @@ export class MerkleReplies {
     const { space, scans } = this.#parts
     // The bytes of the request are gone when a long scan ends: read its list of versions now.
     const out = new ByteWriter()
-    if (!this.#writeVerdicts(new VersionList(input), asOfMs, out))
+    if (!this.#writeDifferences(new VersionList(input), asOfMs, out))
       return from.fail(correlation, 'not a list of versions')
     const list = new BucketList(space, buckets, asOfMs, this.#parts.clock.wallMs())
-    const answered = () => {
+    const respond = () => {
       out.u8(list.isCut ? 1 : 0)
       out.raw(list.out.bytes, 0, list.out.length)
       from.answer(correlation, [], out.bytes, 0, out.length)
     }
-    if (!scans.start(list.walk(answered))) from.fail(correlation, 'too many comparisons')
+    if (!scans.start(list.walk(respond))) from.fail(correlation, 'too many comparisons')
   }
 
-  #writeVerdicts(list: VersionList, asOfMs: number, out: ByteWriter): boolean {
+  #writeDifferences(list: VersionList, asOfMs: number, out: ByteWriter): boolean {
     const { roles, space } = this.#parts
-    const standing = this.#standing
+    const keyState = this.#keyState
     const wanted: number[] = []
     const older: number[] = []
     const late: number[] = []
@@ -151,11 +151,11 @@ export class MerkleReplies {
     for (let index = 0; list.next(); index++) {
       const slot = space.groups.slotOf(list.bytes, list.start, list.end)
       if (!roles.owns(slot)) continue
-      if (!list.isNewerThanHere(standing)) {
-        if (list.isOlderThanHere(standing) && isOldEnough(standing.version, asOfMs)) older.push(index)
+      if (!list.isNewerThanHere(keyState)) {
+        if (list.isOlderThanHere(keyState) && isOldEnough(keyState.version, asOfMs)) older.push(index)
       } else if (
         list.isEntry &&
-        isPossiblyDeleted(space, standing, list.version) &&
+        isPossiblyDeleted(space, keyState, list.version) &&
         this.#parts.mayCompare(slot)
       )
         late.push(index)

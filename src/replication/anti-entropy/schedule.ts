@@ -44,7 +44,7 @@ export interface ComparisonRow {
   /** Since the last comparison ended; -1: there was none. */
   readonly comparedMsAgo: number
   /** `moving`: only entries that were just changing differed. */
-  readonly verdict: 'none' | 'clean' | 'moving' | 'dirty' | 'failed'
+  readonly outcome: 'none' | 'clean' | 'moving' | 'dirty' | 'failed'
   readonly slotsLeft: number
 }
 
@@ -52,7 +52,7 @@ interface Pair {
   readonly peerId: string
   dueMs: number
   endedMs: number
-  verdict: ComparisonRow['verdict']
+  outcome: ComparisonRow['outcome']
 }
 
 interface Order {
@@ -184,7 +184,7 @@ export class AntiEntropy {
 
   rows(): ComparisonRow[] {
     const nowMs = this.#parts.clock.monotonicMs()
-    return [...this.#pairs.values()].map(({ dueMs, endedMs, peerId, verdict }) => {
+    return [...this.#pairs.values()].map(({ dueMs, endedMs, peerId, outcome }) => {
       const isRunning = this.#running?.peerId === peerId
       return {
         nodeId: peerId,
@@ -192,7 +192,7 @@ export class AntiEntropy {
         intervalMs: this.#intervalMs,
         dueInMs: isRunning ? 0 : Math.max(0, Math.round(dueMs - nowMs)),
         comparedMsAgo: Number.isFinite(endedMs) ? Math.round(nowMs - endedMs) : -1,
-        verdict,
+        outcome,
         slotsLeft: isRunning ? this.#running!.slotsLeft : 0,
       }
     })
@@ -260,11 +260,11 @@ export class AntiEntropy {
     this.#note(repair, nowMs - this.#startedMs)
     const compared = slot === -1 ? tree.isShared : only(tree.isShared, slot)
     this.#parts.repaired.note(peerId, startedMs, compared, open)
-    const verdict = verdictOn(result)
-    this.counters[verdict]++
+    const outcome = outcomeOf(result)
+    this.counters[outcome]++
     const pair = this.#pairs.get(peerId)
     if (pair === undefined) return
-    pair.verdict = verdict
+    pair.outcome = outcome
     pair.endedMs = nowMs
     // One slot says nothing about the others: the next full comparison stays due.
     if (slot !== -1) return
@@ -292,14 +292,14 @@ export class AntiEntropy {
   }
 }
 
-function verdictOn(result: ComparisonResult): ComparisonRow['verdict'] & keyof AntiEntropy['counters'] {
+function outcomeOf(result: ComparisonResult): ComparisonRow['outcome'] & keyof AntiEntropy['counters'] {
   if (!result.isDone) return 'failed'
   if (result.keysPulled + result.keysPushed > 0) return 'dirty'
   return result.slotsMoving > 0 ? 'moving' : 'clean'
 }
 
 function freshPair(peerId: string): Pair {
-  return { peerId, dueMs: 0, endedMs: Number.NEGATIVE_INFINITY, verdict: 'none' }
+  return { peerId, dueMs: 0, endedMs: Number.NEGATIVE_INFINITY, outcome: 'none' }
 }
 
 function only(isShared: Uint8Array, slot: number): Uint8Array {

@@ -11,7 +11,7 @@ import { assertionFailed } from '../../assertion.ts'
 import { supersedes } from '../../store/conflict-rule.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { type OwnerParts, pullKeys } from '../owner-queries/key-pull.ts'
-import { askVersions, type OwnedKey, pushTo } from '../owner-queries/key-versions.ts'
+import { type OwnedKey, pushTo, queryVersions } from '../owner-queries/key-versions.ts'
 import { STANDS_AS_ENTRY, STANDS_AS_TOMBSTONE, STANDS_NOWHERE } from '../owner-queries/owner-replies.ts'
 import type { KeyName } from '../peer-port.ts'
 
@@ -30,28 +30,28 @@ interface PossibleZombie extends OwnedKey {
 }
 
 export class ZombieCheck {
-  readonly counters = { asked: 0, confirmed: 0, outdated: 0, removed: 0, undecided: 0 }
+  readonly counters = { queried: 0, confirmed: 0, outdated: 0, removed: 0, undecided: 0 }
   readonly #parts: OwnerParts
-  readonly #standing: KeyState
-  #asked = 0
+  readonly #keyState: KeyState
+  #queriedCount = 0
 
   constructor(parts: OwnerParts) {
     this.#parts = parts
-    this.#standing = new KeyState(parts.exchange.space)
+    this.#keyState = new KeyState(parts.exchange.space)
   }
 
   /** Keys that are being checked. */
   get count(): number {
-    return this.#asked
+    return this.#queriedCount
   }
 
   /** `areHeld`: a quorum holds all of these entries. `done` is called within the call if there is nothing to ask about. */
   resolve(keys: readonly KeyName[], done: (areHeld: boolean) => void = () => {}): void {
-    const late = keys.slice(0, KEYS_MAX - this.#asked).flatMap((name) => this.#lateKey(name) ?? [])
+    const late = keys.slice(0, KEYS_MAX - this.#queriedCount).flatMap((name) => this.#lateKey(name) ?? [])
     if (late.length === 0) return done(false)
-    this.#asked += late.length
-    this.counters.asked += late.length
-    askVersions(this.#parts.exchange.peers, late, noteStanding, () => {
+    this.#queriedCount += late.length
+    this.counters.queried += late.length
+    queryVersions(this.#parts.exchange.peers, late, noteVersion, () => {
       this.#decide(late)
       done(
         late.length === keys.length && late.every((key) => key.holders >= key.quorum && key.newerAt === ''),
@@ -64,7 +64,7 @@ export class ZombieCheck {
     const slot = this.#parts.exchange.space.groups.slotOf(name.key, 0, name.key.length)
     const group = roles.groups[roles.groupOf[slot]!]
     if (!this.#look(name) || group === undefined || group.peerIds.length === 0) return undefined
-    const { term, version } = this.#standing
+    const { term, version } = this.#keyState
     const { peerIds } = group
     const quorum = group.acksForQuorum + 1
     return {
@@ -84,19 +84,19 @@ export class ZombieCheck {
   #look({ database, key }: KeyName): boolean {
     const { space, wallMs } = this.#parts.exchange
     space.nowMs = wallMs()
-    this.#standing.look(database, key, 0, key.length)
-    return this.#standing.here === 'entry'
+    this.#keyState.look(database, key, 0, key.length)
+    return this.#keyState.here === 'entry'
   }
 
   #decide(late: readonly PossibleZombie[]): void {
-    this.#asked -= late.length
-    if (this.#asked < 0) assertionFailed('A zombie check ends once.')
+    this.#queriedCount -= late.length
+    if (this.#queriedCount < 0) assertionFailed('A zombie check ends once.')
     const pushes = new Map<string, PossibleZombie[]>()
     const pulls = new Map<string, PossibleZombie[]>()
     for (const key of late) {
       if (2 * key.quorum <= key.peerIds.length + 1) assertionFailed('A quorum is a majority of the owners.')
       // The entry may have changed meanwhile.
-      if (!this.#look(key) || this.#standing.version !== key.version) continue
+      if (!this.#look(key) || this.#keyState.version !== key.version) continue
       if (key.newerAt !== '') {
         this.counters.outdated++
         pushTo(pulls, key.newerAt, key)
@@ -117,19 +117,13 @@ export class ZombieCheck {
     this.counters.removed++
     space.forcedVersion = version
     space.forcedTerm = term
-    space.remove(this.#standing.ref)
+    space.remove(this.#keyState.ref)
     space.forcedVersion = 0
     space.forcedTerm = 0
   }
 }
 
-function noteStanding(
-  key: PossibleZombie,
-  peerId: string,
-  here: number,
-  version: number,
-  term: number,
-): void {
+function noteVersion(key: PossibleZombie, peerId: string, here: number, version: number, term: number): void {
   const isKnown = here === STANDS_NOWHERE || here === STANDS_AS_ENTRY || here === STANDS_AS_TOMBSTONE
   if (!isKnown) return
   if (--key.unknown < 0) assertionFailed('An owner counts once for a key.', { peerId })

@@ -39,7 +39,7 @@ export class AtomicWrites implements TailHooks, BatchHooks {
   readonly #parts: AtomicWritesParts
   readonly #snapshots: TailSnapshots
   /** Primaries that are being asked whether tails are committed. */
-  readonly #asked = new Set<string>()
+  readonly #pending = new Set<string>()
   #ticks = 0
 
   constructor(given: AtomicWritesParts) {
@@ -107,11 +107,11 @@ export class AtomicWrites implements TailHooks, BatchHooks {
     if (this.tails.byScope.size === 0) return
     if (++this.#ticks % COMPACT_TICKS === 0)
       for (const tail of this.tails.byScope.values()) this.tails.compact(tail)
-    this.#askAboutIdleTails()
+    this.#queryIdleTails()
   }
 
   /** No batch follows the last write of a slot to tell that it is committed. */
-  #askAboutIdleTails(): void {
+  #queryIdleTails(): void {
     const { migrating, roles } = this.#parts
     const byPrimary = new Map<string, Mark[]>()
     for (const tail of this.tails.byScope.values()) {
@@ -124,9 +124,9 @@ export class AtomicWrites implements TailHooks, BatchHooks {
         pushTo(byPrimary, roles.primaryId(scope)!, { slot: scope, term, committed, previous: 0, last })
     }
     for (const [primaryId, marks] of byPrimary) {
-      if (this.#asked.has(primaryId)) continue
-      this.#asked.add(primaryId)
-      this.#snapshots.ask(primaryId, marks, false, () => this.#asked.delete(primaryId))
+      if (this.#pending.has(primaryId)) continue
+      this.#pending.add(primaryId)
+      this.#snapshots.request(primaryId, marks, false, () => this.#pending.delete(primaryId))
     }
   }
 

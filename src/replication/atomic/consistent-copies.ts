@@ -14,19 +14,19 @@ import { ELSEWHERE, SERVING } from '../ownership/slot-roles.ts'
 import { DEADLINE_MS, type TailParts } from './tail-parts.ts'
 
 /** Digests that are asked for between two ticks. */
-const ASKS_MAX = 64
+const PENDING_MAX = 64
 const NOTHING = Buffer.alloc(0)
 
 export class ConsistentCopies {
   readonly #parts: TailParts
   readonly #scopes = new Set<number>()
-  readonly #asked = new Set<number>()
+  readonly #pending = new Set<number>()
   /** Counts the calls of `forget`: a reply from before one proves nothing. */
   #generation = 0
 
   constructor(parts: TailParts) {
     this.#parts = parts
-    parts.handlers.bind('scope-digest', (from, arrival) => this.#onAsked(from, arrival))
+    parts.handlers.bind('scope-digest', (from, arrival) => this.#onRequest(from, arrival))
   }
 
   has(slot: number): boolean {
@@ -49,10 +49,10 @@ export class ConsistentCopies {
   }
 
   onTick(): void {
-    if (this.#asked.size > 0) this.#asked.clear()
+    if (this.#pending.size > 0) this.#pending.clear()
   }
 
-  #onAsked(from: Correspondent, { correlation, fields }: Arrival): void {
+  #onRequest(from: Correspondent, { correlation, fields }: Arrival): void {
     const { batches, roles } = this.#parts
     const scope = fields[0] as number
     if (roles.roles[scope] !== SERVING) return from.fail(correlation, 'not the primary')
@@ -62,11 +62,12 @@ export class ConsistentCopies {
 
   #compare(scope: number): void {
     const { peers, roles } = this.#parts
-    if (roles.roles[scope] !== ELSEWHERE || this.#asked.has(scope) || this.#asked.size >= ASKS_MAX) return
+    if (roles.roles[scope] !== ELSEWHERE || this.#pending.has(scope) || this.#pending.size >= PENDING_MAX)
+      return
     const primaryId = roles.primaryId(scope)!
-    this.#asked.add(scope)
+    this.#pending.add(scope)
     const generation = this.#generation
-    peers.ask(primaryId, verbs.scopeDigest, [scope], NOTHING, DEADLINE_MS, (outcome) => {
+    peers.request(primaryId, verbs.scopeDigest, [scope], NOTHING, DEADLINE_MS, (outcome) => {
       if (outcome.kind === 'failed' || generation !== this.#generation) return
       if (this.#digestOf(scope).every((sum, at) => sum === outcome.fields[at])) this.#scopes.add(scope)
     })

@@ -14,15 +14,15 @@ export class EffectFit {
   readonly starts: number[] = []
   isFitting = true
   readonly #space: Keyspace
-  readonly #standing: KeyState
+  readonly #keyState: KeyState
   #firstVersion = Number.POSITIVE_INFINITY
   /** The keys of the first `#namedCount` effects; made on demand. */
   #names: Set<string> | null = null
   #namedCount = 0
 
-  constructor(space: Keyspace, standing: KeyState) {
+  constructor(space: Keyspace, keyState: KeyState) {
     this.#space = space
-    this.#standing = standing
+    this.#keyState = keyState
   }
 
   /** Set `space.ignoresExpiry` meanwhile, as replay does. */
@@ -38,8 +38,8 @@ export class EffectFit {
     if (verb === EFFECT_TAKE) return this.#hasOrigin(effect)
     // An earlier effect of this batch makes the base.
     if (baseTerm === term && base >= this.#firstVersion) return true
-    const standing = this.#standing
-    standing.look(database, effect.bytes, effect.keyStart, effect.keyEnd)
+    const keyState = this.#keyState
+    keyState.look(database, effect.bytes, effect.keyStart, effect.keyEnd)
     const incoming = verb === EFFECT_EXPIRE ? 'expire' : 'run'
     const decision = decide(
       incoming,
@@ -47,16 +47,16 @@ export class EffectFit {
       baseTerm,
       version,
       term,
-      standing.here,
-      standing.version,
-      standing.term,
+      keyState.here,
+      keyState.version,
+      keyState.term,
     )
-    if (decision !== 'gap' || version <= standing.flushed) return true
-    if (base !== 0 || standing.ref === 0) return false
+    if (decision !== 'gap' || version <= keyState.flushed) return true
+    if (base !== 0 || keyState.ref === 0) return false
     // The effect creates a key that is still here: it has expired, or an earlier effect ends it.
-    const expiryMs = this.#space.entries.expiryOf(standing.ref)
+    const expiryMs = this.#space.entries.expiryOf(keyState.ref)
     return (
-      (expiryMs !== 0 && expiryMs <= wallMsOf(version) && standing.version < version) ||
+      (expiryMs !== 0 && expiryMs <= wallMsOf(version) && keyState.version < version) ||
       this.#isWritten(effect)
     )
   }
@@ -64,9 +64,9 @@ export class EffectFit {
   #hasOrigin(effect: EffectReader): boolean {
     const { database, end, start, term, version } = effect.origin
     if (term === effect.term && version >= this.#firstVersion) return true
-    const standing = this.#standing
-    standing.look(database, effect.bytes, start, end)
-    return standing.here === 'entry' && standing.version === version && standing.term === term
+    const keyState = this.#keyState
+    keyState.look(database, effect.bytes, start, end)
+    return keyState.here === 'entry' && keyState.version === version && keyState.term === term
   }
 
   #isWritten({ bytes, name }: EffectReader): boolean {

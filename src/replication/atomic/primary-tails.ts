@@ -21,7 +21,7 @@ const RETRY_TICKS = 10
 
 export class PrimaryTails implements BatchMarker {
   readonly #parts: TailParts
-  readonly #standing: KeyState
+  readonly #keyState: KeyState
   /** Two versions for each command with several effects that has not been read yet: the one before it, and its last one. */
   readonly #commands: number[] = []
   readonly #own = new Set<Tail>()
@@ -32,7 +32,7 @@ export class PrimaryTails implements BatchMarker {
 
   constructor(parts: TailParts) {
     this.#parts = parts
-    this.#standing = new KeyState(parts.space)
+    this.#keyState = new KeyState(parts.space)
   }
 
   /** One command has made all versions after `before`. */
@@ -108,11 +108,11 @@ export class PrimaryTails implements BatchMarker {
   #renew(name: string): boolean {
     const { batches, clock, effects, space } = this.#parts
     const { database, key } = keyNameOf(name)
-    const standing = this.#standing
+    const keyState = this.#keyState
     space.nowMs = clock.wallMs()
-    standing.look(database, key, 0, key.length)
-    if (standing.here === 'nothing') return false
-    if (standing.here === 'entry') effects.renew(standing.ref)
+    keyState.look(database, key, 0, key.length)
+    if (keyState.here === 'nothing') return false
+    if (keyState.here === 'entry') effects.renew(keyState.ref)
     else effects.renewRemoval(database, key, 0, key.length)
     batches.forgetTouched()
     return true

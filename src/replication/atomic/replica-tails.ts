@@ -20,7 +20,7 @@ import type { TailParts } from './tail-parts.ts'
 import type { TailSnapshots } from './tail-snapshots.ts'
 
 /** By then other replicas have mostly committed the tail, and the primary need not send its values. */
-const ASK_AFTER_MS = 10
+const QUERY_AFTER_MS = 10
 
 export interface MarkedBatch extends ArrivedBatch {
   readonly marks: readonly Mark[]
@@ -43,13 +43,13 @@ export class ReplicaTails {
   readonly counters = { waited: 0, lost: 0 }
   readonly #parts: TailParts
   readonly #snapshots: TailSnapshots
-  readonly #standing: KeyState
+  readonly #keyState: KeyState
   readonly #queues = new Map<string, Queue>()
 
   constructor(parts: TailParts, snapshots: TailSnapshots) {
     this.#parts = parts
     this.#snapshots = snapshots
-    this.#standing = new KeyState(parts.space)
+    this.#keyState = new KeyState(parts.space)
   }
 
   /** Of the primary with the most. */
@@ -75,7 +75,7 @@ export class ReplicaTails {
     if (queue === undefined) {
       if (this.#apply(batch)) return
       this.#queues.set(sender, (queue = { batches: [], bytes: 0 }))
-      this.#askSoon(sender, queue)
+      this.#querySoon(sender, queue)
     }
     queue.batches.push({ ...batch, bytes: Buffer.from(bytes) })
     queue.bytes += bytes.length
@@ -86,13 +86,13 @@ export class ReplicaTails {
     this.#queues.delete(sender)
   }
 
-  #askSoon(sender: string, queue: Queue): void {
+  #querySoon(sender: string, queue: Queue): void {
     this.counters.waited++
-    this.#parts.clock.after(ASK_AFTER_MS, () => {
+    this.#parts.clock.after(QUERY_AFTER_MS, () => {
       if (this.#queues.get(sender) !== queue) return
       // Under load the latest batch is never committed yet, so ask about the first batch of each tail.
       const marks = queue.batches.flatMap((batch) => batch.marks).reverse()
-      this.#snapshots.ask(sender, bySlot(marks).values(), true, (taken) => {
+      this.#snapshots.request(sender, bySlot(marks).values(), true, (taken) => {
         if (this.#queues.get(sender) === queue) this.#goOn(sender, queue, bySlot(taken))
       })
     })
@@ -110,7 +110,7 @@ export class ReplicaTails {
     batches.splice(0, count)
     if (batches.length === 0 && queue.bytes !== 0) assertionFailed('An empty queue has no bytes.', { sender })
     if (count === 0) this.#lose(sender, queue)
-    else if (batches.length > 0) this.#askSoon(sender, queue)
+    else if (batches.length > 0) this.#querySoon(sender, queue)
     else this.#queues.delete(sender)
   }
 
@@ -147,7 +147,7 @@ export class ReplicaTails {
     for (const mark of marks) {
       if (mark.slot !== tails.scopeOf(mark.slot)) return undefined
       if (this.#isOutranked(mark.slot, mark.term)) refused.add(mark.slot)
-      else additions.set(mark.slot, { mark, effects: new EffectFit(space, this.#standing) })
+      else additions.set(mark.slot, { mark, effects: new EffectFit(space, this.#keyState) })
     }
     const effects = new EffectReader(bytes, bytes.length)
     space.ignoresExpiry = true

@@ -6,7 +6,7 @@
  *   adopt     in the last step of slot recovery the tails of the latest served term are applied. Older ones are void.
  *             The keys of all tails are written again under the new term, so no owner of the quorum has to roll them back.
  *
- *   request   { u16 scope | u32 served term | u8 1 = the asker's tail is outdated | u32 count | { f64 version | name }* }*
+ *   request   { u16 scope | u32 served term | u8 1 = the requester's tail is outdated | u32 count | { f64 version | name }* }*
  *   reply     two snapshots for each scope: the tail, and the committed entries for the keys of an outdated tail
  */
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
@@ -49,13 +49,13 @@ export interface TailRecoveryParts extends TailParts {
 
 export class TailRecovery implements RecoveredTails {
   readonly #parts: TailRecoveryParts
-  readonly #standing: KeyState
+  readonly #keyState: KeyState
   readonly #collected = new WeakMap<DigestReply, Map<number, Collected>>()
 
   constructor(parts: TailRecoveryParts) {
     this.#parts = parts
-    this.#standing = new KeyState(parts.space)
-    parts.handlers.bind('collect-tails', (from, arrival) => this.#onAsked(from, arrival))
+    this.#keyState = new KeyState(parts.space)
+    parts.handlers.bind('collect-tails', (from, arrival) => this.#onRequest(from, arrival))
   }
 
   collect(
@@ -81,19 +81,19 @@ export class TailRecovery implements RecoveredTails {
     const questions = claimed.map((place) =>
       this.#writeQuestion(tails.scopeOf(slots[place]!), servedTerms[place]!, body),
     )
-    const answered = (outcome: Outcome): void =>
+    const onEnd = (outcome: Outcome): void =>
       done(outcome.kind === 'answer' && this.#keep(answer, questions, Buffer.from(outcome.body)))
-    peers.ask(peerId, verbs.collectTails, [], body.bytes, DEADLINE_MS, answered, 0, body.length)
+    peers.request(peerId, verbs.collectTails, [], body.bytes, DEADLINE_MS, onEnd, 0, body.length)
   }
 
-  #onAsked(from: Correspondent, { bytes, correlation, end, start }: Arrival): void {
+  #onRequest(from: Correspondent, { bytes, correlation, end, start }: Arrival): void {
     this.#parts.primary.update()
     const input = new ByteReader(bytes, start, end)
     const out = new ByteWriter()
-    let isAnswered = true
-    for (let count = 0; isAnswered && !input.isAtEnd; count++)
-      isAnswered = count < SLOT_COUNT && this.#answer(input, out)
-    if (isAnswered) from.answer(correlation, [], out.bytes, 0, out.length)
+    let isComplete = true
+    for (let count = 0; isComplete && !input.isAtEnd; count++)
+      isComplete = count < SLOT_COUNT && this.#answer(input, out)
+    if (isComplete) from.answer(correlation, [], out.bytes, 0, out.length)
     else from.fail(correlation, 'not a list of tails, or the tails are too long')
     out.clear()
   }
@@ -189,8 +189,8 @@ export class TailRecovery implements RecoveredTails {
   /** It may be newer than the tail says: a replica hears later than the primary that a tail has ended. */
   #versionOf(name: string): number {
     const { database, key } = keyNameOf(name)
-    this.#standing.look(database, key, 0, key.length)
-    return this.#standing.version
+    this.#keyState.look(database, key, 0, key.length)
+    return this.#keyState.version
   }
 
   /** False: the reply is malformed, or the owner has heard of a later primary since it reported its digests. */

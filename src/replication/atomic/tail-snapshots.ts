@@ -11,7 +11,7 @@ import type { Arrival, Correspondent, Outcome } from '../../transport/link-ports
 import { verbs } from '../../transport/verbs.ts'
 import { keyNameOf } from '../peer-port.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
-import { writeStanding } from '../writes/entry-transfer.ts'
+import { writeKeyState } from '../writes/entry-transfer.ts'
 import type { PrimaryTails } from './primary-tails.ts'
 import { keepable, type Tail } from './tail.ts'
 import {
@@ -28,13 +28,13 @@ import { DEADLINE_MS, type TailParts } from './tail-parts.ts'
 export class TailSnapshots {
   readonly #parts: TailParts
   readonly #primary: PrimaryTails
-  readonly #standing: KeyState
+  readonly #keyState: KeyState
 
   constructor(parts: TailParts, primary: PrimaryTails) {
     this.#parts = parts
     this.#primary = primary
-    this.#standing = new KeyState(parts.space)
-    parts.handlers.bind('tails', (from, arrival) => this.#onAsked(from, arrival))
+    this.#keyState = new KeyState(parts.space)
+    parts.handlers.bind('tails', (from, arrival) => this.#onRequest(from, arrival))
   }
 
   /** Replaces the entries of a frame that are in tails by snapshots of these tails. */
@@ -72,8 +72,8 @@ export class TailSnapshots {
     space.nowMs = clock.wallMs()
     for (const name of names) {
       const { database, key } = keyNameOf(name)
-      this.#standing.look(database, key, 0, key.length)
-      writeStanding(space, this.#standing, database, key, 0, key.length, out)
+      this.#keyState.look(database, key, 0, key.length)
+      writeKeyState(space, this.#keyState, database, key, 0, key.length, out)
       if (out.length + otherBytes <= tails.limits.bytesMax) continue
       out.length = start
       tails.giveUp(tail)
@@ -92,7 +92,7 @@ export class TailSnapshots {
   }
 
   /** Asks the primary about tails. `done` gets the marks of the snapshots that this node has taken. */
-  ask(
+  request(
     primaryId: string,
     marks: Iterable<Mark>,
     wantsEntries: boolean,
@@ -101,16 +101,16 @@ export class TailSnapshots {
     const { clock, peers, replica } = this.#parts
     const body = new ByteWriter()
     for (const mark of marks) writeMark(mark, body)
-    const answered = (outcome: Outcome): void => {
+    const onEnd = (outcome: Outcome): void => {
       const frame = outcome.kind === 'answer' ? readSnapshots(outcome.body) : undefined
       const taken = frame?.snapshots.filter((snapshot) => this.#take(snapshot)) ?? []
       replica.onTransfer(Buffer.concat(taken.map(({ entries }) => entries)), clock.wallMs())
       done(taken)
     }
-    peers.ask(primaryId, verbs.tails, [wantsEntries], body.bytes, DEADLINE_MS, answered, 0, body.length)
+    peers.request(primaryId, verbs.tails, [wantsEntries], body.bytes, DEADLINE_MS, onEnd, 0, body.length)
   }
 
-  #onAsked(from: Correspondent, { body, correlation, fields }: Arrival): void {
+  #onRequest(from: Correspondent, { body, correlation, fields }: Arrival): void {
     const marks = readMarks(body)
     if (marks === undefined) return from.fail(correlation, 'not a list of marks')
     this.#primary.update()
@@ -120,14 +120,14 @@ export class TailSnapshots {
     out.clear()
   }
 
-  #answer(asked: Mark, wantsEntries: boolean, out: ByteWriter): void {
+  #answer(wanted: Mark, wantsEntries: boolean, out: ByteWriter): void {
     const { space, tails } = this.#parts
-    const slot = tails.scopeOf(asked.slot)
+    const slot = tails.scopeOf(wanted.slot)
     const term = tails.servedTerms[slot]!
     // Only the primary of a term knows what is committed.
     if (term === 0 || term !== space.terms[slot]) return
     const tail = tails.byScope.get(slot)
-    const isOpen = tail !== undefined && (asked.term !== term || asked.last > tail.committed)
+    const isOpen = tail !== undefined && (wanted.term !== term || wanted.last > tail.committed)
     if (isOpen && (!wantsEntries || this.write(slot, tail, tail.keys.keys(), out))) return
     const committed = Math.min(tail?.committed ?? space.hlc.last, space.hlc.last)
     out.endSized(beginSnapshot({ slot, term, committed, previous: 0, last: committed }, out))

@@ -39,14 +39,14 @@ export class Tails {
   readonly isTogether: boolean
   readonly #space: Keyspace
   readonly #events: TailEvents
-  readonly #standing: KeyState
+  readonly #keyState: KeyState
   readonly #superseded: Tail[] = []
 
   constructor(space: Keyspace, isTogether: boolean, events: TailEvents) {
     this.#space = space
     this.isTogether = isTogether
     this.#events = events
-    this.#standing = new KeyState(space)
+    this.#keyState = new KeyState(space)
   }
 
   scopeOf(slot: number): number {
@@ -129,11 +129,11 @@ export class Tails {
   /** Removes the keys without a trace, except those that a later primary has written. */
   discardKeys(tail: Tail): KeyName[] {
     if (this.byScope.get(tail.scope) === tail) assertionFailed('Only a tail that has ended is rolled back.')
-    const standing = this.#standing
+    const keyState = this.#keyState
     const discarded = [...tail.keys.keys()].map(keyNameOf).filter(({ database, key }) => {
-      standing.look(database, key, 0, key.length)
-      if (standing.term > tail.term) return false
-      if (standing.here === 'entry') this.#space.vanish(standing.ref, 'moved')
+      keyState.look(database, key, 0, key.length)
+      if (keyState.term > tail.term) return false
+      if (keyState.here === 'entry') this.#space.vanish(keyState.ref, 'moved')
       else this.#space.tombstones?.drop(database, key, 0, key.length)
       return true
     })

@@ -2,7 +2,7 @@
  * Digest query codec [Rule]: digest queries and their replies as bytes. Slots come in runs (one in a fresh mesh, some
  * hundreds in a loaded one), so what adjacent slots have in common is sent once, and of empty slots nothing else.
  *
- *   query   { u16 first slot, the top bit: the asker claims them | u16 count | u32 term, of a claim }*
+ *   query   { u16 first slot, the top bit: the requester claims them | u16 count | u32 term, of a claim }*
  *   reply   { u16 count | u8 flags (slot-summary.ts) | u32 promised term | u32 tail state | unless EMPTY: a summary of each }*
  *
  * The reply goes through the queried slots in their order; its runs need not be those of the query. The tail state is twice
@@ -13,9 +13,9 @@ import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { COMPLETE, EMPTY, HELD, OWNED, SlotSummary } from './slot-summary.ts'
 
-/** Not sent, but set by the asker: the owner has everything that the asker has. */
+/** Not sent, but set by the requester: the owner has everything that the requester has. */
 const HOLDS_ALL = 0x80
-/** Not sent either: the asker has pulled everything that the owner has. */
+/** Not sent either: the requester has pulled everything that the owner has. */
 const PULLED = 0x40
 const CLAIM = 0x8000
 const WORDS = 3

@@ -1,6 +1,6 @@
 /**
  * Digest query [Machine]: asks the other owners of many slots for their summaries, one request per owner. Each reply is
- * reported as it arrives, then the end. The request also claims the slots that the asker is to be the primary of.
+ * reported as it arrives, then the end. The request also claims the slots that the requester is to be the primary of.
  *
  *   asked -> replied | failed -> over, when no reply is outstanding
  *     ^-- a moment later -- refused, while others are outstanding
@@ -42,7 +42,7 @@ interface Refuser {
 const AGAIN_MS = 20
 const REFUSALS_MAX = 6
 
-/** Shared by all queries: the bytes are used only while `ask` runs. */
+/** Shared by all queries: the bytes are used only while `request` runs. */
 const body = new ByteWriter()
 
 export class DigestQuery {
@@ -61,7 +61,7 @@ export class DigestQuery {
   #lastIds: readonly string[] = []
   #lastParts: Part[] = []
   readonly #refusers: Refuser[] = []
-  #asked = 0
+  #pendingCount = 0
   #failed = 0
   #fingerprint = 0
   #endMs = 0
@@ -80,7 +80,7 @@ export class DigestQuery {
   }
 
   get isOver(): boolean {
-    return this.#asked === 0
+    return this.#pendingCount === 0
   }
 
   /** Number of owners whose reply about the slot has all of these flags. */
@@ -107,7 +107,7 @@ export class DigestQuery {
     return this.#answerOf(peerId)?.flags[place] ?? 0
   }
 
-  hasAnswered(place: number, peerId: string): boolean {
+  hasReplied(place: number, peerId: string): boolean {
     return this.#answerOf(peerId)?.isOwner(place) ?? false
   }
 
@@ -126,39 +126,39 @@ export class DigestQuery {
     return place
   }
 
-  /** Ends at once when there is no owner to ask. `nowMs`: of the clock that `askAgain` uses, if it is called. */
+  /** Ends at once when there is no owner to ask. `nowMs`: of the clock that `retry` uses, if it is called. */
   start(fingerprint: number, nowMs = 0): void {
     if (!this.isOver) assertionFailed('A digest query starts once.')
     this.slots = this.slots.subarray(0, this.#count)
     this.#fingerprint = fingerprint
     this.#endMs = nowMs + this.#parts.deadlineMs()
-    this.#asked = this.#partOf.size
-    if (this.#asked === 0) return this.#events.onEnd(this, true)
+    this.#pendingCount = this.#partOf.size
+    if (this.#pendingCount === 0) return this.#events.onEnd(this, true)
     for (const [peerId, { count, places }] of this.#partOf)
-      this.#ask({ peerId, places: places.subarray(0, count), refusals: 0, dueMs: nowMs }, nowMs)
+      this.#request({ peerId, places: places.subarray(0, count), refusals: 0, dueMs: nowMs }, nowMs)
   }
 
   /** Asks owners that refused again once their delay is over, until the query's deadline. */
-  askAgain(nowMs: number): void {
+  retry(nowMs: number): void {
     if (this.isOver) return
     for (const refuser of this.#refusers) {
       if (refuser.dueMs > nowMs || nowMs >= this.#endMs) continue
       refuser.dueMs = Number.POSITIVE_INFINITY
-      this.#asked++
+      this.#pendingCount++
       if (--this.#failed < 0) assertionFailed('Only an owner that refused is queried again.')
-      this.#ask(refuser, nowMs)
+      this.#request(refuser, nowMs)
     }
   }
 
-  #ask(owner: Refuser, nowMs: number): void {
+  #request(owner: Refuser, nowMs: number): void {
     const { peers, space } = this.#parts
     body.clear()
     writeMarks(space, body)
     writeQuery(this.slots, this.#claimTerms, owner.places, body)
-    const answered = (outcome: Outcome) => this.#onOutcome(owner, nowMs, outcome)
+    const done = (outcome: Outcome) => this.#onOutcome(owner, nowMs, outcome)
     const deadlineMs = this.#endMs - nowMs
     const fields = [this.#fingerprint]
-    peers.ask(owner.peerId, verbs.digests, fields, body.bytes, deadlineMs, answered, 0, body.length)
+    peers.request(owner.peerId, verbs.digests, fields, body.bytes, deadlineMs, done, 0, body.length)
   }
 
   #answerOf(peerId: string): DigestReply | undefined {
@@ -175,29 +175,29 @@ export class DigestQuery {
     return part
   }
 
-  #onOutcome(owner: Refuser, askedMs: number, outcome: Outcome): void {
+  #onOutcome(owner: Refuser, sentMs: number, outcome: Outcome): void {
     const { peerId, places } = owner
     const answer = outcome.kind === 'answer' ? this.#read(peerId, places, outcome) : undefined
-    if (outcome.kind === 'failed' && outcome.reason === 'refused') this.#onRefusal(owner, askedMs)
+    if (outcome.kind === 'failed' && outcome.reason === 'refused') this.#onRefusal(owner, sentMs)
     if (answer === undefined || this.#events.prepare === undefined) this.#conclude(answer)
     else this.#events.prepare(this, answer, (isDone) => this.#conclude(isDone ? answer : undefined))
   }
 
   #conclude(answer: DigestReply | undefined): void {
-    if (--this.#asked < 0) assertionFailed('Each request of a digest query has one result.')
+    if (--this.#pendingCount < 0) assertionFailed('Each request of a digest query has one result.')
     if (answer === undefined) this.#failed++
     else {
       if (this.hasHeard(answer.peerId)) assertionFailed('An owner counts once.', { peerId: answer.peerId })
       this.answers.push(answer)
       this.#events.onAnswer(this, answer)
     }
-    if (this.#asked === 0) this.#events.onEnd(this, this.#failed === 0)
+    if (this.#pendingCount === 0) this.#events.onEnd(this, this.#failed === 0)
   }
 
-  #onRefusal(owner: Refuser, askedMs: number): void {
+  #onRefusal(owner: Refuser, sentMs: number): void {
     if (++owner.refusals > REFUSALS_MAX) return
     if (owner.refusals === 1) this.#refusers.push(owner)
-    owner.dueMs = askedMs + AGAIN_MS * 2 ** (owner.refusals - 1)
+    owner.dueMs = sentMs + AGAIN_MS * 2 ** (owner.refusals - 1)
   }
 
   #read(peerId: string, places: Uint16Array, { bytes, start, end }: Answer): DigestReply | undefined {

@@ -72,8 +72,8 @@ class KeyPull {
     const { deadlineMs, peers } = this.#parts
     const body = new ByteWriter()
     for (let at = this.#next; at < this.#keys.length; at++) writeKeyName(this.#keys[at]!, body)
-    const answered = (outcome: Outcome) => this.#onEntries(outcome)
-    peers.ask(this.#peerId, verbs.read, [READ_ENTRIES], body.bytes, deadlineMs(), answered, 0, body.length)
+    const done = (outcome: Outcome) => this.#onEntries(outcome)
+    peers.request(this.#peerId, verbs.read, [READ_ENTRIES], body.bytes, deadlineMs(), done, 0, body.length)
   }
 
   #fail(): void {

@@ -6,7 +6,7 @@ import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { type KeyName, type PeerPort, READ_STANDINGS, writeKeyName } from '../peer-port.ts'
+import { type KeyName, type PeerPort, READ_VERSIONS, writeKeyName } from '../peer-port.ts'
 
 const DEADLINE_MS = 5000
 
@@ -18,7 +18,7 @@ export interface OwnedKey extends KeyName {
 export type Heard<Key> = (key: Key, peerId: string, here: number, version: number, term: number) => void
 
 /** `done` follows once, when no reply is outstanding, and not within the call. */
-export function askVersions<Key extends OwnedKey>(
+export function queryVersions<Key extends OwnedKey>(
   peers: PeerPort,
   keys: readonly Key[],
   heard: Heard<Key>,
@@ -28,13 +28,13 @@ export function askVersions<Key extends OwnedKey>(
   for (const key of keys) for (const peerId of key.peerIds) pushTo(byPeer, peerId, key)
   let open = byPeer.size
   if (open === 0) assertionFailed('Versions are requested from at least one owner.')
-  for (const [peerId, asked] of byPeer) {
+  for (const [peerId, ofPeer] of byPeer) {
     const body = new ByteWriter()
-    for (const key of asked) writeKeyName(key, body)
-    const answered = (outcome: Outcome): void => {
+    for (const key of ofPeer) writeKeyName(key, body)
+    const onEnd = (outcome: Outcome): void => {
       if (outcome.kind === 'answer') {
         const input = new ByteReader(outcome.bytes, outcome.start, outcome.end)
-        for (const key of asked) {
+        for (const key of ofPeer) {
           const [here, version, term] = [input.u8(), input.f64(), input.u32()]
           if (!input.isBroken && Number.isSafeInteger(version)) heard(key, peerId, here, version, term)
         }
@@ -42,7 +42,7 @@ export function askVersions<Key extends OwnedKey>(
       if (--open < 0) assertionFailed('Each request for versions has one result.', { peerId })
       if (open === 0) done()
     }
-    peers.ask(peerId, verbs.read, [READ_STANDINGS], body.bytes, DEADLINE_MS, answered, 0, body.length)
+    peers.request(peerId, verbs.read, [READ_VERSIONS], body.bytes, DEADLINE_MS, onEnd, 0, body.length)
   }
 }
 

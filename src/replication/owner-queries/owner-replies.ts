@@ -11,8 +11,8 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { carriedBytesMax } from '../../transport/frame.ts'
 import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
-import { KeyNames, READ_AUTHORITATIVE, READ_STANDINGS } from '../peer-port.ts'
-import { dropIfOversized, VersionList, writeStanding } from '../writes/entry-transfer.ts'
+import { KeyNames, READ_AUTHORITATIVE, READ_VERSIONS } from '../peer-port.ts'
+import { dropIfOversized, VersionList, writeKeyState } from '../writes/entry-transfer.ts'
 import { isPossiblyDeleted } from '../writes/zombie-rule.ts'
 import { AnswerWriter, QueryReader } from './digest-query-codec.ts'
 import type { OwnerParts } from './key-pull.ts'
@@ -36,7 +36,7 @@ export const STANDS_AS_TOMBSTONE = 2
 export const STANDS_UNKNOWN = 3
 
 export interface AnswerLimits {
-  /** Bytes of whole entries in one reply; beyond, the asker asks again for the rest. */
+  /** Bytes of whole entries in one reply; beyond, the requester asks again for the rest. */
   entriesBytes: number
   /** An entry longer than this counts as unknown: no frame could carry it. */
   entryBytesMax: number
@@ -53,7 +53,7 @@ export class OwnerReplies {
   limits: AnswerLimits = { entriesBytes: 1024 * 1024, entryBytesMax: carriedBytesMax }
   readonly counters = { outclaimed: 0, oversized: 0 }
   readonly #parts: AnswerParts
-  readonly #standing: KeyState
+  readonly #keyState: KeyState
   readonly #summary = new SlotSummary()
   readonly #out = new ByteWriter()
   /** Caches for one list of owners whether the claimant is accepted: adjacent slots mostly share the list. */
@@ -62,7 +62,7 @@ export class OwnerReplies {
 
   constructor(parts: AnswerParts) {
     this.#parts = parts
-    this.#standing = new KeyState(parts.space)
+    this.#keyState = new KeyState(parts.space)
     parts.handlers.bind('digests', (from, arrival) => this.#onDigests(from, arrival))
     parts.handlers.bind('versions', (from, arrival) => this.#onVersions(from, arrival))
     parts.handlers.bind('offer', (from, arrival) => this.#onOffer(from, arrival))
@@ -151,7 +151,7 @@ export class OwnerReplies {
     this.#begin()
     const list = new VersionList(new ByteReader(bytes, start, end))
     for (let index = 0; list.next(); index++) {
-      const isNews = list.isNewerThanHere(this.#standing)
+      const isNews = list.isNewerThanHere(this.#keyState)
       if (isNews && this.#isWanted(list)) this.#out.u32(index)
     }
     if (list.isBroken) return from.fail(correlation, 'not a list of versions')
@@ -164,7 +164,7 @@ export class OwnerReplies {
     if (!roles.owns(slot)) return false
     return (
       !isEntry ||
-      !isPossiblyDeleted(space, this.#standing, version) ||
+      !isPossiblyDeleted(space, this.#keyState, version) ||
       !this.#parts.completeSlots.isComplete(slot)
     )
   }
@@ -176,13 +176,13 @@ export class OwnerReplies {
     let count = 0
     for (; this.#out.length < this.limits.entriesBytes && names.next(); count++) {
       const isKnown = this.#isKnown(names)
-      if (flags === READ_STANDINGS) this.#writeStandingOf(names, isKnown)
+      if (flags === READ_VERSIONS) this.#writeVersionOf(names, isKnown)
       else if ((flags & READ_AUTHORITATIVE) !== 0 && !isKnown)
         return from.fail(correlation, 'slot is recovering')
       else this.#writeEntryOf(names)
     }
     if (names.isBroken) return from.fail(correlation, 'not a list of keys')
-    if (flags !== READ_STANDINGS) this.#parts.replica.tails?.attach(this.#out)
+    if (flags !== READ_VERSIONS) this.#parts.replica.tails?.attach(this.#out)
     from.answer(correlation, [count], this.#out.bytes, 0, this.#out.length)
   }
 
@@ -191,22 +191,22 @@ export class OwnerReplies {
     return (this.#ownershipOf(slot) & COMPLETE) !== 0
   }
 
-  #writeStandingOf(names: KeyNames, isKnown: boolean): void {
-    const standing = this.#standing
-    standing.look(names.database, names.bytes, names.start, names.end)
+  #writeVersionOf(names: KeyNames, isKnown: boolean): void {
+    const keyState = this.#keyState
+    keyState.look(names.database, names.bytes, names.start, names.end)
     let here = STANDS_UNKNOWN
-    if (isKnown && standing.here === 'nothing') here = STANDS_NOWHERE
-    else if (isKnown) here = standing.here === 'entry' ? STANDS_AS_ENTRY : STANDS_AS_TOMBSTONE
+    if (isKnown && keyState.here === 'nothing') here = STANDS_NOWHERE
+    else if (isKnown) here = keyState.here === 'entry' ? STANDS_AS_ENTRY : STANDS_AS_TOMBSTONE
     this.#out.u8(here)
-    this.#out.f64(here === STANDS_NOWHERE ? standing.flushed : standing.version)
-    this.#out.u32(standing.term)
+    this.#out.f64(here === STANDS_NOWHERE ? keyState.flushed : keyState.version)
+    this.#out.u32(keyState.term)
   }
 
   #writeEntryOf(names: KeyNames): void {
     const { database, bytes, start, end } = names
     const before = this.#out.length
-    this.#standing.look(database, bytes, start, end)
-    writeStanding(this.#parts.space, this.#standing, database, bytes, start, end, this.#out)
+    this.#keyState.look(database, bytes, start, end)
+    writeKeyState(this.#parts.space, this.#keyState, database, bytes, start, end, this.#out)
     dropIfOversized(this.#out, before, this.limits, this.counters)
   }
 

@@ -18,7 +18,7 @@ export const OWNED = 1
 export const COMPLETE = 2
 /** Former owners must still reply to the replying node, or had to when it lost the slot. */
 export const NEEDS_PAST = 32
-/** The claim is granted: from now on the replying node takes effects under no lower term than the asker's. */
+/** The claim is granted: from now on the replying node takes effects under no lower term than the requester's. */
 export const GRANTED = 4
 /** The slot is empty, without even tombstones of expired keys: the summary is left out. */
 export const EMPTY = 8

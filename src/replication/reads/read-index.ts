@@ -42,7 +42,7 @@ export interface ReadIndexLimits {
   /** A reply that no quorum has confirmed after this long is refused. */
   confirmMs: number
   /** How long an owner may take to reply before it is asked again. */
-  askMs: number
+  requestMs: number
   /** Waiting replies, counted once for each of their slots; more are refused at once. */
   waitingMax: number
 }
@@ -80,12 +80,12 @@ const SPARE_MS = 50
 const REFUSED_BYTES = 6
 
 export class ReadIndex {
-  limits: ReadIndexLimits = { confirmMs: 2000, askMs: 500, waitingMax: 262_144 }
+  limits: ReadIndexLimits = { confirmMs: 2000, requestMs: 500, waitingMax: 262_144 }
   readonly counters = { replies: 0, rounds: 0, renewed: 0, refused: 0, overflowed: 0 }
   /** Waiting replies, counted once for each of their slots. */
   waiting = 0
   readonly #parts: ReadIndexParts
-  readonly #standing: KeyState
+  readonly #keyState: KeyState
   /** Slots that the last commands have read, until their reply joins. */
   readonly #slots: number[] = []
   #late: { name: KeyName; slot: number }[] = []
@@ -94,22 +94,22 @@ export class ReadIndex {
   readonly #next: Readings = new Map()
   readonly #nextOfAll: Readings = new Map()
   /** The request that the next one to the same owners waits for. */
-  readonly #asked = new Map<Group, Round>()
+  readonly #inFlight = new Map<Group, Round>()
   /** The owner that replied last is likely to reply soon again. */
   #quickest = ''
   /** Requests with an outstanding owner or a waiting reply. */
   readonly #rounds = new Set<Round>()
   /** Readings with too few votes: asked again at the next tick. */
-  #unanswered: Reading[] = []
+  #toRetry: Reading[] = []
   /** By slot: the newest version in a batch that no quorum will confirm. */
   readonly #unconfirmed = new Map<number, number>()
   /** By owner: the newest flush mark it was sent. */
-  readonly #marksTold = new Map<string, number>()
+  readonly #marksSent = new Map<string, number>()
   readonly #body = new ByteWriter()
 
   constructor(parts: ReadIndexParts) {
     this.#parts = parts
-    this.#standing = new KeyState(parts.space)
+    this.#keyState = new KeyState(parts.space)
     bindVotes(parts)
   }
 
@@ -152,11 +152,11 @@ export class ReadIndex {
   /** Called at the end of a round of the event loop, after the effects of that round have left. */
   flush(): void {
     for (const [group, readings] of this.#next) {
-      if (this.#asked.has(group)) continue
+      if (this.#inFlight.has(group)) continue
       this.#next.delete(group)
-      this.#ask(group, false, readings)
+      this.#query(group, false, readings)
     }
-    for (const [group, readings] of this.#nextOfAll) this.#ask(group, true, readings)
+    for (const [group, readings] of this.#nextOfAll) this.#query(group, true, readings)
     this.#nextOfAll.clear()
   }
 
@@ -173,8 +173,8 @@ export class ReadIndex {
     const gathered = [...this.#next.values(), ...this.#nextOfAll.values()].flatMap((bySlot) => [
       ...bySlot.values(),
     ])
-    const asked = [...this.#rounds].flatMap(({ readings }) => readings)
-    for (const { barriers } of [...this.#unanswered, ...gathered, ...asked]) {
+    const inFlight = [...this.#rounds].flatMap(({ readings }) => readings)
+    for (const { barriers } of [...this.#toRetry, ...gathered, ...inFlight]) {
       if (barriers.length === 0) continue
       barrier.expectOneMore()
       barriers.push(barrier)
@@ -183,12 +183,12 @@ export class ReadIndex {
   }
 
   onTick(nowMs: number): void {
-    for (const round of this.#rounds) if (nowMs - round.sinceMs >= SPARE_MS) this.#askSpare(round)
-    if (this.#unanswered.length === 0) return
-    const unanswered = this.#unanswered
+    for (const round of this.#rounds) if (nowMs - round.sinceMs >= SPARE_MS) this.#querySpare(round)
+    if (this.#toRetry.length === 0) return
+    const toRetry = this.#toRetry
     const patientMs = this.#parts.clock.patientMs()
-    this.#unanswered = []
-    for (const reading of unanswered) {
+    this.#toRetry = []
+    for (const reading of toRetry) {
       if (patientMs - reading.sinceMs >= this.limits.confirmMs) this.#refuse(reading)
       else this.#gather(reading)
     }
@@ -209,10 +209,10 @@ export class ReadIndex {
   #makeOwn(database: number, key: Buffer, start: number, end: number, slot: number): void {
     const { effects, space } = this.#parts
     const { tombstones } = space
-    const standing = this.#standing
+    const keyState = this.#keyState
     if (space.terms[slot] === 0) assertionFailed('A slot is served only under a claimed term.', { slot })
-    standing.look(database, key, start, end)
-    const { here, ref, term, version } = standing
+    keyState.look(database, key, start, end)
+    const { here, ref, term, version } = keyState
     if (here === 'nothing') return
     const isOwn = term === space.terms[slot] && version > (this.#unconfirmed.get(slot) ?? 0)
     if (here === 'tombstone') {
@@ -231,8 +231,8 @@ export class ReadIndex {
     const term = this.#parts.space.terms[slot]!
     this.#parts.resolvePossiblyDeleted(name, (isAlive) => {
       const { effects, roles, space } = this.#parts
-      this.#standing.look(name.database, name.key, 0, name.key.length)
-      const { here, ref } = this.#standing
+      this.#keyState.look(name.database, name.key, 0, name.key.length)
+      const { here, ref } = this.#keyState
       const isServed = roles.roles[slot] === SERVING && space.terms[slot] === term
       if (!isAlive || here !== 'entry' || !isServed) return barrier.onReadRefused()
       effects.renew(ref)
@@ -271,7 +271,7 @@ export class ReadIndex {
     else this.#refuse(other)
   }
 
-  #ask(group: Group, wantsAll: boolean, bySlot: ReadonlyMap<number, Reading>): void {
+  #query(group: Group, wantsAll: boolean, bySlot: ReadonlyMap<number, Reading>): void {
     const { batches, claims } = this.#parts
     const readings: Reading[] = []
     for (const reading of bySlot.values()) {
@@ -289,7 +289,7 @@ export class ReadIndex {
     const sinceMs = this.#parts.clock.monotonicMs()
     const round: Round = { group, wantsAll, readings, sinceMs, spare, answers: 0, failures: 0, isHeld: false }
     this.#rounds.add(round)
-    if (!wantsAll) this.#asked.set(group, round)
+    if (!wantsAll) this.#inFlight.set(group, round)
     for (const peerId of owners) this.#send(peerId, round)
     const held = new Barrier(wantsAll, {
       onConfirmed: () => {
@@ -305,7 +305,7 @@ export class ReadIndex {
     held.seal()
   }
 
-  #askSpare(round: Round): void {
+  #querySpare(round: Round): void {
     const { spare } = round
     round.spare = []
     for (const peerId of spare) this.#send(peerId, round)
@@ -317,15 +317,15 @@ export class ReadIndex {
     body.clear()
     // A flush leaves no effects: an owner that missed it learns of it from these marks.
     const mark = tombstones === null ? 0 : Math.max(...tombstones.flushVersion)
-    const hasMarks = mark > (this.#marksTold.get(peerId) ?? 0)
+    const hasMarks = mark > (this.#marksSent.get(peerId) ?? 0)
     if (hasMarks) writeMarks(this.#parts.space, body)
     for (const { slot, term } of round.readings) {
       body.u16(slot)
       body.u32(term)
     }
-    const answered = (outcome: Outcome): void => {
+    const done = (outcome: Outcome): void => {
       const isAnswer = outcome.kind === 'answer' && this.#read(round, outcome)
-      if (isAnswer && hasMarks) this.#marksTold.set(peerId, mark)
+      if (isAnswer && hasMarks) this.#marksSent.set(peerId, mark)
       if (isAnswer) {
         round.answers++
         this.#quickest = peerId
@@ -333,7 +333,16 @@ export class ReadIndex {
       this.#judge(round)
     }
     const { bytes, length } = body
-    this.#parts.peers.ask(peerId, verbs.readIndex, [hasMarks], bytes, this.limits.askMs, answered, 0, length)
+    this.#parts.peers.request(
+      peerId,
+      verbs.readIndex,
+      [hasMarks],
+      bytes,
+      this.limits.requestMs,
+      done,
+      0,
+      length,
+    )
   }
 
   /** Notes for which slots an owner does not vote for this node. False: the reply is malformed. */
@@ -361,21 +370,21 @@ export class ReadIndex {
       if (reading.barriers.length === 0) continue
       const votes = answers - reading.refusals
       if (votes >= needed && isHeld) this.#conclude(reading, true)
-      else if (votes + unheard < needed) this.#askAgain(reading)
-      else if (votes + unheard - spare.length < needed) this.#askSpare(round)
+      else if (votes + unheard < needed) this.#retry(reading)
+      else if (votes + unheard - spare.length < needed) this.#querySpare(round)
     }
     const isOver = readings.every(({ barriers }) => barriers.length === 0)
     if (isOver) this.#rounds.delete(round)
     // The next request waits neither for a reply that is not needed nor for an owner that was never asked.
     const isNextDue = isOver || answers >= needed || unheard === 0
-    if (this.#asked.get(group) !== round || !isNextDue) return
-    this.#asked.delete(group)
+    if (this.#inFlight.get(group) !== round || !isNextDue) return
+    this.#inFlight.delete(group)
     if (this.#next.has(group)) this.#parts.wake()
   }
 
-  #askAgain(reading: Reading): void {
+  #retry(reading: Reading): void {
     if (this.#parts.claims.termOf(reading.slot) !== reading.term) return this.#refuse(reading)
-    this.#unanswered.push({ ...reading, barriers: reading.barriers.splice(0) })
+    this.#toRetry.push({ ...reading, barriers: reading.barriers.splice(0) })
   }
 
   #refuse(reading: Reading): void {

@@ -5,7 +5,7 @@
 import { assertionFailed } from '../../assertion.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { OwnerParts } from '../owner-queries/key-pull.ts'
-import { askVersions, type OwnedKey, pushTo } from '../owner-queries/key-versions.ts'
+import { type OwnedKey, pushTo, queryVersions } from '../owner-queries/key-versions.ts'
 import { STANDS_AS_ENTRY, STANDS_UNKNOWN } from '../owner-queries/owner-replies.ts'
 import type { KeyName } from '../peer-port.ts'
 
@@ -16,12 +16,12 @@ export class ReadRepair {
   /** Keys being compared. */
   count = 0
   readonly #parts: OwnerParts
-  readonly #standing: KeyState
+  readonly #keyState: KeyState
   #next: OwnedKey[] = []
 
   constructor(parts: OwnerParts) {
     this.#parts = parts
-    this.#standing = new KeyState(parts.space)
+    this.#keyState = new KeyState(parts.space)
   }
 
   compare(name: KeyName, peerIds: readonly string[]): void {
@@ -44,7 +44,7 @@ export class ReadRepair {
     const heard = (key: OwnedKey, peerId: string, here: number, version: number, term: number): void => {
       if (here < STANDS_UNKNOWN && this.#isNewer(key, here, version, term)) pushTo(behind, peerId, key)
     }
-    askVersions(this.#parts.peers, keys, heard, () => {
+    queryVersions(this.#parts.peers, keys, heard, () => {
       this.count -= keys.length
       if (this.count < 0) assertionFailed('A read repair ends once.')
       for (const [peerId, missed] of behind) {
@@ -56,7 +56,7 @@ export class ReadRepair {
 
   /** Is this node's version newer than the owner's? An owner that does not know a removed key has missed nothing. */
   #isNewer({ database, key }: KeyName, here: number, version: number, term: number): boolean {
-    const own = this.#standing
+    const own = this.#keyState
     own.look(database, key, 0, key.length)
     if (own.here === 'nothing' || (own.here === 'tombstone' && here !== STANDS_AS_ENTRY)) return false
     return own.isNewerThan(version, term)

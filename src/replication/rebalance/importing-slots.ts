@@ -63,7 +63,7 @@ interface Lane {
 
 /** When a stream sent its last request, and its pause before the next one. */
 interface Course {
-  askedMs: number
+  sentMs: number
   restMs: number
 }
 
@@ -235,12 +235,12 @@ export class ImportingSlots {
     const bySlot = new Map(needed.map((wanted) => [wanted.slot, wanted]))
     this.#count(lane, isHot, 1)
     const slots = [...bySlot.keys()]
-    const course = { askedMs: 0, restMs: 0 }
+    const course = { sentMs: 0, restMs: 0 }
     const stream: SlotStream = new SlotStream(this.#parts, lane.peerId, slots, {
       admitRequest: () => isHot || this.#admitRequest(stream, course),
       onFrame: (bytes, isServing) => {
         this.throttle.onMoved(bytes)
-        const tookMs = this.#ports.monotonicMs() - course.askedMs
+        const tookMs = this.#ports.monotonicMs() - course.sentMs
         if (!isHot) course.restMs = lane.pace.onAnswer(tookMs, bytes, isServing && this.limits.isYielding)
       },
       onSlot: (slot, isDone) => this.#onDone(bySlot.get(slot)!, isDone),
@@ -265,11 +265,11 @@ export class ImportingSlots {
   #admitRequest(stream: SlotStream, course: Course): boolean {
     const { restMs } = course
     course.restMs = 0
-    course.askedMs = this.#ports.monotonicMs()
+    course.sentMs = this.#ports.monotonicMs()
     if (this.isUrgent) return true
     this.yieldedMs += restMs
     if (restMs > 0) this.#ports.after(restMs, () => stream.goOn())
-    else if (this.throttle.earn(course.askedMs)) return true
+    else if (this.throttle.earn(course.sentMs)) return true
     else this.#paused.add(stream)
     return false
   }

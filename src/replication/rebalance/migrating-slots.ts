@@ -15,7 +15,7 @@ import { DigestQuery } from '../owner-queries/digest-query.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
 import type { OwnerParts } from '../owner-queries/key-pull.ts'
 import { SlotSummary } from '../owner-queries/slot-summary.ts'
-import { ASKED, DUE, EXCHANGING, PendingSlots, READY } from './pending-slots.ts'
+import { DUE, EXCHANGING, PendingSlots, QUERIED, READY } from './pending-slots.ts'
 import { SlotPush } from './slot-push.ts'
 
 export interface MigrationLimits {
@@ -253,7 +253,7 @@ export class MigratingSlots {
       const own = new SlotSummary()
       own.measure(exchange.space, slot)
       this.#questions.set(slot, { own, agreed: new Set(), behind: [] })
-      pending.ask(slot, query, query.add(slot, 0, roles.ownersOf(slot)))
+      pending.markQueried(slot, query, query.add(slot, 0, roles.ownersOf(slot)))
     }
     if (!query.isFull) assertionFailed('The count of due slots is right.', { slotsMax })
     this.#queriesUnderWay++
@@ -272,7 +272,7 @@ export class MigratingSlots {
 
   #onDigests(query: DigestQuery, slot: number): void {
     const { phases, queries } = this.#pending
-    if (queries[slot] !== query || phases[slot] !== ASKED) return
+    if (queries[slot] !== query || phases[slot] !== QUERIED) return
     // No owner has replied: most likely they have not heard of the change of owners yet, and will in a moment.
     if (this.#isLeaving && query.answers.length === 0) return this.#restFor(slot, this.limits.backoffMsMin)
     const question = this.#questions.get(slot)!

@@ -13,7 +13,7 @@ import type { DigestQuery } from '../owner-queries/digest-query.ts'
 const NOT_PENDING = 0
 export const RESTING = 1
 export const DUE = 2
-export const ASKED = 3
+export const QUERIED = 3
 export const READY = 4
 /** A slot pull, or push, is under way. */
 export const EXCHANGING = 5
@@ -107,9 +107,9 @@ export class PendingSlots {
     if (slot < this.#floors[phase]!) this.#floors[phase] = slot
   }
 
-  ask(slot: number, query: DigestQuery, place: number): void {
+  markQueried(slot: number, query: DigestQuery, place: number): void {
     if (this.phases[slot] !== DUE) assertionFailed('Only a due slot is queried.', { slot })
-    this.turnTo(slot, ASKED)
+    this.turnTo(slot, QUERIED)
     this.queries[slot] = query
     this.places[slot] = place
     this.exchanges[slot] = 0

@@ -23,7 +23,7 @@ export class SlotPull {
   bytes = 0
   readonly #parts: ExchangeParts
   readonly #done: (isDone: boolean) => void
-  readonly #standing: KeyState
+  readonly #keyState: KeyState
   #cursor = 0
 
   constructor(parts: ExchangeParts, peerId: string, slot: number, done: (isDone: boolean) => void) {
@@ -31,18 +31,20 @@ export class SlotPull {
     this.peerId = peerId
     this.slot = slot
     this.#done = done
-    this.#standing = new KeyState(parts.space)
+    this.#keyState = new KeyState(parts.space)
   }
 
   start(): void {
-    this.#askPage()
+    this.#fetchPage()
   }
 
-  #askPage(): void {
+  #fetchPage(): void {
     const { counters, deadlineMs, peers } = this.#parts
     counters.pages++
     const fields = [this.slot, this.#cursor]
-    peers.ask(this.peerId, verbs.versions, fields, NOTHING, deadlineMs(), (outcome) => this.#onPage(outcome))
+    peers.request(this.peerId, verbs.versions, fields, NOTHING, deadlineMs(), (outcome) =>
+      this.#onPage(outcome),
+    )
   }
 
   #onPage(outcome: Outcome): void {
@@ -55,13 +57,13 @@ export class SlotPull {
     const wanted: KeyName[] = []
     const list = new VersionList(new ByteReader(bytes, start, end))
     while (list.next()) {
-      if (!list.isNewerThanHere(this.#standing)) continue
+      if (!list.isNewerThanHere(this.#keyState)) continue
       wanted.push({ database: list.database, key: Buffer.from(bytes.subarray(list.start, list.end)) })
     }
     if (list.isBroken) return this.#done(false)
     pullKeys(this.#parts, this.peerId, wanted, ({ bytes: pulledBytes, isDone }) => {
       this.bytes += pulledBytes
-      if (isDone && this.#cursor !== 0) this.#askPage()
+      if (isDone && this.#cursor !== 0) this.#fetchPage()
       else this.#done(isDone)
     })
   }

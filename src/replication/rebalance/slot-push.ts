@@ -52,8 +52,8 @@ export class SlotPush {
     this.#cursor = next
     if (page.length === 0) return this.#done(true)
     counters.pages++
-    const answered = (outcome: Outcome) => this.#onAnswer(outcome)
-    peers.ask(this.peerId, verbs.offer, [], page.bytes, deadlineMs(), answered, 0, page.length)
+    const done = (outcome: Outcome) => this.#onAnswer(outcome)
+    peers.request(this.peerId, verbs.offer, [], page.bytes, deadlineMs(), done, 0, page.length)
   }
 
   #onAnswer(outcome: Outcome): void {

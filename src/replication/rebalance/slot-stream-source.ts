@@ -49,16 +49,16 @@ export class SlotStreamSource {
     const input = new ByteReader(bytes, start, end)
     let cursor = fields[0] as number
     if (cursor >= 2 * REMOVALS) return from.fail(correlation, 'no such cursor')
-    let told = 0
-    while (!input.isAtEnd && told < frameSlots && out.length < frameBytes) {
+    let sentCount = 0
+    while (!input.isAtEnd && sentCount < frameSlots && out.length < frameBytes) {
       const slot = input.u16()
       if (input.isBroken || slot >= SLOT_COUNT) return from.fail(correlation, 'not a list of slots')
       cursor = this.#write(slot, cursor)
-      if (cursor === 0) told++
+      if (cursor === 0) sentCount++
     }
     this.#parts.replica.tails?.attach(out)
     this.counters.bytes += out.length
-    from.answer(correlation, [told, cursor, this.#parts.isServing()], out.bytes, 0, out.length)
+    from.answer(correlation, [sentCount, cursor, this.#parts.isServing()], out.bytes, 0, out.length)
   }
 
   /** Writes until the frame is full or the slot ends. Returns the cursor to go on from; 0: the slot has ended. */

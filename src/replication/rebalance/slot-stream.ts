@@ -26,7 +26,7 @@ export class SlotStream {
   readonly #events: SlotStreamEvents
   #next = 0
   #cursor = 0
-  #isAsking = false
+  #isPending = false
 
   constructor(parts: ExchangeParts, peerId: string, slots: readonly number[], events: SlotStreamEvents) {
     this.#parts = parts
@@ -36,24 +36,24 @@ export class SlotStream {
   }
 
   goOn(): void {
-    if (this.#isAsking || this.#next >= this.#slots.length || !this.#events.admitRequest()) return
-    this.#isAsking = true
+    if (this.#isPending || this.#next >= this.#slots.length || !this.#events.admitRequest()) return
+    this.#isPending = true
     const { counters, deadlineMs, peers } = this.#parts
     counters.pages++
     const body = new ByteWriter()
     for (let at = this.#next; at < this.#slots.length; at++) body.u16(this.#slots[at]!)
-    const answered = (outcome: Outcome) => this.#onAnswer(outcome)
-    peers.ask(this.peerId, verbs.stream, [this.#cursor], body.bytes, deadlineMs(), answered, 0, body.length)
+    const done = (outcome: Outcome) => this.#onAnswer(outcome)
+    peers.request(this.peerId, verbs.stream, [this.#cursor], body.bytes, deadlineMs(), done, 0, body.length)
   }
 
   #onAnswer(outcome: Outcome): void {
-    if (!this.#isAsking) assertionFailed('A slot stream gets one result for each request.')
-    this.#isAsking = false
+    if (!this.#isPending) assertionFailed('A slot stream gets one result for each request.')
+    this.#isPending = false
     if (outcome.kind === 'failed') return this.#fail()
-    const [told, cursor, isServing] = outcome.fields as [number, number, boolean]
+    const [sentCount, cursor, isServing] = outcome.fields as [number, number, boolean]
     const left = this.#slots.length - this.#next
-    const hasMoved = told > 0 || cursor > this.#cursor
-    if (told > left || (told === left && cursor !== 0) || !hasMoved) return this.#fail()
+    const hasMoved = sentCount > 0 || cursor > this.#cursor
+    if (sentCount > left || (sentCount === left && cursor !== 0) || !hasMoved) return this.#fail()
     const { counters, replica, wallMs } = this.#parts
     const bytes = outcome.end - outcome.start
     const { applied, refusals } = replica.onTransfer(outcome.body, wallMs())
@@ -62,9 +62,9 @@ export class SlotStream {
     this.#events.onFrame(bytes, isServing)
     if (refusals.some(({ reason }) => reason !== 'ahead')) return this.#fail()
     const from = this.#next
-    this.#next += told
+    this.#next += sentCount
     this.#cursor = cursor
-    for (let at = from; at < from + told; at++) this.#events.onSlot(this.#slots[at]!, true)
+    for (let at = from; at < from + sentCount; at++) this.#events.onSlot(this.#slots[at]!, true)
     if (this.#next >= this.#slots.length) this.#events.onEnd()
     else this.goOn()
   }

@@ -39,7 +39,7 @@ export class LeadershipTransfer {
   /** Slots to be taken over, by the list of nodes that may still serve them. */
   readonly #slots = new Map<readonly string[], number[]>()
   /** Nodes with a yield request under way, each with its callbacks. */
-  readonly #asked = new Map<string, (() => void)[]>()
+  readonly #pending = new Map<string, (() => void)[]>()
 
   constructor(parts: TransferOfLeadershipParts) {
     this.#parts = parts
@@ -76,27 +76,27 @@ export class LeadershipTransfer {
         if (left === 0 && placement === this.#parts.fingerprint()) this.#parts.onTakenOver(slots)
       }
       if (ids.length === 0) onDone()
-      for (const id of ids) this.#askOnce(id, onDone)
+      for (const id of ids) this.#requestOnce(id, onDone)
     }
   }
 
-  #askOnce(id: string, done: () => void): void {
-    const waiting = this.#asked.get(id)
+  #requestOnce(id: string, done: () => void): void {
+    const waiting = this.#pending.get(id)
     if (waiting !== undefined) return void waiting.push(done)
     if (id === this.#parts.selfId) return this.#finish(done)
     const all = [done]
-    this.#asked.set(id, all)
-    this.#ask(id, TAKE_OVER_MS, () => {
-      this.#asked.delete(id)
+    this.#pending.set(id, all)
+    this.#request(id, TAKE_OVER_MS, () => {
+      this.#pending.delete(id)
       for (const one of all) one()
     })
   }
 
-  #ask(id: string, patienceMs: number, done: () => void): void {
-    const again = (): void => this.#ask(id, patienceMs - AGAIN_MS, done)
+  #request(id: string, patienceMs: number, done: () => void): void {
+    const again = (): void => this.#request(id, patienceMs - AGAIN_MS, done)
     const { roles, selfId } = this.#parts
     const fields = [this.#parts.fingerprint(), roles.mayBePrimary(selfId)]
-    this.#parts.peers.ask(id, verbs.yield, fields, NOTHING, patienceMs, (outcome) => {
+    this.#parts.peers.request(id, verbs.yield, fields, NOTHING, patienceMs, (outcome) => {
       const hasRefused = outcome.kind === 'failed' && outcome.reason === 'refused'
       // A node that is not ready is no primary, whichever placement it knows: do not ask it again.
       if (hasRefused && patienceMs > AGAIN_MS && roles.mayBePrimary(id))

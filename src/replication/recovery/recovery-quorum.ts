@@ -1,5 +1,5 @@
 /**
- * Recovery quorum [Rule, with the memory of one verdict]: which nodes are queried about a recovering slot, and whether
+ * Recovery quorum [Rule, with the memory of one decision]: which nodes are queried about a recovering slot, and whether
  * their replies are enough to know every confirmed write. That takes two answers:
  *
  *   1. Writes from before the last change of owners: enough past owners have replied (past-owners.ts), or a complete owner
@@ -27,14 +27,14 @@ export interface RecoveryQuorumParts extends Pick<OwnerContext, 'selfId' | 'role
 }
 
 /** Adjacent slots mostly have the same owners, now and before: then the same nodes are queried. */
-interface Asked {
+interface Queried {
   readonly owners: readonly string[]
   readonly past: readonly string[]
   readonly joined: readonly string[]
 }
 
-/** Everything that a verdict on a slot was based on. */
-interface Verdict {
+/** Everything that a decision on a slot was based on. */
+interface Decision {
   readonly slot: number
   readonly query: DigestQuery
   readonly replies: number
@@ -48,8 +48,8 @@ export class RecoveryQuorum {
   readonly #parts: RecoveryQuorumParts
   readonly #self: readonly string[]
   /** The list made last, and the lists it was made from. */
-  #asked: Asked | null = null
-  #verdict: Verdict | null = null
+  #queried: Queried | null = null
+  #decision: Decision | null = null
 
   constructor(parts: RecoveryQuorumParts) {
     this.#parts = parts
@@ -58,8 +58,8 @@ export class RecoveryQuorum {
 
   /** Owners, or this node's beliefs about who is alive, may have changed. */
   forget(): void {
-    this.#asked = null
-    this.#verdict = null
+    this.#queried = null
+    this.#decision = null
   }
 
   /**
@@ -70,9 +70,9 @@ export class RecoveryQuorum {
     const owners = this.#parts.roles.peersOf(slot)
     const past = this.#parts.past.of(slot, all)
     if (past.length === 0) return owners
-    if (this.#asked?.owners !== owners || this.#asked.past !== past)
-      this.#asked = { owners, past, joined: this.#joined(owners, past) }
-    return this.#asked.joined
+    if (this.#queried?.owners !== owners || this.#queried.past !== past)
+      this.#queried = { owners, past, joined: this.#joined(owners, past) }
+    return this.#queried.joined
   }
 
   #joined(owners: readonly string[], past: readonly string[]): readonly string[] {
@@ -94,7 +94,7 @@ export class RecoveryQuorum {
    * May a queried slot go on with the replies it has so far? `attemptsMax`: after so many attempts, silent former owners are
    * no longer waited for.
    *
-   * Adjacent slots mostly have the same owners, now and before, and the same replies. Then the verdict on the last slot is
+   * Adjacent slots mostly have the same owners, now and before, and the same replies. Then the decision on the last slot is
    * reused: a node that starts queries thousands of slots at once.
    */
   mayGoOn(slot: number, attemptsMax: number): boolean {
@@ -103,7 +103,7 @@ export class RecoveryQuorum {
     const flagsKey = query.flagsKeyOf(places[slot]!)
     const isComplete = this.#parts.isComplete(slot)
     const isPatient = attempts[slot]! < attemptsMax
-    const last = this.#verdict
+    const last = this.#decision
     const isKnown =
       last !== null &&
       query === last.query &&
@@ -115,7 +115,7 @@ export class RecoveryQuorum {
     if (isKnown) return last.mayGoOn
     const mayGoOn = this.#judge(slot, query, isComplete, isPatient)
     const replies = query.answers.length
-    this.#verdict = Number.isSafeInteger(flagsKey)
+    this.#decision = Number.isSafeInteger(flagsKey)
       ? { slot, query, replies, flagsKey, isComplete, isPatient, mayGoOn }
       : null
     return mayGoOn
@@ -125,7 +125,7 @@ export class RecoveryQuorum {
   #areAlike(slot: number, last: number): boolean {
     const { past, pending, roles } = this.#parts
     const { holders, isClaim, queries } = pending
-    // The last slot has recovered, or begun anew: the verdict was about another query.
+    // The last slot has recovered, or begun anew: the decision was about another query.
     if (queries[last] !== queries[slot]) return false
     if (isClaim[slot] !== isClaim[last] || holders[slot] !== holders[last]) return false
     return roles.groupOf[slot] === roles.groupOf[last] && past.areAlike(slot, last)
@@ -233,7 +233,7 @@ export class RecoveryQuorum {
 
   /** True if the old primary may still reply: it knows best which writes it has run. */
   #isHolderAwaited(slot: number, holder: string, query: DigestQuery, place: number): boolean {
-    if (query.isOver || query.hasAnswered(place, holder)) return false
+    if (query.isOver || query.hasReplied(place, holder)) return false
     return this.#parts.roles.peersOf(slot).includes(holder) && this.#parts.mayAnswer(holder)
   }
 }

@@ -54,7 +54,7 @@ import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
 import { GRANTED, OWNED, SlotSummary } from '../owner-queries/slot-summary.ts'
 import type { CompleteSlots } from '../ownership/complete-slots.ts'
 import { RECOVERING, SERVING } from '../ownership/slot-roles.ts'
-import { ASKED, DUE, FINISHED, PendingSlots, READY, RESTING } from '../rebalance/pending-slots.ts'
+import { DUE, FINISHED, PendingSlots, QUERIED, READY, RESTING } from '../rebalance/pending-slots.ts'
 import { TAKE_OVER_MS } from './leadership-transfer.ts'
 import { RECOVERY_LIMITS, type RecoveryParts } from './recovery-ports.ts'
 import { RecoveryQuorum } from './recovery-quorum.ts'
@@ -199,7 +199,7 @@ export class SlotRecovery implements DigestQueryEvents {
 
   onTick(nowMs: number): void {
     this.#pending.onTick(nowMs)
-    for (const query of this.#queries) query.askAgain(nowMs)
+    for (const query of this.#queries) query.retry(nowMs)
     this.#pump()
   }
 
@@ -228,7 +228,7 @@ export class SlotRecovery implements DigestQueryEvents {
       if (queries[slot] !== query) continue
       // An owner that does not grant the claim counts as one that has not replied.
       if (isOwner && isClaim[slot] === 1 && (answer.flags[place]! & GRANTED) === 0) answer.flags[place] = 0
-      else if (phases[slot] === ASKED && this.#concludeQuery(slot)) this.#pending.turnTo(slot, READY)
+      else if (phases[slot] === QUERIED && this.#concludeQuery(slot)) this.#pending.turnTo(slot, READY)
     }
     if (!query.isOver) this.#pump()
   }
@@ -247,7 +247,7 @@ export class SlotRecovery implements DigestQueryEvents {
     const { phases, queries } = this.#pending
     const nowMs = this.#parts.clock.monotonicMs()
     for (const slot of query.slots) {
-      if (queries[slot] !== query || phases[slot] !== ASKED) continue
+      if (queries[slot] !== query || phases[slot] !== QUERIED) continue
       if (this.#concludeQuery(slot)) this.#pending.turnTo(slot, READY)
       else this.#backOff(slot, nowMs)
     }
@@ -347,11 +347,11 @@ export class SlotRecovery implements DigestQueryEvents {
     const nowMs = this.#parts.clock.monotonicMs()
     for (const slot of this.#parts.waitingSlots()) {
       if (query.isFull) break
-      if (phases[slot] === DUE) this.#ask(slot, query, nowMs)
+      if (phases[slot] === DUE) this.#addToQuery(slot, query, nowMs)
     }
     for (let slot = this.#pending.next(DUE, 0); slot >= 0; slot = this.#pending.next(DUE, slot + 1)) {
       if (query.isFull) break
-      this.#ask(slot, query, nowMs)
+      this.#addToQuery(slot, query, nowMs)
     }
     if (!query.isFull) assertionFailed('The count of due slots is right.', { slotsMax })
     this.#queries.add(query)
@@ -359,11 +359,11 @@ export class SlotRecovery implements DigestQueryEvents {
     query.start(this.#parts.fingerprint(), nowMs)
   }
 
-  #ask(slot: number, query: DigestQuery, nowMs: number): void {
+  #addToQuery(slot: number, query: DigestQuery, nowMs: number): void {
     const { attempts, isClaim, terms } = this.#pending
     if (isClaim[slot] === 1) terms[slot] = this.#claim(slot, nowMs)
     const recoveryQuorum = this.#recoveryQuorum.of(slot, attempts[slot]! > 0)
-    this.#pending.ask(slot, query, query.add(slot, terms[slot]!, recoveryQuorum))
+    this.#pending.markQueried(slot, query, query.add(slot, terms[slot]!, recoveryQuorum))
   }
 
   #claim(slot: number, nowMs: number): number {
@@ -406,7 +406,7 @@ export class SlotRecovery implements DigestQueryEvents {
     if (behind === undefined) this.#finish(slot)
     else if (behind.isCompleteOwner(place) || !this.#isCopyAwaited(slot, isHot)) this.#push(slot, behind)
     else if (queries[slot]!.isOver) this.#backOff(slot)
-    else this.#pending.turnTo(slot, ASKED)
+    else this.#pending.turnTo(slot, QUERIED)
   }
 
   /** An owner with an incomplete copy fetches the whole slot itself: do not push it as well while another owner may reply. */
@@ -458,7 +458,7 @@ export class SlotRecovery implements DigestQueryEvents {
     else answer.flags[places[slot]!] = 0
     if (this.#concludeQuery(slot)) this.#pending.turnTo(slot, READY)
     else if (queries[slot]!.isOver) this.#backOff(slot)
-    else this.#pending.turnTo(slot, ASKED)
+    else this.#pending.turnTo(slot, QUERIED)
   }
 
   #finish(slot: number): void {

@@ -28,8 +28,8 @@ export class StalePrimaryNotices {
   limits: StalePrimaryLimits = { slotsPerTick: 1024, answerMs: 1500, restMs: 250 }
   readonly #parts: OwnerContext
   /** By slot: the primary notified last, by its number as a member, and the term it was told. */
-  readonly #toldTo = new Uint16Array(SLOT_COUNT).fill(NO_MEMBER)
-  readonly #toldTerms = new Uint32Array(SLOT_COUNT)
+  readonly #sentTo = new Uint16Array(SLOT_COUNT).fill(NO_MEMBER)
+  readonly #sentTerms = new Uint32Array(SLOT_COUNT)
   readonly #body = new ByteWriter()
   #table: OwnersTable = NO_TABLE
   /** `roles.counters.updates` when the slots were last checked. */
@@ -57,9 +57,9 @@ export class StalePrimaryNotices {
     this.#isDue = false
     if (table !== this.#table) {
       this.#table = table
-      this.#toldTo.fill(NO_MEMBER)
+      this.#sentTo.fill(NO_MEMBER)
     }
-    for (const [primary, slots] of this.#portions()) this.#tell(primary, slots, nowMs)
+    for (const [primary, slots] of this.#portions()) this.#notify(primary, slots, nowMs)
   }
 
   /** The slots to report, by the number of their primary. */
@@ -67,7 +67,7 @@ export class StalePrimaryNotices {
     const portions = new Map<number, number[]>()
     if (!this.#parts.roles.roles.includes(ELSEWHERE)) return portions
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (!this.#isToBeTold(slot)) continue
+      if (!this.#needsNotice(slot)) continue
       const primary = this.#parts.roles.primaries[slot]!
       if (primary === NO_MEMBER) assertionFailed('A slot that is served elsewhere has a primary.', { slot })
       const portion = portions.get(primary)
@@ -78,36 +78,36 @@ export class StalePrimaryNotices {
     return portions
   }
 
-  #isToBeTold(slot: number): boolean {
+  #needsNotice(slot: number): boolean {
     const { claims, roles } = this.#parts
     if (roles.roles[slot] !== ELSEWHERE || !roles.owns(slot)) return false
     const primary = roles.primaries[slot]!
     const term = claims.termOf(slot)
     if (term === 0 || claims.holderOf(slot) === this.#table.members[primary]) return false
-    return this.#toldTo[slot] !== primary || this.#toldTerms[slot] !== term
+    return this.#sentTo[slot] !== primary || this.#sentTerms[slot] !== term
   }
 
-  #tell(primary: number, slots: readonly number[], nowMs: number): void {
+  #notify(primary: number, slots: readonly number[], nowMs: number): void {
     const { claims, fingerprint, peers } = this.#parts
     const body = this.#body
     const table = this.#table
     body.clear()
     for (const slot of slots) {
       const term = claims.termOf(slot)
-      this.#toldTo[slot] = primary
-      this.#toldTerms[slot] = term
+      this.#sentTo[slot] = primary
+      this.#sentTerms[slot] = term
       body.u16(slot)
       body.u32(term)
     }
-    const answered = (outcome: Outcome): void => {
+    const done = (outcome: Outcome): void => {
       if (outcome.kind === 'answer' || table !== this.#table) return
-      for (const slot of slots) if (this.#toldTo[slot] === primary) this.#toldTo[slot] = NO_MEMBER
+      for (const slot of slots) if (this.#sentTo[slot] === primary) this.#sentTo[slot] = NO_MEMBER
       this.#isDue = true
       this.#retryAtMs = nowMs + this.limits.restMs
     }
     const peerId = table.members[primary]!
     const { answerMs } = this.limits
-    peers.ask(peerId, verbs.stalePrimaries, [fingerprint()], body.bytes, answerMs, answered, 0, body.length)
+    peers.request(peerId, verbs.stalePrimaries, [fingerprint()], body.bytes, answerMs, done, 0, body.length)
   }
 
   /** Makes this node recover the slots named in a notice. False: the notice is malformed. */

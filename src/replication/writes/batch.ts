@@ -25,7 +25,7 @@ export class Batch {
   readBytes = 0
   onCommitted: (() => void) | null = null
   /** For tracing: called when no peer is outstanding any more. */
-  onAnswered: ((acks: number) => void) | null = null
+  onAllReplies: ((acks: number) => void) | null = null
   #acks = 0
   #nays = 0
   #quorumBarriers: Barrier[] = []
@@ -39,7 +39,7 @@ export class Batch {
   }
 
   /** No peer is outstanding: each has confirmed, refused or missed the batch. */
-  get isAnswered(): boolean {
+  get hasAllReplies(): boolean {
     return this.#acks + this.#nays >= this.group.peerIds.length
   }
 
@@ -104,7 +104,7 @@ export class Batch {
   #judge(): void {
     const peers = this.group.peerIds.length
     if (this.#acks + this.#nays > peers) assertionFailed('Each peer counts once for a batch.', { peers })
-    if (this.onAnswered !== null && this.isAnswered) this.onAnswered(this.#acks)
+    if (this.onAllReplies !== null && this.hasAllReplies) this.onAllReplies(this.#acks)
     if (this.#acks >= this.group.acksForQuorum) this.#confirm('quorum')
     else if (!this.mayBeConfirmed) this.#markUnconfirmed('quorum')
     if (this.#acks >= peers) this.#confirm('all')

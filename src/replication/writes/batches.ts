@@ -211,7 +211,7 @@ export class Batches {
     }
     if (lane.batches.length + lane.late.size === 0 ? lane.bytes !== 0 : lane.bytes < 0)
       assertionFailed('The unconfirmed bytes are those of the batches in flight.', { bytes: lane.bytes })
-    this.#dropAnswered()
+    this.#dropFinished()
   }
 
   /** The link to the peer has ended: its unconfirmed batches may or may not have arrived. */
@@ -221,7 +221,7 @@ export class Batches {
     this.#lanes.delete(peerId)
     for (const batch of lane.late.values()) this.#miss(peerId, batch)
     for (let i = lane.next; i < lane.batches.length; i++) this.#miss(peerId, lane.batches[i]!)
-    this.#dropAnswered()
+    this.#dropFinished()
   }
 
   /** Fails barriers that have waited too long. The batches stay: their peers may still acknowledge, or leave. */
@@ -235,7 +235,7 @@ export class Batches {
       this.counters.expired++
       batch.expire()
     }
-    this.#dropAnswered()
+    this.#dropFinished()
   }
 
   /** A batch or its acknowledgement may have been lost, with no later frame that would reveal it. */
@@ -299,7 +299,7 @@ export class Batches {
         this.#miss(peerId, batch)
       }
     }
-    if (batch.isAnswered) return this.#recycle(batch)
+    if (batch.hasAllReplies) return this.#recycle(batch)
     this.#waiting.push(batch)
     this.#unconfirmed.push(batch)
     if (this.#unconfirmed.length % CONFIRMED_KEPT === 0) this.#dropConfirmed()
@@ -380,9 +380,9 @@ export class Batches {
     return lane
   }
 
-  #dropAnswered(): void {
+  #dropFinished(): void {
     let done = 0
-    while (done < this.#waiting.length && this.#waiting[done]!.isAnswered)
+    while (done < this.#waiting.length && this.#waiting[done]!.hasAllReplies)
       this.#recycle(this.#waiting[done++]!)
     if (done > 0) this.#waiting.splice(0, done)
   }

@@ -10,7 +10,7 @@ import type { Replay } from '../../commands/replay.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Eviction } from '../../store/eviction/eviction.ts'
 import type { Span } from '../../tracing/tracer-port.ts'
-import type { Answered, Arrival } from '../../transport/link-ports.ts'
+import type { Arrival, Callback } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { OwnerContext } from '../ownership/context.ts'
@@ -164,9 +164,9 @@ export class EffectFrames {
     names.clear()
     writeKeyName({ database, key }, names)
     const fields = [READ_ENTRIES | READ_AUTHORITATIVE]
-    const answered: Answered = (outcome) =>
+    const done: Callback = (outcome) =>
       this.replica.onPulled(database, key, outcome.kind === 'answer' ? outcome.body : null, clock.wallMs())
-    peers.ask(owner, verbs.read, fields, names.bytes, PULL_DEADLINE_MS, answered, 0, names.length)
+    peers.request(owner, verbs.read, fields, names.bytes, PULL_DEADLINE_MS, done, 0, names.length)
   }
 
   /** Called at the end of each round of the event loop. */

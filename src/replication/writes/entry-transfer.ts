@@ -18,19 +18,19 @@ import { writeEntry } from '../../store/entry-codec.ts'
 import type { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 
-/** Writes the entry or removal of the key that `standing` has looked up; false: nothing is known or written. */
-export function writeStanding(
+/** Writes the entry or removal of the key that `keyState` has looked up; false: nothing is known or written. */
+export function writeKeyState(
   space: Keyspace,
-  standing: KeyState,
+  keyState: KeyState,
   database: number,
   key: Uint8Array,
   start: number,
   end: number,
   out: ByteWriter,
 ): boolean {
-  const { version, term } = standing
-  if (standing.here === 'nothing') return false
-  if (standing.here === 'entry') writeLiving(space, standing.ref, out)
+  const { version, term } = keyState
+  if (keyState.here === 'nothing') return false
+  if (keyState.here === 'entry') writeLiving(space, keyState.ref, out)
   else {
     const tombstones = space.tombstones!
     const expiredMs = tombstones.expiredMsOf(tombstones.find(database, key, start, end))
@@ -208,15 +208,15 @@ export class VersionList {
   }
 
   /** Is the lister's version newer than this node's? Then the entry must be pulled. */
-  isNewerThanHere(standing: KeyState): boolean {
-    standing.look(this.database, this.bytes, this.start, this.end)
+  isNewerThanHere(keyState: KeyState): boolean {
+    keyState.look(this.database, this.bytes, this.start, this.end)
     const { term, version } = this
-    return standing.isOlderThan(version, term) || (!this.isEntry && standing.isExpiredBy(version, term))
+    return keyState.isOlderThan(version, term) || (!this.isEntry && keyState.isExpiredBy(version, term))
   }
 
   /** Is the lister's version older than this node's? Then the lister must be sent the entry. */
-  isOlderThanHere(standing: KeyState): boolean {
-    standing.look(this.database, this.bytes, this.start, this.end)
-    return standing.isNewerThan(this.version, this.term)
+  isOlderThanHere(keyState: KeyState): boolean {
+    keyState.look(this.database, this.bytes, this.start, this.end)
+    return keyState.isNewerThan(this.version, this.term)
   }
 }

@@ -24,7 +24,7 @@ export interface Pull {
   readonly key: Buffer
   readonly waits: Wait[]
   /** The peer asked last. */
-  asked: string
+  source: string
   attempts: number
 }
 
@@ -57,7 +57,7 @@ export class MissingEntries {
       return null
     }
     const own = Buffer.from(key.subarray(start, end))
-    const pull: Pull = { slot, database, key: own, waits: [], asked: sender, attempts: 1 }
+    const pull: Pull = { slot, database, key: own, waits: [], source: sender, attempts: 1 }
     const name = nameOf(database, key, start, end)
     if (this.#byName.has(name)) assertionFailed('A key has one pull at a time.', { slot })
     this.#byName.set(name, pull)
@@ -84,15 +84,15 @@ export class MissingEntries {
     return true
   }
 
-  /** The key now has this version: ends the waits for it and for older ones, and adds their senders to `told`. */
-  heal(pull: Pull, version: number, term: number, told: Set<string>): number {
+  /** The key now has this version: ends the waits for it and for older ones, and adds their senders to `ackDue`. */
+  heal(pull: Pull, version: number, term: number, ackDue: Set<string>): number {
     let kept = 0
     const waits = pull.waits
     for (const wait of waits) {
       if (supersedes(wait.version, wait.term, version, term)) waits[kept++] = wait
       else {
         wait.received.endWait(wait.batch)
-        told.add(wait.sender)
+        ackDue.add(wait.sender)
       }
     }
     const healed = waits.length - kept
@@ -102,21 +102,21 @@ export class MissingEntries {
   }
 
   /** The peer to ask (again) for what still waits; undefined: another try is not worth it. */
-  nextToAsk(pull: Pull, hasFailed: boolean): string | undefined {
+  nextSource(pull: Pull, hasFailed: boolean): string | undefined {
     const latest = pull.waits.at(-1)?.sender
     if (latest === undefined || pull.attempts >= this.limits.attemptsMax) return undefined
-    if (hasFailed && latest === pull.asked) return undefined
-    pull.asked = latest
+    if (hasFailed && latest === pull.source) return undefined
+    pull.source = latest
     pull.attempts++
     return latest
   }
 
   /** Refuses all effects that still wait. `flushed`: the database has been flushed up to this version meanwhile. */
-  giveUp(pull: Pull, told: Set<string>, flushed: number): void {
+  giveUp(pull: Pull, ackDue: Set<string>, flushed: number): void {
     for (const wait of pull.waits) {
       wait.received.endWait(wait.batch)
       wait.received.refuse(refusalOf(pull, wait, flushed))
-      told.add(wait.sender)
+      ackDue.add(wait.sender)
     }
     this.close(pull)
   }

@@ -39,7 +39,7 @@ export interface EffectBatch {
   readonly bytes: Buffer
 }
 
-export interface Verdict {
+export interface ApplyResult {
   /** Effects applied now or before. */
   applied: number
   /** Effects whose whole entry was requested. */

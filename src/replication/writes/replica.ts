@@ -27,7 +27,7 @@ import {
   type Refusal,
   type RefusalReason,
 } from './received-batches.ts'
-import type { AdmitSender, EffectBatch, ReplicaLimits, ReplicaPorts, Verdict } from './replica-ports.ts'
+import type { AdmitSender, ApplyResult, EffectBatch, ReplicaLimits, ReplicaPorts } from './replica-ports.ts'
 import type { TailHooks } from './tail-hooks.ts'
 import { WithheldAcknowledgements } from './withheld-acknowledgements.ts'
 import { isPossiblyDeleted } from './zombie-rule.ts'
@@ -50,9 +50,9 @@ export class Replica {
   readonly #replay: Replay
   readonly #ports: ReplicaPorts
   readonly #bySender = new Map<string, ReceivedBatches>()
-  readonly #standing: KeyState
+  readonly #keyState: KeyState
   readonly #removal = new ByteWriter()
-  readonly #told = new Set<string>()
+  readonly #ackDue = new Set<string>()
   readonly #withheld = new WithheldAcknowledgements()
   /** Slot of the effect read last. */
   #slot = 0
@@ -62,7 +62,7 @@ export class Replica {
     this.#space = space
     this.#replay = replay
     this.#ports = ports
-    this.#standing = new KeyState(space)
+    this.#keyState = new KeyState(space)
   }
 
   get tails(): TailHooks | undefined {
@@ -70,12 +70,12 @@ export class Replica {
   }
 
   /** Uses the bytes during the call only. Send `acknowledgementFor(batch.sender)` afterwards. */
-  onEffects(batch: EffectBatch, admit: AdmitSender, nowMs: number): Verdict {
+  onEffects(batch: EffectBatch, admit: AdmitSender, nowMs: number): ApplyResult {
     if (this.#space.forcedVersion !== 0) assertionFailed('A batch is not applied inside another change.')
     const received = this.#receivedFrom(batch)
     received.forgetBefore(batch.floor)
     if (!received.onBatch(batch.number, batch.previous)) this.counters.lostBatches++
-    const verdict: Verdict = { applied: 0, waiting: 0, refusals: [] }
+    const result: ApplyResult = { applied: 0, waiting: 0, refusals: [] }
     const input = new ByteReader(batch.bytes, 0, batch.bytes.length)
     const scan = this.#scan
     const { ahead } = this.#space
@@ -87,20 +87,20 @@ export class Replica {
       }
       const reason = this.#takeEffect(input, admit, nowMs)
       if (reason === null) {
-        verdict.applied++
+        result.applied++
         if (this.#ports.isInformed?.(this.#slot) === false)
           this.#withheld.add(this.#slot, batch.sender, received, batch.number, this.#replay.term)
-      } else if (reason === 'gap' && this.#letWait(batch, received, index)) verdict.waiting++
+      } else if (reason === 'gap' && this.#letWait(batch, received, index)) result.waiting++
       else {
         const refusal = this.#refusal(batch, index, reason)
-        verdict.refusals.push(refusal)
+        result.refusals.push(refusal)
         received.refuse(refusal)
         if (reason === 'broken') break
       }
     }
     ahead.forget()
-    this.#tell(batch.sender)
-    return verdict
+    this.#sendDueAcks(batch.sender)
+    return result
   }
 
   /** The batch has arrived, but nothing of it is applied. */
@@ -112,8 +112,8 @@ export class Replica {
 
   /** This owner now knows what it has promised in the slot: it confirms effects under no lower term. */
   onInformed(slot: number, promisedTerm: number): void {
-    this.#withheld.onPromiseKnown(slot, promisedTerm, this.#told)
-    this.#tell('')
+    this.#withheld.onPromiseKnown(slot, promisedTerm, this.#ackDue)
+    this.#sendDueAcks('')
   }
 
   /** Has this replica applied all that the sender sent up to this batch, and may it confirm that? */
@@ -127,17 +127,17 @@ export class Replica {
   }
 
   /** Whole entries and removals of any number of keys, from any node. Those older than this node's are skipped. */
-  onTransfer(bytes: Buffer, nowMs: number): Verdict {
-    const verdict = this.#takeTransfer(bytes, nowMs, false)
-    this.#tell('')
-    return verdict
+  onTransfer(bytes: Buffer, nowMs: number): ApplyResult {
+    const result = this.#takeTransfer(bytes, nowMs, false)
+    this.#sendDueAcks('')
+    return result
   }
 
   /** The same, but sent unasked by one owner: possibly deleted keys are refused (zombie-rule.ts). */
-  onSent(bytes: Buffer, nowMs: number): Verdict {
-    const verdict = this.#takeTransfer(bytes, nowMs, true)
-    this.#tell('')
-    return verdict
+  onSent(bytes: Buffer, nowMs: number): ApplyResult {
+    const result = this.#takeTransfer(bytes, nowMs, true)
+    this.#sendDueAcks('')
+    return result
   }
 
   /**
@@ -146,13 +146,13 @@ export class Replica {
    */
   onPulled(database: number, key: Buffer, bytes: Buffer | null, nowMs: number): void {
     const pull = this.pulls.find(database, key, 0, key.length)
-    let isAnswered = bytes !== null
+    let isComplete = bytes !== null
     if (bytes !== null && bytes.length !== 0) {
-      isAnswered = this.#takeTransfer(bytes, nowMs, false).refusals.every(({ reason }) => reason === 'ahead')
+      isComplete = this.#takeTransfer(bytes, nowMs, false).refusals.every(({ reason }) => reason === 'ahead')
     } else if (bytes !== null && pull !== undefined) this.#takeAbsence(pull, nowMs)
-    if (!isAnswered) this.counters.pullsFailed++
-    if (pull !== undefined) this.#afterPull(pull, !isAnswered, nowMs)
-    this.#tell('')
+    if (!isComplete) this.counters.pullsFailed++
+    if (pull !== undefined) this.#afterPull(pull, !isComplete, nowMs)
+    this.#sendDueAcks('')
   }
 
   /**
@@ -227,8 +227,8 @@ export class Replica {
   /** Only one primary writes under a term: a newer entry of that term, brought by a repair, includes this effect. */
   #isContained(bytes: Buffer): boolean {
     const { database, keyEnd, keyStart, term } = this.#replay
-    this.#standing.look(database, bytes, keyStart, keyEnd)
-    return this.#standing.term === term
+    this.#keyState.look(database, bytes, keyStart, keyEnd)
+    return this.#keyState.term === term
   }
 
   #applyRead(bytes: Buffer, nowMs: number): RefusalReason | null {
@@ -251,7 +251,7 @@ export class Replica {
   #heal(bytes: Buffer): void {
     const { database, keyStart, keyEnd, version, term } = this.#replay
     const pull = this.pulls.find(database, bytes, keyStart, keyEnd)
-    if (pull !== undefined) this.counters.healed += this.pulls.heal(pull, version, term, this.#told)
+    if (pull !== undefined) this.counters.healed += this.pulls.heal(pull, version, term, this.#ackDue)
   }
 
   /** Lets the effect read last wait for the whole entry; false: too many effects wait. */
@@ -267,12 +267,12 @@ export class Replica {
     if (pull === null) return false
     const waits = this.pulls.wait(pull, { sender, received, batch: batch.number, index, version, term })
     if (waits) this.counters.gaps++
-    if (waits && isNew) this.#ask(sender, pull)
+    if (waits && isNew) this.#request(sender, pull)
     if (!waits && isNew) this.pulls.close(pull)
     return waits
   }
 
-  #ask(owner: string, pull: Pull): void {
+  #request(owner: string, pull: Pull): void {
     this.counters.pulls++
     this.#ports.pull(owner, pull.slot, pull.database, pull.key)
   }
@@ -292,10 +292,10 @@ export class Replica {
     }
   }
 
-  #takeTransfer(frame: Buffer, nowMs: number, mayBeLate: boolean): Verdict {
+  #takeTransfer(frame: Buffer, nowMs: number, mayBeLate: boolean): ApplyResult {
     const bytes = this.tails?.admit(frame) ?? frame
     const replay = this.#replay
-    const verdict: Verdict = { applied: 0, waiting: 0, refusals: [] }
+    const result: ApplyResult = { applied: 0, waiting: 0, refusals: [] }
     const input = new ByteReader(bytes, 0, bytes.length)
     const batch = { sender: '', number: 0, previous: 0, floor: 0, bytes }
     const scan = this.#scan
@@ -309,13 +309,13 @@ export class Replica {
       const isComplete = replay.read(input) && (replay.verb === EFFECT_PUT || replay.verb === EFFECT_REMOVE)
       if (!isComplete) replay.keyEnd = -1
       const reason = isComplete ? this.#takeWhole(bytes, nowMs, mayBeLate) : 'broken'
-      if (reason === null) verdict.applied++
-      else verdict.refusals.push(this.#refusal(batch, index, reason))
+      if (reason === null) result.applied++
+      else result.refusals.push(this.#refusal(batch, index, reason))
       if (reason === 'broken') break
     }
     ahead.forget()
     this.tails?.onApplied()
-    return verdict
+    return result
   }
 
   #takeWhole(bytes: Buffer, nowMs: number, mayBeLate: boolean): RefusalReason | null {
@@ -333,8 +333,8 @@ export class Replica {
     const { database, keyEnd, keyStart, verb, version } = this.#replay
     if (verb !== EFFECT_PUT || version > (this.#space.tombstones?.purgedUpTo ?? 0)) return false
     this.#space.nowMs = nowMs
-    this.#standing.look(database, bytes, keyStart, keyEnd)
-    return isPossiblyDeleted(this.#space, this.#standing, version) && this.#ports.isComplete?.(slot) === true
+    this.#keyState.look(database, bytes, keyStart, keyEnd)
+    return isPossiblyDeleted(this.#space, this.#keyState, version) && this.#ports.isComplete?.(slot) === true
   }
 
   /** The sender of the waiting effects no longer has the key: applies a removal with the latest of their versions. */
@@ -342,7 +342,7 @@ export class Replica {
     let version = 0
     let term = 0
     for (const wait of pull.waits) {
-      if (wait.sender !== pull.asked || !supersedes(wait.version, wait.term, version, term)) continue
+      if (wait.sender !== pull.source || !supersedes(wait.version, wait.term, version, term)) continue
       version = wait.version
       term = wait.term
     }
@@ -354,23 +354,23 @@ export class Replica {
 
   /** After a reply, or none: asks again for an entry that effects still wait for, or refuses these effects. */
   #afterPull(pull: Pull, hasFailed: boolean, nowMs: number): void {
-    const standing = this.#standing
+    const keyState = this.#keyState
     this.#space.nowMs = nowMs
-    standing.look(pull.database, pull.key, 0, pull.key.length)
-    const { version, term } = standing
-    if (version !== 0) this.counters.healed += this.pulls.heal(pull, version, term, this.#told)
-    const next = this.pulls.nextToAsk(pull, hasFailed)
-    if (next !== undefined) this.#ask(next, pull)
+    keyState.look(pull.database, pull.key, 0, pull.key.length)
+    const { version, term } = keyState
+    if (version !== 0) this.counters.healed += this.pulls.heal(pull, version, term, this.#ackDue)
+    const next = this.pulls.nextSource(pull, hasFailed)
+    if (next !== undefined) this.#request(next, pull)
     else {
       this.counters.refused.gap += pull.waits.length
-      this.pulls.giveUp(pull, this.#told, standing.flushed)
+      this.pulls.giveUp(pull, this.#ackDue, keyState.flushed)
     }
   }
 
   /** Acknowledges to all senders whose effects no longer wait, except the one that gets an acknowledgement anyway. */
-  #tell(except: string): void {
-    if (this.#told.size === 0) return
-    for (const sender of this.#told) if (sender !== except) this.#ports.acknowledge(sender)
-    this.#told.clear()
+  #sendDueAcks(except: string): void {
+    if (this.#ackDue.size === 0) return
+    for (const sender of this.#ackDue) if (sender !== except) this.#ports.acknowledge(sender)
+    this.#ackDue.clear()
   }
 }

@@ -10,7 +10,7 @@ import type { Arrival, Correspondent, Outcome } from '../../transport/link-ports
 import { type VerbRow, verbs } from '../../transport/verbs.ts'
 import type { MeshContext } from '../ownership/context.ts'
 import type { KeyName } from '../peer-port.ts'
-import { dropIfOversized, writeStanding } from './entry-transfer.ts'
+import { dropIfOversized, writeKeyState } from './entry-transfer.ts'
 import type { RefusalReason } from './received-batches.ts'
 import type { Replica } from './replica.ts'
 
@@ -63,13 +63,13 @@ export class Transfers {
   }
   readonly #parts: MeshContext
   readonly #replica: Replica
-  readonly #standing: KeyState
+  readonly #keyState: KeyState
   readonly #out = new ByteWriter()
 
   constructor(parts: MeshContext, replica: Replica) {
     this.#parts = parts
     this.#replica = replica
-    this.#standing = new KeyState(parts.space)
+    this.#keyState = new KeyState(parts.space)
     parts.handlers.bind('transfer', (from, arrival) => this.#onTransfer(from, arrival, false))
     parts.handlers.bind('confirmed', (from, arrival) => this.#onTransfer(from, arrival, true))
   }
@@ -113,15 +113,15 @@ export class Transfers {
     this.counters.bytesOut += out.length
     result.bytes += out.length
     const { deadlineMs } = this.limits
-    const answered = (outcome: Outcome) => this.#onAnswered(transfer, outcome)
-    this.#parts.peers.ask(peerId, transfer.verb, [NO_SLOT], out.bytes, deadlineMs, answered, 0, out.length)
+    const done = (outcome: Outcome) => this.#onOutcome(transfer, outcome)
+    this.#parts.peers.request(peerId, transfer.verb, [NO_SLOT], out.bytes, deadlineMs, done, 0, out.length)
   }
 
   #write({ database, key }: KeyName, result: TransferResult): boolean {
     const out = this.#out
     const start = out.length
-    this.#standing.look(database, key, 0, key.length)
-    if (!writeStanding(this.#parts.space, this.#standing, database, key, 0, key.length, out)) {
+    this.#keyState.look(database, key, 0, key.length)
+    if (!writeKeyState(this.#parts.space, this.#keyState, database, key, 0, key.length, out)) {
       result.absent++
       return false
     }
@@ -130,7 +130,7 @@ export class Transfers {
     return false
   }
 
-  #onAnswered(transfer: Transfer, outcome: Outcome): void {
+  #onOutcome(transfer: Transfer, outcome: Outcome): void {
     const { result } = transfer
     if (outcome.kind === 'failed') {
       this.counters.failed++

@@ -43,13 +43,13 @@ export class UnconfirmedWrites {
   /** Keys with unconfirmed writes. */
   size = 0
   readonly #parts: UnconfirmedWritesParts
-  readonly #standing: KeyState
+  readonly #keyState: KeyState
   readonly #unconfirmed = new Set<Unconfirmed>()
   readonly #deadlinesMs = new WeakMap<Barrier, number>()
 
   constructor(parts: UnconfirmedWritesParts) {
     this.#parts = parts
-    this.#standing = new KeyState(parts.space)
+    this.#keyState = new KeyState(parts.space)
   }
 
   /** No quorum will confirm these effects of ours as they are. The barriers wait here, until `deadlineMs` at most. */
@@ -91,8 +91,8 @@ export class UnconfirmedWrites {
     for (const write of pending.writes) {
       this.#isInWhatStands(write)
       const { database, key } = write
-      if (this.#standing.here === 'entry') effects.renew(this.#standing.ref)
-      else if (this.#standing.here === 'tombstone') effects.renewRemoval(database, key, 0, key.length)
+      if (this.#keyState.here === 'entry') effects.renew(this.#keyState.ref)
+      else if (this.#keyState.here === 'tombstone') effects.renewRemoval(database, key, 0, key.length)
     }
     for (const barrier of pending.barriers) {
       batches.joinTouched(barrier, false)
@@ -103,9 +103,9 @@ export class UnconfirmedWrites {
 
   /** Is the write still part of what is stored under its key (same term, so no other writer), or deleted by a flush? */
   #isInWhatStands({ database, key, term, version }: UnconfirmedWrite): boolean {
-    const standing = this.#standing
-    standing.look(database, key, 0, key.length)
-    return version <= standing.flushed || (standing.term === term && standing.version >= version)
+    const keyState = this.#keyState
+    keyState.look(database, key, 0, key.length)
+    return version <= keyState.flushed || (keyState.term === term && keyState.version >= version)
   }
 
   #fail(pending: Unconfirmed, reason: 'leftOpen' | 'overwritten' | 'dropped'): void {

@@ -30,8 +30,8 @@ export class WithheldAcknowledgements {
     received.withhold(batch)
   }
 
-  /** What is promised in the slot is known. Adds the senders that now get an acknowledgement to `told`. */
-  onPromiseKnown(slot: number, promisedTerm: number, told: Set<string>): void {
+  /** What is promised in the slot is known. Adds the senders that now get an acknowledgement to `ackDue`. */
+  onPromiseKnown(slot: number, promisedTerm: number, ackDue: Set<string>): void {
     const owed = this.#bySlot.get(slot)
     if (owed === undefined) return
     this.#bySlot.delete(slot)
@@ -41,7 +41,7 @@ export class WithheldAcknowledgements {
     if (this.#bySlot.size > 0) return
     for (const [received, sender] of this.#waiting) {
       received.release()
-      told.add(sender)
+      ackDue.add(sender)
     }
     this.#waiting.clear()
   }

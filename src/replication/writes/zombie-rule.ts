@@ -13,9 +13,9 @@ export function tombstoneAgeMs(space: Keyspace): number {
   return space.tombstones?.limits.ageMsMin ?? TOMBSTONE_AGE_MS
 }
 
-/** `standing`: of the key. This node must have a complete copy of the slot. */
-export function isPossiblyDeleted(space: Keyspace, standing: KeyState, version: number): boolean {
-  return standing.here === 'nothing' && version <= (space.tombstones?.purgedUpTo ?? 0)
+/** `keyState`: of the key. This node must have a complete copy of the slot. */
+export function isPossiblyDeleted(space: Keyspace, keyState: KeyState, version: number): boolean {
+  return keyState.here === 'nothing' && version <= (space.tombstones?.purgedUpTo ?? 0)
 }
 
 /** Is an entry so old that other owners may have deleted it and purged the tombstone? */

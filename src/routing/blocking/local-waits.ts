@@ -108,12 +108,12 @@ export class LocalWaits {
       (bytes, length) => {
         if (!waits.delete(number)) return
         const reply = bytes === undefined ? undefined : replyOf(bytes, length)
-        this.#tell(peerId, number, reply ?? errorReply(NOT_PRIMARY), 0)
+        this.#sendReply(peerId, number, reply ?? errorReply(NOT_PRIMARY), 0)
       },
     )
-    wait.onServing = () => this.#tellServing(peerId, number)
+    wait.onServing = () => this.#sendServing(peerId, number)
     wait.onBlocked = () =>
-      this.#tellRewritten(peerId, number, this.#parts.node.waiters.rewrittenOf(wait.session), 0)
+      this.#sendRewritten(peerId, number, this.#parts.node.waiters.rewrittenOf(wait.session), 0)
     waits.set(number, wait)
     wait.run()
     return true
@@ -126,7 +126,7 @@ export class LocalWaits {
   end(peerId: string, first: number, last: number): void {
     const { node, parking } = this.#parts
     const waits = this.#waitsOf(peerId)
-    if (first === last && !waits.has(first)) return this.#tell(peerId, first, errorReply(NOT_PRIMARY), 0)
+    if (first === last && !waits.has(first)) return this.#sendReply(peerId, first, errorReply(NOT_PRIMARY), 0)
     const ended = first === last ? [first] : [...waits.keys()]
     for (const number of ended) {
       const wait = waits.get(number)
@@ -156,7 +156,7 @@ export class LocalWaits {
 
   onLinkUp(peerId: string): void {
     if (!this.#unheard.delete(peerId)) return
-    this.#parts.peers.ask(peerId, verbs.woken, [EVERY_WAIT, true], NOTHING, DEADLINE_MS, () => {})
+    this.#parts.peers.request(peerId, verbs.woken, [EVERY_WAIT, true], NOTHING, DEADLINE_MS, () => {})
   }
 
   #waitsOf(peerId: string): Map<number, ServedWait> {
@@ -169,30 +169,30 @@ export class LocalWaits {
   }
 
   /** The client's node needs the rewritten request if it has to send the wait to another primary. */
-  #tellRewritten(peerId: string, number: number, request: Args | null, tries: number): void {
+  #sendRewritten(peerId: string, number: number, request: Args | null, tries: number): void {
     const { clock, peers, selfId } = this.#parts
     if (request === null) return
     if (peerId === selfId) return this.#woken(number, false, request.bytes)
-    peers.ask(peerId, verbs.woken, [number, false], request.bytes, DEADLINE_MS, (outcome) => {
+    peers.request(peerId, verbs.woken, [number, false], request.bytes, DEADLINE_MS, (outcome) => {
       if (outcome.kind === 'answer' || outcome.reason === 'closed' || tries === TRIES_MAX) return
-      clock.after(RETRY_DELAY_MS, () => this.#tellRewritten(peerId, number, request, tries + 1))
+      clock.after(RETRY_DELAY_MS, () => this.#sendRewritten(peerId, number, request, tries + 1))
     })
   }
 
-  #tellServing(peerId: string, number: number): void {
+  #sendServing(peerId: string, number: number): void {
     const { peers, selfId } = this.#parts
     if (peerId === selfId) this.#woken(number, false, NOTHING)
-    else peers.ask(peerId, verbs.woken, [number, false], NOTHING, DEADLINE_MS, () => {})
+    else peers.request(peerId, verbs.woken, [number, false], NOTHING, DEADLINE_MS, () => {})
   }
 
   /** If the reply itself cannot be delivered, the peer is told at least that the outcome is open. */
-  #tell(peerId: string, number: number, reply: Buffer, tries: number): void {
+  #sendReply(peerId: string, number: number, reply: Buffer, tries: number): void {
     const { clock, peers, selfId } = this.#parts
     if (peerId === selfId) return this.#woken(number, true, reply)
-    peers.ask(peerId, verbs.woken, [number, true], reply, DEADLINE_MS, (outcome) => {
+    peers.request(peerId, verbs.woken, [number, true], reply, DEADLINE_MS, (outcome) => {
       if (outcome.kind === 'answer' || outcome.reason === 'closed') return
       if (tries < TRIES_MAX)
-        clock.after(RETRY_DELAY_MS, () => this.#tell(peerId, number, OUTCOME_OPEN, tries + 1))
+        clock.after(RETRY_DELAY_MS, () => this.#sendReply(peerId, number, OUTCOME_OPEN, tries + 1))
     })
   }
 }

@@ -16,7 +16,7 @@ import type { Args } from '../../../resp/index.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import type { Session } from '../../session/session.ts'
 import { UNBLOCKED_ERROR } from '../../session/waiters.ts'
-import type { Answered } from '../../transport/link-ports.ts'
+import type { Callback } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { errorReply } from '../forwarding/merge-replies.ts'
@@ -72,7 +72,7 @@ const NOTHING = Buffer.alloc(0)
 
 export class RemoteWaits {
   readonly limits = { countMax: 65_536 }
-  readonly counters = { refused: 0, askedAgain: 0 }
+  readonly counters = { refused: 0, retries: 0 }
   readonly #parts: RemoteWaitsParts
   readonly #bySession = new Map<Session, Wait>()
   readonly #byNumber = new Map<number, Wait>()
@@ -125,7 +125,7 @@ export class RemoteWaits {
     }
     this.#bySession.set(session, wait)
     this.#expect(wait.dueMs)
-    this.#ask(wait)
+    this.#request(wait)
   }
 
   /** CLIENT UNBLOCK; false: the session does not wait, or its wait is already being ended. */
@@ -165,14 +165,14 @@ export class RemoteWaits {
   onLinkUp(peerId: string): void {
     const last = this.#oldNumbers.get(peerId) ?? this.#firstNumber
     this.#oldNumbers.delete(peerId)
-    this.#parts.peers.ask(peerId, verbs.unwait, [0, last], NOTHING, DEADLINE_MS, () => {})
+    this.#parts.peers.request(peerId, verbs.unwait, [0, last], NOTHING, DEADLINE_MS, () => {})
   }
 
-  #ask(wait: Wait): void {
+  #request(wait: Wait): void {
     const { forwards, peers, roles, selfId, served } = this.#parts
     const [first] = wait.slots
     const peerId = roles.primaryId(first!)
-    if (peerId === undefined) return this.#askLater(wait)
+    if (peerId === undefined) return this.#retryLater(wait)
     if (wait.slots.some((slot) => roles.primaries[slot] !== roles.primaries[first!])) {
       return this.#answer(wait, errorReply(CROSS_SLOT))
     }
@@ -186,21 +186,21 @@ export class RemoteWaits {
     forwards.flush()
     if (peerId !== selfId) {
       const fields = [number, database, clientFlags]
-      const answered: Answered = (outcome) => {
+      const done: Callback = (outcome) => {
         if (this.#byNumber.get(number) !== wait) return
-        if (outcome.kind === 'answer') this.#onAsked(wait, outcome.fields[0] === true)
+        if (outcome.kind === 'answer') this.#onRegistered(wait, outcome.fields[0] === true)
         // The wait may still begin there: end it, and let that node report the outcome.
         else if (outcome.reason === 'deadline') this.#end(peerId, number)
         else this.#onRefused(wait)
       }
-      peers.ask(peerId, verbs.wait, fields, raw, DEADLINE_MS, answered)
+      peers.request(peerId, verbs.wait, fields, raw, DEADLINE_MS, done)
     } else {
       wait.letInMs = this.#parts.clock.monotonicMs()
       if (!served.begin(selfId, number, database, clientFlags, raw)) this.#onRefused(wait)
     }
   }
 
-  #onAsked(wait: Wait, isIn: boolean): void {
+  #onRegistered(wait: Wait, isIn: boolean): void {
     if (isIn) wait.letInMs = this.#parts.clock.monotonicMs()
     else this.#onRefused(wait)
   }
@@ -210,19 +210,19 @@ export class RemoteWaits {
     this.#withdraw(wait)
     if (wait.isServed) this.#leaveOpen(wait)
     else if (wait.ending !== null) this.#answer(wait, wait.ending)
-    else this.#askLater(wait)
+    else this.#retryLater(wait)
   }
 
-  #askLater(wait: Wait): void {
+  #retryLater(wait: Wait): void {
     const { clock } = this.#parts
     const nowMs = clock.monotonicMs()
     const wasInLine = wait.letInMs !== 0 && nowMs - wait.letInMs >= IN_LINE_MS
     if (wasInLine || wait.outsideSinceMs === 0) wait.outsideSinceMs = nowMs
     wait.letInMs = 0
     if (nowMs - wait.outsideSinceMs >= PATIENCE_MS) return this.#answer(wait, UNREACHABLE)
-    this.counters.askedAgain++
+    this.counters.retries++
     clock.after(RETRY_DELAY_MS, () => {
-      if (this.#bySession.get(wait.session) === wait && wait.number === 0) this.#ask(wait)
+      if (this.#bySession.get(wait.session) === wait && wait.number === 0) this.#request(wait)
     })
   }
 
@@ -238,13 +238,13 @@ export class RemoteWaits {
     this.#withdraw(wait)
     if (!isNothing(reply)) this.#answer(wait, reply)
     else if (wait.ending !== null) this.#answer(wait, wait.ending)
-    else this.#askLater(wait)
+    else this.#retryLater(wait)
   }
 
   /** The peer has lost a link, which this node may not have noticed: ask for the outcome of each wait there. */
   #onForgotten(peerId: string): void {
-    for (const { number, peerId: askedId } of [...this.#byNumber.values()]) {
-      if (askedId === peerId) this.#end(peerId, number)
+    for (const { number, peerId: targetId } of [...this.#byNumber.values()]) {
+      if (targetId === peerId) this.#end(peerId, number)
     }
   }
 
@@ -261,7 +261,7 @@ export class RemoteWaits {
   #end(peerId: string, number: number, tries = 0): void {
     const { clock, peers, selfId, served } = this.#parts
     if (peerId === selfId) return served.end(selfId, number, number)
-    peers.ask(peerId, verbs.unwait, [number, number], NOTHING, DEADLINE_MS, (outcome) => {
+    peers.request(peerId, verbs.unwait, [number, number], NOTHING, DEADLINE_MS, (outcome) => {
       const reason = outcome.kind === 'failed' ? outcome.reason : ''
       const wait = this.#byNumber.get(number)
       if (reason === 'overload' && tries < TRIES_MAX) {

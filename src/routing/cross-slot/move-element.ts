@@ -10,7 +10,7 @@
  */
 import { WRONG_TYPE } from '../../commands/arguments.ts'
 import { integerOf, isError, isNil, textOf } from '../forwarding/merge-replies.ts'
-import { askSubRequest, type Replied } from '../forwarding/sub-request-sender.ts'
+import { type Replied, sendSubRequest } from '../forwarding/sub-request-sender.ts'
 import type { GatherParts } from '../scatter/gather-and-run.ts'
 import type { MultiStepRequest } from './multi-step.ts'
 import { AT_BOTH } from './rename.ts'
@@ -45,7 +45,7 @@ export class MovedElement {
 
   #look(): void {
     if (this.#tries++ === TRIES_MAX) return this.#request.refuse(NOT_MOVED)
-    this.#ask(false, 0, ['LINDEX', this.#takesHead ? '0' : '-1'], (element) => {
+    this.#sendRequest(false, 0, ['LINDEX', this.#takesHead ? '0' : '-1'], (element) => {
       if (isError(element) || isNil(element)) this.#request.reply(element)
       else this.#add(element)
     })
@@ -53,14 +53,14 @@ export class MovedElement {
 
   #add(element: Buffer): void {
     const value = textOf(element)
-    this.#ask(true, 1, [this.#addsHead ? 'LPUSH' : 'RPUSH', value], (length) => {
+    this.#sendRequest(true, 1, [this.#addsHead ? 'LPUSH' : 'RPUSH', value], (length) => {
       if (isError(length)) this.#request.reply(length)
       else this.#take(element, value)
     })
   }
 
   #take(element: Buffer, value: string): void {
-    this.#ask(true, 0, ['LREM', this.#takesHead ? FROM_HEAD : FROM_TAIL, value], (count) => {
+    this.#sendRequest(true, 0, ['LREM', this.#takesHead ? FROM_HEAD : FROM_TAIL, value], (count) => {
       if (isError(count)) this.#request.refuse(AT_BOTH)
       else if (integerOf(count) === 1) this.#request.reply(element)
       else this.#takeBack(value)
@@ -68,15 +68,15 @@ export class MovedElement {
   }
 
   #takeBack(value: string): void {
-    this.#ask(true, 1, ['LREM', this.#addsHead ? FROM_HEAD : FROM_TAIL, value], (count) => {
+    this.#sendRequest(true, 1, ['LREM', this.#addsHead ? FROM_HEAD : FROM_TAIL, value], (count) => {
       if (isError(count) || integerOf(count) === 0) this.#request.refuse(AT_BOTH)
       else this.#look()
     })
   }
 
   /** Sends a request about key `number` of the command. The key is inserted after the request's name. */
-  #ask(isWrite: boolean, number: number, [name, ...rest]: readonly string[], replied: Replied): void {
-    askKey(this.#parts, this.#request, isWrite, number, name!, rest, replied)
+  #sendRequest(isWrite: boolean, number: number, [name, ...rest]: readonly string[], replied: Replied): void {
+    runOnKey(this.#parts, this.#request, isWrite, number, name!, rest, replied)
   }
 }
 
@@ -90,7 +90,7 @@ export class MovedMember {
     this.#parts = parts
     this.#request = request
     this.#member = request.args.text(3)
-    this.#ask(false, 0, 'SISMEMBER', (isMember) => {
+    this.#sendRequest(false, 0, 'SISMEMBER', (isMember) => {
       if (isError(isMember)) request.reply(isMember)
       else if (integerOf(isMember) === 1) this.#add()
       else this.#notThere()
@@ -100,9 +100,9 @@ export class MovedMember {
   /** Nothing to move. But if the source exists, the destination has to be a set. */
   #notThere(): void {
     const request = this.#request
-    askKey(this.#parts, request, false, 0, 'EXISTS', [], (exists) => {
+    runOnKey(this.#parts, request, false, 0, 'EXISTS', [], (exists) => {
       if (isError(exists) || integerOf(exists) === 0) return request.reply(exists)
-      askKey(this.#parts, request, false, 1, 'TYPE', [], (type) => {
+      runOnKey(this.#parts, request, false, 1, 'TYPE', [], (type) => {
         if (isError(type)) request.reply(type)
         else if (/^\+(none|set)/.test(type.toString('latin1'))) request.reply(NO)
         else request.refuse(WRONG_TYPE)
@@ -111,9 +111,9 @@ export class MovedMember {
   }
 
   #add(): void {
-    this.#ask(true, 1, 'SADD', (added) => {
+    this.#sendRequest(true, 1, 'SADD', (added) => {
       if (isError(added)) return this.#request.reply(added)
-      this.#ask(true, 0, 'SREM', (removed) => {
+      this.#sendRequest(true, 0, 'SREM', (removed) => {
         if (isError(removed)) this.#request.refuse(AT_BOTH)
         else if (integerOf(removed) === 1) this.#request.reply(YES)
         else if (integerOf(added) === 1) this.#takeBack()
@@ -123,18 +123,18 @@ export class MovedMember {
   }
 
   #takeBack(): void {
-    this.#ask(true, 1, 'SREM', (removed) => {
+    this.#sendRequest(true, 1, 'SREM', (removed) => {
       if (isError(removed)) this.#request.refuse(AT_BOTH)
       else this.#request.reply(NO)
     })
   }
 
-  #ask(isWrite: boolean, number: number, name: string, replied: Replied): void {
-    askKey(this.#parts, this.#request, isWrite, number, name, [this.#member], replied)
+  #sendRequest(isWrite: boolean, number: number, name: string, replied: Replied): void {
+    runOnKey(this.#parts, this.#request, isWrite, number, name, [this.#member], replied)
   }
 }
 
-function askKey(
+function runOnKey(
   parts: GatherParts,
   request: MultiStepRequest,
   isWrite: boolean,
@@ -144,5 +144,5 @@ function askKey(
   replied: Replied,
 ): void {
   const key = request.keys[number]!
-  askSubRequest(parts, request, isWrite, key, [name, key, ...rest], replied)
+  sendSubRequest(parts, request, isWrite, key, [name, key, ...rest], replied)
 }

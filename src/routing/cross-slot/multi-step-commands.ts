@@ -8,7 +8,7 @@ import type { CommandRow } from '../../commands/command-row.ts'
 import type { Session } from '../../session/session.ts'
 import { isError, isNil } from '../forwarding/merge-replies.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
-import { askSubRequest } from '../forwarding/sub-request-sender.ts'
+import { sendSubRequest } from '../forwarding/sub-request-sender.ts'
 import type { GatherParts } from '../scatter/gather-and-run.ts'
 import { MovedElement, MovedMember } from './move-element.ts'
 import { MultiStepRequest } from './multi-step.ts'
@@ -47,13 +47,13 @@ function popFromFirst(parts: GatherParts, request: MultiStepRequest): void {
   if (isError(refusal)) return request.reply(refusal)
   const rest: Buffer[] = []
   for (let i = 2 + keys.length; i < args.count; i++) rest.push(args.copy(i))
-  const askNext = (number: number): void => {
+  const tryNext = (number: number): void => {
     const key = keys[number]!
-    askSubRequest(parts, request, true, key, [row.name, '1', key, ...rest], (reply) => {
+    sendSubRequest(parts, request, true, key, [row.name, '1', key, ...rest], (reply) => {
       const isLast = number === keys.length - 1
       if (isError(reply) || !isNil(reply) || isLast) request.reply(reply)
-      else askNext(number + 1)
+      else tryNext(number + 1)
     })
   }
-  askNext(0)
+  tryNext(0)
 }

@@ -11,7 +11,7 @@
  */
 import { NOTIFY_GENERIC } from '../../commands/call.ts'
 import { isError, isNil, textOf } from '../forwarding/merge-replies.ts'
-import { askSubRequest } from '../forwarding/sub-request-sender.ts'
+import { sendSubRequest } from '../forwarding/sub-request-sender.ts'
 import { ABSENT, ANY, STORE, TAKE } from '../internal-commands/conditional-store.ts'
 import { MOVING, SOURCES } from '../internal-commands/internal-commands.ts'
 import { BROUGHT_BYTES_MAX, type GatherParts, TOO_LARGE } from '../scatter/gather-and-run.ts'
@@ -52,7 +52,7 @@ export class RenamedKey {
     if (this.#tries++ === TRIES_MAX) return request.refuse(AT_BOTH)
     const [source] = request.keys
     const brought: Parameters<typeof bringSources>[3] = (error, entries) => {
-      if (error === undefined && isStanding(entries[0]!)) this.#take(source!, entries[0]!.toString('latin1'))
+      if (error === undefined && isToken(entries[0]!)) this.#take(source!, entries[0]!.toString('latin1'))
       else if (error === undefined) this.#store(entries)
       else if (this.#tries > 1) request.refuse(AT_BOTH)
       else request.reply(error)
@@ -68,20 +68,20 @@ export class RenamedKey {
     return source === target
   }
 
-  #take(source: Buffer, standing: string): void {
+  #take(source: Buffer, token: string): void {
     const request = this.#request
     const target = request.keys[1]!
-    const words = [TAKE, target, this.#condition, source, standing, ...wordsOf(RENAMED_TO)]
-    askSubRequest(this.#parts, request, true, target, words, (outcome) => {
-      if (outcome[0] !== COLON) return this.#onTaken(outcome, source, standing)
+    const words = [TAKE, target, this.#condition, source, token, ...wordsOf(RENAMED_TO)]
+    sendSubRequest(this.#parts, request, true, target, words, (outcome) => {
+      if (outcome[0] !== COLON) return this.#onTaken(outcome, source, token)
       this.#takesLeft--
       this.#tries--
       this.#begin()
     })
   }
 
-  #onTaken(outcome: Buffer, source: Buffer, standing: string): void {
-    const go = (): void => this.#onStored(outcome, source, standing, RENAMED_FROM, this.#done)
+  #onTaken(outcome: Buffer, source: Buffer, token: string): void {
+    const go = (): void => this.#onStored(outcome, source, token, RENAMED_FROM, this.#done)
     if (isError(outcome) || isNil(outcome)) go()
     else this.#parts.clock.after(LAST_TAKE_MS, go)
   }
@@ -90,7 +90,7 @@ export class RenamedKey {
     const { scratch } = this.#parts
     const { args, database, protocol, row } = this.#request
     const [source, target] = [this.#request.keyAt(0), this.#request.keyAt(1)]
-    const standing = scratch.standingOf(entries, source)
+    const token = scratch.tokenOf(entries, source)
     const reply = scratch.run({ row, args, entries, database, protocol })
     const entry = scratch.entryOf(target)
     const events = [scratch.eventsOf(source), scratch.eventsOf(target)] as const
@@ -98,18 +98,18 @@ export class RenamedKey {
     if (isError(reply)) return this.#gone(reply)
     if (entry.length > BROUGHT_BYTES_MAX) return this.#request.refuse(this.#tries > 1 ? AT_BOTH : TOO_LARGE)
     this.#write(target.key, this.#condition, entry, events[1], (outcome) =>
-      this.#onStored(outcome, source.key, standing, events[0], reply),
+      this.#onStored(outcome, source.key, token, events[0], reply),
     )
   }
 
   #onStored(
     outcome: Buffer,
     source: Buffer,
-    standing: string,
+    token: string,
     events: readonly KeyEvent[],
     reply: Buffer,
   ): void {
-    if (!isError(outcome) && !isNil(outcome)) this.#remove(source, standing, events, textOf(outcome), reply)
+    if (!isError(outcome) && !isNil(outcome)) this.#remove(source, token, events, textOf(outcome), reply)
     // An earlier attempt has written the new key, so a refusal must not say that nothing has changed.
     else if (this.#tries > 1) this.#request.refuse(AT_BOTH)
     else this.#request.reply(isError(outcome) ? outcome : KEPT)
@@ -125,14 +125,8 @@ export class RenamedKey {
     this.#request.reply(isRenamed ? this.#done : reply)
   }
 
-  #remove(
-    source: Buffer,
-    standing: string,
-    events: readonly KeyEvent[],
-    stored: string,
-    reply: Buffer,
-  ): void {
-    this.#write(source, standing, Buffer.alloc(0), events, (outcome) => {
+  #remove(source: Buffer, token: string, events: readonly KeyEvent[], stored: string, reply: Buffer): void {
+    this.#write(source, token, Buffer.alloc(0), events, (outcome) => {
       if (isError(outcome)) return this.#request.refuse(AT_BOTH)
       if (!isNil(outcome)) return this.#request.reply(reply)
       if (this.#condition !== ANY) this.#condition = stored
@@ -148,12 +142,12 @@ export class RenamedKey {
     replied: (outcome: Buffer) => void,
   ): void {
     const words = [STORE, key, condition, entry, ...wordsOf(events)]
-    askSubRequest(this.#parts, this.#request, true, key, words, replied)
+    sendSubRequest(this.#parts, this.#request, true, key, words, replied)
   }
 }
 
-/** True: the value is too long to be sent, and the reply is only its version word. An encoded entry never begins like one. */
-function isStanding(entry: Buffer): boolean {
+/** True: the value is too long to be sent, and the reply is only its version token. An encoded entry never begins like one. */
+function isToken(entry: Buffer): boolean {
   return entry.toString('latin1', 0, ENTRY_STANDS.length) === ENTRY_STANDS
 }
 

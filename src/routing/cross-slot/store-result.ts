@@ -11,7 +11,7 @@ import type { Args } from '../../../resp/index.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { errorReply, isError, isNil } from '../forwarding/merge-replies.ts'
-import { askSubRequest } from '../forwarding/sub-request-sender.ts'
+import { sendSubRequest } from '../forwarding/sub-request-sender.ts'
 import { ABSENT, ANY, STORE } from '../internal-commands/conditional-store.ts'
 import { BROUGHT_BYTES_MAX, type GatherParts, TOO_LARGE } from '../scatter/gather-and-run.ts'
 import type { ScratchKey } from '../scatter/scratch-store.ts'
@@ -34,10 +34,10 @@ export function storeResult(parts: GatherParts, request: MultiStepRequest): void
     const isIdle = isError(reply) || (row.name === 'copy' && reply.equals(NONE))
     if (isIdle) return request.reply(reply)
     if (entry.length > BROUGHT_BYTES_MAX) return request.reply(errorReply(TOO_LARGE))
-    const asker = { database: target.database, clientFlags: request.clientFlags }
+    const caller = { database: target.database, clientFlags: request.clientFlags }
     const words = [STORE, target.key, conditionOf(row, args), entry]
     for (const { eventClass, name } of events) words.push(String(eventClass), name)
-    askSubRequest(parts, asker, true, target.key, words, (outcome) => {
+    sendSubRequest(parts, caller, true, target.key, words, (outcome) => {
       if (isError(outcome)) request.reply(outcome)
       else request.reply(isNil(outcome) ? NONE : reply)
     })

@@ -49,7 +49,7 @@ export class EarlyReplies {
   }
 
   /** Responds once the outcome is decided: empty body if the early replies were right, `undefined` if it is no longer known. */
-  ask(number: number, respond: RespondForwarded): void {
+  awaitOutcome(number: number, respond: RespondForwarded): void {
     if (this.#open.has(number)) {
       this.#open.set(number, respond)
       return

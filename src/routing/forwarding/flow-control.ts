@@ -47,7 +47,7 @@ export class FlowControl {
   readonly #senders = new Map<number, Sender>()
   /** Bytes answered per moment, measured while requests were always under way; 0: not known yet. */
   #momentBytes = 0
-  #answeredBytes = 0
+  #repliedBytes = 0
   #sinceMs = 0
 
   constructor(linkOf: (client: number) => SessionLink | undefined, monotonicMs: () => number) {
@@ -88,8 +88,8 @@ export class FlowControl {
 
   #allowance(): number {
     const { clientBytes, startBytes, totalBytes } = this.limits
-    const answeredSoon = Math.max(BYTES_MIN, (this.#momentBytes || startBytes) / this.#senders.size)
-    return Math.min(clientBytes, answeredSoon, Math.max(0, totalBytes - this.bytes) * SHARE)
+    const repliedSoon = Math.max(BYTES_MIN, (this.#momentBytes || startBytes) / this.#senders.size)
+    return Math.min(clientBytes, repliedSoon, Math.max(0, totalBytes - this.bytes) * SHARE)
   }
 
   #begin(nowMs: number): void {
@@ -98,11 +98,11 @@ export class FlowControl {
   }
 
   #measure(bytes: number): void {
-    this.#answeredBytes += bytes
+    this.#repliedBytes += bytes
     const nowMs = this.#monotonicMs()
     const tookMs = nowMs - this.#sinceMs
     if (tookMs >= MOMENT_MS) {
-      this.#momentBytes = (this.#answeredBytes * MOMENT_MS) / tookMs
+      this.#momentBytes = (this.#repliedBytes * MOMENT_MS) / tookMs
       this.#measureFrom(nowMs)
     } else if (this.bytes === 0) {
       // All was answered in less than a moment: allow more next time. The interval is too short to measure how much.
@@ -112,6 +112,6 @@ export class FlowControl {
 
   #measureFrom(nowMs: number): void {
     this.#sinceMs = nowMs
-    this.#answeredBytes = 0
+    this.#repliedBytes = 0
   }
 }

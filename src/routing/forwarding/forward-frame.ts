@@ -23,7 +23,7 @@ export interface ForwardItem {
   readonly clientFlags: number
   readonly tries: number
   /** The client, and this request's number in its session; null: it is unknown whether the client has sent more requests since. */
-  readonly asker: Session | null
+  readonly origin: Session | null
   readonly request: number
   /** Its number among all forwarded requests, and whether it has its reply. */
   order: number
@@ -59,13 +59,13 @@ export class Frame {
   /** Requests that have no reply yet. */
   openCount = 0
   /** The reply to the frame has come; replies that are still missing are deferred. */
-  isAnswered = false
+  hasReply = false
   readonly items: ForwardItem[] = []
   readonly heads = new ByteWriter()
   readonly raws = new ByteWriter()
 
   clear(): void {
-    this.isAnswered = false
+    this.hasReply = false
     this.timesLost = 0
     this.items.length = 0
     this.heads.clear()

@@ -3,7 +3,7 @@
  *
  *   `forward`   the primary takes frames in sequence (frame-order.ts), and gives each request to dispatch, as a connection does
  *               with the request of a client (forwarded-requests.ts). The replies may leave early (early-replies.ts).
- *   `verdict`   the coordinator could not apply the effects of early replies, and requests their outcome
+ *   `outcome`   the coordinator could not apply the effects of early replies, and requests their outcome
  *   `fetch`     the coordinator requests long replies that the primary has kept back (reply-backlog.ts)
  */
 import { Args, SlabPool } from '../../../resp/index.ts'
@@ -15,7 +15,7 @@ import type { ScriptCache } from '../../scripting/script-cache.ts'
 import type { RequestRouter } from '../../session/request-router.ts'
 import type { Session, SessionLink, SessionTracer } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
-import type { Answered, Correspondent } from '../../transport/link-ports.ts'
+import type { Callback, Correspondent } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
@@ -76,7 +76,7 @@ export class ForwardProtocol {
   readonly #order: FrameOrder
   readonly #behindLost = new ByteWriter()
   /** Early replies, to be sent once the effects of their writes are on their way. */
-  readonly #toTell: (() => void)[] = []
+  readonly #toSend: (() => void)[] = []
 
   constructor(parts: ProtocolParts, listeners: RequestListeners) {
     const { clock, executor, node, pool, roles, selfId, space } = parts
@@ -86,11 +86,11 @@ export class ForwardProtocol {
     this.#order = new FrameOrder((peerId) => pool.isUp(peerId))
     this.forwards = new Forwards({
       ...parts,
-      ask: (peerId, previous, body, length, answered) => {
-        if (peerId === selfId) this.#askSelf(body, length, answered)
-        else this.#ask(peerId, previous, body, length, answered)
+      request: (peerId, previous, body, length, callback) => {
+        if (peerId === selfId) this.#runLocally(body, length, callback)
+        else this.#request(peerId, previous, body, length, callback)
       },
-      askReplies: (peerId, client, bytes, answered) => this.#askReplies(peerId, client, bytes, answered),
+      fetch: (peerId, client, bytes, callback) => this.#fetch(peerId, client, bytes, callback),
       linkOf: (client) => this.#linkOf(client),
       primaryId: (slot) => roles.primaryId(slot),
       withScript: (request) => withScript(node.scripting.cache, request),
@@ -147,8 +147,8 @@ export class ForwardProtocol {
       from.answer(correlation, [], this.#behindLost.bytes, 0, this.#behindLost.length)
       this.#parts.wake()
     })
-    table.bind('verdict', (from, { correlation, fields }) => {
-      this.#early.ask(fields[0] as number, (body, length) => {
+    table.bind('outcome', (from, { correlation, fields }) => {
+      this.#early.awaitOutcome(fields[0] as number, (body, length) => {
         if (body === undefined) from.fail(correlation, 'the outcome is no longer known', true)
         else from.answer(correlation, [], body, 0, length)
         this.#parts.wake()
@@ -166,7 +166,7 @@ export class ForwardProtocol {
 
   /** Called after the effects of this round were sent: the requesting node applies them before it reads the early replies. */
   flush(): void {
-    while (this.#toTell.length > 0) this.#toTell.pop()!()
+    while (this.#toSend.length > 0) this.#toSend.pop()!()
   }
 
   #onForward(from: Correspondent, correlation: number, body: Buffer): void {
@@ -185,45 +185,40 @@ export class ForwardProtocol {
     const course = this.backlog.courseOf(id, frameNumberOf(body))
     const forwarded = this.#serve(id, body, respond, course, true, traced)
     if (forwarded.sharedBatch === 0) return
-    this.#toTell.push(() => {
+    this.#toSend.push(() => {
       if (forwarded.sharedBatch === 0) return
       number = this.#early.open()
-      forwarded.tellEarly(number, (replies, length) => {
+      forwarded.replyEarly(number, (replies, length) => {
         traced?.onReplies(replies, length)
         from.answer(correlation, [], replies, 0, length)
       })
     })
   }
 
-  #ask(
+  #request(
     peerId: string,
     previous: number,
     body: Buffer,
     length: number,
-    answered: (outcome: ForwardOutcome) => void,
+    callback: (outcome: ForwardOutcome) => void,
   ): void {
-    const onAnswered = toldTo((outcome) => {
+    const onOutcome = relayTo((outcome) => {
       const lastTaken =
         outcome.kind === 'answer' ? lastTakenOf(outcome.bytes, outcome.start, outcome.end) : undefined
-      if (lastTaken !== undefined) return answered({ kind: 'lost', lastTaken })
+      if (lastTaken !== undefined) return callback({ kind: 'lost', lastTaken })
       const early = outcome.kind === 'answer' ? earlyOf(outcome.bytes, outcome.start, outcome.end) : undefined
-      if (outcome.kind !== 'answer' || early === undefined) return answered(outcome)
+      if (outcome.kind !== 'answer' || early === undefined) return callback(outcome)
       const { bytes, end } = outcome
       const start = outcome.start + EARLY_BYTES
-      if (this.#parts.replica.hasApplied(peerId, early.batch)) answered({ kind: 'answer', bytes, start, end })
-      else this.#askVerdict(peerId, early.number, Buffer.from(bytes.subarray(start, end)), answered)
+      if (this.#parts.replica.hasApplied(peerId, early.batch)) callback({ kind: 'answer', bytes, start, end })
+      else this.#awaitOutcome(peerId, early.number, Buffer.from(bytes.subarray(start, end)), callback)
     })
     const fields = [this.#parts.fingerprint(), previous]
-    this.#parts.pool.ask(peerId, verbs.forward, fields, body, DEADLINE_MS, onAnswered, 0, length)
+    this.#parts.pool.request(peerId, verbs.forward, fields, body, DEADLINE_MS, onOutcome, 0, length)
   }
 
-  #askReplies(
-    peerId: string,
-    client: number,
-    bytes: number,
-    answered: (outcome: ForwardOutcome) => void,
-  ): void {
-    this.#parts.pool.ask(peerId, verbs.fetch, [client, bytes], NOTHING, DEADLINE_MS, toldTo(answered))
+  #fetch(peerId: string, client: number, bytes: number, callback: (outcome: ForwardOutcome) => void): void {
+    this.#parts.pool.request(peerId, verbs.fetch, [client, bytes], NOTHING, DEADLINE_MS, relayTo(callback))
     this.#parts.wake()
   }
 
@@ -234,26 +229,26 @@ export class ForwardProtocol {
   }
 
   /** Asks the primary if its early replies hold: this node has not applied the effects they depend on. */
-  #askVerdict(
+  #awaitOutcome(
     peerId: string,
     number: number,
-    told: Buffer,
-    answered: (outcome: ForwardOutcome) => void,
+    early: Buffer,
+    callback: (outcome: ForwardOutcome) => void,
   ): void {
-    const onAnswered = toldTo((outcome) => {
-      if (outcome.kind !== 'answer') answered({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
-      else if (outcome.start < outcome.end) answered(outcome)
-      else answered({ kind: 'answer', bytes: told, start: 0, end: told.length })
+    const onOutcome = relayTo((outcome) => {
+      if (outcome.kind !== 'answer') callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
+      else if (outcome.start < outcome.end) callback(outcome)
+      else callback({ kind: 'answer', bytes: early, start: 0, end: early.length })
     })
-    this.#parts.pool.ask(peerId, verbs.verdict, [number], NOTHING, DEADLINE_MS, onAnswered)
+    this.#parts.pool.request(peerId, verbs.outcome, [number], NOTHING, DEADLINE_MS, onOutcome)
   }
 
   /** This node may have become the primary of a request that was queued for forwarding. */
-  #askSelf(body: Buffer, length: number, answered: (outcome: ForwardOutcome) => void): void {
+  #runLocally(body: Buffer, length: number, callback: (outcome: ForwardOutcome) => void): void {
     const own = Buffer.from(body.subarray(0, length))
     const respond: RespondForwarded = (bytes, end) => {
-      if (bytes === undefined) answered({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
-      else answered({ kind: 'answer', bytes, start: 0, end })
+      if (bytes === undefined) callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
+      else callback({ kind: 'answer', bytes, start: 0, end })
     }
     this.#parts.soon(() => this.#serve(this.#parts.selfId, own, respond))
   }
@@ -276,15 +271,15 @@ export class ForwardProtocol {
   }
 }
 
-function toldTo(answered: (outcome: ForwardOutcome) => void): Answered {
+function relayTo(callback: (outcome: ForwardOutcome) => void): Callback {
   return (outcome) => {
     if (outcome.kind === 'answer') {
       const { bytes, end, start } = outcome
-      return answered({ kind: 'answer', bytes, start, end })
+      return callback({ kind: 'answer', bytes, start, end })
     }
     const isOverloaded = outcome.reason === 'overload'
     const hasRunMaybe = outcome.reason !== 'refused' && !isOverloaded
-    answered({ kind: 'failed', hasRunMaybe, isOverloaded })
+    callback({ kind: 'failed', hasRunMaybe, isOverloaded })
   }
 }
 

@@ -155,15 +155,15 @@ export class Forwarded implements SessionLink, BarrierOwner {
     return isWhole ? this.#sharedBatch : 0
   }
 
-  /** Sends the replies before the writes are confirmed; the outcome follows under `number`. `tell` copies the bytes. */
-  tellEarly(number: number, tell: (body: Buffer, length: number) => void): void {
+  /** Sends the replies before the writes are confirmed; the outcome follows under `number`. `send` copies the bytes. */
+  replyEarly(number: number, send: (body: Buffer, length: number) => void): void {
     if (this.#isSentEarly || this.#isOver) assertionFailed('A frame gets its replies only once.', { number })
     if (this.#sharedBatch === 0) assertionFailed('Early replies name the batch that confirms them.')
     this.#isSentEarly = true
     answer.clear()
     writeEarly(this.#sharedBatch, number, answer)
     writeReplies(this.session.writer.bytes, this.#ends, this.#deferred, answer)
-    tell(answer.bytes, answer.length)
+    send(answer.bytes, answer.length)
   }
 
   /** Runs all requests that can run now. The body may be reused afterwards. */

@@ -105,26 +105,26 @@ export class ReplyBacklog {
   }
 
   /**
-   * Replies with `bytes` of a client's next replies; 0: the client has left. `answered` gets an empty body if nothing is
+   * Replies with `bytes` of a client's next replies; 0: the client has left. `callback` gets an empty body if nothing is
    * known of the client. It may be called within the call.
    */
   serve(
     peerId: string,
     client: number,
     bytes: number,
-    answered: (body: Buffer, length: number) => void,
+    callback: (body: Buffer, length: number) => void,
   ): void {
     const backlog = this.of(peerId, client)
     if (backlog === undefined || bytes === 0) {
       if (backlog !== undefined) this.#cancel(peerId, client, backlog)
-      return answered(body.bytes, 0)
+      return callback(body.bytes, 0)
     }
     backlog.usedMs = this.clock.monotonicMs()
     const answer = (): void => {
       body.clear()
       this.#takePieces(backlog, bytes)
       this.#closeEmpty(peerId, client, backlog)
-      answered(body.bytes, body.length)
+      callback(body.bytes, body.length)
     }
     if (backlog.replies.length > 0 || backlog.isRunning) answer()
     else this.#run(peerId, client, backlog, bytes, answer)

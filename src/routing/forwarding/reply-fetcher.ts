@@ -30,7 +30,7 @@ export type ForwardOutcome =
 
 export interface FetcherPorts {
   /** Fetches `bytes` of a client's next replies from a peer; 0: the client has left. */
-  askReplies(peerId: string, client: number, bytes: number, answered: (outcome: ForwardOutcome) => void): void
+  fetch(peerId: string, client: number, bytes: number, callback: (outcome: ForwardOutcome) => void): void
   /** Undefined: the client has left. */
   linkOf(client: number): SessionLink | undefined
   readonly clock: Clock
@@ -45,7 +45,7 @@ export interface FetcherLimits {
   totalBytes: number
   pieceBytesMin: number
   pieceBytesMax: number
-  askedCountMax: number
+  pendingMax: number
   /** Output that a client has yet to read, above which nothing more is fetched for this client. */
   unsentBytes: number
   /** Bytes of replies that wait for earlier ones, above which only the client's earliest replies are fetched. */
@@ -79,7 +79,7 @@ export class ReplyFetcher {
     totalBytes: 16 * 2 ** 20,
     pieceBytesMin: 256 * 1024,
     pieceBytesMax: 4 * 2 ** 20,
-    askedCountMax: 16,
+    pendingMax: 16,
     unsentBytes: 1024 * 1024,
     waitingBytes: 8 * 2 ** 20,
   }
@@ -90,7 +90,7 @@ export class ReplyFetcher {
   readonly #byClient = new Map<number, Fetch[]>()
   #wanted: Fetch[] = []
   #delayed: Fetch[] = []
-  #askedCount = 0
+  #pendingCount = 0
   #isAwake = false
 
   constructor(ports: FetcherPorts) {
@@ -116,21 +116,21 @@ export class ReplyFetcher {
 
   /** Sends the next fetches; called after each reply to a frame. */
   go(): void {
-    const { askedCountMax } = this.limits
-    while (this.#askedCount < askedCountMax && this.#wanted.length > 0) this.#ask(this.#wanted.shift()!)
+    const { pendingMax } = this.limits
+    while (this.#pendingCount < pendingMax && this.#wanted.length > 0) this.#request(this.#wanted.shift()!)
   }
 
-  #ask(fetch: Fetch): void {
+  #request(fetch: Fetch): void {
     const { client, peerId } = fetch
     const { pieceBytesMax, pieceBytesMin, totalBytes } = this.limits
     const link = client === NO_CLIENT ? undefined : this.#ports.linkOf(client)
     const hasLeft = client !== NO_CLIENT && link === undefined
     if (link !== undefined && !this.#isTaking(fetch, link)) return this.#backOff(fetch)
-    this.#askedCount++
-    const share = totalBytes / Math.min(this.limits.askedCountMax, this.#askedCount + this.#wanted.length)
+    this.#pendingCount++
+    const share = totalBytes / Math.min(this.limits.pendingMax, this.#pendingCount + this.#wanted.length)
     const bytes = Math.floor(Math.max(pieceBytesMin, Math.min(pieceBytesMax, share)))
-    this.#ports.askReplies(peerId, client, hasLeft ? 0 : bytes, (outcome) => {
-      if (--this.#askedCount < 0) assertionFailed('Each fetch gets one result.', { peerId })
+    this.#ports.fetch(peerId, client, hasLeft ? 0 : bytes, (outcome) => {
+      if (--this.#pendingCount < 0) assertionFailed('Each fetch gets one result.', { peerId })
       const hasCome = outcome.kind === 'answer' && outcome.end > outcome.start
       if (hasCome) this.#onPieces(fetch, outcome.bytes, outcome.start, outcome.end)
       else if (!hasLeft && wasNotHeard(outcome) && ++fetch.unheardCount <= UNHEARD_MAX) {

@@ -13,7 +13,7 @@ import { assertionFailed } from '../../assertion.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
 import { arrayHead, errorAmong, isError } from './merge-replies.ts'
 import { MALFORMED, UNREACHABLE } from './refusals.ts'
-import { type AskingParts, type PartTaker, wordsOf } from './sub-request-sender.ts'
+import { type PartTaker, type SubRequestParts, wordsOf } from './sub-request-sender.ts'
 
 /** What all parts have in common. */
 export interface SplitNature {
@@ -45,19 +45,19 @@ const LONG_ELEMENT_BYTES = 65_536
 export class SplitRequest implements PartTaker {
   /** A part is parked on this node, and the client's next requests must not overtake it. */
   isWaiting = false
-  readonly #parts: AskingParts
+  readonly #parts: SubRequestParts
   readonly #nature: SplitNature
   readonly #done: (error: Buffer | undefined, request: SplitRequest) => void
   /** Pieces that were split again have no reply. */
   readonly #pieces: Piece[] = []
   /** The piece number of each key. */
   readonly #pieceOf: number[]
-  #unanswered = 0
+  #pendingCount = 0
   #hasError = false
 
   /** `args`: the command name, then each key with its values. `done` may be called within the call. */
   constructor(
-    parts: AskingParts,
+    parts: SubRequestParts,
     nature: SplitNature,
     args: Args,
     done: (error: Buffer | undefined, request: SplitRequest) => void,
@@ -119,14 +119,14 @@ export class SplitRequest implements PartTaker {
     if (this.#pieces[place]!.reply !== null) assertionFailed('Each part gets one reply.', { place })
     this.#pieces[place]!.reply = reply
     this.#hasError ||= isError(reply)
-    if (--this.#unanswered < 0) assertionFailed('A split request ends only once.', { place })
-    if (this.#unanswered > 0) return
+    if (--this.#pendingCount < 0) assertionFailed('A split request ends only once.', { place })
+    if (this.#pendingCount > 0) return
     this.#done(this.#hasError ? errorAmong(this.replies, this.#nature.isWrite) : undefined, this)
   }
 
   reroute(place: number, tries: number, raw: Buffer): void {
     if (this.#pieces[place]!.reply !== null) assertionFailed('A part that has run is not sent again.')
-    this.#unanswered--
+    this.#pendingCount--
     this.#split(place, wordsOf(raw), tries)
   }
 
@@ -143,7 +143,7 @@ export class SplitRequest implements PartTaker {
       at += this.#nature.step
     }
     const end = this.#pieces.length
-    this.#unanswered += end - first
+    this.#pendingCount += end - first
     for (let place = first; place < end; place++) this.#send(place, this.#rawOf(args, first, place), tries)
   }
 

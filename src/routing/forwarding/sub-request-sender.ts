@@ -24,7 +24,7 @@ export interface Part {
 }
 
 /** What is needed to send sub-requests. */
-export interface AskingParts extends RoutingParts {
+export interface SubRequestParts extends RoutingParts {
   readonly groups: KeyGroups
   readonly sender: SubRequestSender
   readonly writer: RequestWriter
@@ -37,7 +37,7 @@ export interface PartTaker extends ReplyTaker {
 }
 
 /** The client on whose behalf the request is sent. */
-export interface Asker {
+export interface Caller {
   readonly database: number
   readonly clientFlags: number
 }
@@ -60,8 +60,8 @@ export class SubRequestSender {
   send(nodeId: string, part: Part, taker: PartTaker, place: number, tries: number): boolean {
     if (nodeId === this.#parts.selfId) return this.#runHere(part, taker, place, tries)
     const { database, isWrite, clientFlags, raw, slot } = part
-    const asked = { slot, isWrite, database, clientFlags, tries, asker: null, request: 0 }
-    const item = { link: taker, place, ...asked, order: 0, isDone: false, start: 0, end: 0 }
+    const fields = { slot, isWrite, database, clientFlags, tries, origin: null, request: 0 }
+    const item = { link: taker, place, ...fields, order: 0, isDone: false, start: 0, end: 0 }
     this.#parts.forwards.forwardRaw(nodeId, raw, item)
     return true
   }
@@ -92,9 +92,9 @@ export class SubRequestSender {
  * Sends a request about one key, made by this node, to the key's primary, also when the primary changes meanwhile. `words`: the
  * request; one of them is the key. The reply comes once, perhaps within the call.
  */
-export function askSubRequest(
-  parts: AskingParts,
-  asker: Asker,
+export function sendSubRequest(
+  parts: SubRequestParts,
+  caller: Caller,
   isWrite: boolean,
   key: Buffer,
   words: readonly (string | Buffer)[],
@@ -107,7 +107,7 @@ export function askSubRequest(
     else writer.bytes(word, 0, word.length)
   }
   const slot = parts.groups.slotOf(key, 0, key.length)
-  const part = { raw: writer.end(), slot, isWrite, ...asker }
+  const part = { raw: writer.end(), slot, isWrite, ...caller }
   const send = (tries: number): void => {
     const nodeId = roles.primaryId(slot)
     if (nodeId === undefined) replied(UNREACHABLE)

@@ -123,7 +123,7 @@ export function itemOf(
     database: session.database,
     clientFlags: clientFlagsOf(session),
     tries: 0,
-    asker: session,
+    origin: session,
     request: session.requestCount,
     order: 0,
     isDone: false,

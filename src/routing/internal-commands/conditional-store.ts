@@ -3,10 +3,10 @@
  * other node has made, or removes the key. `take` gives the key the value of another key without sending it: all owners of
  * this key hold the other one too, and move the value themselves.
  *
- *   store   key condition entry {class event}*            -> the key's new version word; nil: the condition does not hold
+ *   store   key condition entry {class event}*            -> the key's new version token; nil: the condition does not hold
  *   take    key condition source version {class event}*   -> the same; 0: the source has another version here
  *
- * The condition is `any`, `absent`, or the version word that the key must have (`KeyState.word`). The write itself is
+ * The condition is `any`, `absent`, or the version token that the key must have (`KeyState.token`). The write itself is
  * like any other: owners confirm it, keyspace events announce it, and it wakes clients that are blocked on the key.
  */
 import type { Args } from '../../../resp/index.ts'
@@ -28,7 +28,7 @@ const CONDITION = 2
 const ENTRY = 3
 const EVENTS = 4
 const SOURCE = 3
-const SOURCE_STANDING = 4
+const SOURCE_TOKEN = 4
 const EVENTS_OF_TAKE = 5
 const STAGING_MARK = Buffer.from('\0staging', 'latin1')
 const BROKEN = 'ERR malformed entry'
@@ -36,12 +36,12 @@ const BROKEN = 'ERR malformed entry'
 export class ConditionalStore {
   readonly #call: Call
   readonly #dispatch: Dispatch
-  readonly #standing: KeyState
+  readonly #keyState: KeyState
 
   constructor(call: Call, dispatch: Dispatch) {
     this.#call = call
     this.#dispatch = dispatch
-    this.#standing = new KeyState(call.space)
+    this.#keyState = new KeyState(call.space)
   }
 
   /** Call only if the slot is served here and can be written. */
@@ -58,7 +58,7 @@ export class ConditionalStore {
     const isDone = isRemoval ? this.#remove(database, args) : this.#put(database, args)
     if (!isDone) return writer.error(BROKEN)
     this.#look(database, args)
-    writer.bulkText(this.#standing.word)
+    writer.bulkText(this.#keyState.token)
     this.#dispatch.onWritten(session, length)
   }
 
@@ -69,40 +69,40 @@ export class ConditionalStore {
     const { bytes } = args
     const database = space.databaseMap[session.database]!
     const [start, end] = [args.starts[SOURCE]!, args.ends[SOURCE]!]
-    this.#standing.look(database, bytes, start, end)
-    const { ref: source, term, version } = this.#standing
-    if (source === 0 || this.#standing.word !== args.text(SOURCE_STANDING)) return writer.integer(0)
+    this.#keyState.look(database, bytes, start, end)
+    const { ref: source, term, version } = this.#keyState
+    if (source === 0 || this.#keyState.token !== args.text(SOURCE_TOKEN)) return writer.integer(0)
     this.#look(database, args)
-    if (this.#standing.ref === source) return writer.error(BROKEN)
+    if (this.#keyState.ref === source) return writer.error(BROKEN)
     if (!this.#holds(args.text(CONDITION), false)) return writer.nil()
     const { length } = writer
-    if (this.#standing.ref !== 0) space.remove(this.#standing.ref)
+    if (this.#keyState.ref !== 0) space.remove(this.#keyState.ref)
     const made = space.transfer(source, database, bytes, args.starts[KEY]!, args.ends[KEY]!)
     buildTakenTombstone(space, source, bytes, start, end)
     space.changed(made)
     effects.take(made, { database, key: bytes, start, end, version, term, stays: false })
-    this.#tell(database, args, EVENTS_OF_TAKE)
+    this.#notifyEach(database, args, EVENTS_OF_TAKE)
     this.#look(database, args)
-    writer.bulkText(this.#standing.word)
+    writer.bulkText(this.#keyState.token)
     this.#dispatch.onWritten(session, length)
   }
 
   #look(database: number, args: Args): void {
-    this.#standing.look(database, args.bytes, args.starts[KEY]!, args.ends[KEY]!)
+    this.#keyState.look(database, args.bytes, args.starts[KEY]!, args.ends[KEY]!)
   }
 
   /** After `take`, the source key is a tombstone with its old version: its removal is still allowed. */
   #holds(condition: string, isRemoval: boolean): boolean {
     if (condition === ANY) return true
-    const { here, term, version } = this.#standing
+    const { here, term, version } = this.#keyState
     if (condition === ABSENT) return here !== 'entry'
     const isTaken = isRemoval && here === 'tombstone' && condition === `entry ${version} ${term}`
-    return isTaken || this.#standing.word === condition
+    return isTaken || this.#keyState.token === condition
   }
 
   #remove(database: number, args: Args): true {
     const { effects, space } = this.#call
-    const { here, ref } = this.#standing
+    const { here, ref } = this.#keyState
     const [key, start, end] = [args.bytes, args.starts[KEY]!, args.ends[KEY]!]
     if (here === 'nothing') return true
     if (here === 'tombstone') effects.renewRemoval(database, key, start, end)
@@ -110,7 +110,7 @@ export class ConditionalStore {
       space.remove(ref)
       effects.remove(database, key, start, end)
     }
-    if (args.count > EVENTS) this.#tell(database, args, EVENTS)
+    if (args.count > EVENTS) this.#notifyEach(database, args, EVENTS)
     else this.#notify(NOTIFY_GENERIC, 'del', database, args)
     return true
   }
@@ -128,16 +128,16 @@ export class ConditionalStore {
     space.observer = observer
     if (staged === 0) return false
     this.#look(database, args)
-    if (this.#standing.ref !== 0) space.remove(this.#standing.ref)
+    if (this.#keyState.ref !== 0) space.remove(this.#keyState.ref)
     const made = space.transfer(staged, database, args.bytes, args.starts[KEY]!, args.ends[KEY]!)
     space.remove(staged)
     space.changed(made)
     effects.put(made)
-    this.#tell(database, args, EVENTS)
+    this.#notifyEach(database, args, EVENTS)
     return true
   }
 
-  #tell(database: number, args: Args, from: number): void {
+  #notifyEach(database: number, args: Args, from: number): void {
     for (let i = from; i + 1 < args.count; i += 2) {
       this.#notify(Number(args.text(i)), args.text(i + 1), database, args)
     }

@@ -4,7 +4,7 @@
  */
 import { MALFORMED } from '../forwarding/refusals.ts'
 import { SplitRequest } from '../forwarding/split-request.ts'
-import { type AskingParts, wordsOf } from '../forwarding/sub-request-sender.ts'
+import { type SubRequestParts, wordsOf } from '../forwarding/sub-request-sender.ts'
 
 export interface Question {
   /** Name of the internal command. */
@@ -17,7 +17,7 @@ export interface Question {
 /** Either the error, or one string for each key. */
 export type Answers = (error: Buffer | undefined, answers: readonly Buffer[]) => void
 
-export function askAboutKeys(parts: AskingParts, question: Question, done: Answers): SplitRequest {
+export function queryKeys(parts: SubRequestParts, question: Question, done: Answers): SplitRequest {
   const { database, keys, clientFlags, name } = question
   const writer = parts.writer.begin(1 + keys.length).text(name)
   for (const key of keys) writer.bytes(key, 0, key.length)

@@ -2,10 +2,10 @@
  * Internal commands [Machine]: commands that coordinators send to a primary on behalf of their clients, and that no client
  * can send: versions of watched keys, complete entries, and whole transactions.
  *
- *   versions      key [key ...]                     -> one version word for each key
+ *   versions      key [key ...]                     -> one version token for each key
  *   entries       key [key ...]                     -> each entry as it is sent to owners that missed it; empty: no such key
  *   sources       key [key ...]                     -> the same, once all earlier writes of this node are confirmed
- *   moving        key                               -> the same, but a long value does not travel: only its version word
+ *   moving        key                               -> the same, but a long value does not travel: only its version token
  *   store, take   (conditional-store.ts)            -> the key gets an entry that another node made, or another key's value
  *   transaction   {database key version}* requests  -> the reply of EXEC
  *
@@ -44,21 +44,21 @@ export const TRANSACTION = 'MESH-TRANSACTION'
 const MULTI = Args.from('MULTI')
 const EXEC = Args.from('EXEC')
 const WORDS_PER_WATCH = 3
-/** The version word of a key without entry and tombstone. */
+/** The version token of a key without entry and tombstone. */
 const NEVER_HEARD_OF = 'none 0 0'
 
 export class InternalCommands {
   readonly queued: QueuedKeys
   readonly #writes: ConditionalStore
   readonly #parts: RoutingParts
-  readonly #standing: KeyState
+  readonly #keyState: KeyState
   readonly #entry = new ByteWriter()
 
   constructor(parts: RoutingParts) {
     this.#parts = parts
     this.queued = new QueuedKeys(parts.call)
     this.#writes = new ConditionalStore(parts.call, parts.dispatch)
-    this.#standing = new KeyState(parts.space)
+    this.#keyState = new KeyState(parts.space)
   }
 
   /** True: the request was an internal command, and has been handled. */
@@ -115,16 +115,16 @@ export class InternalCommands {
     return this.obstacle(session, args, needed, (session.transaction!.flags & MAY_WRITE) !== 0)
   }
 
-  /** Has the key changed since it had this version word? `database` is a logical one. */
-  isTouched(database: number, key: Buffer, standing: string): boolean {
+  /** Has the key changed since it had this version token? `database` is a logical one. */
+  isTouched(database: number, key: Buffer, token: string): boolean {
     const now = this.#lookAt(database, key, 0, key.length)
     // A key that was missing and still is has not changed, even if its tombstone was purged meanwhile.
-    return now !== standing && !(standing.startsWith('none') && now === NEVER_HEARD_OF)
+    return now !== token && !(token.startsWith('none') && now === NEVER_HEARD_OF)
   }
 
   #lookAt(database: number, key: Uint8Array, start: number, end: number): string {
-    this.#standing.look(this.#parts.space.databaseMap[database]!, key, start, end)
-    return this.#standing.word
+    this.#keyState.look(this.#parts.space.databaseMap[database]!, key, start, end)
+    return this.#keyState.token
   }
 
   /** Above level ONE the reply waits for the votes of the other owners, as the reply to MGET does. */
@@ -165,7 +165,7 @@ export class InternalCommands {
     this.#writes.take(session, args)
   }
 
-  /** False: refused or parked. For an entry of `longBytes` or more, the reply has only the version word. */
+  /** False: refused or parked. For an entry of `longBytes` or more, the reply has only the version token. */
   #answerKeys(
     session: Session,
     args: Args,

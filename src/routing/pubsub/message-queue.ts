@@ -20,9 +20,9 @@ export interface MessageQueuePorts {
   /** The body is used during the call only. False: there is no link, or the link has not taken the body. */
   send(peerId: string, count: number, body: Buffer, length: number): boolean
   /** The same; if taken, `counted` is called once, and not within the call. */
-  ask(peerId: string, count: number, body: Buffer, length: number, counted: Counted): boolean
-  /** Has the node delivered everything that was sent to it before? `answered` is called once, and not within the call. */
-  hear(peerId: string, answered: (hearing: Hearing) => void): void
+  request(peerId: string, count: number, body: Buffer, length: number, counted: Counted): boolean
+  /** Has the node delivered everything that was sent to it before? `callback` is called once, and not within the call. */
+  hear(peerId: string, callback: (hearing: Hearing) => void): void
 }
 
 export interface MessageQueueLimits {
@@ -142,7 +142,7 @@ export class MessageQueue {
       this.#unmarkedBytes += length
       return this.#mark()
     }
-    const isTaken = this.#ports.ask(this.peerId, count, bytes, length, (answer, start, end) => {
+    const isTaken = this.#ports.request(this.peerId, count, bytes, length, (answer, start, end) => {
       this.#onHearing(length, answer === undefined ? 'gone' : 'heard')
       counted(answer, start, end)
     })

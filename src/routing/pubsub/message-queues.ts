@@ -29,14 +29,14 @@ export class MessageQueues {
   constructor(ports: MessageQueuePorts, onSent: (frame: MessageFrame, isTaken: boolean) => void) {
     this.#ports = {
       send: (peerId, count, body, length) => ports.send(peerId, count, body, length),
-      ask: (peerId, count, body, length, counted) =>
-        ports.ask(peerId, count, body, length, (...answer) => {
+      request: (peerId, count, body, length, counted) =>
+        ports.request(peerId, count, body, length, (...answer) => {
           counted(...answer)
           this.#judge()
         }),
-      hear: (peerId, answered) =>
+      hear: (peerId, callback) =>
         ports.hear(peerId, (hearing) => {
-          answered(hearing)
+          callback(hearing)
           // If the link has no room for the query, it is sent again at the next tick.
           if (hearing !== 'later') this.#judge()
         }),

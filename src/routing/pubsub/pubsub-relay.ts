@@ -74,7 +74,7 @@ export class PubsubRelay implements MessageRelay {
   /** Called at the end of each round. */
   flush(): void {
     if (this.#count > 0) this.#send()
-    if (this.#counts !== null) this.#ask(this.#counts)
+    if (this.#counts !== null) this.#request(this.#counts)
   }
 
   /** Delivers another node's frame. If the frame is malformed, the messages before the error are delivered. */
@@ -107,7 +107,7 @@ export class PubsubRelay implements MessageRelay {
   #addToShard(session: Session, args: Args): ShardCounts {
     const messages = this.#shardMessages
     const bytes = bytesOf(args)
-    if (this.#counts !== null && messages.length + bytes > FRAME_BYTES) this.#ask(this.#counts)
+    if (this.#counts !== null && messages.length + bytes > FRAME_BYTES) this.#request(this.#counts)
     if (this.#counts === null) {
       this.#counts = new ShardCounts()
       this.#ports.wake()
@@ -126,7 +126,7 @@ export class PubsubRelay implements MessageRelay {
     this.#messages.clear()
   }
 
-  #ask(counts: ShardCounts): void {
+  #request(counts: ShardCounts): void {
     const { bytes, length } = this.#shardMessages
     const { count } = counts
     this.#counts = null

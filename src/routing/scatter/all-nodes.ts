@@ -24,7 +24,7 @@ import {
 import type { Primaries, Primary } from '../forwarding/primaries.ts'
 import { DOWN, NOT_PRIMARY, NOT_SERVED, TOO_MANY_WAITING, UNREACHABLE } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
-import type { AskingParts, PartTaker } from '../forwarding/sub-request-sender.ts'
+import type { PartTaker, SubRequestParts } from '../forwarding/sub-request-sender.ts'
 import { ScanWalk } from './scan.ts'
 
 const COUNT = Buffer.from('*1\r\n$6\r\ndbsize\r\n', 'latin1')
@@ -32,7 +32,7 @@ const DRAW = Buffer.from('*1\r\n$9\r\nrandomkey\r\n', 'latin1')
 const NIL_2 = Buffer.from('$-1\r\n', 'latin1')
 const NIL_3 = Buffer.from('_\r\n', 'latin1')
 
-export interface AllNodesParts extends AskingParts {
+export interface AllNodesParts extends SubRequestParts {
   readonly primaries: Primaries
 }
 
@@ -54,7 +54,7 @@ export class AllNodes {
     }
     if (gather === 'cursor') this.#scan(session, args, cursor)
     else if (gather === 'any') this.#draw(session)
-    else this.#ask(session, row, args)
+    else this.#sendRequest(session, row, args)
     return false
   }
 
@@ -84,7 +84,7 @@ export class AllNodes {
     return this.#parts.parking.park(session, args, slot) ? false : refuse(session, TOO_MANY_WAITING)
   }
 
-  #ask(session: Session, row: CommandRow, args: Args): void {
+  #sendRequest(session: Session, row: CommandRow, args: Args): void {
     const place = new ReplyPlaceholder(session)
     const raw = Buffer.from(args.bytes.subarray(args.requestStart, args.requestEnd))
     const request = { raw, database: session.database, clientFlags: clientFlagsOf(session) }
@@ -134,7 +134,7 @@ class NodeRound implements PartTaker {
   readonly #done: RoundDone
   readonly #nodes: readonly Primary[]
   readonly #replies: Buffer[] = []
-  #unanswered: number
+  #pendingCount: number
   #isOver = false
   /** This node's own part has yet to run. */
   isWaiting = false
@@ -144,7 +144,7 @@ class NodeRound implements PartTaker {
     this.#request = request
     this.#done = done
     this.#nodes = parts.primaries.all()
-    this.#unanswered = this.#nodes.length
+    this.#pendingCount = this.#nodes.length
     if (!parts.primaries.isComplete) this.#end([errorReply(NOT_SERVED)])
     for (const [place, { id, slot }] of this.#nodes.entries()) {
       if (this.#isOver) return
@@ -156,8 +156,8 @@ class NodeRound implements PartTaker {
   fillSlot(place: number, reply: Buffer): void {
     if (this.#isOver) return
     this.#replies[place] = reply
-    this.#unanswered--
-    if (this.#unanswered === 0) this.#end(this.#replies)
+    this.#pendingCount--
+    if (this.#pendingCount === 0) this.#end(this.#replies)
   }
 
   reroute(_place: number, tries: number): void {

@@ -40,8 +40,8 @@ const DECIDING_SLOT = 0
 const NOTHING = Buffer.alloc(0)
 const OPEN = 'TIMEOUT the request was run but not confirmed by enough owners in time: its outcome is unknown'
 
-/** Asks one peer; `answered` gets the version of its reply, or 0. */
-type Ask = (peerId: string, answered: (version: number) => void) => void
+/** Asks one peer; `callback` gets the version of its reply, or 0. */
+type Send = (peerId: string, callback: (version: number) => void) => void
 
 export class FlushAndSwap {
   readonly #parts: RoutingParts
@@ -70,7 +70,7 @@ export class FlushAndSwap {
 
   /** The peer is reachable again, and may have missed the latest order of the databases. */
   onLinkUp(peerId: string): void {
-    if (this.order.version > 0) this.#tellOrder(peerId, () => {})
+    if (this.order.version > 0) this.#sendOrder(peerId, () => {})
   }
 
   forget(session: Session): void {
@@ -87,9 +87,9 @@ export class FlushAndSwap {
     if (peers === undefined) return false
     // Earlier requests have to leave first.
     forwards.flush()
-    askAll(
+    requestAll(
       [this.#parts.selfId, ...peers],
-      (id, answered) => this.#askDrain(id, answered),
+      (id, callback) => this.#sendDrain(id, callback),
       () => {},
       () => {
         // Read the database map only now: before its reply, each peer has sent its order of the databases, if that is newer.
@@ -113,9 +113,9 @@ export class FlushAndSwap {
     if (peers === undefined) return false
     this.order.swap(first, second, this.#parts.clock.wallMs())
     const reached = new Set([selfId])
-    askAll(
+    requestAll(
       peers,
-      (peerId, answered) => this.#tellOrder(peerId, answered),
+      (peerId, callback) => this.#sendOrder(peerId, callback),
       (peerId) => reached.add(peerId),
       () => this.#end(session, reached),
     )
@@ -137,9 +137,9 @@ export class FlushAndSwap {
       else if (clock.wallMs() > lateMs) place.fill(FLUSH_LATE)
       else this.#forward(session, raw, decider, place)
     }
-    askAll(
+    requestAll(
       this.#parts.reachablePeers(),
-      (id, answered) => this.#askDrain(id, answered),
+      (id, callback) => this.#sendDrain(id, callback),
       () => {},
       send,
     )
@@ -162,9 +162,9 @@ export class FlushAndSwap {
 
   #empty(session: Session, database: number, peers: readonly string[]): void {
     const marks = new Map([[this.#parts.selfId, this.#flushHere(database, 0)]])
-    askAll(
+    requestAll(
       peers,
-      (peerId, answered) => this.#askFlush(peerId, database, 0, answered),
+      (peerId, callback) => this.#sendFlush(peerId, database, 0, callback),
       (peerId, version) => marks.set(peerId, version),
       () => this.#makeKnown(session, database, marks),
     )
@@ -175,9 +175,9 @@ export class FlushAndSwap {
     this.#flushHere(database, version)
     const { selfId } = this.#parts
     const reached = new Set([selfId])
-    askAll(
+    requestAll(
       [...marks.keys()].filter((id) => id !== selfId),
-      (peerId, answered) => this.#askFlush(peerId, database, version, answered),
+      (peerId, callback) => this.#sendFlush(peerId, database, version, callback),
       (peerId, mark) => mark >= version && reached.add(peerId),
       () => this.#end(session, reached),
     )
@@ -224,21 +224,21 @@ export class FlushAndSwap {
     barrier.seal()
   }
 
-  #askDrain(id: string, answered: (version: number) => void): void {
-    if (id === this.#parts.selfId) this.#drainHere(() => answered(0))
-    else this.#parts.peers.ask(id, verbs.drain, [], NOTHING, DEADLINE_MS, () => answered(0))
+  #sendDrain(id: string, callback: (version: number) => void): void {
+    if (id === this.#parts.selfId) this.#drainHere(() => callback(0))
+    else this.#parts.peers.request(id, verbs.drain, [], NOTHING, DEADLINE_MS, () => callback(0))
   }
 
-  #askFlush(peerId: string, database: number, version: number, answered: (mark: number) => void): void {
-    this.#parts.peers.ask(peerId, verbs.flush, [database + 1, version], NOTHING, DEADLINE_MS, (outcome) =>
-      answered(outcome.kind === 'answer' ? (outcome.fields[0] as number) : 0),
+  #sendFlush(peerId: string, database: number, version: number, callback: (mark: number) => void): void {
+    this.#parts.peers.request(peerId, verbs.flush, [database + 1, version], NOTHING, DEADLINE_MS, (outcome) =>
+      callback(outcome.kind === 'answer' ? (outcome.fields[0] as number) : 0),
     )
   }
 
-  #tellOrder(peerId: string, answered: (version: number) => void): void {
+  #sendOrder(peerId: string, callback: (version: number) => void): void {
     const { version } = this.order
-    this.#parts.peers.ask(peerId, verbs.order, [version], this.order.bytes(), DEADLINE_MS, (outcome) =>
-      answered(outcome.kind === 'answer' ? version : 0),
+    this.#parts.peers.request(peerId, verbs.order, [version], this.order.bytes(), DEADLINE_MS, (outcome) =>
+      callback(outcome.kind === 'answer' ? version : 0),
     )
   }
 
@@ -260,7 +260,7 @@ export class FlushAndSwap {
       database: session.database,
       clientFlags: clientFlagsOf(session),
       tries: 0,
-      asker: null,
+      origin: null,
       request: 0,
       order: 0,
       isDone: false,
@@ -298,19 +298,19 @@ function needed(total: number, level: Level): number {
 }
 
 /** `took` is called for each version above 0; `done` comes last, also if there are no peers. */
-function askAll(
+function requestAll(
   peerIds: readonly string[],
-  ask: Ask,
+  send: Send,
   took: (peerId: string, version: number) => void,
   done: () => void,
 ): void {
-  let unanswered = peerIds.length
-  if (unanswered === 0) return done()
+  let pendingCount = peerIds.length
+  if (pendingCount === 0) return done()
   for (const peerId of peerIds) {
-    ask(peerId, (version) => {
+    send(peerId, (version) => {
       if (version > 0) took(peerId, version)
-      unanswered--
-      if (unanswered === 0) done()
+      pendingCount--
+      if (pendingCount === 0) done()
     })
   }
 }

@@ -18,8 +18,8 @@ import { errorReply } from '../forwarding/merge-replies.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { SplitRequest } from '../forwarding/split-request.ts'
-import type { AskingParts } from '../forwarding/sub-request-sender.ts'
-import { askAboutKeys, type Question } from '../internal-commands/fetch-keys.ts'
+import type { SubRequestParts } from '../forwarding/sub-request-sender.ts'
+import { type Question, queryKeys } from '../internal-commands/fetch-keys.ts'
 import { ENTRIES } from '../internal-commands/internal-commands.ts'
 import type { ScratchStore, ScratchWork } from './scratch-store.ts'
 
@@ -32,7 +32,7 @@ const STAR = 42
 const OPENING_BRACE = 123
 const CLOSING_BRACE = 125
 
-export interface GatherParts extends AskingParts {
+export interface GatherParts extends SubRequestParts {
   readonly scratch: ScratchStore
 }
 
@@ -52,12 +52,12 @@ export function gatherAndRun(
   const work = { row, args: keepArgs(args), database, protocol }
   // Two rounds of reads are needed; block later commands of this client until both are done.
   if (row.namedByValues !== undefined) place.hold()
-  const asked = bringAll(parts, question, work, (error, entries) => {
+  const fetch = bringAll(parts, question, work, (error, entries) => {
     if (error !== undefined) return place.fill(error)
     place.fill(scratch.run({ ...work, entries }))
     scratch.clear()
   })
-  if (asked.isWaiting) place.hold()
+  if (fetch.isWaiting) place.hold()
 }
 
 /** Fetches all entries that the command reads: those of the keys in the question, and of the keys that their values name. */
@@ -67,14 +67,14 @@ export function bringAll(
   work: Omit<ScratchWork, 'entries'>,
   brought: (error: Buffer | undefined, entries: readonly Buffer[]) => void,
 ): SplitRequest {
-  return askAboutKeys(parts, question, (error, entries) => {
+  return queryKeys(parts, question, (error, entries) => {
     if (error !== undefined) return brought(error, [])
     if (isTooLarge(entries)) return brought(errorReply(TOO_LARGE), [])
     const named = parts.scratch.keysNamedBy({ ...work, entries })
     const keys = named.filter((key) => !question.keys.some((known) => known.equals(key)))
     if (keys.length === 0) return brought(undefined, entries)
     if (keys.length > NAMED_KEYS_MAX) return brought(errorReply(TOO_MANY_KEYS), [])
-    askAboutKeys(parts, { ...question, keys }, (failure, more) => {
+    queryKeys(parts, { ...question, keys }, (failure, more) => {
       const all = [...entries, ...more]
       if (failure !== undefined) brought(failure, [])
       else brought(isTooLarge(all) ? errorReply(TOO_LARGE) : undefined, all)

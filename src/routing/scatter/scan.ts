@@ -11,7 +11,7 @@ import type { Args } from '../../../resp/index.ts'
 import { CURSORS_PER_SLOT } from '../../commands/keys/walk-keys.ts'
 import { elementsOf, isError } from '../forwarding/merge-replies.ts'
 import { UNREACHABLE } from '../forwarding/refusals.ts'
-import type { AskingParts, PartTaker } from '../forwarding/sub-request-sender.ts'
+import type { PartTaker, SubRequestParts } from '../forwarding/sub-request-sender.ts'
 
 /** Slot ranges passed in one call. */
 const STRETCHES_MAX = 256
@@ -24,14 +24,14 @@ export interface ScanRequest {
 }
 
 export class ScanWalk implements PartTaker {
-  readonly #parts: AskingParts
+  readonly #parts: SubRequestParts
   readonly #request: ScanRequest
   readonly #options: readonly Buffer[]
   readonly #done: (reply: Buffer) => void
   #cursor: number
   #stretches = 0
 
-  constructor(parts: AskingParts, request: ScanRequest, done: (reply: Buffer) => void) {
+  constructor(parts: SubRequestParts, request: ScanRequest, done: (reply: Buffer) => void) {
     const { args, cursor } = request
     this.#parts = parts
     this.#request = request

@@ -52,7 +52,7 @@ export class ScratchStore {
   readonly #replay: Replay
   readonly #call: Call
   readonly #node: NodeState
-  readonly #standing: KeyState
+  readonly #keyState: KeyState
   #heard: Heard[] = []
 
   constructor(node: NodeState, table: CommandTable) {
@@ -72,7 +72,7 @@ export class ScratchStore {
     }
     this.#replay = new Replay(own, table)
     this.#call = new Call(own, this.#space, new EffectLog(this.#space), ownSession(), table.rows[0]!, table)
-    this.#standing = new KeyState(this.#space)
+    this.#keyState = new KeyState(this.#space)
   }
 
   /** The reply, or an error if an entry is broken. Keys that the command has written stay until `clear`. */
@@ -107,12 +107,12 @@ export class ScratchStore {
     return [...names].map((name) => Buffer.from(name, 'latin1'))
   }
 
-  /** The version word of a key among these entries, as its primary sees it. */
-  standingOf(entries: readonly Buffer[], { database, key }: ScratchKey): string {
+  /** The version token of a key among these entries, as its primary sees it. */
+  tokenOf(entries: readonly Buffer[], { database, key }: ScratchKey): string {
     this.#load(entries)
-    this.#standing.look(this.#space.databaseMap[database]!, key, 0, key.length)
+    this.#keyState.look(this.#space.databaseMap[database]!, key, 0, key.length)
     this.clear()
-    return this.#standing.word
+    return this.#keyState.token
   }
 
   /** The key's entry after the command; empty: the key does not exist. */

@@ -10,9 +10,9 @@ import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { OK, sumOf, tooLong } from '../forwarding/merge-replies.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import { SplitRequest } from '../forwarding/split-request.ts'
-import type { AskingParts } from '../forwarding/sub-request-sender.ts'
+import type { SubRequestParts } from '../forwarding/sub-request-sender.ts'
 
-export function runBySlot(parts: AskingParts, session: Session, row: CommandRow, args: Args): void {
+export function runBySlot(parts: SubRequestParts, session: Session, row: CommandRow, args: Args): void {
   const place = new ReplyPlaceholder(session)
   const nature = {
     name: row.name,
@@ -21,9 +21,9 @@ export function runBySlot(parts: AskingParts, session: Session, row: CommandRow,
     database: session.database,
     clientFlags: clientFlagsOf(session),
   }
-  const request = new SplitRequest(parts, nature, args, (error, answered) => {
+  const request = new SplitRequest(parts, nature, args, (error, result) => {
     const { replyBytesMax } = parts.settings
-    place.fill(error ?? tooLong(answered.replies, replyBytesMax) ?? joined(row, answered))
+    place.fill(error ?? tooLong(result.replies, replyBytesMax) ?? joined(row, result))
   })
   if (request.isWaiting) place.hold()
 }

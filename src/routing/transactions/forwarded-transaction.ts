@@ -11,11 +11,11 @@ import { errorReply, isError } from '../forwarding/merge-replies.ts'
 import { CROSS_SLOT, UNREACHABLE } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
-import type { AskingParts, Part, PartTaker } from '../forwarding/sub-request-sender.ts'
+import type { Part, PartTaker, SubRequestParts } from '../forwarding/sub-request-sender.ts'
 import { TRANSACTION } from '../internal-commands/internal-commands.ts'
 
 export class ForwardedTransaction implements PartTaker {
-  readonly #parts: AskingParts
+  readonly #parts: SubRequestParts
   readonly #session: Session
   readonly #place: ReplyPlaceholder
   readonly #slots: readonly number[]
@@ -24,7 +24,7 @@ export class ForwardedTransaction implements PartTaker {
   readonly #selected: number
 
   constructor(
-    parts: AskingParts,
+    parts: SubRequestParts,
     session: Session,
     transaction: Transaction,
     slots: readonly number[],
@@ -82,8 +82,8 @@ function rawOf(writer: RequestWriter, session: Session, transaction: Transaction
     requests.raw(bytes, requestStart, requestEnd)
   }
   writer.begin(2 + watched.length * 3).text(TRANSACTION)
-  for (const { database, key, standing } of watched) {
-    writer.text(String(database)).bytes(key, 0, key.length).text(standing)
+  for (const { database, key, token } of watched) {
+    writer.text(String(database)).bytes(key, 0, key.length).text(token)
   }
   return writer.bytes(requests.bytes, 0, requests.length).end()
 }

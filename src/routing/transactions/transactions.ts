@@ -22,15 +22,15 @@ import { ALL_NODES, CROSS_SLOT, NOT_SERVED } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
 import { isOneSlot, isTogether } from '../forwarding/slot-rule.ts'
-import type { AskingParts } from '../forwarding/sub-request-sender.ts'
-import { askAboutKeys } from '../internal-commands/fetch-keys.ts'
+import type { SubRequestParts } from '../forwarding/sub-request-sender.ts'
+import { queryKeys } from '../internal-commands/fetch-keys.ts'
 import { type InternalCommands, refusalOfExec, VERSIONS } from '../internal-commands/internal-commands.ts'
 import type { QueuedKeys } from '../internal-commands/queued-keys.ts'
 import { isSubscribing } from '../pubsub/shard-channels.ts'
 import { namesOtherSlots } from '../scatter/gather-and-run.ts'
 import { ForwardedTransaction } from './forwarded-transaction.ts'
 
-export interface TransactionsParts extends AskingParts {
+export interface TransactionsParts extends SubRequestParts {
   readonly queued: QueuedKeys
   readonly keys: RequestKeys
   readonly remote: InternalCommands
@@ -86,7 +86,7 @@ export class Transactions {
     const obstacle = remote.obstacleOfExec(session, args, slots)
     if (obstacle === 'parked') return false
     if (obstacle !== undefined) return this.#discard(session, refusalOfExec(obstacle))
-    const isTouched = watched.some(({ database, key, standing }) => remote.isTouched(database, key, standing))
+    const isTouched = watched.some(({ database, key, token }) => remote.isTouched(database, key, token))
     return !isTouched || this.#abort(session)
   }
 
@@ -156,12 +156,12 @@ function watchRemote(parts: TransactionsParts, session: Session, args: Args): vo
   }
   place.hold()
   const question = { name: VERSIONS, keys, database, clientFlags: clientFlagsOf(session) }
-  askAboutKeys(parts, question, (error, answers) => {
+  queryKeys(parts, question, (error, answers) => {
     if (error !== undefined) return place.fill(error)
     const { watches } = parts.node
     for (const key of own) watches.watch(session, key, 0, key.length)
     for (const [i, key] of keys.entries()) {
-      watches.watchRemote(session, { database, key, standing: answers[i]!.toString('latin1') })
+      watches.watchRemote(session, { database, key, token: answers[i]!.toString('latin1') })
     }
     place.fill(OK)
   })

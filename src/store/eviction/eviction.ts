@@ -43,7 +43,7 @@ export interface EvictionElsewhere {
   /** Bytes that other primaries were asked to free and that are still in use here. */
   readonly awaitedBytes: number
   /** False if the slot's primary cannot be reached or has nothing to evict. */
-  ask(slot: number, bytes: number): boolean
+  request(slot: number, bytes: number): boolean
 }
 
 export class Eviction {
@@ -185,7 +185,7 @@ export class Eviction {
       if (slot === -1) return false
       if (this.#mayTake(slot)) return this.#evictOne()
       const bytes = this.#space.entries.bytesOf(this.#sample(slot))
-      if (elsewhere.ask(slot, Math.min(bytes, shortBytes))) return true
+      if (elsewhere.request(slot, Math.min(bytes, shortBytes))) return true
     }
     return this.#evictOne()
   }

@@ -49,7 +49,7 @@ async function* read(path, { body, token, headers, signal }) {
   }
 }
 
-export async function ask(path, options) {
+export async function request(path, options) {
   let text = ''
   for await (const piece of read(path, { ...options, signal: AbortSignal.timeout(ANSWER_MS) })) {
     text += piece

@@ -1,10 +1,10 @@
 /** Drain [Door]: asks for a confirmation, then drains a node. An admin token that is typed here is sent once and not kept. */
-import { ask, hasToken } from './api.js'
+import { hasToken, request } from './api.js'
 import { byId, onSubmit, setText } from './dom.js'
 import { sentence, time } from './format.js'
 
 let chosen
-let isAsking = false
+let isPending = false
 
 export function confirmDrain(node) {
   chosen = node
@@ -18,10 +18,10 @@ export function confirmDrain(node) {
 }
 
 onSubmit('drain-form', async () => {
-  if (isAsking) return
-  isAsking = true
+  if (isPending) return
+  isPending = true
   try {
-    const { message } = await ask('cluster/drain', {
+    const { message } = await request('cluster/drain', {
       body: { node: chosen.id },
       token: byId('admin-token').value.trim(),
     })
@@ -36,7 +36,7 @@ onSubmit('drain-form', async () => {
     if (needsToken) byId('admin-token').focus()
   }
   byId('drain-form').reset()
-  isAsking = false
+  isPending = false
 })
 byId('drain-cancel').addEventListener('click', () => byId('drain').close())
 byId('drain').addEventListener('close', () => byId('drain-form').reset())

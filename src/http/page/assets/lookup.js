@@ -1,5 +1,5 @@
 /** Lookup [Door]: shows the type, the expiry, the beginning of the value and the owners of one key in database 0. */
-import { ask } from './api.js'
+import { request } from './api.js'
 import { byId, make } from './dom.js'
 import { counted, duration, readable, sentence, time } from './format.js'
 
@@ -31,7 +31,7 @@ const TYPES = {
   },
 }
 
-const command = async (body, headers) => (await ask('./', { body, headers })).result
+const command = async (body, headers) => (await request('./', { body, headers })).result
 const errorOf = ({ message }) => [make('p', { className: 'error' }, sentence(message))]
 
 function decoded(reply, bytesMax) {
@@ -71,7 +71,7 @@ function copyText(copy) {
 }
 
 async function describeOwners(key) {
-  const { slot, summary, owners } = await ask(`dist/owners?key=${encodeURIComponent(key)}`)
+  const { slot, summary, owners } = await request(`dist/owners?key=${encodeURIComponent(key)}`)
   const rows = owners.map(({ name, role, copy }) =>
     make(
       'li',

@@ -1,5 +1,5 @@
 /*
- * Verdicts: all checks of a history, key by key: the bounds for its type, and the search for an order that explains
+ * Check history: all checks of a history, key by key: the bounds for its type, and the search for an order that explains
  * every reply.
  */
 import { BOUNDS } from './bounds.ts'
@@ -7,27 +7,27 @@ import { byKey, lineOf, type Operation } from './history.ts'
 import { judge } from './linearizability.ts'
 import { KINDS } from './models.ts'
 
-export interface Verdicts {
+export interface CheckResult {
   /** Broken promises, one sentence each. */
-  readonly complaints: readonly string[]
+  readonly violations: readonly string[]
   /** Keys for which the search was stopped. */
   readonly undecided: readonly string[]
 }
 
-export function verdictsOn(history: readonly Operation[]): Verdicts {
-  const complaints: string[] = []
+export function checkHistory(history: readonly Operation[]): CheckResult {
+  const violations: string[] = []
   const undecided: string[] = []
   for (const [key, all] of byKey(history)) {
     const model = KINDS[key[0]!]
     // There is no promise for keys whose commands have no model here.
     if (model === undefined) continue
     const broken = BOUNDS[key[0]!]!.map((bound) => bound(all)).filter((one) => one !== undefined)
-    for (const complaint of broken) complaints.push(`${key}: ${complaint}`)
+    for (const violation of broken) violations.push(`${key}: ${violation}`)
     const ordered = all.filter(({ isOrdered }) => isOrdered)
-    const { stuckAt, verdict } = judge(model, ordered)
-    if (verdict === 'undecided') undecided.push(key)
-    if (verdict !== 'impossible') continue
-    complaints.push(`${key}: no order explains its history, at the latest at ${stuckAt && lineOf(stuckAt)}`)
+    const { stuckAt, result } = judge(model, ordered)
+    if (result === 'undecided') undecided.push(key)
+    if (result !== 'impossible') continue
+    violations.push(`${key}: no order explains its history, at the latest at ${stuckAt && lineOf(stuckAt)}`)
   }
-  return { complaints, undecided }
+  return { violations, undecided }
 }

@@ -12,7 +12,7 @@ import {
   setKeepsMembers,
 } from './bounds.ts'
 import { conclude, type Operation } from './history.ts'
-import { judge, type Verdict } from './linearizability.ts'
+import { judge, type Result } from './linearizability.ts'
 import { modelOf } from './models.ts'
 
 const OK: Reply = { type: 'status', value: 'OK' }
@@ -38,92 +38,92 @@ function did(fromMs: number, toMs: number, line: string, reply?: Reply): Operati
   }
 }
 
-function verdictOf(...history: Operation[]): Verdict {
-  return judge(modelOf(history[0]!.key), history).verdict
+function resultOf(...history: Operation[]): Result {
+  return judge(modelOf(history[0]!.key), history).result
 }
 
 test('a register: a read returns the last value, or one written concurrently', () => {
   const write = did(0, 10, 'SET r a', OK)
-  assert.equal(verdictOf(write, did(20, 30, 'GET r', bulk('a'))), 'linearizable')
-  assert.equal(verdictOf(write, did(5, 8, 'GET r', NIL), did(6, 9, 'GET r', bulk('a'))), 'linearizable')
-  assert.equal(verdictOf(write, did(20, 30, 'GET r', NIL)), 'impossible')
-  assert.equal(verdictOf(write, did(5, 6, 'GET r', bulk('a')), did(7, 8, 'GET r', NIL)), 'impossible')
+  assert.equal(resultOf(write, did(20, 30, 'GET r', bulk('a'))), 'linearizable')
+  assert.equal(resultOf(write, did(5, 8, 'GET r', NIL), did(6, 9, 'GET r', bulk('a'))), 'linearizable')
+  assert.equal(resultOf(write, did(20, 30, 'GET r', NIL)), 'impossible')
+  assert.equal(resultOf(write, did(5, 6, 'GET r', bulk('a')), did(7, 8, 'GET r', NIL)), 'impossible')
 })
 
 test('a write with an unknown outcome may take effect late or never, but cannot be undone', () => {
   const first = did(0, 10, 'SET r a', OK)
   const open = did(20, 0, 'SET r b')
-  assert.equal(verdictOf(first, open, did(30, 40, 'GET r', bulk('a'))), 'linearizable')
+  assert.equal(resultOf(first, open, did(30, 40, 'GET r', bulk('a'))), 'linearizable')
   const late = [did(30, 40, 'GET r', bulk('a')), did(50, 60, 'GET r', bulk('b'))]
-  assert.equal(verdictOf(first, open, ...late), 'linearizable')
+  assert.equal(resultOf(first, open, ...late), 'linearizable')
   const undone = [did(30, 40, 'GET r', bulk('b')), did(50, 60, 'GET r', bulk('a'))]
-  assert.equal(verdictOf(first, open, ...undone), 'impossible')
+  assert.equal(resultOf(first, open, ...undone), 'impossible')
 })
 
 test('a counter: every increment returns the sum of all increments up to it', () => {
   const two = [did(0, 10, 'INCR c', integer(1)), did(5, 12, 'INCRBY c 100', integer(101))]
-  assert.equal(verdictOf(...two, did(20, 30, 'GET c', bulk('101'))), 'linearizable')
-  assert.equal(verdictOf(did(0, 10, 'INCR c', integer(1)), did(20, 30, 'INCR c', integer(1))), 'impossible')
+  assert.equal(resultOf(...two, did(20, 30, 'GET c', bulk('101'))), 'linearizable')
+  assert.equal(resultOf(did(0, 10, 'INCR c', integer(1)), did(20, 30, 'INCR c', integer(1))), 'impossible')
   const open = did(15, 0, 'INCR c')
-  assert.equal(verdictOf(...two, open, did(20, 30, 'GET c', bulk('102'))), 'linearizable')
-  assert.equal(verdictOf(...two, open, did(20, 30, 'GET c', bulk('103'))), 'impossible')
+  assert.equal(resultOf(...two, open, did(20, 30, 'GET c', bulk('102'))), 'linearizable')
+  assert.equal(resultOf(...two, open, did(20, 30, 'GET c', bulk('103'))), 'impossible')
 })
 
 test('SET NX of an existing key writes nothing, and so does HSETNX of an existing field', () => {
   const first = did(0, 10, 'SET d a NX', OK)
   assert.equal(
-    verdictOf(first, did(20, 30, 'SET d b NX', NIL), did(40, 50, 'GET d', bulk('a'))),
+    resultOf(first, did(20, 30, 'SET d b NX', NIL), did(40, 50, 'GET d', bulk('a'))),
     'linearizable',
   )
-  assert.equal(verdictOf(first, did(20, 30, 'SET d b NX', OK)), 'impossible')
+  assert.equal(resultOf(first, did(20, 30, 'SET d b NX', OK)), 'impossible')
   assert.equal(
-    verdictOf(first, did(20, 30, 'DEL d', integer(1)), did(40, 50, 'SET d b NX', NIL)),
+    resultOf(first, did(20, 30, 'DEL d', integer(1)), did(40, 50, 'SET d b NX', NIL)),
     'impossible',
   )
   const field = did(0, 10, 'HSETNX f a 1', integer(1))
   const other = did(5, 15, 'HSETNX f b 2', integer(1))
   const known = did(20, 30, 'HSETNX f b 3', integer(0))
-  assert.equal(verdictOf(field, other, known, did(40, 50, 'HGET f b', bulk('2'))), 'linearizable')
-  assert.equal(verdictOf(field, other, known, did(40, 50, 'HGET f b', bulk('3'))), 'impossible')
-  assert.equal(verdictOf(field, did(40, 50, 'HGET f a', NIL)), 'impossible')
+  assert.equal(resultOf(field, other, known, did(40, 50, 'HGET f b', bulk('2'))), 'linearizable')
+  assert.equal(resultOf(field, other, known, did(40, 50, 'HGET f b', bulk('3'))), 'impossible')
+  assert.equal(resultOf(field, did(40, 50, 'HGET f a', NIL)), 'impossible')
 })
 
 test('reads with many concurrent writes are checked in few steps', () => {
   const writes = Array.from({ length: 40 }, (_, at) => did(0, 100 + at, 'INCR c', integer(40 - at)))
   const reads = Array.from({ length: 40 }, (_, at) => did(0, 200 + at, 'GET c', bulk(`${at + 1}`)))
-  const { steps, verdict } = judge(modelOf('c'), [...writes, ...reads])
-  assert.equal(verdict, 'linearizable')
+  const { steps, result } = judge(modelOf('c'), [...writes, ...reads])
+  assert.equal(result, 'linearizable')
   assert.ok(steps < 5000, `${steps} steps`)
 })
 
 test('many increments with unknown outcomes are checked in few steps', () => {
   const open = Array.from({ length: 40 }, (_, at) => did(at, 0, 'INCR c'))
   const history = [...open, did(100, 110, 'GET c', bulk('17')), did(120, 130, 'GET c', bulk('39'))]
-  const { steps, verdict } = judge(modelOf('c'), history)
-  assert.equal(verdict, 'linearizable')
+  const { steps, result } = judge(modelOf('c'), history)
+  assert.equal(result, 'linearizable')
   assert.ok(steps < 5000, `${steps} steps`)
 })
 
 test('a set: members are added and removed as requested', () => {
   const add = did(0, 10, 'SADD s a', integer(1))
-  assert.equal(verdictOf(add, did(20, 30, 'SMEMBERS s', array('a'))), 'linearizable')
-  assert.equal(verdictOf(add, did(20, 30, 'SMEMBERS s', array())), 'impossible')
-  assert.equal(verdictOf(add, did(20, 30, 'SADD s a', integer(1))), 'impossible')
+  assert.equal(resultOf(add, did(20, 30, 'SMEMBERS s', array('a'))), 'linearizable')
+  assert.equal(resultOf(add, did(20, 30, 'SMEMBERS s', array())), 'impossible')
+  assert.equal(resultOf(add, did(20, 30, 'SADD s a', integer(1))), 'impossible')
 })
 
 test('a list: pushed elements are popped once, in order', () => {
   const pushes = [did(0, 10, 'RPUSH l a', integer(1)), did(11, 20, 'RPUSH l b', integer(2))]
-  assert.equal(verdictOf(...pushes, did(30, 40, 'LPOP l', bulk('a'))), 'linearizable')
-  assert.equal(verdictOf(...pushes, did(30, 40, 'LPOP l', bulk('b'))), 'impossible')
+  assert.equal(resultOf(...pushes, did(30, 40, 'LPOP l', bulk('a'))), 'linearizable')
+  assert.equal(resultOf(...pushes, did(30, 40, 'LPOP l', bulk('b'))), 'impossible')
   const twice = [did(30, 40, 'LPOP l', bulk('a')), did(50, 60, 'LPOP l', bulk('a'))]
-  assert.equal(verdictOf(...pushes, ...twice), 'impossible')
+  assert.equal(resultOf(...pushes, ...twice), 'impossible')
 })
 
 test('a value with an expiry may disappear early, but never comes back', () => {
   const write = did(0, 10, 'SET m a PX 50', OK)
-  assert.equal(verdictOf(write, did(20, 30, 'GET m', NIL)), 'linearizable')
+  assert.equal(resultOf(write, did(20, 30, 'GET m', NIL)), 'linearizable')
   const back = [did(20, 30, 'GET m', NIL), did(40, 50, 'GET m', bulk('a'))]
-  assert.equal(verdictOf(write, ...back), 'impossible')
+  assert.equal(resultOf(write, ...back), 'impossible')
 })
 
 test('counter bounds: at least all confirmed increments, and at most all requested ones', () => {

@@ -1,0 +1,95 @@
+/**
+ * Pending requests [Machine]: the requests of one link that wait for a reply from the peer.
+ *
+ * The number of a request is unique among all links of a node, so it can move to another link together with its frame.
+ * Deadlines are checked on ticks, and only when the earliest one may have passed. So no request needs a timer of its own.
+ */
+import type { Callback } from './link-ports.ts'
+import type { VerbRow } from './verbs.ts'
+
+export interface PendingRequest {
+  readonly correlation: number
+  readonly verb: VerbRow
+  readonly bytes: number
+  readonly sentAtMs: number
+  /** A point in time; Infinity: wait as long as the link lives. Measured by the client clock if the verb `isPatient`. */
+  readonly deadlineAtMs: number
+  readonly callback: Callback
+}
+
+/** Numbers of requests: 1 to 2^32 - 1, then again from 1. */
+export class Correlations {
+  #last: number
+
+  constructor(last = 0) {
+    this.#last = last
+  }
+
+  next(): number {
+    this.#last = this.#last === 0xffffffff ? 1 : this.#last + 1
+    return this.#last
+  }
+}
+
+/** Was `number` given out after `other`? Numbers wrap around, so the one that is less far ahead of the other is the later one. */
+export function isAfter(number: number, other: number): boolean {
+  return ((number - other) | 0) > 0
+}
+
+export class PendingRequests {
+  bytes: number
+  readonly #waiting: Map<number, PendingRequest>
+  /** No deadline is earlier than this. */
+  #earliestAtMs: number
+
+  constructor() {
+    this.bytes = 0
+    this.#waiting = new Map()
+    this.#earliestAtMs = Number.POSITIVE_INFINITY
+  }
+
+  get count(): number {
+    return this.#waiting.size
+  }
+
+  has(correlation: number): boolean {
+    return this.#waiting.has(correlation)
+  }
+
+  add(request: PendingRequest): void {
+    this.#waiting.set(request.correlation, request)
+    this.bytes += request.bytes
+    if (request.deadlineAtMs < this.#earliestAtMs) this.#earliestAtMs = request.deadlineAtMs
+  }
+
+  take(correlation: number): PendingRequest | undefined {
+    const request = this.#waiting.get(correlation)
+    if (request === undefined) return undefined
+    this.#waiting.delete(correlation)
+    this.bytes -= request.bytes
+    return request
+  }
+
+  /** Removes the requests whose deadline has passed. */
+  takeExpired(nowMs: number, patientMs: number, into: (request: PendingRequest) => void): void {
+    // The client clock (`patientMs`) is never ahead of the monotonic clock.
+    if (nowMs < this.#earliestAtMs) return
+    let earliestAtMs = Number.POSITIVE_INFINITY
+    for (const request of this.#waiting.values()) {
+      if (request.deadlineAtMs <= (request.verb.isPatient === true ? patientMs : nowMs)) {
+        this.take(request.correlation)
+        into(request)
+      } else if (request.deadlineAtMs < earliestAtMs) {
+        earliestAtMs = request.deadlineAtMs
+      }
+    }
+    this.#earliestAtMs = earliestAtMs
+  }
+
+  takeAll(into: (request: PendingRequest) => void): void {
+    for (const request of this.#waiting.values()) into(request)
+    this.#waiting.clear()
+    this.bytes = 0
+    this.#earliestAtMs = Number.POSITIVE_INFINITY
+  }
+}
