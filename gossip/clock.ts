@@ -1,5 +1,5 @@
 /**
- * Clock [Door]: the monotonic clock of this process, in milliseconds. It never goes back, and its full seconds match those
+ * Clock [Adapter]: the monotonic clock of this process, in milliseconds. It never goes back, and its full seconds match those
  * of the wall clock.
  *
  * Periodic work is due at multiples of its interval (rounds.ts), so all members of a mesh send their heartbeats at the same

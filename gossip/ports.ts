@@ -12,7 +12,7 @@ export type Address = string
 export interface Timing {
   /** Never goes back; its zero has no meaning. */
   monotonicMs(): number
-  /** Wall-clock time, which may jump: for births, tombstones and replay windows only. */
+  /** Wall-clock time, which may jump: for births, removal records and replay windows only. */
   wallMs(): number
   /**
    * Calls `run` once, after this call has returned. Timers cannot be cancelled: the caller ignores those it no longer

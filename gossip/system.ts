@@ -1,5 +1,5 @@
 /**
- * Gossip system [Door]: runs a membership over real UDP and TCP, both on one port number.
+ * Gossip system [Adapter]: runs a membership over real UDP and TCP, both on one port number.
  *
  * For programs without a transport of their own; a HyperCache node builds a Membership over its own ports. Also measures
  * how late the event loop is, since a pause of this process looks like silence of its peers.
@@ -11,8 +11,8 @@ import type { GossipEvent } from './membership-events.ts'
 import type { MembershipTimings } from './membership-timings.ts'
 import type { Address, GossipPorts, Timing } from './ports.ts'
 import { joinAddress } from './wire/socket-address.ts'
-import { openTcp, type TcpDoor } from './wire/tcp.ts'
-import { openUdp, type UdpDoor } from './wire/udp.ts'
+import { openTcp, type TcpAdapter } from './wire/tcp.ts'
+import { openUdp, type UdpAdapter } from './wire/udp.ts'
 
 const LAG_INTERVAL_MS = 100
 /** Attempts to find a port number that is free for both UDP and TCP. */
@@ -44,8 +44,8 @@ export interface RunningMembership {
 }
 
 export async function startMembership(options: SystemOptions): Promise<RunningMembership> {
-  const doors = await openDoors(options)
-  const { udp, tcp, address } = doors
+  const adapters = await openAdapters(options)
+  const { udp, tcp, address } = adapters
   const timers = new Set<NodeJS.Timeout>()
   const ports: GossipPorts = {
     ...timingBy(timers),
@@ -58,7 +58,7 @@ export async function startMembership(options: SystemOptions): Promise<RunningMe
   const membership = new Membership({ id, address, roles, meta }, options, ports, options.timings)
   const { onEvent } = options
   if (onEvent !== undefined) membership.events.subscribe(onEvent)
-  doors.owner = membership
+  adapters.owner = membership
   membership.start(options.seeds ?? [])
   const lagTimer = watchLag(membership)
   const close = async (): Promise<void> => {
@@ -85,40 +85,40 @@ function timingBy(timers: Set<NodeJS.Timeout>): Timing {
   }
 }
 
-interface Doors {
-  readonly udp: UdpDoor
-  readonly tcp: TcpDoor
+interface Adapters {
+  readonly udp: UdpAdapter
+  readonly tcp: TcpAdapter
   readonly address: Address
   /** Receives incoming packets; until it is set they are dropped, as datagrams may be. */
   owner: Membership | undefined
 }
 
 /** Opens UDP and TCP on one port number. */
-async function openDoors(options: SystemOptions): Promise<Doors> {
+async function openAdapters(options: SystemOptions): Promise<Adapters> {
   for (let tries = 1; ; tries++) {
-    const doors = { owner: undefined } as { owner: Membership | undefined; address: Address }
+    const adapters = { owner: undefined } as { owner: Membership | undefined; address: Address }
     const { host, cluster } = options
     const onError = options.onError ?? (() => {})
     const udp = await openUdp({
       host,
       port: options.port,
-      onDatagram: (from, bytes) => doors.owner?.onDatagram(from, bytes),
-      onTurn: () => doors.owner?.onTurn(),
+      onDatagram: (from, bytes) => adapters.owner?.onDatagram(from, bytes),
+      onTurn: () => adapters.owner?.onTurn(),
       onError,
     })
-    doors.address = options.advertise ?? joinAddress(host, udp.port)
+    adapters.address = options.advertise ?? joinAddress(host, udp.port)
     try {
       const tcp = await openTcp({
         host,
         port: udp.port,
         label: cluster,
-        listeningAddress: () => doors.address,
-        onStream: (from, bytes) => doors.owner?.onStream(from, bytes),
-        onFailed: (to) => doors.owner?.onStreamFailed(to),
-        isKnownAddress: (address) => doors.owner?.life.isKnownAddress(address) ?? false,
+        listeningAddress: () => adapters.address,
+        onStream: (from, bytes) => adapters.owner?.onStream(from, bytes),
+        onFailed: (to) => adapters.owner?.onStreamFailed(to),
+        isKnownAddress: (address) => adapters.owner?.life.isKnownAddress(address) ?? false,
         onError,
       })
-      return Object.assign(doors, { udp, tcp })
+      return Object.assign(adapters, { udp, tcp })
     } catch (error) {
       await udp.close()
       if (options.port !== 0 || tries === FREE_PORT_TRIES) throw error

@@ -1,5 +1,5 @@
 /**
- * Accepting [Door]: passes accepted clients on as raw kernel handles, before node:net has made a socket of them.
+ * Accepting [Adapter]: passes accepted clients on as raw kernel handles, before node:net has made a socket of them.
  *
  * A socket made by node:net reads into its own memory, which cannot be changed later. So each client needed a second
  * socket, and that was most of the cost of a client with a single request. Instead this file replaces the `onconnection`

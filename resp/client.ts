@@ -1,5 +1,5 @@
 /**
- * Client [Door]: a small pipelining client: sends requests as RESP2 and reads replies with the redis-parser package.
+ * Client [Adapter]: a small pipelining client: sends requests as RESP2 and reads replies with the redis-parser package.
  *
  * Replies arrive in the order of the requests, so pending requests are a queue. An error reply is a value (ReplyError); a
  * lost connection or a missed deadline rejects the promise. Reconnecting is left to the caller. redis-parser trusts the

@@ -47,7 +47,7 @@ export interface TurnTaker {
   isDirty: boolean
   isKeeping: boolean
   readonly isRunning: boolean
-  readonly slots: { readonly openCount: number; readonly hasReleasable: boolean }
+  readonly pending: { readonly openCount: number; readonly hasReleasable: boolean }
   onTurn(nowMs: number): void
   flush(): void
 }
@@ -71,7 +71,7 @@ export type CloseReason =
   | 'output-buffer-limit'
 
 /** Shared by all connections of a listener. */
-export interface ConnectionRoom {
+export interface ConnectionContext {
   readonly args: Args
   readonly scan: RequestScan
   readonly slabs: SlabPool

@@ -7,10 +7,10 @@
  */
 
 import type { Buffer } from 'node:buffer'
-import type { CloseReason, ConnectionRoom, Conversation, Ends, Outlet } from './connection-ports.ts'
+import type { CloseReason, ConnectionContext, Conversation, Ends, Outlet } from './connection-ports.ts'
 import { countedEnds, type OutputLimits, unlimitedOutput } from './limits.ts'
 import { OutputGauge } from './output-gauge.ts'
-import { ReplySlots } from './reply-slots.ts'
+import { PendingReplies } from './pending-replies.ts'
 import { ReplyWriter } from './reply-writer.ts'
 import { RequestPace } from './request-pace.ts'
 import { FAILED, READY, RequestParser } from './request-parser.ts'
@@ -20,7 +20,7 @@ import { slabBytes } from './slab-pool.ts'
 const BLOCKED = 1
 const OUTPUT = 2
 const TURN = 4
-const SLOTS = 8
+const PENDING = 8
 const CLOSING = 16
 const HELD = 32
 /** The clock is checked once per this many requests. */
@@ -46,10 +46,10 @@ export class Connection {
   /** Holds output back for a moment, because more replies are pending. */
   isKeeping = false
   isClosed = false
-  readonly #room: ConnectionRoom
+  readonly #context: ConnectionContext
   readonly #outlet: Outlet
   readonly #parser: RequestParser
-  readonly #slots: ReplySlots
+  readonly #pending: PendingReplies
   readonly #gauge = new OutputGauge()
   readonly #pace = new RequestPace()
   #nowMs: number
@@ -70,20 +70,20 @@ export class Connection {
 
   constructor(
     id: number,
-    room: ConnectionRoom,
+    context: ConnectionContext,
     outlet: Outlet,
     nowMs: number,
     converse: (connection: Connection) => Conversation,
   ) {
     this.id = id
-    this.writer = new ReplyWriter(room.slabs)
+    this.writer = new ReplyWriter(context.slabs)
     this.knownMs = nowMs
     this.lastActiveMs = nowMs
-    this.#room = room
+    this.#context = context
     this.#outlet = outlet
     this.ends = outlet
-    this.#parser = new RequestParser(room.limits.parser)
-    this.#slots = new ReplySlots(this.writer, room.slabs, this)
+    this.#parser = new RequestParser(context.limits.parser)
+    this.#pending = new PendingReplies(this.writer, context.slabs, this)
     this.#nowMs = nowMs
     this.movedMs = nowMs
     this.conversation = converse(this)
@@ -109,12 +109,12 @@ export class Connection {
 
   /** All reply bytes that the client has not read yet. */
   get queuedBytes(): number {
-    return this.#outletBytes + this.writer.length + this.#slots.output.length + this.#slots.waitingBytes
+    return this.#outletBytes + this.writer.length + this.#pending.output.length + this.#pending.waitingBytes
   }
 
   /** The part of them that waits only for the client. */
   get unsentBytes(): number {
-    const { isInUse, output } = this.#slots
+    const { isInUse, output } = this.#pending
     return this.#outletBytes + (isInUse ? output.length : this.writer.length)
   }
 
@@ -127,7 +127,7 @@ export class Connection {
     this.#nowMs = nowMs
     this.lastActiveMs = nowMs
     this.bytesIn += chunk.length
-    this.#room.stats.bytesIn += chunk.length
+    this.#context.stats.bytesIn += chunk.length
     if (this.isClosed || (this.#halts & CLOSING) !== 0) return
     this.#parser.feed(chunk)
     if (this.#halts === 0) this.#run()
@@ -165,7 +165,7 @@ export class Connection {
     this.#nowMs = nowMs
     if (this.isClosed) return
     if (this.conversation.isAuthenticated) this.knownMs = nowMs
-    const { limits, stats } = this.#room
+    const { limits, stats } = this.#context
     this.#judgeOutput()
     if (this.isClosing) {
       if (nowMs - this.movedMs > limits.closeLingerMs) this.destroy(this.#closeReason)
@@ -181,9 +181,9 @@ export class Connection {
   /** A command threw: remove the partial reply and close this connection only. */
   onFault(): void {
     this.isRunning = false
-    this.#room.stats.internalErrors++
-    this.#room.args.clear()
-    this.writer.truncate(Math.max(this.#replyStart, this.#slots.fixedLength))
+    this.#context.stats.internalErrors++
+    this.#context.args.clear()
+    this.writer.truncate(Math.max(this.#replyStart, this.#pending.fixedLength))
     this.writer.error('ERR internal error')
     this.closeAfterFlush('error')
     this.flush()
@@ -195,7 +195,7 @@ export class Connection {
     this.isClosed = true
     this.#halts |= CLOSING
     this.writer.reset(true)
-    this.#slots.output.reset(true)
+    this.#pending.output.reset(true)
     this.conversation.onClose(this.#closeReason)
   }
 
@@ -221,20 +221,20 @@ export class Connection {
   }
 
   /** Reserves the place of a reply that is not known yet; later requests continue. */
-  openSlot(): number {
-    return this.#slots.open()
+  reserveReply(): number {
+    return this.#pending.open()
   }
 
   /** Sets the reply of a reserved place; it is sent as soon as everything before it was sent. */
-  fillSlot(slot: number, reply: Buffer, start = 0, end = reply.length): void {
+  fillReply(place: number, reply: Buffer, start = 0, end = reply.length): void {
     if (this.isClosed) return
-    this.#slots.fill(slot, reply, start, end)
+    this.#pending.fill(place, reply, start, end)
     this.markDirty()
   }
 
-  /** For checking pending replies, and for replacing replies that wait behind an open slot. */
-  get slots(): ReplySlots {
-    return this.#slots
+  /** For checking pending replies, and for replacing replies that wait behind an open place. */
+  get pending(): PendingReplies {
+    return this.#pending
   }
 
   /** The reply to the current request has begun: anything written to `writer` now becomes part of it. */
@@ -252,7 +252,7 @@ export class Connection {
   markDirty(): void {
     if (this.isDirty || this.isClosed) return
     this.isDirty = true
-    this.#room.turns.dirty(this)
+    this.#context.turns.dirty(this)
   }
 
   /** Stops reading, sends all pending replies, then closes. */
@@ -278,16 +278,16 @@ export class Connection {
   /** Sends the output that is ready. A slow client gets it in slab-sized writes, not in many small ones. */
   flush(): void {
     if (this.isClosed) return
-    const isOrdered = this.#slots.isInUse
-    if (isOrdered) this.#slots.release()
-    const output = isOrdered ? this.#slots.output : this.writer
+    const isOrdered = this.#pending.isInUse
+    if (isOrdered) this.#pending.release()
+    const output = isOrdered ? this.#pending.output : this.writer
     if (this.#outletBytes === 0 || output.length >= slabBytes || this.isClosing) this.#send(output)
     if (this.#outletBytes > 0 || isOrdered || this.#halts !== 0) this.#afterFlush()
   }
 
   /** Sends a long reply without copying it, after the output that is ready. */
   sendLong(reply: Buffer): void {
-    this.#send(this.#slots.output)
+    this.#send(this.#pending.output)
     this.#write(reply)
   }
 
@@ -299,7 +299,7 @@ export class Connection {
 
   #write(bytes: Buffer): void {
     this.bytesOut += bytes.length
-    this.#room.stats.bytesOut += bytes.length
+    this.#context.stats.bytesOut += bytes.length
     this.lastActiveMs = this.#nowMs
     if (this.#outletBytes === 0) this.movedMs = this.#nowMs
     this.#outletBytes = this.#outlet.write(bytes)
@@ -308,10 +308,10 @@ export class Connection {
   #afterFlush(): void {
     this.#judgeOutput()
     if (this.isClosed) return
-    const limits = this.#room.limits
-    if ((this.#halts & SLOTS) !== 0 && this.#slots.count <= limits.slotsMax >> 1) this.#lift(SLOTS)
+    const limits = this.#context.limits
+    if ((this.#halts & PENDING) !== 0 && this.#pending.count <= limits.pendingMax >> 1) this.#lift(PENDING)
     if ((this.#halts & OUTPUT) !== 0 && this.queuedBytes < limits.outputResumeBytes) this.#lift(OUTPUT)
-    if (this.isClosing && !this.isRunning && !this.#isOutletClosed && !this.#slots.isInUse) {
+    if (this.isClosing && !this.isRunning && !this.#isOutletClosed && !this.#pending.isInUse) {
       this.#isOutletClosed = true
       this.#outlet.close()
     }
@@ -326,7 +326,7 @@ export class Connection {
 
   /** Runs requests until a bit of `halts` is set, the turn is used up or no complete request is left. */
   #run(): void {
-    const { args, clock, limits, scan, stats } = this.#room
+    const { args, clock, limits, scan, stats } = this.#context
     const parser = this.#parser
     const { conversation, requests: requestsBefore, writer } = this
     let budget = limits.commandsPerTurnMax
@@ -349,7 +349,7 @@ export class Connection {
       conversation.onRequest(args)
       if (this.#afterReply !== null) this.#endReply(this.#afterReply)
       if (writer.length > limits.flushBytes) this.flush()
-      if (this.#slots.count >= limits.slotsMax) this.#halts |= SLOTS
+      if (this.#pending.count >= limits.pendingMax) this.#halts |= PENDING
     }
     this.isRunning = false
     conversation.onTurnEnd?.()
@@ -371,7 +371,7 @@ export class Connection {
   }
 
   #refuse(): void {
-    const stats = this.#room.stats
+    const stats = this.#context.stats
     const error = this.#parser.error
     if (error === '') {
       stats.queryLimitDisconnections++
@@ -387,13 +387,13 @@ export class Connection {
   #judgeOutput(): void {
     const queued = this.queuedBytes
     const isKnown = this.conversation.isAuthenticated
-    const outputLimits = isKnown ? this.outputLimits : this.#room.limits.unauthenticatedOutput
+    const outputLimits = isKnown ? this.outputLimits : this.#context.limits.unauthenticatedOutput
     if (this.#gauge.isOver(outputLimits, queued, this.#nowMs)) {
-      this.#room.stats.outputLimitDisconnections++
+      this.#context.stats.outputLimitDisconnections++
       this.destroy('output-buffer-limit')
       return
     }
-    if (queued <= this.#room.limits.outputPauseBytes || (this.#halts & OUTPUT) !== 0) return
+    if (queued <= this.#context.limits.outputPauseBytes || (this.#halts & OUTPUT) !== 0) return
     this.#halts |= OUTPUT
     this.#steerReading()
   }
@@ -401,7 +401,7 @@ export class Connection {
   #schedule(): void {
     if (this.#isScheduled || this.isClosed) return
     this.#isScheduled = true
-    this.#room.turns.later(this)
+    this.#context.turns.later(this)
   }
 
   #steerReading(): void {
@@ -409,8 +409,8 @@ export class Connection {
     const halts = this.#halts
     const shouldPause =
       (halts & CLOSING) === 0 &&
-      ((halts & (OUTPUT | TURN | SLOTS | HELD)) !== 0 ||
-        ((halts & BLOCKED) !== 0 && this.#parser.pendingBytes > this.#room.limits.inputPauseBytes))
+      ((halts & (OUTPUT | TURN | PENDING | HELD)) !== 0 ||
+        ((halts & BLOCKED) !== 0 && this.#parser.pendingBytes > this.#context.limits.inputPauseBytes))
     if (shouldPause === this.#isReadingPaused) return
     this.#isReadingPaused = shouldPause
     if (shouldPause) this.#outlet.pauseReading()

@@ -20,7 +20,7 @@ export interface ConnectionLimits {
   /** Above this amount of unread requests the socket of a blocked connection is no longer read. */
   inputPauseBytes: number
   /** Pending replies of one connection; further requests wait. */
-  slotsMax: number
+  pendingMax: number
   /** Within this time an incomplete request must grow by `partialRequestBytes` or be complete. */
   partialRequestMs: number
   partialRequestBytes: number
@@ -47,7 +47,7 @@ export function defaultConnectionLimits(): ConnectionLimits {
     outputPauseBytes: 33554432,
     outputResumeBytes: 1048576,
     inputPauseBytes: 1048576,
-    slotsMax: 100000,
+    pendingMax: 100000,
     partialRequestMs: 30000,
     partialRequestBytes: 65536,
     unauthenticatedMs: 10000,

@@ -1,5 +1,5 @@
 /**
- * Server [Door]: the listener: creates a connection for each socket, and limits what one client can cost the others.
+ * Server [Adapter]: the listener: creates a connection for each socket, and limits what one client can cost the others.
  *
  * Per chunk there is one clock reading and one try/catch. Per event loop round there is one flush of all connections with
  * output: a write between two reads wakes its client at once and costs twice as much. Every half second one sweep checks
@@ -11,7 +11,7 @@ import net from 'node:net'
 import { type AcceptedHandle, acceptFrom } from './accepting.ts'
 import { Args } from './args.ts'
 import { Connection } from './connection.ts'
-import type { CloseReason, ConnectionRoom, Conversation } from './connection-ports.ts'
+import type { CloseReason, ConnectionContext, Conversation } from './connection-ports.ts'
 import { type ConnectionLimits, type ConnectionStats, defaultConnectionLimits } from './limits.ts'
 import { RequestScan } from './request-scan.ts'
 import { SlabPool } from './slab-pool.ts'
@@ -81,7 +81,7 @@ class Listener implements RunningServer {
   port: number
   readonly connections: Map<number, Connection>
   readonly #options: ServerOptions
-  readonly #room: ConnectionRoom
+  readonly #context: ConnectionContext
   readonly #turns: TurnQueue<Connection>
   readonly #outlets: Set<SocketOutlet>
   /** Clients that had not authenticated when they connected, oldest first. */
@@ -123,7 +123,7 @@ class Listener implements RunningServer {
         else this.#onClose(outlet, outlet.connection, hadError ? 'error' : 'client')
       }),
     }
-    this.#room = {
+    this.#context = {
       args: new Args(),
       scan: new RequestScan(),
       slabs: new SlabPool(),
@@ -201,7 +201,7 @@ class Listener implements RunningServer {
     const { clock, onConnection, onError } = this.#options
     try {
       const id = this.#options.nextId?.() ?? this.#nextId++
-      const connection = new Connection(id, this.#room, outlet, clock.nowMs(), onConnection)
+      const connection = new Connection(id, this.#context, outlet, clock.nowMs(), onConnection)
       outlet.connection = connection
       this.connections.set(connection.id, connection)
       this.#outlets.add(outlet)

@@ -1,5 +1,5 @@
 /**
- * Socket outlet [Door]: the socket of one client, as its connection uses it: write, pause and resume reading, close.
+ * Socket outlet [Adapter]: the socket of one client, as its connection uses it: write, pause and resume reading, close.
  *
  * Two parts of node:net are bypassed, each measured with redis-benchmark at pipeline 1. All sockets read into one buffer
  * instead of 64 KiB of new memory per read (collecting that memory took a sixth of all CPU time). Writes go to the socket's

@@ -72,9 +72,9 @@ export class TurnQueue<Taker extends TurnTaker> implements Turns {
       const connection = this.#dirty.pop()!
       connection.isDirty = false
       if (connection.isRunning) continue
-      const { slots } = connection
-      if (this.#wakeSoon === null || slots.openCount === 0) this.#send(connection)
-      else if (slots.hasReleasable) this.#keep(connection)
+      const { pending } = connection
+      if (this.#wakeSoon === null || pending.openCount === 0) this.#send(connection)
+      else if (pending.hasReleasable) this.#keep(connection)
     }
   }
 

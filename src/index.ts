@@ -1,5 +1,5 @@
 /**
- * Package index [Door]: what a program gets by importing `hypercache-mesh`. The node is loaded at the first start, so a program
+ * Package index [Adapter]: what a program gets by importing `hypercache-mesh`. The node is loaded at the first start, so a program
  * that only uses the client does not pay for it.
  */
 import type { EmbeddedMesh, EmbeddedNode } from './embedding/handles.ts'

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 /**
- * Main [Door]: starts one of two programs: a node, or a command for people. Each is compiled into a file of its own, so that
+ * Main [Adapter]: starts one of two programs: a node, or a command for people. Each is compiled into a file of its own, so that
  * a command does not wait until the whole node program has been read. Exit code 0: asked to stop; 1: could not start; 2:
  * wrong arguments; 70: uncaught exception.
  */

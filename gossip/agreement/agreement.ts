@@ -1,7 +1,7 @@
 /**
  * Agreement [Machine]: one node's part in the agreement about which nodes are members of the mesh.
  *
- * Every input (a peer's envelope, a new life, a silent member, an order) becomes one step from one state to the next, made
+ * Every input (a peer's envelope, a new life, a silent member, a command) becomes one step from one state to the next, made
  * by pure rules. Events are the difference between the two states. Once a second the node updates its row of the
  * reachability table, acts as the leader if it is the leader, and sends its version to a peer. Liveness and split-brain
  * decisions come from outside (life.ts).
@@ -25,7 +25,7 @@ import { leaderBy } from './leader.ts'
 import { admit, leaderActions, weaklyUpActions } from './leader-actions.ts'
 import { LeaderHandover } from './leader-handover.ts'
 import { givenUp, statusAfterLeave } from './lifecycle.ts'
-import { expireTombstones, isLifeOver, type Merged, mergeContent, withMembers } from './merge.ts'
+import { expireRemovals, isLifeOver, type Merged, mergeContent, withMembers } from './merge.ts'
 import type { MemberStatus, MeshState, ReachabilityStatus, StateMember } from './mesh-state.ts'
 import { newRow } from './observers.ts'
 import { Outbox } from './outbox.ts'
@@ -48,7 +48,7 @@ export interface AgreementHooks {
   onNothingHeld?(peerId: string): void
 }
 
-/** Ticks between two purges of expired tombstones. */
+/** Ticks between two purges of expired removal records. */
 const PURGE_TICKS = 60
 /** While the mesh is converged and unchanged, only every n-th tick runs in full, to find a node that differs nevertheless. */
 const SETTLED_TICKS = 5
@@ -143,7 +143,7 @@ export class Agreement {
     return snapshotOf(this.state, this.#self.id, this.#history.digest, this.leaderId, this.isConverged)
   }
 
-  // Orders
+  // Commands
 
   /** Founds a mesh of this node and all nodes known to be alive. False if this node knows a mesh already. */
   form(): boolean {
@@ -169,7 +169,7 @@ export class Agreement {
   resume(state: MeshState): boolean {
     const isIn = state.members.get(this.#self.id)?.birth === this.#self.birth
     if (!isIn || this.state.members.size > 0 || this.#end !== 'none') return false
-    this.#history.advance(state, { members: [], tombstones: [], observers: [] })
+    this.#history.advance(state, { members: [], removals: [], observers: [] })
     this.#history.seen = SeenSet.of(this.state.members, state.seen).with(this.#self.id)
     return true
   }
@@ -233,7 +233,7 @@ export class Agreement {
     const { state } = this
     const isFull = this.#ticks % SETTLED_TICKS === 0
     if (isRecovered && !isFull && state === this.#restingState && this.#candidates.byId.size === 0) return
-    if (this.#ticks % PURGE_TICKS === 0) this.#purgeTombstones()
+    if (this.#ticks % PURGE_TICKS === 0) this.#purgeRemovals()
     if (!this.isMember && isAbandoned(this.state, this.#self, this.#candidates.byId)) {
       if (isFirstToEnter(this.#self, this.#candidates.byId)) this.takeOver()
     }
@@ -259,8 +259,8 @@ export class Agreement {
     const { state: remote, digest, seenBits } = envelope
     const before = this.state
     if (before.members.size === 0 && this.#hooks.isOver(envelope.state)) return
-    const tombstones = expireTombstones(remote.tombstones, this.#ports.wallMs())
-    const merged = mergeContent(before, { ...remote, tombstones }, this.#config.pool)
+    const removals = expireRemovals(remote.removals, this.#ports.wallMs())
+    const merged = mergeContent(before, { ...remote, removals }, this.#config.pool)
     const recordsCount = merged.state.reachability.length
     if (merged.state.members.size > this.#config.membersCountMax || recordsCount > RECORDS_COUNT_MAX) {
       this.counters.refusedFull++
@@ -336,10 +336,10 @@ export class Agreement {
 
   // The tick
 
-  #purgeTombstones(): void {
-    const kept = expireTombstones(this.state.tombstones, this.#ports.wallMs())
-    this.counters.tombstonesExpired += this.state.tombstones.size - kept.size
-    this.#history.advance({ ...this.state, tombstones: kept }, { members: [], tombstones: [], observers: [] })
+  #purgeRemovals(): void {
+    const kept = expireRemovals(this.state.removals, this.#ports.wallMs())
+    this.counters.removalsExpired += this.state.removals.size - kept.size
+    this.#history.advance({ ...this.state, removals: kept }, { members: [], removals: [], observers: [] })
   }
 
   #observe(): void {
@@ -347,7 +347,7 @@ export class Agreement {
     const row = newRow(this.state, id, (subject) => this.#statusOf(subject), this.#config)
     if (row === undefined) return
     const reachability = withRow(this.state.reachability, id, row)
-    const touched = { members: [], tombstones: [], observers: [id] }
+    const touched = { members: [], removals: [], observers: [id] }
     this.#change({ state: { ...this.state, reachability }, touched })
   }
 

@@ -1,6 +1,6 @@
 /**
  * Candidates [Machine]: alive nodes that are no members yet. For each id only the latest life counts. A life that was
- * admitted, or that has a tombstone, is no candidate any more.
+ * admitted, or that has a removal record, is no candidate any more.
  */
 import type { MemberRecord } from '../member.ts'
 import type { AgreementCounters } from './counters.ts'
@@ -21,7 +21,7 @@ export class Candidates {
     const known = state.members.get(record.id)
     if (known !== undefined && known.birth >= record.birth) return
     if (isLifeOver(state, record)) {
-      this.#counters.candidatesTombstoned++
+      this.#counters.candidatesRemoved++
       return
     }
     const former = this.byId.get(record.id)
@@ -33,11 +33,11 @@ export class Candidates {
     this.byId.set(record.id, record)
   }
 
-  /** The members and tombstones in `touched` have changed. */
+  /** The members and removal records in `touched` have changed. */
   settle(touched: Touched, state: MeshState): void {
     if (this.byId.size === 0) return
     for (const id of touched.members) this.#settleOne(id, state)
-    for (const id of touched.tombstones) this.#settleOne(id, state)
+    for (const id of touched.removals) this.#settleOne(id, state)
   }
 
   #settleOne(id: string, state: MeshState): void {

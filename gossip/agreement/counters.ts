@@ -23,9 +23,9 @@ export interface AgreementCounters {
   refusedFull: number
   /** Candidates beyond the limit. */
   candidatesDropped: number
-  /** Alive nodes whose life has a tombstone: they have to come back with a new one. */
-  candidatesTombstoned: number
-  tombstonesExpired: number
+  /** Alive nodes whose life has a removal record: they have to come back with a new one. */
+  candidatesRemoved: number
+  removalsExpired: number
 }
 
 export function newCounters(): AgreementCounters {
@@ -43,7 +43,7 @@ export function newCounters(): AgreementCounters {
     changesMerged: 0,
     refusedFull: 0,
     candidatesDropped: 0,
-    candidatesTombstoned: 0,
-    tombstonesExpired: 0,
+    candidatesRemoved: 0,
+    removalsExpired: 0,
   }
 }

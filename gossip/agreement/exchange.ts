@@ -19,7 +19,7 @@ import { answer, type Message, type Messenger, type Sender, type Way } from '../
 import type { AgreementCounters } from './counters.ts'
 import { gossipDecide } from './gossip-decision.ts'
 import type { History, Lack } from './history.ts'
-import type { MeshState, StateMember, Tombstone, VectorClock } from './mesh-state.ts'
+import type { MeshState, Removal, StateMember, VectorClock } from './mesh-state.ts'
 import {
   AGREEMENT_ROWS,
   type AgreementMessage,
@@ -258,12 +258,12 @@ function partOf(state: MeshState, { touched, known }: Lack): Omit<MeshState, 'se
     const member = state.members.get(id)
     if (member !== undefined) members.set(id, member)
   }
-  const tombstones = new Map<string, Tombstone>()
-  for (const id of touched.tombstones) {
-    const stone = state.tombstones.get(id)
-    if (stone !== undefined) tombstones.set(id, stone)
+  const removals = new Map<string, Removal>()
+  for (const id of touched.removals) {
+    const removal = state.removals.get(id)
+    if (removal !== undefined) removals.set(id, removal)
   }
   const version = new Map<string, number>()
   for (const [key, counter] of state.version) if (counter > (known.get(key) ?? 0)) version.set(key, counter)
-  return { members, tombstones, reachability, version }
+  return { members, removals, reachability, version }
 }

@@ -14,7 +14,7 @@ export interface FoundingSettings extends LeaderSettings {
   readonly membersCountMax: number
 }
 
-/** `before` has no members; its tombstones are kept. */
+/** `before` has no members; its removal records are kept. */
 export function firstState(
   before: MeshState,
   self: MemberRecord,
@@ -31,5 +31,5 @@ export function firstState(
   const alone = led(seenHere(withMembers(before, [founder], []).state))
   const all = admit(alone, id, candidates, settings.membersCountMax)?.state ?? alone
   const state = led(seenHere(all))
-  return { state, touched: { members: [...state.members.keys()], tombstones: [], observers: [] } }
+  return { state, touched: { members: [...state.members.keys()], removals: [], observers: [] } }
 }

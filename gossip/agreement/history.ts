@@ -54,8 +54,8 @@ export class History {
   advance(next: MeshState, touched: Touched): boolean {
     const digest = stateDigest(next)
     if (digest === this.digest) {
-      if (next.tombstones !== this.state.tombstones) {
-        this.state = { ...this.state, tombstones: next.tombstones }
+      if (next.removals !== this.state.removals) {
+        this.state = { ...this.state, removals: next.removals }
       }
       return false
     }
@@ -99,14 +99,14 @@ export class History {
   #touchedFrom(at: number): Touched {
     if (at === this.#steps.length - 1) return this.#steps[at]!.touched
     const members = new Set<string>()
-    const tombstones = new Set<string>()
+    const removals = new Set<string>()
     const observers = new Set<string>()
     for (let step = at; step < this.#steps.length; step++) {
       const { touched } = this.#steps[step]!
       for (const id of touched.members) members.add(id)
-      for (const id of touched.tombstones) tombstones.add(id)
+      for (const id of touched.removals) removals.add(id)
       for (const id of touched.observers) observers.add(id)
     }
-    return { members: [...members], tombstones: [...tombstones], observers: [...observers] }
+    return { members: [...members], removals: [...removals], observers: [...observers] }
   }
 }

@@ -2,7 +2,7 @@
  * Leader actions [Rule]: what the leader does for the members of its data centre.
  *
  * Each member moves one step at a time, and only on a version that all members have seen. Joining members are moved up and
- * numbered by age, leaving members are moved out and get a tombstone, and equal numbers are made distinct. Admitting a node
+ * numbered by age, leaving members are moved out and get a removal record, and equal numbers are made distinct. Admitting a node
  * needs no convergence, because a new name contradicts nothing. A node that comes back waits until its former life, or the
  * former member at its address, is removed.
  */
@@ -12,8 +12,8 @@ import { compareAges } from './ages.ts'
 import { isConvergedBy, silentInDc } from './convergence.ts'
 import { firstToLead, leaderBy, leaderOfAll, leaderOfDc } from './leader.ts'
 import { canMove, nextStatus, type RuleBook } from './lifecycle.ts'
-import { limitTombstones, type Merged, withMembers } from './merge.ts'
-import type { MeshState, ReachabilityStatus, StateMember, Tombstone } from './mesh-state.ts'
+import { limitRemovals, type Merged, withMembers } from './merge.ts'
+import type { MeshState, ReachabilityStatus, Removal, StateMember } from './mesh-state.ts'
 import { membersByDc, membersOfDc } from './roster.ts'
 
 export interface LeaderSettings {
@@ -83,7 +83,7 @@ function number(
 ): void {
   let highest = 0
   for (const member of state.members.values()) highest = Math.max(highest, member.upNumber)
-  // A member removed in this step gets no number: putting it back beside its tombstone would make states diverge.
+  // A member removed in this step gets no number: putting it back beside its removal record would make states diverge.
   const isAged = (member: StateMember) => member.upNumber > 0 && !drop.includes(member.id)
   const aged = membersOfDc(state.members, settings.dc).filter(isAged)
   aged.sort(compareAges)
@@ -108,11 +108,11 @@ function removeMembers(
 ): Merged {
   const { state: moved, touched } = withMembers(state, put, drop)
   if (drop.length === 0) return { state: moved, touched }
-  const stones = new Map<string, Tombstone>(moved.tombstones)
-  for (const id of drop) stones.set(id, { birth: state.members.get(id)!.birth, removedWallMs })
+  const records = new Map<string, Removal>(moved.removals)
+  for (const id of drop) records.set(id, { birth: state.members.get(id)!.birth, removedWallMs })
   return {
-    state: { ...moved, tombstones: limitTombstones(stones) },
-    touched: { ...touched, tombstones: [...drop] },
+    state: { ...moved, removals: limitRemovals(records) },
+    touched: { ...touched, removals: [...drop] },
   }
 }
 
@@ -149,11 +149,11 @@ export function admit(
   const byAddress = new Map<string, StateMember>()
   for (const member of state.members.values()) byAddress.set(member.address, member)
   const isOver = (id: string) => (candidates.get(id)?.birth ?? 0) > (state.members.get(id)?.birth ?? 0)
-  const doors = new Map<string, boolean>()
+  const isOpenByDc = new Map<string, boolean>()
   const isOurs = (member: { readonly roles: readonly string[] }) => {
     const dc = memberDc(member)
-    let isOpen = doors.get(dc)
-    if (isOpen === undefined) doors.set(dc, (isOpen = mayAdmit(state, selfId, dc, isOver)))
+    let isOpen = isOpenByDc.get(dc)
+    if (isOpen === undefined) isOpenByDc.set(dc, (isOpen = mayAdmit(state, selfId, dc, isOver)))
     return isOpen
   }
   const put: StateMember[] = []
@@ -163,7 +163,7 @@ export function admit(
     if (former !== undefined) {
       const isReplaced = former.birth < record.birth && canMove(former.status, 'down')
       if (isReplaced && isOurs(former)) put.push({ ...former, status: 'down' })
-    } else if (room > 0 && !hasTombstone(state, record) && isOurs(record)) {
+    } else if (room > 0 && !isRemoved(state, record) && isOurs(record)) {
       const { id, birth, address, roles } = record
       const member: StateMember = { id, birth, address, roles, status: 'joining', upNumber: 0 }
       byAddress.set(address, member)
@@ -174,6 +174,6 @@ export function admit(
   return put.length === 0 ? undefined : withMembers(state, put, [])
 }
 
-function hasTombstone(state: MeshState, life: Life): boolean {
-  return (state.tombstones.get(life.id)?.birth ?? -1) >= life.birth
+function isRemoved(state: MeshState, life: Life): boolean {
+  return (state.removals.get(life.id)?.birth ?? -1) >= life.birth
 }

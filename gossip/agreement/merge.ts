@@ -1,14 +1,14 @@
 /**
  * Merge [Rule]: merges two states into one.
  *
- * Everything in a state only grows: statuses, births, rows, tombstones. The merge is the least state above both, so it is
+ * Everything in a state only grows: statuses, births, rows, removal records. The merge is the least state above both, so it is
  * commutative, associative and idempotent. A part of a state can be merged like a complete one, as long as it contains the
  * members it refers to, and a stale peer cannot undo anything. The seen set belongs to one exact version: only members that
  * saw the result are kept.
  */
 import type { Life } from '../member.ts'
 import { statusRank } from './lifecycle.ts'
-import type { MeshState, StateMember, Tombstone, VectorClock } from './mesh-state.ts'
+import type { MeshState, Removal, StateMember, VectorClock } from './mesh-state.ts'
 import { isSameRow, keepSubjects, newerRow, type Records, rowEnd } from './reachability.ts'
 import { changeMembers, type Members, type MembersPool } from './roster.ts'
 import { SeenSet } from './seen-set.ts'
@@ -22,28 +22,28 @@ import {
 } from './state-digest.ts'
 import { EMPTY_CLOCK, mergeClocks, prune } from './vector-clock.ts'
 
-export type Tombstones = ReadonlyMap<string, Tombstone>
+export type Removals = ReadonlyMap<string, Removal>
 
-const TOMBSTONES_COUNT_MAX = 16_384
+const REMOVALS_COUNT_MAX = 16_384
 
 /** Longer than any partition should last: Pekko's prune-gossip-tombstones-after. */
-export const TOMBSTONE_KEPT_MS = 24 * 3600 * 1000
+export const REMOVAL_KEPT_MS = 24 * 3600 * 1000
 
 export const EMPTY_STATE: MeshState = {
   members: new Map(),
-  tombstones: new Map(),
+  removals: new Map(),
   reachability: [],
   version: EMPTY_CLOCK,
   seen: SeenSet.of(new Map()),
 }
 
 /**
- * The ids that a change touched: members (removed ones included), lives with a new tombstone, and observers whose row
+ * The ids that a change touched: members (removed ones included), lives with a new removal record, and observers whose row
  * changed.
  */
 export interface Touched {
   readonly members: string[]
-  readonly tombstones: string[]
+  readonly removals: string[]
   readonly observers: string[]
 }
 
@@ -62,12 +62,12 @@ export function merge(a: MeshState, b: MeshState): MeshState {
 
 /** Merges a state, or a part of one, into the local one. The caller updates the seen set. */
 export function mergeContent(local: MeshState, remote: MeshState, pool?: MembersPool): Merged {
-  const touched: Touched = { members: [], tombstones: [], observers: [] }
-  const tombstones = mergeTombstones(local.tombstones, remote.tombstones, touched.tombstones)
-  const members = mergeMembers(local, remote, tombstones, touched.members, pool)
+  const touched: Touched = { members: [], removals: [], observers: [] }
+  const removals = mergeRemovals(local.removals, remote.removals, touched.removals)
+  const members = mergeMembers(local, remote, removals, touched.members, pool)
   const reachability = mergeRecords(local, remote, members, touched.observers)
   const version = clockOf(mergeClocks(local.version, remote.version), members)
-  return { state: { members, tombstones, reachability, version, seen: local.seen }, touched }
+  return { state: { members, removals, reachability, version, seen: local.seen }, touched }
 }
 
 /** Keeps only the clock entries of current members: changes of an ended life are missing on no node any more. */
@@ -77,68 +77,68 @@ function clockOf(version: VectorClock, members: Members): VectorClock {
 
 /** Is this life known to be over, that is removed or followed by a later one? */
 export function isLifeOver(state: MeshState, life: Life): boolean {
-  if ((state.tombstones.get(life.id)?.birth ?? -1) >= life.birth) return true
+  if ((state.removals.get(life.id)?.birth ?? -1) >= life.birth) return true
   return (state.members.get(life.id)?.birth ?? -1) > life.birth
 }
 
 /** The latest life of this id in the state, ended or not; a new life must have a later birth. */
 export function latestBirthOf(state: MeshState, id: string): number {
-  return Math.max(state.tombstones.get(id)?.birth ?? 0, state.members.get(id)?.birth ?? 0)
+  return Math.max(state.removals.get(id)?.birth ?? 0, state.members.get(id)?.birth ?? 0)
 }
 
-function mergeTombstones(a: Tombstones, b: Tombstones, touched: string[]): Tombstones {
-  let merged: Map<string, Tombstone> | undefined
-  for (const [id, stone] of b) {
+function mergeRemovals(a: Removals, b: Removals, touched: string[]): Removals {
+  let merged: Map<string, Removal> | undefined
+  for (const [id, removal] of b) {
     const known = a.get(id)
-    if (known !== undefined && compareTombstones(known, stone) >= 0) continue
+    if (known !== undefined && compareRemovals(known, removal) >= 0) continue
     merged ??= new Map(a)
-    merged.set(id, stone)
+    merged.set(id, removal)
     touched.push(id)
   }
-  return merged === undefined ? a : limitTombstones(merged)
+  return merged === undefined ? a : limitRemovals(merged)
 }
 
-function compareTombstones(a: Tombstone, b: Tombstone): number {
+function compareRemovals(a: Removal, b: Removal): number {
   return a.birth - b.birth || a.removedWallMs - b.removedWallMs
 }
 
-/** Beyond the limit the oldest tombstones are dropped first. */
-export function limitTombstones(tombstones: Tombstones, countMax = TOMBSTONES_COUNT_MAX): Tombstones {
-  if (tombstones.size <= countMax) return tombstones
-  const newestFirst = [...tombstones].sort(
+/** Beyond the limit the oldest removal records are dropped first. */
+export function limitRemovals(removals: Removals, countMax = REMOVALS_COUNT_MAX): Removals {
+  if (removals.size <= countMax) return removals
+  const newestFirst = [...removals].sort(
     (a, b) => b[1].removedWallMs - a[1].removedWallMs || (a[0] < b[0] ? -1 : 1),
   )
   return new Map(newestFirst.slice(0, countMax))
 }
 
-/** Drops expired tombstones; returns the same map if there are none. */
-export function expireTombstones(tombstones: Tombstones, nowWallMs: number): Tombstones {
-  let kept: Map<string, Tombstone> | undefined
-  for (const [id, stone] of tombstones) {
-    if (nowWallMs - stone.removedWallMs <= TOMBSTONE_KEPT_MS) continue
-    kept ??= new Map(tombstones)
+/** Drops expired removal records; returns the same map if there are none. */
+export function expireRemovals(removals: Removals, nowWallMs: number): Removals {
+  let kept: Map<string, Removal> | undefined
+  for (const [id, removal] of removals) {
+    if (nowWallMs - removal.removedWallMs <= REMOVAL_KEPT_MS) continue
+    kept ??= new Map(removals)
     kept.delete(id)
   }
-  return kept ?? tombstones
+  return kept ?? removals
 }
 
 function mergeMembers(
   a: MeshState,
   b: MeshState,
-  tombstones: Tombstones,
+  removals: Removals,
   touched: string[],
   pool: MembersPool | undefined,
 ): Members {
   const put: StateMember[] = []
   const drop: string[] = []
-  if (tombstones !== a.tombstones) {
-    for (const id of b.tombstones.keys()) {
+  if (removals !== a.removals) {
+    for (const id of b.removals.keys()) {
       const member = a.members.get(id)
-      if (member !== undefined && hasTombstone(member, tombstones)) drop.push(id)
+      if (member !== undefined && isRemoved(member, removals)) drop.push(id)
     }
   }
   for (const member of b.members.values()) {
-    if (hasTombstone(member, tombstones)) continue
+    if (isRemoved(member, removals)) continue
     const known = a.members.get(member.id)
     const merged = known === undefined ? member : mergeMember(known, member)
     if (merged !== known) put.push(merged)
@@ -150,8 +150,8 @@ function mergeMembers(
   return changeMembers(a.members, put, drop, pool)
 }
 
-function hasTombstone(life: Life, tombstones: Tombstones): boolean {
-  return (tombstones.get(life.id)?.birth ?? -1) >= life.birth
+function isRemoved(life: Life, removals: Removals): boolean {
+  return (removals.get(life.id)?.birth ?? -1) >= life.birth
 }
 
 /**
@@ -233,7 +233,7 @@ function currentRow(row: Records, from: Members, members: Members): Records {
 
 /** The state with a changed member list; rows and clock entries of removed lives are dropped. */
 export function withMembers(state: MeshState, put: readonly StateMember[], drop: readonly string[]): Merged {
-  const touched: Touched = { members: [...drop, ...put.map((one) => one.id)], tombstones: [], observers: [] }
+  const touched: Touched = { members: [...drop, ...put.map((one) => one.id)], removals: [], observers: [] }
   const members = changeMembers(state.members, put, drop)
   const nothing: MeshState = { ...EMPTY_STATE, members }
   const reachability = mergeRecords(state, nothing, members, touched.observers)

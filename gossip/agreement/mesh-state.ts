@@ -7,7 +7,7 @@
  */
 import type { Address } from '../ports.ts'
 
-/** Akka's lifecycle; `removed` is never stored: a removed member is a tombstone. */
+/** Akka's lifecycle; `removed` is never stored: a removed member leaves only a removal record. */
 export type MemberStatus = 'joining' | 'weakly-up' | 'up' | 'leaving' | 'exiting' | 'down' | 'removed'
 
 export interface StateMember {
@@ -33,15 +33,15 @@ export interface ReachabilityRecord {
 /** A missing entry is zero. */
 export type VectorClock = ReadonlyMap<string, number>
 
-/** An ended life: older gossip cannot bring it back. */
-export interface Tombstone {
+/** The record of a removed member. It keeps older gossip from bringing that life back. */
+export interface Removal {
   readonly birth: number
   readonly removedWallMs: number
 }
 
 export interface MeshState {
   readonly members: ReadonlyMap<string, StateMember>
-  readonly tombstones: ReadonlyMap<string, Tombstone>
+  readonly removals: ReadonlyMap<string, Removal>
   /** Contains only members that are not reachable, and the newest version of each observer. */
   readonly reachability: readonly ReachabilityRecord[]
   readonly version: VectorClock

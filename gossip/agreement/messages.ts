@@ -14,7 +14,7 @@ export const MERGE = 22
 export const ENVELOPE = 23
 export const SEEN = 24
 
-/** Limit for the members, the tombstones and the observers of an envelope, each. */
+/** Limit for the members, the removal records and the observers of an envelope, each. */
 export const ENVELOPE_COUNT_MAX = 16_384
 
 /** `id, birth, counter` for each life. */
@@ -27,7 +27,7 @@ export type WireMember = readonly [
   rank: number,
   upNumber: number,
 ]
-export type WireTombstone = readonly [id: string, birth: number, removedWallMs: number]
+export type WireRemoval = readonly [id: string, birth: number, removedWallMs: number]
 /** The unreachable subjects: `id, isTerminated` for each. */
 export type WireRow = readonly [observerId: string, version: number, subjects: readonly (string | boolean)[]]
 
@@ -52,7 +52,7 @@ export type EnvelopeMessage = readonly [
   digest: number,
   clock: WireClock,
   members: readonly WireMember[],
-  tombstones: readonly WireTombstone[],
+  removals: readonly WireRemoval[],
   rows: readonly WireRow[],
   seen: Uint8Array,
 ]

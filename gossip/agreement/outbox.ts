@@ -1,5 +1,5 @@
 /**
- * Outbox [Machine]: queues the events of a step until the step is done. A listener may give the next order from inside an
+ * Outbox [Machine]: queues the events of a step until the step is done. A listener may give the next command from inside an
  * event, so events always leave in the order of the steps.
  */
 import type { AgreementEvent } from './events.ts'

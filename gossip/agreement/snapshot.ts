@@ -24,7 +24,7 @@ export interface AgreementSnapshot {
   readonly version: Readonly<Record<string, number>>
   readonly seenCount: number
   readonly unreachableCount: number
-  readonly tombstonesCount: number
+  readonly removalsCount: number
 }
 
 export function snapshotOf(
@@ -50,6 +50,6 @@ export function snapshotOf(
     version: Object.fromEntries(state.version),
     seenCount: state.seen.size,
     unreachableCount: silent.size,
-    tombstonesCount: state.tombstones.size,
+    removalsCount: state.removals.size,
   }
 }

@@ -7,13 +7,13 @@
  */
 import { isAddress, isCount, isId, isRoles, isU32 } from '../messages.ts'
 import { STATUSES, statusRank } from './lifecycle.ts'
-import { EMPTY_STATE, type Tombstones } from './merge.ts'
+import { EMPTY_STATE, type Removals } from './merge.ts'
 import type {
   MeshState,
   ReachabilityRecord,
   ReachabilityStatus,
+  Removal,
   StateMember,
-  Tombstone,
   VectorClock,
 } from './mesh-state.ts'
 import {
@@ -22,8 +22,8 @@ import {
   type EnvelopeMessage,
   type WireClock,
   type WireMember,
+  type WireRemoval,
   type WireRow,
-  type WireTombstone,
 } from './messages.ts'
 import { makeRow, type Records, rowEnd } from './reachability.ts'
 import type { SeenSet } from './seen-set.ts'
@@ -50,24 +50,24 @@ export function encodeEnvelope(
   seen: SeenSet,
 ): EnvelopeMessage {
   const members = Array.from(state.members.values(), encodeMember)
-  const tombstones: WireTombstone[] = []
-  for (const [id, stone] of state.tombstones) tombstones.push([id, stone.birth, stone.removedWallMs])
+  const removals: WireRemoval[] = []
+  for (const [id, removal] of state.removals) removals.push([id, removal.birth, removal.removedWallMs])
   const rows = encodeRows(state.reachability)
-  return [ENVELOPE, base, digest, encodeClock(state.version), members, tombstones, rows, seen.bits]
+  return [ENVELOPE, base, digest, encodeClock(state.version), members, removals, rows, seen.bits]
 }
 
 export function decodeEnvelope(message: EnvelopeMessage): Envelope | undefined {
-  const [, base, digest, wireClock, wireMembers, wireTombstones, wireRows, seenBits] = message
+  const [, base, digest, wireClock, wireMembers, wireRemovals, wireRows, seenBits] = message
   const version = decodeClock(wireClock)
   const members = decodeMembers(wireMembers)
-  const tombstones = decodeTombstones(wireTombstones)
-  if (version === undefined || members === undefined || tombstones === undefined) return undefined
+  const removals = decodeRemovals(wireRemovals)
+  if (version === undefined || members === undefined || removals === undefined) return undefined
   const reachability = decodeRows(wireRows, members)
   if (reachability === undefined) return undefined
   return {
     base,
     digest,
-    state: { members, tombstones, reachability, version, seen: EMPTY_STATE.seen },
+    state: { members, removals, reachability, version, seen: EMPTY_STATE.seen },
     seenBits,
   }
 }
@@ -88,15 +88,15 @@ function decodeMembers(wire: readonly unknown[]): Map<string, StateMember> | und
   return members
 }
 
-function decodeTombstones(wire: readonly unknown[]): Tombstones | undefined {
-  const tombstones = new Map<string, Tombstone>()
+function decodeRemovals(wire: readonly unknown[]): Removals | undefined {
+  const removals = new Map<string, Removal>()
   for (const one of wire) {
     if (!Array.isArray(one) || one.length !== 3) return undefined
-    const [id, birth, removedWallMs] = one as unknown as WireTombstone
-    if (!isId(id) || !isCount(birth) || !isCount(removedWallMs) || tombstones.has(id)) return undefined
-    tombstones.set(id, { birth, removedWallMs })
+    const [id, birth, removedWallMs] = one as unknown as WireRemoval
+    if (!isId(id) || !isCount(birth) || !isCount(removedWallMs) || removals.has(id)) return undefined
+    removals.set(id, { birth, removedWallMs })
   }
-  return tombstones
+  return removals
 }
 
 export function encodeClock(version: VectorClock): WireClock {

@@ -3,7 +3,7 @@
  *
  * Every part has its own hash and the digest is their sum. So the order does not matter, and a small change costs little.
  * The digest covers members, reachability and clock, so nodes even notice different members under one clock. It does not
- * cover the seen set and tombstones. Digests are cached as long as the part lives.
+ * cover the seen set and removal records. Digests are cached as long as the part lives.
  */
 import type { MeshState, ReachabilityRecord, StateMember, VectorClock } from './mesh-state.ts'
 

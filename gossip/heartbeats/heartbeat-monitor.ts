@@ -218,11 +218,11 @@ export class HeartbeatMonitor {
   scan(nowMs: number): void {
     const rounds = beatsInRound(this.entries.size, this.current.sampleCount)
     for (const entry of this.entries.values()) {
-      const patience = rounds * this.timeoutFactorFor(entry)
+      const tolerance = rounds * this.timeoutFactorFor(entry)
       this.noteMissed(entry, nowMs, rounds)
       // A callback may revive or remove the peer, so check again at each step; there are only three stages below alive.
       for (let step = 0; step < 3; step++) {
-        const ageMs = Math.max(0, nowMs - entry.heardMs) / patience
+        const ageMs = Math.max(0, nowMs - entry.heardMs) / tolerance
         const next = stepDown(entry.stage, stageOf(ageMs, this.current))
         if (next === undefined || this.entries.get(entry.id) !== entry) break
         this.goDown(entry, next)

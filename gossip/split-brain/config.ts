@@ -59,7 +59,7 @@ export const OPTIONS: readonly OptionRow[] = [
     expects: `on, off, or ${A_DURATION}`,
     summary:
       'All go down when reachability is still changing this long after stable-after; on: 3/4 of stable-after, at least 4 s.',
-    read: (value) => into('downAllWhenUnstableMs', patienceOf(value)),
+    read: (value) => into('downAllWhenUnstableMs', unstableLimitOf(value)),
   },
   {
     name: 'role',
@@ -198,7 +198,7 @@ function durationOf(value: unknown): number | undefined {
   return wholeOf(ms, 0, DURATION_MS_MAX)
 }
 
-function patienceOf(value: unknown): number | 'derived' | undefined {
+function unstableLimitOf(value: unknown): number | 'derived' | undefined {
   const flag = flagOf(value)
   if (flag !== undefined) return flag ? 'derived' : 0
   const ms = durationOf(value)

@@ -1,5 +1,5 @@
 /**
- * Etcd lease [Door]: the lease in etcd, through its JSON gateway (etcd 3.4 and later).
+ * Etcd lease [Adapter]: the lease in etcd, through its JSON gateway (etcd 3.4 and later).
  *
  * The lease is a key bound to an etcd lease, created by a transaction that requires that the key does not exist. The key's
  * create revision is the epoch, because etcd revisions only go up. Every request has a deadline. A refused, late or

@@ -104,8 +104,8 @@ export class StabilityWatch {
   isRestlessTooLong(nowMs: number, settings: SplitBrainSettings): boolean {
     if (this.restlessCount === 0) return false
     const stableAfterMs = stableAfterFor(this.memberCount, settings)
-    const patienceMs = unstableLimitFor(stableAfterMs, settings)
-    if (patienceMs > 0 && nowMs - this.firstRestlessMs > stableAfterMs + patienceMs) return true
+    const timeoutMs = unstableLimitFor(stableAfterMs, settings)
+    if (timeoutMs > 0 && nowMs - this.firstRestlessMs > stableAfterMs + timeoutMs) return true
     if (nowMs - this.latestRestlessMs > stableAfterMs * 2) this.restlessCount = 0
     return false
   }
@@ -122,11 +122,11 @@ export class StabilityWatch {
     if (settings.compat === 'atomr') {
       return { decidesAtMs: this.splitSinceMs! + stableAfterMs, downsAllAtMs: undefined }
     }
-    const patienceMs = unstableLimitFor(stableAfterMs, settings)
-    const canLosePatience = patienceMs > 0 && this.restlessCount > 0
+    const timeoutMs = unstableLimitFor(stableAfterMs, settings)
+    const canTimeOut = timeoutMs > 0 && this.restlessCount > 0
     return {
       decidesAtMs: this.changedMs + stableAfterMs,
-      downsAllAtMs: canLosePatience ? this.firstRestlessMs + stableAfterMs + patienceMs : undefined,
+      downsAllAtMs: canTimeOut ? this.firstRestlessMs + stableAfterMs + timeoutMs : undefined,
     }
   }
 

@@ -47,14 +47,14 @@ export class LocalMember {
     this.#broadcast(deadOf(this.record, this.record.id))
   }
 
-  /** After a pause of this process others suspect it: refute before a rumour arrives. */
-  reassure(): void {
+  /** Other members suspect this process after it has paused, so it refutes that before a rumour arrives. */
+  refuteAfterPause(): void {
     if (this.isLeaving || this.isSuperseded) return
     this.#refute(this.record.incarnation)
   }
 
   /** A peer knows us under a birth that is not below ours: our wall clock went back between two lives. */
-  outlive(birth: number): void {
+  raiseBirthAbove(birth: number): void {
     if (this.isLeaving) return
     if (birth >= BIRTH_MAX) {
       this.#context.counters.jumpsRefused++
@@ -65,8 +65,8 @@ export class LocalMember {
     this.#change({ ...this.record, birth: birth + 1, incarnation: 0 }, 'reborn')
   }
 
-  /** A peer says that we are suspect or dead. Its sender, `bearer`, gets a direct reply. */
-  onAccused(isSuspicion: boolean, birth: number, incarnation: number, bearer: Sender | undefined): void {
+  /** A peer says that we are suspect or dead. The sender gets a direct reply. */
+  onAccused(isSuspicion: boolean, birth: number, incarnation: number, sender: Sender | undefined): void {
     if (this.isLeaving) return
     const { counters, messenger } = this.#context
     const { record } = this
@@ -76,33 +76,33 @@ export class LocalMember {
       counters.jumpsRefused++
       return
     }
-    if (birth > record.birth) this.outlive(birth)
+    if (birth > record.birth) this.raiseBirthAbove(birth)
     else if (this.isSuperseded) return
     else if (birth === record.birth && incarnation >= record.incarnation) this.#refuteRumour(incarnation)
     else counters.rumoursStale++
-    if (bearer !== undefined) answer(messenger, bearer, aliveOf(this.record))
+    if (sender !== undefined) answer(messenger, sender, aliveOf(this.record))
   }
 
   /** An `alive` message about our id, which may come from another process. */
-  onAlive(heard: MemberRecord, bearer: Sender | undefined): void {
+  onAlive(heard: MemberRecord, sender: Sender | undefined): void {
     if (this.isLeaving) return
     const { record } = this
     const isHere = heard.address === record.address
     if (heard.birth > record.birth) {
-      if (isHere) this.outlive(heard.birth)
+      if (isHere) this.raiseBirthAbove(heard.birth)
       else this.#yield(heard)
     } else if (heard.birth === record.birth) {
       this.#onAliveInThisLife(heard, isHere)
-    } else if (bearer !== undefined && !this.isSuperseded && bearer.id !== record.id) {
-      answer(this.#context.messenger, bearer, aliveOf(record))
+    } else if (sender !== undefined && !this.isSuperseded && sender.id !== record.id) {
+      answer(this.#context.messenger, sender, aliveOf(record))
     }
   }
 
   /** A packet under our id from another address: our record tells its sender which process has precedence. */
-  onTwin(twin: Sender): void {
+  onDuplicateId(sender: Sender): void {
     this.#context.counters.idConflicts++
     if (this.isSuperseded || this.isLeaving) return
-    answer(this.#context.messenger, twin, aliveOf(this.record))
+    answer(this.#context.messenger, sender, aliveOf(this.record))
   }
 
   #onAliveInThisLife(heard: MemberRecord, isHere: boolean): void {

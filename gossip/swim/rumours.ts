@@ -35,7 +35,7 @@ export class Rumours {
     })
   }
 
-  /** `bearer` is the sender of a single message; undefined for an entry of a push/pull. */
+  /** `sender` is known for a single message, and undefined for an entry of a push/pull. */
   hearAlive(
     id: string,
     birth: number,
@@ -43,20 +43,20 @@ export class Rumours {
     address: string,
     roles: readonly string[],
     meta: Uint8Array,
-    bearer: Sender | undefined,
+    sender: Sender | undefined,
   ): void {
     const { members, counters } = this.#context
     const known = members.get(id)
     if (known === undefined) {
-      this.#meet(recordOf(id, birth, incarnation, address, roles, meta, members.self.record), bearer)
+      this.#meet(recordOf(id, birth, incarnation, address, roles, meta, members.self.record), sender)
     } else if (known === members.self) {
-      this.#localMember.onAlive(recordOf(id, birth, incarnation, address, roles, meta, known.record), bearer)
+      this.#localMember.onAlive(recordOf(id, birth, incarnation, address, roles, meta, known.record), sender)
     } else if (isJump(birth, incarnation, known)) {
       counters.jumpsRefused++
     } else if (supersedes('alive', birth, incarnation, known)) {
       this.#believeAlive(known, recordOf(id, birth, incarnation, address, roles, meta, known.record))
     } else if (known.liveness === 'dead') {
-      this.accuse(known, bearer?.id === id ? bearer : this.#wayTo(id, address))
+      this.accuse(known, sender?.id === id ? sender : this.#wayTo(id, address))
     } else if (birth === known.record.birth && incarnation === known.record.incarnation) {
       if (address !== known.record.address) counters.idConflicts++
     }
@@ -69,13 +69,13 @@ export class Rumours {
     incarnation: number,
     accuserId: string,
     isIndependent: boolean,
-    bearer: Sender | undefined,
+    sender: Sender | undefined,
   ): void {
     const { members, counters } = this.#context
     const known = members.get(id)
     if (known === undefined || accuserId === id) return
     if (known === members.self) {
-      this.#localMember.onAccused(true, birth, incarnation, bearer)
+      this.#localMember.onAccused(true, birth, incarnation, sender)
     } else if (isJump(birth, incarnation, known)) {
       counters.jumpsRefused++
     } else if (supersedes('suspect', birth, incarnation, known)) {
@@ -91,14 +91,14 @@ export class Rumours {
     birth: number,
     incarnation: number,
     accuserId: string,
-    bearer: Sender | undefined,
+    sender: Sender | undefined,
   ): void {
     const { members, counters } = this.#context
     const known = members.get(id)
     if (known === undefined) return
     const liveness = accuserId === id ? 'left' : 'dead'
     if (known === members.self) {
-      this.#localMember.onAccused(false, birth, incarnation, bearer)
+      this.#localMember.onAccused(false, birth, incarnation, sender)
     } else if (isJump(birth, incarnation, known)) {
       counters.jumpsRefused++
     } else if (supersedes(liveness, birth, incarnation, known)) {
@@ -154,11 +154,11 @@ export class Rumours {
     this.#add(record)
   }
 
-  #meet(record: MemberRecord, bearer: Sender | undefined): void {
+  #meet(record: MemberRecord, sender: Sender | undefined): void {
     const { counters } = this.#context
     if (this.departed.refuses(record.id, record.birth, record.incarnation)) {
       counters.departedRefused++
-      this.#accuseDeparted(record, bearer)
+      this.#accuseDeparted(record, sender)
     } else if (this.#hasRoom(record)) {
       this.departed.forget(record.id)
       this.#spread(record.id, aliveOf(record))
@@ -179,13 +179,13 @@ export class Rumours {
     events.onJoined(record)
   }
 
-  #accuseDeparted(record: MemberRecord, bearer: Sender | undefined): void {
+  #accuseDeparted(record: MemberRecord, sender: Sender | undefined): void {
     const { timers, config, counters, messenger, members } = this.#context
     const { id, birth } = record
     const incarnation = this.departed.incarnationToRefute(id, birth, timers.nowMs(), config.probeIntervalMs)
     if (incarnation === undefined) return
     counters.accusationsSent++
-    const way = bearer?.id === id ? bearer : this.#wayTo(id, record.address)
+    const way = sender?.id === id ? sender : this.#wayTo(id, record.address)
     answer(messenger, way, [DEAD, id, birth, incarnation, members.self.record.id])
   }
 

@@ -343,7 +343,7 @@ export class Swim {
       this.counters.pingsMisdirected++
       return
     }
-    if (targetBirth > birth) this.#localMember.outlive(targetBirth)
+    if (targetBirth > birth) this.#localMember.raiseBirthAbove(targetBirth)
     const answers: Message[] = [[ACK, sequence]]
     const isSilent = this.#localMember.isLeaving || this.#localMember.isSuperseded
     if (targetBirth !== birth && !isSilent) answers.push(aliveOf(this.self))
@@ -361,7 +361,7 @@ export class Swim {
   #onOwnName(sender: Sender, message: SwimMessage): void {
     if (sender.address === this.self.address) return
     if (message[0] === ALIVE && message[1] === this.self.id) this.#dispatch(sender, message)
-    else this.#localMember.onTwin(sender)
+    else this.#localMember.onDuplicateId(sender)
   }
 
   /** A node that we do not know has us in its list: our own list is incomplete, so compare lists with that node. */
@@ -414,7 +414,7 @@ export class Swim {
     this.#prober.cancelAll()
     this.#relays.clear()
     this.#rumours.suspicions.extendAll(lateMs)
-    this.#localMember.reassure()
+    this.#localMember.refuteAfterPause()
     this.#pushPull.syncWithAny()
   }
 }

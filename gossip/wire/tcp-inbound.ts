@@ -1,5 +1,5 @@
 /**
- * TCP inbound [Door]: one accepted connection: a hello, then frames, until one side closes it. Before the hello only the
+ * TCP inbound [Adapter]: one accepted connection: a hello, then frames, until one side closes it. Before the hello only the
  * size of a hello is accepted, and no state outlives the connection.
  */
 import type { Buffer } from 'node:buffer'

@@ -1,5 +1,5 @@
 /**
- * TCP outbound [Door]: sends frames to one peer: dials on demand, queues frames, and pauses after a failure.
+ * TCP outbound [Adapter]: sends frames to one peer: dials on demand, queues frames, and pauses after a failure.
  *
  * All frames that the kernel has not taken yet are in one bounded queue. If the connection is lost, the whole queue has
  * failed, reported as one event. The next frame after the pause dials again; no frame is sent twice.

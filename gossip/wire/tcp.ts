@@ -1,5 +1,5 @@
 /**
- * Gossip TCP [Door]: sends and receives complete messages over TCP connections that are dialled on demand.
+ * Gossip TCP [Adapter]: sends and receives complete messages over TCP connections that are dialled on demand.
  *
  * The sender dials, sends a hello and then length-prefixed frames; replies use a connection in the other direction. So a
  * frame never waits for another peer's frames, and the cost of an unknown peer is limited before its hello. With a keyring
@@ -38,7 +38,7 @@ export interface TcpOptions {
 }
 
 /** Rejects with an error that names the address if it cannot be bound; to try again, call it again. */
-export async function openTcp(options: TcpOptions): Promise<TcpDoor> {
+export async function openTcp(options: TcpOptions): Promise<TcpAdapter> {
   const limits = { ...TCP_LIMITS, ...options.limits }
   const server = net.createServer({ noDelay: true })
   server.maxConnections = limits.inboundCountMax
@@ -51,10 +51,10 @@ export async function openTcp(options: TcpOptions): Promise<TcpDoor> {
     server.listen({ host: options.host, port: options.port, exclusive: true }, resolve)
   })
   server.removeAllListeners('error')
-  return new TcpDoor(server, limits, options)
+  return new TcpAdapter(server, limits, options)
 }
 
-export class TcpDoor implements Streams {
+export class TcpAdapter implements Streams {
   readonly port: number
   readonly counters: TcpCounters
   readonly #server: net.Server

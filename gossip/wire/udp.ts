@@ -1,5 +1,5 @@
 /**
- * Gossip UDP [Door]: the UDP socket: sends and receives datagrams.
+ * Gossip UDP [Adapter]: the UDP socket: sends and receives datagrams.
  *
  * Steps that can fail for good (open, close) return a promise; other failures are counted. A failed bind makes the socket
  * unusable, so every opening creates a new one. Messages are read from the inner socket, since the promises of
@@ -40,7 +40,7 @@ export interface UdpCounters {
 }
 
 /** Rejects with an error that names the address if it cannot be bound; to try again, call it again. */
-export async function openUdp(options: UdpOptions): Promise<UdpDoor> {
+export async function openUdp(options: UdpOptions): Promise<UdpAdapter> {
   const isIpv6 = isIpv6Literal(options.host)
   const socket = DgramAsPromised.createSocket({
     type: isIpv6 ? 'udp6' : 'udp4',
@@ -49,7 +49,7 @@ export async function openUdp(options: UdpOptions): Promise<UdpDoor> {
   })
   try {
     const { port } = await socket.bind(options.port, options.host)
-    return new UdpDoor(socket, port, isIpv6, options)
+    return new UdpAdapter(socket, port, isIpv6, options)
   } catch (error) {
     await socket.close().catch(() => undefined)
     const why = (error as NodeJS.ErrnoException).code ?? String(error)
@@ -68,7 +68,7 @@ function asIs(
   done(null, host, isIpv6Literal(host) ? 6 : 4)
 }
 
-export class UdpDoor implements Datagrams {
+export class UdpAdapter implements Datagrams {
   readonly port: number
   readonly counters: UdpCounters
   readonly names: HostNames

@@ -1,5 +1,5 @@
 /**
- * Connection [Door]: one socket of the client. Requests of one round of the event loop leave in one write.
+ * Connection [Adapter]: one socket of the client. Requests of one round of the event loop leave in one write.
  *
  *   connecting -> ready -> retired (sends nothing more, waits for replies) -> closed
  *

@@ -1,5 +1,5 @@
 /**
- * Discovery [Door]: reads the ring from the first seed that answers, and then again and again from any known node. So the
+ * Discovery [Adapter]: reads the ring from the first seed that answers, and then again and again from any known node. So the
  * client outlives all its seeds. Each refresh also probes the nodes that are down.
  */
 import { CacheError } from './cache-error.ts'

@@ -1,5 +1,5 @@
 /**
- * Dispatcher [Door]: owns each request from its call to its result: limits, deadline, retries and outcome.
+ * Dispatcher [Adapter]: owns each request from its call to its result: limits, deadline, retries and outcome.
  *
  * A request is sent again only if it has certainly not run, if it only reads, or if the caller has declared it idempotent.
  * One timer serves all deadlines and retries, and runs only while there are requests.

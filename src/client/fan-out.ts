@@ -1,5 +1,5 @@
 /**
- * Fan-out [Door]: splits a command over several keys by primary, sends all parts at once, and joins their replies. Each part
+ * Fan-out [Adapter]: splits a command over several keys by primary, sends all parts at once, and joins their replies. Each part
  * is retried alone, so a part that is done never runs twice.
  */
 import type { CommandArgument, Outcome, RequestOptions } from './api.ts'

@@ -1,5 +1,5 @@
 /**
- * Flight [Door]: gets the value of one key for all callers of `wrap` in this client: reads it, waits for the client that
+ * Flight [Adapter]: gets the value of one key for all callers of `wrap` in this client: reads it, waits for the client that
  * has the lease, or takes the lease and computes it.
  *
  * A caller may have invalidated the key just before its call. So a result is only for the callers that had joined before

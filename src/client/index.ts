@@ -1,5 +1,5 @@
 /**
- * Client [Door]: `createClient`, the SDK for Node.js. Its methods turn values into commands. The dispatcher sends each
+ * Client [Adapter]: `createClient`, the SDK for Node.js. Its methods turn values into commands. The dispatcher sends each
  * command to the primary of its key (docs/use/sdk.md).
  */
 import type {

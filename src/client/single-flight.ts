@@ -1,5 +1,5 @@
 /**
- * Single flight [Door]: `wrap`. All callers of a key in one client share one flight, so a thousand of them cost the mesh as
+ * Single flight [Adapter]: `wrap`. All callers of a key in one client share one flight, so a thousand of them cost the mesh as
  * much as one. Between clients, the lease in the key decides who computes.
  */
 import type { WrapOptions } from './api.ts'

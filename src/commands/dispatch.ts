@@ -141,14 +141,14 @@ export class Dispatch {
   /** The request goes on when its script has ended in the thread. The first replies of an EXEC wait with it. */
   #suspend(script: RunningScript, session: Session, length: number, isHeard: boolean): void {
     const node = this.#node
-    const { link, writer } = session
+    const { connection, writer } = session
     const begun = writer.cut(length)
     session.isBlocked = true
-    link.block()
+    connection.block()
     script.resume = (writeReply) => {
       session.isBlocked = false
       session.maySuspend = true
-      link.unblock()
+      connection.unblock()
       const start = writer.mark()
       writer.raw(begun, 0, begun.length)
       writeReply()
@@ -160,7 +160,7 @@ export class Dispatch {
       this.#finish(session, start, isStillHeard)
       node.router?.onTurnEnd(session)
       // A forwarded frame runs its next requests within this call.
-      link.markDirty()
+      connection.markDirty()
       session.maySuspend = false
     }
   }
@@ -275,9 +275,9 @@ export class Dispatch {
   #admitUnknown(session: Session, args: Args): null {
     if (!session.isHttp && (args.is(0, 'POST') || args.is(0, 'HOST:'))) {
       this.#node.log.warning('possible cross-protocol attack: connection closed', {
-        address: session.link.remoteAddress,
+        address: session.connection.remoteAddress,
       })
-      session.link.destroy('error')
+      session.connection.destroy('error')
       return null
     }
     return this.#reject(session, null, unknownCommand(args))

@@ -1,5 +1,5 @@
 /**
- * Free ports [Door]: asks the system for TCP ports that are free. A node must know all its ports before it opens the first,
+ * Free ports [Adapter]: asks the system for TCP ports that are free. A node must know all its ports before it opens the first,
  * because it announces them to its peers. Another program may take a port in between: then the caller tries again.
  */
 import { once } from 'node:events'

@@ -1,4 +1,4 @@
-/** Handles [Door]: what a program can do with the nodes and meshes that it has started in its own process. */
+/** Handles [Adapter]: what a program can do with the nodes and meshes that it has started in its own process. */
 import type { NodeOptions } from './options.ts'
 
 export interface EmbeddedNode extends AsyncDisposable {
@@ -17,7 +17,7 @@ export interface EmbeddedNode extends AsyncDisposable {
   readonly closed: Promise<void>
   /** Set when `closed` resolves, if the node has stopped because of a defect of its own. It is also a warning of the process. */
   readonly error: Error | undefined
-  /** Ends the node in good order, like SIGTERM: it hands its keys over and leaves its mesh. */
+  /** Ends the node gracefully, like SIGTERM: it hands its keys over and leaves its mesh. */
   close(): Promise<void>
   /** Ends the node at once, like a crash: its peers see a failure. */
   kill(): Promise<void>

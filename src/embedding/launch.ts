@@ -1,5 +1,5 @@
 /**
- * Launch [Door]: starts one or several nodes in the process of another program, and waits until they serve all keys. A start
+ * Launch [Adapter]: starts one or several nodes in the process of another program, and waits until they serve all keys. A start
  * that fails leaves nothing open. The environment, the signals and the garbage collector belong to that program.
  */
 import { readFileSync } from 'node:fs'
@@ -24,9 +24,9 @@ const PORT_ATTEMPTS = 5
 const START_TIMEOUT_MS = 30_000
 const LOOK_MS = 2
 
-export async function launch(order: Launch, attemptsLeft = PORT_ATTEMPTS): Promise<RunningNode[]> {
-  const ports = await freePorts(order.count * 3)
-  const plans = order.plan(() => ports.pop()!)
+export async function launch(request: Launch, attemptsLeft = PORT_ATTEMPTS): Promise<RunningNode[]> {
+  const ports = await freePorts(request.count * 3)
+  const plans = request.plan(() => ports.pop()!)
   const loaded = plans.map(load)
   const nodes: RunningNode[] = []
   try {
@@ -34,12 +34,12 @@ export async function launch(order: Launch, attemptsLeft = PORT_ATTEMPTS): Promi
     // No node dials before all listen: a refused link is tried again only after a pause.
     for (const node of nodes) await node.listen()
     for (const [i, node] of nodes.entries()) await node.join(loaded[i]!.notices)
-    await untilReady(nodes, order, plans[0]!.startTimeoutMs ?? START_TIMEOUT_MS)
+    await untilReady(nodes, request, plans[0]!.startTimeoutMs ?? START_TIMEOUT_MS)
     return nodes
   } catch (error) {
     await Promise.all(nodes.map((node) => node.kill()))
     if (!isPortTaken(error)) throw error
-    if (attemptsLeft > 1) return launch(order, attemptsLeft - 1)
+    if (attemptsLeft > 1) return launch(request, attemptsLeft - 1)
     throw Object.assign(error, { code: 'EADDRINUSE', message: aboutOptions(error.message) })
   }
 }
@@ -66,11 +66,11 @@ function makeNode({ config }: Loaded, { log }: NodeOptions): RunningNode {
   return new RunningNode(config, output, { collectGarbage() {} })
 }
 
-async function untilReady(nodes: readonly RunningNode[], order: Launch, timeoutMs: number): Promise<void> {
+async function untilReady(nodes: readonly RunningNode[], request: Launch, timeoutMs: number): Promise<void> {
   const members = nodes.flatMap(({ mesh }) => mesh?.mesh ?? [])
   const endMs = monotonicMs() + timeoutMs
   while (!members.every((member) => isSettled(member, members))) {
-    if (order.isCancelled?.() || !nodes.every((node) => node.isRunning))
+    if (request.isCancelled?.() || !nodes.every((node) => node.isRunning))
       throw (
         nodes.find(({ failure }) => failure)?.failure ?? new Error('the node was closed before it was ready')
       )
@@ -80,7 +80,7 @@ async function untilReady(nodes: readonly RunningNode[], order: Launch, timeoutM
       const why = silentSeeds.length > 0 ? `: no answer from the seeds ${silentSeeds.join(', ')}` : ''
       throw new Error(`not ready after ${timeoutMs} ms${why}`)
     }
-    if (order.isNewMesh && silentSeeds.length === 0) life.agreement.form()
+    if (request.isNewMesh && silentSeeds.length === 0) life.agreement.form()
     await new Promise((resolve) => setTimeout(resolve, LOOK_MS))
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Start [Door]: `startNode` and `startMesh`: the defaults of embedded nodes, and the handles that the program gets. A handle
+ * Start [Adapter]: `startNode` and `startMesh`: the defaults of embedded nodes, and the handles that the program gets. A handle
  * lets go of its node when that has ended, so the memory returns even if the program keeps the handle.
  */
 import { joinAddress } from '../../gossip/index.ts'

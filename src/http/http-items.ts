@@ -1,5 +1,5 @@
 /**
- * HTTP items [Door]: the item port of another node, over HTTP and JSON. For programs that can reach nodes only by HTTP, and
+ * HTTP items [Adapter]: the item port of another node, over HTTP and JSON. For programs that can reach nodes only by HTTP, and
  * for programs that use a node in their own process in tests and a remote one in production. Connections are reused. Parallel
  * requests, bytes of a response and waiting times are limited.
  *
@@ -20,15 +20,15 @@ import {
 } from './item-json.ts'
 import {
   type Found,
-  type GetOrder,
+  type GetRequest,
   type ItemPort,
   outcomeUnknown,
   overloaded,
   type Problem,
   problem,
   type Removed,
-  type RemoveOrder,
-  type SetOrder,
+  type RemoveRequest,
+  type SetRequest,
   type Stored,
 } from './item-port.ts'
 
@@ -61,19 +61,19 @@ export class HttpItems implements ItemPort {
     this.#agent = new Agent({ keepAlive: true, maxSockets: options.connectionsMax ?? CONNECTIONS_MAX })
   }
 
-  set(order: SetOrder, done: (outcome: Stored | Problem) => void): void {
-    this.#request('POST', '/internal/set', setJson(order), (json) =>
+  set(request: SetRequest, done: (outcome: Stored | Problem) => void): void {
+    this.#request('POST', '/internal/set', setJson(request), (json) =>
       done(isProblem(json) ? json : storedOf(json)),
     )
   }
 
-  get(order: GetOrder, done: (outcome: Found | Problem) => void): void {
-    const path = `/internal/get?${getQuery(order)}`
+  get(request: GetRequest, done: (outcome: Found | Problem) => void): void {
+    const path = `/internal/get?${getQuery(request)}`
     this.#request('GET', path, undefined, (json) => done(isProblem(json) ? json : foundOf(json)))
   }
 
-  remove(order: RemoveOrder, done: (outcome: Removed | Problem) => void): void {
-    const path = `/internal/del?${removeQuery(order)}`
+  remove(request: RemoveRequest, done: (outcome: Removed | Problem) => void): void {
+    const path = `/internal/del?${removeQuery(request)}`
     this.#request('DELETE', path, undefined, (json) => done(isProblem(json) ? json : removedOf(json)))
   }
 

@@ -1,5 +1,5 @@
 /**
- * Item JSON [Rule]: converts orders and outcomes of the item port to JSON and queries, and back. Server and client share this
+ * Item JSON [Rule]: converts requests and outcomes of the item port to JSON and queries, and back. Server and client share this
  * file, so their formats cannot differ. Unknown fields are refused: a misspelt expiry must not be lost.
  *
  *   POST   /internal/set   {key, value, expiration_ms | expires_at, consistency, database, replicate, version, term}
@@ -13,12 +13,12 @@ import type { Level } from '../session/consistency-level.ts'
 import {
   badRequest,
   type Found,
-  type GetOrder,
+  type GetRequest,
   type Problem,
   problem,
   type Removed,
-  type RemoveOrder,
-  type SetOrder,
+  type RemoveRequest,
+  type SetRequest,
   type Stamp,
   type Stored,
 } from './item-port.ts'
@@ -40,7 +40,7 @@ const GET_FIELDS: readonly string[] = [...COMMON, 'local']
 const REMOVE_FIELDS: readonly string[] = [...COMMON, ...STAMP]
 const BAD_ANSWER = problem(502, 'BAD_ANSWER', 'the node sent an unexpected reply')
 
-export function readSet(json: unknown): SetOrder | Problem {
+export function readSet(json: unknown): SetRequest | Problem {
   if (!isJson(json)) return badRequest('the body must be a JSON object')
   const stranger = strangerIn(Object.keys(json), SET_FIELDS)
   if (stranger !== undefined) return stranger
@@ -53,34 +53,34 @@ export function readSet(json: unknown): SetOrder | Problem {
   if (ttlMs !== 0 && expiresAtMs !== 0)
     return badRequest('expiration_ms and expires_at cannot be used together')
   if (stamp !== undefined && ttlMs !== 0) return badRequest('a copy needs expires_at, not expiration_ms')
-  return { ...common, value, stamp, ttlMs, expiresAtMs } as SetOrder
+  return { ...common, value, stamp, ttlMs, expiresAtMs } as SetRequest
 }
 
-export function readGet(query: ReadonlyMap<string, string>): GetOrder | Problem {
+export function readGet(query: ReadonlyMap<string, string>): GetRequest | Problem {
   const json = jsonOf(query)
   const stranger = strangerIn([...query.keys()], GET_FIELDS)
   if (stranger !== undefined) return stranger
   const common = readCommon(json, query)
   const isOwnCopyEnough = readClaim(json, 'local', false)
   for (const read of [common, isOwnCopyEnough]) if (isProblem(read)) return read
-  return { ...common, isOwnCopyEnough } as GetOrder
+  return { ...common, isOwnCopyEnough } as GetRequest
 }
 
-export function readRemove(query: ReadonlyMap<string, string>): RemoveOrder | Problem {
+export function readRemove(query: ReadonlyMap<string, string>): RemoveRequest | Problem {
   const json = jsonOf(query)
   const stranger = strangerIn([...query.keys()], REMOVE_FIELDS)
   if (stranger !== undefined) return stranger
   const common = readCommon(json, query)
   const stamp = readStamp(json)
   for (const read of [common, stamp]) if (isProblem(read)) return read
-  return { ...common, stamp } as RemoveOrder
+  return { ...common, stamp } as RemoveRequest
 }
 
-export function setJson(order: SetOrder): Json {
-  const { database, expiresAtMs, level, stamp, ttlMs } = order
+export function setJson(request: SetRequest): Json {
+  const { database, expiresAtMs, level, stamp, ttlMs } = request
   return {
-    ...bytesJson('key', order.key),
-    ...bytesJson('value', order.value),
+    ...bytesJson('key', request.key),
+    ...bytesJson('value', request.value),
     ...(ttlMs === 0 ? {} : { expiration_ms: ttlMs }),
     ...(expiresAtMs === 0 ? {} : { expires_at: expiresAtMs }),
     ...(level === undefined ? {} : { consistency: level }),
@@ -89,16 +89,16 @@ export function setJson(order: SetOrder): Json {
   }
 }
 
-export function getQuery({ database, isOwnCopyEnough, key, level }: GetOrder): string {
+export function getQuery({ database, isOwnCopyEnough, key, level }: GetRequest): string {
   return `key=${percentEncoded(key)}&database=${database}${levelQuery(level)}&local=${isOwnCopyEnough}`
 }
 
-export function removeQuery({ database, key, level, stamp }: RemoveOrder): string {
+export function removeQuery({ database, key, level, stamp }: RemoveRequest): string {
   const stamped = stamp === undefined ? '' : `&replicate=false&version=${stamp.version}&term=${stamp.term}`
   return `key=${percentEncoded(key)}&database=${database}${levelQuery(level)}${stamped}`
 }
 
-export function outcomeJson(outcome: Stored | Found | Removed | Problem, order: { key: Buffer }): Json {
+export function outcomeJson(outcome: Stored | Found | Removed | Problem, request: { key: Buffer }): Json {
   switch (outcome.kind) {
     case 'problem':
       return { error: outcome.error, code: outcome.code }
@@ -110,7 +110,7 @@ export function outcomeJson(outcome: Stored | Found | Removed | Problem, order: 
       if (outcome.item === undefined) return { found: false }
       const { expiresAtMs, term, value, version } = outcome.item
       const expiry = expiresAtMs === 0 ? {} : { expires_at: expiresAtMs }
-      const bytes = { ...bytesJson('key', order.key), ...bytesJson('value', value) }
+      const bytes = { ...bytesJson('key', request.key), ...bytesJson('value', value) }
       return { found: true, item: { ...bytes, ...expiry, version, term } }
     }
   }

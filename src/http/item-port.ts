@@ -2,8 +2,8 @@
  * Item port [Data]: what a program may ask of a node about one key: set, get, remove. The node in the same process
  * (node-items.ts) and a remote node over HTTP (http-items.ts) both implement it.
  *
- * An order without a stamp comes from a client: the node takes care of owners, quorum and hints. An order with a stamp is a
- * copy that already has its version: only this node stores it, and only if it has nothing newer. Every order is answered
+ * A request without a stamp comes from a client: the node takes care of owners, quorum and hints. A request with a stamp is a
+ * copy that already has its version: only this node stores it, and only if it has nothing newer. Every request is answered
  * once, later.
  */
 import type { Level } from '../session/consistency-level.ts'
@@ -13,28 +13,28 @@ export interface Stamp {
   readonly term: number
 }
 
-interface Order {
+interface ItemRequest {
   readonly key: Buffer
   readonly database: number
   /** Undefined: the level configured at the node. */
   readonly level: Level | undefined
 }
 
-export interface SetOrder extends Order {
+export interface SetRequest extends ItemRequest {
   readonly value: Buffer
-  /** Counted from the moment when the order runs; 0: none. */
+  /** Counted from the moment when the request runs; 0: none. */
   readonly ttlMs: number
   /** Wall ms; 0: never, unless `ttlMs` says so. */
   readonly expiresAtMs: number
   readonly stamp: Stamp | undefined
 }
 
-export interface GetOrder extends Order {
+export interface GetRequest extends ItemRequest {
   /** The node's own copy is enough, if the node is an owner. */
   readonly isOwnCopyEnough: boolean
 }
 
-export interface RemoveOrder extends Order {
+export interface RemoveRequest extends ItemRequest {
   readonly stamp: Stamp | undefined
 }
 
@@ -44,7 +44,7 @@ export interface Item extends Stamp {
   readonly expiresAtMs: number
 }
 
-/** `current`: the version now under the key, that of the copy or a newer one. Undefined: the order was no copy. */
+/** `current`: the version now under the key, that of the copy or a newer one. Undefined: the request was no copy. */
 export interface Stored {
   readonly kind: 'stored'
   readonly current: Stamp | undefined
@@ -61,7 +61,7 @@ export interface Removed {
   readonly current: Stamp | undefined
 }
 
-/** Why an order failed. `OUTCOME_UNKNOWN`: it may have been done; with every other code it was not. */
+/** Why a request failed. `OUTCOME_UNKNOWN`: it may have been done; with every other code it was not. */
 export interface Problem {
   readonly kind: 'problem'
   readonly status: number
@@ -70,9 +70,9 @@ export interface Problem {
 }
 
 export interface ItemPort {
-  set(order: SetOrder, done: (outcome: Stored | Problem) => void): void
-  get(order: GetOrder, done: (outcome: Found | Problem) => void): void
-  remove(order: RemoveOrder, done: (outcome: Removed | Problem) => void): void
+  set(request: SetRequest, done: (outcome: Stored | Problem) => void): void
+  get(request: GetRequest, done: (outcome: Found | Problem) => void): void
+  remove(request: RemoveRequest, done: (outcome: Removed | Problem) => void): void
 }
 
 export function problem(status: number, code: string, error: string): Problem {

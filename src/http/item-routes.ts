@@ -29,33 +29,33 @@ function refuses({ node }: HttpContext, { headers, method }: HttpHead): Problem 
 }
 
 function set({ items }: HttpContext, { body, head }: Visit, respond: Respond): void {
-  const order = readSet(jsonOf(body))
-  if (isProblem(order)) return respond(answerOf(order))
+  const request = readSet(jsonOf(body))
+  if (isProblem(request)) return respond(answerOf(request))
   items
     .portFor(head.remoteAddress, head.headers.get('traceparent'))
-    .set(order, (outcome) => respond(outcomeAnswer(outcome, order)))
+    .set(request, (outcome) => respond(outcomeAnswer(outcome, request)))
 }
 
 function get({ items }: HttpContext, { head, query }: Visit, respond: Respond): void {
-  const order = readGet(query)
-  if (isProblem(order)) return respond(answerOf(order))
+  const request = readGet(query)
+  if (isProblem(request)) return respond(answerOf(request))
   items
     .portFor(head.remoteAddress, head.headers.get('traceparent'))
-    .get(order, (outcome) => respond(outcomeAnswer(outcome, order)))
+    .get(request, (outcome) => respond(outcomeAnswer(outcome, request)))
 }
 
 function remove({ items }: HttpContext, { head, query }: Visit, respond: Respond): void {
-  const order = readRemove(query)
-  if (isProblem(order)) return respond(answerOf(order))
+  const request = readRemove(query)
+  if (isProblem(request)) return respond(answerOf(request))
   items
     .portFor(head.remoteAddress, head.headers.get('traceparent'))
-    .remove(order, (outcome) => respond(outcomeAnswer(outcome, order)))
+    .remove(request, (outcome) => respond(outcomeAnswer(outcome, request)))
 }
 
 function outcomeAnswer(
   outcome: Parameters<typeof outcomeJson>[0],
-  order: Parameters<typeof outcomeJson>[1],
+  request: Parameters<typeof outcomeJson>[1],
 ): HttpAnswer {
   const status = outcome.kind === 'problem' ? outcome.status : 200
-  return { status, json: outcomeJson(outcome, order) }
+  return { status, json: outcomeJson(outcome, request) }
 }

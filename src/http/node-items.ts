@@ -1,5 +1,5 @@
 /**
- * Node items [Machine]: the item port of the node in this process. An order of a client becomes the commands that a Redis
+ * Node items [Machine]: the item port of the node in this process. A request of a client becomes the commands that a Redis
  * client would send, at the requested consistency level. A copy is applied like data from other owners, by the same conflict
  * rule, so an older copy changes nothing.
  */
@@ -12,14 +12,14 @@ import { KeyState } from '../store/key-state.ts'
 import {
   badRequest,
   type Found,
-  type GetOrder,
+  type GetRequest,
   type ItemPort,
   outcomeUnknown,
   type Problem,
   problem,
   type Removed,
-  type RemoveOrder,
-  type SetOrder,
+  type RemoveRequest,
+  type SetRequest,
   type Stamp,
   type Stored,
 } from './item-port.ts'
@@ -73,16 +73,16 @@ export class NodeItems {
   portFor(remote: string, traceparent?: string): ItemPort {
     const requester = { remote, traceparent }
     return {
-      set: (order, done) => this.#set(requester, order, done),
-      get: (order, done) => this.#get(requester, order, done),
-      remove: (order, done) => this.#remove(requester, order, done),
+      set: (request, done) => this.#set(requester, request, done),
+      get: (request, done) => this.#get(requester, request, done),
+      remove: (request, done) => this.#remove(requester, request, done),
     }
   }
 
-  #set(requester: Requester, order: SetOrder, done: (outcome: Stored | Problem) => void): void {
-    const { database, expiresAtMs, key, stamp, ttlMs, value } = order
+  #set(requester: Requester, request: SetRequest, done: (outcome: Stored | Problem) => void): void {
+    const { database, expiresAtMs, key, stamp, ttlMs, value } = request
     if (stamp !== undefined) {
-      const current = this.#takeCopy(order, stamp, (physical) => {
+      const current = this.#takeCopy(request, stamp, (physical) => {
         writeStringEntry(physical, key, value, expiresAtMs, stamp.version, stamp.term, this.#bytes)
       })
       return this.#client.soon(() => done('kind' in current ? current : { kind: 'stored', current }))
@@ -90,27 +90,29 @@ export class NodeItems {
     const words: (string | Buffer)[] = ['SET', key, value]
     if (ttlMs !== 0) words.push('PX', String(ttlMs))
     if (expiresAtMs !== 0) words.push('PXAT', String(expiresAtMs))
-    this.#request(requester, { ...order, database }, [words], (reply) => {
+    this.#request(requester, { ...request, database }, [words], (reply) => {
       done('kind' in reply ? reply : { kind: 'stored', current: undefined })
     })
   }
 
-  #get(requester: Requester, order: GetOrder, done: (outcome: Found | Problem) => void): void {
-    const requests: OwnRequest[] = [['MESH', 'ITEM', order.key]]
-    if (order.isOwnCopyEnough) requests.unshift(['READONLY'])
-    this.#request(requester, order, requests, (reply) => done('kind' in reply ? reply : foundIn(reply.value)))
+  #get(requester: Requester, request: GetRequest, done: (outcome: Found | Problem) => void): void {
+    const commands: OwnRequest[] = [['MESH', 'ITEM', request.key]]
+    if (request.isOwnCopyEnough) commands.unshift(['READONLY'])
+    this.#request(requester, request, commands, (reply) =>
+      done('kind' in reply ? reply : foundIn(reply.value)),
+    )
   }
 
-  #remove(requester: Requester, order: RemoveOrder, done: (outcome: Removed | Problem) => void): void {
-    const { key, stamp } = order
+  #remove(requester: Requester, request: RemoveRequest, done: (outcome: Removed | Problem) => void): void {
+    const { key, stamp } = request
     if (stamp !== undefined) {
-      const current = this.#takeCopy(order, stamp, (physical) => {
+      const current = this.#takeCopy(request, stamp, (physical) => {
         writeRemoval(physical, key, 0, key.length, stamp.version, stamp.term, this.#bytes)
       })
       const outcome = 'kind' in current ? current : ({ kind: 'removed', count: 0, current } as const)
       return this.#client.soon(() => done(outcome))
     }
-    this.#request(requester, order, [['DEL', key]], (reply) => {
+    this.#request(requester, request, [['DEL', key]], (reply) => {
       done('kind' in reply ? reply : { kind: 'removed', count: Number(reply.value), current: undefined })
     })
   }
@@ -136,18 +138,18 @@ export class NodeItems {
     return version === 0 ? stamp : { version, term }
   }
 
-  /** Sends the requests at the level and database of the order; passes on the last reply, or the first error. */
+  /** Sends the commands at the level and database of the request; passes on the last reply, or the first error. */
   #request(
     { remote, traceparent }: Requester,
-    { database, level }: Pick<GetOrder, 'database' | 'level'>,
-    requests: readonly OwnRequest[],
+    { database, level }: Pick<GetRequest, 'database' | 'level'>,
+    commands: readonly OwnRequest[],
     done: (reply: { readonly value: unknown } | Problem) => void,
   ): void {
     const setupRequests: OwnRequest[] = []
     if (level !== undefined) setupRequests.push(['MESH', 'CONSISTENCY', 'READ', level, 'WRITE', level])
     if (database !== 0) setupRequests.push(['SELECT', String(database)])
     if (traceparent !== undefined) setupRequests.push(['MESH', 'TRACE', traceparent])
-    this.#client.request(remote, [...setupRequests, ...requests], (replies) => done(lastOf(replies)))
+    this.#client.request(remote, [...setupRequests, ...commands], (replies) => done(lastOf(replies)))
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * Open HTTP [Door]: connects the HTTP routes to one node, and opens the HTTP port for them.
+ * Open HTTP [Adapter]: connects the HTTP routes to one node, and opens the HTTP port for them.
  */
 import { monotonicMs } from '../../gossip/index.ts'
 import { Management } from '../mesh/management/management.ts'
@@ -8,7 +8,7 @@ import type { MeshNode } from '../mesh/node.ts'
 import { scrape } from '../metrics/metrics.ts'
 import type { Node } from '../node/node.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
-import { HttpDoor } from './http-door.ts'
+import { HttpAdapter } from './http-adapter.ts'
 import { NodeItems } from './node-items.ts'
 import { OwnClient } from './own-client.ts'
 import { defaultHttpLimits, type HttpLimits } from './protocol/limits.ts'
@@ -61,20 +61,20 @@ export async function openHttp(
     isDraining: false,
     management,
     overviews: new OverviewFeed(management),
-    isOrderingDeparture: false,
+    isDeparturePending: false,
   }
   const limits = { ...defaultHttpLimits(), ...options.limits }
-  const door = new HttpDoor(context, limits, timers, onError)
-  await door.listen(options.hosts, options.port)
-  node.state.httpPlaces = door.places.counters
-  node.state.httpResponses = door.room.responses
+  const adapter = new HttpAdapter(context, limits, timers, onError)
+  await adapter.listen(options.hosts, options.port)
+  node.state.httpPlaces = adapter.places.counters
+  node.state.httpResponses = adapter.connectionContext.responses
   return {
-    port: door.port,
+    port: adapter.port,
     context,
     drain: () => {
       context.isDraining = true
-      door.room.isDraining = true
+      adapter.connectionContext.isDraining = true
     },
-    close: (graceMs) => door.close(graceMs),
+    close: (graceMs) => adapter.close(graceMs),
   }
 }

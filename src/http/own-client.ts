@@ -51,7 +51,7 @@ export class OwnClient {
   readonly #node: Node
   readonly #ports: OwnClientPorts
   readonly #turns: TurnQueue<Connection>
-  readonly #room: ConstructorParameters<typeof Connection>[1]
+  readonly #context: ConstructorParameters<typeof Connection>[1]
   /** Calls of `request` without an answer, the oldest first. */
   readonly #open = new Set<{ readonly dueMs: number; readonly end: () => void }>()
   #isWatching = false
@@ -60,7 +60,7 @@ export class OwnClient {
     this.#node = node
     this.#ports = ports
     this.#turns = new TurnQueue(() => ports.soon(() => this.#onTurn()))
-    this.#room = {
+    this.#context = {
       args: new Args(),
       scan: new RequestScan(),
       slabs: new SlabPool(),
@@ -105,7 +105,7 @@ export class OwnClient {
       pauseReading() {},
       resumeReading() {},
     }
-    const connection = new Connection(clients.nextId, this.#room, outlet, ports.wallMs(), (fresh) =>
+    const connection = new Connection(clients.nextId, this.#context, outlet, ports.wallMs(), (fresh) =>
       this.#node.converse(fresh),
     )
     const session = clients.get(connection.id)!

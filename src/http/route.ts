@@ -39,7 +39,7 @@ export interface Visit {
   readonly body: Buffer
 }
 
-/** Server-sent events. The door sends heartbeats, and disconnects a client that does not read. */
+/** Server-sent events. The adapter sends heartbeats, and disconnects a client that does not read. */
 export interface EventStream {
   /** `data` may have several lines. */
   send(data: string, event?: string): void
@@ -52,7 +52,7 @@ export interface HttpAnswer {
   readonly json?: Json
   /** Sent as it is. The content type is JSON unless `headers` names another. */
   readonly body?: string | Buffer
-  /** Begins the stream. The door calls the returned function once, when the stream has ended for any reason. */
+  /** Begins the stream. The adapter calls the returned function once, when the stream has ended for any reason. */
   readonly events?: (stream: EventStream) => () => void
   /** Names in lower case. */
   readonly headers?: Readonly<Record<string, string>>
@@ -76,8 +76,8 @@ export interface HttpContext {
   isDraining: boolean
   readonly management: Management
   readonly overviews: OverviewFeed
-  /** An order to drain or to leave is being judged or sent. */
-  isOrderingDeparture: boolean
+  /** A command to drain or to leave is being checked or sent. */
+  isDeparturePending: boolean
 }
 
 export interface Route {

@@ -3,10 +3,10 @@
  */
 import { HEALTH_ROUTES } from './health-routes.ts'
 import { ITEM_ROUTES } from './item-routes.ts'
+import { ADMIN_ROUTES } from './management/admin-routes.ts'
 import { CLUSTER_ROUTES } from './management/cluster-routes.ts'
 import { NODE_ROUTES } from './management/node-routes.ts'
 import { openApiRoute } from './management/openapi.ts'
-import { ORDER_ROUTES } from './management/order-routes.ts'
 import { PAGE_ROUTES } from './page/page-routes.ts'
 import type { Route } from './route.ts'
 
@@ -15,7 +15,7 @@ export const ROUTES: readonly Route[] = [
   ...PAGE_ROUTES,
   ...ITEM_ROUTES,
   ...CLUSTER_ROUTES,
-  ...ORDER_ROUTES,
+  ...ADMIN_ROUTES,
   ...NODE_ROUTES,
   openApiRoute(() => ROUTES),
 ]

@@ -34,7 +34,7 @@ interface Entry {
 }
 
 /** News are reported when no more of their kind came for `calmMs`, or when the first of them has waited for `mostMs`. */
-const PATIENCE: Readonly<Record<News, { readonly calmMs: number; readonly mostMs: number }>> = {
+const DELAYS: Readonly<Record<News, { readonly calmMs: number; readonly mostMs: number }>> = {
   away: { calmMs: 500, mostMs: 2000 },
   suspected: { calmMs: 3000, mostMs: 6000 },
   removed: { calmMs: 500, mostMs: 2000 },
@@ -43,7 +43,7 @@ const PATIENCE: Readonly<Record<News, { readonly calmMs: number; readonly mostMs
 }
 /** Extra delay for a member that this node has never seen ready: the two may still be connecting. */
 const CONTACT_MS = 5000
-const KINDS = Object.keys(PATIENCE) as News[]
+const KINDS = Object.keys(DELAYS) as News[]
 /** Delay before lost keys that no absent node explains, and keys that are available again, are reported. */
 const QUORUM_MS = 1500
 /** Former members to remember, so that their return is reported as a return. */
@@ -185,7 +185,7 @@ export class MemberMessages {
   #reportDue(kind: News, view: MemberView, nowMs: number): void {
     const all = [...this.#entries.values()].filter(({ next }) => next === kind)
     if (all.length === 0) return
-    const { calmMs, mostMs } = PATIENCE[kind]
+    const { calmMs, mostMs } = DELAYS[kind]
     const times = all.map(({ hasServed, nextMs }) => nextMs + (hasServed ? 0 : CONTACT_MS))
     if (nowMs - Math.max(...times) < calmMs && nowMs - Math.min(...times) < mostMs) return
     if (kind === 'here') this.#reportHere(all, view, nowMs)

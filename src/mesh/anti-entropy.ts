@@ -50,7 +50,7 @@ export class MeshAntiEntropy {
   /** True while a comparison runs or is ordered: its next step needs a tick. */
   get isAtWork(): boolean {
     const { antiEntropy, scans } = this
-    return antiEntropy.isRunning || antiEntropy.orderCount > 0 || scans.waitingCount > 0
+    return antiEntropy.isRunning || antiEntropy.queuedCount > 0 || scans.waitingCount > 0
   }
 
   onTick(nowMs: number): void {
@@ -59,8 +59,8 @@ export class MeshAntiEntropy {
   }
 
   state(): RepairState {
-    const { counters, durations, isRunning, orderCount } = this.antiEntropy
-    const figures = Object.entries({ running: isRunning ? 1 : 0, ordered: orderCount, ...counters })
+    const { counters, durations, isRunning, queuedCount } = this.antiEntropy
+    const figures = Object.entries({ running: isRunning ? 1 : 0, ordered: queuedCount, ...counters })
     return {
       figures: figures.map(([name, value]) => [wordsOf(name), value] as const),
       cycleTimes: durations.steps(),

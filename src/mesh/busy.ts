@@ -8,9 +8,9 @@
  * After `busy-timeout` the notices end, and peers treat the node like any other silent node.
  */
 import { isGone } from '../../gossip/index.ts'
-import { type BusyOrders, busyNoticeKey, decodeBusyNotice, isBusyNotice } from '../transport/busy-notice.ts'
+import { type BusyPlan, busyNoticeKey, decodeBusyNotice, isBusyNotice } from '../transport/busy-notice.ts'
 import { BusyPeers } from '../transport/busy-peers.ts'
-import { ClientClock } from '../transport/client-clock.ts'
+import { PausableClock } from '../transport/pausable-clock.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
 import type { MeshParts } from './parts.ts'
 
@@ -20,7 +20,7 @@ export interface BusyPort {
   beat(nextMs: number): void
   /** How long the thread has been awake since the last beat. Time in which the whole process was stopped does not count. */
   awakeMs(): number
-  configure(orders: BusyOrders): void
+  configure(plan: BusyPlan): void
 }
 
 export interface MeshBusyParts extends MeshParts {
@@ -29,7 +29,7 @@ export interface MeshBusyParts extends MeshParts {
 
 export class MeshBusy {
   readonly peers = new BusyPeers()
-  readonly clock: ClientClock
+  readonly clock: PausableClock
   readonly #key: Uint8Array
   readonly #parts: MeshBusyParts
   readonly #speaker: BusyPort
@@ -44,7 +44,7 @@ export class MeshBusy {
     this.#isEdge = isEdge
     this.#speaker = speaker
     this.#parts = parts
-    this.clock = new ClientClock(parts.clock.monotonicMs)
+    this.clock = new PausableClock(parts.clock.monotonicMs)
     parts.node.state.config.onChange('busy-timeout', () => this.onMembers())
     if (isEdge) parts.handlers.bind('busy-notice', (_from, { body }) => this.onDatagram(body))
   }

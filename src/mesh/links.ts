@@ -25,7 +25,7 @@ export function makePool(mesh: LinkParts, ports: MeshPorts, wires: Wires): Pool 
     wires,
     verbs: mesh.handlers,
     pause: mesh.node.state.pause,
-    patientMs: mesh.clock.patientMs,
+    pausableMs: mesh.clock.pausableMs,
     wake: mesh.wake,
     identity: {
       cluster,

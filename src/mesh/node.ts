@@ -20,7 +20,7 @@ import type { Replica } from '../replication/writes/replica.ts'
 import type { Forwards } from '../routing/forwarding.ts'
 import type { PeerStatuses } from '../routing/peer-status.ts'
 import { dueMs } from '../scheduling/background-steps.ts'
-import type { PatientClock } from '../scheduling/clock.ts'
+import type { MeshClock } from '../scheduling/clock.ts'
 import { IDLE_INTERVAL_MS } from '../scheduling/idle-mode.ts'
 import { Tombstones } from '../store/tombstones.ts'
 import type { Pool } from '../transport/pool.ts'
@@ -74,7 +74,7 @@ export class MeshNode implements MeshParts {
   readonly management: Management
   readonly udpProbes: UdpProbes
   readonly readiness: MeshReadiness
-  readonly clock: PatientClock
+  readonly clock: MeshClock
   readonly handlers = new Verbs()
   readonly tombstones: Tombstones
   readonly soon: MeshNodePorts['soon']
@@ -94,7 +94,7 @@ export class MeshNode implements MeshParts {
     this.soon = ports.soon
     const { monotonicMs, wallMs } = ports
     const after = node.state.pause.timers('data', ports.after)
-    this.clock = { after, monotonicMs, wallMs, patientMs: () => this.busy.clock.nowMs() }
+    this.clock = { after, monotonicMs, wallMs, pausableMs: () => this.busy.clock.nowMs() }
     this.tombstones = new Tombstones(node.space, () => monotonicMs() * 1000)
     this.tombstones.keepsExpired = true
     this.tombstones.limits.ageMsMin = node.state.config.number('tombstones-min-age') * 1000
@@ -351,7 +351,7 @@ export class MeshNode implements MeshParts {
       waitingSlots: () => this.routing.parking.slots,
       onRecovered: (slots) => {
         slots.forEach(this.roles.noteRecovered, this.roles)
-        this.replication.unconfirmed.onTick(this.clock.patientMs())
+        this.replication.unconfirmed.onTick(this.clock.pausableMs())
         this.routing.release(slots)
         this.#route()
       },

@@ -8,7 +8,7 @@ import type { RoleEvents, SlotRoles } from '../replication/ownership/slot-roles.
 import type { Batches } from '../replication/writes/batches.ts'
 import type { Forwards } from '../routing/forwarding.ts'
 import type { PeerStatuses } from '../routing/peer-status.ts'
-import type { PatientClock } from '../scheduling/clock.ts'
+import type { MeshClock } from '../scheduling/clock.ts'
 import { HEARD_WHILE_IDLE_MS } from '../scheduling/idle-mode.ts'
 import type { Pool } from '../transport/pool.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
@@ -34,7 +34,7 @@ export interface MeshParts {
   readonly routing: MeshRouting
   readonly forwards: Forwards
   readonly isReady: boolean
-  readonly clock: PatientClock
+  readonly clock: MeshClock
   /** Requests a flush at the end of this round of the event loop. It may be called without its object. */
   wake(): void
   /** The status of a peer has changed. `canDialChanged`: the peers or their addresses have changed too. */

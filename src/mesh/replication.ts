@@ -227,7 +227,7 @@ export class MeshReplication {
     this.repair.repaired.forget(id)
   }
 
-  /** The member left in good order, or its data is given up: do not wait for its replies. False: no slot waited for them. */
+  /** The member left gracefully, or its data is given up: do not wait for its replies. False: no slot waited for them. */
   markDataLost(id: string): boolean {
     this.givenUp.markDataLost(id)
     return this.past.markDataLost(id)
@@ -235,7 +235,7 @@ export class MeshReplication {
 
   /** `share`: the part of its budgets that background work may use now. */
   onTick(nowMs: number, share: number): void {
-    this.writes.batches.onTick(this.#parts.clock.patientMs())
+    this.writes.batches.onTick(this.#parts.clock.pausableMs())
     this.importing.onTick()
     this.stalePrimaries.onTick(nowMs)
     this.recovery.onTick(nowMs)
@@ -243,7 +243,7 @@ export class MeshReplication {
     this.rebalance.onTick(nowMs)
     this.hints.onTick(nowMs, share)
     this.readIndex.onTick(nowMs)
-    this.unconfirmed.onTick(this.#parts.clock.patientMs())
+    this.unconfirmed.onTick(this.#parts.clock.pausableMs())
     this.repair.onTick(nowMs)
     this.atomic.onTick()
   }

@@ -86,7 +86,7 @@ export class MeshRouting {
         session.transaction = null
         node.watches.unwatch(session)
       },
-      clock.patientMs,
+      clock.pausableMs,
     )
     const settings: RouterSettings = {
       isTogether: roles.isTogether,

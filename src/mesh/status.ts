@@ -1,6 +1,6 @@
 /**
  * Mesh status [Rule]: the state of the mesh as commands see it, read from the parts of a mesh node on request. Only the
- * operator's orders (meet, forget, leave, repair) change anything.
+ * operator's commands (meet, forget, leave, repair) change anything.
  */
 import { joinAddress, splitAddress } from '../../gossip/index.ts'
 import { NOBODY, RECOVERING, SERVING } from '../replication/ownership/slot-roles.ts'
@@ -145,7 +145,7 @@ export class MeshStatus implements MeshInterface {
   }
 
   repair(slot: number): number {
-    return this.#mesh.replication.repair.antiEntropy.order(slot)
+    return this.#mesh.replication.repair.antiEntropy.enqueue(slot)
   }
 
   repairState(): RepairState {

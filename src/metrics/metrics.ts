@@ -1,5 +1,5 @@
 /**
- * Metrics [Door]: answers a scrape. prom-client writes the format of Prometheus. It is loaded at the first scrape, so that
+ * Metrics [Adapter]: answers a scrape. prom-client writes the format of Prometheus. It is loaded at the first scrape, so that
  * nodes without scrapes do not pay for it.
  */
 import type { Metric as Registered } from 'prom-client'

@@ -25,7 +25,7 @@ import { MemoryMessages } from '../log/memory-messages.ts'
 import { type BackgroundStep, BackgroundSteps, dueMs } from '../scheduling/background-steps.ts'
 import { IDLE_CYCLE_MS } from '../scheduling/idle-mode.ts'
 import { AnswerTimer } from '../session/answer-timer.ts'
-import { ConnectionLink } from '../session/connection-link.ts'
+import { ClientConnection } from '../session/client-connection.ts'
 import { useConfiguredLevels } from '../session/consistency.ts'
 import { freshState } from '../session/fresh-state.ts'
 import type { NodePorts, NodeState } from '../session/node-state.ts'
@@ -42,7 +42,7 @@ import { dropIdleSegments, reservedBytes } from '../store/memory/held-memory.ts'
 import { ClientConversation } from './client-conversation.ts'
 import { IdleMemory } from './idle-memory.ts'
 import { applySettings } from './settings.ts'
-import { TracedLink } from './traced-link.ts'
+import { TracedConnection } from './traced-connection.ts'
 
 /** Share of a cycle that active expiry may take, as in Redis at its default effort. */
 const EXPIRE_SHARE = 0.25
@@ -133,15 +133,16 @@ export class Node {
   /** Opens the session of a new client, and the conversation that receives its requests. */
   converse(connection: Connection): ClientConversation {
     const { state, dispatch, executor, outputLimits, space } = this
-    const traced = state.spans && new TracedLink(connection, outputLimits, state.spans, this.table, state.log)
-    const link = traced ?? new ConnectionLink(connection, outputLimits)
-    const session = new Session(connection.id, connection.writer, link, state.ports.wallMs())
+    const traced =
+      state.spans && new TracedConnection(connection, outputLimits, state.spans, this.table, state.log)
+    const client = traced ?? new ClientConnection(connection, outputLimits)
+    const session = new Session(connection.id, connection.writer, client, state.ports.wallMs())
     session.tracer = traced
     session.isAuthenticated = state.config.text('requirepass') === ''
     useConfiguredLevels(session, state.config)
     state.clients.add(session)
     const timer = new AnswerTimer(session, connection, state.statistics.answers, state.ports.monotonicUs)
-    link.timer = timer
+    client.timer = timer
     return new ClientConversation(session, state, space.ahead, dispatch, executor, timer)
   }
 

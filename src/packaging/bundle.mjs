@@ -1,5 +1,5 @@
 /**
- * Bundle [Door]: `npm run bundle`: compiles the program and the packages it uses into a few files in dist/src. So a node starts
+ * Bundle [Adapter]: `npm run bundle`: compiles the program and the packages it uses into a few files in dist/src. So a node starts
  * quickly, and an installation needs nothing else.
  *
  * The Lua engine and its worker are CommonJS files: a node loads them in the middle of its first script. The node is a CommonJS

@@ -1,4 +1,4 @@
-/** Licences [Door]: collects the licences of the packages whose code is in the bundles. They require that their text goes along. */
+/** Licences [Adapter]: collects the licences of the packages whose code is in the bundles. They require that their text goes along. */
 import { readdirSync, readFileSync } from 'node:fs'
 
 const PACKAGE_FOLDER = /^.*node_modules\/(?:@[^/]+\/)?[^/]+/

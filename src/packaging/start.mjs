@@ -1,5 +1,5 @@
 /**
- * Start [Door]: `npm start`: runs hypercache mesh with these flags, and compiles it first if any of its sources have changed.
+ * Start [Adapter]: `npm start`: runs hypercache mesh with these flags, and compiles it first if any of its sources have changed.
  *
  * A hash over the names and contents of all sources is stored with the compiled program. So new, changed and deleted files
  * are all noticed, and their times do not matter.

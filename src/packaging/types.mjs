@@ -1,5 +1,5 @@
 /**
- * Types [Door]: writes the type declarations of the package to dist/types. The compiler declares every file of the program;
+ * Types [Adapter]: writes the type declarations of the package to dist/types. The compiler declares every file of the program;
  * only those are kept that the declarations of index.ts lead to.
  */
 import { execSync } from 'node:child_process'

@@ -1,5 +1,5 @@
 /**
- * Arguments [Door]: reads the command line and the environment of this process. Help and version go to standard output,
+ * Arguments [Adapter]: reads the command line and the environment of this process. Help and version go to standard output,
  * errors to standard error with exit code 2.
  */
 import { readFileSync } from 'node:fs'

@@ -1,5 +1,5 @@
 /**
- * Code cache [Door]: loads a CommonJS bundle with the bytecode that the build has saved. A node then starts sooner, and does
+ * Code cache [Adapter]: loads a CommonJS bundle with the bytecode that the build has saved. A node then starts sooner, and does
  * not keep the memory of the parser. Without a cache for this version of Node.js, the bundle is loaded as usual.
  */
 import { createRequire } from 'node:module'

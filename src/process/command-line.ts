@@ -1,5 +1,5 @@
 /**
- * Command line [Door]: the commands of `hypercache` other than running one node: start a whole mesh on this machine, ask a
+ * Command line [Adapter]: the commands of `hypercache` other than running one node: start a whole mesh on this machine, ask a
  * running mesh, make a secret, print help.
  */
 import { connect, ReplyError } from '../../resp/index.ts'

@@ -1,5 +1,5 @@
 /**
- * OpenTelemetry [Door]: the tracer port on `@opentelemetry/api`, which is loaded only when tracing is on. Spans go to the global
+ * OpenTelemetry [Adapter]: the tracer port on `@opentelemetry/api`, which is loaded only when tracing is on. Spans go to the global
  * tracer provider of the process: the operator or the host program brings the SDK.
  */
 import { createRequire } from 'node:module'

@@ -1,5 +1,5 @@
 /**
- * Run node [Door]: runs one node as a process: opens its ports, and ends it in good order on signals. Only a process that
+ * Run node [Adapter]: runs one node as a process: opens its ports, and ends it gracefully on signals. Only a process that
  * becomes a node loads this file, because reading the whole program takes longer than everything else that `hypercache` does.
  */
 import { lostLinesText } from '../log/line-outlet.ts'

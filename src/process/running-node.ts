@@ -1,5 +1,5 @@
 /**
- * Running node [Door]: one node on real ports: opens them, and closes them in good order or at once. It changes nothing that
+ * Running node [Adapter]: one node on real ports: opens them, and closes them gracefully or at once. It changes nothing that
  * belongs to the whole process, so `hypercache start` and `startNode` both use it.
  */
 
@@ -12,7 +12,7 @@ import type { Config } from '../config/index.ts'
 import { VERSION } from '../config/version.ts'
 import { openHttp, type RunningHttp } from '../http/open-http.ts'
 import type { Log } from '../log/log.ts'
-import { addressesOf, openMesh, type RunningMesh, reachableHost } from '../mesh/doors.ts'
+import { addressesOf, openMesh, type RunningMesh, reachableHost } from '../mesh/adapters.ts'
 import { HTTP_OFFSET, meshSettings } from '../mesh/settings.ts'
 import { Node } from '../node/node.ts'
 import { TimerGroup } from '../scheduling/timers.ts'
@@ -85,7 +85,7 @@ export class RunningNode {
     else this.mesh.mesh.readiness.whenReady(reportReady)
   }
 
-  /** Ends the node in good order. */
+  /** Ends the node gracefully. */
   stop(reason: string): Promise<void> {
     if (!this.isRunning) return this.closed
     this.#phase = 'draining'

@@ -1,5 +1,5 @@
 /**
- * Standard output [Door]: writes lines to the standard output or standard error of this process without ever blocking.
+ * Standard output [Adapter]: writes lines to the standard output or standard error of this process without ever blocking.
  * Node.js' own streams queue without a limit when a pipe is full, end the process when a pipe is closed or a disk is full,
  * and stop it while a terminal is held (Ctrl-S).
  */

@@ -1,5 +1,5 @@
 /**
- * Supervise [Door]: runs a mesh on this machine: one child process per node, output lines that begin with the node's name,
+ * Supervise [Adapter]: runs a mesh on this machine: one child process per node, output lines that begin with the node's name,
  * and one end for all nodes.
  *
  * local-mesh.ts decides what to start and what the end of a node means; this file spawns, waits and forwards output. Children

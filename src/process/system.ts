@@ -1,5 +1,5 @@
 /**
- * System [Door]: implements NodePorts with the real clocks, randomness, timers, process and files.
+ * System [Adapter]: implements NodePorts with the real clocks, randomness, timers, process and files.
  */
 import { randomBytes, randomInt } from 'node:crypto'
 import {

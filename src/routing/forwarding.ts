@@ -40,7 +40,7 @@ export interface ForwardLimits {
   frameBytes: number
 }
 
-export interface ForwardPorts extends Pick<FetcherPorts, 'fetch' | 'clock' | 'linkOf'> {
+export interface ForwardPorts extends Pick<FetcherPorts, 'fetch' | 'clock' | 'connectionOf'> {
   readonly tracer?: ForwardTracer | null
   /**
    * Sends a frame of requests, copied within the call. `callback` is called once, never within the call. `previous`: the
@@ -107,7 +107,7 @@ export class Forwards {
 
   constructor(ports: ForwardPorts) {
     this.#ports = ports
-    this.flow = new FlowControl((client) => ports.linkOf(client), ports.clock.monotonicMs)
+    this.flow = new FlowControl((client) => ports.connectionOf(client), ports.clock.monotonicMs)
     this.fetcher = new ReplyFetcher({
       ...ports,
       frameOf: (number) => this.#sent.get(number),
@@ -287,14 +287,14 @@ export class Forwards {
   }
 
   #fill(frame: Frame, item: ForwardItem, replies: Buffer, start: number, end: number): void {
-    const { link, place } = item
+    const { taker, place } = item
     const first = replies[start]
     item.trace?.span?.end(errorOf(replies, start, end))
-    if (first === PLUS && isOk(replies, start, end)) link.fillSlot(place, OK)
+    if (first === PLUS && isOk(replies, start, end)) taker.fillReply(place, OK)
     else if (first === MINUS && this.#runsAgain(item, replies.subarray(start, end))) this.#again(frame, item)
     else if (first === MINUS && this.#sendsScript(frame, item, replies.subarray(start, end))) return
-    else if (link.fillSpan !== undefined) link.fillSpan(place, replies, start, end)
-    else link.fillSlot(place, replies.subarray(start, end))
+    else if (taker.fillSpan !== undefined) taker.fillSpan(place, replies, start, end)
+    else taker.fillReply(place, replies.subarray(start, end))
   }
 
   /** True: the primary lacks a script that this node has, and gets the request again with the text of that script. */
@@ -328,10 +328,10 @@ export class Forwards {
     if (item.tries >= TRIES_MAX) return this.#fail(item, UNREACHABLE)
     this.counters.rerouted++
     const delayMs = RETRY_DELAY_MS * 2 ** Math.min(item.tries, 4)
-    const { link } = item
+    const { taker } = item
     const raw = Buffer.from(bytes.subarray(start, end))
-    if (link.reroute !== undefined) {
-      this.#ports.clock.after(delayMs, () => link.reroute!(item.place, item.tries + 1, raw))
+    if (taker.reroute !== undefined) {
+      this.#ports.clock.after(delayMs, () => taker.reroute!(item.place, item.tries + 1, raw))
       return
     }
     this.count++
@@ -347,7 +347,7 @@ export class Forwards {
 
   #fail(item: ForwardItem, error: Buffer): void {
     this.counters.failed++
-    item.link.fillSlot(item.place, error)
+    item.taker.fillReply(item.place, error)
   }
 }
 

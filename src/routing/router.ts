@@ -354,8 +354,12 @@ export class Router implements RequestRouter {
     if (row.script !== undefined) this.#scripts.prepare(row, args)
     const isMuted = session.replyMode !== 'on'
     const isWrite = row.mayWrite(args)
-    const place = isMuted ? 0 : session.link.openSlot()
-    forwards.forward(peerId, args, itemOf(session, slot, isWrite, isMuted ? UNHEARD : session.link, place))
+    const place = isMuted ? 0 : session.connection.reserveReply()
+    forwards.forward(
+      peerId,
+      args,
+      itemOf(session, slot, isWrite, isMuted ? UNHEARD : session.connection, place),
+    )
     return false
   }
 

@@ -11,7 +11,7 @@ export interface Clock {
   after(delayMs: number, run: () => void): void
 }
 
-export interface PatientClock extends Clock {
-  /** For the deadlines of clients: it stands still while a peer is busy (client-clock.ts). */
-  patientMs(): number
+export interface MeshClock extends Clock {
+  /** The time for the deadlines of clients. It pauses while a peer is busy (pausable-clock.ts). */
+  pausableMs(): number
 }

@@ -1,5 +1,5 @@
 /**
- * Timers [Door]: timers of Node.js, where timers due in the same millisecond are one. Periodic work is due at multiples of
+ * Timers [Adapter]: timers of Node.js, where timers due in the same millisecond are one. Periodic work is due at multiples of
  * its interval (gossip/rounds.ts). Without sharing, timers set with different delays would wake the process a millisecond
  * apart, once for each. No timer keeps the process alive.
  */

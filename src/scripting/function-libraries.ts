@@ -109,7 +109,7 @@ export class FunctionLibraries {
     if (policy === 'FLUSH') this.catalog.flush(nowMs)
     return libraries.map((library) => {
       const entry = this.catalog.put(library.name, library.source, nowMs)
-      this.#link(library)
+      this.#register(library)
       return entry
     })
   }
@@ -133,11 +133,11 @@ export class FunctionLibraries {
       if (typeof library === 'string') {
         this.#log.warning('cannot load a function library of another node', { library: name, error: library })
       }
-      this.#link({ name, source, functions: typeof library === 'string' ? [] : library.functions })
+      this.#register({ name, source, functions: typeof library === 'string' ? [] : library.functions })
     }
   }
 
-  #link(library: Library): void {
+  #register(library: Library): void {
     this.#uncompiled.delete(library.name)
     this.#compiled.set(library.name, library)
     for (const one of library.functions) {

@@ -19,7 +19,7 @@ export const ALL_IPV6 = 2
 /** The host at which the client of this session reaches the node. */
 export function hostOf({ host, listensOnAll }: Announced, session: Session): string {
   if (host !== '' && listensOnAll === 0) return host
-  const used = hostIn(session.link.localAddress)
+  const used = hostIn(session.connection.localAddress)
   return host === '' || isUsable(used, listensOnAll) ? used : host
 }
 

@@ -62,10 +62,10 @@ export class AnswerTimer {
   }
 
   #expect(nowUs: number): void {
-    const { isBlocked, slots } = this.#connection
+    const { isBlocked, pending } = this.#connection
     this.#isParked = isBlocked
     if (isBlocked) return
-    if (slots.openCount === 0) this.#note(nowUs)
-    else slots.notifyOnReply(this)
+    if (pending.openCount === 0) this.#note(nowUs)
+    else pending.notifyOnReply(this)
   }
 }

@@ -57,7 +57,7 @@ export class Channels {
   subscribe(session: Session, kind: Kind, name: string): void {
     if (session.subscriptions === null) {
       session.subscriptions = new Subscriptions()
-      session.link.listens(true)
+      session.connection.listens(true)
     }
     const subscriptions = session.subscriptions
     if (subscriptions[kind].has(name)) return
@@ -81,7 +81,7 @@ export class Channels {
     if (listeners.sessions.size === 0) this.#listeners[kind].delete(name)
     if (subscriptions.count !== 0) return
     session.subscriptions = null
-    session.link.listens(session.isMonitor)
+    session.connection.listens(session.isMonitor)
   }
 
   /** The session was closed or reset. */
@@ -147,8 +147,8 @@ export class Channels {
       return to.sessions.size
     }
     for (const session of to.sessions) {
-      if (session.link.isAnswering) {
-        session.link.sendShared(encoded(session.writer.protocol, words, message.subarray(start, end)))
+      if (session.connection.isAnswering) {
+        session.connection.sendShared(encoded(session.writer.protocol, words, message.subarray(start, end)))
         continue
       }
       const writer = session.writer
@@ -157,7 +157,7 @@ export class Channels {
       writer.bulkBuffer(to.name)
       if (channel !== null) writer.bulkBuffer(channel)
       writer.bulk(message, start, end)
-      session.link.markDirty()
+      session.connection.markDirty()
     }
     return to.sessions.size
   }
@@ -171,7 +171,7 @@ export class Channels {
     const outputs: Partial<Record<2 | 3, Buffer>> = {}
     for (const session of sessions) {
       const { protocol } = session.writer
-      session.link.sendShared((outputs[protocol] ??= encoded(protocol, words, message)))
+      session.connection.sendShared((outputs[protocol] ??= encoded(protocol, words, message)))
       this.slow.onWritten(session)
     }
   }

@@ -13,7 +13,7 @@ import type { MeshInterface, MeshNode } from './mesh-interface.ts'
 import type { MovingEndpoint, Session } from './session.ts'
 
 /** How long this node waits for clients to move; the notice tells the clients the same time. */
-const PATIENCE_SECONDS = 3
+const WAIT_SECONDS_MAX = 3
 /** Some libraries check idle connections only at their next use: do not wait for a client that has been silent for this long. */
 const IDLE_MS = 1000
 /** node-redis takes the text before the first colon as the host, so IPv6 addresses do not work. */
@@ -61,7 +61,7 @@ export class ClientHandoff {
   waitingCount(): number {
     const nowMs = this.#ports.wallMs()
     // Absolute value, as the wall clock may have been set back.
-    if (Math.abs(nowMs - this.#beganMs) >= PATIENCE_SECONDS * 1000) return 0
+    if (Math.abs(nowMs - this.#beganMs) >= WAIT_SECONDS_MAX * 1000) return 0
     let count = 0
     for (const [session, sinceMs] of this.#notified) {
       if (this.#clients.get(session.id) !== session) this.#notified.delete(session)
@@ -79,10 +79,10 @@ export class ClientHandoff {
     writer.push(4)
     writer.bulkText('MOVING')
     writer.integer(++this.#sequence)
-    writer.integer(PATIENCE_SECONDS)
+    writer.integer(WAIT_SECONDS_MAX)
     if (endpoint === undefined) writer.nil()
     else writer.bulkText(endpoint)
-    session.link.markDirty()
+    session.connection.markDirty()
     this.#notified.set(session, this.#ports.wallMs())
   }
 
@@ -110,7 +110,7 @@ function endpointOf(node: MeshNode, session: Session, wanted: MovingEndpoint): s
   const readable = [wanted === 'name' ? node.hostname : host, host, node.hostname]
   const endpoint = readable.find((one) => one !== '' && !HAS_COLON.test(one))
   if (endpoint === undefined) return undefined
-  const isOutOfReach = isLoopbackHost(endpoint) && !isLoopbackHost(hostIn(session.link.localAddress))
+  const isOutOfReach = isLoopbackHost(endpoint) && !isLoopbackHost(hostIn(session.connection.localAddress))
   return isOutOfReach ? undefined : `${endpoint}:${node.port}`
 }
 

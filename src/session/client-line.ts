@@ -23,11 +23,11 @@ export function typeOfSession(session: Session): ClientType {
 const SESSION_BYTES = 2048
 
 export function clientLine(session: Session, nowMs: number): string {
-  const { link, writer, subscriptions, transaction } = session
-  const queryBytes = link.pendingBytes
-  const queryFreeBytes = Math.max(0, link.bufferBytes - queryBytes)
+  const { connection, writer, subscriptions, transaction } = session
+  const queryBytes = connection.pendingBytes
+  const queryFreeBytes = Math.max(0, connection.bufferBytes - queryBytes)
   const transactionBytes = transaction === null ? 0 : transaction.queuedBytes
-  const waitingBytes = Math.max(0, link.queuedBytes - writer.length)
+  const waitingBytes = Math.max(0, connection.queuedBytes - writer.length)
   const totalBytes =
     SESSION_BYTES +
     queryBytes +
@@ -38,7 +38,7 @@ export function clientLine(session: Session, nowMs: number): string {
     (subscriptions === null ? 0 : subscriptions.nameBytes) +
     (session.watches === null ? 0 : session.watches.bytes)
   return [
-    `id=${session.id} addr=${link.remoteAddress} laddr=${link.localAddress} fd=${link.descriptor}`,
+    `id=${session.id} addr=${connection.remoteAddress} laddr=${connection.localAddress} fd=${connection.descriptor}`,
     `name=${session.name} age=${secondsSince(session.createdMs, nowMs)}`,
     `idle=${secondsSince(session.lastActiveMs, nowMs)} flags=${flagsOf(session)} db=${session.database}`,
     `sub=${subscriptions === null ? 0 : subscriptions.channel.size}`,

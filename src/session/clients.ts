@@ -82,7 +82,7 @@ export class Clients {
       outputBytes: 0,
     }
     for (const session of this.#byId.values()) {
-      const { bufferBytes, queuedBytes } = session.link
+      const { bufferBytes, queuedBytes } = session.connection
       if (session.isBlocked) figures.blocked++
       if (session.subscriptions !== null) figures.subscribed++
       figures.inputBytes += bufferBytes
@@ -97,7 +97,7 @@ export class Clients {
   hold(session: Session, args: Args): void {
     this.#held.set(session, keepArgs(args))
     session.isBlocked = true
-    session.link.block()
+    session.connection.block()
   }
 
   /** The pause is over: runs the stored requests in order. Requests that are stored meanwhile wait for the next call. */
@@ -106,9 +106,9 @@ export class Clients {
     this.#held.clear()
     for (const [session, args] of held) {
       session.isBlocked = false
-      session.link.unblock()
+      session.connection.unblock()
       run(session, args)
-      session.link.markDirty()
+      session.connection.markDirty()
     }
   }
 }
@@ -116,8 +116,8 @@ export class Clients {
 function matches(session: Session, filter: ClientFilter): boolean {
   return (
     (filter.id === undefined || session.id === filter.id) &&
-    (filter.address === undefined || session.link.remoteAddress === filter.address) &&
-    (filter.localAddress === undefined || session.link.localAddress === filter.localAddress) &&
+    (filter.address === undefined || session.connection.remoteAddress === filter.address) &&
+    (filter.localAddress === undefined || session.connection.localAddress === filter.localAddress) &&
     (filter.type === undefined || typeOfSession(session) === filter.type) &&
     (filter.userName === undefined || session.userName === filter.userName)
   )

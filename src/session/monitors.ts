@@ -15,23 +15,23 @@ export class Monitors {
 
   add(session: Session): void {
     session.isMonitor = true
-    session.link.listens(true)
+    session.connection.listens(true)
     this.#sessions.add(session)
   }
 
   remove(session: Session): void {
     if (!this.#sessions.delete(session)) return
     session.isMonitor = false
-    session.link.listens(session.subscriptions !== null)
+    session.connection.listens(session.subscriptions !== null)
   }
 
   /** Shows a request that `session` has just run. `addressWord` replaces the address for requests of scripts. */
-  feed(session: Session, args: Args, nowMs: number, addressWord = session.link.remoteAddress): void {
+  feed(session: Session, args: Args, nowMs: number, addressWord = session.connection.remoteAddress): void {
     if (this.#sessions.size === 0) return
     const line = monitorLine(session.database, addressWord, args, nowMs)
     for (const monitor of this.#sessions) {
       monitor.writer.status(line)
-      monitor.link.markDirty()
+      monitor.connection.markDirty()
     }
   }
 }

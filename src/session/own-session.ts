@@ -3,17 +3,17 @@
  * effects and the idle state of the executor. The caller discards the output.
  */
 import { ReplyWriter, SlabPool } from '../../resp/index.ts'
-import { Session, type SessionLink } from './session.ts'
+import { Session, type SessionConnection } from './session.ts'
 
-const NOWHERE: SessionLink = {
+const NOWHERE: SessionConnection = {
   block() {},
   unblock() {},
   hold() {},
   release() {},
   markDirty() {},
-  openSlot: () => 0,
-  distanceFrom: (_slot, length) => length,
-  fillSlot() {},
+  reserveReply: () => 0,
+  distanceFrom: (_place, length) => length,
+  fillReply() {},
   fillSpan() {},
   fillPieces() {},
   sendShared() {},

@@ -1,6 +1,6 @@
 /**
  * Session [Data]: the state of one client's conversation. Command rows change it; dispatch reads
- * it. `writer` takes the replies, and `link` is the interface to the connection.
+ * it. `writer` takes the replies, and `connection` controls the client's socket.
  */
 import type { Args, ReplyWriter } from '../../resp/index.ts'
 import type { Traceparent } from '../tracing/traceparent.ts'
@@ -11,7 +11,7 @@ import type { Transaction } from './transaction.ts'
 import type { WatchList } from './watch-list.ts'
 
 /** What command rows can do with the connection of a session. */
-export interface SessionLink {
+export interface SessionConnection {
   /** Stops parsing this client's requests until `unblock` (blocking commands, CLIENT PAUSE). */
   block(): void
   unblock(): void
@@ -23,21 +23,21 @@ export interface SessionLink {
   /** Output was written outside this client's own request: flush it at the end of the turn. */
   markDirty(): void
   /** Reserves the place of a reply: one that is not known yet, or one written from `length` on. Later replies wait behind it. */
-  openSlot(length?: number): number
+  reserveReply(length?: number): number
   /** Distance between a reserved place and the reply that was written from `length` on. */
-  distanceFrom(slot: number, length: number): number
+  distanceFrom(place: number, length: number): number
   /** Fills a reserved place with its reply; empty if the place only held back later replies. */
-  fillSlot(slot: number, reply: Buffer): void
+  fillReply(place: number, reply: Buffer): void
   /** The same for a reply that is bytes[start, end). */
-  fillSpan(slot: number, bytes: Buffer, start: number, end: number): void
+  fillSpan(place: number, bytes: Buffer, start: number, end: number): void
   /** The same for a long reply in several pieces. */
-  fillPieces(slot: number, pieces: readonly Buffer[]): void
+  fillPieces(place: number, pieces: readonly Buffer[]): void
   /** A reply to this client's own request is half written. Send messages by `sendShared`, or they would split the reply. */
   readonly isAnswering: boolean
   /** Sends output that several clients share, after everything written so far. Long output is not copied. */
   sendShared(output: Buffer): void
   /** Replaces replies that wait behind a reserved place, given by their distances from it in ascending order. */
-  replaceReplies(slot: number, distances: readonly number[], replies: readonly Buffer[]): void
+  replaceReplies(place: number, distances: readonly number[], replies: readonly Buffer[]): void
   closeAfterFlush(): void
   destroy(reason: string): void
   /** The client receives messages it did not request: use the output limits for subscribers, and no idle timeout. */
@@ -70,7 +70,7 @@ export type ReplyMode = 'on' | 'off' | 'skip-next' | 'skip'
 export class Session {
   readonly id: number
   readonly writer: ReplyWriter
-  readonly link: SessionLink
+  readonly connection: SessionConnection
   readonly createdMs: number
   name = ''
   libName = ''
@@ -120,10 +120,10 @@ export class Session {
   traceparent: Traceparent | null = null
   tracer: SessionTracer | null = null
 
-  constructor(id: number, writer: ReplyWriter, link: SessionLink, nowMs: number) {
+  constructor(id: number, writer: ReplyWriter, connection: SessionConnection, nowMs: number) {
     this.id = id
     this.writer = writer
-    this.link = link
+    this.connection = connection
     this.createdMs = nowMs
     this.lastActiveMs = nowMs
   }

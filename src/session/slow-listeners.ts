@@ -6,14 +6,14 @@
  * subscriber, without waiting for the subscriber. So a fast publisher would fill the subscribers'
  * output up to the limit of class `pubsub`, and healthy clients would be disconnected.
  *
- * A publisher waits for a subscriber at most PATIENCE_MS from the moment the subscriber fell
+ * A publisher waits for a subscriber at most WAIT_MS_MAX from the moment the subscriber fell
  * behind. After that the output limit applies to the subscriber, as in Redis.
  */
 import type { Session } from './session.ts'
 
 /** The soft limit of `pubsub`, which allows this many unread bytes for a minute. */
 export const BEHIND_BYTES = 8 * 2 ** 20
-export const PATIENCE_MS = 1000
+export const WAIT_MS_MAX = 1000
 
 export class SlowListeners {
   /** When each subscriber fell behind; NaN until the next tick. */
@@ -23,14 +23,14 @@ export class SlowListeners {
 
   /** A long message was written to this session. */
   onWritten(session: Session): void {
-    if (session.link.queuedBytes < BEHIND_BYTES || this.#behind.has(session)) return
+    if (session.connection.queuedBytes < BEHIND_BYTES || this.#behind.has(session)) return
     this.#behind.set(session, Number.NaN)
     this.#areAwaited = true
   }
 
   /** The kernel has taken output of this session. */
   onDrain(session: Session): void {
-    if (this.#behind.size > 0 && session.link.queuedBytes < BEHIND_BYTES / 2) this.forget(session)
+    if (this.#behind.size > 0 && session.connection.queuedBytes < BEHIND_BYTES / 2) this.forget(session)
   }
 
   /** The session has closed or caught up. */
@@ -42,7 +42,7 @@ export class SlowListeners {
     if (this.#behind.size === 0) return
     for (const [session, sinceMs] of this.#behind) {
       if (Number.isNaN(sinceMs)) this.#behind.set(session, nowMs)
-      else if (nowMs - sinceMs >= PATIENCE_MS) this.#behind.set(session, Number.NEGATIVE_INFINITY)
+      else if (nowMs - sinceMs >= WAIT_MS_MAX) this.#behind.set(session, Number.NEGATIVE_INFINITY)
     }
     this.#judge()
   }
@@ -50,8 +50,8 @@ export class SlowListeners {
   /** Stops reading from a publisher until all slow subscribers have caught up or used up their time. */
   holdBack(publisher: Session): void {
     if (!this.#areAwaited) return
-    publisher.link.hold()
-    this.whenCaughtUp(() => publisher.link.release())
+    publisher.connection.hold()
+    this.whenCaughtUp(() => publisher.connection.release())
   }
 
   /** Calls `done`, now or later, when publishers need not wait for any subscriber. */

@@ -48,7 +48,7 @@ export class SlowLog {
       unixSeconds: Math.floor(nowMs / 1000),
       elapsedUs: Math.floor(elapsedUs),
       words: shortened(args),
-      address: session.link.remoteAddress,
+      address: session.connection.remoteAddress,
       clientName: session.name,
     })
     while (this.#entries.size > this.entriesMax) this.#entries.delete(this.#oldestId++)

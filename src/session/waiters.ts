@@ -112,7 +112,7 @@ export class Waiters<Row = unknown> {
     this.#enlist(waiter, false)
     if (deadlineMs < this.#nextDeadlineMs) this.#nextDeadlineMs = deadlineMs
     session.isBlocked = true
-    session.link.block()
+    session.connection.block()
   }
 
   isWaiting(session: Session): boolean {
@@ -249,8 +249,8 @@ export class Waiters<Row = unknown> {
 
   #release(waiter: Waiter<Row>): void {
     this.#remove(waiter)
-    waiter.session.link.unblock()
-    waiter.session.link.markDirty()
+    waiter.session.connection.unblock()
+    waiter.session.connection.markDirty()
   }
 
   #remove(waiter: Waiter<Row>): void {

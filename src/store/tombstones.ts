@@ -3,7 +3,7 @@
  * cannot come back. Only in a mesh; without tombstones the keyspace pays one test of a field.
  *
  * A tombstone is an entry without a value in an arena of its own (not counted for maxmemory: evicting makes tombstones),
- * found by slot and hash like a key, and linked from the oldest to the newest:
+ * found by slot and hash like a key, and listed from the oldest to the newest:
  *
  *    0 f64 version | 8 f64 removed ms | 16 u32 term | 20 u32 newer | 24 u32 older | 28 u32 meta | key bytes
  *
@@ -172,7 +172,7 @@ export class Tombstones {
     if (ref !== 0 && !this.#isNewer(ref, version, term, removedMs)) return
     if (ref !== 0) {
       this.sums[slot]! -= this.#addendOf(ref)
-      this.#unlink(ref)
+      this.#removeFromList(ref)
     } else {
       ref = this.entries.create(database, TYPE_TOMBSTONE, key, start, end, 0)
       this.#index.insert(slot, hash, ref)
@@ -181,7 +181,7 @@ export class Tombstones {
     }
     this.#write(ref, version, term, removedMs)
     this.sums[slot]! += this.#addendOf(ref)
-    this.#link(ref)
+    this.#addToList(ref)
     while (this.count > this.limits.countMax || (this.count > 0 && this.usedBytes() > this.limits.bytesMax)) {
       this.counters.dropped++
       this.notePurged(this.entries.versionOf(this.#oldest))
@@ -351,15 +351,15 @@ export class Tombstones {
     const key = this.entries.keyBuffer(ref)
     const slot = this.#groups.slotOf(key, start, end)
     this.sums[slot]! -= this.#addendOf(ref)
-    this.#unlink(ref)
+    this.#removeFromList(ref)
     this.#index.locate(slot, hashOf(this.#secret, key, start, end), ref)
     this.#index.removeFound()
     this.entries.free(ref)
     this.count--
   }
 
-  /** Links the tombstone as the newest. */
-  #link(ref: number): void {
+  /** Appends the tombstone as the newest. */
+  #addToList(ref: number): void {
     const newest = this.#newest
     this.#words(ref)[at(ref, NEWER_WORD)] = 0
     this.#words(ref)[at(ref, OLDER_WORD)] = newest
@@ -368,7 +368,7 @@ export class Tombstones {
     this.#newest = ref
   }
 
-  #unlink(ref: number): void {
+  #removeFromList(ref: number): void {
     const newer = this.#words(ref)[at(ref, NEWER_WORD)]!
     const older = this.#words(ref)[at(ref, OLDER_WORD)]!
     if (newer !== 0) this.#words(newer)[at(newer, OLDER_WORD)] = older

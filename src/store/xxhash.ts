@@ -1,5 +1,5 @@
 /**
- * Hash [Door]: xxHash for all values that two nodes must compute alike: ring points, fingerprints, Merkle nodes. The
+ * Hash [Adapter]: xxHash for all values that two nodes must compute alike: ring points, fingerprints, Merkle nodes. The
  * WebAssembly module is compiled once, while this file is loaded; it exports plain functions. Not keyed: it detects
  * accidental differences and authenticates nothing.
  */

@@ -17,7 +17,7 @@ export interface BusyNotice {
 }
 
 /** Which peers the thread notifies while this node is busy, and for how long. */
-export interface BusyOrders {
+export interface BusyPlan {
   readonly peers: readonly Address[]
   readonly birth: number
   /** Longest time to send notices. */

@@ -1,5 +1,5 @@
 /**
- * Busy thread [Door]: the thread that sends busy notices for a node while its event loop is blocked.
+ * Busy thread [Adapter]: the thread that sends busy notices for a node while its event loop is blocked.
  *
  * The event loop counts its turns in shared memory. When the count stands still, the thread sends busy notices to the known
  * peers, until the node counts as hung. A process that is stopped or gone sends none: its threads stop with it. The thread
@@ -8,7 +8,7 @@
 import type { createHmac } from 'node:crypto'
 import { Worker } from 'node:worker_threads'
 import { splitAddress } from '../../gossip/index.ts'
-import { type BusyOrders, encodeBusyNotice } from './busy-notice.ts'
+import { type BusyPlan, encodeBusyNotice } from './busy-notice.ts'
 
 export interface BusyThreadSettings {
   readonly id: string
@@ -21,8 +21,8 @@ export interface BusyThreadSettings {
   onError(error: unknown): void
 }
 
-/** `BusyOrders` in the form that is posted to the thread. */
-interface Orders extends Omit<BusyOrders, 'peers'> {
+/** `BusyPlan` in the form that is posted to the thread. */
+interface PostedPlan extends Omit<BusyPlan, 'peers'> {
   readonly peers: readonly ReturnType<typeof splitAddress>[]
 }
 
@@ -65,11 +65,11 @@ export class BusyThread {
   }
 
   /** Sets the peers to notify and the time limit. The thread starts as soon as there is a peer. */
-  configure(orders: BusyOrders): void {
-    const peers = orders.peers.filter((address) => this.#settings.sharesLoop?.(address) !== true)
+  configure(plan: BusyPlan): void {
+    const peers = plan.peers.filter((address) => this.#settings.sharesLoop?.(address) !== true)
     if (this.#isClosed || (this.#worker === undefined && peers.length === 0)) return
     this.#worker ??= this.#begin()
-    this.#worker.postMessage({ ...orders, peers: peers.map(splitAddress) } satisfies Orders)
+    this.#worker.postMessage({ ...plan, peers: peers.map(splitAddress) } satisfies PostedPlan)
   }
 
   async close(): Promise<void> {
@@ -98,7 +98,7 @@ function speak(load: NodeJS.Require, encode: typeof encodeBusyNotice): void {
   const quietMs = 250
   const { beats, id, key, lookMs } = workerData as BusyThreadSettings & { beats: Int32Array; lookMs: number }
   const sockets = new Map<string, import('node:dgram').Socket>()
-  let orders: Orders = { peers: [], birth: 0, limitMs: 0 }
+  let plan: PostedPlan = { peers: [], birth: 0, limitMs: 0 }
   let beat = 0
   let sinceMs = performance.now()
   let lookedMs = sinceMs
@@ -111,8 +111,8 @@ function speak(load: NodeJS.Require, encode: typeof encodeBusyNotice): void {
     return socket
   }
 
-  parentPort!.on('message', (message: Orders) => {
-    orders = message
+  parentPort!.on('message', (message: PostedPlan) => {
+    plan = message
   })
   /** `expectedMs`: how long the thread meant to sleep. */
   const look = (expectedMs: number): void => {
@@ -134,8 +134,8 @@ function speak(load: NodeJS.Require, encode: typeof encodeBusyNotice): void {
       Atomics.wait(beats, 3, restMs, restMs)
       look(restMs)
     }
-    if (!isHeldUp() || lookedMs - sinceMs > orders.limitMs || Atomics.load(beats, 2) === 1) return
-    const notice = encode({ id, birth: orders.birth, wallMs: Date.now() }, key, crypto.createHmac)
-    for (const { host, port } of orders.peers) socketFor(host).send(notice, port, host, () => {})
+    if (!isHeldUp() || lookedMs - sinceMs > plan.limitMs || Atomics.load(beats, 2) === 1) return
+    const notice = encode({ id, birth: plan.birth, wallMs: Date.now() }, key, crypto.createHmac)
+    for (const { host, port } of plan.peers) socketFor(host).send(notice, port, host, () => {})
   }, lookMs)
 }

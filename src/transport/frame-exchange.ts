@@ -137,7 +137,7 @@ export class Exchange {
 
   /** Registers the link for the flush of this turn, unless its output may wait for more frames. */
   announce(): void {
-    if (this.#isAnnounced || (this.context.isUnhurried && this.output.queuedBytes < slabBytes)) return
+    if (this.#isAnnounced || (this.context.isFlushDelayed && this.output.queuedBytes < slabBytes)) return
     this.#isAnnounced = true
     this.context.onOutput(this.#link)
   }
@@ -155,7 +155,7 @@ export class Exchange {
 
   /** `isBusy`: the peer has reported that it is busy, so missed deadlines do not count for the circuit breaker. */
   onTick(nowMs: number, isBusy: boolean): void {
-    this.pending.takeExpired(nowMs, this.context.patientMs(), (request) => {
+    this.pending.takeExpired(nowMs, this.context.pausableMs(), (request) => {
       if (!isBusy && this.breaker.onDeadline(nowMs)) this.context.counters.circuitsOpened++
       this.context.failRequest(request, 'deadline', 'no reply in time')
     })
@@ -242,7 +242,7 @@ export class Exchange {
     const correlation = this.context.correlations.next()
     if (this.pending.has(correlation)) throw new Error('a request is still open after four billion others')
     const sentAtMs = this.context.ports.monotonicMs()
-    const fromMs = verb.isPatient === true ? this.context.patientMs() : sentAtMs
+    const fromMs = verb.isPausable === true ? this.context.pausableMs() : sentAtMs
     const deadlineAtMs = fromMs + deadlineMs + bytes / slowestBytesPerMs
     this.pending.add({ correlation, verb, bytes, sentAtMs, deadlineAtMs, callback })
     return correlation

@@ -34,8 +34,8 @@ export interface LinkContextOptions {
   readonly linkLimits?: Partial<LinkLimits>
   /** Holds back frames and the ends of links while a long script runs. Default: there is never a pause. */
   readonly pause?: Pause
-  /** The clock for requests that clients wait for (client-clock.ts). Default: the monotonic clock. */
-  patientMs?(): number
+  /** The clock for requests that clients wait for (pausable-clock.ts). Default: the monotonic clock. */
+  pausableMs?(): number
   /** Has the peer reported that it is busy? Default: never. */
   isBusy?(id: string): boolean
   /** Do heartbeats of the peer arrive? Default: no. */
@@ -74,7 +74,7 @@ export class LinkContext {
    * While true, small output does not wake the owner. It leaves with the next urgent frame of its
    * link, or when the link is passed to `onOutput`.
    */
-  isUnhurried: boolean
+  isFlushDelayed: boolean
   /** When the next tick is due. */
   tickDueMs = Number.NEGATIVE_INFINITY
   /** The node is idle, so ticks are rare. */
@@ -99,7 +99,7 @@ export class LinkContext {
     this.correlations = new Correlations()
     this.arrival = new Arrival()
     this.reply = new Answer()
-    this.isUnhurried = false
+    this.isFlushDelayed = false
     this.#options = options
     this.#linksCount = 0
     this.#dirty = []
@@ -107,8 +107,8 @@ export class LinkContext {
     this.#isAwake = false
   }
 
-  patientMs(): number {
-    return this.#options.patientMs?.() ?? this.ports.monotonicMs()
+  pausableMs(): number {
+    return this.#options.pausableMs?.() ?? this.ports.monotonicMs()
   }
 
   isBusy(id: string): boolean {

@@ -11,7 +11,7 @@ import { slowestBytesPerMs } from './frame.ts'
 /** More than the kernel buffers between two nodes hold. */
 const longFrameBytes = 16 * 1024 * 1024
 
-export class Patience {
+export class LinkTimeout {
   /** When the last byte of the peer arrived. */
   heardAtMs: number
   #takenAtMs: number

@@ -25,7 +25,7 @@ import {
   type PeerIdentity,
   type Refusal,
 } from './link-ports.ts'
-import { Patience } from './link-timeout.ts'
+import { LinkTimeout } from './link-timeout.ts'
 import { nonceBytes, type VerbRow, verbs } from './verbs.ts'
 import type { Wire, WireEnd, WireEvents } from './wires.ts'
 
@@ -52,7 +52,7 @@ export class Link implements ReceivingLink, WireEvents {
   readonly #handshake: Handshake
   readonly #log: LinkLog
   #wire: Wire | undefined
-  readonly #patience: Patience
+  readonly #timeout: LinkTimeout
   #tickedAtMs: number
   #pingCorrelation: number
 
@@ -82,7 +82,7 @@ export class Link implements ReceivingLink, WireEvents {
     this.#log = new LinkLog(context, direction, remote)
     this.#wire = undefined
     this.deadline = new HandshakeDeadline(nowMs, context.limits, direction === 'from')
-    this.#patience = new Patience(nowMs)
+    this.#timeout = new LinkTimeout(nowMs)
     this.#tickedAtMs = nowMs
     this.#pingCorrelation = 0
   }
@@ -103,7 +103,7 @@ export class Link implements ReceivingLink, WireEvents {
 
   /** When the last byte of the peer arrived, by the monotonic clock. */
   get heardAtMs(): number {
-    return this.#patience.heardAtMs
+    return this.#timeout.heardAtMs
   }
 
   /** Whether new frames are accepted, if only into the queue. */
@@ -190,7 +190,7 @@ export class Link implements ReceivingLink, WireEvents {
   uncork(): void {
     if (!this.#isCorked) return
     this.#isCorked = false
-    this.#patience.heardAtMs = this.context.ports.monotonicMs()
+    this.#timeout.heardAtMs = this.context.ports.monotonicMs()
     if (this.state !== 'closed') this.#exchange.announce()
   }
 
@@ -217,7 +217,7 @@ export class Link implements ReceivingLink, WireEvents {
 
   /** The peer has shown in another way that it is alive. */
   onSignOfLife(nowMs: number): void {
-    this.#patience.heardAtMs = nowMs
+    this.#timeout.heardAtMs = nowMs
   }
 
   /** Writes the output queued in this turn; called by the link context. */
@@ -231,12 +231,12 @@ export class Link implements ReceivingLink, WireEvents {
     const gapMs = nowMs - Math.max(this.#tickedAtMs, this.context.tickDueMs)
     this.#tickedAtMs = nowMs
     if (gapMs > limits.tickGapMs) {
-      this.#patience.onPause(gapMs)
+      this.#timeout.onPause(gapMs)
       this.deadline.onPause(gapMs)
     }
     const { pendingBytes } = this.#reader
     // A long reply may take longer than its deadline to arrive: while its bytes come in, no request expires.
-    if (!this.#patience.isReceivingLong(nowMs, pendingBytes, limits.pingIdleMs)) {
+    if (!this.#timeout.isReceivingLong(nowMs, pendingBytes, limits.pingIdleMs)) {
       this.#exchange.onTick(nowMs, this.context.isBusy(this.peer.id))
     }
     if (this.farewell.isSaid && this.state === 'up') this.#exchange.announce()
@@ -256,7 +256,7 @@ export class Link implements ReceivingLink, WireEvents {
 
   onBytes(chunk: Buffer): void {
     if (this.state === 'closed') return
-    this.#patience.heardAtMs = this.context.ports.monotonicMs()
+    this.#timeout.heardAtMs = this.context.ports.monotonicMs()
     this.deadline.onBytes()
     this.context.counters.bytesIn += chunk.length
     try {
@@ -271,7 +271,7 @@ export class Link implements ReceivingLink, WireEvents {
   onDrain(): void {
     if (this.state === 'closed') return
     const takenBytes = this.#exchange.output.onDrain()
-    this.#patience.onTaken(takenBytes, this.context.ports.monotonicMs())
+    this.#timeout.onTaken(takenBytes, this.context.ports.monotonicMs())
     this.#write()
   }
 
@@ -364,12 +364,12 @@ export class Link implements ReceivingLink, WireEvents {
     const pingIdleMs = isIdle ? limits.pingIdleAtRestMs : limits.pingIdleMs
     const { pending } = this.#exchange
     if (isIdle && pending.count === 0 && this.#isHeardByBeats(nowMs))
-      this.#patience.limitSilence(nowMs, limits.pingIdleMs)
-    else if (pending.count > 0 && this.#patience.isTooQuiet(nowMs, limits.silenceMs, this.queuedBytes)) {
+      this.#timeout.limitSilence(nowMs, limits.pingIdleMs)
+    else if (pending.count > 0 && this.#timeout.isTooQuiet(nowMs, limits.silenceMs, this.queuedBytes)) {
       counters.silentLinks++
       this.close('silent')
-    } else if (this.#patience.quietMs(nowMs) >= pingIdleMs && !pending.has(this.#pingCorrelation)) {
-      this.#patience.limitSilence(nowMs, limits.pingIdleMs)
+    } else if (this.#timeout.quietMs(nowMs) >= pingIdleMs && !pending.has(this.#pingCorrelation)) {
+      this.#timeout.limitSilence(nowMs, limits.pingIdleMs)
       this.#pingCorrelation = this.#exchange.forceRequest(verbs.ping, [], Number.POSITIVE_INFINITY, ignore)
     }
   }
@@ -377,7 +377,7 @@ export class Link implements ReceivingLink, WireEvents {
   /** The peer is alive, and the connection has worked recently. */
   #isHeardByBeats(nowMs: number): boolean {
     const { limits } = this.context
-    return nowMs - this.#patience.heardAtMs < limits.pingBesideBeatsMs && this.context.isBeating(this.peer.id)
+    return nowMs - this.#timeout.heardAtMs < limits.pingBesideBeatsMs && this.context.isBeating(this.peer.id)
   }
 
   refuseBytes(why: string): void {

@@ -1,5 +1,5 @@
 /**
- * Own addresses [Door]: whether a remote address belongs to this machine. That is true for
+ * Own addresses [Adapter]: whether a remote address belongs to this machine. That is true for
  * loopback and for every address of the machine's own interfaces, which local programs use too:
  * the kernel accepts no packet from outside that claims to come from one of them.
  */

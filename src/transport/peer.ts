@@ -77,12 +77,12 @@ export class Peer implements LinkOwner<Link> {
 
   /** The link for a frame to send now, dialled if necessary; undefined: the peer is unreachable. */
   link(): Link | undefined {
-    const link = this.patientLink()
+    const link = this.linkForWaiting()
     return this.#isUp || this.#failuresCount === 0 ? link : undefined
   }
 
   /** The same for frames that may wait while an unreachable peer is dialled again. */
-  patientLink(): Link | undefined {
+  linkForWaiting(): Link | undefined {
     this.#isWanted = true
     if (this.current === undefined) this.#dialIfDue(this.#host.ports.monotonicMs())
     return this.current

@@ -12,7 +12,7 @@ export interface PendingRequest {
   readonly verb: VerbRow
   readonly bytes: number
   readonly sentAtMs: number
-  /** A point in time; Infinity: wait as long as the link lives. Measured by the client clock if the verb `isPatient`. */
+  /** A point in time; Infinity: wait as long as the link lives. Measured by the pausable clock if the verb `isPausable`. */
   readonly deadlineAtMs: number
   readonly callback: Callback
 }
@@ -71,12 +71,12 @@ export class PendingRequests {
   }
 
   /** Removes the requests whose deadline has passed. */
-  takeExpired(nowMs: number, patientMs: number, into: (request: PendingRequest) => void): void {
-    // The client clock (`patientMs`) is never ahead of the monotonic clock.
+  takeExpired(nowMs: number, pausableMs: number, into: (request: PendingRequest) => void): void {
+    // The pausable clock (`pausableMs`) is never ahead of the monotonic clock.
     if (nowMs < this.#earliestAtMs) return
     let earliestAtMs = Number.POSITIVE_INFINITY
     for (const request of this.#waiting.values()) {
-      if (request.deadlineAtMs <= (request.verb.isPatient === true ? patientMs : nowMs)) {
+      if (request.deadlineAtMs <= (request.verb.isPausable === true ? pausableMs : nowMs)) {
         this.take(request.correlation)
         into(request)
       } else if (request.deadlineAtMs < earliestAtMs) {

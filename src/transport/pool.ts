@@ -192,7 +192,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   /** The link to the node at this address, dialled if necessary. */
   meet(address: Address): Link | undefined {
     const peer = this.#byAddress.get(address) ?? this.#meetAt(address)
-    return this.#isLeaving ? undefined : peer?.patientLink()
+    return this.#isLeaving ? undefined : peer?.linkForWaiting()
   }
 
   /** The peer is alive, though it cannot reply right now. */

@@ -1,5 +1,5 @@
 /**
- * TCP wires [Door]: wires over TCP.
+ * TCP wires [Adapter]: wires over TCP.
  *
  * Two shortcuts avoid what node:net does per chunk, as for clients. All sockets read into one buffer instead of
  * fresh memory per read. Writes go to the socket's own `_write`: the kernel nearly always takes the bytes at

@@ -30,10 +30,10 @@ export interface VerbRow {
   readonly fields: readonly FieldCheck[]
   readonly bodyBytesMax: number
   /**
-   * Time in which a peer is busy does not count (client-clock.ts). For replies that clients wait for, and for replies with whole
+   * Time in which a peer is busy does not count (pausable-clock.ts). For replies that clients wait for, and for replies with whole
    * entries: a peer needs seconds to encode a long collection, and would need them again at each retry.
    */
-  readonly isPatient?: boolean
+  readonly isPausable?: boolean
   /** Sent periodically even when nothing happens: an idle node stays idle. */
   readonly isRoutine?: boolean
   /** Decides whether the frame waits for the end of a long script. Default: `data`, it waits. */
@@ -132,7 +132,7 @@ export const verbs = {
     number: 17,
     name: 'forward',
     kind: 'request',
-    isPatient: true,
+    isPausable: true,
     fields: [isFingerprint, isU32],
     bodyBytesMax: longBodyBytesMax,
     answer: values,
@@ -144,7 +144,7 @@ export const verbs = {
   fetch: {
     number: 56,
     name: 'fetch',
-    isPatient: true,
+    isPausable: true,
     fields: [isU32, isU32],
     bodyBytesMax: 0,
     answer: values,
@@ -153,7 +153,7 @@ export const verbs = {
   outcome: {
     number: 57,
     name: 'outcome',
-    isPatient: true,
+    isPausable: true,
     fields: [isCount],
     bodyBytesMax: 0,
     answer: values,
@@ -178,7 +178,7 @@ export const verbs = {
   read: {
     number: 20,
     name: 'read',
-    isPatient: true,
+    isPausable: true,
     fields: [isU32],
     bodyBytesMax,
     answer: { fields: [isU32], bodyBytesMax: longBodyBytesMax },
@@ -192,7 +192,7 @@ export const verbs = {
   stream: {
     number: 50,
     name: 'stream',
-    isPatient: true,
+    isPausable: true,
     fields: [isCount],
     bodyBytesMax,
     answer: { fields: [isU32, isCount, isFlag], bodyBytesMax: longBodyBytesMax },
@@ -279,13 +279,13 @@ export const verbs = {
   flush: {
     number: 32,
     name: 'flush',
-    isPatient: true,
+    isPausable: true,
     fields: [isU32, isCount],
     bodyBytesMax: 0,
     answer: { fields: [isCount], bodyBytesMax: 0 },
   },
   /** The physical database of each logical one, a byte each: version of this order. */
-  order: { number: 33, name: 'order', isPatient: true, fields: [isCount], bodyBytesMax: 16, answer: empty },
+  order: { number: 33, name: 'order', isPausable: true, fields: [isCount], bodyBytesMax: 16, answer: empty },
   /** The sender lacks memory for its replicas of the receiver's keys: bytes to evict. Reply: how many were evicted. */
   evict: {
     number: 54,
@@ -297,7 +297,7 @@ export const verbs = {
   /** Whether the sender has no memory left and nothing to evict: then the receiver refuses writes that need memory there. */
   full: { number: 55, name: 'full', fields: [isFlag], bodyBytesMax: 0, answer: empty },
   /** The reply comes when every earlier write on the receiver has been confirmed, or can no longer be. */
-  drain: { number: 34, name: 'drain', isPatient: true, fields: [], bodyBytesMax: 0, answer: empty },
+  drain: { number: 34, name: 'drain', isPausable: true, fields: [], bodyBytesMax: 0, answer: empty },
   /**
    * The same as `publish` for shard channels. The reply says how many subscribers each message has reached. A
    * frame without messages is answered when the subscribers of the receiver have received all messages before it.
@@ -305,7 +305,7 @@ export const verbs = {
   shardPublish: {
     number: 40,
     name: 'shard-publish',
-    isPatient: true,
+    isPausable: true,
     fields: [isU32],
     bodyBytesMax: longBodyBytesMax,
     answer: bytesOnly,
@@ -317,7 +317,7 @@ export const verbs = {
   wait: {
     number: 44,
     name: 'wait',
-    isPatient: true,
+    isPausable: true,
     fields: [isCount, isU32, isU32],
     bodyBytesMax: longBodyBytesMax,
     answer: { fields: [isFlag], bodyBytesMax: 0 },
@@ -326,7 +326,7 @@ export const verbs = {
   unwait: {
     number: 45,
     name: 'unwait',
-    isPatient: true,
+    isPausable: true,
     fields: [isCount, isCount],
     bodyBytesMax: 0,
     answer: empty,
@@ -338,7 +338,7 @@ export const verbs = {
   woken: {
     number: 46,
     name: 'woken',
-    isPatient: true,
+    isPausable: true,
     fields: [isCount, isFlag],
     bodyBytesMax: longBodyBytesMax,
     answer: empty,
@@ -349,7 +349,7 @@ export const verbs = {
     name: 'manage',
     kind: 'control',
     isRoutine: true,
-    isPatient: true,
+    isPausable: true,
     fields: [isName(32)],
     bodyBytesMax: 2 ** 18,
     answer: { fields: [], bodyBytesMax: 2 ** 18 },

@@ -1,5 +1,5 @@
 /**
- * Against [Door]: npm run bench -- --against FOLDER [--only set,mesh,start,memory] [--rounds 9] [--json file]: this checkout
+ * Against [Adapter]: npm run bench -- --against FOLDER [--only set,mesh,start,memory] [--rounds 9] [--json file]: this checkout
  * beside another compiled one, to see whether a change has made the program slower. --only takes beginnings of row names.
  *
  * Both checkouts run the same load in short rounds, each first in turn. Processor time decides, not requests per second: other

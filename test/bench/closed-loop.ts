@@ -1,5 +1,5 @@
 /**
- * Closed loop [Door]: the bench's own client, for loads that redis-benchmark cannot send. Each lane is one connection with one
+ * Closed loop [Adapter]: the bench's own client, for loads that redis-benchmark cannot send. Each lane is one connection with one
  * batch of requests in flight. A lane sends its next batch when all replies have arrived.
  *
  * Requests are encoded in advance and reply bytes are counted, not parsed, so the client uses little CPU, and the same for every

@@ -1,5 +1,5 @@
 /**
- * Contest [Door]: runs the same load on several contestants for some rounds, and returns the medians.
+ * Contest [Adapter]: runs the same load on several contestants for some rounds, and returns the medians.
  *
  * All servers are running, but only one contestant is under load at a time, and the order changes every round. CPU time is read
  * before and after each run, when replication has finished.

@@ -1,5 +1,5 @@
 /**
- * Embedded [Door]: npm run bench -- --only embedded: how long nodes take to start in the process of a user who has installed the
+ * Embedded [Adapter]: npm run bench -- --only embedded: how long nodes take to start in the process of a user who has installed the
  * package. These figures are wall times against fixed limits, so they need a quiet machine.
  */
 import { consumerProject, VITEST } from '../embedding/consumer-project.ts'

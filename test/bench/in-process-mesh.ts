@@ -1,5 +1,5 @@
 /**
- * In-process mesh [Door]: in-process-mesh PORT PORT ...: runs several nodes in one process, each with its own client port. The
+ * In-process mesh [Adapter]: in-process-mesh PORT PORT ...: runs several nodes in one process, each with its own client port. The
  * difference to a mesh of separate processes shows the cost of the transport.
  *
  * The nodes are built as in production, but their datagrams and links go through memory, not through sockets. The process runs

@@ -1,5 +1,5 @@
 /**
- * Load [Door]: runs redis-benchmark as a child process, and fills a server with keys.
+ * Load [Adapter]: runs redis-benchmark as a child process, and fills a server with keys.
  */
 import { spawn } from 'node:child_process'
 import net from 'node:net'

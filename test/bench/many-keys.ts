@@ -1,5 +1,5 @@
 /**
- * Many keys [Door]: node --import tsx test/bench/many-keys.ts [--keys 24000000] [--sample 1000000] [--only load,evict]: measures
+ * Many keys [Adapter]: node --import tsx test/bench/many-keys.ts [--keys 24000000] [--sample 1000000] [--only load,evict]: measures
  * the compiled server with very many small keys, and checks that maxmemory is respected. Not part of CI. Build first.
  *
  * A key is k and seven or more digits. Its value is eight digits computed from the key, so every sampled read is checked. Keys

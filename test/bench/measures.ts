@@ -1,6 +1,6 @@
 /**
- * Measures [Door]: measurements other than throughput: memory per key, the longest stall while keys are loaded, start-up time and
- * idle memory. Every measurement starts and stops its own server.
+ * Measures [Adapter]: measurements other than throughput: memory per key, the longest stall while keys are loaded, start-up time
+ * and idle memory. Every measurement starts and stops its own server.
  */
 import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'

@@ -1,5 +1,5 @@
 /**
- * Mesh bench [Door]: npm run bench -- --mesh [--quick] [--only set,wait,get,latency] [--rounds 3] [--json file]: compares three
+ * Mesh bench [Adapter]: npm run bench -- --mesh [--quick] [--only set,wait,get,latency] [--rounds 3] [--json file]: compares three
  * of our nodes (three copies, quorum writes) with redis-server and two replicas, in one run.
  *
  * Each comparison uses the same client program and the same number of connections and keys on both sides. With two cores and four

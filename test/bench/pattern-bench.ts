@@ -1,5 +1,5 @@
 /**
- * Pattern bench [Door]: npm run bench -- --patterns [--rounds 3] [--seconds 2] [--only name,name] [--side ours] [--early]: runs
+ * Pattern bench [Adapter]: npm run bench -- --patterns [--rounds 3] [--seconds 2] [--only name,name] [--side ours] [--early]: runs
  * application patterns on hot keys, on our three nodes and on redis-server with two replicas.
  *
  * A round runs every pattern once on each side, so machine noise affects both sides alike. The medians of the rounds are

@@ -1,5 +1,5 @@
 /**
- * Pattern load [Door]: runs patterns for some seconds in a hundred loops over a few ioredis connections, and returns throughput,
+ * Pattern load [Adapter]: runs patterns for some seconds in a hundred loops over a few ioredis connections, and returns throughput,
  * p99 latency and errors.
  *
  * A failure does not end the run. Errors are counted by their text, and a timeout counts as an error. Both sides get the same

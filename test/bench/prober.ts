@@ -1,5 +1,5 @@
 /**
- * Prober [Door]: prober PORT: a separate process that sends a PING every millisecond and measures the latencies.
+ * Prober [Adapter]: prober PORT: a separate process that sends a PING every millisecond and measures the latencies.
  *
  * The prober does not wait for replies, so a stalled server does not lower the rate. The prober also reports the longest delay of
  * its own timer, which shows the noise of the machine. When standard input ends, the prober prints one line of JSON and exits.

@@ -1,5 +1,5 @@
 /**
- * Report [Door]: prints the results of two sides as a Markdown table, row by row, and can write the rows to a JSON file.
+ * Report [Adapter]: prints the results of two sides as a Markdown table, row by row, and can write the rows to a JSON file.
  *
  * Each row shows the ratio of the two sides. A row with a target also shows whether the ratio meets the target.
  */

@@ -1,6 +1,6 @@
 /**
- * REST [Door]: the rows of `npm run bench -- --only rest`: the processor time of commands over REST and over RESP, on one node and
- * on a mesh of three. The requests have the headers that @upstash/redis sends from Node.js.
+ * REST [Adapter]: the rows of `npm run bench -- --only rest`: the processor time of commands over REST and over RESP, on one node
+ * and on a mesh of three. The requests have the headers that @upstash/redis sends from Node.js.
  */
 import { once } from 'node:events'
 import net from 'node:net'

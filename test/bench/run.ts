@@ -1,5 +1,5 @@
 /**
- * Bench [Door]: npm run bench [-- --quick] [--only set,get,memory] [--json file]: compares one node with redis-server on this
+ * Bench [Adapter]: npm run bench [-- --quick] [--only set,get,memory] [--json file]: compares one node with redis-server on this
  * machine, and prints Markdown. --mesh measures three nodes (mesh.ts), --patterns measures application patterns
  * (pattern-bench.ts), and --against compares this checkout with another one (against.ts). --only also takes the names in SUITES.
  *

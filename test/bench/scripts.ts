@@ -1,5 +1,5 @@
 /**
- * Scripts bench [Door]: npm run bench -- --only scripts: compares Lua scripts with redis-server, each row against its target.
+ * Scripts bench [Adapter]: npm run bench -- --only scripts: compares Lua scripts with redis-server, each row against its target.
  *
  * The time of a call is the server's own figure (INFO commandstats), so the client and the network do not count. The requests of
  * BullMQ are recorded from the real library.

@@ -1,5 +1,5 @@
 /**
- * SDK bench [Door]: npm run bench -- --only sdk: the latency of direct against proxied requests at QUORUM, and the throughput
+ * SDK bench [Adapter]: npm run bench -- --only sdk: the latency of direct against proxied requests at QUORUM, and the throughput
  * of the SDK against ioredis.
  *
  * "Proxied" is the same SDK with `direct: false` and one seed, and the same keys. What that costs depends on the seed: if it is

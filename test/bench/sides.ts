@@ -1,5 +1,5 @@
 /**
- * Sides [Door]: starts the systems that the bench compares: one node, a mesh of three nodes, redis-server with two replicas, and
+ * Sides [Adapter]: starts the systems that the bench compares: one node, a mesh of three nodes, redis-server with two replicas, and
  * three nodes in one process.
  *
  * A side gives its client ports, the CPU time of all its processes, and a way to wait until replication has finished, so that the

@@ -1,5 +1,5 @@
 /**
- * Streams [Door]: the rows of `npm run bench -- --only streams`: XADD and XREAD at pipeline 16, and the memory of an entry.
+ * Streams [Adapter]: the rows of `npm run bench -- --only streams`: XADD and XREAD at pipeline 16, and the memory of an entry.
  */
 import { redisBenchmark } from './load.ts'
 import type { Starter } from './measures.ts'

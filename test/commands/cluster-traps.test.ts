@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { reachableHost } from '../../src/mesh/doors.ts'
+import { reachableHost } from '../../src/mesh/adapters.ts'
 import { placementOf } from '../../src/placement/ring.ts'
 import { SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
 import { SlotRanges } from '../../src/routing/slot-ranges.ts'

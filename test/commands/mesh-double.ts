@@ -53,8 +53,8 @@ export class Stage {
     const { config, errors } = loadConfig({ argv, environment: {}, readFile: () => '' })
     assert.deepEqual(errors, [])
     this.node = new Node(config, new Log({ sink: () => {}, nowMs: () => 0 }), quietPorts(), idOf('e'))
-    const link = { ...ownSession().link, localAddress: '[fe80::1]:6379' }
-    this.session = new Session(7, new ReplyWriter(new SlabPool(0)), link, 0)
+    const connection = { ...ownSession().connection, localAddress: '[fe80::1]:6379' }
+    this.session = new Session(7, new ReplyWriter(new SlabPool(0)), connection, 0)
     this.session.isAuthenticated = true
     if (mesh !== undefined) this.node.state.mesh = mesh
   }

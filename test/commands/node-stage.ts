@@ -27,7 +27,7 @@ export class NodeStage {
     for (const [name, value] of Object.entries(settings)) assert.equal(config.set(name, value), undefined)
     const log = new Log({ sink: () => {}, nowMs: () => this.wallMs })
     this.node = new Node(config, log, this.#ports(), 'a'.repeat(40))
-    this.session = new Session(7, new ReplyWriter(new SlabPool(0)), ownSession().link, this.wallMs)
+    this.session = new Session(7, new ReplyWriter(new SlabPool(0)), ownSession().connection, this.wallMs)
     this.session.isAuthenticated = true
   }
 

@@ -6,14 +6,14 @@ import test from 'node:test'
 import fc from 'fast-check'
 import { STATUSES, statusRank } from '../../gossip/agreement/lifecycle.ts'
 import {
-  expireTombstones,
-  limitTombstones,
+  expireRemovals,
+  limitRemovals,
   merge,
   mergeContent,
   mergeMember,
-  TOMBSTONE_KEPT_MS,
+  REMOVAL_KEPT_MS,
 } from '../../gossip/agreement/merge.ts'
-import type { MeshState, StateMember, Tombstone } from '../../gossip/agreement/mesh-state.ts'
+import type { MeshState, Removal, StateMember } from '../../gossip/agreement/mesh-state.ts'
 import { makeRow, type Records, rowVersion, subjectStatus } from '../../gossip/agreement/reachability.ts'
 import { changeMembers, MembersPool, membersByAddress, sortedIds } from '../../gossip/agreement/roster.ts'
 import { SeenSet } from '../../gossip/agreement/seen-set.ts'
@@ -42,7 +42,7 @@ const anyMember = fc.record({
 const anyState: fc.Arbitrary<MeshState> = fc
   .record({
     members: fc.array(fc.option(anyMember), { minLength: 5, maxLength: 5 }),
-    stones: fc.array(fc.option(fc.tuple(fc.integer({ min: 1, max: 3 }), fc.integer({ min: 0, max: 9 }))), {
+    removed: fc.array(fc.option(fc.tuple(fc.integer({ min: 1, max: 3 }), fc.integer({ min: 0, max: 9 }))), {
       minLength: 5,
       maxLength: 5,
     }),
@@ -50,7 +50,7 @@ const anyState: fc.Arbitrary<MeshState> = fc
     clock: fc.array(fc.nat(3), { minLength: 5, maxLength: 5 }),
     seen: fc.subarray(IDS),
   })
-  .map(({ members, stones, rows, clock, seen }) => build(members, stones, rows, clock, seen))
+  .map(({ members, removed, rows, clock, seen }) => build(members, removed, rows, clock, seen))
 
 /** Only states that are possible at a node: no removed members, rows and entries of members only. */
 function build(
@@ -61,19 +61,19 @@ function build(
     port: number
     roles: readonly string[]
   } | null)[],
-  stones: readonly ([number, number] | null)[],
+  removed: readonly ([number, number] | null)[],
   rows: readonly [number, number, number, boolean][],
   clock: readonly number[],
   seen: readonly string[],
 ): MeshState {
-  const tombstones = new Map<string, Tombstone>()
+  const removals = new Map<string, Removal>()
   const members = new Map<string, StateMember>()
   const version = new Map<string, number>()
   IDS.forEach((id, at) => {
-    const stone = stones[at]
-    if (stone) tombstones.set(id, { birth: stone[0], removedWallMs: stone[1] })
+    const removal = removed[at]
+    if (removal) removals.set(id, { birth: removal[0], removedWallMs: removal[1] })
     const one = drawn[at]
-    if (!one || one.birth <= (stone?.[0] ?? 0)) return
+    if (!one || one.birth <= (removal?.[0] ?? 0)) return
     const { birth, rank, upNumber, port, roles } = one
     members.set(id, { id, birth, address: `h:${port}`, roles, status: STATUSES[rank]!, upNumber })
     if (clock[at]! > 0) version.set(lifeKey(id, birth), clock[at]!)
@@ -91,7 +91,7 @@ function build(
   const reachability = [...statuses.keys()]
     .sort()
     .flatMap((id) => [...makeRow(id, versions.get(id)!, statuses.get(id)!)])
-  return { members, tombstones, reachability, version, seen: SeenSet.of(members, seen) }
+  return { members, removals, reachability, version, seen: SeenSet.of(members, seen) }
 }
 
 /** The whole content of a state, independent of the order in which it was built. */
@@ -103,7 +103,7 @@ function content(state: MeshState): object {
   const sorted = <V>(map: ReadonlyMap<string, V>) => [...map].sort((a, b) => (a[0] < b[0] ? -1 : 1))
   return {
     members: sorted(state.members),
-    tombstones: sorted(state.tombstones),
+    removals: sorted(state.removals),
     reachability: state.reachability,
     version: sorted(state.version),
   }
@@ -168,7 +168,7 @@ test('only the parts reported by a merge differ', () => {
       const { state, touched } = mergeContent(a, b)
       for (const id of IDS) {
         if (!touched.members.includes(id)) assert.equal(state.members.get(id), a.members.get(id))
-        if (!touched.tombstones.includes(id)) assert.equal(state.tombstones.get(id), a.tombstones.get(id))
+        if (!touched.removals.includes(id)) assert.equal(state.removals.get(id), a.removals.get(id))
         if (touched.observers.includes(id)) continue
         const rowIn = (records: Records) => records.filter((one) => one.observerId === id)
         assert.deepEqual(rowIn(state.reachability), rowIn(a.reachability))
@@ -178,11 +178,11 @@ test('only the parts reported by a merge differ', () => {
   )
 })
 
-test('no member of a merged state has a tombstone in it, and no record refers to unknown members', () => {
+test('no member of a merged state has a removal record in it, and no record refers to unknown members', () => {
   fc.assert(
     fc.property(anyState, anyState, (a, b) => {
-      const { members, tombstones, reachability, version } = merge(a, b)
-      for (const one of members.values()) assert.ok((tombstones.get(one.id)?.birth ?? 0) < one.birth)
+      const { members, removals, reachability, version } = merge(a, b)
+      for (const one of members.values()) assert.ok((removals.get(one.id)?.birth ?? 0) < one.birth)
       for (const one of reachability) assert.ok(members.has(one.observerId) && members.has(one.subjectId))
       for (const key of version.keys())
         assert.equal(members.get(lifeOfKey(key).id)?.birth, lifeOfKey(key).birth)
@@ -238,12 +238,12 @@ test('only members that saw exactly the merged state stay in the seen set', () =
   assert.deepEqual([...merge(a, apart).seen], [])
 })
 
-test('tombstones expire, and above their limit the oldest are removed first', () => {
-  const stones = new Map(Array.from({ length: 5 }, (_, at) => [`a${at}`, { birth: 1, removedWallMs: at }]))
-  assert.deepEqual([...limitTombstones(stones, 2).keys()].sort(), ['a3', 'a4'])
-  assert.equal(limitTombstones(stones, 5), stones)
-  assert.deepEqual([...expireTombstones(stones, TOMBSTONE_KEPT_MS + 3).keys()], ['a3', 'a4'])
-  assert.equal(expireTombstones(stones, TOMBSTONE_KEPT_MS), stones)
+test('removal records expire, and above their limit the oldest are removed first', () => {
+  const removed = new Map(Array.from({ length: 5 }, (_, at) => [`a${at}`, { birth: 1, removedWallMs: at }]))
+  assert.deepEqual([...limitRemovals(removed, 2).keys()].sort(), ['a3', 'a4'])
+  assert.equal(limitRemovals(removed, 5), removed)
+  assert.deepEqual([...expireRemovals(removed, REMOVAL_KEPT_MS + 3).keys()], ['a3', 'a4'])
+  assert.equal(expireRemovals(removed, REMOVAL_KEPT_MS), removed)
 })
 
 // Clocks

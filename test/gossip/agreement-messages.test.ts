@@ -47,7 +47,7 @@ function fullState(): MeshState {
     silent: ['a1>b1', 'a1>c1!', 'b1>c1'],
     seen: ['a1', 'c1'],
     clock: { a1: 3, c1: 1 },
-    tombstones: { d1: { birth: 4, removedWallMs: 1_700_000_000_001 } },
+    removals: { d1: { birth: 4, removedWallMs: 1_700_000_000_001 } },
   })
 }
 
@@ -59,7 +59,7 @@ test('a state is decoded as it was encoded', () => {
   const [message] = codec.decode(Uint8Array.from(codec.encode([envelopeOf(state)])))!
   const { state: read, seenBits, digest } = decodeEnvelope(message as unknown as EnvelopeMessage)!
   assert.deepEqual(read.members, state.members)
-  assert.deepEqual(read.tombstones, state.tombstones)
+  assert.deepEqual(read.removals, state.removals)
   assert.deepEqual(read.reachability, state.reachability)
   assert.deepEqual(read.version, state.version)
   assert.deepEqual([...SeenSet.ofBits(read.members, seenBits)!], ['a1', 'c1'])
@@ -100,7 +100,7 @@ test('any malformed part invalidates the whole envelope', () => {
     copy[field] = change(copy[field] as unknown[])
     return copy as unknown as EnvelopeMessage
   }
-  const [MEMBERS, TOMBSTONES, ROWS] = [4, 5, 6]
+  const [MEMBERS, REMOVALS, ROWS] = [4, 5, 6]
   const oddMembers: unknown[] = [
     7,
     ['z1', 1, addressOf('z1'), [], 2],
@@ -117,7 +117,7 @@ test('any malformed part invalidates the whole envelope', () => {
     assert.equal(decodeEnvelope(spoilt(MEMBERS, (list) => [...list, odd])), undefined, JSON.stringify(odd))
   }
   for (const odd of [null, ['d1', 5, 1], ['e1', 1.5, 1], ['e1', 1, -1], ['e1', 1]]) {
-    assert.equal(decodeEnvelope(spoilt(TOMBSTONES, (list) => [...list, odd])), undefined, JSON.stringify(odd))
+    assert.equal(decodeEnvelope(spoilt(REMOVALS, (list) => [...list, odd])), undefined, JSON.stringify(odd))
   }
   const oddRows: unknown[] = [
     ['z1', 1, []],
@@ -178,18 +178,18 @@ test('a peer without any state gets the full state', () => {
   assert.equal(history.lackBehind(new Map()), undefined)
 })
 
-test('the seen set belongs to its version, and changes of tombstones alone create no version', () => {
+test('the seen set belongs to its version, and changes of removal records alone create no version', () => {
   const history = new History(undefined)
   grow(history, 'a1')
   history.seen = history.seen.with('a1')
-  const tombstones = new Map([['z1', { birth: 1, removedWallMs: 1 }]])
+  const removals = new Map([['z1', { birth: 1, removedWallMs: 1 }]])
   const isNews = history.advance(
-    { ...history.state, tombstones },
-    { members: [], tombstones: ['z1'], observers: [] },
+    { ...history.state, removals },
+    { members: [], removals: ['z1'], observers: [] },
   )
   assert.equal(isNews, false)
   assert.deepEqual([...history.seen], ['a1'])
-  assert.equal(history.state.tombstones, tombstones)
+  assert.equal(history.state.removals, removals)
   grow(history, 'b1')
   assert.equal(history.seen.size, 0)
 })

@@ -1,12 +1,12 @@
 /*
- * The agreement of one node: orders, events and limits.
+ * The agreement of one node: commands, events and limits.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Agreement } from '../../gossip/agreement/agreement.ts'
 import type { AgreementConfig } from '../../gossip/agreement/config.ts'
 import type { AgreementEvent } from '../../gossip/agreement/events.ts'
-import { TOMBSTONE_KEPT_MS } from '../../gossip/agreement/merge.ts'
+import { REMOVAL_KEPT_MS } from '../../gossip/agreement/merge.ts'
 import type { MeshState } from '../../gossip/agreement/mesh-state.ts'
 import { STATUS } from '../../gossip/agreement/messages.ts'
 import type { SeenSet } from '../../gossip/agreement/seen-set.ts'
@@ -165,7 +165,7 @@ test('a downed member is notified once and has no more influence', () => {
   assert.equal(stage.reported().filter((one) => one === 'self_downed').length, 1)
   assert.equal(stage.agreement.leave(), false)
   stage.hear(
-    stateOf([up('a1', 1)], { clock: { a1: 4 }, tombstones: { b1: { birth: 1, removedWallMs: 1000 } } }),
+    stateOf([up('a1', 1)], { clock: { a1: 4 }, removals: { b1: { birth: 1, removedWallMs: 1000 } } }),
   )
   assert.equal(stage.reported().filter((one) => one === 'self_removed').length, 1)
 })
@@ -186,7 +186,7 @@ test('downing or removing a former process does not affect the new one', () => {
   const stage = new Stage('b1', {}, 9)
   stage.hear(stateOf([up('a1', 1), member('b1', 'down', { birth: 5 })], { clock: { a1: 2 } }))
   stage.hear(
-    stateOf([up('a1', 1)], { clock: { a1: 3 }, tombstones: { b1: { birth: 5, removedWallMs: 1000 } } }),
+    stateOf([up('a1', 1)], { clock: { a1: 3 }, removals: { b1: { birth: 5, removedWallMs: 1000 } } }),
   )
   assert.equal(
     stage.reported().some((one) => one.startsWith('self_')),
@@ -225,7 +225,7 @@ test('a restarted leader is removed and admitted again by the next leader', () =
   stage.agreement.onAlive(recordOf('a1', 2))
   stage.tick(6)
   assert.deepEqual(stage.agreement.state.members.get('a1'), up('a1', 3, { birth: 2 }))
-  assert.equal(stage.agreement.state.tombstones.get('a1')?.birth, 1)
+  assert.equal(stage.agreement.state.removals.get('a1')?.birth, 1)
 })
 
 test('if all members have restarted, the first living one continues the mesh', () => {
@@ -284,7 +284,7 @@ test('weakly up can be turned off', () => {
   assert.equal(stage.statusOf('c1'), 'joining')
 })
 
-test('orders about unknown members, and repeated orders, change nothing', () => {
+test('commands about unknown members, and repeated commands, change nothing', () => {
   const stage = new Stage()
   stage.hear(stateOf([up('a1', 1), up('b1', 2)], { clock: { a1: 2 } }))
   assert.equal(stage.agreement.leaveOf('x1'), false)
@@ -296,7 +296,7 @@ test('orders about unknown members, and repeated orders, change nothing', () => 
   assert.equal(stage.agreement.counters.changesMade, 2)
 })
 
-test('events are delivered one after the other, even if a listener gives another order', () => {
+test('events are delivered one after the other, even if a listener gives another command', () => {
   const stage = new Stage()
   stage.onEvent = (event) => {
     if (event.type === 'member_joined' && event.member.id === 'b1') stage.agreement.down(['b1'])
@@ -376,25 +376,25 @@ test('above the limit of candidates the newest are ignored', () => {
 test('a removed process that is still alive is counted and not admitted', () => {
   const stage = new Stage()
   stage.hear(
-    stateOf([up('a1', 1)], { clock: { a1: 2 }, tombstones: { b1: { birth: 5, removedWallMs: 1000 } } }),
+    stateOf([up('a1', 1)], { clock: { a1: 2 }, removals: { b1: { birth: 5, removedWallMs: 1000 } } }),
   )
   stage.agreement.onAlive(recordOf('b1', 5))
   stage.tick(3)
   assert.equal(stage.statusOf('b1'), undefined)
-  assert.equal(stage.agreement.counters.candidatesTombstoned, 1)
+  assert.equal(stage.agreement.counters.candidatesRemoved, 1)
 })
 
-test('tombstones expire after a day, and expired ones are not accepted again', () => {
+test('removal records expire after a day, and expired ones are not accepted again', () => {
   const stage = new Stage()
-  const tombstones = { b1: { birth: 5, removedWallMs: 1000 } }
-  stage.hear(stateOf([up('a1', 1)], { clock: { a1: 2 }, tombstones }))
-  assert.equal(stage.agreement.snapshot().tombstonesCount, 1)
-  stage.nowMs = TOMBSTONE_KEPT_MS
+  const removals = { b1: { birth: 5, removedWallMs: 1000 } }
+  stage.hear(stateOf([up('a1', 1)], { clock: { a1: 2 }, removals }))
+  assert.equal(stage.agreement.snapshot().removalsCount, 1)
+  stage.nowMs = REMOVAL_KEPT_MS
   stage.tick(60)
-  assert.equal(stage.agreement.snapshot().tombstonesCount, 0)
-  assert.equal(stage.agreement.counters.tombstonesExpired, 1)
-  stage.hear(stateOf([up('a1', 1)], { clock: { a1: 3 }, tombstones }))
-  assert.equal(stage.agreement.snapshot().tombstonesCount, 0)
+  assert.equal(stage.agreement.snapshot().removalsCount, 0)
+  assert.equal(stage.agreement.counters.removalsExpired, 1)
+  stage.hear(stateOf([up('a1', 1)], { clock: { a1: 3 }, removals }))
+  assert.equal(stage.agreement.snapshot().removalsCount, 0)
 })
 
 test('a node sees a separate leader for each data centre', () => {
@@ -420,7 +420,7 @@ test('the snapshot lists members by age with their state', () => {
     ['a1 up unreachable true', 'b1 up reachable true', 'c1 joining reachable false'],
   )
   assert.deepEqual([rest.selfId, rest.leader, rest.isConverged], ['b1', 'b1', false])
-  assert.deepEqual([rest.seenCount, rest.unreachableCount, rest.tombstonesCount], [2, 1, 0])
+  assert.deepEqual([rest.seenCount, rest.unreachableCount, rest.removalsCount], [2, 1, 0])
   assert.deepEqual(rest.version, { 'a1 1': 2 })
 })
 

@@ -210,7 +210,7 @@ test('a downed member is removed with its record, its observations, the reports 
   const state = stateOf(members, { silent: ['a1>b1', 'b1>c1'], clock: { a1: 2, b1: 4 } })
   const next = act(state, 'a1')!
   assert.deepEqual([...next.members.keys()], ['a1', 'c1'])
-  assert.deepEqual(next.tombstones.get('b1'), { birth: 9, removedWallMs: 5000 })
+  assert.deepEqual(next.removals.get('b1'), { birth: 9, removedWallMs: 5000 })
   assert.deepEqual(unreachableFrom(next.reachability, 'a1'), [])
   assert.deepEqual(rowOf(next.reachability, 'b1'), [])
   assert.deepEqual([...next.version.keys()], ['a1 1'])
@@ -242,7 +242,7 @@ test('equal up-numbers are resolved by a new number for the higher address', () 
   assert.deepEqual(statusesOf(act(state, 'a1')!), { a1: 'up 1', b1: 'up 3', c1: 'up 2', d1: 'up 4' })
 })
 
-test('a member that is removed in the same step gets no new number, which would restore it beside its tombstone', () => {
+test('a member that is removed in the same step gets no new number, which would restore it beside its removal record', () => {
   const state = stateOf([
     member('a1', 'up', { upNumber: 1 }),
     member('b1', 'down', { upNumber: 1 }),
@@ -250,13 +250,13 @@ test('a member that is removed in the same step gets no new number, which would 
   ])
   const next = act(state, 'a1')!
   assert.deepEqual(statusesOf(next), { a1: 'up 1', c1: 'up 2' })
-  assert.equal(next.tombstones.has('b1'), true)
+  assert.equal(next.removals.has('b1'), true)
 })
 
 test('the last member to leave removes itself', () => {
   const next = act(stateOf([member('a1', 'exiting', { upNumber: 1 })]), 'a1')!
   assert.equal(next.members.size, 0)
-  assert.equal(next.tombstones.get('a1')?.birth, 1)
+  assert.equal(next.removals.get('a1')?.birth, 1)
 })
 
 test('a leader changes only its own data centre', () => {
@@ -309,7 +309,7 @@ test('only the leader admits new nodes, as joining', () => {
 })
 
 test('a removed process is not admitted, a later one is', () => {
-  const state = stateOf([member('a1')], { tombstones: { c1: { birth: 5, removedWallMs: 1 } } })
+  const state = stateOf([member('a1')], { removals: { c1: { birth: 5, removedWallMs: 1 } } })
   assert.equal(admit(state, 'a1', [recordOf('c1', 5)], 10), undefined)
   assert.equal(admit(state, 'a1', [recordOf('c1', 4)], 10), undefined)
   assert.equal(admit(state, 'a1', [recordOf('c1', 6)], 10)?.state.members.get('c1')?.birth, 6)
@@ -353,7 +353,7 @@ test('the overall leader manages a data centre whose only member has restarted',
   assert.equal(next.members.get('a1')?.status, 'down')
   assert.equal(admit(state, 'c1', [recordOf('a1', 2, west)], 10), undefined)
   const buried = act(next, 'b1', { ...SETTINGS, dc: 'east' })!
-  assert.equal(buried.tombstones.get('a1')?.birth, 1)
+  assert.equal(buried.removals.get('a1')?.birth, 1)
   assert.equal(admit(buried, 'b1', [recordOf('a1', 2, west)], 10)!.state.members.get('a1')?.status, 'joining')
 })
 

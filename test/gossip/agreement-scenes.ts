@@ -9,8 +9,8 @@ import type {
   MemberStatus,
   MeshState,
   ReachabilityRecord,
+  Removal,
   StateMember,
-  Tombstone,
 } from '../../gossip/agreement/mesh-state.ts'
 import { observe } from '../../gossip/agreement/reachability.ts'
 import { SeenSet } from '../../gossip/agreement/seen-set.ts'
@@ -39,7 +39,7 @@ export interface Scene {
   readonly silent?: readonly string[]
   /** All members by default. */
   readonly seen?: readonly string[]
-  readonly tombstones?: Readonly<Record<string, Tombstone>>
+  readonly removals?: Readonly<Record<string, Removal>>
   readonly clock?: Readonly<Record<string, number>>
 }
 
@@ -57,7 +57,7 @@ export function stateOf(members: readonly StateMember[], scene: Scene = {}): Mes
   return {
     ...EMPTY_STATE,
     members: byId,
-    tombstones: new Map(Object.entries(scene.tombstones ?? {})),
+    removals: new Map(Object.entries(scene.removals ?? {})),
     reachability,
     version: clock,
     seen: SeenSet.of(byId, scene.seen ?? byId.keys()),

@@ -78,7 +78,7 @@ export function stateOf(view: PartitionView): MeshState {
   const members = view.members.map(({ isReachable: _, ...member }) => [member.id, member] as const)
   return {
     members: new Map(members),
-    tombstones: new Map(),
+    removals: new Map(),
     reachability: view.records,
     version: new Map(),
     seen: view.seen,

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import net from 'node:net'
 import test, { type TestContext } from 'node:test'
 import { framed } from '../../gossip/wire/frame-reader.ts'
-import { openTcp, type TcpDoor, type TcpOptions } from '../../gossip/wire/tcp.ts'
+import { openTcp, type TcpAdapter, type TcpOptions } from '../../gossip/wire/tcp.ts'
 import { encodeHello, HELLO_BYTES_MAX } from '../../gossip/wire/tcp-hello.ts'
 import type { TcpLimits } from '../../gossip/wire/tcp-limits.ts'
 
@@ -13,12 +13,12 @@ const LOOPBACK = '127.0.0.1'
 class Opened {
   readonly heard: { from: string; bytes: Uint8Array }[] = []
   readonly failed: string[] = []
-  readonly door: TcpDoor
+  readonly tcp: TcpAdapter
   #wake = () => {}
 
   static async open(t: TestContext, limits: Partial<TcpLimits> = {}, options: Partial<TcpOptions> = {}) {
     let opened: Opened | undefined
-    const door = await openTcp({
+    const tcp = await openTcp({
       host: LOOPBACK,
       port: 0,
       label: 'mesh',
@@ -29,17 +29,17 @@ class Opened {
       limits: { sweepMs: 10, ...limits },
       ...options,
     })
-    opened = new Opened(door)
-    t.after(() => door.close())
+    opened = new Opened(tcp)
+    t.after(() => tcp.close())
     return opened
   }
 
-  constructor(door: TcpDoor) {
-    this.door = door
+  constructor(tcp: TcpAdapter) {
+    this.tcp = tcp
   }
 
   get address(): string {
-    return `${LOOPBACK}:${this.door.port}`
+    return `${LOOPBACK}:${this.tcp.port}`
   }
 
   onStream(from: string, bytes: Uint8Array): void {
@@ -65,8 +65,8 @@ class Opened {
 const HELLO = framed(encodeHello('mesh', '127.0.0.1:9'))
 
 /** Resolves with the socket once it is connected; later errors of the socket are ignored. */
-async function dial(t: TestContext, { door }: Opened): Promise<net.Socket> {
-  const socket = net.connect(door.port, LOOPBACK)
+async function dial(t: TestContext, { tcp }: Opened): Promise<net.Socket> {
+  const socket = net.connect(tcp.port, LOOPBACK)
   socket.on('error', () => undefined)
   socket.resume()
   t.after(() => socket.destroy())
@@ -87,7 +87,7 @@ async function becomes(isTrue: () => boolean): Promise<void> {
 async function stillWorks(t: TestContext, server: Opened): Promise<void> {
   const client = await Opened.open(t)
   const count = server.heard.length
-  client.door.sendStream(server.address, Uint8Array.of(42))
+  client.tcp.sendStream(server.address, Uint8Array.of(42))
   await server.until(() => server.heard.length > count)
   assert.deepEqual(server.heard.at(-1), { from: client.address, bytes: Uint8Array.of(42) })
 }
@@ -97,7 +97,7 @@ test('messages arrive whole and in order, with the address where the sender list
   const messages = [1, 10, 100_000, 3_000_000, 5].map((length) => new Uint8Array(randomBytes(length)))
   for (const message of messages) {
     const lent = message.slice()
-    a.door.sendStream(b.address, lent)
+    a.tcp.sendStream(b.address, lent)
     lent.fill(0)
   }
   await b.until(() => b.heard.length === messages.length)
@@ -105,58 +105,58 @@ test('messages arrive whole and in order, with the address where the sender list
     b.heard,
     messages.map((bytes) => ({ from: a.address, bytes })),
   )
-  b.door.sendStream(b.heard[0]!.from, Uint8Array.of(1))
+  b.tcp.sendStream(b.heard[0]!.from, Uint8Array.of(1))
   await a.until(() => a.heard.length === 1)
   assert.equal(a.heard[0]!.from, b.address)
-  assert.equal(a.door.counters.dialled, 1)
-  assert.equal(b.door.counters.accepted, 1)
-  assert.equal(b.door.counters.framesReceived, messages.length)
+  assert.equal(a.tcp.counters.dialled, 1)
+  assert.equal(b.tcp.counters.accepted, 1)
+  assert.equal(b.tcp.counters.framesReceived, messages.length)
 })
 
 test('a port that is taken gives a clear error, and a later opening works', async (t) => {
   const first = await Opened.open(t)
-  const { port } = first.door
+  const { port } = first.tcp
   await assert.rejects(Opened.open(t, {}, { port }), {
     message: `cannot listen on TCP ${LOOPBACK}:${port} for gossip: EADDRINUSE`,
   })
-  await Promise.all([first.door.close(), first.door.close()])
+  await Promise.all([first.tcp.close(), first.tcp.close()])
   await stillWorks(t, await Opened.open(t, {}, { port }))
 })
 
 test('a peer that is not there is a failure, told in a later turn', async (t) => {
   const [a, gone] = [await Opened.open(t), await Opened.open(t)]
-  await gone.door.close()
-  a.door.sendStream(gone.address, Uint8Array.of(1))
-  a.door.sendStream(gone.address, Uint8Array.of(2))
+  await gone.tcp.close()
+  a.tcp.sendStream(gone.address, Uint8Array.of(1))
+  a.tcp.sendStream(gone.address, Uint8Array.of(2))
   assert.deepEqual(a.failed, [])
   await a.until(() => a.failed.length > 0)
   assert.deepEqual(a.failed, [gone.address])
-  assert.equal(a.door.counters.framesFailed, 2)
-  assert.equal(a.door.counters.dialsFailed, 1)
+  assert.equal(a.tcp.counters.framesFailed, 2)
+  assert.equal(a.tcp.counters.dialsFailed, 1)
 })
 
 test('a dial that leads nowhere is given up', async (t) => {
   const a = await Opened.open(t, { dialMs: 40 })
-  a.door.sendStream('192.0.2.1:9', Uint8Array.of(1))
+  a.tcp.sendStream('192.0.2.1:9', Uint8Array.of(1))
   await a.until(() => a.failed.length === 1)
-  assert.equal(a.door.counters.dialsFailed, 1)
-  assert.equal(a.door.counters.framesFailed, 1)
+  assert.equal(a.tcp.counters.dialsFailed, 1)
+  assert.equal(a.tcp.counters.framesFailed, 1)
 })
 
 test('after a failure the peer rests, then it is dialled again', async (t) => {
   const gone = await Opened.open(t)
-  await gone.door.close()
+  await gone.tcp.close()
   const a = await Opened.open(t, { backOffMinMs: 30, backOffMaxMs: 30 })
-  a.door.sendStream(gone.address, Uint8Array.of(1))
+  a.tcp.sendStream(gone.address, Uint8Array.of(1))
   await a.until(() => a.failed.length === 1)
-  a.door.sendStream(gone.address, Uint8Array.of(2))
+  a.tcp.sendStream(gone.address, Uint8Array.of(2))
   assert.equal(a.failed.length, 1)
   await a.until(() => a.failed.length === 2)
-  assert.deepEqual([a.door.counters.dialled, a.door.counters.framesRefused], [1, 1])
+  assert.deepEqual([a.tcp.counters.dialled, a.tcp.counters.framesRefused], [1, 1])
 
-  const back = await Opened.open(t, {}, { port: gone.door.port })
+  const back = await Opened.open(t, {}, { port: gone.tcp.port })
   while (back.heard.length === 0) {
-    a.door.sendStream(back.address, Uint8Array.of(3))
+    a.tcp.sendStream(back.address, Uint8Array.of(3))
     await new Promise((resolve) => setTimeout(resolve, 5))
   }
   assert.deepEqual(back.heard[0], { from: a.address, bytes: Uint8Array.of(3) })
@@ -165,26 +165,26 @@ test('after a failure the peer rests, then it is dialled again', async (t) => {
 test('a peer that comes back after its end is reached by a new connection', async (t) => {
   const a = await Opened.open(t, { backOffMinMs: 1, backOffMaxMs: 1 })
   const former = await Opened.open(t)
-  a.door.sendStream(former.address, Uint8Array.of(1))
+  a.tcp.sendStream(former.address, Uint8Array.of(1))
   await former.until(() => former.heard.length === 1)
-  await former.door.close()
-  const again = await Opened.open(t, {}, { port: former.door.port })
+  await former.tcp.close()
+  const again = await Opened.open(t, {}, { port: former.tcp.port })
   while (again.heard.length === 0) {
-    a.door.sendStream(again.address, Uint8Array.of(2))
+    a.tcp.sendStream(again.address, Uint8Array.of(2))
     await new Promise((resolve) => setTimeout(resolve, 5))
   }
-  assert.ok(a.door.counters.dialled >= 2)
+  assert.ok(a.tcp.counters.dialled >= 2)
 })
 
 test('what no stream can carry is refused and told', async (t) => {
   const a = await Opened.open(t, { frameBytesMax: 1000 })
-  a.door.sendStream('127.0.0.1:1', new Uint8Array(1001))
-  a.door.sendStream('nonsense', Uint8Array.of(1))
-  a.door.sendStream('127.0.0.1:70000', Uint8Array.of(1))
+  a.tcp.sendStream('127.0.0.1:1', new Uint8Array(1001))
+  a.tcp.sendStream('nonsense', Uint8Array.of(1))
+  a.tcp.sendStream('127.0.0.1:70000', Uint8Array.of(1))
   await a.until(() => a.failed.length === 3)
   assert.deepEqual(a.failed, ['127.0.0.1:1', 'nonsense', '127.0.0.1:70000'])
-  assert.equal(a.door.counters.framesRefused, 3)
-  assert.equal(a.door.counters.dialled, 0)
+  assert.equal(a.tcp.counters.framesRefused, 3)
+  assert.equal(a.tcp.counters.dialled, 0)
 })
 
 /** A peer that accepts and never reads. */
@@ -206,30 +206,30 @@ async function deafPeer(t: TestContext): Promise<string> {
 test('the queue for a peer that does not read is bounded by count and by bytes', async (t) => {
   const deaf = await deafPeer(t)
   const a = await Opened.open(t, { queueCountMax: 5 })
-  for (let count = 0; count < 20; count++) a.door.sendStream(deaf, Uint8Array.of(count))
-  assert.equal(a.door.counters.framesRefused, 15)
+  for (let count = 0; count < 20; count++) a.tcp.sendStream(deaf, Uint8Array.of(count))
+  assert.equal(a.tcp.counters.framesRefused, 15)
   const b = await Opened.open(t, { queueBytesMax: 25_000_000 })
-  for (let count = 0; count < 10; count++) b.door.sendStream(deaf, new Uint8Array(10_000_000))
-  assert.equal(b.door.counters.framesRefused, 8)
+  for (let count = 0; count < 10; count++) b.tcp.sendStream(deaf, new Uint8Array(10_000_000))
+  assert.equal(b.tcp.counters.framesRefused, 8)
   await b.until(() => b.failed.length === 1)
 })
 
 test('what a peer does not take in time has failed', async (t) => {
   const deaf = await deafPeer(t)
   const a = await Opened.open(t, { deliveryMs: 40 })
-  a.door.sendStream(deaf, new Uint8Array(12_000_000))
+  a.tcp.sendStream(deaf, new Uint8Array(12_000_000))
   await a.until(() => a.failed.length === 1)
-  assert.equal(a.door.counters.framesFailed, 1)
+  assert.equal(a.tcp.counters.framesFailed, 1)
 })
 
 test('connections that nobody uses are closed by the side that dialled, and forgotten', async (t) => {
   const [a, b] = [await Opened.open(t, { outboundIdleMs: 30 }), await Opened.open(t)]
-  a.door.sendStream(b.address, Uint8Array.of(1))
+  a.tcp.sendStream(b.address, Uint8Array.of(1))
   await b.until(() => b.heard.length === 1)
-  await becomes(() => a.door.outboundCount === 0 && b.door.inboundCount === 0)
+  await becomes(() => a.tcp.outboundCount === 0 && b.tcp.inboundCount === 0)
   assert.deepEqual(a.failed, [])
-  assert.equal(b.door.counters.closedIdle, 0)
-  a.door.sendStream(b.address, Uint8Array.of(2))
+  assert.equal(b.tcp.counters.closedIdle, 0)
+  a.tcp.sendStream(b.address, Uint8Array.of(2))
   await b.until(() => b.heard.length === 2)
 })
 
@@ -237,27 +237,27 @@ test('the table of peers is bounded: the idlest gives way, and when none is idle
   const a = await Opened.open(t, { outboundCountMax: 2 })
   const peers = [await Opened.open(t), await Opened.open(t), await Opened.open(t)]
   for (const peer of peers) {
-    a.door.sendStream(peer.address, Uint8Array.of(1))
+    a.tcp.sendStream(peer.address, Uint8Array.of(1))
     await peer.until(() => peer.heard.length === 1)
-    await becomes(() => a.door.counters.framesSent === peers.indexOf(peer) + 1)
+    await becomes(() => a.tcp.counters.framesSent === peers.indexOf(peer) + 1)
   }
-  assert.equal(a.door.outboundCount, 2)
-  await becomes(() => peers[0]!.door.inboundCount === 0)
+  assert.equal(a.tcp.outboundCount, 2)
+  await becomes(() => peers[0]!.tcp.inboundCount === 0)
   const b = await Opened.open(t, { outboundCountMax: 1 })
-  b.door.sendStream(await deafPeer(t), new Uint8Array(12_000_000))
-  b.door.sendStream(peers[0]!.address, Uint8Array.of(1))
-  assert.equal(b.door.counters.framesRefused, 1)
+  b.tcp.sendStream(await deafPeer(t), new Uint8Array(12_000_000))
+  b.tcp.sendStream(peers[0]!.address, Uint8Array.of(1))
+  assert.equal(b.tcp.counters.framesRefused, 1)
 })
 
 test('closing lets what was sent arrive', async (t) => {
   const [a, b] = [await Opened.open(t), await Opened.open(t)]
-  a.door.sendStream(b.address, Uint8Array.of(1))
+  a.tcp.sendStream(b.address, Uint8Array.of(1))
   await b.until(() => b.heard.length === 1)
-  a.door.sendStream(b.address, new Uint8Array(5_000_000))
-  await a.door.close()
+  a.tcp.sendStream(b.address, new Uint8Array(5_000_000))
+  await a.tcp.close()
   await b.until(() => b.heard.length === 2)
-  a.door.sendStream(b.address, Uint8Array.of(3))
-  assert.equal(a.door.counters.framesRefused, 1)
+  a.tcp.sendStream(b.address, Uint8Array.of(3))
+  assert.equal(a.tcp.counters.framesRefused, 1)
 })
 
 test('whoever does not begin with a hello to this mesh is closed at once', async (t) => {
@@ -277,9 +277,9 @@ test('whoever does not begin with a hello to this mesh is closed at once', async
     socket.write(opening)
     await closed(socket)
   }
-  assert.equal(server.door.counters.closedBadHello, openings.length)
+  assert.equal(server.tcp.counters.closedBadHello, openings.length)
   assert.deepEqual(server.heard, [])
-  assert.equal(server.door.halfFramesBytes, 0)
+  assert.equal(server.tcp.halfFramesBytes, 0)
   await stillWorks(t, server)
 })
 
@@ -289,7 +289,7 @@ test('whoever says nothing, or half a hello, is closed after a while', async (t)
   const half = await dial(t, server)
   half.write(HELLO.subarray(0, 10))
   await Promise.all([closed(silent), closed(half)])
-  assert.equal(server.door.counters.closedNoHello, 2)
+  assert.equal(server.tcp.counters.closedNoHello, 2)
   await stillWorks(t, server)
 })
 
@@ -304,8 +304,8 @@ test('a length beyond the limit closes the connection before anything is kept fo
     socket.write(Buffer.concat([HELLO, length]))
     await closed(socket)
   }
-  assert.equal(server.door.counters.closedBadFrame, 3)
-  assert.equal(server.door.halfFramesBytes, 0)
+  assert.equal(server.tcp.counters.closedBadFrame, 3)
+  assert.equal(server.tcp.halfFramesBytes, 0)
   await stillWorks(t, server)
 })
 
@@ -316,8 +316,8 @@ test('half a frame is held for a limited time, however its bytes trickle', async
   const trickle = setInterval(() => socket.write(Buffer.from([7])), 5)
   await closed(socket)
   clearInterval(trickle)
-  assert.equal(server.door.counters.closedSlowFrame, 1)
-  await becomes(() => server.door.halfFramesBytes === 0)
+  assert.equal(server.tcp.counters.closedSlowFrame, 1)
+  await becomes(() => server.tcp.halfFramesBytes === 0)
   await stillWorks(t, server)
 })
 
@@ -327,9 +327,9 @@ test('half frames of all connections together are bounded', async (t) => {
   const sockets = await Promise.all([1, 2, 3, 4, 5].map(() => dial(t, server)))
   for (const socket of sockets) socket.write(half)
   await becomes(
-    () => server.door.counters.bytesReceived >= half.length && server.door.counters.closedHalfFrames >= 3,
+    () => server.tcp.counters.bytesReceived >= half.length && server.tcp.counters.closedHalfFrames >= 3,
   )
-  assert.ok(server.door.halfFramesBytes <= 250_000)
+  assert.ok(server.tcp.halfFramesBytes <= 250_000)
   await stillWorks(t, server)
 })
 
@@ -338,16 +338,16 @@ test('connections are limited in all and for one host, and those that end make r
   const sockets = []
   for (let count = 0; count < 3; count++) sockets.push(await dial(t, perHost))
   await closed(await dial(t, perHost))
-  assert.equal(perHost.door.counters.refusedHost, 1)
+  assert.equal(perHost.tcp.counters.refusedHost, 1)
   for (const socket of sockets) socket.destroy()
-  await becomes(() => perHost.door.inboundCount === 0)
+  await becomes(() => perHost.tcp.inboundCount === 0)
   await stillWorks(t, perHost)
 
   const all = await Opened.open(t, { inboundCountMax: 3 })
   for (let count = 0; count < 3; count++) await dial(t, all)
   await closed(await dial(t, all))
-  assert.equal(all.door.counters.refusedFull, 1)
-  assert.equal(all.door.inboundCount, 3)
+  assert.equal(all.tcp.counters.refusedFull, 1)
+  assert.equal(all.tcp.inboundCount, 3)
 })
 
 test('a connection on which nothing more comes is closed in the end', async (t) => {
@@ -355,7 +355,7 @@ test('a connection on which nothing more comes is closed in the end', async (t) 
   const socket = await dial(t, server)
   socket.write(HELLO)
   await closed(socket)
-  assert.equal(server.door.counters.closedIdle, 1)
+  assert.equal(server.tcp.counters.closedIdle, 1)
 })
 
 test('an answer goes to the host it was asked from, unless a member lives where the hello says', async (t) => {
@@ -406,6 +406,6 @@ test('many hostile connections at once harm nobody', async (t) => {
   )
   await stillWorks(t, server)
   await Promise.all(hostile.map(closed))
-  await becomes(() => server.door.halfFramesBytes === 0)
+  await becomes(() => server.tcp.halfFramesBytes === 0)
   assert.equal(server.heard.length, 1)
 })

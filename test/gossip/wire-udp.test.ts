@@ -6,13 +6,13 @@ import test, { type TestContext } from 'node:test'
 import type { Message, Sender } from '../../gossip/messages.ts'
 import { Keyring } from '../../gossip/wire/keyring.ts'
 import { WireMessenger } from '../../gossip/wire/messenger.ts'
-import { openUdp, type UdpDoor, type UdpOptions } from '../../gossip/wire/udp.ts'
+import { openUdp, type UdpAdapter, type UdpOptions } from '../../gossip/wire/udp.ts'
 import { codec, Desk, droppedCount, keyOf, NOTE, QUERY } from './wire-desk.ts'
 
 const LOOPBACK = '127.0.0.1'
 
 interface Opened {
-  readonly door: UdpDoor
+  readonly udp: UdpAdapter
   readonly address: string
   readonly heard: { from: string; bytes: Uint8Array }[]
   /** Resolves when this many datagrams have been received in total. */
@@ -22,7 +22,7 @@ interface Opened {
 async function open(t: TestContext, options: Partial<UdpOptions> = {}): Promise<Opened> {
   const heard: { from: string; bytes: Uint8Array }[] = []
   let wake = () => {}
-  const door = await openUdp({
+  const udp = await openUdp({
     host: LOOPBACK,
     port: 0,
     onDatagram: (from, bytes) => {
@@ -31,11 +31,11 @@ async function open(t: TestContext, options: Partial<UdpOptions> = {}): Promise<
     },
     ...options,
   })
-  t.after(() => door.close())
+  t.after(() => udp.close())
   const hasHeard = async (count: number) => {
     while (heard.length < count) await new Promise<void>((resolve) => (wake = resolve))
   }
-  return { door, address: `${LOOPBACK}:${door.port}`, heard, hasHeard }
+  return { udp, address: `${LOOPBACK}:${udp.port}`, heard, hasHeard }
 }
 
 /** A messenger on a real socket; it answers every request, without a limit for known members. */
@@ -48,7 +48,7 @@ async function openMessenger(t: TestContext, id: string, keys: readonly Uint8Arr
     onTurn: () => messenger.onTurn(),
     onDatagram: (from, bytes) => messenger.onDatagram(from, bytes),
   })
-  const { door } = opened
+  const { udp } = opened
   const messenger: WireMessenger = new WireMessenger(
     { selfId: id, label: 'mesh' },
     codec,
@@ -58,7 +58,7 @@ async function openMessenger(t: TestContext, id: string, keys: readonly Uint8Arr
       after: () => undefined,
       random: () => Math.random(),
       randomBytes: (count) => randomBytes(count),
-      sendDatagram: (to, bytes) => door.sendDatagram(to, bytes),
+      sendDatagram: (to, bytes) => udp.sendDatagram(to, bytes),
       sendStream: () => assert.fail('nothing here is that long'),
     },
     keyring,
@@ -79,7 +79,7 @@ async function openMessenger(t: TestContext, id: string, keys: readonly Uint8Arr
 test('a datagram arrives with the address of its sender', async (t) => {
   const [a, b] = [await open(t), await open(t)]
   const bytes = Uint8Array.of(1, 2, 3)
-  a.door.sendDatagram(b.address, bytes)
+  a.udp.sendDatagram(b.address, bytes)
   bytes.fill(9)
   await b.hasHeard(1)
   assert.deepEqual(b.heard, [{ from: a.address, bytes: Uint8Array.of(1, 2, 3) }])
@@ -87,14 +87,14 @@ test('a datagram arrives with the address of its sender', async (t) => {
 
 test('a port that is taken gives a clear error, and a later opening works', async (t) => {
   const first = await open(t)
-  const { port } = first.door
+  const { port } = first.udp
   await assert.rejects(open(t, { port }), {
     message: `cannot bind UDP ${LOOPBACK}:${port} for gossip: EADDRINUSE`,
   })
-  await first.door.close()
+  await first.udp.close()
   const second = await open(t, { port })
   const sender = await open(t)
-  sender.door.sendDatagram(second.address, Uint8Array.of(1))
+  sender.udp.sendDatagram(second.address, Uint8Array.of(1))
   await second.hasHeard(1)
 })
 
@@ -107,45 +107,44 @@ test('a host that is not ours gives a clear error', async (t) => {
 
 test('closing twice is closing once, and nothing is sent or heard after it', async (t) => {
   const [a, b] = [await open(t), await open(t)]
-  await Promise.all([a.door.close(), a.door.close()])
-  await a.door.close()
-  a.door.sendDatagram(b.address, Uint8Array.of(1))
-  assert.deepEqual([a.door.counters.sent, a.door.counters.sendsFailed], [0, 0])
+  await Promise.all([a.udp.close(), a.udp.close()])
+  await a.udp.close()
+  a.udp.sendDatagram(b.address, Uint8Array.of(1))
+  assert.deepEqual([a.udp.counters.sent, a.udp.counters.sendsFailed], [0, 0])
 })
 
 test('what cannot be sent is counted and harms nobody', async (t) => {
   const [a, b] = [await open(t), await open(t)]
   const counted = async (name: 'sendsTooLong' | 'sendsFailed', to: string, bytes: Uint8Array) => {
-    a.door.sendDatagram(to, bytes)
-    while (a.door.counters[name] === 0) await new Promise((resolve) => setImmediate(resolve))
+    a.udp.sendDatagram(to, bytes)
+    while (a.udp.counters[name] === 0) await new Promise((resolve) => setImmediate(resolve))
   }
   await counted('sendsTooLong', b.address, new Uint8Array(70_000))
   await counted('sendsFailed', `${LOOPBACK}:70000`, Uint8Array.of(1))
-  a.door.sendDatagram(b.address, Uint8Array.of(1))
+  a.udp.sendDatagram(b.address, Uint8Array.of(1))
   await b.hasHeard(1)
 })
 
 test('nobody listening there is no error', async (t) => {
   const [a, b, gone] = [await open(t), await open(t), await open(t)]
-  await gone.door.close()
+  await gone.udp.close()
   for (let count = 0; count < 20; count++) {
-    a.door.sendDatagram(gone.address, Uint8Array.of(1))
+    a.udp.sendDatagram(gone.address, Uint8Array.of(1))
     await new Promise((resolve) => setImmediate(resolve))
   }
-  a.door.sendDatagram(b.address, Uint8Array.of(2))
+  a.udp.sendDatagram(b.address, Uint8Array.of(2))
   await b.hasHeard(1)
 })
 
 test('a name is looked up once and its datagrams wait for it', async (t) => {
   const [a, b] = [await open(t), await open(t)]
-  for (let count = 0; count < 5; count++)
-    a.door.sendDatagram(`localhost:${b.door.port}`, Uint8Array.of(count))
+  for (let count = 0; count < 5; count++) a.udp.sendDatagram(`localhost:${b.udp.port}`, Uint8Array.of(count))
   await b.hasHeard(5)
   assert.deepEqual(
     b.heard.map(({ bytes }) => bytes[0]),
     [0, 1, 2, 3, 4],
   )
-  assert.equal(a.door.names.counters.lookups, 1)
+  assert.equal(a.udp.names.counters.lookups, 1)
 })
 
 test('a receiver that throws is reported and the socket lives on', async (t) => {
@@ -155,17 +154,17 @@ test('a receiver that throws is reported and the socket lives on', async (t) => 
     onDatagram: () => assert.fail(`number ${++count}`),
     onError: (what, error) => {
       reports.push(`${what}: ${(error as Error).message}`)
-      if (reports.length === 1) a.door.sendDatagram(b.address, Uint8Array.of(1))
+      if (reports.length === 1) a.udp.sendDatagram(b.address, Uint8Array.of(1))
       else finish()
     },
   })
   let finish = () => {}
   const finished = new Promise<void>((resolve) => (finish = resolve))
   const a = await open(t)
-  a.door.sendDatagram(b.address, Uint8Array.of(1))
+  a.udp.sendDatagram(b.address, Uint8Array.of(1))
   await finished
   assert.deepEqual(reports, ['a datagram: number 1', 'a datagram: number 2'])
-  assert.equal(b.door.counters.handlerErrors, 2)
+  assert.equal(b.udp.counters.handlerErrors, 2)
 })
 
 test('every turn of the event loop that brings datagrams is announced before them', async (t) => {
@@ -180,7 +179,7 @@ test('every turn of the event loop that brings datagrams is announced before the
     },
   })
   const a = await open(t)
-  for (let count = 0; count < 3; count++) a.door.sendDatagram(b.address, Uint8Array.of(1))
+  for (let count = 0; count < 3; count++) a.udp.sendDatagram(b.address, Uint8Array.of(1))
   await finished
   assert.equal(order[0], 'turn')
   assert.doesNotMatch(order.join(' '), /turn turn/)
@@ -190,16 +189,16 @@ test('IPv4 and IPv6 peers reach a socket that listens on both', async (t) => {
   const dual = await open(t, { host: '::' }).catch(() => undefined)
   if (dual === undefined) return t.skip('no IPv6 here')
   const v4 = await open(t)
-  v4.door.sendDatagram(`${LOOPBACK}:${dual.door.port}`, Uint8Array.of(4))
+  v4.udp.sendDatagram(`${LOOPBACK}:${dual.udp.port}`, Uint8Array.of(4))
   await dual.hasHeard(1)
   assert.equal(dual.heard[0]!.from, v4.address)
-  dual.door.sendDatagram(v4.address, Uint8Array.of(5))
+  dual.udp.sendDatagram(v4.address, Uint8Array.of(5))
   await v4.hasHeard(1)
   const v6 = await open(t, { host: '::1' }).catch(() => undefined)
   if (v6 === undefined) return
-  v6.door.sendDatagram(`[::1]:${dual.door.port}`, Uint8Array.of(6))
+  v6.udp.sendDatagram(`[::1]:${dual.udp.port}`, Uint8Array.of(6))
   await dual.hasHeard(2)
-  assert.equal(dual.heard[1]!.from, `[::1]:${v6.door.port}`)
+  assert.equal(dual.heard[1]!.from, `[::1]:${v6.udp.port}`)
 })
 
 /** About 20,000 datagrams a second for `durationMs`, from several sockets, yielding to the event loop in between. */
@@ -255,7 +254,7 @@ for (const keys of [[], [keyOf(1)]]) {
       return hasAnswer()
     }
     let isFlooding = true
-    const flooding = flood(packets, server.door.port, 1500).finally(() => {
+    const flooding = flood(packets, server.udp.port, 1500).finally(() => {
       isFlooding = false
     })
     assert.ok(await hasReply(() => isFlooding), 'no honest question was answered during the flood')
@@ -263,7 +262,7 @@ for (const keys of [[], [keyOf(1)]]) {
     assert.ok(await hasReply(() => true))
 
     const { counters } = server.messenger
-    assert.equal(counters.datagramsReceived, server.door.counters.received)
+    assert.equal(counters.datagramsReceived, server.udp.counters.received)
     assert.equal(droppedCount(counters) + counters.packetsOpened, counters.datagramsReceived)
     assert.ok(server.messages.every(({ sender }) => sender.address === client.address))
     t.diagnostic(

@@ -3,20 +3,20 @@ import assert from 'node:assert/strict'
 import http from 'node:http'
 import test from 'node:test'
 import { HttpItems } from '../../src/http/http-items.ts'
-import type { GetOrder, ItemPort, SetOrder } from '../../src/http/item-port.ts'
+import type { GetRequest, ItemPort, SetRequest } from '../../src/http/item-port.ts'
 import { RespSocket } from '../support/resp-socket.ts'
 import { type HttpStage, withStage } from './http-stage.ts'
 
 const HOST = 'host: 127.0.0.1'
-const ORDER = { database: 0, level: undefined } as const
+const REQUEST = { database: 0, level: undefined } as const
 
-function set(items: ItemPort, order: Partial<SetOrder>): Promise<unknown> {
-  const whole = { ...ORDER, key: Buffer.from('k'), value: Buffer.from('v'), ttlMs: 0, expiresAtMs: 0 }
-  return new Promise((resolve) => items.set({ ...whole, stamp: undefined, ...order }, resolve))
+function set(items: ItemPort, request: Partial<SetRequest>): Promise<unknown> {
+  const whole = { ...REQUEST, key: Buffer.from('k'), value: Buffer.from('v'), ttlMs: 0, expiresAtMs: 0 }
+  return new Promise((resolve) => items.set({ ...whole, stamp: undefined, ...request }, resolve))
 }
 
-function get(items: ItemPort, order: Partial<GetOrder> = {}): Promise<Record<string, unknown>> {
-  const whole = { ...ORDER, key: Buffer.from('k'), isOwnCopyEnough: false, ...order }
+function get(items: ItemPort, request: Partial<GetRequest> = {}): Promise<Record<string, unknown>> {
+  const whole = { ...REQUEST, key: Buffer.from('k'), isOwnCopyEnough: false, ...request }
   return new Promise((resolve) => items.get(whole, (outcome) => resolve(outcome as never)))
 }
 
@@ -57,7 +57,7 @@ test('requests get the same results within the process and over HTTP', () =>
       assert.deepEqual(await set(items, { key }), { kind: 'stored', current: undefined })
       assert.deepEqual(await get(other, { key }), await get(items, { key }))
       const removed = (by: ItemPort) =>
-        new Promise((resolve) => by.remove({ ...ORDER, key, stamp: undefined }, resolve))
+        new Promise((resolve) => by.remove({ ...REQUEST, key, stamp: undefined }, resolve))
       assert.deepEqual(await removed(other), { kind: 'removed', count: 1, current: undefined })
       assert.deepEqual(await removed(items), { kind: 'removed', count: 0, current: undefined })
       const copy = await set(items, { stamp: { version: 5, term: 1 } })

@@ -14,7 +14,7 @@ import {
   removeQuery,
   setJson,
 } from '../../src/http/item-json.ts'
-import type { GetOrder, RemoveOrder, SetOrder } from '../../src/http/item-port.ts'
+import type { GetRequest, RemoveRequest, SetRequest } from '../../src/http/item-port.ts'
 import { decodeBytes, encodeBytes, readQuery } from '../../src/http/json-bytes.ts'
 
 const BINARY = Buffer.from([0, 255, 37, 38, 61, 43, 32, 10, 0xc3, 0x28])
@@ -25,7 +25,7 @@ function errorOf(outcome: unknown): string {
 }
 
 test('a set request is unchanged after JSON, with any bytes', () => {
-  const orders: SetOrder[] = [
+  const requests: SetRequest[] = [
     { ...COMMON, value: BINARY, ttlMs: 50, expiresAtMs: 0, stamp: undefined },
     { ...COMMON, value: Buffer.from('grüße'), ttlMs: 0, expiresAtMs: 1.8e12, stamp: undefined },
     {
@@ -36,12 +36,13 @@ test('a set request is unchanged after JSON, with any bytes', () => {
       stamp: { version: 2 ** 50, term: 2 ** 32 - 1 },
     },
   ]
-  for (const order of orders) assert.deepEqual(readSet(JSON.parse(JSON.stringify(setJson(order)))), order)
+  for (const request of requests)
+    assert.deepEqual(readSet(JSON.parse(JSON.stringify(setJson(request)))), request)
 })
 
 test('get and delete requests are unchanged after a query string', () => {
-  const get: GetOrder = { ...COMMON, isOwnCopyEnough: true }
-  const remove: RemoveOrder = { ...COMMON, level: undefined, stamp: { version: 7, term: 0 } }
+  const get: GetRequest = { ...COMMON, isOwnCopyEnough: true }
+  const remove: RemoveRequest = { ...COMMON, level: undefined, stamp: { version: 7, term: 0 } }
   assert.deepEqual(readGet(readQuery(getQuery(get))!), get)
   assert.deepEqual(readRemove(readQuery(removeQuery(remove))!), remove)
 })
@@ -55,7 +56,7 @@ test('a key in a query string keeps its bytes, even if it looks like a number', 
     ['key=', ''],
     ['key=%5F_proto__', '__proto__'],
   ] as const)
-    assert.equal((readGet(readQuery(query)!) as GetOrder).key.toString('latin1'), key)
+    assert.equal((readGet(readQuery(query)!) as GetRequest).key.toString('latin1'), key)
 })
 
 test('a found item is unchanged after JSON', () => {

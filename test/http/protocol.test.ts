@@ -5,7 +5,7 @@ import { Duplex } from 'node:stream'
 import test from 'node:test'
 import { setImmediate as nextRound } from 'node:timers/promises'
 import fc from 'fast-check'
-import { HttpConnection, type HttpRoom } from '../../src/http/protocol/http-connection.ts'
+import { HttpConnection, type HttpConnectionContext } from '../../src/http/protocol/http-connection.ts'
 import { defaultHttpLimits } from '../../src/http/protocol/limits.ts'
 import { eventually } from '../process/attended.ts'
 import { withStage } from './http-stage.ts'
@@ -23,7 +23,7 @@ const STREAM =
 function parse(stream: string, size = stream.length): { bodies: string[]; output: string } {
   const result = { bodies: [] as string[], output: '' }
   const later: (() => void)[] = []
-  const room: HttpRoom = {
+  const context: HttpConnectionContext = {
     ...{
       limits: defaultHttpLimits(),
       responses: new Map(),
@@ -48,7 +48,7 @@ function parse(stream: string, size = stream.length): { bodies: string[]; output
     destroy() {},
   }
   const connection = new HttpConnection(
-    room,
+    context,
     outlet,
     { remoteAddress: '', isFromThisMachine: true },
     {
@@ -67,7 +67,7 @@ function parse(stream: string, size = stream.length): { bodies: string[]; output
     while (later.length > 0) later.shift()!()
   }
   connection.onClosed()
-  assert.deepEqual([room.bodiesBytes, room.unreadBytes], [0, 0])
+  assert.deepEqual([context.bodiesBytes, context.unreadBytes], [0, 0])
   return result
 }
 

@@ -1,5 +1,5 @@
 /**
- * Availability [Door]: measures how long keys cannot be written after their primary stops, and which share of QUORUM operations
+ * Availability [Adapter]: measures how long keys cannot be written after their primary stops, and which share of QUORUM operations
  * fails while one of three nodes is down or the network loses 10 % of the packets.
  *
  * A gap is the longest wait of any key; the worst of several runs counts. A share counts every request from the start of the

@@ -1,5 +1,5 @@
 /**
- * Collapses [Door]: checks whether heavy but ordinary use of a healthy mesh causes errors or delays that redis-server does not
+ * Collapses [Adapter]: checks whether heavy but ordinary use of a healthy mesh causes errors or delays that redis-server does not
  * have.
  *
  * Each scene runs on a fresh mesh and on a fresh redis-server with two replicas, beside light clients (bystanders.ts). Errors and

@@ -1,5 +1,5 @@
 /**
- * Hints [Door]: one owner is absent while the other owners take writes at a steady rate. Measures how long the owner needs after
+ * Hints [Adapter]: one owner is absent while the other owners take writes at a steady rate. Measures how long the owner needs after
  * its return to get all missed writes.
  *
  * Every write has its own key, so no hints are merged. The owner is frozen, not killed, so it keeps its data. If the mesh removes

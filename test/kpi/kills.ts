@@ -1,5 +1,5 @@
 /**
- * Kills [Door]: kills and restarts one node after the other under load (SIGKILL), and checks that no acknowledged write is lost.
+ * Kills [Adapter]: kills and restarts one node after the other under load (SIGKILL), and checks that no acknowledged write is lost.
  *
  * The next kill waits until the mesh has recovered, because three copies guarantee only to survive the loss of one copy.
  */

@@ -1,5 +1,5 @@
 /**
- * Races [Door]: ordinary workloads that were once many times slower than on redis-server: a new connection for each request, and
+ * Races [Adapter]: ordinary workloads that were once many times slower than on redis-server: a new connection for each request, and
  * a few clients without pipelining.
  *
  * Both sides are running and take the load in turn, so machine noise affects both alike. For redis-server, a WAIT 1 is pipelined

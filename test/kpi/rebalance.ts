@@ -1,5 +1,5 @@
 /**
- * Rebalance [Door]: a fourth node joins three nodes that hold many keys. One join under client load gives all figures except the
+ * Rebalance [Adapter]: a fourth node joins three nodes that hold many keys. One join under client load gives all figures except the
  * transfer speed of an idle mesh, which comes from a second join without clients.
  *
  * Clients read and write all the time. No key is ever deleted, so every nil reply is wrong. The transfer speed comes from MESH

@@ -1,5 +1,6 @@
 /**
- * Repair [Door]: measures anti-entropy: the cost of a cycle when the owners are equal, and the time to repair owners that differ.
+ * Repair [Adapter]: measures anti-entropy: the cost of a cycle when the owners are equal, and the time to repair owners that
+ * differ.
  *
  * Two compiled nodes own every key. One node drops a share of its keys without tombstones (DEBUG LOSE). MESH REPAIR is then
  * repeated and timed until a cycle finds no difference. DEBUG DIGEST on both nodes checks the result independently.

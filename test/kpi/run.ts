@@ -1,5 +1,5 @@
 /**
- * KPI [Door]: npm run kpi [-- --only row,...] [--quick] [--seed n] [--list] [--write]: checks whether the mesh meets its targets
+ * KPI [Adapter]: npm run kpi [-- --only row,...] [--quick] [--seed n] [--list] [--write]: checks whether the mesh meets its targets
  * on this machine.
  *
  * Prints one line after each row, then a table, then one line of JSON. Exits with 1 when a row misses its target. --write puts

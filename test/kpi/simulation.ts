@@ -1,5 +1,5 @@
 /**
- * Simulation [Door]: the KPI rows that run simulated meshes through random network partitions, in virtual time.
+ * Simulation [Adapter]: the KPI rows that run simulated meshes through random network partitions, in virtual time.
  *
  * The data simulator runs with network faults only, with one seed for each run. Any violation fails the row: a lost write, an
  * undone delete, or a history without a valid order.

@@ -1,5 +1,5 @@
 /**
- * Starts [Door]: starts three nodes at the same moment, twenty times. Half of the starts run beside processes that keep the CPU
+ * Starts [Adapter]: starts three nodes at the same moment, twenty times. Half of the starts run beside processes that keep the CPU
  * busy.
  *
  * After a node has logged "ready", no write of a client may fail.

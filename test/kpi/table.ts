@@ -1,5 +1,5 @@
 /**
- * KPI table [Door]: collects the rows of all files in this directory that export `rows`.
+ * KPI table [Adapter]: collects the rows of all files in this directory that export `rows`.
  */
 import { readdirSync } from 'node:fs'
 import type { Row } from './row.ts'

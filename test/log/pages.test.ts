@@ -77,7 +77,7 @@ const SITUATIONS: Readonly<Record<string, string>> = {
   split: splitSentence(new Config()),
   'no-mesh': constant('src/mesh/readiness.ts', 'else\n'),
   'not-let-in': constant('src/mesh/readiness.ts', 'silentSeeds.length === 0'),
-  'no-seed': constant('src/mesh/doors.ts', 'onTrouble'),
+  'no-seed': constant('src/mesh/adapters.ts', 'onTrouble'),
   'other-secret': `10.0.0.1:16379 has refused this node: ${refusedHereText('secret')}`,
   'no-secret': turnedAway(NO_SECRET),
   'other-mesh': turnedAway(refusalText('cluster', PROTOCOL)),

@@ -1,5 +1,5 @@
 /*
- * The management routes tell the truth about real meshes, and their orders have the promised effect.
+ * The management routes tell the truth about real meshes, and their commands have the promised effect.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'

@@ -1,5 +1,5 @@
 /*
- * Page runner [Door, tests only]: runs the blocks of a document in the order in which they are written, each on its machine.
+ * Page runner [Adapter, tests only]: runs the blocks of a document in the order in which they are written, each on its machine.
  *
  *   ```sh                 commands that have to end well. Nodes, subscribers and the like go on running until the page ends
  *   ```console            `$ command`, then the output it must have; `...` stands for any text, alone in a line for any lines

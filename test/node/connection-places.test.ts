@@ -7,7 +7,7 @@ import { ConnectionPlaces } from '../../src/transport/connection-places.ts'
 const known = () => true
 const unknown = () => false
 
-class Door {
+class Listener {
   readonly busy = new Set<string>()
   readonly closed: string[] = []
   readonly places = new ConnectionPlaces<string>(
@@ -25,37 +25,37 @@ class Door {
 }
 
 test('above the limit of one address its longest idle connection is closed', () => {
-  const door = new Door()
-  for (const guest of ['a1', 'a2', 'a3', 'a4']) assert.ok(door.comes(guest))
-  door.busy.add('a1')
-  door.places.rest('a2')
-  assert.ok(door.comes('a5'))
-  assert.deepEqual(door.closed, ['a3'])
-  for (const guest of ['a2', 'a4', 'a5']) door.busy.add(guest)
-  assert.ok(!door.comes('a6'))
-  assert.deepEqual({ ...door.places.counters }, { displaced: 1, refused: 1 })
+  const listener = new Listener()
+  for (const guest of ['a1', 'a2', 'a3', 'a4']) assert.ok(listener.comes(guest))
+  listener.busy.add('a1')
+  listener.places.rest('a2')
+  assert.ok(listener.comes('a5'))
+  assert.deepEqual(listener.closed, ['a3'])
+  for (const guest of ['a2', 'a4', 'a5']) listener.busy.add(guest)
+  assert.ok(!listener.comes('a6'))
+  assert.deepEqual({ ...listener.places.counters }, { displaced: 1, refused: 1 })
 })
 
 test('above the total limit the address with the most idle connections loses one', () => {
-  const door = new Door()
-  for (const guest of ['b1', 'b2', 'a1', 'a2', 'a3', 'c1']) assert.ok(door.comes(guest))
-  assert.ok(door.comes('d1'))
-  assert.deepEqual(door.closed, ['a1'])
-  door.places.leave('b1')
-  assert.ok(door.comes('d2'))
-  assert.deepEqual(door.closed, ['a1'], 'there was a place')
+  const listener = new Listener()
+  for (const guest of ['b1', 'b2', 'a1', 'a2', 'a3', 'c1']) assert.ok(listener.comes(guest))
+  assert.ok(listener.comes('d1'))
+  assert.deepEqual(listener.closed, ['a1'])
+  listener.places.leave('b1')
+  assert.ok(listener.comes('d2'))
+  assert.deepEqual(listener.closed, ['a1'], 'there was a place')
 })
 
 test('known addresses have reserved places when no connection is idle', () => {
-  const door = new Door()
+  const listener = new Listener()
   for (const guest of ['a1', 'a2', 'a3', 'b1', 'b2', 'b3']) {
-    door.comes(guest)
-    door.busy.add(guest)
+    listener.comes(guest)
+    listener.busy.add(guest)
   }
-  assert.ok(!door.comes('c1'))
-  assert.ok(door.comes('m1', known))
-  assert.ok(door.comes('m2', known))
-  door.busy.add('m1').add('m2')
-  assert.ok(!door.comes('m3', known))
-  assert.equal(door.places.count, 8)
+  assert.ok(!listener.comes('c1'))
+  assert.ok(listener.comes('m1', known))
+  assert.ok(listener.comes('m2', known))
+  listener.busy.add('m1').add('m2')
+  assert.ok(!listener.comes('m3', known))
+  assert.equal(listener.places.count, 8)
 })

@@ -6,7 +6,15 @@ import assert from 'node:assert/strict'
 import net from 'node:net'
 import test from 'node:test'
 import { HttpItems } from '../../src/http/http-items.ts'
-import type { Found, GetOrder, Item, Problem, Removed, SetOrder, Stored } from '../../src/http/item-port.ts'
+import type {
+  Found,
+  GetRequest,
+  Item,
+  Problem,
+  Removed,
+  SetRequest,
+  Stored,
+} from '../../src/http/item-port.ts'
 import type { Level } from '../../src/session/consistency-level.ts'
 import { type MeshMember, type MeshProcesses, withMesh } from '../support/mesh-processes.ts'
 import { show } from '../support/reply.ts'
@@ -23,14 +31,14 @@ class Caller {
     this.#items = new HttpItems({ host: '127.0.0.1', port: port + 2000, token: TOKEN })
   }
 
-  set(key: Buffer, value: string, more: Partial<SetOrder> = {}): Promise<Stored | Problem> {
+  set(key: Buffer, value: string, more: Partial<SetRequest> = {}): Promise<Stored | Problem> {
     const none = { database: 0, level: undefined, ttlMs: 0, expiresAtMs: 0, stamp: undefined }
     return new Promise((resolve) =>
       this.#items.set({ ...none, key, value: Buffer.from(value), ...more }, resolve),
     )
   }
 
-  get(key: Buffer, more: Partial<GetOrder> = {}): Promise<Found | Problem> {
+  get(key: Buffer, more: Partial<GetRequest> = {}): Promise<Found | Problem> {
     const none = { database: 0, level: undefined, isOwnCopyEnough: false }
     return new Promise((resolve) => this.#items.get({ ...none, key, ...more }, resolve))
   }
@@ -41,7 +49,7 @@ class Caller {
     )
   }
 
-  async item(key: Buffer, more: Partial<GetOrder> = {}): Promise<Item | undefined> {
+  async item(key: Buffer, more: Partial<GetRequest> = {}): Promise<Item | undefined> {
     const outcome = await this.get(key, more)
     return outcome.kind === 'found' ? outcome.item : undefined
   }

@@ -120,7 +120,7 @@ test('a pending slot skips no phase', () => {
   const pending = new PendingSlots()
   const query = new DigestQuery(loneNode().exchange, { onAnswer() {}, onEnd() {} }, 1)
   fails(() => pending.restUntil(7, 0), 'Only a pending slot pauses.')
-  fails(() => pending.request(7, query, 0), 'Only a due slot is queried.')
+  fails(() => pending.markQueried(7, query, 0), 'Only a due slot is queried.')
   pending.begin(7, true, '', 1)
   fails(() => pending.exchange(7), 'A pull or push follows enough replies.')
   fails(() => pending.restUntil(7, Number.NaN), 'A pause ends.')

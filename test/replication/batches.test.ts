@@ -118,13 +118,13 @@ test('a replica may delay the confirmation of writes that no reply waits for', (
     batches.flush()
     assert.deepEqual(
       sent.splice(0).map(({ isAwaited }) => isAwaited),
-      [isHurried, isHurried],
+      [isUrgent, isUrgent],
     )
   }
-  let isHurried = false
+  let isUrgent = false
   write(0, 'one').barrier.isAwaited = false
   notify()
-  isHurried = true
+  isUrgent = true
   write(0, 'two').barrier.isAwaited = false
   write(0, 'three')
   notify()
@@ -135,7 +135,7 @@ test('as many replicas as a quorum needs are asked to confirm at once: those tha
   const hurried = (wantsAll = false): string => {
     write(0, 'text', wantsAll)
     batches.flush()
-    const notices = sent.splice(0).filter(({ isHurried }) => isHurried)
+    const notices = sent.splice(0).filter(({ isUrgent }) => isUrgent)
     return notices.map(({ peerId }) => peerId).join('')
   }
   assert.equal(hurried(), 'bc')
@@ -147,7 +147,7 @@ test('as many replicas as a quorum needs are asked to confirm at once: those tha
   assert.equal(hurried(true), 'bcde')
   write(0, 'text').barrier.isAwaited = false
   batches.flush()
-  assert.ok(sent.every(({ isHurried }) => !isHurried))
+  assert.ok(sent.every(({ isUrgent }) => !isUrgent))
 })
 
 test('after an urgent flush frames are sent at once, and after the next flush they are combined again', () => {

@@ -119,7 +119,7 @@ class Matrix {
   #repair(repair: Repair): void {
     // An owner may lack what another learnt from its second peer, so a second round makes all owners equal.
     for (let round = 0; round < 2; round++) {
-      for (const at of repair) this.world.nodes[at]!.repair.antiEntropy.order(-1)
+      for (const at of repair) this.world.nodes[at]!.repair.antiEntropy.enqueue(-1)
       this.world.run(2500)
     }
   }

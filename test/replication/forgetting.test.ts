@@ -16,7 +16,7 @@ function leap(world: OwnersWorld, ms: number): void {
 }
 
 function repairBy(world: OwnersWorld, ...nodes: readonly WorldNode[]): void {
-  for (const node of nodes) node.repair.antiEntropy.order(-1)
+  for (const node of nodes) node.repair.antiEntropy.enqueue(-1)
   world.run(3000)
 }
 
@@ -140,7 +140,7 @@ test('a possibly deleted value is neither sent nor dropped while owners that may
   lose(third, key)
   for (const { tombstones, space } of world.nodes) tombstones.notePurged(space.hlc.last)
   world.cut(0, 1)
-  first.repair.antiEntropy.order(-1)
+  first.repair.antiEntropy.enqueue(-1)
   world.run(60_000)
   assert.deepEqual([first.has(key), third.has(key)], [true, false])
   assert.equal(first.repair.zombieCheck.counters.undecided, 1)

@@ -139,7 +139,7 @@ export class WorldNode implements PeerPort {
     const wallMs = () => this.wallMs()
     const monotonicMs = () => world.clock.nowMs
     const after = (delayMs: number, run: () => void) => world.clock.after(delayMs, run)
-    const clock = { monotonicMs, patientMs: monotonicMs, wallMs, after }
+    const clock = { monotonicMs, pausableMs: monotonicMs, wallMs, after }
     const { claims, past, replica, roles, space } = this
     const context = {
       selfId: this.id,

@@ -25,7 +25,7 @@ function write(world: OwnersWorld, request: string, leftOut: readonly WorldNode[
 }
 
 function repairAll(world: OwnersWorld, ms = 2000): void {
-  for (const node of world.nodes) node.repair.antiEntropy.order(-1)
+  for (const node of world.nodes) node.repair.antiEntropy.enqueue(-1)
   world.run(ms)
 }
 
@@ -54,7 +54,7 @@ test('two equal owners detect that by their Merkle roots, in less than a kilobyt
   for (let i = 0; i < 500; i++) write(world, `SET k${i} v`)
   write(world, 'DEL k7')
   const [first] = world.nodes as [WorldNode, WorldNode]
-  assert.equal(first.repair.antiEntropy.order(-1), 1)
+  assert.equal(first.repair.antiEntropy.enqueue(-1), 1)
   world.run(200)
   const { counters } = first.repair.antiEntropy
   assert.deepEqual([counters.cycles, counters.clean, counters.slotsCompared], [1, 1, 16_384])
@@ -72,7 +72,7 @@ test('both owners get the entries and tombstones in which they differ, and nothi
   for (let i = 60; i < 90; i++) write(world, `SET k${i} new`, [first, second])
   for (let i = 90; i < 120; i++) write(world, `DEL k${i}`, [first, second])
   world.run(CALM_MS)
-  first.repair.antiEntropy.order(-1)
+  first.repair.antiEntropy.enqueue(-1)
   world.run(2000)
   assert.ok(areEqual(world))
   const { pulled, pushed } = repaired(world)
@@ -83,7 +83,7 @@ test('both owners get the entries and tombstones in which they differ, and nothi
     assert.equal(node.has('k119'), false)
     assert.equal(node.look('k119').here, 'tombstone')
   }
-  first.repair.antiEntropy.order(-1)
+  first.repair.antiEntropy.enqueue(-1)
   world.run(2000)
   assert.equal(first.repair.antiEntropy.counters.clean, 1, 'nothing is left')
 })
@@ -95,7 +95,7 @@ test('one differing key of many in a slot is found without listing the others', 
   for (const request of requests) write(world, request)
   world.run(CALM_MS)
   lose(second, '{one}4711')
-  first.repair.antiEntropy.order(-1)
+  first.repair.antiEntropy.enqueue(-1)
   world.run(2000)
   const { counters } = first.repair.antiEntropy
   assert.deepEqual([counters.keysPushed, counters.keysPulled, counters.slotsDiffering], [1, 0, 1])
@@ -174,7 +174,7 @@ test('recent versions are not compared, because their effects are still on the w
   for (let i = 0; i < 100; i++) write(world, `SET k${i} v`)
   world.run(CALM_MS)
   for (let i = 0; i < 100; i++) write(world, `SET k${i} w`, [first, second])
-  first.repair.antiEntropy.order(-1)
+  first.repair.antiEntropy.enqueue(-1)
   world.run(500)
   assert.deepEqual(
     [first.repair.antiEntropy.counters.cycles, first.repair.antiEntropy.counters.moving],
@@ -222,7 +222,7 @@ test('a repair of one slot leaves the others alone', () => {
   const [first, second] = world.nodes as [WorldNode, WorldNode]
   lose(second, 'k1')
   lose(second, 'k2')
-  assert.equal(first.repair.antiEntropy.order(slotOfKey('k1')), 2)
+  assert.equal(first.repair.antiEntropy.enqueue(slotOfKey('k1')), 2)
   world.run(1000)
   assert.deepEqual([second.has('k1'), second.has('k2')], [true, false])
   assert.equal(first.repair.antiEntropy.counters.slotsCompared, 2)
@@ -235,13 +235,13 @@ test('the comparison with an owner that is silent or recovering is postponed', (
   world.run(CALM_MS)
   lose(second, 'k1')
   world.cut(0, 1)
-  first.repair.antiEntropy.order(-1)
+  first.repair.antiEntropy.enqueue(-1)
   world.run(31_000)
   assert.deepEqual([first.repair.antiEntropy.counters.failed, second.has('k1')], [1, false])
   world.mend()
   second.recovery.forgetAll()
   assert.ok(second.recovery.missingCount > 0)
-  first.repair.antiEntropy.order(-1)
+  first.repair.antiEntropy.enqueue(-1)
   world.run(3000)
   assert.ok(second.has('k1'))
 })
@@ -254,7 +254,7 @@ test('a large comparison is spread over rounds, and pauses for clients while the
   world.run(CALM_MS)
   for (let i = 0; i < 2000; i++) lose(second, `k${i}`)
   first.repair.antiEntropy.limits.bytesPerTick = 64 * 1024
-  first.repair.antiEntropy.order(-1)
+  first.repair.antiEntropy.enqueue(-1)
   world.run(100)
   assert.ok(first.repair.antiEntropy.isRunning)
   first.repair.antiEntropy.limits.lagMs = 1

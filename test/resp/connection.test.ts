@@ -59,7 +59,7 @@ function house({ keeps = false } = {}) {
   const stats = newConnectionStats()
   let clockMs = 1000
   const clock = { nowMs: () => clockMs }
-  const room = {
+  const context = {
     args: new Args(),
     scan: new RequestScan(),
     slabs: new SlabPool(),
@@ -71,7 +71,7 @@ function house({ keeps = false } = {}) {
   let nextId = 1
   const join = () => {
     const outlet = new FakeOutlet()
-    const slots: number[] = []
+    const places: number[] = []
     const closed: CloseReason[] = []
     const conversation = {
       isAuthenticated: true,
@@ -81,7 +81,7 @@ function house({ keeps = false } = {}) {
         else if (args.is(0, 'BIG')) connection.writer.bulkBuffer(Buffer.alloc(Number(args.text(1)), 120))
         else if (args.is(0, 'SLOW')) clockMs++
         else if (args.is(0, 'BLOCK')) connection.block()
-        else if (args.is(0, 'SLOT')) slots.push(connection.openSlot())
+        else if (args.is(0, 'LATE')) places.push(connection.reserveReply())
         else if (args.is(0, 'QUIT')) {
           connection.writer.ok()
           connection.closeAfterFlush()
@@ -92,12 +92,12 @@ function house({ keeps = false } = {}) {
       },
       onClose: (reason: CloseReason) => void closed.push(reason),
     }
-    const connection = new Connection(nextId++, room, outlet, 1000, () => conversation)
+    const connection = new Connection(nextId++, context, outlet, 1000, () => conversation)
     const say = (text: string, nowMs = 1000) => {
       connection.onChunk(Buffer.from(text, 'latin1'), nowMs)
       turns.flush()
     }
-    return { connection, outlet, slots, closed, conversation, say, heard: () => outlet.sent.join('') }
+    return { connection, outlet, places, closed, conversation, say, heard: () => outlet.sent.join('') }
   }
   /** Runs turns until no connection waits; returns the ids in the order in which they were served. */
   const runTurns = () => {
@@ -208,35 +208,35 @@ test('a pipeline that ends exactly with a turn needs no further turn', () => {
   assert.equal(outlet.isPaused, false)
 })
 
-test('replies wait for earlier reply slots and are sent in order', () => {
+test('replies wait for earlier pending replies and are sent in order', () => {
   const { join, turns } = house()
-  const { connection, slots, say, heard } = join()
-  say('PING\r\nSLOT\r\nECHO a\r\nSLOT\r\nSLOT\r\nECHO b\r\n')
+  const { connection, places, say, heard } = join()
+  say('PING\r\nLATE\r\nECHO a\r\nLATE\r\nLATE\r\nECHO b\r\n')
   assert.equal(heard(), '+PONG\r\n')
-  connection.fillSlot(slots[1]!, Buffer.from('+2\r\n'))
+  connection.fillReply(places[1]!, Buffer.from('+2\r\n'))
   turns.flush()
   assert.equal(heard(), '+PONG\r\n')
-  connection.fillSlot(slots[0]!, Buffer.from('+1\r\n'))
+  connection.fillReply(places[0]!, Buffer.from('+1\r\n'))
   turns.flush()
   assert.equal(heard(), '+PONG\r\n+1\r\n$1\r\na\r\n+2\r\n')
   say('ECHO c\r\n')
-  connection.fillSlot(slots[2]!, Buffer.from('+3\r\n'))
+  connection.fillReply(places[2]!, Buffer.from('+3\r\n'))
   turns.flush()
   assert.equal(heard(), '+PONG\r\n+1\r\n$1\r\na\r\n+2\r\n+3\r\n$1\r\nb\r\n$1\r\nc\r\n')
   say('PING\r\n')
   assert.ok(heard().endsWith('c\r\n+PONG\r\n'))
-  assert.throws(() => connection.fillSlot(slots[0]!, Buffer.from('x')), /not open/)
+  assert.throws(() => connection.fillReply(places[0]!, Buffer.from('x')), /not open/)
 })
 
 test('forwarded replies of a pipeline are sent in one write with the replies before them', () => {
   const { turns, join, moments } = house({ keeps: true })
-  const { outlet, say, slots, connection } = join()
-  say('PING\r\nSLOT\r\nPING\r\nSLOT\r\n')
+  const { outlet, say, places, connection } = join()
+  say('PING\r\nLATE\r\nPING\r\nLATE\r\n')
   assert.deepEqual(outlet.sent, [])
-  connection.fillSlot(slots[0]!, Buffer.from(':1\r\n'))
+  connection.fillReply(places[0]!, Buffer.from(':1\r\n'))
   turns.flush()
   assert.deepEqual(outlet.sent, [])
-  connection.fillSlot(slots[1]!, Buffer.from(':2\r\n'))
+  connection.fillReply(places[1]!, Buffer.from(':2\r\n'))
   turns.flush()
   assert.deepEqual(outlet.sent, ['+PONG\r\n:1\r\n+PONG\r\n:2\r\n'])
   moments.pass()
@@ -246,39 +246,39 @@ test('forwarded replies of a pipeline are sent in one write with the replies bef
 test('output that waits for missing replies is sent after a short delay, with one timer only', () => {
   const { turns, join, moments } = house({ keeps: true })
   const guests = [join(), join()]
-  for (const { say } of guests) say('PING\r\nSLOT\r\nPING\r\nSLOT\r\n')
+  for (const { say } of guests) say('PING\r\nLATE\r\nPING\r\nLATE\r\n')
   assert.equal(moments.requests, 1)
-  guests[0]!.connection.fillSlot(guests[0]!.slots[0]!, Buffer.from(':1\r\n'))
+  guests[0]!.connection.fillReply(guests[0]!.places[0]!, Buffer.from(':1\r\n'))
   turns.flush()
   guests[1]!.connection.destroy('killed')
   moments.pass()
   assert.equal(guests[0]!.heard(), '+PONG\r\n:1\r\n+PONG\r\n')
   assert.equal(guests[1]!.heard(), '')
-  guests[0]!.say('PING\r\nSLOT\r\n')
+  guests[0]!.say('PING\r\nLATE\r\n')
   assert.equal(moments.requests, 0, 'all of it stands behind a reply that is owed')
-  guests[0]!.connection.fillSlot(guests[0]!.slots[1]!, Buffer.from(':2\r\n'))
+  guests[0]!.connection.fillReply(guests[0]!.places[1]!, Buffer.from(':2\r\n'))
   turns.flush()
   assert.equal(moments.requests, 1, 'the next wait is a new one')
-  guests[0]!.connection.fillSlot(guests[0]!.slots[2]!, Buffer.from(':3\r\n'))
+  guests[0]!.connection.fillReply(guests[0]!.places[2]!, Buffer.from(':3\r\n'))
   turns.flush()
   assert.equal(guests[0]!.heard(), '+PONG\r\n:1\r\n+PONG\r\n:2\r\n+PONG\r\n:3\r\n')
 })
 
-test('reply slots that are filled in any order, with replies of any size between them, keep the order', () => {
+test('pending replies that are filled in any order, with replies of any size between them, keep the order', () => {
   let seed = 3
   const random = (below: number) => {
     seed = (Math.imul(seed, 1664525) + 1013904223) >>> 0
     return (seed >>> 8) % below
   }
   const { join, turns, runTurns } = house()
-  const { connection, outlet, slots, say, heard } = join()
+  const { connection, outlet, places, say, heard } = join()
   let expected = ''
-  const unfilled: [slot: number, reply: string][] = []
+  const unfilled: [place: number, reply: string][] = []
   for (let i = 0; i < 3000; i++) {
     if (random(3) === 0) {
-      say('SLOT\r\n')
-      const reply = `+slot ${i}\r\n`
-      unfilled.push([slots.at(-1)!, reply])
+      say('LATE\r\n')
+      const reply = `+late ${i}\r\n`
+      unfilled.push([places.at(-1)!, reply])
       expected += reply
     } else {
       const text = `${i}`.repeat(1 + random(200))
@@ -291,12 +291,12 @@ test('reply slots that are filled in any order, with replies of any size between
       connection.onDrain()
     }
     while (unfilled.length > random(40)) {
-      const [[slot, reply]] = unfilled.splice(random(unfilled.length), 1) as [[number, string]]
-      connection.fillSlot(slot, Buffer.from(reply))
+      const [[place, reply]] = unfilled.splice(random(unfilled.length), 1) as [[number, string]]
+      connection.fillReply(place, Buffer.from(reply))
       if (random(2) === 0) turns.flush()
     }
   }
-  for (const [slot, reply] of unfilled) connection.fillSlot(slot, Buffer.from(reply))
+  for (const [place, reply] of unfilled) connection.fillReply(place, Buffer.from(reply))
   outlet.isTaking = true
   outlet.queued = 0
   runTurns()
@@ -307,31 +307,31 @@ test('reply slots that are filled in any order, with replies of any size between
 
 test('a connection with too many open replies is not read until half of them were sent', () => {
   const { join, limits, turns, runTurns } = house()
-  limits.slotsMax = 10
-  const { connection, outlet, slots, say } = join()
-  say('SLOT\r\n'.repeat(30))
-  assert.equal(slots.length, 10)
+  limits.pendingMax = 10
+  const { connection, outlet, places, say } = join()
+  say('LATE\r\n'.repeat(30))
+  assert.equal(places.length, 10)
   assert.ok(outlet.isPaused)
-  for (let i = 0; i < 5; i++) connection.fillSlot(slots[i]!, Buffer.from('+x\r\n'))
+  for (let i = 0; i < 5; i++) connection.fillReply(places[i]!, Buffer.from('+x\r\n'))
   turns.flush()
   runTurns()
-  assert.equal(slots.length, 15)
-  for (let i = 5; i < slots.length; i++) {
-    connection.fillSlot(slots[i]!, Buffer.from('+x\r\n'))
+  assert.equal(places.length, 15)
+  for (let i = 5; i < places.length; i++) {
+    connection.fillReply(places[i]!, Buffer.from('+x\r\n'))
     turns.flush()
     runTurns()
   }
-  assert.equal(slots.length, 30)
+  assert.equal(places.length, 30)
   assert.equal(outlet.sent.join('').length, 30 * 4)
   assert.equal(outlet.isPaused, false)
 })
 
 test('closing waits for open replies', () => {
   const { join, turns } = house()
-  const { connection, outlet, slots, say, heard } = join()
-  say('SLOT\r\nQUIT\r\n')
+  const { connection, outlet, places, say, heard } = join()
+  say('LATE\r\nQUIT\r\n')
   assert.equal(outlet.end, 'open')
-  connection.fillSlot(slots[0]!, Buffer.from('+late\r\n'))
+  connection.fillReply(places[0]!, Buffer.from('+late\r\n'))
   turns.flush()
   assert.equal(heard(), '+late\r\n+OK\r\n')
   assert.equal(outlet.end, 'closed')
@@ -386,11 +386,11 @@ test('a held client is not read until it was released as often as held, and its 
 })
 
 test('a long reply is sent in order without a copy', () => {
-  const { connection, outlet, say, slots } = house().join()
-  say('PING\r\nSLOT\r\nPING\r\nSLOT\r\nPING\r\n')
+  const { connection, outlet, say, places } = house().join()
+  say('PING\r\nLATE\r\nPING\r\nLATE\r\nPING\r\n')
   const reply = Buffer.alloc(300_000, 120)
-  connection.fillSlot(slots[1]!, Buffer.from('+short\r\n'))
-  connection.fillSlot(slots[0]!, reply)
+  connection.fillReply(places[1]!, Buffer.from('+short\r\n'))
+  connection.fillReply(places[0]!, reply)
   connection.flush()
   const [before, long, after] = outlet.sent.slice(-3)
   assert.deepEqual([before, long!.length, after], ['+PONG\r\n', 300_000, '+PONG\r\n+short\r\n+PONG\r\n'])
@@ -557,44 +557,44 @@ test('a message to thousands of clients is sent in groups, and never in the midd
   assert.ok(listeners.every(({ outlet }) => outlet.sent.join('') === '+news\r\n'))
 })
 
-test('replies after several reply slots can be replaced in any order, even by longer errors', () => {
+test('replies after several pending replies can be replaced in any order, even by longer errors', () => {
   for (const order of [
     [0, 1],
     [1, 0],
   ]) {
     const { join, turns } = house()
-    const { connection, slots, say, heard } = join()
-    say('SLOT\r\nPING\r\nECHO a\r\nSLOT\r\nPING\r\nECHO b\r\nPING\r\n')
+    const { connection, places, say, heard } = join()
+    say('LATE\r\nPING\r\nECHO a\r\nLATE\r\nPING\r\nECHO b\r\nPING\r\n')
     const distances = [[0], [0, 14]]
     for (const at of order) {
       const error = Buffer.from(`-TIMEOUT ${'x'.repeat(500)}${at}\r\n`)
-      connection.slots.replace(
-        slots[at]!,
+      connection.pending.replace(
+        places[at]!,
         distances[at]!,
         distances[at]!.map(() => error),
       )
     }
-    for (const slot of slots) connection.fillSlot(slot, Buffer.alloc(0))
+    for (const place of places) connection.fillReply(place, Buffer.alloc(0))
     turns.flush()
     const shown = heard().replaceAll('x'.repeat(500), '')
     assert.equal(shown, '-TIMEOUT 0\r\n$1\r\na\r\n-TIMEOUT 1\r\n$1\r\nb\r\n-TIMEOUT 1\r\n')
   }
 })
 
-test('replies held after a reply slot can be replaced one by one, and later slots keep their order', () => {
+test('replies held after a pending reply can be replaced one by one, and later ones keep their order', () => {
   const { join, turns } = house()
-  const { connection, slots, say, heard } = join()
-  say('ECHO before\r\nSLOT\r\n')
+  const { connection, places, say, heard } = join()
+  say('ECHO before\r\nLATE\r\n')
   const distances: number[] = []
-  distances.push(connection.slots.distanceFrom(slots[0]!))
-  say('ECHO first\r\nECHO kept\r\nSLOT\r\n')
-  distances.push(connection.slots.distanceFrom(slots[0]!))
-  say('BIG 300\r\nPING\r\nSLOT\r\nECHO last\r\n')
-  connection.slots.replace(slots[0]!, distances, [
+  distances.push(connection.pending.distanceFrom(places[0]!))
+  say('ECHO first\r\nECHO kept\r\nLATE\r\n')
+  distances.push(connection.pending.distanceFrom(places[0]!))
+  say('BIG 300\r\nPING\r\nLATE\r\nECHO last\r\n')
+  connection.pending.replace(places[0]!, distances, [
     Buffer.from('-TIMEOUT\r\n'),
     Buffer.from('$5\r\nlater\r\n'),
   ])
-  slots.forEach((slot, i) => void connection.fillSlot(slot, Buffer.from(i === 0 ? '' : `+${i}\r\n`)))
+  places.forEach((place, i) => void connection.fillReply(place, Buffer.from(i === 0 ? '' : `+${i}\r\n`)))
   turns.flush()
   assert.equal(
     heard(),

@@ -40,9 +40,9 @@ async function listen(change: Partial<ServerOptions> = {}) {
         } else if (args.is(0, 'BIG')) connection.writer.bulkBuffer(Buffer.alloc(Number(args.text(1)), 120))
         else if (args.is(0, 'THROW')) throw new Error('on purpose')
         else if (args.is(0, 'LATER')) {
-          const slot = connection.openSlot()
-          setTimeout(() => connection.fillSlot(slot, Buffer.from('+later\r\n')), 5)
-        } else if (args.is(0, 'SILENCE')) connection.openSlot()
+          const place = connection.reserveReply()
+          setTimeout(() => connection.fillReply(place, Buffer.from('+later\r\n')), 5)
+        } else if (args.is(0, 'SILENCE')) connection.reserveReply()
         else connection.writer.pong()
       },
       onClose() {},
@@ -266,7 +266,7 @@ test('closing replies to requests in flight, and ends when the clients have gone
   const { server, ...address } = await listen()
   const client = await connect(address)
   const late = client.call('LATER')
-  while ([...server.connections.values()].every((each) => each.slots.count === 0))
+  while ([...server.connections.values()].every((each) => each.pending.count === 0))
     await new Promise(setImmediate)
   const closed = server.close(NEVER_MS)
   assert.deepEqual(await late, Buffer.from('later'))

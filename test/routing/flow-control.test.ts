@@ -11,13 +11,13 @@ const KB = 1024
 function stage() {
   let nowMs = 0
   let isHeld = false
-  const link = {
-    ...ownSession().link,
+  const connection = {
+    ...ownSession().connection,
     hold: () => void (isHeld = true),
     release: () => void (isHeld = false),
   }
   const flow = new FlowControl(
-    () => link,
+    () => connection,
     () => nowMs,
   )
   const send = (count: number, costMs: number): number => {

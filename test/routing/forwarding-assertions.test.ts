@@ -29,7 +29,7 @@ function splitWith(reply: string): SplitRequest {
   } as unknown as SubRequestParts
   const nature = { name: 'mget', step: 1, isWrite: false, database: 0, clientFlags: 0 }
   const request = new SplitRequest(parts, nature, Args.from('MGET', 'a', 'b'), ignore)
-  request.fillSlot(0, Buffer.from(reply))
+  request.fillReply(0, Buffer.from(reply))
   return request
 }
 
@@ -50,7 +50,7 @@ test('a second reply, outcome or parked request fails an assertion', () => {
     call()
     assert.throws(call, AssertionFailure)
   }
-  assert.throws(() => splitWith('*2\r\n_\r\n_\r\n').fillSlot(0, OK), AssertionFailure)
+  assert.throws(() => splitWith('*2\r\n_\r\n_\r\n').fillReply(0, OK), AssertionFailure)
 })
 
 test('replies of parts that are too short, or are no arrays, become an error', () => {

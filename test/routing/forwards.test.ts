@@ -23,7 +23,7 @@ function stage() {
     request: (peerId, previous, _body, bytes, callback) =>
       void requests.push({ peerId, previous, bytes, callback }),
     fetch: () => {},
-    linkOf: () => undefined,
+    connectionOf: () => undefined,
     primaryId: () => 'p',
     clock: {
       monotonicMs: () => 0,
@@ -34,11 +34,11 @@ function stage() {
     withScript: () => undefined,
     onRoom: () => void rooms.push(forwards.count),
   })
-  const link = { fillSlot: (_place: number, reply: Buffer) => void replies.push(reply.toString('latin1')) }
+  const taker = { fillReply: (_place: number, reply: Buffer) => void replies.push(reply.toString('latin1')) }
   const send = (words: string, isWrite = true): void => {
     const args = Args.from(...words.split(' '))
     forwards.forward('p', args, {
-      link,
+      taker,
       place: 0,
       slot: 1,
       isWrite,

@@ -41,7 +41,7 @@ function lossyPair(lossShare: number, seed: number) {
       })
     },
     fetch: () => {},
-    linkOf: () => undefined,
+    connectionOf: () => undefined,
     primaryId: () => 'b',
     clock: {
       monotonicMs: () => clock.nowMs,
@@ -52,10 +52,10 @@ function lossyPair(lossShare: number, seed: number) {
     withScript: () => undefined,
     onRoom: () => {},
   })
-  const link = { fillSlot: (_place: number, reply: Buffer) => void replies.push(reply.toString('latin1')) }
+  const taker = { fillReply: (_place: number, reply: Buffer) => void replies.push(reply.toString('latin1')) }
   const send = (number: number): void => {
     const fields = { slot: 1, isWrite: true, database: 0, clientFlags: 0, tries: 0, origin: null, request: 0 }
-    const item = { link, place: 0, ...fields, order: 0, isDone: false, start: 0, end: 0 }
+    const item = { taker, place: 0, ...fields, order: 0, isDone: false, start: 0, end: 0 }
     forwards.forward('b', Args.from('SET', 'k', String(number)), item)
   }
   const breakNext = (): void => void (isBreaking = true)

@@ -1,22 +1,22 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ReplyWriter, SlabPool } from '../../resp/index.ts'
-import { ReplySlots } from '../../resp/reply-slots.ts'
+import { PendingReplies } from '../../resp/pending-replies.ts'
 import { HeldReplies } from '../../src/routing/forwarding/held-replies.ts'
-import type { SessionLink } from '../../src/session/session.ts'
+import type { SessionConnection } from '../../src/session/session.ts'
 
 test('a script whose writes are confirmed keeps its reply when the votes on its reads come too late', () => {
   const slabs = new SlabPool()
   const writer = new ReplyWriter(slabs)
-  const slots = new ReplySlots(writer, slabs)
-  const link: Partial<SessionLink> = {
-    openSlot: slots.open.bind(slots),
-    distanceFrom: slots.distanceFrom.bind(slots),
-    replaceReplies: slots.replace.bind(slots),
-    fillSlot: slots.fill.bind(slots),
+  const pending = new PendingReplies(writer, slabs)
+  const connection: Partial<SessionConnection> = {
+    reserveReply: pending.open.bind(pending),
+    distanceFrom: pending.distanceFrom.bind(pending),
+    replaceReplies: pending.replace.bind(pending),
+    fillReply: pending.fill.bind(pending),
   }
   writer.integer(1)
-  const held = new HeldReplies(link as SessionLink, 0, false, null)
+  const held = new HeldReplies(connection as SessionConnection, 0, false, null)
   held.hold(0, true)
   const { barrier } = held
   barrier.expectOneMore()
@@ -25,6 +25,6 @@ test('a script whose writes are confirmed keeps its reply when the votes on its 
   writer.integer(2)
   barrier.onBatchConfirmed()
   barrier.onReadRefused()
-  slots.release()
-  assert.equal(slots.output.detach().toString(), ':1\r\n:2\r\n')
+  pending.release()
+  assert.equal(pending.output.detach().toString(), ':1\r\n:2\r\n')
 })

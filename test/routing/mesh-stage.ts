@@ -218,7 +218,7 @@ export class StageNode {
       roles: this.roles,
       peers: { request: (...words) => this.#request(...words) },
       handlers: this.#bound,
-      clock: { ...clock, patientMs: monotonicMs },
+      clock: { ...clock, pausableMs: monotonicMs },
       fingerprint: () => 0,
       mayAnswer: (peer) => stage.alive.has(peer),
       isServing: () => false,
@@ -231,7 +231,7 @@ export class StageNode {
     this.forwards = new Forwards({
       request: (peer, _previous, body, length, callback) => this.#forward(peer, body, length, callback),
       fetch: (peer, client, bytes, callback) => this.#fetch(peer, client, bytes, callback),
-      linkOf: (client) => this.clients[client - 1],
+      connectionOf: (client) => this.clients[client - 1],
       primaryId: (slot) => this.roles.primaryId(slot),
       clock,
       wake: () => {},
@@ -247,8 +247,8 @@ export class StageNode {
     this.backlog = new ReplyBacklog({
       clock,
       queuedBytesTo: (peer) => (stage.alive.has(peer) ? 0 : undefined),
-      run: (peer, body, course, done) => {
-        new Forwarded(this.#host, peer, body, rawsAt(body), this.wallMs(), done, course).run()
+      run: (peer, body, flow, done) => {
+        new Forwarded(this.#host, peer, body, rawsAt(body), this.wallMs(), done, flow).run()
       },
       give: (buffer) => this.#host.slabs.give(buffer),
     })
@@ -500,9 +500,9 @@ export class StageNode {
 
   #serve(from: string, body: Buffer, callback: (outcome: ForwardOutcome) => void): void {
     const nowMs = this.#stage.nowMs + this.skewMs
-    const course = this.backlog.courseOf(from, frameNumberOf(body))
+    const flow = this.backlog.flowOf(from, frameNumberOf(body))
     const respond: RespondForwarded = (reply, length) => this.#answer(callback, reply, length)
-    new Forwarded(this.#host, from, body, rawsAt(body), nowMs, respond, course).run()
+    new Forwarded(this.#host, from, body, rawsAt(body), nowMs, respond, flow).run()
   }
 
   #fetch(peer: string, client: number, bytes: number, callback: (outcome: ForwardOutcome) => void): void {

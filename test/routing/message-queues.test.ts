@@ -39,7 +39,7 @@ class Stage {
       wake() {},
     })
     this.relay.queues.limits.windowBytes = WINDOW * MESSAGE.length
-    this.relay.queues.limits.patienceMs = PATIENCE_MS
+    this.relay.queues.limits.timeoutMs = PATIENCE_MS
     this.tick(0)
   }
 
@@ -65,8 +65,12 @@ class Publisher {
 
   constructor() {
     const session = ownSession()
-    const link = { ...session.link, hold: () => void this.#holds++, release: () => void this.#holds-- }
-    this.session = Object.assign(session, { link })
+    const connection = {
+      ...session.connection,
+      hold: () => void this.#holds++,
+      release: () => void this.#holds--,
+    }
+    this.session = Object.assign(session, { connection })
   }
 
   get isHeld(): boolean {

@@ -9,7 +9,7 @@ import type { Session } from '../../src/session/session.ts'
 const quiet = { block() {}, unblock() {}, markDirty() {} }
 
 function someone(): Session {
-  return { link: quiet, isBlocked: false } as unknown as Session
+  return { connection: quiet, isBlocked: false } as unknown as Session
 }
 
 test('a request above the limit is refused and counted, and a free place is used again', () => {

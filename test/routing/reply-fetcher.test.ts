@@ -20,7 +20,7 @@ function stage() {
   const lostWith: (ForwardOutcome | undefined)[] = []
   const fetcher = new ReplyFetcher({
     fetch: (_peerId, _client, _bytes, callback) => void requests.push(callback),
-    linkOf: () => ({ hold() {}, release() {}, queuedBytes: 0, unsentBytes: 0 }) as never,
+    connectionOf: () => ({ hold() {}, release() {}, queuedBytes: 0, unsentBytes: 0 }) as never,
     clock: { monotonicMs: () => 0, wallMs: () => 0, after: (_delayMs, run) => run() },
     frameOf: () => frame,
     onReply: (_frame, item, bytes, start, end) => {

@@ -3,12 +3,12 @@
  * format.
  */
 import { Args, ReplyWriter, SlabPool } from '../../resp/index.ts'
-import { ReplySlots } from '../../resp/reply-slots.ts'
-import { Session, type SessionLink } from '../../src/session/session.ts'
+import { PendingReplies } from '../../resp/pending-replies.ts'
+import { Session, type SessionConnection } from '../../src/session/session.ts'
 import type { MeshStage, StageNode } from './mesh-stage.ts'
 
 /** One client: its replies in order; its requests are held back while it is blocked. */
-export class StageClient implements SessionLink {
+export class StageClient implements SessionConnection {
   readonly session: Session
   readonly queuedBytes = 0
   unsentBytes = 0
@@ -20,7 +20,7 @@ export class StageClient implements SessionLink {
   readonly isAnswering = false
   readonly #stage: MeshStage
   readonly #node: StageNode
-  readonly #slots: ReplySlots
+  readonly #pending: PendingReplies
   readonly #requests: Args[] = []
   #isBlocked = false
   #holdsCount = 0
@@ -31,7 +31,7 @@ export class StageClient implements SessionLink {
     this.#node = node
     const slabs = new SlabPool()
     const writer = new ReplyWriter(slabs)
-    this.#slots = new ReplySlots(writer, slabs)
+    this.#pending = new PendingReplies(writer, slabs)
     this.session = new Session(node.clients.push(this), writer, this, stage.nowMs)
     this.session.isAuthenticated = true
   }
@@ -56,12 +56,12 @@ export class StageClient implements SessionLink {
   }
 
   get hasReply(): boolean {
-    return this.#requests.length === 0 && !this.#isBlocked && !this.#hasOpenSlots()
+    return this.#requests.length === 0 && !this.#isBlocked && !this.#hasPending()
   }
 
   read(): string {
-    this.#slots.release()
-    const { output } = this.#slots
+    this.#pending.release()
+    const { output } = this.#pending
     const text = output.bytes.toString('latin1', 0, output.length)
     output.reset(true)
     return text
@@ -82,34 +82,34 @@ export class StageClient implements SessionLink {
     this.#stage.deliver(() => this.#pump())
   }
   markDirty(): void {}
-  openSlot(length?: number): number {
-    return length === undefined ? this.#slots.open() : this.#slots.open(length)
+  reserveReply(length?: number): number {
+    return length === undefined ? this.#pending.open() : this.#pending.open(length)
   }
-  distanceFrom(slot: number, length: number): number {
-    return this.#slots.distanceFrom(slot, length)
+  distanceFrom(place: number, length: number): number {
+    return this.#pending.distanceFrom(place, length)
   }
-  fillSpan(slot: number, bytes: Buffer, start: number, end: number): void {
-    this.fillSlot(slot, bytes.subarray(start, end))
+  fillSpan(place: number, bytes: Buffer, start: number, end: number): void {
+    this.fillReply(place, bytes.subarray(start, end))
   }
-  fillSlot(slot: number, reply: Buffer): void {
-    this.#slots.fill(slot, reply)
+  fillReply(place: number, reply: Buffer): void {
+    this.#pending.fill(place, reply)
   }
-  fillPieces(slot: number, pieces: readonly Buffer[]): void {
-    this.#slots.fillPieces(slot, pieces)
+  fillPieces(place: number, pieces: readonly Buffer[]): void {
+    this.#pending.fillPieces(place, pieces)
   }
   sendShared(output: Buffer): void {
-    this.#slots.fill(this.#slots.open(), output)
+    this.#pending.fill(this.#pending.open(), output)
   }
-  replaceReplies(slot: number, distances: readonly number[], replies: readonly Buffer[]): void {
-    this.#slots.replace(slot, distances, replies)
+  replaceReplies(place: number, distances: readonly number[], replies: readonly Buffer[]): void {
+    this.#pending.replace(place, distances, replies)
   }
   closeAfterFlush(): void {}
   destroy(): void {}
   listens(): void {}
 
-  #hasOpenSlots(): boolean {
-    this.#slots.release()
-    return this.#slots.count > 0
+  #hasPending(): boolean {
+    this.#pending.release()
+    return this.#pending.count > 0
   }
 
   #pump(): void {

@@ -11,7 +11,7 @@ import { World } from './conversation.ts'
 
 function announcedTo(localAddress: string, host: string, listensOnAll: number): string {
   const client = new World().client()
-  client.link.localAddress = localAddress
+  client.connection.localAddress = localAddress
   return hostOf({ host, listensOnAll }, client.session)
 }
 

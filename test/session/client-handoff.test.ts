@@ -58,7 +58,7 @@ test('no client is sent to a node that is leaving, not ready or unreachable, or 
 test('a client of another machine is not sent to a loopback address', () => {
   const world = meshWorld(member('b', { host: '127.0.0.1' }))
   const [near, far] = [modern(world), modern(world)]
-  far.link.localAddress = '10.0.0.1:7000'
+  far.connection.localAddress = '10.0.0.1:7000'
   for (const client of [near, far]) client.request(ENABLE.replace(/ MOVING.*/, ''))
   world.node.handoff.begin()
   assert.match(near.read(), /127\.0\.0\.1:7000$/)

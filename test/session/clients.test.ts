@@ -76,7 +76,7 @@ test('QUIT replies and closes the connection; PING and ECHO reply', () => {
   assert.equal(client.request('PING a b'), "-ERR wrong number of arguments for 'ping' command")
   assert.equal(client.request('ECHO hi'), '$2 hi')
   assert.equal(client.request('QUIT now'), '+OK')
-  assert.ok(client.link.isClosing)
+  assert.ok(client.connection.isClosing)
 })
 
 test('RESET resets everything except NO-EVICT', () => {
@@ -144,7 +144,7 @@ test('CLIENT KILL closes connections by address or by filters, and removes them 
   a.requestAll('SUBSCRIBE x', 'SSUBSCRIBE y')
   b.request('WATCH k')
   assert.equal(client.request('CLIENT KILL 127.0.0.1:50002'), '+OK')
-  assert.equal(a.link.destroyedBy, 'killed')
+  assert.equal(a.connection.destroyedBy, 'killed')
   assert.equal(client.request('PUBLISH x m'), ':0')
   assert.equal(client.request('CLIENT KILL 127.0.0.1:50002'), '-ERR No such client')
   assert.equal(client.request('CLIENT KILL ID 3 ADDR 1.2.3.4:5'), ':0')
@@ -152,8 +152,8 @@ test('CLIENT KILL closes connections by address or by filters, and removes them 
   assert.equal(world.node.watches.keyCount, 0)
   assert.equal(client.request('CLIENT KILL ID 1'), ':0')
   assert.equal(client.request('CLIENT KILL ID 1 SKIPME no'), ':1')
-  assert.ok(client.link.isClosing)
-  assert.equal(client.link.destroyedBy, '')
+  assert.ok(client.connection.isClosing)
+  assert.equal(client.connection.destroyedBy, '')
 })
 
 test('CLIENT KILL refuses unknown filters', () => {
@@ -206,14 +206,14 @@ test('CLIENT PAUSE suspends writes or all requests until its end; a second pause
   assert.equal(world.node.pausedUntilMs, world.nowMs + 1000)
   assert.equal(writer.request('GET k'), '$-1')
   assert.equal(writer.request('SET k v'), '')
-  assert.ok(writer.link.isBlocked)
+  assert.ok(writer.connection.isBlocked)
   assert.equal(world.node.clients.heldCount, 1)
   client.request('CLIENT PAUSE 10 ALL')
   assert.equal(world.node.pausesWritesOnly, false)
   client.request('CLIENT UNPAUSE')
   world.endPause()
   assert.equal(writer.read(), '+OK')
-  assert.ok(!writer.link.isBlocked)
+  assert.ok(!writer.connection.isBlocked)
   for (const timeout of ['0', '9223372036854775807']) {
     assert.equal(client.request(`CLIENT PAUSE ${timeout}`), '+OK')
     assert.equal(world.node.pausedUntilMs, 0)

@@ -1,6 +1,6 @@
 /*
  * Conversation: sessions without sockets whose requests run through the real dispatch and executor, with the commands
- * for connections, transactions, messages and strings. The link of each session records its output.
+ * for connections, transactions, messages and strings. The connection of each session records its output.
  */
 import { Args, ReplyWriter, SlabPool } from '../../resp/index.ts'
 import { Call } from '../../src/commands/call.ts'
@@ -22,7 +22,7 @@ import { publishKeyspaceEvent } from '../../src/session/keyspace-events.ts'
 import { Monitors } from '../../src/session/monitors.ts'
 import type { NodeState } from '../../src/session/node-state.ts'
 import { ownSession } from '../../src/session/own-session.ts'
-import { Session, type SessionLink } from '../../src/session/session.ts'
+import { Session, type SessionConnection } from '../../src/session/session.ts'
 import { Statistics } from '../../src/session/statistics.ts'
 import { Waiters } from '../../src/session/waiters.ts'
 import { Watches } from '../../src/session/watches.ts'
@@ -31,7 +31,7 @@ import type { Eviction } from '../../src/store/eviction/eviction.ts'
 import { hashSecret } from '../../src/store/index/hash-slot.ts'
 import { Keyspace } from '../../src/store/keyspace.ts'
 
-export class FakeLink implements SessionLink {
+export class FakeConnection implements SessionConnection {
   isBlocked = false
   isListening = false
   isClosing = false
@@ -67,13 +67,13 @@ export class FakeLink implements SessionLink {
   markDirty(): void {
     this.dirtyCount++
   }
-  openSlot(): number {
+  reserveReply(): number {
     return 0
   }
-  distanceFrom(_slot: number, length: number): number {
+  distanceFrom(_place: number, length: number): number {
     return length
   }
-  fillSlot(): void {}
+  fillReply(): void {}
   fillSpan(): void {}
   fillPieces(): void {}
   sendShared(output: Buffer): void {
@@ -94,13 +94,13 @@ export class FakeLink implements SessionLink {
 /** One client: its requests, and the output since the last call. */
 export class Client {
   readonly session: Session
-  readonly link: FakeLink
+  readonly connection: FakeConnection
   readonly #world: World
 
   constructor(world: World, id: number) {
     this.#world = world
-    this.link = new FakeLink(id)
-    this.session = new Session(id, new ReplyWriter(new SlabPool(0)), this.link, world.nowMs)
+    this.connection = new FakeConnection(id)
+    this.session = new Session(id, new ReplyWriter(new SlabPool(0)), this.connection, world.nowMs)
   }
 
   /** Sends a request (words split at spaces, or given one by one); returns all output to this client. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SUBSCRIPTION_BYTES_MAX, SUBSCRIPTIONS_MAX } from '../../src/session/channels.ts'
-import { BEHIND_BYTES, PATIENCE_MS } from '../../src/session/slow-listeners.ts'
+import { BEHIND_BYTES, WAIT_MS_MAX } from '../../src/session/slow-listeners.ts'
 import { World } from './conversation.ts'
 
 test('a message reaches the channel and every matching pattern, and PUBLISH returns how many', () => {
@@ -13,7 +13,7 @@ test('a message reaches the channel and every matching pattern, and PUBLISH retu
     listener.read(),
     '*3 $7 message $4 news $2 hi *4 $8 pmessage $2 n* $4 news $2 hi *4 $8 pmessage $4 n?ws $4 news $2 hi',
   )
-  assert.ok(listener.link.dirtyCount > 0)
+  assert.ok(listener.connection.dirtyCount > 0)
   assert.equal(publisher.request('PUBLISH other hi'), ':0')
 })
 
@@ -99,12 +99,12 @@ test('a disconnected client gets no messages, and its subscriptions are removed'
   const world = new World()
   const client = world.client()
   client.requestAll('SUBSCRIBE a', 'PSUBSCRIBE b*', 'SSUBSCRIBE c')
-  assert.ok(client.link.isListening)
+  assert.ok(client.connection.isListening)
   world.node.channels.forget(client.session)
   const { channels } = world.node
   assert.deepEqual([channels.channelCount, channels.patternCount, channels.shardChannelCount], [0, 0, 0])
   assert.equal(client.session.subscriptions, null)
-  assert.equal(client.link.isListening, false)
+  assert.equal(client.connection.isListening, false)
 })
 
 test('the subscriptions of one client are limited', () => {
@@ -143,7 +143,7 @@ test('a long message is encoded once for each protocol, for channels and pattern
   for (const client of [first, second, newer]) client.requestAll('SUBSCRIBE c', 'PSUBSCRIBE c*')
   const message = 'x'.repeat(100_000)
   assert.equal(world.client().request('PUBLISH', 'c', message), ':6')
-  const outputs = [first, second, newer].map(({ link }) => link.shared)
+  const outputs = [first, second, newer].map(({ connection }) => connection.shared)
   assert.deepEqual(outputs[0]!.map(String), [
     `*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$100000\r\n${message}\r\n`,
     `*4\r\n$8\r\npmessage\r\n$2\r\nc*\r\n$1\r\nc\r\n$100000\r\n${message}\r\n`,
@@ -161,30 +161,30 @@ test('a publisher of long messages waits for a slow subscriber, but at most a se
   const publish = () => publisher.request('PUBLISH', 'c', 'x'.repeat(100_000))
   listener.request('SUBSCRIBE c')
   publish()
-  assert.equal(publisher.link.holdsCount, 0)
+  assert.equal(publisher.connection.holdsCount, 0)
 
-  listener.link.queuedBytes = BEHIND_BYTES
+  listener.connection.queuedBytes = BEHIND_BYTES
   publish()
   let isCaughtUp = false
   slow.whenCaughtUp(() => (isCaughtUp = true))
-  assert.deepEqual([publisher.link.holdsCount, isCaughtUp], [1, false])
-  listener.link.queuedBytes = BEHIND_BYTES / 2 - 1
+  assert.deepEqual([publisher.connection.holdsCount, isCaughtUp], [1, false])
+  listener.connection.queuedBytes = BEHIND_BYTES / 2 - 1
   slow.onDrain(listener.session)
-  assert.deepEqual([publisher.link.holdsCount, isCaughtUp], [0, true])
+  assert.deepEqual([publisher.connection.holdsCount, isCaughtUp], [0, true])
 
-  listener.link.queuedBytes = BEHIND_BYTES
+  listener.connection.queuedBytes = BEHIND_BYTES
   publish()
   slow.onTick(0)
-  slow.onTick(PATIENCE_MS - 1)
-  assert.equal(publisher.link.holdsCount, 1)
-  slow.onTick(PATIENCE_MS)
-  assert.equal(publisher.link.holdsCount, 0)
+  slow.onTick(WAIT_MS_MAX - 1)
+  assert.equal(publisher.connection.holdsCount, 1)
+  slow.onTick(WAIT_MS_MAX)
+  assert.equal(publisher.connection.holdsCount, 0)
   publish()
-  assert.equal(publisher.link.holdsCount, 0, 'it has been waited for')
+  assert.equal(publisher.connection.holdsCount, 0, 'it has been waited for')
 
   slow.forget(listener.session)
   publish()
-  assert.equal(publisher.link.holdsCount, 1)
+  assert.equal(publisher.connection.holdsCount, 1)
   world.node.channels.forget(listener.session)
-  assert.equal(publisher.link.holdsCount, 0, 'it has gone')
+  assert.equal(publisher.connection.holdsCount, 0, 'it has gone')
 })

@@ -122,7 +122,7 @@ test('a client that kills itself in a transaction gets no further replies', () =
   const client = new World().client()
   client.requestAll('MULTI', 'SET a 1', 'CLIENT KILL TYPE normal SKIPME no', 'SET a 2', 'PING')
   assert.equal(client.request('EXEC'), '*4 +OK :1')
-  assert.ok(client.link.isClosing)
+  assert.ok(client.connection.isClosing)
 })
 
 test('messages and subscriptions inside a transaction keep the order of its replies', () => {

@@ -9,7 +9,7 @@ import type { Wire } from '../../src/transport/wires.ts'
 import { encodeRequest, type Reply, ReplyParser } from '../support/reply.ts'
 import type { SimulatedWires } from '../support/simulated-wires.ts'
 import type { SimulatedWorld } from '../support/simulated-world.ts'
-import { CLIENTS_DOOR } from './data-node.ts'
+import { CLIENTS_PORT } from './data-node.ts'
 import { conclude, type Operation } from './history.ts'
 
 export interface ClientOptions {
@@ -77,7 +77,7 @@ export class DataClient {
     this.name = options.name
     this.history = history
     this.#life = world.lifeAt(options.name)
-    this.#wires = wires.wiresOf(this.#life, CLIENTS_DOOR, true)
+    this.#wires = wires.wiresOf(this.#life, CLIENTS_PORT, true)
     this.#after(this.#thinkMs(), () => this.#connect())
   }
 

@@ -257,7 +257,7 @@ export class DataMesh {
 type Member = DataNode['mesh']['membership']
 
 function hasBuried(a: Member, b: Member): boolean {
-  return (a.life.agreement.state.tombstones.get(b.self.id)?.birth ?? -1) >= b.self.birth
+  return (a.life.agreement.state.removals.get(b.self.id)?.birth ?? -1) >= b.self.birth
 }
 
 /** Whether the node sees the same primaries as `others`, and serves the slots of which it is the primary. */

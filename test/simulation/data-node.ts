@@ -18,14 +18,14 @@ import { Node } from '../../src/node/node.ts'
 import { hexIdOf } from '../../src/session/hex-id.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
 import type { TracerPort } from '../../src/tracing/tracer-port.ts'
-import { type BusyOrders, busyNoticeKey, encodeBusyNotice } from '../../src/transport/busy-notice.ts'
+import { type BusyPlan, busyNoticeKey, encodeBusyNotice } from '../../src/transport/busy-notice.ts'
 import { Faults } from '../../src/transport/fault-injection.ts'
 import type { Wire, WireEvents } from '../../src/transport/wires.ts'
 import type { SimulatedWires } from '../support/simulated-wires.ts'
 import type { SimulatedWorld } from '../support/simulated-world.ts'
 
-export const PEERS_DOOR = 'bus'
-export const CLIENTS_DOOR = 'clients'
+export const PEERS_PORT = 'bus'
+export const CLIENTS_PORT = 'clients'
 const CLIENT_PORT = 6379
 export const BUS_PORT = 16379
 
@@ -64,7 +64,7 @@ export class DataNode {
   /** How long its thread has sent busy notices since the event loop last ran. */
   #spokenMs = 0
   /** The content of the busy notices. */
-  #orders: BusyOrders = { peers: [], birth: 0, limitMs: 0 }
+  #plan: BusyPlan = { peers: [], birth: 0, limitMs: 0 }
 
   /** Starts a process at the address, where none may be running. */
   constructor(world: SimulatedWorld, wires: SimulatedWires, options: DataNodeOptions) {
@@ -106,15 +106,15 @@ export class DataNode {
       random: () => ports.random(),
       randomBytes: (count) => ports.randomBytes(count),
       sendDatagram: (to, bytes) => ports.sendDatagram(to, bytes),
-      wires: this.chaos.wrap(wires.wiresOf(life, PEERS_DOOR)),
+      wires: this.chaos.wrap(wires.wiresOf(life, PEERS_PORT)),
       lease: options.lease,
       speaker: {
         beat: () => {
           this.#spokenMs = 0
         },
         awakeMs: () => this.#spokenMs,
-        configure: (orders) => {
-          this.#orders = orders
+        configure: (plan) => {
+          this.#plan = plan
         },
       },
     })
@@ -129,14 +129,14 @@ export class DataNode {
       onStreamFailed() {},
     })
     const accept = this.chaos.wrapAccept((wire, remote) => this.mesh.pool.accept(wire, remote))
-    if (!settings.isEdge) wires.listen(life, PEERS_DOOR, accept)
-    wires.listen(life, CLIENTS_DOOR, (wire, remote) => this.#meet(wire, remote))
+    if (!settings.isEdge) wires.listen(life, PEERS_PORT, accept)
+    wires.listen(life, CLIENTS_PORT, (wire, remote) => this.#meet(wire, remote))
     this.mesh.start(options.seeds)
   }
 
   /** Sends busy notices as busy-thread.ts does when the event loop was blocked for this long. */
   sayBusy(busyMs: number): void {
-    const { birth, limitMs, peers } = this.#orders
+    const { birth, limitMs, peers } = this.#plan
     this.#spokenMs = busyMs
     if (busyMs > limitMs) return
     const { cluster, id, secret } = this.mesh.settings
@@ -149,7 +149,7 @@ export class DataNode {
   #meet(wire: Wire, remote: string): WireEvents {
     const { node } = this
     const nowMs = (): number => this.#ports.wallMs()
-    const room = {
+    const context = {
       args: this.#args,
       scan: this.#scan,
       slabs: this.#slabs,
@@ -159,7 +159,7 @@ export class DataNode {
       clock: { nowMs },
     }
     const outlet = outletOf(wire, remote)
-    const connection = new Connection(++this.#connectionLast, room, outlet, nowMs(), (fresh) =>
+    const connection = new Connection(++this.#connectionLast, context, outlet, nowMs(), (fresh) =>
       node.converse(fresh),
     )
     this.connections.add(connection)

@@ -8,7 +8,7 @@ import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
 import { seeded } from '../support/seeded.ts'
 import { runData } from './data.ts'
 import { DataMesh } from './data-mesh.ts'
-import { CLIENTS_DOOR, type DataNode } from './data-node.ts'
+import { CLIENTS_PORT, type DataNode } from './data-node.ts'
 import { story } from './data-report.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { CHANGES, HELD_UP, LOST_FRAMES } from './troubles.ts'
@@ -32,7 +32,7 @@ function sceneOf(edgeCount: number, size = 3) {
   const connect = ({ address }: DataNode) => {
     const parser = new ReplyParser()
     const replies: string[] = []
-    const wire = mesh.wires.wiresOf(world.lifeAt('client'), CLIENTS_DOOR, true).dial(address, {
+    const wire = mesh.wires.wiresOf(world.lifeAt('client'), CLIENTS_PORT, true).dial(address, {
       ...{ onOpen() {}, onDrain() {}, onClosed() {} },
       onBytes(chunk) {
         parser.feed(Buffer.from(chunk))

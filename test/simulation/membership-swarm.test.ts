@@ -81,7 +81,7 @@ class Swarm {
 }
 
 function hasBuried(a: Membership, b: Membership): boolean {
-  return (a.life.agreement.state.tombstones.get(b.self.id)?.birth ?? -1) >= b.self.birth
+  return (a.life.agreement.state.removals.get(b.self.id)?.birth ?? -1) >= b.self.birth
 }
 
 function run(seed: number): void {

@@ -319,7 +319,7 @@ seeded(
     const buried = mesh.at(4).self.birth
     mesh.crash(4)
     awaitWhole(mesh, 4)
-    // SWIM has forgotten that incarnation, and only the tombstone remembers it.
+    // SWIM has forgotten that incarnation, and only the removal record remembers it.
     for (const one of mesh.awake) one.life.swim.configure({ departedMax: 1 })
     mesh.start(5)
     awaitWhole(mesh, 5)

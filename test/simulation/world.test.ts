@@ -390,11 +390,11 @@ test('a connection keeps its order whatever the packet loss, and delivers soon a
   const wires = new SimulatedWires(world)
   const heard: string[] = []
   const events = { onOpen: () => {}, onBytes: () => {}, onDrain: () => {}, onClosed: () => {} }
-  wires.listen(world.lifeAt(B), 'door', () => ({
+  wires.listen(world.lifeAt(B), 'port', () => ({
     ...events,
     onBytes: (chunk) => heard.push(chunk.toString('latin1')),
   }))
-  const wire = wires.wiresOf(world.lifeAt(A), 'door').dial(B, events)
+  const wire = wires.wiresOf(world.lifeAt(A), 'port').dial(B, events)
   world.runFor(100)
   const sent: string[] = []
   const send = (count: number): void => {

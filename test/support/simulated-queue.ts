@@ -9,9 +9,9 @@ const CAPACITY_FIRST = 1024
 export class SimulatedQueue<Item> {
   private times = new Float64Array(CAPACITY_FIRST)
   private sequences = new Float64Array(CAPACITY_FIRST)
-  private slots = new Int32Array(CAPACITY_FIRST)
+  private cells = new Int32Array(CAPACITY_FIRST)
   private readonly items: (Item | undefined)[] = []
-  private readonly freeSlots: number[] = []
+  private readonly freeCells: number[] = []
   private sequenceLast = 0
   private count = 0
 
@@ -26,25 +26,25 @@ export class SimulatedQueue<Item> {
 
   push(timeMs: number, item: Item): void {
     if (this.count === this.times.length) this.grow()
-    const slot = this.freeSlots.pop() ?? this.items.length
-    this.items[slot] = item
-    this.siftUp(this.count++, timeMs, ++this.sequenceLast, slot)
+    const cell = this.freeCells.pop() ?? this.items.length
+    this.items[cell] = item
+    this.siftUp(this.count++, timeMs, ++this.sequenceLast, cell)
   }
 
   /** The queue must not be empty. */
   pop(): Item {
     if (this.count === 0) throw new Error('nothing is left to happen')
-    const slot = this.slots[0]!
-    const item = this.items[slot]!
-    this.items[slot] = undefined
-    this.freeSlots.push(slot)
+    const cell = this.cells[0]!
+    const item = this.items[cell]!
+    this.items[cell] = undefined
+    this.freeCells.push(cell)
     const last = --this.count
-    if (last > 0) this.siftDown(this.times[last]!, this.sequences[last]!, this.slots[last]!)
+    if (last > 0) this.siftDown(this.times[last]!, this.sequences[last]!, this.cells[last]!)
     return item
   }
 
-  private siftUp(from: number, timeMs: number, sequence: number, slot: number): void {
-    const { times, sequences, slots } = this
+  private siftUp(from: number, timeMs: number, sequence: number, cell: number): void {
+    const { times, sequences, cells } = this
     let at = from
     while (at > 0) {
       // A new event has the highest sequence number, so it stays behind others with the same time.
@@ -52,16 +52,16 @@ export class SimulatedQueue<Item> {
       if (times[parent]! <= timeMs) break
       times[at] = times[parent]!
       sequences[at] = sequences[parent]!
-      slots[at] = slots[parent]!
+      cells[at] = cells[parent]!
       at = parent
     }
     times[at] = timeMs
     sequences[at] = sequence
-    slots[at] = slot
+    cells[at] = cell
   }
 
-  private siftDown(timeMs: number, sequence: number, slot: number): void {
-    const { times, sequences, slots, count } = this
+  private siftDown(timeMs: number, sequence: number, cell: number): void {
+    const { times, sequences, cells, count } = this
     let at = 0
     for (;;) {
       let child = at * 4 + 1
@@ -77,12 +77,12 @@ export class SimulatedQueue<Item> {
       if (leastTime > timeMs || (leastTime === timeMs && sequences[least]! > sequence)) break
       times[at] = leastTime
       sequences[at] = sequences[least]!
-      slots[at] = slots[least]!
+      cells[at] = cells[least]!
       at = least
     }
     times[at] = timeMs
     sequences[at] = sequence
-    slots[at] = slot
+    cells[at] = cell
   }
 
   private grow(): void {
@@ -93,8 +93,8 @@ export class SimulatedQueue<Item> {
     const sequences = new Float64Array(capacity)
     sequences.set(this.sequences)
     this.sequences = sequences
-    const slots = new Int32Array(capacity)
-    slots.set(this.slots)
-    this.slots = slots
+    const cells = new Int32Array(capacity)
+    cells.set(this.cells)
+    this.cells = cells
   }
 }

@@ -38,20 +38,20 @@ export class SimulatedWires {
     this.stage = stage
   }
 
-  /** `door` distinguishes the ports of one host: for peers and for clients. */
-  listen(life: SimulatedLife, door: string, accept: AcceptWire): void {
-    this.#listeners.set(`${life.host.address} ${door}`, { life, accept })
+  /** `portName` distinguishes the ports of one host: for peers and for clients. */
+  listen(life: SimulatedLife, portName: string, accept: AcceptWire): void {
+    this.#listeners.set(`${life.host.address} ${portName}`, { life, accept })
   }
 
   /** The connections of a process. `isPrivate`: its connections bypass the network, so that no fault affects them. */
-  wiresOf(life: SimulatedLife, door: string, isPrivate = false): Wires {
+  wiresOf(life: SimulatedLife, portName: string, isPrivate = false): Wires {
     return {
       dial: (address, events) => {
         const end = new WireEnding(this, life, address, isPrivate)
         end.events = events
         this.keep(end)
         const host = this.stage.hostAt(address)
-        if (host !== undefined) end.send(host, new Dial(this, end, host, door))
+        if (host !== undefined) end.send(host, new Dial(this, end, host, portName))
         return end
       },
     }
@@ -85,8 +85,8 @@ export class SimulatedWires {
     return this.#dark.has(host)
   }
 
-  listenerAt(host: SimulatedHost, door: string): Listener | undefined {
-    const listener = this.#listeners.get(`${host.address} ${door}`)
+  listenerAt(host: SimulatedHost, portName: string): Listener | undefined {
+    const listener = this.#listeners.get(`${host.address} ${portName}`)
     return listener?.life === host.life ? listener : undefined
   }
 
@@ -270,15 +270,15 @@ class Dial extends Parcel {
   readonly #wires: SimulatedWires
   readonly #from: WireEnding
   readonly #to: SimulatedHost
-  readonly #door: string
+  readonly #portName: string
 
-  constructor(wires: SimulatedWires, from: WireEnding, to: SimulatedHost, door: string) {
+  constructor(wires: SimulatedWires, from: WireEnding, to: SimulatedHost, portName: string) {
     super()
     this.trace = (5 << 28) ^ to.index
     this.#wires = wires
     this.#from = from
     this.#to = to
-    this.#door = door
+    this.#portName = portName
   }
 
   arrive(): boolean {
@@ -288,7 +288,7 @@ class Dial extends Parcel {
     // The reply comes from the other kernel: a link that is open in one direction only opens no connection.
     const canAnswer = from.isPrivate || stage.network.isOpen(this.#to, from.life.host)
     if (!canAnswer) return false
-    const listener = this.#wires.listenerAt(this.#to, this.#door)
+    const listener = this.#wires.listenerAt(this.#to, this.#portName)
     const backMs = stage.network.latencyMs(stage.network.habitsOf(this.#to, from.life.host))
     if (listener === undefined) {
       setTimer(stage, from.life, backMs, () => from.end('refused'))

@@ -1,5 +1,5 @@
 /**
- * House [Table]: the structure rules of the repository as data: allowed imports, doors, size limits and allowed files.
+ * House [Table]: the structure rules of the repository as data: allowed imports, adapters, size limits and allowed files.
  *
  * Each rule is a row, and each exception is a row with its reason. Change the rules only in this file.
  */
@@ -39,10 +39,10 @@ export const LAYERS: readonly (readonly string[])[] = [
 ]
 
 /** Other folders import only the index.ts of these folders, which could be separate packages. */
-export const ROOMS_WITH_A_FACE: readonly string[] = ['resp/', 'gossip/']
+export const FOLDERS_WITH_AN_INDEX: readonly string[] = ['resp/', 'gossip/']
 
 /** The files that may use Node.js: sockets, timers, clocks, random numbers, files, the process. */
-export const DOORS: Readonly<Record<string, string>> = {
+export const ADAPTERS: Readonly<Record<string, string>> = {
   'resp/server.ts': 'listens for client connections',
   'resp/accepting.ts': 'accepts client connections as raw handles',
   'resp/socket-outlet.ts': 'one accepted socket: writes, pauses and resumes reading, closes',
@@ -60,7 +60,7 @@ export const DOORS: Readonly<Record<string, string>> = {
   'src/transport/own-addresses.ts': 'reads the network addresses of this machine',
   'src/transport/tcp.ts': 'TCP connections to peers: connects, listens, reads and writes',
   'src/transport/busy-thread.ts': 'a thread that tells peers that a busy node is alive',
-  'src/mesh/doors.ts': 'opens the bus port of a node and resolves seed names',
+  'src/mesh/adapters.ts': 'opens the bus port of a node and resolves seed names',
   'gossip/clock.ts': 'the monotonic clock of the process',
   'gossip/system.ts': 'a membership on real sockets, clocks and random numbers',
   'gossip/wire/udp.ts': 'the UDP socket of gossip',
@@ -68,7 +68,7 @@ export const DOORS: Readonly<Record<string, string>> = {
   'gossip/wire/tcp-inbound.ts': 'one inbound gossip connection',
   'gossip/wire/tcp-outbound.ts': 'one outbound gossip connection',
   'gossip/split-brain/etcd-lease.ts': 'the lease that etcd keeps',
-  'src/http/http-door.ts': 'listens for HTTP: reads requests, writes responses',
+  'src/http/http-adapter.ts': 'listens for HTTP: reads requests, writes responses',
   'src/http/open-http.ts': 'connects the HTTP routes to a node and opens their port',
   'src/http/page/page-routes.ts': 'reads the files of the web page',
   'src/http/http-items.ts': 'sends HTTP requests to a remote node',
@@ -109,11 +109,11 @@ export const BUNDLED_PACKAGES: readonly string[] = [
   'xxhash-wasm',
 ]
 
-/** Node.js modules without I/O, which every file may import. DOOR_WORDS catches their random functions. */
+/** Node.js modules without I/O, which every file may import. ADAPTER_WORDS catches their random functions. */
 export const HARMLESS_MODULES: readonly string[] = ['node:buffer', 'node:crypto']
 
-/** Constructs that only doors may use. The patterns are matched against code without comments and strings. */
-export const DOOR_WORDS: readonly (readonly [name: string, pattern: RegExp])[] = [
+/** Constructs that only adapters may use. The patterns are matched against code without comments and strings. */
+export const ADAPTER_WORDS: readonly (readonly [name: string, pattern: RegExp])[] = [
   ['Date.now', /\bDate\.now\b/],
   ['new Date()', /\bnew Date\(\s*\)/],
   ['performance', /(?<![.\w])performance\b\s*\./],
@@ -157,6 +157,14 @@ export const RETIRED_WORDS: readonly (readonly [pattern: RegExp, instead: string
   [/\bask(ed)?[A-Z(]|[a-z]Ask|[.#]ask(?!s_lost)|\basker|\ban ask\b/, 'request'],
   [/Verdict/, 'outcome'],
   [/complaint/i, 'error'],
+  [/ReplySlot|(?:open|fill)Slot\b|[rR]eply slot/, 'pending reply'],
+  [/(?:Session|Connection|Traced)Link\b|session\.link\b/, 'connection'],
+  [/(?:Get|Set|Remove|Busy)Orders?\b/, 'request'],
+  [/\bcourses?\b|Course|isJudged/, 'reply flow control'],
+  [/patien(?:t|ce)/i, 'pausable clock, or timeout'],
+  [/unhurried|leisure/i, 'delayed flush'],
+  [/(?:Http|Connection)Room/, 'context'],
+  [/door/i, 'I/O adapter'],
 ]
 
 export const FILE_LINES_MAX = 800

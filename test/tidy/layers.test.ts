@@ -1,16 +1,16 @@
 /**
- * Tests that imports follow the layers, only doors use Node.js, and packages are declared. The rules are rows in house.ts.
+ * Tests that imports follow the layers, only adapters use Node.js, and packages are declared. The rules are rows in house.ts.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import {
+  ADAPTER_WORDS,
+  ADAPTERS,
   BUNDLED_PACKAGES,
-  DOOR_WORDS,
-  DOORS,
   ENTRANCES,
+  FOLDERS_WITH_AN_INDEX,
   HARMLESS_MODULES,
   LAYERS,
-  ROOMS_WITH_A_FACE,
 } from './house.ts'
 import { filesBelow, readSource, readText, type SourceFile } from './source.ts'
 
@@ -102,8 +102,8 @@ test('resp and gossip are imported only through their index.ts', () => {
   const violations: string[] = []
   for (const { path, imports } of sources) {
     for (const { target } of imports) {
-      const room = ROOMS_WITH_A_FACE.find((place) => isIn(target, place) && !isIn(path, place))
-      if (room !== undefined && target !== `${room}index.ts`) violations.push(`${path} imports ${target}`)
+      const folder = FOLDERS_WITH_AN_INDEX.find((place) => isIn(target, place) && !isIn(path, place))
+      if (folder !== undefined && target !== `${folder}index.ts`) violations.push(`${path} imports ${target}`)
     }
   }
   expectNone(violations)
@@ -125,16 +125,16 @@ test('every package imported is a dependency that may be bundled', () => {
   expectNone(violations)
 })
 
-test('only doors use Node.js, clocks, timers, random numbers and promises', () => {
+test('only adapters use Node.js, clocks, timers, random numbers and promises', () => {
   const violations: string[] = []
   for (const { path, imports, code } of sources) {
-    if (DOORS[path] !== undefined) continue
+    if (ADAPTERS[path] !== undefined) continue
     for (const { specifier } of imports) {
       const isOutside = specifier.startsWith('node:') && !HARMLESS_MODULES.includes(specifier)
       if (isOutside) violations.push(`${path} imports ${specifier}`)
     }
     const lines = code.split('\n')
-    for (const [name, pattern] of DOOR_WORDS) {
+    for (const [name, pattern] of ADAPTER_WORDS) {
       const line = lines.findIndex((text) => pattern.test(text))
       if (line !== -1) violations.push(`${path}:${line + 1} says ${name}`)
     }
@@ -142,8 +142,8 @@ test('only doors use Node.js, clocks, timers, random numbers and promises', () =
   expectNone(violations)
 })
 
-test('every door exists', () => {
-  expectNone(Object.keys(DOORS).filter((path) => !paths.has(path)))
+test('every adapter exists', () => {
+  expectNone(Object.keys(ADAPTERS).filter((path) => !paths.has(path)))
 })
 
 test('every file is imported by another', () => {

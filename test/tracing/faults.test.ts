@@ -7,7 +7,7 @@ import { OPEN_SPANS_MAX } from '../../src/tracing/spans.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { DataClient } from '../simulation/data-client.ts'
 import { DataMesh } from '../simulation/data-mesh.ts'
-import { CLIENTS_DOOR } from '../simulation/data-node.ts'
+import { CLIENTS_PORT } from '../simulation/data-node.ts'
 import type { Operation } from '../simulation/history.ts'
 import { recorded, Trace } from './recorded-spans.ts'
 
@@ -33,7 +33,7 @@ function settle(mesh: DataMesh): void {
 /** Sends a pipeline to the first node, and returns the first word of each reply. Each reply must be one line. */
 function send({ addresses, wires, world }: DataMesh, requests: string[], trace = new Trace()): string[] {
   let text = ''
-  const wire = wires.wiresOf(world.lifeAt('client'), CLIENTS_DOOR, true).dial(addresses[0]!, {
+  const wire = wires.wiresOf(world.lifeAt('client'), CLIENTS_PORT, true).dial(addresses[0]!, {
     onOpen: () =>
       void wire.write(Buffer.from([`MESH TRACE ${trace.traceparent}`, ...requests, ''].join('\r\n'))),
     onBytes: (chunk) => {
@@ -88,7 +88,7 @@ test('MerkleSync shows the keys that a comparison has repaired', () => {
   mesh.up[0]!.node.effects.isOn = false
   send(mesh, writes(5, keyAt(mesh, 0)))
   mesh.world.runFor(10_000)
-  mesh.up[0]!.mesh.replication.repair.antiEntropy.order(-1)
+  mesh.up[0]!.mesh.replication.repair.antiEntropy.enqueue(-1)
   settle(mesh)
   assert.deepEqual(
     moved('MerkleSync').map((span) => [span['mesh.slots_differing'], span['mesh.keys']]),

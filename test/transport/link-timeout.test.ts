@@ -2,43 +2,43 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { hasRoomFor, slowestBytesPerMs } from '../../src/transport/frame.ts'
-import { Patience } from '../../src/transport/link-timeout.ts'
+import { LinkTimeout } from '../../src/transport/link-timeout.ts'
 
 const SILENCE_MS = 3000
 const LONG = 100 * 1024 * 1024
 
 test('silence counts from the last received byte, without pauses of this process', () => {
-  const patience = new Patience(1000)
-  assert.equal(patience.isTooQuiet(3999, SILENCE_MS, 0), false)
-  assert.equal(patience.isTooQuiet(4000, SILENCE_MS, 0), true)
-  patience.onPause(500)
-  assert.equal(patience.isTooQuiet(4400, SILENCE_MS, 0), false)
-  patience.heardAtMs = 4000
-  assert.equal(patience.quietMs(4100), 100)
+  const timeout = new LinkTimeout(1000)
+  assert.equal(timeout.isTooQuiet(3999, SILENCE_MS, 0), false)
+  assert.equal(timeout.isTooQuiet(4000, SILENCE_MS, 0), true)
+  timeout.onPause(500)
+  assert.equal(timeout.isTooQuiet(4400, SILENCE_MS, 0), false)
+  timeout.heardAtMs = 4000
+  assert.equal(timeout.quietMs(4100), 100)
 })
 
 test('the peer may be silent while queued output is sent, and for the timeout after that', () => {
-  const patience = new Patience(0)
+  const timeout = new LinkTimeout(0)
   const takesMs = LONG / slowestBytesPerMs
-  assert.equal(patience.isTooQuiet(SILENCE_MS + takesMs - 1, SILENCE_MS, LONG), false)
-  assert.equal(patience.isTooQuiet(SILENCE_MS + takesMs, SILENCE_MS, LONG), true)
-  patience.onTaken(LONG, 9000)
-  assert.equal(patience.isTooQuiet(11_999, SILENCE_MS, 0), false)
-  patience.onTaken(1000, 11_900)
+  assert.equal(timeout.isTooQuiet(SILENCE_MS + takesMs - 1, SILENCE_MS, LONG), false)
+  assert.equal(timeout.isTooQuiet(SILENCE_MS + takesMs, SILENCE_MS, LONG), true)
+  timeout.onTaken(LONG, 9000)
+  assert.equal(timeout.isTooQuiet(11_999, SILENCE_MS, 0), false)
+  timeout.onTaken(1000, 11_900)
   assert.equal(
-    patience.isTooQuiet(12_000, SILENCE_MS, 0),
+    timeout.isTooQuiet(12_000, SILENCE_MS, 0),
     true,
     'what is short lies in a kernel: nobody has read it',
   )
-  assert.equal(patience.heardAtMs, 0, 'and nothing was heard')
+  assert.equal(timeout.heardAtMs, 0, 'and nothing was heard')
 })
 
 test('a long frame does not time out while its bytes keep arriving', () => {
-  const patience = new Patience(0)
-  patience.heardAtMs = 500
-  assert.equal(patience.isReceivingLong(1400, LONG, 1000), true)
-  assert.equal(patience.isReceivingLong(1500, LONG, 1000), false)
-  assert.equal(patience.isReceivingLong(600, 4096, 1000), false)
+  const timeout = new LinkTimeout(0)
+  timeout.heardAtMs = 500
+  assert.equal(timeout.isReceivingLong(1400, LONG, 1000), true)
+  assert.equal(timeout.isReceivingLong(1500, LONG, 1000), false)
+  assert.equal(timeout.isReceivingLong(600, 4096, 1000), false)
 })
 
 test('there is room up to the limit, and for a single longer frame if the queue before it is within the limit', () => {

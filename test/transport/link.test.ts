@@ -108,10 +108,10 @@ test('a request fails at its deadline, and a later reply is only counted', () =>
   assert.equal(a.pool.context.counters.requestsFailed.deadline, 1)
 })
 
-test('a request for whole entries does not expire while the client clock stands still for a busy peer', () => {
+test('a request for whole entries does not expire while the pausable clock stands still for a busy peer', () => {
   const world = new MeshWorld()
-  let patientMs = 0
-  const a = world.node('a', { patientMs: () => patientMs })
+  let pausableMs = 0
+  const a = world.node('a', { pausableMs: () => pausableMs })
   const b = world.node('b')
   world.meet()
   const expired: string[] = []
@@ -121,7 +121,7 @@ test('a request for whole entries does not expire while the client clock stands 
   }
   world.run(1000)
   assert.deepEqual(expired, ['digests'])
-  patientMs = 200
+  pausableMs = 200
   world.run(100)
   assert.deepEqual(expired, ['digests', 'stream', 'read'])
 })

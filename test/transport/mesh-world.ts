@@ -19,7 +19,7 @@ export interface NodeOptions {
   limits?: Partial<PoolLimits>
   linkLimits?: Partial<LinkLimits>
   isBeating?: () => boolean
-  patientMs?: () => number
+  pausableMs?: () => number
 }
 
 interface Due {
@@ -118,7 +118,7 @@ export class MeshNode {
       },
       ...(options.limits === undefined ? {} : { limits: options.limits }),
       ...(options.linkLimits === undefined ? {} : { linkLimits: options.linkLimits }),
-      patientMs: options.patientMs ?? ports.monotonicMs,
+      pausableMs: options.pausableMs ?? ports.monotonicMs,
       isBeating: () => options.isBeating?.() ?? false,
       wake: () => world.clock.after(0, () => this.pool.flush()),
       onFault: (error) => void this.faultsSeen.push(error),

@@ -128,7 +128,7 @@ function readFilter(call: Call, i: number, killing: Killing): string | undefined
 function end(call: Call, victim: Session): void {
   victim.isClosing = true
   if (victim === call.session) {
-    victim.link.closeAfterFlush()
+    victim.connection.closeAfterFlush()
     return
   }
   const node = call.node
@@ -137,7 +137,7 @@ function end(call: Call, victim: Session): void {
   node.watches.unwatch(victim)
   node.monitors.remove(victim)
   node.waiters.forget(victim)
-  victim.link.destroy('killed')
+  victim.connection.destroy('killed')
 }
 
 /** CLIENT UNBLOCK id [TIMEOUT|ERROR] */

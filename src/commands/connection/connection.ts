@@ -148,7 +148,7 @@ function select(call: Call): void {
 function quit(call: Call): void {
   call.reply.ok()
   call.session.isClosing = true
-  call.session.link.closeAfterFlush()
+  call.session.connection.closeAfterFlush()
 }
 
 /** Restores the connection's initial state. As in Redis, only NO-EVICT stays. */

@@ -20,18 +20,18 @@ interface Part {
   readonly words: number
   /** Whether peer names may follow, must follow or must not follow. */
   readonly peers: 'all or some' | 'some' | 'none'
-  readonly order: (call: Call, faults: Faults, addresses: readonly Address[]) => void
+  readonly run: (call: Call, faults: Faults, addresses: readonly Address[]) => void
 }
 
 const PARTS: ReadonlyMap<string, Part> = new Map<string, Part>([
-  ['DROP', { words: 4, peers: 'all or some', order: drop }],
-  ['DELAY', { words: 5, peers: 'all or some', order: delay }],
-  ['PARTITION', { words: 3, peers: 'some', order: cut({ isCutIn: true, isCutOut: true }) }],
-  ['DEAFEN', { words: 3, peers: 'some', order: cut({ isCutIn: true }) }],
-  ['MUTE', { words: 3, peers: 'some', order: cut({ isCutOut: true }) }],
-  ['PAUSE', { words: 3, peers: 'none', order: pause }],
-  ['CLEAR', { words: 3, peers: 'none', order: clear }],
-  ['STATUS', { words: 3, peers: 'none', order: status }],
+  ['DROP', { words: 4, peers: 'all or some', run: drop }],
+  ['DELAY', { words: 5, peers: 'all or some', run: delay }],
+  ['PARTITION', { words: 3, peers: 'some', run: cut({ isCutIn: true, isCutOut: true }) }],
+  ['DEAFEN', { words: 3, peers: 'some', run: cut({ isCutIn: true }) }],
+  ['MUTE', { words: 3, peers: 'some', run: cut({ isCutOut: true }) }],
+  ['PAUSE', { words: 3, peers: 'none', run: pause }],
+  ['CLEAR', { words: 3, peers: 'none', run: clear }],
+  ['STATUS', { words: 3, peers: 'none', run: status }],
 ])
 
 export const CHAOS_SYNTAX =
@@ -66,7 +66,7 @@ export function chaos(call: Call): void {
     if (address === undefined) return reply.error(`ERR Unknown node ${args.text(i).slice(0, 128)}`)
     addresses.push(address)
   }
-  part.order(call, faults, addresses)
+  part.run(call, faults, addresses)
 }
 
 function fits({ peers, words }: Part, count: number): boolean {
@@ -100,7 +100,7 @@ function delay({ args, reply }: Call, faults: Faults, addresses: readonly Addres
   reply.ok()
 }
 
-function cut(changes: Partial<Fault>): Part['order'] {
+function cut(changes: Partial<Fault>): Part['run'] {
   return ({ reply }, faults, addresses) => {
     disturb(faults, addresses, changes)
     reply.ok()

@@ -24,7 +24,7 @@ function shutdown(call: Call): void {
   else if (aborts) reply.error('ERR No shutdown in progress.')
   else if (!node.isShuttingDown) {
     node.isShuttingDown = true
-    node.log.notice('SHUTDOWN requested', { from: call.session.link.remoteAddress })
+    node.log.notice('SHUTDOWN requested', { from: call.session.connection.remoteAddress })
     node.ports.stop('SHUTDOWN')
   }
 }

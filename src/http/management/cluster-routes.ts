@@ -11,8 +11,8 @@ import { membersOf } from '../../mesh/management/overview.ts'
 import { DIAGNOSIS, HEALTH, KEY_OWNERS, MEMBERS, NODE_NAME, OVERVIEW } from '../../mesh/management/reports.ts'
 import { count, flag, listOf, number, object, orNull, text } from '../../mesh/management/schema.ts'
 import { encodeBytes } from '../json-bytes.ts'
+import { HAS_LEFT } from './admin-routes.ts'
 import { type DescribedRoute, operation } from './operation.ts'
-import { HAS_LEFT } from './order-routes.ts'
 
 const overview = operation('GET', '/cluster/overview', 'read', {
   summary: 'The state and the figures of all nodes, and the last events',

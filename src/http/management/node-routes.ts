@@ -8,9 +8,9 @@ import { between, count, listOf, number, object, type Schema, text } from '../..
 import { LEAF_LEVEL, MerkleTree, nodeCount } from '../../replication/anti-entropy/merkle-tree.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Json } from '../item-json.ts'
+import { unknownNode } from './admin-routes.ts'
 import { KEY_PAGE, KEY_QUERY, keyPageOf } from './key-page.ts'
 import { type DescribedRoute, operation } from './operation.ts'
-import { unknownNode } from './order-routes.ts'
 
 const metrics = operation('GET', '/dist/metrics', 'read', {
   summary: 'The figures of MESH INFO',

@@ -1,5 +1,5 @@
 /**
- * Page routes [Door]: serves the files of the web page as they lie in assets/. They are read at the first request. They hold no
+ * Page routes [Adapter]: serves the files of the web page as they lie in assets/. They are read at the first request. They hold no
  * data: the page gets that from the management routes and the REST API, with the token of its user.
  */
 import { readdirSync, readFileSync } from 'node:fs'

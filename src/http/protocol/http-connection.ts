@@ -25,7 +25,7 @@ export interface HttpConversation {
 }
 
 /** Shared by all connections of a port. */
-export interface HttpRoom {
+export interface HttpConnectionContext {
   readonly limits: HttpLimits
   /** The number of responses by status. */
   readonly responses: Map<number, number>
@@ -54,7 +54,7 @@ const [CR, LF, LETTER_A, LETTER_Z] = [13, 10, 65, 90]
 export class HttpConnection {
   /** Output that the kernel has not taken yet. */
   unreadBytes = 0
-  readonly #room: HttpRoom
+  readonly #context: HttpConnectionContext
   readonly #outlet: Outlet
   readonly #origin: Origin
   readonly #conversation: HttpConversation
@@ -73,8 +73,13 @@ export class HttpConnection {
   #isPaused = false
   #hasEnded = false
 
-  constructor(room: HttpRoom, outlet: Outlet, origin: Origin, conversation: HttpConversation) {
-    this.#room = room
+  constructor(
+    context: HttpConnectionContext,
+    outlet: Outlet,
+    origin: Origin,
+    conversation: HttpConversation,
+  ) {
+    this.#context = context
     this.#outlet = outlet
     this.#origin = origin
     this.#conversation = conversation
@@ -115,7 +120,7 @@ export class HttpConnection {
   }
 
   onTick(tickMs: number): void {
-    const { limits } = this.#room
+    const { limits } = this.#context
     if (this.#outletBytes > 0) {
       this.#unreadMs += tickMs
       if (this.#unreadMs > limits.unreadMs) this.destroy()
@@ -169,14 +174,14 @@ export class HttpConnection {
       if (this.#awaitsHead && this.#outletBytes === 0) this.#readHead()
       if (this.#step === 'body') this.#readBody()
     } catch (error) {
-      this.#room.onError(error)
+      this.#context.onError(error)
       if (this.#step === 'streaming' || this.#isOver) this.destroy()
       else this.#refuse(INTERNAL)
     }
     if (this.#hasEnded) this.#finish(input.start !== start)
     if (this.#isOver || this.#step === 'streaming') input.start = input.end
     input.settle()
-    const shouldPause = input.end - input.start > this.#room.limits.headBytesMax
+    const shouldPause = input.end - input.start > this.#context.limits.headBytesMax
     if (shouldPause === this.#isPaused) return
     this.#isPaused = shouldPause
     if (shouldPause) this.#outlet.pauseReading()
@@ -186,7 +191,7 @@ export class HttpConnection {
   /** The client has closed its side. Its complete requests are still answered. */
   #finish(hasAdvanced: boolean): void {
     if (this.#step === 'serving') this.#conversation.onEnd()
-    else if (hasAdvanced) this.#room.soon(this.#advance)
+    else if (hasAdvanced) this.#context.soon(this.#advance)
     else if (this.#outletBytes === 0) this.#close()
   }
 
@@ -203,7 +208,7 @@ export class HttpConnection {
     if (bytes[start]! < LETTER_A || bytes[start]! > LETTER_Z) return this.#refuse(MALFORMED)
     const found = bytes.indexOf(HEAD_END, start)
     const isComplete = found !== -1 && found + HEAD_END.length <= end
-    if ((isComplete ? found : end) - start > this.#room.limits.headBytesMax)
+    if ((isComplete ? found : end) - start > this.#context.limits.headBytesMax)
       return this.#refuse(HEAD_TOO_LARGE)
     if (!isComplete) return
     input.start = found + HEAD_END.length
@@ -242,7 +247,7 @@ export class HttpConnection {
   }
 
   #refusesBody(bytes: number): Problem | undefined {
-    const { bodiesBytes, limits } = this.#room
+    const { bodiesBytes, limits } = this.#context
     if (bytes > limits.bodyBytesMax) return TOO_LARGE
     return bodiesBytes - this.#bodyBytes + bytes > limits.bodiesBytesMax ? overloaded : undefined
   }
@@ -263,15 +268,15 @@ export class HttpConnection {
   }
 
   #respond(answer: HttpAnswer, mayKeepAlive: boolean): void {
-    const room = this.#room
+    const context = this.#context
     const hasBody = this.#head?.method !== 'HEAD'
-    const isKeptAlive = mayKeepAlive && answer.events === undefined && !room.isDraining
-    room.responses.set(answer.status, (room.responses.get(answer.status) ?? 0) + 1)
+    const isKeptAlive = mayKeepAlive && answer.events === undefined && !context.isDraining
+    context.responses.set(answer.status, (context.responses.get(answer.status) ?? 0) + 1)
     this.#head = undefined
     this.#upload = undefined
     this.#countBody(0)
     this.#enter('idle')
-    this.#write(responseBytes(answer, room.date, isKeptAlive, hasBody))
+    this.#write(responseBytes(answer, context.date, isKeptAlive, hasBody))
     if (this.#isOver) return
     if (answer.events !== undefined && hasBody) {
       this.#enter('streaming')
@@ -280,13 +285,13 @@ export class HttpConnection {
         end: () => this.#close(),
       })
     } else if (!isKeptAlive) this.#close()
-    if (this.#input.start < this.#input.end || this.#hasEnded) room.soon(this.#advance)
+    if (this.#input.start < this.#input.end || this.#hasEnded) context.soon(this.#advance)
   }
 
   #sendEvent(text: string): void {
     if (this.#step !== 'streaming') return
-    if (this.unreadBytes + text.length > this.#room.limits.streamBytesMax) return this.destroy()
-    if (this.#events === '') this.#room.soon(() => this.#flushEvents())
+    if (this.unreadBytes + text.length > this.#context.limits.streamBytesMax) return this.destroy()
+    if (this.#events === '') this.#context.soon(() => this.#flushEvents())
     this.#events += text
     this.#stepMs = 0
     this.#countOutput()
@@ -312,15 +317,15 @@ export class HttpConnection {
   }
 
   #countOutput(): void {
-    const room = this.#room
+    const context = this.#context
     const growth = this.#outletBytes + this.#events.length - this.unreadBytes
     this.unreadBytes += growth
-    room.unreadBytes += growth
-    if (growth > 0 && room.unreadBytes > room.limits.unreadBytesMax) room.onOutputFull()
+    context.unreadBytes += growth
+    if (growth > 0 && context.unreadBytes > context.limits.unreadBytesMax) context.onOutputFull()
   }
 
   #countBody(bytes: number): void {
-    this.#room.bodiesBytes += bytes - this.#bodyBytes
+    this.#context.bodiesBytes += bytes - this.#bodyBytes
     this.#bodyBytes = bytes
   }
 }

@@ -8,8 +8,8 @@ import type { Block, Expression, ForNode, FunctionNode, Place, Statement, Variab
 import { hasManyValues } from './syntax-tree.ts'
 
 const TOKENS_PER_STEP = 8
-/** An upper bound for the stack of a call: a fixed part, and one slot for each token. */
-const [FRAME_BYTES, SLOT_BYTES] = [256, 8]
+/** An upper bound for the stack of a call: a fixed part, and one machine word for each token. */
+const [FRAME_BYTES, TOKEN_BYTES] = [256, 8]
 const FOR_ROLES = ['initial value', 'limit', 'step']
 
 function operandsOf(place: Place): Expression[] {
@@ -42,7 +42,7 @@ export class Statements {
     const names = parameters.map(({ id }) => `v${id}`)
     if (usesVararg || arg?.isUsed) names.push('...rest')
     if (arg?.isUsed) locals.push(usesVararg ? `v${arg.id}` : `v${arg.id}=argTable(rest)`)
-    const count = `if((meter.stackBytes-=${FRAME_BYTES + SLOT_BYTES * body.size})<0)onStackUsed();`
+    const count = `if((meter.stackBytes-=${FRAME_BYTES + TOKEN_BYTES * body.size})<0)onStackUsed();`
     const text = `(${names.join()}){${count}${locals.length === 0 ? '' : `let ${locals.join()};`}${code}return NONE}`
     return site(line) + (this.#isResumable ? `resumableFunction(function*${text})` : `function${text}`)
   }

@@ -1,4 +1,4 @@
-/** V8 [Door]: what the engine needs from the JavaScript runtime: its compiler, the size of its heap, and its call stack. */
+/** V8 [Adapter]: what the engine needs from the JavaScript runtime: its compiler, the size of its heap, and its call stack. */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { compileFunction, runInNewContext } from 'node:vm'
 

@@ -14,7 +14,7 @@ export const HANDOVER_TIMEOUT = between(1, 86_400, `The time for the handover. D
 const DEPARTURE = object({ from: text(), timeoutSeconds: HANDOVER_TIMEOUT })
 const HANDOVER = object({ timeoutSeconds: number() })
 
-/** An `order` changes something. The other kinds only read, and only `data` reads keys. */
+/** An `admin` request changes something. The other kinds only read, and only `data` reads keys. */
 export const AGENT_REQUESTS = {
   report: {
     kind: 'figures',
@@ -25,15 +25,15 @@ export const AGENT_REQUESTS = {
     }),
   },
   copy: { kind: 'data', input: object({ key: text('latin1'), database: DATABASE }), output: KEY_COPY },
-  drain: { kind: 'order', input: DEPARTURE, output: HANDOVER },
-  leave: { kind: 'order', input: DEPARTURE, output: HANDOVER },
+  drain: { kind: 'admin', input: DEPARTURE, output: HANDOVER },
+  leave: { kind: 'admin', input: DEPARTURE, output: HANDOVER },
   repair: {
-    kind: 'order',
+    kind: 'admin',
     input: object({}, { slot: between(0, SLOT_COUNT - 1, 'Default: all slots.') }),
     output: object({ comparisons: count() }),
   },
   rebalance: {
-    kind: 'order',
+    kind: 'admin',
     input: object(
       {},
       {

@@ -75,7 +75,7 @@ export class Agent implements AgentMethods {
     return handover
   }
 
-  /** shutdown-timeout is short because supervisors kill a process soon after SIGTERM. An operator's order has no such limit. */
+  /** shutdown-timeout is short because supervisors kill a process soon after SIGTERM. An operator's command has no such limit. */
   #allowHandover(timeoutSeconds: number): OutputOf<'drain'> {
     const leftMs = this.#mesh?.members.decommission.leftMs
     if (leftMs !== undefined) return { timeoutSeconds: leftMs / 1000 }
@@ -171,7 +171,7 @@ export class Agent implements AgentMethods {
     if (schedule === undefined) return { pending: 0, slotsLeft: 0, failed: 0, keysRepaired: 0 }
     const { failed, keysPulled, keysPushed, ordersDropped } = schedule.counters
     return {
-      pending: schedule.orderCount + Number(schedule.isRunning),
+      pending: schedule.queuedCount + Number(schedule.isRunning),
       slotsLeft: schedule.rows().reduce((sum, { slotsLeft }) => sum + slotsLeft, 0),
       failed: failed + ordersDropped,
       keysRepaired: keysPulled + keysPushed,

@@ -22,7 +22,7 @@ export type Replies<Name extends RequestName> = ReadonlyMap<string, Reply<Name>>
 
 const QUESTION_MS = 1000
 /** Also the deadline on the link. Shorter ones would let an operator's questions open the circuit breaker for clients. */
-const ORDER_MS = 5000
+const ADMIN_MS = 5000
 
 export class Management {
   readonly node: NodeState
@@ -58,15 +58,15 @@ export class Management {
     if (id === this.node.mesh.selfId) return done(this.#serve(name, input))
     const { kind, output } = AGENT_REQUESTS[name]
     const pool = this.#mesh?.pool
-    if (pool?.to(id) === undefined || (kind !== 'order' && this.#overdue.has(id))) return done('silent')
+    if (pool?.to(id) === undefined || (kind !== 'admin' && this.#overdue.has(id))) return done('silent')
     let isOver = false
-    this.clock.after(kind === 'order' ? ORDER_MS : QUESTION_MS, () => {
+    this.clock.after(kind === 'admin' ? ADMIN_MS : QUESTION_MS, () => {
       if (isOver) return
       isOver = true
       this.#overdue.add(id)
       done('silent')
     })
-    pool.request(id, verbs.manage, [name], Buffer.from(JSON.stringify(input)), ORDER_MS, (outcome) => {
+    pool.request(id, verbs.manage, [name], Buffer.from(JSON.stringify(input)), ADMIN_MS, (outcome) => {
       this.#overdue.delete(id)
       if (isOver) return
       isOver = true
@@ -97,7 +97,7 @@ export class Management {
   #serve<Name extends RequestName>(name: Name, input: InputOf<Name>): OutputOf<Name> | 'silent' {
     const { kind } = AGENT_REQUESTS[name]
     if (kind !== 'figures' && this.node.pause.isOn) return 'silent'
-    if (kind === 'order') this.node.idleMode.end()
+    if (kind === 'admin') this.node.idleMode.end()
     return this.#agent[name](input)
   }
 }

@@ -21,7 +21,7 @@ export class OverviewFeed {
     this.#management = management
   }
 
-  /** The gathering begins after this call, so the overview shows the effect of every order that was confirmed before. */
+  /** The gathering begins after this call, so the overview shows the effect of every command that was confirmed before. */
   next(done: (overview: Overview) => void): void {
     this.#waiting.push(done)
     this.#gather()

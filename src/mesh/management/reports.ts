@@ -111,7 +111,7 @@ export const DEPARTURE = object({
   timeoutSeconds: number('The time that is left for the handover.'),
 })
 
-/** The answer to an order for all nodes that store data. */
+/** The answer to an admin command for all nodes that store data. */
 export function confirmationsOf<Result>(result: Schema<Result>) {
   return object({
     nodes: listOf(

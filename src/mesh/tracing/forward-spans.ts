@@ -64,7 +64,7 @@ class TracedFrame implements FrameTracer {
   }
 
   beforeRequest(session: Session): void {
-    this.span = this.#byIndex.get((session.link as Forwarded).requestIndex) ?? null
+    this.span = this.#byIndex.get((session.connection as Forwarded).requestIndex) ?? null
   }
 
   onReplies(body: Buffer | undefined, length: number): void {

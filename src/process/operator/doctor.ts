@@ -1,5 +1,5 @@
 /**
- * Doctor [Door]: `hypercache doctor`. The nodes check each other (mesh/management/diagnosis.ts). This file adds what only the
+ * Doctor [Adapter]: `hypercache doctor`. The nodes check each other (mesh/management/diagnosis.ts). This file adds what only the
  * operator's machine can check: whether it reaches each node, and before a start, whether ports are free and seeds answer.
  */
 import { createSocket } from 'node:dgram'

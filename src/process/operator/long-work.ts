@@ -1,6 +1,6 @@
 /**
- * Long work [Door]: `hypercache repair` and `hypercache drain`: give the order, then follow the overview until the work is done.
- * The nodes do the work, so it goes on if the command is interrupted.
+ * Long work [Adapter]: `hypercache repair` and `hypercache drain`: send the command, then follow the overview until the work is
+ * done. The nodes do the work, so it goes on if the command is interrupted.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { counted, listed } from '../../log/operator-log.ts'
@@ -37,9 +37,9 @@ async function follow(err: Output, look: () => Promise<string | Result>): Promis
 }
 
 export async function repair({ api, flags, terminal }: Invocation): Promise<Result> {
-  const order = { slot: fieldOf(flags.get('slot')) }
+  const input = { slot: fieldOf(flags.get('slot')) }
   const first = new Map((await api.overview()).nodes.map(({ figures, id }) => [id, figures?.repair]))
-  const { nodes } = await api.request('/cluster/repair', confirmationsOf(AGENT_REQUESTS.repair.output), order)
+  const { nodes } = await api.request('/cluster/repair', confirmationsOf(AGENT_REQUESTS.repair.output), input)
   const comparisons = sumOf(nodes, ({ result }) => result?.comparisons)
   const missed = nodes.filter(({ result }) => result === null).map(({ name }) => name)
   const working = new Set(nodes.filter(({ result }) => result !== null))
@@ -80,12 +80,12 @@ export async function repair({ api, flags, terminal }: Invocation): Promise<Resu
 
 export async function drain({ api, flags, operand, terminal }: Invocation): Promise<Result> {
   const observer = await observerOf(api, operand)
-  const order = {
+  const input = {
     node: operand,
     force: flags.has('force'),
     timeoutSeconds: fieldOf(flags.get('handover-timeout')),
   }
-  const { id, message, name, timeoutSeconds } = await api.request('/cluster/drain', DEPARTURE, order)
+  const { id, message, name, timeoutSeconds } = await api.request('/cluster/drain', DEPARTURE, input)
   terminal.err.write(`${printable(message)}\n`)
   // The node cannot report that it has given up, because it stops then. So its last report before the timeout decides.
   const lateMs = performance.now() + timeoutSeconds * 1000 - 3 * LOOK_MS

@@ -1,5 +1,5 @@
 /**
- * Node API [Door]: the management routes of one node, as the command line calls them. Every failure becomes a sentence with
+ * Node API [Adapter]: the management routes of one node, as the command line calls them. Every failure becomes a sentence with
  * advice, and an exit code.
  */
 import { Buffer } from 'node:buffer'
@@ -57,9 +57,9 @@ export class NodeApi {
     return this.request('/cluster/overview', OVERVIEW)
   }
 
-  /** GET, or POST if there is an order. */
-  async request<Value>(path: string, schema: Schema<Value>, order?: object): Promise<Value> {
-    const { body, status } = await this.#send(path, order).catch((error: NodeJS.ErrnoException) => {
+  /** GET, or POST if there is an input. */
+  async request<Value>(path: string, schema: Schema<Value>, input?: object): Promise<Value> {
+    const { body, status } = await this.#send(path, input).catch((error: NodeJS.ErrnoException) => {
       const why = error.name === 'AbortError' ? 'timeout' : (error.code ?? error.message)
       const advice = 'Name a running node with --host and --port, or with --url'
       throw new Failure(`no node answers at ${this.url} (${why}). ${advice}`, EXIT.noAccess, 'NO_ANSWER')
@@ -74,10 +74,10 @@ export class NodeApi {
     throw new Failure(status === 401 ? NO_TOKEN : refusal.error + hint, exitCode, refusal.code)
   }
 
-  async #send(path: string, order: object | undefined): Promise<{ status: number; body: string }> {
+  async #send(path: string, input: object | undefined): Promise<{ status: number; body: string }> {
     const request = this.url.startsWith('https:') ? (await import('node:https')).request : httpRequest
     const options = {
-      method: order === undefined ? 'GET' : 'POST',
+      method: input === undefined ? 'GET' : 'POST',
       headers: {
         'content-type': 'application/json',
         ...(this.#token && { authorization: `Bearer ${this.#token}` }),
@@ -95,7 +95,7 @@ export class NodeApi {
         })
         response.on('end', () => resolve({ status: response.statusCode!, body }))
       })
-      sent.on('error', reject).end(order && Buffer.from(JSON.stringify(order)))
+      sent.on('error', reject).end(input && Buffer.from(JSON.stringify(input)))
     })
   }
 }

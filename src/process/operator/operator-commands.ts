@@ -1,5 +1,5 @@
 /**
- * Operator commands [Door]: runs the commands of `hypercache` that ask a running mesh. They talk to the HTTP port of one node,
+ * Operator commands [Adapter]: runs the commands of `hypercache` that ask a running mesh. They talk to the HTTP port of one node,
  * which asks the others.
  */
 import { setTimeout as sleep } from 'node:timers/promises'

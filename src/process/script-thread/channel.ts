@@ -1,6 +1,6 @@
 /**
- * Script channel [Door]: shared memory through which the main thread and the worker take turns: a call, its reply, the next call.
- * A message through the event loop would cost some 40 microseconds for each command of a script.
+ * Script channel [Adapter]: shared memory through which the main thread and the worker take turns: a call, its reply, the next
+ * call. A message through the event loop would cost some 40 microseconds for each command of a script.
  *
  *   i32 whose turn | i32 tag | i32 length | i32 1 = interrupted | bytes (longer ones go through a message port)
  */

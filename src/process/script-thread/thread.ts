@@ -1,6 +1,6 @@
 /**
- * Script thread [Door]: the main thread's side of the worker for long scripts: starts the worker, serves its calls in slices of a
- * few milliseconds, and ends the worker when no long script has come for a while.
+ * Script thread [Adapter]: the main thread's side of the worker for long scripts: starts the worker, serves its calls in slices
+ * of a few milliseconds, and ends the worker when no long script has come for a while.
  */
 import { MessageChannel, Worker } from 'node:worker_threads'
 import { HOST_CALLS } from '../../lua/redis/host.ts'

@@ -1,5 +1,5 @@
 /**
- * Script worker [Door]: the program of the thread for long scripts. It starts the script anew, answers its first calls from the
+ * Script worker [Adapter]: the program of the thread for long scripts. It starts the script anew, answers its first calls from the
  * journal, and sends all later calls to the main thread.
  *
  * The repeated part gives the same calls, because a script has no input but its arguments, its replies and the state of

@@ -84,7 +84,7 @@ export class Comparison {
   readonly #parts: ComparisonParts
   readonly #done: (repair: Comparison) => void
   readonly #keyState: KeyState
-  /** Of the placement that says which slots are shared. An owner with another placement refuses the requests. */
+  /** The fingerprint of the placement that decides which slots are shared. An owner with another one refuses the requests. */
   readonly #fingerprint: number
   readonly #summary = new SlotSummary()
   readonly #theirs = new SlotSummary()

@@ -23,8 +23,8 @@ export interface AntiEntropyLimits {
   bytesPerTick: number
   /** A tick that comes this late means that the event loop is busy. */
   lagMs: number
-  /** Comparisons ordered by hand that may wait. */
-  ordersMax: number
+  /** How many comparisons that an operator has requested may wait. */
+  queuedMax: number
 }
 
 export interface AntiEntropyParts extends Omit<ComparisonParts, 'pace' | 'isUrgent'> {
@@ -55,7 +55,7 @@ interface Pair {
   outcome: ComparisonRow['outcome']
 }
 
-interface Order {
+interface RepairJob {
   readonly peerId: string
   /** -1: all slots. */
   readonly slot: number
@@ -77,7 +77,7 @@ export class AntiEntropy {
     soonMs: 2000,
     bytesPerTick: 2 * 1024 * 1024,
     lagMs: 250,
-    ordersMax: 1024,
+    queuedMax: 1024,
   }
   readonly counters = {
     cycles: 0,
@@ -101,7 +101,7 @@ export class AntiEntropy {
   tickDueMs = Number.NEGATIVE_INFINITY
   readonly #parts: AntiEntropyParts
   readonly #pairs = new Map<string, Pair>()
-  readonly #orders: Order[] = []
+  readonly #jobs: RepairJob[] = []
   #running: Comparison | null = null
   #startedMs = 0
   /** The next step of the comparison under way, while it waits for the byte budget. */
@@ -117,8 +117,8 @@ export class AntiEntropy {
     this.#parts = parts
   }
 
-  get orderCount(): number {
-    return this.#orders.length
+  get queuedCount(): number {
+    return this.#jobs.length
   }
 
   get isRunning(): boolean {
@@ -146,14 +146,14 @@ export class AntiEntropy {
     }
   }
 
-  /** Orders a comparison with each other owner, of one slot or of all (-1). Returns the number of these comparisons. */
-  order(slot: number): number {
+  /** Queues a comparison with each other owner, of one slot or of all (-1). Returns the number of these comparisons. */
+  enqueue(slot: number): number {
     const { roles } = this.#parts
     const peerIds = slot === -1 ? [...this.#pairs.keys()] : roles.peersOf(slot)
     let count = 0
     for (const peerId of peerIds) {
-      const isOrdered = this.#orders.some((order) => order.peerId === peerId && order.slot === slot)
-      if (!isOrdered && this.#orders.length < this.limits.ordersMax) this.#orders.push({ peerId, slot })
+      const isQueued = this.#jobs.some((job) => job.peerId === peerId && job.slot === slot)
+      if (!isQueued && this.#jobs.length < this.limits.queuedMax) this.#jobs.push({ peerId, slot })
       count++
     }
     return count
@@ -164,7 +164,7 @@ export class AntiEntropy {
    * them, except in slots that one of the two is recovering, which learns them anyway.
    */
   repairPeer(peerId: string, done: (isDone: boolean) => void): void {
-    this.#orders.unshift({ peerId, slot: -1, done })
+    this.#jobs.unshift({ peerId, slot: -1, done })
   }
 
   onTick(nowMs: number): void {
@@ -208,12 +208,12 @@ export class AntiEntropy {
   #startNext(nowMs: number): void {
     const mayStart = this.#parts.mayStart()
     // An owner that lacks writes does not wait for this node's recovery: slots that recover are left out.
-    while (mayStart || this.#orders[0]?.done !== undefined) {
-      const order = this.#orders.shift()
-      if (order === undefined) break
-      if (this.#parts.mayAnswer(order.peerId)) return this.#start(order, nowMs)
+    while (mayStart || this.#jobs[0]?.done !== undefined) {
+      const job = this.#jobs.shift()
+      if (job === undefined) break
+      if (this.#parts.mayAnswer(job.peerId)) return this.#start(job, nowMs)
       this.counters.ordersDropped++
-      order.done?.(false)
+      job.done?.(false)
     }
     if (!mayStart || this.#parts.intervalMs() === 0) return
     let first: Pair | undefined
@@ -224,7 +224,7 @@ export class AntiEntropy {
     if (first !== undefined) this.#start({ peerId: first.peerId, slot: -1 }, nowMs)
   }
 
-  #start({ done, peerId, slot }: Order, nowMs: number): void {
+  #start({ done, peerId, slot }: RepairJob, nowMs: number): void {
     if (this.#running !== null) assertionFailed('One comparison runs at a time.', { peerId })
     const parts: ComparisonParts = {
       ...this.#parts,

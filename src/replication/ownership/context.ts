@@ -2,7 +2,7 @@
  * Context [Data]: what the parts of replication and routing on one node share. A part gets the context in its constructor,
  * together with the other parts that it calls, and binds its own verbs there.
  */
-import type { PatientClock } from '../../scheduling/clock.ts'
+import type { MeshClock } from '../../scheduling/clock.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import type { EffectLog } from '../../store/effects/effect-log.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
@@ -22,7 +22,7 @@ export interface MeshContext {
   readonly roles: SlotRoles
   readonly peers: PeerPort
   readonly handlers: Verbs
-  readonly clock: PatientClock
+  readonly clock: MeshClock
   /** The fingerprint of the placement. Owners compare slots only if their fingerprints are equal. */
   fingerprint(): number
   /** Does this node believe that the peer is alive? */

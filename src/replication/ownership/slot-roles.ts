@@ -12,7 +12,7 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { READING_MS } from '../../transport/client-clock.ts'
+import { READING_MS } from '../../transport/pausable-clock.ts'
 import { FLUX_MS, PRESENCE_INTERVAL_MS } from './failover-timing.ts'
 import { type Group, NO_MEMBER, NO_TABLE, OwnerLists, type OwnersTable } from './owners-table.ts'
 

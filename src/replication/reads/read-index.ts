@@ -186,10 +186,10 @@ export class ReadIndex {
     for (const round of this.#rounds) if (nowMs - round.sinceMs >= SPARE_MS) this.#querySpare(round)
     if (this.#toRetry.length === 0) return
     const toRetry = this.#toRetry
-    const patientMs = this.#parts.clock.patientMs()
+    const pausableMs = this.#parts.clock.pausableMs()
     this.#toRetry = []
     for (const reading of toRetry) {
-      if (patientMs - reading.sinceMs >= this.limits.confirmMs) this.#refuse(reading)
+      if (pausableMs - reading.sinceMs >= this.limits.confirmMs) this.#refuse(reading)
       else this.#gather(reading)
     }
     this.#parts.wake()
@@ -255,7 +255,7 @@ export class ReadIndex {
     const next = wantsAll ? this.#nextOfAll : this.#next
     const reading = next.get(group)?.get(slot)
     if (reading?.term === term) return void reading.barriers.push(barrier)
-    const sinceMs = this.#parts.clock.patientMs()
+    const sinceMs = this.#parts.clock.pausableMs()
     this.#gather({ slot, term, group, wantsAll, sinceMs, barriers: [barrier], refusals: 0 })
   }
 

@@ -38,10 +38,10 @@ export class Decommission {
     return this.state === 'staying' ? undefined : Math.max(0, this.#deadlineMs - this.#ports.monotonicMs())
   }
 
-  begin(patienceMs: number, beforeGo = atOnce): void {
+  begin(timeoutMs: number, beforeGo = atOnce): void {
     if (this.state !== 'staying') return
     this.state = 'handing-over'
-    this.#deadlineMs = this.#ports.monotonicMs() + patienceMs
+    this.#deadlineMs = this.#ports.monotonicMs() + timeoutMs
     this.#beforeGo = beforeGo
     this.#ports.leave()
   }

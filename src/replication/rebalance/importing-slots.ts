@@ -62,7 +62,7 @@ interface Lane {
 }
 
 /** When a stream sent its last request, and its pause before the next one. */
-interface Course {
+interface StreamTiming {
   sentMs: number
   restMs: number
 }
@@ -235,13 +235,13 @@ export class ImportingSlots {
     const bySlot = new Map(needed.map((wanted) => [wanted.slot, wanted]))
     this.#count(lane, isHot, 1)
     const slots = [...bySlot.keys()]
-    const course = { sentMs: 0, restMs: 0 }
+    const timing = { sentMs: 0, restMs: 0 }
     const stream: SlotStream = new SlotStream(this.#parts, lane.peerId, slots, {
-      admitRequest: () => isHot || this.#admitRequest(stream, course),
+      admitRequest: () => isHot || this.#admitRequest(stream, timing),
       onFrame: (bytes, isServing) => {
         this.throttle.onMoved(bytes)
-        const tookMs = this.#ports.monotonicMs() - course.sentMs
-        if (!isHot) course.restMs = lane.pace.onAnswer(tookMs, bytes, isServing && this.limits.isYielding)
+        const tookMs = this.#ports.monotonicMs() - timing.sentMs
+        if (!isHot) timing.restMs = lane.pace.onAnswer(tookMs, bytes, isServing && this.limits.isYielding)
       },
       onSlot: (slot, isDone) => this.#onDone(bySlot.get(slot)!, isDone),
       onEnd: () => {
@@ -262,14 +262,14 @@ export class ImportingSlots {
   }
 
   /** True: the stream sends its next request now. False: it pauses, and goes on by itself. */
-  #admitRequest(stream: SlotStream, course: Course): boolean {
-    const { restMs } = course
-    course.restMs = 0
-    course.sentMs = this.#ports.monotonicMs()
+  #admitRequest(stream: SlotStream, timing: StreamTiming): boolean {
+    const { restMs } = timing
+    timing.restMs = 0
+    timing.sentMs = this.#ports.monotonicMs()
     if (this.isUrgent) return true
     this.yieldedMs += restMs
     if (restMs > 0) this.#ports.after(restMs, () => stream.goOn())
-    else if (this.throttle.earn(course.sentMs)) return true
+    else if (this.throttle.earn(timing.sentMs)) return true
     else this.#paused.add(stream)
     return false
   }

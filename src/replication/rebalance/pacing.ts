@@ -1,31 +1,31 @@
 /**
- * Pacing [Machine]: how fast slots are imported: `Pacing` gives way to the clients of the node they come from, and `Throttle`
+ * Pacing [Machine]: limits how fast slots are imported. `Pacing` gives way to the clients of the source node, and `Throttle`
  * keeps to the rate that the operator allows (`rebalance-rate`).
  */
 import { slowestBytesPerMs } from '../../transport/frame.ts'
 
-/** Target for the extra time of a reply, compared with the shortest one. */
-const EXTRA_MS = 2
+/** A reply should take at most this much longer than the fastest recent reply. */
+const TARGET_DELAY_MS = 2
 /** Bytes beyond this belong to a long value: their time on a slow network says nothing about clients, and is left out. */
-const USUAL_BYTES = 2 ** 20
+const TIMED_BYTES_MAX = 2 ** 20
 /** The longest pause, however long replies take. */
-const REST_MS_MAX = 1000
+const PAUSE_MS_MAX = 1000
 /** The least share of its time that a stream is at work. */
 const SHARE_MIN = 1 / 32
 /** How far one reply moves the share, up or down. */
 const GAIN = 1 / 4
 /** Weight of one reply in the mean: a single reply may have met a garbage collection. */
 const WEIGHT = 1 / 4
-/** The shortest time is forgotten slowly: the network path to a node may become longer. */
-const FORGETTING = 1 / 256
+/** Each slower reply raises the shortest time by this share of the difference, because a network path may become longer. */
+const SHORTEST_DRIFT = 1 / 256
 /** Bytes that `Throttle` lets through at once after a pause: as many as the rate allows in this time. */
-const SAVED_MS = 100
+const BURST_MS = 100
 
 /**
- * How long slot streams pause between two requests while the node they come from serves clients. Clients notice what a stream
- * notices: replies that take longer than they must. So a stream gives way like a background transfer (LEDBAT, RFC 6817): the
- * time of a reply beyond the shortest recent one is held near a target. A stream never stops completely, so every migration
- * ends. If the node serves no clients, the stream does not pause.
+ * Decides how long a slot stream pauses between two requests while its source node serves clients. If the replies to the stream
+ * become slower, the replies to those clients do too. So a stream gives way like a background transfer (LEDBAT, RFC 6817): it
+ * keeps the delay beyond the fastest recent reply near a target. A stream never stops completely, so every migration ends. If
+ * the source node serves no clients, the stream does not pause.
  */
 export class Pacing {
   /** The share of its time that a stream is at work. */
@@ -35,14 +35,14 @@ export class Pacing {
 
   /** Returns the pause before the next request. `isServing`: the node that replied has clients to serve. */
   onAnswer(totalMs: number, bytes: number, isServing: boolean): number {
-    const tookMs = Math.max(0, totalMs - Math.max(0, bytes - USUAL_BYTES) / slowestBytesPerMs)
+    const tookMs = Math.max(0, totalMs - Math.max(0, bytes - TIMED_BYTES_MAX) / slowestBytesPerMs)
     if (this.#shortestMs === Number.POSITIVE_INFINITY) this.#shortestMs = this.#meanMs = tookMs
     this.#shortestMs +=
-      Math.min(0, tookMs - this.#shortestMs) + Math.max(0, tookMs - this.#shortestMs) * FORGETTING
+      Math.min(0, tookMs - this.#shortestMs) + Math.max(0, tookMs - this.#shortestMs) * SHORTEST_DRIFT
     this.#meanMs += (tookMs - this.#meanMs) * WEIGHT
-    const room = Math.max(-1, 1 - (this.#meanMs - this.#shortestMs) / EXTRA_MS)
-    this.share = isServing ? Math.min(1, Math.max(SHARE_MIN, this.share * (1 + GAIN * room))) : 1
-    return Math.min(REST_MS_MAX, this.#meanMs * (1 / this.share - 1))
+    const offTarget = Math.max(-1, 1 - (this.#meanMs - this.#shortestMs) / TARGET_DELAY_MS)
+    this.share = isServing ? Math.min(1, Math.max(SHARE_MIN, this.share * (1 + GAIN * offTarget))) : 1
+    return Math.min(PAUSE_MS_MAX, this.#meanMs * (1 / this.share - 1))
   }
 }
 
@@ -61,11 +61,11 @@ export class Throttle {
   /** Adds what the time since the last call has earned. True: a transfer may begin. */
   earn(nowMs: number): boolean {
     if (this.bytesPerSecond === 0) return true
-    const savedMax = (this.bytesPerSecond * SAVED_MS) / 1000
+    const burstBytes = (this.bytesPerSecond * BURST_MS) / 1000
     const earned = ((nowMs - this.#lastMs) * this.bytesPerSecond) / 1000
     const wasOverdrawn = this.#balance < 0
     if (wasOverdrawn && Number.isFinite(earned)) this.waitedMs += nowMs - this.#lastMs
-    this.#balance = Math.min(savedMax, this.#balance + earned)
+    this.#balance = Math.min(burstBytes, this.#balance + earned)
     this.#lastMs = nowMs
     return this.#balance >= 0
   }

@@ -92,14 +92,14 @@ export class LeadershipTransfer {
     })
   }
 
-  #request(id: string, patienceMs: number, done: () => void): void {
-    const again = (): void => this.#request(id, patienceMs - AGAIN_MS, done)
+  #request(id: string, timeoutMs: number, done: () => void): void {
+    const again = (): void => this.#request(id, timeoutMs - AGAIN_MS, done)
     const { roles, selfId } = this.#parts
     const fields = [this.#parts.fingerprint(), roles.mayBePrimary(selfId)]
-    this.#parts.peers.request(id, verbs.yield, fields, NOTHING, patienceMs, (outcome) => {
+    this.#parts.peers.request(id, verbs.yield, fields, NOTHING, timeoutMs, (outcome) => {
       const hasRefused = outcome.kind === 'failed' && outcome.reason === 'refused'
       // A node that is not ready is no primary, whichever placement it knows: do not ask it again.
-      if (hasRefused && patienceMs > AGAIN_MS && roles.mayBePrimary(id))
+      if (hasRefused && timeoutMs > AGAIN_MS && roles.mayBePrimary(id))
         this.#parts.clock.after(AGAIN_MS, again)
       else done()
     })

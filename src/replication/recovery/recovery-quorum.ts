@@ -40,7 +40,7 @@ interface Decision {
   readonly replies: number
   readonly flagsKey: number
   readonly isComplete: boolean
-  readonly isPatient: boolean
+  readonly mayWait: boolean
   readonly mayGoOn: boolean
 }
 
@@ -102,7 +102,7 @@ export class RecoveryQuorum {
     const query = queries[slot]!
     const flagsKey = query.flagsKeyOf(places[slot]!)
     const isComplete = this.#parts.isComplete(slot)
-    const isPatient = attempts[slot]! < attemptsMax
+    const mayWait = attempts[slot]! < attemptsMax
     const last = this.#decision
     const isKnown =
       last !== null &&
@@ -110,13 +110,13 @@ export class RecoveryQuorum {
       query.answers.length === last.replies &&
       flagsKey === last.flagsKey &&
       isComplete === last.isComplete &&
-      isPatient === last.isPatient &&
+      mayWait === last.mayWait &&
       this.#areAlike(slot, last.slot)
     if (isKnown) return last.mayGoOn
-    const mayGoOn = this.#judge(slot, query, isComplete, isPatient)
+    const mayGoOn = this.#judge(slot, query, isComplete, mayWait)
     const replies = query.answers.length
     this.#decision = Number.isSafeInteger(flagsKey)
-      ? { slot, query, replies, flagsKey, isComplete, isPatient, mayGoOn }
+      ? { slot, query, replies, flagsKey, isComplete, mayWait, mayGoOn }
       : null
     return mayGoOn
   }
@@ -131,12 +131,12 @@ export class RecoveryQuorum {
     return roles.groupOf[slot] === roles.groupOf[last] && past.areAlike(slot, last)
   }
 
-  #judge(slot: number, query: DigestQuery, isComplete: boolean, isPatient: boolean): boolean {
+  #judge(slot: number, query: DigestQuery, isComplete: boolean, mayWait: boolean): boolean {
     const { holders, isClaim, places } = this.#parts.pending
     const place = places[slot]!
     if (!this.isPastKnown(slot, isComplete, query, place)) return false
     if (!this.#isPresentKnown(slot, isComplete, query, place)) return false
-    if (isPatient && this.#isFormerAwaited(slot, query)) return false
+    if (mayWait && this.#isFormerAwaited(slot, query)) return false
     return isClaim[slot] === 0 || !this.#isHolderAwaited(slot, holders[slot]!, query, place)
   }
 

@@ -412,8 +412,8 @@ export class SlotRecovery implements DigestQueryEvents {
   /** An owner with an incomplete copy fetches the whole slot itself: do not push it as well while another owner may reply. */
   #isCopyAwaited(slot: number, isHot: boolean): boolean {
     const query = this.#pending.queries[slot]!
-    const isPatient = this.#pending.attempts[slot]! < this.limits.copyAttemptsMax
-    return isPatient && !(isHot && query.isOver) && this.#recoveryQuorum.isOwnerAwaited(slot, query)
+    const mayWait = this.#pending.attempts[slot]! < this.limits.copyAttemptsMax
+    return mayWait && !(isHot && query.isOver) && this.#recoveryQuorum.isOwnerAwaited(slot, query)
   }
 
   #pull(slot: number, answer: DigestReply): void {

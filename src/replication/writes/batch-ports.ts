@@ -14,7 +14,7 @@ export interface EffectFrame {
   /** A reply waits for confirmations. */
   isAwaited: boolean
   /** A reply waits for this peer's confirmation. Other peers may get the frame a moment later, together with more. */
-  isHurried: boolean
+  isUrgent: boolean
   bytes: Buffer
   length: number
   /** Bytes of marks behind the effects (atomic/tail-codec.ts). */

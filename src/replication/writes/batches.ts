@@ -56,9 +56,9 @@ export class Batches {
   #last = 0
   #lastSent = 0
   #flushExpectedUntilMs = Number.NEGATIVE_INFINITY
-  #isHurried = false
+  #isUrgent = false
   readonly #frame: EffectFrame = {
-    ...{ number: 0, previous: 0, floor: 0, isAwaited: false, isHurried: false },
+    ...{ number: 0, previous: 0, floor: 0, isAwaited: false, isUrgent: false },
     bytes: Buffer.alloc(0),
     length: 0,
     marksLength: 0,
@@ -160,8 +160,8 @@ export class Batches {
   /** The end of a round of the event loop: all open batches leave. */
   flush(): void {
     if (this.#openGroups.length > 0) this.#sendOpen()
-    if (!this.#isHurried) return
-    this.#isHurried = false
+    if (!this.#isUrgent) return
+    this.#isUrgent = false
     this.#ports.hurry()
   }
 
@@ -179,7 +179,7 @@ export class Batches {
 
   /** At the next flush all owners get their frames at once: another node's next command builds on these effects. */
   hurry(): void {
-    this.#isHurried = true
+    this.#isUrgent = true
   }
 
   /** The peer has applied all batches up to a number, except those it names. */
@@ -247,7 +247,7 @@ export class Batches {
     frame.previous = lane.last
     frame.floor = floorOf(lane, oldest)
     frame.isAwaited = true
-    frame.isHurried = true
+    frame.isUrgent = true
     frame.length = 0
     frame.marksLength = 0
     if (this.#ports.sendEffects(peerId, frame)) lane.last = frame.number
@@ -285,7 +285,7 @@ export class Batches {
       frame.previous = lane.last
       frame.floor = floorOf(lane, batch)
       frame.isAwaited = isAwaited
-      frame.isHurried = isAwaited && (batch.wantsAll || this.#isQuick(peerId, group))
+      frame.isUrgent = isAwaited && (batch.wantsAll || this.#isQuick(peerId, group))
       frame.bytes = writer.bytes
       frame.marksLength = marksLength
       frame.length = length

@@ -62,7 +62,7 @@ export interface BatchHooks {
 }
 
 /** Effects and acknowledgements that no client waits for leave with the next frame to the peer, or after this time. */
-const UNHURRIED_MS = 5
+const FLUSH_DELAY_MS = 5
 const PULL_DEADLINE_MS = 1500
 
 export class EffectFrames {
@@ -83,7 +83,7 @@ export class EffectFrames {
     this.#parts = parts
     this.#listeners = listeners
     this.batches = new Batches({
-      monotonicMs: clock.patientMs,
+      monotonicMs: clock.pausableMs,
       wake,
       marker: () => listeners.atomic.marker,
       sendEffects: (peerId, frame) => this.#send(peerId, frame),
@@ -178,17 +178,17 @@ export class EffectFrames {
   }
 
   #send(peerId: string, frame: EffectFrame): boolean {
-    const { bytes, floor, isAwaited, isHurried, length, marksLength, number, previous } = frame
+    const { bytes, floor, isAwaited, isUrgent, length, marksLength, number, previous } = frame
     const { context } = this.#parts.pool
     const link = this.#parts.pool.to(peerId)
-    context.isUnhurried = !isHurried
+    context.isFlushDelayed = !isUrgent
     this.#listeners.tracer?.beforeSend(peerId, number)
     const fields = [number, previous, floor, isAwaited, length]
     const isSent = link?.send(verbs.effects, fields, bytes, 0, length + marksLength) ?? false
-    context.isUnhurried = false
-    if (isSent && !isHurried) {
+    context.isFlushDelayed = false
+    if (isSent && !isUrgent) {
       this.#unsent.add(peerId)
-      this.#endLeisure()
+      this.#scheduleFlush()
     }
     return isSent
   }
@@ -200,14 +200,14 @@ export class EffectFrames {
 
   #oweLater(sender: string): void {
     this.#owedLater.add(sender)
-    this.#endLeisure()
+    this.#scheduleFlush()
   }
 
   /** Starts the timer that sends delayed effects and acknowledgements on their own. */
-  #endLeisure(): void {
+  #scheduleFlush(): void {
     if (this.#hasTimer) return
     this.#hasTimer = true
-    this.#parts.clock.after(UNHURRIED_MS, () => {
+    this.#parts.clock.after(FLUSH_DELAY_MS, () => {
       this.#hasTimer = false
       for (const sender of this.#owedLater) this.#owe(sender)
       this.#sendUnsent()

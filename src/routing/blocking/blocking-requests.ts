@@ -89,8 +89,8 @@ export class BlockingRequests {
       const leftMs = Math.max(0, deadlineMs - clock.wallMs())
       return this.remote.begin(session, row, args, this.#keys.slots, leftMs)
     }
-    session.link.unblock()
+    session.connection.unblock()
     run(session, args)
-    session.link.markDirty()
+    session.connection.markDirty()
   }
 }

@@ -61,7 +61,7 @@ const DEADLINE_MS = 4000
 const RETRY_DELAY_MS = 50
 const TRIES_MAX = 100
 /** A wait that no node accepts for this long is given up. */
-const PATIENCE_MS = 10_000
+const WAIT_MS_MAX = 10_000
 /** An accepted wait that is still there after this time is in line: parking for a recovering slot gives up earlier. */
 const IN_LINE_MS = 5000
 /** A node that was asked to end a wait has to reply within this time, or the outcome is open. */
@@ -219,7 +219,7 @@ export class RemoteWaits {
     const wasInLine = wait.letInMs !== 0 && nowMs - wait.letInMs >= IN_LINE_MS
     if (wasInLine || wait.outsideSinceMs === 0) wait.outsideSinceMs = nowMs
     wait.letInMs = 0
-    if (nowMs - wait.outsideSinceMs >= PATIENCE_MS) return this.#answer(wait, UNREACHABLE)
+    if (nowMs - wait.outsideSinceMs >= WAIT_MS_MAX) return this.#answer(wait, UNREACHABLE)
     this.counters.retries++
     clock.after(RETRY_DELAY_MS, () => {
       if (this.#bySession.get(wait.session) === wait && wait.number === 0) this.#request(wait)

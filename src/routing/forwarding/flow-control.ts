@@ -6,7 +6,7 @@
  * moment (25 ms) before. A long value is usually cheap to write, but costly where hundreds of small ones are evicted for it.
  */
 import { assertionFailed } from '../../assertion.ts'
-import type { SessionLink } from '../../session/session.ts'
+import type { SessionConnection } from '../../session/session.ts'
 
 export interface FlowLimits {
   /** Bytes under way, of all clients together. */
@@ -22,7 +22,7 @@ export interface FlowLimits {
 interface Sender {
   bytes: number
   /** The connection that is held back; null: the client may go on. */
-  held: SessionLink | null
+  held: SessionConnection | null
 }
 
 /** The part of the free room that one client may use. */
@@ -42,7 +42,7 @@ export class FlowControl {
   }
   /** Bytes of long requests under way. */
   bytes = 0
-  readonly #linkOf: (client: number) => SessionLink | undefined
+  readonly #connectionOf: (client: number) => SessionConnection | undefined
   readonly #monotonicMs: () => number
   readonly #senders = new Map<number, Sender>()
   /** Bytes answered per moment, measured while requests were always under way; 0: not known yet. */
@@ -50,8 +50,8 @@ export class FlowControl {
   #repliedBytes = 0
   #sinceMs = 0
 
-  constructor(linkOf: (client: number) => SessionLink | undefined, monotonicMs: () => number) {
-    this.#linkOf = linkOf
+  constructor(connectionOf: (client: number) => SessionConnection | undefined, monotonicMs: () => number) {
+    this.#connectionOf = connectionOf
     this.#monotonicMs = monotonicMs
   }
 
@@ -67,7 +67,7 @@ export class FlowControl {
     if (sender === undefined) this.#senders.set(client, (sender = { bytes: 0, held: null }))
     sender.bytes += bytes
     if (sender.held !== null || sender.bytes <= this.#allowance()) return
-    sender.held = this.#linkOf(client) ?? null
+    sender.held = this.#connectionOf(client) ?? null
     sender.held?.hold()
   }
 

@@ -1,13 +1,13 @@
 /**
  * Forward frame [Data]: the requests of one round that travel to one node, kept until each of them has its reply.
  */
-import type { Session, SessionLink, SessionTracer } from '../../session/session.ts'
+import type { Session, SessionConnection, SessionTracer } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Traceparent } from '../../tracing/traceparent.ts'
 import type { Span } from '../../tracing/tracer-port.ts'
 
 /** Receives the reply: a client's connection, or an object that joins several replies. */
-export interface ReplyTaker extends Pick<SessionLink, 'fillSlot'> {
+export interface ReplyTaker extends Pick<SessionConnection, 'fillReply'> {
   /** The same for the reply in replies[start, end), without the cost of a Buffer view for each short reply. */
   fillSpan?(place: number, replies: Buffer, start: number, end: number): void
   /** Takes back a request that was not run. Without this method, the request is sent to the slot's current primary. */
@@ -15,7 +15,7 @@ export interface ReplyTaker extends Pick<SessionLink, 'fillSlot'> {
 }
 
 export interface ForwardItem {
-  readonly link: ReplyTaker
+  readonly taker: ReplyTaker
   readonly place: number
   readonly slot: number
   readonly isWrite: boolean

@@ -13,7 +13,7 @@ import type { MeshContext } from '../../replication/ownership/context.ts'
 import type { Replica } from '../../replication/writes/replica.ts'
 import type { ScriptCache } from '../../scripting/script-cache.ts'
 import type { RequestRouter } from '../../session/request-router.ts'
-import type { Session, SessionLink, SessionTracer } from '../../session/session.ts'
+import type { Session, SessionConnection, SessionTracer } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Callback, Correspondent } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
@@ -34,7 +34,7 @@ import type { ForwardTracer } from './forward-frame.ts'
 import {
   Forwarded,
   type ForwardedHost,
-  type ReplyCourse,
+  type ReplyFlowControl,
   type RespondForwarded,
 } from './forwarded-requests.ts'
 import { FrameOrder } from './frame-order.ts'
@@ -91,7 +91,7 @@ export class ForwardProtocol {
         else this.#request(peerId, previous, body, length, callback)
       },
       fetch: (peerId, client, bytes, callback) => this.#fetch(peerId, client, bytes, callback),
-      linkOf: (client) => this.#linkOf(client),
+      connectionOf: (client) => this.#connectionOf(client),
       primaryId: (slot) => roles.primaryId(slot),
       withScript: (request) => withScript(node.scripting.cache, request),
       onRoom: () => listeners.router.onRoom(),
@@ -116,7 +116,7 @@ export class ForwardProtocol {
     this.backlog = new ReplyBacklog({
       clock,
       queuedBytesTo: (peerId) => pool.linkHealth(peerId)?.queuedBytes,
-      run: (peerId, body, course, done) => this.#serve(peerId, body, done, course),
+      run: (peerId, body, flow, done) => this.#serve(peerId, body, done, flow),
       give: (buffer) => this.host.slabs.give(buffer),
     })
     this.#bind(parts.handlers)
@@ -182,8 +182,8 @@ export class ForwardProtocol {
       this.#parts.wake()
     }
     if (!isSound) return respond(undefined, 0)
-    const course = this.backlog.courseOf(id, frameNumberOf(body))
-    const forwarded = this.#serve(id, body, respond, course, true, traced)
+    const flow = this.backlog.flowOf(id, frameNumberOf(body))
+    const forwarded = this.#serve(id, body, respond, flow, true, traced)
     if (forwarded.sharedBatch === 0) return
     this.#toSend.push(() => {
       if (forwarded.sharedBatch === 0) return
@@ -222,10 +222,10 @@ export class ForwardProtocol {
     this.#parts.wake()
   }
 
-  #linkOf(client: number): SessionLink | undefined {
+  #connectionOf(client: number): SessionConnection | undefined {
     const { clients } = this.#parts.node
     const id = idOfClient(client, clients.latestId, (one) => clients.get(one) !== undefined)
-    return id === undefined ? undefined : clients.get(id)!.link
+    return id === undefined ? undefined : clients.get(id)!.connection
   }
 
   /** Asks the primary if its early replies hold: this node has not applied the effects they depend on. */
@@ -257,12 +257,12 @@ export class ForwardProtocol {
     from: string,
     body: Buffer,
     respond: RespondForwarded,
-    course: ReplyCourse | null = null,
+    flow: ReplyFlowControl | null = null,
     maySuspend = false,
     tracer: SessionTracer | null = null,
   ): Forwarded {
     const at = rawsAt(body)
-    const forwarded = new Forwarded(this.host, from, body, at, this.#parts.clock.wallMs(), respond, course)
+    const forwarded = new Forwarded(this.host, from, body, at, this.#parts.clock.wallMs(), respond, flow)
     forwarded.session.maySuspend = maySuspend
     forwarded.session.tracer = tracer
     forwarded.run()

@@ -15,7 +15,7 @@ import {
 } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
 import { Barrier, type BarrierOwner } from '../../replication/writes/reply-barrier.ts'
-import { Session, type SessionLink } from '../../session/session.ts'
+import { Session, type SessionConnection } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import {
   clientFlagsAt,
@@ -60,9 +60,9 @@ const NOTHING = Buffer.alloc(0)
 
 /**
  * Decides which requests of a frame run at once, and which replies leave with the reply to the frame (reply-backlog.ts).
- * Without a course, all do.
+ * Without flow control, all do.
  */
-export interface ReplyCourse {
+export interface ReplyFlowControl {
   /** Replies of a frame up to this length need no decision. */
   readonly replyBytes: number
   /** Requests of this peer's clients are waiting, so `defers` has to check each new one. */
@@ -89,7 +89,7 @@ class Reader {
 const idleReaders: Reader[] = []
 const IDLE_READERS_MAX = 64
 
-export class Forwarded implements SessionLink, BarrierOwner {
+export class Forwarded implements SessionConnection, BarrierOwner {
   readonly session: Session
   readonly queuedBytes = 0
   readonly unsentBytes = 0
@@ -110,7 +110,7 @@ export class Forwarded implements SessionLink, BarrierOwner {
   readonly #reads: number[] = []
   /** Which replies come later. */
   readonly #deferred: number[] = []
-  readonly #course: ReplyCourse | null
+  readonly #flow: ReplyFlowControl | null
   #barrier: Barrier | null = null
   #sharedBatch = 0
   #isSentEarly = false
@@ -125,14 +125,14 @@ export class Forwarded implements SessionLink, BarrierOwner {
     rawsAt: number,
     nowMs: number,
     respond: RespondForwarded,
-    course: ReplyCourse | null = null,
+    flow: ReplyFlowControl | null = null,
   ) {
     this.#host = host
     this.remoteAddress = remoteAddress
     this.#respond = respond
     this.#count = body.readUInt32LE(0)
     this.#heads = headsOf(body, rawsAt)
-    this.#course = course
+    this.#flow = flow
     this.session = new Session(0, new ReplyWriter(host.slabs), this, nowMs)
     this.session.isAuthenticated = true
     this.session.isProxied = true
@@ -151,7 +151,7 @@ export class Forwarded implements SessionLink, BarrierOwner {
 
   /** All writes are confirmed as soon as the coordinator has applied this batch; 0: that is not enough. */
   get sharedBatch(): number {
-    const isWhole = this.hasRun && !this.#isOver && this.#deferred.length === 0 && !this.#isJudged
+    const isWhole = this.hasRun && !this.#isOver && this.#deferred.length === 0 && !this.#mayHold
     return isWhole ? this.#sharedBatch : 0
   }
 
@@ -238,13 +238,13 @@ export class Forwarded implements SessionLink, BarrierOwner {
   listens(): void {}
   hold(): void {}
   release(): void {}
-  openSlot(): number {
+  reserveReply(): number {
     return 0
   }
-  distanceFrom(_slot: number, length: number): number {
+  distanceFrom(_place: number, length: number): number {
     return length
   }
-  fillSlot(): void {}
+  fillReply(): void {}
   fillSpan(): void {}
   fillPieces(): void {}
   sendShared(): void {}
@@ -261,9 +261,9 @@ export class Forwarded implements SessionLink, BarrierOwner {
     if (parser.next(args, true) !== READY) return false
     const i = this.#ends.length
     const start = session.writer.length
-    const course = this.#course
-    const isJudged = course !== null && (course.isBehind || start > course.replyBytes)
-    if (isJudged && course.defers(i, this.#heads, this.#ends, args)) return this.#defer(start)
+    const flow = this.#flow
+    const mayDefer = flow !== null && (flow.isBehind || start > flow.replyBytes)
+    if (mayDefer && flow.defers(i, this.#heads, this.#ends, args)) return this.#defer(start)
     const clientFlags = clientFlagsAt(this.#heads, i)
     session.database = databaseOf(headAt(this.#heads, i))
     session.writer.protocol = protocolOf(clientFlags)
@@ -272,8 +272,8 @@ export class Forwarded implements SessionLink, BarrierOwner {
     session.readLevel = readLevelOf(clientFlags)
     this.#host.onRequest(session, args)
     if (this.#isWaiting) return true
-    const isLong = course !== null && session.writer.length - start > course.replyBytes
-    if (isLong && course.takesBack(i, this.#heads, args, session.writer.length)) {
+    const isLong = flow !== null && session.writer.length - start > flow.replyBytes
+    if (isLong && flow.takesBack(i, this.#heads, args, session.writer.length)) {
       session.writer.truncate(start)
       return this.#defer(start)
     }
@@ -309,20 +309,20 @@ export class Forwarded implements SessionLink, BarrierOwner {
 
   #answerWith(replies: Buffer, ends: readonly number[]): void {
     if (ends.length !== this.#count) assertionFailed('Each request of a frame has one reply.')
-    const isHeld = !this.#isSentEarly && this.#isJudged && this.#hold(this.#course!, replies, ends)
+    const isHeld = !this.#isSentEarly && this.#mayHold && this.#hold(this.#flow!, replies, ends)
     answer.clear()
     writeReplies(replies, ends, this.#deferred, answer)
     this.#end(answer.bytes, answer.length, isHeld && replies === this.session.writer.bytes)
   }
 
   /** Are the replies so long, or so many bytes queued for the peer, that some replies may have to leave later? */
-  get #isJudged(): boolean {
-    const course = this.#course
-    return course !== null && (course.isFull || this.session.writer.length > course.replyBytes)
+  get #mayHold(): boolean {
+    const flow = this.#flow
+    return flow !== null && (flow.isFull || this.session.writer.length > flow.replyBytes)
   }
 
   /** False: no reply was held back. */
-  #hold(course: ReplyCourse, replies: Buffer, ends: readonly number[]): boolean {
+  #hold(flow: ReplyFlowControl, replies: Buffer, ends: readonly number[]): boolean {
     const deferred = this.#deferred
     const before = deferred.splice(0)
     let next = 0
@@ -330,7 +330,7 @@ export class Forwarded implements SessionLink, BarrierOwner {
     for (const [at, end] of ends.entries()) {
       const wasDeferred = before[next] === at
       if (wasDeferred) next++
-      if (wasDeferred || course.holds(at, this.#heads, replies, start, end)) deferred.push(at)
+      if (wasDeferred || flow.holds(at, this.#heads, replies, start, end)) deferred.push(at)
       start = end
     }
     return deferred.length > before.length

@@ -4,13 +4,13 @@
  *   replies of the turn   +----+-----------+-----+------+
  *                         | GET|  SET  OK  | GET | SET  |  -> later turns
  *                         +----+^----------+-----+------+
- *                               slot: nothing behind it leaves before it is filled
+ *                               place: nothing behind it leaves before it is filled
  *
- * Once they are confirmed, the slot is filled with nothing and all replies leave in order. Else wrong replies are replaced
+ * Once they are confirmed, the place is filled with nothing and all replies leave in order. Else wrong replies are replaced
  * first: a write gets -TIMEOUT; a command that changed nothing runs again, if its client has sent no request since.
  */
 import { Barrier, type BarrierOwner } from '../../replication/writes/reply-barrier.ts'
-import type { SessionLink } from '../../session/session.ts'
+import type { SessionConnection } from '../../session/session.ts'
 import { STALE, UNCONFIRMED } from './refusals.ts'
 
 const NOTHING = Buffer.alloc(0)
@@ -19,28 +19,28 @@ export type RunAgain = (turn: HeldReplies) => boolean
 
 export class HeldReplies implements BarrierOwner {
   readonly barrier: Barrier
-  readonly #link: SessionLink
-  readonly #slot: number
+  readonly #connection: SessionConnection
+  readonly #place: number
   readonly #distances: number[] = []
   /** Which of these replies report a write. */
   readonly #areWrites: boolean[] = []
   readonly #runAgain: RunAgain | null
 
   /** `length`: where the first held reply begins in the output. */
-  constructor(link: SessionLink, length: number, wantsAll: boolean, runAgain: RunAgain | null) {
+  constructor(connection: SessionConnection, length: number, wantsAll: boolean, runAgain: RunAgain | null) {
     this.barrier = new Barrier(wantsAll, this)
-    this.#link = link
-    this.#slot = link.openSlot(length)
+    this.#connection = connection
+    this.#place = connection.reserveReply(length)
     this.#runAgain = runAgain
   }
 
   hold(length: number, isWrite: boolean): void {
-    this.#distances.push(this.#link.distanceFrom(this.#slot, length))
+    this.#distances.push(this.#connection.distanceFrom(this.#place, length))
     this.#areWrites.push(isWrite)
   }
 
   onConfirmed(): void {
-    this.#link.fillSlot(this.#slot, NOTHING)
+    this.#connection.fillReply(this.#place, NOTHING)
   }
 
   onUnconfirmed(): void {
@@ -56,12 +56,12 @@ export class HeldReplies implements BarrierOwner {
   }
 
   /** The reply of the request that ran again. */
-  fillSlot(_place: number, reply: Buffer): void {
+  fillReply(_place: number, reply: Buffer): void {
     this.#replace(this.#distances, [reply])
   }
 
   #replace(distances: readonly number[], replies: readonly Buffer[]): void {
-    this.#link.replaceReplies(this.#slot, distances, replies)
-    this.#link.fillSlot(this.#slot, NOTHING)
+    this.#connection.replaceReplies(this.#place, distances, replies)
+    this.#connection.fillReply(this.#place, NOTHING)
   }
 }

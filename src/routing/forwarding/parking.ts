@@ -85,7 +85,7 @@ export class Parking {
     this.#bySession.set(session, { session, args: keepArgs(args), slot, refusal, bytes, untilMs })
     this.#bytes += bytes
     session.isBlocked = true
-    session.link.block()
+    session.connection.block()
     return true
   }
 
@@ -132,9 +132,9 @@ export class Parking {
     if (this.#bySession.get(session) !== parked) return
     this.forget(session)
     session.isBlocked = false
-    session.link.unblock()
+    session.connection.unblock()
     answer()
-    session.link.markDirty()
+    session.connection.markDirty()
   }
 }
 

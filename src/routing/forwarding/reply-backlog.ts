@@ -12,22 +12,22 @@ import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { clientOf, isRead, writeHead, writeRequests } from './forward-codec.ts'
-import type { ReplyCourse } from './forwarded-requests.ts'
+import type { ReplyFlowControl } from './forwarded-requests.ts'
 import {
   Backlog,
   type BacklogLimits,
-  BatchCourse,
+  BatchFlowControl,
   type DeferredReply,
   type DeferredRequest,
-  FrameCourse,
-} from './reply-courses.ts'
+  FrameFlowControl,
+} from './reply-flow-control.ts'
 
 export interface BacklogPorts {
   readonly clock: Clock
   /** Bytes queued for a peer that the network has not taken yet; undefined: there is no link. */
   queuedBytesTo(peerId: string): number | undefined
   /** Runs requests of a peer's client as a frame of their own; `done` may come within the call. */
-  run(peerId: string, body: Buffer, course: ReplyCourse, done: () => void): void
+  run(peerId: string, body: Buffer, flow: ReplyFlowControl, done: () => void): void
   /** This buffer is no longer read and may be reused. */
   give(buffer: Buffer): void
 }
@@ -67,8 +67,8 @@ export class ReplyBacklog {
   }
 
   /** Decides what of a frame of this peer is deferred. */
-  courseOf(peerId: string, frame: number): ReplyCourse {
-    return new FrameCourse(this, peerId, frame)
+  flowOf(peerId: string, frame: number): ReplyFlowControl {
+    return new FrameFlowControl(this, peerId, frame)
   }
 
   isBehind(peerId: string): boolean {
@@ -174,11 +174,11 @@ export class ReplyBacklog {
     this.count -= batch.length
     if (this.count < 0) assertionFailed('Each deferred request is counted.', { count: this.count })
     backlog.isRunning = true
-    const course = new BatchCourse(this, backlog, batch, bytes)
-    this.#ports.run(peerId, writeBatch(batch), course, () => {
+    const flow = new BatchFlowControl(this, backlog, batch, bytes)
+    this.#ports.run(peerId, writeBatch(batch), flow, () => {
       backlog.isRunning = false
       if (backlog.isForgotten) return this.#dropReplies(backlog)
-      const left = batch.slice(course.runCount)
+      const left = batch.slice(flow.runCount)
       backlog.requests = [...left, ...backlog.requests]
       this.count += left.length
       done()

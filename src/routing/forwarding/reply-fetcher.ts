@@ -11,7 +11,7 @@
 import { takeLarge } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
-import type { SessionLink } from '../../session/session.ts'
+import type { SessionConnection } from '../../session/session.ts'
 import type { ForwardItem, Frame } from './forward-frame.ts'
 
 export interface ForwardAnswer {
@@ -32,7 +32,7 @@ export interface FetcherPorts {
   /** Fetches `bytes` of a client's next replies from a peer; 0: the client has left. */
   fetch(peerId: string, client: number, bytes: number, callback: (outcome: ForwardOutcome) => void): void
   /** Undefined: the client has left. */
-  linkOf(client: number): SessionLink | undefined
+  connectionOf(client: number): SessionConnection | undefined
   readonly clock: Clock
   frameOf(number: number): Frame | undefined
   onReply(frame: Frame, item: ForwardItem, bytes: Buffer, start: number, end: number): void
@@ -102,7 +102,7 @@ export class ReplyFetcher {
     let fetches = this.#byClient.get(client)
     if (fetches === undefined) {
       this.#byClient.set(client, (fetches = []))
-      this.#ports.linkOf(client)?.hold()
+      this.#ports.connectionOf(client)?.hold()
     }
     let fetch = fetches.find((one) => one.peerId === peerId)
     if (fetch === undefined) {
@@ -123,9 +123,9 @@ export class ReplyFetcher {
   #request(fetch: Fetch): void {
     const { client, peerId } = fetch
     const { pieceBytesMax, pieceBytesMin, totalBytes } = this.limits
-    const link = client === NO_CLIENT ? undefined : this.#ports.linkOf(client)
-    const hasLeft = client !== NO_CLIENT && link === undefined
-    if (link !== undefined && !this.#isTaking(fetch, link)) return this.#backOff(fetch)
+    const connection = client === NO_CLIENT ? undefined : this.#ports.connectionOf(client)
+    const hasLeft = client !== NO_CLIENT && connection === undefined
+    if (connection !== undefined && !this.#isTaking(fetch, connection)) return this.#backOff(fetch)
     this.#pendingCount++
     const share = totalBytes / Math.min(this.limits.pendingMax, this.#pendingCount + this.#wanted.length)
     const bytes = Math.floor(Math.max(pieceBytesMin, Math.min(pieceBytesMax, share)))
@@ -146,8 +146,8 @@ export class ReplyFetcher {
   }
 
   /** The client's earliest replies are always fetched, because all later ones wait for them. */
-  #isTaking(fetch: Fetch, link: SessionLink): boolean {
-    const { queuedBytes, unsentBytes } = link
+  #isTaking(fetch: Fetch, connection: SessionConnection): boolean {
+    const { queuedBytes, unsentBytes } = connection
     if (unsentBytes > this.limits.unsentBytes) return false
     if (queuedBytes - unsentBytes <= this.limits.waitingBytes) return true
     const order = firstOrderOf(fetch)
@@ -208,7 +208,7 @@ export class ReplyFetcher {
     const others = this.#byClient.get(client)!.filter((one) => one !== fetch)
     if (others.length > 0) return void this.#byClient.set(client, others)
     this.#byClient.delete(client)
-    this.#ports.linkOf(client)?.release()
+    this.#ports.connectionOf(client)?.release()
   }
 }
 

@@ -18,7 +18,7 @@ export class ReplyPlaceholder {
     this.#session = session
     this.#isMuted = session.replyMode !== 'on'
     this.#request = session.requestCount
-    this.#place = session.link.openSlot()
+    this.#place = session.connection.reserveReply()
   }
 
   /** No further request of this client runs before the reply is there. */
@@ -28,19 +28,19 @@ export class ReplyPlaceholder {
     if (this.#session.requestCount !== this.#request) return
     this.#isHolding = true
     this.#session.isBlocked = true
-    this.#session.link.block()
+    this.#session.connection.block()
   }
 
   /** `reply`: in one buffer, or in pieces. */
   fill(reply: Buffer | readonly Buffer[]): void {
     if (this.#isFilled) assertionFailed('Each request gets one reply.', { place: this.#place })
     this.#isFilled = true
-    const { link } = this.#session
-    if (this.#isMuted) link.fillSlot(this.#place, NOTHING)
-    else if (Buffer.isBuffer(reply)) link.fillSlot(this.#place, reply)
-    else link.fillPieces(this.#place, reply)
+    const { connection } = this.#session
+    if (this.#isMuted) connection.fillReply(this.#place, NOTHING)
+    else if (Buffer.isBuffer(reply)) connection.fillReply(this.#place, reply)
+    else connection.fillPieces(this.#place, reply)
     if (!this.#isHolding) return
     this.#session.isBlocked = false
-    link.unblock()
+    connection.unblock()
   }
 }

@@ -31,7 +31,7 @@ export interface SubRequestParts extends RoutingParts {
 }
 
 /** Receives the reply of a part, and chooses a new node when the first one did not run the part. */
-export interface PartTaker extends ReplyTaker {
+export interface SubRequestTaker extends ReplyTaker {
   /** `raw`: the request of the part. */
   reroute(place: number, tries: number, raw: Buffer): void
 }
@@ -57,16 +57,16 @@ export class SubRequestSender {
   }
 
   /** False: the part is parked here, and the client's next requests must wait for it. The reply may come within the call. */
-  send(nodeId: string, part: Part, taker: PartTaker, place: number, tries: number): boolean {
+  send(nodeId: string, part: Part, taker: SubRequestTaker, place: number, tries: number): boolean {
     if (nodeId === this.#parts.selfId) return this.#runHere(part, taker, place, tries)
     const { database, isWrite, clientFlags, raw, slot } = part
     const fields = { slot, isWrite, database, clientFlags, tries, origin: null, request: 0 }
-    const item = { link: taker, place, ...fields, order: 0, isDone: false, start: 0, end: 0 }
+    const item = { taker, place, ...fields, order: 0, isDone: false, start: 0, end: 0 }
     this.#parts.forwards.forwardRaw(nodeId, raw, item)
     return true
   }
 
-  #runHere(part: Part, taker: PartTaker, place: number, tries: number): boolean {
+  #runHere(part: Part, taker: SubRequestTaker, place: number, tries: number): boolean {
     const { clock } = this.#parts
     const body = requestBody(part.database, part.clientFlags, part.raw)
     const forwarded = new Forwarded(
@@ -77,9 +77,9 @@ export class SubRequestSender {
       clock.wallMs(),
       (answer, length) => {
         const reply = answer === undefined ? undefined : replyOf(answer, length)
-        if (reply === undefined) taker.fillSlot(place, part.isWrite ? OUTCOME_OPEN : UNREACHABLE)
-        else if (!isNotPrimary(reply)) taker.fillSlot(place, reply)
-        else if (tries >= TRIES_MAX) taker.fillSlot(place, UNREACHABLE)
+        if (reply === undefined) taker.fillReply(place, part.isWrite ? OUTCOME_OPEN : UNREACHABLE)
+        else if (!isNotPrimary(reply)) taker.fillReply(place, reply)
+        else if (tries >= TRIES_MAX) taker.fillReply(place, UNREACHABLE)
         else clock.after(RETRY_DELAY_MS, () => taker.reroute(place, tries + 1, body.subarray(rawsAt(body))))
       },
     )
@@ -113,8 +113,8 @@ export function sendSubRequest(
     if (nodeId === undefined) replied(UNREACHABLE)
     else sender.send(nodeId, part, taker, 0, tries)
   }
-  const taker: PartTaker = {
-    fillSlot: (_place, reply) => replied(reply),
+  const taker: SubRequestTaker = {
+    fillReply: (_place, reply) => replied(reply),
     reroute: (_place, tries) => send(tries),
   }
   send(0)

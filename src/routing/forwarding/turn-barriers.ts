@@ -19,7 +19,7 @@ import type { RoutingParts } from './routing-parts.ts'
 const REPEATED_BYTES_MAX = 16_384
 
 /** For clients that turned their replies off (CLIENT REPLY). */
-export const UNHEARD: ReplyTaker = { fillSlot() {} }
+export const UNHEARD: ReplyTaker = { fillReply() {} }
 
 export interface TurnBarriersParts extends RoutingParts {
   /** `isOver`: even reads at level ONE need votes of other owners. `look` checks that before each turn. */
@@ -73,16 +73,16 @@ export class TurnBarriers {
   }
 
   #barrierOf(session: Session, length: number, isWrite: boolean): Barrier {
-    const { link } = session
+    const { connection } = session
     const wantsAll = session.writeLevel === 'all'
-    if (link instanceof Forwarded) {
+    if (connection instanceof Forwarded) {
       const { batches, readIndex } = this.#parts
-      const batch = wantsAll || readIndex.hasNoted ? 0 : batches.lastSharedWith(link.remoteAddress)
-      return link.barrierFor(wantsAll, isWrite, batch)
+      const batch = wantsAll || readIndex.hasNoted ? 0 : batches.lastSharedWith(connection.remoteAddress)
+      return connection.barrierFor(wantsAll, isWrite, batch)
     }
     let turn = this.#turns.get(session)
     if (turn === undefined) {
-      turn = new HeldReplies(link, length, wantsAll, isWrite ? null : this.#repeat(session))
+      turn = new HeldReplies(connection, length, wantsAll, isWrite ? null : this.#repeat(session))
       this.#turns.set(session, turn)
     }
     turn.hold(length, isWrite)
@@ -102,7 +102,7 @@ export class TurnBarriers {
     const item = itemOf(session, this.#keys.slots[0]!, call.row.mayWrite(args), UNHEARD, 0)
     return (turn) => {
       if (session.requestCount !== item.request) return false
-      forwards.retry({ ...item, link: turn }, raw, 0, raw.length)
+      forwards.retry({ ...item, taker: turn }, raw, 0, raw.length)
       return true
     }
   }
@@ -112,11 +112,11 @@ export function itemOf(
   session: Session,
   slot: number,
   isWrite: boolean,
-  link: ReplyTaker,
+  taker: ReplyTaker,
   place: number,
 ): ForwardItem {
   return {
-    link,
+    taker,
     place,
     slot,
     isWrite,

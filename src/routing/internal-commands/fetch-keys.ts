@@ -21,8 +21,8 @@ export function queryKeys(parts: SubRequestParts, question: Question, done: Answ
   const { database, keys, clientFlags, name } = question
   const writer = parts.writer.begin(1 + keys.length).text(name)
   for (const key of keys) writer.bytes(key, 0, key.length)
-  const nature = { name, step: 1, isWrite: false, database, clientFlags }
-  return new SplitRequest(parts, nature, wordsOf(writer.end()), (error, request) => {
+  const options = { name, step: 1, isWrite: false, database, clientFlags }
+  return new SplitRequest(parts, options, wordsOf(writer.end()), (error, request) => {
     const answers: Buffer[] = []
     if (error === undefined) {
       const isSound = request.eachElement((bytes, start, end) => {

@@ -144,11 +144,11 @@ export class InternalCommands {
   /** The result may be stored on nodes that do not know the writes behind these entries: confirm those writes first. */
   #answerConfirmed(session: Session, args: Args, isMoving: boolean): void {
     const { batches } = this.#parts
-    const { link } = session
+    const { connection } = session
     if (!this.#answerKeys(session, args, true, isMoving ? SENT_BYTES_MAX : undefined)) return
     if (isMoving) batches.hurry()
     batches.flush()
-    if (link instanceof Forwarded) batches.joinWaiting(link.barrierFor(false, true))
+    if (connection instanceof Forwarded) batches.joinWaiting(connection.barrierFor(false, true))
   }
 
   #write(session: Session, args: Args, write: () => void): void {

@@ -5,7 +5,7 @@
  *   offer -> link, up to `windowBytes` that the node has not delivered yet -> delivered -> the next
  *         -> queue, when there are more
  *
- * After every `MARK_BYTES` the node is asked whether it has delivered them. If it does not reply for `patienceMs`, or its
+ * After every `MARK_BYTES` the node is asked whether it has delivered them. If it does not reply for `timeoutMs`, or its
  * link has ended, no publisher waits for it until it replies again: its messages go to the link at once, and what the link
  * does not take is lost.
  */
@@ -31,7 +31,7 @@ export interface MessageQueueLimits {
   /** Bytes that may wait for one node; messages beyond that are lost. */
   queueBytes: number
   /** Publishers do not wait for a node that has delivered nothing for longer, though there were messages. */
-  patienceMs: number
+  timeoutMs: number
 }
 
 /** Messages that leave together, the same for all nodes. */
@@ -107,7 +107,7 @@ export class MessageQueue {
   onTick(nowMs: number): void {
     this.#nowMs = nowMs
     if (this.#unheardBytes === 0) this.#heardMs = nowMs
-    else if (!this.#isOpen && nowMs - this.#heardMs > this.#limits.patienceMs) this.#isMute = true
+    else if (!this.#isOpen && nowMs - this.#heardMs > this.#limits.timeoutMs) this.#isMute = true
     this.#mark()
     this.#pump()
   }

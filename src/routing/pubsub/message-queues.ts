@@ -15,7 +15,7 @@ import {
 } from './message-queue.ts'
 
 export class MessageQueues {
-  limits: MessageQueueLimits = { windowBytes: 2 ** 20, queueBytes: 256 * 2 ** 20, patienceMs: 2000 }
+  limits: MessageQueueLimits = { windowBytes: 2 ** 20, queueBytes: 256 * 2 ** 20, timeoutMs: 2000 }
   readonly #ports: MessageQueuePorts
   readonly #onSent: (frame: MessageFrame, isTaken: boolean) => void
   readonly #queues = new Map<string, MessageQueue>()
@@ -60,7 +60,7 @@ export class MessageQueues {
   onPublished(session: Session, bytes: number): void {
     if (!this.#isFull || this.#held.has(session)) return
     this.#held.set(session, bytes)
-    session.link.hold()
+    session.connection.hold()
   }
 
   onTick(nowMs: number, peerIds: Iterable<string>): void {
@@ -94,7 +94,7 @@ export class MessageQueues {
       if (roomBytes <= 0) break
       roomBytes -= bytes
       this.#held.delete(session)
-      session.link.release()
+      session.connection.release()
     }
     if (this.#held.size > 0) for (const queue of this.#queues.values()) queue.hurry()
   }

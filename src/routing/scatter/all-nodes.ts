@@ -24,7 +24,7 @@ import {
 import type { Primaries, Primary } from '../forwarding/primaries.ts'
 import { DOWN, NOT_PRIMARY, NOT_SERVED, TOO_MANY_WAITING, UNREACHABLE } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
-import type { PartTaker, SubRequestParts } from '../forwarding/sub-request-sender.ts'
+import type { SubRequestParts, SubRequestTaker } from '../forwarding/sub-request-sender.ts'
 import { ScanWalk } from './scan.ts'
 
 const COUNT = Buffer.from('*1\r\n$6\r\ndbsize\r\n', 'latin1')
@@ -128,7 +128,7 @@ type RoundDone = (nodes: readonly Primary[], replies: readonly Buffer[]) => void
  * Sends the same read to every primary, once. If one of them does not reply or has lost its slots, the other replies no longer
  * cover all keys. Then the round is over, and a new one begins with the current primaries.
  */
-class NodeRound implements PartTaker {
+class NodeRound implements SubRequestTaker {
   readonly #parts: AllNodesParts
   readonly #request: RoundRequest
   readonly #done: RoundDone
@@ -153,7 +153,7 @@ class NodeRound implements PartTaker {
     }
   }
 
-  fillSlot(place: number, reply: Buffer): void {
+  fillReply(place: number, reply: Buffer): void {
     if (this.#isOver) return
     this.#replies[place] = reply
     this.#pendingCount--
@@ -182,7 +182,7 @@ interface RandomKeyRequest {
  * RANDOMKEY over all nodes. Each node reports its number of keys. One node is drawn, weighted by these counts, and returns a
  * random key: so each key of the mesh has the same chance. If the node's keys have expired meanwhile, another node is drawn.
  */
-class RandomKey implements PartTaker {
+class RandomKey implements SubRequestTaker {
   readonly #parts: AllNodesParts
   readonly #request: RandomKeyRequest
   readonly #done: (reply: Buffer) => void
@@ -204,7 +204,7 @@ class RandomKey implements PartTaker {
     return this.#round.isWaiting
   }
 
-  fillSlot(place: number, reply: Buffer): void {
+  fillReply(place: number, reply: Buffer): void {
     if (!isNil(reply)) return this.#done(reply)
     this.#counts[place] = 0
     this.#draw(0)

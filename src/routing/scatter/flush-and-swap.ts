@@ -156,7 +156,7 @@ export class FlushAndSwap {
     }
     this.#waiting.add(session)
     session.isBlocked = true
-    session.link.block()
+    session.connection.block()
     return peers
   }
 
@@ -186,10 +186,10 @@ export class FlushAndSwap {
   #end(session: Session, reached: ReadonlySet<string>): void {
     if (!this.#waiting.delete(session)) return
     session.isBlocked = false
-    session.link.unblock()
+    session.connection.unblock()
     if (isEnough(this.#parts.roles.table, reached, session.writeLevel)) session.writer.ok()
     else session.writer.error(OPEN)
-    session.link.markDirty()
+    session.connection.markDirty()
   }
 
   /** Version 0: empties the database at a new version of this node. Returns the version up to which everything in it is gone. */
@@ -253,7 +253,7 @@ export class FlushAndSwap {
 
   #forward(session: Session, raw: Buffer, decider: string, place: ReplyPlaceholder): void {
     this.#parts.forwards.forwardRaw(decider, raw, {
-      link: { fillSlot: (_place, reply) => place.fill(reply) },
+      taker: { fillReply: (_place, reply) => place.fill(reply) },
       place: 0,
       slot: DECIDING_SLOT,
       isWrite: true,

@@ -11,7 +11,7 @@ import type { Args } from '../../../resp/index.ts'
 import { CURSORS_PER_SLOT } from '../../commands/keys/walk-keys.ts'
 import { elementsOf, isError } from '../forwarding/merge-replies.ts'
 import { UNREACHABLE } from '../forwarding/refusals.ts'
-import type { PartTaker, SubRequestParts } from '../forwarding/sub-request-sender.ts'
+import type { SubRequestParts, SubRequestTaker } from '../forwarding/sub-request-sender.ts'
 
 /** Slot ranges passed in one call. */
 const STRETCHES_MAX = 256
@@ -23,7 +23,7 @@ export interface ScanRequest {
   readonly clientFlags: number
 }
 
-export class ScanWalk implements PartTaker {
+export class ScanWalk implements SubRequestTaker {
   readonly #parts: SubRequestParts
   readonly #request: ScanRequest
   readonly #options: readonly Buffer[]
@@ -41,7 +41,7 @@ export class ScanWalk implements PartTaker {
     this.reroute(0, 0)
   }
 
-  fillSlot(_place: number, reply: Buffer): void {
+  fillReply(_place: number, reply: Buffer): void {
     if (isError(reply)) return this.#done(reply)
     const cursorAt = reply.indexOf('\r\n', 4, 'latin1') + 2
     const cursorEnd = reply.indexOf('\r\n', cursorAt, 'latin1')

@@ -14,14 +14,14 @@ import type { SubRequestParts } from '../forwarding/sub-request-sender.ts'
 
 export function runBySlot(parts: SubRequestParts, session: Session, row: CommandRow, args: Args): void {
   const place = new ReplyPlaceholder(session)
-  const nature = {
+  const options = {
     name: row.name,
     step: row.keys.step,
     isWrite: (row.flags & WRITE) !== 0,
     database: session.database,
     clientFlags: clientFlagsOf(session),
   }
-  const request = new SplitRequest(parts, nature, args, (error, result) => {
+  const request = new SplitRequest(parts, options, args, (error, result) => {
     const { replyBytesMax } = parts.settings
     place.fill(error ?? tooLong(result.replies, replyBytesMax) ?? joined(row, result))
   })

@@ -11,10 +11,10 @@ import { errorReply, isError } from '../forwarding/merge-replies.ts'
 import { CROSS_SLOT, UNREACHABLE } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
-import type { Part, PartTaker, SubRequestParts } from '../forwarding/sub-request-sender.ts'
+import type { Part, SubRequestParts, SubRequestTaker } from '../forwarding/sub-request-sender.ts'
 import { TRANSACTION } from '../internal-commands/internal-commands.ts'
 
-export class ForwardedTransaction implements PartTaker {
+export class ForwardedTransaction implements SubRequestTaker {
   readonly #parts: SubRequestParts
   readonly #session: Session
   readonly #place: ReplyPlaceholder
@@ -47,7 +47,7 @@ export class ForwardedTransaction implements PartTaker {
     this.reroute(0, 0)
   }
 
-  fillSlot(_place: number, reply: Buffer): void {
+  fillReply(_place: number, reply: Buffer): void {
     const hasRun = !isError(reply) && reply[1] !== 0x2d && reply[0] !== 0x5f
     if (this.#selected >= 0 && hasRun) this.#session.database = this.#selected
     this.#place.fill(reply)

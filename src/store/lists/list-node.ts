@@ -5,7 +5,7 @@
  *         ^base       ^start                  ^end    ^limit
  *
  * A node made by pushes at the head has its gap in front, so pushes and pops move no other element. The caller allocates
- * and frees memory, and links the nodes.
+ * and frees memory, and chains the nodes.
  */
 import { runSeek } from './list-run.ts'
 
@@ -25,7 +25,7 @@ export interface ListNode {
   next: ListNode | null
 }
 
-/** A node without room, not yet linked from its neighbours. */
+/** A node without room, to which its neighbours do not point yet. */
 export function roomlessNode(previous: ListNode | null, next: ListNode | null): ListNode {
   return { ref: 0, buffer: NO_BYTES, base: 0, limit: 0, start: 0, end: 0, count: 0, previous, next }
 }

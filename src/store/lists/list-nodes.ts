@@ -70,7 +70,7 @@ export class ListNodes implements LargeValue {
       const node = (atHead ? this.head : this.tail)!
       if (count >= node.count) {
         count -= node.count
-        this.#unlink(node)
+        this.#removeFromList(node)
         continue
       }
       if (atHead) node.start = nodeSeek(node, count)
@@ -117,7 +117,7 @@ export class ListNodes implements LargeValue {
     }
     cutOut(node, at, next)
     this.count--
-    if (node.count === 0) this.#unlink(node)
+    if (node.count === 0) this.#removeFromList(node)
     this.insert(index, bytes, start, end)
   }
 
@@ -135,7 +135,7 @@ export class ListNodes implements LargeValue {
       if (gone > 0) {
         node.count -= gone
         erased += gone
-        if (node.count === 0) this.#unlink(node)
+        if (node.count === 0) this.#removeFromList(node)
         else this.#mergeWith(fromTail ? node.next : node.previous, node)
       }
       node = following
@@ -287,7 +287,7 @@ export class ListNodes implements LargeValue {
     const isBefore = neighbour.next === node
     if (node.limit - node.base < used) this.#reallocate(node, used)
     absorb(node, neighbour, isBefore)
-    this.#unlink(neighbour)
+    this.#removeFromList(neighbour)
   }
 
   /** Moves the only remaining node to a smaller cell if it fills less than a quarter of its own. */
@@ -313,7 +313,7 @@ export class ListNodes implements LargeValue {
     return node
   }
 
-  #unlink(node: ListNode): void {
+  #removeFromList(node: ListNode): void {
     if (node.previous === null) this.head = node.next
     else node.previous.next = node.next
     if (node.next === null) this.tail = node.previous

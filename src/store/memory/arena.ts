@@ -69,7 +69,7 @@ export class Arena {
   #pageLive = new Uint16Array(this.pages.end)
   #pageTouched = new Uint16Array(this.pages.end)
   #pageFree = new Uint32Array(this.pages.end)
-  /** The next page of its class with a free cell. A page set aside is linked to itself. */
+  /** The next page of its class with a free cell. A page set aside points to itself. */
   #pageNext = new Uint32Array(this.pages.end)
   #pagePrevious = new Uint32Array(this.pages.end)
   readonly #classHead = new Uint32Array(CLASS_COUNT)
@@ -96,12 +96,12 @@ export class Arena {
       ref = (page << PAGE_SHIFT) + touched * units
       this.#pageTouched[page] = touched + 1
     }
-    // With an old link in its first word, `free` would have to search for this cell.
+    // With an old ref in its first word, `free` would have to search for this cell.
     this.u32[ref >>> SEGMENT_SHIFT]![(ref & SEGMENT_MASK) << 2] = 0
     this.usedBytes += units << 4
     const live = this.#pageLive[page]! + 1
     this.#pageLive[page] = live
-    if ((live + 1) * units > 1 << PAGE_SHIFT) this.#unlink(page, sizeClass)
+    if ((live + 1) * units > 1 << PAGE_SHIFT) this.#removeFromList(page, sizeClass)
     return ref
   }
 
@@ -117,7 +117,7 @@ export class Arena {
     this.#pageFree[page] = ref
     const live = this.#pageLive[page]!
     this.#pageLive[page] = live - 1
-    if ((live + 1) * units > 1 << PAGE_SHIFT) this.#link(page, sizeClass)
+    if ((live + 1) * units > 1 << PAGE_SHIFT) this.#addToList(page, sizeClass)
     if (live === 1) this.#closePage(page, sizeClass)
   }
 
@@ -191,7 +191,7 @@ export class Arena {
           this.#setAside(page)
           into.push(page)
           holes -= cells
-        } else this.#link(page, sizeClass)
+        } else this.#addToList(page, sizeClass)
         page = behind
       }
     }
@@ -204,7 +204,7 @@ export class Arena {
     for (let i = before; i < into.length; i++) {
       const page = into[i]!
       const sizeClass = this.#pageClass[page]!
-      if (sizeClass !== NO_CLASS && !this.#isFull(page)) this.#unlink(page, sizeClass)
+      if (sizeClass !== NO_CLASS && !this.#isFull(page)) this.#removeFromList(page, sizeClass)
       this.#setAside(page)
     }
   }
@@ -226,7 +226,7 @@ export class Arena {
       if (!this.isAside(page)) continue
       this.#pageNext[page] = 0
       const sizeClass = this.#pageClass[page]!
-      if (sizeClass !== NO_CLASS && !this.#isFull(page)) this.#link(page, sizeClass)
+      if (sizeClass !== NO_CLASS && !this.#isFull(page)) this.#addToList(page, sizeClass)
     }
     this.pages.reopen()
   }
@@ -265,7 +265,7 @@ export class Arena {
     return next === ref ? 0 : next
   }
 
-  /** The data of a live cell looks like a link once in 2^19 times. Only the list of free cells can tell the difference. */
+  /** The data of a live cell looks like the ref of a free one once in 2^19 times. Only the list of free cells can tell the difference. */
   #assertLive(ref: number, page: number): void {
     if (this.#pageClass[page] === NO_CLASS) assertionFailed('A freed cell lies in a page of cells.', { ref })
     for (let free = this.#pageFree[page]!; free !== 0; free = this.#nextFree(free))
@@ -281,12 +281,12 @@ export class Arena {
     this.#pageLive[page] = 0
     this.#pageTouched[page] = 0
     this.#pageFree[page] = 0
-    this.#link(page, sizeClass)
+    this.#addToList(page, sizeClass)
     return page
   }
 
   #closePage(page: number, sizeClass: number): void {
-    this.#unlink(page, sizeClass)
+    this.#removeFromList(page, sizeClass)
     this.#pageClass[page] = NO_CLASS
     this.#pageNext[page] = 0
     this.pages.give(page, 1)
@@ -297,13 +297,13 @@ export class Arena {
     return (this.#pageLive[page]! + 1) * CLASS_UNITS[this.#pageClass[page]!]! > 1 << PAGE_SHIFT
   }
 
-  /** A page linked to itself is in no list, so unlinking it changes no other page. */
+  /** A page that points to itself is in no list, so removing it changes no other page. */
   #setAside(page: number): void {
     this.#pageNext[page] = page
     this.#pagePrevious[page] = page
   }
 
-  #link(page: number, sizeClass: number): void {
+  #addToList(page: number, sizeClass: number): void {
     // A full page that was set aside stays aside.
     if (this.#pageNext[page] === page) return
     const head = this.#classHead[sizeClass]!
@@ -313,7 +313,7 @@ export class Arena {
     this.#classHead[sizeClass] = page
   }
 
-  #unlink(page: number, sizeClass: number): void {
+  #removeFromList(page: number, sizeClass: number): void {
     const next = this.#pageNext[page]!
     const previous = this.#pagePrevious[page]!
     if (previous !== 0) this.#pageNext[previous] = next

@@ -80,15 +80,15 @@ export class RankedNodes {
   previous(leaf: number): number {
     return this.#words(leaf)[at(leaf) + LEAF_PREVIOUS]!
   }
-  /** Links the leaf `right` after `left` in the chain of leaves. */
-  link(left: number, right: number): void {
+  /** Puts the leaf `right` after `left` in the chain of leaves. */
+  chain(left: number, right: number): void {
     const next = this.next(left)
     this.#words(right)[at(right) + LEAF_PREVIOUS] = left
     this.#words(right)[at(right) + LEAF_NEXT] = next
     this.#words(left)[at(left) + LEAF_NEXT] = right
     if (next !== 0) this.#words(next)[at(next) + LEAF_PREVIOUS] = right
   }
-  unlink(leaf: number): void {
+  unchain(leaf: number): void {
     const previous = this.previous(leaf)
     const next = this.next(leaf)
     if (previous !== 0) this.#words(previous)[at(previous) + LEAF_NEXT] = next

@@ -283,7 +283,7 @@ export class RankedTree {
     nodes.copyEntries(left, kept, right, 0, moved, level - 1)
     nodes.setCount(left, level - 1, kept)
     nodes.setCount(right, level - 1, moved)
-    if (level === 1) nodes.link(left, right)
+    if (level === 1) nodes.chain(left, right)
     const elements = level === 1 ? moved : nodes.elementsBefore(right, moved)
     const count = nodes.count(node, level)
     nodes.shift(node, entry + 1, count, 1, level)
@@ -313,7 +313,7 @@ export class RankedTree {
   #dropChild(node: number, entry: number, level: number): void {
     const nodes = this.#nodes
     const child = nodes.child(node, entry)
-    if (level === 1) nodes.unlink(child)
+    if (level === 1) nodes.unchain(child)
     nodes.free(child)
     const count = nodes.count(node, level)
     nodes.shift(node, entry + 1, count, -1, level)

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { ClientClock } from '../../src/transport/client-clock.ts'
+import { PausableClock } from '../../src/transport/pausable-clock.ts'
 
 class Time {
   nowMs = 1000
-  readonly clock = new ClientClock(() => this.nowMs)
+  readonly clock = new PausableClock(() => this.nowMs)
 
   pass(ms: number, isAnyBusy = false): void {
     for (const endMs = this.nowMs + ms; this.nowMs < endMs; ) {

@@ -1,5 +1,5 @@
 /**
- * Mesh doors [Door]: opens the bus port of a node (gossip over UDP and links over TCP, on one port number) and supplies
+ * Mesh adapters [Adapter]: opens the bus port of a node (gossip over UDP and links over TCP, on one port number) and supplies
  * clocks, timers, name lookups and the split-brain lease.
  */
 import { randomBytes } from 'node:crypto'
@@ -13,7 +13,7 @@ import {
   monotonicMs,
   openUdp,
   splitAddress,
-  type UdpDoor,
+  type UdpAdapter,
 } from '../../gossip/index.ts'
 import { AssertionFailure, type Guard } from '../assertion.ts'
 import type { Config } from '../config/index.ts'
@@ -40,7 +40,7 @@ export interface RunningMesh {
   /** Resolves the seeds and begins to look for the mesh. */
   start(): Promise<void>
   /**
-   * Leaves the mesh in good order; resolves when done, or after a timeout. `lastWork` runs after the handover, while the
+   * Leaves the mesh gracefully; resolves when done, or after a timeout. `lastWork` runs after the handover, while the
    * other nodes still take requests from this one. It needs a timeout of its own.
    */
   leave(lastWork: () => Promise<unknown>): Promise<void>
@@ -48,7 +48,7 @@ export interface RunningMesh {
   close(hasFailed: boolean): Promise<void>
 }
 
-export interface MeshDoorOptions {
+export interface OpenMeshOptions {
   readonly bindHosts: readonly string[]
   /** `host:port`, or `dns://name[:port]` for all addresses of a name. */
   readonly seeds: readonly string[]
@@ -67,7 +67,7 @@ function timingOf({ after }: TimerGroup) {
 export async function openMesh(
   node: Node,
   settings: MeshSettings,
-  options: MeshDoorOptions,
+  options: OpenMeshOptions,
 ): Promise<RunningMesh> {
   const { guard, soon } = options.timers
   const timing = timingOf(options.timers)
@@ -107,13 +107,13 @@ export async function openMesh(
 }
 
 interface Bus {
-  readonly udp: UdpDoor
+  readonly udp: UdpAdapter
   readonly listener: Listening
 }
 
 async function openBus(
   mesh: MeshNode,
-  { bindHosts, timers }: MeshDoorOptions,
+  { bindHosts, timers }: OpenMeshOptions,
   { wires, faults, datagrams }: { wires: TcpWires; faults: Faults | null; datagrams: DatagramFaults | null },
 ): Promise<Bus> {
   const { settings } = mesh
@@ -206,15 +206,15 @@ async function leave(mesh: MeshNode, timers: TimerGroup, lastWork: () => Promise
   // No node is there to take over or to be told.
   if (!mesh.members.hasOthers && mesh.membership.life.swim.aliveCount <= 1) return
   await new Promise<void>((resolve) => {
-    const patienceMs = mesh.node.state.config.number('shutdown-timeout') * 1000
+    const timeoutMs = mesh.node.state.config.number('shutdown-timeout') * 1000
     const { decommission } = mesh.members
-    const timeout = timers.after(patienceMs + LEAVE_MS, resolve)
+    const timeout = timers.after(timeoutMs + LEAVE_MS, resolve)
     const subscription = mesh.membership.events.subscribe((event) => {
       if (event.type !== 'self_left') return
       subscription.dispose()
       resolve()
     })
-    decommission.begin(patienceMs, async (go) => {
+    decommission.begin(timeoutMs, async (go) => {
       timers.cancel(timeout)
       await lastWork()
       timers.after(decommission.leftMs! + LEAVE_MS, resolve)
@@ -250,7 +250,7 @@ export async function addressesOf(name: string, family: number): Promise<string[
   return (fitting.length > 0 ? fitting : found).map(({ address }) => address)
 }
 
-function seedNames({ bindHosts, seeds, timers }: MeshDoorOptions, busPort: number, log: Log): SeedNames {
+function seedNames({ bindHosts, seeds, timers }: OpenMeshOptions, busPort: number, log: Log): SeedNames {
   return new SeedNames(seeds, busPort, {
     ...timingOf(timers),
     resolve: (name, callback) => {

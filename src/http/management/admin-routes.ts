@@ -1,6 +1,6 @@
 /**
- * Order routes [Table]: the HTTP routes that change the mesh. Each answers 202 when the work has begun; the overview shows its
- * progress. An order that could lose keys is refused, unless it is forced.
+ * Admin routes [Table]: the HTTP routes that change the mesh. Each answers 202 when the work has begun; the overview shows its
+ * progress. A command that could lose keys is refused, unless it is forced.
  */
 import { isAddress, splitAddress } from '../../../gossip/index.ts'
 import {
@@ -71,19 +71,19 @@ interface Departure extends ValueOf<typeof TARGET> {
   readonly from: string
 }
 
-/** One order at a time: two orders that are judged by the same overview would each count on the other node. */
+/** Only one departure is checked at a time. If two used the same overview, each would assume that the other node stays. */
 function depart(context: HttpContext, departure: Departure, done: Done): void {
-  if (context.isOrderingDeparture) return done(ONE_AT_A_TIME)
-  context.isOrderingDeparture = true
+  if (context.isDeparturePending) return done(ONE_AT_A_TIME)
+  context.isDeparturePending = true
   context.overviews.next((overview) =>
-    orderDeparture(context, overview, departure, (outcome) => {
-      context.isOrderingDeparture = false
+    startDeparture(context, overview, departure, (outcome) => {
+      context.isDeparturePending = false
       done(outcome)
     }),
   )
 }
 
-function orderDeparture(
+function startDeparture(
   { management }: HttpContext,
   overview: Overview,
   departure: Departure,
@@ -139,15 +139,15 @@ export function unknownNode(word: string): Problem {
   return problem(404, 'UNKNOWN_NODE', `no node has the name or id '${word.slice(0, 128)}'`)
 }
 
-function orderToAll<Name extends 'repair' | 'rebalance'>(verb: Name, summary: string): DescribedRoute {
+function commandToAll<Name extends 'repair' | 'rebalance'>(verb: Name, summary: string): DescribedRoute {
   const { input, output } = AGENT_REQUESTS[verb]
   return operation('POST', `/cluster/${verb}`, 'admin', {
     summary,
     input: input as Schema<InputOf<Name>>,
     output: confirmationsOf<object>(output),
-    run: ({ management, node }, order, done) => {
+    run: ({ management, node }, command, done) => {
       const members = membersOf(node.state.mesh).filter(({ virtualNodes }) => virtualNodes > 0)
-      management.requestAll(members, verb, order, (replies) =>
+      management.requestAll(members, verb, command, (replies) =>
         done({
           nodes: members.map(({ id, name }) => ({
             id,
@@ -160,10 +160,10 @@ function orderToAll<Name extends 'repair' | 'rebalance'>(verb: Name, summary: st
   })
 }
 
-export const ORDER_ROUTES: readonly DescribedRoute[] = [
+export const ADMIN_ROUTES: readonly DescribedRoute[] = [
   join,
   leave,
   drain,
-  orderToAll('rebalance', 'Resumes, pauses or throttles the moving of slots, on all nodes'),
-  orderToAll('repair', 'All nodes compare their keys with the other owners now, and repair what differs'),
+  commandToAll('rebalance', 'Resumes, pauses or throttles the moving of slots, on all nodes'),
+  commandToAll('repair', 'All nodes compare their keys with the other owners now, and repair what differs'),
 ]

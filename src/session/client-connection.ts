@@ -1,10 +1,10 @@
 /**
- * Connection link [Rule]: adapts a connection (resp/) to the interface that sessions use. The socket's
+ * Client connection [Rule]: adapts a connection (resp/) to the interface that sessions use. The socket's
  * file descriptor is not accessible, so CLIENT LIST shows a number derived from the connection id.
  */
 import type { Connection, OutputLimits } from '../../resp/index.ts'
 import type { AnswerTimer } from './answer-timer.ts'
-import type { SessionLink } from './session.ts'
+import type { SessionConnection } from './session.ts'
 
 export interface OutputClasses {
   readonly normal: OutputLimits
@@ -13,7 +13,7 @@ export interface OutputClasses {
 
 type Reason = Parameters<Connection['destroy']>[0]
 
-export class ConnectionLink implements SessionLink {
+export class ClientConnection implements SessionConnection {
   readonly connection: Connection
   timer: AnswerTimer | null = null
   readonly #limits: OutputClasses
@@ -45,31 +45,31 @@ export class ConnectionLink implements SessionLink {
     this.connection.markDirty()
     this.timer?.onDirty()
   }
-  openSlot(length?: number): number {
-    return length === undefined ? this.connection.openSlot() : this.connection.slots.open(length)
+  reserveReply(length?: number): number {
+    return length === undefined ? this.connection.reserveReply() : this.connection.pending.open(length)
   }
-  distanceFrom(slot: number, length: number): number {
-    return this.connection.slots.distanceFrom(slot, length)
+  distanceFrom(place: number, length: number): number {
+    return this.connection.pending.distanceFrom(place, length)
   }
-  fillSlot(slot: number, reply: Buffer): void {
-    this.connection.fillSlot(slot, reply)
+  fillReply(place: number, reply: Buffer): void {
+    this.connection.fillReply(place, reply)
   }
-  fillSpan(slot: number, bytes: Buffer, start: number, end: number): void {
-    this.connection.fillSlot(slot, bytes, start, end)
+  fillSpan(place: number, bytes: Buffer, start: number, end: number): void {
+    this.connection.fillReply(place, bytes, start, end)
   }
-  fillPieces(slot: number, pieces: readonly Buffer[]): void {
+  fillPieces(place: number, pieces: readonly Buffer[]): void {
     if (this.connection.isClosed) return
-    this.connection.slots.fillPieces(slot, pieces)
+    this.connection.pending.fillPieces(place, pieces)
     this.connection.markDirty()
   }
   sendShared(output: Buffer): void {
     const { connection } = this
     if (connection.isAnswering) connection.sendAfterReply(output)
     else if (connection.isRunning) connection.writer.raw(output, 0, output.length)
-    else connection.fillSlot(connection.openSlot(), output)
+    else connection.fillReply(connection.reserveReply(), output)
   }
-  replaceReplies(slot: number, distances: readonly number[], replies: readonly Buffer[]): void {
-    if (!this.connection.isClosed) this.connection.slots.replace(slot, distances, replies)
+  replaceReplies(place: number, distances: readonly number[], replies: readonly Buffer[]): void {
+    if (!this.connection.isClosed) this.connection.pending.replace(place, distances, replies)
   }
   closeAfterFlush(): void {
     this.connection.closeAfterFlush()

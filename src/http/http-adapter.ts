@@ -1,5 +1,5 @@
 /**
- * HTTP door [Door]: listens on the HTTP port, and limits what all connections cost together.
+ * HTTP adapter [Adapter]: listens on the HTTP port, and limits what all connections cost together.
  *
  * Connections that have not shown a token share a limited number of places. When these are taken, an idle one is closed for a new
  * one, so that health checks and clients with a token get in.
@@ -12,7 +12,7 @@ import type { TimerGroup } from '../scheduling/timers.ts'
 import { ConnectionPlaces } from '../transport/connection-places.ts'
 import { isOwnAddress } from '../transport/own-addresses.ts'
 import { HttpRouter } from './http-router.ts'
-import { HttpConnection, type HttpRoom } from './protocol/http-connection.ts'
+import { HttpConnection, type HttpConnectionContext } from './protocol/http-connection.ts'
 import type { HttpLimits } from './protocol/limits.ts'
 import { CommandBatch } from './rest/command-batch.ts'
 import { HeldReplies } from './rest/held-replies.ts'
@@ -23,10 +23,10 @@ const READ_BYTES = 65_536
 const TICK_MS = 500
 const CLOSE_GRACE_MS = 5000
 
-export class HttpDoor {
+export class HttpAdapter {
   port = 0
   readonly places: ConnectionPlaces<HttpConnection>
-  readonly room: HttpRoom
+  readonly connectionContext: HttpConnectionContext
   readonly #context: HttpContext
   readonly #timers: TimerGroup
   readonly #batch: CommandBatch
@@ -56,7 +56,7 @@ export class HttpDoor {
       (connection) => !connection.isServing,
       (connection) => connection.destroy(),
     )
-    this.room = {
+    this.connectionContext = {
       limits,
       responses: new Map(),
       date: '',
@@ -76,7 +76,7 @@ export class HttpDoor {
       for (const host of hosts) {
         const server = createServer().listen({ host, port: this.port, backlog: this.places.limits.countMax })
         await once(server, 'listening')
-        this.#servers.push(server.on('error', this.room.onError))
+        this.#servers.push(server.on('error', this.connectionContext.onError))
         acceptFrom(server, (handle) => this.#onAccepted(handle))
         this.port = (server.address() as AddressInfo).port
       }
@@ -88,7 +88,7 @@ export class HttpDoor {
 
   /** Requests under way get their responses, for `graceMs` at most. */
   async close(graceMs = CLOSE_GRACE_MS): Promise<void> {
-    this.room.isDraining = true
+    this.connectionContext.isDraining = true
     for (const server of this.#servers.splice(0)) server.close()
     if (this.#connections.size === 0) return
     for (const connection of this.#connections) {
@@ -115,7 +115,7 @@ export class HttpDoor {
     const rest = new RestSession(this.#context, outlet, this.#batch, this.#held)
     const router = new HttpRouter(this.#context, rest, () => this.#admit(connection, outlet))
     const connection: HttpConnection = new HttpConnection(
-      this.room,
+      this.connectionContext,
       outlet,
       { remoteAddress, isFromThisMachine },
       router,
@@ -144,7 +144,7 @@ export class HttpDoor {
   }
 
   #onTick(): void {
-    this.room.date = new Date().toUTCString()
+    this.connectionContext.date = new Date().toUTCString()
     for (const connection of this.#connections) connection.onTick(TICK_MS)
   }
 
@@ -161,7 +161,7 @@ export class HttpDoor {
     try {
       connection.onClosed()
     } catch (error) {
-      this.room.onError(error)
+      this.connectionContext.onError(error)
     }
     if (this.#connections.size > 0) return
     clearInterval(this.#ticker)

@@ -1,10 +1,10 @@
 /**
- * Reply slots [Machine]: keep the place of replies that are not known yet, so that replies leave in the order of the
+ * Pending replies [Machine]: keeps the places of replies that are not known yet, so that replies leave in the order of the
  * requests.
  *
- * A command that waits (for a quorum or another node) opens a slot, and the commands behind it continue and write to the
- * connection's writer as usual. A slot is a position in this byte stream. Output before the first open slot may be sent,
- * with the replies of filled slots inserted; everything behind it waits.
+ * A command that waits (for a quorum or another node) reserves a place, and the commands behind it continue and write to the
+ * connection's writer as usual. Each place has a position in this byte stream. Output before the first open place may be sent,
+ * with the replies of filled places inserted; everything behind it waits.
  */
 
 import { Buffer } from 'node:buffer'
@@ -31,25 +31,25 @@ export interface AnswerListener {
   onReply(): void
 }
 
-export class ReplySlots {
-  /** Open and filled slots that were not sent yet. */
+export class PendingReplies {
+  /** Open and filled places that were not sent yet. */
   count: number
-  /** The number of open slots among them. */
+  /** The number of open places among them. */
   openCount: number
-  /** Bytes of filled slots that wait behind an open one. */
+  /** Bytes of filled places that wait behind an open one. */
   waitingBytes: number
   /** Output that may be sent, in order. */
   readonly output: ReplyWriter
   readonly #writer: ReplyWriter
   readonly #longReplies: LongReplies | null
-  /** Slot s uses index s & (capacity - 1): its position in the stream, and its reply from start to end once it is known. */
-  #places: number[]
+  /** Place p uses index p & (capacity - 1): its position in the stream, and its reply from start to end once it is known. */
+  #positions: number[]
   #replies: (Buffer | null)[]
   #starts: number[]
   #ends: number[]
   readonly #pieces: Map<number, readonly Buffer[]>
   #first: number
-  /** Is notified when everything before slot `#awaited` was sent. */
+  /** Is notified when everything before place `#awaited` was sent. */
   #listener: AnswerListener | null
   #awaited: number
   /** Stream position of the writer's first byte, and of the first byte that was not sent yet. */
@@ -63,7 +63,7 @@ export class ReplySlots {
     this.output = new ReplyWriter(slabs)
     this.#writer = writer
     this.#longReplies = longReplies
-    this.#places = []
+    this.#positions = []
     this.#replies = []
     this.#starts = []
     this.#ends = []
@@ -80,33 +80,33 @@ export class ReplySlots {
     return this.count > 0 || this.output.length > 0
   }
 
-  /** Is there output to send, although slots are open? */
+  /** Is there output to send, although places are open? */
   get hasReleasable(): boolean {
     if (this.output.length > 0 || this.count === 0) return true
-    const index = this.#first & (this.#places.length - 1)
-    return this.#places[index] !== this.#left || this.#replies[index] !== null
+    const index = this.#first & (this.#positions.length - 1)
+    return this.#positions[index] !== this.#left || this.#replies[index] !== null
   }
 
-  /** Output up to here is before a slot and can no longer be removed. */
+  /** Output up to here is before a place and can no longer be removed. */
   get fixedLength(): number {
     if (this.count === 0) return 0
-    return this.#places[(this.#first + this.count - 1) & (this.#places.length - 1)]! - this.#base
+    return this.#positions[(this.#first + this.count - 1) & (this.#positions.length - 1)]! - this.#base
   }
 
   /** Reserves the place of the next reply, or of a reply just written from `length` on. */
   open(length = this.#writer.length): number {
-    if (this.count === this.#places.length) this.#grow()
+    if (this.count === this.#positions.length) this.#grow()
     if (this.count === 0 && this.output.length === 0) {
       this.#base = 0
       this.#left = 0
     }
-    const slot = this.#first + this.count
-    const index = slot & (this.#places.length - 1)
-    this.#places[index] = this.#base + length
+    const place = this.#first + this.count
+    const index = place & (this.#positions.length - 1)
+    this.#positions[index] = this.#base + length
     this.#replies[index] = null
     this.count++
     this.openCount++
-    return slot
+    return place
   }
 
   /** Notifies once, as soon as all replies pending now were sent. One listener at a time. */
@@ -115,11 +115,11 @@ export class ReplySlots {
     this.#awaited = this.#first + this.count
   }
 
-  /** Sets the reply of a slot. The bytes are not copied until they are sent: they must not change. */
-  fill(slot: number, reply: Buffer, start = 0, end = reply.length): void {
-    const index = slot & (this.#places.length - 1)
-    const isOpen = slot >= this.#first && slot < this.#first + this.count && this.#replies[index] === null
-    if (!isOpen) throw new Error(`reply slot ${slot} is not open`)
+  /** Sets the reply of a place. The bytes are not copied until they are sent: they must not change. */
+  fill(place: number, reply: Buffer, start = 0, end = reply.length): void {
+    const index = place & (this.#positions.length - 1)
+    const isOpen = place >= this.#first && place < this.#first + this.count && this.#replies[index] === null
+    if (!isOpen) throw new Error(`pending reply ${place} is not open`)
     this.openCount--
     this.#replies[index] = reply
     this.#starts[index] = start
@@ -128,74 +128,74 @@ export class ReplySlots {
   }
 
   /** The same for a long reply in several pieces, which are not copied. */
-  fillPieces(slot: number, pieces: readonly Buffer[]): void {
+  fillPieces(place: number, pieces: readonly Buffer[]): void {
     const bytes = pieces.reduce((sum, { length }) => sum + length, 0)
-    this.fill(slot, inPieces, 0, bytes)
-    this.#pieces.set(slot, pieces)
+    this.fill(place, inPieces, 0, bytes)
+    this.#pieces.set(place, pieces)
   }
 
-  /** Distance from an open slot to the reply that begins at `length` in the writer; it never changes. */
-  distanceFrom(slot: number, length = this.#writer.length): number {
-    return this.#base + length - this.#placeOf(slot)
+  /** Distance from an open place to the reply that begins at `length` in the writer; it never changes. */
+  distanceFrom(place: number, length = this.#writer.length): number {
+    return this.#base + length - this.#positionOf(place)
   }
 
   /**
-   * Replaces the replies that begin at these distances behind an open slot, in ascending order. Slots behind a reply whose
+   * Replaces the replies that begin at these distances behind an open place, in ascending order. Places behind a reply whose
    * length changes are moved.
    */
-  replace(openSlot: number, distances: readonly number[], replies: readonly Buffer[]): void {
+  replace(openPlace: number, distances: readonly number[], replies: readonly Buffer[]): void {
     if (distances.length === 0) return
     const writer = this.#writer
-    const from = this.#placeOf(openSlot)
-    const places = distances.map((distance) => from + distance)
-    const start = places[0]! - this.#base
+    const from = this.#positionOf(openPlace)
+    const positions = distances.map((distance) => from + distance)
+    const start = positions[0]! - this.#base
     const tail = Buffer.from(writer.bytes.subarray(start, writer.length))
-    const tailPlace = places[0]!
-    const mask = this.#places.length - 1
-    let slot = this.#first
+    const tailAt = positions[0]!
+    const mask = this.#positions.length - 1
+    let place = this.#first
     let read = 0
     writer.truncate(start)
-    const copyUpTo = (place: number): void => {
-      for (; slot < this.#first + this.count; slot++) {
-        const slotPlace = this.#places[slot & mask]!
-        if (slotPlace > place) break
-        if (slotPlace <= tailPlace) continue
-        writer.raw(tail, read, slotPlace - tailPlace)
-        read = slotPlace - tailPlace
-        this.#places[slot & mask] = this.#base + writer.length
+    const copyUpTo = (position: number): void => {
+      for (; place < this.#first + this.count; place++) {
+        const reservedAt = this.#positions[place & mask]!
+        if (reservedAt > position) break
+        if (reservedAt <= tailAt) continue
+        writer.raw(tail, read, reservedAt - tailAt)
+        read = reservedAt - tailAt
+        this.#positions[place & mask] = this.#base + writer.length
       }
-      writer.raw(tail, read, place - tailPlace)
-      read = place - tailPlace
+      writer.raw(tail, read, position - tailAt)
+      read = position - tailAt
     }
-    for (const [at, place] of places.entries()) {
-      copyUpTo(place)
+    for (const [at, position] of positions.entries()) {
+      copyUpTo(position)
       read = replyEnd(tail, read)
       writer.raw(replies[at]!, 0, replies[at]!.length)
     }
-    copyUpTo(tailPlace + tail.length)
+    copyUpTo(tailAt + tail.length)
   }
 
-  #placeOf(slot: number): number {
-    return this.#places[slot & (this.#places.length - 1)]!
+  #positionOf(place: number): number {
+    return this.#positions[place & (this.#positions.length - 1)]!
   }
 
   /** Moves everything that may be sent to `output`. */
   release(): void {
     const writer = this.#writer
-    const mask = this.#places.length - 1
+    const mask = this.#positions.length - 1
     while (this.count > 0) {
       const index = this.#first & mask
-      this.#releaseUpTo(this.#places[index]!)
+      this.#releaseUpTo(this.#positions[index]!)
       const reply = this.#replies[index]
       if (!reply) break
       const start = this.#starts[index]!
       const end = this.#ends[index]!
-      const slot = this.#first
+      const place = this.#first
       this.waitingBytes -= end - start
       this.#replies[index] = null
       this.#first++
       this.count--
-      if (reply === inPieces) this.#leaveInPieces(slot)
+      if (reply === inPieces) this.#leaveInPieces(place)
       else this.#leave(reply, start, end)
       if (this.#first === this.#awaited) this.#listener!.onReply()
     }
@@ -217,32 +217,32 @@ export class ReplySlots {
     else this.#longReplies.sendLong(reply.subarray(start, end))
   }
 
-  #leaveInPieces(slot: number): void {
-    const pieces = this.#pieces.get(slot)!
-    this.#pieces.delete(slot)
+  #leaveInPieces(place: number): void {
+    const pieces = this.#pieces.get(place)!
+    this.#pieces.delete(place)
     for (const piece of pieces) this.#leave(piece, 0, piece.length)
   }
 
-  #releaseUpTo(place: number): void {
-    if (place === this.#left) return
-    this.output.raw(this.#writer.bytes, this.#left - this.#base, place - this.#base)
-    this.#left = place
+  #releaseUpTo(position: number): void {
+    if (position === this.#left) return
+    this.output.raw(this.#writer.bytes, this.#left - this.#base, position - this.#base)
+    this.#left = position
   }
 
   #grow(): void {
-    const old = this.#places.length
+    const old = this.#positions.length
     const size = old === 0 ? ringMin : old * 2
-    const places = new Array<number>(size).fill(0)
+    const positions = new Array<number>(size).fill(0)
     const replies = new Array<Buffer | null>(size).fill(null)
     const starts = new Array<number>(size).fill(0)
     const ends = new Array<number>(size).fill(0)
-    for (let slot = this.#first; slot < this.#first + this.count; slot++) {
-      places[slot & (size - 1)] = this.#places[slot & (old - 1)]!
-      replies[slot & (size - 1)] = this.#replies[slot & (old - 1)]!
-      starts[slot & (size - 1)] = this.#starts[slot & (old - 1)]!
-      ends[slot & (size - 1)] = this.#ends[slot & (old - 1)]!
+    for (let place = this.#first; place < this.#first + this.count; place++) {
+      positions[place & (size - 1)] = this.#positions[place & (old - 1)]!
+      replies[place & (size - 1)] = this.#replies[place & (old - 1)]!
+      starts[place & (size - 1)] = this.#starts[place & (old - 1)]!
+      ends[place & (size - 1)] = this.#ends[place & (old - 1)]!
     }
-    this.#places = places
+    this.#positions = positions
     this.#replies = replies
     this.#starts = starts
     this.#ends = ends

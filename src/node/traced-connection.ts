@@ -1,9 +1,9 @@
 /**
- * Traced link [Machine]: the connection of a client while tracing is on. It starts a span for each sampled request, and ends the
- * span when the reply is known. Every late reply passes the link, so the parts that make replies know nothing of spans:
+ * Traced connection [Machine]: the connection of a client while tracing is on. It starts a span for each sampled request, and
+ * ends the span when the reply is known. Every late reply passes here, so the parts that make replies know nothing of spans:
  *
  *   the request has written its reply            -> the span ends at once
- *   its reply waits in or behind a reply slot    -> it ends when that slot is filled
+ *   its reply waits in or behind an open place   -> it ends when that place is filled
  *   it has blocked the connection                -> it ends when the connection goes on
  */
 import type { Args, Connection } from '../../resp/index.ts'
@@ -11,7 +11,7 @@ import { MAY_REPLICATE, READONLY, WRITE } from '../commands/command.ts'
 import type { CommandRow } from '../commands/command-row.ts'
 import type { CommandTable } from '../commands/command-table.ts'
 import type { Log } from '../log/log.ts'
-import { ConnectionLink, type OutputClasses } from '../session/connection-link.ts'
+import { ClientConnection, type OutputClasses } from '../session/client-connection.ts'
 import type { Session, SessionTracer } from '../session/session.ts'
 import { errorOf, type Spans } from '../tracing/spans.ts'
 import { traceIdOf } from '../tracing/traceparent.ts'
@@ -22,19 +22,19 @@ interface TracedRequest {
   readonly row: CommandRow
   /** Where its reply begins in the session's writer. */
   replyStart: number
-  /** From its reply slot to its reply; -1: it waits for no slot. */
+  /** The distance from the reserved place to its reply; -1: it waits for no place. */
   distance: number
   error: string | undefined
 }
 
-export class TracedLink extends ConnectionLink implements SessionTracer {
+export class TracedConnection extends ClientConnection implements SessionTracer {
   readonly #spans: Spans
   readonly #table: CommandTable
   readonly #log: Log
   /** The request that runs, or that blocks the connection. */
   #request: TracedRequest | null = null
   #isRunning = false
-  readonly #bySlot = new Map<number, TracedRequest[]>()
+  readonly #byPlace = new Map<number, TracedRequest[]>()
 
   constructor(connection: Connection, limits: OutputClasses, spans: Spans, table: CommandTable, log: Log) {
     super(connection, limits)
@@ -60,10 +60,10 @@ export class TracedLink extends ConnectionLink implements SessionTracer {
   }
 
   onClose(): void {
-    const open = new Set([this.#request ?? [], ...this.#bySlot.values()].flat())
+    const open = new Set([this.#request ?? [], ...this.#byPlace.values()].flat())
     for (const request of open) this.#end(request, 'connection_closed')
     this.#request = null
-    this.#bySlot.clear()
+    this.#byPlace.clear()
   }
 
   override unblock(): void {
@@ -76,38 +76,38 @@ export class TracedLink extends ConnectionLink implements SessionTracer {
     super.markDirty()
   }
 
-  override openSlot(length?: number): number {
-    const slot = super.openSlot(length)
-    this.#waitFor(slot, 0)
-    return slot
+  override reserveReply(length?: number): number {
+    const place = super.reserveReply(length)
+    this.#waitFor(place, 0)
+    return place
   }
 
-  override distanceFrom(slot: number, length: number): number {
-    const distance = super.distanceFrom(slot, length)
-    this.#waitFor(slot, distance)
+  override distanceFrom(place: number, length: number): number {
+    const distance = super.distanceFrom(place, length)
+    this.#waitFor(place, distance)
     return distance
   }
 
-  override replaceReplies(slot: number, distances: readonly number[], replies: readonly Buffer[]): void {
-    for (const request of this.#bySlot.get(slot) ?? []) {
+  override replaceReplies(place: number, distances: readonly number[], replies: readonly Buffer[]): void {
+    for (const request of this.#byPlace.get(place) ?? []) {
       const reply = replies[distances.indexOf(request.distance)]
       if (reply !== undefined) request.error = errorOf(reply)
     }
-    super.replaceReplies(slot, distances, replies)
+    super.replaceReplies(place, distances, replies)
   }
 
-  override fillSlot(slot: number, reply: Buffer): void {
-    this.fillSpan(slot, reply, 0, reply.length)
+  override fillReply(place: number, reply: Buffer): void {
+    this.fillSpan(place, reply, 0, reply.length)
   }
 
-  override fillSpan(slot: number, bytes: Buffer, start: number, end: number): void {
-    if (this.#bySlot.size > 0) this.#onFilled(slot, errorOf(bytes, start, end))
-    super.fillSpan(slot, bytes, start, end)
+  override fillSpan(place: number, bytes: Buffer, start: number, end: number): void {
+    if (this.#byPlace.size > 0) this.#onFilled(place, errorOf(bytes, start, end))
+    super.fillSpan(place, bytes, start, end)
   }
 
-  override fillPieces(slot: number, pieces: readonly Buffer[]): void {
-    this.#onFilled(slot, undefined)
-    super.fillPieces(slot, pieces)
+  override fillPieces(place: number, pieces: readonly Buffer[]): void {
+    this.#onFilled(place, undefined)
+    super.fillPieces(place, pieces)
   }
 
   #start(session: Session, args: Args): void {
@@ -122,33 +122,33 @@ export class TracedLink extends ConnectionLink implements SessionTracer {
       this.#request = { span, row, replyStart: session.writer.length, distance: -1, error: undefined }
   }
 
-  #waitFor(slot: number, distance: number): void {
+  #waitFor(place: number, distance: number): void {
     const request = this.#request
     if (request === null || request.distance >= 0) return
     request.distance = distance
-    const others = this.#bySlot.get(slot)
-    if (others === undefined) this.#bySlot.set(slot, [request])
+    const others = this.#byPlace.get(place)
+    if (others === undefined) this.#byPlace.set(place, [request])
     else others.push(request)
   }
 
-  /** Ends the span of the present request, or leaves that to its reply slot. */
+  /** Ends the span of the present request, or leaves that until its place is filled. */
   #settle(): void {
     const request = this.#request
     if (request === null) return
     const { isBlocked, writer } = this.connection
-    const hasSlot = request.distance >= 0
-    if (isBlocked && !hasSlot) return
+    const hasPlace = request.distance >= 0
+    if (isBlocked && !hasPlace) return
     this.#request = null
     request.error ??= errorOf(writer.bytes, request.replyStart, writer.length)
-    if (!hasSlot) this.#end(request, request.error)
+    if (!hasPlace) this.#end(request, request.error)
   }
 
-  #onFilled(slot: number, error: string | undefined): void {
-    for (const request of this.#bySlot.get(slot) ?? []) {
+  #onFilled(place: number, error: string | undefined): void {
+    for (const request of this.#byPlace.get(place) ?? []) {
       if (request === this.#request) this.#request = null
       this.#end(request, error ?? request.error)
     }
-    this.#bySlot.delete(slot)
+    this.#byPlace.delete(place)
   }
 
   #end({ row, span }: TracedRequest, error: string | undefined): void {

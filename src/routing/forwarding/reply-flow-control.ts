@@ -1,11 +1,11 @@
 /**
- * Reply courses [Machine]: decide for each request of a frame whether it runs at once, and for each reply whether it leaves
+ * Reply flow control [Machine]: decides for each request of a frame whether it runs at once, and for each reply whether it leaves
  * with the reply to the frame. The rest is kept in the backlog of its client (reply-backlog.ts).
  */
 import type { Args } from '../../../resp/index.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import { clientFlagsAt, clientOf, headAt, isRead } from './forward-codec.ts'
-import type { ReplyCourse } from './forwarded-requests.ts'
+import type { ReplyFlowControl } from './forwarded-requests.ts'
 
 const REQUESTS_PER_GLANCE = 8
 const CHEAP_MS = 0.05
@@ -68,7 +68,7 @@ export class Backlog {
   usedMs = 0
 }
 
-/** Where a course keeps what does not leave with the reply to the frame (reply-backlog.ts). */
+/** Where flow control keeps what does not leave with the reply to the frame (reply-backlog.ts). */
 export interface DeferredReplies {
   readonly counters: { takenBack: number }
   readonly heldBytes: number
@@ -105,7 +105,7 @@ class Turn {
 }
 
 /** For a frame of a peer: each client gets a limited number of reply bytes, and a client with a backlog stays in the backlog. */
-export class FrameCourse implements ReplyCourse {
+export class FrameFlowControl implements ReplyFlowControl {
   readonly replyBytes: number
   readonly #backlog: DeferredReplies
   readonly #peerId: string
@@ -186,7 +186,7 @@ export class FrameCourse implements ReplyCourse {
 }
 
 /** For requests of a backlog: they run until there are enough bytes to send, and every reply is fetched. */
-export class BatchCourse implements ReplyCourse {
+export class BatchFlowControl implements ReplyFlowControl {
   readonly replyBytes = 0
   readonly isBehind = true
   readonly isFull = true

@@ -1,5 +1,5 @@
 /**
- * Client clock [Machine]: the clock for requests that clients wait for. It stands still while no peer could have replied.
+ * Pausable clock [Machine]: the clock for requests that clients wait for. It stands still while no peer could have replied.
  *
  * Redis lets clients wait while it is busy, without an error. So time in which a peer is busy counts for
  * no deadline. Neither does a pause of this process, because replies from that time have yet to be read.
@@ -11,7 +11,7 @@ const GAP_MS = 250
 /** After such a pause, this process needs a moment to read the replies that have arrived. */
 export const READING_MS = 250
 
-export class ClientClock {
+export class PausableClock {
   /** When the next tick is due. */
   tickDueMs = Number.NEGATIVE_INFINITY
   readonly #monotonicMs: () => number
