@@ -10,8 +10,13 @@ import type { MeshState } from './agreement/mesh-state.ts'
 import { AGREEMENT_ROWS } from './agreement/messages.ts'
 import type { AgreementSnapshot } from './agreement/snapshot.ts'
 import { EventBus } from './events.ts'
-import { BEAT, BEAT_ROWS, type Beat } from './heartbeats/beat.ts'
-import { HeartbeatMonitor, type MonitorPeer } from './heartbeats/heartbeat-monitor.ts'
+import {
+  BEAT,
+  BEAT_ROWS,
+  type Beat,
+  HeartbeatMonitor,
+  type MonitorPeer,
+} from './heartbeats/heartbeat-monitor.ts'
 import { MONITOR_DEFAULTS, type MonitorConfig } from './heartbeats/heartbeat-stages.ts'
 import { Life, type LifeSettings } from './life.ts'
 import type { MemberRecord } from './member.ts'
@@ -177,7 +182,7 @@ export class Membership {
     return this.#seeking.silentSeeds(this.#life)
   }
 
-  /** Contacts the seeds; a node without other seeds founds the mesh. For all other cases see founding.ts. */
+  /** Contacts the seeds; a node without other seeds founds the mesh. For all other cases see seeking.ts. */
   start(seeds: readonly Address[] = [], remembered?: Remembered): void {
     if (this.#phase !== 'new') return
     this.#phase = 'running'

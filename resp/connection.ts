@@ -5,17 +5,20 @@
  * Each reason to stop serving a connection is one bit of `halts`; requests run while no bit is set. Ports never call back
  * during a call.
  */
-
 import type { Buffer } from 'node:buffer'
-import type { CloseReason, ConnectionContext, Conversation, Ends, Outlet } from './connection-ports.ts'
-import { countedEnds, type OutputLimits, unlimitedOutput } from './limits.ts'
-import { OutputGauge } from './output-gauge.ts'
+import type { Args } from './args.ts'
+import {
+  type ConnectionLimits,
+  type ConnectionStats,
+  countedEnds,
+  type OutputLimits,
+  unlimitedOutput,
+} from './limits.ts'
 import { PendingReplies } from './pending-replies.ts'
 import { ReplyWriter } from './reply-writer.ts'
-import { RequestPace } from './request-pace.ts'
 import { FAILED, READY, RequestParser } from './request-parser.ts'
-import { silenceOf } from './silence.ts'
-import { slabBytes } from './slab-pool.ts'
+import type { RequestScan } from './request-scan.ts'
+import { type SlabPool, slabBytes } from './slab-pool.ts'
 
 const BLOCKED = 1
 const OUTPUT = 2
@@ -25,6 +28,81 @@ const CLOSING = 16
 const HELD = 32
 /** The clock is checked once per this many requests. */
 const REQUESTS_PER_GLANCE = 16
+
+// What a connection needs from its environment, and what it reports.
+//
+// A connection reaches the socket, the commands and other connections only through these ports. No port calls back during
+// the call: results arrive later as inputs.
+
+/** 'address:port' of the client and of this side. Looking them up costs system calls, so it is done only on request. */
+export interface Ends {
+  readonly remote: string
+  readonly local: string
+}
+
+/** The output to the socket. */
+export interface Outlet extends Ends {
+  /** Sends bytes and returns how many the kernel has not taken yet; 0: none. */
+  write(bytes: Buffer): number
+  pauseReading(): void
+  resumeReading(): void
+  /** Closes the stream after all written bytes were sent. */
+  close(): void
+  destroy(): void
+}
+
+/** Processes the requests of a connection. */
+export interface Conversation {
+  readonly isAuthenticated: boolean
+  /** Called before the requests of one chunk; they all run with this time. */
+  onTurnStart?(nowMs: number): void
+  onTurnEnd?(): void
+  /** These requests follow; `scan` contains their keys. Only a hint. */
+  onAhead?(scan: RequestScan): void
+  onRequest(args: Args): void
+  /** The kernel has taken output that had to wait. */
+  onDrain?(): void
+  onClose(reason: CloseReason): void
+}
+
+/** What the turn queue needs from a connection. */
+export interface TurnTaker {
+  isDirty: boolean
+  isKeeping: boolean
+  readonly isRunning: boolean
+  readonly pending: { readonly openCount: number; readonly hasReleasable: boolean }
+  onTurn(nowMs: number): void
+  flush(): void
+}
+
+/** Schedules connections. */
+export interface Turns {
+  /** Calls `onTurn` after the other waiting connections had their turn. */
+  later(connection: TurnTaker): void
+  /** Calls `flush` when the current chunk or turn ends. */
+  dirty(connection: TurnTaker): void
+}
+
+export type CloseReason =
+  | 'client'
+  | 'closed'
+  | 'error'
+  | 'killed'
+  | 'idle'
+  | 'slow-request'
+  | 'query-buffer-limit'
+  | 'output-buffer-limit'
+
+/** Shared by all connections of a listener. */
+export interface ConnectionContext {
+  readonly args: Args
+  readonly scan: RequestScan
+  readonly slabs: SlabPool
+  readonly limits: ConnectionLimits
+  readonly stats: ConnectionStats
+  readonly turns: Turns
+  readonly clock: { nowMs(): number }
+}
 
 export class Connection {
   readonly id: number
@@ -416,4 +494,88 @@ export class Connection {
     if (shouldPause) this.#outlet.pauseReading()
     else this.#outlet.resumeReading()
   }
+}
+
+/**
+ * Checks Redis' client-output-buffer-limit: exceeded at once above the hard limit, or after staying above the soft limit for
+ * longer than its seconds. The only state is the time since when the soft limit has been exceeded.
+ */
+class OutputGauge {
+  #softSinceMs: number
+
+  constructor() {
+    this.#softSinceMs = -1
+  }
+
+  isOver(limits: OutputLimits, queuedBytes: number, nowMs: number): boolean {
+    if (limits.hardBytes > 0 && queuedBytes >= limits.hardBytes) return true
+    if (limits.softBytes === 0 || queuedBytes < limits.softBytes) {
+      this.#softSinceMs = -1
+      return false
+    }
+    if (this.#softSinceMs < 0) this.#softSinceMs = nowMs
+    return nowMs - this.#softSinceMs > limits.softSeconds * 1000
+  }
+}
+
+/**
+ * Detects incomplete requests that make no progress (slow-loris clients). The time limit restarts with every larger piece that
+ * arrives: a huge value on a slow line is accepted, one byte every ten seconds is not.
+ */
+class RequestPace {
+  #sinceMs: number
+  #sinceBytes: number
+
+  constructor() {
+    this.#sinceMs = -1
+    this.#sinceBytes = 0
+  }
+
+  /** Call this after each piece of input; `isNew`: the pending request began in this piece. */
+  note(limits: ConnectionLimits, pendingBytes: number, isNew: boolean, bytesIn: number, nowMs: number): void {
+    if (pendingBytes === 0) {
+      this.#sinceMs = -1
+      return
+    }
+    const grown = bytesIn - this.#sinceBytes
+    if (!isNew && this.#sinceMs >= 0 && grown < limits.partialRequestBytes) return
+    this.#sinceMs = nowMs
+    this.#sinceBytes = bytesIn
+  }
+
+  isTooSlow(limits: ConnectionLimits, nowMs: number): boolean {
+    return this.#sinceMs >= 0 && nowMs - this.#sinceMs > limits.partialRequestMs
+  }
+}
+
+/** The state of a connection that the check needs. */
+interface Observed {
+  readonly conversation: { readonly isAuthenticated: boolean }
+  readonly isBlocked: boolean
+  readonly isIdleExempt: boolean
+  readonly knownMs: number
+  readonly lastActiveMs: number
+  readonly movedMs: number
+  readonly requests: number
+  readonly unsentBytes: number
+}
+
+/**
+ * Checks if a client has been silent for too long.
+ *
+ * Before authentication, a client must send a first request soon and authenticate within a second limit. Afterwards only
+ * `timeout` applies. A client with much unsent output must keep reading it.
+ */
+function silenceOf(
+  connection: Observed,
+  limits: ConnectionLimits,
+  nowMs: number,
+): 'slow-request' | 'idle' | 'output-buffer-limit' | undefined {
+  const { conversation, isBlocked, isIdleExempt, knownMs, lastActiveMs, requests } = connection
+  const isStuck = nowMs - connection.movedMs > limits.stuckOutputMs
+  if (isStuck && connection.unsentBytes > limits.outputPauseBytes) return 'output-buffer-limit'
+  const strangerMs = requests === 0 ? limits.unauthenticatedMs : limits.authenticationMs
+  if (!conversation.isAuthenticated && nowMs - knownMs > strangerMs) return 'slow-request'
+  if (limits.idleTimeoutMs === 0 || isIdleExempt || isBlocked) return undefined
+  return nowMs - lastActiveMs > limits.idleTimeoutMs ? 'idle' : undefined
 }

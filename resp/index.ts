@@ -8,19 +8,30 @@ export { type AcceptedHandle, acceptFrom } from './accepting.ts'
 export { Args } from './args.ts'
 export type { Argument, CallOptions, ConnectOptions, Reply } from './client.ts'
 export { Client, connect, ReplyError } from './client.ts'
-export { Connection } from './connection.ts'
-export type { CloseReason, ConnectionContext, Conversation, Ends, Outlet, Turns } from './connection-ports.ts'
-export { decimalWidth, writeDecimal } from './decimal.ts'
-export { formatDouble } from './format-double.ts'
-export { InputBuffer } from './input-buffer.ts'
+export {
+  type CloseReason,
+  Connection,
+  type ConnectionContext,
+  type Conversation,
+  type Ends,
+  type Outlet,
+  type Turns,
+} from './connection.ts'
 export { dropIdleLarge, giveLarge, keptBytesMax, takeLarge } from './large-buffers.ts'
 export type { ConnectionLimits, ConnectionStats, OutputLimits } from './limits.ts'
 export { defaultConnectionLimits, newConnectionStats, unlimitedOutput } from './limits.ts'
-export { longReplyBytesMin } from './pending-replies.ts'
-export { replyEnd } from './reply-span.ts'
-export { type GrowthLimit, ReplyWriter } from './reply-writer.ts'
-export type { ParseResult, ParserLimits } from './request-parser.ts'
-export { defaultParserLimits, FAILED, NEED_MORE, READY, RequestParser } from './request-parser.ts'
+export { longReplyBytesMin, replyEnd } from './pending-replies.ts'
+export { decimalWidth, formatDouble, type GrowthLimit, ReplyWriter, writeDecimal } from './reply-writer.ts'
+export {
+  defaultParserLimits,
+  FAILED,
+  InputBuffer,
+  NEED_MORE,
+  type ParseResult,
+  type ParserLimits,
+  READY,
+  RequestParser,
+} from './request-parser.ts'
 export { RequestScan } from './request-scan.ts'
 export type { RunningServer, ServerLimits, ServerOptions } from './server.ts'
 export { defaultServerLimits, startServer } from './server.ts'

@@ -8,11 +8,9 @@
  * Behaviour kept from Redis: a NUL byte ends the search for a line end (the line then never completes), and neither the
  * byte behind a header's CR nor the two behind an argument are checked.
  */
-
-import type { Buffer } from 'node:buffer'
+import { Buffer } from 'node:buffer'
 import { Args } from './args.ts'
-import { splitInline } from './inline-request.ts'
-import { InputBuffer } from './input-buffer.ts'
+import { giveLarge, takeLarge } from './large-buffers.ts'
 import type { RequestScan } from './request-scan.ts'
 
 export interface ParserLimits {
@@ -341,4 +339,252 @@ function parseLength(bytes: Buffer, start: number, end: number): number {
 /** The byte as shown in an error reply: a line break would end the reply. */
 function printable(byte: number): string {
   return byte === CR || byte === LF ? ' ' : String.fromCharCode(byte)
+}
+
+const DOUBLE_QUOTE = 34
+const SINGLE_QUOTE = 39
+const BACKSLASH = 92
+
+/**
+ * Splits a typed command line into arguments, with quotes and escapes.
+ *
+ * The rules are those of Redis' sdssplitargs: "..." supports \n \r \t \b \a \xHH and \any, '...' only \', and a closing
+ * quote must end its word. A line without quotes is split in place. A line with quotes is copied once, with the unescaped
+ * arguments behind the raw line.
+ *
+ * Fills `args` with the words of bytes[start, end); false if a quote is not closed or ends inside a word.
+ */
+function splitInline(args: Args, bytes: Buffer, start: number, end: number): boolean {
+  if (hasQuote(bytes, start, end)) return splitQuoted(args, bytes, start, end)
+  let at = start
+  while (true) {
+    while (at < end && isSpace(bytes[at]!)) at++
+    if (at >= end) return true
+    const word = at
+    while (at < end && !endsWord(bytes[at]!)) at++
+    args.push(word, at)
+  }
+}
+
+/** Copies a quoted line to new memory: first the raw line (it may be forwarded), then the words. */
+function splitQuoted(args: Args, bytes: Buffer, start: number, end: number): boolean {
+  const rawBytes = args.requestEnd - args.requestStart
+  const own = Buffer.allocUnsafe(rawBytes + (end - start))
+  bytes.copy(own, 0, args.requestStart, args.requestEnd)
+  let at = start - args.requestStart
+  const stop = end - args.requestStart
+  args.bytes = own
+  args.requestStart = 0
+  args.requestEnd = rawBytes
+  const cursor: Cursor = { bytes: own, at, stop, out: rawBytes }
+  while (true) {
+    at = cursor.at
+    while (at < stop && isSpace(own[at]!)) at++
+    if (at >= stop) return true
+    cursor.at = at
+    const word = cursor.out
+    if (!readWord(cursor)) return false
+    args.push(word, cursor.out)
+  }
+}
+
+interface Cursor {
+  readonly bytes: Buffer
+  at: number
+  readonly stop: number
+  out: number
+}
+
+function readWord(cursor: Cursor): boolean {
+  const { bytes, stop } = cursor
+  while (cursor.at < stop) {
+    const byte = bytes[cursor.at]!
+    if (endsWord(byte)) return true
+    cursor.at++
+    if (byte === DOUBLE_QUOTE) return readDoubleQuoted(cursor) && isWordOver(cursor)
+    if (byte === SINGLE_QUOTE) return readSingleQuoted(cursor) && isWordOver(cursor)
+    bytes[cursor.out++] = byte
+  }
+  return true
+}
+
+function readDoubleQuoted(cursor: Cursor): boolean {
+  const { bytes, stop } = cursor
+  while (cursor.at < stop) {
+    const byte = bytes[cursor.at++]!
+    if (byte === DOUBLE_QUOTE) return true
+    if (byte === BACKSLASH && cursor.at < stop) bytes[cursor.out++] = readEscape(cursor)
+    else bytes[cursor.out++] = byte
+  }
+  return false
+}
+
+function readSingleQuoted(cursor: Cursor): boolean {
+  const { bytes, stop } = cursor
+  while (cursor.at < stop) {
+    let byte = bytes[cursor.at++]!
+    if (byte === SINGLE_QUOTE) return true
+    if (byte === BACKSLASH && cursor.at < stop && bytes[cursor.at] === SINGLE_QUOTE)
+      byte = bytes[cursor.at++]!
+    bytes[cursor.out++] = byte
+  }
+  return false
+}
+
+/** The byte for an escape sequence inside double quotes. */
+function readEscape(cursor: Cursor): number {
+  const { bytes, at, stop } = cursor
+  const byte = bytes[at]!
+  if (byte === 120 && at + 2 < stop) {
+    const high = hexDigit(bytes[at + 1]!)
+    const low = hexDigit(bytes[at + 2]!)
+    if (high >= 0 && low >= 0) {
+      cursor.at = at + 3
+      return high * 16 + low
+    }
+  }
+  cursor.at = at + 1
+  switch (byte) {
+    case 110:
+      return 10
+    case 114:
+      return 13
+    case 116:
+      return 9
+    case 98:
+      return 8
+    case 97:
+      return 7
+    default:
+      return byte
+  }
+}
+
+function isWordOver(cursor: Cursor): boolean {
+  return cursor.at >= cursor.stop || isSpace(cursor.bytes[cursor.at]!)
+}
+
+function hasQuote(bytes: Buffer, start: number, end: number): boolean {
+  for (let at = start; at < end; at++) {
+    const byte = bytes[at]!
+    if (byte === DOUBLE_QUOTE || byte === SINGLE_QUOTE) return true
+  }
+  return false
+}
+
+/** C's isspace: separators between words. */
+function isSpace(byte: number): boolean {
+  return byte === 32 || (byte >= 9 && byte <= 13)
+}
+
+/** The end of an unquoted word; vertical tab and form feed do not end it, as in Redis. */
+function endsWord(byte: number): boolean {
+  return byte === 32 || byte === 10 || byte === 13 || byte === 9
+}
+
+function hexDigit(byte: number): number {
+  if (byte >= 48 && byte <= 57) return byte - 48
+  if (byte >= 97 && byte <= 102) return byte - 87
+  if (byte >= 65 && byte <= 70) return byte - 55
+  return -1
+}
+
+const nothing: Buffer = Buffer.alloc(0)
+/** A connection without unread bytes keeps at most this much memory. */
+const idleBytesMax = 16384
+const shrinkBytesMin = 262144
+const ownBytesMin = 1024
+
+/**
+ * The unread bytes of one connection.
+ *
+ * A chunk is read in place. Only the rest that is unread at the end of the turn is copied, so a few bytes never keep a
+ * whole socket chunk in memory. The cost of copying stays linear: the buffer doubles, and bytes move to the front only if
+ * at least as many bytes before them were consumed.
+ */
+export class InputBuffer {
+  bytes: Buffer
+  /** bytes[start, end) is unread. */
+  start: number
+  end: number
+  #own: Buffer
+
+  constructor() {
+    this.bytes = nothing
+    this.start = 0
+    this.end = 0
+    this.#own = nothing
+  }
+
+  /** Memory owned by this buffer. */
+  get ownBytes(): number {
+    return this.#own.length
+  }
+
+  /**
+   * Adds a chunk and returns how far the unread bytes moved towards the front. `wantedBytes` is the known minimum length
+   * that the unread bytes will reach, else 0.
+   */
+  append(chunk: Buffer, wantedBytes: number): number {
+    if (this.start === this.end) {
+      const moved = this.start
+      this.bytes = chunk
+      this.start = 0
+      this.end = chunk.length
+      return moved
+    }
+    const moved = this.#makeRoom(chunk.length, wantedBytes)
+    chunk.copy(this.bytes, this.end)
+    this.end += chunk.length
+    return moved
+  }
+
+  /** End of the turn: releases the chunk, and memory no longer needed. Returns the same as `append`. */
+  settle(): number {
+    const live = this.end - this.start
+    if (live === 0) {
+      if (this.#own.length > idleBytesMax) this.#replaceOwn(nothing)
+      const moved = this.start
+      this.bytes = nothing
+      this.start = 0
+      this.end = 0
+      return moved
+    }
+    if (this.bytes !== this.#own) return this.#makeRoom(0, 0)
+    if (this.#own.length > shrinkBytesMin && live * 4 < this.#own.length) {
+      return this.#moveTo(Math.max(live * 2, ownBytesMin))
+    }
+    return 0
+  }
+
+  #makeRoom(extra: number, wantedBytes: number): number {
+    const live = this.end - this.start
+    const needed = live + extra
+    const isOwn = this.bytes === this.#own
+    if (isOwn && this.end + extra <= this.#own.length) return 0
+    if (needed <= this.#own.length && (!isOwn || this.start >= live)) return this.#moveInto(this.#own)
+    // An announced length is trusted only in proportion to the bytes that have arrived.
+    const plausible = Math.max(needed * 2, ownBytesMin)
+    return this.#moveTo(wantedBytes >= needed && wantedBytes <= plausible ? wantedBytes : plausible)
+  }
+
+  #moveTo(size: number): number {
+    return this.#moveInto(takeLarge(size))
+  }
+
+  #moveInto(target: Buffer): number {
+    const moved = this.start
+    this.bytes.copy(target, 0, this.start, this.end)
+    if (target !== this.#own) this.#replaceOwn(target)
+    this.bytes = target
+    this.end -= moved
+    this.start = 0
+    return moved
+  }
+
+  /** The unread bytes of the old buffer were copied, so it can be reused. */
+  #replaceOwn(buffer: Buffer): void {
+    giveLarge(this.#own)
+    this.#own = buffer
+  }
 }

@@ -9,8 +9,7 @@
 import type { Buffer } from 'node:buffer'
 import net from 'node:net'
 import type { AcceptedHandle } from './accepting.ts'
-import type { Connection } from './connection.ts'
-import type { Outlet } from './connection-ports.ts'
+import type { Connection, Outlet } from './connection.ts'
 
 const pieceBytes = 4 * 1024 * 1024
 

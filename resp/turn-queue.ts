@@ -8,7 +8,7 @@
  * of `onMoment`.
  */
 
-import type { Turns, TurnTaker } from './connection-ports.ts'
+import type { Turns, TurnTaker } from './connection.ts'
 
 /** Every dirty connection holds a slab, so a message to thousands of clients is sent in groups. */
 const dirtyMax = 256

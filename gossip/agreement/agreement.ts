@@ -7,32 +7,25 @@
  * decisions come from outside (life.ts).
  */
 import { memberDc } from '../datacenter.ts'
-import type { MemberRecord } from '../member.ts'
+import { compareAddresses, type MemberRecord } from '../member.ts'
 import type { Message, Messenger, Sender } from '../messages.ts'
-import type { RandomSource, Timing } from '../ports.ts'
-import { isAbandoned, isFirstToEnter } from './abandoned-mesh.ts'
+import type { Address, RandomSource, Timing } from '../ports.ts'
 import { Candidates } from './candidates.ts'
 import { AGREEMENT_DEFAULTS, type AgreementConfig } from './config.ts'
-import { isConvergedBy } from './convergence.ts'
+import { isConvergedBy, mayBeSilent } from './convergence.ts'
 import { type AgreementCounters, newCounters } from './counters.ts'
 import { type AgreementEvent, memberEvents, reachabilityEvents } from './events.ts'
-import { Exchange } from './exchange.ts'
-import { Farewells } from './farewells.ts'
-import { firstState } from './first-state.ts'
-import type { Peer } from './gossip-target.ts'
-import { History } from './history.ts'
+import { Exchange, History } from './exchange.ts'
 import { leaderBy } from './leader.ts'
-import { admit, leaderActions, weaklyUpActions } from './leader-actions.ts'
-import { LeaderHandover } from './leader-handover.ts'
+import { admit, type LeaderSettings, leaderActions, weaklyUpActions } from './leader-actions.ts'
 import { givenUp, statusAfterLeave } from './lifecycle.ts'
 import { expireRemovals, isLifeOver, type Merged, mergeContent, withMembers } from './merge.ts'
 import type { MemberStatus, MeshState, ReachabilityStatus, StateMember } from './mesh-state.ts'
 import { newRow } from './observers.ts'
-import { Outbox } from './outbox.ts'
 import { silentSubjects, withRow } from './reachability.ts'
 import { SeenSet } from './seen-set.ts'
 import { type AgreementSnapshot, snapshotOf } from './snapshot.ts'
-import { Spreading } from './spreading.ts'
+import { type Peer, Spreading } from './spreading.ts'
 import { type Envelope, RECORDS_COUNT_MAX } from './state-codec.ts'
 import { increment, lifeKey } from './vector-clock.ts'
 
@@ -157,7 +150,7 @@ export class Agreement {
 
   /**
    * Enters a mesh whose members will all never come back, without being admitted: an operator's last resort. It happens by
-   * itself where that is provable (abandoned-mesh.ts). False if this node is a member already.
+   * itself where that is provable. False if this node is a member already.
    */
   takeOver(): boolean {
     if (this.isMember || this.state.members.size === 0 || this.#end !== 'none') return false
@@ -412,5 +405,210 @@ export class Agreement {
 
   #leaderIn(state: MeshState): string | undefined {
     return leaderBy(this.#config.book, state, this.#dc, this.#self.id)
+  }
+}
+
+interface FoundingSettings extends LeaderSettings {
+  readonly membersCountMax: number
+}
+
+/**
+ * The state with which a new mesh begins.
+ *
+ * The founder admits all nodes it knows to be alive, and moves them up at once. So nodes that start together are members
+ * from the first version on, and clients never see a mesh of one node that still has to grow.
+ *
+ * `before` has no members; its removal records are kept.
+ */
+function firstState(
+  before: MeshState,
+  self: MemberRecord,
+  candidates: ReadonlyMap<string, MemberRecord>,
+  settings: FoundingSettings,
+  nowWallMs: number,
+): Merged {
+  const { id, birth, address, roles } = self
+  const founder: StateMember = { id, birth, address, roles, status: 'joining', upNumber: 0 }
+  // No other node holds this state yet, so the founder alone counts as convergence.
+  const seenHere = (state: MeshState): MeshState => ({ ...state, seen: SeenSet.of(state.members, [id]) })
+  const led = (state: MeshState): MeshState =>
+    seenHere(leaderActions(state, id, settings, nowWallMs)?.state ?? state)
+  const alone = led(seenHere(withMembers(before, [founder], []).state))
+  const all = admit(alone, id, candidates, settings.membersCountMax)?.state ?? alone
+  const state = led(seenHere(all))
+  return { state, touched: { members: [...state.members.keys()], removals: [], observers: [] } }
+}
+
+// What happens to a mesh without any living member.
+//
+// If all members restart before one of their new lives was admitted, the state is still passed on, but no node may change
+// it. This is provable: every life in the state is down, exiting, or was followed by a later one. Then the first alive node
+// by address enters the mesh and admits the others. If two nodes enter at once, their states merge as usual. A life that is
+// merely silent proves nothing: it may be on the right side of a partition.
+
+/** Is every member that is not down or exiting known to have started a later life? */
+function isAbandoned(
+  state: MeshState,
+  self: MemberRecord,
+  candidates: ReadonlyMap<string, MemberRecord>,
+): boolean {
+  if (state.members.size === 0) return false
+  for (const member of state.members.values()) {
+    if (mayBeSilent(member.status)) continue
+    const next = member.id === self.id ? self : candidates.get(member.id)
+    if (next === undefined || next.birth <= member.birth) return false
+  }
+  return true
+}
+
+/** True for the first node by address among the alive non-members. */
+function isFirstToEnter(self: MemberRecord, candidates: ReadonlyMap<string, MemberRecord>): boolean {
+  for (const candidate of candidates.values()) {
+    if (compareAddresses(candidate.address, self.address) < 0) return false
+  }
+  return true
+}
+
+interface FarewellHooks {
+  readonly state: () => MeshState
+  readonly letGo: () => void
+  readonly isReachable: (id: string) => boolean
+  /** Sends the version held here to the node at `address`. */
+  readonly sendStatus: (address: Address) => void
+}
+
+/** Delay before the leader acts, so that messages arriving together are handled at once. */
+const LOOK_MS = 10
+
+/**
+ * Lets the leader act at once for members that are leaving.
+ *
+ * A leaving member has handed over its data and only waits for two steps of the leader. With one step per second its
+ * process would end seconds too late. So while a member is leaving, the leader acts as soon as all members have seen the
+ * latest version. All, not only those that a step requires: a leader that leaves together with others would otherwise be
+ * gone before they know that they may go.
+ */
+class Farewells {
+  readonly #ports: Timing
+  readonly #hooks: FarewellHooks
+  #isArmed = false
+  #isOver = false
+
+  constructor(ports: Timing, hooks: FarewellHooks) {
+    this.#ports = ports
+    this.#hooks = hooks
+  }
+
+  /** True if no member is leaving, or if all members have seen the latest version. */
+  get isSeen(): boolean {
+    const { members, seen } = this.#hooks.state()
+    return seen.size === members.size || !this.#isAnyGoing()
+  }
+
+  /** True if all members are leaving, and each one has seen that or is gone: no leader is left that could remove them. */
+  isNobodyLeft(): boolean {
+    const { members, seen } = this.#hooks.state()
+    // A single member is the leader and removes itself.
+    if (members.size === 1) return false
+    for (const { id, status } of members.values()) {
+      if (status !== 'exiting' && status !== 'down') return false
+      if (!seen.has(id) && this.#hooks.isReachable(id)) return false
+    }
+    return true
+  }
+
+  /** Tells the leader that this node is ready to be removed. */
+  requestRemoval(leaderId: string | undefined): void {
+    const leader = this.#hooks.state().members.get(leaderId ?? '')
+    if (leader !== undefined) this.#hooks.sendStatus(leader.address)
+  }
+
+  /** Tells removed members of their removal: other members forget them as soon as they learn of it. */
+  onSteps(before: MeshState['members']): void {
+    const { members } = this.#hooks.state()
+    if (members === before) return
+    for (const { address, id, status } of before.values())
+      if (status === 'exiting' && !members.has(id)) this.#hooks.sendStatus(address)
+  }
+
+  /** Something was received: the leader may be able to take the next step. */
+  look(): void {
+    if (this.#isArmed || this.#isOver || !this.#isAnyGoing()) return
+    this.#isArmed = true
+    this.#ports.after(LOOK_MS, () => {
+      this.#isArmed = false
+      if (!this.#isOver) this.#hooks.letGo()
+    })
+  }
+
+  stop(): void {
+    this.#isOver = true
+  }
+
+  #isAnyGoing(): boolean {
+    for (const { status } of this.#hooks.state().members.values())
+      if (status === 'leaving' || status === 'exiting') return true
+    return false
+  }
+}
+
+interface Handover {
+  readonly from: string | undefined
+  readonly to: string | undefined
+}
+
+/**
+ * Notices when the leader changes. The leader is computed from the state and never announced, so this object remembers the leader
+ * of the last state.
+ */
+export class LeaderHandover {
+  readonly #leaderOf: (state: MeshState) => string | undefined
+  #leader: string | undefined
+
+  constructor(leaderOf: (state: MeshState) => string | undefined) {
+    this.#leaderOf = leaderOf
+    this.#leader = undefined
+  }
+
+  /** The change since the last observed state, if any. */
+  observe(state: MeshState): Handover | undefined {
+    const from = this.#leader
+    const to = this.#leaderOf(state)
+    if (from === to) return undefined
+    this.#leader = to
+    return { from, to }
+  }
+
+  get leader(): string | undefined {
+    return this.#leader
+  }
+}
+
+/**
+ * Queues the events of a step until the step is done. A listener may give the next command from inside an event, so events always
+ * leave in the order of the steps.
+ */
+class Outbox {
+  readonly put: (event: AgreementEvent) => void
+  readonly #emit: (event: AgreementEvent) => void
+  readonly #waiting: AgreementEvent[]
+  #isFlushing: boolean
+
+  constructor(emit: (event: AgreementEvent) => void) {
+    this.put = (event) => void this.#waiting.push(event)
+    this.#emit = emit
+    this.#waiting = []
+    this.#isFlushing = false
+  }
+
+  flush(): void {
+    if (this.#isFlushing) return
+    this.#isFlushing = true
+    try {
+      for (let at = 0; at < this.#waiting.length; at++) this.#emit(this.#waiting[at]!)
+    } finally {
+      this.#waiting.length = 0
+      this.#isFlushing = false
+    }
   }
 }

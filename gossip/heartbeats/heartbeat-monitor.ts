@@ -9,10 +9,9 @@
 import { type HasRoles, heartbeatIntervalFor, isSameDc } from '../datacenter.ts'
 import { EventBus, type MembershipEvent, type MembershipEventType, type Subscription } from '../events.ts'
 import { ADDRESS_BYTES_MAX } from '../member.ts'
-import { isId } from '../messages.ts'
+import { isCount, isId, isU32, type MessageRow } from '../messages.ts'
 import type { RandomSource, Timing } from '../ports.ts'
 import { nextRoundMs } from '../rounds.ts'
-import { BeatRounds, type Rounded } from './beat-rounds.ts'
 import {
   beatsInRound,
   type MonitorConfig,
@@ -23,6 +22,16 @@ import {
 } from './heartbeat-stages.ts'
 
 const NO_ROLES: HasRoles = { roles: [] }
+
+/**
+ * The heartbeat message. The packet names the sender. The message carries the sender's birth and incarnation, so that a receiver
+ * with an older record of the sender notices.
+ */
+export const BEAT = 41
+
+export type Beat = readonly [kind: typeof BEAT, birth: number, incarnation: number]
+
+export const BEAT_ROWS: readonly MessageRow[] = [{ kind: BEAT, name: 'beat', fields: [isCount, isU32] }]
 
 export interface MonitorSelf {
   readonly clusterName: string
@@ -342,4 +351,74 @@ class Entry implements MonitorPeer, Rounded {
 
 function isEndpoint(endpoint: string): boolean {
   return endpoint.length <= ADDRESS_BYTES_MAX
+}
+
+interface Rounded {
+  /** The index of the peer; only BeatRounds changes it. */
+  at: number
+}
+
+/**
+ * Chooses the peers of the next heartbeat, if a heartbeat does not go to all peers.
+ *
+ * SWIM 4.3's shuffled rounds: each heartbeat goes to random peers that had none in this round. So the load is spread at
+ * random but no peer is left out: two heartbeats to one peer are less than two rounds apart. The array is shuffled in place
+ * only as far as it is used, so the cost is that of the chosen peers.
+ */
+export class BeatRounds<Peer extends Rounded> {
+  private readonly peers: Peer[] = []
+  /** Peers before this index had their heartbeat in this round. */
+  private servedCount = 0
+  private readonly random: () => number
+
+  constructor(random: () => number) {
+    this.random = random
+  }
+
+  get all(): readonly Peer[] {
+    return this.peers
+  }
+
+  /** A new peer still gets its heartbeat in this round. */
+  add(peer: Peer): void {
+    peer.at = this.peers.length
+    this.peers.push(peer)
+  }
+
+  remove(peer: Peer): void {
+    let hole = peer.at
+    if (this.peers[hole] !== peer) throw new Error('cannot remove an unknown peer')
+    if (hole < this.servedCount) {
+      this.servedCount--
+      hole = this.move(this.servedCount, hole)
+    }
+    this.move(this.peers.length - 1, hole)
+    this.peers.pop()
+  }
+
+  /** At most `count` peers, fewer at the end of a round. */
+  next(count: number): Peer[] {
+    if (this.servedCount >= this.peers.length) this.servedCount = 0
+    const end = Math.min(this.servedCount + count, this.peers.length)
+    const start = this.servedCount
+    for (let at = start; at < end; at++) {
+      const chosen = at + Math.floor(this.random() * (this.peers.length - at))
+      const peer = this.peers[chosen]!
+      this.move(at, chosen)
+      this.place(peer, at)
+    }
+    this.servedCount = end
+    return this.peers.slice(start, end)
+  }
+
+  /** Returns the index that is free now. */
+  private move(from: number, to: number): number {
+    this.place(this.peers[from]!, to)
+    return from
+  }
+
+  private place(peer: Peer, at: number): void {
+    this.peers[at] = peer
+    peer.at = at
+  }
 }

@@ -1,19 +1,35 @@
 /**
- * Strategies [Table]: one row per strategy: its name, its options, and its function under Pekko's and atomr's rules.
- * Parsing, deciding and explaining use this table, so a new strategy is one file and one row.
+ * Strategies [Table]: the strategies, each under Pekko's and atomr's rules, and the table of their names and options. Parsing,
+ * deciding and explaining use this table, so a new strategy is its functions and one row.
  */
-import type { AtomrSides } from './atomr-sides.ts'
-import type { Outcome } from './decision.ts'
-import { downEveryone, downEveryoneAtomr } from './down-all.ts'
-import { keepMajority, keepMajorityAtomr } from './keep-majority.ts'
-import { keepOldest, keepOldestAtomr } from './keep-oldest.ts'
-import { keepReferee, keepRefereeAtomr } from './keep-referee.ts'
-import { leaseMajority, leaseMajorityAtomr } from './lease-majority.ts'
-import { leaveAsItIs } from './none.ts'
-import type { Partition } from './partition.ts'
-import { roleWeightedQuorum, roleWeightedQuorumAtomr } from './role-weighted-quorum.ts'
+
+import type { StateMember } from '../agreement/mesh-state.ts'
+import { type AtomrSides, countUp } from './atomr-sides.ts'
+import {
+  downAll,
+  downIndirectlyConnected,
+  downReachable,
+  downSelf,
+  downUnreachable,
+  type Outcome,
+  stay,
+} from './decision.ts'
+import { hasIndirectlyConnected } from './indirect.ts'
+import {
+  AFTER_ACT,
+  AS_KNOWN,
+  type Assumption,
+  AT_LEAST,
+  AT_MOST,
+  compareByAddress,
+  compareByAge,
+  firstMember,
+  isCounted,
+  type Partition,
+  type Tally,
+  tally,
+} from './partition.ts'
 import type { SplitBrainSettings, StrategyName } from './settings.ts'
-import { staticQuorum, staticQuorumAtomr } from './static-quorum.ts'
 
 /** The names that operators write; config.ts defines their values. */
 export type OptionName =
@@ -120,4 +136,277 @@ const BY_NAME: ReadonlyMap<string, StrategyRow> = new Map(STRATEGIES.map((row) =
 
 export function findStrategy(name: string): StrategyRow | undefined {
   return BY_NAME.get(name)
+}
+
+/**
+ * The side with more members survives.
+ *
+ * Both sides know the same members, so at most one side counts more reachable than unreachable ones. In a tie Pekko keeps
+ * the side with the lowest address. It trusts its own majority only if it would still be one after a last act of the leader
+ * that only the other side knows. With atomr a tie downs the whole mesh.
+ */
+function keepMajority(partition: Partition): Outcome {
+  if (hasIndirectlyConnected(partition)) return downIndirectlyConnected()
+  const counts = tally(partition, AS_KNOWN)
+  if (counts.here + counts.there === 0) return downAll('no member counts for the decision')
+  const known = majority(partition, counts, AS_KNOWN, AS_KNOWN)
+  if (known.action !== 'down-unreachable') return known
+  // The other side may know a later act of the leader. So count again: the fewest possible members here against the most
+  // possible there. In a tie, joining members there count too: the one with the lowest address may be up by now and win the
+  // tie. (Pekko leaves them out. With a role that the leader does not have, two sides could then survive.)
+  const worstCase = majority(partition, tally(partition, AT_LEAST, AT_MOST), AT_LEAST, AFTER_ACT)
+  if (worstCase.action === 'down-unreachable') return known
+  return downAll(`${known.reason}, but if members join or leave on the other side now, ${worstCase.reason}`)
+}
+
+/** A tie is decided by the lowest address among the members counted. */
+function majority(
+  partition: Partition,
+  { here, there }: Tally,
+  assumedHere: Assumption,
+  assumedThere: Assumption,
+): Outcome {
+  const count = `${here} reachable against ${there}`
+  if (here > there) return downUnreachable(`the majority is on this side: ${count}`)
+  if (here < there) return downReachable(`the majority is on the other side: ${count}`)
+  const lowest = firstMember(partition, compareByAddress, assumedHere, assumedThere)
+  if (lowest === undefined) return downReachable('no member is left that counts')
+  return partition.unreachable.has(lowest.id)
+    ? downReachable(`a tie, and ${lowest.address}, the lowest address, is on the other side: ${count}`)
+    : downUnreachable(`a tie, and ${lowest.address}, the lowest address, is on this side: ${count}`)
+}
+
+function keepMajorityAtomr(sides: AtomrSides): Outcome {
+  const here = countUp(sides.reachable)
+  const there = countUp(sides.unreachable)
+  const count = `${here} up and reachable against ${there}`
+  if (here > there) return downUnreachable(`the majority is on this side: ${count}`)
+  if (here < there) return downSelf(`the majority is on the other side: ${count}`)
+  return downAll(`a tie: ${count}`)
+}
+
+/**
+ * The side that gets the lease survives, and the smaller side requests it later.
+ *
+ * A register outside the mesh decides, so one side survives even if the mesh splits into halves or thirds. The delay lets
+ * the larger side win if it can reach the register. A side whose request is denied downs itself instead. atomr uses the
+ * lease only to break a tie: it never keeps a minority alive.
+ */
+function leaseMajority(partition: Partition, settings: SplitBrainSettings): Outcome {
+  if (hasIndirectlyConnected(partition)) {
+    const lease = { delayMs: 0, whenDenied: 'down-reachable-and-indirectly-connected' } as const
+    return { ...downIndirectlyConnected(), lease }
+  }
+  const { here, there } = tally(partition, AS_KNOWN)
+  const isSmaller = isMinority(partition, here, there)
+  const delayMs = isSmaller ? settings.minorityDelayMs : 0
+  const part = isSmaller ? 'this side is the smaller one' : 'this side is not the smaller one'
+  const outcome = downUnreachable(`${part}: ${here} reachable against ${there}`)
+  return { ...outcome, lease: { delayMs, whenDenied: 'down-reachable' } }
+}
+
+/** Without any counted member no side is the minority. */
+function isMinority(partition: Partition, here: number, there: number): boolean {
+  if (here !== there) return there > here
+  const lowest = firstMember(partition, compareByAddress, AS_KNOWN)
+  return lowest !== undefined && partition.unreachable.has(lowest.id)
+}
+
+function leaseMajorityAtomr(sides: AtomrSides, settings: SplitBrainSettings): Outcome {
+  const majority = keepMajorityAtomr(sides)
+  if (majority.action !== 'down-all' || settings.isLeaseAcquired === false) return majority
+  if (settings.isLeaseAcquired) return downUnreachable(`${majority.reason}, and this side has the lease`)
+  return { ...downUnreachable(majority.reason), lease: { delayMs: 0, whenDenied: 'down-all' } }
+}
+
+/**
+ * A side with at least a fixed number of members survives.
+ *
+ * Two sides cannot both reach the quorum while the mesh has at most 2 x quorum - 1 members. Pekko checks this and downs the
+ * whole mesh if there are more. atomr does not check it, and counts every member that is not down.
+ */
+function staticQuorum(partition: Partition, settings: SplitBrainSettings): Outcome {
+  const { quorumSize } = settings
+  const { here, there } = tally(partition, AS_KNOWN)
+  const countMax = quorumSize * 2 - 1
+  if (here + there > countMax) {
+    return downAll(`${here + there} members are more than ${countMax}: two sides could have a quorum`)
+  }
+  if (hasIndirectlyConnected(partition)) return downIndirectlyConnected()
+  return here >= quorumSize
+    ? downUnreachable(`${here} reachable members reach the quorum of ${quorumSize}`)
+    : downReachable(`${here} reachable members are below the quorum of ${quorumSize}`)
+}
+
+function staticQuorumAtomr(sides: AtomrSides, settings: SplitBrainSettings): Outcome {
+  const { quorumSize } = settings
+  const here = sides.reachable.length
+  return here >= quorumSize
+    ? downUnreachable(`${here} reachable members reach the quorum of ${quorumSize}`)
+    : downSelf(`${here} reachable members are below the quorum of ${quorumSize}`)
+}
+
+/**
+ * A side with enough weight survives.
+ *
+ * A quorum by weight instead of by number. A member weighs as much as its heaviest role, or nothing. Pekko has no such
+ * strategy: under its rules members are counted as in static-quorum, with the same check that no two sides can reach the
+ * weight. atomr weighs members that are up, without this check.
+ */
+function roleWeightedQuorum(partition: Partition, settings: SplitBrainSettings): Outcome {
+  const { roleWeights, minWeight } = settings
+  let here = 0
+  let total = 0
+  for (const member of partition.members) {
+    if (!isCounted(member, partition.role, AS_KNOWN)) continue
+    const weight = weightOf(member, roleWeights)
+    total += weight
+    if (!partition.unreachable.has(member.id)) here += weight
+  }
+  const weightMax = minWeight * 2 - 1
+  if (total > weightMax) {
+    return downAll(`a weight of ${total} is more than ${weightMax}: two sides could both have enough weight`)
+  }
+  if (hasIndirectlyConnected(partition)) return downIndirectlyConnected()
+  return here >= minWeight
+    ? downUnreachable(`a reachable weight of ${here} reaches the minimum of ${minWeight}`)
+    : downReachable(`a reachable weight of ${here} is below the minimum of ${minWeight}`)
+}
+
+function roleWeightedQuorumAtomr(sides: AtomrSides, settings: SplitBrainSettings): Outcome {
+  const { roleWeights, minWeight } = settings
+  let here = 0
+  for (const member of sides.reachable) if (member.status === 'up') here += weightOf(member, roleWeights)
+  return here >= minWeight
+    ? downUnreachable(`a reachable weight of ${here} reaches the minimum of ${minWeight}`)
+    : downSelf(`a reachable weight of ${here} is below the minimum of ${minWeight}`)
+}
+
+export function weightOf(member: StateMember, roleWeights: ReadonlyMap<string, number>): number {
+  let heaviest = 0
+  for (const role of member.roles) {
+    const weight = roleWeights.get(role)
+    if (weight !== undefined && weight > heaviest) heaviest = weight
+  }
+  return heaviest
+}
+
+/**
+ * The side with the oldest member survives.
+ *
+ * Only one side has the oldest member. With down-if-alone an oldest member that is cut off from at least two others goes
+ * down, and the others survive (Pekko); of two members the oldest always stays. atomr downs the whole mesh if the oldest is
+ * alone, and compares the lowest up-numbers whatever the status. If these are equal, both sides survive: a gap in its rules
+ * while up-numbers are not assigned.
+ */
+function keepOldest(partition: Partition, settings: SplitBrainSettings): Outcome {
+  if (hasIndirectlyConnected(partition)) return downIndirectlyConnected()
+  const { downIfAlone } = settings
+  const oldest = firstMember(partition, compareByAge, AS_KNOWN)
+  if (oldest === undefined) return downAll('no member counts for the decision')
+  const known = sideOfOldest(partition, oldest, tally(partition, AS_KNOWN), downIfAlone)
+  if (known.action !== 'down-unreachable') return known
+  // The other side may know a later act of the leader: there a leaving oldest may be exiting already, and joining members
+  // may change whether the oldest is alone.
+  const heir = firstMember(partition, compareByAge, AT_LEAST)
+  if (heir === undefined) return downAll(`${known.reason}, but all members that count are leaving`)
+  const counts = tally(partition, { countsJoining: downIfAlone, countsLeaving: false })
+  const worstCase = sideOfOldest(partition, heir, counts, downIfAlone)
+  if (worstCase.action === 'down-unreachable') return known
+  return downAll(`${known.reason}, but if members join or leave on the other side now, ${worstCase.reason}`)
+}
+
+function sideOfOldest(
+  partition: Partition,
+  oldest: StateMember,
+  { here, there }: Tally,
+  downIfAlone: boolean,
+): Outcome {
+  const name = `${oldest.id}, the oldest,`
+  if (partition.unreachable.has(oldest.id)) {
+    return downIfAlone && there === 1 && here >= 2
+      ? downUnreachable(`${name} is alone on the other side`)
+      : downReachable(`${name} is on the other side`)
+  }
+  return downIfAlone && here === 1 && there >= 2
+    ? downReachable(`${name} is alone on this side`)
+    : downUnreachable(`${name} is on this side`)
+}
+
+function keepOldestAtomr(sides: AtomrSides, settings: SplitBrainSettings): Outcome {
+  const here = lowestUpNumber(sides.reachable)
+  const there = lowestUpNumber(sides.unreachable)
+  if (here === undefined)
+    return there === undefined ? stay('no member is left') : downSelf('no member is reachable')
+  if (there === undefined) return downUnreachable('no member is unreachable')
+  const numbers = `lowest up-number ${here} reachable, ${there} unreachable`
+  if (here > there) return downSelf(`the oldest is on the other side: ${numbers}`)
+  if (settings.downIfAlone && sides.reachable.length === 1) return downAll(`the oldest is alone: ${numbers}`)
+  return downUnreachable(`the oldest is on this side: ${numbers}`)
+}
+
+function lowestUpNumber(members: readonly StateMember[]): number | undefined {
+  let lowest: number | undefined
+  for (const member of members) {
+    if (lowest === undefined || member.upNumber < lowest) lowest = member.upNumber
+  }
+  return lowest
+}
+
+/**
+ * The side that reaches one named member survives.
+ *
+ * An address belongs to one member, so only one side has the referee; without it no side survives. The referee's side also
+ * goes down if it is too small. Akka.NET has this strategy and Pekko has not. Under Pekko's rules members are counted as in
+ * Pekko, so a referee that is still joining does not count.
+ */
+function keepReferee(partition: Partition, settings: SplitBrainSettings): Outcome {
+  if (hasIndirectlyConnected(partition)) return downIndirectlyConnected()
+  const { referee, downAllIfLessThan } = settings
+  const { here, there } = tally(partition, AS_KNOWN)
+  if (here + there === 0) return downAll('no member counts for the decision')
+  const isHere = partition.members.some(
+    (member) =>
+      member.address === referee &&
+      isCounted(member, undefined, AS_KNOWN) &&
+      !partition.unreachable.has(member.id),
+  )
+  if (!isHere) return downReachable(`the referee ${referee} is not reachable`)
+  if (here < downAllIfLessThan) return downAll(tooFew(here, downAllIfLessThan))
+  return downUnreachable(`the referee ${referee} is on this side`)
+}
+
+function keepRefereeAtomr(sides: AtomrSides, settings: SplitBrainSettings): Outcome {
+  const { referee, downAllIfLessThan } = settings
+  if (!sides.reachable.some((member) => member.address === referee)) {
+    return downSelf(`the referee ${referee} is not reachable`)
+  }
+  const here = sides.reachable.length
+  if (here < downAllIfLessThan) return downAll(tooFew(here, downAllIfLessThan))
+  return downUnreachable(`the referee ${referee} is on this side`)
+}
+
+function tooFew(here: number, needed: number): string {
+  return `the referee is on this side, but with only ${here} of the ${needed} members it needs`
+}
+
+/**
+ * Any split downs the whole mesh, for users who prefer a full restart to any risk of two surviving sides. Pekko's and atomr's
+ * rules are the same here.
+ */
+function downEveryone(partition: Partition): Outcome {
+  return partition.unreachable.size === 0
+    ? stay('no member is unreachable')
+    : downAll('a member is unreachable')
+}
+
+function downEveryoneAtomr(sides: AtomrSides): Outcome {
+  return sides.unreachable.length === 0
+    ? stay('no member is unreachable')
+    : downAll('a member is unreachable')
+}
+
+/** No member is ever downed and both sides go on; an operator or another system handles splits. */
+function leaveAsItIs(): Outcome {
+  return stay('no strategy is set')
 }

@@ -3,10 +3,10 @@
  * gets this object and the parts it calls.
  */
 import type { RandomSource } from '../ports.ts'
-import type { Awareness } from './awareness.ts'
 import type { Broadcasts } from './broadcasts.ts'
 import type { SwimConfig } from './config.ts'
 import type { SwimCounters, SwimEvents } from './events.ts'
+import type { Awareness } from './lifeguard.ts'
 import type { Members } from './members.ts'
 import type { PackingMessenger } from './messages.ts'
 import type { Timers } from './timers.ts'

@@ -57,3 +57,22 @@ const LAG_DELTA_MAX = 2
 export function lagDelta(lagMs: number, pingTimeoutMs: number): number {
   return Math.min(LAG_DELTA_MAX, Math.floor(Math.max(0, lagMs) / (pingTimeoutMs / 2)))
 }
+
+/**
+ * The local health score of Lifeguard; 0 is healthy.
+ *
+ * Answered probes lower the score. Failed probes without a nack from the relays, refutations and event loop lag raise it.
+ * The score stretches the probe interval, so that an overloaded node suspects others more slowly.
+ */
+export class Awareness {
+  score = 0
+
+  /** Stays between 0 and `scoresMax - 1`. */
+  add(delta: number, scoresMax: number): void {
+    this.score = Math.max(0, Math.min(scoresMax - 1, this.score + delta))
+  }
+
+  scale(intervalMs: number): number {
+    return intervalMs * (this.score + 1)
+  }
+}

@@ -7,13 +7,13 @@
  * that it can refute at once (buddy system). Members not reachable by datagram are pinged by stream first.
  */
 import { isSameDc } from '../datacenter.ts'
+import type { MemberRecord } from '../member.ts'
 import type { Sender } from '../messages.ts'
 import type { SwimContext } from './context.ts'
 import { failedProbeDelta } from './lifeguard.ts'
 import type { Member } from './members.ts'
 import { PING, type Ping, RELAY, suspectOf } from './messages.ts'
 import { isGone } from './precedence.ts'
-import { Probe } from './probe.ts'
 import type { Rumours } from './rumours.ts'
 
 /** Heartbeats come once per probe interval; after this many intervals one counts as missing. */
@@ -191,4 +191,51 @@ export class Prober {
 
 function pingOf(probe: Probe): Ping {
   return [PING, probe.sequence, probe.target.id, probe.target.birth]
+}
+
+/**
+ * One probe in flight: its target, the relays asked, and the nacks received.
+ *
+ * An ack counts from the target itself or from a relay that was asked; a nack counts once per relay. The probe judges the
+ * life for which it began: its failure has no effect on a target that has refuted a rumour since.
+ */
+export class Probe {
+  readonly sequence: number
+  /** The record as known when the probe began. */
+  readonly target: MemberRecord
+  /** Datagrams do not reach the target: ping by stream first. */
+  readonly isStreamFirst: boolean
+  readonly deadlineMs: number
+  #relayIds: readonly string[] = []
+  readonly #nackIds: string[] = []
+
+  constructor(sequence: number, target: MemberRecord, isStreamFirst: boolean, deadlineMs: number) {
+    this.sequence = sequence
+    this.target = target
+    this.isStreamFirst = isStreamFirst
+    this.deadlineMs = deadlineMs
+  }
+
+  get relayCount(): number {
+    return this.#relayIds.length
+  }
+
+  get nacksReceived(): number {
+    return this.#nackIds.length
+  }
+
+  useRelays(ids: readonly string[]): void {
+    this.#relayIds = ids
+  }
+
+  acceptsAckFrom(id: string): boolean {
+    return id === this.target.id || this.#relayIds.includes(id)
+  }
+
+  /** False if this relay was not asked, or has sent its nack already. */
+  onNack(senderId: string): boolean {
+    if (!this.#relayIds.includes(senderId) || this.#nackIds.includes(senderId)) return false
+    this.#nackIds.push(senderId)
+    return true
+  }
 }

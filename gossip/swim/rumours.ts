@@ -4,16 +4,14 @@
  * Alive, suspect and dead messages come from gossip, push/pull and our own probes, and all pass here. If a message wins by
  * precedence it is broadcast, otherwise it is dropped, so that gossip ends. Messages about this node go to `LocalMember`.
  */
-import type { MemberRecord } from '../member.ts'
+import { compareLife, type MemberRecord } from '../member.ts'
 import { answer, type Message, type Sender, type Way } from '../messages.ts'
 import type { Address } from '../ports.ts'
 import type { SwimContext } from './context.ts'
-import { Departed } from './departed.ts'
 import type { LocalMember } from './local-member.ts'
 import type { Member } from './members.ts'
 import { aliveOf, DEAD, deadOf, suspectOf } from './messages.ts'
 import { isJump, supersedes } from './precedence.ts'
-import { hasSameDetails, recordOf } from './records.ts'
 import { Suspicions } from './suspicions.ts'
 
 export class Rumours {
@@ -280,4 +278,97 @@ export class Rumours {
 function withLife(record: MemberRecord, birth: number, incarnation: number): MemberRecord {
   if (birth === record.birth && incarnation === record.incarnation) return record
   return { ...record, birth, incarnation }
+}
+
+interface EvictedLife {
+  readonly birth: number
+  /** Infinity: this life can never come back. */
+  readonly incarnation: number
+  accusedMs: number
+}
+
+/**
+ * Lives that were evicted, remembered so that late gossip does not bring them back.
+ *
+ * A life evicted by the embedder is refused for good. A life evicted here after a long silence may come back with a higher
+ * incarnation, and this node tells it so. The number of entries is limited; the oldest is dropped.
+ */
+export class Departed {
+  readonly #departures = new Map<string, EvictedLife>()
+
+  get size(): number {
+    return this.#departures.size
+  }
+
+  /** False if the oldest entry had to be dropped. */
+  remember(record: MemberRecord, isForGood: boolean, countMax: number): boolean {
+    this.#departures.delete(record.id)
+    const isFull = this.#departures.size >= countMax
+    if (isFull)
+      for (const oldest of this.#departures.keys()) {
+        this.#departures.delete(oldest)
+        break
+      }
+    const incarnation = isForGood ? Number.POSITIVE_INFINITY : record.incarnation
+    this.#departures.set(record.id, { birth: record.birth, incarnation, accusedMs: Number.NEGATIVE_INFINITY })
+    return !isFull
+  }
+
+  forget(id: string): void {
+    this.#departures.delete(id)
+  }
+
+  refuses(id: string, birth: number, incarnation: number): boolean {
+    const departure = this.#departures.get(id)
+    return departure !== undefined && compareLife({ birth, incarnation }, departure) <= 0
+  }
+
+  /**
+   * The incarnation that this life must exceed to come back, at most once per `pauseMs`; undefined if it cannot come back
+   * or was told recently.
+   */
+  incarnationToRefute(id: string, birth: number, nowMs: number, pauseMs: number): number | undefined {
+    const departure = this.#departures.get(id)
+    if (departure === undefined || departure.birth !== birth) return undefined
+    if (!Number.isFinite(departure.incarnation) || nowMs - departure.accusedMs < pauseMs) return undefined
+    departure.accusedMs = nowMs
+    return departure.incarnation
+  }
+}
+
+// Makes compact records from messages, and compares them. Everything that outlives the message is copied. Equal parts are shared
+// with an existing record, so that thousands of members with the same roles and no meta data need little memory.
+
+const NO_BYTES = new Uint8Array(0)
+
+/** `like` is a record whose roles and meta data are shared if they are equal. */
+export function recordOf(
+  id: string,
+  birth: number,
+  incarnation: number,
+  address: string,
+  roles: readonly string[],
+  meta: Uint8Array,
+  like: MemberRecord,
+): MemberRecord {
+  return {
+    id,
+    birth,
+    incarnation,
+    address: address === like.address ? like.address : address,
+    roles: isSameList(roles, like.roles) ? like.roles : [...roles],
+    meta: meta.length === 0 ? NO_BYTES : isSameList(meta, like.meta) ? like.meta : Uint8Array.from(meta),
+  }
+}
+
+/** True if address, roles and meta data are equal: the parts that matter to the embedder. */
+export function hasSameDetails(a: MemberRecord, b: MemberRecord): boolean {
+  return a.address === b.address && isSameList(a.roles, b.roles) && isSameList(a.meta, b.meta)
+}
+
+function isSameList(a: ArrayLike<unknown>, b: ArrayLike<unknown>): boolean {
+  if (a === b) return true
+  if (a.length !== b.length) return false
+  for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return false
+  return true
 }

@@ -9,15 +9,13 @@ import type { MemberRecord } from '../member.ts'
 import { isAddress, isMeta, isRoles, type Message, type Sender } from '../messages.ts'
 import type { Address, RandomSource, Timing } from '../ports.ts'
 import { nextRoundMs } from '../rounds.ts'
-import { Awareness } from './awareness.ts'
 import { Broadcasts } from './broadcasts.ts'
 import { problemsOf, type SwimConfig } from './config.ts'
 import type { SwimContext } from './context.ts'
 import { SwimCounters, type SwimEvents } from './events.ts'
-import { Gossiper } from './gossiper.ts'
-import { lagDelta } from './lifeguard.ts'
+import { Awareness, lagDelta, nackAfterMs, transmitsMax } from './lifeguard.ts'
 import { LocalMember, type SelfUpdate } from './local-member.ts'
-import { Members, type MemberView } from './members.ts'
+import { type Member, Members, type MemberView } from './members.ts'
 import {
   ACK,
   ALIVE,
@@ -33,9 +31,9 @@ import {
   type SwimMessage,
   SYNC,
 } from './messages.ts'
+import { isGone } from './precedence.ts'
 import { Prober } from './prober.ts'
 import { PushPullExchange } from './push-pull.ts'
-import { Relays } from './relays.ts'
 import { Rumours } from './rumours.ts'
 import { Timers } from './timers.ts'
 import { UdpPaths } from './udp-paths.ts'
@@ -416,5 +414,161 @@ export class Swim {
     this.#rumours.suspicions.extendAll(lateMs)
     this.#localMember.refuteAfterPause()
     this.#pushPull.syncWithAny()
+  }
+}
+
+/** Interval between turns of a leaving node: its process ends after the last one. */
+const FAREWELL_INTERVAL_MS = 20
+
+/**
+ * Sends waiting broadcasts to a few random members per turn.
+ *
+ * Turns run only while there is something to send. Recently dead members get gossip too, so that a member declared dead by
+ * mistake can refute it. Members not reachable by datagram get it by stream. The gossiper also finds out when our own leave
+ * message was sent often enough.
+ */
+class Gossiper {
+  hasLeft = false
+  readonly #context: SwimContext
+  readonly #localMember: LocalMember
+  #isRunning = false
+  #isArmed = false
+  #turnMs = 0
+
+  constructor(context: SwimContext, localMember: LocalMember) {
+    this.#context = context
+    this.#localMember = localMember
+  }
+
+  start(): void {
+    this.#isRunning = true
+    this.onNews()
+  }
+
+  stop(): void {
+    this.#isRunning = false
+  }
+
+  /**
+   * The first turn comes at a random time within one interval, so that members do not send at the same moment; a leave
+   * message is sent at once.
+   */
+  onNews(): void {
+    if (!this.#isRunning || this.#isArmed || this.#context.broadcasts.size === 0) return
+    const { config, rng } = this.#context
+    this.#arm(this.#localMember.isLeaving ? 0 : rng.random() * config.gossipIntervalMs)
+  }
+
+  take(bytesLeft: number): readonly Message[] {
+    const { broadcasts, config, members } = this.#context
+    if (broadcasts.size === 0) return broadcasts.take(0, 0)
+    return broadcasts.take(bytesLeft, transmitsMax(config.retransmitMult, members.aliveCount))
+  }
+
+  #arm(delayMs: number): void {
+    this.#isArmed = true
+    this.#context.timers.after(delayMs, () => this.#onTurn())
+  }
+
+  #onTurn(): void {
+    const { config, members, broadcasts, timers } = this.#context
+    this.#isArmed = false
+    this.#turnMs = timers.nowMs()
+    const targets = members.pick(config.gossipFanOut, this.#isGossipTarget)
+    for (const target of targets) {
+      const messages = this.take(config.gossipBytes)
+      if (messages.length === 0) break
+      this.#deliver(target.record.address, target.record.id, messages)
+    }
+    if (this.#localMember.isLeaving) this.#onFarewellTurn(targets.length)
+    const isWaiting = broadcasts.size > 0 || (this.#localMember.isLeaving && !this.hasLeft)
+    if (!isWaiting || !this.#isRunning || this.#isArmed) return
+    this.#arm(this.#localMember.isLeaving ? FAREWELL_INTERVAL_MS : config.gossipIntervalMs)
+  }
+
+  #isGossipTarget = (member: Member): boolean => {
+    if (member.liveness === 'alive' || member.liveness === 'suspect') return true
+    return member.liveness === 'dead' && this.#turnMs - member.changedMs < this.#context.config.gossipToDeadMs
+  }
+
+  #deliver(address: string, id: string, messages: readonly Message[]): void {
+    const { messenger, udpPaths } = this.#context
+    if (!udpPaths.isBlocked(id)) messenger.sendPacked(address, messages)
+    else for (const message of messages) messenger.sendReliably(address, message)
+  }
+
+  #onFarewellTurn(hearers: number): void {
+    const { broadcasts, events } = this.#context
+    if (this.hasLeft || (hearers > 0 && broadcasts.has(this.#localMember.record.id))) return
+    this.hasLeft = true
+    events.onSelfLeft()
+  }
+}
+
+interface RelayedPing {
+  readonly originAddress: string
+  readonly originSequence: number
+  readonly targetId: string
+}
+
+/**
+ * Pings on behalf of other members: the relay's side of SWIM's indirect probe.
+ *
+ * A relay pings under its own sequence and forwards the ack under the requester's. If the target is silent, the relay sends
+ * a nack before the requester's deadline, so that the requester knows that its own network works; a later ack is still
+ * forwarded. Only known members are pinged, so a stranger cannot direct pings at other hosts.
+ */
+class Relays {
+  readonly #context: SwimContext
+  readonly #nextSequence: () => number
+  readonly #pings = new Map<number, RelayedPing>()
+
+  constructor(context: SwimContext, nextSequence: () => number) {
+    this.#context = context
+    this.#nextSequence = nextSequence
+  }
+
+  get inFlight(): number {
+    return this.#pings.size
+  }
+
+  onRelay(origin: Sender, originSequence: number, targetId: string): void {
+    const { members, messenger, config, counters, timers } = this.#context
+    const target = members.get(targetId)
+    if (target === undefined || target === members.self || isGone(target.liveness)) {
+      messenger.send(origin.address, [NACK, originSequence])
+      return
+    }
+    if (this.#pings.size >= config.relaysMax) {
+      counters.relaysRefused++
+      return
+    }
+    counters.relaysServed++
+    const sequence = this.#nextSequence()
+    const request: RelayedPing = { originAddress: origin.address, originSequence, targetId }
+    this.#pings.set(sequence, request)
+    messenger.send(target.record.address, [PING, sequence, targetId, target.record.birth])
+    timers.after(nackAfterMs(config.pingTimeoutMs), () => this.#onSilence(sequence))
+  }
+
+  /** False if no relayed ping has this sequence, or if the sender is not its target. */
+  onAck(sender: Sender, sequence: number): boolean {
+    const request = this.#pings.get(sequence)
+    if (request === undefined || request.targetId !== sender.id) return false
+    this.#pings.delete(sequence)
+    this.#context.messenger.send(request.originAddress, [ACK, request.originSequence])
+    return true
+  }
+
+  clear(): void {
+    this.#pings.clear()
+  }
+
+  #onSilence(sequence: number): void {
+    const request = this.#pings.get(sequence)
+    if (request === undefined) return
+    const { messenger, timers, config } = this.#context
+    messenger.send(request.originAddress, [NACK, request.originSequence])
+    timers.after(config.pingTimeoutMs, () => this.#pings.delete(sequence))
   }
 }

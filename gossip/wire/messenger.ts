@@ -10,6 +10,7 @@ import { Buffer } from 'node:buffer'
 import { isId, type Message, type Messenger } from '../messages.ts'
 import type { Address, GossipPorts } from '../ports.ts'
 import { type Codec, ENVELOPE_BYTES_MAX } from './codec.ts'
+import { Generations } from './generations.ts'
 import type { Keyring } from './keyring.ts'
 import {
   bodyAt,
@@ -29,7 +30,6 @@ import {
 import { RateLimit } from './rate-limit.ts'
 import { SEAL_BYTES, SEAL_FRONT_BYTES } from './sealed-packet.ts'
 import { Sealing } from './sealing.ts'
-import { StrangerCredit } from './stranger-credit.ts'
 import {
   DATAGRAM_BYTES_ACCEPTED_MAX,
   DATAGRAM_BYTES_MAX,
@@ -303,4 +303,42 @@ function bufferOver(bytes: Uint8Array): Buffer {
 /** Returns a plain array, whose `slice` copies, and not a Buffer, whose `slice` does not. */
 function plainOver(packet: Buffer): Uint8Array {
   return new Uint8Array(packet.buffer, packet.byteOffset, packet.length)
+}
+
+/** Longer than any reply takes. */
+const CREDIT_LIFE_MS = 10_000
+
+/**
+ * Limits the replies to an unknown address, without keys, to the bytes it has sent.
+ *
+ * A source address can be forged, so a node whose replies are longer than the requests could be used to flood others. The
+ * bytes received from an unknown address are its credit, and every reply reduces it, also a late one through a relay. An
+ * address dropped from this memory counts as one that never sent anything.
+ */
+export class StrangerCredit {
+  readonly #credits: Generations<{ leftBytes: number }>
+
+  constructor(strangersCountMax: number) {
+    this.#credits = new Generations(CREDIT_LIFE_MS, strangersCountMax)
+  }
+
+  get strangersCount(): number {
+    return this.#credits.count
+  }
+
+  onQuestion(from: Address, bytes: number, nowMs: number): void {
+    const credit = this.#credits.get(from, nowMs)
+    if (credit === undefined) this.#credits.set(from, { leftBytes: bytes }, nowMs)
+    else credit.leftBytes += bytes
+  }
+
+  /** Undefined if the address has not sent anything: a packet to it is no reply. */
+  leftFor(to: Address, nowMs: number): number | undefined {
+    return this.#credits.get(to, nowMs)?.leftBytes
+  }
+
+  spend(to: Address, bytes: number, nowMs: number): void {
+    const credit = this.#credits.get(to, nowMs)
+    if (credit !== undefined) credit.leftBytes -= bytes
+  }
 }

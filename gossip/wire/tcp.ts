@@ -5,17 +5,16 @@
  * frame never waits for another peer's frames, and the cost of an unknown peer is limited before its hello. With a keyring
  * each frame is a sealed packet, handled by the messenger.
  */
+
 import type { Buffer } from 'node:buffer'
 import net from 'node:net'
 import { monotonicMs } from '../clock.ts'
 import { isAddress } from '../messages.ts'
 import type { Address, Streams } from '../ports.ts'
-import { framed } from './frame-reader.ts'
-import { answerAddress, joinAddress } from './socket-address.ts'
-import { decodeHello, encodeHello } from './tcp-hello.ts'
-import { type InboundEvents, TcpInbound } from './tcp-inbound.ts'
+import { FrameReader, framed } from './frame-reader.ts'
+import { answerAddress, joinAddress, splitAddress } from './socket-address.ts'
+import { decodeHello, encodeHello, HELLO_BYTES_MAX } from './tcp-hello.ts'
 import { freshTcpCounters, TCP_LIMITS, type TcpCounters, type TcpLimits } from './tcp-limits.ts'
-import { type OutboundEvents, TcpOutbound } from './tcp-outbound.ts'
 
 /** How long `close` waits for pending writes. */
 const CLOSE_GRACE_MS = 500
@@ -217,5 +216,277 @@ export class TcpAdapter implements Streams {
     for (const [to, outbound] of this.#outbounds) {
       if (outbound.onSweep(nowMs)) this.#outbounds.delete(to)
     }
+  }
+}
+
+interface QueuedFrame {
+  readonly frame: Buffer
+  readonly sentMs: number
+}
+
+interface OutboundEvents {
+  /** The hello as a frame, for a new connection. */
+  hello(): Buffer
+  onFailed(to: Address): void
+}
+
+/**
+ * Sends frames to one peer: dials on demand, queues frames, and pauses after a failure.
+ *
+ * All frames that the kernel has not taken yet are in one bounded queue. If the connection is lost, the whole queue has
+ * failed, reported as one event. The next frame after the pause dials again; no frame is sent twice.
+ */
+class TcpOutbound {
+  readonly #to: Address
+  readonly #limits: TcpLimits
+  readonly #counters: TcpCounters
+  readonly #events: OutboundEvents
+  /** Frames sent but not yet taken by the kernel, oldest first. */
+  #queue: QueuedFrame[]
+  #queuedBytes: number
+  #socket: net.Socket | undefined
+  #isOpen: boolean
+  #dialledMs: number
+  #usedMs: number
+  #failureCount: number
+  #restUntilMs: number
+
+  constructor(to: Address, limits: TcpLimits, counters: TcpCounters, events: OutboundEvents) {
+    this.#to = to
+    this.#limits = limits
+    this.#counters = counters
+    this.#events = events
+    this.#queue = []
+    this.#queuedBytes = 0
+    this.#socket = undefined
+    this.#isOpen = false
+    this.#dialledMs = 0
+    this.#usedMs = 0
+    this.#failureCount = 0
+    this.#restUntilMs = Number.NEGATIVE_INFINITY
+  }
+
+  get isIdle(): boolean {
+    return this.#queue.length === 0
+  }
+
+  get usedMs(): number {
+    return this.#usedMs
+  }
+
+  /** False if the frame is refused at once. */
+  send(frame: Buffer, nowMs: number): boolean {
+    if (nowMs < this.#restUntilMs) return false
+    const { queueCountMax, queueBytesMax } = this.#limits
+    if (this.#queue.length >= queueCountMax || this.#queuedBytes + frame.length > queueBytesMax) return false
+    this.#usedMs = nowMs
+    this.#queue.push({ frame, sentMs: nowMs })
+    this.#queuedBytes += frame.length
+    if (this.#socket === undefined) this.#dial(nowMs)
+    else if (this.#isOpen) this.#write(this.#socket, frame)
+    return true
+  }
+
+  /** Checks the deadlines; true if this object can be dropped. */
+  onSweep(nowMs: number): boolean {
+    const oldest = this.#queue[0]
+    const isDialSlow =
+      this.#socket !== undefined && !this.#isOpen && nowMs - this.#dialledMs > this.#limits.dialMs
+    if (isDialSlow || (oldest !== undefined && nowMs - oldest.sentMs > this.#limits.deliveryMs)) {
+      this.#fail(nowMs)
+      return false
+    }
+    if (!this.isIdle || nowMs - this.#usedMs <= this.#limits.outboundIdleMs) return false
+    void this.end(this.#limits.dialMs)
+    return nowMs >= this.#restUntilMs
+  }
+
+  /** Closes the connection once everything is written; resolves when it is closed, after `graceMs` at the latest. */
+  end(graceMs: number): Promise<void> {
+    const socket = this.#detach()
+    if (socket === undefined) return Promise.resolve()
+    return new Promise((resolve) => {
+      const timer = setTimeout(() => socket.destroy(), graceMs)
+      socket.once('close', () => {
+        clearTimeout(timer)
+        resolve()
+      })
+      socket.destroySoon()
+    })
+  }
+
+  /** From now on events of this socket are ignored. */
+  #detach(): net.Socket | undefined {
+    const socket = this.#socket
+    this.#socket = undefined
+    this.#isOpen = false
+    return socket
+  }
+
+  #dial(nowMs: number): void {
+    this.#counters.dialled++
+    this.#dialledMs = nowMs
+    const { host, port } = splitAddress(this.#to)
+    const socket = net.connect({ host, port, noDelay: true })
+    this.#socket = socket
+    socket.on('connect', () => this.#onConnect(socket))
+    // The peer never sends data here; reading is needed to notice the end of the connection.
+    socket.resume()
+    socket.on('error', () => {
+      if (socket === this.#socket) this.#fail(monotonicMs())
+    })
+    socket.on('close', () => this.#onClose(socket))
+  }
+
+  #onConnect(socket: net.Socket): void {
+    if (socket !== this.#socket) return
+    this.#isOpen = true
+    socket.write(this.#events.hello())
+    for (const { frame } of this.#queue) this.#write(socket, frame)
+  }
+
+  #write(socket: net.Socket, frame: Buffer): void {
+    socket.write(frame, (error) => {
+      if (error || socket !== this.#socket) return
+      const taken = this.#queue.shift()
+      if (taken === undefined) return
+      this.#failureCount = 0
+      this.#queuedBytes -= taken.frame.length
+      this.#counters.framesSent++
+      this.#counters.bytesSent += taken.frame.length
+    })
+  }
+
+  #onClose(socket: net.Socket): void {
+    if (socket !== this.#socket) return
+    if (!this.isIdle) return this.#fail(monotonicMs())
+    this.#detach()
+  }
+
+  /** The connection and its queue are lost. Report this even if the queue is empty: the last frame may have been cut off. */
+  #fail(nowMs: number): void {
+    const { backOffMinMs, backOffMaxMs } = this.#limits
+    if (!this.#isOpen) this.#counters.dialsFailed++
+    this.#detach()?.destroy()
+    this.#counters.framesFailed += this.#queue.length
+    this.#queue = []
+    this.#queuedBytes = 0
+    this.#restUntilMs = nowMs + Math.min(backOffMaxMs, backOffMinMs * 2 ** this.#failureCount++)
+    this.#events.onFailed(this.#to)
+  }
+}
+
+interface InboundEvents {
+  /** The address on which the peer listens; undefined to reject the connection. */
+  greet(hello: Buffer, remoteHost: string): Address | undefined
+  onFrame(from: Address, frame: Buffer): void
+  /** The memory for the incomplete frame changed; false if all connections together hold too much. */
+  onHeld(moreBytes: number): boolean
+  onClosed(inbound: TcpInbound): void
+}
+
+type CloseReason = 'NoHello' | 'BadHello' | 'BadFrame' | 'SlowFrame' | 'HalfFrames' | 'Idle'
+
+/**
+ * One accepted connection: a hello, then frames, until one side closes it. Before the hello only the size of a hello is accepted,
+ * and no state outlives the connection.
+ */
+class TcpInbound {
+  readonly remoteHost: string
+  readonly #socket: net.Socket
+  readonly #limits: TcpLimits
+  readonly #counters: TcpCounters
+  readonly #events: InboundEvents
+  readonly #reader: FrameReader
+  readonly #openedMs: number
+  readonly #onFrame: (frame: Buffer) => boolean
+  #from: Address | undefined
+  #heardMs: number
+  /** When the incomplete frame began, if there is one. */
+  #halfSinceMs: number | undefined
+  #heldBytes: number
+
+  constructor(
+    socket: net.Socket,
+    limits: TcpLimits,
+    counters: TcpCounters,
+    events: InboundEvents,
+    nowMs: number,
+  ) {
+    this.remoteHost = socket.remoteAddress ?? ''
+    this.#socket = socket
+    this.#limits = limits
+    this.#counters = counters
+    this.#events = events
+    this.#reader = new FrameReader(HELLO_BYTES_MAX)
+    this.#openedMs = nowMs
+    this.#onFrame = (frame) => this.#take(frame)
+    this.#from = undefined
+    this.#heardMs = nowMs
+    this.#halfSinceMs = undefined
+    this.#heldBytes = 0
+    socket.on('data', (chunk: Buffer) => this.#onData(chunk))
+    // After an error comes 'close', which is handled.
+    socket.on('error', () => undefined)
+    socket.on('close', () => this.#onClose())
+  }
+
+  onSweep(nowMs: number): void {
+    const { helloMs, frameMs, inboundIdleMs } = this.#limits
+    if (this.#from === undefined) {
+      if (nowMs - this.#openedMs > helloMs) this.#close('NoHello')
+    } else if (this.#halfSinceMs !== undefined) {
+      if (nowMs - this.#halfSinceMs > frameMs) this.#close('SlowFrame')
+    } else if (nowMs - this.#heardMs > inboundIdleMs) {
+      this.#close('Idle')
+    }
+  }
+
+  destroy(): void {
+    this.#socket.destroy()
+  }
+
+  #onData(chunk: Buffer): void {
+    if (this.#socket.destroyed) return
+    this.#heardMs = monotonicMs()
+    this.#counters.bytesReceived += chunk.length
+    if (!this.#reader.onBytes(chunk, this.#onFrame))
+      return this.#close(this.#from === undefined ? 'BadHello' : 'BadFrame')
+    if (!this.#reader.hasHalfFrame) this.#halfSinceMs = undefined
+    else this.#halfSinceMs ??= this.#heardMs
+    const { heldBytes } = this.#reader
+    const moreBytes = heldBytes - this.#heldBytes
+    this.#heldBytes = heldBytes
+    if (moreBytes !== 0 && !this.#events.onHeld(moreBytes)) this.#close('HalfFrames')
+  }
+
+  #take(frame: Buffer): boolean {
+    this.#halfSinceMs = undefined
+    if (this.#from !== undefined) {
+      this.#counters.framesReceived++
+      this.#events.onFrame(this.#from, frame)
+      return !this.#socket.destroyed
+    }
+    this.#from = this.#events.greet(frame, this.remoteHost)
+    if (this.#from === undefined) return false
+    this.#reader.frameBytesMax = this.#limits.frameBytesMax
+    return true
+  }
+
+  #close(reason: CloseReason): void {
+    if (this.#socket.destroyed) return
+    this.#counters[`closed${reason}`]++
+    this.#release()
+    this.#socket.destroy()
+  }
+
+  #onClose(): void {
+    this.#release()
+    this.#events.onClosed(this)
+  }
+
+  #release(): void {
+    if (this.#heldBytes !== 0) this.#events.onHeld(-this.#heldBytes)
+    this.#heldBytes = 0
   }
 }

@@ -1,27 +1,34 @@
 /**
- * Compatibility [Rule]: short constructors for the many rows that are accepted without effect.
- * Each row takes one line, and a group of rows shares one explanation.
+ * Compatibility [Table]: the Redis directives that are accepted without effect. Each row takes one line, and a group of rows
+ * shares one explanation.
  */
-import type { Directive, DirectiveType } from './directive.ts'
+import {
+  type Directive,
+  type DirectiveType,
+  INT_MAX,
+  INT64_MAX,
+  UINT32_MAX,
+  UINT64_MAX,
+} from './directive.ts'
 
 type More = Partial<Directive>
 
 /** Rows that are accepted with the same notice. */
-export function withoutEffect(notice: string, rows: readonly Directive[]): Directive[] {
+function withoutEffect(notice: string, rows: readonly Directive[]): Directive[] {
   return rows.map((row) => ({ ...row, notice }))
 }
 
 /** A setting of a missing feature: any value but the default is refused. */
-export function refused(refusal: string, row: Directive): Directive {
+function refused(refusal: string, row: Directive): Directive {
   return { ...row, refusal }
 }
 
-export function atStart(row: Directive): Directive {
+function atStart(row: Directive): Directive {
   return { ...row, isMutable: false }
 }
 
 /** `alias` is the name from before Redis replaced `slave` and `ziplist`. */
-export function formerly(alias: string, row: Directive): Directive {
+function formerly(alias: string, row: Directive): Directive {
   return { ...row, aliases: [alias] }
 }
 
@@ -29,39 +36,266 @@ function row(name: string, type: DirectiveType, value: string, doc: string, more
   return { name, type, default: value, isMutable: true, doc, ...more }
 }
 
-export function bool(name: string, value: 'yes' | 'no', doc: string): Directive {
+function bool(name: string, value: 'yes' | 'no', doc: string): Directive {
   return row(name, 'bool', value, doc)
 }
 
-export function int(name: string, value: number, range: [number, number | bigint], doc: string): Directive {
+function int(name: string, value: number, range: [number, number | bigint], doc: string): Directive {
   return row(name, 'int', String(value), doc, { min: range[0], max: range[1] })
 }
 
-export function bytes(name: string, value: number, range: [number, number | bigint], doc: string): Directive {
+function bytes(name: string, value: number, range: [number, number | bigint], doc: string): Directive {
   return row(name, 'bytes', String(value), doc, { min: range[0], max: range[1] })
 }
 
 /** One of several words. The default is the first unless `value` is given. */
-export function choice(name: string, values: readonly string[], doc: string, value = values[0]!): Directive {
+function choice(name: string, values: readonly string[], doc: string, value = values[0]!): Directive {
   return row(name, 'enum', value, doc, { values })
 }
 
-export function choices(name: string, values: readonly string[], doc: string): Directive {
+function choices(name: string, values: readonly string[], doc: string): Directive {
   return row(name, 'enum-set', values[0]!, doc, { values })
 }
 
-export function text(name: string, value: string, doc: string, more: More = {}): Directive {
+function text(name: string, value: string, doc: string, more: More = {}): Directive {
   return row(name, 'text', value, doc, more)
 }
 
-export function secret(name: string, doc: string): Directive {
+function secret(name: string, doc: string): Directive {
   return row(name, 'text', '', doc, { isSecret: true })
 }
 
-export function words(name: string, value: string, wordsMax: number, doc: string): Directive {
+function words(name: string, value: string, wordsMax: number, doc: string): Directive {
   return row(name, 'list', value, doc, { wordsMax })
 }
 
-export function savePoints(name: string, doc: string): Directive {
+function savePoints(name: string, doc: string): Directive {
   return row(name, 'save-points', '', doc)
 }
+
+const NO_DISK = 'nothing is written to disk: other nodes keep copies'
+const NO_PROCESS = 'the process is managed by what starts it: systemd, a container, a shell'
+const NO_LOG_FILE = 'logs go to standard output; redirect it'
+const NO_ALLOCATOR =
+  'one thread and an own arena serve the data: there are no jemalloc and no I/O threads to configure'
+
+/**
+ * Redis directives about disk, process, log files and allocator. They are accepted so that an existing redis.conf works and
+ * CONFIG GET returns them. They have no effect; each group says why.
+ */
+export const singleProcessRows: readonly Directive[] = [
+  ...withoutEffect(NO_DISK, [
+    savePoints('save', 'Snapshot points, as pairs of seconds and changes.'),
+    bool('appendonly', 'no', 'Keep an append-only file.'),
+    atStart(text('appendfilename', 'appendonly.aof', 'Name of the append-only file.')),
+    atStart(text('appenddirname', 'appendonlydir', 'Directory of the append-only files.')),
+    choice('appendfsync', ['everysec', 'always', 'no'], 'When the append-only file is flushed.'),
+    bool('no-appendfsync-on-rewrite', 'no', 'Flushing during a rewrite.'),
+    int('auto-aof-rewrite-percentage', 100, [0, INT_MAX], 'Growth that starts a rewrite.'),
+    bytes('auto-aof-rewrite-min-size', 67108864, [0, INT64_MAX], 'Size below which nothing is rewritten.'),
+    bool('aof-load-truncated', 'yes', 'Accept an append-only file with a torn end.'),
+    bool('aof-use-rdb-preamble', 'yes', 'Start the append-only file with a snapshot.'),
+    bool('aof-timestamp-enabled', 'no', 'Timestamps in the append-only file.'),
+    bool('aof-rewrite-incremental-fsync', 'yes', 'Flush a rewrite piece by piece.'),
+    bool('aof-disable-auto-gc', 'no', 'Keep old append-only files.'),
+    bool('stop-writes-on-bgsave-error', 'yes', 'Refuse writes when a snapshot failed.'),
+    bool('rdbcompression', 'yes', 'Compress snapshots.'),
+    atStart(bool('rdbchecksum', 'yes', 'Checksum snapshots.')),
+    bool('rdb-del-sync-files', 'no', 'Remove snapshots used for replication.'),
+    bool('rdb-save-incremental-fsync', 'yes', 'Flush a snapshot piece by piece.'),
+    choice(
+      'sanitize-dump-payload',
+      ['no', 'yes', 'clients'],
+      'How deeply restored payloads are checked. Here they always are.',
+    ),
+    text('dbfilename', 'dump.rdb', 'Name of the snapshot.', { isProtected: true }),
+    text('dir', '.', 'Directory of the files Redis writes.', { isProtected: true }),
+  ]),
+  ...withoutEffect(NO_PROCESS, [
+    atStart(bool('daemonize', 'no', 'Run in the background.')),
+    atStart(choice('supervised', ['upstart', 'systemd', 'auto', 'no'], 'Which supervisor to notify.', 'no')),
+    atStart(text('pidfile', '', 'File with the process id.')),
+    atStart(bool('set-proc-title', 'yes', 'Change the title of the process.')),
+    text('proc-title-template', '{title} {listen-addr} {server-mode}', 'The title of the process.'),
+    atStart(bool('always-show-logo', 'no', 'Print a logo at start.')),
+    bool('crash-log-enabled', 'yes', 'Log crashes.'),
+    bool('crash-memcheck-enabled', 'yes', 'Check memory after a crash.'),
+    atStart(bool('disable-thp', 'yes', 'Turn off huge pages.')),
+    choice('oom-score-adj', ['no', 'yes', 'relative', 'absolute'], 'Adjust the OOM score of the process.'),
+    words('oom-score-adj-values', '0 200 800', 3, 'The values of that adjustment.'),
+    text('ignore-warnings', '', 'Start warnings to ignore.'),
+    atStart(text('server_cpulist', '', 'CPUs of the server.')),
+    atStart(text('bio_cpulist', '', 'CPUs of background threads.')),
+    atStart(text('aof_rewrite_cpulist', '', 'CPUs of the rewriting process.')),
+    atStart(text('bgsave_cpulist', '', 'CPUs of the saving process.')),
+    choices(
+      'shutdown-on-sigterm',
+      ['default', 'save', 'nosave', 'now', 'force'],
+      'What SIGTERM does. Here it always drains.',
+    ),
+    choices(
+      'shutdown-on-sigint',
+      ['default', 'save', 'nosave', 'now', 'force'],
+      'What SIGINT does. Here it always drains.',
+    ),
+  ]),
+  ...withoutEffect(NO_LOG_FILE, [
+    atStart(text('logfile', '', 'File to log to.')),
+    atStart(bool('syslog-enabled', 'no', 'Log to syslog.')),
+    atStart(text('syslog-ident', 'redis', 'Name used with syslog.')),
+    atStart(
+      choice(
+        'syslog-facility',
+        ['user', 'local0', 'local1', 'local2', 'local3', 'local4', 'local5', 'local6', 'local7'],
+        'Facility used with syslog.',
+        'local0',
+      ),
+    ),
+  ]),
+  ...withoutEffect(NO_ALLOCATOR, [
+    atStart(int('io-threads', 1, [1, 128], 'Threads for reading and writing.')),
+    atStart(bool('io-threads-do-reads', 'no', 'Threads for reading.')),
+    bool('jemalloc-bg-thread', 'yes', 'Background thread of the allocator.'),
+  ]),
+  ...withoutEffect('defragmentation walks pages of memory, not the fields of collections', [
+    int('active-defrag-max-scan-fields', 1000, [1, INT64_MAX], 'Fields looked at in one go.'),
+  ]),
+]
+
+const NO_REPLICAOF = 'primaries and replicas are not configured: nodes find each other by `seeds`'
+const NO_CLUSTER_FILE = "the mesh is always on and needs none of Redis Cluster's settings"
+const NO_NETWORK = 'source addresses and socket marks are not supported'
+const NO_TLS = 'TLS is not supported, and no setting of it is read'
+
+/**
+ * Redis directives about replicas, Redis Cluster, sockets and TLS. They are accepted so that an existing redis.conf works.
+ * Directives that would be dangerous to ignore are refused, with a hint.
+ */
+export const manyProcessRows: readonly Directive[] = [
+  ...withoutEffect(NO_REPLICAOF, [
+    secret('masterauth', 'Password of the primary.'),
+    text('masteruser', '', 'User at the primary.'),
+    formerly(
+      'slave-serve-stale-data',
+      bool('replica-serve-stale-data', 'yes', 'Answer reads without a link to the primary.'),
+    ),
+    formerly('slave-read-only', bool('replica-read-only', 'yes', 'Refuse writes on a replica.')),
+    formerly(
+      'slave-lazy-flush',
+      bool('replica-lazy-flush', 'no', 'Free in the background before a full copy.'),
+    ),
+    formerly(
+      'slave-ignore-maxmemory',
+      bool('replica-ignore-maxmemory', 'yes', 'Leave eviction to the primary.'),
+    ),
+    bool('replica-ignore-disk-write-errors', 'no', 'Go on when the disk is full.'),
+    formerly('slave-announce-ip', text('replica-announce-ip', '', 'Address announced to the primary.')),
+    formerly(
+      'slave-announce-port',
+      int('replica-announce-port', 0, [0, 65535], 'Port announced to the primary.'),
+    ),
+    bool('replica-announced', 'yes', 'Announce the replica to sentinels.'),
+    bool('repl-diskless-sync', 'yes', 'Send full copies without a file.'),
+    int('repl-diskless-sync-delay', 5, [0, INT_MAX], 'Wait for more replicas.'),
+    int('repl-diskless-sync-max-replicas', 0, [0, INT_MAX], 'Replicas to wait for.'),
+    choice('repl-diskless-load', ['disabled', 'on-empty-db', 'swapdb'], 'Load full copies without a file.'),
+    formerly(
+      'repl-ping-slave-period',
+      int('repl-ping-replica-period', 10, [1, INT_MAX], 'Seconds between pings.'),
+    ),
+    int('repl-timeout', 60, [1, INT_MAX], 'Seconds until a silent link is closed.'),
+    bool('repl-disable-tcp-nodelay', 'no', 'Fewer, later packets.'),
+    bytes('repl-backlog-size', 1048576, [1, INT64_MAX], 'Size of the backlog for replicas that reconnect.'),
+    int('repl-backlog-ttl', 3600, [0, INT64_MAX], 'Seconds the backlog is kept.'),
+    formerly(
+      'min-slaves-to-write',
+      int('min-replicas-to-write', 0, [0, INT_MAX], 'Replicas a write needs. Here: write-consistency.'),
+    ),
+    formerly(
+      'min-slaves-max-lag',
+      int('min-replicas-max-lag', 10, [0, INT_MAX], 'How far behind these replicas may be, in seconds.'),
+    ),
+    choice(
+      'propagation-error-behavior',
+      ['ignore', 'panic', 'panic-on-replicas'],
+      'What happens when a replicated command fails.',
+    ),
+  ]),
+  ...withoutEffect(NO_CLUSTER_FILE, [
+    atStart(bool('cluster-enabled', 'no', 'Run as a node of Redis Cluster.')),
+    atStart(text('cluster-config-file', 'nodes.conf', 'File of Redis Cluster.')),
+    int('cluster-node-timeout', 15000, [0, INT64_MAX], 'Milliseconds until a node is failing.'),
+    atStart(int('cluster-port', 0, [0, 65535], 'The bus port. Here: bus-port.')),
+    int('cluster-announce-tls-port', 0, [0, 65535], 'TLS port announced to other nodes.'),
+    choice(
+      'cluster-preferred-endpoint-type',
+      ['ip', 'hostname', 'unknown-endpoint'],
+      'The kind of address that clients get.',
+    ),
+    bool('cluster-require-full-coverage', 'yes', 'Refuse all when a slot has no owner.'),
+    bool('cluster-allow-reads-when-down', 'no', 'Answer reads without a majority.'),
+    bool('cluster-allow-pubsubshard-when-down', 'yes', 'Publish without a majority.'),
+    bool('cluster-allow-replica-migration', 'yes', 'Move replicas to primaries without any.'),
+    int('cluster-migration-barrier', 1, [0, INT_MAX], 'Replicas that stay with their primary.'),
+    formerly(
+      'cluster-slave-validity-factor',
+      int(
+        'cluster-replica-validity-factor',
+        10,
+        [0, INT_MAX],
+        'How outdated a replica may be to become primary.',
+      ),
+    ),
+    formerly('cluster-slave-no-failover', bool('cluster-replica-no-failover', 'no', 'Never fail over.')),
+    bytes('cluster-link-sendbuf-limit', 0, [0, UINT64_MAX], 'Unsent bytes of a link.'),
+  ]),
+  ...withoutEffect(NO_NETWORK, [
+    text('bind-source-addr', '', 'Source address of outgoing connections.'),
+    atStart(int('socket-mark-id', 0, [0, UINT32_MAX], 'Mark on every socket.')),
+    atStart(int('unixsocketperm', 0, [0, 777], 'Permissions of the local socket.')),
+    choice(
+      'acl-pubsub-default',
+      ['allchannels', 'resetchannels'],
+      'Channels of a new user.',
+      'resetchannels',
+    ),
+    atStart(choice('enable-module-command', ['no', 'yes', 'local'], 'Which clients may load modules.')),
+  ]),
+  ...withoutEffect(NO_TLS, [
+    text('tls-cert-file', '', 'A file or list for TLS.'),
+    text('tls-key-file', '', 'A file or list for TLS.'),
+    text('tls-client-cert-file', '', 'A file or list for TLS.'),
+    text('tls-client-key-file', '', 'A file or list for TLS.'),
+    text('tls-dh-params-file', '', 'A file or list for TLS.'),
+    text('tls-ca-cert-file', '', 'A file or list for TLS.'),
+    text('tls-ca-cert-dir', '', 'A file or list for TLS.'),
+    text('tls-protocols', '', 'A file or list for TLS.'),
+    text('tls-ciphers', '', 'A file or list for TLS.'),
+    text('tls-ciphersuites', '', 'A file or list for TLS.'),
+    secret('tls-key-file-pass', 'The pass phrase of a key.'),
+    secret('tls-client-key-file-pass', 'The pass phrase of a key.'),
+    choice('tls-auth-clients', ['no', 'yes', 'optional'], 'Ask clients for a certificate.', 'yes'),
+    bool('tls-prefer-server-ciphers', 'no', 'Prefer the ciphers of the server.'),
+    bool('tls-session-caching', 'yes', 'Resume sessions.'),
+    int('tls-session-cache-size', 20480, [0, INT_MAX], 'Sessions to remember.'),
+    int('tls-session-cache-timeout', 300, [0, INT_MAX], 'Seconds to remember them.'),
+  ]),
+  refused(
+    'TLS is not supported: put a TLS terminator in front',
+    int('tls-port', 0, [0, 65535], 'The port for TLS.'),
+  ),
+  refused('TLS is not supported', bool('tls-cluster', 'no', 'TLS between nodes.')),
+  refused('TLS is not supported', bool('tls-replication', 'no', 'TLS to replicas.')),
+  refused(
+    'local sockets are not supported: use port',
+    atStart(text('unixsocket', '', 'A local socket to listen on.')),
+  ),
+  refused(
+    'users from a file are not supported: use requirepass',
+    atStart(text('aclfile', '', 'File with users.')),
+  ),
+  refused(
+    'there is no primary to copy: join a mesh with seeds',
+    formerly('slaveof', atStart(text('replicaof', '', 'The primary to copy.'))),
+  ),
+]

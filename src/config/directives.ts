@@ -2,15 +2,15 @@
  * Directives [Table]: all rows in one list, and lookups by name. A name, an older name and a spelling lead to the same row.
  * The names of numbers, booleans, texts and lists have separate types, so that a misspelt or misused name does not compile.
  */
+
+import { manyProcessRows, singleProcessRows } from './compatibility.ts'
 import type { Directive } from './directive.ts'
 import { httpRows } from './http-rows.ts'
-import { manyProcessRows } from './many-process-rows.ts'
 import { membershipRows } from './membership-rows.ts'
 import { memoryRows } from './memory-rows.ts'
 import { meshRows } from './mesh-rows.ts'
 import { repairRows } from './repair-rows.ts'
 import { serverRows } from './server-rows.ts'
-import { singleProcessRows } from './single-process-rows.ts'
 
 export type Row = (
   | typeof serverRows

@@ -3,14 +3,12 @@
  * environment, the environment over the file, the file over the defaults. All errors are
  * collected, so that one start shows them all. The caller reads the sources from the system.
  */
-import type { Assignment, Reading } from './assignment.ts'
+import { type Assignment, emptyReading, type Reading, takesWords } from './assignment.ts'
 import { Config, type Source } from './config.ts'
 import { containerNotice, maxmemoryWithin } from './container-memory.ts'
 import type { Directive } from './directive.ts'
-import { findDirective } from './directives.ts'
-import { CONFIG_VARIABLE, type Environment, readEnvironment } from './read-environment.ts'
+import { findDirective, findSpelling, suggestion } from './directives.ts'
 import { type ReadFile, readConfigFile } from './read-file.ts'
-import { type Action, readFlags } from './read-flags.ts'
 import { relationProblems } from './relations.ts'
 
 export interface Sources {
@@ -110,4 +108,126 @@ function withoutEffect(config: Config, places: ReadonlyMap<Directive, string>): 
     notices.push(`${place}: ${row.name} is accepted but has no effect: ${row.notice}`)
   }
   return notices
+}
+
+type Action = 'start' | 'help' | 'version'
+
+interface Flags extends Reading {
+  action: Action
+  configFile: string
+  /** Flags of the calling command itself, such as `nodes` of `hypercache mesh`. */
+  readonly own: Map<string, string>
+}
+
+/**
+ * Converts arguments such as `file.conf --maxmemory 1gb --seeds=a:1,b:2 --dynamic-hz` to assignments. Every directive is a flag;
+ * a yes/no flag needs no value. A first word without dashes is the configuration file, as for redis-server. Errors never quote a
+ * stray word: it may be part of a password. Each flag in `ownNames` takes one value, which is returned unchanged.
+ */
+function readFlags(argv: readonly string[], ownNames: readonly string[] = []): Flags {
+  const flags: Flags = { ...emptyReading(), action: 'start', configFile: '', own: new Map() }
+  const seen = new Set<Directive | string>()
+  let at = 0
+  if (argv[0] !== undefined && !argv[0].startsWith('-')) {
+    flags.configFile = argv[0]
+    seen.add('config')
+    at = 1
+  }
+  while (at < argv.length) {
+    const word = argv[at++]!
+    if (word === '--help' || word === '-h') flags.action = 'help'
+    else if (word === '--version' || word === '-v') flags.action = 'version'
+    else if (!word.startsWith('--')) flags.errors.push(`argument ${at}: not a flag (flags begin with --)`)
+    else at = readFlag(flags, seen, ownNames, argv, at, word)
+  }
+  return flags
+}
+
+/** Reads the values of one flag. Returns the position of the next word. */
+function readFlag(
+  flags: Flags,
+  seen: Set<Directive | string>,
+  ownNames: readonly string[],
+  argv: readonly string[],
+  start: number,
+  word: string,
+): number {
+  const equals = word.indexOf('=')
+  const name = word.slice(2, equals === -1 ? undefined : equals).toLowerCase()
+  const place = `--${name.slice(0, 64)}`
+  const row = findSpelling(name)
+  const isOwn = name === 'config' || ownNames.includes(name)
+  const values = equals === -1 ? followingValues(argv, start, row) : [word.slice(equals + 1)]
+  const next = equals === -1 ? start + values.length : start
+  if (row === undefined && !isOwn) {
+    flags.errors.push(`${place}: unknown flag${suggestion(name)}`)
+    return next
+  }
+  const key = row ?? name
+  if (seen.has(key)) {
+    flags.errors.push(`${place}: given twice`)
+    return next
+  }
+  seen.add(key)
+  if (values.length === 0 && row?.type === 'bool') values.push('yes')
+  if (values.length === 0) flags.errors.push(`${place}: needs a value`)
+  else if (name === 'config') flags.configFile = values[0]!
+  else if (isOwn) flags.own.set(name, values[0]!)
+  else flags.assignments.push({ row: row!, text: toLatin1(values.join(' ')), place })
+  return next
+}
+
+function followingValues(argv: readonly string[], start: number, row: Directive | undefined): string[] {
+  const valuesMax = row !== undefined && takesWords(row) ? argv.length : 1
+  const values: string[] = []
+  while (values.length < valuesMax && start + values.length < argv.length) {
+    const word = argv[start + values.length]!
+    if (word.startsWith('--')) break
+    values.push(word)
+  }
+  return values
+}
+
+export const ENVIRONMENT_PREFIX = 'HYPERCACHE_'
+/** Names the configuration file; the flag `--config` wins. */
+const CONFIG_VARIABLE = `${ENVIRONMENT_PREFIX}CONFIG`
+
+type Environment = Readonly<Record<string, string | undefined>>
+
+/**
+ * Converts HYPERCACHE_MAXMEMORY=1gb to an assignment of maxmemory. Other programs set variables with this prefix too, such as
+ * Kubernetes for a service named hypercache. So an unknown name is only a notice, and an empty variable is ignored.
+ */
+function readEnvironment(environment: Environment): Reading {
+  const reading = emptyReading()
+  const seen = new Map<Directive, Assignment>()
+  for (const variable of Object.keys(environment).sort()) {
+    const text = environment[variable]
+    if (!variable.startsWith(ENVIRONMENT_PREFIX) || variable === CONFIG_VARIABLE) continue
+    if (text === undefined || text === '') continue
+    const name = variable.slice(ENVIRONMENT_PREFIX.length).toLowerCase().replaceAll('_', '-')
+    const row = findSpelling(name)
+    if (row === undefined) {
+      reading.notices.push(`${variable}: ignored, there is no directive '${name}'${suggestion(name)}`)
+      continue
+    }
+    if (row.type === 'int' && /^(tcp|udp):\/\//.test(text)) {
+      reading.notices.push(`${variable}: ignored, this is the address of a Kubernetes service`)
+      continue
+    }
+    const before = seen.get(row)
+    if (before !== undefined) {
+      reading.errors.push(`${variable}: ${row.name}: already set by ${before.place}`)
+      continue
+    }
+    const assignment = { row, text: toLatin1(text), place: variable }
+    seen.set(row, assignment)
+    reading.assignments.push(assignment)
+  }
+  return reading
+}
+
+/** Values are bytes, one character each, but Node returns decoded UTF-8. */
+function toLatin1(text: string): string {
+  return Buffer.from(text, 'utf8').toString('latin1')
 }

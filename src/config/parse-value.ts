@@ -2,11 +2,9 @@
  * Parse value [Rule]: converts the text of a directive to its value, or returns the error that
  * Redis gives. Errors never quote the text: it may be a password in the wrong place.
  */
-import { parseConsistencyPolicy } from './consistency-policy.ts'
-import { type Directive, INT64_MAX, TEXT_LENGTH_MAX } from './directive.ts'
+import { type Directive, INT_MAX, INT64_MAX, TEXT_LENGTH_MAX } from './directive.ts'
 import { formatKeyspaceEvents, parseKeyspaceEvents } from './keyspace-events.ts'
 import { parseMemory } from './memory-units.ts'
-import { parseOutputLimits } from './output-limits.ts'
 import { accepted, type Parsed, refusal, type Value } from './value.ts'
 
 const INT64_MIN = -(2n ** 63n)
@@ -153,4 +151,112 @@ function parseSavePoints(text: string): Parsed {
   if (!isPaired || !hasPeriod) return refusal('Invalid save parameters')
   const canonical = words.map((word) => String(Number(word)))
   return accepted(canonical.join(' '), 0, canonical)
+}
+
+type PolicyLevel = 'one' | 'quorum' | 'all'
+
+export interface PolicyRule {
+  readonly pattern: string
+  /** Undefined: the configured level of the node. */
+  readonly read: PolicyLevel | undefined
+  readonly write: PolicyLevel | undefined
+}
+
+const RULES_MAX = 64
+const LEVELS: readonly string[] = ['one', 'quorum', 'all']
+const SHAPE = 'each rule must be a pattern with READ one|quorum|all, WRITE one|quorum|all or both'
+
+/**
+ * Parses `pattern READ level WRITE level, pattern ...`: keys with consistency levels other than the configured ones. The first
+ * matching pattern counts, so the order is part of the value.
+ */
+function parseConsistencyPolicy(text: string): Parsed {
+  const parts = text.split(',').map((part) => part.trim())
+  if (parts.length === 1 && parts[0] === '') return accepted('', 0)
+  if (parts.length > RULES_MAX) return refusal(`there may be at most ${RULES_MAX} rules`)
+  const rules: string[] = []
+  for (const part of parts) {
+    const rule = canonicalRule(part.split(/ +/))
+    if (rule === undefined) return refusal(SHAPE)
+    rules.push(rule)
+  }
+  return accepted(rules.join(', '), 0, rules)
+}
+
+function canonicalRule([pattern, ...words]: string[]): string | undefined {
+  const levels = new Map<string, string>()
+  if (pattern === undefined || pattern === '' || words.length === 0 || words.length % 2 !== 0)
+    return undefined
+  for (let i = 0; i < words.length; i += 2) {
+    const access = words[i]!.toUpperCase()
+    const level = words[i + 1]!.toLowerCase()
+    if ((access !== 'READ' && access !== 'WRITE') || levels.has(access) || !LEVELS.includes(level))
+      return undefined
+    levels.set(access, level)
+  }
+  const named = ['READ', 'WRITE'].filter((access) => levels.has(access))
+  return [pattern, ...named.map((access) => `${access} ${levels.get(access)}`)].join(' ')
+}
+
+/** The rules, from the words of the directive. */
+export function policyRules(words: readonly string[]): PolicyRule[] {
+  return words.map((rule) => {
+    const [pattern, ...parts] = rule.split(' ')
+    const levelOf = (access: string): PolicyLevel | undefined => {
+      const at = parts.indexOf(access)
+      return at === -1 ? undefined : (parts[at + 1] as PolicyLevel)
+    }
+    return { pattern: pattern!, read: levelOf('READ'), write: levelOf('WRITE') }
+  })
+}
+
+export interface OutputLimit {
+  /** 0 = no limit. */
+  readonly hardBytes: number
+  readonly softBytes: number
+  readonly softSeconds: number
+}
+
+export type ClientClass = 'normal' | 'replica' | 'pubsub'
+
+const CLASSES: readonly string[] = ['normal', 'slave', 'pubsub']
+const WORDS_PER_CLASS = 4
+
+/**
+ * Parses `class hard soft seconds ...`: how much unread output each class of client may have. Classes that are not named keep
+ * their limits, so a new value is applied on top of the current one.
+ */
+function parseOutputLimits(text: string, current: Value | undefined): Parsed {
+  const limits = CLASSES.map((name, index) => {
+    const at = index * WORDS_PER_CLASS
+    return current === undefined ? [name, '0', '0', '0'] : current.words.slice(at, at + WORDS_PER_CLASS)
+  })
+  const words = text === '' ? [] : text.split(' ')
+  if (words.length % WORDS_PER_CLASS !== 0) {
+    return refusal('Wrong number of arguments in buffer limit configuration.')
+  }
+  for (let at = 0; at < words.length; at += WORDS_PER_CLASS) {
+    const name = words[at]!.toLowerCase()
+    const index = CLASSES.indexOf(name === 'replica' ? 'slave' : name)
+    if (index === -1) return refusal('Invalid client class specified in buffer limit configuration.')
+    const hard = parseMemory(words[at + 1]!)
+    const soft = parseMemory(words[at + 2]!)
+    const seconds = /^\d{0,10}$/.test(words[at + 3]!) ? Number(words[at + 3]) : INT_MAX + 1
+    if (hard === undefined || soft === undefined || seconds > INT_MAX) {
+      return refusal('Error in hard, soft or soft_seconds setting in buffer limit configuration.')
+    }
+    limits[index] = [CLASSES[index]!, String(hard), String(soft), String(seconds)]
+  }
+  const canonical = limits.flat()
+  return accepted(canonical.join(' '), 0, canonical)
+}
+
+/** The limit of one class, from the words of the directive. */
+export function outputLimit(words: readonly string[], clientClass: ClientClass): OutputLimit {
+  const at = words.indexOf(clientClass === 'replica' ? 'slave' : clientClass)
+  return {
+    hardBytes: Number(words[at + 1]),
+    softBytes: Number(words[at + 2]),
+    softSeconds: Number(words[at + 3]),
+  }
 }

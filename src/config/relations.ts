@@ -19,19 +19,28 @@ interface Relation {
 
 const RELATIONS: readonly Relation[] = [
   {
-    ...{ longer: 'dead-timeout', shorter: 'suspect-timeout', unit: 'ms' },
+    longer: 'dead-timeout',
+    shorter: 'suspect-timeout',
+    unit: 'ms',
     why: 'a suspected node needs time to refute the suspicion',
   },
   {
-    ...{ longer: 'evict-timeout', shorter: 'dead-timeout', by: SAME_VIEW_MS, unit: 'ms' },
+    longer: 'evict-timeout',
+    shorter: 'dead-timeout',
+    by: SAME_VIEW_MS,
+    unit: 'ms',
     why: 'both sides of a split must have the same view of the nodes before they decide',
   },
   {
-    ...{ longer: 'tombstones-min-age', shorter: 'hints-max-age', unit: 's' },
+    longer: 'tombstones-min-age',
+    shorter: 'hints-max-age',
+    unit: 's',
     why: 'a hint that outlives the tombstone of a key would bring the key back',
   },
   {
-    ...{ longer: 'tombstones-min-age', shorter: 'repair-interval', unit: 's' },
+    longer: 'tombstones-min-age',
+    shorter: 'repair-interval',
+    unit: 's',
     why: 'owners must compare their keys before tombstones are purged',
   },
 ]

@@ -5,7 +5,7 @@
  */
 import type { Directive } from './directive.ts'
 import { findSpelling } from './directives.ts'
-import { ENVIRONMENT_PREFIX } from './read-environment.ts'
+import { ENVIRONMENT_PREFIX } from './load.ts'
 
 const HIDDEN = '(hidden)'
 

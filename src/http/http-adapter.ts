@@ -15,8 +15,7 @@ import { HttpRouter } from './http-router.ts'
 import { HttpConnection, type HttpConnectionContext } from './protocol/http-connection.ts'
 import type { HttpLimits } from './protocol/limits.ts'
 import { CommandBatch } from './rest/command-batch.ts'
-import { HeldReplies } from './rest/held-replies.ts'
-import { RestSession } from './rest/rest-session.ts'
+import { HeldReplies, RestSession } from './rest/rest-session.ts'
 import type { HttpContext } from './route.ts'
 
 const READ_BYTES = 65_536

@@ -6,7 +6,7 @@
 import { Buffer } from 'node:buffer'
 import type { Node } from '../node/node.ts'
 import { writeRemoval, writeStringEntry } from '../replication/writes/entry-transfer.ts'
-import type { ApplyResult } from '../replication/writes/replica-ports.ts'
+import type { ApplyResult } from '../replication/writes/replica.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { KeyState } from '../store/key-state.ts'
 import {

@@ -7,7 +7,7 @@
  * So the start of thirty nodes, or the failure of half of them, takes a few lines, and an idle mesh logs nothing.
  */
 import * as sentences from './member-sentences.ts'
-import { type MemberView, membersCount, type SeenNode } from './member-view.ts'
+import { type MemberView, membersCount, type SeenNode } from './member-sentences.ts'
 import type { OperatorLog } from './operator-log.ts'
 
 /** The reported state of a node. `met`: nothing was reported yet. */

@@ -50,8 +50,14 @@ const CALLS_PER_CHECK = 64
 function globalsWith(redis: Members): Table {
   const table = strictTable({
     ...baseLibrary,
-    ...{ coroutine: coroutineLibrary, math: mathLibrary, string: stringLibrary, table: tableLibrary },
-    ...{ bit: bitLibrary, cjson: cjsonLibrary, cmsgpack: cmsgpackLibrary, struct: structLibrary },
+    coroutine: coroutineLibrary,
+    math: mathLibrary,
+    string: stringLibrary,
+    table: tableLibrary,
+    bit: bitLibrary,
+    cjson: cjsonLibrary,
+    cmsgpack: cmsgpackLibrary,
+    struct: structLibrary,
     redis: libraryOf(redis),
   })
   table.set('_G', table)

@@ -84,7 +84,9 @@ export async function openMesh(
     randomBytes: (count) => randomBytes(count),
     sendDatagram: datagrams === null ? sendDatagram : (to, bytes) => datagrams.send(to, bytes),
     wires: faults?.wrap(wires) ?? wires,
-    ...{ speaker, lease: leaseOf(node.state.config, settings.cluster, guard), isThisMachine: isOwnAddress },
+    speaker,
+    lease: leaseOf(node.state.config, settings.cluster, guard),
+    isThisMachine: isOwnAddress,
     placeOf: (address) => placeOf(address, settings.host),
   })
   node.state.mesh = new MeshStatus(mesh, faults)

@@ -3,8 +3,7 @@
  * comparing peers, the check of possibly deleted keys, and the purge of tombstones that all owners have seen.
  */
 import { MerkleReplies } from '../replication/anti-entropy/merkle-replies.ts'
-import { RepairedSlots } from '../replication/anti-entropy/repaired-slots.ts'
-import { AntiEntropy } from '../replication/anti-entropy/schedule.ts'
+import { AntiEntropy, RepairedSlots } from '../replication/anti-entropy/schedule.ts'
 import { SlotScans } from '../replication/anti-entropy/slot-scan.ts'
 import { ZombieCheck } from '../replication/anti-entropy/zombie-check.ts'
 import type { OwnerParts } from '../replication/owner-queries/key-pull.ts'

@@ -8,8 +8,13 @@
  * After `busy-timeout` the notices end, and peers treat the node like any other silent node.
  */
 import { isGone } from '../../gossip/index.ts'
-import { type BusyPlan, busyNoticeKey, decodeBusyNotice, isBusyNotice } from '../transport/busy-notice.ts'
-import { BusyPeers } from '../transport/busy-peers.ts'
+import {
+  BusyPeers,
+  type BusyPlan,
+  busyNoticeKey,
+  decodeBusyNotice,
+  isBusyNotice,
+} from '../transport/busy-notice.ts'
 import { PausableClock } from '../transport/pausable-clock.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
 import type { MeshParts } from './parts.ts'

@@ -2,12 +2,13 @@
  * Mesh event log [Machine]: reports mesh events to the operator, in the log and by MESH EVENTS. It collects what this node
  * sees; log/member-messages.ts decides what is news. While nothing happens it costs nothing.
  */
+
 import type { GossipEvent } from '../../gossip/index.ts'
 import { type DropCounts, DroppedPackets } from '../log/dropped-packets.ts'
 import type { LogFields } from '../log/log.ts'
 import { MemberMessages } from '../log/member-messages.ts'
+import type { MemberState, MemberView, SeenNode } from '../log/member-sentences.ts'
 import * as sentences from '../log/member-sentences.ts'
-import type { MemberState, MemberView, SeenNode } from '../log/member-view.ts'
 import type { MessageLevel, OperatorLog } from '../log/operator-log.ts'
 import { PAUSE_MS } from '../replication/ownership/failover-timing.ts'
 import { NO_MEMBER, type OwnerLists } from '../replication/ownership/owners-table.ts'
@@ -15,7 +16,6 @@ import { NOBODY, RECOVERING } from '../replication/ownership/slot-roles.ts'
 import type { MeshEvent } from '../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { MeshBusy } from './busy.ts'
-import { gossipText } from './gossip-events.ts'
 import { NodeNames } from './node-names.ts'
 import type { MeshParts } from './parts.ts'
 
@@ -227,5 +227,59 @@ export class MeshEventLog implements OperatorLog {
       if (absent.has(owners[slot * copies]!) && primaries[slot] !== NO_MEMBER) servers.add(primaries[slot]!)
     }
     return [...servers].map((server) => this.names.of(members[server]!)).sort()
+  }
+}
+
+const OF_PEERS: Readonly<Record<string, string>> = {
+  peer_joined: 'was discovered',
+  peer_alive: 'is alive again',
+  peer_suspect: 'is suspected to have failed',
+  peer_dead: 'is considered dead',
+  peer_left: 'has announced that it leaves',
+  peer_updated: 'has updated its record',
+  peer_evicted: 'is forgotten',
+  udp_blocked: 'cannot be reached over UDP: TCP is used instead',
+  udp_restored: 'can be reached over UDP again',
+}
+
+const OF_MEMBERS: Readonly<Record<string, string>> = {
+  member_joined: 'wants to join the mesh',
+  member_weakly_up: 'is let in while other nodes are unreachable',
+  member_up: 'is a member of the mesh',
+  member_left: 'is leaving the mesh',
+  member_exited: 'has handed over its slots',
+  member_downed: 'is marked as down by the mesh',
+  member_removed: 'is no longer a member',
+  member_unreachable: 'is unreachable for at least one member',
+  member_reachable: 'is reachable for all members again',
+}
+
+/**
+ * A sentence with node names for each gossip event, for MESH EVENTS and the log at level verbose. Undefined: operators need not
+ * see this event.
+ */
+function gossipText(event: GossipEvent, names: NodeNames): string | undefined {
+  if ('member' in event) return `${names.of(event.member.id)} ${OF_MEMBERS[event.type]}`
+  if ('id' in event) return `${names.of(event.id)} ${OF_PEERS[event.type]}`
+  switch (event.type) {
+    case 'leader_changed':
+      return event.to === undefined ? 'the mesh has no leader' : `${names.of(event.to)} leads the mesh`
+    case 'split_brain_decided':
+      return names.in(
+        `this node has decided the split: ${event.decision.action}, because ${event.decision.reason}`,
+      )
+    case 'self_downed':
+    case 'self_removed':
+      return 'the mesh has removed this node'
+    case 'self_reborn':
+      return 'this node joins again'
+    case 'self_left':
+      return 'this node has left the mesh'
+    case 'id_conflict':
+      return `another process at ${event.record.address} has the name of this node: give each node its own --id`
+    case 'key_worn':
+      return 'the gossip key has encrypted too many packets: change it'
+    default:
+      return undefined
   }
 }

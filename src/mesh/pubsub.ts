@@ -4,7 +4,7 @@
  */
 import { type GossipEvent, heartbeatChannel, type Membership } from '../../gossip/index.ts'
 import { decodeNodeMeta } from '../routing/peer-status.ts'
-import type { Counted, Hearing, MessageFrame } from '../routing/pubsub/message-queue.ts'
+import type { Counted, Hearing, MessageFrame } from '../routing/pubsub/message-queues.ts'
 import { PubsubRelay } from '../routing/pubsub/pubsub-relay.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import type { Channels } from '../session/channels.ts'

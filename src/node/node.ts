@@ -2,11 +2,13 @@
  * Node [Machine]: builds all parts of one node from its configuration and its ports, and connects them in a fixed order. The
  * simulator and main build the same node.
  */
-
 import {
+  type Args,
   type Connection,
+  type Conversation,
   defaultServerLimits,
   newConnectionStats,
+  type RequestScan,
   unlimitedOutput,
 } from '../../resp/index.ts'
 import { Call } from '../commands/call.ts'
@@ -24,7 +26,7 @@ import type { Log } from '../log/log.ts'
 import { MemoryMessages } from '../log/memory-messages.ts'
 import { type BackgroundStep, BackgroundSteps, dueMs } from '../scheduling/background-steps.ts'
 import { IDLE_CYCLE_MS } from '../scheduling/idle-mode.ts'
-import { AnswerTimer } from '../session/answer-timer.ts'
+import { AnswerTimer } from '../session/answer-times.ts'
 import { ClientConnection } from '../session/client-connection.ts'
 import { useConfiguredLevels } from '../session/consistency.ts'
 import { freshState } from '../session/fresh-state.ts'
@@ -36,10 +38,10 @@ import { EffectLog } from '../store/effects/effect-log.ts'
 import { Eviction } from '../store/eviction/eviction.ts'
 import { ExpiryCycle } from '../store/eviction/expiry.ts'
 import { hashSecret } from '../store/index/hash-slot.ts'
+import type { LookAhead } from '../store/index/look-ahead.ts'
 import { Keyspace } from '../store/keyspace.ts'
 import { DEFRAGMENTATION_MS, Defragmentation } from '../store/memory/defragmentation.ts'
 import { dropIdleSegments, reservedBytes } from '../store/memory/held-memory.ts'
-import { ClientConversation } from './client-conversation.ts'
 import { IdleMemory } from './idle-memory.ts'
 import { applySettings } from './settings.ts'
 import { TracedConnection } from './traced-connection.ts'
@@ -257,5 +259,81 @@ export class Node {
         this.#notify(reason === 'expired' ? EVENT_EXPIRED : EVENT_EVICTED, reason, database, ref)
       },
     }
+  }
+}
+
+/**
+ * Receives the requests of one client connection, and begins and ends the turns of all parts that work on the reply. It is a
+ * class because object literals made for each connection would differ in shape, and every request would pay for slower member
+ * lookups.
+ */
+class ClientConversation implements Conversation {
+  readonly #session: Session
+  readonly #state: NodeState
+  readonly #ahead: LookAhead
+  readonly #dispatch: Dispatch
+  readonly #executor: Executor
+  readonly #timer: AnswerTimer
+
+  constructor(
+    session: Session,
+    state: NodeState,
+    ahead: LookAhead,
+    dispatch: Dispatch,
+    executor: Executor,
+    timer: AnswerTimer,
+  ) {
+    this.#session = session
+    this.#state = state
+    this.#ahead = ahead
+    this.#dispatch = dispatch
+    this.#executor = executor
+    this.#timer = timer
+  }
+
+  get isAuthenticated(): boolean {
+    return this.#session.isAuthenticated
+  }
+
+  onTurnStart(nowMs: number): void {
+    this.#state.idleMode.end()
+    this.#session.lastActiveMs = nowMs
+    this.#timer.onTurnStart()
+    this.#executor.firstUs = 0
+    this.#executor.beginTurn(nowMs)
+    this.#state.router?.onTurnStart()
+    this.#session.maySuspend = true
+  }
+
+  onTurnEnd(): void {
+    this.#session.maySuspend = false
+    this.#executor.endTurn()
+    this.#ahead.forget()
+    this.#state.router?.onTurnEnd(this.#session)
+    this.#timer.onTurnEnd(this.#executor.firstUs, this.#executor.lastUs)
+  }
+
+  onAhead(scan: RequestScan): void {
+    this.#ahead.expect(scan)
+  }
+
+  onRequest(args: Args): void {
+    this.#dispatch.onRequest(this.#session, args)
+  }
+
+  onDrain(): void {
+    this.#state.channels.slow.onDrain(this.#session)
+  }
+
+  onClose(): void {
+    const state = this.#state
+    const session = this.#session
+    session.tracer?.onClose?.()
+    state.clients.remove(session)
+    state.channels.forget(session)
+    state.watches.unwatch(session)
+    state.waiters.forget(session)
+    state.monitors.remove(session)
+    state.router?.forget(session)
   }
 }

@@ -13,9 +13,8 @@ import type { CommandTable } from '../commands/command-table.ts'
 import type { Log } from '../log/log.ts'
 import { ClientConnection, type OutputClasses } from '../session/client-connection.ts'
 import type { Session, SessionTracer } from '../session/session.ts'
-import { errorOf, type Spans } from '../tracing/spans.ts'
+import { errorOf, type Span, type Spans } from '../tracing/spans.ts'
 import { traceIdOf } from '../tracing/traceparent.ts'
-import type { Span } from '../tracing/tracer-port.ts'
 
 interface TracedRequest {
   readonly span: Span

@@ -12,8 +12,15 @@ import { saveCodeCache } from '../process/code-cache.mjs'
 import { licencesOf } from './licences.mjs'
 
 const COMMON = {
-  ...{ bundle: true, platform: 'node', target: 'node20', format: 'esm', metafile: true },
-  ...{ minifyWhitespace: true, minifySyntax: true, sourcemap: true, logLevel: 'warning' },
+  bundle: true,
+  platform: 'node',
+  target: 'node20',
+  format: 'esm',
+  metafile: true,
+  minifyWhitespace: true,
+  minifySyntax: true,
+  sourcemap: true,
+  logLevel: 'warning',
   // Native code is left out, so the package runs on every platform.
   external: ['msgpackr-extract'],
   define: { 'process.env.MSGPACKR_NATIVE_ACCELERATION_DISABLED': '"true"' },

@@ -4,8 +4,7 @@
  * copy moves, but the primary may change. Members are named by id, because their numbers differ between placements.
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
-import type { Placement } from './placement.ts'
-import { rangeEnd } from './range-end.ts'
+import { type Placement, rangeEnd } from './placement.ts'
 
 export interface PlanRange {
   readonly start: number

@@ -6,8 +6,8 @@ import { createRequire } from 'node:module'
 import type * as Api from '@opentelemetry/api'
 import { VERSION } from '../config/version.ts'
 import type { Log } from '../log/log.ts'
+import type { Attributes, Span, SpanKind, TracerPort } from '../tracing/spans.ts'
 import { spanIdOf, type Traceparent, traceIdOf } from '../tracing/traceparent.ts'
-import type { Attributes, Span, SpanKind, TracerPort } from '../tracing/tracer-port.ts'
 
 /** A collector that is down must not keep a node from exiting. */
 const FLUSH_MS = 2000

@@ -3,11 +3,9 @@
  * straight into the subscribers' reply writers. Names are latin1 strings, one character a byte, so binary
  * names need no encoding. Replies to (P|S)SUBSCRIBE and UNSUBSCRIBE are written by these commands.
  */
-import { longReplyBytesMin } from '../../resp/index.ts'
+import { type Args, longReplyBytesMin } from '../../resp/index.ts'
 import { matchesGlob } from '../store/glob.ts'
-import type { Session } from './session.ts'
-import { SlowListeners } from './slow-listeners.ts'
-import { type Kind, Subscriptions } from './subscriptions.ts'
+import { type Kind, type Session, Subscriptions } from './session.ts'
 
 /** Limits for one client; channels, patterns and shard channels together. */
 export const SUBSCRIPTIONS_MAX = 262144
@@ -16,6 +14,19 @@ const TOO_MANY = 'ERR too many subscriptions for one client'
 const TOO_LONG = 'ERR the names of all subscriptions of one client are too long'
 
 const LINE_END = Buffer.from('\r\n')
+
+/** Passes published messages to subscribers on other nodes. Subscribers on this node have already received them. */
+export interface MessageRelay {
+  /**
+   * Arguments 1 and 2: channel and message. The number of remote receivers is not counted. A client
+   * that publishes faster than other nodes can deliver is throttled.
+   */
+  publish(session: Session, args: Args): void
+  /** The same for a shard channel. The reply to the session is `receivers` plus the subscribers on other nodes. */
+  publishToShard(session: Session, args: Args, receivers: number): void
+  /** The same for a request whose reply does not wait for that number. */
+  publishToShardUncounted(session: Session, args: Args): void
+}
 
 interface Listeners {
   readonly text: string
@@ -209,4 +220,76 @@ export function refusesWhileSubscribed(session: Session, commandName: string): s
     `ERR Can't execute '${commandName}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET ` +
     'are allowed in this context'
   )
+}
+
+/** The soft limit of `pubsub`, which allows this many unread bytes for a minute. */
+export const BEHIND_BYTES = 8 * 2 ** 20
+export const WAIT_MS_MAX = 1000
+
+/**
+ * Subscribers that have not read the long messages sent to them. The node stops reading from a publisher of long messages until
+ * these subscribers have caught up, on this node and on others.
+ *
+ * A long message costs its publisher one request, but costs the node one write for each
+ * subscriber, without waiting for the subscriber. So a fast publisher would fill the subscribers'
+ * output up to the limit of class `pubsub`, and healthy clients would be disconnected.
+ *
+ * A publisher waits for a subscriber at most WAIT_MS_MAX from the moment the subscriber fell
+ * behind. After that the output limit applies to the subscriber, as in Redis.
+ */
+class SlowListeners {
+  /** When each subscriber fell behind; NaN until the next tick. */
+  readonly #behind = new Map<Session, number>()
+  #waiting: (() => void)[] = []
+  #areAwaited = false
+
+  /** A long message was written to this session. */
+  onWritten(session: Session): void {
+    if (session.connection.queuedBytes < BEHIND_BYTES || this.#behind.has(session)) return
+    this.#behind.set(session, Number.NaN)
+    this.#areAwaited = true
+  }
+
+  /** The kernel has taken output of this session. */
+  onDrain(session: Session): void {
+    if (this.#behind.size > 0 && session.connection.queuedBytes < BEHIND_BYTES / 2) this.forget(session)
+  }
+
+  /** The session has closed or caught up. */
+  forget(session: Session): void {
+    if (this.#behind.delete(session)) this.#judge()
+  }
+
+  onTick(nowMs: number): void {
+    if (this.#behind.size === 0) return
+    for (const [session, sinceMs] of this.#behind) {
+      if (Number.isNaN(sinceMs)) this.#behind.set(session, nowMs)
+      else if (nowMs - sinceMs >= WAIT_MS_MAX) this.#behind.set(session, Number.NEGATIVE_INFINITY)
+    }
+    this.#judge()
+  }
+
+  /** Stops reading from a publisher until all slow subscribers have caught up or used up their time. */
+  holdBack(publisher: Session): void {
+    if (!this.#areAwaited) return
+    publisher.connection.hold()
+    this.whenCaughtUp(() => publisher.connection.release())
+  }
+
+  /** Calls `done`, now or later, when publishers need not wait for any subscriber. */
+  whenCaughtUp(done: () => void): void {
+    if (this.#areAwaited) this.#waiting.push(done)
+    else done()
+  }
+
+  #judge(): void {
+    this.#areAwaited = false
+    for (const sinceMs of this.#behind.values()) {
+      if (sinceMs !== Number.NEGATIVE_INFINITY) this.#areAwaited = true
+    }
+    if (this.#areAwaited) return
+    const waiting = this.#waiting
+    this.#waiting = []
+    for (const done of waiting) done()
+  }
 }

@@ -3,7 +3,7 @@
  * file descriptor is not accessible, so CLIENT LIST shows a number derived from the connection id.
  */
 import type { Connection, OutputLimits } from '../../resp/index.ts'
-import type { AnswerTimer } from './answer-timer.ts'
+import type { AnswerTimer } from './answer-times.ts'
 import type { SessionConnection } from './session.ts'
 
 export interface OutputClasses {

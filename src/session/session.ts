@@ -3,12 +3,10 @@
  * it. `writer` takes the replies, and `connection` controls the client's socket.
  */
 import type { Args, ReplyWriter } from '../../resp/index.ts'
+import type { Span } from '../tracing/spans.ts'
 import type { Traceparent } from '../tracing/traceparent.ts'
-import type { Span } from '../tracing/tracer-port.ts'
 import type { Level } from './consistency-level.ts'
-import type { Subscriptions } from './subscriptions.ts'
 import type { Transaction } from './transaction.ts'
-import type { WatchList } from './watch-list.ts'
 
 /** What command rows can do with the connection of a session. */
 export interface SessionConnection {
@@ -131,4 +129,41 @@ export class Session {
   get protocol(): 2 | 3 {
     return this.writer.protocol
   }
+}
+
+export type Kind = 'channel' | 'pattern' | 'shard'
+
+/**
+ * The channels, patterns and shard channels of one session. channels.ts holds the reverse: the subscribers of each. Null in a
+ * session without subscriptions. The sets keep the order of subscribing.
+ */
+export class Subscriptions {
+  readonly channel = new Set<string>()
+  readonly pattern = new Set<string>()
+  readonly shard = new Set<string>()
+  nameBytes = 0
+
+  get count(): number {
+    return this.channel.size + this.pattern.size + this.shard.size
+  }
+}
+
+/** The state of a watched key, as reported by its primary on another node. */
+export interface RemoteKey {
+  readonly database: number
+  readonly key: Buffer
+  readonly token: string
+}
+
+/**
+ * The keys that one session watches (WATCH), and whether one of them was touched. watches.ts holds the reverse: the sessions that
+ * watch each key. Once touched, a session stays marked until UNWATCH, EXEC or DISCARD, so its keys need not be watched any
+ * longer.
+ */
+export class WatchList {
+  readonly names = new Set<string>()
+  /** Keys whose primary is another node; that node compares their state at EXEC. */
+  readonly remote: RemoteKey[] = []
+  bytes = 0
+  isTouched = false
 }

@@ -7,8 +7,7 @@
  * frequent and watches are rare: a small table of counters by length and last byte rules out most changed keys at once.
  */
 import type { Keyspace } from '../store/keyspace.ts'
-import type { Session } from './session.ts'
-import { type RemoteKey, WatchList } from './watch-list.ts'
+import { type RemoteKey, type Session, WatchList } from './session.ts'
 
 /** Limits for one client. */
 const WATCHED_KEYS_MAX = 1048576

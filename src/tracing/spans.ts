@@ -3,7 +3,6 @@
  * each span exactly once. A node has this object only while tracing is on.
  */
 import { isSampled, type Traceparent } from './traceparent.ts'
-import type { Attributes, Span, SpanKind, TracerPort } from './tracer-port.ts'
 
 export const OPEN_SPANS_MAX = 4096
 
@@ -12,6 +11,29 @@ const ERROR_MARK = 45
 const ERROR_CODE =
   /^-(BUSY|BUSYGROUP|BUSYKEY|CLUSTERDOWN|CROSSSLOT|EXECABORT|MOVED|NOGROUP|NOREPLICAS|NOSCRIPT|NOTPRIMARY|OOM|TIMEOUT|TRYAGAIN|UNBLOCKED|WRONGTYPE)\s/
 const ERROR_CODE_BYTES_MAX = 16
+
+/** Names and numbers only: never a key, a value, a secret or the text of an error. */
+export type Attributes = Readonly<Record<string, string | number>>
+
+/** `server`: work for a client or another node. `client`: this node waits for other nodes. */
+export type SpanKind = 'server' | 'client' | 'internal'
+
+export interface Span {
+  readonly context: Traceparent
+  /** `error`: one word that says how the work failed. */
+  end(error?: string, attributes?: Attributes): void
+}
+
+/**
+ * What a node needs from a tracing library. The library brings its own ids, clock and random numbers, so tracing takes none from
+ * the node.
+ */
+export interface TracerPort {
+  /** Null: the library does not record this span. */
+  start(name: string, kind: SpanKind, parent: Traceparent | null, attributes: Attributes): Span | null
+  /** For sampling: at least 0, below 1. */
+  random(): number
+}
 
 export class Spans {
   /** The span of the request that runs at this moment: the parent of its forwards and writes. */

@@ -1,7 +1,7 @@
 /**
  * Busy notice [Rule]: the datagram by which a busy node says that its process is alive. A node with a blocked event loop
  * replies to no peer, and its peers would take it for dead. So a separate thread (busy-thread.ts) tells the peers that the
- * node is busy. Only a node with the mesh secret can make a notice, and peers ignore a replayed notice (busy-peers.ts).
+ * node is busy. Only a node with the mesh secret can make a notice, and peers ignore a replayed notice.
  *
  *   u32 magic | f64 wall ms | f64 birth | u8 length | id | HMAC-SHA256 of all before
  */
@@ -70,4 +70,47 @@ export function decodeBusyNotice(bytes: Uint8Array, key: Uint8Array): BusyNotice
 
 function bufferOver(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+}
+
+/** Notices come every 200 ms; one or two may be lost. */
+export const NOTICE_MS = 700
+
+interface Heard {
+  readonly birth: number
+  readonly wallMs: number
+  readonly untilMs: number
+}
+
+/**
+ * Which peers have said that they are busy. A notice is valid for a moment only, so a process that is stopped while it is busy is
+ * detected as fast as any other. A notice counts only if it is later than the last one of the same process, or comes from a later
+ * process of the node.
+ */
+export class BusyPeers {
+  readonly counters = { noticesRefused: 0 }
+  readonly #byId = new Map<string, Heard>()
+
+  /** False: the notice is not later than one received before. */
+  onNotice({ birth, id, wallMs }: BusyNotice, nowMs: number): boolean {
+    const last = this.#byId.get(id)
+    if (last !== undefined && (birth < last.birth || (birth === last.birth && wallMs <= last.wallMs))) {
+      this.counters.noticesRefused++
+      return false
+    }
+    this.#byId.set(id, { birth, wallMs, untilMs: nowMs + NOTICE_MS })
+    return true
+  }
+
+  isBusy(id: string, nowMs: number): boolean {
+    return (this.#byId.get(id)?.untilMs ?? 0) > nowMs
+  }
+
+  isAnyBusy(nowMs: number): boolean {
+    for (const { untilMs } of this.#byId.values()) if (untilMs > nowMs) return true
+    return false
+  }
+
+  forget(id: string): void {
+    this.#byId.delete(id)
+  }
 }

@@ -12,9 +12,10 @@
  *
  * The key layouts travel with the proofs, so that only a peer that knows the secret learns them.
  */
+import { Buffer } from 'node:buffer'
+import { createHmac, timingSafeEqual } from 'node:crypto'
 import { areFields } from '../../gossip/index.ts'
-import { type MeshIdentity, nothing, type PeerIdentity, type Refusal } from './link-ports.ts'
-import { isProof, proofOf, type Side } from './secret-proof.ts'
+import { type LinkLimits, type MeshIdentity, nothing, type PeerIdentity, type Refusal } from './link-ports.ts'
 import { PROTOCOL, type VerbRow, verbs } from './verbs.ts'
 
 export interface Greeting {
@@ -168,4 +169,61 @@ export class Handshake {
   #proof(side: Side): Uint8Array {
     return this.#isSecured ? proofOf(this.#self.secret, side, this.#hello, this.#challenge) : nothing
   }
+}
+
+/**
+ * How long a peer may take to identify itself. The time is shorter for a peer that has sent nothing yet: a node that dials has
+ * its first frame ready, so a silent connection is a port check or worse. Pauses of this process do not count.
+ */
+export class HandshakeDeadline {
+  #isSilent = true
+  #endsAtMs: number
+  readonly #restMs: number
+
+  constructor(nowMs: number, { firstByteMs, greetingMs }: LinkLimits, isAccepted: boolean) {
+    this.#restMs = isAccepted ? greetingMs - firstByteMs : 0
+    this.#endsAtMs = nowMs + greetingMs - this.#restMs
+  }
+
+  onBytes(): void {
+    if (!this.#isSilent) return
+    this.#isSilent = false
+    this.#endsAtMs += this.#restMs
+  }
+
+  onPause(pauseMs: number): void {
+    this.#endsAtMs += pauseMs
+  }
+
+  /** The time for a first byte is over: the place of this connection may be given to another one. */
+  isIdle(nowMs: number): boolean {
+    return this.#isSilent || nowMs >= this.#endsAtMs - this.#restMs
+  }
+
+  isOver(nowMs: number): boolean {
+    return nowMs >= this.#endsAtMs
+  }
+}
+
+// Proves that a peer knows the mesh secret without sending the secret. The proof is an HMAC-SHA256 over both introductions as
+// they were sent (nonces, ids, births, addresses, names, flags), under a label that names the side. Fresh nonces make a recorded
+// proof worthless; the label does the same for an echoed proof. No third party can change the introductions. The comparison takes
+// the same time however wrong a proof is.
+
+type Side = 'dialler' | 'acceptor'
+
+function proofOf(secret: string, side: Side, hello: Uint8Array, challenge: Uint8Array): Buffer {
+  const lengths = Buffer.alloc(8)
+  lengths.writeUInt32BE(hello.length, 0)
+  lengths.writeUInt32BE(challenge.length, 4)
+  return createHmac('sha256', Buffer.from(secret, 'utf8'))
+    .update(`hypercache-mesh link 1 ${side}\0`)
+    .update(lengths)
+    .update(hello)
+    .update(challenge)
+    .digest()
+}
+
+function isProof(expected: Uint8Array, given: Uint8Array): boolean {
+  return given.length === expected.length && timingSafeEqual(expected, given)
 }

@@ -10,7 +10,7 @@ import { SlabPool } from '../../resp/index.ts'
 import type { Log } from '../log/log.ts'
 import { RepeatLimit } from '../log/repeat-limit.ts'
 import { Pause } from '../scheduling/pause.ts'
-import { HeaderCodec } from './frame-header.ts'
+import { HeaderCodec } from './frame.ts'
 import {
   Answer,
   Arrival,

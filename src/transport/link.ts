@@ -7,11 +7,10 @@
 import { Buffer } from 'node:buffer'
 import type { InputKind } from '../scheduling/pause.ts'
 import type { Circuit } from './circuit-breaker.ts'
-import { FrameReader, frameBytesMax, frameOf } from './frame.ts'
+import { FrameReader, frameBytesMax, frameOf, slowestBytesPerMs } from './frame.ts'
 import { dispatchFrame, type ReceivingLink } from './frame-dispatch.ts'
 import { Exchange } from './frame-exchange.ts'
-import { type Greeting, Handshake } from './handshake.ts'
-import { HandshakeDeadline } from './handshake-deadline.ts'
+import { type Greeting, Handshake, HandshakeDeadline } from './handshake.ts'
 import { LinkClose } from './link-close.ts'
 import type { LinkContext } from './link-context.ts'
 import { LinkLog } from './link-log.ts'
@@ -25,7 +24,6 @@ import {
   type PeerIdentity,
   type Refusal,
 } from './link-ports.ts'
-import { LinkTimeout } from './link-timeout.ts'
 import { nonceBytes, type VerbRow, verbs } from './verbs.ts'
 import type { Wire, WireEnd, WireEvents } from './wires.ts'
 
@@ -406,3 +404,54 @@ export class Link implements ReceivingLink, WireEvents {
 }
 
 function ignore(): void {}
+
+/** More than the kernel buffers between two nodes hold. */
+const longFrameBytes = 16 * 1024 * 1024
+
+/**
+ * How long a link waits for a silent peer.
+ *
+ * Silence counts from the last byte received. Of the silence before a ping only a moment counts: idle peers
+ * send little, and no link is closed before its peer was pinged. After this node has sent a long frame,
+ * silence counts from when the peer had taken it. The limit grows by the time that the queued output needs
+ * on a slow network. While a long frame is arriving, the link waits, whatever deadline has passed.
+ */
+export class LinkTimeout {
+  /** When the last byte of the peer arrived. */
+  heardAtMs: number
+  #takenAtMs: number
+  #silenceSinceMs = Number.NEGATIVE_INFINITY
+
+  constructor(nowMs: number) {
+    this.heardAtMs = nowMs
+    this.#takenAtMs = nowMs
+  }
+
+  /** The wire has taken this many bytes of our output. */
+  onTaken(bytes: number, nowMs: number): void {
+    if (bytes >= longFrameBytes) this.#takenAtMs = nowMs
+  }
+
+  /** The peer was pinged, or its heartbeats arrive. Of the silence before, at most `borneMs` count. */
+  limitSilence(nowMs: number, borneMs: number): void {
+    this.#silenceSinceMs = nowMs - borneMs
+  }
+
+  /** This process was paused for this long; the pause does not count against the peer. */
+  onPause(gapMs: number): void {
+    this.heardAtMs += gapMs
+  }
+
+  quietMs(nowMs: number): number {
+    return nowMs - Math.max(this.heardAtMs, this.#takenAtMs, this.#silenceSinceMs)
+  }
+
+  isTooQuiet(nowMs: number, silenceMs: number, queuedBytes: number): boolean {
+    return this.quietMs(nowMs) >= silenceMs + queuedBytes / slowestBytesPerMs
+  }
+
+  /** Is a long frame arriving? `pendingBytes` of it are here, and the last byte came less than `pauseMs` ago. */
+  isReceivingLong(nowMs: number, pendingBytes: number, pauseMs: number): boolean {
+    return pendingBytes >= longFrameBytes && nowMs - this.heardAtMs < pauseMs
+  }
+}

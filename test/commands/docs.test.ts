@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import test from 'node:test'
 import { CommandTable } from '../../src/commands/command-table.ts'
-import { parseSyntax } from '../../src/commands/documentation/syntax-docs.ts'
+import { parseSyntax } from '../../src/commands/documentation/command-docs.ts'
 import { families } from '../../src/commands/families.ts'
 import { commandsPage } from './commands-page.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { type ArgumentDocs, parseSyntax } from '../../src/commands/documentation/syntax-docs.ts'
+import { type ArgumentDocs, parseSyntax } from '../../src/commands/documentation/command-docs.ts'
 
 /** A tree in one line: TOKEN name:type, {block}, <a|b>, * for many, [optional]. */
 function line(one: ArgumentDocs): string {

@@ -5,11 +5,10 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { compareAges, compareAgesAtomr, oldest } from '../../gossip/agreement/ages.ts'
+import { LeaderHandover } from '../../gossip/agreement/agreement.ts'
 import { isConvergedAtomr } from '../../gossip/agreement/convergence.ts'
-import { gossipDecide } from '../../gossip/agreement/gossip-decision.ts'
-import { pickGossipTarget } from '../../gossip/agreement/gossip-target.ts'
+import { gossipDecide } from '../../gossip/agreement/exchange.ts'
 import { electLeaderAtomr } from '../../gossip/agreement/leader.ts'
-import { LeaderHandover } from '../../gossip/agreement/leader-handover.ts'
 import {
   nextStatus,
   nextStatusAtomr,
@@ -25,6 +24,7 @@ import {
   subjectStatus,
   unreachableFrom,
 } from '../../gossip/agreement/reachability.ts'
+import { pickGossipTarget } from '../../gossip/agreement/spreading.ts'
 import { increment, mergeClocks, relation } from '../../gossip/agreement/vector-clock.ts'
 import { AgreementMesh } from './agreement-mesh.ts'
 import { member, stateOf } from './agreement-scenes.ts'

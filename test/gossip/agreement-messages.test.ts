@@ -5,8 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { newCounters } from '../../gossip/agreement/counters.ts'
-import { Exchange } from '../../gossip/agreement/exchange.ts'
-import { History, STEPS_COUNT_MAX } from '../../gossip/agreement/history.ts'
+import { Exchange, History, STEPS_COUNT_MAX } from '../../gossip/agreement/exchange.ts'
 import { mergeContent, withMembers } from '../../gossip/agreement/merge.ts'
 import type { MeshState } from '../../gossip/agreement/mesh-state.ts'
 import {

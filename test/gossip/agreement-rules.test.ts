@@ -8,7 +8,6 @@ import { compareAges } from '../../gossip/agreement/ages.ts'
 import { AGREEMENT_DEFAULTS } from '../../gossip/agreement/config.ts'
 import { isConvergedIn } from '../../gossip/agreement/convergence.ts'
 import { type AgreementEvent, memberEvents, reachabilityEvents } from '../../gossip/agreement/events.ts'
-import { chooseTarget } from '../../gossip/agreement/gossip-target.ts'
 import { leaderOfAll, leaderOfDc } from '../../gossip/agreement/leader.ts'
 import {
   admit as admitAll,
@@ -26,6 +25,7 @@ import {
 import type { MemberStatus, MeshState, ReachabilityStatus } from '../../gossip/agreement/mesh-state.ts'
 import { newRow, watchedMembers } from '../../gossip/agreement/observers.ts'
 import { rowOf, rowVersion, unreachableFrom, withRow } from '../../gossip/agreement/reachability.ts'
+import { chooseTarget } from '../../gossip/agreement/spreading.ts'
 import { DEFAULT_DC } from '../../gossip/datacenter.ts'
 import type { MemberRecord } from '../../gossip/member.ts'
 import { Prng } from '../support/prng.ts'

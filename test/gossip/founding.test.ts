@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { EMPTY_STATE } from '../../gossip/agreement/merge.ts'
 import type { MeshState, StateMember } from '../../gossip/agreement/mesh-state.ts'
-import { Founding, type Sight } from '../../gossip/founding.ts'
 import { MEMBERSHIP_TIMINGS } from '../../gossip/membership-timings.ts'
+import { Founding, type Sight } from '../../gossip/seeking.ts'
 
 const { desertedMsMax, refoundAfterMs, seedsHeardMs, seedTimeoutMs } = MEMBERSHIP_TIMINGS
 

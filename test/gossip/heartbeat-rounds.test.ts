@@ -1,8 +1,7 @@
 /* Heartbeats to a sample of the peers: rounds that include every peer, and timeouts counted in rounds. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { BeatRounds } from '../../gossip/heartbeats/beat-rounds.ts'
-import { HeartbeatMonitor } from '../../gossip/heartbeats/heartbeat-monitor.ts'
+import { BeatRounds, HeartbeatMonitor } from '../../gossip/heartbeats/heartbeat-monitor.ts'
 import {
   beatsInRound,
   MONITOR_DEFAULTS,

@@ -4,9 +4,15 @@ import test from 'node:test'
 import fc from 'fast-check'
 import { Packr, pack } from 'msgpackr'
 import { isFlag, isListOf, type Message, type MessageRow } from '../../gossip/messages.ts'
-import { Codec, MESSAGES_COUNT_MAX, RESERVED_BYTES_MAX } from '../../gossip/wire/codec.ts'
-import { encodedSize } from '../../gossip/wire/encoded-size.ts'
-import { DEPTH_MAX, ITEMS_COUNT_MAX, isWellFormed } from '../../gossip/wire/well-formed.ts'
+import {
+  Codec,
+  DEPTH_MAX,
+  encodedSize,
+  ITEMS_COUNT_MAX,
+  isWellFormed,
+  MESSAGES_COUNT_MAX,
+  RESERVED_BYTES_MAX,
+} from '../../gossip/wire/codec.ts'
 
 const anything = () => true
 const rows: readonly MessageRow[] = [

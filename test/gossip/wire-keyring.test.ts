@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { KEYS_COUNT_MAX, Keyring, type KeyringAnswer } from '../../gossip/wire/keyring.ts'
 import { FLAG_FOR_ONE } from '../../gossip/wire/packet-header.ts'
-import { ReplayGuard, ReplayWindow, STALE_MS, WINDOW_COUNT } from '../../gossip/wire/replay-window.ts'
+import { ReplayGuard, ReplayWindow, STALE_MS, WINDOW_COUNT } from '../../gossip/wire/sealing.ts'
 import { Desk, dropsOf, keyOf, NOTE, QUERY } from './wire-desk.ts'
 
 const quiet = { onKeyWorn: () => undefined }

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { Message } from '../../gossip/messages.ts'
+import { StrangerCredit } from '../../gossip/wire/messenger.ts'
 import { MAGIC, packetLabel } from '../../gossip/wire/packet-header.ts'
-import { StrangerCredit } from '../../gossip/wire/stranger-credit.ts'
 import {
   DATAGRAM_BYTES_ACCEPTED_MAX,
   DATAGRAM_BYTES_MAX,

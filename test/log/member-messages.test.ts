@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { FORMER_MAX, MemberMessages } from '../../src/log/member-messages.ts'
-import type { MemberState, MemberView, SeenNode } from '../../src/log/member-view.ts'
+import type { MemberState, MemberView, SeenNode } from '../../src/log/member-sentences.ts'
 
 const STEP_MS = 250
 

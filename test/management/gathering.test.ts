@@ -4,10 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { checkUp } from '../../src/mesh/management/checkup.ts'
-import { diagnose } from '../../src/mesh/management/diagnosis.ts'
+import { RecentLatency } from '../../src/mesh/management/agent.ts'
+import { checkUp, diagnose } from '../../src/mesh/management/diagnosis.ts'
 import { OverviewFeed } from '../../src/mesh/management/overview-feed.ts'
-import { RecentLatency } from '../../src/mesh/management/recent-latency.ts'
 import type { Overview } from '../../src/mesh/management/reports.ts'
 import { LatencyBuckets } from '../../src/session/latency-buckets.ts'
 import { verbs } from '../../src/transport/verbs.ts'

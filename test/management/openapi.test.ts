@@ -4,8 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { descriptions } from '../../src/http/management/descriptions.ts'
-import { restRoutes } from '../../src/http/management/openapi.ts'
+import { descriptions, restRoutes } from '../../src/http/management/openapi.ts'
 import { ROUTES } from '../../src/http/routes.ts'
 import { startMesh, startNode } from '../../src/index.ts'
 import { ajv, type Checked, callApi, documentOf, succeeded } from './operator.ts'
@@ -32,7 +31,7 @@ test('each route has a description with valid schemas, and each description has 
   )
   assert.equal(new Set([...operations.values()].map(({ operationId }) => operationId)).size, routes.length)
   for (const [name, operation] of operations) {
-    assert.ok(operation.summary, `${name} needs a row in src/http/management/descriptions.ts`)
+    assert.ok(operation.summary, `${name} needs a row in src/http/management/openapi.ts`)
     const inPath = operation.parameters?.find((one: Checked) => one.in === 'path' && one.required)
     assert.equal(inPath?.name, /\{(\w+)\}/.exec(name)?.[1], name)
     JSON.stringify(operation, (field, value) => (field === 'schema' ? void ajv.compile(value) : value))

@@ -3,8 +3,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { BatchPorts, EffectFrame } from '../../src/replication/writes/batch-ports.ts'
-import { Batches } from '../../src/replication/writes/batches.ts'
+import { Batches, type BatchPorts, type EffectFrame } from '../../src/replication/writes/batches.ts'
 import type { Acknowledgement } from '../../src/replication/writes/received-batches.ts'
 import { Barrier } from '../../src/replication/writes/reply-barrier.ts'
 

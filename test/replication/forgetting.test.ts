@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { CLOCK_SLACK_MS, RepairedSlots } from '../../src/replication/anti-entropy/repaired-slots.ts'
+import { CLOCK_SLACK_MS, RepairedSlots } from '../../src/replication/anti-entropy/schedule.ts'
 import { TOMBSTONE_AGE_MS } from '../../src/store/tombstones.ts'
 import { OwnersWorld, slotOfKey, type WorldNode } from './owners-world.ts'
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { Pacing } from '../../src/replication/rebalance/pacing.ts'
+import { Pacing } from '../../src/replication/rebalance/importing-slots.ts'
 
 /** The pause after `count` replies that took this long. */
 function restsOf(pace: Pacing, tookMs: number, count: number, isServing = true): number[] {

@@ -13,8 +13,7 @@ import {
   writeKeyState,
   writeRemoval,
 } from '../../src/replication/writes/entry-transfer.ts'
-import { Replica } from '../../src/replication/writes/replica.ts'
-import type { ApplyResult, EffectBatch } from '../../src/replication/writes/replica-ports.ts'
+import { type ApplyResult, type EffectBatch, Replica } from '../../src/replication/writes/replica.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
 import { ownSession } from '../../src/session/own-session.ts'
 import { ByteReader, ByteWriter } from '../../src/store/byte-writer.ts'

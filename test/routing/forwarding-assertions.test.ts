@@ -5,7 +5,6 @@ import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { AssertionFailure } from '../../src/assertion.ts'
 import { EarlyReplies } from '../../src/routing/forwarding/early-replies.ts'
-import { FlowControl } from '../../src/routing/forwarding/flow-control.ts'
 import { concatOf } from '../../src/routing/forwarding/merge-replies.ts'
 import { Parking } from '../../src/routing/forwarding/parking.ts'
 import { MALFORMED } from '../../src/routing/forwarding/refusals.ts'
@@ -13,6 +12,7 @@ import { ReplyPlaceholder } from '../../src/routing/forwarding/reply-placeholder
 import { RequestWriter } from '../../src/routing/forwarding/request-writer.ts'
 import { SplitRequest } from '../../src/routing/forwarding/split-request.ts'
 import type { SubRequestParts } from '../../src/routing/forwarding/sub-request-sender.ts'
+import { FlowControl } from '../../src/routing/forwarding.ts'
 import { ownSession } from '../../src/session/own-session.ts'
 
 const OK = Buffer.from('+OK\r\n')

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ReplyWriter, SlabPool } from '../../resp/index.ts'
 import { PendingReplies } from '../../resp/pending-replies.ts'
-import { HeldReplies } from '../../src/routing/forwarding/held-replies.ts'
+import { HeldReplies } from '../../src/routing/forwarding/turn-barriers.ts'
 import type { SessionConnection } from '../../src/session/session.ts'
 
 test('a script whose writes are confirmed keeps its reply when the votes on its reads come too late', () => {

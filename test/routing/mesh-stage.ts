@@ -33,7 +33,7 @@ import type { ForwardOutcome } from '../../src/routing/forwarding/reply-fetcher.
 import type { RouterSettings } from '../../src/routing/forwarding/router-settings.ts'
 import { Forwards } from '../../src/routing/forwarding.ts'
 import { InternalCommands } from '../../src/routing/internal-commands/internal-commands.ts'
-import type { Counted } from '../../src/routing/pubsub/message-queue.ts'
+import type { Counted } from '../../src/routing/pubsub/message-queues.ts'
 import { PubsubRelay } from '../../src/routing/pubsub/pubsub-relay.ts'
 import { Router } from '../../src/routing/router.ts'
 import { ScatterGather } from '../../src/routing/scatter-gather.ts'

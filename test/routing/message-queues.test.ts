@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
-import type { Counted, Hearing } from '../../src/routing/pubsub/message-queue.ts'
+import type { Counted, Hearing } from '../../src/routing/pubsub/message-queues.ts'
 import { PubsubRelay } from '../../src/routing/pubsub/pubsub-relay.ts'
 import { Channels } from '../../src/session/channels.ts'
 import { ownSession } from '../../src/session/own-session.ts'

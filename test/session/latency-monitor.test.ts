@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { latencyGraph } from '../../src/commands/server/latency-graph.ts'
-import { latencyReport } from '../../src/commands/server/latency-report.ts'
+import { latencyGraph, latencyReport } from '../../src/commands/server/latency.ts'
 import { LatencyMonitor } from '../../src/session/latency-monitor.ts'
 
 function monitorAt(thresholdMs: number): LatencyMonitor {

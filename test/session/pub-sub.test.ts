@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SUBSCRIPTION_BYTES_MAX, SUBSCRIPTIONS_MAX } from '../../src/session/channels.ts'
-import { BEHIND_BYTES, WAIT_MS_MAX } from '../../src/session/slow-listeners.ts'
+import {
+  BEHIND_BYTES,
+  SUBSCRIPTION_BYTES_MAX,
+  SUBSCRIPTIONS_MAX,
+  WAIT_MS_MAX,
+} from '../../src/session/channels.ts'
 import { World } from './conversation.ts'
 
 test('a message reaches the channel and every matching pattern, and PUBLISH returns how many', () => {

@@ -8,7 +8,7 @@
 import { SlotSummary } from '../../src/replication/owner-queries/slot-summary.ts'
 import { ELSEWHERE, SERVING, type SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
-import type { TracerPort } from '../../src/tracing/tracer-port.ts'
+import type { TracerPort } from '../../src/tracing/spans.ts'
 import { MemoryLease } from '../support/memory-lease.ts'
 import { SimulatedWires } from '../support/simulated-wires.ts'
 import { SimulatedWorld } from '../support/simulated-world.ts'

@@ -3,8 +3,7 @@
  * no history is judged. But no node may throw: one bad frame reaches all copies, and must not stop them (src/assertion.ts).
  */
 import assert from 'node:assert/strict'
-import { headerLengthBytes } from '../../src/transport/frame.ts'
-import { HeaderCodec } from '../../src/transport/frame-header.ts'
+import { HeaderCodec, headerLengthBytes } from '../../src/transport/frame.ts'
 import { Link } from '../../src/transport/link.ts'
 import { Prng } from '../support/prng.ts'
 import { seeded } from '../support/seeded.ts'

@@ -46,7 +46,7 @@ seeded(
   },
 )
 
-// Guards gossip/founding.ts, `isOver`, and its use in gossip/membership.ts: a mesh without a member that is up can admit
+// Guards gossip/seeking.ts, `isOver`, and its use in gossip/membership.ts: a mesh without a member that is up can admit
 // no node, so the nodes that wait for it must forget it.
 test('restarted nodes found a new mesh if only a dead newcomer is left of the old one', () => {
   const mesh = formed(1, 3)
@@ -55,7 +55,7 @@ test('restarted nodes found a new mesh if only a dead newcomer is left of the ol
   mesh.start(3)
   const knowsNewcomer = (index: number) => () => mesh.at(index).life.agreement.state.members.has(idOf(3))
   awaitThat(mesh, 'the leader lists the newcomer', knowsNewcomer(0))
-  // No node can prove that the newcomer is dead, so none may take the mesh over (gossip/agreement/abandoned-mesh.ts).
+  // No node can prove that the newcomer is dead, so none may take the mesh over (gossip/agreement/agreement.ts).
   mesh.crash(3)
   mesh.start(2)
   awaitThat(mesh, 'the restarted node has the old state', knowsNewcomer(2))

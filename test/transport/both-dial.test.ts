@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import test from 'node:test'
-import { supersedes } from '../../src/transport/link-precedence.ts'
+import { supersedes } from '../../src/transport/peer.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { Clock, type MeshNode, MeshWorld, rngOf } from './mesh-world.ts'
 

@@ -6,12 +6,13 @@ import dgram from 'node:dgram'
 import test from 'node:test'
 import {
   type BusyNotice,
+  BusyPeers,
   busyNoticeKey,
   decodeBusyNotice,
   encodeBusyNotice,
   isBusyNotice,
+  NOTICE_MS,
 } from '../../src/transport/busy-notice.ts'
-import { BusyPeers, NOTICE_MS } from '../../src/transport/busy-peers.ts'
 import { BusyThread } from '../../src/transport/busy-thread.ts'
 
 const KEY = busyNoticeKey('mesh', 'secret')

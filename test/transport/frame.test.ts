@@ -3,8 +3,13 @@ import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import test from 'node:test'
 import { Packr } from 'msgpackr'
-import { FrameReader, frameBytesMax, prefixBytes, writeFrameHead } from '../../src/transport/frame.ts'
-import { HeaderCodec } from '../../src/transport/frame-header.ts'
+import {
+  FrameReader,
+  frameBytesMax,
+  HeaderCodec,
+  prefixBytes,
+  writeFrameHead,
+} from '../../src/transport/frame.ts'
 import { rngOf } from './mesh-world.ts'
 
 const codec = new HeaderCodec()

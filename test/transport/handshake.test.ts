@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import test from 'node:test'
-import { HeaderCodec } from '../../src/transport/frame-header.ts'
+import { HeaderCodec } from '../../src/transport/frame.ts'
 import { Handshake, type HandshakeStep } from '../../src/transport/handshake.ts'
 import type { MeshIdentity, Refusal } from '../../src/transport/link-ports.ts'
 import { ownNumberMax, PROTOCOL, type VerbRow, verbs } from '../../src/transport/verbs.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { hasRoomFor, slowestBytesPerMs } from '../../src/transport/frame.ts'
-import { LinkTimeout } from '../../src/transport/link-timeout.ts'
+import { LinkTimeout } from '../../src/transport/link.ts'
 
 const SILENCE_MS = 3000
 const LONG = 100 * 1024 * 1024

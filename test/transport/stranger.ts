@@ -3,8 +3,7 @@
  * handshake and then sends what the test says.
  */
 import { Buffer } from 'node:buffer'
-import { FrameReader, frameBytesMax } from '../../src/transport/frame.ts'
-import { HeaderCodec } from '../../src/transport/frame-header.ts'
+import { FrameReader, frameBytesMax, HeaderCodec } from '../../src/transport/frame.ts'
 import { PROTOCOL, verbs } from '../../src/transport/verbs.ts'
 import type { Wire } from '../../src/transport/wires.ts'
 import type { MeshWorld } from './mesh-world.ts'

@@ -3,17 +3,18 @@
  * terms of Redis Cluster, so that cluster-aware clients find the primary of every key. Plain clients need none of this:
  * any node serves any key. The ring places slots, so sub-commands that place slots by hand are refused.
  */
+
+import type { ReplyWriter } from '../../../resp/index.ts'
+import { hostOf } from '../../session/announced-address.ts'
 import { hexIdOf } from '../../session/hex-id.ts'
-import type { MeshNode } from '../../session/mesh-interface.ts'
-import { SYNTAX_ERROR } from '../arguments.ts'
+import type { MeshInterface, MeshNode, NodeHealth } from '../../session/mesh-interface.ts'
+import type { Session } from '../../session/session.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, FAST, LOADING, NO_ASYNC_LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { misusedSubcommand, writeHelp } from '../help-lines.ts'
-import { countKeysInSlot, getKeysInSlot, keySlot } from './cluster-keys.ts'
-import { layoutOf, NOBODY } from './cluster-layout.ts'
-import { infoText, nodesText, replicaLines } from './cluster-nodes.ts'
-import { clusterRefusals } from './cluster-refusals.ts'
-import { writeLinks, writeShards, writeSlots } from './cluster-slots.ts'
+import { isNewcomer, layoutOf, NOBODY, type Part } from './cluster-layout.ts'
 
 const BUS_PORT_DISTANCE = 10000
 const HOST = /^[A-Za-z0-9._:-]{1,255}$/
@@ -191,6 +192,318 @@ function readwrite(call: Call): void {
 function asking(call: Call): void {
   call.reply.ok()
 }
+
+// The text replies of CLUSTER: one line per node for NODES and REPLICAS, and the fields of INFO, in the order and by the names of
+// Redis 7.0. Epochs order claims to slots in Redis; here they show the age order of nodes.
+
+function nodesText(mesh: MeshInterface, session: Session): string {
+  const parts = layoutOf(mesh)
+  return parts.map((part) => `${nodeLine(parts, part, part.replicaOf, session)}\n`).join('')
+}
+
+/** The replicas of the node at index `primary`; undefined if that node is no primary. */
+function replicaLines(mesh: MeshInterface, primary: number, session: Session): string[] | undefined {
+  const parts = layoutOf(mesh)
+  const { replicas, replicaOf } = parts[primary]!
+  if (replicaOf !== NOBODY) return undefined
+  return replicas.map((replica) => {
+    const copy: Part = { ...parts[replica]!, slots: [] }
+    return nodeLine(parts, copy, primary, session)
+  })
+}
+
+function nodeLine(parts: readonly Part[], part: Part, replicaOf: number, session: Session): string {
+  const { node, slots } = part
+  const primary = replicaOf === NOBODY ? node : parts[replicaOf]!.node
+  const hostname = node.hostname === '' ? '' : `,${node.hostname}`
+  const words = [
+    node.id,
+    `${hostOf(node, session)}:${node.port}@${node.busPort}${hostname}`,
+    flagsOf(part, replicaOf),
+    replicaOf === NOBODY ? '-' : primary.id,
+    node.pingSentMs,
+    node.pongReceivedMs,
+    primary.upNumber,
+    node.isSelf || node.isLinkUp ? 'connected' : 'disconnected',
+  ]
+  for (let i = 0; i < slots.length; i += 2) {
+    words.push(slots[i] === slots[i + 1] ? slots[i]! : `${slots[i]}-${slots[i + 1]}`)
+  }
+  return words.join(' ')
+}
+
+function flagsOf(part: Part, replicaOf: number): string {
+  const flags: string[] = []
+  if (part.node.isSelf) flags.push('myself')
+  if (isNewcomer(part)) flags.push('handshake')
+  else flags.push(replicaOf === NOBODY ? 'master' : 'slave')
+  if (part.node.health === 'suspect') flags.push('fail?')
+  if (part.node.health === 'failed') flags.push('fail')
+  return flags.join(',')
+}
+
+function infoText(mesh: MeshInterface): string {
+  const nodes = mesh.nodes()
+  const primaries = new Set<number>()
+  let slotsAssigned = 0
+  for (const { first, last, owners } of mesh.ranges()) {
+    if (owners.length === 0) continue
+    primaries.add(owners[0]!)
+    slotsAssigned += last - first + 1
+  }
+  const lines = [
+    `cluster_state:${mesh.state}`,
+    `cluster_slots_assigned:${slotsAssigned}`,
+    `cluster_slots_ok:${mesh.slotsServed}`,
+    `cluster_slots_pfail:${mesh.slotsSuspect}`,
+    `cluster_slots_fail:${mesh.slotsFailed}`,
+    `cluster_known_nodes:${nodes.length}`,
+    `cluster_size:${primaries.size}`,
+    `cluster_current_epoch:${mesh.epoch}`,
+    `cluster_my_epoch:${nodes.find((node) => node.isSelf)?.upNumber ?? 0}`,
+    ...handOffLines(mesh),
+    ...messageLines(mesh, 'sent'),
+    ...messageLines(mesh, 'received'),
+    'total_cluster_links_buffer_limit_exceeded:0',
+  ]
+  return lines.map((line) => `${line}\r\n`).join('')
+}
+
+/** Redis Cluster does not have these lines; they appear only while slots move. */
+function handOffLines(mesh: MeshInterface): string[] {
+  const { figures, state } = mesh.rebalanceStatus()
+  if (state === 'idle') return []
+  const shown = ['slots-planned', 'slots-done', 'keys', 'keys-per-second', 'eta-ms', 'slots-handing-over']
+  const lines = figures.filter(([name]) => shown.includes(name))
+  return [
+    `cluster_rebalance_state:${state}`,
+    ...lines.map(([name, value]) => `cluster_rebalance_${name.replaceAll('-', '_')}:${value}`),
+  ]
+}
+
+/** Only message kinds that occurred have a line; the total always has one. */
+function messageLines(mesh: MeshInterface, direction: 'sent' | 'received'): string[] {
+  let total = 0
+  const lines: string[] = []
+  for (const counts of mesh.messageCounts()) {
+    const count = counts[direction]
+    if (count > 0) lines.push(`cluster_stats_messages_${counts.kind}_${direction}:${count}`)
+    total += count
+  }
+  return [...lines, `cluster_stats_messages_${direction}:${total}`]
+}
+
+// The CLUSTER replies made of lists and maps: SLOTS by range, SHARDS by primary, and LINKS. Lists of additional addresses are
+// empty, not nil, because clients iterate over them.
+
+function writeSlots(reply: ReplyWriter, mesh: MeshInterface, session: Session): void {
+  const nodes = mesh.nodes()
+  const ranges = mesh.ranges().filter(({ owners }) => owners.length > 0)
+  reply.array(ranges.length)
+  for (const { first, last, owners } of ranges) {
+    const listed = owners.map((owner) => nodes[owner]!).filter((node, rank) => rank === 0 || isReadable(node))
+    reply.array(2 + listed.length)
+    reply.integer(first)
+    reply.integer(last)
+    for (const node of listed) writeEndpoint(reply, node, session)
+  }
+}
+
+/** As in Redis, a failed replica, or one that is still loading, is not listed for clients. */
+function isReadable(node: MeshNode): boolean {
+  return node.health !== 'failed' && node.health !== 'loading'
+}
+
+function writeEndpoint(reply: ReplyWriter, node: MeshNode, session: Session): void {
+  const host = hostOf(node, session)
+  const hasOtherName = node.hostname !== '' && node.hostname !== host
+  reply.array(4)
+  reply.bulkText(host)
+  reply.integer(node.port)
+  reply.bulkText(node.id)
+  reply.map(hasOtherName ? 1 : 0)
+  if (!hasOtherName) return
+  reply.bulkText('hostname')
+  reply.bulkText(node.hostname)
+}
+
+/** One shard per primary, even if the primary has no slots yet. */
+function writeShards(reply: ReplyWriter, mesh: MeshInterface, session: Session): void {
+  const parts = layoutOf(mesh)
+  const primaries = parts.filter((part) => part.replicaOf === NOBODY && !isNewcomer(part))
+  reply.array(primaries.length)
+  for (const primary of primaries) {
+    reply.map(2)
+    reply.bulkText('slots')
+    reply.array(primary.slots.length)
+    for (const slot of primary.slots) reply.integer(slot)
+    reply.bulkText('nodes')
+    reply.array(1 + primary.replicas.length)
+    writeMember(reply, primary, 'master', session)
+    for (const replica of primary.replicas) writeMember(reply, parts[replica]!, 'replica', session)
+  }
+}
+
+/** The words of Redis 7.0. A suspected node counts as online. */
+const HEALTH_WORDS: Readonly<Record<NodeHealth, string>> = {
+  online: 'online',
+  suspect: 'online',
+  failed: 'fail',
+  loading: 'loading',
+}
+
+function writeMember(reply: ReplyWriter, { node }: Part, role: 'master' | 'replica', session: Session): void {
+  const host = hostOf(node, session)
+  const hasName = node.hostname !== ''
+  reply.map(hasName ? 8 : 7)
+  writeText(reply, 'id', node.id)
+  writeInteger(reply, 'port', node.port)
+  writeText(reply, 'ip', host)
+  writeText(reply, 'endpoint', host)
+  if (hasName) writeText(reply, 'hostname', node.hostname)
+  writeText(reply, 'role', role)
+  writeInteger(reply, 'replication-offset', 0)
+  writeText(reply, 'health', HEALTH_WORDS[node.health])
+}
+
+function writeLinks(reply: ReplyWriter, mesh: MeshInterface): void {
+  const links = mesh.links()
+  reply.array(links.length)
+  for (const link of links) {
+    reply.map(6)
+    writeText(reply, 'direction', link.direction)
+    writeText(reply, 'node', link.nodeId)
+    writeInteger(reply, 'create-time', link.createdMs)
+    writeText(reply, 'events', link.events)
+    writeInteger(reply, 'send-buffer-allocated', link.sendBufferAllocated)
+    writeInteger(reply, 'send-buffer-used', link.sendBufferUsed)
+  }
+}
+
+function writeText(reply: ReplyWriter, name: string, text: string): void {
+  reply.bulkText(name)
+  reply.bulkText(text)
+}
+
+function writeInteger(reply: ReplyWriter, name: string, value: number): void {
+  reply.bulkText(name)
+  reply.integer(value)
+}
+
+// The sub-commands of CLUSTER about keys and their slots. They see the keys of the session's database that this node holds. An
+// expired key counts until it is removed, as in Redis.
+
+const HASH_RANGE_END = 0
+const PORTION = 512
+
+function keySlot(call: Call): void {
+  const { args, reply } = call
+  reply.integer(call.space.groups.slotOf(args.bytes, args.starts[2]!, args.ends[2]!))
+}
+
+function countKeysInSlot(call: Call): void {
+  const { reply, space, database } = call
+  const slot = call.integer(2)
+  if (Number.isNaN(slot)) reply.error(NOT_AN_INTEGER)
+  else if (!isSlot(slot)) reply.error('ERR Invalid slot')
+  else if (isOnlyDatabase(call)) reply.integer(space.index.countOf(slot))
+  else {
+    let count = 0
+    space.index.each(slot, (_hash, ref) => {
+      if (space.entries.databaseOf(ref) === database) count++
+    })
+    reply.integer(count)
+  }
+}
+
+function getKeysInSlot(call: Call): void {
+  const { reply, space } = call
+  const slot = call.integer(2)
+  const countMax = call.integer(3)
+  if (Number.isNaN(slot) || Number.isNaN(countMax)) {
+    reply.error(NOT_AN_INTEGER)
+    return
+  }
+  if (!isSlot(slot) || countMax < 0) {
+    reply.error('ERR Invalid slot or number of keys')
+    return
+  }
+  const refs = keysOf(call, slot, countMax)
+  reply.array(refs.length)
+  for (const ref of refs) {
+    const start = space.entries.keyStart(ref)
+    reply.bulk(space.entries.keyBuffer(ref), start, start + space.entries.keyLength(ref))
+  }
+}
+
+function keysOf(call: Call, slot: number, countMax: number): number[] {
+  const { index, entries } = call.space
+  const found: number[] = []
+  const portion: number[] = []
+  let hash = 0
+  while (found.length < countMax) {
+    portion.length = 0
+    hash = index.walk(slot, hash, PORTION, portion)
+    for (const ref of portion) {
+      if (entries.databaseOf(ref) === call.database && found.length < countMax) found.push(ref)
+    }
+    if (hash === HASH_RANGE_END) break
+  }
+  return found
+}
+
+function isSlot(slot: number): boolean {
+  return slot >= 0 && slot < SLOT_COUNT
+}
+
+function isOnlyDatabase(call: Call): boolean {
+  return call.space.keyCount.every((count, database) => count === 0 || database === call.database)
+}
+
+// The sub-commands of CLUSTER that assemble a Redis Cluster by hand. In a mesh the ring places slots and gossip agrees on
+// members, so each of them is refused with the reason, after its arity check.
+
+const PLACED = 'the ring of the mesh places slots, by the nodes it knows and their weights'
+const AGREED = 'the nodes agree on epochs by gossip'
+const UNWRITTEN = 'the mesh is not kept in a file: a node finds it again by its seeds'
+const MIXED = 'every node is the primary of some slots and a replica of others, as the ring places them'
+
+function refusal(
+  name: string,
+  arity: number,
+  reason: string,
+  syntax: string,
+  details: Partial<Command>,
+): Command {
+  return {
+    name,
+    arity,
+    flags: ADMIN | STALE | NO_ASYNC_LOADING,
+    group: 'cluster',
+    since: '3.0.0',
+    complexity: 'O(1)',
+    syntax,
+    summary: `Not supported: ${reason}`,
+    serve: (call: Call) => call.reply.error(`ERR CLUSTER ${name.toUpperCase()} is not supported: ${reason}`),
+    ...details,
+  }
+}
+
+const RANGES = 'start-slot end-slot [start-slot end-slot ...]'
+const SLOT_CHANGE = 'slot IMPORTING node-id|MIGRATING node-id|NODE node-id|STABLE'
+
+const clusterRefusals: readonly Command[] = [
+  refusal('addslots', -3, PLACED, 'slot [slot ...]', {}),
+  refusal('addslotsrange', -4, PLACED, RANGES, { since: '7.0.0' }),
+  refusal('delslots', -3, PLACED, 'slot [slot ...]', {}),
+  refusal('delslotsrange', -4, PLACED, RANGES, { since: '7.0.0' }),
+  refusal('flushslots', 2, PLACED, '', {}),
+  refusal('setslot', -4, PLACED, SLOT_CHANGE, {}),
+  refusal('replicate', 3, MIXED, 'node-id', {}),
+  refusal('bumpepoch', 2, AGREED, '', {}),
+  refusal('set-config-epoch', 3, AGREED, 'config-epoch', {}),
+  refusal('saveconfig', 2, UNWRITTEN, '', {}),
+]
 
 const READS = { flags: STALE, group: 'cluster', since: '3.0.0', complexity: 'O(1)' } as const
 const COMMANDS = { ...READS, flags: ADMIN | STALE | NO_ASYNC_LOADING } as const

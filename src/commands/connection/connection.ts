@@ -7,7 +7,7 @@ import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { ALLOW_BUSY, type Command, FAST, LOADING, NO_AUTH, NOSCRIPT, STALE } from '../command.ts'
 import { dropTransaction } from '../transactions/transactions.ts'
-import { BAD_CLIENT_NAME, isName } from './client-name.ts'
+import { BAD_CLIENT_NAME, isName } from './client.ts'
 
 const DEFAULT_USER = 'default'
 const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.'

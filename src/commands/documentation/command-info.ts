@@ -3,9 +3,18 @@
  * tips, key specs and sub-commands.
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
-import { FLAG_NAMES, MAY_REPLICATE } from '../command.ts'
+import {
+  ADMIN,
+  BLOCKING,
+  FAST,
+  FLAG_NAMES,
+  type Group,
+  MAY_REPLICATE,
+  PUBSUB,
+  READONLY,
+  WRITE,
+} from '../command.ts'
 import type { CommandRow } from '../command-row.ts'
-import { categoriesOf } from './acl-categories.ts'
 import { tipsOf } from './command-tips.ts'
 import { type KeySpec, keySpecsOf } from './key-specs.ts'
 
@@ -91,4 +100,68 @@ function writeStep(
     if (typeof value === 'string') reply.bulkText(value)
     else reply.integer(value)
   }
+}
+
+/** All categories in Redis' order. */
+export const ACL_CATEGORIES: readonly string[] = [
+  'keyspace',
+  'read',
+  'write',
+  'set',
+  'sortedset',
+  'list',
+  'hash',
+  'string',
+  'bitmap',
+  'hyperloglog',
+  'geo',
+  'stream',
+  'pubsub',
+  'admin',
+  'fast',
+  'slow',
+  'blocking',
+  'dangerous',
+  'connection',
+  'transaction',
+  'scripting',
+]
+
+const OF_GROUP: Readonly<Partial<Record<Group, string>>> = {
+  string: 'string',
+  list: 'list',
+  set: 'set',
+  'sorted-set': 'sortedset',
+  hash: 'hash',
+  stream: 'stream',
+  bitmap: 'bitmap',
+  connection: 'connection',
+  transactions: 'transaction',
+  scripting: 'scripting',
+}
+
+const OF_FLAGS: readonly (readonly [flag: number, categories: readonly string[]])[] = [
+  [WRITE, ['write']],
+  [READONLY, ['read']],
+  [ADMIN, ['admin', 'dangerous']],
+  [PUBSUB, ['pubsub']],
+  [BLOCKING, ['blocking']],
+]
+
+/**
+ * Derives the categories of a row as Redis does: from its flags, its group, and the categories it declares. A container without
+ * its own handler gets no category from its group.
+ */
+export function categoriesOf(row: CommandRow): string[] {
+  const found = new Set(row.categories)
+  const ofGroup = OF_GROUP[row.group]
+  const hasHandler = row.run !== undefined || row.serve !== undefined
+  if (ofGroup !== undefined && hasHandler) found.add(ofGroup)
+  for (const [flag, categories] of OF_FLAGS) {
+    if ((row.flags & flag) !== 0) for (const category of categories) found.add(category)
+  }
+  // A user who may read keys may not run scripts for that reason alone.
+  if (row.group === 'scripting') found.delete('read')
+  found.add((row.flags & FAST) === 0 ? 'slow' : 'fast')
+  return ACL_CATEGORIES.filter((category) => found.has(category))
 }

@@ -1,18 +1,32 @@
 /**
- * Hashes [Table]: the H commands. Counters and random fields have their own files and join the table here.
- * store/hashes/ defines how fields are stored in memory.
+ * Hashes [Table]: the H commands. store/hashes/ defines how fields are stored in memory.
  */
-import { countElements, eachElement } from '../../store/collections/elements.ts'
+import {
+  countElements,
+  type ElementVisitor,
+  eachElement,
+  visitElement,
+} from '../../store/collections/elements.ts'
+import { tableOf } from '../../store/collections/large-table.ts'
 import { packedSize } from '../../store/collections/packed.ts'
+import { randomIndex } from '../../store/collections/random-choice.ts'
 import { TYPE_HASH } from '../../store/entry.ts'
 import { hashGet, hashPut } from '../../store/hashes/hash.ts'
 import { reusable } from '../../store/reusable.ts'
 import { Span } from '../../store/span.ts'
+import { INTEGER64_TEXT_MAX, Integer64 } from '../../store/strings/integer64.ts'
+import {
+  addLongDoubles,
+  formatLongDouble,
+  isFiniteLongDouble,
+  LONG_DOUBLE_ZERO,
+  readLongDouble,
+} from '../../store/strings/long-double.ts'
+import { NOT_A_FLOAT, NOT_AN_INTEGER } from '../arguments.ts'
 import { type Call, NOTIFY_HASH, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
-import { removeElements, scanElements } from '../elements.ts'
-import { hashCounterCommands } from './hash-counters.ts'
-import { hashRandomCommands } from './hash-random.ts'
+import { eachRandomElement, removeElements, scanElements } from '../elements.ts'
+import { readCountAndOption, replyDraws } from '../random-count.ts'
 
 const ROOM_BYTES_MAX = 512
 
@@ -167,6 +181,180 @@ function hvals(call: Call): void {
 function hscan(call: Call): void {
   scanElements(call, TYPE_HASH)
 }
+
+// HINCRBY and HINCRBYFLOAT, on numbers that a field stores as text.
+
+const increment = new Integer64()
+const sum = new Integer64()
+const sumText = Buffer.alloc(INTEGER64_TEXT_MAX)
+const old = reusable(new Span())
+
+function hincrby(call: Call): void {
+  const { args, space, reply } = call
+  if (!increment.parse(args.bytes, args.starts[3]!, args.ends[3]!)) {
+    reply.error(NOT_AN_INTEGER)
+    return
+  }
+  const ref = call.findTypedForWrite(1, TYPE_HASH)
+  if (ref === WRONG_TYPE_REF) return
+  sum.high = sum.low = 0
+  const isThere = ref !== 0 && hashGet(space, ref, args.bytes, args.starts[2]!, args.ends[2]!, old)
+  if (isThere && !sum.parse(old.bytes, old.start, old.end)) {
+    reply.error('ERR hash value is not an integer')
+    return
+  }
+  if (!sum.add(increment)) {
+    reply.error('ERR increment or decrement would overflow')
+    return
+  }
+  putField(call, ref, sumText, sum.format(sumText, 0), 'hincrby')
+  if (sum.isSafe) reply.integer(sum.number)
+  else reply.integerBig(sum.bigInteger)
+}
+
+function hincrbyfloat(call: Call): void {
+  const { args, space, reply } = call
+  const step = readLongDouble(args.bytes, args.starts[3]!, args.ends[3]!)
+  if (step === undefined) {
+    reply.error(NOT_A_FLOAT)
+    return
+  }
+  if (!isFiniteLongDouble(step)) {
+    reply.error('ERR value is NaN or Infinity')
+    return
+  }
+  const ref = call.findTypedForWrite(1, TYPE_HASH)
+  if (ref === WRONG_TYPE_REF) return
+  const isThere = ref !== 0 && hashGet(space, ref, args.bytes, args.starts[2]!, args.ends[2]!, old)
+  const before = isThere ? readLongDouble(old.bytes, old.start, old.end) : LONG_DOUBLE_ZERO
+  if (before === undefined) {
+    reply.error('ERR hash value is not a float')
+    return
+  }
+  const total = addLongDoubles(before, step)
+  if (total === undefined) {
+    reply.error('ERR increment would produce NaN or Infinity')
+    return
+  }
+  const text = Buffer.from(formatLongDouble(total), 'latin1')
+  putField(call, ref, text, text.length, 'hincrbyfloat')
+  if (call.effects.isOn) call.effects.run(call.database, 'HSET', args.copy(1), args.copy(2), text)
+  reply.bulkBuffer(text)
+}
+
+/** Stores the number in the field at argument 2 and creates the hash if there is none. */
+function putField(call: Call, ref: number, text: Buffer, length: number, event: string): void {
+  const { args, space } = call
+  if (ref === 0) ref = call.create(1, TYPE_HASH, 0)
+  ref = hashPut(space, ref, args.bytes, args.starts[2]!, args.ends[2]!, text, 0, length, outcome)
+  space.changed(ref)
+  call.notify(NOTIFY_HASH, event, 1)
+}
+
+const hashCounterCommands: readonly Command[] = [
+  {
+    name: 'hincrby',
+    arity: 4,
+    flags: WRITE | DENYOOM | FAST,
+    keys: FIRST_KEY,
+    group: 'hash',
+    effect: 'self',
+    run: hincrby,
+    summary: 'Adds an integer to the number in a field; a missing field counts as 0',
+    since: '2.0.0',
+    complexity: 'O(1)',
+    syntax: 'key field increment',
+  },
+  {
+    name: 'hincrbyfloat',
+    arity: 4,
+    flags: WRITE | DENYOOM | FAST,
+    keys: FIRST_KEY,
+    group: 'hash',
+    effect: 'declared',
+    run: hincrbyfloat,
+    summary: 'Adds a floating point number to the number in a field',
+    since: '2.6.0',
+    complexity: 'O(1)',
+    syntax: 'key field increment',
+  },
+]
+
+// HRANDFIELD: one random field, several different ones, or several draws with repeats.
+
+function hrandfield(call: Call): void {
+  const { args, reply } = call
+  const hasCount = args.count > 2
+  const withValues = args.count > 3
+  const count = readCountAndOption(call, 'WITHVALUES')
+  if (count !== count) return
+  const ref = call.findTyped(1, TYPE_HASH)
+  if (ref === WRONG_TYPE_REF) return
+  if (!hasCount) {
+    if (ref === 0) reply.nil()
+    else drawer(call, ref, (bytes, start, end) => reply.bulk(bytes, start, end))()
+  } else if (ref === 0 || count === 0) reply.array(0)
+  else if (count > 0) replyDifferent(call, ref, count, withValues)
+  else {
+    const header = withValues && reply.protocol === 2 ? -count * 2 : -count
+    replyDraws(call, -count, header, drawer(call, ref, fieldWriter(call, withValues)))
+  }
+}
+
+function replyDifferent(call: Call, ref: number, count: number, withValues: boolean): void {
+  const { space, reply } = call
+  const length = countElements(space, ref)
+  const taken = Math.min(count, length)
+  const visit = fieldWriter(call, withValues)
+  reply.array(withValues && reply.protocol === 2 ? taken * 2 : taken)
+  if (taken === length) eachElement(space, ref, visit)
+  else eachRandomElement(call, ref, taken, visit)
+}
+
+/** Writes a field in the form of the reply: alone, followed by its value, or (RESP3) as a pair. */
+function fieldWriter(call: Call, withValues: boolean): ElementVisitor {
+  const reply = call.reply
+  const arePaired = withValues && reply.protocol === 3
+  return (bytes, fieldStart, fieldEnd, valueStart, valueEnd) => {
+    if (arePaired) reply.array(2)
+    reply.bulk(bytes, fieldStart, fieldEnd)
+    if (withValues) reply.bulk(bytes, valueStart, valueEnd)
+  }
+}
+
+/** Returns a function that visits one random field per call. */
+function drawer(call: Call, ref: number, visit: ElementVisitor): () => void {
+  const { space, node } = call
+  const random = (): number => node.ports.random32()
+  if (space.entries.isLarge(ref)) {
+    const table = tableOf(space, ref)
+    return () => visitElement(space, ref, table.sample(random()), visit)
+  }
+  const bounds: number[] = []
+  const bytes = space.entries.valueBuffer(ref)
+  eachElement(space, ref, (_bytes, fieldStart, fieldEnd, valueStart, valueEnd) => {
+    bounds.push(fieldStart, fieldEnd, valueStart, valueEnd)
+  })
+  return () => {
+    const at = randomIndex(random, bounds.length / 4) * 4
+    visit(bytes, bounds[at]!, bounds[at + 1]!, bounds[at + 2]!, bounds[at + 3]!)
+  }
+}
+
+const hashRandomCommands: readonly Command[] = [
+  {
+    name: 'hrandfield',
+    arity: -2,
+    flags: READONLY,
+    keys: FIRST_KEY,
+    group: 'hash',
+    run: hrandfield,
+    summary: 'Returns random fields: distinct ones, or with repeats for a negative count',
+    since: '6.2.0',
+    complexity: 'O(N) where N is the number of fields returned',
+    syntax: 'key [count [WITHVALUES]]',
+  },
+]
 
 const FAST_READ = READONLY | FAST
 const FAST_GROWTH = WRITE | DENYOOM | FAST

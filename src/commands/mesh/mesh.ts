@@ -7,19 +7,27 @@ import type { ReplyWriter } from '../../../resp/index.ts'
 import { hostOf } from '../../session/announced-address.ts'
 import { LEVELS, type Level } from '../../session/consistency-level.ts'
 import type { SlotStatus } from '../../session/mesh-interface.ts'
+import { TYPE_NAMES, TYPE_STRING } from '../../store/entry.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { parseTraceparent, TRACEPARENT_LENGTH_MAX } from '../../tracing/traceparent.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { layoutOf } from '../cluster/cluster-layout.ts'
-import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
+import { ADMIN, type Command, FAST, LOADING, NOSCRIPT, READONLY, STALE } from '../command.ts'
 import { misusedSubcommand, writeHelp } from '../help-lines.ts'
 import { CHAOS_HELP, CHAOS_SYNTAX, chaos } from './mesh-chaos.ts'
-import { itemCommand } from './mesh-item.ts'
-import { REPAIR_HELP, repairCommand } from './mesh-repair.ts'
 import { REBALANCE_HELP, rebalanceCommand, SLOTS_HELP, slotsCommand } from './mesh-slots.ts'
 
 const EVENTS_DEFAULT = 20
 const EVENTS_MAX = 1000
+
+const REPAIR_HELP: readonly string[] = [
+  'REPAIR [ALL|<slot>]',
+  '    Compare the keys of this node, or of one slot, with the other owners of the',
+  '    same keys, and exchange what differs. Return how many comparisons begin.',
+  'REPAIR STATUS',
+  '    Return what comparisons have found, and when the next ones are due.',
+]
 
 const HELP: readonly string[] = [
   ...CHAOS_HELP,
@@ -259,6 +267,108 @@ function writeWords(reply: ReplyWriter, name: string, words: readonly string[]):
   reply.bulkText(name)
   reply.array(words.length)
   for (const word of words) reply.bulkUtf8(word)
+}
+
+// MESH ITEM: a key's value with its version, term and expiry. The read uses the consistency level of the connection. Of values
+// that are no strings, only the type is returned.
+
+function item(call: Call): void {
+  const { entries } = call.space
+  const { reply } = call
+  const ref = call.find(2)
+  if (ref === 0) return reply.nilArray()
+  const type = entries.typeOf(ref)
+  reply.map(5)
+  reply.bulkText('type')
+  reply.bulkText(TYPE_NAMES[type]!)
+  reply.bulkText('value')
+  if (type === TYPE_STRING) {
+    const start = entries.valueStart(ref)
+    reply.bulk(entries.valueBuffer(ref), start, start + entries.valueLength(ref))
+  } else reply.nil()
+  reply.bulkText('version')
+  reply.integer(entries.versionOf(ref))
+  reply.bulkText('term')
+  reply.integer(entries.termOf(ref))
+  reply.bulkText('expires-at')
+  reply.integer(entries.expiryOf(ref))
+}
+
+// MESH REPAIR: compares this node with the other owners of its keys now instead of on schedule, and reports what comparisons have
+// found. src/replication/anti-entropy/ does the comparing.
+
+const NOT_A_SLOT = 'ERR Invalid or out of range slot'
+const NO_OWNERS = 'ERR there is no other owner to compare with'
+
+function repair(call: Call): void {
+  const { args, node, reply } = call
+  if (args.count > 3) return reply.error(misusedSubcommand('MESH', 'REPAIR'))
+  if (args.count === 3 && args.is(2, 'STATUS')) return status(call)
+  const isAll = args.count === 2 || args.is(2, 'ALL')
+  const slot = isAll ? -1 : call.integer(2)
+  if (!isAll && !(slot >= 0 && slot < SLOT_COUNT)) return reply.error(NOT_A_SLOT)
+  const comparisons = node.mesh.repair(slot)
+  if (comparisons === 0) return reply.error(NO_OWNERS)
+  reply.map(2)
+  reply.bulkText('slots')
+  reply.bulkText(isAll ? 'all' : String(slot))
+  reply.bulkText('comparisons')
+  reply.integer(comparisons)
+}
+
+function status({ node, reply }: Call): void {
+  const { cycleTimes, figures, owners } = node.mesh.repairState()
+  const names = new Map(node.mesh.nodes().map(({ id, name }) => [id, name]))
+  reply.map(figures.length + 2)
+  for (const [name, value] of figures) {
+    reply.bulkText(name)
+    reply.integer(value)
+  }
+  reply.bulkText('cycles-by-ms')
+  reply.map(cycleTimes.length)
+  for (const { count, upToMs } of cycleTimes) {
+    reply.integer(upToMs)
+    reply.integer(count)
+  }
+  reply.bulkText('owners')
+  reply.array(owners.length)
+  for (const { nodeId, state, outcome: verdict, ...rest } of owners) {
+    const numbers = Object.entries(rest)
+    reply.map(3 + numbers.length)
+    for (const [name, text] of Object.entries({ name: names.get(nodeId) ?? nodeId, state, verdict })) {
+      reply.bulkText(name)
+      reply.bulkUtf8(text)
+    }
+    for (const [name, value] of numbers) {
+      reply.bulkText(name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`))
+      reply.integer(value)
+    }
+  }
+}
+
+const repairCommand: Command = {
+  name: 'repair',
+  arity: -2,
+  flags: ADMIN | LOADING | STALE,
+  group: 'cluster',
+  serve: repair,
+  since: '0.1.0',
+  complexity: 'O(N) where N is the number of nodes; the comparisons run in the background',
+  syntax: '[ALL|slot|STATUS]',
+  summary: 'Compares this node with the other owners of its keys, or returns what comparisons have found',
+}
+
+const itemCommand: Command = {
+  name: 'item',
+  arity: 3,
+  flags: READONLY | FAST,
+  keys: { first: 2, last: 2, step: 1 },
+  group: 'cluster',
+  run: item,
+  since: '0.1.0',
+  complexity: 'O(1)',
+  syntax: 'key',
+  summary: 'Returns the value of a key with its version, term and expiry',
 }
 
 const READS = { flags: LOADING | STALE, group: 'cluster', since: '0.1.0', complexity: 'O(1)' } as const

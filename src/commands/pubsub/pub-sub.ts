@@ -3,7 +3,7 @@
  * that RESP3 clients can tell these messages from replies. The node's Channels keep the subscriptions and deliver
  * messages.
  */
-import type { Kind } from '../../session/subscriptions.ts'
+import type { Kind } from '../../session/session.ts'
 import type { Call } from '../call.ts'
 import {
   ALL_KEYS,

@@ -2,7 +2,7 @@
  * Config [Table]: CONFIG: reads, sets and rewrites directives, and resets statistics. src/config defines the
  * directives.
  */
-import { freshKeyspaceStats } from '../../store/keyspace-stats.ts'
+import { freshKeyspaceStats } from '../../store/keyspace.ts'
 import { freshDefragmentationStats } from '../../store/memory/defragmentation.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'

@@ -2,21 +2,41 @@
  * Debug [Table]: DEBUG: commands for tests and tools, not for applications. Disabled unless enable-debug-command allows
  * it.
  */
+import { createHash } from 'node:crypto'
+import { formatDouble, type ReplyWriter } from '../../../resp/index.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
+import { eachElement } from '../../store/collections/elements.ts'
+import {
+  DATABASE_COUNT,
+  TYPE_HASH,
+  TYPE_LIST,
+  TYPE_SET,
+  TYPE_SORTED_SET,
+  TYPE_STREAM,
+} from '../../store/entry.ts'
 import { valueTypeOf } from '../../store/entry-codec.ts'
 import { idleSeconds, lruClock } from '../../store/eviction/access.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import type { Keyspace } from '../../store/keyspace.ts'
+import { ListCursor, listLength } from '../../store/lists/list.ts'
+import { StreamCursor, streamOf } from '../../store/streams/stream.ts'
+import { LOWEST_ID } from '../../store/streams/stream-id.ts'
 import { NO_SUCH_KEY } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { misusedSubcommand, writeHelp } from '../help-lines.ts'
 import { findUnnoticed } from '../keys/untouched-lookup.ts'
-import { digestOfAll, digestOfValue } from './data-digest.ts'
+import { eachMember, sourceOf } from '../sorted-sets/sorted-set-sources.ts'
 import { closedText, isDebugOpen } from './debug-gate.ts'
-import { LOSE_HELP, lose } from './debug-losses.ts'
-import { debugProtocol } from './debug-protocol.ts'
 
 /** The longest DEBUG SLEEP: one hour. */
 const SLEEP_MS_MAX = 3_600_000
+
+const LOSE_HELP: readonly string[] = [
+  'LOSE <percent>',
+  '    Delete that share of the keys of this node without tombstones, as if it had',
+  '    missed them.',
+]
 
 const HELP: readonly string[] = [
   'DIGEST',
@@ -47,6 +67,195 @@ interface Part {
   /** As in a command row: counts the arguments of the whole request; negative = at least. */
   readonly arity: number
   readonly serve: (call: Call) => void
+}
+
+const NOT_A_SHARE = 'ERR percent must be a number from 0 to 100'
+const WORD = 0x100000000
+
+/**
+ * DEBUG LOSE: removes a share of this node's keys as if the node had missed them. It leaves no tombstones and tells no other
+ * owner, so that tests can watch the owners repair the difference.
+ */
+function lose({ args, node, reply, space }: Call): void {
+  const percent = Number(args.text(2))
+  if (args.length(2) === 0 || !(percent >= 0 && percent <= 100)) return reply.error(NOT_A_SHARE)
+  const doomed: number[] = []
+  for (let slot = 0; slot < SLOT_COUNT; slot++)
+    space.index.each(slot, (_hash, ref) => {
+      if ((node.ports.random32() >>> 0) * 100 < percent * WORD) doomed.push(ref)
+    })
+  for (const ref of doomed) space.vanish(ref, 'moved')
+  reply.integer(doomed.length)
+}
+
+const KINDS = 'string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false'
+const ATTRIBUTE = Buffer.from('|1\r\n$14\r\nkey-popularity\r\n*2\r\n$7\r\nkey:123\r\n:90\r\n', 'latin1')
+
+const REPLIES: ReadonlyMap<string, (reply: ReplyWriter) => void> = new Map([
+  ['string', (reply) => reply.bulkText('Hello World')],
+  ['integer', (reply) => reply.integer(12345)],
+  // biome-ignore lint/suspicious/noApproximativeNumericConstant: the digits Redis answers, not the number pi
+  ['double', (reply) => reply.double(3.141)],
+  ['bignum', (reply) => reply.bigNumber('1234567999999999999999999999999999999')],
+  ['null', (reply) => reply.nil()],
+  ['array', threeOf((reply) => reply.array(3))],
+  ['set', threeOf((reply) => reply.set(3))],
+  ['map', threeClaims],
+  ['attrib', attributed],
+  ['push', push],
+  ['verbatim', (reply) => reply.verbatim('txt', 'This is a verbatim\nstring')],
+  ['true', (reply) => reply.boolean(true)],
+  ['false', (reply) => reply.boolean(false)],
+])
+
+/**
+ * DEBUG PROTOCOL: one reply of each protocol type, for the tests of client libraries. The values are those of Redis, so that such
+ * tests pass against both servers.
+ */
+function debugProtocol(call: Call): void {
+  const write = REPLIES.get(call.args.text(2).toLowerCase())
+  if (write !== undefined) write(call.reply)
+  else call.reply.error(`ERR Wrong protocol type name. Please use one of the following: ${KINDS}`)
+}
+
+function threeOf(open: (reply: ReplyWriter) => void): (reply: ReplyWriter) => void {
+  return (reply) => {
+    open(reply)
+    for (let i = 0; i < 3; i++) reply.integer(i)
+  }
+}
+
+function threeClaims(reply: ReplyWriter): void {
+  reply.map(3)
+  for (let i = 0; i < 3; i++) {
+    reply.integer(i)
+    reply.boolean(i === 1)
+  }
+}
+
+/** RESP2 has no attributes: only the reply itself is sent. */
+function attributed(reply: ReplyWriter): void {
+  if (reply.protocol === 3) reply.raw(ATTRIBUTE, 0, ATTRIBUTE.length)
+  reply.bulkText('Some real reply following the attribute')
+}
+
+function push(reply: ReplyWriter): void {
+  if (reply.protocol === 2) {
+    reply.error('ERR RESP2 is not supported by this command')
+    return
+  }
+  reply.push(2)
+  reply.bulkText('server-cpu-usage')
+  reply.integer(42)
+  reply.bulkText('Some real reply following the push reply')
+}
+
+// DEBUG DIGEST and DIGEST-VALUE: a fingerprint of keys and values, computed as in Redis. Equal data has equal digests in both
+// servers, whatever the insertion order or the encoding. Order counts within lists and streams; everything unordered is combined
+// by XOR.
+
+const DIGEST_BYTES = 20
+const EXPIRES = Buffer.from('!!expire!!', 'latin1')
+
+export function digestOfAll(space: Keyspace): string {
+  const total = Buffer.alloc(DIGEST_BYTES)
+  for (let database = 0; database < DATABASE_COUNT; database++) {
+    const physical = space.databaseMap[database]!
+    if (space.keyCount[physical] === 0) continue
+    mix(total, bigEndian(database))
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      space.index.each(slot, (_hash, ref) => {
+        if (space.entries.databaseOf(ref) === physical) fold(total, digestOfEntry(space, ref))
+      })
+    }
+  }
+  return total.toString('hex')
+}
+
+/** The digest of the value, its type and whether it expires. All zeros if the key does not exist. */
+function digestOfValue(space: Keyspace, ref: number): string {
+  const digest = Buffer.alloc(DIGEST_BYTES)
+  if (ref !== 0) mixValue(digest, space, ref)
+  return digest.toString('hex')
+}
+
+function digestOfEntry(space: Keyspace, ref: number): Buffer {
+  const digest = Buffer.alloc(DIGEST_BYTES)
+  const start = space.entries.keyStart(ref)
+  mix(digest, space.entries.keyBuffer(ref).subarray(start, start + space.entries.keyLength(ref)))
+  mixValue(digest, space, ref)
+  return digest
+}
+
+function mixValue(digest: Buffer, space: Keyspace, ref: number): void {
+  const type = space.entries.typeOf(ref)
+  mix(digest, bigEndian(type))
+  if (type === TYPE_LIST) mixList(digest, space, ref)
+  else if (type === TYPE_SET)
+    eachElement(space, ref, (bytes, start, end) => fold(digest, bytes.subarray(start, end)))
+  else if (type === TYPE_SORTED_SET) mixSortedSet(digest, space, ref)
+  else if (type === TYPE_STREAM) mixStream(digest, space, ref)
+  else if (type === TYPE_HASH) {
+    eachElement(space, ref, (bytes, fieldStart, fieldEnd, valueStart, valueEnd) => {
+      foldPair(digest, bytes.subarray(fieldStart, fieldEnd), bytes.subarray(valueStart, valueEnd))
+    })
+  } else {
+    const start = space.entries.valueStart(ref)
+    mix(digest, space.entries.valueBuffer(ref).subarray(start, start + space.entries.valueLength(ref)))
+  }
+  if (space.entries.expiryOf(ref) !== 0) fold(digest, EXPIRES)
+}
+
+function mixList(digest: Buffer, space: Keyspace, ref: number): void {
+  const cursor = new ListCursor()
+  const count = listLength(space, ref)
+  for (let i = 0; i < count; i++) {
+    if (i === 0) cursor.seek(space, ref, 0)
+    else cursor.next()
+    mix(digest, cursor.buffer.subarray(cursor.start, cursor.end))
+  }
+}
+
+/** As in Redis, consumer groups do not count. */
+function mixStream(digest: Buffer, space: Keyspace, ref: number): void {
+  const { nodes } = streamOf(space, ref)
+  const cursor = new StreamCursor()
+  for (let has = cursor.seekUp(nodes, LOWEST_ID); has; has = cursor.next(nodes)) {
+    mix(digest, Buffer.from(cursor.id.toString().replace('-', '.'), 'latin1'))
+    const count = cursor.openPairs() * 2
+    for (let i = 0; i < count; i++) mix(digest, cursor.wordAt(i).word())
+  }
+}
+
+function mixSortedSet(digest: Buffer, space: Keyspace, ref: number): void {
+  eachMember(space, sourceOf(space, ref)!, (score, bytes, start, end) => {
+    foldPair(digest, bytes.subarray(start, end), Buffer.from(formatDouble(score), 'latin1'))
+  })
+}
+
+function foldPair(digest: Buffer, first: Uint8Array, second: Uint8Array): void {
+  const pair = Buffer.alloc(DIGEST_BYTES)
+  mix(pair, first)
+  mix(pair, second)
+  fold(digest, pair)
+}
+
+/** Adds bytes whose order does not matter. */
+function fold(digest: Buffer, bytes: Uint8Array): void {
+  const hash = createHash('sha1').update(bytes).digest()
+  for (let i = 0; i < DIGEST_BYTES; i++) digest[i]! ^= hash[i]!
+}
+
+/** Adds bytes whose order matters. */
+function mix(digest: Buffer, bytes: Uint8Array): void {
+  fold(digest, bytes)
+  createHash('sha1').update(digest).digest().copy(digest)
+}
+
+function bigEndian(number: number): Buffer {
+  const bytes = Buffer.alloc(4)
+  bytes.writeUInt32BE(number)
+  return bytes
 }
 
 const PARTS: ReadonlyMap<string, Part> = new Map([

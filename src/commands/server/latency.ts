@@ -2,13 +2,13 @@
  * Latency [Table]: LATENCY: the events that made clients wait (session/latency-monitor), and the distribution of each
  * command's duration (session/statistics).
  */
+
+import type { LatencyEvent, LatencyMonitor, LatencySample } from '../../session/latency-monitor.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import type { CommandRow } from '../command-row.ts'
 import { commandTableOf } from '../command-table.ts'
 import { writeHelp } from '../help-lines.ts'
-import { latencyGraph } from './latency-graph.ts'
-import { latencyReport } from './latency-report.ts'
 
 const HELP: readonly string[] = [
   'DOCTOR',
@@ -104,6 +104,95 @@ function histogram(call: Call): void {
 
 function help(call: Call): void {
   writeHelp(call.reply, 'LATENCY', HELP)
+}
+
+const COLUMNS = 80
+const ROWS = 4
+const STEP_MARKS = '_o#'
+const FULL_MARK = '|'
+const LABEL_MARGIN_ROWS = 1
+
+/**
+ * Draws the samples of an event as characters, with the age of each sample below, in the format of LATENCY GRAPH: four rows of
+ * three steps each, one column per sample.
+ */
+export function latencyGraph(event: LatencyEvent, nowSeconds: number): string {
+  const samples = event.samples()
+  const high = Math.max(...samples.map((sample) => sample.ms))
+  const low = Math.min(...samples.map((sample) => sample.ms))
+  const charts: string[] = []
+  for (let at = 0; at < samples.length; at += COLUMNS) {
+    charts.push(chart(samples.slice(at, at + COLUMNS), low, high, nowSeconds))
+  }
+  const title = `${event.name} - high ${high} ms, low ${low} ms (all time high ${event.maxMs} ms)`
+  return `${title}\n${'-'.repeat(COLUMNS)}\n${charts.join('\n')}`
+}
+
+function chart(samples: readonly LatencySample[], low: number, high: number, nowSeconds: number): string {
+  const steps = samples.map((sample) => stepOf(sample.ms, low, high))
+  const labels = samples.map((sample) => age(Math.max(0, nowSeconds - sample.unixSeconds)))
+  const lines: string[] = []
+  for (let row = 0; row < ROWS; row++) lines.push(steps.map((step) => markAt(step, row)).join(''))
+  for (let row = 0; row < LABEL_MARGIN_ROWS; row++) lines.push(' '.repeat(samples.length))
+  const labelRows = Math.max(...labels.map((label) => label.length))
+  for (let row = 0; row < labelRows; row++) lines.push(labels.map((label) => label[row] ?? ' ').join(''))
+  return lines.map((line) => `${line}\n`).join('')
+}
+
+function stepOf(ms: number, low: number, high: number): number {
+  const count = ROWS * STEP_MARKS.length
+  const span = high === low ? 1 : high - low
+  return Math.min(count - 1, Math.floor(((ms - low) * count) / span))
+}
+
+function markAt(step: number, row: number): string {
+  const mark = step - (ROWS - row - 1) * STEP_MARKS.length
+  if (mark < 0) return ' '
+  return mark < STEP_MARKS.length ? STEP_MARKS[mark]! : FULL_MARK
+}
+
+function age(seconds: number): string {
+  if (seconds < 60) return `${seconds}s`
+  if (seconds < 3600) return `${Math.floor(seconds / 60)}m`
+  return seconds < 86400 ? `${Math.floor(seconds / 3600)}h` : `${Math.floor(seconds / 86400)}d`
+}
+
+const OFF =
+  'The latency monitor is off. Turn it on with CONFIG SET latency-monitor-threshold <milliseconds>: events that take that ' +
+  'long or longer are then recorded.\n'
+const QUIET = 'Nothing has been slow: no event reached latency-monitor-threshold.\n'
+
+const ADVICE: readonly (readonly [event: string, advice: string])[] = [
+  ['command', 'SLOWLOG GET shows the slow requests and the clients that sent them.'],
+  [
+    'command',
+    'Split commands that process a whole large value (DEL, LRANGE 0 -1, SORT, KEYS) into steps, or use UNLINK and SCAN.',
+  ],
+  ['expire-cycle', 'Many keys expire at the same time. Add some random seconds to their times to live.'],
+]
+
+/** The text of LATENCY DOCTOR: the figures of each event, then advice for the events that occurred. */
+export function latencyReport(monitor: LatencyMonitor, nowSeconds: number): string {
+  if (monitor.eventCount === 0) return monitor.thresholdMs === 0 ? OFF : QUIET
+  const events = [...monitor.events()]
+  const lines = ['These events made clients wait:', '']
+  for (const [i, event] of events.entries()) lines.push(`${i + 1}. ${inFigures(event, nowSeconds)}`)
+  const advice = ADVICE.filter(([name]) => monitor.event(name) !== undefined)
+  if (advice.length > 0) lines.push('', 'What can be done:', '')
+  for (const [, text] of advice) lines.push(`- ${text}`)
+  return `${lines.join('\n')}\n`
+}
+
+function inFigures(event: LatencyEvent, nowSeconds: number): string {
+  const samples = event.samples()
+  const count = samples.length
+  const average = samples.reduce((sum, { ms }) => sum + ms, 0) / count
+  const deviation = samples.reduce((sum, { ms }) => sum + Math.abs(ms - average), 0) / count
+  const periodSeconds = Math.max(1, nowSeconds - samples[0]!.unixSeconds) / count
+  return (
+    `${event.name}: ${count} latency spikes (average ${Math.round(average)}ms, mean deviation ` +
+    `${Math.round(deviation)}ms, period ${periodSeconds.toFixed(2)} sec). Worst all time event ${event.maxMs}ms.`
+  )
 }
 
 const COMMON = { flags: ADMIN | NOSCRIPT | LOADING | STALE, group: 'server', since: '2.8.13' } as const

@@ -1,17 +1,187 @@
 /**
- * Sorted set ranges [Table]: the commands that return, count, store or remove a range by rank, score or member.
- * sorted-set-stretch.ts converts every form of range into a first rank and a number of elements.
+ * Sorted set ranges [Table]: the commands that return, count, store or remove a range by rank, score or member. Every form of
+ * range is converted into a first rank and a number of elements.
  */
 import { TYPE_SORTED_SET } from '../../store/entry.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { reusable } from '../../store/reusable.ts'
+import { Cut } from '../../store/sorted-sets/cut.ts'
 import { LargeSortedSet } from '../../store/sorted-sets/large-sorted-set.ts'
-import { countMembers, removeRange } from '../../store/sorted-sets/sorted-set.ts'
+import { countBelow, countMembers, removeRange } from '../../store/sorted-sets/sorted-set.ts'
 import { SortedSetWalk } from '../../store/sorted-sets/sorted-set-walk.ts'
+import { NOT_AN_INTEGER, readFloat, readInteger, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_GENERIC, NOTIFY_SORTED_SET, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, TWO_KEYS, WRITE } from '../command.ts'
 import { storeSortedSet } from './sorted-set-store.ts'
-import { ANY, BY_MEMBER, BY_RANK, BY_SCORE, FORWARD, REVERSE, SortedSetRange } from './sorted-set-stretch.ts'
+
+/** The options of the request decide. */
+const ANY = -1
+const BY_RANK = 0
+const BY_SCORE = 1
+const BY_MEMBER = 2
+const FORWARD = 0
+const REVERSE = 1
+
+/**
+ * The range of a command, by rank, score or member. It is first read from the arguments, then resolved for a given set into a
+ * first rank and a number of elements.
+ *
+ * All commands share one instance with plain fields, so that a range allocates nothing.
+ */
+class SortedSetRange {
+  isReverse = false
+  withScores = false
+  /** The range in the set of the last `resolve`: the first rank, and the number of elements from there. */
+  firstRank = 0
+  takenCount = 0
+  kind = BY_RANK
+  #offset = 0
+  #limit = -1
+  #startRank = 0
+  #stopRank = 0
+  readonly #low = reusable(new Cut())
+  readonly #high = reusable(new Cut())
+
+  /** Reads the bounds from argument i on and the options after them. False: invalid, and the error is replied. */
+  read(call: Call, i: number, givenKind: number, direction: number, takesScores: boolean): boolean {
+    const { args, reply } = call
+    this.#begin(givenKind, direction)
+    let isKindOpen = givenKind === ANY
+    for (let at = i + 2; at < args.count; at++) {
+      if (takesScores && args.is(at, 'WITHSCORES')) this.withScores = true
+      else if (args.count - at > 2 && args.is(at, 'LIMIT')) {
+        if (!this.#readLimit(call, at + 1)) return false
+        at += 2
+      } else if (direction === ANY && !this.isReverse && args.is(at, 'REV')) this.isReverse = true
+      else if (isKindOpen && (args.is(at, 'BYLEX') || args.is(at, 'BYSCORE'))) {
+        this.kind = args.length(at) === 5 ? BY_MEMBER : BY_SCORE
+        isKindOpen = false
+      } else {
+        reply.error(SYNTAX_ERROR)
+        return false
+      }
+    }
+    if (this.#limit !== -1 && this.kind === BY_RANK) {
+      reply.error('ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX')
+    } else if (this.withScores && this.kind === BY_MEMBER) {
+      reply.error('ERR syntax error, WITHSCORES not supported in combination with BYLEX')
+    } else if (this.isReverse && this.kind !== BY_RANK) return this.#readBoth(call, i + 1, i)
+    else return this.#readBoth(call, i, i + 1)
+    return false
+  }
+
+  /** Reads the bounds of a command without options, `key low high`. False: invalid, and the error is replied. */
+  readBounds(call: Call, givenKind: number): boolean {
+    this.#begin(givenKind, FORWARD)
+    return this.#readBoth(call, 2, 3)
+  }
+
+  /** Sets `firstRank` and `takenCount` for this set. */
+  resolve(space: Keyspace, ref: number): void {
+    if (this.kind === BY_RANK) {
+      const count = countMembers(space, ref)
+      const start = Math.max(0, this.#startRank < 0 ? this.#startRank + count : this.#startRank)
+      const stop = Math.min(count - 1, this.#stopRank < 0 ? this.#stopRank + count : this.#stopRank)
+      this.takenCount = Math.max(0, stop - start + 1)
+      this.firstRank = this.isReverse ? count - 1 - start : start
+      return
+    }
+    const from = countBelow(space, ref, this.#low)
+    const to = countBelow(space, ref, this.#high)
+    const left = this.#offset < 0 ? 0 : Math.max(0, to - from - this.#offset)
+    this.takenCount = this.#limit < 0 ? left : Math.min(left, this.#limit)
+    this.firstRank = this.isReverse ? to - 1 - this.#offset : from + this.#offset
+  }
+
+  #begin(givenKind: number, direction: number): void {
+    this.kind = givenKind === ANY ? BY_RANK : givenKind
+    this.isReverse = direction === REVERSE
+    this.withScores = false
+    this.#offset = 0
+    this.#limit = -1
+  }
+
+  #readLimit(call: Call, i: number): boolean {
+    this.#offset = call.integer(i)
+    this.#limit = call.integer(i + 1)
+    if (this.#offset === this.#offset && this.#limit === this.#limit) return true
+    call.reply.error(NOT_AN_INTEGER)
+    return false
+  }
+
+  #readBoth(call: Call, lower: number, upper: number): boolean {
+    if (this.kind === BY_RANK) {
+      this.#startRank = call.integer(lower)
+      this.#stopRank = call.integer(upper)
+      if (this.#startRank === this.#startRank && this.#stopRank === this.#stopRank) return true
+      call.reply.error(NOT_AN_INTEGER)
+      return false
+    }
+    const isByScore = this.kind === BY_SCORE
+    const read = isByScore ? readScoreCut : readLexCut
+    if (read(call, lower, true, this.#low) && read(call, upper, false, this.#high)) return true
+    call.reply.error(isByScore ? NOT_A_SCORE_BOUND : NOT_A_LEX_BOUND)
+    return false
+  }
+}
+
+// Reads the range bounds of sorted set commands as cuts: `1.5 (1.5 -inf` for scores, `[a (a - +` for members. Redis reads these
+// scores by plain strtod, which accepts more than ZADD does: leading spaces, an empty text (0), and numbers too large for a
+// double (infinite).
+
+const NOT_A_SCORE_BOUND = 'ERR min or max is not a float'
+const NOT_A_LEX_BOUND = 'ERR min or max not valid string range item'
+
+const OPEN = 40
+const CLOSED = 91
+const PLUS = 43
+const MINUS = 45
+/** The numbers strtod accepts: spaces, a sign, and a decimal, hexadecimal or infinite number. */
+const SCORE_TEXT =
+  /^[\t-\r ]*([+-]?(?:(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?|inf(?:inity)?|0x[\da-f.]+(?:p[+-]?\d+)?))$/i
+const INFINITE = /inf/i
+const HEXADECIMAL = /x/i
+
+/** Reads the score bound at argument i. False if it is invalid. */
+function readScoreCut(call: Call, i: number, isLower: boolean, into: Cut): boolean {
+  const { bytes, starts, ends } = call.args
+  const end = ends[i]!
+  let start = starts[i]!
+  const isOpen = start < end && bytes[start] === OPEN
+  if (isOpen) start++
+  const score = readBound(bytes, start, end)
+  if (score !== score) return false
+  into.atScore(score, isLower === isOpen)
+  return true
+}
+
+/** Reads the member bound at argument i. False if it is invalid. */
+function readLexCut(call: Call, i: number, isLower: boolean, into: Cut): boolean {
+  const { bytes, starts, ends } = call.args
+  const start = starts[i]!
+  const end = ends[i]!
+  const first = start < end ? bytes[start] : 0
+  if (first === OPEN || first === CLOSED) into.atName(bytes, start + 1, end, isLower === (first === OPEN))
+  else if (first === PLUS && end - start === 1) into.atBack()
+  else if (first === MINUS && end - start === 1) into.atFront()
+  else return false
+  return true
+}
+
+function readBound(bytes: Buffer, start: number, end: number): number {
+  const integer = readInteger(bytes, start, end)
+  if (integer === integer) return integer
+  let text = bytes.toString('latin1', start, end)
+  const zero = text.indexOf('\0')
+  if (zero >= 0) text = text.slice(0, zero)
+  if (text === '') return 0
+  const parts = SCORE_TEXT.exec(text)
+  if (parts === null) return Number.NaN
+  const number = parts[1]!
+  if (!INFINITE.test(number) && !HEXADECIMAL.test(number)) return Number(number)
+  const trimmed = Buffer.from(number, 'latin1')
+  return readFloat(trimmed, 0, trimmed.length)
+}
 
 const range = new SortedSetRange()
 const walk = reusable(new SortedSetWalk())

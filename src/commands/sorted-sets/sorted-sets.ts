@@ -1,27 +1,33 @@
 /**
- * Sorted sets [Table]: adds, removes and reads single members. Ranges, pops, random members, ZSCAN and set algebra have
- * their own files and join the table here.
+ * Sorted sets [Table]: adds, removes, reads, draws and scans single members. Ranges, pops and set algebra have their own files
+ * and join the table here.
  */
+
+import { formatDouble } from '../../../resp/index.ts'
+import { chooseIndexes, randomIndex } from '../../store/collections/random-choice.ts'
 import { TYPE_SORTED_SET } from '../../store/entry.ts'
+import { reusable } from '../../store/reusable.ts'
 import {
   addMember,
   countMembers,
   EMPTY_BYTES,
   findMember,
+  largeOf,
   makeEmpty,
   rankOf,
   removeMember,
   rescore,
   scoreOf,
 } from '../../store/sorted-sets/sorted-set.ts'
+import { SortedSetWalk } from '../../store/sorted-sets/sorted-set-walk.ts'
 import { NOT_A_FLOAT, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_GENERIC, NOTIFY_SORTED_SET, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
+import { ElementScan } from '../element-scan.ts'
+import { readCountAndOption, replyDraws } from '../random-count.ts'
 import { sortedSetAlgebraCommands } from './sorted-set-algebra.ts'
 import { sortedSetPopCommands } from './sorted-set-pops.ts'
-import { sortedSetRandomCommands } from './sorted-set-random.ts'
 import { sortedSetRangeCommands } from './sorted-set-ranges.ts'
-import { sortedSetScanCommands } from './sorted-set-scan.ts'
 
 const NX = 1
 const XX = 2
@@ -233,6 +239,131 @@ function replyRank(call: Call, isReverse: boolean): void {
   const rank = rankOf(space, ref, element)
   reply.integer(isReverse ? countMembers(space, ref) - 1 - rank : rank)
 }
+
+// ZRANDMEMBER: one random member, several different ones, or several draws with repeats.
+
+const walk = reusable(new SortedSetWalk())
+
+function zrandmember(call: Call): void {
+  const { args, reply, space, node } = call
+  const hasCount = args.count > 2
+  const withScores = args.count > 3
+  const count = readCountAndOption(call, 'WITHSCORES')
+  if (count !== count) return
+  const ref = call.findTyped(1, TYPE_SORTED_SET)
+  if (ref === WRONG_TYPE_REF) return
+  if (ref === 0 || count === 0) {
+    if (hasCount) reply.array(0)
+    else reply.nil()
+    return
+  }
+  const random = node.ports.random32
+  const length = countMembers(space, ref)
+  if (!hasCount) replyMember(call, ref, randomIndex(random, length), false)
+  else if (count > 0) replyDifferent(call, ref, Math.min(count, length), length, withScores)
+  else {
+    const header = withScores && reply.protocol === 2 ? -count * 2 : -count
+    replyDraws(call, -count, header, () => replyMember(call, ref, randomIndex(random, length), withScores))
+  }
+}
+
+function replyDifferent(call: Call, ref: number, taken: number, length: number, withScores: boolean): void {
+  const { space, reply, node } = call
+  reply.array(withScores && reply.protocol === 2 ? taken * 2 : taken)
+  if (taken === length) {
+    walk.open(space, ref, 0, length, false)
+    while (walk.next()) replyWalked(call, withScores)
+    return
+  }
+  for (const rank of chooseIndexes(node.ports.random32, length, taken))
+    replyMember(call, ref, rank, withScores)
+}
+
+function replyMember(call: Call, ref: number, rank: number, withScores: boolean): void {
+  walk.open(call.space, ref, rank, 1, false)
+  walk.next()
+  replyWalked(call, withScores)
+}
+
+function replyWalked(call: Call, withScores: boolean): void {
+  const reply = call.reply
+  if (withScores && reply.protocol === 3) reply.array(2)
+  reply.bulk(walk.buffer, walk.start, walk.end)
+  if (withScores) reply.double(walk.score)
+}
+
+const sortedSetRandomCommands: readonly Command[] = [
+  {
+    name: 'zrandmember',
+    arity: -2,
+    flags: READONLY,
+    keys: FIRST_KEY,
+    group: 'sorted-set',
+    run: zrandmember,
+    summary: 'Returns random members: distinct ones, or with repeats for a negative count',
+    since: '6.2.0',
+    complexity: 'O(N*log(M)) for N members out of M',
+    syntax: 'key [count [WITHSCORES]]',
+  },
+]
+
+// ZSCAN. A small set is returned complete; a large one is scanned by ascending hash of its members, an order that no change
+// disturbs. element-scan.ts has the common part of all such scans.
+
+const PACKED_INTEGER_MAX = 2 ** 62
+
+const scan = new ElementScan()
+
+function zscan(call: Call): void {
+  const { space } = call
+  const ref = scan.open(call, TYPE_SORTED_SET)
+  if (ref === 0) return
+  if (!space.entries.isLarge(ref)) {
+    scan.begin(call, 0)
+    walk.open(space, ref, 0, countMembers(space, ref), false)
+    while (walk.next()) replyScanned(call, walk.buffer, walk.start, walk.end, packedScoreText(walk.score))
+    scan.end(call)
+    return
+  }
+  const table = largeOf(space, ref).elements
+  const found: number[] = []
+  scan.begin(call, table.walk(scan.fromHash, scan.count, found))
+  for (const element of found) {
+    const start = table.nameStart(element)
+    const end = start + table.nameLength(element)
+    replyScanned(call, table.nameBuffer(element), start, end, formatDouble(table.scoreOf(element)))
+  }
+  scan.end(call)
+}
+
+/** ZSCAN replies scores as bulk strings in both protocols. */
+function replyScanned(call: Call, bytes: Buffer, start: number, end: number, score: string): void {
+  if (!scan.admits(call, bytes, start, end)) return
+  call.reply.bulk(bytes, start, end)
+  call.reply.bulkText(score)
+  scan.took(2)
+}
+
+/** For small sets ZSCAN replies integer scores with all digits, because Redis stores them as integers there. */
+function packedScoreText(score: number): string {
+  const isWhole = Number.isInteger(score) && Math.abs(score) <= PACKED_INTEGER_MAX
+  return isWhole && !Number.isSafeInteger(score) ? BigInt(score).toString() : formatDouble(score)
+}
+
+const sortedSetScanCommands: readonly Command[] = [
+  {
+    name: 'zscan',
+    arity: -3,
+    flags: READONLY,
+    keys: FIRST_KEY,
+    group: 'sorted-set',
+    run: zscan,
+    summary: 'Iterates over the members and scores in portions',
+    since: '2.8.0',
+    complexity: 'O(1) for every call, O(N) for a complete iteration',
+    syntax: 'key cursor [MATCH pattern] [COUNT count]',
+  },
+]
 
 export const sortedSetCommands: readonly Command[] = [
   {

@@ -4,8 +4,7 @@
  */
 import { decimalWidth, type ReplyWriter, writeDecimal } from '../../../resp/index.ts'
 import { reusable } from '../../store/reusable.ts'
-import type { Stream } from '../../store/streams/stream.ts'
-import { StreamCursor } from '../../store/streams/stream-cursor.ts'
+import { type Stream, StreamCursor } from '../../store/streams/stream.ts'
 import { ID_TEXT_BYTES_MAX, StreamId } from '../../store/streams/stream-id.ts'
 
 /** The cursor of the running command. */

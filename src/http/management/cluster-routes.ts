@@ -4,8 +4,7 @@
  */
 import { Buffer } from 'node:buffer'
 import { DATABASE } from '../../mesh/management/agent-requests.ts'
-import { checkUp } from '../../mesh/management/checkup.ts'
-import { diagnose } from '../../mesh/management/diagnosis.ts'
+import { checkUp, diagnose } from '../../mesh/management/diagnosis.ts'
 import { lookUpOwners } from '../../mesh/management/key-owners.ts'
 import { membersOf } from '../../mesh/management/overview.ts'
 import { DIAGNOSIS, HEALTH, KEY_OWNERS, MEMBERS, NODE_NAME, OVERVIEW } from '../../mesh/management/reports.ts'

@@ -8,12 +8,11 @@
  */
 import { Buffer } from 'node:buffer'
 import { InputBuffer, type Outlet } from '../../../resp/index.ts'
+import { ByteWriter } from '../../store/byte-writer.ts'
 import { overloaded, type Problem, problem } from '../item-port.ts'
 import { answerOf, type Handler, type HttpAnswer, type HttpHead, INTERNAL } from '../route.ts'
 import type { HttpLimits } from './limits.ts'
-import { RequestBody } from './request-body.ts'
-import { MALFORMED, type Origin, type RequestHead, readHead } from './request-head.ts'
-import { CONTINUE, eventText, HEARTBEAT, responseBytes } from './response.ts'
+import { areFieldLines, MALFORMED, type Origin, type RequestHead, readHead } from './request-head.ts'
 
 /** Processes the requests of one connection. */
 export interface HttpConversation {
@@ -328,4 +327,112 @@ export class HttpConnection {
     this.#context.bodiesBytes += bytes - this.#bodyBytes
     this.#bodyBytes = bytes
   }
+}
+
+type BodyStep = 'size' | 'data' | 'data-end' | 'trailer' | 'complete' | 'malformed'
+
+const SIZE_LINE = /^([0-9a-f]{1,12})(?:;[\w.-]+(?:=(?:[\w.-]+|"[ !#-[\]-~]*"))?)*\r\n$/i
+const LINE_BYTES_MAX = 1024
+const LINE_FEED = 10
+
+/**
+ * Collects a body that arrives in several reads, or in chunks (RFC 9112 7.1). Its memory grows with the bytes that have arrived,
+ * never with an announced length.
+ */
+class RequestBody {
+  step: BodyStep
+  readonly #writer = new ByteWriter()
+  readonly #isChunked: boolean
+  /** Missing bytes of the current chunk, or of the whole body. */
+  #missing: number
+
+  constructor(length: RequestHead['bodyLength']) {
+    this.#isChunked = length === 'chunked'
+    this.#missing = length === 'chunked' ? 0 : length
+    this.step = this.#isChunked ? 'size' : 'data'
+  }
+
+  get bytes(): Buffer {
+    return this.#writer.bytes.subarray(0, this.#writer.length)
+  }
+
+  /** Consumes the bytes of `input` that belong to this body. */
+  read(input: InputBuffer): void {
+    while (input.start < input.end && this.step !== 'complete' && this.step !== 'malformed') {
+      if (this.step === 'data') this.#readData(input)
+      else if (!this.#readLine(input)) return
+    }
+  }
+
+  #readData(input: InputBuffer): void {
+    const count = Math.min(this.#missing, input.end - input.start)
+    this.#writer.raw(input.bytes, input.start, input.start + count)
+    input.start += count
+    this.#missing -= count
+    if (this.#missing === 0) this.step = this.#isChunked ? 'data-end' : 'complete'
+  }
+
+  /** False: there is no complete line. */
+  #readLine(input: InputBuffer): boolean {
+    const bytes = input.bytes.subarray(input.start, Math.min(input.end, input.start + LINE_BYTES_MAX))
+    const length = bytes.indexOf(LINE_FEED) + 1
+    if (length > 0) this.step = this.#stepAfter(bytes.toString('latin1', 0, length))
+    else if (bytes.length === LINE_BYTES_MAX) this.step = 'malformed'
+    input.start += length
+    return length > 0
+  }
+
+  #stepAfter(line: string): BodyStep {
+    if (this.step === 'data-end') return line === '\r\n' ? 'size' : 'malformed'
+    if (this.step === 'trailer') {
+      if (line === '\r\n') return 'complete'
+      return areFieldLines(line, 0) ? 'trailer' : 'malformed'
+    }
+    const size = SIZE_LINE.exec(line)
+    if (size === null) return 'malformed'
+    this.#missing = Number.parseInt(size[1]!, 16)
+    return this.#missing === 0 ? 'trailer' : 'data'
+  }
+}
+
+// The bytes of an HTTP/1.1 response (RFC 9112 4), and the text of a server-sent event.
+
+/** Clients ignore the reason phrase, and it may be empty. */
+const REASONS: Readonly<Record<number, string>> = {
+  200: 'OK',
+  202: 'Accepted',
+  400: 'Bad Request',
+  401: 'Unauthorized',
+  403: 'Forbidden',
+  404: 'Not Found',
+  405: 'Method Not Allowed',
+  408: 'Request Timeout',
+  409: 'Conflict',
+  413: 'Content Too Large',
+  500: 'Internal Server Error',
+  503: 'Service Unavailable',
+  504: 'Gateway Timeout',
+}
+
+const CONTINUE = 'HTTP/1.1 100 Continue\r\n\r\n'
+const HEARTBEAT = ':\n\n'
+
+/** An event stream has no length: it ends with its connection. */
+function responseBytes(answer: HttpAnswer, date: string, isKeptAlive: boolean, hasBody: boolean): Buffer {
+  const { events, headers, status } = answer
+  let head = `HTTP/1.1 ${status} ${REASONS[status] ?? ''}\r\ndate: ${date}\r\nx-content-type-options: nosniff\r\n`
+  head += isKeptAlive ? 'connection: keep-alive\r\n' : 'connection: close\r\n'
+  for (const name in headers) head += `${name}: ${headers[name]}\r\n`
+  if (headers?.['cache-control'] === undefined) head += 'cache-control: no-store\r\n'
+  if (events !== undefined)
+    return Buffer.from(`${head}content-type: text/event-stream\r\nx-accel-buffering: no\r\n\r\n`)
+  if (headers?.['content-type'] === undefined) head += 'content-type: application/json\r\n'
+  const body = answer.body ?? `${JSON.stringify(answer.json)}\n`
+  head += `content-length: ${Buffer.byteLength(body)}\r\n\r\n`
+  if (!hasBody) return Buffer.from(head)
+  return typeof body === 'string' ? Buffer.from(head + body) : Buffer.concat([Buffer.from(head), body])
+}
+
+function eventText(data: string, event: string | undefined): string {
+  return `${event === undefined ? '' : `event: ${event}\n`}data: ${data.replace(/\r\n?|\n/g, '\ndata: ')}\n\n`
 }

@@ -7,7 +7,7 @@ import RedisParser from 'redis-parser'
 import { Args, type Ends } from '../../../resp/index.ts'
 import type { OwnClient } from '../own-client.ts'
 import { type Access, type EventStream, jsonOf } from '../route.ts'
-import { refusesCommand } from './command-access.ts'
+import { refusesCommand } from './command-batch.ts'
 
 export const STREAM_PATH = /^\/(?:p?subscribe|monitor)(?:\/|$)/i
 /** A longer message ends the stream before the message is turned into text. */

@@ -189,7 +189,16 @@ const kilobytes = (): number => 32 + meter.chargedBytes / 1024
 
 export const baseLibrary: Members = {
   _VERSION: 'Lua 5.1',
-  ...{ error, load, next, pcall, rawset, select, setmetatable, tonumber, unpack, xpcall },
+  error,
+  load,
+  next,
+  pcall,
+  rawset,
+  select,
+  setmetatable,
+  tonumber,
+  unpack,
+  xpcall,
   assert: (...args) =>
     isTrue(valueAt(args, 0)) ? args : fail(untilZero(textAt(args, 1, 'assertion failed!'))),
   collectgarbage: (...args) =>

@@ -150,7 +150,13 @@ function foreachi(...args: Value[]): Results {
 }
 
 export const tableLibrary = libraryOf({
-  ...{ concat, foreach, foreachi, insert, maxn, remove, sort },
+  concat,
+  foreach,
+  foreachi,
+  insert,
+  maxn,
+  remove,
+  sort,
   getn: (...args) => tableAt(args, 0).length(),
   setn: (...args) => tableAt(args, 0) && fail("'setn' is obsolete"),
 })

@@ -141,14 +141,27 @@ function aclCheckCommand(...args: Value[]): boolean {
 /** What a library can use while it is loaded. */
 export const loadingMembers: Members = {
   log,
-  ...{ LOG_DEBUG: 0, LOG_VERBOSE: 1, LOG_NOTICE: 2, LOG_WARNING: 3 },
-  ...{ REDIS_VERSION: '7.0.15', REDIS_VERSION_NUM: 0x07000f },
+  LOG_DEBUG: 0,
+  LOG_VERBOSE: 1,
+  LOG_NOTICE: 2,
+  LOG_WARNING: 3,
+  REDIS_VERSION: '7.0.15',
+  REDIS_VERSION_NUM: 0x07000f,
 }
 
 export const functionMembers: Members = {
   ...loadingMembers,
-  ...{ REPL_NONE: 0, REPL_AOF: 1, REPL_SLAVE: 2, REPL_REPLICA: 2, REPL_ALL: 3 },
-  ...{ call, setresp, sha1hex, acl_check_cmd: aclCheckCommand, error_reply: errorReply, set_repl: setRepl },
+  REPL_NONE: 0,
+  REPL_AOF: 1,
+  REPL_SLAVE: 2,
+  REPL_REPLICA: 2,
+  REPL_ALL: 3,
+  call,
+  setresp,
+  sha1hex,
+  acl_check_cmd: aclCheckCommand,
+  error_reply: errorReply,
+  set_repl: setRepl,
   pcall: (...args) => callHost(connection.protocol, args),
   status_reply: (...args) =>
     args.length === 1 && typeof args[0] === 'string'

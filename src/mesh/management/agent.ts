@@ -5,6 +5,7 @@
 import { Buffer } from 'node:buffer'
 import { VERSION } from '../../config/version.ts'
 import { weaknessesOf } from '../../config/weaknesses.ts'
+import type { LatencyBuckets } from '../../session/latency-buckets.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { TYPE_NAMES } from '../../store/entry.ts'
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
@@ -14,7 +15,6 @@ import type { MeshEventLog } from '../event-log.ts'
 import type { MeshParts } from '../parts.ts'
 import type { MeshReadiness } from '../readiness.ts'
 import type { AgentMethods, InputOf, OutputOf } from './agent-requests.ts'
-import { RecentLatency } from './recent-latency.ts'
 import type { KeyCopy, NodeFigures } from './reports.ts'
 import type { UdpProbes } from './udp-probes.ts'
 
@@ -176,5 +176,33 @@ export class Agent implements AgentMethods {
       failed: failed + ordersDropped,
       keysRepaired: keysPulled + keysPushed,
     }
+  }
+}
+
+const WINDOW_MS = 5000
+
+interface Reading {
+  readonly uptimeMs: number
+  readonly total?: LatencyBuckets
+}
+
+/**
+ * Percentiles of the last seconds, from a histogram that counts since the start. It keeps copies of the histogram only when it is
+ * read. So the first reading reaches back to the start, or to an earlier reading.
+ */
+export class RecentLatency {
+  #older: Reading = { uptimeMs: 0 }
+  #newer: Reading = this.#older
+
+  read(buckets: LatencyBuckets, uptimeMs: number): NodeFigures['latency'] {
+    if (Math.abs(uptimeMs - this.#newer.uptimeMs) >= WINDOW_MS) {
+      this.#older = this.#newer
+      this.#newer = { uptimeMs, total: buckets.merged() }
+    }
+    const recent = buckets.merged(this.#older.total)
+    if (recent.counts[0] === 0) return null
+    const percentileMs = (share: number): number => Math.ceil(recent.percentileUs(0, share)) / 1000
+    const overSeconds = Math.max(1, Math.round((uptimeMs - this.#older.uptimeMs) / 1000))
+    return { p50Ms: percentileMs(0.5), p99Ms: percentileMs(0.99), overSeconds }
   }
 }

@@ -4,7 +4,9 @@
  */
 import { differingDirectives } from '../../config/index.ts'
 import { counted, lasted, listed } from '../../log/operator-log.ts'
-import type { Checkup, Examined } from './checkup.ts'
+import type { OutputOf } from './agent-requests.ts'
+import { type Management, outputOf, type Reply } from './management.ts'
+import { membersOf } from './overview.ts'
 import type { Finding, Member } from './reports.ts'
 
 type Trouble = readonly [level: 'warning' | 'problem', text: string, advice: string]
@@ -199,4 +201,63 @@ function namesOf(nodes: readonly { readonly name: string }[]): string {
 function spreadMsOf(nodes: readonly Examined[]): number {
   const offsets = nodes.map(({ clock }) => clock.offsetMs)
   return Math.round(Math.max(...offsets) - Math.min(...offsets))
+}
+
+interface ClockReading {
+  /** Ahead of the clock of this node. */
+  readonly offsetMs: number
+  /** Half of the round trip: the offset may be wrong by this much. */
+  readonly errorMs: number
+}
+
+interface Examined extends Member {
+  readonly facts: OutputOf<'facts'>
+  readonly clock: ClockReading
+}
+
+interface Checkup {
+  readonly examined: readonly Examined[]
+  readonly silent: readonly Member[]
+  readonly unsupported: readonly Member[]
+}
+
+const PROBE_ROUNDS = 3
+const PAUSE_MS = 100
+
+/**
+ * Collects what `hypercache doctor` judges. In several rounds all nodes send each other probes and read their clocks; then each
+ * reports its facts. The first round only finds the nodes that know probes: others would log them as noise.
+ */
+export function checkUp(management: Management, done: (checkup: Checkup) => void): void {
+  const { clock, node } = management
+  const members = membersOf(node.mesh)
+  const startedMs = clock.monotonicMs()
+  const clocks = new Map<string, ClockReading>()
+  const collect = (): void =>
+    management.requestAll(members, 'facts', { withinMs: clock.monotonicMs() - startedMs }, (replies) => {
+      const checkup = { examined: [] as Examined[], silent: [] as Member[], unsupported: [] as Member[] }
+      for (const member of members) {
+        const [facts, reading] = [replies.get(member.id)!, clocks.get(member.id)]
+        if (typeof facts === 'string') checkup[facts].push(member)
+        else if (reading === undefined) checkup.silent.push(member)
+        else checkup.examined.push({ ...member, facts, clock: reading })
+      }
+      done(checkup)
+    })
+  const probe = (round: number): void => {
+    if (round > PROBE_ROUNDS) return collect()
+    const sentMs = clock.monotonicMs()
+    const onReply = (id: string, reply: Reply<'probe'>): void => {
+      const wallMs = outputOf(reply)?.wallMs
+      const errorMs = (clock.monotonicMs() - sentMs) / 2
+      // A node that misses a round may have sent no probes, and must not be taken for one without UDP.
+      if (wallMs === undefined) clocks.delete(id)
+      else if (round === 0 || errorMs < clocks.get(id)!.errorMs)
+        clocks.set(id, { offsetMs: wallMs - (clock.wallMs() - errorMs), errorMs })
+    }
+    const targets = members.filter(({ id }) => round === 0 || clocks.has(id))
+    const next = (): void => clock.after(PAUSE_MS, () => probe(round + 1))
+    management.requestAll(targets, 'probe', { ids: [...clocks.keys()] }, next, onReply)
+  }
+  probe(0)
 }

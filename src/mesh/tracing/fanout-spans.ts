@@ -8,8 +8,7 @@ import type { Batch } from '../../replication/writes/batch.ts'
 import type { Batches } from '../../replication/writes/batches.ts'
 import type { ByteWriter } from '../../store/byte-writer.ts'
 import type { EffectRoute } from '../../store/effects/effect-log.ts'
-import type { Spans } from '../../tracing/spans.ts'
-import type { Span } from '../../tracing/tracer-port.ts'
+import type { Span, Spans } from '../../tracing/spans.ts'
 import type { FrameContexts } from './frame-contexts.ts'
 
 export class FanoutSpans implements EffectRoute {

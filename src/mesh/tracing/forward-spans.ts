@@ -11,9 +11,8 @@ import type {
 } from '../../routing/forwarding/forward-frame.ts'
 import type { Forwarded } from '../../routing/forwarding/forwarded-requests.ts'
 import type { Session } from '../../session/session.ts'
-import { errorOf, type Spans } from '../../tracing/spans.ts'
+import { errorOf, type Span, type Spans } from '../../tracing/spans.ts'
 import type { Traceparent } from '../../tracing/traceparent.ts'
-import type { Span } from '../../tracing/tracer-port.ts'
 import type { FrameContexts } from './frame-contexts.ts'
 
 export class ForwardSpans implements ForwardTracer {

@@ -17,7 +17,7 @@ import type { Arrival, Correspondent, Outcome } from '../../transport/link-ports
 import { verbs } from '../../transport/verbs.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
 import { keyNameOf } from '../peer-port.ts'
-import type { RecoveredTails } from '../recovery/recovery-ports.ts'
+import type { RecoveredTails } from '../recovery/slot-recovery.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
 import type { UnconfirmedWrites } from '../writes/unconfirmed-writes.ts'
 import type { PrimaryTails } from './primary-tails.ts'

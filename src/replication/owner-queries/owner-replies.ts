@@ -9,10 +9,17 @@
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
+import type { Keyspace } from '../../store/keyspace.ts'
 import { carriedBytesMax } from '../../transport/frame.ts'
 import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
 import { KeyNames, READ_AUTHORITATIVE, READ_VERSIONS } from '../peer-port.ts'
-import { dropIfOversized, VersionList, writeKeyState } from '../writes/entry-transfer.ts'
+import {
+  dropIfOversized,
+  listEntries,
+  listRemovals,
+  VersionList,
+  writeKeyState,
+} from '../writes/entry-transfer.ts'
 import { isPossiblyDeleted } from '../writes/zombie-rule.ts'
 import { AnswerWriter, QueryReader } from './digest-query-codec.ts'
 import type { OwnerParts } from './key-pull.ts'
@@ -26,7 +33,6 @@ import {
   takeMarks,
   writeMarks,
 } from './slot-summary.ts'
-import { CURSOR_MAX, writePage } from './version-page.ts'
 
 /** State of a key in a reply. This one comes with the version up to which its database was flushed, or 0. */
 export const STANDS_NOWHERE = 0
@@ -216,4 +222,55 @@ export class OwnerReplies {
     this.#out.clear()
     return nowMs
   }
+}
+
+/** A page takes about a millisecond to write. */
+const PAGE_KEYS = 1024
+const PAGE_BYTES = 1024 * 1024
+/** A key longer than this is listed nowhere: no frame could carry it. */
+const LISTED_BYTES_MAX = 48 * 1024 * 1024
+const REMOVALS = 0x100000000
+const CURSOR_MAX = 2 * REMOVALS - 1
+
+/**
+ * One page of a slot's list of versions (entry-transfer.ts), entries first, then removals, and the cursor of the next page. The
+ * cursor is a hash in the lister's own order, above 2^32 among the removals. 0 begins the list, and 0 marks its end. A page
+ * always fits into a frame, if need be with a single key.
+ */
+export function writePage(
+  space: Keyspace,
+  slot: number,
+  cursor: number,
+  nowMs: number,
+  out: ByteWriter,
+): number {
+  let next = cursor
+  let count = PAGE_KEYS
+  do {
+    const start = out.length
+    const following = writePart(space, slot, next, count, nowMs, out)
+    const bytes = out.length - start
+    if (bytes > PAGE_BYTES && count > 1) {
+      out.length = start
+      count >>= 2
+      continue
+    }
+    if (bytes > LISTED_BYTES_MAX) out.length = start
+    next = following
+    if (out.length > 0) return next
+  } while (next !== 0)
+  return next
+}
+
+function writePart(
+  space: Keyspace,
+  slot: number,
+  cursor: number,
+  count: number,
+  nowMs: number,
+  out: ByteWriter,
+): number {
+  if (cursor < REMOVALS) return listEntries(space, slot, cursor, count, nowMs, out) || REMOVALS
+  const next = listRemovals(space, slot, cursor - REMOVALS, count, out)
+  return next === 0 ? 0 : next + REMOVALS
 }

@@ -3,7 +3,7 @@
  * one list. So two slots with the same list have the same owners, without comparing names, and a result for one slot
  * also holds for the other. There are a few dozen lists for 16384 slots.
  */
-import { rangeEnd } from '../../placement/range-end.ts'
+import { rangeEnd } from '../../placement/placement.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 
 /** One set of owners, as seen from this node. */

@@ -13,19 +13,22 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Answer, Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { writeMarks } from '../owner-queries/slot-summary.ts'
+import { takeMarks, writeMarks } from '../owner-queries/slot-summary.ts'
+import type { Claims } from '../ownership/claims.ts'
 import type { CompleteSlots } from '../ownership/complete-slots.ts'
+import type { MeshContext, OwnerContext } from '../ownership/context.ts'
 import type { Group } from '../ownership/owners-table.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
 import type { KeyName } from '../peer-port.ts'
 import type { Batches } from '../writes/batches.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
+import type { Replica } from '../writes/replica.ts'
 import { Barrier } from '../writes/reply-barrier.ts'
 import { isForgettable } from '../writes/zombie-rule.ts'
-import { bindVotes, type VoteParts } from './primary-votes.ts'
 import type { ReadRepair } from './read-repair.ts'
 
 export interface ReadIndexParts extends VoteParts {
@@ -400,4 +403,35 @@ export class ReadIndex {
       else barrier.onReadRefused()
     }
   }
+}
+
+interface VoteParts extends MeshContext, Pick<OwnerContext, 'admitEffects'> {
+  readonly claims: Pick<Claims, 'isInformed' | 'termOf'>
+  readonly replica: Replica
+}
+
+/**
+ * An owner's reply when a node asks whether it is still the primary of some slots: the slots for which the owner
+ * does not vote, each with the term promised there.
+ */
+function bindVotes({ admitEffects, claims, clock, handlers, replica, roles, space }: VoteParts): void {
+  const onFlush = (database: number, version: number) => replica.onFlush(database, version, clock.wallMs())
+  const refused = new ByteWriter()
+  handlers.bind('read-index', (from, { bytes, correlation, end, fields, start }) => {
+    const input = new ByteReader(bytes, start, end)
+    const isSound = fields[0] !== true || takeMarks(input, space, onFlush)
+    refused.clear()
+    for (let index = 0; !input.isAtEnd && !input.isBroken; index++) {
+      const slot = input.u16()
+      const term = input.u32()
+      if (slot >= SLOT_COUNT || index >= SLOT_COUNT) input.isBroken = true
+      if (input.isBroken) break
+      // A vote is a promise, so an owner votes only if it knows what it has promised before.
+      if (roles.owns(slot) && claims.isInformed(slot) && admitEffects(slot, from.peer.id, term)) continue
+      refused.u16(index)
+      refused.u32(claims.termOf(slot))
+    }
+    if (!isSound || input.isBroken) from.fail(correlation, 'not a list of slots')
+    else from.answer(correlation, [], refused.bytes, 0, refused.length)
+  })
 }

@@ -3,7 +3,7 @@
  * how many of their slots are here, and how fast the rest is coming. It counts what importing, recovery and migration do.
  */
 import type { Plan, PlanRange } from '../../placement/plan.ts'
-import type { Span } from '../../tracing/tracer-port.ts'
+import type { Span } from '../../tracing/spans.ts'
 import type { OwnerParts } from '../owner-queries/key-pull.ts'
 import type { CompleteSlots } from '../ownership/complete-slots.ts'
 

@@ -4,10 +4,13 @@
  * requests for it wait no longer. After a failure, the remaining slots are reported as failed.
  */
 import { assertionFailed } from '../../assertion.ts'
-import { ByteWriter } from '../../store/byte-writer.ts'
-import type { Outcome } from '../../transport/link-ports.ts'
+import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { carriedBytesMax } from '../../transport/frame.ts'
+import type { Arrival, Correspondent, Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import type { ExchangeParts } from '../owner-queries/key-pull.ts'
+import type { ExchangeParts, OwnerParts } from '../owner-queries/key-pull.ts'
+import { dropIfOversized, writeLiving, writeRemoval } from '../writes/entry-transfer.ts'
 
 export interface SlotStreamEvents {
   /** The stream is about to request its next frame. False: it pauses, and `goOn` is called at the end of the pause. */
@@ -74,5 +77,128 @@ export class SlotStream {
     this.#next = this.#slots.length
     for (let at = from; at < this.#slots.length; at++) this.#events.onSlot(this.#slots[at]!, false)
     this.#events.onEnd()
+  }
+}
+
+interface StreamSourceLimits {
+  /** Bytes in one reply: about a millisecond of work on either side. A single entry may be longer. */
+  frameBytes: number
+  /** Slots in one reply, empty ones included. */
+  frameSlots: number
+  /** An entry longer than this is not sent: no frame could carry it. */
+  entryBytesMax: number
+}
+
+const REMOVALS = 0x100000000
+/** Keys taken from the index at a time. */
+const STEP_KEYS = 32
+
+/**
+ * Sends the full contents of many slots, frame by frame, to a node that has gained them: first the entries, then the removals,
+ * with their versions and terms. Nothing is compared, because the receiver has next to nothing there. A receiver that has nearly
+ * everything compares versions instead (slot-pull.ts).
+ *
+ *   request  { u16 slot }*, from a cursor within the first
+ *   reply    how many slots were sent to their end, the next cursor, whether this node has clients to serve as well
+ *
+ * The cursor is one of this node's own key hashes; above 2^32 it is among the removals. Changes behind the cursor reach the
+ * receiver as effects, because it is an owner of the slot.
+ */
+export class SlotStreamSource {
+  limits: StreamSourceLimits = { frameBytes: 128 * 1024, frameSlots: 1024, entryBytesMax: carriedBytesMax }
+  readonly counters = { entries: 0, bytes: 0, oversized: 0 }
+  readonly #parts: OwnerParts
+  readonly #out = new ByteWriter()
+  readonly #refs: number[] = []
+
+  constructor(parts: OwnerParts) {
+    this.#parts = parts
+    parts.handlers.bind('stream', (from, arrival) => this.#onStream(from, arrival))
+  }
+
+  #onStream(from: Correspondent, { correlation, fields, bytes, start, end }: Arrival): void {
+    const { frameBytes, frameSlots } = this.limits
+    const out = this.#out
+    out.clear()
+    this.#parts.space.nowMs = this.#parts.clock.wallMs()
+    const input = new ByteReader(bytes, start, end)
+    let cursor = fields[0] as number
+    if (cursor >= 2 * REMOVALS) return from.fail(correlation, 'no such cursor')
+    let sentCount = 0
+    while (!input.isAtEnd && sentCount < frameSlots && out.length < frameBytes) {
+      const slot = input.u16()
+      if (input.isBroken || slot >= SLOT_COUNT) return from.fail(correlation, 'not a list of slots')
+      cursor = this.#write(slot, cursor)
+      if (cursor === 0) sentCount++
+    }
+    this.#parts.replica.tails?.attach(out)
+    this.counters.bytes += out.length
+    from.answer(correlation, [sentCount, cursor, this.#parts.isServing()], out.bytes, 0, out.length)
+  }
+
+  /** Writes until the frame is full or the slot ends. Returns the cursor to go on from; 0: the slot has ended. */
+  #write(slot: number, from: number): number {
+    const { frameBytes } = this.limits
+    let cursor = from
+    while (this.#out.length < frameBytes) {
+      cursor = cursor < REMOVALS ? this.#writeEntries(slot, cursor) : this.#writeRemovals(slot, cursor)
+      if (cursor === 0) return 0
+    }
+    return cursor
+  }
+
+  #writeEntries(slot: number, cursor: number): number {
+    const { entries, index, nowMs } = this.#parts.space
+    const refs = this.#refs
+    refs.length = 0
+    let next = index.walk(slot, cursor, STEP_KEYS, refs)
+    // First read the expiry of all entries: their cells lie far apart, and so the cache misses overlap.
+    for (let at = 0; at < refs.length; at++) {
+      const expiryMs = entries.expiryOf(refs[at]!)
+      if (expiryMs !== 0 && expiryMs <= nowMs) refs[at] = 0
+    }
+    for (let at = 0; at < refs.length; at++) {
+      if (refs[at] !== 0) this.#writeEntry(refs[at]!)
+      if (this.#out.length < this.limits.frameBytes) continue
+      // The frame is full. Only keys with the same hash may follow, because a cursor cannot point between them.
+      const sent: number[] = []
+      next = index.walk(slot, cursor, at + 1, sent)
+      refs.length = sent.length
+    }
+    return next === 0 ? REMOVALS : next
+  }
+
+  #writeEntry(ref: number): void {
+    const out = this.#out
+    const start = out.length
+    writeLiving(this.#parts.space, ref, out)
+    if (!dropIfOversized(out, start, this.limits, this.counters)) this.counters.entries++
+  }
+
+  #writeRemovals(slot: number, cursor: number): number {
+    const { tombstones } = this.#parts.space
+    if (tombstones === null) return 0
+    const { entries } = tombstones
+    const refs = this.#refs
+    refs.length = 0
+    const next = tombstones.walk(slot, cursor - REMOVALS, STEP_KEYS, refs)
+    for (const ref of refs) {
+      const start = entries.keyStart(ref)
+      const end = start + entries.keyLength(ref)
+      const key = entries.keyBuffer(ref)
+      const database = entries.databaseOf(ref)
+      const expiredMs = tombstones.expiredMsOf(ref)
+      writeRemoval(
+        database,
+        key,
+        start,
+        end,
+        entries.versionOf(ref),
+        entries.termOf(ref),
+        this.#out,
+        expiredMs,
+      )
+    }
+    return next === 0 ? 0 : next + REMOVALS
   }
 }

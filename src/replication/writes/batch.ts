@@ -11,7 +11,6 @@
 import { assertionFailed } from '../../assertion.ts'
 import type { ByteWriter } from '../../store/byte-writer.ts'
 import type { Group } from '../ownership/owners-table.ts'
-import type { AcknowledgementReminder } from './acknowledgement-reminder.ts'
 import type { Barrier } from './reply-barrier.ts'
 
 const NOBODY: readonly Barrier[] = []
@@ -154,4 +153,30 @@ export function floorOf(lane: Lane, batch: Batch): number {
   let floor = lane.next < lane.batches.length ? lane.batches[lane.next]!.number : batch.number
   for (const number of lane.late.keys()) floor = Math.min(floor, number)
   return floor
+}
+
+const FIRST_MS = 100
+const MOST_MS = 800
+
+/**
+ * When to ask a peer for an acknowledgement that does not come. Soon at first, then at growing intervals, as the peer may only be
+ * slow. Once the peer has acknowledged something, the intervals start anew.
+ */
+export class AcknowledgementReminder {
+  #oldestMs = Number.NaN
+  #dueMs = 0
+  #gapMs = FIRST_MS
+
+  /** `oldestMs`: when the oldest unacknowledged batch was sent. True: the caller sends a reminder now, and the next one is later. */
+  remindIfDue(oldestMs: number, nowMs: number): boolean {
+    if (oldestMs !== this.#oldestMs) {
+      this.#oldestMs = oldestMs
+      this.#gapMs = FIRST_MS
+      this.#dueMs = oldestMs + FIRST_MS
+    }
+    if (nowMs < this.#dueMs) return false
+    this.#gapMs = Math.min(MOST_MS, 2 * this.#gapMs)
+    this.#dueMs = nowMs + this.#gapMs
+    return true
+  }
 }

@@ -13,19 +13,69 @@
  * Effects that a peer did not get, or did not confirm before its link ended, go to `onMissed`: a hint will follow.
  */
 import { assertionFailed } from '../../assertion.ts'
+import type { Clock } from '../../scheduling/clock.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { hasRoomFor, slowestBytesPerMs } from '../../transport/frame.ts'
 import type { Group } from '../ownership/owners-table.ts'
-import { AcknowledgementReminder } from './acknowledgement-reminder.ts'
-import { Batch, floorOf, type Lane } from './batch.ts'
-import { BATCH_LIMITS, type BatchLimits, type BatchPorts, type EffectFrame } from './batch-ports.ts'
-import type { Acknowledgement } from './received-batches.ts'
+import { AcknowledgementReminder, Batch, floorOf, type Lane } from './batch.ts'
+import type { Acknowledgement, Refusal } from './received-batches.ts'
 import type { Barrier } from './reply-barrier.ts'
 
 const SPARE_WRITERS_MAX = 64
 /** Each time this many more batches have left, the confirmed ones are dropped from the unconfirmed list. */
 const CONFIRMED_KEPT = 256
 const NO_BATCHES: readonly Batch[] = []
+
+/** Valid during the call. */
+export interface EffectFrame {
+  number: number
+  previous: number
+  floor: number
+  /** A reply waits for confirmations. */
+  isAwaited: boolean
+  /** A reply waits for this peer's confirmation. Other peers may get the frame a moment later, together with more. */
+  isUrgent: boolean
+  bytes: Buffer
+  length: number
+  /** Bytes of marks behind the effects (atomic/tail-codec.ts). */
+  marksLength: number
+}
+
+/** Marks the batches that replicas must apply as a whole (atomic/primary-tails.ts). */
+export interface BatchMarker {
+  /** Reads the latest effects of the open batches. */
+  update(): void
+  /** The batch is about to leave: writes its marks behind the effects. */
+  mark(batch: Batch): void
+}
+
+/** What the batches send and report. */
+export interface BatchPorts extends Pick<Clock, 'monotonicMs'> {
+  marker?(): BatchMarker
+  /** Sends a frame of effects; false: it was not sent. Batches below `floor` await no acknowledgement any more. */
+  sendEffects(peerId: string, frame: EffectFrame): boolean
+  /** The peer refused to apply this effect. */
+  onRefused(peerId: string, refusal: Refusal): void
+  /** These effects did not reach the peer, or it is unknown whether they did. */
+  onMissed(peerId: string, bytes: Buffer, length: number): void
+  /** Too few peers will confirm these effects: confirm the writes another way, or report the outcome as open. */
+  onUnconfirmed(barriers: readonly Barrier[], bytes: Buffer, length: number, deadlineMs: number): void
+  /** No quorum will confirm these effects as they are, whether a reply waits for them or not. */
+  onLost(bytes: Buffer, length: number): void
+  /** There is something to flush at the end of this round of the event loop. */
+  wake(): void
+  /** Frames that wait to be sent together with others leave now. */
+  hurry(): void
+}
+
+interface BatchLimits {
+  /** A write not confirmed after this long is reported as unconfirmed. */
+  confirmMs: number
+  /** Bytes sent to one peer and not acknowledged; beyond, the peer gets hints instead. */
+  unconfirmedBytesMax: number
+}
+
+const BATCH_LIMITS: BatchLimits = { confirmMs: 2000, unconfirmedBytesMax: 64 * 2 ** 20 }
 
 export class Batches {
   readonly counters = {
@@ -58,7 +108,11 @@ export class Batches {
   #flushExpectedUntilMs = Number.NEGATIVE_INFINITY
   #isUrgent = false
   readonly #frame: EffectFrame = {
-    ...{ number: 0, previous: 0, floor: 0, isAwaited: false, isUrgent: false },
+    number: 0,
+    previous: 0,
+    floor: 0,
+    isAwaited: false,
+    isUrgent: false,
     bytes: Buffer.alloc(0),
     length: 0,
     marksLength: 0,

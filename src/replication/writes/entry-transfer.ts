@@ -11,7 +11,7 @@
  */
 import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { EFFECT_PUT, EFFECT_REMOVE, EffectHeader } from '../../store/effects/effect-header.ts'
-import { writePlainPut } from '../../store/effects/plain-effect.ts'
+import { writePlainPut } from '../../store/effects/effect-log.ts'
 import type { Entries } from '../../store/entries.ts'
 import { DATABASE_COUNT, TYPE_STRING } from '../../store/entry.ts'
 import { writeEntry } from '../../store/entry-codec.ts'

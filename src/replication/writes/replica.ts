@@ -19,20 +19,65 @@ import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
+import { nameOf } from '../peer-port.ts'
 import { writeRemoval } from './entry-transfer.ts'
-import { MissingEntries, type Pull } from './missing-entries.ts'
 import {
   type Acknowledgement,
   ReceivedBatches,
   type Refusal,
   type RefusalReason,
 } from './received-batches.ts'
-import type { AdmitSender, ApplyResult, EffectBatch, ReplicaLimits, ReplicaPorts } from './replica-ports.ts'
 import type { TailHooks } from './tail-hooks.ts'
-import { WithheldAcknowledgements } from './withheld-acknowledgements.ts'
 import { isPossiblyDeleted } from './zombie-rule.ts'
 
 const NO_KEY = Buffer.alloc(0)
+
+/** What the replica is given, and what it requests and reports. */
+interface ReplicaPorts {
+  tails?(): TailHooks
+  /** Ask this owner for the whole entry; exactly one `onPulled` follows, after this call has returned. */
+  pull(owner: string, slot: number, database: number, key: Buffer): void
+  /** A whole entry of this term arrives: a node was primary under it. False: the term is impossibly high. */
+  noteTerm(slot: number, term: number): boolean
+  /** The state of earlier batches has changed: send `acknowledgementFor(sender)` again. */
+  acknowledge(sender: string): void
+  /** The term that this owner has promised in the slot. Default: 0. */
+  promisedTerm?(slot: number): number
+  /** Does this owner know what it has promised in the slot? Only then may it confirm effects. Default: true. */
+  isInformed?(slot: number): boolean
+  /** Does this node have a complete copy of the slot? Default: false. */
+  isComplete?(slot: number): boolean
+  /** Is there no memory left for more data? Default: false. */
+  isFull?(): boolean
+}
+
+interface ReplicaLimits {
+  /** How far a version may be ahead of our clock: at least twice the largest clock error, as ours may lag. */
+  driftMsMax: number
+  /** Refusals, and ranges of lost batches, kept per sender. */
+  exceptionsMax: number
+}
+
+export interface EffectBatch {
+  readonly sender: string
+  readonly number: number
+  /** The batch sent to us before this one over the same link; 0: this is the first. */
+  readonly previous: number
+  /** The sender awaits nothing about batches below this one. */
+  readonly floor: number
+  readonly bytes: Buffer
+}
+
+export interface ApplyResult {
+  /** Effects applied now or before. */
+  applied: number
+  /** Effects whose whole entry was requested. */
+  waiting: number
+  refusals: Refusal[]
+}
+
+/** May the sender of a batch be the primary of this slot under this term? */
+type AdmitSender = (slot: number, term: number) => boolean
 
 export class Replica {
   readonly limits: ReplicaLimits = { driftMsMax: 120_000, exceptionsMax: 1024 }
@@ -372,5 +417,176 @@ export class Replica {
     if (this.#ackDue.size === 0) return
     for (const sender of this.#ackDue) if (sender !== except) this.#ports.acknowledge(sender)
     this.#ackDue.clear()
+  }
+}
+
+/** One waiting effect. */
+interface Wait {
+  readonly sender: string
+  readonly received: ReceivedBatches
+  readonly batch: number
+  readonly index: number
+  readonly version: number
+  readonly term: number
+}
+
+interface Pull {
+  readonly slot: number
+  readonly database: number
+  readonly key: Buffer
+  readonly waits: Wait[]
+  /** The peer asked last. */
+  source: string
+  attempts: number
+}
+
+interface PullLimits {
+  pullsMax: number
+  waitsMax: number
+  attemptsMax: number
+}
+
+/**
+ * Keys whose whole entry was requested, because an effect builds on a version this replica lacks, and the effects that wait for
+ * it. Each key has one request at a time, however many effects wait. If the reply is too old or does not come, the sender of the
+ * latest waiting effect is asked next.
+ */
+class MissingEntries {
+  readonly limits: PullLimits = { pullsMax: 16384, waitsMax: 262144, attemptsMax: 3 }
+  /** Keys not requested, and effects refused instead of waiting, because there were too many. */
+  readonly counters = { refused: 0 }
+  /** Waiting effects of all keys. */
+  waitCount = 0
+  readonly #byName = new Map<string, Pull>()
+
+  get size(): number {
+    return this.#byName.size
+  }
+
+  find(database: number, key: Buffer, start: number, end: number): Pull | undefined {
+    return this.#byName.get(nameOf(database, key, start, end))
+  }
+
+  /** Opens a pull for a key that has none; null: there are too many. The caller asks `sender`. */
+  open(sender: string, slot: number, database: number, key: Buffer, start: number, end: number): Pull | null {
+    if (this.#byName.size >= this.limits.pullsMax) {
+      this.counters.refused++
+      return null
+    }
+    const own = Buffer.from(key.subarray(start, end))
+    const pull: Pull = { slot, database, key: own, waits: [], source: sender, attempts: 1 }
+    const name = nameOf(database, key, start, end)
+    if (this.#byName.has(name)) assertionFailed('A key has one pull at a time.', { slot })
+    this.#byName.set(name, pull)
+    return pull
+  }
+
+  close(pull: Pull): void {
+    this.waitCount -= pull.waits.length
+    pull.waits.length = 0
+    if (!this.#byName.delete(nameOf(pull.database, pull.key, 0, pull.key.length)))
+      assertionFailed('A pull is closed only once.', { slot: pull.slot })
+    if (this.size === 0 && this.waitCount !== 0) assertionFailed('Each waiting effect has a pull.')
+  }
+
+  /** False: too many effects wait already. */
+  wait(pull: Pull, wait: Wait): boolean {
+    if (this.waitCount >= this.limits.waitsMax) {
+      this.counters.refused++
+      return false
+    }
+    this.waitCount++
+    pull.waits.push(wait)
+    wait.received.wait(wait.batch)
+    return true
+  }
+
+  /** The key now has this version: ends the waits for it and for older ones, and adds their senders to `ackDue`. */
+  heal(pull: Pull, version: number, term: number, ackDue: Set<string>): number {
+    let kept = 0
+    const waits = pull.waits
+    for (const wait of waits) {
+      if (supersedes(wait.version, wait.term, version, term)) waits[kept++] = wait
+      else {
+        wait.received.endWait(wait.batch)
+        ackDue.add(wait.sender)
+      }
+    }
+    const healed = waits.length - kept
+    waits.length = kept
+    this.waitCount -= healed
+    return healed
+  }
+
+  /** The peer to ask (again) for what still waits; undefined: another try is not worth it. */
+  nextSource(pull: Pull, hasFailed: boolean): string | undefined {
+    const latest = pull.waits.at(-1)?.sender
+    if (latest === undefined || pull.attempts >= this.limits.attemptsMax) return undefined
+    if (hasFailed && latest === pull.source) return undefined
+    pull.source = latest
+    pull.attempts++
+    return latest
+  }
+
+  /** Refuses all effects that still wait. `flushed`: the database has been flushed up to this version meanwhile. */
+  giveUp(pull: Pull, ackDue: Set<string>, flushed: number): void {
+    for (const wait of pull.waits) {
+      wait.received.endWait(wait.batch)
+      wait.received.refuse(refusalOf(pull, wait, flushed))
+      ackDue.add(wait.sender)
+    }
+    this.close(pull)
+  }
+}
+
+function refusalOf(pull: Pull, wait: Wait, flushed: number): Refusal {
+  const { slot, database, key } = pull
+  const reason = wait.version <= flushed ? 'flushed' : 'gap'
+  return { batch: wait.batch, index: wait.index, slot, database, key, reason }
+}
+
+interface Owed {
+  readonly sender: string
+  readonly received: ReceivedBatches
+  /** The first batch withheld, and the lowest term of its primary. */
+  readonly batch: number
+  term: number
+}
+
+/**
+ * Acknowledgements that a restarted owner holds back. The owner does not know what it promised before the restart, and must not
+ * confirm a primary that was deposed meanwhile. So it applies effects, but acknowledges nothing from the first of them on until
+ * it has learned what is promised in all of their slots (claims.ts). One record per slot and primary is enough.
+ */
+class WithheldAcknowledgements {
+  readonly #bySlot = new Map<number, Owed[]>()
+  readonly #waiting = new Map<ReceivedBatches, string>()
+
+  add(slot: number, sender: string, received: ReceivedBatches, batch: number, term: number): void {
+    const owed = this.#bySlot.get(slot) ?? []
+    const known = owed.find((one) => one.received === received)
+    if (known !== undefined) {
+      known.term = Math.min(known.term, term)
+      return
+    }
+    this.#bySlot.set(slot, [...owed, { sender, received, batch, term }])
+    this.#waiting.set(received, sender)
+    received.withhold(batch)
+  }
+
+  /** What is promised in the slot is known. Adds the senders that now get an acknowledgement to `ackDue`. */
+  onPromiseKnown(slot: number, promisedTerm: number, ackDue: Set<string>): void {
+    const owed = this.#bySlot.get(slot)
+    if (owed === undefined) return
+    this.#bySlot.delete(slot)
+    // A deposed primary counts all its batches since then as lost, and finds out which writes have lasted.
+    for (const { batch, received, term } of owed)
+      if (term < promisedTerm) received.lose(batch - 1, received.upTo)
+    if (this.#bySlot.size > 0) return
+    for (const [received, sender] of this.#waiting) {
+      received.release()
+      ackDue.add(sender)
+    }
+    this.#waiting.clear()
   }
 }

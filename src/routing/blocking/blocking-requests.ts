@@ -16,8 +16,7 @@ import { RequestKeys } from '../forwarding/request-keys.ts'
 import { RequestWriter } from '../forwarding/request-writer.ts'
 import type { RoutingParts } from '../forwarding/routing-parts.ts'
 import { LocalWaits } from './local-waits.ts'
-import { RemoteWaits } from './remote-waits.ts'
-import { readWaitMs } from './wait-request.ts'
+import { RemoteWaits, readWaitMs } from './remote-waits.ts'
 
 const TOO_MANY_WAITS =
   'TRYAGAIN too many clients of this node are blocked on keys of other nodes: nothing was run'

@@ -3,8 +3,8 @@
  */
 import type { Session, SessionConnection, SessionTracer } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
+import type { Span } from '../../tracing/spans.ts'
 import type { Traceparent } from '../../tracing/traceparent.ts'
-import type { Span } from '../../tracing/tracer-port.ts'
 
 /** Receives the reply: a client's connection, or an object that joins several replies. */
 export interface ReplyTaker extends Pick<SessionConnection, 'fillReply'> {

@@ -13,12 +13,17 @@
  * transaction goes through dispatch request by request, between a MULTI and an EXEC of its own.
  */
 import { Args, defaultParserLimits, READY, RequestParser } from '../../../resp/index.ts'
+import { readInteger } from '../../commands/arguments.ts'
+import type { Call } from '../../commands/call.ts'
 import { MAY_WRITE } from '../../commands/command.ts'
+import type { CommandRow } from '../../commands/command-row.ts'
 import { RECOVERING, SERVING } from '../../replication/ownership/slot-roles.ts'
 import { writeLiving } from '../../replication/writes/entry-transfer.ts'
 import type { Session } from '../../session/session.ts'
+import type { Transaction } from '../../session/transaction.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { SENT_BYTES_MAX } from '../../store/effects/effect-log.ts'
+import { DATABASE_COUNT } from '../../store/entry.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { Forwarded } from '../forwarding/forwarded-requests.ts'
 import {
@@ -30,10 +35,11 @@ import {
   TOO_FEW_OWNERS,
   TOO_MANY_WAITING,
 } from '../forwarding/refusals.ts'
+import { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RoutingParts } from '../forwarding/routing-parts.ts'
 import { isTogether } from '../forwarding/slot-rule.ts'
+import { isSubscribing } from '../pubsub/shard-channels.ts'
 import { ConditionalStore, STORE, TAKE } from './conditional-store.ts'
-import { QueuedKeys } from './queued-keys.ts'
 
 export const VERSIONS = 'MESH-VERSIONS'
 export const ENTRIES = 'MESH-ENTRIES'
@@ -243,4 +249,53 @@ export class InternalCommands {
 /** As Redis refuses an EXEC whose commands could be queued but cannot be run. */
 export function refusalOfExec(error: string): string {
   return error === NOT_PRIMARY ? error : `EXECABORT Transaction discarded because of: ${error}`
+}
+
+/** The slots of all keys of a transaction that waits for its EXEC. Refilled for each transaction. */
+export class QueuedKeys {
+  readonly slots = new Set<number>()
+  /** Some request concerns the keys of all nodes. */
+  hasAllNodes = false
+  hasSwap = false
+  /** Some request may touch keys that are not among its arguments. */
+  hasUnnamedKeys = false
+  /** A queued command that may run only at the client's node, if there is one. */
+  staying: string | undefined = undefined
+  /** The logical database that SELECTs in the queue lead to; -1: there are none. */
+  selected = -1
+  readonly #keys: RequestKeys
+
+  constructor(call: Call) {
+    this.#keys = new RequestKeys(call)
+  }
+
+  read(transaction: Transaction): void {
+    this.slots.clear()
+    this.hasAllNodes = false
+    this.hasSwap = false
+    this.hasUnnamedKeys = false
+    this.staying = undefined
+    this.selected = -1
+    const keys = this.#keys
+    transaction.rewind()
+    for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
+      const row = queued.row as CommandRow
+      const { args } = queued
+      if (row.spread === 'all-nodes') this.hasAllNodes = true
+      if (row.spread === 'all-nodes' || row.namedByValues !== undefined || row.script !== undefined)
+        this.hasUnnamedKeys = true
+      if (row.name === 'swapdb') this.hasSwap = true
+      if (row.name === 'select') this.#noteSelected(readInteger(args.bytes, args.starts[1]!, args.ends[1]!))
+      if (!row.travels) this.staying = row.fullName
+      // Their arguments are channels, not keys.
+      if (isSubscribing(row)) continue
+      keys.read(row, args)
+      for (const slot of keys.slots) this.slots.add(slot)
+    }
+    transaction.rewind()
+  }
+
+  #noteSelected(database: number): void {
+    if (database >= 0 && database < DATABASE_COUNT) this.selected = database
+  }
 }

@@ -1,5 +1,5 @@
 /**
- * Message queues [Machine]: one queue to each other node (message-queue.ts), and flow control for publishers. The requests
+ * Message queues [Machine]: one queue to each other node, and flow control for publishers. The requests
  * of a client that publishes more than those nodes can deliver are not read until there is room. redis-server, too, reads on
  * only after it has written the messages.
  *
@@ -7,12 +7,6 @@
  * queue. Held clients resume one after the other, as long as the free room exceeds the bytes that they published last.
  */
 import type { Session } from '../../session/session.ts'
-import {
-  type MessageFrame,
-  MessageQueue,
-  type MessageQueueLimits,
-  type MessageQueuePorts,
-} from './message-queue.ts'
 
 export class MessageQueues {
   limits: MessageQueueLimits = { windowBytes: 2 ** 20, queueBytes: 256 * 2 ** 20, timeoutMs: 2000 }
@@ -97,5 +91,182 @@ export class MessageQueues {
       session.connection.release()
     }
     if (this.#held.size > 0) for (const queue of this.#queues.values()) queue.hurry()
+  }
+}
+
+/** Receives the reply to `count` messages; undefined: there is none. */
+export type Counted = (bytes: Buffer | undefined, start: number, end: number) => void
+
+/** `heard`: the node has delivered everything sent before. `later`: the query was not sent. */
+export type Hearing = 'heard' | 'later' | 'gone'
+
+export interface MessageQueuePorts {
+  /** The body is used during the call only. False: there is no link, or the link has not taken the body. */
+  send(peerId: string, count: number, body: Buffer, length: number): boolean
+  /** The same; if taken, `counted` is called once, and not within the call. */
+  request(peerId: string, count: number, body: Buffer, length: number, counted: Counted): boolean
+  /** Has the node delivered everything that was sent to it before? `callback` is called once, and not within the call. */
+  hear(peerId: string, callback: (hearing: Hearing) => void): void
+}
+
+interface MessageQueueLimits {
+  /** Bytes sent to a node and not yet delivered there. */
+  windowBytes: number
+  /** Bytes that may wait for one node; messages beyond that are lost. */
+  queueBytes: number
+  /** Publishers do not wait for a node that has delivered nothing for longer, though there were messages. */
+  timeoutMs: number
+}
+
+/** Messages that leave together, the same for all nodes. */
+export class MessageFrame {
+  readonly count: number
+  readonly length: number
+  /** Receives the number of subscribers that each message has reached, or null. */
+  readonly counted: Counted | null
+  bytes: Buffer
+  #isKept = false
+
+  /** The bytes are borrowed until `keep`. */
+  constructor(count: number, bytes: Buffer, length: number, counted: Counted | null) {
+    this.count = count
+    this.bytes = bytes
+    this.length = length
+    this.counted = counted
+  }
+
+  keep(): void {
+    if (this.#isKept) return
+    this.#isKept = true
+    this.bytes = Buffer.from(this.bytes.subarray(0, this.length))
+  }
+}
+
+const MARK_BYTES = 256 * 1024
+
+/**
+ * Messages on their way to one other node. The link holds only as many as the node can soon deliver to its subscribers. The rest
+ * waits here, and so do the publishers.
+ *
+ *   offer -> link, up to `windowBytes` that the node has not delivered yet -> delivered -> the next
+ *         -> queue, when there are more
+ *
+ * After every `MARK_BYTES` the node is asked whether it has delivered them. If it does not reply for `timeoutMs`, or its
+ * link has ended, no publisher waits for it until it replies again: its messages go to the link at once, and what the link
+ * does not take is lost.
+ */
+class MessageQueue {
+  readonly peerId: string
+  queuedBytes = 0
+  readonly #limits: MessageQueueLimits
+  readonly #ports: MessageQueuePorts
+  readonly #onSent: (frame: MessageFrame, isTaken: boolean) => void
+  readonly #queue: MessageFrame[] = []
+  /** Bytes sent, and not known to be delivered. */
+  #unheardBytes = 0
+  /** The part of them that the node was not asked about yet. */
+  #unmarkedBytes = 0
+  #marks = 0
+  #isMute = false
+  #heardMs = 0
+  #nowMs: number
+
+  constructor(
+    peerId: string,
+    limits: MessageQueueLimits,
+    ports: MessageQueuePorts,
+    nowMs: number,
+    onSent: (frame: MessageFrame, isTaken: boolean) => void,
+  ) {
+    this.peerId = peerId
+    this.#limits = limits
+    this.#ports = ports
+    this.#nowMs = nowMs
+    this.#onSent = onSent
+  }
+
+  /** Bytes that may be published before clients have to wait. If everything was delivered, this is the size of the queue. */
+  get roomBytes(): number {
+    if (this.#isMute || this.#unheardBytes === 0) return this.#limits.queueBytes
+    return this.#limits.windowBytes - this.#unheardBytes
+  }
+
+  offer(frame: MessageFrame): void {
+    if (this.#queue.length === 0 && this.#isOpen) return this.#send(frame)
+    if (this.queuedBytes + frame.length > this.#limits.queueBytes) return this.#onSent(frame, false)
+    frame.keep()
+    this.#queue.push(frame)
+    this.queuedBytes += frame.length
+  }
+
+  onTick(nowMs: number): void {
+    this.#nowMs = nowMs
+    if (this.#unheardBytes === 0) this.#heardMs = nowMs
+    else if (!this.#isOpen && nowMs - this.#heardMs > this.#limits.timeoutMs) this.#isMute = true
+    this.#mark()
+    this.#pump()
+  }
+
+  /** The node is down or has left the mesh. */
+  drop(): void {
+    for (const frame of this.#queue.splice(0)) this.#onSent(frame, false)
+  }
+
+  get #isOpen(): boolean {
+    return this.#isMute || this.#unheardBytes < this.#limits.windowBytes
+  }
+
+  #pump(): void {
+    let next = 0
+    while (next < this.#queue.length && this.#isOpen) {
+      const frame = this.#queue[next++]!
+      this.queuedBytes -= frame.length
+      this.#send(frame)
+    }
+    this.#queue.splice(0, next)
+  }
+
+  #send(frame: MessageFrame): void {
+    const { bytes, count, counted, length } = frame
+    if (this.#unheardBytes === 0) this.#heardMs = this.#nowMs
+    if (counted === null) {
+      const isTaken = this.#ports.send(this.peerId, count, bytes, length)
+      this.#onSent(frame, isTaken)
+      if (!isTaken) return
+      this.#unheardBytes += length
+      this.#unmarkedBytes += length
+      return this.#mark()
+    }
+    const isTaken = this.#ports.request(this.peerId, count, bytes, length, (answer, start, end) => {
+      this.#onHearing(length, answer === undefined ? 'gone' : 'heard')
+      counted(answer, start, end)
+    })
+    if (isTaken) this.#unheardBytes += length
+    this.#onSent(frame, isTaken)
+  }
+
+  /** A client waits: ask the node what it has delivered, however little was sent since. */
+  hurry(): void {
+    if (this.#marks === 0) this.#mark(1)
+  }
+
+  /** A mute node is asked at once, so that its return is noticed. */
+  #mark(bytesMin = this.#isMute && this.#marks === 0 ? 1 : MARK_BYTES): void {
+    if (this.#unmarkedBytes < bytesMin) return
+    const bytes = this.#unmarkedBytes
+    this.#unmarkedBytes = 0
+    this.#marks++
+    this.#ports.hear(this.peerId, (hearing) => {
+      this.#marks--
+      if (hearing === 'later') this.#unmarkedBytes += bytes
+      else this.#onHearing(bytes, hearing)
+    })
+  }
+
+  #onHearing(bytes: number, hearing: Hearing): void {
+    this.#unheardBytes -= bytes
+    this.#isMute = hearing === 'gone'
+    this.#heardMs = this.#nowMs
+    this.#pump()
   }
 }

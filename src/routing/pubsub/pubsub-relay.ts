@@ -11,13 +11,11 @@
  * reply and has no room, its messages are counted as dropped. For the other nodes, publishers wait (message-queues.ts).
  */
 import type { Args } from '../../../resp/index.ts'
-import type { Channels } from '../../session/channels.ts'
-import type { MessageRelay } from '../../session/message-relay.ts'
+import type { Channels, MessageRelay } from '../../session/channels.ts'
 import type { Session } from '../../session/session.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
-import { MessageFrame, type MessageQueuePorts } from './message-queue.ts'
-import { MessageQueues } from './message-queues.ts'
+import { MessageFrame, type MessageQueuePorts, MessageQueues } from './message-queues.ts'
 
 export interface RelayPorts extends MessageQueuePorts {
   /** Other nodes that are alive, reachable or not. */

@@ -7,7 +7,8 @@ import type { Args } from '../../../resp/index.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { readCursor } from '../../commands/element-scan.ts'
 import { CURSORS_PER_SLOT } from '../../commands/keys/walk-keys.ts'
-import { NOBODY, RECOVERING, SERVING } from '../../replication/ownership/slot-roles.ts'
+import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
+import { NOBODY, RECOVERING, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import type { Session } from '../../session/session.ts'
 import { randomIndex } from '../../store/collections/random-choice.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -21,7 +22,6 @@ import {
   sumOf,
   tooLong,
 } from '../forwarding/merge-replies.ts'
-import type { Primaries, Primary } from '../forwarding/primaries.ts'
 import { DOWN, NOT_PRIMARY, NOT_SERVED, TOO_MANY_WAITING, UNREACHABLE } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { SubRequestParts, SubRequestTaker } from '../forwarding/sub-request-sender.ts'
@@ -254,4 +254,41 @@ function isNil(reply: Buffer): boolean {
 function refuse(session: Session, error: string): false {
   session.writer.error(error)
   return false
+}
+
+interface Primary {
+  readonly id: string
+  readonly slot: number
+}
+
+/**
+ * All nodes that are the primary of some slot, each with one of its slots. The list is rebuilt only when the roles have changed.
+ * Requests over all slots also ask here whether every slot is served.
+ */
+export class Primaries {
+  readonly #roles: SlotRoles
+  #nodes: readonly Primary[] = []
+  #madeAt = -1
+
+  constructor(roles: SlotRoles) {
+    this.#roles = roles
+  }
+
+  all(): readonly Primary[] {
+    const roles = this.#roles
+    if (this.#madeAt === roles.counters.updates) return this.#nodes
+    this.#madeAt = roles.counters.updates
+    const slots = new Map<number, number>()
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      const primary = roles.primaries[slot]!
+      if (primary !== NO_MEMBER && !slots.has(primary)) slots.set(primary, slot)
+    }
+    this.#nodes = [...slots.values()].map((slot) => ({ id: roles.primaryId(slot)!, slot }))
+    return this.#nodes
+  }
+
+  /** Does every slot have a primary? */
+  get isComplete(): boolean {
+    return this.#roles.roles.indexOf(NOBODY) === -1
+  }
 }

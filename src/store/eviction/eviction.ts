@@ -6,11 +6,9 @@
  * the primary to evict where that is another node (`elsewhere`).
  */
 import type { EffectLog } from '../effects/effect-log.ts'
-import { hashOf } from '../index/hash-slot.ts'
+import { hashOf, SLOT_COUNT } from '../index/hash-slot.ts'
 import type { Keyspace } from '../keyspace.ts'
 import { idleSeconds, lfuCounter, lfuTouched, lruClock } from './access.ts'
-import { EvictionPool } from './eviction-pool.ts'
-import { SlotDraw } from './slot-draw.ts'
 
 const EVICTIONS_PER_CALL_MAX = 64
 const SAMPLING_ROUNDS_MAX = 8
@@ -310,5 +308,122 @@ export class Eviction {
       from = index.walk(slot, from, VOLATILE_WALK_COUNT, this.#walked)
       for (const ref of this.#walked) if (entries.expiryOf(ref) !== 0) return ref
     }
+  }
+}
+
+const POOL_SIZE = 16
+
+/**
+ * The best candidates for eviction so far, kept across samplings as Redis does. A candidate is identified by slot, hash and ref,
+ * so no key is copied; it is valid while the index holds exactly that pair. An entry that moved is no candidate any more: it was
+ * written, or defragmented and will soon be sampled again. Allocates nothing after construction.
+ */
+class EvictionPool {
+  /** The first `count` elements are in use, lowest score first; the highest score is evicted first. */
+  count = 0
+  readonly slots = new Uint16Array(POOL_SIZE)
+  readonly hashes = new Uint32Array(POOL_SIZE)
+  readonly refs = new Uint32Array(POOL_SIZE)
+  readonly #scores = new Float64Array(POOL_SIZE)
+
+  /** True if a candidate with this score would be kept. */
+  wants(score: number): boolean {
+    return this.count < POOL_SIZE || score > this.#scores[0]!
+  }
+
+  /** Inserts a candidate in score order; a full pool drops the one with the lowest score. */
+  add(slot: number, hash: number, ref: number, score: number): void {
+    for (let i = 0; i < this.count; i++) {
+      if (this.refs[i] === ref && this.hashes[i] === hash && this.slots[i] === slot) return
+    }
+    let at = 0
+    while (at < this.count && this.#scores[at]! <= score) at++
+    if (this.count === POOL_SIZE) {
+      at--
+      for (let i = 0; i < at; i++) this.#copy(i + 1, i)
+    } else {
+      for (let i = this.count; i > at; i--) this.#copy(i - 1, i)
+      this.count++
+    }
+    this.slots[at] = slot
+    this.hashes[at] = hash
+    this.refs[at] = ref
+    this.#scores[at] = score
+  }
+
+  clear(): void {
+    this.count = 0
+  }
+
+  #copy(from: number, to: number): void {
+    this.slots[to] = this.slots[from]!
+    this.hashes[to] = this.hashes[from]!
+    this.refs[to] = this.refs[from]!
+    this.#scores[to] = this.#scores[from]!
+  }
+}
+
+const DRAWS_PER_SUMS_MIN = 64
+const DRAWS_PER_SUMS_MAX = 1024
+/** Rebuild the sums after one draw per so many entries. */
+const DRAWS_SHARE = 16
+
+/**
+ * Draws a hash slot with a chance in proportion to its number of entries, so that a random entry of the drawn slot is a fair
+ * choice however unevenly keys are distributed. It searches prefix sums of the slots' counts, which are rebuilt after a number of
+ * draws that grows with the total. A ticket stands for one entry at the time of the sums. If the slot has fewer entries by now
+ * and the ticket lies beyond them, it is void: removals do not make old sums unfair. Entries added since then get their first
+ * chance with the next sums.
+ */
+export class SlotDraw {
+  readonly #countOf: (slot: number) => number
+  readonly #sums = new Float64Array(SLOT_COUNT)
+  #drawsLeft = 0
+
+  constructor(countOf: (slot: number) => number) {
+    this.#countOf = countOf
+  }
+
+  /** The set of counted slots has changed: rebuild the sums. */
+  renew(): void {
+    this.#drawsLeft = 0
+  }
+
+  /** A slot with entries, or -1 if there is none. */
+  draw(random32: () => number): number {
+    for (;;) {
+      if (this.#drawsLeft === 0 && !this.#refresh()) return -1
+      this.#drawsLeft--
+      const ticket = ((random32() >>> 0) / 2 ** 32) * this.#sums[SLOT_COUNT - 1]!
+      const slot = this.#slotOf(ticket)
+      const below = slot === 0 ? 0 : this.#sums[slot - 1]!
+      if (ticket - below < this.#countOf(slot)) return slot
+    }
+  }
+
+  /** The first slot whose sum is above the ticket. */
+  #slotOf(ticket: number): number {
+    let low = 0
+    let high = SLOT_COUNT - 1
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (this.#sums[middle]! > ticket) high = middle
+      else low = middle + 1
+    }
+    return low
+  }
+
+  #refresh(): boolean {
+    let total = 0
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      total += this.#countOf(slot)
+      this.#sums[slot] = total
+    }
+    if (total === 0) return false
+    this.#drawsLeft = Math.max(
+      DRAWS_PER_SUMS_MIN,
+      Math.min(DRAWS_PER_SUMS_MAX, Math.ceil(total / DRAWS_SHARE)),
+    )
+    return true
   }
 }

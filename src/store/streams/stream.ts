@@ -12,9 +12,8 @@ import { reusable } from '../reusable.ts'
 import { ConsumerGroup } from './consumer-group.ts'
 import type { IdTable } from './id-table.ts'
 import { listpackEntryBytes, listpackHeadBytes, listpackIdBytes } from './listpack-size.ts'
-import { StreamCursor } from './stream-cursor.ts'
 import { HIGHEST_ID, LOWEST_ID, StreamId } from './stream-id.ts'
-import { bodySize, ENTRY_HEAD_BYTES_MAX, putEntry, StreamNode } from './stream-node.ts'
+import { bodySize, ENTRY_HEAD_BYTES_MAX, EntryReader, putEntry, StreamNode } from './stream-node.ts'
 import { type StreamMemory, StreamNodes } from './stream-nodes.ts'
 
 /** Heap cost of a stream without nodes and groups. */
@@ -22,6 +21,69 @@ const STREAM_OVERHEAD_BYTES = 760
 /** A new node expects to become as long as the one before it, up to this size. */
 const EXPECTED_BYTES_MAX = 4096
 const VACATED_AT_ONCE = 256
+
+/**
+ * Walks over the live entries of a stream, up or down. Each move returns false if there is no such entry. A cursor is valid until
+ * the entries of the stream change.
+ */
+export class StreamCursor extends EntryReader {
+  nodeIndex = 0
+  /** Entries can be read only forwards. On the way down, these are the offsets of the node's entries that are still to come. */
+  #below: number[] = []
+  #belowCount = 0
+
+  /** Moves to the first entry whose id is not lower. Go on with `next`. */
+  seekUp(nodes: StreamNodes, id: StreamId): boolean {
+    if (nodes.count === 0) return false
+    this.nodeIndex = nodes.indexOf(id)
+    this.nextAt = 0
+    while (this.next(nodes)) if (this.id.compare(id) >= 0) return true
+    return false
+  }
+
+  find(nodes: StreamNodes, id: StreamId): boolean {
+    return this.seekUp(nodes, id) && this.id.compare(id) === 0
+  }
+
+  next(nodes: StreamNodes): boolean {
+    for (; this.nodeIndex < nodes.count; this.nodeIndex++) {
+      const node = nodes.at(this.nodeIndex)
+      for (let at = Math.max(this.nextAt, node.liveAt); at < node.length; at = this.nextAt) {
+        this.read(node, at)
+        if (!this.isDeleted) return true
+      }
+      this.nextAt = 0
+    }
+    return false
+  }
+
+  /** Moves to the last entry whose id is not higher. Go on with `previous`. */
+  seekDown(nodes: StreamNodes, id: StreamId): boolean {
+    if (nodes.count === 0) return false
+    this.nodeIndex = nodes.indexOf(id) + 1
+    this.#belowCount = 0
+    while (this.previous(nodes)) if (this.id.compare(id) <= 0) return true
+    return false
+  }
+
+  previous(nodes: StreamNodes): boolean {
+    while (this.#belowCount === 0) {
+      if (this.nodeIndex === 0) return false
+      const node = nodes.at(--this.nodeIndex)
+      for (let at = node.liveAt; at < node.length; at = this.nextAt) {
+        this.read(node, at)
+        if (!this.isDeleted) this.#below[this.#belowCount++] = at
+      }
+    }
+    this.read(this.node, this.#below[--this.#belowCount]!)
+    return true
+  }
+
+  override release(): void {
+    super.release()
+    this.#below = []
+  }
+}
 
 const cursor = reusable(new StreamCursor())
 
