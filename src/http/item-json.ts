@@ -1,6 +1,6 @@
 /**
- * Item JSON [Rule]: converts requests and outcomes of the item port to JSON and queries, and back. Server and client share this
- * file, so their formats cannot differ. Unknown fields are refused: a misspelt expiry must not be lost.
+ * Item JSON [Rule]: reads requests of the item port from JSON and queries, and writes their outcomes as JSON.
+ * Unknown fields are refused: a misspelt expiry must not be lost.
  *
  *   POST   /internal/set   {key, value, expiration_ms | expires_at, consistency, database, replicate, version, term}
  *   GET    /internal/get   ?key&consistency&database&local
@@ -15,14 +15,13 @@ import {
   type Found,
   type GetRequest,
   type Problem,
-  problem,
   type Removed,
   type RemoveRequest,
   type SetRequest,
   type Stamp,
   type Stored,
 } from './item-port.ts'
-import { decodeBytes, encodeBytes, isEncoding, percentEncoded } from './json-bytes.ts'
+import { decodeBytes, encodeBytes, isEncoding } from './json-bytes.ts'
 
 export type Json = Readonly<Record<string, unknown>>
 
@@ -38,7 +37,6 @@ const SET_FIELDS: readonly string[] = [
 ]
 const GET_FIELDS: readonly string[] = [...COMMON, 'local']
 const REMOVE_FIELDS: readonly string[] = [...COMMON, ...STAMP]
-const BAD_ANSWER = problem(502, 'BAD_ANSWER', 'the node sent an unexpected reply')
 
 export function readSet(json: unknown): SetRequest | Problem {
   if (!isJson(json)) return badRequest('the body must be a JSON object')
@@ -76,28 +74,6 @@ export function readRemove(query: ReadonlyMap<string, string>): RemoveRequest | 
   return { ...common, stamp } as RemoveRequest
 }
 
-export function setJson(request: SetRequest): Json {
-  const { database, expiresAtMs, level, stamp, ttlMs } = request
-  return {
-    ...bytesJson('key', request.key),
-    ...bytesJson('value', request.value),
-    ...(ttlMs === 0 ? {} : { expiration_ms: ttlMs }),
-    ...(expiresAtMs === 0 ? {} : { expires_at: expiresAtMs }),
-    ...(level === undefined ? {} : { consistency: level }),
-    ...(stamp === undefined ? {} : { replicate: false, version: stamp.version, term: stamp.term }),
-    database,
-  }
-}
-
-export function getQuery({ database, isOwnCopyEnough, key, level }: GetRequest): string {
-  return `key=${percentEncoded(key)}&database=${database}${levelQuery(level)}&local=${isOwnCopyEnough}`
-}
-
-export function removeQuery({ database, key, level, stamp }: RemoveRequest): string {
-  const stamped = stamp === undefined ? '' : `&replicate=false&version=${stamp.version}&term=${stamp.term}`
-  return `key=${percentEncoded(key)}&database=${database}${levelQuery(level)}${stamped}`
-}
-
 export function outcomeJson(outcome: Stored | Found | Removed | Problem, request: { key: Buffer }): Json {
   switch (outcome.kind) {
     case 'problem':
@@ -116,46 +92,12 @@ export function outcomeJson(outcome: Stored | Found | Removed | Problem, request
   }
 }
 
-export function problemOf(status: number, json: unknown): Problem {
-  if (!isJson(json) || typeof json.error !== 'string' || typeof json.code !== 'string') return BAD_ANSWER
-  return problem(status, json.code, json.error)
-}
-
-export function storedOf(json: unknown): Stored | Problem {
-  return isJson(json) ? { kind: 'stored', current: stampIn(json) } : BAD_ANSWER
-}
-
-export function removedOf(json: unknown): Removed | Problem {
-  if (!isJson(json) || typeof json.removed !== 'number') return BAD_ANSWER
-  return { kind: 'removed', count: json.removed, current: stampIn(json) }
-}
-
-export function foundOf(json: unknown): Found | Problem {
-  if (!isJson(json) || typeof json.found !== 'boolean') return BAD_ANSWER
-  if (!json.found) return { kind: 'found', item: undefined }
-  const { item } = json
-  if (!isJson(item)) return BAD_ANSWER
-  const value = readBytes(item, 'value')
-  const current = stampIn(item)
-  const expiresAtMs = readCount(item, 'expires_at')
-  if (isProblem(value) || isProblem(expiresAtMs) || current === undefined) return BAD_ANSWER
-  return { kind: 'found', item: { value, expiresAtMs, ...current } }
-}
-
-function bytesJson(name: string, bytes: Buffer): Json {
+export function bytesJson(name: string, bytes: Buffer): Json {
   const { text, encoding } = encodeBytes(bytes)
   return { [name]: text, [`${name}_encoding`]: encoding }
 }
 
-function levelQuery(level: Level | undefined): string {
-  return level === undefined ? '' : `&consistency=${level}`
-}
-
-function stampIn({ term, version }: Json): Stamp | undefined {
-  return isCount(version) && isCount(term) ? { version, term } : undefined
-}
-
-function isJson(json: unknown): json is Json {
+export function isJson(json: unknown): json is Json {
   return typeof json === 'object' && json !== null && !Array.isArray(json)
 }
 
@@ -163,7 +105,7 @@ export function isProblem(value: unknown): value is Problem {
   return isJson(value) && value.kind === 'problem'
 }
 
-function isCount(value: unknown): value is number {
+export function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0
 }
 
@@ -200,7 +142,7 @@ function readCommon(
   return { key, database, level: consistency as Level }
 }
 
-function readBytes(json: Json, name: string): Buffer | Problem {
+export function readBytes(json: Json, name: string): Buffer | Problem {
   const text = json[name]
   const encoding = json[`${name}_encoding`] ?? 'utf8'
   if (text === undefined) return badRequest(`${name} is missing`)
@@ -209,7 +151,7 @@ function readBytes(json: Json, name: string): Buffer | Problem {
   return decodeBytes(text, encoding) ?? badRequest(`${name} is not ${encoding}`)
 }
 
-function readCount(json: Json, name: string): number | Problem {
+export function readCount(json: Json, name: string): number | Problem {
   const value = json[name] ?? 0
   return isCount(value) ? value : badRequest(`${name} must be a whole number`)
 }

@@ -1,6 +1,5 @@
 /**
- * Item port [Data]: what a program may ask of a node about one key: set, get, remove. The node in the same process
- * (node-items.ts) and a remote node over HTTP (http-items.ts) both implement it.
+ * Item port [Data]: what a program may ask of a node about one key: set, get, remove. node-items.ts implements it.
  *
  * A request without a stamp comes from a client: the node takes care of owners, quorum and hints. A request with a stamp is a
  * copy that already has its version: only this node stores it, and only if it has nothing newer. Every request is answered

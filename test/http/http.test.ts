@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import http from 'node:http'
 import test from 'node:test'
-import { HttpItems } from '../../src/http/http-items.ts'
 import type { GetRequest, ItemPort, SetRequest } from '../../src/http/item-port.ts'
+import { HttpItems } from '../support/http-items.ts'
 import { RespSocket } from '../support/resp-socket.ts'
 import { type HttpStage, withStage } from './http-stage.ts'
 

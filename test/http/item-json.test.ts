@@ -4,18 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import {
-  foundOf,
-  getQuery,
-  outcomeJson,
-  readGet,
-  readRemove,
-  readSet,
-  removeQuery,
-  setJson,
-} from '../../src/http/item-json.ts'
+import { outcomeJson, readGet, readRemove, readSet } from '../../src/http/item-json.ts'
 import type { GetRequest, RemoveRequest, SetRequest } from '../../src/http/item-port.ts'
 import { decodeBytes, encodeBytes, readQuery } from '../../src/http/json-bytes.ts'
+import { foundOf, getQuery, removeQuery, setJson } from '../support/http-items.ts'
 
 const BINARY = Buffer.from([0, 255, 37, 38, 61, 43, 32, 10, 0xc3, 0x28])
 const COMMON = { key: BINARY, database: 3, level: 'all' } as const

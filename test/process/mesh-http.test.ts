@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict'
 import net from 'node:net'
 import test from 'node:test'
-import { HttpItems } from '../../src/http/http-items.ts'
 import type {
   Found,
   GetRequest,
@@ -16,6 +15,7 @@ import type {
   Stored,
 } from '../../src/http/item-port.ts'
 import type { Level } from '../../src/session/consistency-level.ts'
+import { HttpItems } from '../support/http-items.ts'
 import { type MeshMember, type MeshProcesses, withMesh } from '../support/mesh-processes.ts'
 import { show } from '../support/reply.ts'
 import { eventually } from './attended.ts'

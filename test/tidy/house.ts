@@ -67,7 +67,6 @@ export const ADAPTERS: Readonly<Record<string, string>> = {
   'src/http/http-adapter.ts': 'listens for HTTP: reads requests, writes responses',
   'src/http/open-http.ts': 'connects the HTTP routes to a node and opens their port',
   'src/http/page/page-routes.ts': 'reads the files of the web page',
-  'src/http/http-items.ts': 'sends HTTP requests to a remote node',
   'src/process/supervise.ts': 'a mesh of processes on one machine: starts, watches and ends them',
   'src/metrics/metrics.ts': 'renders Prometheus metrics with a package that returns promises',
   'src/main.ts': 'chooses the program to run and sets the exit code',
@@ -179,8 +178,6 @@ export const ENTRANCES: readonly string[] = [
   'src/process/script-thread/worker.ts',
   'resp/index.ts',
   'gossip/index.ts',
-  // A client for keys over HTTP: for programs that can reach a node only by HTTP.
-  'src/http/http-items.ts',
 ]
 
 /** What git tracks at the top level. Other files in a clone belong to its owner. */

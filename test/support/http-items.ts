@@ -1,23 +1,19 @@
 /**
- * HTTP items [Adapter]: the item port of another node, over HTTP and JSON. For programs that can reach nodes only by HTTP, and
- * for programs that use a node in their own process in tests and a remote one in production. Connections are reused. Parallel
- * requests, bytes of a response and waiting times are limited.
+ * HTTP items: a client of the routes /internal/set, get and del. It implements the item port over HTTP and JSON.
  *
  * A refused connection means that nothing was done; a connection that breaks later leaves the outcome open.
  */
 import { Buffer } from 'node:buffer'
 import { Agent, request as httpRequest, type IncomingMessage } from 'node:http'
 import {
-  foundOf,
-  getQuery,
+  bytesJson,
+  isCount,
+  isJson,
   isProblem,
   type Json,
-  problemOf,
-  removedOf,
-  removeQuery,
-  setJson,
-  storedOf,
-} from './item-json.ts'
+  readBytes,
+  readCount,
+} from '../../src/http/item-json.ts'
 import {
   type Found,
   type GetRequest,
@@ -29,8 +25,11 @@ import {
   type Removed,
   type RemoveRequest,
   type SetRequest,
+  type Stamp,
   type Stored,
-} from './item-port.ts'
+} from '../../src/http/item-port.ts'
+import { percentEncoded } from '../../src/http/json-bytes.ts'
+import type { Level } from '../../src/session/consistency-level.ts'
 
 export interface HttpItemsOptions {
   readonly host: string
@@ -139,4 +138,60 @@ function parsed(text: string): unknown {
   } catch {
     return undefined
   }
+}
+
+export function setJson(request: SetRequest): Json {
+  const { database, expiresAtMs, level, stamp, ttlMs } = request
+  return {
+    ...bytesJson('key', request.key),
+    ...bytesJson('value', request.value),
+    ...(ttlMs === 0 ? {} : { expiration_ms: ttlMs }),
+    ...(expiresAtMs === 0 ? {} : { expires_at: expiresAtMs }),
+    ...(level === undefined ? {} : { consistency: level }),
+    ...(stamp === undefined ? {} : { replicate: false, version: stamp.version, term: stamp.term }),
+    database,
+  }
+}
+
+export function getQuery({ database, isOwnCopyEnough, key, level }: GetRequest): string {
+  return `key=${percentEncoded(key)}&database=${database}${levelQuery(level)}&local=${isOwnCopyEnough}`
+}
+
+export function removeQuery({ database, key, level, stamp }: RemoveRequest): string {
+  const stamped = stamp === undefined ? '' : `&replicate=false&version=${stamp.version}&term=${stamp.term}`
+  return `key=${percentEncoded(key)}&database=${database}${levelQuery(level)}${stamped}`
+}
+
+export function problemOf(status: number, json: unknown): Problem {
+  if (!isJson(json) || typeof json.error !== 'string' || typeof json.code !== 'string') return BAD_ANSWER
+  return problem(status, json.code, json.error)
+}
+
+export function storedOf(json: unknown): Stored | Problem {
+  return isJson(json) ? { kind: 'stored', current: stampIn(json) } : BAD_ANSWER
+}
+
+export function removedOf(json: unknown): Removed | Problem {
+  if (!isJson(json) || typeof json.removed !== 'number') return BAD_ANSWER
+  return { kind: 'removed', count: json.removed, current: stampIn(json) }
+}
+
+export function foundOf(json: unknown): Found | Problem {
+  if (!isJson(json) || typeof json.found !== 'boolean') return BAD_ANSWER
+  if (!json.found) return { kind: 'found', item: undefined }
+  const { item } = json
+  if (!isJson(item)) return BAD_ANSWER
+  const value = readBytes(item, 'value')
+  const current = stampIn(item)
+  const expiresAtMs = readCount(item, 'expires_at')
+  if (isProblem(value) || isProblem(expiresAtMs) || current === undefined) return BAD_ANSWER
+  return { kind: 'found', item: { value, expiresAtMs, ...current } }
+}
+
+function levelQuery(level: Level | undefined): string {
+  return level === undefined ? '' : `&consistency=${level}`
+}
+
+function stampIn({ term, version }: Json): Stamp | undefined {
+  return isCount(version) && isCount(term) ? { version, term } : undefined
 }
