@@ -40,7 +40,7 @@ export interface ForwardLimits {
   frameBytes: number
 }
 
-export interface ForwardPorts extends Pick<FetcherPorts, 'fetch' | 'clock' | 'connectionOf'> {
+export interface ForwardPorts extends Pick<FetcherPorts, 'fetchReplies' | 'clock' | 'connectionOf'> {
   readonly tracer?: ForwardTracer | null
   /**
    * Sends a frame of requests, copied within the call. `callback` is called once, never within the call. `previous`: the

@@ -22,7 +22,7 @@ function stage() {
   const forwards: Forwards = new Forwards({
     request: (peerId, previous, _body, bytes, callback) =>
       void requests.push({ peerId, previous, bytes, callback }),
-    fetch: () => {},
+    fetchReplies: () => {},
     connectionOf: () => undefined,
     primaryId: () => 'p',
     clock: {

@@ -40,7 +40,7 @@ function lossyPair(lossShare: number, seed: number) {
         }
       })
     },
-    fetch: () => {},
+    fetchReplies: () => {},
     connectionOf: () => undefined,
     primaryId: () => 'b',
     clock: {

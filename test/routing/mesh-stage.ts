@@ -230,7 +230,7 @@ export class StageNode {
     this.unconfirmed = new UnconfirmedWrites({ ...context, batches: this.batches })
     this.forwards = new Forwards({
       request: (peer, _previous, body, length, callback) => this.#forward(peer, body, length, callback),
-      fetch: (peer, client, bytes, callback) => this.#fetch(peer, client, bytes, callback),
+      fetchReplies: (peer, client, bytes, callback) => this.#fetch(peer, client, bytes, callback),
       connectionOf: (client) => this.clients[client - 1],
       primaryId: (slot) => this.roles.primaryId(slot),
       clock,

@@ -10,7 +10,7 @@ import { sized } from '../support/thorough.ts'
 import { runData } from './data.ts'
 import { story } from './data-report.ts'
 
-const SEEDS_FIXED = firstSeeds(sized(8, 200))
+const SEEDS_FIXED = firstSeeds(sized(5, 200))
 
 function run(seed: number): void {
   const report = runData({ seed })

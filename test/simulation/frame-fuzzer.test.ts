@@ -6,7 +6,8 @@ import assert from 'node:assert/strict'
 import { HeaderCodec, headerLengthBytes } from '../../src/transport/frame.ts'
 import { Link } from '../../src/transport/link.ts'
 import { Prng } from '../support/prng.ts'
-import { seeded } from '../support/seeded.ts'
+import { firstSeeds, seeded } from '../support/seeded.ts'
+import { sized } from '../support/thorough.ts'
 import { Bank } from './bank.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
@@ -90,4 +91,4 @@ function fuzz(seed: number): void {
   assert.ok(changedCount > 20, `only ${changedCount} frames were changed`)
 }
 
-seeded('no frame of a peer makes a node throw', [1, 2, 3, 4, 5, 6], fuzz)
+seeded('no frame of a peer makes a node throw', firstSeeds(sized(3, 200)), fuzz)

@@ -104,7 +104,6 @@ export const ROWS: readonly Row[] = [
       'test/routing/',
       'test/scripting/',
       'test/session/',
-      'test/simulation/',
       'test/soak/',
       'test/store/',
       'test/support/',
@@ -115,18 +114,15 @@ export const ROWS: readonly Row[] = [
       'test/http/item-json.test.ts',
     ],
   },
-  { tier: 'quick', mode: 'file', paths: ['test/process/three-nodes.test.ts'] },
+  { tier: 'quick', mode: 'folder', slotCount: FEW_SLOTS, paths: ['test/simulation/'] },
+  // These scenes need all slots. With fewer, one scene of owner-changes would pass without its fix.
   {
     tier: 'quick',
     mode: 'file',
-    slotCount: FEW_SLOTS,
     paths: [
-      'test/simulation/atomic-writes.test.ts',
-      'test/simulation/bank.test.ts',
-      'test/simulation/busy.test.ts',
-      'test/simulation/data.test.ts',
-      'test/simulation/flushes.test.ts',
-      'test/simulation/frames.test.ts',
+      'test/process/three-nodes.test.ts',
+      'test/simulation/owner-changes.test.ts',
+      'test/simulation/switches.test.ts',
     ],
   },
   {
@@ -155,14 +151,21 @@ export const ROWS: readonly Row[] = [
     ],
   },
   // Simulations that are too slow for `npm test`.
-  { tier: 'system', mode: 'file', paths: ['test/log/simulated-meshes.test.ts'] },
+  {
+    tier: 'system',
+    mode: 'file',
+    paths: ['test/log/simulated-meshes.test.ts', 'test/simulation/atomic-writes.test.ts'],
+  },
   {
     tier: 'system',
     mode: 'file',
     slotCount: FEW_SLOTS,
     paths: [
       'test/simulation/absence.test.ts',
+      'test/simulation/busy.test.ts',
       'test/simulation/edge-nodes.test.ts',
+      'test/simulation/flushes.test.ts',
+      'test/simulation/frames.test.ts',
       'test/simulation/first-meshes.test.ts',
       'test/simulation/healed.test.ts',
       'test/simulation/lasting-splits.test.ts',

@@ -4,6 +4,7 @@ import { Buffer } from 'node:buffer'
 import test from 'node:test'
 import { supersedes } from '../../src/transport/peer.ts'
 import { verbs } from '../../src/transport/verbs.ts'
+import { sized } from '../support/thorough.ts'
 import { Clock, type MeshNode, MeshWorld, rngOf } from './mesh-world.ts'
 
 /** Time does not pass; the next event is chosen from all possible ones. */
@@ -76,7 +77,7 @@ function play(choose: (count: number) => number): void {
 }
 
 test('in every order of the first events, no frame is lost, repeated or reordered', () => {
-  const depth = 8
+  const depth = sized(6, 8)
   let prefix: number[] = []
   let count = 0
   for (;;) {

@@ -90,7 +90,7 @@ export class ForwardProtocol {
         if (peerId === selfId) this.#runLocally(body, length, callback)
         else this.#request(peerId, previous, body, length, callback)
       },
-      fetch: (peerId, client, bytes, callback) => this.#fetch(peerId, client, bytes, callback),
+      fetchReplies: (peerId, client, bytes, callback) => this.#fetchReplies(peerId, client, bytes, callback),
       connectionOf: (client) => this.#connectionOf(client),
       primaryId: (slot) => roles.primaryId(slot),
       withScript: (request) => withScript(node.scripting.cache, request),
@@ -217,7 +217,12 @@ export class ForwardProtocol {
     this.#parts.pool.request(peerId, verbs.forward, fields, body, DEADLINE_MS, onOutcome, 0, length)
   }
 
-  #fetch(peerId: string, client: number, bytes: number, callback: (outcome: ForwardOutcome) => void): void {
+  #fetchReplies(
+    peerId: string,
+    client: number,
+    bytes: number,
+    callback: (outcome: ForwardOutcome) => void,
+  ): void {
     this.#parts.pool.request(peerId, verbs.fetch, [client, bytes], NOTHING, DEADLINE_MS, relayTo(callback))
     this.#parts.wake()
   }

@@ -30,7 +30,12 @@ export type ForwardOutcome =
 
 export interface FetcherPorts {
   /** Fetches `bytes` of a client's next replies from a peer; 0: the client has left. */
-  fetch(peerId: string, client: number, bytes: number, callback: (outcome: ForwardOutcome) => void): void
+  fetchReplies(
+    peerId: string,
+    client: number,
+    bytes: number,
+    callback: (outcome: ForwardOutcome) => void,
+  ): void
   /** Undefined: the client has left. */
   connectionOf(client: number): SessionConnection | undefined
   readonly clock: Clock
@@ -129,7 +134,7 @@ export class ReplyFetcher {
     this.#pendingCount++
     const share = totalBytes / Math.min(this.limits.pendingMax, this.#pendingCount + this.#wanted.length)
     const bytes = Math.floor(Math.max(pieceBytesMin, Math.min(pieceBytesMax, share)))
-    this.#ports.fetch(peerId, client, hasLeft ? 0 : bytes, (outcome) => {
+    this.#ports.fetchReplies(peerId, client, hasLeft ? 0 : bytes, (outcome) => {
       if (--this.#pendingCount < 0) assertionFailed('Each fetch gets one result.', { peerId })
       const hasCome = outcome.kind === 'answer' && outcome.end > outcome.start
       if (hasCome) this.#onPieces(fetch, outcome.bytes, outcome.start, outcome.end)
