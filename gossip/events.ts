@@ -50,7 +50,7 @@ export interface SubscribeOptions<E> {
 
 export interface EventBusOptions<E> {
   readonly subscribersCountMax?: number
-  /** Called with errors thrown by a listener or its filter. */
+  /** Called with errors thrown by a listener or its filter. What it throws itself goes to the caller of `emit`. */
   readonly onListenerError?: (error: unknown, event: E) => void
 }
 
@@ -99,11 +99,14 @@ export class EventBus<E> {
       return
     }
     this.isDelivering = true
-    this.deliver(event)
-    // The list only grows meanwhile, so its limit also bounds the length of a chain.
-    for (let at = 0; at < this.waiting.length; at++) this.deliver(this.waiting[at]!)
-    this.waiting.length = 0
-    this.isDelivering = false
+    try {
+      this.deliver(event)
+      // The list only grows meanwhile, so its limit also bounds the length of a chain.
+      for (let at = 0; at < this.waiting.length; at++) this.deliver(this.waiting[at]!)
+    } finally {
+      this.waiting.length = 0
+      this.isDelivering = false
+    }
   }
 
   private deliver(event: E): void {
@@ -113,20 +116,9 @@ export class EventBus<E> {
       try {
         if (subscriber.filter === undefined || subscriber.filter(event)) subscriber.listener(event)
       } catch (error) {
-        // A listener whose own state is impossible must stop its node. This package cannot import the class.
-        if (error instanceof Error && error.name === 'AssertionFailure') throw error
-        this.report(error, event)
+        this.counters.listenerErrors++
+        this.onListenerError?.(error, event)
       }
-    }
-  }
-
-  private report(error: unknown, event: E): void {
-    this.counters.listenerErrors++
-    try {
-      this.onListenerError?.(error, event)
-    } catch {
-      // Nobody can be told of an error of the error handler itself: count it as a listener error.
-      this.counters.listenerErrors++
     }
   }
 

@@ -117,10 +117,7 @@ export class Membership {
     this.#cluster = options.cluster
     this.#ports = ports
     this.timings = { ...MEMBERSHIP_TIMINGS, ...timings }
-    const { onListenerError } = options
-    this.events = new EventBus(
-      onListenerError === undefined ? {} : { onListenerError: (error) => onListenerError(error) },
-    )
+    this.events = new EventBus(options)
     this.keyring = new Keyring({ onKeyWorn: (keyId) => this.events.emit({ type: 'key_worn', keyId }) })
     for (const key of options.keys ?? []) {
       const answer = this.keyring.install(key)

@@ -24,6 +24,9 @@ export function assertionFailed(rule: string, state: AssertionState = {}): never
   throw new AssertionFailure(`${rule} State: ${JSON.stringify(state)}`)
 }
 
+/** Gets an error that a part has caught. The owner of the node decides in one place whether the node goes on. */
+export type OnError = (what: string, error: unknown) => void
+
 /** Wraps a callback that the event loop calls: what it throws ends one node, and not the process that hosts the node. */
 export type Guard = <A = void, B = void>(run: (a: A, b: B) => void) => (a: A, b: B) => void
 

@@ -290,8 +290,8 @@ export class Replay {
   #isRunnable(): boolean {
     const args = this.#args
     const row = this.#table.find(args)
-    if (row === undefined || (row.flags & WRITE) === 0 || row.run === undefined || row.keys.first !== 1)
-      return false
+    if (row === undefined || (row.flags & WRITE) === 0 || row.run === undefined) return false
+    if (row.keys.first !== 1 || row.findKeys !== undefined) return false
     if (row.arity > 0 ? args.count !== row.arity : args.count < -row.arity) return false
     const last = row.keys.last < 0 ? args.count + row.keys.last : row.keys.last
     for (let i = 1 + row.keys.step; i <= last; i += row.keys.step) {

@@ -15,7 +15,7 @@ import {
   splitAddress,
   type UdpAdapter,
 } from '../../gossip/index.ts'
-import { AssertionFailure, type Guard } from '../assertion.ts'
+import type { Guard, OnError } from '../assertion.ts'
 import type { Config } from '../config/index.ts'
 import { splitSentence } from '../config/split-brain.ts'
 import type { Log } from '../log/log.ts'
@@ -53,9 +53,11 @@ export interface OpenMeshOptions {
   /** `host:port`, or `dns://name[:port]` for all addresses of a name. */
   readonly seeds: readonly string[]
   readonly timers: TimerGroup
+  readonly onError: OnError
 }
 
 const LEAVE_MS = 3000
+export const NO_SEED = 'cannot resolve seed, retrying'
 
 /** The bus addresses of the open nodes in this event loop. */
 const addressesHere = new Set<Address>()
@@ -81,6 +83,7 @@ export async function openMesh(
   const mesh = new MeshNode(node, settings, {
     ...timing,
     soon,
+    onError: options.onError,
     randomBytes: (count) => randomBytes(count),
     sendDatagram: datagrams === null ? sendDatagram : (to, bytes) => datagrams.send(to, bytes),
     wires: faults?.wrap(wires) ?? wires,
@@ -115,21 +118,17 @@ interface Bus {
 
 async function openBus(
   mesh: MeshNode,
-  { bindHosts, timers }: OpenMeshOptions,
+  { bindHosts, onError, timers }: OpenMeshOptions,
   { wires, faults, datagrams }: { wires: TcpWires; faults: Faults | null; datagrams: DatagramFaults | null },
 ): Promise<Bus> {
   const { settings } = mesh
-  const { log } = mesh.node.state
   const mayEnter = (remote: string): boolean => settings.isForOtherMachines || isOwnAddress(remote)
   const udp = await openUdp({
     host: bindHosts[0]!,
     port: settings.busPort,
     onDatagram: datagramsFor(mesh, mayEnter, datagrams),
     onTurn: timers.guard(() => mesh.membership.onTurn()),
-    onError: timers.guard((what, error) => {
-      if (error instanceof AssertionFailure) throw error
-      log.warning(what, { error: String(error) })
-    }),
+    onError,
   })
   const accept: AcceptWire = (wire, remote) => mesh.pool.accept(wire, remote)
   const listener = await wires
@@ -261,7 +260,7 @@ function seedNames({ bindHosts, seeds, timers }: OpenMeshOptions, busPort: numbe
         callback([], error.code ?? error.message),
       )
     },
-    onTrouble: (name, why) => log.warning('cannot resolve seed, retrying', { name, why }),
+    onTrouble: (name, why) => log.warning(NO_SEED, { name, why }),
     onRelief: (name, addresses) => log.notice('seed resolved', { name, addresses: addresses.join() }),
   })
 }

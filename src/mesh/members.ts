@@ -14,6 +14,7 @@ import {
   Membership,
   type StateMember,
 } from '../../gossip/index.ts'
+import type { OnError } from '../assertion.ts'
 import { differingDirectives } from '../config/index.ts'
 import type { Node } from '../node/node.ts'
 import { KnownPlacements } from '../placement/known-placements.ts'
@@ -37,6 +38,7 @@ export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
   readonly placeOf?: (address: Address) => string
   /** True if `host` is an address of this machine. Default: none is. */
   isThisMachine?(host: string): boolean
+  readonly onError: OnError
 }
 
 /** The pool and replication are created after the members, and are not read before gossip starts. */
@@ -91,6 +93,7 @@ export class MeshMembers {
         keys: gossipKeys,
         lease: ports.lease,
         receiverAt: (peerAddress) => parts.pool.idAt(peerAddress),
+        onListenerError: (error) => ports.onError('an event of gossip', error),
         onHeartbeatMissed: () => idleMode.end(),
         ...(ports.placeOf && { placeOf: ports.placeOf }),
         ...membership,

@@ -6,7 +6,7 @@
 import { isIP } from 'node:net'
 import { joinAddress } from '../../gossip/index.ts'
 import { dropIdleLarge, type RunningServer, startServer } from '../../resp/index.ts'
-import { AssertionFailure, guardOf } from '../assertion.ts'
+import { AssertionFailure, guardOf, type OnError } from '../assertion.ts'
 import { upstashVariables } from '../config/http-tokens.ts'
 import type { Config } from '../config/index.ts'
 import { VERSION } from '../config/version.ts'
@@ -28,8 +28,6 @@ const GRACE_MS = 5000
 /** How often a leaving node checks if its clients have gone. */
 const HANDOFF_LOOK_MS = 10
 const FAILED = 'this node stops because of a defect in the program: start it again, and report this line'
-
-type OnError = (what: string, error: unknown) => void
 
 export class RunningNode {
   readonly node: Node
@@ -67,7 +65,7 @@ export class RunningNode {
     this.#hosts = hosts
     this.#server = await listen(node, hosts, this.#timers, this.#onError)
     node.state.port = this.#server.port
-    if (config.is('mesh')) this.mesh = await openBus(node, hosts, this.#timers)
+    if (config.is('mesh')) this.mesh = await openBus(node, hosts, this.#timers, this.#onError)
     if (config.is('http')) this.http = await answerHttp(node, this.mesh, hosts, this.#timers, this.#onError)
   }
 
@@ -184,10 +182,15 @@ async function addressOf(host: string): Promise<string> {
   return first!
 }
 
-function openBus(node: Node, hosts: readonly string[], timers: TimerGroup): Promise<RunningMesh> {
+function openBus(
+  node: Node,
+  hosts: readonly string[],
+  timers: TimerGroup,
+  onError: OnError,
+): Promise<RunningMesh> {
   const { config, port, runId } = node.state
   const settings = meshSettings(config, runId, port, reachableHost(hosts), hosts)
-  const options = { bindHosts: hosts, seeds: config.words('seeds'), timers }
+  const options = { bindHosts: hosts, seeds: config.words('seeds'), timers, onError }
   return openMesh(node, settings, options).catch(
     advised('for the mesh: choose another --bus-port, or --mesh no'),
   )

@@ -72,7 +72,7 @@ const RETRY_DELAY_MS = 40
 const OVERLOADED_TRIES_MAX = 2
 /** Frames kept for reuse: allocating new buffers outside the JavaScript heap makes the garbage collector run often. */
 const SPARES_MAX = 64
-const TIMES_LOST_MAX = 64
+const RESENDS_MAX = 64
 /** Nothing was run. */
 const NOT_RUN: ForwardOutcome = { kind: 'failed', hasRunMaybe: false, isOverloaded: false }
 
@@ -87,7 +87,7 @@ export class Forwards {
     /** Requests that had to wait for room. */
     delayed: 0,
     /** Frames that were sent again. */
-    framesLost: 0,
+    framesResent: 0,
   }
   /** Forwarded requests without a reply, including those that wait for their next attempt. */
   count = 0
@@ -184,21 +184,21 @@ export class Forwards {
       // The peer did not take this frame, so the next frame must not name it as its predecessor.
       const isUntaken = outcome.kind === 'failed' && !outcome.hasRunMaybe
       if (isUntaken && this.#lastTo.get(peerId) === number) this.#lastTo.set(peerId, frame.previous)
-      if (outcome.kind === 'lost') this.#onLost(frame, outcome.lastTaken)
+      if (outcome.kind === 'out-of-order') this.#resend(frame, outcome.lastTaken)
       else this.#onOutcome(peerId, frame, outcome)
     })
   }
 
   /** The peer has run no frame after `lastTaken` and never will: send them all again, in order. */
-  #onLost(lost: Frame, lastTaken: number): void {
-    if (++lost.timesLost > TIMES_LOST_MAX) return this.#onOutcome(lost.peerId, lost, NOT_RUN)
+  #resend(refused: Frame, lastTaken: number): void {
+    if (++refused.resendCount > RESENDS_MAX) return this.#onOutcome(refused.peerId, refused, NOT_RUN)
     const behind: Frame[] = []
     for (const frame of this.#sent.values()) {
-      if (frame.peerId !== lost.peerId) continue
+      if (frame.peerId !== refused.peerId) continue
       if (lastTaken === 0 || isAfter(frame.number, lastTaken)) behind.push(frame)
     }
-    this.#lastTo.set(lost.peerId, lastTaken)
-    this.counters.framesLost += behind.length
+    this.#lastTo.set(refused.peerId, lastTaken)
+    this.counters.framesResent += behind.length
     for (const frame of behind) {
       this.#sent.delete(frame.number)
       this.#send(frame)

@@ -57,6 +57,9 @@ function makeNode(port: number, name: string): MeshNode {
     wallMs: () => Date.now(),
     after,
     soon: (run) => void setImmediate(run),
+    onError: (_what, error) => {
+      throw error
+    },
     random: () => Math.random(),
     randomBytes: (count) => randomBytes(count),
     sendDatagram: (to, bytes) => carry(address, to, bytes),

@@ -176,6 +176,20 @@ test('replaying an effect sends no replies and no events, and changes no statist
   assert.equal(pair.b.state.notifyFlags, -1)
 })
 
+test('an effect that would write a second key is refused', () => {
+  const pair = new EffectPair(7)
+  pair.run('RPUSH', 'list', '2', '1')
+  pair.replay(pair.takeEffects())
+  const before = dump(pair.b.space)
+  pair.run('RPUSH', 'list', 'STORE', 'other')
+  const forged = Buffer.from(
+    pair.takeEffects().toString('latin1').replace('\x05\0\0\0RPUSH', '\x04\0\0\0SORT'),
+    'latin1',
+  )
+  assert.deepEqual(pair.replay(forged), ['broken'])
+  assert.deepEqual(dump(pair.b.space), before)
+})
+
 test('truncated or corrupted effects are refused without harm', () => {
   const pair = new EffectPair(6)
   const requests = [

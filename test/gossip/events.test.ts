@@ -131,7 +131,7 @@ test('a throwing listener or filter is reported and counted, and does not stop o
   assert.equal(bus.counters.listenerErrors, 2)
 })
 
-test('the error handler can throw as well', () => {
+test('an error of the error handler goes to the emitter, and the bus still works', () => {
   const bus = new EventBus<number>({
     onListenerError() {
       throw new Error('again')
@@ -140,9 +140,9 @@ test('the error handler can throw as well', () => {
   bus.subscribe(() => {
     throw new Error('listener')
   })
-  bus.emit(1)
-  bus.emit(2)
-  assert.equal(bus.counters.listenerErrors, 4)
+  assert.throws(() => bus.emit(1), /again/)
+  assert.throws(() => bus.emit(2), /again/)
+  assert.equal(bus.counters.listenerErrors, 2)
   assert.equal(bus.counters.emitted, 2)
 })
 

@@ -14,6 +14,8 @@ import { splitSentence } from '../../src/config/split-brain.ts'
 import type { MemberView, SeenNode } from '../../src/log/member-sentences.ts'
 import * as sentences from '../../src/log/member-sentences.ts'
 import { MemoryMessages } from '../../src/log/memory-messages.ts'
+import { NO_SEED } from '../../src/mesh/adapters.ts'
+import { NO_MESH, NOT_LET_IN } from '../../src/mesh/readiness.ts'
 import * as refusals from '../../src/routing/forwarding/refusals.ts'
 import { NO_SECRET, refusalText, refusedHereText, turnedAwayText } from '../../src/transport/link-log.ts'
 import { PROTOCOL } from '../../src/transport/verbs.ts'
@@ -47,12 +49,6 @@ function memoryLines(): string[] {
   return lines
 }
 
-/** The constant message that this file logs after `before`. */
-function constant(file: string, before: string): string {
-  const text = readText(file)
-  return /log\.warning\('([^']+)'/.exec(text.slice(text.indexOf(before)))?.[1] ?? `${file} logs nothing`
-}
-
 const others = ['node-1', 'node-2']
 const noQuorum = sentences.lostQuorum(lost(3, 2, 1))
 const [memoryNearlyFull, memoryFull, memoryFree] = memoryLines()
@@ -75,9 +71,9 @@ const SITUATIONS: Readonly<Record<string, string>> = {
   'memory-full': memoryFull!,
   'memory-free': memoryFree!,
   split: splitSentence(new Config()),
-  'no-mesh': constant('src/mesh/readiness.ts', 'else\n'),
-  'not-let-in': constant('src/mesh/readiness.ts', 'silentSeeds.length === 0'),
-  'no-seed': constant('src/mesh/adapters.ts', 'onTrouble'),
+  'no-mesh': NO_MESH,
+  'not-let-in': NOT_LET_IN,
+  'no-seed': NO_SEED,
   'other-secret': `10.0.0.1:16379 has refused this node: ${refusedHereText('secret')}`,
   'no-secret': turnedAway(NO_SECRET),
   'other-mesh': turnedAway(refusalText('cluster', PROTOCOL)),

@@ -36,7 +36,7 @@ function lossyPair(lossShare: number, seed: number) {
           clock.after(1, () => callback({ kind: 'answer', bytes, start: 0, end: bytes.length }))
         } else {
           const lastTaken = order.lastOf('a', BIRTH)
-          clock.after(1, () => callback({ kind: 'lost', lastTaken }))
+          clock.after(1, () => callback({ kind: 'out-of-order', lastTaken }))
         }
       })
     },
@@ -84,7 +84,7 @@ test('the frames behind a refused one are sent again, and each request runs at m
     assert.equal(new Set(ran).size, ran.length, `seed ${seed}`)
     assert.equal(replies.filter((reply) => reply === '+OK\r\n').length, ran.length, `seed ${seed}`)
     assert.deepEqual([replies.length, forwards.count], [300, 0])
-    assert.ok(forwards.counters.framesLost > 10)
+    assert.ok(forwards.counters.framesResent > 10)
   }
 })
 
@@ -128,7 +128,7 @@ test('requests of a restarted node are accepted even if its clock was set back',
   const [before, after] = [2000, 1000]
   assert.ok(order.takes('a', before, 0, 1))
   assert.ok(order.takes('a', before, 1, 2))
-  assert.ok(!order.takes('a', after, 1, 2), 'a frame before it was lost')
+  assert.ok(!order.takes('a', after, 1, 2), 'a frame before it is missing')
   assert.equal(order.lastOf('a', after), 0)
   assert.ok(order.takes('a', after, 0, 3))
   assert.ok(order.takes('a', after, 3, 4))

@@ -312,6 +312,24 @@ test('10: votes are counted with the owners and the term at which the command ra
   assert.match(client.read(), /^-TRYAGAIN .*\r\n\+PONG\r\n$/)
 })
 
+test('10: a reply of an old term that is tried again does not push out a reply of the new term', () => {
+  const all = scene(`SET ${KEY} v`)
+  const { primary, second, stage, third } = all
+  const { readIndex } = primary
+  const results: string[] = []
+  const ask = (name: string): void =>
+    readIndex.confirm([SLOT], (isConfirmed) => results.push(`${name} ${isConfirmed}`))
+  for (const owner of [second, third]) owner.uninformed.add(SLOT)
+  ask('old')
+  stage.settle(() => true)
+  for (const owner of [second, third]) owner.uninformed.clear()
+  claimAnew(all, 99)
+  ask('new')
+  readIndex.onTick(stage.nowMs)
+  pass(stage)
+  assert.deepEqual(results, ['old false', 'new true'])
+})
+
 test('11: a command does not run again if its client has written after it', () => {
   const { client, second, stage, third } = scene(`SET ${KEY} old`)
   for (const owner of [second, third]) owner.promised.set(SLOT, 99)

@@ -103,6 +103,7 @@ export class DataNode {
       wallMs: () => ports.wallMs(),
       after: (delayMs, run) => ports.after(delayMs, () => this.#guard(run)),
       soon: (run) => ports.after(0, () => this.#guard(run)),
+      onError: (_what, error) => void this.faults.push(error),
       random: () => ports.random(),
       randomBytes: (count) => ports.randomBytes(count),
       sendDatagram: (to, bytes) => ports.sendDatagram(to, bytes),

@@ -44,8 +44,8 @@ export class Line {
 
   get isUsable(): boolean {
     const oldest = this.#waiting[0]
-    const isPossiblyDeleted = oldest !== undefined && performance.now() - oldest.sentMs > LATE_MS
-    return this.#isOpen && !isPossiblyDeleted && this.#waiting.length < UNDER_WAY_MAX
+    const isLate = oldest !== undefined && performance.now() - oldest.sentMs > LATE_MS
+    return this.#isOpen && !isLate && this.#waiting.length < UNDER_WAY_MAX
   }
 
   get underWayCount(): number {

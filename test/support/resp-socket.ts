@@ -107,14 +107,14 @@ export class RespSocket {
   /** Waits until the condition is true, the peer has closed, or nothing arrived until the deadline. */
   private async until(claim: () => boolean, deadlineMs: number): Promise<void> {
     while (!claim() && !this.isClosed) {
-      const isPossiblyDeleted = await new Promise<boolean>((resolve) => {
+      const isLate = await new Promise<boolean>((resolve) => {
         const timer = setTimeout(() => resolve(true), deadlineMs)
         this.waiting = () => {
           clearTimeout(timer)
           resolve(false)
         }
       })
-      if (isPossiblyDeleted) return
+      if (isLate) return
     }
   }
 

@@ -267,9 +267,10 @@ export class ReadIndex {
     let bySlot = next.get(reading.group)
     if (bySlot === undefined) next.set(reading.group, (bySlot = new Map()))
     const other = bySlot.get(reading.slot)
+    // The lower of two terms is over, and replies that depend on it are refused.
+    if (other !== undefined && other.term > reading.term) return this.#refuse(reading)
     bySlot.set(reading.slot, reading)
     if (other === undefined) return
-    // The lower of two terms is over, and replies that depend on it are refused.
     if (other.term === reading.term) for (const barrier of other.barriers) reading.barriers.push(barrier)
     else this.#refuse(other)
   }

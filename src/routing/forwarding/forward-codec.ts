@@ -172,18 +172,18 @@ export function writeReplies(
   body.raw(bytes, from, start)
 }
 
-/** In place of the count: a frame before this one was lost, so this one was not run. The last frame taken follows. */
-const BEHIND_LOST = 0xfffffffe
-const BEHIND_LOST_BYTES = 8
+/** In place of the count: a frame before this one is missing, so this one was not run. The last frame taken follows. */
+const OUT_OF_ORDER = 0xfffffffe
+const OUT_OF_ORDER_BYTES = 8
 
-export function writeBehindLost(lastTaken: number, body: ByteWriter): void {
-  body.u32(BEHIND_LOST)
+export function writeOutOfOrder(lastTaken: number, body: ByteWriter): void {
+  body.u32(OUT_OF_ORDER)
   body.u32(lastTaken)
 }
 
-/** Number of the last frame that the peer has taken; undefined: no frame was lost. */
+/** Number of the last frame that the peer has taken; undefined: no frame is missing. */
 export function lastTakenOf(bytes: Buffer, start: number, end: number): number | undefined {
-  if (end - start !== BEHIND_LOST_BYTES || bytes.readUInt32LE(start) !== BEHIND_LOST) return undefined
+  if (end - start !== OUT_OF_ORDER_BYTES || bytes.readUInt32LE(start) !== OUT_OF_ORDER) return undefined
   return bytes.readUInt32LE(start + 4)
 }
 

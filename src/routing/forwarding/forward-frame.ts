@@ -55,7 +55,7 @@ export class Frame {
   peerId = ''
   previous = 0
   /** How often this frame was not run because a frame before it was missing. */
-  timesLost = 0
+  resendCount = 0
   /** Requests that have no reply yet. */
   openCount = 0
   /** The reply to the frame has come; replies that are still missing are deferred. */
@@ -66,7 +66,7 @@ export class Frame {
 
   clear(): void {
     this.hasReply = false
-    this.timesLost = 0
+    this.resendCount = 0
     this.items.length = 0
     this.heads.clear()
     this.raws.clear()

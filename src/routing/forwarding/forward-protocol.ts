@@ -28,7 +28,7 @@ import {
   idOfClient,
   lastTakenOf,
   rawsAt,
-  writeBehindLost,
+  writeOutOfOrder,
 } from './forward-codec.ts'
 import type { ForwardTracer } from './forward-frame.ts'
 import {
@@ -74,7 +74,7 @@ export class ForwardProtocol {
   readonly #listeners: RequestListeners
   readonly #early: EarlyReplies
   readonly #order: FrameOrder
-  readonly #behindLost = new ByteWriter()
+  readonly #outOfOrder = new ByteWriter()
   /** Early replies, to be sent once the effects of their writes are on their way. */
   readonly #toSend: (() => void)[] = []
 
@@ -142,9 +142,9 @@ export class ForwardProtocol {
       if (!isSound || this.#order.takes(id, birth, fields[1] as number, frameNumberOf(body))) {
         return this.#onForward(from, correlation, body)
       }
-      this.#behindLost.clear()
-      writeBehindLost(this.#order.lastOf(id, birth), this.#behindLost)
-      from.answer(correlation, [], this.#behindLost.bytes, 0, this.#behindLost.length)
+      this.#outOfOrder.clear()
+      writeOutOfOrder(this.#order.lastOf(id, birth), this.#outOfOrder)
+      from.answer(correlation, [], this.#outOfOrder.bytes, 0, this.#outOfOrder.length)
       this.#parts.wake()
     })
     table.bind('outcome', (from, { correlation, fields }) => {
@@ -205,7 +205,7 @@ export class ForwardProtocol {
     const onOutcome = relayTo((outcome) => {
       const lastTaken =
         outcome.kind === 'answer' ? lastTakenOf(outcome.bytes, outcome.start, outcome.end) : undefined
-      if (lastTaken !== undefined) return callback({ kind: 'lost', lastTaken })
+      if (lastTaken !== undefined) return callback({ kind: 'out-of-order', lastTaken })
       const early = outcome.kind === 'answer' ? earlyOf(outcome.bytes, outcome.start, outcome.end) : undefined
       if (outcome.kind !== 'answer' || early === undefined) return callback(outcome)
       const { bytes, end } = outcome

@@ -24,7 +24,7 @@ export interface ForwardAnswer {
 export type ForwardOutcome =
   | ForwardAnswer
   /** A frame before this one is missing, so this one was not run (frame-order.ts). */
-  | { readonly kind: 'lost'; readonly lastTaken: number }
+  | { readonly kind: 'out-of-order'; readonly lastTaken: number }
   /** `isOverloaded`: the peer gets no requests for now, and this frame was not run. */
   | { readonly kind: 'failed'; readonly hasRunMaybe: boolean; readonly isOverloaded: boolean }
 

@@ -1,7 +1,7 @@
 /**
- * Sub-request sender [Machine]: sends a part of a request to the node that is to run it. To a peer, the part travels like
- * any forwarded request. On this node it runs at once, as if a peer had forwarded it. So slot recovery, confirmation and
- * refusal work the same wherever a part runs, and the client's next request cannot overtake the part.
+ * Sub-request sender [Machine]: sends a sub-request to the node that is to run it. To a peer, it travels like any forwarded
+ * request. On this node it runs at once, as if a peer had forwarded it. So slot recovery, confirmation and refusal work the
+ * same wherever it runs, and the client's next request cannot overtake it.
  */
 import { Args, defaultParserLimits, READY, RequestParser } from '../../../resp/index.ts'
 import type { KeyGroups } from '../../store/index/key-groups.ts'
@@ -13,10 +13,10 @@ import { OUTCOME_OPEN, UNREACHABLE } from './refusals.ts'
 import type { RequestWriter } from './request-writer.ts'
 import type { RoutingParts } from './routing-parts.ts'
 
-export interface Part {
+export interface SubRequest {
   /** Copied when it is sent. */
   readonly raw: Buffer
-  /** Any slot of the part. */
+  /** Any slot of the sub-request. */
   readonly slot: number
   readonly isWrite: boolean
   readonly database: number
@@ -30,9 +30,9 @@ export interface SubRequestParts extends RoutingParts {
   readonly writer: RequestWriter
 }
 
-/** Receives the reply of a part, and chooses a new node when the first one did not run the part. */
+/** Receives the reply of a sub-request, and chooses a new node when the first one did not run it. */
 export interface SubRequestTaker extends ReplyTaker {
-  /** `raw`: the request of the part. */
+  /** `raw`: the bytes of the sub-request. */
   reroute(place: number, tries: number, raw: Buffer): void
 }
 
@@ -56,19 +56,19 @@ export class SubRequestSender {
     this.#host = withSmallBuffers(parts.host)
   }
 
-  /** False: the part is parked here, and the client's next requests must wait for it. The reply may come within the call. */
-  send(nodeId: string, part: Part, taker: SubRequestTaker, place: number, tries: number): boolean {
-    if (nodeId === this.#parts.selfId) return this.#runHere(part, taker, place, tries)
-    const { database, isWrite, clientFlags, raw, slot } = part
+  /** False: the sub-request is parked here, and the client's next requests must wait for it. The reply may come within the call. */
+  send(nodeId: string, request: SubRequest, taker: SubRequestTaker, place: number, tries: number): boolean {
+    if (nodeId === this.#parts.selfId) return this.#runHere(request, taker, place, tries)
+    const { database, isWrite, clientFlags, raw, slot } = request
     const fields = { slot, isWrite, database, clientFlags, tries, origin: null, request: 0 }
     const item = { taker, place, ...fields, order: 0, isDone: false, start: 0, end: 0 }
     this.#parts.forwards.forwardRaw(nodeId, raw, item)
     return true
   }
 
-  #runHere(part: Part, taker: SubRequestTaker, place: number, tries: number): boolean {
+  #runHere(request: SubRequest, taker: SubRequestTaker, place: number, tries: number): boolean {
     const { clock } = this.#parts
-    const body = requestBody(part.database, part.clientFlags, part.raw)
+    const body = requestBody(request.database, request.clientFlags, request.raw)
     const forwarded = new Forwarded(
       this.#host,
       this.#parts.selfId,
@@ -77,7 +77,7 @@ export class SubRequestSender {
       clock.wallMs(),
       (answer, length) => {
         const reply = answer === undefined ? undefined : replyOf(answer, length)
-        if (reply === undefined) taker.fillReply(place, part.isWrite ? OUTCOME_OPEN : UNREACHABLE)
+        if (reply === undefined) taker.fillReply(place, request.isWrite ? OUTCOME_OPEN : UNREACHABLE)
         else if (!isNotPrimary(reply)) taker.fillReply(place, reply)
         else if (tries >= TRIES_MAX) taker.fillReply(place, UNREACHABLE)
         else clock.after(RETRY_DELAY_MS, () => taker.reroute(place, tries + 1, body.subarray(rawsAt(body))))
@@ -107,11 +107,11 @@ export function sendSubRequest(
     else writer.bytes(word, 0, word.length)
   }
   const slot = parts.groups.slotOf(key, 0, key.length)
-  const part = { raw: writer.end(), slot, isWrite, ...caller }
+  const request = { raw: writer.end(), slot, isWrite, ...caller }
   const send = (tries: number): void => {
     const nodeId = roles.primaryId(slot)
     if (nodeId === undefined) replied(UNREACHABLE)
-    else sender.send(nodeId, part, taker, 0, tries)
+    else sender.send(nodeId, request, taker, 0, tries)
   }
   const taker: SubRequestTaker = {
     fillReply: (_place, reply) => replied(reply),

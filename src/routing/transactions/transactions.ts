@@ -24,7 +24,7 @@ import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
 import { isOneSlot, isTogether } from '../forwarding/slot-rule.ts'
-import type { Part, SubRequestParts, SubRequestTaker } from '../forwarding/sub-request-sender.ts'
+import type { SubRequest, SubRequestParts, SubRequestTaker } from '../forwarding/sub-request-sender.ts'
 import { queryKeys } from '../internal-commands/fetch-keys.ts'
 import {
   type InternalCommands,
@@ -191,7 +191,7 @@ class ForwardedTransaction implements SubRequestTaker {
   readonly #session: Session
   readonly #place: ReplyPlaceholder
   readonly #slots: readonly number[]
-  readonly #part: Part
+  readonly #request: SubRequest
   /** The database that the queue selects, or -1. */
   readonly #selected: number
 
@@ -209,7 +209,7 @@ class ForwardedTransaction implements SubRequestTaker {
     this.#place = new ReplyPlaceholder(session)
     // The client's next request must use the selected database.
     if (selected >= 0) this.#place.hold()
-    this.#part = {
+    this.#request = {
       raw: rawOf(parts.writer, session, transaction),
       slot: slots[0]!,
       isWrite: mayWrite(transaction),
@@ -233,7 +233,7 @@ class ForwardedTransaction implements SubRequestTaker {
     if (this.#slots.some((slot) => roles.primaries[slot] !== roles.primaries[first!])) {
       return this.#place.fill(errorReply(CROSS_SLOT))
     }
-    if (!sender.send(id, this.#part, this, 0, tries)) this.#place.hold()
+    if (!sender.send(id, this.#request, this, 0, tries)) this.#place.hold()
   }
 }
 
