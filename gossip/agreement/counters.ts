@@ -3,14 +3,8 @@
  */
 
 export interface AgreementCounters {
-  statusesSent: number
-  clocksSent: number
-  mergeRequests: number
-  envelopesSent: number
-  /** Envelopes sent that contained a complete state. */
+  /** Sent envelopes that contained a complete state. */
   fullStatesSent: number
-  seenSent: number
-  envelopesReceived: number
   /** Envelopes based on a version that this node does not hold: the next status starts the exchange again. */
   envelopesUnbased: number
   /** Malformed messages. */
@@ -30,13 +24,7 @@ export interface AgreementCounters {
 
 export function newCounters(): AgreementCounters {
   return {
-    statusesSent: 0,
-    clocksSent: 0,
-    mergeRequests: 0,
-    envelopesSent: 0,
     fullStatesSent: 0,
-    seenSent: 0,
-    envelopesReceived: 0,
     envelopesUnbased: 0,
     messagesRefused: 0,
     changesMade: 0,

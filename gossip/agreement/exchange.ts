@@ -106,7 +106,6 @@ export class Exchange {
 
   #status(isReply: boolean): StatusMessage {
     const { digest, seen } = this.#history
-    this.#counters.statusesSent++
     return [STATUS, digest, seen.digest, isReply]
   }
 
@@ -124,7 +123,6 @@ export class Exchange {
     else if (lack !== undefined) this.#sendLack(from, digest, lack)
     else if (!isReply) answer(this.#messenger, from, this.#status(true))
     else {
-      this.#counters.clocksSent++
       this.#messenger.sendReliably(from.address, [CLOCK, history.digest, encodeClock(history.state.version)])
     }
   }
@@ -168,7 +166,6 @@ export class Exchange {
       this.#counters.messagesRefused++
       return
     }
-    this.#counters.envelopesReceived++
     this.#adopt(envelope)
   }
 
@@ -186,12 +183,10 @@ export class Exchange {
   }
 
   #sendSeen(to: Sender, isReply: boolean): void {
-    this.#counters.seenSent++
     answer(this.#messenger, to, [SEEN, this.#history.digest, this.#history.seen.bits, isReply])
   }
 
   #requestMerge(to: string, clock: VectorClock): void {
-    this.#counters.mergeRequests++
     this.#messenger.sendReliably(to, [MERGE, this.#history.digest, encodeClock(clock)])
   }
 
@@ -209,7 +204,6 @@ export class Exchange {
       envelope = encodeEnvelope(base, this.#history.digest, partOf(state, lack), this.#history.seen)
       this.#envelopes.set(base, envelope)
     }
-    this.#counters.envelopesSent++
     answer(this.#messenger, to, envelope)
   }
 
@@ -220,7 +214,6 @@ export class Exchange {
       envelope = encodeEnvelope(EMPTY_DIGEST, this.#history.digest, this.#history.state, this.#history.seen)
       this.#envelopes.set(EMPTY_DIGEST, envelope)
     }
-    this.#counters.envelopesSent++
     this.#counters.fullStatesSent++
     this.#messenger.sendReliably(to, envelope)
   }

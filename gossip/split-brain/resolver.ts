@@ -77,7 +77,6 @@ export class SplitBrainResolver {
       waitsForUnheard: 0,
       quorumLosses: 0,
       leaseRequests: 0,
-      leasesHeld: 0,
       leasesDenied: 0,
       leaseTimeouts: 0,
       leasesLate: 0,
@@ -269,7 +268,6 @@ function stillThere(decision: Decision, view: PartitionView, births: ReadonlyMap
 
 interface LeaseCounters {
   leaseRequests: number
-  leasesHeld: number
   leasesDenied: number
   /** Also counted as denied. */
   leaseTimeouts: number
@@ -356,7 +354,6 @@ class LeaseHolder {
       this.counters.leasesDenied++
       return 'denied'
     }
-    this.counters.leasesHeld++
     this.holding = {
       epoch: answer.epoch,
       ttlMs,

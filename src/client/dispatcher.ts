@@ -290,8 +290,7 @@ class Discovery {
 
   async #viewOf(pool: NodePool): Promise<View> {
     const [keyGroups, shards, info, limits] = await Promise.all([
-      // A node of an earlier release lacks this command. Keys of groups are then forwarded.
-      this.#send(pool, ['MESH', 'KEYGROUPS']).catch(() => []),
+      this.#send(pool, ['MESH', 'KEYGROUPS']),
       this.#send(pool, ['CLUSTER', 'SHARDS']),
       this.#send(pool, ['CLUSTER', 'INFO']),
       this.#send(pool, ['CONFIG', 'GET', ...Object.keys(this.limits)]),

@@ -4,6 +4,7 @@
  */
 import type { Args } from '../../resp/index.ts'
 import { refusesWhileSubscribed } from '../session/channels.ts'
+import type { Resume } from '../session/clients.ts'
 import type { NodeState } from '../session/node-state.ts'
 import type { RequestRouter } from '../session/request-router.ts'
 import type { RunningScript } from '../session/scripting.ts'
@@ -96,14 +97,25 @@ export class Dispatch {
     this.#releaseHeld(false)
   }
 
+  /** True: CLIENT PAUSE holds this request of a peer, which has no row, and `resume` gets it when the pause has ended. */
+  holds(session: Session, args: Args, isWrite: boolean, resume: Resume): boolean {
+    const node = this.#node
+    if (node.pausedUntilMs <= this.#executor.call.nowMs) return false
+    if (node.pausesWritesOnly && !isWrite && !session.transaction?.hasWrites) return false
+    node.clients.hold(session, args, resume)
+    return true
+  }
+
+  readonly #resume: Resume = (session, args) => this.onRequest(session, args)
+
   /** Each held request is a turn of its own. */
   #releaseHeld(maySuspend: boolean): void {
     const node = this.#node
-    node.clients.releaseHeld((session, args) => {
+    node.clients.releaseHeld((session, args, resume) => {
       this.#executor.beginTurn(node.ports.wallMs())
       node.router?.onTurnStart()
       session.maySuspend = maySuspend
-      this.onRequest(session, args)
+      resume(session, args)
       session.maySuspend = false
       this.#executor.endTurn()
       node.router?.onTurnEnd(session)
@@ -116,7 +128,7 @@ export class Dispatch {
     // Only rows that touch no data get here while a script runs.
     if (node.scripting.long !== null) return this.#executor.serve(session, row, args, true)
     if (node.pausedUntilMs !== 0 && this.#isHeldByPause(session, row)) {
-      node.clients.hold(session, args)
+      node.clients.hold(session, args, this.#resume)
       return
     }
     const space = this.#executor.call.space
@@ -245,7 +257,7 @@ export class Dispatch {
     const isAllowed = (row.flags & ALLOW_BUSY) !== 0 && (script.isBusy || row.group === 'scripting')
     if (isAllowed) return row
     if (script.isBusy) return this.#reject(session, row, script.busyError)
-    this.#node.clients.hold(session, args)
+    this.#node.clients.hold(session, args, this.#resume)
     // CLIENT REPLY SKIP is meant for this request, which has not run yet.
     if (session.replyMode === 'skip') session.replyMode = 'skip-next'
     if (this.#isReleaseAwaited) return null
@@ -313,7 +325,8 @@ export class Dispatch {
       return false
     }
     if (row.name === 'client' || row.fullName.startsWith('client|') || row.name === 'quit') return false
-    if (!node.pausesWritesOnly) return true
+    // A forwarded transaction is held as a whole (`holds`).
+    if (!node.pausesWritesOnly) return !session.isProxied || row.name !== 'multi'
     if (row.name === 'exec') return session.transaction?.hasWrites ?? false
     return (row.flags & (WRITE | MAY_REPLICATE)) !== 0
   }

@@ -5,7 +5,7 @@
  * A cursor is the hash to continue from, 0 at the start and at the end. Small collections are returned complete. The
  * pattern is not copied out of the request's bytes.
  */
-import { matchesAll, matchesGlob } from '../store/glob.ts'
+import { matchesAll, matchesGlob } from '../config/glob.ts'
 import { NOT_AN_INTEGER, readInteger, SYNTAX_ERROR } from './arguments.ts'
 import { type Call, WRONG_TYPE_REF } from './call.ts'
 

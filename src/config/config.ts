@@ -19,7 +19,7 @@ import {
   type NumberName,
   type TextName,
 } from './directives.ts'
-import { isGlob, matchesGlob } from './glob.ts'
+import { matchesName } from './glob.ts'
 import { formatMemory } from './memory-units.ts'
 import { type ClientClass, type OutputLimit, outputLimit, parseValue } from './parse-value.ts'
 import { relationProblems } from './relations.ts'
@@ -156,7 +156,7 @@ export class Config {
     for (const { row, value } of this.slots.values()) {
       for (const name of [row.name, ...(row.aliases ?? [])]) {
         const isWanted = patterns.some((pattern) =>
-          isGlob(pattern) ? matchesGlob(pattern, name) : pattern.toLowerCase() === name,
+          /[*?[]/.test(pattern) ? matchesName(pattern, name) : pattern.toLowerCase() === name,
         )
         if (isWanted) found.push(name, visible(row, value))
       }

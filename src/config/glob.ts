@@ -1,61 +1,127 @@
 /**
- * Glob [Rule]: matches the name of a directive with `max*`, `[a-c]?x` or `\*`, ignoring case.
- * After a mismatch the search returns to the last `*` instead of recursing, so no pattern takes
- * exponential time. Keys are bytes, and commands match them by another function.
+ * Glob [Rule]: matches byte strings against patterns of `*`, `?`, `[a-z]`, `[^a-z]` and `\x`, for KEYS, the SCAN family,
+ * PSUBSCRIBE and CONFIG GET. Same results as Redis' stringmatchlen, its corner cases included: ranges compare signed
+ * bytes and may be written backwards, an unterminated class ends with the pattern, and the empty string matches the empty
+ * pattern only.
+ *
+ * Every token except `*` takes exactly one byte, so only the last star ever has to be retried: the time is at most
+ * pattern length x string length, never exponential, and nothing is allocated.
  */
-export function matchesGlob(pattern: string, name: string): boolean {
-  const glob = pattern.toLowerCase()
-  const text = name.toLowerCase()
-  let at = 0
-  let from = 0
-  let starAt = -1
-  let starFrom = 0
-  while (from < text.length) {
-    if (glob[at] === '*') {
-      starAt = at++
-      starFrom = from
-      continue
+const STAR = 42
+const QUESTION_MARK = 63
+const BRACKET_OPEN = 91
+const BRACKET_CLOSE = 93
+const BACKSLASH = 92
+const CARET = 94
+const MINUS = 45
+
+export function matchesGlob(
+  pattern: Uint8Array,
+  patternStart: number,
+  patternEnd: number,
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  ignoresCase: boolean,
+): boolean {
+  if (start === end) return patternStart === patternEnd
+  let token = patternStart
+  let at = start
+  let tokenAfterStar = -1
+  let starEnd = 0
+  for (;;) {
+    if (token < patternEnd && pattern[token] === STAR) {
+      token = skipStars(pattern, token, patternEnd)
+      if (token === patternEnd) return true
+      tokenAfterStar = token
+      starEnd = at
     }
-    const next = at < glob.length ? matchOne(glob, at, text[from]!) : -1
-    if (next !== -1) {
-      at = next
-      from++
-    } else if (starAt !== -1) {
-      at = starAt + 1
-      from = ++starFrom
+    const next = token < patternEnd ? step(pattern, token, patternEnd, bytes[at]!, ignoresCase) : 0
+    if (next !== 0) {
+      token = next
+      // No bytes left: a longer star would leave fewer still, so this result is final.
+      if (++at === end) return skipStars(pattern, token, patternEnd) === patternEnd
     } else {
-      return false
+      if (tokenAfterStar === -1 || ++starEnd === end) return false
+      at = starEnd
+      token = tokenAfterStar
     }
   }
-  while (glob[at] === '*') at++
-  return at === glob.length
 }
 
-export function isGlob(pattern: string): boolean {
-  return /[*?[]/.test(pattern)
+/** True for the pattern `*`, which needs no matching at all. */
+export function matchesAll(pattern: Uint8Array, start: number, end: number): boolean {
+  return end - start === 1 && pattern[start] === STAR
 }
 
-/** The position after the matching element, or -1 if `letter` does not match the element at `at`. */
-function matchOne(glob: string, at: number, letter: string): number {
-  const element = glob[at]
-  if (element === '?') return at + 1
-  if (element === '[') return matchClass(glob, at + 1, letter)
-  const isEscape = element === '\\' && at + 1 < glob.length
-  return glob[isEscape ? at + 1 : at] === letter ? at + (isEscape ? 2 : 1) : -1
+function skipStars(pattern: Uint8Array, token: number, patternEnd: number): number {
+  while (token < patternEnd && pattern[token] === STAR) token++
+  return token
 }
 
-function matchClass(glob: string, start: number, letter: string): number {
-  const isNegated = glob[start] === '^'
-  let at = isNegated ? start + 1 : start
-  let isMember = false
-  while (at < glob.length && glob[at] !== ']') {
-    if (glob[at] === '\\' && at + 1 < glob.length) at++
-    const low = glob[at]!
-    const isRange = glob[at + 1] === '-' && at + 2 < glob.length
-    const high = isRange ? glob[at + 2]! : low
-    const [least, most] = low <= high ? [low, high] : [high, low]
-    if (letter >= least && letter <= most) isMember = true
-    at += isRange ? 3 : 1
+/** Position after the token if the token matches this byte, else 0. */
+function step(
+  pattern: Uint8Array,
+  token: number,
+  patternEnd: number,
+  byte: number,
+  ignoresCase: boolean,
+): number {
+  let wanted = pattern[token]!
+  if (wanted === QUESTION_MARK) return token + 1
+  if (wanted === BRACKET_OPEN) return stepClass(pattern, token + 1, patternEnd, byte, ignoresCase)
+  if (wanted === BACKSLASH && token + 1 < patternEnd) wanted = pattern[++token]!
+  if (wanted === byte || (ignoresCase && lower(wanted) === lower(byte))) return token + 1
+  return 0
+}
+
+function stepClass(
+  pattern: Uint8Array,
+  at: number,
+  patternEnd: number,
+  byte: number,
+  ignoresCase: boolean,
+): number {
+  const isNegated = at < patternEnd && pattern[at] === CARET
+  if (isNegated) at++
+  let isIn = false
+  while (at < patternEnd && pattern[at] !== BRACKET_CLOSE) {
+    const wanted = pattern[at]!
+    if (wanted === BACKSLASH && at + 1 < patternEnd) {
+      // An escaped byte in a class is always compared case-sensitively.
+      if (pattern[++at] === byte) isIn = true
+    } else if (at + 2 < patternEnd && pattern[at + 1] === MINUS) {
+      if (isBetween(wanted, pattern[at + 2]!, byte, ignoresCase)) isIn = true
+      at += 2
+    } else if (wanted === byte || (ignoresCase && lower(wanted) === lower(byte))) isIn = true
+    at++
   }
-  return isMember === isNegated ? -1 : Math.min(at + 1, glob.length)
+  if (isIn === isNegated) return 0
+  return at < patternEnd ? at + 1 : at
+}
+
+function isBetween(a: number, b: number, byte: number, ignoresCase: boolean): boolean {
+  let low = Math.min(signed(a), signed(b))
+  let high = Math.max(signed(a), signed(b))
+  let value = signed(byte)
+  if (ignoresCase) {
+    low = lower(low)
+    high = lower(high)
+    value = lower(value)
+  }
+  return value >= low && value <= high
+}
+
+function signed(byte: number): number {
+  return (byte << 24) >> 24
+}
+
+function lower(byte: number): number {
+  return byte >= 65 && byte <= 90 ? byte + 32 : byte
+}
+
+/** For the names of directives, commands and libraries, in which case means nothing. */
+export function matchesName(pattern: string, name: string): boolean {
+  const bytes = Buffer.from(pattern + name, 'latin1')
+  return matchesGlob(bytes, 0, pattern.length, bytes, pattern.length, bytes.length, true)
 }

@@ -50,12 +50,3 @@ export function percentDecoded(text: string): string | undefined {
     return String.fromCharCode(Number.parseInt(hex, 16))
   })
 }
-
-export function percentEncoded(bytes: Uint8Array): string {
-  let text = ''
-  for (const byte of bytes) {
-    const character = String.fromCharCode(byte)
-    text += /[A-Za-z0-9._-]/.test(character) ? character : `%${byte.toString(16).padStart(2, '0')}`
-  }
-  return text
-}

@@ -30,8 +30,7 @@ export class NodeNames {
     const belief = this.#peerStatuses.get(id)
     if (belief === undefined) return this.#names.get(id) ?? `node ${id.slice(0, 8)}`
     const { record, nodeMeta } = belief
-    // The previous build announces the node id as the name if the operator gave none.
-    if (nodeMeta.name !== '' && nodeMeta.name !== id) return nodeMeta.name
+    if (nodeMeta.name !== '') return nodeMeta.name
     if (nodeMeta.host !== '') return `${nodeMeta.host}:${nodeMeta.clientPort}`
     return splitAddress(record.address).host
   }

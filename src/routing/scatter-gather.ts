@@ -16,7 +16,7 @@ import { WRITE } from '../commands/command.ts'
 import type { CommandRow } from '../commands/command-row.ts'
 import { commandTableOf } from '../commands/command-table.ts'
 import { NO_MEMBER } from '../replication/ownership/owners-table.ts'
-import type { Session } from '../session/session.ts'
+import { refuse, type Session } from '../session/session.ts'
 import { runInSteps } from './cross-slot/multi-step-commands.ts'
 import { NOT_SERVED } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
@@ -97,9 +97,4 @@ function withScratchStore(parts: SubRequestParts, make: () => ScratchStore): Gat
       return scratch
     },
   }
-}
-
-function refuse(session: Session, error: string): false {
-  session.writer.error(error)
-  return false
 }

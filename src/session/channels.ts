@@ -4,7 +4,7 @@
  * names need no encoding. Replies to (P|S)SUBSCRIBE and UNSUBSCRIBE are written by these commands.
  */
 import { type Args, longReplyBytesMin } from '../../resp/index.ts'
-import { matchesGlob } from '../store/glob.ts'
+import { matchesGlob } from '../config/glob.ts'
 import { type Kind, type Session, Subscriptions } from './session.ts'
 
 /** Limits for one client; channels, patterns and shard channels together. */

@@ -26,9 +26,12 @@ export interface ClientFigures {
   outputBytes: number
 }
 
+/** Runs a request that was held. */
+export type Resume = (session: Session, args: Args) => void
+
 export class Clients {
   readonly #byId = new Map<number, Session>()
-  readonly #held = new Map<Session, Args>()
+  readonly #held = new Map<Session, readonly [args: Args, resume: Resume]>()
   /** The id of the newest client. */
   latestId = 0
 
@@ -94,20 +97,20 @@ export class Clients {
   }
 
   /** Stores the request of a paused session. No further request of the session is parsed until `releaseHeld`. */
-  hold(session: Session, args: Args): void {
-    this.#held.set(session, keepArgs(args))
+  hold(session: Session, args: Args, resume: Resume): void {
+    this.#held.set(session, [keepArgs(args), resume])
     session.isBlocked = true
     session.connection.block()
   }
 
   /** The pause is over: runs the stored requests in order. Requests that are stored meanwhile wait for the next call. */
-  releaseHeld(run: (session: Session, args: Args) => void): void {
+  releaseHeld(run: (session: Session, args: Args, resume: Resume) => void): void {
     const held = [...this.#held]
     this.#held.clear()
-    for (const [session, args] of held) {
+    for (const [session, [args, resume]] of held) {
       session.isBlocked = false
       session.connection.unblock()
-      run(session, args)
+      run(session, args, resume)
       session.connection.markDirty()
     }
   }

@@ -4,8 +4,8 @@
  * their levels. A connection that has set its own levels keeps them. Not called while there are no rules.
  */
 import type { Args } from '../../resp/index.ts'
+import { matchesGlob } from '../config/glob.ts'
 import type { PolicyRule } from '../config/index.ts'
-import { matchesGlob } from '../store/glob.ts'
 import { LEVELS, type Level, stricter } from './consistency-level.ts'
 import type { Session } from './session.ts'
 

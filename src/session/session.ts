@@ -167,3 +167,9 @@ export class WatchList {
   bytes = 0
   isTouched = false
 }
+
+/** Replies with an error. The result tells the caller of a router not to run the request. */
+export function refuse(session: Session, error: string): false {
+  session.writer.error(error)
+  return false
+}

@@ -17,7 +17,7 @@ export class ConnectionPlaces<Guest> {
   readonly limits: ConnectionPlacesLimits
   readonly #isIdle: (guest: Guest) => boolean
   readonly #close: (guest: Guest) => void
-  /** Remote address of each connection. Order: the one without activity for the longest time first. */
+  /** Remote address of each connection. The oldest comes first. */
   readonly #hosts = new Map<Guest, string>()
   readonly #counts = new Map<string, number>()
 
@@ -56,14 +56,6 @@ export class ConnectionPlaces<Guest> {
   take(guest: Guest, host: string): void {
     this.#hosts.set(guest, host)
     this.#counts.set(host, (this.#counts.get(host) ?? 0) + 1)
-  }
-
-  /** The connection was just active: others are closed before it. */
-  rest(guest: Guest): void {
-    const host = this.#hosts.get(guest)
-    if (host === undefined) return
-    this.#hosts.delete(guest)
-    this.#hosts.set(guest, host)
   }
 
   /** The connection is closed, or its remote side has identified itself. */

@@ -237,21 +237,21 @@ export const verbs = {
   },
   /** Body: a page of versions that the sender has. The reply lists, by index, those that are new to the receiver. */
   offer: { number: 26, name: 'offer', fields: [], bodyBytesMax, answer: bytesOnly },
-  /** Whole entries and tombstones that an owner missed. Reply: how many were applied, outdated, late, refused; then 0. */
+  /** Whole entries and tombstones that an owner missed. Reply: how many were applied, outdated, late, refused. */
   transfer: {
     number: 27,
     name: 'transfer',
-    fields: [isU32],
+    fields: [],
     bodyBytesMax: longBodyBytesMax,
-    answer: { fields: [isU32, isU32, isU32, isU32, isU32], bodyBytesMax: 0 },
+    answer: { fields: [isU32, isU32, isU32, isU32], bodyBytesMax: 0 },
   },
   /** The same for entries that a quorum of their owners holds. */
   confirmed: {
     number: 28,
     name: 'confirmed',
-    fields: [isU32],
+    fields: [],
     bodyBytesMax: longBodyBytesMax,
-    answer: { fields: [isU32, isU32, isU32, isU32, isU32], bodyBytesMax: 0 },
+    answer: { fields: [isU32, isU32, isU32, isU32], bodyBytesMax: 0 },
   },
   /** Nodes of the Merkle tree over the slots that two owners share: fingerprint of the placement, level. Body: their parents. */
   tree: {

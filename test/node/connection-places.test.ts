@@ -24,14 +24,13 @@ class Listener {
   }
 }
 
-test('above the limit of one address its longest idle connection is closed', () => {
+test('above the limit of one address its oldest idle connection is closed', () => {
   const listener = new Listener()
   for (const guest of ['a1', 'a2', 'a3', 'a4']) assert.ok(listener.comes(guest))
   listener.busy.add('a1')
-  listener.places.rest('a2')
   assert.ok(listener.comes('a5'))
-  assert.deepEqual(listener.closed, ['a3'])
-  for (const guest of ['a2', 'a4', 'a5']) listener.busy.add(guest)
+  assert.deepEqual(listener.closed, ['a2'])
+  for (const guest of ['a3', 'a4', 'a5']) listener.busy.add(guest)
   assert.ok(!listener.comes('a6'))
   assert.deepEqual({ ...listener.places.counters }, { displaced: 1, refused: 1 })
 })

@@ -230,3 +230,23 @@ test('a transaction that is routed again does not release a later request that i
   transaction.fill(Buffer.from('*0\r\n'))
   assert.ok(session.isBlocked)
 })
+
+for (const mode of ['ALL', 'WRITE']) {
+  test(`CLIENT PAUSE ${mode} at the primary holds a forwarded transaction as a whole, with its watches`, () => {
+    const stage = new MeshStage(3)
+    const [entry, primary] = stage.nodes
+    const [operator, writer] = [primary!.client(), primary!.client()]
+    const [plain, watching] = [entry!.client(), stage.nodes[2]!.client()]
+    const watched = `{${B}}watched`
+    assert.equal(watching.request(`WATCH ${watched}`), '+OK\r\n')
+    assert.equal(operator.request(`CLIENT PAUSE 60000 ${mode}`), '+OK\r\n')
+    writer.send(`SET ${watched} changed`)
+    plain.send('MULTI', `SET ${B} 1`, `SET ${B2} 2`, 'EXEC')
+    watching.send('MULTI', `SET ${watched} stale`, 'EXEC')
+    stage.settle(() => true)
+    assert.deepEqual([plain.read(), watching.read()], ['+OK\r\n+QUEUED\r\n+QUEUED\r\n', '+OK\r\n+QUEUED\r\n'])
+    operator.request('CLIENT UNPAUSE')
+    assert.deepEqual([plain.request(), watching.request()], ['*2\r\n+OK\r\n+OK\r\n', '*-1\r\n'])
+    assert.equal(plain.request(`MGET ${B} ${B2} ${watched}`), '*3\r\n$1\r\n1\r\n$1\r\n2\r\n$7\r\nchanged\r\n')
+  })
+}

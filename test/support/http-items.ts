@@ -28,7 +28,6 @@ import {
   type Stamp,
   type Stored,
 } from '../../src/http/item-port.ts'
-import { percentEncoded } from '../../src/http/json-bytes.ts'
 import type { Level } from '../../src/session/consistency-level.ts'
 
 export interface HttpItemsOptions {
@@ -194,4 +193,13 @@ function levelQuery(level: Level | undefined): string {
 
 function stampIn({ term, version }: Json): Stamp | undefined {
   return isCount(version) && isCount(term) ? { version, term } : undefined
+}
+
+function percentEncoded(bytes: Uint8Array): string {
+  let text = ''
+  for (const byte of bytes) {
+    const character = String.fromCharCode(byte)
+    text += /[A-Za-z0-9._-]/.test(character) ? character : `%${byte.toString(16).padStart(2, '0')}`
+  }
+  return text
 }

@@ -1,6 +1,6 @@
 /** Command command [Table]: COMMAND and its sub-commands: describes the table of commands to clients. */
 import { Args } from '../../../resp/index.ts'
-import { matchesGlob } from '../../store/glob.ts'
+import { matchesName } from '../../config/glob.ts'
 import { readInteger, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { type Command, LOADING, NO_MANDATORY_KEYS, STALE } from '../command.ts'
@@ -106,8 +106,7 @@ function namesOfCategory(call: Call, category: string): string[] {
 }
 
 function matches(call: Call, i: number, name: string): boolean {
-  const { bytes, starts, ends } = call.args
-  return matchesGlob(bytes, starts[i]!, ends[i]!, Buffer.from(name, 'latin1'), 0, name.length, true)
+  return matchesName(call.args.text(i), name)
 }
 
 function getKeys(call: Call): void {

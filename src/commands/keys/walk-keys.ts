@@ -7,9 +7,10 @@
  * keep that order, so a key that exists from start to end of the scan is returned. In a mesh a node scans only the
  * slots it serves, and SCAN returns the cursor of the first slot that is not served here.
  */
+
+import { matchesAll, matchesGlob } from '../../config/glob.ts'
 import { randomIndex } from '../../store/collections/random-choice.ts'
 import { TYPE_NAMES } from '../../store/entry.ts'
-import { matchesAll, matchesGlob } from '../../store/glob.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Call } from '../call.ts'
 import { type Command, READONLY } from '../command.ts'

@@ -1,6 +1,6 @@
 /** Function [Table]: FUNCTION and its sub-commands, which manage the function libraries of all nodes. */
 import type { ReplyWriter } from '../../../resp/index.ts'
-import { matchesGlob } from '../../config/glob.ts'
+import { matchesName } from '../../config/glob.ts'
 import { SCRIPT_FLAG_NAMES } from '../../lua/redis/script-flags.ts'
 import { decodeFunctionDump, encodeFunctionDump } from '../../scripting/function-dump.ts'
 import type { InstallPolicy, Library } from '../../scripting/function-libraries.ts'
@@ -92,11 +92,9 @@ function list({ args, node, reply }: Call): void {
     else if (pattern !== undefined || !args.is(i, 'LIBRARYNAME'))
       return reply.error(`ERR Unknown argument ${args.text(i)}`)
     else if (++i === args.count) return reply.error('ERR library name argument was not given')
-    else pattern = args.text(i).toLowerCase()
+    else pattern = args.text(i)
   }
-  const libraries = node.scripting.libraries
-    .list()
-    .filter(({ name }) => matchesGlob(pattern ?? '*', name.toLowerCase()))
+  const libraries = node.scripting.libraries.list().filter(({ name }) => matchesName(pattern ?? '*', name))
   reply.array(libraries.length)
   for (const library of libraries) writeLibrary(reply, library, withCode)
 }

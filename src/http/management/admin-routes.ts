@@ -31,7 +31,7 @@ type Done = (outcome: ValueOf<typeof DEPARTURE> | Problem) => void
 
 const NO_MESH = problem(409, 'NO_MESH', 'this node was started with --mesh no')
 export const HAS_LEFT = problem(409, 'NO_MESH', 'this node has left its mesh: restart it with --seeds')
-const ONE_AT_A_TIME = problem(409, 'BUSY', 'another order to leave is under way: wait for it')
+const ONE_AT_A_TIME = problem(409, 'BUSY', 'another command to leave is under way: wait for it')
 
 const join = operation('POST', '/cluster/join', 'admin', {
   summary: 'Joins the mesh of this node with the mesh of another node, as CLUSTER MEET does',
@@ -120,9 +120,7 @@ function startDeparture(
   management.request(id, verb, { from, timeoutSeconds }, (reply) => {
     if (reply === 'silent') return done(outcomeUnknown)
     if (reply === 'unsupported')
-      return done(
-        problem(409, 'UNSUPPORTED', `${name} runs a version without this order: stop it with SIGTERM`),
-      )
+      return done(problem(409, 'UNSUPPORTED', `${name} did not accept this command: stop it with SIGTERM`))
     const message = `${name} is handing over its keys, and then ${verb === 'drain' ? 'stops' : 'leaves the mesh'}.`
     done({ id, name, message: message + fewerCopies(overview, target), ...reply })
   })

@@ -2,7 +2,7 @@
  * Pending slots [Data]: the slots that are recovering or migrating, and the phase of each. Each fact is a column: a node that
  * starts has thousands of pending slots at once, and allocates no object for any of them.
  *
- *   RESTING -> DUE -> ASKED -> READY -> EXCHANGING -> (READY | gone)
+ *   RESTING -> DUE -> QUERIED -> READY -> EXCHANGING -> (READY | gone)
  *
  * A slot that begins anew forgets its digest query, so replies that still come for it are ignored.
  */

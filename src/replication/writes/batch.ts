@@ -81,7 +81,7 @@ export class Batch {
     this.#judge()
   }
 
-  /** This peer's confirmation will not come: the batch was refused, or lost on the way. */
+  /** This peer's confirmation will not come: the batch was refused or not sent, or its link has ended. */
   onNay(): void {
     this.#nays++
     this.#judge()

@@ -14,9 +14,6 @@ import { dropIfOversized, writeKeyState } from './entry-transfer.ts'
 import type { RefusalReason } from './received-batches.ts'
 import type { Replica } from './replica.ts'
 
-/** Peers of the previous build use this field to ask for the term of a slot. */
-const NO_SLOT = 16_384
-
 export interface TransferLimits {
   /** Bytes of entries in one frame; a single entry may be longer. */
   frameBytes: number
@@ -114,7 +111,7 @@ export class Transfers {
     result.bytes += out.length
     const { deadlineMs } = this.limits
     const done = (outcome: Outcome) => this.#onOutcome(transfer, outcome)
-    this.#parts.peers.request(peerId, transfer.verb, [NO_SLOT], out.bytes, deadlineMs, done, 0, out.length)
+    this.#parts.peers.request(peerId, transfer.verb, [], out.bytes, deadlineMs, done, 0, out.length)
   }
 
   #write({ database, key }: KeyName, result: TransferResult): boolean {
@@ -152,6 +149,6 @@ export class Transfers {
     const [outdated, late] = [countOf('ahead'), countOf('late')]
     this.counters.framesIn++
     this.counters.keysIn += applied
-    from.answer(correlation, [applied, outdated, late, refusals.length - outdated - late, 0])
+    from.answer(correlation, [applied, outdated, late, refusals.length - outdated - late])
   }
 }

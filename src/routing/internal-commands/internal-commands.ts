@@ -19,6 +19,7 @@ import { MAY_WRITE } from '../../commands/command.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { RECOVERING, SERVING } from '../../replication/ownership/slot-roles.ts'
 import { writeLiving } from '../../replication/writes/entry-transfer.ts'
+import type { Resume } from '../../session/clients.ts'
 import type { Session } from '../../session/session.ts'
 import type { Transaction } from '../../session/transaction.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
@@ -59,6 +60,7 @@ export class InternalCommands {
   readonly #parts: RoutingParts
   readonly #keyState: KeyState
   readonly #entry = new ByteWriter()
+  readonly #resume: Resume = (session, args) => void this.takes(session, args)
 
   constructor(parts: RoutingParts) {
     this.#parts = parts
@@ -83,14 +85,15 @@ export class InternalCommands {
     return true
   }
 
-  /** Why these slots cannot be served here now; undefined: they can. `parked`: the request waits until they are recovered. */
+  /** Why these slots cannot be served here now; undefined: they can. `parked`: the request waits for recovery, or for CLIENT PAUSE. */
   obstacle(
     session: Session,
     args: Args,
     slots: Iterable<number>,
     isWrite: boolean,
   ): string | 'parked' | undefined {
-    const { parking, roles, settings } = this.#parts
+    const { dispatch, parking, roles, settings } = this.#parts
+    if (session.isProxied && dispatch.holds(session, args, isWrite, this.#resume)) return 'parked'
     for (const slot of slots) {
       const role = roles.roles[slot]!
       if (role === RECOVERING) return parking.park(session, args, slot) ? 'parked' : TOO_MANY_WAITING

@@ -9,7 +9,7 @@ import { readCursor } from '../../commands/element-scan.ts'
 import { CURSORS_PER_SLOT } from '../../commands/keys/walk-keys.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
 import { NOBODY, RECOVERING, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
-import type { Session } from '../../session/session.ts'
+import { refuse, type Session } from '../../session/session.ts'
 import { randomIndex } from '../../store/collections/random-choice.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
@@ -249,11 +249,6 @@ class RandomKey implements SubRequestTaker {
 
 function isNil(reply: Buffer): boolean {
   return !isError(reply) && (reply.equals(NIL_2) || reply.equals(NIL_3))
-}
-
-function refuse(session: Session, error: string): false {
-  session.writer.error(error)
-  return false
 }
 
 interface Primary {

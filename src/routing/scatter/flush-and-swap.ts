@@ -20,7 +20,7 @@ import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import { Barrier } from '../../replication/writes/reply-barrier.ts'
 import type { Level } from '../../session/consistency-level.ts'
 import type { NodeState } from '../../session/node-state.ts'
-import type { Session } from '../../session/session.ts'
+import { refuse, type Session } from '../../session/session.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { verbs } from '../../transport/verbs.ts'
@@ -317,11 +317,6 @@ function requestAll(
 
 function indexAt(args: Args, i: number): number {
   return readInteger(args.bytes, args.starts[i]!, args.ends[i]!)
-}
-
-function refuse(session: Session, error: string): false {
-  session.writer.error(error)
-  return false
 }
 
 /**

@@ -14,7 +14,7 @@ import type { Args } from '../../../resp/index.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
-import type { Session } from '../../session/session.ts'
+import { refuse, type Session } from '../../session/session.ts'
 import type { Transaction } from '../../session/transaction.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
@@ -175,11 +175,6 @@ function watchRemote(parts: TransactionsParts, session: Session, args: Args): vo
 
 function staysHere(name: string): string {
   return `CROSSSLOT '${name}' cannot be part of a transaction that another node runs`
-}
-
-function refuse(session: Session, error: string): false {
-  session.writer.error(error)
-  return false
 }
 
 /**

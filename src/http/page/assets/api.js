@@ -1,4 +1,4 @@
-/** API [Door]: requests to the node that served the page. Paths are relative, so the page also works below a path of a proxy. */
+/** API [Adapter]: requests to the node that served the page. Paths are relative, so the page also works below a path of a proxy. */
 const TOKEN_ITEM = 'hypercache-token'
 const ANSWER_MS = 15_000
 /** The node sends an overview each second. A frozen node or a cut cable closes no connection. */

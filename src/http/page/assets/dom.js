@@ -1,5 +1,5 @@
 /**
- * DOM [Door]: changes the document. Data becomes text, never HTML. Elements and texts that are still right stay untouched, so
+ * DOM [Adapter]: changes the document. Data becomes text, never HTML. Elements and texts that are still right stay untouched, so
  * that the focus, a selection and the position of a screen reader survive an update.
  */
 export const byId = (id) => document.getElementById(id)

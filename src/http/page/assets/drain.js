@@ -1,4 +1,4 @@
-/** Drain [Door]: asks for a confirmation, then drains a node. An admin token that is typed here is sent once and not kept. */
+/** Drain [Adapter]: asks for a confirmation, then drains a node. An admin token that is typed here is sent once and not kept. */
 import { hasToken, request } from './api.js'
 import { byId, onSubmit, setText } from './dom.js'
 import { sentence, time } from './format.js'

@@ -1,4 +1,4 @@
-/** Lookup [Door]: shows the type, the expiry, the beginning of the value and the owners of one key in database 0. */
+/** Lookup [Adapter]: shows the type, the expiry, the beginning of the value and the owners of one key in database 0. */
 import { request } from './api.js'
 import { byId, make } from './dom.js'
 import { counted, duration, readable, sentence, time } from './format.js'

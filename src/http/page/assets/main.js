@@ -1,4 +1,4 @@
-/** Main [Door]: keeps the page connected. It is live, or asks for a token, or has lost its node and tries again. */
+/** Main [Adapter]: keeps the page connected. It is live, or asks for a token, or has lost its node and tries again. */
 import { followOverviews, hasToken, keepToken } from './api.js'
 import { byId, make, onSubmit, setText } from './dom.js'
 import { hostnameOf, sentence, time } from './format.js'

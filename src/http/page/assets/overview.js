@@ -1,4 +1,4 @@
-/** Overview [Door]: shows the totals, the nodes and the events of an Overview (src/mesh/management/reports.ts). */
+/** Overview [Adapter]: shows the totals, the nodes and the events of an Overview (src/mesh/management/reports.ts). */
 import { byId, fill, setText, showList } from './dom.js'
 import { confirmDrain } from './drain.js'
 import { bytes, counted, duration, hostnameOf, milliseconds, NONE, number, percent, time } from './format.js'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { matchesAll, matchesGlob } from '../../src/store/glob.ts'
+import { matchesAll, matchesGlob } from '../../src/config/glob.ts'
 import { Prng } from '../support/prng.ts'
 
 function matches(pattern: string, text: string, ignoresCase = false): boolean {
