@@ -27,4 +27,4 @@ jobs:
           persist-credentials: false
       - run: apt-get update -q && apt-get install -y -q --no-install-recommends redis-server redis-tools iproute2 iptables
       - run: npm ci
-      - run: npm run test:long -- ${{ matrix.part }}
+      - run: npm run test:long -- --thorough ${{ matrix.part }}

@@ -4,7 +4,7 @@
  */
 import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import type { ChildServer } from '../support/child-server.ts'
+import { ChildServer } from '../support/child-server.ts'
 import { loadKeys } from './load.ts'
 
 export type Starter = () => Promise<ChildServer>
@@ -98,6 +98,7 @@ export async function stallWhileLoading(
 
 /** From spawn to the first PONG. */
 export async function startMs(start: Starter): Promise<number> {
+  ChildServer.pingEveryMs = 2
   const server = await start()
   const took = server.startMs
   await server.kill()

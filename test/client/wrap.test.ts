@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test, { after } from 'node:test'
-import { eventually } from '../process/attended.ts'
+import { eventually } from '../support/eventually.ts'
 import { MeshProcesses } from '../support/mesh-processes.ts'
 import { clientOf } from './clients.ts'
 import { Relay } from './relay.ts'

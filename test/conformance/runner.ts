@@ -356,9 +356,11 @@ class Stage {
    * order, so a reply about a key of another node proves that earlier requests have arrived there.
    */
   private async settle(): Promise<void> {
+    const requests = [['PING'], ...(this.server.farKeys ?? []).map((key) => ['EXISTS', key])]
+    const bytes = Buffer.concat(requests.map((argv) => encodeRequest(argv)))
     for (let turn = 0; turn < 3; turn++) {
-      await this.control.call('PING')
-      for (const key of this.server.farKeys ?? []) await this.control.call('EXISTS', key)
+      this.control.send(bytes)
+      await this.control.take(requests.length)
     }
   }
 
@@ -366,9 +368,10 @@ class Stage {
   async collectRests(): Promise<Transcript['rests']> {
     await this.settle()
     await setImmediate()
+    // A message for another connection may need a further hop between nodes, and a long one several reads.
+    if (this.clients.size > 1) await this.settle()
     const rests: Transcript['rests'] = new Map()
     for (const [name, client] of this.clients) {
-      await this.settle()
       const replies = withoutClock(client.replies).filter((reply) => !isOfStage(reply))
       const pushes = client.pushes.filter((push) => !isOfStage(push))
       for (const other of this.listeners.get(name) ?? []) {

@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import test from 'node:test'
 import { connect } from '../../resp/index.ts'
 import { startMesh } from '../../src/index.ts'
-import { eventually } from '../process/attended.ts'
+import { eventually } from '../support/eventually.ts'
 import { SECRETS } from './deployments.ts'
 
 const { CACHE_PASSWORD: password, MESH_SECRET } = SECRETS

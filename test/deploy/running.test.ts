@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import test from 'node:test'
 import { connect } from '../../resp/index.ts'
 import { type Namespaces, namespacesFor } from '../namespaces/namespaces.ts'
-import { eventually } from '../process/attended.ts'
+import { eventually } from '../support/eventually.ts'
 import { buildImage, Container } from './container.ts'
 import {
   compose,

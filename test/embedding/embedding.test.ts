@@ -7,7 +7,7 @@ import { connect } from '../../resp/index.ts'
 import { meaningfulDirectives } from '../../src/config/directives.ts'
 import { aboutOptions, flagsOf } from '../../src/embedding/options.ts'
 import { type EmbeddedNode, startMesh, startNode } from '../../src/index.ts'
-import { eventually } from '../process/attended.ts'
+import { eventually } from '../support/eventually.ts'
 
 /** The replies to these commands, as text. */
 async function request({ host, port, url }: EmbeddedNode, ...commands: string[]): Promise<string[]> {

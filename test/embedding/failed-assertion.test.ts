@@ -11,7 +11,7 @@ import { MeshNode } from '../../src/mesh/node.ts'
 import { Batches } from '../../src/replication/writes/batches.ts'
 import { Replica } from '../../src/replication/writes/replica.ts'
 import { Router } from '../../src/routing/router.ts'
-import { eventually } from '../process/attended.ts'
+import { eventually } from '../support/eventually.ts'
 
 async function call({ host, port }: EmbeddedNode, ...words: string[]): Promise<string> {
   const client = await connect({ host, port, deadlineMs: 60_000 })

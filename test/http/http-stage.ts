@@ -11,7 +11,7 @@ import { Log } from '../../src/log/log.ts'
 import { Node } from '../../src/node/node.ts'
 import { systemPorts } from '../../src/process/system.ts'
 import { TimerGroup } from '../../src/scheduling/timers.ts'
-import { eventually } from '../process/attended.ts'
+import { eventually } from '../support/eventually.ts'
 
 export interface Answer {
   readonly status: number

@@ -7,7 +7,7 @@ import { setImmediate as nextRound } from 'node:timers/promises'
 import fc from 'fast-check'
 import { HttpConnection, type HttpConnectionContext } from '../../src/http/protocol/http-connection.ts'
 import { defaultHttpLimits } from '../../src/http/protocol/limits.ts'
-import { eventually } from '../process/attended.ts'
+import { eventually } from '../support/eventually.ts'
 import { withStage } from './http-stage.ts'
 
 const get = (path: string): string => `GET ${path} HTTP/1.1\r\nhost: localhost\r\n\r\n`

@@ -4,7 +4,7 @@ import test from 'node:test'
 import fc from 'fast-check'
 import { JSON_BYTES_MAX, JsonReplies, PIECE_BYTES } from '../../src/http/rest/json-replies.ts'
 import { JSON_VALUES_MAX, jsonOf } from '../../src/http/route.ts'
-import { eventually } from '../process/attended.ts'
+import { eventually } from '../support/eventually.ts'
 import { withStage } from './http-stage.ts'
 
 test('a request without a token may have no body, so it takes no room from the bodies of clients', () =>

@@ -6,7 +6,7 @@ import { json } from 'node:stream/consumers'
 import test from 'node:test'
 import { Redis } from 'upstash-redis138'
 import { startMesh } from '../../src/index.ts'
-import { eventually } from '../process/attended.ts'
+import { eventually } from '../support/eventually.ts'
 import { withMesh } from '../support/mesh-processes.ts'
 
 const clientAt = (url: string): Redis => new Redis({ url, token: 'local', retry: false })

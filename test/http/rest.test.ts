@@ -7,7 +7,7 @@ import { needOf } from '../../src/http/rest/command-batch.ts'
 import { COMMANDS_MAX, WORDS_MAX } from '../../src/http/rest/endpoints.ts'
 import { ReplyCollector } from '../../src/http/rest/reply-collector.ts'
 import { REPLIES_BYTES_MAX } from '../../src/http/rest/rest-session.ts'
-import { eventually } from '../process/attended.ts'
+import { eventually } from '../support/eventually.ts'
 import { type HttpStage, withStage } from './http-stage.ts'
 
 const TOKENS = {

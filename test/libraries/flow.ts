@@ -5,7 +5,7 @@
  */
 import { createRequire } from 'node:module'
 import { Redis } from 'ioredis'
-import { eventually } from '../process/attended.ts'
+import { eventually } from '../support/eventually.ts'
 import type { MeshProcesses } from '../support/mesh-processes.ts'
 
 export const FLOW_DEADLINE_MS = 60_000

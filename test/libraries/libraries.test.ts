@@ -9,7 +9,7 @@ import test, { type TestContext } from 'node:test'
 import { inspect } from 'node:util'
 import { withMesh } from '../support/mesh-processes.ts'
 import { startSubject } from '../support/our-node.ts'
-import { type Address, FLOW_DEADLINE_MS, type Flow, type Library, Site } from './flow.ts'
+import { type Address, FLOW_DEADLINE_MS, type Flow, type Library, load, Site } from './flow.ts'
 import { LIBRARIES, Outcomes, type Setup, versionOf } from './libraries.ts'
 
 const PAGE = new URL('../../docs/use/libraries.md', import.meta.url)
@@ -17,6 +17,9 @@ const TABLE = /^\| Library \|.*\n(?:\|.*\n)*/m
 const REFUSAL = /CROSSSLOT Keys in request don't hash to the same slot.*placement together/
 const WANTED = new RegExp(process.env.FLOWS ?? '')
 const SIDE_BY_SIDE = { concurrency: 24 }
+
+// Loading a package blocks this process. In the middle of a flow, the clients of other flows would time out meanwhile.
+for (const { dependency } of LIBRARIES) load(dependency)
 
 const outcomes = new Outcomes()
 let runCount = 0

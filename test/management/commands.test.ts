@@ -14,10 +14,10 @@ import {
   isOperatorCommand,
   operatorHelp,
 } from '../../src/process/command-table.ts'
-import { eventually } from '../process/attended.ts'
 import { preferCurrentBuild } from '../process/current-build.ts'
 import { Launched } from '../process/launched.ts'
 import { freePort } from '../support/child-server.ts'
+import { eventually } from '../support/eventually.ts'
 import { filesBelow } from '../tidy/source.ts'
 import {
   agreed,

@@ -9,7 +9,7 @@ import type { KeyOwners, Overview } from '../../src/mesh/management/reports.ts'
 import { readFile } from '../../src/process/arguments.ts'
 import type { OperatorCommand } from '../../src/process/command-table.ts'
 import { runOperatorCommand } from '../../src/process/operator/operator-commands.ts'
-import { eventually } from '../process/attended.ts'
+import { eventually } from '../support/eventually.ts'
 import { RespSocket } from '../support/resp-socket.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON that its schema has checked

@@ -43,7 +43,7 @@ async function refusesAll(member: MeshMember, keys: readonly string[]): Promise<
     if (replies.every((reply) => REFUSED.test(reply))) break
     const wrong = replies.find((reply) => !REFUSED.test(reply))
     assert.ok(performance.now() < deadlineMs, `${member.name} still answers ${wrong}`)
-    await pause(50)
+    await pause(500)
   }
   client.destroy()
 }

@@ -18,7 +18,7 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync }
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { eventually } from '../process/attended.ts'
+import { eventually } from '../support/eventually.ts'
 import type { Place } from '../support/mesh-processes.ts'
 
 export const ROOT = fileURLToPath(new URL('../../', import.meta.url))
@@ -32,7 +32,9 @@ const COPIED = [
   'tsconfig.build.json',
 ]
 const DEADLINE_MS = 120_000
-const AGAIN_MS = 200
+/** Each try starts a process, so the pause doubles. */
+const AGAIN_MS_MIN = 250
+const AGAIN_MS_MAX = 2000
 const PROGRAMS: Readonly<Record<string, string>> = {
   ts: 'node --import tsx program.ts',
   js: 'node program.mjs',
@@ -229,7 +231,7 @@ export class PageRunner {
     const ready = LASTING.find(([pattern]) => pattern.test(command))?.[1]
     if (ready !== undefined) return this.#begin(place, command, ready)
     const deadline = Date.now() + DEADLINE_MS / 2
-    for (;;) {
+    for (let againMs = AGAIN_MS_MIN; ; againMs = Math.min(AGAIN_MS_MAX, 2 * againMs)) {
       const terminal = new Terminal(place, this.#directory, command)
       const code = await terminal.exited
       const isAsShown = output === undefined || patternOf(output).test(`${terminal.output.trimEnd()}\n`)
@@ -238,7 +240,7 @@ export class PageRunner {
         assert.fail(
           `${command}\n--- ended with ${code}:\n${terminal.output}\n--- the page says:\n${output ?? ''}`,
         )
-      await new Promise((resolve) => setTimeout(resolve, AGAIN_MS))
+      await new Promise((resolve) => setTimeout(resolve, againMs))
     }
   }
 

@@ -9,11 +9,12 @@ import { networkInterfaces } from 'node:os'
 import test from 'node:test'
 import { type Namespaces, namespacesFor } from '../namespaces/namespaces.ts'
 import { freePort } from '../support/child-server.ts'
+import { eventually } from '../support/eventually.ts'
 import { startOurNode } from '../support/our-node.ts'
 import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
 import { show } from '../support/reply.ts'
 import { RespSocket } from '../support/resp-socket.ts'
-import { attended, clientList, eventually, figure } from './attended.ts'
+import { attended, clientList, figure } from './attended.ts'
 import { Launched } from './launched.ts'
 
 /** Sends its third argument to host and port, and prints the reply. */

@@ -66,19 +66,6 @@ export async function clientList(client: RespSocket): Promise<Record<string, str
   return lines.map((line) => Object.fromEntries(line.split(' ').map((field) => field.split(/=(.*)/s))))
 }
 
-/** Waits until a condition is true; the error names the condition if it never is. */
-export async function eventually(
-  what: string,
-  claim: () => boolean | Promise<boolean>,
-  deadlineMs = 10_000,
-): Promise<void> {
-  const deadline = Date.now() + deadlineMs
-  while (!(await claim())) {
-    if (Date.now() > deadline) assert.fail(`not within ${deadlineMs} ms: ${what}`)
-    await new Promise((resolve) => setTimeout(resolve, 10))
-  }
-}
-
 /** Sends many requests over one connection, in portions, and asserts that each gets its reply. */
 export async function pipeline(
   client: RespSocket,

@@ -25,7 +25,7 @@ export async function gapAfter(
   accident: (victim: MeshMember) => void | Promise<void>,
 ): Promise<Gap> {
   const [target, victim] = [mesh.at(0), mesh.at(1)]
-  const counting = new Counting(target, COUNTERS)
+  const counting = new Counting(target, COUNTERS, 1)
   await counting.progress(SUCCESSES)
   const its = await keysActedForBy(victim, counting.keys, target)
   assert.ok(its.length > 0, 'some counters live with the victim')

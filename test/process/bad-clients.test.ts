@@ -9,9 +9,10 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import test from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { eventually } from '../support/eventually.ts'
 import { encodeRequest, show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { attended, clientList, eventually, figure, grownBy, MEBIBYTE } from './attended.ts'
+import { attended, clientList, figure, grownBy, MEBIBYTE } from './attended.ts'
 
 const CROWD = 200
 const CROWD_MS = 2000

@@ -7,11 +7,12 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { garbage } from '../fuzz/garbage.ts'
 import type { ChildServer } from '../support/child-server.ts'
+import { eventually } from '../support/eventually.ts'
 import { Prng, seedOf, seedOfRun } from '../support/prng.ts'
 import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
 import { encodeRequest, type Reply, show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { attended, clientList, eventually, figure, grownBy, MEBIBYTE } from './attended.ts'
+import { attended, clientList, figure, grownBy, MEBIBYTE } from './attended.ts'
 
 const INPUTS = Number(process.env.INPUTS ?? 50_000)
 const THROWERS = 4

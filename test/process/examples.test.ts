@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import test from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { freePorts } from '../support/child-server.ts'
-import { eventually } from './attended.ts'
+import { eventually } from '../support/eventually.ts'
 import { Launched } from './launched.ts'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))

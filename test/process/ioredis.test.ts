@@ -6,8 +6,9 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Redis as Redis6, type RedisOptions } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
+import { eventually } from '../support/eventually.ts'
 import { startOurNode } from '../support/our-node.ts'
-import { attended, eventually } from './attended.ts'
+import { attended } from './attended.ts'
 import { Launched } from './launched.ts'
 
 type Client = Redis6

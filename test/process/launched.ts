@@ -6,9 +6,9 @@
  * about a command that refuses to start. The process ends with its test.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
+import { eventually } from '../support/eventually.ts'
 import { nodeCommand } from '../support/our-node.ts'
 import { RespSocket } from '../support/resp-socket.ts'
-import { eventually } from './attended.ts'
 
 const running = new Set<ChildProcess>()
 process.on('exit', () => {

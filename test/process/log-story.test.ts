@@ -7,8 +7,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { namespacesFor } from '../namespaces/namespaces.ts'
 import { freePort } from '../support/child-server.ts'
+import { eventually } from '../support/eventually.ts'
 import { MeshMember, withMesh } from '../support/mesh-processes.ts'
-import { eventually } from './attended.ts'
 
 const LOGGED_MS = 60_000
 const SAME_SECRET =

@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { eventually } from '../support/eventually.ts'
 import { figuresOf, withMesh } from '../support/mesh-processes.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { eventually } from './attended.ts'
 
 /** By then a node is removed with the default evict-timeout. */
 const AWAY_MS = 20_000

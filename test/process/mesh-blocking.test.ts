@@ -10,10 +10,10 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
+import { eventually } from '../support/eventually.ts'
 import { type MeshMember, type MeshProcesses, withMesh } from '../support/mesh-processes.ts'
 import { type Reply, show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { eventually } from './attended.ts'
 
 const PATIENT_MS = 30_000
 

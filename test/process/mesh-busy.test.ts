@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { eventually } from '../support/eventually.ts'
 import { withMesh } from '../support/mesh-processes.ts'
 import { show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { eventually } from './attended.ts'
 
 const ANSWER_MS = 60_000
 const KEYS = 300

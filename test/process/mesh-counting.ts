@@ -8,7 +8,6 @@ import assert from 'node:assert/strict'
 import { Redis } from 'ioredis'
 import type { MeshMember } from '../support/mesh-processes.ts'
 
-const BREATH_MS = 1
 const ANSWER_MS = 15_000
 /** Refused without effect. */
 const CLEAR_NO = /^(NOREPLICAS|CLUSTERDOWN|TRYAGAIN)/
@@ -25,17 +24,18 @@ export class Counting {
   readonly #workers: Promise<void>[]
   #isStopped = false
 
-  constructor(member: MeshMember, keyCount: number, prefix = 'counter') {
-    this.keys = Array.from({ length: keyCount }, (_, i) => `${prefix}:${i}`)
+  /** `pauseMs`: between two increments of one counter. */
+  constructor(member: MeshMember, keyCount: number, pauseMs: number) {
+    this.keys = Array.from({ length: keyCount }, (_, i) => `counter:${i}`)
     this.#acknowledged = this.keys.map(() => 0)
     this.#uncertain = this.keys.map(() => 0)
     this.#successMs = this.keys.map(() => [])
     this.#client = new Redis({ port: member.port, host: '127.0.0.1', commandTimeout: ANSWER_MS })
     this.#client.on('error', () => {})
-    this.#workers = this.keys.map((_, i) => this.#count(i))
+    this.#workers = this.keys.map((_, i) => this.#count(i, pauseMs))
   }
 
-  async #count(index: number): Promise<void> {
+  async #count(index: number, pauseMs: number): Promise<void> {
     while (!this.#isStopped) {
       try {
         await this.#client.incr(this.keys[index]!)
@@ -48,7 +48,7 @@ export class Counting {
         this.failures.set(message, (this.failures.get(message) ?? 0) + 1)
         if (!CLEAR_NO.test(message)) this.#uncertain[index]!++
       }
-      await new Promise((resolve) => setTimeout(resolve, BREATH_MS))
+      await new Promise((resolve) => setTimeout(resolve, pauseMs))
     }
   }
 

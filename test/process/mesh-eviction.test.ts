@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { eventually } from '../support/eventually.ts'
 import { type MeshMember, type MeshProcesses, withMesh } from '../support/mesh-processes.ts'
 import { show } from '../support/reply.ts'
-import { eventually } from './attended.ts'
 
 const MAXMEMORY = 12 * 2 ** 20
 const VALUE = 'v'.repeat(1000)

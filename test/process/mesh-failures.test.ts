@@ -6,14 +6,17 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { eventually } from '../support/eventually.ts'
 import { figuresOf, MeshProcesses, until, withMesh } from '../support/mesh-processes.ts'
 import { show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { eventually, figure } from './attended.ts'
+import { figure } from './attended.ts'
 import { Counting } from './mesh-counting.ts'
 import { keysActedForBy } from './primaries.ts'
 
 const COUNTERS = 60
+/** About a thousand increments a second. Without a pause the load would take all processor time that the machine has. */
+const PAUSE_MS = 50
 const WRITE_ROUNDS_MAX = 100
 const KEY_COUNT = 2000
 const FAILED_SHARE_MAX = 0.02
@@ -39,12 +42,21 @@ async function fill(client: RespSocket, prefix: string): Promise<void> {
   await write(client, KEY_COUNT, (i) => ['SET', `${prefix}:${i}`, `of ${i}`])
 }
 
+async function assertValues(client: RespSocket, expected = (i: number) => `of ${i}`): Promise<void> {
+  for (let i = 0; i < KEY_COUNT; i++) client.command('GET', `key:${i}`)
+  const values = (await client.take(KEY_COUNT)).map(({ value }) => value)
+  assert.deepEqual(
+    values,
+    Array.from({ length: KEY_COUNT }, (_, i) => expected(i)),
+  )
+}
+
 test('kill -9 of a node loses no acknowledged increment, and its keys are unavailable for less than a second', {
   timeout: 60_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {
     const [first, victim, third] = [mesh.at(0), mesh.at(1), mesh.at(2)]
-    const counting = new Counting(first, COUNTERS)
+    const counting = new Counting(first, COUNTERS, PAUSE_MS)
     await counting.progress(5)
     const orphans = await keysActedForBy(victim, counting.keys, first)
     assert.ok(orphans.length > 0, 'some counters live with the victim')
@@ -66,7 +78,7 @@ test('a node that restarts empty never returns a wrong nil or a wrong value', {
     const client = await first.connect()
     await fill(client, 'key')
     await victim.kill()
-    const counting = new Counting(first, COUNTERS)
+    const counting = new Counting(first, COUNTERS, PAUSE_MS)
     await counting.progress(5)
     const isBack = mesh.restart(victim)
     await isBack
@@ -81,9 +93,7 @@ test('a node that restarts empty never returns a wrong nil or a wrong value', {
         assert.equal(show(reply), `"of ${i}"`, `key:${i} at the node that is back`)
     }
     await noteRecovered
-    for (let i = 0; i < KEY_COUNT; i++) {
-      assert.equal(show(await reader.call('GET', `key:${i}`)), `"of ${i}"`, `key:${i} once all is settled`)
-    }
+    await assertValues(reader)
     await counting.progress(5)
     await counting.stop()
     assert.ok(counting.failedShare < FAILED_SHARE_MAX, counting.describe())
@@ -175,7 +185,7 @@ test('after SIGTERM a node leaves and exits with 0, and the others continue', {
     const [first, leaver] = [mesh.at(0), mesh.at(2)]
     const client = await first.connect()
     await fill(client, 'key')
-    const counting = new Counting(first, COUNTERS)
+    const counting = new Counting(first, COUNTERS, PAUSE_MS)
     await counting.progress(5)
     assert.equal(await leaver.server.stop(), 0)
     await mesh.formed(2)
@@ -183,7 +193,7 @@ test('after SIGTERM a node leaves and exits with 0, and the others continue', {
     await counting.stop()
     assert.ok(counting.failedShare < FAILED_SHARE_MAX, counting.describe())
     for (const member of mesh.running) await counting.assertAllCounted(member)
-    for (let i = 0; i < KEY_COUNT; i++) assert.equal(show(await client.call('GET', `key:${i}`)), `"of ${i}"`)
+    await assertValues(client)
   })
 })
 
@@ -192,7 +202,7 @@ test('a fourth node joins under load and serves', { timeout: 60_000 }, async () 
     const first = mesh.at(0)
     const client = await first.connect()
     await fill(client, 'key')
-    const counting = new Counting(first, COUNTERS)
+    const counting = new Counting(first, COUNTERS, PAUSE_MS)
     await counting.progress(5)
     const newcomer = await mesh.add()
     await mesh.formed(4)
@@ -201,10 +211,10 @@ test('a fourth node joins under load and serves', { timeout: 60_000 }, async () 
     assert.ok(counting.failedShare < FAILED_SHARE_MAX, counting.describe())
     for (const member of mesh.members) await counting.assertAllCounted(member)
     const reader = await newcomer.connect()
-    for (let i = 0; i < KEY_COUNT; i++) assert.equal(show(await reader.call('GET', `key:${i}`)), `"of ${i}"`)
+    await assertValues(reader)
     assert.ok((await figure(reader, 'mesh_slots_acting')) > 0, 'the node is the primary of some slots')
     await write(reader, KEY_COUNT, (i) => ['SET', `key:${i}`, 'anew'])
-    for (let i = 0; i < KEY_COUNT; i++) assert.equal(show(await client.call('GET', `key:${i}`)), '"anew"')
+    await assertValues(client, () => 'anew')
   })
 })
 

@@ -15,10 +15,10 @@ import type {
   Stored,
 } from '../../src/http/item-port.ts'
 import type { Level } from '../../src/session/consistency-level.ts'
+import { eventually } from '../support/eventually.ts'
 import { HttpItems } from '../support/http-items.ts'
 import { type MeshMember, type MeshProcesses, withMesh } from '../support/mesh-processes.ts'
 import { show } from '../support/reply.ts'
-import { eventually } from './attended.ts'
 
 const TOKEN = 'the-token-of-this-mesh'
 const KEYS = Array.from({ length: 30 }, (_, i) => Buffer.from([0xff, i]))

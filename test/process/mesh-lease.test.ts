@@ -6,8 +6,8 @@ import assert from 'node:assert/strict'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import test from 'node:test'
+import { eventually } from '../support/eventually.ts'
 import { figuresOf, withMesh } from '../support/mesh-processes.ts'
-import { eventually } from './attended.ts'
 
 const REMOVED_MS_MAX = 60_000
 const LEASE = '7'

@@ -2,11 +2,14 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { figuresOf, type MeshMember, type MeshProcesses, until, withMesh } from '../support/mesh-processes.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
 
 const KEYS = 3000
 const PORTION = 200
+/** Without a pause the clients would take all processor time that the machine has. */
+const PAUSE_MS = 5
 
 async function fill(member: MeshMember): Promise<void> {
   const client = await member.connect()
@@ -32,7 +35,7 @@ async function missingAt(member: MeshMember): Promise<string[]> {
   return missing
 }
 
-/** Reads and writes one key after the other, without pauses, until it is stopped; returns the errors. */
+/** Reads and writes one key after the other until it is stopped; returns the errors. */
 function load(client: RespSocket, seed: number): () => Promise<{ done: number; errors: string[] }> {
   const errors: string[] = []
   let done = 0
@@ -47,6 +50,7 @@ function load(client: RespSocket, seed: number): () => Promise<{ done: number; e
       const isGood = isWrite ? reply.value === 'OK' : String(reply.value).startsWith(`value:${i}`)
       if (!isGood) errors.push(`${isWrite ? 'SET' : 'GET'} ${key}: ${reply.value}`)
       done++
+      await sleep(PAUSE_MS)
     }
   }
   const running = run()

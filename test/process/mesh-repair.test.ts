@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { eventually } from '../support/eventually.ts'
 import { figuresOf, type MeshProcesses, withMesh } from '../support/mesh-processes.ts'
 import { show } from '../support/reply.ts'
-import { eventually } from './attended.ts'
 
 const KEYS = 20_000
 const PIPELINE = 500

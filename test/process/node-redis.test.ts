@@ -6,8 +6,9 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { createClient as createClient6, RESP_TYPES, WatchError } from 'redis'
 import { createClient as createClient5, RESP_TYPES as RESP_TYPES_5, WatchError as WatchError5 } from 'redis5'
+import { eventually } from '../support/eventually.ts'
 import { startOurNode } from '../support/our-node.ts'
-import { attended, eventually } from './attended.ts'
+import { attended } from './attended.ts'
 import { Launched } from './launched.ts'
 
 type Client = ReturnType<typeof createClient6>

@@ -6,9 +6,10 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { eventually } from '../support/eventually.ts'
 import { type Reply, show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { attended, eventually, figure, MEBIBYTE } from './attended.ts'
+import { attended, figure, MEBIBYTE } from './attended.ts'
 
 const ALL_BYTES = Buffer.from([...Array(256).keys()]).toString('latin1')
 

@@ -10,10 +10,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type TestContext } from 'node:test'
 import { freePort, freePorts } from '../support/child-server.ts'
+import { eventually } from '../support/eventually.ts'
 import { nodeCommand } from '../support/our-node.ts'
 import { show } from '../support/reply.ts'
 import { RespSocket } from '../support/resp-socket.ts'
-import { eventually } from './attended.ts'
 
 interface Pipe {
   readonly path: string

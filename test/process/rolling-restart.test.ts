@@ -6,8 +6,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
+import { eventually } from '../support/eventually.ts'
 import { type MeshProcesses, withMesh } from '../support/mesh-processes.ts'
-import { eventually } from './attended.ts'
 
 const LOOPS = 20
 

@@ -6,8 +6,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Redis } from 'ioredis'
 import { createSentinel } from 'redis'
+import { eventually } from '../support/eventually.ts'
 import { withMesh } from '../support/mesh-processes.ts'
-import { eventually } from './attended.ts'
 
 test(
   'ioredis and node-redis find a node with SENTINEL, and another one when it is killed',

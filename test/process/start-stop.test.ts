@@ -9,10 +9,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'node:test'
 import { freePort } from '../support/child-server.ts'
+import { eventually } from '../support/eventually.ts'
 import { startOurNode } from '../support/our-node.ts'
 import { type Reply, show } from '../support/reply.ts'
 import { RespSocket } from '../support/resp-socket.ts'
-import { clientList, eventually, MEBIBYTE } from './attended.ts'
+import { clientList, MEBIBYTE } from './attended.ts'
 import { Launched } from './launched.ts'
 
 const LOOPBACK = ['--bind', '127.0.0.1']

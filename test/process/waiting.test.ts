@@ -8,10 +8,11 @@
  */
 import assert from 'node:assert/strict'
 import test, { describe } from 'node:test'
+import { eventually } from '../support/eventually.ts'
 import { startOurNode } from '../support/our-node.ts'
 import { hasRealRedis } from '../support/real-redis.ts'
 import { show } from '../support/reply.ts'
-import { attended, clientList, eventually, figure, MEBIBYTE } from './attended.ts'
+import { attended, clientList, figure, MEBIBYTE } from './attended.ts'
 import { run } from './redis-tool.ts'
 
 const PATIENCE_MS = 20_000

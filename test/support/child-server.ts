@@ -20,6 +20,8 @@ process.on('exit', () => {
 })
 
 export class ChildServer {
+  /** During a start. Each try costs processor time, so only a measurement of `startMs` lowers it. */
+  static pingEveryMs = 25
   readonly name: string
   readonly host: string
   readonly port: number
@@ -77,7 +79,7 @@ export class ChildServer {
         server.startMs = performance.now() - spawned
         return server
       }
-      await new Promise((resolve) => setTimeout(resolve, 2))
+      await new Promise((resolve) => setTimeout(resolve, ChildServer.pingEveryMs))
     }
     await server.kill()
     throw new Error(`${name} did not answer PING on port ${port}:\n${server.output}`)

@@ -7,6 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { ChildServer, freePort } from './child-server.ts'
+import { eventually } from './eventually.ts'
 import { nodeCommand } from './our-node.ts'
 import { type Reply, show } from './reply.ts'
 import type { RespSocket } from './resp-socket.ts'
@@ -171,7 +172,8 @@ export class MeshProcesses {
         assert.ok(Date.now() < deadline, 'the mesh never confirms all writes')
         await new Promise((resolve) => setTimeout(resolve, LOOK_MS))
       }
-      for (let i = 0; i < PROBES; i++) await clients[0]!.call('DEL', `probe:${i}`)
+      for (let i = 0; i < PROBES; i++) clients[0]!.command('DEL', `probe:${i}`)
+      await clients[0]!.take(PROBES)
     } finally {
       for (const client of clients) client.destroy()
     }
@@ -216,22 +218,19 @@ export class MeshProcesses {
   async formed(count: number, deadlineMs = DEADLINE_MS): Promise<void> {
     const { running } = this
     const clients = await Promise.all(running.map((member) => member.connect()))
-    const deadline = Date.now() + deadlineMs
-    for (;;) {
-      const infos = await Promise.all(clients.map((client) => client.call('MESH', 'INFO')))
-      const views = infos.map(figuresOf)
-      const owners = running.flatMap(({ isBroker }, i) => (isBroker ? [] : [i]))
-      const preferred = owners.filter((i) => running[i]!.isPreferred)
-      const primaries = preferred.length > 0 ? preferred : owners
-      if (isFormed(views, count, owners, this.#flags.includes('together') ? [] : primaries)) break
-      if (Date.now() > deadline) {
-        const shown = views.map((view) => JSON.stringify([...view])).join('\n')
-        assert.fail(
-          `no mesh of ${count}:\n${shown}\n${running.map(({ server }) => server.output).join('\n')}`,
-        )
-      }
-      await new Promise((resolve) => setTimeout(resolve, LOOK_MS))
+    const owners = running.flatMap(({ isBroker }, i) => (isBroker ? [] : [i]))
+    const preferred = owners.filter((i) => running[i]!.isPreferred)
+    const primaries = preferred.length > 0 ? preferred : owners
+    let views: Figures[] = []
+    const describe = (): string => {
+      const shown = views.map((view) => JSON.stringify([...view])).join('\n')
+      return `a mesh of ${count}:\n${shown}\n${running.map(({ server }) => server.output).join('\n')}`
     }
+    const check = async (): Promise<boolean> => {
+      views = (await Promise.all(clients.map((client) => client.call('MESH', 'INFO')))).map(figuresOf)
+      return isFormed(views, count, owners, this.#flags.includes('together') ? [] : primaries)
+    }
+    await eventually(describe, check, deadlineMs)
     for (const client of clients) client.destroy()
   }
 
@@ -286,18 +285,11 @@ export async function until(
   isWanted: (reply: Reply) => boolean,
 ): Promise<void> {
   const client = await member.connect()
-  const deadline = Date.now() + DEADLINE_MS
+  let reply: Reply
+  const describe = (): string =>
+    `${member.name} still answers ${argv.join(' ')} with ${show(reply, 2000)}\n${member.server.output}`
   try {
-    for (;;) {
-      const reply = await client.call(...argv)
-      if (isWanted(reply)) return
-      if (Date.now() > deadline) {
-        assert.fail(
-          `${member.name} still answers ${argv.join(' ')} with ${show(reply, 2000)}\n${member.server.output}`,
-        )
-      }
-      await new Promise((resolve) => setTimeout(resolve, LOOK_MS))
-    }
+    await eventually(describe, async () => isWanted((reply = await client.call(...argv))), DEADLINE_MS)
   } finally {
     client.destroy()
   }

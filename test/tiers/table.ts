@@ -4,6 +4,7 @@
 import { createHash } from 'node:crypto'
 import { availableParallelism } from 'node:os'
 import { CHANGES, HELD_UP } from '../simulation/troubles.ts'
+import { sized } from '../support/thorough.ts'
 import { filesBelow, readText } from '../tidy/source.ts'
 
 export type TierName = 'quick' | 'system' | 'seeds' | 'long'
@@ -24,7 +25,7 @@ export interface Row {
   readonly tier: TierName
   /**
    * `folder`: the files of a folder share one bundle and one process. `file`: each file has a bundle and a process.
-   * `tsx`: each file runs from its source, which it must if it starts a node in its own process.
+   * `tsx`: each file runs from its source, which it must if it imports files whose names it computes.
    */
   readonly mode: 'folder' | 'file' | 'tsx'
   readonly slotCount?: number
@@ -34,14 +35,15 @@ export interface Row {
 
 /** Most of a simulated run is work for each hash slot, empty or not. With fewer slots it takes half the time. */
 const FEW_SLOTS = 1024
+const FEWEST_SLOTS = 256
 
 const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: number, seedsLong: number])[] = [
-  ['data', 'data', 40, 3000],
-  ['bank', 'bank', 10, 1000],
-  ['scenarios', 'data --scenario all', 10, 500],
-  ['changes', `data --chaos 30 --kinds ${CHANGES}`, 4, 200],
-  ['busy', `data --kinds ${HELD_UP}`, 6, 300],
-  ['edges', 'data --edges 4', 4, 200],
+  ['data', 'data', 40, 1500],
+  ['bank', 'bank', 10, 300],
+  ['scenarios', 'data --scenario all', 10, 150],
+  ['changes', `data --chaos 30 --kinds ${CHANGES}`, 4, 60],
+  ['busy', `data --kinds ${HELD_UP}`, 6, 100],
+  ['edges', 'data --edges 4', 4, 60],
 ]
 
 /** The same sources get the same seeds, so a failure of CI can be repeated. Every change of the product gets new seeds. */
@@ -53,11 +55,11 @@ function seedOfSources(): number {
 }
 
 function simulations(firstSeed: number, isLong: boolean): Parts {
-  const common = `--brief --slots ${FEW_SLOTS} --workers ${availableParallelism()}`
+  const common = `--brief --slots ${isLong ? sized(FEWEST_SLOTS, FEW_SLOTS) : FEW_SLOTS} --workers ${availableParallelism()}`
   const parts: Record<string, string[]> = {}
   let from = firstSeed
   for (const [name, argv, seedsCi, seedsLong] of SIMULATIONS) {
-    const count = isLong ? seedsLong : seedsCi
+    const count = isLong ? sized(seedsLong, 3 * seedsLong) : seedsCi
     parts[name] = `test/simulation/many.ts ${argv} ${common} --from ${from} --seeds ${count}`.split(' ')
     from += count
   }
@@ -73,6 +75,7 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
     jobMinutesMax: 15,
     parts: () => simulations(seedOfSources(), false),
   },
+  // It must fit into an hour, so that it runs before a change to replication lands. `--thorough` takes about four.
   long: {
     command: 'npm run test:long',
     lanesPerCore: 1,
@@ -80,9 +83,9 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
     parts: () => ({
       thorough: ['test/tiers/run.ts', 'quick', '--thorough'],
       ...simulations(Math.floor(Math.random() * 2 ** 30), true),
-      kpi: ['test/kpi/run.ts'],
-      soak: ['test/soak/run.ts'],
-      'soak:bullmq': ['test/soak/bullmq.ts'],
+      kpi: ['test/kpi/run.ts', ...(process.env.THOROUGH ? [] : ['--quick'])],
+      soak: ['test/soak/run.ts', `--minutes=${sized(5, 30)}`],
+      'soak:bullmq': ['test/soak/bullmq.ts', `--minutes=${sized(3, 10)}`],
     }),
   },
 }
@@ -127,7 +130,7 @@ export const ROWS: readonly Row[] = [
   },
   {
     tier: 'system',
-    mode: 'tsx',
+    mode: 'file',
     paths: [
       'test/client/',
       'test/conformance/',
@@ -135,7 +138,6 @@ export const ROWS: readonly Row[] = [
       'test/embedding/',
       'test/fuzz/',
       'test/http/',
-      'test/kpi/',
       'test/libraries/',
       'test/management/',
       'test/metrics/',
@@ -150,6 +152,7 @@ export const ROWS: readonly Row[] = [
       'test/lua/random-scripts.test.ts',
     ],
   },
+  { tier: 'system', mode: 'tsx', paths: ['test/kpi/', 'test/conformance/coverage.test.ts'] },
   // Simulations that are too slow for `npm test`.
   {
     tier: 'system',
@@ -182,7 +185,7 @@ export const ROWS: readonly Row[] = [
   // Real meshes under load for a long time. CI has the same faults in the simulator, and in shorter tests of real meshes.
   {
     tier: 'long',
-    mode: 'tsx',
+    mode: 'file',
     paths: [
       'test/client/node-failures.test.ts',
       'test/process/fresh-meshes.test.ts',

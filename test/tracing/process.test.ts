@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { eventually } from '../process/attended.ts'
 import { ChildServer } from '../support/child-server.ts'
+import { eventually } from '../support/eventually.ts'
 import { nodeCommand } from '../support/our-node.ts'
 import { readText } from '../tidy/source.ts'
 

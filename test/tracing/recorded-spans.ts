@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { context, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { BasicTracerProvider, type ReadableSpan } from '@opentelemetry/sdk-trace-base'
-import { eventually } from '../process/attended.ts'
+import { eventually } from '../support/eventually.ts'
 
 export const recorded = { open: new Set<ReadableSpan>(), ended: [] as ReadableSpan[], failsAt: '' }
 
