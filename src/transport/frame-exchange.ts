@@ -153,10 +153,10 @@ export class Exchange {
     this.announce()
   }
 
-  /** `isBusy`: the peer has reported that it is busy, so missed deadlines do not count for the circuit breaker. */
-  onTick(nowMs: number, isBusy: boolean): void {
+  /** `isExcused`: the peer is busy or this process has paused, so missed deadlines do not count for the circuit breaker. */
+  onTick(nowMs: number, isExcused: boolean): void {
     this.pending.takeExpired(nowMs, this.context.pausableMs(), (request) => {
-      if (!isBusy && this.breaker.onDeadline(nowMs)) this.context.counters.circuitsOpened++
+      if (!isExcused && this.breaker.onDeadline(nowMs)) this.context.counters.circuitsOpened++
       this.context.failRequest(request, 'deadline', 'no reply in time')
     })
   }

@@ -228,14 +228,15 @@ export class Link implements ReceivingLink, WireEvents {
     const { limits, counters } = this.context
     const gapMs = nowMs - Math.max(this.#tickedAtMs, this.context.tickDueMs)
     this.#tickedAtMs = nowMs
-    if (gapMs > limits.tickGapMs) {
+    const hasPaused = gapMs > limits.tickGapMs
+    if (hasPaused) {
       this.#timeout.onPause(gapMs)
       this.deadline.onPause(gapMs)
     }
     const { pendingBytes } = this.#reader
     // A long reply may take longer than its deadline to arrive: while its bytes come in, no request expires.
     if (!this.#timeout.isReceivingLong(nowMs, pendingBytes, limits.pingIdleMs)) {
-      this.#exchange.onTick(nowMs, this.context.isBusy(this.peer.id))
+      this.#exchange.onTick(nowMs, hasPaused || this.context.isBusy(this.peer.id))
     }
     if (this.farewell.isSaid && this.state === 'up') this.#exchange.announce()
     if (this.state === 'up') {

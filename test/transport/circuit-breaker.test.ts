@@ -149,3 +149,12 @@ test('a peer that replied too late for a long time gets all requests within a se
     assert.equal(circuitAfter(10), 'closed')
   }
 })
+
+test('deadlines that pass while this process stands still do not open the circuit of a healthy peer', () => {
+  const { a, b, world } = linkedPair()
+  b.verbs.bind('forward', (from, { correlation }) => from.answer(correlation, []))
+  for (let i = 0; i < 10; i++) a.pool.request('b', verbs.forward, [1, 0], Buffer.alloc(1), 500, () => {})
+  world.clock.nowMs += 3000
+  a.pool.onTick(world.clock.nowMs)
+  assert.equal(a.pool.linkHealth('b')?.circuit, 'closed')
+})
