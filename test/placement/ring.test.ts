@@ -8,6 +8,7 @@ import { defaultVirtualNodes, placementOf, REPLICATION_MAX } from '../../src/pla
 import { topologyOf } from '../../src/placement/topology.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { Prng } from '../support/prng.ts'
+import { sized } from '../support/thorough.ts'
 import { countsOf, expectNear, membersOf } from './members.ts'
 
 const THREE = { replicationFactor: 3 }
@@ -212,7 +213,7 @@ test('copies of a slot are distributed evenly over data centres, and over the zo
         }
       },
     ),
-    { numRuns: 40 },
+    { numRuns: sized(15, 40) },
   )
 })
 

@@ -3,6 +3,7 @@ import test from 'node:test'
 import { HashIndex } from '../../src/store/index/hash-index.ts'
 import { Arena } from '../../src/store/memory/arena.ts'
 import { Prng } from '../support/prng.ts'
+import { sized } from '../support/thorough.ts'
 
 /** A hash index, and a Map of refs and hashes as its model. */
 class Pair {
@@ -176,7 +177,7 @@ test('a scan returns each remaining pair exactly once while the table grows from
   for (let ref = 1; ref <= 1500; ref++) pair.insert(anyHash(prng), ref)
   let nextRef = 1_000_000
   const seen = pair.walkAll(20, () => {
-    for (let i = 0; i < 150; i++) pair.insert(anyHash(prng), nextRef++)
+    for (let i = 0; i < sized(100, 150); i++) pair.insert(anyHash(prng), nextRef++)
   })
   assert.ok(pair.model.size > 10_000)
   for (let ref = 1; ref <= 1500; ref++) assert.equal(seen.get(ref), 1)

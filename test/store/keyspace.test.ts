@@ -3,6 +3,7 @@ import test from 'node:test'
 import { STORAGE_APART, TYPE_STRING } from '../../src/store/entry.ts'
 import { hashSecret } from '../../src/store/index/hash-slot.ts'
 import { Keyspace } from '../../src/store/keyspace.ts'
+import { sized } from '../support/thorough.ts'
 
 function random(seed: number): () => number {
   let state = seed
@@ -62,14 +63,15 @@ test('a random sequence of sets, gets and removals agrees with a Map, and all me
   assert.ok(space.digest.sums.every((sum) => sum === 0))
 })
 
-test('a slot can have half a million keys, and a scan by hash visits each exactly once while it grows', () => {
+test('a slot can have very many keys, and a scan by hash visits each exactly once while it grows', () => {
+  const count = sized(60_000, 250_000)
   const space = makeSpace()
-  for (let i = 0; i < 250_000; i++) set(space, `{tag}:${i}`, `${i}`)
+  for (let i = 0; i < count; i++) set(space, `{tag}:${i}`, `${i}`)
   const k = Buffer.from('{tag}:0')
   const slot = space.slotOfRef(space.peek(0, k, 0, k.length))
   const seen = new Map<string, number>()
   let cursor = 0
-  let added = 250_000
+  let added = count
   do {
     const refs: number[] = []
     cursor = space.index.walk(slot, cursor, 1000, refs)
@@ -80,9 +82,9 @@ test('a slot can have half a million keys, and a scan by hash visits each exactl
     }
     for (let i = 0; i < 1000; i++) set(space, `{tag}:${added}`, `${added++}`)
   } while (cursor !== 0)
-  for (let i = 0; i < 250_000; i++) assert.equal(seen.get(`{tag}:${i}`), 1)
+  for (let i = 0; i < count; i++) assert.equal(seen.get(`{tag}:${i}`), 1)
   assert.ok([...seen.values()].every((count) => count === 1))
-  assert.equal(get(space, '{tag}:123456'), '123456')
+  assert.equal(get(space, '{tag}:12345'), '12345')
   for (let i = 0; i < added; i++) assert.ok(remove(space, `{tag}:${i}`))
   assert.equal(space.arena.usedBytes + space.index.arena.usedBytes + space.entries.outsideBytes, 0)
 })

@@ -41,7 +41,7 @@ const REPORTER = '--test-reporter=spec'
  * only add work; a large young generation makes it run less often.
  */
 const BUNDLE_FLAGS =
-  '--require tsx/cjs --enable-source-maps --single-threaded-gc --min-semi-space-size=32'.split(' ')
+  '--require tsx/cjs --enable-source-maps --single-threaded-gc --min-semi-space-size=64'.split(' ')
 const LAST_LINES = 20
 
 export function testFiles(): string[] {

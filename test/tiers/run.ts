@@ -2,7 +2,7 @@
  * Runs one tier of table.ts: `npm test`, `npm run test:system`, `npm run test:seeds` and `npm run test:long`.
  *
  * Arguments select a part of the tier. `test/store` selects the test files whose path begins so; a word is the name of a part.
- * `--thorough` gives random tests their full size, and simulations all hash slots.
+ * `--thorough` gives random tests, KPIs and soak tests their full size, and simulations more hash slots.
  * The whole output of each job stays in dist/tests/TIER. Failures are printed again at the end, because CI may keep only the
  * last lines.
  */
