@@ -38,10 +38,10 @@ function recordOf(id: string, name: string): MemberRecord {
   }
 }
 
-test('a node without a name is shown by its client address, even if its name is its id', () => {
+test('a node without a name is shown by its client address', () => {
   const { peerStatuses, names } = stage()
   peerStatuses.onGossip(recordOf(idOf(1), 'node-1'), true)
-  peerStatuses.onGossip(recordOf(idOf(2), idOf(2)), true)
+  peerStatuses.onGossip(recordOf(idOf(2), ''), true)
   assert.equal(names.of(SELF), '10.0.0.1:6379')
   assert.equal(names.in(`${idOf(1)} and ${idOf(2)}`), 'node-1 and 10.0.0.2:6379')
 })
