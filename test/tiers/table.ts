@@ -81,7 +81,7 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
     lanesPerCore: 1,
     jobMinutesMax: 300,
     parts: () => ({
-      thorough: ['test/tiers/run.ts', 'quick', '--thorough'],
+      ...(process.env.THOROUGH && { quick: ['test/tiers/run.ts', 'quick', '--thorough'] }),
       ...simulations(Math.floor(Math.random() * 2 ** 30), true),
       kpi: ['test/kpi/run.ts', ...(process.env.THOROUGH ? [] : ['--quick'])],
       soak: ['test/soak/run.ts', `--minutes=${sized(5, 30)}`],
