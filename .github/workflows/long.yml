@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [test/, quick, data, bank, scenarios, changes, busy, edges, kpi, soak, 'soak:bullmq']
+        part: [test/, quick, system, data, bank, scenarios, changes, busy, edges, kpi, soak, 'soak:bullmq']
     runs-on: ubuntu-latest
     container:
       image: node:24-bookworm

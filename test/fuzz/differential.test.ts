@@ -7,9 +7,10 @@ import test from 'node:test'
 import { startSubject } from '../support/our-node.ts'
 import { seedOfRun } from '../support/prng.ts'
 import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
+import { sized } from '../support/thorough.ts'
 import { Differential, type Finding, report, sequenceOf } from './differential.ts'
 
-const SEQUENCES = Number(process.env.SEQUENCES ?? 10_000)
+const SEQUENCES = Number(process.env.SEQUENCES ?? sized(3000, 10_000))
 const BATCH = 25
 
 test('random command sequences get exactly the same replies as from redis-server', {

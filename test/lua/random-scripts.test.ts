@@ -7,11 +7,12 @@ import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { Prng, seedOf, seedOfRun } from '../support/prng.ts'
 import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
+import { sized } from '../support/thorough.ts'
 import { evaluate } from './engine-alone.ts'
 import { randomCalls } from './random-calls.ts'
 import { randomProgram } from './random-programs.ts'
 
-const COUNT = Number(process.env.LUA_SCRIPTS ?? 1000)
+const COUNT = Number(process.env.LUA_SCRIPTS ?? sized(400, 1000))
 const skip = !hasRealRedis() && 'SKIPPED: redis-server not found'
 
 // Redis compares strings by the rules of its locale.

@@ -140,10 +140,13 @@ test('a subscriber that never reads is disconnected at the limit for subscribers
       await deaf.call('SUBSCRIBE', 'news')
       deaf.pauseReading()
       const message = 'x'.repeat(64 * 1024)
-      await eventually(
-        'nobody listens',
-        async () => (await witness.call('PUBLISH', 'news', message)).value === '0',
+      // The buffers of the kernel take some megabytes before the limit is reached.
+      for (
+        let sent = 0;
+        (await witness.call('PUBLISH', 'news', message)).value !== '0';
+        sent += message.length
       )
+        assert.ok(sent < 64 * MEBIBYTE, 'the subscriber is still connected')
       assert.equal(await figure(witness, 'client_output_buffer_limit_disconnections'), 1)
       deaf.destroy()
     },

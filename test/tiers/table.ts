@@ -38,9 +38,9 @@ const FEW_SLOTS = 1024
 const FEWEST_SLOTS = 256
 
 const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: number, seedsLong: number])[] = [
-  ['data', 'data', 40, 1500],
-  ['bank', 'bank', 10, 300],
-  ['scenarios', 'data --scenario all', 10, 150],
+  ['data', 'data', 30, 1500],
+  ['bank', 'bank', 6, 300],
+  ['scenarios', 'data --scenario all', 6, 150],
   ['changes', `data --chaos 30 --kinds ${CHANGES}`, 4, 60],
   ['busy', `data --kinds ${HELD_UP}`, 6, 100],
   ['edges', 'data --edges 4', 4, 60],
@@ -81,7 +81,10 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
     lanesPerCore: 1,
     jobMinutesMax: 300,
     parts: () => ({
-      ...(process.env.THOROUGH && { quick: ['test/tiers/run.ts', 'quick', '--thorough'] }),
+      ...(process.env.THOROUGH && {
+        quick: ['test/tiers/run.ts', 'quick', '--thorough'],
+        system: ['test/tiers/run.ts', 'system', '--thorough'],
+      }),
       ...simulations(Math.floor(Math.random() * 2 ** 30), true),
       kpi: ['test/kpi/run.ts', ...(process.env.THOROUGH ? [] : ['--quick'])],
       soak: ['test/soak/run.ts', `--minutes=${sized(5, 30)}`],
@@ -164,16 +167,11 @@ export const ROWS: readonly Row[] = [
     mode: 'file',
     slotCount: FEW_SLOTS,
     paths: [
-      'test/simulation/absence.test.ts',
-      'test/simulation/busy.test.ts',
       'test/simulation/edge-nodes.test.ts',
       'test/simulation/flushes.test.ts',
       'test/simulation/frames.test.ts',
       'test/simulation/first-meshes.test.ts',
-      'test/simulation/healed.test.ts',
-      'test/simulation/lasting-splits.test.ts',
       'test/simulation/progress.test.ts',
-      'test/simulation/strategies.test.ts',
     ],
   },
   // Fixed seeds of simulations for which CI runs new seeds.
@@ -181,6 +179,19 @@ export const ROWS: readonly Row[] = [
     tier: 'long',
     mode: 'file',
     paths: ['test/simulation/changes.test.ts', 'test/simulation/scenarios.test.ts'],
+  },
+  // Splits and absences of minutes.
+  {
+    tier: 'long',
+    mode: 'file',
+    slotCount: FEW_SLOTS,
+    paths: [
+      'test/simulation/absence.test.ts',
+      'test/simulation/busy.test.ts',
+      'test/simulation/healed.test.ts',
+      'test/simulation/lasting-splits.test.ts',
+      'test/simulation/strategies.test.ts',
+    ],
   },
   // Real meshes under load for a long time. CI has the same faults in the simulator, and in shorter tests of real meshes.
   {
