@@ -273,9 +273,7 @@ export class MeshMembers {
         return this.#parts.onMembers(true)
       case 'member_joined':
         // The new member will soon own slots. Compute that placement now, so that requests wait less at the change.
-        this.#placementOf('up', 'joining')
-        // A member of a build without long slot ranges ends them for all nodes.
-        return this.#placeIfChanged()
+        return void this.#placementOf('up', 'joining')
       case 'member_up':
       case 'member_left':
       case 'member_downed':

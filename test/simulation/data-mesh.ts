@@ -46,6 +46,8 @@ export class DataMesh {
   /** The numbers of nodes that are leaving, and of those that have left. */
   readonly #leaving = new Set<number>()
   readonly #departed = new Set<number>()
+  /** The ids of departed nodes that were cut off or out of time before they had handed over their slots. */
+  readonly #abandoning: string[] = []
   /** How often each node was started, by number. */
   readonly #starts: number[] = []
   /** An address outside the mesh that is always reachable. */
@@ -125,8 +127,15 @@ export class DataMesh {
       if (node.mesh.membership.isRunning) return this.world.at(this.world.nowMs + LOOK_MS, look)
       this.crash(number, false)
       this.#departed.add(number)
+      const { leftMs, state } = node.mesh.members.decommission
+      if (state !== 'gone' || leftMs === 0) this.#abandoning.push(node.mesh.settings.id)
     }
     look()
+  }
+
+  /** The operator sends CLUSTER FORGET to each node, for every node that has left for good without a handover. */
+  forgetAbandoning(): void {
+    for (const id of this.#abandoning) for (const { node } of this.up) node.state.mesh.forget(id)
   }
 
   crash(number: number, isPowerLost: boolean): void {

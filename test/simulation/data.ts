@@ -160,6 +160,10 @@ class DataRun {
   #heal(): void {
     const healedMs = this.#world.nowMs
     let calmSinceMs = Number.NaN
+    // Slots may wait for a node that will not return, until the operator says so (docs/run/trouble/clusterdown.md).
+    this.#world.at(healedMs + CALM_MS / 2, () => {
+      if (!this.mesh.isCalm) this.mesh.forgetAbandoning()
+    })
     const isCalm = this.#awaits('calm after the troubles', CALM_MS, () => {
       // The last decisions about membership may still be in flight, so the mesh must stay calm for a while.
       if (!this.mesh.isCalm || !this.#edges.areCalm) calmSinceMs = Number.NaN
