@@ -1,6 +1,6 @@
 /**
- * KPI [Adapter]: npm run kpi [-- --only row,...] [--quick] [--seed n] [--list] [--write]: checks whether the mesh meets its targets
- * on this machine.
+ * KPI [Adapter]: npm run kpi [-- --only row,...] [--except row,...] [--quick] [--seed n] [--list] [--write]: checks whether the mesh
+ * meets its targets on this machine.
  *
  * Prints one line after each row, then a table, then one line of JSON. Exits with 1 when a row misses its target. --write puts
  * the figures into docs/inside/figures.md. --list prints the rows and measures nothing.
@@ -17,6 +17,7 @@ const PAGE = new URL('../../docs/inside/figures.md', import.meta.url)
 const { values: flags } = parseArgs({
   options: {
     only: { type: 'string', default: '' },
+    except: { type: 'string', default: '' },
     quick: { type: 'boolean', default: false },
     seed: { type: 'string', default: '1' },
     list: { type: 'boolean', default: false },
@@ -26,8 +27,9 @@ const { values: flags } = parseArgs({
 process.env.HYPERCACHE_NODE ??= 'dist'
 
 const rows = await allRows()
-const only = flags.only.split(',').filter((name) => name !== '')
-const strangers = only.filter((name) => rows.every((row) => row.name !== name))
+const namesIn = (list: string): string[] => list.split(',').filter((name) => name !== '')
+const [only, except] = [namesIn(flags.only), namesIn(flags.except)]
+const strangers = [...only, ...except].filter((name) => rows.every((row) => row.name !== name))
 if (strangers.length > 0) {
   console.error(`no row ${strangers.join(', ')}; there are ${rows.map(({ name }) => name).join(', ')}`)
   process.exit(2)
@@ -54,7 +56,9 @@ async function measuredOf(wanted: readonly Row[]): Promise<readonly Measured[]> 
   return done
 }
 
-const wanted = flags.list ? [] : rows.filter(({ name }) => only.length === 0 || only.includes(name))
+const isWanted = ({ name }: Row): boolean =>
+  (only.length === 0 || only.includes(name)) && !except.includes(name)
+const wanted = flags.list ? [] : rows.filter(isWanted)
 const done = await measuredOf(wanted)
 if (flags.list) for (const { name, question, target } of rows) console.log(`${name}: ${question} (${target})`)
 else {

@@ -16,7 +16,8 @@ const ANSWER_MS = 1000
 const GIVING_BACK_MS = 300
 /** Queues, by their names in INFO, if a node has them. */
 const PILES = [
-  'mesh_\\w*_(?:parked|queued|pending|in_flight|held)',
+  // mesh_hints_queued is a total that never falls. The queue of hints is hinted_keys.
+  'mesh_(?!hints_)\\w*_(?:parked|queued|pending|in_flight|held)',
   'mesh_waits_\\w+',
   'blocked_clients',
   'connected_clients',

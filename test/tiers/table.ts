@@ -46,6 +46,9 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['edges', 'data --edges 4', 4, 60],
 ]
 
+/** The targets of these rows are speeds and slopes at their full size. A quick run cannot judge them. */
+const FULL_SIZE_KPIS = 'collapses,hand-off-speed,repair-clean,soak'
+
 /** The same sources get the same seeds, so a failure of CI can be repeated. Every change of the product gets new seeds. */
 function seedOfSources(): number {
   const hash = createHash('sha256')
@@ -75,7 +78,7 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
     jobMinutesMax: 15,
     parts: () => simulations(seedOfSources(), false),
   },
-  // It must fit into an hour, so that it runs before a change to replication lands. `--thorough` takes about four.
+  // It must fit into an hour, so that it runs before a change to replication lands. `--thorough` takes some hours.
   long: {
     command: 'npm run test:long',
     lanesPerCore: 1,
@@ -86,7 +89,7 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
         system: ['test/tiers/run.ts', 'system', '--thorough'],
       }),
       ...simulations(Math.floor(Math.random() * 2 ** 30), true),
-      kpi: ['test/kpi/run.ts', ...(process.env.THOROUGH ? [] : ['--quick'])],
+      kpi: ['test/kpi/run.ts', ...(process.env.THOROUGH ? [] : ['--quick', `--except=${FULL_SIZE_KPIS}`])],
       soak: ['test/soak/run.ts', `--minutes=${sized(5, 30)}`],
       'soak:bullmq': ['test/soak/bullmq.ts', `--minutes=${sized(3, 10)}`],
     }),
@@ -201,7 +204,6 @@ export const ROWS: readonly Row[] = [
       'test/client/node-failures.test.ts',
       'test/process/fresh-meshes.test.ts',
       'test/process/mesh-absence.test.ts',
-      'test/process/mesh-availability.test.ts',
       'test/process/mesh-busy.test.ts',
       'test/process/mesh-churn.test.ts',
       'test/process/mesh-eviction.test.ts',
