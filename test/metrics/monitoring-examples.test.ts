@@ -30,12 +30,11 @@ const series = [`up{${TARGET}}`, ...(await scrapeAfterTrouble())]
 
 /** An error has a series only after it has happened. */
 async function scrapeAfterTrouble(): Promise<string[]> {
-  await using mesh = await startMesh({ nodes: 2 })
+  // The first node must be the primary. A request for a key of the killed node would wait, and then get another error.
+  await using mesh = await startMesh({ nodes: 2, placement: 'together' })
   const client = await RespSocket.connect(mesh.nodes[0]!.port)
   const provoke = (code: string): Promise<void> =>
-    eventually(code, async () =>
-      `${(await client.call('SET', `k${Math.random()}`, 'v')).value}`.startsWith(code),
-    )
+    eventually(code, async () => `${(await client.call('SET', 'key', 'v')).value}`.startsWith(code))
   await mesh.nodes[1]!.kill()
   await provoke('NOREPLICAS')
   await client.call('CONFIG', 'SET', 'maxmemory', '1')
