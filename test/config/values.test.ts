@@ -65,6 +65,7 @@ test('a glob matches names in any case', () => {
     ['', 'x', false],
     ['a*b*c', 'a1b2b3c', true],
     ['**', 'x', true],
+    ['**', '', false],
     ['*[xyz]', 'abcz', true],
   ]
   for (const [pattern, name, expected] of rows) assert.equal(matchesName(pattern, name), expected, pattern)

@@ -5,8 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { decodeMemberList, encodeMembers } from '../../src/mesh/edge/member-list.ts'
 import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
-import { firstSeeds, seeded } from '../support/seeded.ts'
-import { sized } from '../support/thorough.ts'
+import { seeded } from '../support/seeded.ts'
 import { runData } from './data.ts'
 import { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from './data-node.ts'
@@ -66,16 +65,12 @@ function sceneOf(edgeCount: number, size = 3) {
   return { mesh, world, edges, edge, lines, until, connect, dropMappings, keyOf, atData, atEdge }
 }
 
-seeded(
-  'histories through edge nodes keep all promises under every trouble',
-  firstSeeds(sized(2, 6)),
-  (seed) => {
-    const kinds = [CHANGES, HELD_UP, LOST_FRAMES][seed % 3]!
-    const report = runData({ seed, kinds, edgeCount: 4, isTogether: seed % 5 === 0 })
-    if (report.violations.length > 0) assert.fail(story(report))
-    assert.ok(report.history.some(({ client, outcome }) => client.startsWith('edge') && outcome === 'done'))
-  },
-)
+seeded('histories through edge nodes keep all promises under every trouble', [1, 2, 3, 4, 5, 6], (seed) => {
+  const kinds = [CHANGES, HELD_UP, LOST_FRAMES][seed % 3]!
+  const report = runData({ seed, kinds, edgeCount: 4, isTogether: seed % 5 === 0 })
+  if (report.violations.length > 0) assert.fail(story(report))
+  assert.ok(report.history.some(({ client, outcome }) => client.startsWith('edge') && outcome === 'done'))
+})
 
 test('no command of a data node waits for frozen edge nodes', () => {
   const { atData, edges } = sceneOf(4)
