@@ -16,7 +16,7 @@ export interface ReadinessParts extends MeshParts {
 /** A node that finds no mesh warns after this time; earlier the other nodes may still be starting. */
 const LONELY_MS = 5000
 export const NOT_LET_IN = 'waiting for the mesh to let this node in'
-export const NO_MESH = 'no mesh found yet: the seeds do not answer'
+export const SEEDS_SILENT = 'no mesh found yet: the seeds do not answer'
 
 export class MeshReadiness {
   readonly #parts: ReadinessParts
@@ -72,7 +72,7 @@ export class MeshReadiness {
     this.#hasWarned = true
     const { silentSeeds } = this
     if (silentSeeds.length === 0) log.warning(NOT_LET_IN)
-    else log.warning(NO_MESH, { seeds: silentSeeds.join(', ') })
+    else log.warning(SEEDS_SILENT, { seeds: silentSeeds.join(', ') })
   }
 
   /** True if each slot has a primary and enough owners in reach to confirm a write. */

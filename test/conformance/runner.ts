@@ -164,7 +164,9 @@ function isOfCase(reply: Reply): boolean {
   return keyOfEvent(reply) !== undefined && !isOfStage(reply)
 }
 
-const LISTENING_TO_KEYS = /^psubscribe __key/i
+const isListeningToKeys = ({ argv }: Action): boolean =>
+  /^psubscribe$/i.test(String(argv[0])) && /^__key/i.test(String(argv[1]))
+const isIdOfClient = (argument: Argument): boolean => typeof argument === 'string' && /^@c\d$/.test(argument)
 const STAGE_LINES = /^seen \[0\] "(PING"$|EXISTS" "far:)/
 
 /** Lines of MONITOR, without time and address, and without the runner's own PINGs. */
@@ -250,7 +252,7 @@ class Stage {
       const set = await stage.everywhere('CONFIG', 'SET', name, value)
       if (set.type !== 'status') throw new Error(`${server.name}: CONFIG SET ${name} ${value}: ${show(set)}`)
     }
-    const usesIds = actions.some((action) => action.argv.some((argument) => /^@c\d$/.test(String(argument))))
+    const usesIds = actions.some((action) => action.argv.some(isIdOfClient))
     for (const name of new Set([MAIN, ...actions.map((action) => action.client)].sort())) {
       const client = await server.connect()
       stage.clients.set(name, client)
@@ -289,7 +291,7 @@ class Stage {
       }
       if (action.kind === 'close') client.destroy()
       else {
-        if (LISTENING_TO_KEYS.test(action.argv.join(' '))) await this.listenEverywhere(action)
+        if (isListeningToKeys(action)) await this.listenEverywhere(action)
         await this.deliver(client, encodeRequest(this.withIds(action.argv)), delivery)
       }
       const name = String(action.argv[0] ?? '')

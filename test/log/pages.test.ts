@@ -15,7 +15,7 @@ import type { MemberView, SeenNode } from '../../src/log/member-sentences.ts'
 import * as sentences from '../../src/log/member-sentences.ts'
 import { MemoryMessages } from '../../src/log/memory-messages.ts'
 import { NO_SEED } from '../../src/mesh/adapters.ts'
-import { NO_MESH, NOT_LET_IN } from '../../src/mesh/readiness.ts'
+import { NOT_LET_IN, SEEDS_SILENT } from '../../src/mesh/readiness.ts'
 import * as refusals from '../../src/routing/forwarding/refusals.ts'
 import { NO_SECRET, refusalText, refusedHereText, turnedAwayText } from '../../src/transport/link-log.ts'
 import { PROTOCOL } from '../../src/transport/verbs.ts'
@@ -71,7 +71,7 @@ const SITUATIONS: Readonly<Record<string, string>> = {
   'memory-full': memoryFull!,
   'memory-free': memoryFree!,
   split: splitSentence(new Config()),
-  'no-mesh': NO_MESH,
+  'no-mesh': SEEDS_SILENT,
   'not-let-in': NOT_LET_IN,
   'no-seed': NO_SEED,
   'other-secret': `10.0.0.1:16379 has refused this node: ${refusedHereText('secret')}`,

@@ -56,15 +56,22 @@ const AGGREGATES: Record<string, ReplyType> = {
 export class ReplyParser {
   private pending: Buffer = Buffer.alloc(0)
   private at = 0
+  /** The chunks of a long string are joined once, when its last byte has arrived. */
+  private chunks: Buffer[] = []
+  private missingBytes = 0
 
   feed(chunk: Buffer): void {
-    this.pending =
-      this.at === this.pending.length ? chunk : Buffer.concat([this.pending.subarray(this.at), chunk])
+    this.chunks.push(chunk)
+    this.missingBytes -= chunk.length
+    if (this.missingBytes > 0) return
+    this.pending = Buffer.concat([this.pending.subarray(this.at), ...this.chunks])
+    this.chunks = []
     this.at = 0
   }
 
   /** The next complete reply, or undefined if more bytes are needed. Throws if the bytes are not RESP. */
   next(): Reply | undefined {
+    if (this.missingBytes > 0) return undefined
     const start = this.at
     const reply = this.read()
     if (reply === undefined) this.at = start
@@ -72,7 +79,7 @@ export class ReplyParser {
   }
 
   get bytesLeft(): number {
-    return this.pending.length - this.at
+    return this.chunks.reduce((sum, chunk) => sum + chunk.length, this.pending.length - this.at)
   }
 
   private read(): Reply | undefined {
@@ -99,7 +106,8 @@ export class ReplyParser {
       return { type: 'nil', value: '' }
     }
     const end = start + length
-    if (this.pending.length < end + 2) return undefined
+    this.missingBytes = end + 2 - this.pending.length
+    if (this.missingBytes > 0) return undefined
     if (this.pending[end] !== 13 || this.pending[end + 1] !== 10)
       throw new Error('not RESP: bulk without CRLF')
     this.at = end + 2

@@ -84,7 +84,7 @@ function list(call: Call): void {
     }
     if (args.is(3, 'MODULE')) names = []
     else if (args.is(3, 'ACLCAT')) names = namesOfCategory(call, args.text(4).toLowerCase())
-    else if (args.is(3, 'PATTERN')) names = names.filter((name) => matches(call, 4, name))
+    else if (args.is(3, 'PATTERN')) names = names.filter((name) => matchesName(args.text(4), name))
     else {
       reply.error(SYNTAX_ERROR)
       return
@@ -103,10 +103,6 @@ function namesOfCategory(call: Call, category: string): string[] {
   return commandTableOf(call)
     .byNumber.filter((row) => categoriesOf(row).includes(category))
     .map((row) => row.fullName)
-}
-
-function matches(call: Call, i: number, name: string): boolean {
-  return matchesName(call.args.text(i), name)
 }
 
 function getKeys(call: Call): void {
