@@ -6,6 +6,7 @@ import test, { after } from 'node:test'
 import { buildSync } from 'esbuild'
 import { blocksOf } from '../namespaces/page-runner.ts'
 import { pack, ROOT } from '../support/packed.ts'
+import { sized } from '../support/thorough.ts'
 import { BUNDLED_PACKAGES } from '../tidy/house.ts'
 import { consumerProject, VITEST } from './consumer-project.ts'
 
@@ -43,10 +44,10 @@ test('closed nodes and failed starts leave no timer, socket, thread, memory or o
   assert.equal(run(['--expose-gc', 'no-trace.mjs']), '4 nodes left no trace')
 })
 
-test('vitest runs fifty tests with a mesh each, two with fake timers, and the one in the documents', () => {
+test('vitest runs many tests with a mesh each, two with fake timers, and the one in the documents', () => {
   const blocks = blocksOf(readFileSync(join(ROOT, 'docs/use/embedding.md'), 'utf8'))
   writeFileSync(join(folder, 'page.test.ts'), blocks.find(({ notes }) => notes[1] === 'vitest')!.text)
-  assert.match(run(VITEST), /Tests +53 passed/)
+  assert.match(run(VITEST), new RegExp(`Tests +${sized(12, 50) + 3} passed`))
 })
 
 test('require starts a node, also without a code cache for this version of Node.js', () => {
