@@ -7,6 +7,7 @@ import test from 'node:test'
 import { descriptions, restRoutes } from '../../src/http/management/openapi.ts'
 import { ROUTES } from '../../src/http/routes.ts'
 import { startMesh, startNode } from '../../src/index.ts'
+import { eventually } from '../support/eventually.ts'
 import { ajv, type Checked, callApi, documentOf, succeeded } from './operator.ts'
 
 function operationsOf({ paths }: Checked): Map<string, Checked> {
@@ -68,7 +69,11 @@ test('each operation of the document answers as described', async () => {
     '/cluster/leave': { node: 'node-2', force: true },
     '/cluster/drain': { node: 'node-3', force: true },
   }
-  for (const [path, body] of Object.entries(bodies)) await callApi(node, `POST ${path}`, body)
+  // While node-2 leaves, node-3 may be too busy to report in time. The route then says to try again.
+  for (const [path, body] of Object.entries(bodies)) {
+    const isAnswered = async () => (await callApi(node, `POST ${path}`, body)).body.code !== 'BUSY'
+    await eventually(() => `POST ${path} finds no node busy`, isAnswered)
+  }
   assert.deepEqual([...succeeded].sort(), [...operations.keys()].sort())
 })
 
