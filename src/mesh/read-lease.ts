@@ -44,7 +44,7 @@ export class ReadLease {
     if (pauseMs > PAUSE_MS) {
       this.#pauses++
       if (this.#parts.wasSpokenFor(pauseMs)) this.#renew(nowMs)
-      else roles.recoverAll()
+      else this.#recover()
     }
     roles.look(nowMs)
   }
@@ -60,8 +60,14 @@ export class ReadLease {
     })
     readIndex.confirm(slots, (isConfirmed) => {
       if (pauses !== this.#pauses) return
-      this.isOver = false
-      if (!isConfirmed) roles.recoverAll()
+      if (isConfirmed) this.isOver = false
+      else this.#recover()
     })
+  }
+
+  /** A recovery asks the owners too, so it takes the place of the votes that are still open. */
+  #recover(): void {
+    this.isOver = false
+    this.#parts.roles.recoverAll()
   }
 }

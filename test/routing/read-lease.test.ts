@@ -63,3 +63,31 @@ test('a primary whose process was stopped recovers its slots before it answers r
   assert.equal(primary.roles.roles[SLOT], RECOVERING)
   assert.equal(client.read(), '')
 })
+
+test('a primary whose process is stopped while it asks for votes needs none after its recovery', () => {
+  const { client, primary, stage } = scene(true)
+  stage.nowMs += PAUSE_MS
+  client.send('PING')
+  primary.isSpokenFor = false
+  stage.nowMs += PAUSE_MS
+  client.send('PING')
+  stage.settle(() => primary.roles.roles[SLOT] === SERVING)
+  client.read()
+  assert.equal(client.request(`GET ${KEY}`), '$3\r\nold\r\n')
+  const { replies } = primary.readIndex.counters
+  assert.equal(client.request(`GET ${KEY}`), '$3\r\nold\r\n')
+  assert.equal(primary.readIndex.counters.replies, replies)
+})
+
+test('a replica that was blocked for long answers a READONLY client without votes', () => {
+  const { others, stage } = scene(true)
+  const replica = others[0]!
+  const client = replica.client()
+  client.session.readLevel = 'one'
+  client.session.isReadonly = true
+  stage.settle()
+  replica.isSpokenFor = true
+  stage.nowMs += PAUSE_MS
+  client.send(`GET ${KEY}`)
+  assert.equal(client.read(), '$3\r\nold\r\n')
+})

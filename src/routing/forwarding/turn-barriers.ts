@@ -42,8 +42,9 @@ export class TurnBarriers {
     const isWrite = needsWriteQuorum(this.#parts.call.node.scripting, row, args)
     const level = isWrite ? session.writeLevel : session.readLevel
     const { lease, readIndex, space } = this.#parts
-    if ((level === 'one' && !lease.isOver) || (!isWrite && (row.flags & (READONLY | SCRIPT_MAY_WRITE)) === 0))
-      return
+    // A READONLY client accepts the copy of a replica, which has no lease.
+    if (level === 'one' && (!lease.isOver || (session.isReadonly && !isWrite))) return
+    if (!isWrite && (row.flags & (READONLY | SCRIPT_MAY_WRITE)) === 0) return
     const keys = this.#keys
     keys.read(row, args)
     const database = space.databaseMap[session.database]!
