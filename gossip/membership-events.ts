@@ -25,6 +25,13 @@ export interface RebornEvent {
   readonly record: MemberRecord
 }
 
+/** This node has founded a mesh, or has heard of the one to join. With a former mesh, all that it knew of that one is void. */
+export interface MeshChangedEvent {
+  readonly type: 'mesh_changed'
+  readonly meshId: number
+  readonly formerMeshId: number
+}
+
 /** Another process uses our id and has precedence. */
 export interface IdConflictEvent {
   readonly type: 'id_conflict'
@@ -48,6 +55,7 @@ export type GossipEvent =
   | UdpPathEvent
   | SplitBrainEvent
   | RebornEvent
+  | MeshChangedEvent
   | IdConflictEvent
   | KeyWornEvent
   | LeftEvent

@@ -10,6 +10,10 @@ export interface MembershipTimings {
    * Longer than the heartbeat interval, so that members that are no seeds are heard too.
    */
   readonly seedsHeardMs: number
+  /** How long a node without other seeds listens for the calls of a mesh before it founds one. */
+  readonly loneMs: number
+  /** Interval at which a member calls the addresses of missing nodes: at least twice within `loneMs`. */
+  readonly callMs: number
   /** Time to wait for an existing mesh and for missing seeds. */
   readonly seedTimeoutMs: number
   /** Interval at which a node in no mesh asks the nodes it knows for theirs. */
@@ -20,7 +24,7 @@ export interface MembershipTimings {
   readonly rebirthDelayMs: number
   /** How long a majority of removed nodes looks for its mesh before it founds another. */
   readonly refoundAfterMs: number
-  /** How long a mesh may be without any up member before nodes stop waiting to join it. */
+  /** How long a mesh may be silent, or without any up member, before nodes stop waiting to join it. */
   readonly desertedMsMax: number
 }
 
@@ -28,6 +32,8 @@ export const MEMBERSHIP_TIMINGS: MembershipTimings = {
   tickMs: 1000,
   hastyTickMs: 500,
   seedsHeardMs: 1100,
+  loneMs: 250,
+  callMs: 100,
   seedTimeoutMs: 3000,
   seekingMs: 200,
   leaveTimeoutMs: 10_000,

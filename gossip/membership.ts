@@ -2,13 +2,14 @@
  * Membership [Machine]: the main class of the library: which nodes are alive, which are members, and messages to them.
  *
  * This object outlives the single lives of its node. It owns what stays (the messenger with its keys, the event bus, the
- * seeds, the sink) and starts a new life when the mesh has downed or removed the old one. Bytes go in and out through
+ * seeds, the id of its mesh) and starts a new life when the mesh has downed or removed the old one. Bytes go in and out through
  * ports, and every change is an event on the bus.
  */
 import { latestBirthOf } from './agreement/merge.ts'
 import type { MeshState } from './agreement/mesh-state.ts'
 import { AGREEMENT_ROWS } from './agreement/messages.ts'
 import type { AgreementSnapshot } from './agreement/snapshot.ts'
+import { CALL, CALL_ROWS, Calls } from './calls.ts'
 import { EventBus } from './events.ts'
 import {
   BEAT,
@@ -22,10 +23,11 @@ import { Life, type LifeSettings } from './life.ts'
 import type { MemberRecord } from './member.ts'
 import type { GossipEvent } from './membership-events.ts'
 import { MEMBERSHIP_TIMINGS, type MembershipTimings } from './membership-timings.ts'
+import { type MeshIdentity, NO_MESH_ID, newMeshId, OwnMesh } from './mesh-identity.ts'
 import type { Message, Sender } from './messages.ts'
 import type { Address, GossipPorts } from './ports.ts'
 import { nextRoundMs } from './rounds.ts'
-import { Seeking } from './seeking.ts'
+import { type Awaited, Seeking } from './seeking.ts'
 import { explain } from './split-brain/explain.ts'
 import { PEKKO_DEFAULTS, type SplitBrainSettings } from './split-brain/settings.ts'
 import { viewOf } from './split-brain/view.ts'
@@ -59,6 +61,14 @@ export interface MembershipOptions {
    * place.
    */
   readonly placeOf?: (address: Address) => string
+  /** A new mesh is founded only by at least so many nodes. Default: 1. */
+  readonly expectedCount?: number
+  /** The settings of a mesh that this node founds. */
+  readonly settings?: Readonly<Record<string, string>>
+  /** A mesh in which a member has held data never joins another one (mesh-identity.ts). Default: no data. */
+  readonly holdsData?: () => boolean
+  /** True while the program cannot let go of its mesh, even of an empty one. */
+  readonly isBusy?: () => boolean
   /** Start a new life after this node was downed or removed. */
   readonly isReborn?: boolean
   readonly onListenerError?: (error: unknown) => void
@@ -73,6 +83,9 @@ const STRANGERS_FORGOTTEN_AFTER_MS = 3_600_000
 /** Minimum gap between replies to unknown nodes: two nodes that do not know each other would otherwise reply for ever. */
 const STRANGE_BEATS_GAP_MS = 100
 
+/** How long an address is called on request, and that of a member whose link has closed: by then SWIM suspects it. */
+const [MEET_MS, LINK_DOWN_MS] = [60_000, 5000]
+
 export type NewMember = Pick<MemberRecord, 'id' | 'address'> & Partial<Pick<MemberRecord, 'roles' | 'meta'>>
 
 /** What a node knows before it has heard from any peer. */
@@ -83,13 +96,15 @@ export interface Remembered {
   readonly state?: MeshState
 }
 
+const REMEMBERED_MESH_ID = 1
+
 export interface MembershipSnapshot extends AgreementSnapshot {
   readonly self: MemberRecord
   readonly liveness: readonly { readonly id: string; readonly address: Address; readonly liveness: string }[]
   readonly awarenessScore: number
 }
 
-const ALL_ROWS = [...SWIM_ROWS, ...AGREEMENT_ROWS, ...USER_ROWS, ...BEAT_ROWS]
+const ALL_ROWS = [...SWIM_ROWS, ...AGREEMENT_ROWS, ...USER_ROWS, ...BEAT_ROWS, ...CALL_ROWS]
 
 export class Membership {
   readonly events: EventBus<GossipEvent>
@@ -97,15 +112,26 @@ export class Membership {
   readonly keyring: Keyring
   readonly heartbeats: HeartbeatMonitor | undefined
   readonly timings: MembershipTimings
-  readonly counters = { userSent: 0, userReceived: 0, userRefused: 0, rebirths: 0, messagesUnknown: 0 }
-  readonly #cluster: string
+  readonly counters = {
+    userSent: 0,
+    userReceived: 0,
+    userRefused: 0,
+    rebirths: 0,
+    messagesUnknown: 0,
+    ofOtherMeshes: 0,
+  }
   readonly #ports: GossipPorts
   readonly #settings: LifeSettings
-  readonly #sink: MessageSink | undefined
-  readonly #isReborn: boolean
+  readonly #options: MembershipOptions
+  readonly #mesh: OwnMesh
+  readonly #calls: Calls
+  /** The settings of the mesh that has removed this node, in case it founds that mesh again. */
+  #lastSettings: MeshState['settings'] = new Map()
   #life: Life
   #phase: 'new' | 'running' | 'leaving' | 'stopped'
   readonly #seeking: Seeking
+  /** Members or seeds have changed since the last tick. */
+  #hasNews = true
   #strangeBeatMs = Number.NEGATIVE_INFINITY
 
   constructor(
@@ -114,7 +140,8 @@ export class Membership {
     ports: GossipPorts,
     timings: Partial<MembershipTimings> = {},
   ) {
-    this.#cluster = options.cluster
+    this.#options = options
+    this.#mesh = new OwnMesh(options.holdsData ?? (() => false))
     this.#ports = ports
     this.timings = { ...MEMBERSHIP_TIMINGS, ...timings }
     this.events = new EventBus(options)
@@ -129,10 +156,13 @@ export class Membership {
       ports,
       this.keyring,
       {
-        receive: (sender, message) => this.#receive(sender, message),
+        receive: (sender, message, identity) => this.#receive(sender, message, identity),
+        identity: () => this.identity,
         takeBroadcasts: (bytesLeft) => this.#life.swim.takeBroadcasts(bytesLeft),
         isKnownAddress: (address) =>
-          this.#life.isKnownAddress(address) || this.#seeking.seeds.includes(address),
+          this.#life.isKnownAddress(address) ||
+          this.#seeking.seeds.includes(address) ||
+          this.#calls.isCalled(address),
         receiverAt: (address) => options.receiverAt?.(address),
       },
     )
@@ -142,13 +172,9 @@ export class Membership {
       splitBrain: options.splitBrain ?? PEKKO_DEFAULTS,
       lease: options.lease,
     }
-    this.#sink = options.sink
-    this.#isReborn = options.isReborn ?? true
     this.#phase = 'new'
-    const { placeOf = (address) => address } = options
-    const monotonicMs = (): number => ports.monotonicMs()
-    const after = (delayMs: number, run: () => void): void => ports.after(delayMs, run)
-    this.#seeking = new Seeking({ monotonicMs, after, placeOf }, this.timings)
+    this.#seeking = this.#makeSeeking()
+    this.#calls = this.#makeCalls()
     const { id, address, roles = [], meta = new Uint8Array(0) } = self
     const birth = Math.floor(ports.wallMs())
     this.#life = this.#newLife({
@@ -174,12 +200,26 @@ export class Membership {
     return this.#phase === 'running' || this.#phase === 'leaving'
   }
 
+  get identity(): MeshIdentity {
+    return this.#mesh.identity
+  }
+
+  /** False: a restart of this node would found a mesh, unless a member calls it in time. */
+  get hasSeeds(): boolean {
+    return this.#seeking.expectedCount > 1 || this.#seeking.othersThan(this.self.address).length > 0
+  }
+
+  /** For a node that is no member. */
+  get awaited(): Awaited {
+    return this.#seeking.awaited(this.#life)
+  }
+
   /** Other seeds at which no node is known to be alive. */
   get silentSeeds(): Address[] {
     return this.#seeking.silentSeeds(this.#life)
   }
 
-  /** Contacts the seeds; a node without other seeds founds the mesh. For all other cases see seeking.ts. */
+  /** Contacts the seeds, and joins or founds a mesh (seeking.ts). */
   start(seeds: readonly Address[] = [], remembered?: Remembered): void {
     if (this.#phase !== 'new') return
     this.#phase = 'running'
@@ -189,15 +229,64 @@ export class Membership {
     this.#awaitTick()
   }
 
-  /** Adds seed addresses, for example when the seed name resolves differently now. */
-  addSeeds(addresses: readonly Address[]): void {
-    this.#seeking.seeds = [...this.#seeking.seeds, ...addresses]
-    if (this.#phase === 'running') this.#life.swim.join(addresses)
+  /** Founds a mesh of all nodes known to be alive, at once. Only for a program that knows that no mesh can exist. */
+  found(): void {
+    const { agreement } = this.#life
+    if (agreement.state.members.size > 0 || this.#life.isOver) return
+    if (this.#seeking.founding.isRefounding) return void agreement.form(this.#lastSettings)
+    const formerMeshId = this.#mesh.meshId
+    this.#mesh.enter(newMeshId(this.#ports.wallMs(), this.#ports.random()), this.#ports.monotonicMs())
+    this.#mesh.isMember = true
+    this.events.emit({ type: 'mesh_changed', meshId: this.#mesh.meshId, formerMeshId })
+    const given = Object.entries(this.#options.settings ?? {})
+    agreement.form(new Map(given.map(([name, value]) => [name, { value, version: 1 }])))
+  }
+
+  /** Calls the node at this address for a while. If it is in another mesh, mesh-identity.ts decides which one joins the other. */
+  meet(address: Address): void {
+    this.#calls.add(address, MEET_MS)
+  }
+
+  /** An operator says that the node will not return. False: it is unknown. */
+  forget(id: string): boolean {
+    const wasAwaited = this.#seeking.founding.forget(id)
+    return this.#life.agreement.forget(id) || wasAwaited
+  }
+
+  /** Leaves the mesh for good and without a word, and joins the next one that this node hears of. */
+  dissolve(): void {
+    if (this.#phase !== 'running') return
+    const formerMeshId = this.#mesh.meshId
+    this.#mesh.dissolve(this.#ports.monotonicMs())
+    this.#startOver(formerMeshId, this.#life.addresses)
+  }
+
+  isOtherMesh(identity: MeshIdentity): boolean {
+    return this.#mesh.isOther(identity)
+  }
+
+  /** The node at this address has named its mesh, which this node may join now. False: the two stay apart. */
+  onMeshHeard(address: Address, identity: MeshIdentity): boolean {
+    const own = this.#mesh
+    const { meshId } = identity
+    if (meshId === NO_MESH_ID) return true
+    const nowMs = this.#ports.monotonicMs()
+    const formerMeshId = own.meshId
+    if (own.isOther(identity)) {
+      const { isBusy, isReborn = true } = this.#options
+      if (this.#phase !== 'running' || !isReborn || isBusy?.() || !own.prefers(identity, nowMs)) return false
+    }
+    if (meshId !== formerMeshId) own.enter(meshId, nowMs)
+    own.onHeard(identity, nowMs)
+    if (formerMeshId === NO_MESH_ID) this.events.emit({ type: 'mesh_changed', meshId, formerMeshId })
+    else if (meshId !== formerMeshId) this.#startOver(formerMeshId, [address])
+    return true
   }
 
   /** Replaces the seed addresses; the node at the first one may found the mesh. */
   useSeeds(addresses: readonly Address[]): void {
     this.#seeking.seeds = addresses
+    this.#hasNews = true
     if (this.#phase === 'running') this.#life.swim.join(addresses)
   }
 
@@ -273,12 +362,15 @@ export class Membership {
     const member = this.#life.swim.get(id)
     if (!this.isRunning || member === undefined) return
     this.#life.swim.onSignOfLife(id)
-    this.heartbeats?.onHeartbeat(this.#cluster, id, member.record.address)
+    this.heartbeats?.onHeartbeat(this.#options.cluster, id, member.record.address)
   }
 
   /** A link of the embedding program to this member was refused or reset: probe the member at once. */
   onLinkDown(id: string): void {
-    this.#life.swim.onLinkDown(id)
+    const { swim } = this.#life
+    swim.onLinkDown(id)
+    const member = swim.get(id)
+    if (member !== undefined) this.#calls.add(member.record.address, LINK_DOWN_MS)
   }
 
   members(): IterableIterator<MemberView> {
@@ -303,17 +395,33 @@ export class Membership {
     return explain(view, splitBrain, this.#ports.monotonicMs(), resolver.deadlines())
   }
 
-  #receive(sender: Sender, message: Message): void {
-    if (message[0] === BEAT) this.#onBeat(sender, message as unknown as Beat)
+  #receive(sender: Sender, message: Message, identity: MeshIdentity): void {
+    const isOurs = this.onMeshHeard(sender.address, identity)
+    if (message[0] === CALL) this.#onCall(sender, message[1] === true, isOurs)
+    else if (!isOurs) this.counters.ofOtherMeshes++
+    else if (message[0] === BEAT) this.#onBeat(sender, message as unknown as Beat)
     else if (message[0] === USER) {
       this.counters.userReceived++
-      this.#sink?.receive(userMessageOf(sender.id, message))
+      this.#options.sink?.receive(userMessageOf(sender.id, message))
     } else this.#life.onMessage(sender, message)
+  }
+
+  /** The caller asks for the member list: a node that has just started sends no stream to a stranger. */
+  #onCall(sender: Sender, isReply: boolean, isOurs: boolean): void {
+    if (!isReply) {
+      if (sender.isStream) this.messenger.sendReliably(sender.address, [CALL, true])
+      else this.messenger.sendPacked(sender.address, [[CALL, true]])
+    } else if (isOurs) {
+      this.#calls.onReply(sender.address)
+      this.#life.swim.compareWith(sender.address)
+    }
   }
 
   #onTick(): void {
     if (!this.isRunning) return
     this.#life.onTick()
+    if (!this.#life.isRecovered || this.#hasNews) this.#calls.look()
+    this.#hasNews = false
     if (this.#phase === 'running') {
       if (this.#seeking.isMeshOver(this.#life)) this.#onEnded(this.#life)
       else this.#seeking.foundIfDue(this.#life)
@@ -341,18 +449,25 @@ export class Membership {
   #emit(event: GossipEvent): void {
     if (event.type === 'peer_joined') this.heartbeats?.registerPeer(event.id, event.record!.address)
     else if (event.type === 'peer_evicted') this.heartbeats?.removePeer(event.id)
+    else if (event.type === 'member_up' && this.#life.agreement.status === 'up') this.#mesh.isMember = true
+    else if (event.type === 'peer_suspect' || event.type === 'peer_left') this.#calls.look()
+    else if (event.type === 'udp_blocked' || event.type === 'udp_restored')
+      this.#calls.areStreamsNeeded = event.type === 'udp_blocked'
+    this.#hasNews = true
     this.events.emit(event)
   }
 
-  #begin(remembered?: Remembered): void {
+  #begin(remembered?: Remembered, known: readonly Address[] = []): void {
     const { swim, agreement } = this.#life
-    const others = this.#seeking.othersThan(this.self.address)
+    const others = [...this.#seeking.othersThan(this.self.address), ...known]
     swim.start()
     this.#seeking.begin(this.#life)
-    if (remembered?.state !== undefined) agreement.resume(remembered.state)
+    if (remembered?.state !== undefined && agreement.resume(remembered.state)) {
+      this.#mesh.enter(REMEMBERED_MESH_ID, this.#ports.monotonicMs())
+      this.#mesh.isMember = true
+    }
     if (remembered !== undefined) swim.assume(remembered.records)
     if (others.length > 0) swim.join(others)
-    else if (this.#seeking.founding.needsNobody) agreement.form()
   }
 
   #onEnded(life: Life): void {
@@ -364,14 +479,23 @@ export class Membership {
       this.events.emit({ type: 'self_left' })
       return
     }
-    this.#seeking.founding.onGivenUp(life.agreement.state)
+    // A node that has never been up has no data, and must not continue the mesh without those that have.
+    if (this.#mesh.isMember) this.#seeking.founding.onGivenUp(life.agreement.state)
+    this.#lastSettings = life.agreement.state.settings
     const known = life.addresses
     life.end()
-    if (!this.#isReborn) return this.stop()
+    if (this.#options.isReborn === false) return this.stop()
     this.#ports.after(this.timings.rebirthDelayMs, () => this.#beReborn(life, known))
   }
 
-  #beReborn(former: Life, known: readonly Address[]): void {
+  /** This node has changed its mesh: a new life knows nothing of the former one. */
+  #startOver(formerMeshId: number, known: readonly Address[]): void {
+    this.#life.end()
+    this.#seeking.founding.forgetMesh()
+    this.#beReborn(this.#life, known, { type: 'mesh_changed', meshId: this.#mesh.meshId, formerMeshId })
+  }
+
+  #beReborn(former: Life, known: readonly Address[], cause?: GossipEvent): void {
     if (this.#phase !== 'running' || this.#life !== former) return
     const last = former.swim.self
     // The wall clock may have gone back since an earlier life that peers remember.
@@ -380,9 +504,42 @@ export class Membership {
     const record: MemberRecord = { ...last, birth, incarnation: 0 }
     this.counters.rebirths++
     this.#life = this.#newLife(record)
+    if (cause !== undefined) this.events.emit(cause)
     this.events.emit({ type: 'self_reborn', record })
-    this.#begin()
-    this.#life.swim.join(known)
+    this.#begin(undefined, known)
+  }
+
+  #makeSeeking(): Seeking {
+    const { expectedCount = 1, placeOf = (address) => address } = this.#options
+    const seeking = new Seeking(
+      {
+        monotonicMs: () => this.#ports.monotonicMs(),
+        after: (delayMs, run) => this.#ports.after(delayMs, run),
+        placeOf,
+        memberHeardMs: () => this.#mesh.heardMs,
+        found: () => this.found(),
+      },
+      this.timings,
+    )
+    seeking.expectedCount = expectedCount
+    return seeking
+  }
+
+  #makeCalls(): Calls {
+    // A seed may be another address of a member that is there.
+    const isLinked = (seed: Address): boolean => this.#options.receiverAt?.(seed) !== undefined
+    return new Calls(
+      {
+        monotonicMs: () => this.#ports.monotonicMs(),
+        wallMs: () => this.#ports.wallMs(),
+        after: (delayMs, run) => this.#ports.after(delayMs, run),
+        random: () => this.#ports.random(),
+        messenger: this.messenger,
+        life: () => (this.#phase === 'running' ? this.#life : undefined),
+        silentSeeds: () => this.silentSeeds.filter((seed) => !isLinked(seed)),
+      },
+      this.timings,
+    )
   }
 
   #makeHeartbeats(
@@ -433,6 +590,6 @@ export class Membership {
     if (heartbeats === undefined) return
     if (member === undefined) this.#onStrangeBeat(sender)
     else this.#life.swim.onBeat(sender, birth, incarnation)
-    heartbeats.onHeartbeat(this.#cluster, sender.id, member?.record.address ?? sender.address)
+    heartbeats.onHeartbeat(this.#options.cluster, sender.id, member?.record.address ?? sender.address)
   }
 }

@@ -16,10 +16,24 @@ import { isGone } from './swim/precedence.ts'
 export interface SeekingPorts extends Pick<Timing, 'monotonicMs' | 'after'> {
   /** One machine may have several addresses: equal names are one place. */
   placeOf(address: Address): string
+  /** When a member of any mesh was last heard that this node would join. */
+  memberHeardMs(): number
+  found(): void
+}
+
+/** What keeps a node out of a mesh. */
+export interface Awaited {
+  /** Members of its mesh. */
+  readonly members: readonly Pick<StateMember, 'id' | 'address'>[]
+  readonly seeds: readonly Address[]
+  /** How many more nodes have to start. */
+  readonly count: number
 }
 
 export class Seeking {
   readonly founding: Founding
+  /** A new mesh is founded only by at least so many nodes. */
+  expectedCount = 1
   readonly #ports: SeekingPorts
   readonly #timings: MembershipTimings
   #seeds: readonly Address[] = []
@@ -58,21 +72,36 @@ export class Seeking {
       if (life.isOver || life.agreement.state.members.size > 0) return
       const { id } = life.swim.self
       const others = [...life.swim.members()].filter((one) => isThere(one) && one.record.id !== id)
-      if (others.length <= IDLE_MAX) for (const { record } of others) life.agreement.pull(record.address)
+      for (const { record } of others.slice(0, IDLE_MAX)) life.agreement.pull(record.address)
       this.foundIfDue(life)
       this.#ports.after(this.#timings.seekingMs, seek)
     }
     this.#ports.after(this.#timings.seekingMs, seek)
     // Clients wait for the first mesh, so found it as soon as allowed. Timers count whole milliseconds.
-    this.#ports.after(this.#timings.seedsHeardMs + 1, () => {
-      if (!life.isOver) this.foundIfDue(life)
-    })
+    for (const dueMs of [this.#timings.loneMs, this.#timings.seedsHeardMs])
+      this.#ports.after(dueMs + 1, () => life.isOver || this.foundIfDue(life))
   }
 
   foundIfDue(life: Life): void {
     const { agreement } = life
     if (agreement.state.members.size > 0) return
-    if (this.founding.isDue(this.#ports.monotonicMs(), this.#sightOf(life))) agreement.form()
+    if (this.founding.isDue(this.#ports.monotonicMs(), this.#sightOf(life))) this.#ports.found()
+  }
+
+  awaited(life: Life): Awaited {
+    const { agreement, swim } = life
+    const { members } = agreement.state
+    const known =
+      members.size > 0
+        ? [...members.values()].filter(({ status }) => status === 'up')
+        : this.founding.founders
+    const isAway = ({ id }: { id: string }): boolean => isGone(swim.get(id)?.liveness ?? 'dead')
+    if (known.length > 0) return { members: known.filter(isAway), seeds: [], count: 0 }
+    return {
+      members: [],
+      seeds: this.silentSeeds(life),
+      count: Math.max(0, this.expectedCount - swim.aliveCount),
+    }
   }
 
   /** Does this life wait to join a mesh in which no member is up any more? */
@@ -99,6 +128,8 @@ export class Seeking {
       aliveIds: alive.map((record) => record.id),
       seedIds: present.map((record) => record.id),
       seedsCount: places.size,
+      expectedCount: this.expectedCount,
+      memberHeardMs: this.#ports.memberHeardMs(),
     }
   }
 }
@@ -116,9 +147,11 @@ export interface Sight {
   readonly seedIds: readonly string[]
   /** The number of all seeds, missing ones included. */
   readonly seedsCount: number
+  readonly expectedCount: number
+  readonly memberHeardMs: number
 }
 
-/** Maximum number of idle nodes to remember; in a larger group the first seed founds the mesh. */
+/** So many nodes are asked for their mesh. If they all have none, the others are believed to have none either. */
 const IDLE_MAX = 64
 
 const NEVER = Number.NEGATIVE_INFINITY
@@ -129,10 +162,12 @@ type Lived = 'seen' | 'unseen' | 'over'
 /**
  * Decides if a node that is in no mesh may found one now, and if the mesh it waits to join is dead.
  *
- * First start: two groups of seeds must not found two meshes.
+ * First start. An empty node cannot tell it from a restart, so only a group that no split can produce twice may found:
  * - All seeds are present and idle (in no mesh): the first by address founds the mesh.
- * - Some seeds are missing: wait longer, and a majority of the seeds must be present. Alone, only the first seed of its own
- *   list may found (Pekko).
+ * - Some seeds are missing: wait longer, and a majority of the seeds must be present.
+ * - A name in DNS lists only the nodes that run now. So at least `expectedCount` nodes must be present (Consul).
+ * - A node without other seeds founds alone, unless a member calls it first (calls.ts).
+ * Nobody founds while a member of a mesh is heard, even a removed one: that node has the data.
  *
  * After this node was downed or removed: it may found a new mesh if it sees a majority of the members that were ever up in
  * its former mesh, and a majority of the members that were to survive. Then no such mesh exists any more, or this node
@@ -145,9 +180,9 @@ type Lived = 'seen' | 'unseen' | 'over'
 export class Founding {
   readonly #timings: MembershipTimings
   /** The members that were ever up in the mesh that removed this node. */
-  #founders: ReadonlySet<string> | undefined
+  #founders: Map<string, StateMember> | undefined
   /** The founders that stayed up when this node was removed. */
-  #survivors: ReadonlySet<string> = new Set()
+  #survivors = new Set<string>()
   #waitingSinceMs = 0
   #desertedSinceMs = 0
   /** Last time at which each peer said that it is in no mesh. */
@@ -159,9 +194,24 @@ export class Founding {
     this.#timings = timings
   }
 
-  /** Without a former mesh, a node that has no other seeds may found a mesh at once. */
-  get needsNobody(): boolean {
-    return this.#founders === undefined
+  /** True if a founding by this node continues the mesh that has removed it. */
+  get isRefounding(): boolean {
+    return this.#founders !== undefined
+  }
+
+  get founders(): StateMember[] {
+    return [...(this.#founders?.values() ?? [])]
+  }
+
+  /** The node will not return. False: it was not waited for. */
+  forget(id: string): boolean {
+    this.#survivors.delete(id)
+    return this.#founders?.delete(id) === true
+  }
+
+  forgetMesh(): void {
+    this.#founders = undefined
+    this.#ended = new Map()
   }
 
   onLife(nowMs: number): void {
@@ -172,12 +222,14 @@ export class Founding {
 
   /** The peer `id` is in no mesh either. */
   onIdle(id: string, nowMs: number): void {
-    if (this.#idleMs.size < IDLE_MAX || this.#idleMs.has(id)) this.#idleMs.set(id, nowMs)
+    this.#idleMs.delete(id)
+    this.#idleMs.set(id, nowMs)
+    if (this.#idleMs.size > IDLE_MAX) this.#idleMs.delete(this.#idleMs.keys().next().value!)
   }
 
   onGivenUp({ members }: MeshState): void {
     const all = [...members.values()]
-    this.#founders = new Set(all.filter(({ upNumber }) => upNumber > 0).map(({ id }) => id))
+    this.#founders = new Map(all.filter(({ upNumber }) => upNumber > 0).map((member) => [member.id, member]))
     this.#survivors = new Set(all.filter(({ status }) => status === 'up').map(({ id }) => id))
   }
 
@@ -209,30 +261,43 @@ export class Founding {
     const founders = this.#founders
     if (founders === undefined) return this.#isFirstDue(nowMs, sight)
     const { aliveIds, isFirstSeed, selfId } = sight
-    const { refoundAfterMs } = this.#timings
+    const { refoundAfterMs, seedsHeardMs, seekingMs } = this.#timings
     const areEnough = isMajority(aliveIds, founders) && isMajority(aliveIds, this.#survivors)
     if (!areEnough) this.#waitingSinceMs = nowMs
     const aheadCount = aliveIds.filter((id) => id < selfId).length
-    return nowMs - this.#waitingSinceMs >= refoundAfterMs * (isFirstSeed ? 1 : 2 + aheadCount)
+    const waitedMs = nowMs - this.#waitingSinceMs
+    // All have said that they are in no mesh, so there is none to wait for.
+    const areAll = this.#areIdle(nowMs, sight) && this.founders.every(({ id }) => aliveIds.includes(id))
+    if (areAll && waitedMs >= seedsHeardMs + 3 * seekingMs * aheadCount) return true
+    return waitedMs >= refoundAfterMs * (isFirstSeed ? 1 : 2 + aheadCount)
+  }
+
+  #areIdle(nowMs: number, { aliveIds, selfId }: Sight): boolean {
+    // On a busy machine replies take longer, so an older reply counts too.
+    const sinceMs = nowMs - this.#timings.seedTimeoutMs
+    const idleCount = aliveIds.filter(
+      (id) => id !== selfId && (this.#idleMs.get(id) ?? NEVER) >= sinceMs,
+    ).length
+    return idleCount >= Math.min(aliveIds.length - 1, IDLE_MAX)
   }
 
   /** Should this node found its first mesh now? */
-  #isFirstDue(nowMs: number, { aliveIds, isFirstSeed, seedIds, seedsCount, selfId }: Sight): boolean {
-    const { seedsHeardMs, seedTimeoutMs } = this.#timings
+  #isFirstDue(nowMs: number, sight: Sight): boolean {
+    const { aliveIds, expectedCount, memberHeardMs, seedIds, seedsCount, selfId } = sight
+    const { desertedMsMax, loneMs, seedsHeardMs, seedTimeoutMs } = this.#timings
     const place = seedIds.indexOf(selfId)
-    if (place < 0) return false
+    const areEnough = seedIds.length * 2 > seedsCount && aliveIds.length >= expectedCount
+    if (place < 0 || !areEnough || nowMs - memberHeardMs < desertedMsMax) return false
     const waitedMs = nowMs - this.#waitingSinceMs
-    // On a busy machine replies take longer, so an older reply counts too.
-    const idleSinceMs = nowMs - seedTimeoutMs
-    const areIdle = aliveIds.every((id) => id === selfId || (this.#idleMs.get(id) ?? NEVER) >= idleSinceMs)
-    if (areIdle && place === 0 && seedIds.length === seedsCount) return waitedMs >= seedsHeardMs
-    const areMost = areIdle && seedIds.length * 2 > seedsCount
+    if (seedsCount === 1) return waitedMs >= loneMs
+    if (!this.#areIdle(nowMs, sight)) return false
+    if (place === 0 && seedIds.length === seedsCount) return waitedMs >= seedsHeardMs
     // Seeds before this one get their turn first: if one of them has founded a mesh, this node has heard of it by then.
-    return (areMost || isFirstSeed) && waitedMs >= seedTimeoutMs * (1 + place)
+    return waitedMs >= seedTimeoutMs * (1 + place)
   }
 }
 
 /** An empty set always has its majority. */
-function isMajority(ids: readonly string[], all: ReadonlySet<string>): boolean {
+function isMajority(ids: readonly string[], all: Pick<ReadonlySet<string>, 'size' | 'has'>): boolean {
   return all.size === 0 || ids.filter((id) => all.has(id)).length > all.size >> 1
 }

@@ -17,10 +17,11 @@ import { type AgreementCounters, newCounters } from './counters.ts'
 import { type AgreementEvent, memberEvents, reachabilityEvents } from './events.ts'
 import { Exchange, History } from './exchange.ts'
 import { leaderBy } from './leader.ts'
-import { admit, type LeaderSettings, leaderActions, weaklyUpActions } from './leader-actions.ts'
+import { admit, forgetNode, type LeaderSettings, leaderActions, weaklyUpActions } from './leader-actions.ts'
 import { givenUp, statusAfterLeave } from './lifecycle.ts'
 import { expireRemovals, isLifeOver, type Merged, mergeContent, withMembers } from './merge.ts'
-import type { MemberStatus, MeshState, ReachabilityStatus, StateMember } from './mesh-state.ts'
+import type { MemberStatus, MeshState, ReachabilityStatus, Removal, StateMember } from './mesh-state.ts'
+import { SETTINGS_COUNT_MAX } from './messages.ts'
 import { newRow } from './observers.ts'
 import { silentSubjects, withRow } from './reachability.ts'
 import { SeenSet } from './seen-set.ts'
@@ -39,6 +40,10 @@ export interface AgreementHooks {
   isOver(state: MeshState): boolean
   /** This peer is in no mesh either. */
   onNothingHeld?(peerId: string): void
+}
+
+export interface FormerMember extends Removal {
+  readonly id: string
 }
 
 /** Ticks between two purges of expired removal records. */
@@ -71,6 +76,7 @@ export class Agreement {
   /** The last full tick found this state converged, with nothing to do. */
   #restingState: MeshState | undefined
   #silent: ReadonlyMap<string, unknown> = new Map()
+  #former: (Pick<MeshState, 'members' | 'removals'> & { readonly list: readonly FormerMember[] }) | undefined
 
   constructor(
     self: MemberRecord,
@@ -132,6 +138,18 @@ export class Agreement {
     return this.isMember ? this.state.members.get(this.#self.id)!.status : undefined
   }
 
+  /** Removed nodes that may return, the latest first. A member with the same id or address has taken the place of the others. */
+  get formerMembers(): readonly FormerMember[] {
+    const { members, removals } = this.state
+    if (this.#former?.members === members && this.#former.removals === removals) return this.#former.list
+    const taken = new Set(['', ...Array.from(members.values(), ({ address }) => address)])
+    const list = Array.from(removals, ([id, removal]) => ({ id, ...removal }))
+      .filter(({ address, id }) => !members.has(id) && !taken.has(address))
+      .sort((a, b) => b.removedWallMs - a.removedWallMs)
+    this.#former = { members, removals, list }
+    return list
+  }
+
   snapshot(): AgreementSnapshot {
     return snapshotOf(this.state, this.#self.id, this.#history.digest, this.leaderId, this.isConverged)
   }
@@ -139,11 +157,11 @@ export class Agreement {
   // Commands
 
   /** Founds a mesh of this node and all nodes known to be alive. False if this node knows a mesh already. */
-  form(): boolean {
+  form(settings = this.state.settings): boolean {
     if (this.state.members.size > 0 || this.#end !== 'none') return false
-    const settings = { ...this.#config, dc: this.#dc }
+    const config = { ...this.#config, dc: this.#dc }
     const { byId } = this.#candidates
-    this.#change(firstState(this.state, this.#self, byId, settings, this.#ports.wallMs()))
+    this.#change(firstState({ ...this.state, settings }, this.#self, byId, config, this.#ports.wallMs()))
     this.#announce()
     return true
   }
@@ -196,6 +214,28 @@ export class Agreement {
     const put = givenUp(this.state.members, ids, this.#config.book)
     if (put.length > 0) this.#change(withMembers(this.state, put, []))
     return put.length
+  }
+
+  /**
+   * The node will not return. A node that is no member may say so too: all members may be gone. False: the state has no such
+   * node.
+   */
+  forget(id: string): boolean {
+    const merged = this.#end === 'none' ? forgetNode(this.state, id, this.#ports.wallMs()) : undefined
+    this.#act(merged)
+    return merged !== undefined
+  }
+
+  /** Changes a setting of the whole mesh. False: this node is no member. */
+  set(name: string, value: string): boolean {
+    if (!this.#mayChange()) return false
+    const version = (this.state.settings.get(name)?.version ?? 0) + 1
+    const settings = new Map(this.state.settings).set(name, { value, version })
+    this.#change({
+      state: { ...this.state, settings },
+      touched: { members: [], removals: [], observers: [] },
+    })
+    return true
   }
 
   // Input from peers and from SWIM
@@ -255,7 +295,8 @@ export class Agreement {
     const removals = expireRemovals(remote.removals, this.#ports.wallMs())
     const merged = mergeContent(before, { ...remote, removals }, this.#config.pool)
     const recordsCount = merged.state.reachability.length
-    if (merged.state.members.size > this.#config.membersCountMax || recordsCount > RECORDS_COUNT_MAX) {
+    const isTooLarge = recordsCount > RECORDS_COUNT_MAX || merged.state.settings.size > SETTINGS_COUNT_MAX
+    if (merged.state.members.size > this.#config.membersCountMax || isTooLarge) {
       this.counters.refusedFull++
       return
     }
@@ -296,7 +337,12 @@ export class Agreement {
     if (after.version !== before.version) this.#spreading.onNews(after.members.size)
     this.#farewells.look()
     this.#candidates.settle(touched, after)
+    for (const id of touched.removals) {
+      const isForgotten = after.removals.get(id)?.address === '' && !after.members.has(id)
+      if (isForgotten) this.#outbox.put({ type: 'member_forgotten', id })
+    }
     memberEvents(before, after, touched.members, this.#outbox.put)
+    if (after.settings !== before.settings) this.#outbox.put({ type: 'settings_changed' })
     this.#noticeEnd()
   }
 

@@ -27,6 +27,16 @@ export interface MemberRemovedEvent {
   readonly previous: MemberStatus
 }
 
+/** An operator has said that this node will not return. */
+export interface ForgottenEvent {
+  readonly type: 'member_forgotten'
+  readonly id: string
+}
+
+export interface SettingsEvent {
+  readonly type: 'settings_changed'
+}
+
 export interface ReachabilityEvent {
   readonly type: 'member_unreachable' | 'member_reachable'
   readonly member: StateMember
@@ -51,6 +61,8 @@ export interface SelfEndedEvent {
 export type AgreementEvent =
   | MemberEvent
   | MemberRemovedEvent
+  | ForgottenEvent
+  | SettingsEvent
   | ReachabilityEvent
   | LeaderChangedEvent
   | ConvergenceEvent

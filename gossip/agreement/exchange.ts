@@ -258,7 +258,7 @@ function partOf(state: MeshState, { touched, known }: Lack): Omit<MeshState, 'se
   }
   const version = new Map<string, number>()
   for (const [key, counter] of state.version) if (counter > (known.get(key) ?? 0)) version.set(key, counter)
-  return { members, removals, reachability, version }
+  return { members, removals, settings: state.settings, reachability, version }
 }
 
 type GossipDecision = 'same' | 'send-envelope' | 'request-merge' | 'merge-both'

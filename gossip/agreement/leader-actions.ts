@@ -109,11 +109,23 @@ function removeMembers(
   const { state: moved, touched } = withMembers(state, put, drop)
   if (drop.length === 0) return { state: moved, touched }
   const records = new Map<string, Removal>(moved.removals)
-  for (const id of drop) records.set(id, { birth: state.members.get(id)!.birth, removedWallMs })
+  for (const id of drop) {
+    const { address, birth, status } = state.members.get(id)!
+    records.set(id, { birth, removedWallMs, address, hasLeft: status === 'exiting' })
+  }
   return {
     state: { ...moved, removals: limitRemovals(records) },
     touched: { ...touched, removals: [...drop] },
   }
+}
+
+/** Removes the member, or takes the address from its removal record. Undefined: the state has no such node. */
+export function forgetNode(state: MeshState, id: string, removedWallMs: number): Merged | undefined {
+  const birth = (state.members.get(id) ?? state.removals.get(id))?.birth
+  if (birth === undefined) return undefined
+  const { state: rest, touched } = withMembers(state, [], state.members.has(id) ? [id] : [])
+  const removals = new Map(rest.removals).set(id, { birth, removedWallMs, address: '', hasLeft: false })
+  return { state: { ...rest, removals: limitRemovals(removals) }, touched: { ...touched, removals: [id] } }
 }
 
 /** After too long without convergence, joining members that are reachable become weakly up and may be used. */

@@ -32,6 +32,7 @@ export const REMOVAL_KEPT_MS = 24 * 3600 * 1000
 export const EMPTY_STATE: MeshState = {
   members: new Map(),
   removals: new Map(),
+  settings: new Map(),
   reachability: [],
   version: EMPTY_CLOCK,
   seen: SeenSet.of(new Map()),
@@ -67,7 +68,18 @@ export function mergeContent(local: MeshState, remote: MeshState, pool?: Members
   const members = mergeMembers(local, remote, removals, touched.members, pool)
   const reachability = mergeRecords(local, remote, members, touched.observers)
   const version = clockOf(mergeClocks(local.version, remote.version), members)
-  return { state: { members, removals, reachability, version, seen: local.seen }, touched }
+  const settings = mergeSettings(local.settings, remote.settings)
+  return { state: { members, removals, settings, reachability, version, seen: local.seen }, touched }
+}
+
+function mergeSettings(a: MeshState['settings'], b: MeshState['settings']): MeshState['settings'] {
+  const newer = [...b].filter(([name, { value, version }]) => {
+    const known = a.get(name)
+    return (
+      known === undefined || version > known.version || (version === known.version && value > known.value)
+    )
+  })
+  return newer.length === 0 ? a : new Map([...a, ...newer])
 }
 
 /** Keeps only the clock entries of current members: changes of an ended life are missing on no node any more. */
@@ -99,7 +111,8 @@ function mergeRemovals(a: Removals, b: Removals, touched: string[]): Removals {
 }
 
 function compareRemovals(a: Removal, b: Removal): number {
-  return a.birth - b.birth || a.removedWallMs - b.removedWallMs
+  const isForgotten = (removal: Removal): number => Number(removal.address === '')
+  return a.birth - b.birth || isForgotten(a) - isForgotten(b) || a.removedWallMs - b.removedWallMs
 }
 
 /** Beyond the limit the oldest removal records are dropped first. */

@@ -37,11 +37,22 @@ export type VectorClock = ReadonlyMap<string, number>
 export interface Removal {
   readonly birth: number
   readonly removedWallMs: number
+  /** Empty: an operator has said that the node will not return. */
+  readonly address: Address | ''
+  /** It left in good order. */
+  readonly hasLeft: boolean
+}
+
+/** A value that belongs to the whole mesh. The higher version wins, then the higher value. */
+export interface Setting {
+  readonly value: string
+  readonly version: number
 }
 
 export interface MeshState {
   readonly members: ReadonlyMap<string, StateMember>
   readonly removals: ReadonlyMap<string, Removal>
+  readonly settings: ReadonlyMap<string, Setting>
   /** Contains only members that are not reachable, and the newest version of each observer. */
   readonly reachability: readonly ReachabilityRecord[]
   readonly version: VectorClock

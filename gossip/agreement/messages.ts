@@ -4,7 +4,15 @@
  * A status consists of two digests and is sent all the time; all other messages are replies to it, sent only if the digests
  * differ. Here only the length of lists is checked. Their contents are checked once, when they are decoded.
  */
-import { type FieldCheck, isFlag, isListOf, type MessageRow } from '../messages.ts'
+import {
+  type FieldCheck,
+  isCount,
+  isFlag,
+  isListOf,
+  isName,
+  isTupleOf,
+  type MessageRow,
+} from '../messages.ts'
 import { DIGEST_LIMIT } from './state-digest.ts'
 import { CLOCK_COUNT_MAX } from './vector-clock.ts'
 
@@ -17,6 +25,8 @@ export const SEEN = 24
 /** Limit for the members, the removal records and the observers of an envelope, each. */
 export const ENVELOPE_COUNT_MAX = 16_384
 
+export const SETTINGS_COUNT_MAX = 32
+
 /** `id, birth, counter` for each life. */
 export type WireClock = readonly (string | number)[]
 export type WireMember = readonly [
@@ -27,7 +37,14 @@ export type WireMember = readonly [
   rank: number,
   upNumber: number,
 ]
-export type WireRemoval = readonly [id: string, birth: number, removedWallMs: number]
+export type WireRemoval = readonly [
+  id: string,
+  birth: number,
+  removedWallMs: number,
+  address: string,
+  hasLeft: boolean,
+]
+export type WireSetting = readonly [name: string, version: number, value: string]
 /** The unreachable subjects: `id, isTerminated` for each. */
 export type WireRow = readonly [observerId: string, version: number, subjects: readonly (string | boolean)[]]
 
@@ -55,6 +72,7 @@ export type EnvelopeMessage = readonly [
   removals: readonly WireRemoval[],
   rows: readonly WireRow[],
   seen: Uint8Array,
+  settings: readonly WireSetting[],
 ]
 
 /** "These members have seen the version that we both hold." */
@@ -68,6 +86,7 @@ const isDigest: FieldCheck = (value) =>
 const anything: FieldCheck = () => true
 const isClock = isListOf(anything, 3 * CLOCK_COUNT_MAX)
 const isLongList = isListOf(anything, ENVELOPE_COUNT_MAX)
+const isSettings = isListOf(isTupleOf(isName(64), isCount, isName(256)), SETTINGS_COUNT_MAX)
 const isSeen: FieldCheck = (value) => value instanceof Uint8Array && value.length <= ENVELOPE_COUNT_MAX / 8
 
 export const AGREEMENT_ROWS: readonly MessageRow[] = [
@@ -77,7 +96,7 @@ export const AGREEMENT_ROWS: readonly MessageRow[] = [
   {
     kind: ENVELOPE,
     name: 'envelope',
-    fields: [isDigest, isDigest, isClock, isLongList, isLongList, isLongList, isSeen],
+    fields: [isDigest, isDigest, isClock, isLongList, isLongList, isLongList, isSeen, isSettings],
   },
   { kind: SEEN, name: 'seen', fields: [isDigest, isSeen, isFlag] },
 ]

@@ -5,7 +5,7 @@
  * So every decoded state is valid input for the rules. A part contains every member named in its rows, so it can be merged
  * by itself.
  */
-import { isAddress, isCount, isId, isRoles, isU32 } from '../messages.ts'
+import { isAddress, isCount, isFlag, isId, isRoles, isU32 } from '../messages.ts'
 import { STATUSES, statusRank } from './lifecycle.ts'
 import { EMPTY_STATE, type Removals } from './merge.ts'
 import type {
@@ -51,13 +51,16 @@ export function encodeEnvelope(
 ): EnvelopeMessage {
   const members = Array.from(state.members.values(), encodeMember)
   const removals: WireRemoval[] = []
-  for (const [id, removal] of state.removals) removals.push([id, removal.birth, removal.removedWallMs])
+  for (const [id, { address, birth, hasLeft, removedWallMs }] of state.removals)
+    removals.push([id, birth, removedWallMs, address, hasLeft])
+  const settings = Array.from(state.settings, ([name, { value, version }]) => [name, version, value] as const)
   const rows = encodeRows(state.reachability)
-  return [ENVELOPE, base, digest, encodeClock(state.version), members, removals, rows, seen.bits]
+  return [ENVELOPE, base, digest, encodeClock(state.version), members, removals, rows, seen.bits, settings]
 }
 
 export function decodeEnvelope(message: EnvelopeMessage): Envelope | undefined {
-  const [, base, digest, wireClock, wireMembers, wireRemovals, wireRows, seenBits] = message
+  const [, base, digest, wireClock, wireMembers, wireRemovals, wireRows, seenBits, wireSettings] = message
+  const settings = new Map(wireSettings.map(([name, version, value]) => [name, { value, version }]))
   const version = decodeClock(wireClock)
   const members = decodeMembers(wireMembers)
   const removals = decodeRemovals(wireRemovals)
@@ -67,7 +70,7 @@ export function decodeEnvelope(message: EnvelopeMessage): Envelope | undefined {
   return {
     base,
     digest,
-    state: { members, removals, reachability, version, seen: EMPTY_STATE.seen },
+    state: { members, removals, settings, reachability, version, seen: EMPTY_STATE.seen },
     seenBits,
   }
 }
@@ -91,10 +94,11 @@ function decodeMembers(wire: readonly unknown[]): Map<string, StateMember> | und
 function decodeRemovals(wire: readonly unknown[]): Removals | undefined {
   const removals = new Map<string, Removal>()
   for (const one of wire) {
-    if (!Array.isArray(one) || one.length !== 3) return undefined
-    const [id, birth, removedWallMs] = one as unknown as WireRemoval
+    if (!Array.isArray(one) || one.length !== 5) return undefined
+    const [id, birth, removedWallMs, address, hasLeft] = one as unknown as WireRemoval
     if (!isId(id) || !isCount(birth) || !isCount(removedWallMs) || removals.has(id)) return undefined
-    removals.set(id, { birth, removedWallMs })
+    if ((address !== '' && !isAddress(address)) || !isFlag(hasLeft)) return undefined
+    removals.set(id, { birth, removedWallMs, address, hasLeft })
   }
   return removals
 }

@@ -2,7 +2,7 @@
  * State digest [Rule]: one number for a complete state, so that two nodes compare their states with a few bytes.
  *
  * Every part has its own hash and the digest is their sum. So the order does not matter, and a small change costs little.
- * The digest covers members, reachability and clock, so nodes even notice different members under one clock. It does not
+ * The digest covers members, settings, reachability and clock, so nodes even notice different members under one clock. It does not
  * cover the seen set and removal records. Digests are cached as long as the part lives.
  */
 import type { MeshState, ReachabilityRecord, StateMember, VectorClock } from './mesh-state.ts'
@@ -18,8 +18,11 @@ const recordDigests = new WeakMap<readonly ReachabilityRecord[], number>()
 const clockDigests = new WeakMap<VectorClock, number>()
 
 export function stateDigest(state: MeshState): number {
-  const members = membersDigest(state.members)
-  return addDigests(addDigests(members, recordsDigest(state.reachability)), clockDigest(state.version))
+  if (state.members.size === 0) return EMPTY_DIGEST
+  let digest = addDigests(membersDigest(state.members), recordsDigest(state.reachability))
+  for (const [name, { value, version }] of state.settings)
+    digest = addDigests(digest, hashText(`s ${name} ${version} ${value}`))
+  return addDigests(digest, clockDigest(state.version))
 }
 
 export function membersDigest(members: ReadonlyMap<string, StateMember>): number {

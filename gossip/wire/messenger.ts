@@ -7,7 +7,8 @@
  * they sent.
  */
 import { Buffer } from 'node:buffer'
-import { isId, type Message, type Messenger } from '../messages.ts'
+import { type MeshIdentity, NO_IDENTITY } from '../mesh-identity.ts'
+import { isId, type Message, type Messenger, type Sender } from '../messages.ts'
 import type { Address, GossipPorts } from '../ports.ts'
 import { type Codec, ENVELOPE_BYTES_MAX } from './codec.ts'
 import { Generations } from './generations.ts'
@@ -20,12 +21,14 @@ import {
   hasMagic,
   headerBytes,
   headerFault,
+  identityOf,
   isForOne,
   isSealedPacket,
   type PacketLabel,
   packetLabel,
   senderIdOf,
   writeHeader,
+  writeIdentity,
 } from './packet-header.ts'
 import { RateLimit } from './rate-limit.ts'
 import { SEAL_BYTES, SEAL_FRONT_BYTES } from './sealed-packet.ts'
@@ -218,6 +221,7 @@ export class WireMessenger implements Messenger {
     const packet = bufferOver(this.#codec.encode(messages, frontBytes))
     const sealFlags = (key === undefined ? 0 : FLAG_SEALED) | (receiverId === undefined ? 0 : FLAG_FOR_ONE)
     writeHeader(packet, flags | sealFlags, key?.hint ?? 0, this.#label, this.#selfId)
+    writeIdentity(packet, this.#hooks.identity?.() ?? NO_IDENTITY)
     return plainOver(key === undefined ? packet : this.#sealing.seal(packet, this.#selfId, key, receiverId))
   }
 
@@ -272,20 +276,13 @@ export class WireMessenger implements Messenger {
     this.counters.messagesReceived += messages.length
     const isQuestion = !isSealed && !isKnown && !isStream
     if (isQuestion) this.#strangers.onQuestion(from, bytes.length, nowMs)
-    this.#handOn(from, senderId, isStream, messages, isQuestion)
+    this.#handOn({ id: senderId, address: from, isStream }, identityOf(packet), messages, isQuestion)
   }
 
-  #handOn(
-    address: Address,
-    id: string,
-    isStream: boolean,
-    messages: readonly Message[],
-    isQuestion: boolean,
-  ): void {
-    const sender = { id, address, isStream }
-    this.#unknownSender = isQuestion ? address : ''
+  #handOn(sender: Sender, identity: MeshIdentity, messages: readonly Message[], isQuestion: boolean): void {
+    this.#unknownSender = isQuestion ? sender.address : ''
     try {
-      for (const message of messages) this.#hooks.receive(sender, message)
+      for (const message of messages) this.#hooks.receive(sender, message, identity)
     } finally {
       this.#unknownSender = ''
     }

@@ -1,7 +1,7 @@
 /**
  * Packet header [Rule]: the unencrypted front of every packet, plain or sealed, datagram or stream frame:
  *
- *   magic 1 | version 1 | flags 1 | key hint 1 | label fingerprint 8 | id length 1 | sender id 1-64 | body
+ *   magic 1 | version 1 | flags 1 | key hint 1 | label fingerprint 8 | mesh id 8 | standing 1 | id length 1 | sender id 1-64 | body
  *
  * Foreign packets are detected by fixed offsets before anything is allocated, and two meshes that reach each other by
  * accident do not mix. The fingerprint is no secret; a sealed packet authenticates the complete label too.
@@ -9,6 +9,8 @@
 import type { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { ID_BYTES_MAX } from '../member.ts'
+import { type MeshIdentity, STANDINGS } from '../mesh-identity.ts'
+import { isCount } from '../messages.ts'
 
 /** The one byte with which no MessagePack value begins. */
 export const MAGIC = 0xc1
@@ -24,8 +26,10 @@ const FLAGS_KNOWN = FLAG_SEALED | FLAG_STREAM | FLAG_FOR_ONE
 const FLAGS_AT = 2
 const HINT_AT = 3
 const FINGERPRINT_AT = 4
-const ID_LENGTH_AT = 12
-const ID_AT = 13
+const MESH_ID_AT = 12
+const STANDING_AT = 20
+const ID_LENGTH_AT = 21
+const ID_AT = 22
 
 const HEADER_BYTES_MIN = ID_AT + 1
 export const LABEL_BYTES_MAX = 255
@@ -46,6 +50,11 @@ export function packetLabel(name: string): PacketLabel {
 
 export function headerBytes(senderId: string): number {
   return ID_AT + senderId.length
+}
+
+export function writeIdentity(packet: Buffer, { meshId, standing }: MeshIdentity): void {
+  packet.writeDoubleBE(meshId, MESH_ID_AT)
+  packet[STANDING_AT] = STANDINGS.indexOf(standing)
 }
 
 export function writeHeader(
@@ -84,17 +93,14 @@ export function keyHintOf(packet: Uint8Array): number {
 export type HeaderFault = 'label' | 'header'
 
 /** The fault in the header of a packet that has the magic and came as a datagram or by stream. */
-export function headerFault(
-  packet: Uint8Array,
-  label: PacketLabel,
-  isStream: boolean,
-): HeaderFault | undefined {
+export function headerFault(packet: Buffer, label: PacketLabel, isStream: boolean): HeaderFault | undefined {
   for (let at = 0; at < 8; at++) {
     if (packet[FINGERPRINT_AT + at] !== label.fingerprint[at]) return 'label'
   }
   const flags = packet[FLAGS_AT]!
   if ((flags & ~FLAGS_KNOWN) !== 0 || ((flags & FLAG_STREAM) !== 0) !== isStream) return 'header'
   if ((flags & FLAG_SEALED) === 0 && (packet[HINT_AT] !== 0 || isForOne(packet))) return 'header'
+  if (!isCount(packet.readDoubleBE(MESH_ID_AT)) || packet[STANDING_AT]! >= STANDINGS.length) return 'header'
   const idBytes = packet[ID_LENGTH_AT]!
   if (idBytes === 0 || idBytes > ID_BYTES_MAX || ID_AT + idBytes >= packet.length) return 'header'
   for (let at = ID_AT; at < ID_AT + idBytes; at++) {
@@ -107,6 +113,10 @@ export function headerFault(
 /** The functions below require a packet without a header fault. */
 export function senderIdOf(packet: Buffer): string {
   return packet.toString('latin1', ID_AT, bodyAt(packet))
+}
+
+export function identityOf(packet: Buffer): MeshIdentity {
+  return { meshId: packet.readDoubleBE(MESH_ID_AT), standing: STANDINGS[packet[STANDING_AT]!]! }
 }
 
 export function bodyAt(packet: Uint8Array): number {

@@ -2,6 +2,7 @@
  * Wire ports [Data]: the hooks, limits and counters of the messenger. Every received packet increments exactly one counter,
  * either `packetsOpened` or a reason for dropping it, so the figures add up.
  */
+import type { MeshIdentity } from '../mesh-identity.ts'
 import type { Message, Sender } from '../messages.ts'
 import type { Address } from '../ports.ts'
 import { RATE_LIMITS, type RateLimits } from './rate-limit.ts'
@@ -13,7 +14,9 @@ export const DATAGRAM_BYTES_ACCEPTED_MAX = 1500
 export const STREAM_BYTES_MAX = 16 * 1024 * 1024
 
 export interface MessengerHooks {
-  receive(sender: Sender, message: Message): void
+  receive(sender: Sender, message: Message, identity: MeshIdentity): void
+  /** The mesh of this node. Default: none. */
+  identity?(): MeshIdentity
   /**
    * Further messages for the datagram, at most `bytesLeft` as measured by `sizeOf`. Called once for each datagram with free
    * space.

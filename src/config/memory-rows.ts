@@ -42,6 +42,7 @@ export const memoryRows = [
       'noeviction',
     ],
     isMutable: true,
+    isMeshWide: true,
     doc:
       'What to remove when maxmemory is reached: the least recently or least frequently used, a random one, or the one that expires soonest; ' +
       'among all keys or only those with a TTL. noeviction answers writes with an error instead. A pure cache wants allkeys-lru or allkeys-lfu.',

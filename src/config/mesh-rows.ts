@@ -18,7 +18,7 @@ export const meshRows = [
     pattern: /^[A-Za-z0-9._-]{0,64}$/,
     patternText: 'argument must be at most 64 letters, digits, dots, dashes or underscores',
     isMutable: false,
-    doc: 'The name of this node, unique in the mesh. Empty: a random one at every start.',
+    doc: 'The name of this node, unique in the mesh. Empty: the node is known by its address, so it is the same node after a restart at that address.',
   },
   {
     name: 'bus-port',
@@ -83,7 +83,16 @@ export const meshRows = [
     pattern: SEED,
     patternText: 'argument must be a list of host:busport or dns://name[:busport] separated by commas',
     isMutable: false,
-    doc: 'Nodes through which this one joins the mesh at start, as host:busport separated by commas, or dns://name[:busport] for all addresses of a name (without a port: the own bus port). One that answers is enough. Names are resolved again regularly, more often while this node has no peers or has lost one. Empty: this node founds a mesh of its own.',
+    doc: 'Nodes through which this one joins the mesh at start, as host:busport separated by commas, or dns://name[:busport] for all addresses of a name (without a port: the own bus port). Give all nodes the same list. One that answers is enough to join; a new mesh is founded by a majority of them. Names are resolved again regularly, more often while this node has no peers or has lost one. Empty: this node founds a mesh of its own, unless a mesh that misses it calls first.',
+  },
+  {
+    name: 'bootstrap-expect',
+    type: 'int',
+    default: '0',
+    min: 0,
+    max: 64,
+    isMutable: false,
+    doc: 'A new mesh is founded only when so many nodes have found each other. Set it to the number of nodes if seeds is a dns:// name. 0: 3 with such a name, else 1.',
   },
   {
     name: 'mesh',
@@ -123,8 +132,7 @@ export const meshRows = [
     min: 1,
     max: 7,
     isMutable: false,
-    isMeshWide: true,
-    doc: 'How many nodes keep each key. With 3 and quorum, any one node may fail.',
+    doc: 'How many nodes keep each key. With 3 and quorum, any one node may fail. It counts when the mesh is founded; later nodes take the value of the mesh, which hypercache replication-factor changes.',
   },
   {
     name: 'placement',

@@ -198,6 +198,7 @@ export const serverRows = [
     type: 'keyspace-events',
     default: '',
     isMutable: true,
+    isMeshWide: true,
     doc: 'Which changes are published: K (keyspace) or E (keyevent) and classes g$lshzxetdmn, A for most of them. Empty publishes nothing and costs nothing.',
   },
   {

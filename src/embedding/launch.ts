@@ -15,7 +15,7 @@ export interface Launch {
   readonly count: number
   /** The options of each node. `freePort` gives another free port at each call, three for each node at most. */
   plan(freePort: () => number): readonly NodeOptions[]
-  /** True if the name of the mesh is new. No such mesh can exist, so the nodes need not listen for one before they found it. */
+  /** True if the name of the mesh or its bus port is new. No such mesh can exist, so the nodes need not listen for one before they found it. */
   readonly isNewMesh?: boolean
   isCancelled?(): boolean
 }
@@ -74,13 +74,12 @@ async function untilReady(nodes: readonly RunningNode[], request: Launch, timeou
       throw (
         nodes.find(({ failure }) => failure)?.failure ?? new Error('the node was closed before it was ready')
       )
-    const { life } = members[0]!.membership
     const { silentSeeds } = members[0]!.readiness
     if (monotonicMs() > endMs) {
       const why = silentSeeds.length > 0 ? `: no answer from the seeds ${silentSeeds.join(', ')}` : ''
       throw new Error(`not ready after ${timeoutMs} ms${why}`)
     }
-    if (request.isNewMesh && silentSeeds.length === 0) life.agreement.form()
+    if (request.isNewMesh && silentSeeds.length === 0) members[0]!.membership.found()
     await new Promise((resolve) => setTimeout(resolve, LOOK_MS))
   }
 }

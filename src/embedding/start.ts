@@ -12,7 +12,8 @@ import type { MeshOptions, NodeOptions } from './options.ts'
 
 export async function startNode(options: NodeOptions): Promise<EmbeddedNode> {
   checkIsObject(options)
-  const [running] = await launch({ count: 1, plan: (freePort) => [placed(options, freePort)] })
+  const isNewMesh = !options.seeds?.length && !options.busPort
+  const [running] = await launch({ count: 1, plan: (freePort) => [placed(options, freePort)], isNewMesh })
   return new NodeHandle(running!)
 }
 

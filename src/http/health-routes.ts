@@ -16,7 +16,7 @@ function health(_context: HttpContext, _visit: Visit, respond: Respond): void {
 /** The status is 200 if load balancers may send client requests to this node. */
 function readiness({ isDraining, node: { state } }: HttpContext, _visit: Visit, respond: Respond): void {
   if (isDraining || state.isShuttingDown) respond({ status: 503, json: { status: 'draining' } })
-  else if (state.mesh.state !== 'ok') respond({ status: 503, json: { status: 'not ready' } })
+  else if (!state.mesh.isReady) respond({ status: 503, json: { status: 'not ready' } })
   else respond({ status: 200, json: { status: 'ready' } })
 }
 

@@ -117,6 +117,22 @@ export function otherSettings(name: string, directives: Names): string {
   return `${name} has another value of ${listed(directives)} than this node: give all nodes the same`
 }
 
+export function founded(meshId: string): string {
+  return `this node has founded a new mesh, ${meshId}`
+}
+
+export function leftMesh(meshId: string): string {
+  return `this node has left mesh ${meshId}, which was empty or is dissolved, and joins another one without keys`
+}
+
+export function otherFactor(name: string, own: number, factor: number): string {
+  return `${name} is configured with replication-factor ${own}, but uses that of the mesh: ${factor}`
+}
+
+export function newFactor(factor: number): string {
+  return `the replication factor of the mesh is ${factor} now`
+}
+
 export function quorumBack(lostMs: number): string {
   return `all keys can be read and written again, after ${lasted(lostMs)}`
 }

@@ -3,7 +3,7 @@
  * sees; log/member-messages.ts decides what is news. While nothing happens it costs nothing.
  */
 
-import type { GossipEvent } from '../../gossip/index.ts'
+import { type GossipEvent, meshIdText, NO_MESH_ID } from '../../gossip/index.ts'
 import { type DropCounts, DroppedPackets } from '../log/dropped-packets.ts'
 import type { LogFields } from '../log/log.ts'
 import { MemberMessages } from '../log/member-messages.ts'
@@ -40,8 +40,9 @@ export class MeshEventLog implements OperatorLog {
   readonly #dropped = new DroppedPackets(this)
   readonly #mesh: EventLogParts
   readonly #events: MeshEvent[] = []
-  /** By id, the members that this node decided to remove, and the decider: this node's split-brain resolver or its operator. */
+  /** By id, the members that this node decided to remove, and the decider: this node's split-brain resolver, or an operator. */
   readonly #givenUpHere = new Map<string, string>()
+  #factor: number | undefined
   #hasNews = true
   #lookedMs = 0
   #busyLoggedMs = Number.NEGATIVE_INFINITY
@@ -74,9 +75,15 @@ export class MeshEventLog implements OperatorLog {
     this.report('warning', 'other-settings', sentences.otherSettings(name, directives), fields)
   }
 
-  /** An operator has removed the member through this node. */
-  onForget(id: string): void {
-    this.#givenUpHere.set(id, 'an operator')
+  /** The mesh has this replication factor. */
+  onFactor(factor: number): void {
+    const former = this.#factor
+    const own = this.#mesh.settings.replicationFactor
+    this.#factor = factor
+    if (factor === (former ?? own)) return
+    const sentence =
+      former === undefined ? sentences.otherFactor('this node', own, factor) : sentences.newFactor(factor)
+    this.report(former === undefined ? 'warning' : 'notice', 'replication-factor', sentence, { factor })
   }
 
   onLag(lagMs: number): void {
@@ -124,7 +131,10 @@ export class MeshEventLog implements OperatorLog {
     if (event.type === 'split_brain_decided') {
       for (const id of event.decision.ids) this.#givenUpHere.set(id, this.#mesh.settings.name)
     }
-    if (event.type === 'member_downed' || (event.type === 'member_removed' && this.#diedLeaving(event)))
+    if (event.type === 'member_forgotten' && this.#mesh.peerStatuses.get(event.id))
+      this.#givenUpHere.set(event.id, 'an operator')
+    if (event.type === 'mesh_changed') this.#onMeshChanged(event.meshId, event.formerMeshId)
+    if (event.type === 'member_downed' || (event.type === 'member_removed' && this.#wasNotDowned(event)))
       this.memberMessages.onRemoved(event.member.id, this.#deciderOf(event.member.id))
     if (event.type === 'member_removed') this.#givenUpHere.delete(event.member.id)
     if ('record' in event && event.record !== undefined) this.names.learn(event.record.id)
@@ -134,8 +144,20 @@ export class MeshEventLog implements OperatorLog {
     this.#mesh.node.state.log.report(WARNINGS.has(event.type) ? 'warning' : 'verbose', event.type, text)
   }
 
-  /** The leader removes an exiting member that is dead without downing it first, as if it had handed over its keys. */
-  #diedLeaving({ member, previous }: { member: { id: string }; previous: string }): boolean {
+  #onMeshChanged(meshId: number, formerMeshId: number): void {
+    const fields = { mesh: meshIdText(meshId) }
+    this.#factor = undefined
+    if (formerMeshId !== NO_MESH_ID) {
+      const sentence = sentences.leftMesh(meshIdText(formerMeshId))
+      this.report('notice', 'mesh-left', sentence, fields)
+    }
+    if (this.#mesh.membership.identity.standing !== 'joining')
+      this.report('notice', 'mesh-founded', sentences.founded(fields.mesh), fields)
+  }
+
+  /** A forgotten member is removed at once. So is an exiting member that is dead, as if it had handed over its keys. */
+  #wasNotDowned({ member, previous }: { member: { id: string }; previous: string }): boolean {
+    if (previous !== 'down' && this.#givenUpHere.get(member.id) === 'an operator') return true
     return previous === 'exiting' && this.#mesh.membership.life.swim.get(member.id)?.liveness === 'dead'
   }
 
@@ -238,6 +260,7 @@ const OF_PEERS: Readonly<Record<string, string>> = {
   peer_left: 'has announced that it leaves',
   peer_updated: 'has updated its record',
   peer_evicted: 'is forgotten',
+  member_forgotten: 'will not return, as an operator says',
   udp_blocked: 'cannot be reached over UDP: TCP is used instead',
   udp_restored: 'can be reached over UDP again',
 }

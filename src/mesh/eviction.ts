@@ -63,6 +63,11 @@ export class MeshEviction implements EvictionElsewhere {
     return true
   }
 
+  /** This node has no memory left, and can evict nothing. */
+  get isFull(): boolean {
+    return this.#isFull
+  }
+
   get fullCount(): number {
     return this.#full.size
   }

@@ -2,6 +2,7 @@
  * Mesh links [Rule]: creates the pool of links of a node, and tells the parts of the node when a link comes up or ends.
  */
 import { HEARD_WHILE_IDLE_MS } from '../scheduling/idle-mode.ts'
+import type { MeshCheck } from '../transport/link-ports.ts'
 import { Pool } from '../transport/pool.ts'
 import type { PoolEvents } from '../transport/pool-ports.ts'
 import type { MeshPorts, Wires } from '../transport/wires.ts'
@@ -15,6 +16,7 @@ interface LinkParts extends EdgeParts {
   readonly busy: MeshBusy
   readonly edge: EdgeNode | undefined
   readonly edgeLinks: EdgeLinks
+  readonly otherMeshes: MeshCheck
   readonly pubsub: MeshPubsub
 }
 
@@ -23,6 +25,7 @@ export function makePool(mesh: LinkParts, ports: MeshPorts, wires: Wires): Pool 
   return new Pool({
     ports,
     wires,
+    meshes: mesh.otherMeshes,
     verbs: mesh.handlers,
     pause: mesh.node.state.pause,
     pausableMs: mesh.clock.pausableMs,

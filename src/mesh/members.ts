@@ -12,6 +12,7 @@ import {
   type LeasePort,
   type MemberStatus,
   Membership,
+  NO_MESH_ID,
   type StateMember,
 } from '../../gossip/index.ts'
 import type { OnError } from '../assertion.ts'
@@ -20,6 +21,7 @@ import type { Node } from '../node/node.ts'
 import { KnownPlacements } from '../placement/known-placements.ts'
 import { Placement } from '../placement/placement.ts'
 import { planOf } from '../placement/plan.ts'
+import { REPLICATION_MAX } from '../placement/ring.ts'
 import { Decommission } from '../replication/rebalance/decommission.ts'
 import { encodeNodeMeta, type NodeMeta, PeerStatuses } from '../routing/peer-status.ts'
 import { hostOf } from '../session/announced-address.ts'
@@ -49,13 +51,21 @@ export interface MembersParts {
   readonly handlers: Verbs
   readonly pool: Pool
   readonly replication: MeshReplication
-  readonly eventLog: { onDiffering(name: string, directives: readonly string[]): void }
+  readonly eventLog: {
+    onDiffering(name: string, directives: readonly string[]): void
+    onFactor(factor: number): void
+  }
   wake(): void
   /** `canDialChanged`: the peers or their addresses have changed, not only their statuses. */
   onMembers(canDialChanged: boolean): void
   /** The peer was evicted for good: drop all state kept for it. */
   onGone(id: string): void
+  forgetMesh(): void
+  readonly otherMeshes: { readonly refusal: string | undefined }
 }
+
+/** Settings of the mesh: the number of copies that is in force, and the one that an operator has asked for. */
+const [FACTOR, WANTED_FACTOR] = ['replication-factor', 'wanted-replication-factor']
 
 /** Shared by all nodes of one process. */
 const placements = new KnownPlacements()
@@ -74,6 +84,7 @@ export class MeshMembers {
   readonly #ports: MembersPorts
   /** Marks of the peers whose marks differed from ours, so that each difference is reported once. */
   readonly #marksSeen = new Map<string, string>()
+  #isStalled = false
   /** The agreed members at the last tick. */
   #membersSeen: unknown
   /** On an edge node, whose gossip never starts: the members as a data node has listed them. */
@@ -92,6 +103,11 @@ export class MeshMembers {
         cluster: gossipLabel(settings),
         keys: gossipKeys,
         lease: ports.lease,
+        expectedCount: settings.expectedCount,
+        settings: { [FACTOR]: String(settings.replicationFactor) },
+        holdsData: () =>
+          node.space.keyCount.some((count) => count > 0) || node.state.scripting.libraries.count > 0,
+        isBusy: () => pause.isOn,
         receiverAt: (peerAddress) => parts.pool.idAt(peerAddress),
         onListenerError: (error) => ports.onError('an event of gossip', error),
         onHeartbeatMissed: () => idleMode.end(),
@@ -122,7 +138,11 @@ export class MeshMembers {
       pendingCount: () => parts.replication.migrating.pendingCount,
     })
     // Gossip goes on during a long script, but its events change no owners before the script has ended.
-    this.membership.events.subscribe((event) => pause.run('data', () => this.#onGossip(event)))
+    this.membership.events.subscribe((event) => {
+      if (event.type === 'mesh_changed' && event.formerMeshId === NO_MESH_ID)
+        parts.pool.announceMesh(this.membership.identity)
+      pause.run('data', () => this.#onGossip(event))
+    })
   }
 
   get agreed(): ReadonlyMap<string, StateMember> {
@@ -130,13 +150,42 @@ export class MeshMembers {
   }
 
   get replicationFactor(): number {
-    return (this.#followed ?? this.#settings).replicationFactor
+    return this.#followed?.replicationFactor ?? this.#factorOf(FACTOR) ?? this.#settings.replicationFactor
+  }
+
+  get wantedFactor(): number {
+    return this.#factorOf(WANTED_FACTOR) ?? this.replicationFactor
+  }
+
+  /** False: this node is no member. */
+  setReplicationFactor(factor: number): boolean {
+    return this.membership.life.agreement.set(WANTED_FACTOR, String(factor))
+  }
+
+  #factorOf(name: string): number | undefined {
+    const factor = Number(this.membership.life.agreement.state.settings.get(name)?.value)
+    return Number.isInteger(factor) && factor >= 1 && factor <= REPLICATION_MAX ? factor : undefined
+  }
+
+  /**
+   * The leader changes the factor by one at a time, when all members have seen the last step. So a quorum of a node that is
+   * behind always shares an owner with a quorum of the others, as in the membership changes of Raft (thesis, 4.1).
+   */
+  #stepFactor(): void {
+    const { agreement } = this.membership.life
+    const step = Math.sign(this.wantedFactor - this.replicationFactor)
+    if (step === 0 || agreement.leaderId !== this.#settings.id) return
+    const isSeen = agreement.state.seen.size === agreement.state.members.size
+    const areReady = this.placement.members.every((id) => this.peerStatuses.mayBePrimary(id))
+    if (isSeen && areReady && this.#parts.replication.hasRecovered)
+      agreement.set(FACTOR, String(this.replicationFactor + step))
   }
 
   /** The members for edge nodes; none while this node is no member itself. */
   listed(): ListedMember[] {
     const { membership, peerStatuses } = this
-    if ((membership.life.agreement.status ?? 'down') === 'down') return []
+    const isMember = (membership.life.agreement.status ?? 'down') !== 'down'
+    if (!isMember || this.#parts.otherMeshes.refusal !== undefined) return []
     return [...this.agreed.values()].map((member) => {
       const { id } = member
       const record = id === this.#settings.id ? membership.self : peerStatuses.get(id)?.record
@@ -147,13 +196,19 @@ export class MeshMembers {
 
   /** On an edge node this takes the place of all gossip events. */
   follow(list: MemberList): void {
-    for (const id of this.agreed.keys()) if (!list.members.has(id)) this.#forget(id)
+    for (const id of this.agreed.keys()) if (!list.members.has(id)) this.#onEvicted(id)
     this.#followed = list
     for (const member of list.members.values()) this.peerStatuses.onGossip(member, member.mayHold)
     this.#onAgreed()
   }
 
-  #forget(id: string): void {
+  /** An operator says that the node will not return, and accepts the loss of what only that node had. False: it is unknown. */
+  forget(id: string): boolean {
+    const wasAwaited = this.#parts.replication.markDataLost(id)
+    return this.membership.forget(id) || wasAwaited
+  }
+
+  #onEvicted(id: string): void {
     this.peerStatuses.forget(id)
     this.#marksSeen.delete(id)
     this.#parts.onGone(id)
@@ -178,6 +233,7 @@ export class MeshMembers {
 
   onTick(nowMs: number): void {
     this.decommission.onTick(nowMs)
+    this.#stepFactor()
     const { members } = this.membership.life.agreement.state
     // With `together` ages decide the owners, and no event tells when a merge of two states changes an age.
     if (this.#settings.isTogether && members !== this.#membersSeen) this.#placeIfChanged()
@@ -195,6 +251,13 @@ export class MeshMembers {
     if (!this.#settings.isEdge) this.membership.updateSelf({ meta: this.#nodeMeta() })
     this.#parts.onMembers(false)
     return true
+  }
+
+  /** Tells the other nodes whether this node fails to serve slots of which it is the primary. */
+  announceStalled(isStalled: boolean): void {
+    if (isStalled === this.#isStalled) return
+    this.#isStalled = isStalled
+    this.membership.updateSelf({ meta: this.#nodeMeta() })
   }
 
   /** The address `host:port` at which clients reach the node. */
@@ -235,6 +298,7 @@ export class MeshMembers {
       clientPort: client.port || this.#parts.node.state.port,
       httpPort,
       isReady: this.isReady,
+      isStalled: this.#isStalled,
       host: client.host,
       name,
       marks,
@@ -269,7 +333,7 @@ export class MeshMembers {
           this.peerStatuses.onGossip(event.record, event.type === 'peer_suspect')
         return this.#parts.onMembers(false)
       case 'peer_evicted':
-        this.#forget(event.id)
+        this.#onEvicted(event.id)
         return this.#parts.onMembers(true)
       case 'member_joined':
         // The new member will soon own slots. Compute that placement now, so that requests wait less at the change.
@@ -285,6 +349,13 @@ export class MeshMembers {
         this.#onAgreed()
         if (event.previous === 'exiting') this.#parts.replication.markDataLost(event.member.id)
         return
+      case 'settings_changed':
+        this.#parts.eventLog.onFactor(this.replicationFactor)
+        return this.#onAgreed()
+      case 'member_forgotten':
+        return void this.#parts.replication.markDataLost(event.id)
+      case 'mesh_changed':
+        return event.formerMeshId === NO_MESH_ID ? undefined : this.#forgetMesh()
       case 'self_downed':
       case 'self_removed':
         this.isReady = false
@@ -295,6 +366,19 @@ export class MeshMembers {
         return this.#onAgreed()
       default:
     }
+  }
+
+  #forgetMesh(): void {
+    const { pool, replication } = this.#parts
+    this.isReady = false
+    for (const { id } of [...this.peerStatuses.all()]) {
+      if (this.membership.life.swim.get(id) !== undefined) continue
+      replication.markDataLost(id)
+      this.#onEvicted(id)
+    }
+    this.#onAgreed()
+    pool.closeLinks()
+    this.#parts.forgetMesh()
   }
 
   /** The placement of all members with one of these statuses. */

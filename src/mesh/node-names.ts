@@ -25,10 +25,11 @@ export class NodeNames {
     return this.#names.size
   }
 
-  of(id: string): string {
+  /** `address`: the name of a node that this one has never met. */
+  of(id: string, address?: string): string {
     if (id === this.#settings.id) return this.#settings.name
     const belief = this.#peerStatuses.get(id)
-    if (belief === undefined) return this.#names.get(id) ?? `node ${id.slice(0, 8)}`
+    if (belief === undefined) return this.#names.get(id) ?? address ?? id.slice(0, 8)
     const { record, nodeMeta } = belief
     if (nodeMeta.name !== '') return nodeMeta.name
     if (nodeMeta.host !== '') return `${nodeMeta.host}:${nodeMeta.clientPort}`

@@ -22,6 +22,7 @@ import type { PeerStatuses } from '../routing/peer-status.ts'
 import { dueMs } from '../scheduling/background-steps.ts'
 import type { MeshClock } from '../scheduling/clock.ts'
 import { IDLE_INTERVAL_MS } from '../scheduling/idle-mode.ts'
+import { ALL_DATABASES } from '../store/entry.ts'
 import { Tombstones } from '../store/tombstones.ts'
 import type { Pool } from '../transport/pool.ts'
 import { Verbs } from '../transport/verb-handlers.ts'
@@ -35,6 +36,7 @@ import { makePool } from './links.ts'
 import { Management } from './management/management.ts'
 import { UdpProbes } from './management/udp-probes.ts'
 import { type MembersPorts, MeshMembers } from './members.ts'
+import { OtherMeshes } from './other-meshes.ts'
 import { isAwaited, isCalm, type MeshParts, roleEvents } from './parts.ts'
 import { MeshPubsub } from './pubsub.ts'
 import { MeshReadiness } from './readiness.ts'
@@ -62,6 +64,7 @@ export class MeshNode implements MeshParts {
   /** Undefined on a data node. */
   readonly edge: EdgeNode | undefined
   readonly edgeLinks: EdgeLinks = new EdgeLinks(this)
+  readonly otherMeshes: OtherMeshes = new OtherMeshes(this)
   readonly busy: MeshBusy
   readonly pool: Pool
   readonly roles: SlotRoles
@@ -255,10 +258,11 @@ export class MeshNode implements MeshParts {
     }
     this.replication.onTick(nowMs, this.node.state.pressure.share)
     this.members.onTick(nowMs)
+    this.otherMeshes.onTick(nowMs)
     this.pubsub.onTick(nowMs)
     this.scripts.onTick(nowMs)
     this.eventLog.onTick(nowMs)
-    this.readiness.look()
+    this.readiness.onTick(nowMs)
     this.flush()
     if (this.#hasWorked) this.#workedMs = nowMs
     this.#workFrames = this.pool.context.counters.workFrames
@@ -304,6 +308,25 @@ export class MeshNode implements MeshParts {
     this.replication.onGone(id)
   }
 
+  onDissolving(meshId: string): void {
+    this.management.requestAll(this.node.state.mesh.nodes(), 'dissolve', { meshId }, () => {})
+  }
+
+  /** Makes this node as empty as a restart would. It owns no slot any more, and only a dissolved mesh has keys here. */
+  forgetMesh(): void {
+    const { space, state } = this.node
+    const nowMs = this.clock.wallMs()
+    this.replication.forgetMesh()
+    state.watches.onClearing(ALL_DATABASES)
+    state.waiters.onClearing()
+    space.clear(ALL_DATABASES)
+    this.tombstones.clear()
+    this.routing.scatterGather.databases.order.forgetMesh()
+    for (const { catalog } of [state.scripting.cache, state.scripting.libraries]) catalog.clear(nowMs)
+    this.otherMeshes.onMeshChanged()
+    this.readiness.onMeshChanged()
+  }
+
   onMembers(canDialChanged: boolean): void {
     if (canDialChanged) {
       this.roles.onNews(this.clock.monotonicMs())
@@ -335,7 +358,8 @@ export class MeshNode implements MeshParts {
   #route(): void {
     const { replication, members, node, routing } = this
     // The router tracks remote blocked clients until they are served, even if their keys are local by now.
-    const isAlone = members.isAlone && replication.hasRecovered && routing.waits.remote.count === 0
+    const isQuiet = replication.hasRecovered && routing.waits.remote.count === 0
+    const isAlone = members.isAlone && isQuiet && this.otherMeshes.refusal === undefined
     node.state.router = isAlone ? null : routing.router
     node.state.servedSlots = isAlone ? null : this.roles.roles
   }

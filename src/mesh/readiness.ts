@@ -1,45 +1,113 @@
 /**
- * Mesh readiness [Machine]: decides if this node serves clients, for its log, CLUSTER INFO, metrics, /readyz and `hypercache
- * mesh`. A node is ready if it would answer a write to any key.
+ * Mesh readiness [Machine]: decides if this node serves clients, for its log, metrics, /readyz and `hypercache mesh`, and
+ * collects what the verdict needs of this node (management/verdict.ts). A node is ready if it is a member, has its share of
+ * the keys, and would answer a write to any key.
  *
  * A starting node parks requests for keys only until it knows the slot owners. From then on other nodes can answer them while
  * this node still catches up.
  */
-import { NOBODY, type SlotRoles } from '../replication/ownership/slot-roles.ts'
+import { meshIdText } from '../../gossip/index.ts'
+import { NOBODY, SERVING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
 import { NO_OWNERS } from '../routing/forwarding/parking.ts'
+import type { NamedNode, Situation } from '../session/mesh-interface.ts'
+import { SLOT_COUNT } from '../store/index/hash-slot.ts'
+import type { MeshEventLog } from './event-log.ts'
+import { seekingText, waitingFor } from './management/verdict.ts'
+import type { OtherMeshes } from './other-meshes.ts'
 import type { MeshParts } from './parts.ts'
 
 export interface ReadinessParts extends MeshParts {
   readonly edge: { readonly isLinking: boolean; readonly silentSeeds: readonly string[] } | undefined
+  readonly eventLog: MeshEventLog
+  readonly otherMeshes: Pick<OtherMeshes, 'refusal' | 'first'>
 }
 
-/** A node that finds no mesh warns after this time; earlier the other nodes may still be starting. */
-const LONELY_MS = 5000
-export const NOT_LET_IN = 'waiting for the mesh to let this node in'
-export const SEEDS_SILENT = 'no mesh found yet: the seeds do not answer'
+/** A node says after this time for whom it waits; earlier the other nodes may still be starting. */
+const WAITING_MS = 5000
+/** A primary whose recovery has made no progress for so long does not serve: requests wait three seconds. */
+const STALLED_MS = 2000
+export const NOT_SERVING = 'this node does not serve'
 
 export class MeshReadiness {
+  /** This node is the primary of slots that it has not served for a while. */
+  isStalled = false
   readonly #parts: ReadinessParts
-  readonly #startedMs: number
-  #hasWarned = false
   #knowsOwners = false
   #hasBeenReady = false
   #onReady: (() => void) | undefined
+  #progress = { recovered: 0, atMs: 0 }
+  #servedMs: number
+  #lastWarning = ''
 
   constructor(parts: ReadinessParts) {
     this.#parts = parts
-    this.#startedMs = parts.clock.monotonicMs()
+    this.#servedMs = parts.clock.monotonicMs()
     parts.routing.router.isClosed = true
   }
 
   get isReady(): boolean {
-    const { members, node } = this.#parts
+    const { members, node, otherMeshes } = this.#parts
     // In the stage `silent`, a script has run for so long that the peers take this node for dead.
-    return this.#hasBeenReady && node.state.pause.stage !== 'silent' && members.isReady && this.#canWrite()
+    const isAnswering = node.state.pause.stage !== 'silent' && otherMeshes.refusal === undefined
+    return (
+      this.#hasBeenReady && isAnswering && members.isReady && this.hasQuorum && this.#stalledIds.length === 0
+    )
+  }
+
+  /** True if each slot has a primary and enough owners in reach to confirm a write. */
+  get hasQuorum(): boolean {
+    const { roles } = this.#parts
+    return (
+      areAllServed(roles) && !roles.hasLapses && roles.lists.all.every((owners) => this.#spareOf(owners) >= 0)
+    )
   }
 
   get silentSeeds(): readonly string[] {
     return (this.#parts.edge ?? this.#parts.members.membership).silentSeeds
+  }
+
+  /** The absent nodes without which this node cannot join its mesh, or cannot recover some slot. */
+  get awaited(): NamedNode[] {
+    const { edge, eventLog, members, membership, peerStatuses, replication, roles } = this.#parts
+    const { agreement } = membership.life
+    const named = (id: string): NamedNode => ({ id, name: eventLog.names.of(id) })
+    if (edge === undefined && !agreement.isMember) {
+      const { members: absent } = membership.awaited
+      return absent.map(({ address, id }) => ({ id, name: eventLog.names.of(id, address) }))
+    }
+    const owners = roles.lists.all.filter((list) => this.#spareOf(list) < 0).flat()
+    const isWaiting = this.isStalled || !members.isReady
+    const recovering = isWaiting ? [...replication.past.awaitedIds, ...roles.table.members] : []
+    return [...new Set([...owners, ...recovering])].filter((id) => !peerStatuses.mayHold(id)).map(named)
+  }
+
+  get situation(): Situation {
+    const { edge, eventLog, members, membership, otherMeshes, peerStatuses, roles } = this.#parts
+    const { agreement } = membership.life
+    const spares = roles.lists.all.map((owners) => this.#spareOf(owners))
+    let unservedSlots = 0
+    roles.lists.forEachRange((start, end, list) => {
+      const isLapsed = roles.roles[start] === SERVING && roles.isLapsed(start)
+      if (spares[list]! < 0 || roles.roles[start] === NOBODY || isLapsed) unservedSlots += end - start
+    })
+    const spareOwners = spares.reduce((least, spare) => Math.min(least, spare))
+    const lost = agreement.formerMembers.filter(({ hasLeft }) => !hasLeft)
+    return {
+      isOn: true,
+      meshId: meshIdText(membership.identity.meshId),
+      unservedSlots: otherMeshes.refusal === undefined ? unservedSlots : SLOT_COUNT,
+      stalled: this.#stalledIds,
+      awaited: this.awaited,
+      seeking: members.isUp ? undefined : edge ? { count: 0, seeds: edge.silentSeeds } : membership.awaited,
+      peerIds: members.isUp ? [] : members.reachableIds,
+      replicationFactor: members.replicationFactor,
+      copies: spareOwners + (roles.table.copies >> 1) + 1,
+      spareOwners,
+      lost: lost.flatMap(({ address, id }) =>
+        peerStatuses.mayHold(id) ? [] : { id, address, name: eventLog.names.of(id, address) },
+      ),
+      otherMesh: otherMeshes.first,
+    }
   }
 
   /** Calls `run` once, as soon as this node is ready for the first time. */
@@ -48,40 +116,72 @@ export class MeshReadiness {
     else this.#onReady = run
   }
 
+  /** Requests wait again, until this node knows the owners in its new mesh. */
+  onMeshChanged(): void {
+    this.#knowsOwners = false
+    this.look()
+  }
+
   /** Called when peer statuses, owners or slot states may have changed. */
   look(): void {
-    const { edge, members, roles, routing } = this.#parts
-    const wasClosed = routing.router.isClosed
+    const { edge, members, otherMeshes, roles, routing } = this.#parts
+    const { router } = routing
+    const wasParking = router.isClosed && router.refusal === undefined
     this.#knowsOwners ||= edge === undefined ? areAllServed(roles) : members.isReady
-    routing.router.isClosed = !this.#knowsOwners || edge?.isLinking === true
-    if (wasClosed && !routing.router.isClosed) routing.release([NO_OWNERS])
-    if (this.#hasBeenReady) return
-    if (!members.isUp) this.#warnIfAlone()
-    if (routing.router.isClosed) return
+    router.refusal = otherMeshes.refusal
+    router.isClosed = !this.#knowsOwners || edge?.isLinking === true || router.refusal !== undefined
+    if (wasParking && !router.isClosed) routing.release([NO_OWNERS])
+    if (this.#hasBeenReady || router.isClosed) return
     // While slots still recover here, their clients would have to wait.
-    if (!members.isReady || !this.#parts.replication.hasRecovered || !this.#canWrite()) return
+    if (!members.isReady || !this.#parts.replication.hasRecovered || !this.hasQuorum) return
     this.#hasBeenReady = true
     this.#onReady?.()
   }
 
-  /** Logs once, if the start takes long, which nodes this node waits for. */
-  #warnIfAlone(): void {
-    const { clock, node } = this.#parts
-    const { log } = node.state
-    if (this.#hasWarned || clock.monotonicMs() - this.#startedMs < LONELY_MS) return
-    this.#hasWarned = true
-    const { silentSeeds } = this
-    if (silentSeeds.length === 0) log.warning(NOT_LET_IN)
-    else log.warning(SEEDS_SILENT, { seeds: silentSeeds.join(', ') })
+  onTick(nowMs: number): void {
+    const { members, replication, roles } = this.#parts
+    const { recovered } = replication.recovery.counters
+    const isLapsed =
+      roles.hasLapses && roles.roles.some((role, slot) => role === SERVING && roles.isLapsed(slot))
+    const isServing = roles.recoveringSlot === -1 && !isLapsed
+    if (isServing || recovered !== this.#progress.recovered) {
+      this.#progress.recovered = recovered
+      this.#progress.atMs = nowMs
+    }
+    this.isStalled = nowMs - this.#progress.atMs >= STALLED_MS
+    members.announceStalled(this.isStalled)
+    this.look()
+    if (members.isUp && members.isReady && !this.isStalled) {
+      this.#servedMs = nowMs
+      this.#lastWarning = ''
+    } else if (nowMs - this.#servedMs >= WAITING_MS) this.#sayWhy(nowMs)
   }
 
-  /** True if each slot has a primary and enough owners in reach to confirm a write. */
-  #canWrite(): boolean {
-    const { members, roles } = this.#parts
-    const { peerStatuses } = members
-    const hasQuorum = (owners: readonly string[]): boolean =>
-      owners.filter((id) => peerStatuses.mayHold(id)).length * 2 > owners.length
-    return areAllServed(roles) && !roles.hasLapses && roles.lists.all.every(hasQuorum)
+  /** Logs for whom this node waits, and again when that changes. */
+  #sayWhy(nowMs: number): void {
+    const { eventLog, members } = this.#parts
+    this.#servedMs = nowMs
+    if (members.decommission.state !== 'staying') return
+    const { awaited, seeking } = this.situation
+    const why =
+      awaited.length > 0 ? waitingFor(awaited, NOT_SERVING) : seeking && seekingText(seeking, NOT_SERVING)
+    if (why === undefined || why.text === this.#lastWarning) return
+    this.#lastWarning = why.text
+    eventLog.report('warning', 'waiting', `${why.text} ${why.advice}`.trimEnd())
+  }
+
+  get #stalledIds(): string[] {
+    const { peerStatuses, roles, settings } = this.#parts
+    const isStalled = (id: string): boolean =>
+      id === settings.id
+        ? this.isStalled
+        : peerStatuses.mayBePrimary(id) && peerStatuses.get(id)!.nodeMeta.isStalled === true
+    return roles.table.members.filter(isStalled)
+  }
+
+  /** How many of these owners may still fail. */
+  #spareOf(owners: readonly string[]): number {
+    return owners.filter((id) => this.#parts.peerStatuses.mayHold(id)).length - (owners.length >> 1) - 1
   }
 }
 

@@ -218,6 +218,15 @@ export class MeshReplication {
     this.migrating.onOut()
   }
 
+  /** This node owns no slot any more, and is about to join another mesh. */
+  forgetMesh(): void {
+    this.claims.forgetMesh()
+    this.past.forgetMesh()
+    this.migrating.forgetMesh()
+    this.atomic.tails.forgetMesh()
+    this.#parts.space.terms.fill(0)
+  }
+
   /** The peer was evicted for good. */
   onGone(id: string): void {
     this.givenUp.onGone(id, this.#parts.clock.monotonicMs())

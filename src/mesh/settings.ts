@@ -15,6 +15,7 @@ import { groupPatterns } from '../config/key-groups.ts'
 import { splitBrainSettings } from '../config/split-brain.ts'
 import { type Announced, hostnameOf, listensOnAllOf } from '../session/announced-address.ts'
 import { hexIdOf } from '../session/hex-id.ts'
+import { readSeed } from '../transport/seed-names.ts'
 import { type MeshSecret, meshSecret } from './secret.ts'
 
 export const BUS_OFFSET = 10_000
@@ -22,6 +23,8 @@ export const HTTP_OFFSET = 2000
 /** Default of virtual-nodes: weight 1. */
 const ORDINARY_POINTS = 64
 const ORDINARY_PRIORITY = 100
+/** The smallest mesh that survives a failure. */
+const EXPECTED_WITH_DNS = 3
 /** Above the slowest reply in a network. After this time other nodes are asked to ping (SWIM). */
 const PING_TIMEOUT_MS_MAX = 500
 /** Missed heartbeats before a node is probed out of turn. Missed heartbeats alone never mark a node as failed. */
@@ -57,7 +60,10 @@ export interface MeshSettings extends MeshSecret {
   readonly roles: readonly string[]
   /** `virtual-nodes 0`: the node keeps no data and is no member (edge/edge-node.ts). */
   readonly isEdge: boolean
+  /** For a mesh that this node founds. */
   readonly replicationFactor: number
+  /** `bootstrap-expect`, or its default. */
+  readonly expectedCount: number
   /** `placement together`. */
   readonly isTogether: boolean
   /** The patterns of `key-groups`. */
@@ -70,7 +76,7 @@ export interface MeshSettings extends MeshSecret {
 }
 
 /**
- * `nodeId`: a fresh 40-character id, used if the operator gave no name. `boundHost`: the address of a node without a
+ * `nodeId`: a fresh 40-character id, for an edge node. `boundHost`: the address of a node without a
  * configured one; `bindHosts`: the hosts it listens on.
  */
 export function meshSettings(
@@ -87,21 +93,26 @@ export function meshSettings(
   const weightRole = points === ORDINARY_POINTS ? [] : [`${WEIGHT_ROLE}${points}`]
   const priorityRole = priority === ORDINARY_PRIORITY ? [] : [`${PRIORITY_ROLE}${priority}`]
   const client = clientAddress(config, boundHost, bindHosts)
+  const host = plainHost(config.text('advertise') || config.text('cluster-announce-ip') || boundHost)
+  const announcedBusPort = config.number('cluster-announce-bus-port') || busPort
+  const hasDnsSeed = config.words('seeds').some((seed) => readSeed(seed, busPort).isSet)
   const keyGroups = groupPatterns(config.words('key-groups'))
   return {
     cluster: config.text('mesh-name'),
     isEdge: points === 0,
-    // The instances of a serverless function share one configuration, and so one name.
-    id: name === '' || points === 0 ? nodeId : hexIdOf(name),
+    // The instances of a serverless function share one configuration, and so one name. A data node must be the
+    // same node after a restart: the other owners wait for its reply before they serve a slot that it may know best.
+    id: points === 0 ? nodeId : hexIdOf(name || joinAddress(host, announcedBusPort)),
     name: name === '' ? joinAddress(client.host, client.port || port) : name,
-    host: plainHost(config.text('advertise') || config.text('cluster-announce-ip') || boundHost),
+    host,
     busPort,
-    announcedBusPort: config.number('cluster-announce-bus-port') || busPort,
+    announcedBusPort,
     client,
     httpPort: config.number('http-port') || port + HTTP_OFFSET,
     roles: [...config.words('roles'), ...weightRole, ...priorityRole],
     ...meshSecret(config),
     replicationFactor: config.number('replication-factor'),
+    expectedCount: config.number('bootstrap-expect') || (hasDnsSeed ? EXPECTED_WITH_DNS : 1),
     isTogether: config.text('placement') === 'together',
     keyGroups,
     layout: `placement ${config.text('placement')} and the key groups '${keyGroups.join(' ')}'`,

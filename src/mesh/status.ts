@@ -3,7 +3,7 @@
  * operator's commands (meet, forget, leave, repair) change anything.
  */
 import { joinAddress, splitAddress } from '../../gossip/index.ts'
-import { NOBODY, RECOVERING, SERVING } from '../replication/ownership/slot-roles.ts'
+import { RECOVERING, SERVING } from '../replication/ownership/slot-roles.ts'
 import { SlotRanges } from '../routing/slot-ranges.ts'
 import { hostnameOf } from '../session/announced-address.ts'
 import type {
@@ -13,6 +13,7 @@ import type {
   NodeHealth,
   RebalanceStatus,
   RepairState,
+  Situation,
   SlotRange,
   SlotState,
   SlotStatus,
@@ -21,6 +22,7 @@ import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Faults } from '../transport/fault-injection.ts'
 import { figuresOf, slotsIn } from './figures.ts'
 import { limitsOf } from './limits.ts'
+import { verdictOf } from './management/verdict.ts'
 import type { MeshNode as MeshNodeMachine } from './node.ts'
 import { handOffOf, slotStateOf } from './rebalance-status.ts'
 import { HTTP_OFFSET, weightOf } from './settings.ts'
@@ -42,17 +44,20 @@ export class MeshStatus implements MeshInterface {
     this.selfId = mesh.settings.id
   }
 
-  /** `fail` until this node has caught up, as Redis reports while it loads. */
   get state(): 'ok' | 'fail' {
-    return this.#mesh.readiness.isReady ? 'ok' : 'fail'
+    return verdictOf(this.situation(), []).state === 'down' ? 'fail' : 'ok'
   }
 
-  get replicationFactor(): number {
-    return this.#mesh.members.replicationFactor
+  get isReady(): boolean {
+    return this.#mesh.readiness.isReady
+  }
+
+  situation(): Situation {
+    return this.#mesh.readiness.situation
   }
 
   get slotsServed(): number {
-    return SLOT_COUNT - this.slotsFailed - this.slotsSuspect
+    return Math.max(0, SLOT_COUNT - this.slotsFailed - this.slotsSuspect)
   }
 
   get slotsSuspect(): number {
@@ -60,7 +65,7 @@ export class MeshStatus implements MeshInterface {
   }
 
   get slotsFailed(): number {
-    return slotsIn(this.#mesh.roles.roles, NOBODY)
+    return this.situation().unservedSlots
   }
 
   get fingerprint(): string {
@@ -172,7 +177,7 @@ export class MeshStatus implements MeshInterface {
   meet(host: string, busPort: number): string | undefined {
     const { edge, membership } = this.#mesh
     const address = joinAddress(host, busPort)
-    if (edge === undefined) membership.addSeeds([address])
+    if (edge === undefined) membership.meet(address)
     else edge.seeds = [...new Set([...edge.seeds, address])]
     return undefined
   }
@@ -180,14 +185,9 @@ export class MeshStatus implements MeshInterface {
   forget(nodeId: string): string | undefined {
     if (this.#mesh.settings.isEdge && this.#mesh.members.agreed.has(nodeId))
       return `ERR ${NO_MEMBER}: send this to a data node`
-    const { agreement } = this.#mesh.membership.life
     if (nodeId === this.selfId) return "ERR I tried hard but I can't forget myself..."
-    // An operator who removes a node accepts the loss of data that only this node had.
-    const wasAwaited = this.#mesh.replication.markDataLost(nodeId)
-    if (!agreement.state.members.has(nodeId) && wasAwaited) return undefined
-    if (!agreement.state.members.has(nodeId)) return `ERR Unknown node ${nodeId}`
-    this.#mesh.eventLog.onForget(nodeId)
-    agreement.down([nodeId])
+    if (!this.#mesh.members.forget(nodeId)) return `ERR Unknown node ${nodeId}`
+    this.#mesh.management.forgetEverywhere(nodeId, () => {})
     return undefined
   }
 

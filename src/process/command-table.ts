@@ -35,8 +35,15 @@ const OPERATOR_COMMANDS = {
       '--handover-timeout SECONDS': 'Stop after this time, even with keys left [600]',
     },
   },
+  forget: {
+    operand: 'NODE',
+    summary: 'Go on without a node that will not return',
+    flags: { '--dry-run': 'Only say what may be lost' },
+  },
+  dissolve: { operand: 'MESH', summary: 'Of two meshes, let one drop its keys and join the other' },
+  'replication-factor': { operand: 'NUMBER', summary: 'Change how many copies each key has' },
   doctor: {
-    summary: 'Check ports, UDP, clocks, versions, settings and secrets',
+    summary: 'Check keys, memory, ports, UDP, clocks, versions, settings and secrets',
     flags: { '--before-start': 'Ask no node: check whether one could start here' },
   },
 } as const satisfies Record<string, CommandRow>

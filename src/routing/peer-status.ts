@@ -12,6 +12,8 @@ export interface NodeMeta {
   readonly clientPort: number
   readonly httpPort: number
   readonly isReady: boolean
+  /** The node is the primary of slots that it does not serve. */
+  readonly isStalled?: boolean
   readonly host: string
   readonly name: string
   /** Marks of the directives that must be the same on all nodes (config/mesh-wide.ts); undefined: not known. */
@@ -22,12 +24,14 @@ export interface NodeMeta {
   readonly hostname?: string
 }
 
+const [READY, STALLED] = [1, 2]
 const NO_NODE_META: NodeMeta = { clientPort: 0, httpPort: 0, isReady: false, host: '', name: '' }
 
 /** An array without field names: the meta must fit into one datagram with the rest of the record. */
 export function encodeNodeMeta(nodeMeta: NodeMeta): Buffer {
   const { clientPort, host, hostname = '', httpPort, isReady, listensOnAll = 0, marks, name } = nodeMeta
-  const fields = [1, clientPort, httpPort, isReady ? 1 : 0, host, name, marks ?? '', listensOnAll, hostname]
+  const flags = (isReady ? READY : 0) | (nodeMeta.isStalled ? STALLED : 0)
+  const fields = [1, clientPort, httpPort, flags, host, name, marks ?? '', listensOnAll, hostname]
   while (fields.length > 7 && (fields.at(-1) === '' || fields.at(-1) === 0)) fields.pop()
   return Buffer.from(JSON.stringify(fields), 'utf8')
 }
@@ -37,14 +41,15 @@ export function decodeNodeMeta(meta: Uint8Array): NodeMeta {
   try {
     const fields: unknown = JSON.parse(Buffer.from(meta).toString('utf8'))
     if (!Array.isArray(fields) || fields[0] !== 1) return NO_NODE_META
-    const [, clientPort, httpPort, ready, host, name, marks, all, hostname] = fields as unknown[]
+    const [, clientPort, httpPort, flags, host, name, marks, all, hostname] = fields as unknown[]
     const isSound =
       isPort(clientPort) && isPort(httpPort) && typeof host === 'string' && typeof name === 'string'
     if (!isSound) return NO_NODE_META
     return {
       clientPort,
       httpPort,
-      isReady: ready === 1,
+      isReady: (Number(flags) & READY) !== 0,
+      isStalled: (Number(flags) & STALLED) !== 0,
       host,
       name,
       marks: areMarks(marks) ? marks : undefined,

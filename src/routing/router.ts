@@ -62,6 +62,8 @@ export class Router implements RequestRouter {
   readonly settings: RouterSettings
   /** True while this node starts, or an edge node dials: requests that need slot owners are parked. */
   isClosed = false
+  /** While the router is closed, such requests get this error instead. */
+  refusal: string | undefined
   readonly #parts: RouterParts
   readonly #keys: RequestKeys
   readonly #barriers: TurnBarriers
@@ -94,8 +96,10 @@ export class Router implements RequestRouter {
 
   route(session: Session, row: CommandRow, args: Args): boolean {
     if (args.requestEnd - args.requestStart > carriedBytesMax) return this.#refuse(session, TOO_LONG)
-    if (this.isClosed && this.#needsPeers(row) && !session.isProxied)
-      return this.#park(session, args, NO_OWNERS)
+    if (this.isClosed && this.#needsPeers(row)) {
+      if (this.refusal !== undefined) return this.#refuseAll(session, this.refusal)
+      if (!session.isProxied) return this.#park(session, args, NO_OWNERS)
+    }
     if (this.settings.policy !== null) this.#obey(this.settings.policy, session, row, args)
     const { first, last } = row.keys
     if (first !== 0 && first === last && row.findKeys === undefined) {
@@ -365,6 +369,13 @@ export class Router implements RequestRouter {
 
   #park(session: Session, args: Args, slot: number): false {
     return this.#parts.parking.park(session, args, slot) ? false : this.#refuse(session, TOO_MANY_WAITING)
+  }
+
+  /** The request may be EXEC. Left open, its queue would run with the client's next transaction. */
+  #refuseAll(session: Session, error: string): false {
+    if (session.transaction !== null) this.#parts.call.node.watches.unwatch(session)
+    session.transaction = null
+    return this.#refuse(session, error)
   }
 
   #refuse(session: Session, error: string): false {

@@ -69,6 +69,12 @@ export class Catalog {
     this.mergeFlush(this.#clock.next(nowMs, 0))
   }
 
+  /** Removes all entries without a trace, as a restart does. */
+  clear(nowMs: number): void {
+    this.flush(nowMs)
+    this.flushVersion = 0
+  }
+
   /** A change from another node. False: there is no room. Nodes that load at the same time may pass the limit together. */
   merge(entry: CatalogEntry): boolean {
     const known = this.#entries.get(entry.name)

@@ -12,6 +12,7 @@ import type {
   MeshNode,
   RebalanceStatus,
   RepairState,
+  Situation,
   SlotRange,
   SlotState,
   SlotStatus,
@@ -28,6 +29,7 @@ export class SingleNodeMesh implements MeshInterface {
   readonly isOn = false
   readonly selfId: string
   readonly state = 'ok'
+  readonly isReady = true
   readonly slotsServed = SLOT_COUNT
   readonly slotsSuspect = 0
   readonly slotsFailed = 0
@@ -46,6 +48,20 @@ export class SingleNodeMesh implements MeshInterface {
     this.#listeningPort = listeningPort
     this.selfId = name === '' ? runId : hexIdOf(name)
     this.fingerprint = hexIdOf(this.selfId).slice(0, 16)
+  }
+
+  situation(): Situation {
+    const none = { stalled: NOTHING, awaited: NOTHING, peerIds: NOTHING, lost: NOTHING }
+    const copies = { replicationFactor: this.#config.number('replication-factor'), copies: 1, spareOwners: 0 }
+    return {
+      isOn: false,
+      meshId: '',
+      unservedSlots: 0,
+      seeking: undefined,
+      otherMesh: null,
+      ...none,
+      ...copies,
+    }
   }
 
   nodes(): readonly MeshNode[] {

@@ -154,14 +154,50 @@ export interface MeshEvent {
   readonly isVerbose?: boolean
 }
 
+export interface NamedNode {
+  readonly id: string
+  readonly name: string
+}
+
+/** A mesh with the name of this one that was founded separately. */
+export interface OtherMesh {
+  readonly meshId: string
+  /** Of its nodes that were heard. */
+  readonly addresses: readonly string[]
+}
+
+/** What a node knows of its mesh without asking another node. */
+export interface Situation {
+  /** False: this is a single node. */
+  readonly isOn: boolean
+  readonly meshId: string
+  /** Slots without a primary, or without a quorum in reach. */
+  readonly unservedSlots: number
+  /** Ids of primaries that say that they do not serve their slots. */
+  readonly stalled: readonly string[]
+  readonly awaited: readonly NamedNode[]
+  /** While this node is no member: the seeds that do not answer, and how many more nodes a new mesh needs. */
+  readonly seeking: { readonly seeds: readonly string[]; readonly count: number } | undefined
+  /** While this node is no member: the nodes that it can ask all the same. */
+  readonly peerIds: readonly string[]
+  readonly replicationFactor: number
+  /** The fewest owners in reach that any slot has, and how many of them may still fail. */
+  readonly copies: number
+  readonly spareOwners: number
+  /** Nodes that the mesh has removed because they did not answer. */
+  readonly lost: readonly (NamedNode & { readonly address: string })[]
+  readonly otherMesh: OtherMesh | null
+}
+
 export interface MeshInterface {
   /** False: this is a single node. */
   readonly isOn: boolean
   readonly selfId: string
-  /** Overrides the directive: an edge node uses the value of its mesh. */
-  readonly replicationFactor?: number
-  /** `ok` when every slot has a primary with a quorum. */
+  /** `fail` if the verdict is red (mesh/management/verdict.ts). */
   readonly state: 'ok' | 'fail'
+  /** This node is a member, has its share of the keys, and can get requests served. */
+  readonly isReady: boolean
+  situation(): Situation
   readonly slotsServed: number
   readonly slotsSuspect: number
   readonly slotsFailed: number

@@ -43,3 +43,5 @@ export const META_FLAGS_SHIFT = 26
 
 /** Databases of a node (SELECT): an entry stores its database in four bits. */
 export const DATABASE_COUNT = 16
+/** In place of the number of a database. */
+export const ALL_DATABASES = -1

@@ -234,6 +234,13 @@ export class Tombstones {
     else this.#recomputeSums()
   }
 
+  /** Forgets all removals and flushes, as after a restart. */
+  clear(): void {
+    this.#reset()
+    this.flushVersion.fill(0)
+    this.purgedUpTo = 0
+  }
+
   countIn(slot: number): number {
     return this.#index.countOf(slot)
   }

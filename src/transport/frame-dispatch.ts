@@ -19,6 +19,7 @@ export interface ReceivingLink extends Correspondent {
   holdFrame(kind: InputKind, frame: Buffer): void
   onGreeting(number: number, fields: readonly unknown[], header: Buffer): void
   onGoodbye(reason: FarewellReason): void
+  onMesh(fields: readonly unknown[]): void
   /** Logs the error and closes the link. */
   refuseBytes(error: string): void
 }
@@ -89,10 +90,11 @@ function dispatchVerb(
   const isRequest = row.answer !== undefined || number === verbs.failure.number
   if (!areFields(row.fields, fields) || end - bodyAt > row.bodyBytesMax || isRequest !== (correlation !== 0))
     return `malformed ${row.name} frame`
-  // 7. The link serves its own verbs: failure, ping and goodbye.
+  // 7. The link serves its own verbs: failure, mesh, ping and goodbye.
   if (handler === undefined) {
     if (number === verbs.failure.number)
       exchange.onFailure(correlation, fields[0] as number, fields[1] as string)
+    else if (number === verbs.mesh.number) link.onMesh(fields)
     else if (row.answer === undefined) return `${row.name} frame after the handshake`
     else exchange.put(verbs.answer, correlation, [], nothing, 0, 0)
     if (number === verbs.goodbye.number) link.onGoodbye(fields[0] === 'leaving' ? 'leaving' : 'duplicate')

@@ -10,12 +10,20 @@
  * told the reason in one word, the same word for every kind of wrong proof. The acceptor sends its
  * names and addresses only to diallers of the same mesh.
  *
- * The key layouts travel with the proofs, so that only a peer that knows the secret learns them.
+ * The key layouts and the ids of the meshes travel with the proofs, so that only a peer that knows the secret learns them.
  */
 import { Buffer } from 'node:buffer'
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { areFields } from '../../gossip/index.ts'
-import { type LinkLimits, type MeshIdentity, nothing, type PeerIdentity, type Refusal } from './link-ports.ts'
+import {
+  type LinkLimits,
+  type MeshCheck,
+  type NodeIdentity,
+  nothing,
+  type PeerIdentity,
+  type PeerMesh,
+  type Refusal,
+} from './link-ports.ts'
 import { PROTOCOL, type VerbRow, verbs } from './verbs.ts'
 
 export interface Greeting {
@@ -55,6 +63,7 @@ export interface HandshakePart {
   /** This node's number of the link. */
   readonly serial: number
   readonly nonce: Uint8Array
+  readonly meshes: MeshCheck
 }
 
 const malformed: HandshakeStep = { refusal: 'malformed' }
@@ -63,7 +72,7 @@ export class Handshake {
   peer: PeerIdentity | undefined
   /** The other side's protocol if it differs from ours; for the log. */
   theirProtocol: number
-  readonly #self: MeshIdentity
+  readonly #self: NodeIdentity
   readonly #part: HandshakePart
   /** The owner's decision, once the peer has introduced itself. */
   readonly #admits: (peer: PeerIdentity) => Refusal | undefined
@@ -72,7 +81,7 @@ export class Handshake {
   #challenge: Uint8Array
   #awaited: VerbRow | undefined
 
-  constructor(self: MeshIdentity, part: HandshakePart, admits: (peer: PeerIdentity) => Refusal | undefined) {
+  constructor(self: NodeIdentity, part: HandshakePart, admits: (peer: PeerIdentity) => Refusal | undefined) {
     this.peer = undefined
     this.theirProtocol = PROTOCOL
     this.#self = self
@@ -119,14 +128,16 @@ export class Handshake {
       return { refusal: 'secret' }
     const { layout } = this.#self
     const detail = `That node has ${fields[1]}; this node has ${layout}.`
-    const step: HandshakeStep = fields[1] === layout ? { isDone: true } : { refusal: 'layout', detail }
-    // A refused dialler gets the welcome too: it needs our layout for its log.
+    let step: HandshakeStep = { isDone: true }
+    if (fields[1] !== layout) step = { refusal: 'layout', detail }
+    else if (!this.#part.meshes.admits(this.peer!, peerMeshOf(fields.slice(2)))) step = { refusal: 'mesh' }
+    // A refused dialler gets the welcome too: it needs our layout and our mesh for its log.
     if (!isAcceptor) return step
     return { ...step, send: { verb: verbs.welcome, fields: this.#proofFields('acceptor') } }
   }
 
   #proofFields(side: Side): unknown[] {
-    return [this.#proof(side), this.#self.layout]
+    return [this.#proof(side), this.#self.layout, ...meshFields(this.#part.meshes.describeTo(this.peer!))]
   }
 
   #challengeThem(): HandshakeStep {
@@ -169,6 +180,15 @@ export class Handshake {
   #proof(side: Side): Uint8Array {
     return this.#isSecured ? proofOf(this.#self.secret, side, this.#hello, this.#challenge) : nothing
   }
+}
+
+export function meshFields({ demand, meshId, standing }: PeerMesh): unknown[] {
+  return [meshId, standing, demand]
+}
+
+/** The fields have been checked. */
+export function peerMeshOf([meshId, standing, demand]: readonly unknown[]): PeerMesh {
+  return { meshId, standing, demand } as PeerMesh
 }
 
 /**

@@ -6,6 +6,7 @@
  * link at once. `wake` asks the owner for that flush, once a turn.
  */
 import { Buffer } from 'node:buffer'
+import { NO_IDENTITY } from '../../gossip/index.ts'
 import { SlabPool } from '../../resp/index.ts'
 import type { Log } from '../log/log.ts'
 import { RepeatLimit } from '../log/repeat-limit.ts'
@@ -19,7 +20,8 @@ import {
   type FailReason,
   type LinkCounters,
   type LinkLimits,
-  type MeshIdentity,
+  type MeshCheck,
+  type NodeIdentity,
   newLinkCounters,
 } from './link-ports.ts'
 import { Correlations, type PendingRequest } from './pending-requests.ts'
@@ -27,7 +29,9 @@ import type { Verbs } from './verb-handlers.ts'
 import type { MeshPorts } from './wires.ts'
 
 export interface LinkContextOptions {
-  readonly identity: MeshIdentity
+  readonly identity: NodeIdentity
+  /** Default: this node has no mesh, and admits all. */
+  readonly meshes?: MeshCheck
   readonly ports: MeshPorts
   readonly verbs: Verbs
   readonly log: Log
@@ -56,8 +60,14 @@ interface Failure {
   readonly detail: string
 }
 
+export const ANY_MESH: MeshCheck = {
+  describeTo: () => ({ ...NO_IDENTITY, demand: 'none' }),
+  admits: () => true,
+}
+
 export class LinkContext {
-  readonly identity: MeshIdentity
+  readonly identity: NodeIdentity
+  readonly meshes: MeshCheck
   readonly ports: MeshPorts
   readonly limits: LinkLimits
   readonly verbs: Verbs
@@ -88,6 +98,7 @@ export class LinkContext {
 
   constructor(options: LinkContextOptions) {
     this.identity = options.identity
+    this.meshes = options.meshes ?? ANY_MESH
     this.ports = options.ports
     this.limits = { ...defaultLinkLimits(), ...options.linkLimits }
     this.pause = options.pause ?? new Pause()

@@ -30,14 +30,15 @@ export class LinkLog {
       this.#direction === 'from'
         ? turnedAwayText(this.#host, why)
         : `this node refuses ${this.#remote}: ${why}`
-    // A node that dials its seeds may dial itself, or after a restart the address of its former process.
-    if (refusal === 'identity') return this.#routine(sentence)
+    // A node that dials its seeds may dial itself, or after a restart the address of its former process. Another mesh has its
+    // own line in the log.
+    if (refusal === 'identity' || refusal === 'mesh') return this.#routine(sentence)
     this.#seldom('turned-away', refusal, sentence)
   }
 
   turnedAway(reason: string): void {
     const sentence = `${this.#remote} has refused this node: ${refusedHereText(reason)}`
-    if (reason === 'identity') return this.#routine(sentence)
+    if (reason === 'identity' || reason === 'mesh') return this.#routine(sentence)
     this.#seldom('turned-away-here', reason, sentence)
   }
 
@@ -98,6 +99,7 @@ const OF_OTHERS: Readonly<Record<Exclude<Refusal, 'version'>, string>> = {
   identity: 'it has the same name as this node, or is not the expected node. Give each node its own --id.',
   secret: `its mesh-secret differs from that of this node, or one of them has none. ${SAME_SECRET}`,
   layout: OTHER_LAYOUT,
+  mesh: 'it belongs to a mesh that was founded separately.',
   capacity: 'this node has no room for more nodes.',
   malformed: 'it does not speak the protocol between nodes. Does a client or a port check use the bus port?',
 }

@@ -4,13 +4,14 @@
  * object that is reused for the next one. So a frame allocates nothing but its fields.
  */
 import { Buffer } from 'node:buffer'
+import type { MeshIdentity } from '../../gossip/index.ts'
 import type { BreakerLimits } from './circuit-breaker.ts'
 import { bodyBytesMax } from './frame.ts'
 import type { VerbRow } from './verbs.ts'
 import type { Address } from './wires.ts'
 
 /** How this node introduces itself in every handshake. */
-export interface MeshIdentity {
+export interface NodeIdentity {
   /** What decides where keys lie, as text. Two nodes link only if theirs are equal. */
   readonly layout: string
   readonly cluster: string
@@ -35,6 +36,20 @@ export interface PeerIdentity {
   readonly isTracing: boolean
   /** A node without data, whose address may be unreachable or that of another node. */
   readonly isEdge: boolean
+}
+
+/** What a mesh wants of a node of another one: nothing, that it stops serving, or that it drops its keys and joins. */
+export const DEMANDS = ['none', 'stop', 'dissolve'] as const
+
+export interface PeerMesh extends MeshIdentity {
+  readonly demand: (typeof DEMANDS)[number]
+}
+
+/** Links exist only within one mesh. A node that has no mesh yet may link with any node, and tells its links when it has one. */
+export interface MeshCheck {
+  describeTo(peer: PeerIdentity): PeerMesh
+  /** False: the peer is in another mesh. Must not close links within the call. */
+  admits(peer: PeerIdentity, mesh: PeerMesh): boolean
 }
 
 export const noPeer: PeerIdentity = {
@@ -135,7 +150,15 @@ export interface LinkOwner<Link> {
 }
 
 /** Why a peer was not accepted; sent to the peer. */
-export type Refusal = 'version' | 'cluster' | 'identity' | 'secret' | 'layout' | 'capacity' | 'malformed'
+export type Refusal =
+  | 'version'
+  | 'cluster'
+  | 'identity'
+  | 'secret'
+  | 'layout'
+  | 'mesh'
+  | 'capacity'
+  | 'malformed'
 
 export type CloseReason =
   | Refusal
@@ -262,7 +285,16 @@ export function newLinkCounters(): LinkCounters {
     bytesOut: 0,
     linksReady: 0,
     linksClosed: 0,
-    refusals: { version: 0, cluster: 0, identity: 0, secret: 0, layout: 0, capacity: 0, malformed: 0 },
+    refusals: {
+      version: 0,
+      cluster: 0,
+      identity: 0,
+      secret: 0,
+      layout: 0,
+      mesh: 0,
+      capacity: 0,
+      malformed: 0,
+    },
     turnedAway: 0,
     greetingsLate: 0,
     silentLinks: 0,

@@ -10,7 +10,7 @@ import type { Circuit } from './circuit-breaker.ts'
 import { FrameReader, frameBytesMax, frameOf, slowestBytesPerMs } from './frame.ts'
 import { dispatchFrame, type ReceivingLink } from './frame-dispatch.ts'
 import { Exchange } from './frame-exchange.ts'
-import { type Greeting, Handshake, HandshakeDeadline } from './handshake.ts'
+import { type Greeting, Handshake, HandshakeDeadline, peerMeshOf } from './handshake.ts'
 import { LinkClose } from './link-close.ts'
 import type { LinkContext } from './link-context.ts'
 import { LinkLog } from './link-log.ts'
@@ -75,7 +75,8 @@ export class Link implements ReceivingLink, WireEvents {
     this.#exchange = new Exchange(context, this)
     this.#reader = new FrameReader(context.limits.greetingFrameBytesMax)
     const side = direction === 'to' ? 'dialler' : 'acceptor'
-    const mine = { side, expectedId, serial: this.serial, nonce: context.nonce(nonceBytes) } as const
+    const { meshes } = context
+    const mine = { side, expectedId, serial: this.serial, nonce: context.nonce(nonceBytes), meshes } as const
     this.#handshake = new Handshake(context.identity, mine, (peer) => this.owner.refusalOf(this, peer))
     this.#log = new LinkLog(context, direction, remote)
     this.#wire = undefined
@@ -306,6 +307,10 @@ export class Link implements ReceivingLink, WireEvents {
   onGoodbye(reason: FarewellReason): void {
     this.farewell.isHeard = true
     this.owner.onGoodbye(this, reason)
+  }
+
+  onMesh(fields: readonly unknown[]): void {
+    if (!this.context.meshes.admits(this.peer, peerMeshOf(fields))) this.close('mesh')
   }
 
   onGreeting(number: number, fields: readonly unknown[], header: Buffer): void {

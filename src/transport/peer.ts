@@ -170,7 +170,7 @@ export class Peer implements LinkOwner<Link> {
     this.#pending = undefined
     // After silence, queue nothing until the peer has been heard again.
     if (!this.#isUp || reason === 'silent') this.#failuresCount++
-    this.#waitBeforeDial()
+    this.#waitBeforeDial(reason)
     if (this.#isUp) this.#onDown(reason)
     else this.#host.onUnreachable(this, reason)
   }
@@ -200,9 +200,11 @@ export class Peer implements LinkOwner<Link> {
     if (nowMs >= this.#mayDialAtMs && this.#pending === undefined) this.current = this.#host.dial(this)
   }
 
-  #waitBeforeDial(): void {
+  /** A closed port mostly means a restart, and the new process must hear of its mesh before it founds one (gossip/calls.ts). */
+  #waitBeforeDial(reason: CloseReason): void {
     const { ports, limits } = this.#host
-    const waitMs = backoffMs(this.#failuresCount, limits.backoff, ports.random())
+    const failuresCount = reason === 'refused' ? 1 : this.#failuresCount
+    const waitMs = backoffMs(failuresCount, limits.backoff, ports.random())
     this.#mayDialAtMs = Math.max(this.#mayDialAtMs, ports.monotonicMs() + waitMs)
   }
 }

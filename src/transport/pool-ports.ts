@@ -58,7 +58,7 @@ export interface LinkDescription {
 
 /** The other end responded with a refusal. */
 export function isRefusal(reason: CloseReason): boolean {
-  return reason === 'refused' || reason === 'reset' || reason === 'identity'
+  return reason === 'refused' || reason === 'reset' || reason === 'identity' || reason === 'mesh'
 }
 
 /** Requests to this peer cannot succeed until it has been reached again. */

@@ -5,8 +5,9 @@
  * Edge nodes are neither: they are known by their id alone, and have a limit of their own.
  */
 import type { Buffer } from 'node:buffer'
-import { splitAddress } from '../../gossip/index.ts'
+import { type MeshIdentity, splitAddress } from '../../gossip/index.ts'
 import { ConnectionPlaces } from './connection-places.ts'
+import { meshFields } from './handshake.ts'
 import { Link } from './link.ts'
 import { LinkContext, type LinkContextOptions } from './link-context.ts'
 import {
@@ -27,7 +28,7 @@ import {
   type PoolEvents,
   type PoolLimits,
 } from './pool-ports.ts'
-import type { VerbRow } from './verbs.ts'
+import { type VerbRow, verbs } from './verbs.ts'
 import type { Address, MeshPorts, Wire, WireEvents, Wires } from './wires.ts'
 
 export interface PoolOptions extends LinkContextOptions {
@@ -226,8 +227,18 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   /** Closes all links at once. */
   close(): void {
     this.#isLeaving = true
+    this.closeLinks()
+  }
+
+  /** Peers are dialled again when there are frames for them. */
+  closeLinks(): void {
     for (const link of [...this.#links]) link.close('dropped')
     this.flush()
+  }
+
+  /** This node had no mesh, and has one now. A link in its handshake may have said otherwise, so it is told too. */
+  announceMesh(identity: MeshIdentity): void {
+    for (const link of this.#links) link.send(verbs.mesh, meshFields({ ...identity, demand: 'none' }))
   }
 
   /** All links that are up, for CLUSTER LINKS. */

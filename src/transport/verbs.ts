@@ -13,10 +13,13 @@ import {
   isFlag,
   isId,
   isName,
+  isOneOf,
   isU32,
+  STANDINGS,
 } from '../../gossip/index.ts'
 import type { InputKind } from '../scheduling/pause.ts'
 import { bodyBytesMax, longBodyBytesMax } from './frame.ts'
+import { DEMANDS } from './link-ports.ts'
 
 export interface AnswerShape {
   readonly fields: readonly FieldCheck[]
@@ -88,8 +91,10 @@ const introduction: readonly FieldCheck[] = [
   isFlag, // whether it reads trace contexts
   isNonce,
 ]
-/** The proof of the secret, which is empty in a mesh without one, and the key layout. */
-const proof: readonly FieldCheck[] = [isBytes(proofBytes), isText(layoutLengthMax)]
+/** The id of the sender's mesh, its standing there, and what it demands of a receiver in another mesh. */
+const mesh: readonly FieldCheck[] = [isCount, isOneOf(...STANDINGS), isOneOf(...DEMANDS)]
+/** The proof of the secret, which is empty in a mesh without one, the key layout, and the mesh. */
+const proof: readonly FieldCheck[] = [isBytes(proofBytes), isText(layoutLengthMax), ...mesh]
 
 export const verbs = {
   hello: { number: 1, name: 'hello', fields: introduction, bodyBytesMax: 0, answer: undefined },
@@ -113,6 +118,8 @@ export const verbs = {
     answer: undefined,
   },
   ping: { number: 9, name: 'ping', fields: [], bodyBytesMax: 0, answer: empty },
+  /** The sender had no mesh at the handshake, and has one now. All frames behind this one belong to that mesh. */
+  mesh: { number: 10, name: 'mesh', kind: 'control', fields: mesh, bodyBytesMax: 0, answer: undefined },
 
   /** Body: one gossip packet. */
   gossip: {

@@ -7,11 +7,13 @@
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import test from 'node:test'
+import { CALLED_MAX } from '../../gossip/calls.ts'
 import { LAN_CONFIG } from '../../gossip/swim/config.ts'
 import { SEEDS_MAX } from '../../gossip/swim/push-pull.ts'
 import { keptBytesMax } from '../../resp/index.ts'
 import { defaultConnectionLimits } from '../../resp/limits.ts'
 import { limitsOf } from '../../src/mesh/limits.ts'
+import { STRANGERS_MAX } from '../../src/mesh/other-meshes.ts'
 import { FrameOrder } from '../../src/routing/forwarding/frame-order.ts'
 import { SUBSCRIPTIONS_MAX } from '../../src/session/channels.ts'
 import { SlowLog } from '../../src/session/slow-log.ts'
@@ -128,6 +130,10 @@ const REACHED: Readonly<Record<string, Reached>> = {
 }
 
 const CONNECTION = defaultConnectionLimits()
+const CALLED_AND_REMEMBERED: Reached = [
+  'simulation/restarts',
+  'the addresses that a node calls, and the nodes of other meshes that it remembers, are limited',
+]
 
 /** What can grow in every node, in addition to the rows of MESH LIMITS. */
 const OTHERS: readonly (readonly [name: string, most: number | string, beyond: string, ...Reached])[] = [
@@ -266,6 +272,8 @@ const OTHERS: readonly (readonly [name: string, most: number | string, beyond: s
     'pings on behalf of others are limited, and finished ones make room',
   ],
   ['seeds', SEEDS_MAX, 'ignored', 'gossip/swim-limits', 'seeds are limited'],
+  ['addresses of missing nodes that are called', CALLED_MAX, 'not called', ...CALLED_AND_REMEMBERED],
+  ['nodes of other meshes, remembered', STRANGERS_MAX, 'not listed', ...CALLED_AND_REMEMBERED],
 ]
 
 function figure(most: number | string): string {

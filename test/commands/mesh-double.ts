@@ -2,12 +2,14 @@
  * Mesh double: a node with a mesh that the test defines: members, ranges with their owners, and the replies to
  * requests for changes. Commands that show the mesh run through the real dispatch.
  */
+
 import assert from 'node:assert/strict'
 import { Args, ReplyWriter, SlabPool } from '../../resp/index.ts'
-import { loadConfig } from '../../src/config/index.ts'
+import { Config, loadConfig } from '../../src/config/index.ts'
 import { Log } from '../../src/log/log.ts'
 import { Node } from '../../src/node/node.ts'
 import { loadEngine } from '../../src/process/lua.ts'
+import { SingleNodeMesh } from '../../src/session/lone-mesh.ts'
 import type { MeshInterface, MeshNode, SlotRange } from '../../src/session/mesh-interface.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
 import { ownSession } from '../../src/session/own-session.ts'
@@ -94,6 +96,8 @@ export function meshOf(
     isOn: true,
     selfId: nodes.find((node) => node.isSelf)!.id,
     state: 'ok',
+    isReady: true,
+    situation: () => new SingleNodeMesh(new Config(), '', () => 0).situation(),
     slotsServed: 16384,
     slotsSuspect: 0,
     slotsFailed: 0,

@@ -71,7 +71,8 @@ function build(
   const version = new Map<string, number>()
   IDS.forEach((id, at) => {
     const removal = removed[at]
-    if (removal) removals.set(id, { birth: removal[0], removedWallMs: removal[1] })
+    if (removal)
+      removals.set(id, { birth: removal[0], removedWallMs: removal[1], address: 'gone:1', hasLeft: false })
     const one = drawn[at]
     if (!one || one.birth <= (removal?.[0] ?? 0)) return
     const { birth, rank, upNumber, port, roles } = one
@@ -91,7 +92,7 @@ function build(
   const reachability = [...statuses.keys()]
     .sort()
     .flatMap((id) => [...makeRow(id, versions.get(id)!, statuses.get(id)!)])
-  return { members, removals, reachability, version, seen: SeenSet.of(members, seen) }
+  return { members, removals, settings: new Map(), reachability, version, seen: SeenSet.of(members, seen) }
 }
 
 /** The whole content of a state, independent of the order in which it was built. */
@@ -239,7 +240,12 @@ test('only members that saw exactly the merged state stay in the seen set', () =
 })
 
 test('removal records expire, and above their limit the oldest are removed first', () => {
-  const removed = new Map(Array.from({ length: 5 }, (_, at) => [`a${at}`, { birth: 1, removedWallMs: at }]))
+  const removed = new Map(
+    Array.from({ length: 5 }, (_, at) => [
+      `a${at}`,
+      { birth: 1, removedWallMs: at, address: 'gone:1', hasLeft: false },
+    ]),
+  )
   assert.deepEqual([...limitRemovals(removed, 2).keys()].sort(), ['a3', 'a4'])
   assert.equal(limitRemovals(removed, 5), removed)
   assert.deepEqual([...expireRemovals(removed, REMOVAL_KEPT_MS + 3).keys()], ['a3', 'a4'])

@@ -46,7 +46,7 @@ function fullState(): MeshState {
     silent: ['a1>b1', 'a1>c1!', 'b1>c1'],
     seen: ['a1', 'c1'],
     clock: { a1: 3, c1: 1 },
-    removals: { d1: { birth: 4, removedWallMs: 1_700_000_000_001 } },
+    removals: { d1: { birth: 4, removedWallMs: 1_700_000_000_001, address: 'gone:1', hasLeft: false } },
   })
 }
 
@@ -181,7 +181,7 @@ test('the seen set belongs to its version, and changes of removal records alone 
   const history = new History(undefined)
   grow(history, 'a1')
   history.seen = history.seen.with('a1')
-  const removals = new Map([['z1', { birth: 1, removedWallMs: 1 }]])
+  const removals = new Map([['z1', { birth: 1, removedWallMs: 1, address: 'gone:1', hasLeft: false }]])
   const isNews = history.advance(
     { ...history.state, removals },
     { members: [], removals: ['z1'], observers: [] },

@@ -165,7 +165,10 @@ test('a downed member is notified once and has no more influence', () => {
   assert.equal(stage.reported().filter((one) => one === 'self_downed').length, 1)
   assert.equal(stage.agreement.leave(), false)
   stage.hear(
-    stateOf([up('a1', 1)], { clock: { a1: 4 }, removals: { b1: { birth: 1, removedWallMs: 1000 } } }),
+    stateOf([up('a1', 1)], {
+      clock: { a1: 4 },
+      removals: { b1: { birth: 1, removedWallMs: 1000, address: 'gone:1', hasLeft: false } },
+    }),
   )
   assert.equal(stage.reported().filter((one) => one === 'self_removed').length, 1)
 })
@@ -186,7 +189,10 @@ test('downing or removing a former process does not affect the new one', () => {
   const stage = new Stage('b1', {}, 9)
   stage.hear(stateOf([up('a1', 1), member('b1', 'down', { birth: 5 })], { clock: { a1: 2 } }))
   stage.hear(
-    stateOf([up('a1', 1)], { clock: { a1: 3 }, removals: { b1: { birth: 5, removedWallMs: 1000 } } }),
+    stateOf([up('a1', 1)], {
+      clock: { a1: 3 },
+      removals: { b1: { birth: 5, removedWallMs: 1000, address: 'gone:1', hasLeft: false } },
+    }),
   )
   assert.equal(
     stage.reported().some((one) => one.startsWith('self_')),
@@ -376,7 +382,10 @@ test('above the limit of candidates the newest are ignored', () => {
 test('a removed process that is still alive is counted and not admitted', () => {
   const stage = new Stage()
   stage.hear(
-    stateOf([up('a1', 1)], { clock: { a1: 2 }, removals: { b1: { birth: 5, removedWallMs: 1000 } } }),
+    stateOf([up('a1', 1)], {
+      clock: { a1: 2 },
+      removals: { b1: { birth: 5, removedWallMs: 1000, address: 'gone:1', hasLeft: false } },
+    }),
   )
   stage.agreement.onAlive(recordOf('b1', 5))
   stage.tick(3)
@@ -386,7 +395,7 @@ test('a removed process that is still alive is counted and not admitted', () => 
 
 test('removal records expire after a day, and expired ones are not accepted again', () => {
   const stage = new Stage()
-  const removals = { b1: { birth: 5, removedWallMs: 1000 } }
+  const removals = { b1: { birth: 5, removedWallMs: 1000, address: 'gone:1', hasLeft: false } }
   stage.hear(stateOf([up('a1', 1)], { clock: { a1: 2 }, removals }))
   assert.equal(stage.agreement.snapshot().removalsCount, 1)
   stage.nowMs = REMOVAL_KEPT_MS

@@ -210,7 +210,12 @@ test('a downed member is removed with its record, its observations, the reports 
   const state = stateOf(members, { silent: ['a1>b1', 'b1>c1'], clock: { a1: 2, b1: 4 } })
   const next = act(state, 'a1')!
   assert.deepEqual([...next.members.keys()], ['a1', 'c1'])
-  assert.deepEqual(next.removals.get('b1'), { birth: 9, removedWallMs: 5000 })
+  assert.deepEqual(next.removals.get('b1'), {
+    birth: 9,
+    removedWallMs: 5000,
+    address: 'b:1001',
+    hasLeft: false,
+  })
   assert.deepEqual(unreachableFrom(next.reachability, 'a1'), [])
   assert.deepEqual(rowOf(next.reachability, 'b1'), [])
   assert.deepEqual([...next.version.keys()], ['a1 1'])
@@ -309,7 +314,9 @@ test('only the leader admits new nodes, as joining', () => {
 })
 
 test('a removed process is not admitted, a later one is', () => {
-  const state = stateOf([member('a1')], { removals: { c1: { birth: 5, removedWallMs: 1 } } })
+  const state = stateOf([member('a1')], {
+    removals: { c1: { birth: 5, removedWallMs: 1, address: 'gone:1', hasLeft: false } },
+  })
   assert.equal(admit(state, 'a1', [recordOf('c1', 5)], 10), undefined)
   assert.equal(admit(state, 'a1', [recordOf('c1', 4)], 10), undefined)
   assert.equal(admit(state, 'a1', [recordOf('c1', 6)], 10)?.state.members.get('c1')?.birth, 6)

@@ -13,7 +13,9 @@ import { Stage } from './swim-stage.ts'
 
 test('defect 6: a removed member does not come back through the list of a peer that missed the removal', () => {
   const stale = stateOf([member('a1'), member('a2'), member('a3')])
-  const fresh = stateOf([member('a1'), member('a2')], { removals: { a3: { birth: 1, removedWallMs: 5 } } })
+  const fresh = stateOf([member('a1'), member('a2')], {
+    removals: { a3: { birth: 1, removedWallMs: 5, address: 'gone:1', hasLeft: false } },
+  })
   for (const merged of [merge(fresh, stale), merge(stale, fresh)]) {
     assert.deepEqual([...merged.members.keys()], ['a1', 'a2'])
   }

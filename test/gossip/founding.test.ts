@@ -7,7 +7,7 @@ import type { MeshState, StateMember } from '../../gossip/agreement/mesh-state.t
 import { MEMBERSHIP_TIMINGS } from '../../gossip/membership-timings.ts'
 import { Founding, type Sight } from '../../gossip/seeking.ts'
 
-const { desertedMsMax, refoundAfterMs, seedsHeardMs, seedTimeoutMs } = MEMBERSHIP_TIMINGS
+const { desertedMsMax, loneMs, refoundAfterMs, seedsHeardMs, seedTimeoutMs } = MEMBERSHIP_TIMINGS
 
 function member(id: string, changes: Partial<StateMember> = {}): StateMember {
   return { id, birth: 1, address: `${id}:1`, roles: [], status: 'up', upNumber: 1, ...changes }
@@ -37,7 +37,15 @@ function dueMs(founding: Founding, sight: Partial<Sight>, idle: readonly string[
   return Number.POSITIVE_INFINITY
 }
 
-const SIGHT: Sight = { selfId: 'a', isFirstSeed: false, aliveIds: ['a'], seedIds: ['a'], seedsCount: 3 }
+const SIGHT: Sight = {
+  selfId: 'a',
+  isFirstSeed: false,
+  aliveIds: ['a'],
+  seedIds: ['a'],
+  seedsCount: 3,
+  expectedCount: 1,
+  memberHeardMs: Number.NEGATIVE_INFINITY,
+}
 const SEEDS = ['a', 'b', 'c']
 const NEVER = Number.POSITIVE_INFINITY
 
@@ -68,15 +76,37 @@ test('if the first seed is down, a majority of the others founds a mesh, and a m
   )
 })
 
-test('alone, only the first seed founds a mesh', () => {
+test('one of three seeds never founds a mesh alone, not even the first', () => {
   assert.deepEqual(
     founders(['a'], () => 'a'),
-    { a: seedTimeoutMs },
+    { a: NEVER },
   )
-  assert.deepEqual(
-    founders(['c'], () => 'a'),
-    { c: NEVER },
-  )
+})
+
+test('a node without other seeds listens for a moment, and one with a name in DNS waits for the expected nodes', () => {
+  const due = (sight: Partial<Sight>) => dueMs(new Founding(MEMBERSHIP_TIMINGS), sight, SEEDS)
+  assert.equal(due({ seedsCount: 1 }), Math.ceil(loneMs / 100) * 100)
+  assert.equal(due({ seedsCount: 1, expectedCount: 3 }), NEVER)
+  assert.equal(due({ aliveIds: ['a', 'b'], seedIds: ['a', 'b'], seedsCount: 2, expectedCount: 3 }), NEVER)
+  assert.equal(due({ aliveIds: SEEDS, seedIds: SEEDS, expectedCount: 3 }), seedsHeardMs)
+})
+
+test('all seeds together found nothing for a while after they have heard a member', () => {
+  const sight = { aliveIds: SEEDS, seedIds: SEEDS, memberHeardMs: 500 }
+  assert.equal(dueMs(new Founding(MEMBERSHIP_TIMINGS), sight, SEEDS), 500 + desertedMsMax)
+})
+
+test('if all members of a dissolved mesh are there and in no mesh, they found it again at once, one after the other', () => {
+  const aliveIds = ['a', 'b', 'c', 'd']
+  const [first, second] = ['a', 'b'].map((selfId) => dueMs(givenUp(), { selfId, aliveIds }, aliveIds))
+  assert.equal(first, seedsHeardMs)
+  assert.ok(second! > first && second! < refoundAfterMs)
+})
+
+test('a forgotten member is not waited for', () => {
+  const founding = givenUp()
+  for (const id of ['b', 'c', 'd']) assert.equal(founding.forget(id), true)
+  assert.equal(dueMs(founding, {}), seedsHeardMs)
 })
 
 test('only seeds found a mesh, however long there is no reply', () => {
@@ -87,7 +117,7 @@ test('only seeds found a mesh, however long there is no reply', () => {
 test('seeds wait for a node that may be in a mesh', () => {
   const sight = { aliveIds: [...SEEDS, 'x'], seedIds: SEEDS }
   assert.equal(dueMs(new Founding(MEMBERSHIP_TIMINGS), sight, SEEDS), NEVER)
-  assert.equal(dueMs(new Founding(MEMBERSHIP_TIMINGS), { ...sight, isFirstSeed: true }, SEEDS), seedTimeoutMs)
+  assert.equal(dueMs(new Founding(MEMBERSHIP_TIMINGS), { ...sight, isFirstSeed: true }, SEEDS), NEVER)
   const founding = new Founding(MEMBERSHIP_TIMINGS)
   for (const id of [...SEEDS, 'x']) founding.onIdle(id, 0)
   assert.equal(founding.isDue(seedsHeardMs, { ...SIGHT, ...sight }), true)

@@ -79,6 +79,7 @@ export function stateOf(view: PartitionView): MeshState {
   return {
     members: new Map(members),
     removals: new Map(),
+    settings: new Map(),
     reachability: view.records,
     version: new Map(),
     seen: view.seen,

@@ -98,7 +98,7 @@ test('keys of every length and ids of every length seal and open', () => {
       const sender = new Desk('a'.repeat(idLength), { keys: [keyOf(1, length)] })
       const receiver = new Desk('b', { keys: [keyOf(2), keyOf(1, length)] })
       const packet = sender.packetOf([QUERY, 1, 'b'])
-      assert.equal(packet.bytes.length, 13 + idLength + 12 + 10 + 6 + 16)
+      assert.equal(packet.bytes.length, 22 + idLength + 12 + 10 + 6 + 16)
       receiver.take('a:1', packet)
       assert.deepEqual(receiver.heard[0]!.sender, { id: sender.id, address: 'a:1', isStream: false })
       assert.deepEqual(receiver.messages(), [[QUERY, 1, 'b']])
@@ -190,7 +190,7 @@ test('a packet of another key, mesh, sender or path does not open', () => {
   assert.deepEqual(dropsOf(receiver), { sealed: 2, label: 1 })
 
   const spoofed = sender.packetOf([NOTE, 'x', 1])
-  spoofed.bytes[13] = 'c'.charCodeAt(0)
+  spoofed.bytes[22] = 'c'.charCodeAt(0)
   receiver.take('c:1', spoofed)
   assert.deepEqual(dropsOf(receiver), { sealed: 3, label: 1 })
 

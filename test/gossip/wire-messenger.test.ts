@@ -31,10 +31,10 @@ test('a message arrives with the id of its sender, the address it came from, and
   ])
 })
 
-test('a plain header costs thirteen bytes and the id', () => {
+test('a plain header costs 22 bytes and the id', () => {
   assert.equal(
     new Desk('abc').packetOf([QUERY, 1, 'b']).bytes.length,
-    13 + 3 + 1 + codec.sizeOf([QUERY, 1, 'b']),
+    22 + 3 + 1 + codec.sizeOf([QUERY, 1, 'b']),
   )
 })
 
@@ -113,7 +113,7 @@ test('a message that no stream holds is not sent, and counted', () => {
   assert.equal(a.messenger.counters.messagesTooLong, 1)
   const b = new Desk('b', { keys: [keyOf(1)] })
   const c = new Desk('c', { keys: [keyOf(1)] })
-  b.messenger.send('c:1', sized(STREAM_BYTES_MAX - 55))
+  b.messenger.send('c:1', sized(STREAM_BYTES_MAX - 64))
   const [packet] = b.sent()
   assert.ok(packet!.isStream && packet!.bytes.length === STREAM_BYTES_MAX - 2)
   c.take('b:1', packet!)
@@ -142,20 +142,20 @@ test('each kind of bad packet is dropped for its own reason and reaches nobody',
     ['magic', new Uint8Array(0)],
     ['magic', altered((bytes) => void (bytes[0] = 0))],
     ['magic', altered((bytes) => void (bytes[1] = 2))],
-    ['magic', good.slice(0, 14)],
+    ['magic', good.slice(0, 23)],
     ['label', new Desk('a', { label: 'another' }).packetOf([QUERY, 1, 'b']).bytes],
     ['header', altered((bytes) => void (bytes[2] = 4))],
     ['header', altered((bytes) => void (bytes[2] = 2))],
     ['header', altered((bytes) => void (bytes[3] = 1))],
-    ['header', altered((bytes) => void (bytes[12] = 0))],
-    ['header', altered((bytes) => void (bytes[12] = 65))],
-    ['header', altered((bytes) => void (bytes[13] = 0x20))],
-    ['header', altered((bytes) => void (bytes[13] = 0xff))],
+    ['header', altered((bytes) => void (bytes[21] = 0))],
+    ['header', altered((bytes) => void (bytes[21] = 65))],
+    ['header', altered((bytes) => void (bytes[22] = 0x20))],
+    ['header', altered((bytes) => void (bytes[22] = 0xff))],
     ['own', new Desk('b').packetOf([QUERY, 1, 'b']).bytes],
     ['sealed', new Desk('a', { keys: [keyOf(1)] }).packetOf([QUERY, 1, 'b']).bytes],
     ['sealed', altered((bytes) => void (bytes[2] = 1))],
     ['decode', good.slice(0, -1)],
-    ['decode', altered((bytes) => void (bytes[16] = 99))],
+    ['decode', altered((bytes) => void (bytes[25] = 99))],
   ]
   const expected: Record<string, number> = {}
   for (const [reason, bytes] of cases) {

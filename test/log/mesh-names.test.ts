@@ -8,7 +8,8 @@ import { NAMES_MAX, NodeNames } from '../../src/mesh/node-names.ts'
 import { meshSettings } from '../../src/mesh/settings.ts'
 import { encodeNodeMeta, PeerStatuses } from '../../src/routing/peer-status.ts'
 
-const SELF = 'a'.repeat(40)
+const SETTINGS = meshSettings(new Config(), 'a'.repeat(40), 6379, '10.0.0.1')
+const SELF = SETTINGS.id
 
 function idOf(number: number): string {
   return number.toString(16).padStart(40, '0')
@@ -22,7 +23,7 @@ function stage(): { readonly names: NodeNames; readonly peerStatuses: PeerStatus
   )
   return {
     peerStatuses,
-    names: new NodeNames(meshSettings(new Config(), SELF, 6379, '10.0.0.1'), peerStatuses),
+    names: new NodeNames(SETTINGS, peerStatuses),
   }
 }
 
@@ -55,5 +56,5 @@ test('names of removed nodes are remembered, up to a limit', () => {
   }
   assert.equal(names.count, NAMES_MAX)
   assert.equal(names.of(idOf(NAMES_MAX)), `node-${NAMES_MAX}`)
-  assert.equal(names.of(idOf(0)), `node ${'0'.repeat(8)}`)
+  assert.equal(names.of(idOf(0)), '0'.repeat(8))
 })

@@ -15,7 +15,8 @@ import type { MemberView, SeenNode } from '../../src/log/member-sentences.ts'
 import * as sentences from '../../src/log/member-sentences.ts'
 import { MemoryMessages } from '../../src/log/memory-messages.ts'
 import { NO_SEED } from '../../src/mesh/adapters.ts'
-import { NOT_LET_IN, SEEDS_SILENT } from '../../src/mesh/readiness.ts'
+import { seekingText, twoMeshes, waitingFor } from '../../src/mesh/management/verdict.ts'
+import { NOT_SERVING } from '../../src/mesh/readiness.ts'
 import * as refusals from '../../src/routing/forwarding/refusals.ts'
 import { NO_SECRET, refusalText, refusedHereText, turnedAwayText } from '../../src/transport/link-log.ts'
 import { PROTOCOL } from '../../src/transport/verbs.ts'
@@ -52,6 +53,7 @@ function memoryLines(): string[] {
 const others = ['node-1', 'node-2']
 const noQuorum = sentences.lostQuorum(lost(3, 2, 1))
 const [memoryNearlyFull, memoryFull, memoryFree] = memoryLines()
+const said = ({ advice, text }: { advice: string; text: string }): string => `${text} ${advice}`.trimEnd()
 const turnedAway = (why: string): string => turnedAwayText(STRANGER, why)
 
 const SITUATIONS: Readonly<Record<string, string>> = {
@@ -71,8 +73,13 @@ const SITUATIONS: Readonly<Record<string, string>> = {
   'memory-full': memoryFull!,
   'memory-free': memoryFree!,
   split: splitSentence(new Config()),
-  'no-mesh': SEEDS_SILENT,
-  'not-let-in': NOT_LET_IN,
+  'no-mesh': said(seekingText({ count: 0, seeds: ['10.0.0.2:16379', '10.0.0.3:16379'] }, NOT_SERVING)),
+  'too-few': said(seekingText({ count: 1, seeds: [] }, NOT_SERVING)),
+  'not-let-in': said(seekingText({ count: 0, seeds: [] }, NOT_SERVING)),
+  waiting: said(waitingFor([{ id: '', name: 'node-3' }], NOT_SERVING)),
+  'two-meshes': said(
+    twoMeshes('0d65e3f2a41c07', { meshId: '0d65e4a0b3e911', addresses: ['10.0.0.1:16379'] }),
+  ),
   'no-seed': NO_SEED,
   'other-secret': `10.0.0.1:16379 has refused this node: ${refusedHereText('secret')}`,
   'no-secret': turnedAway(NO_SECRET),

@@ -23,10 +23,12 @@ import {
   agreed,
   callApi,
   fill,
+  get,
   hypercache,
   NO_EVICTION,
   overviewWhen,
   PATIENCE_MS,
+  secondMesh,
   send,
   settled,
   until,
@@ -141,6 +143,43 @@ test('a drain fails if the node dies during the handover, and the events do not 
   assert.match(event, /node-2 was removed/)
 })
 
+test('status and doctor name the node for which the mesh waits, and forget goes on without it', async () => {
+  await using mesh = await startMesh()
+  const [a, b, c] = mesh.nodes
+  const keys = await fill(a, 100)
+  await overviewWhen(a, ({ nodes }) => nodes.every(({ figures }) => figures?.keys === keys.length))
+  assert.match((await hypercache(a, 'forget node-2')).err, /node-2 answers: stop it with hypercache drain/)
+  await Promise.all([b.kill(), c.kill()])
+  const restarting = mesh.add({ id: 'node-2' })
+  await overviewWhen(a, ({ awaited }) => awaited.map(({ name }) => name).join() === 'node-3')
+  for (const line of ['status', 'doctor']) {
+    const { code, out } = await hypercache(a, line)
+    assert.match(out, /waits for node-3[\s\S]*hypercache forget node-3/, line)
+    assert.equal(code, 1, line)
+  }
+  assert.match((await send(a, ['CLUSTER', 'INFO']))[0], /cluster_state:fail/)
+  const { code, err, out } = await hypercache(a, 'forget node-3')
+  assert.match(err, /^Writes that only node-3 .* will be lost/)
+  assert.deepEqual([code, out], [0, 'The mesh goes on without node-3.\n'])
+  assert.deepEqual(await send(await restarting, ['EXISTS', ...keys]), ['100'])
+})
+
+test('status and doctor give the command that dissolves one of two meshes, and it keeps the keys of the other', async () => {
+  await using mesh = await startMesh()
+  const [a] = mesh.nodes
+  const keys = await fill(a, 100)
+  await using stranger = await secondMesh(mesh)
+  for (const line of ['status', 'doctor']) {
+    const { code, out } = await hypercache(a, line)
+    assert.match(out, /Two meshes were founded[\s\S]*hypercache dissolve [0-9a-f]{14}/, line)
+    assert.equal(code, 1, line)
+  }
+  assert.equal((await hypercache(a, 'dissolve 123')).code, 1)
+  const { meshId } = await get(stranger, '/cluster/overview')
+  assert.match((await hypercache(stranger, `dissolve ${meshId}`)).out, /^There is one mesh/)
+  assert.deepEqual(await send(stranger, ['EXISTS', ...keys], ['EXISTS', 'strange:0']), ['100', '0'])
+})
+
 test('a repair is not complete at a node that has not joined its mesh', async (context) => {
   const [port, seed] = [await freePort(), await freePort()]
   const node = new Launched(`start --mesh yes --port ${port} --seeds 127.0.0.1:${seed}`.split(' '))
@@ -149,7 +188,7 @@ test('a repair is not complete at a node that has not joined its mesh', async (c
     () => hypercache(undefined, `repair --port ${port}`),
     ({ code }) => code !== 3,
   )
-  assert.match(out, /^Repair is incomplete.*\nNot all keys are served: .* is joining/)
+  assert.match(out, /^Repair is incomplete.*\nNo keys are served: .* waits for the seeds .* is joining/)
   assert.equal(code, 1)
 })
 
@@ -176,7 +215,7 @@ test('--help after a command shows its usage, and does not run it', async () => 
 
 test('wrong arguments end with 2, and a node that cannot be asked with 3', async () => {
   const [httpReadToken, httpAdminToken] = ['a-token-that-only-reads', 'a-token-for-the-admin']
-  await using node = await startNode({ httpReadToken, httpAdminToken })
+  await using node = await startNode({ httpReadToken, httpAdminToken, mesh: false })
   const reader = { HYPERCACHE_HTTP_READ_TOKEN: httpReadToken }
   const cases: [line: string, code: number, text: RegExp][] = [
     [`status --url ${node.httpUrl}/`, 0, /is ok/],
@@ -207,7 +246,7 @@ test('status --watch --json prints a line for each look, and outlives the node',
       .split('\n')
       .slice(0, -1)
       .map((line) => JSON.parse(line))
-  await eventually('an overview', () => lines()[0]?.state === 'ok', PATIENCE_MS)
+  await eventually('an overview', () => lines()[0]?.nodes?.length === 1, PATIENCE_MS)
   await node.kill()
   await eventually('a failure', () => lines().at(-1).code === 'NO_ANSWER', PATIENCE_MS)
   assert.equal(await new Launched(['status', '--url', node.httpUrl]).exited, 3)
@@ -217,7 +256,7 @@ test('status --watch --json prints a line for each look, and outlives the node',
 test('each command in the documents exists, and the page of the command line has each command and flag', () => {
   const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')
   const commandsIn = (text: string): string[] =>
-    [...text.matchAll(/(?:(?:^ *|`|\$ |npx (?:-y )?)hypercache(?:-mesh)?|main\.js) ([a-z]+)\b/gm)].map(
+    [...text.matchAll(/(?:(?:^ *|`|\$ |npx (?:-y )?)hypercache(?:-mesh)?|main\.js) ([a-z][a-z-]*)\b/gm)].map(
       ([, word]) => word!,
     )
   const names = Object.keys(COMMANDS) as CommandName[]

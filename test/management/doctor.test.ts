@@ -139,6 +139,10 @@ test('the commands work from another machine, with the token', async (context) =
   context.after(() => mesh.kill())
   const address = `--host ${mesh.at(0).host} --port ${mesh.at(0).port}`
   assert.equal((await hypercache(undefined, `status ${address}`)).code, 3)
-  await finds(`${address} ${token}`, 0, /^warning secrets .* without a password\.$/)
+  await finds(
+    `${address} ${token}`,
+    0,
+    /^warning keys .* only 2 copies.*\nwarning secrets .* without a password\.$/,
+  )
   assert.match((await hypercache(undefined, `drain node-1 ${address} ${token}`)).out, /node-1 is drained/)
 })

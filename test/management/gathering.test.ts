@@ -32,7 +32,11 @@ function stage() {
   const states = (limitMs: number) =>
     within<Overview>(limitMs, (done) => feed.next(done)).nodes.map(({ state }) => state)
   const findings = () =>
-    within<string>(5000, (done) => checkUp(management, (checkup) => done(JSON.stringify(diagnose(checkup)))))
+    within<string>(5000, (done) =>
+      checkUp(management, (checkup) =>
+        feed.next((overview) => done(JSON.stringify(diagnose(checkup, overview)))),
+      ),
+    )
   return { world, management, pool, peer: up[2]!, feed, within, states, findings }
 }
 

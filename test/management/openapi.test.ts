@@ -8,7 +8,17 @@ import { descriptions, restRoutes } from '../../src/http/management/openapi.ts'
 import { ROUTES } from '../../src/http/routes.ts'
 import { startMesh, startNode } from '../../src/index.ts'
 import { eventually } from '../support/eventually.ts'
-import { ajv, type Checked, callApi, documentOf, succeeded } from './operator.ts'
+import {
+  ajv,
+  type Checked,
+  callApi,
+  documentOf,
+  get,
+  overviewWhen,
+  secondMesh,
+  settled,
+  succeeded,
+} from './operator.ts'
 
 function operationsOf({ paths }: Checked): Map<string, Checked> {
   return new Map(
@@ -59,11 +69,21 @@ test('each operation of the document answers as described', async () => {
     ['LPOP', 'k'],
     ['GET', 'k'],
   ]
+  await using stranger = await secondMesh(mesh)
+  await callApi(node, 'POST /cluster/dissolve', { mesh: (await get(stranger, '/cluster/overview')).meshId })
+  await settled(node, 4)
+  await stranger.kill()
+  await overviewWhen(node, ({ nodes }) =>
+    nodes.some(({ state }) => state === 'unreachable' || state === 'lost'),
+  )
+  await callApi(node, 'POST /cluster/forget', { node: stranger.name })
+  await settled(node, 3)
   const bodies = {
     '/': ['SET', 'k', 'v'],
     '/pipeline': batch,
     '/multi-exec': batch,
     '/cluster/join': { address: other.busAddress },
+    '/cluster/replication-factor': { factor: 3 },
     '/cluster/repair': { slot: 1 },
     '/cluster/rebalance': { bytesPerSecond: 0 },
     '/cluster/leave': { node: 'node-2', force: true },

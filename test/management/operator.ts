@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { Ajv2020 } from 'ajv/dist/2020.js'
-import type { EmbeddedNode } from '../../src/index.ts'
+import { type EmbeddedMesh, type EmbeddedNode, startNode } from '../../src/index.ts'
 import type { KeyOwners, Overview } from '../../src/mesh/management/reports.ts'
 import { readFile } from '../../src/process/arguments.ts'
 import type { OperatorCommand } from '../../src/process/command-table.ts'
@@ -112,11 +112,15 @@ export function overviewWhen(node: Target, isWanted: (overview: Overview) => boo
   return until(() => get(node, '/cluster/overview'), isWanted)
 }
 
+/** All nodes serve and have their share. The verdict may be yellow all the same, for example with too few copies. */
 export function settled(node: Target, count: number): Promise<Overview> {
   return overviewWhen(
     node,
-    ({ nodes, state }) =>
-      state === 'ok' && nodes.length === count && nodes.every(({ figures }) => figures?.slotsImporting === 0),
+    ({ nodes, state, summary }) =>
+      state !== 'down' &&
+      !summary.includes('changing their owners') &&
+      nodes.length === count &&
+      nodes.every((one) => one.state === 'serving' && one.figures?.slotsImporting === 0),
   )
 }
 
@@ -149,6 +153,21 @@ export async function fill(
   const keys = Array.from({ length: count }, (_, i) => prefix + i)
   await send(node, ...keys.map((key) => ['SET', key, value]))
   return keys
+}
+
+/** Starts a node that founds a mesh of the same name and takes a write. Returns when `mesh`, which has keys, has met it. */
+export async function secondMesh({ name, nodes: [first] }: EmbeddedMesh): Promise<EmbeddedNode> {
+  const stranger = await startNode({ mesh: true, meshName: name, id: 'stranger' })
+  await fill(stranger, 1, 'strange:')
+  await send(first, [
+    'CLUSTER',
+    'MEET',
+    stranger.host,
+    `${stranger.port}`,
+    stranger.busAddress.split(':')[1]!,
+  ])
+  for (const node of [first, stranger]) await overviewWhen(node, ({ otherMesh }) => otherMesh !== null)
+  return stranger
 }
 
 /** Runs a command in this process. `line` is split at spaces. */

@@ -31,9 +31,9 @@ async function pagesOf(node: EmbeddedNode, query: string): Promise<string[][]> {
 
 test('a mesh is ok as soon as all its nodes serve, before gossip has spread that they are ready', async () => {
   for (let run = 0; run < 10; run++) {
-    await using mesh = await startMesh({ nodes: 2 })
+    await using mesh = await startMesh()
     const overviews = await Promise.all(mesh.nodes.map((node) => get(node, '/cluster/overview')))
-    for (const { summary } of overviews) assert.equal(summary, '2 nodes, all keys are served.')
+    for (const { summary } of overviews) assert.equal(summary, '3 nodes, all keys are served.')
   }
 })
 
@@ -106,14 +106,15 @@ test('one node reports for a whole mesh', async (context) => {
   })
 
   await context.test(
-    'a dead node is unreachable, gets hints, blocks drains, and is removed only by force',
+    'a dead node is unreachable, gets hints, blocks drains, and is removed only by forget',
     async () => {
       await d.kill()
       const { nodes, state } = await overviewWhen(
         a,
         ({ events, summary }) =>
-          summary === 'All keys are served, but node-4 is unreachable.' &&
-          /node-4/.test(events[0]?.text ?? ''),
+          summary.startsWith(
+            'All keys are served, but node-4 is unreachable. Some or all keys have only 2 copies',
+          ) && /node-4/.test(events[0]?.text ?? ''),
       )
       assert.deepEqual([state, nodes[3]!.figures], ['degraded', null])
       await fill(a, 100)
@@ -128,14 +129,15 @@ test('one node reports for a whole mesh', async (context) => {
       )
       assert.equal((await callApi(a, 'POST /cluster/drain', { node: 'node-2' })).body.code, 'UNSAFE')
       assert.equal((await callApi(a, 'POST /cluster/leave', { node: 'node-4' })).body.code, 'UNREACHABLE')
-      assert.equal((await callApi(a, 'POST /cluster/leave', { node: 'node-4', force: true })).status, 202)
+      assert.equal((await callApi(a, 'POST /cluster/forget', { node: 'node-4' })).status, 200)
       await settled(b, 3)
     },
   )
 
   await context.test('without a quorum the mesh is down', async () => {
     await Promise.all([b.kill(), mesh.nodes[2].kill()])
-    const summary = 'Not all keys are served: node-1 has no quorum; node-2 and node-3 are unreachable.'
+    const summary =
+      'No keys are served: the mesh waits for node-2 and node-3. node-1 has no quorum; node-2 and node-3 are unreachable.'
     await overviewWhen(a, (overview) => overview.state === 'down' && overview.summary === summary)
     await a.kill()
   })
@@ -213,7 +215,7 @@ test('a node in a long script is slow from both sides, and does not blame its pe
   const [a, b] = mesh.nodes
   const killed = assert.rejects(send(b, ['EVAL', 'while true do end', '0']), /killed/)
   for (const node of [b, a])
-    await overviewWhen(node, ({ summary }) => summary.endsWith('wait: node-2 is slow.'))
+    await overviewWhen(node, ({ summary }) => summary.includes('wait: node-2 is slow.'))
   assert.equal((await callApi(a, 'POST /cluster/drain', { node: 'node-2' })).body.code, 'BUSY')
   assert.equal((await callApi(b, 'GET /internal/keys')).body.code, 'BUSY')
   assert.match((await get(a, '/cluster/owners/k')).summary, /No answer from node-2/)

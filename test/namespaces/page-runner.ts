@@ -168,11 +168,23 @@ export class PageRunner {
       const place = this.#placeOf(block)
       if (block.language === 'conf') this.#write(text)
       else if (block.language in PROGRAMS) await this.#runProgram(place, PROGRAMS[block.language]!, text)
-      else if (block.language === 'sh')
-        for (const line of commandsOf(text)) await this.#runCommand(place, line)
+      else if (block.language === 'sh') await this.#runLines(place, commandsOf(text))
       else if (block.language === 'console') await this.#converse(place, text)
       else assert.fail(`nobody can run a block of '${block.language}'`)
     }
+  }
+
+  /** Nodes on adjacent lines start together, each in a terminal of its own: none is ready before a majority of its seeds runs. */
+  async #runLines(place: Place, lines: readonly string[]): Promise<void> {
+    const starting: Promise<void>[] = []
+    for (const line of lines) {
+      const isNode = /main\.js start .*--seeds/.test(line)
+      if (!isNode) await Promise.all(starting.splice(0))
+      const done = this.#runCommand(place, line)
+      if (isNode) starting.push(done)
+      else await done
+    }
+    await Promise.all(starting)
   }
 
   /** Three nodes for pages that start none. */

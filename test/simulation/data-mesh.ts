@@ -5,6 +5,7 @@
  * write is still at enough owners.
  */
 
+import { splitAddress } from '../../gossip/index.ts'
 import { SlotSummary } from '../../src/replication/owner-queries/slot-summary.ts'
 import { ELSEWHERE, SERVING, type SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
@@ -13,9 +14,11 @@ import { MemoryLease } from '../support/memory-lease.ts'
 import { SimulatedWires } from '../support/simulated-wires.ts'
 import { SimulatedWorld } from '../support/simulated-world.ts'
 import { BUS_PORT, DataNode } from './data-node.ts'
+import type { Deployment } from './deployments.ts'
 
 /** The interval of the check whether a leaving node is gone. */
 const LOOK_MS = 250
+const SHUTDOWN_MS = 20_000
 
 /** With one of this many seeds, requests and replies of a few bytes already count as long. */
 const TIGHT_FLOW_EVERY = 4
@@ -26,7 +29,9 @@ export interface DataMeshOptions {
   readonly replicationFactor: number
   /** A firewall that allows only streams. */
   readonly areDatagramsBlocked: boolean
-  /** The seeds of a node at its first start; by default all nodes. */
+  /** By default each node has its name as `id`, and all nodes as seeds. */
+  readonly deployment?: Deployment | undefined
+  /** The seeds of a node without a deployment; by default the first nodes. */
   readonly seedsOf?: (number: number) => readonly string[]
   readonly onLine?: ((node: string, line: string) => void) | undefined
   /** The directives of each node. */
@@ -48,8 +53,8 @@ export class DataMesh {
   readonly #departed = new Set<number>()
   /** The ids of departed nodes that were cut off or out of time before they had handed over their slots. */
   readonly #abandoning: string[] = []
-  /** How often each node was started, by number. */
-  readonly #starts: number[] = []
+  readonly #isolated = new Set<string>()
+  #movesCount = 0
   /** An address outside the mesh that is always reachable. */
   readonly #lease: MemoryLease
   /** Errors thrown by nodes that have stopped since. */
@@ -82,29 +87,49 @@ export class DataMesh {
     return [...this.#faults, ...this.up.flatMap(({ faults }) => faults)]
   }
 
-  start(number: number): void {
-    const { directivesOf, onLine, replicationFactor, seedsOf } = this.options
-    const starts = (this.#starts[number] ?? 0) + 1
-    this.#starts[number] = starts
-    const directives = directivesOf?.(number)
+  /** The address at which this node would start again. */
+  nextAddress(number: number): string {
+    if (!this.options.deployment?.changesAddress) return this.addresses[number]!
+    return `10.0.${++this.#movesCount}.${number + 1}:${BUS_PORT}`
+  }
+
+  /** Cuts the address off from all nodes, also from those that start later, or ends that. */
+  isolate(address: string, isCut: boolean): void {
+    if (isCut) this.#isolated.add(address)
+    else this.#isolated.delete(address)
+    for (const other of this.addresses) this.#connect(address, other)
+  }
+
+  #connect(a: string, b: string): void {
+    if (a === b) return
+    const act = this.#isolated.has(a) || this.#isolated.has(b) ? 'cut' : 'mend'
+    this.world[act](a, b)
+    this.world[act](b, a)
+  }
+
+  start(number: number, address = this.addresses[number]!): void {
+    const { deployment, directivesOf, onLine, replicationFactor, seedsOf, size } = this.options
+    const directives = { ...deployment?.directivesOf(number), ...directivesOf?.(number) }
     const name = nameOf(number)
-    const address = this.addresses[number]!
+    this.addresses[number] = address
+    for (const isolated of this.#isolated) this.#connect(isolated, address)
     const host = this.world.hostAt(address)
     if (host !== undefined) this.wires.onPowerBack(host)
     this.nodes[number] = new DataNode(this.world, this.wires, {
       name,
-      host: hostOf(number),
+      host: splitAddress(address).host,
       replicationFactor,
       directives,
       tracer: this.options.tracer,
-      lease: directives?.['split-brain-strategy'] === 'lease-majority' ? this.#lease : undefined,
+      lease: directives['split-brain-strategy'] === 'lease-majority' ? this.#lease : undefined,
       isFlowTight: this.options.seed % TIGHT_FLOW_EVERY === 0,
-      // A restarted node contacts the other nodes: the first of its own seeds would found another mesh if it were cut
-      // off at that moment.
-      seeds:
-        host === undefined
-          ? (seedsOf?.(number) ?? this.addresses)
-          : this.addresses.filter((other) => other !== address),
+      seeds: deployment
+        ? undefined
+        : (seedsOf?.(number) ?? this.addresses.slice(0, Math.max(size, number + 1))),
+      resolve: (word) => {
+        const listed = this.nodes.filter((node, other) => node && deployment!.namesOf(other).includes(word))
+        return listed.map((node) => splitAddress(node!.address).host)
+      },
       onLine: onLine && ((line) => onLine(name, line)),
     })
     this.onStart?.(this.nodes[number])
@@ -119,6 +144,17 @@ export class DataMesh {
 
   /** The node hands over its slots and leaves for good, or leaves without that when its time is over. */
   leave(number: number, patienceMs: number): void {
+    const { members, settings } = this.nodes[number]!.mesh
+    const onGone = (): void => {
+      this.#departed.add(number)
+      const { leftMs, state } = members.decommission
+      if (state !== 'gone' || leftMs === 0) this.#abandoning.push(settings.id)
+    }
+    this.terminate(number, onGone, patienceMs)
+  }
+
+  /** SIGTERM. `onGone` is called when the process has ended by itself. */
+  terminate(number: number, onGone: () => void, patienceMs = SHUTDOWN_MS): void {
     const node = this.nodes[number]!
     this.#leaving.add(number)
     node.mesh.members.decommission.begin(patienceMs)
@@ -126,14 +162,12 @@ export class DataMesh {
       if (this.nodes[number] !== node) return
       if (node.mesh.membership.isRunning) return this.world.at(this.world.nowMs + LOOK_MS, look)
       this.crash(number, false)
-      this.#departed.add(number)
-      const { leftMs, state } = node.mesh.members.decommission
-      if (state !== 'gone' || leftMs === 0) this.#abandoning.push(node.mesh.settings.id)
+      onGone()
     }
     look()
   }
 
-  /** The operator sends CLUSTER FORGET to each node, for every node that has left for good without a handover. */
+  /** The operator sends CLUSTER FORGET for every node that has left for good without a handover. */
   forgetAbandoning(): void {
     for (const id of this.#abandoning) for (const { node } of this.up) node.state.mesh.forget(id)
   }
@@ -184,8 +218,9 @@ export class DataMesh {
     if (up.length !== this.size) return false
     const [first] = up
     for (const { mesh } of up) {
-      const { isTogether, replicationFactor } = mesh.settings
-      const ownerCount = isTogether ? Math.min(replicationFactor, up.length) : up.length
+      const { replicationFactor, wantedFactor } = mesh.members
+      const ownerCount = mesh.settings.isTogether ? Math.min(replicationFactor, up.length) : up.length
+      if (replicationFactor !== wantedFactor) return false
       if (!mesh.isReady || mesh.roles.hasLapses || mesh.placement.members.length !== ownerCount) return false
       if (mesh.placement.fingerprint !== first!.mesh.placement.fingerprint) return false
       if (mesh.placement !== mesh.roles.table || mesh.replication.recovery.pendingCount > 0) return false

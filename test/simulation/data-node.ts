@@ -12,7 +12,7 @@ import { type Config, loadConfig } from '../../src/config/index.ts'
 import { Log } from '../../src/log/log.ts'
 import { scriptEngine } from '../../src/lua/index.ts'
 import { MeshNode } from '../../src/mesh/node.ts'
-import { type MeshSettings, meshSettings } from '../../src/mesh/settings.ts'
+import { meshSettings } from '../../src/mesh/settings.ts'
 import { MeshStatus } from '../../src/mesh/status.ts'
 import { Node } from '../../src/node/node.ts'
 import { hexIdOf } from '../../src/session/hex-id.ts'
@@ -20,6 +20,7 @@ import type { NodePorts } from '../../src/session/node-state.ts'
 import type { TracerPort } from '../../src/tracing/spans.ts'
 import { type BusyPlan, busyNoticeKey, encodeBusyNotice } from '../../src/transport/busy-notice.ts'
 import { Faults } from '../../src/transport/fault-injection.ts'
+import { SeedNames } from '../../src/transport/seed-names.ts'
 import type { Wire, WireEvents } from '../../src/transport/wires.ts'
 import type { SimulatedWires } from '../support/simulated-wires.ts'
 import type { SimulatedWorld } from '../support/simulated-world.ts'
@@ -28,12 +29,15 @@ export const PEERS_PORT = 'bus'
 export const CLIENTS_PORT = 'clients'
 const CLIENT_PORT = 6379
 export const BUS_PORT = 16379
+const LOOKUP_MS = 5
 
 export interface DataNodeOptions {
   readonly name: string
   readonly host: string
   readonly replicationFactor: number
-  readonly seeds: readonly Address[]
+  /** Without them, the directive `seeds` counts, and `resolve` looks up its names. */
+  readonly seeds?: readonly Address[] | undefined
+  readonly resolve?: (name: string) => readonly string[]
   /** The directives of the node. */
   readonly directives?: Readonly<Record<string, string>> | undefined
   /** Gets the spans if the directive `tracing` is on. */
@@ -85,6 +89,7 @@ export class DataNode {
     )
     const config = configOf({
       'replication-factor': String(options.replicationFactor),
+      ...(options.seeds && { id: name }),
       ...options.directives,
     })
     const sink = (line: string): void => options.onLine?.(line)
@@ -92,12 +97,7 @@ export class DataNode {
     const log = new Log({ sink, nowMs: () => ports.wallMs(), level })
     const nodePorts = { ...nodePortsOf(ports), openTracer: () => options.tracer! }
     this.node = new Node(config, log, nodePorts, hexIdOf(`run of ${name} ${ports.random()}`))
-    const usual = meshSettings(config, hexIdOf(name), CLIENT_PORT, host)
-    const settings: MeshSettings = {
-      ...usual,
-      name,
-      busPort: BUS_PORT,
-    }
+    const settings = meshSettings(config, hexIdOf(name), CLIENT_PORT, host)
     this.mesh = new MeshNode(this.node, settings, {
       monotonicMs: () => ports.monotonicMs(),
       wallMs: () => ports.wallMs(),
@@ -132,7 +132,29 @@ export class DataNode {
     const accept = this.chaos.wrapAccept((wire, remote) => this.mesh.pool.accept(wire, remote))
     if (!settings.isEdge) wires.listen(life, PEERS_PORT, accept)
     wires.listen(life, CLIENTS_PORT, (wire, remote) => this.#meet(wire, remote))
-    this.mesh.start(options.seeds)
+    if (options.seeds === undefined) this.#startWithNames(config.words('seeds'), options.resolve!)
+    else this.mesh.start(options.seeds)
+  }
+
+  /** As mesh/adapters.ts does. */
+  #startWithNames(words: readonly string[], resolve: (name: string) => readonly string[]): void {
+    const { membership } = this.mesh
+    const after = (delayMs: number, run: () => void): void =>
+      this.#ports.after(delayMs, () => this.#guard(run))
+    const names = new SeedNames(words, BUS_PORT, {
+      monotonicMs: () => this.#ports.monotonicMs(),
+      after,
+      resolve: (name, callback) => after(LOOKUP_MS, () => callback(resolve(name))),
+      onTrouble() {},
+      onRelief() {},
+    })
+    names.lookUp(() => {
+      this.mesh.start(names.addresses)
+      names.follow(
+        () => membership.life.swim.aliveCount,
+        (addresses) => membership.useSeeds(addresses),
+      )
+    })
   }
 
   /** Sends busy notices as busy-thread.ts does when the event loop was blocked for this long. */

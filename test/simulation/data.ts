@@ -10,8 +10,10 @@ import { SimulatedRandom } from '../support/simulated-random.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
+import type { Deployment } from './deployments.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { lineOf, type Operation } from './history.ts'
+import { Operator, SHORT_AGES } from './operator.ts'
 import { type Scenario, Scripted } from './scenarios.ts'
 import { directivesFor, type SimulatedStrategyName } from './strategies.ts'
 import { type Pacing, RESTLESS, TROUBLES, type TroubleKind, Troubles } from './troubles.ts'
@@ -32,6 +34,8 @@ export interface RunOptions {
   readonly isTogether?: boolean
   /** Nodes without data, which have clients and faults of their own. */
   readonly edgeCount?: number
+  /** An operator restarts the nodes of this deployment, instead of faults drawn from the seed. */
+  readonly deployment?: Deployment
   readonly onLine?: (node: string, line: string) => void
 }
 
@@ -79,7 +83,7 @@ class DataRun {
   readonly #clients: DataClient[] = []
   readonly #violations: string[] = []
   readonly #undecided: string[] = []
-  #troubles: Troubles | Scripted | undefined
+  #troubles: Troubles | Scripted | Operator | undefined
   readonly #workload: Workload
   #calmMs = Number.NaN
   #equalMs = Number.NaN
@@ -91,15 +95,16 @@ class DataRun {
     const size = options.size ?? [3, 3, 3, 4, 5][rng.below(5)]!
     const replicationFactor = options.replicationFactor ?? (size === 5 && rng.chance(0.5) ? 5 : 3)
     const areDatagramsBlocked = rng.chance(BLOCKED_SHARE) && options.scenario === undefined
-    const { onLine, seed, strategy } = options
+    const { deployment, onLine, seed, strategy } = options
     const directives = strategy && directivesFor(strategy, size)
     const directivesOf = () => ({
       ...directives,
+      ...(deployment && SHORT_AGES),
       placement: options.isTogether ? 'together' : 'spread',
       ...workload.directives,
     })
     const shape = { seed, size, replicationFactor }
-    this.mesh = new DataMesh({ ...shape, areDatagramsBlocked, onLine, directivesOf })
+    this.mesh = new DataMesh({ ...shape, areDatagramsBlocked, deployment, onLine, directivesOf })
     this.#edges = new EdgeNodes(this.mesh, options.edgeCount ?? 0)
   }
 
@@ -131,23 +136,28 @@ class DataRun {
     this.#requestAt(this.mesh.up.slice(0, 1), 'writer', this.#workload.firstRequests)
     this.#workload.watch?.(this.mesh)
     this.#addClients()
-    const { kinds, pace, scenario } = this.#options
-    const troubles =
-      scenario === undefined
-        ? new Troubles(this.mesh, kinds ?? this.#kinds(), pace ?? RESTLESS)
-        : new Scripted(this.mesh, scenario)
+    const troubles = this.#makeTroubles()
     this.#troubles = troubles
-    const endMs = this.#world.nowMs + (this.#options.chaosMs ?? CHAOS_MS)
+    let endMs = this.#world.nowMs + (this.#options.chaosMs ?? CHAOS_MS)
     while (this.#world.nowMs < endMs) {
       this.#world.runFor(Math.min(STEP_MS, endMs - this.#world.nowMs))
       this.#edges.trouble()
       const { rivals } = this.mesh
       if (rivals !== undefined) this.#addViolation(`${rivals} have buried each other and both go on`)
+      if (this.#world.nowMs < endMs || !(troubles instanceof Operator)) continue
+      endMs = troubles.stopActing()
     }
     troubles.end()
     this.#edges.thaw()
     this.#heal()
     this.#judge()
+  }
+
+  #makeTroubles(): Troubles | Scripted | Operator {
+    const { deployment, kinds, pace, scenario } = this.#options
+    if (scenario !== undefined) return new Scripted(this.mesh, scenario)
+    if (deployment === undefined) return new Troubles(this.mesh, kinds ?? this.#kinds(), pace ?? RESTLESS)
+    return new Operator(this.mesh)
   }
 
   /** A selection of all faults: each mix tests something else. */
@@ -227,6 +237,9 @@ class DataRun {
   }
 
   #judge(): void {
+    const operator = this.#troubles instanceof Operator ? this.#troubles : undefined
+    this.#violations.push(...(operator?.violations ?? []))
+    if (operator?.exception !== undefined) return void this.#undecided.push(operator.exception)
     const { violations, undecided } = this.#workload.judge(this.#history)
     this.#violations.push(...violations)
     this.#undecided.push(...undecided)

@@ -187,17 +187,17 @@ seeded(
   },
 )
 
-seeded('two meshes that were founded apart become one when one hears of the other', [1, 2, 3], (seed) => {
+seeded('of two meshes without data, one joins the other when they meet', [1, 2, 3], (seed) => {
   const seedsOf = (index: number) => [addressOf(index < 3 ? 0 : 3)]
   const mesh = new SimulatedMesh({ seed, size: 6, seedsOf })
   mesh.world.runFor(20_000)
   assert.ok(isWholeSide(mesh, [0, 1, 2]) && isWholeSide(mesh, [3, 4, 5]))
-  mesh.at(1).addSeeds([addressOf(4)])
+  mesh.at(1).meet(addressOf(4))
   awaitWhole(mesh, mesh.awake.length, 120_000)
   mesh.world.runFor(10_000)
   const { members } = mesh.at(0).snapshot()
   assert.equal(new Set(members.map((member) => member.upNumber)).size, 6, 'up-numbers are not distinct')
-  assert.equal(count(mesh, 'self_reborn', 'member_downed'), 0)
+  assert.equal(count(mesh, 'self_reborn'), 3)
 })
 
 seeded(

@@ -59,7 +59,7 @@ test('restarted nodes found a new mesh if only a dead newcomer is left of the ol
   mesh.crash(3)
   mesh.start(2)
   awaitThat(mesh, 'the restarted node has the old state', knowsNewcomer(2))
-  for (const index of [0, 1]) mesh.start(index, [addressOf(2)])
+  for (const index of [0, 1]) mesh.start(index, [addressOf(0), addressOf(2)])
   awaitWhole(mesh, 3, 120_000)
 })
 

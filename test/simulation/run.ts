@@ -4,6 +4,7 @@
  *   npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]
  *   npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]
  *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--together] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]
+ *   npm run sim -- data --operator --chaos 40 [the options of data]
  *   npm run sim -- bank [the options of data]
  *   npm run sim -- progress [--from 1] [--seeds 1]
  *
@@ -15,6 +16,7 @@ import { parseArgs } from 'node:util'
 import { runBank } from './bank.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
 import { HEAD, lineOfRun, recordOf, sentenceOf, story, summaryOf } from './data-report.ts'
+import { deploymentOf } from './deployments.ts'
 import { HOT_LOADS } from './hot-loads.ts'
 import {
   measureLoss,
@@ -156,6 +158,7 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       chaos: { type: 'string', default: '20' },
       lasting: { type: 'boolean', default: false },
       together: { type: 'boolean', default: false },
+      operator: { type: 'boolean', default: false },
       edges: { type: 'string', default: '0' },
       strategy: { type: 'string' },
       scenario: { type: 'string' },
@@ -183,6 +186,7 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       ...(isScenario(scenario) ? staged(scenario) : {}),
       ...(isSimulatedStrategy(strategy) ? { strategy } : {}),
       ...(values.lasting ? { pace: LASTING } : {}),
+      ...(values.operator ? { deployment: deploymentOf(seed) } : {}),
       isTogether: values.together,
       edgeCount: Number(values.edges),
       ...(size === undefined ? {} : { size: Number(size) }),

@@ -44,8 +44,5 @@ test('a difference in any directive that must be equal on all nodes is detected'
     assert.deepEqual(differingDirectives(load(`--${name}`, other), ''), [name])
   }
   assert.equal(load(), '')
-  assert.deepEqual(
-    differingDirectives(load('--replication-factor', '2'), load('--replication-factor', '4')),
-    ['replication-factor'],
-  )
+  assert.deepEqual(differingDirectives(load('--databases', '2'), load('--databases', '4')), ['databases'])
 })

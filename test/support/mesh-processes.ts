@@ -140,9 +140,9 @@ export class MeshProcesses {
     const mesh = new MeshProcesses(flags, environment, placeOf)
     for (let i = 0; i < count; i++) await mesh.#make(firstFlags[i])
     try {
-      const seed = mesh.members.find(({ isBroker }) => !isBroker)!
+      const seeds = mesh.members.filter(({ isBroker }) => !isBroker).map(({ bus }) => bus)
       // A node that is still starting when another one fails could not be killed yet, and would run for ever.
-      const starts = await Promise.allSettled(mesh.members.map((member) => member.start([seed.bus])))
+      const starts = await Promise.allSettled(mesh.members.map((member) => member.start(seeds)))
       for (const start of starts) if (start.status === 'rejected') throw start.reason
       await mesh.formed(count)
       await mesh.#untilWritable()

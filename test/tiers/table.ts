@@ -43,6 +43,7 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['scenarios', 'data --scenario all', 6, 150],
   ['changes', `data --chaos 30 --kinds ${CHANGES}`, 4, 60],
   ['busy', `data --kinds ${HELD_UP}`, 6, 100],
+  ['operator', 'data --operator --chaos 40', 7, 140],
   ['edges', 'data --edges 4', 4, 60],
 ]
 

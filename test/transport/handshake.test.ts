@@ -7,7 +7,8 @@ import { Buffer } from 'node:buffer'
 import test from 'node:test'
 import { HeaderCodec } from '../../src/transport/frame.ts'
 import { Handshake, type HandshakeStep } from '../../src/transport/handshake.ts'
-import type { MeshIdentity, Refusal } from '../../src/transport/link-ports.ts'
+import { ANY_MESH } from '../../src/transport/link-context.ts'
+import type { NodeIdentity, Refusal } from '../../src/transport/link-ports.ts'
 import { ownNumberMax, PROTOCOL, type VerbRow, verbs } from '../../src/transport/verbs.ts'
 import { identityOf, MeshWorld, type NodeOptions, rngOf } from './mesh-world.ts'
 
@@ -17,7 +18,7 @@ let serial = 0
 
 function partOf(side: 'dialler' | 'acceptor', expectedId = '') {
   const nonce = Buffer.from(Array.from({ length: 16 }, () => Math.floor(random() * 256)))
-  return { side, expectedId, serial: ++serial, nonce }
+  return { side, expectedId, serial: ++serial, nonce, meshes: ANY_MESH }
 }
 
 interface Said {
@@ -37,7 +38,7 @@ function hear(by: Handshake, said: Said): HandshakeStep {
 }
 
 /** Runs the four steps; returns the last result and all messages. */
-function play(a: MeshIdentity, b: MeshIdentity, alter: (said: Said) => Said = (said) => said) {
+function play(a: NodeIdentity, b: NodeIdentity, alter: (said: Said) => Said = (said) => said) {
   const admits = (): Refusal | undefined => undefined
   const sides = [new Handshake(a, partOf('dialler'), admits), new Handshake(b, partOf('acceptor'), admits)]
   const opening = sides[0]!.onOpen()

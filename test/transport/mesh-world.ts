@@ -5,7 +5,7 @@
  */
 import { Log } from '../../src/log/log.ts'
 import { Faults } from '../../src/transport/fault-injection.ts'
-import type { LinkLimits, MeshIdentity } from '../../src/transport/link-ports.ts'
+import type { LinkLimits, NodeIdentity } from '../../src/transport/link-ports.ts'
 import { Pool } from '../../src/transport/pool.ts'
 import type { PoolLimits } from '../../src/transport/pool-ports.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
@@ -77,7 +77,7 @@ export function portsOf(clock: Clock, random: () => number): MeshPorts {
   }
 }
 
-export function identityOf(id: string, options: NodeOptions = {}): MeshIdentity {
+export function identityOf(id: string, options: NodeOptions = {}): NodeIdentity {
   return {
     cluster: options.cluster ?? 'test',
     id,

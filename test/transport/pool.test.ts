@@ -31,7 +31,7 @@ test('a member is dialled at the first request, and requests wait for the connec
   )
 })
 
-test('a lost member is dialled again with backoff, and requests fail at once meanwhile', () => {
+test('a member whose port is closed is dialled up to ten times a second, and requests fail at once', () => {
   const world = new MeshWorld()
   const a = world.node('a')
   world.node('b')
@@ -41,7 +41,7 @@ test('a lost member is dialled again with backoff, and requests fail at once mea
   world.kill('b')
   world.run(20000)
   const { dials } = a.pool.counters
-  assert.ok(dials > 10 && dials < 30, `${dials} dials in 20 s`)
+  assert.ok(dials > 100 && dials <= 201, `${dials} dials in 20 s`)
   assert.equal(a.pool.send('b', verbs.gossip, [], body), false)
   const outcomes: string[] = []
   a.pool.request('b', verbs.forward, [1, 0], body, 9999, (outcome) => outcomes.push(outcome.kind))
@@ -51,6 +51,17 @@ test('a lost member is dialled again with backoff, and requests fail at once mea
   world.run(2500)
   assert.equal(a.events.at(-1), 'up b')
   assert.ok(a.pool.isUp('b'))
+})
+
+test('a member that is out of reach is dialled with backoff', () => {
+  const world = new MeshWorld({ latencyMs: () => -1 })
+  const a = world.node('a')
+  world.node('b')
+  world.meet()
+  a.pool.to('b')
+  world.run(60_000)
+  const { dials } = a.pool.counters
+  assert.ok(dials > 3 && dials < 40, `${dials} dials in 60 s`)
 })
 
 test('backoff doubles up to its limit, and half of it is random', () => {

@@ -35,7 +35,8 @@ export class Stranger {
     const bodyAt = start + 2 + bytes.readUInt16BE(start)
     const header = this.#codec.decode(bytes, start + 2, bodyAt)!
     this.heard.push([...header, Buffer.from(bytes.subarray(bodyAt, end))])
-    if (header[0] === verbs.challenge.number) this.say(verbs.proof.number, 0, [Buffer.alloc(0), ''])
+    if (header[0] === verbs.challenge.number)
+      this.say(verbs.proof.number, 0, [Buffer.alloc(0), '', 0, 'joining', 'none'])
     if (header[0] === verbs.welcome.number) this.isUp = true
     return true
   }

@@ -4,14 +4,13 @@
  */
 
 import type { Args } from '../../../resp/index.ts'
-import { DATABASE_COUNT } from '../../store/entry.ts'
+import { ALL_DATABASES, DATABASE_COUNT } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { type Command, FAST, READONLY, WRITE } from '../command.ts'
 import { isServed, servedKeyCount } from './served-slots.ts'
 
-const ALL_DATABASES = -1
 const NO_INDEX = Number.NEGATIVE_INFINITY
 /** Limit for the effects of a flush that removes keys one by one: they travel in one frame. */
 const REMOVALS_BYTES_MAX = 32 * 2 ** 20

@@ -10,14 +10,17 @@ import {
   type InputOf,
 } from '../../mesh/management/agent-requests.ts'
 import { outputOf } from '../../mesh/management/management.ts'
-import { membersOf, riskOfLeaving } from '../../mesh/management/overview.ts'
+import { membersOf, riskOfFactor, riskOfLeaving } from '../../mesh/management/overview.ts'
 import {
   confirmationsOf,
   DEPARTURE,
+  MESSAGE,
   type NodeOverview,
   type Overview,
 } from '../../mesh/management/reports.ts'
-import { flag, object, type Schema, text, type ValueOf } from '../../mesh/management/schema.ts'
+import { between, flag, object, type Schema, text, type ValueOf } from '../../mesh/management/schema.ts'
+import { REPLICATION_MAX } from '../../placement/ring.ts'
+import type { NamedNode } from '../../session/mesh-interface.ts'
 import { badRequest, outcomeUnknown, type Problem, problem } from '../item-port.ts'
 import { BUSY } from '../node-items.ts'
 import type { HttpContext } from '../route.ts'
@@ -34,9 +37,9 @@ export const HAS_LEFT = problem(409, 'NO_MESH', 'this node has left its mesh: re
 const ONE_AT_A_TIME = problem(409, 'BUSY', 'another command to leave is under way: wait for it')
 
 const join = operation('POST', '/cluster/join', 'admin', {
-  summary: 'Joins the mesh of this node with the mesh of another node, as CLUSTER MEET does',
+  summary: 'Contacts another node, as CLUSTER MEET does: a mesh that has no data joins the other one',
   input: object({ address: text('host:busport') }),
-  output: object({ message: text() }),
+  output: MESSAGE,
   run: ({ mesh, node }, { address }, done) => {
     if (!isAddress(address)) return done(badRequest('address must be host:busport'))
     if (mesh === undefined) return done(NO_MESH)
@@ -56,13 +59,73 @@ const drain = operation('POST', '/cluster/drain', 'admin', {
 })
 
 const leave = operation('POST', '/cluster/leave', 'admin', {
-  summary:
-    'A node hands over its keys and leaves, but keeps running. With force, removes an unreachable node',
+  summary: 'A node hands over its keys and leaves, but keeps running',
   input: TARGET,
   output: DEPARTURE,
   run: (context, target, done, head) => {
     if (context.mesh === undefined) return done(NO_MESH)
     depart(context, { ...target, verb: 'leave', from: head.remoteAddress }, done)
+  },
+})
+
+const forget = operation('POST', '/cluster/forget', 'admin', {
+  summary: 'The whole mesh stops waiting for a node that will not return',
+  input: object({ node: text('Name or id.') }, { dryRun: flag('Only say what may be lost.') }),
+  output: MESSAGE,
+  run: ({ management, mesh, overviews }, { dryRun = false, node: word }, done) => {
+    if (mesh === undefined) return done(NO_MESH)
+    overviews.next(({ awaited, nodes }) => {
+      const isNamed = ({ id, name }: NamedNode): boolean => word === name || word === id
+      const listed = nodes.find(isNamed)
+      const { id, name } = awaited.find(isNamed) ?? listed ?? {}
+      if (id === undefined) return done(unknownNode(word))
+      if (listed !== undefined && listed.state !== 'unreachable' && listed.state !== 'lost')
+        return done(problem(409, 'UNSAFE', `${name} answers: stop it with hypercache drain`))
+      const risk = awaited.some(isNamed)
+        ? `Writes that only ${name} and other absent or restarted nodes had confirmed will be lost. Such keys may have an older value, or be back after their removal.`
+        : `No key waits for ${name}, so nothing will be lost.`
+      if (dryRun) done({ message: risk })
+      else management.forgetEverywhere(id, () => done({ message: `The mesh goes on without ${name}.` }))
+    })
+  },
+})
+
+const dissolve = operation('POST', '/cluster/dissolve', 'admin', {
+  summary: 'Of two meshes that have met, one drops all its keys and joins the other',
+  input: object({ mesh: text('The id of the mesh whose keys are dropped, as the overview names it.') }),
+  output: MESSAGE,
+  run: ({ management, mesh, node, overviews }, { mesh: meshId }, done) => {
+    if (mesh === undefined) return done(NO_MESH)
+    overviews.next((overview) => {
+      if (overview.otherMesh === null || ![overview.meshId, overview.otherMesh.meshId].includes(meshId))
+        return done(
+          problem(
+            404,
+            'UNKNOWN_MESH',
+            'no two meshes of which one has this id have met: see hypercache status',
+          ),
+        )
+      management.requestAll(node.state.mesh.nodes(), 'dissolve', { meshId }, () =>
+        done({ message: `The nodes of mesh ${meshId} drop their keys, and join the other mesh.` }),
+      )
+    })
+  },
+})
+
+const replicationFactor = operation('POST', '/cluster/replication-factor', 'admin', {
+  summary: 'Changes the number of copies of each key, while the mesh runs',
+  input: object({ factor: between(1, REPLICATION_MAX, 'The new replication factor.') }),
+  output: MESSAGE,
+  run: ({ mesh, overviews }, { factor }, done) => {
+    if (mesh === undefined) return done(NO_MESH)
+    overviews.next((overview) => {
+      const risk = riskOfFactor(overview, factor)
+      if (risk !== undefined) done(problem(409, 'UNSAFE', risk))
+      else if (mesh.members.setReplicationFactor(factor))
+        done({ message: `The replication factor becomes ${factor}.` })
+      else
+        done(problem(409, 'UNSUPPORTED', 'this node is no member of the mesh: ask a node that stores data'))
+    })
   },
 })
 
@@ -95,22 +158,14 @@ function startDeparture(
   if (target === undefined) return done(unknownNode(word))
   const { id, name, state } = target
   if (state === 'slow') return done(problem(503, 'BUSY', `${name} is busy: try again when it is serving`))
-  if (state === 'unreachable') {
-    if (verb === 'drain' || !force)
-      return done(
-        problem(
-          409,
-          'UNREACHABLE',
-          `${name} is unreachable and cannot hand over its keys: POST /cluster/leave with force removes it`,
-        ),
-      )
-    const error = management.node.mesh.forget(id)
+  if (state === 'unreachable' || state === 'lost')
     return done(
-      error === undefined
-        ? { id, name, message: `${name} is being removed.`, timeoutSeconds: 0 }
-        : badRequest(error),
+      problem(
+        409,
+        'UNREACHABLE',
+        `${name} is unreachable and cannot hand over its keys: hypercache forget removes it`,
+      ),
     )
-  }
   if (verb === 'leave' && target.isSelf && target.virtualNodes === 0)
     return done(
       problem(409, 'UNSUPPORTED', `${name} is an edge node, and no member: POST /cluster/drain stops it`),
@@ -162,6 +217,9 @@ export const ADMIN_ROUTES: readonly DescribedRoute[] = [
   join,
   leave,
   drain,
+  forget,
+  dissolve,
+  replicationFactor,
   commandToAll('rebalance', 'Resumes, pauses or throttles the moving of slots, on all nodes'),
   commandToAll('repair', 'All nodes compare their keys with the other owners now, and repair what differs'),
 ]

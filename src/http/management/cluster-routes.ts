@@ -35,7 +35,7 @@ const members = operation('GET', '/cluster/members', 'read', {
   output: MEMBERS,
   run: ({ node: { state } }, _input, done) =>
     done({
-      replicationFactor: state.mesh.replicationFactor ?? state.config.number('replication-factor'),
+      replicationFactor: state.mesh.situation().replicationFactor,
       members: membersOf(state.mesh),
     }),
 })
@@ -108,13 +108,15 @@ const owners = ['/cluster/owners/:key', '/dist/owners'].map((path) =>
 
 /** For admins only, because it names weak secrets. */
 const doctor = operation('GET', '/cluster/doctor', 'admin', {
-  summary: 'Checks bus ports, UDP, clocks, versions, settings and secrets of all nodes',
+  summary: 'Checks keys, memory, bus ports, UDP, clocks, versions, settings and secrets of all nodes',
   output: DIAGNOSIS,
   needsData: true,
-  run: ({ management, mesh }, _input, done) => {
+  run: ({ management, mesh, overviews }, _input, done) => {
     // Such a node gossips no more, which would look like blocked UDP.
     if (mesh?.members.decommission.state === 'gone') return done(HAS_LEFT)
-    checkUp(management, (checkup) => done({ findings: diagnose(checkup) }))
+    checkUp(management, (checkup) =>
+      overviews.next((overview) => done({ findings: diagnose(checkup, overview) })),
+    )
   },
 })
 

@@ -55,9 +55,9 @@ export class EdgeLinks {
   /** Also called when the order of the databases has changed: edge nodes need it before the next reply with an entry. */
   onMembers(): void {
     if (this.count === 0) return this.#behind.clear()
-    const { members, routing, settings } = this.#mesh
+    const { members, routing } = this.#mesh
     const { order } = routing.scatterGather.databases
-    const fields = [settings.replicationFactor, order.version, order.bytes()]
+    const fields = [members.replicationFactor, order.version, order.bytes()]
     const list = encodeMembers(members.listed())
     if (!list.equals(this.#list) || order.version !== this.#orderVersion)
       for (const link of this.#links.values()) this.#behind.add(link)

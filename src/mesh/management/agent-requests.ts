@@ -4,7 +4,7 @@
  */
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { KEY_COPY, NODE_FIGURES } from './reports.ts'
+import { KEY_COPY, NODE_CONDITION, NODE_FIGURES } from './reports.ts'
 import { between, count, flag, listOf, number, object, oneOf, text, type ValueOf } from './schema.ts'
 
 export const DATABASE = between(0, DATABASE_COUNT - 1, 'As in SELECT. Default: 0.')
@@ -22,11 +22,14 @@ export const AGENT_REQUESTS = {
     output: object({
       state: oneOf(['ready', 'not ready', 'busy', 'draining', 'left']),
       figures: NODE_FIGURES,
+      condition: NODE_CONDITION,
     }),
   },
   copy: { kind: 'data', input: object({ key: text('latin1'), database: DATABASE }), output: KEY_COPY },
   drain: { kind: 'admin', input: DEPARTURE, output: HANDOVER },
   leave: { kind: 'admin', input: DEPARTURE, output: HANDOVER },
+  forget: { kind: 'admin', input: object({ id: text() }), output: NOTHING },
+  dissolve: { kind: 'admin', input: object({ meshId: text() }), output: object({ isKnown: flag() }) },
   repair: {
     kind: 'admin',
     input: object({}, { slot: between(0, SLOT_COUNT - 1, 'Default: all slots.') }),
@@ -53,7 +56,7 @@ export const AGENT_REQUESTS = {
       probedBy: listOf(text(), 'Nodes whose UDP probes have arrived in that time.'),
       linkedTo: listOf(text(), 'The same for frames.'),
       silentSeeds: listOf(text(), 'Empty once the node is a member.'),
-      marks: text('The mesh-wide directives.'),
+      replicationFactor: count('The directive.'),
       weaknesses: listOf(object({ text: text(), advice: text() })),
       otherSecrets: count('Connections and packets refused since the start.'),
       otherVersions: count(),

@@ -3,9 +3,11 @@
  * answer takes longer with more keys.
  */
 import { Buffer } from 'node:buffer'
+import { meshWideMarks } from '../../config/index.ts'
 import { VERSION } from '../../config/version.ts'
 import { weaknessesOf } from '../../config/weaknesses.ts'
 import type { LatencyBuckets } from '../../session/latency-buckets.ts'
+import type { OtherMesh } from '../../session/mesh-interface.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { TYPE_NAMES } from '../../store/entry.ts'
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
@@ -15,12 +17,13 @@ import type { MeshEventLog } from '../event-log.ts'
 import type { MeshParts } from '../parts.ts'
 import type { MeshReadiness } from '../readiness.ts'
 import type { AgentMethods, InputOf, OutputOf } from './agent-requests.ts'
-import type { KeyCopy, NodeFigures } from './reports.ts'
+import type { KeyCopy, NodeCondition, NodeFigures } from './reports.ts'
 import type { UdpProbes } from './udp-probes.ts'
 
 export interface ManagedMesh extends MeshParts {
   readonly readiness: MeshReadiness
   readonly eventLog: MeshEventLog
+  readonly otherMeshes: { readonly first: OtherMesh | null; dissolve(meshId: string): boolean }
   readonly udpProbes: UdpProbes
 }
 
@@ -38,12 +41,39 @@ export class Agent implements AgentMethods {
   }
 
   report(): OutputOf<'report'> {
-    const figures = this.#figures()
+    return { state: this.#state, figures: this.#figures(), condition: this.#condition() }
+  }
+
+  forget({ id }: InputOf<'forget'>): OutputOf<'forget'> {
+    if (id !== this.#node.mesh.selfId) this.#mesh?.members.forget(id)
+    return {}
+  }
+
+  dissolve({ meshId }: InputOf<'dissolve'>): OutputOf<'dissolve'> {
+    return { isKnown: this.#mesh?.otherMeshes.dissolve(meshId) === true }
+  }
+
+  get #state(): OutputOf<'report'>['state'] {
     const decommission = this.#mesh?.members.decommission.state
-    if (this.#node.isShuttingDown || decommission === 'handing-over') return { state: 'draining', figures }
-    if (decommission === 'gone') return { state: 'left', figures }
-    if (this.#node.pause.isOn) return { state: 'busy', figures }
-    return { state: this.#node.mesh.state === 'ok' ? 'ready' : 'not ready', figures }
+    if (this.#node.isShuttingDown || decommission === 'handing-over') return 'draining'
+    if (decommission === 'gone') return 'left'
+    if (this.#node.pause.isOn) return 'busy'
+    return this.#node.mesh.isReady ? 'ready' : 'not ready'
+  }
+
+  #condition(): NodeCondition {
+    const mesh = this.#mesh
+    const isStepping = mesh !== undefined && mesh.members.wantedFactor !== mesh.members.replicationFactor
+    return {
+      fingerprint: this.#node.mesh.fingerprint,
+      isRecovering: isStepping || mesh?.replication.hasRecovered === false,
+      isStalled: mesh?.readiness.isStalled === true,
+      awaited: mesh?.readiness.awaited ?? [],
+      isFull: mesh?.eviction.isFull === true,
+      hasSeeds: mesh?.membership.hasSeeds !== false,
+      marks: meshWideMarks(this.#node.config),
+      otherMesh: mesh?.otherMeshes.first ?? null,
+    }
   }
 
   copy({ database, key }: InputOf<'copy'>): KeyCopy {
@@ -119,7 +149,7 @@ export class Agent implements AgentMethods {
         .map(({ nodeId }) => nodeId)
         .filter(isHeard),
       silentSeeds: mesh === undefined || mesh.members.isUp ? [] : mesh.readiness.silentSeeds,
-      marks: mesh?.settings.marks ?? '',
+      replicationFactor: this.#node.config.number('replication-factor'),
       weaknesses: weaknessesOf(this.#node.config),
       otherSecrets: (refusals?.secret ?? 0) + plain + sealed + stranger,
       otherVersions: refusals?.version ?? 0,

@@ -2,19 +2,20 @@
  * Diagnosis [Table]: the checks of `hypercache doctor` that judge a checkup. Each finds problems, with advice, or says what it has
  * found in order. Counters since the start of a node give only warnings, because their cause may be over.
  */
-import { differingDirectives } from '../../config/index.ts'
+import { otherFactor } from '../../log/member-sentences.ts'
 import { counted, lasted, listed } from '../../log/operator-log.ts'
 import type { OutputOf } from './agent-requests.ts'
 import { type Management, outputOf, type Reply } from './management.ts'
 import { membersOf } from './overview.ts'
-import type { Finding, Member } from './reports.ts'
+import type { Finding, Member, Overview } from './reports.ts'
 
 type Trouble = readonly [level: 'warning' | 'problem', text: string, advice: string]
 
 interface Check {
   readonly check: Finding['check']
-  readonly troubles: (checkup: Checkup) => Iterable<Trouble>
-  readonly fine: (nodes: readonly Examined[]) => string
+  /** Beside those of the verdict. */
+  readonly troubles: (checkup: Checkup, overview: Overview) => Iterable<Trouble>
+  readonly fine: (nodes: readonly Examined[], overview: Overview) => string
 }
 
 /** Keys and locks expire by the clock of each owner, so a second matters long before gossip fails at 30 s. */
@@ -25,6 +26,8 @@ const UPGRADE = 'Finish the upgrade: run the same version on all nodes.'
 const ALONE = 'Not checked: no other node has answered.'
 
 const CHECKS: readonly Check[] = [
+  { check: 'keys', troubles: absentNodes, fine: (_nodes, { summary }) => summary },
+  { check: 'memory', troubles: () => [], fine: () => 'No node is full, and the limits fit the shares.' },
   {
     check: 'ports',
     troubles: ports,
@@ -59,11 +62,33 @@ const CHECKS: readonly Check[] = [
   },
 ]
 
-export function diagnose(checkup: Checkup): Finding[] {
+export function diagnose(checkup: Checkup, overview: Overview): Finding[] {
   return CHECKS.flatMap(({ check, fine, troubles }): Finding[] => {
-    const found = [...troubles(checkup)].map(([level, text, advice]) => ({ check, level, text, advice }))
-    return found.length > 0 ? found : [{ check, level: 'ok', text: fine(checkup.examined), advice: '' }]
+    const ofVerdict = overview.troubles.filter((one) => one.check === check)
+    const all = [
+      ...ofVerdict.map(({ advice, level, text }) => [level, text, advice] as const),
+      ...troubles(checkup, overview),
+    ]
+    if (all.length === 0) return [{ check, level: 'ok', text: fine(checkup.examined, overview), advice: '' }]
+    return all.map(([level, text, advice]) => ({ check, level, text, advice }))
   })
+}
+
+function* absentNodes(_checkup: Checkup, { nodes, state: verdict }: Overview): Iterable<Trouble> {
+  for (const { name, state, virtualNodes } of nodes) {
+    if (state === 'lost')
+      yield [
+        'warning',
+        `${name} is lost: the mesh has removed it.`,
+        `Start it again, or run: hypercache forget ${name}`,
+      ]
+    else if (state !== 'serving' && virtualNodes > 0 && verdict !== 'down')
+      yield [
+        'warning',
+        `${name} does not serve: ${state}.`,
+        'Stop no other node until it serves, or has left.',
+      ]
+  }
 }
 
 function* ports({ examined, silent }: Checkup): Iterable<Trouble> {
@@ -134,16 +159,14 @@ function* versions({ examined, unsupported }: Checkup): Iterable<Trouble> {
   yield* refusals(examined, 'otherVersions', 'of another protocol version', UPGRADE)
 }
 
-function* settings({ examined }: Checkup): Iterable<Trouble> {
-  const first = withData(examined)[0]!
+function* settings({ examined }: Checkup, { replicationFactor }: Overview): Iterable<Trouble> {
   for (const { facts, name } of withData(examined)) {
-    const directives = differingDirectives(first.facts.marks, facts.marks)
-    if (directives.length > 0)
-      yield [
-        'problem',
-        `${first.name} and ${name} differ in ${directives.join(', ')}.`,
-        'Start all nodes with the same value.',
-      ]
+    if (facts.replicationFactor === replicationFactor) continue
+    yield [
+      'warning',
+      `${otherFactor(name, facts.replicationFactor, replicationFactor)}.`,
+      'Change its configuration, which counts if the mesh is founded again. To change the mesh, run hypercache replication-factor.',
+    ]
   }
   yield* refusals(
     examined,

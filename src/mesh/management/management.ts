@@ -94,6 +94,17 @@ export class Management {
     }
   }
 
+  /** The agreed state carries this too, but a node that is in no mesh at the moment has none. */
+  forgetEverywhere(id: string, done: () => void): void {
+    const ids = [this.node.mesh.selfId, ...(this.#mesh?.members.reachableIds ?? [])]
+    this.requestAll(
+      ids.map((one) => ({ id: one })),
+      'forget',
+      { id },
+      done,
+    )
+  }
+
   #serve<Name extends RequestName>(name: Name, input: InputOf<Name>): OutputOf<Name> | 'silent' {
     const { kind } = AGENT_REQUESTS[name]
     if (kind !== 'figures' && this.node.pause.isOn) return 'silent'

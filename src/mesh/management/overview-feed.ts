@@ -52,7 +52,10 @@ export class OverviewFeed {
     this.#waiting = []
     this.#isBusy = true
     // During a long script this node reads no replies, and would blame its peers. Their states then come from gossip.
-    const targets = node.mesh.nodes().filter(({ isSelf }) => isSelf || !node.pause.isOn)
+    const others = node.pause.isOn
+      ? []
+      : [...node.mesh.nodes().map(({ id }) => id), ...node.mesh.situation().peerIds]
+    const targets = [...new Set([node.mesh.selfId, ...others])].map((id) => ({ id }))
     this.#management.requestAll(targets, 'report', {}, (reports) => {
       clock.after(REST_MS, () => {
         this.#isBusy = false

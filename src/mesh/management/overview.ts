@@ -2,11 +2,13 @@
  * Overview [Rule]: joins what this node knows of the members with their own reports: one plain state for each node, and one for
  * the mesh.
  */
-import { counted, listed } from '../../log/operator-log.ts'
-import type { MeshInterface, MeshNode } from '../../session/mesh-interface.ts'
+import { splitAddress } from '../../../gossip/index.ts'
+import type { MeshInterface, MeshNode, Situation } from '../../session/mesh-interface.ts'
 import type { NodeState } from '../../session/node-state.ts'
+import { BUS_OFFSET } from '../settings.ts'
 import { outputOf, type Replies, type Reply } from './management.ts'
 import type { Member, NodeOverview, Overview } from './reports.ts'
+import { verdictOf } from './verdict.ts'
 
 const EVENTS_SHOWN = 20
 const STATE_OF_STATUS: Readonly<Record<string, NodeOverview['state']>> = {
@@ -61,14 +63,19 @@ export function overviewOf({ config, mesh, ports }: NodeState, reports: Replies<
     const report = reports.get(member.id)
     return { ...member, state: stateOf(member, report), figures: outputOf(report)?.figures ?? null }
   })
+  const situation = mesh.situation()
+  const judged = nodes.map((node) => ({ ...node, condition: outputOf(reports.get(node.id))?.condition }))
+  // A node that has just started knows nothing of its mesh: a former member may be the one that waits.
+  const ofPeers = situation.peerIds.flatMap((id) => outputOf(reports.get(id))?.condition.awaited ?? [])
   return {
     name: config.text('mesh-name'),
+    meshId: situation.meshId,
     atMs: ports.wallMs(),
-    ...diagnose(nodes, mesh.state === 'ok'),
-    replicationFactor: mesh.replicationFactor ?? config.number('replication-factor'),
+    ...verdictOf({ ...situation, awaited: [...situation.awaited, ...ofPeers] }, judged),
+    replicationFactor: situation.replicationFactor,
     keys: nodes.reduce((sum, { figures }) => sum + (figures?.keysServed ?? 0), 0),
     opsPerSecond: nodes.reduce((sum, { figures }) => sum + (figures?.opsPerSecond ?? 0), 0),
-    nodes,
+    nodes: [...nodes, ...situation.lost.map(lostNode)],
     events: mesh
       .events(Number.POSITIVE_INFINITY)
       .flatMap(({ atMs, isVerbose, text }) => (isVerbose ? [] : { atMs, text }))
@@ -87,23 +94,21 @@ function stateOf({ health, status }: Member, report: Reply<'report'> | undefined
   return own === 'not ready' ? 'no quorum' : 'serving'
 }
 
-/** Nodes without data may be frozen or away at any time, so they do not make a mesh degraded. */
-function diagnose(nodes: readonly NodeOverview[], isReady: boolean): Pick<Overview, 'state' | 'summary'> {
-  const troubled = nodes.filter(({ state }) => state !== 'serving')
-  if (troubled.length === 0)
-    return { state: 'ok', summary: `${counted(nodes.length, 'node')}, all keys are served.` }
-  const details = [...new Set(troubled.map(({ state }) => state))].map((state) => {
-    const names = troubled.filter((node) => node.state === state).map(({ name }) => name)
-    const verbs = state === 'left' || state === 'no quorum' ? ['has', 'have'] : ['is', 'are']
-    return `${listed(names)} ${verbs[Number(names.length > 1)]} ${state}`
-  })
-  if (!isReady && troubled.length === nodes.length)
-    return { state: 'down', summary: `Not all keys are served: ${details.join('; ')}.` }
-  const state = troubled.some(({ virtualNodes }) => virtualNodes > 0) ? 'degraded' : 'ok'
-  const opening = troubled.some((node) => node.state === 'slow')
-    ? 'Requests may have to wait:'
-    : 'All keys are served, but'
-  return { state, summary: `${opening} ${details.join('; ')}.` }
+function lostNode({ address, id, name }: Situation['lost'][number]): NodeOverview {
+  const { host, port: busPort } = splitAddress(address)
+  const ports = { port: Math.max(0, busPort - BUS_OFFSET), busPort, httpPort: 0 }
+  const nothing = { roles: [], virtualNodes: 0, slotsServed: 0, slotsOwned: 0, figures: null }
+  return {
+    id,
+    name,
+    host,
+    ...ports,
+    ...nothing,
+    isSelf: false,
+    status: 'removed',
+    health: 'failed',
+    state: 'lost',
+  }
 }
 
 /** Why keys could be lost or become unavailable if this node left now; undefined: it may leave. */
@@ -118,6 +123,22 @@ export function riskOfLeaving(
     if (state !== 'serving') return `${other} is not serving (${state}): wait until the mesh is ok`
     if (figures?.isRebalancePaused) return `${other} would not fetch the keys: rebalancing is paused there`
     if (figures?.slotsImporting) return `${other} is still fetching slots: wait until it has them`
+  }
+  return undefined
+}
+
+/** Why the mesh should not change to this replication factor now; undefined: it may. */
+export function riskOfFactor(
+  { nodes, replicationFactor, state }: Overview,
+  factor: number,
+): string | undefined {
+  if (state === 'down') return 'not all keys are served: see hypercache status'
+  const owners = nodes.filter(({ virtualNodes }) => virtualNodes > 0)
+  const growth = Math.min(factor, owners.length) / Math.min(replicationFactor, owners.length)
+  for (const { figures, name, state: own } of owners) {
+    if (own !== 'serving' || figures === null) return `${name} is not serving (${own}): wait until it is`
+    if (growth > 1 && figures.maxBytes > 0 && figures.usedBytes * growth > figures.maxBytes)
+      return `${name} has no room for more copies: raise maxmemory, or add nodes`
   }
   return undefined
 }

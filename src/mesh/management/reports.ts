@@ -44,6 +44,32 @@ export const NODE_FIGURES = object({
 export const NODE_NAME = { id: text(), name: text() }
 export const HEALTH = oneOf(['online', 'suspect', 'failed', 'loading'], 'As the asked node sees it.')
 
+const OTHER_MESH = orNull(
+  object({ meshId: text(), addresses: listOf(text(), 'Bus addresses of its nodes.') }),
+  'A mesh of the same name that was founded separately, and has data too.',
+)
+
+/** What only the node itself knows, for the verdict. */
+export const NODE_CONDITION = object({
+  fingerprint: text('Of its placement.'),
+  isRecovering: flag(),
+  isStalled: flag('It is the primary of slots that it does not serve.'),
+  awaited: listOf(object(NODE_NAME)),
+  isFull: flag(),
+  hasSeeds: flag(),
+  marks: text('The mesh-wide directives.'),
+  otherMesh: OTHER_MESH,
+})
+
+const FINDING_FIELDS = {
+  check: oneOf(['keys', 'memory', 'ports', 'udp', 'clocks', 'versions', 'settings', 'secrets']),
+  level: oneOf(['ok', 'warning', 'problem']),
+  text: text(),
+  advice: text('Empty if the level is ok.'),
+}
+const FINDING = object(FINDING_FIELDS)
+const TROUBLE = object({ ...FINDING_FIELDS, state: oneOf(['degraded', 'down']) })
+
 const MEMBER = {
   ...NODE_NAME,
   host: text('Empty: the host that was asked.'),
@@ -63,15 +89,22 @@ export const MEMBERS = object({ replicationFactor: count(), members: listOf(obje
 
 const NODE_OVERVIEW = object({
   ...MEMBER,
-  state: oneOf(['serving', 'joining', 'catching up', 'draining', 'left', 'no quorum', 'slow', 'unreachable']),
+  state: oneOf(
+    ['serving', 'joining', 'catching up', 'draining', 'left', 'no quorum', 'slow', 'unreachable', 'lost'],
+    'lost: the mesh has removed it.',
+  ),
   figures: orNull(NODE_FIGURES, 'null: the node has sent no report in time.'),
 })
 
 export const OVERVIEW = object({
   name: text('mesh-name'),
+  meshId: text('Each founding makes a new one.'),
+  otherMesh: OTHER_MESH,
   atMs: number(),
-  state: oneOf(['ok', 'degraded', 'down'], 'degraded: all keys are served, but not by all nodes.'),
-  summary: text('The state as a sentence.'),
+  state: oneOf(['ok', 'degraded', 'down'], 'ok: any one node may fail. down: some keys are not served.'),
+  summary: text('The state in sentences.'),
+  troubles: listOf(TROUBLE, 'Why the state is not ok, beside the states of the nodes.'),
+  awaited: listOf(object(NODE_NAME), 'Absent nodes without which some keys are not served.'),
   replicationFactor: count(),
   keys: count('Of the nodes that have reported; each key counts once.'),
   opsPerSecond: count(),
@@ -105,6 +138,8 @@ export const KEY_OWNERS = object({
   ),
 })
 
+export const MESSAGE = object({ message: text() })
+
 export const DEPARTURE = object({
   ...NODE_NAME,
   message: text(),
@@ -120,17 +155,12 @@ export function confirmationsOf<Result>(result: Schema<Result>) {
   })
 }
 
-const FINDING = object({
-  check: oneOf(['ports', 'udp', 'clocks', 'versions', 'settings', 'secrets']),
-  level: oneOf(['ok', 'warning', 'problem']),
-  text: text(),
-  advice: text('Empty if the level is ok.'),
-})
-
 export const DIAGNOSIS = object({ findings: listOf(FINDING) })
 
 export type Finding = ValueOf<typeof FINDING>
 export type Member = ValueOf<typeof MEMBERS>['members'][number]
+export type NodeCondition = ValueOf<typeof NODE_CONDITION>
+export type Trouble = ValueOf<typeof TROUBLE>
 export type NodeFigures = ValueOf<typeof NODE_FIGURES>
 export type NodeOverview = ValueOf<typeof NODE_OVERVIEW>
 export type Overview = ValueOf<typeof OVERVIEW>

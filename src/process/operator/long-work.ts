@@ -1,11 +1,17 @@
 /**
- * Long work [Adapter]: `hypercache repair` and `hypercache drain`: send the command, then follow the overview until the work is
+ * Long work [Adapter]: `hypercache repair`, `drain`, `dissolve` and `replication-factor`: send the command, then follow the overview until the work is
  * done. The nodes do the work, so it goes on if the command is interrupted.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { counted, listed } from '../../log/operator-log.ts'
 import { AGENT_REQUESTS } from '../../mesh/management/agent-requests.ts'
-import { confirmationsOf, DEPARTURE, type NodeFigures, type Overview } from '../../mesh/management/reports.ts'
+import {
+  confirmationsOf,
+  DEPARTURE,
+  MESSAGE,
+  type NodeFigures,
+  type Overview,
+} from '../../mesh/management/reports.ts'
 import type { Invocation, Output, Result } from './invocation.ts'
 import { EXIT, Failure, failureOf, type NodeApi } from './node-api.ts'
 import { printable } from './views.ts'
@@ -112,6 +118,31 @@ export async function drain({ api, flags, operand, terminal }: Invocation): Prom
   })
 }
 
+export async function dissolve({ api, operand, terminal }: Invocation): Promise<Result> {
+  const { message } = await api.request('/cluster/dissolve', MESSAGE, { mesh: operand })
+  terminal.err.write(`${printable(message)}\n`)
+  return follow(terminal.err, async () => {
+    const json = await api.overview()
+    const isDone =
+      json.meshId !== operand &&
+      json.state !== 'down' &&
+      json.nodes.every(({ state }) => state !== 'joining' && state !== 'catching up')
+    return isDone ? { json, text: `There is one mesh. ${json.summary}`, isOk: true } : 'the nodes are joining'
+  })
+}
+
+export async function changeFactor({ api, operand, terminal }: Invocation): Promise<Result> {
+  const factor = fieldOf(operand)
+  await api.request('/cluster/replication-factor', MESSAGE, { factor })
+  return follow(terminal.err, async () => {
+    const json = await api.overview()
+    const slots = sumOf(json.nodes, ({ figures }) => figures?.slotsImporting)
+    if (json.replicationFactor !== factor || slots > 0)
+      return `the factor is ${json.replicationFactor}, and the nodes have yet to fetch ${counted(slots, 'slot')}`
+    return { json, text: `The replication factor is ${factor}. ${json.summary}`, isOk: json.state !== 'down' }
+  })
+}
+
 /** How the handover has ended, if no later overview shows the node. */
 interface HandoverEnd {
   readonly what: string
@@ -152,7 +183,8 @@ function drainProgress({ nodes, state, summary }: Overview, id: string): string 
   if (node?.figures?.slotsMigrating)
     return `${node.name} has yet to hand over ${counted(node.figures.slotsMigrating, 'slot')}`
   if (importing > 0) return `the nodes have yet to fetch ${counted(importing, 'slot')}`
-  if (node !== undefined && node.state !== 'serving') return `${node.name} is ${node.state}`
+  if (node !== undefined && node.state !== 'serving' && node.state !== 'lost')
+    return `${node.name} is ${node.state}`
   return state === 'down' || nodes.some((one) => one.state === 'slow') ? summary : undefined
 }
 

@@ -3,11 +3,11 @@
  * which asks the others.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { KEY_OWNERS, MEMBERS } from '../../mesh/management/reports.ts'
+import { KEY_OWNERS, MEMBERS, MESSAGE } from '../../mesh/management/reports.ts'
 import { type OperatorCommand, operatorHelp } from '../command-table.ts'
 import { doctor } from './doctor.ts'
 import { type Invocation, type Result, readInvocation, type Terminal } from './invocation.ts'
-import { drain, repair } from './long-work.ts'
+import { changeFactor, dissolve, drain, repair } from './long-work.ts'
 import { EXIT, failureOf } from './node-api.ts'
 import { membersText, ownersText, printable, printableJson, statusText } from './views.ts'
 
@@ -20,6 +20,9 @@ const RUNNERS: Readonly<Record<OperatorCommand, (invocation: Invocation) => Prom
   explain,
   repair,
   drain,
+  forget,
+  dissolve,
+  'replication-factor': changeFactor,
   doctor,
 }
 
@@ -76,4 +79,13 @@ async function explain({ api, flags, operand }: Invocation): Promise<Result> {
   const query = new URLSearchParams({ key: operand, database: flags.get('database') ?? '0' })
   const json = await api.request(`/dist/owners?${query}`, KEY_OWNERS)
   return { json, text: ownersText(json), isOk: json.isAgreed }
+}
+
+async function forget({ api, flags, operand, terminal }: Invocation): Promise<Result> {
+  let json = await api.request('/cluster/forget', MESSAGE, { node: operand, dryRun: true })
+  if (!flags.has('dry-run')) {
+    terminal.err.write(`${printable(json.message)}\n`)
+    json = await api.request('/cluster/forget', MESSAGE, { node: operand })
+  }
+  return { json, text: json.message, isOk: true }
 }

@@ -27,6 +27,7 @@ export function statusText({
   opsPerSecond,
   state,
   summary,
+  troubles,
 }: Overview): string {
   const table = tableOf(nodes, {
     NODE: (node) => node.name,
@@ -42,6 +43,7 @@ export function statusText({
   return paragraphs(
     [
       `Mesh ${name} is ${state}. ${summary}`,
+      ...troubles.flatMap(({ advice }) => advice || []),
       `${counted(keys, 'key')}, ${counted(opsPerSecond, 'operation')} a second.`,
     ],
     table,

@@ -105,6 +105,12 @@ export class Tails {
     if (this.byScope.size === 0 && this.keyCount !== 0) assertionFailed('Only open tails have keys.')
   }
 
+  forgetMesh(): void {
+    for (const tail of this.byScope.values()) this.forget(tail)
+    this.#superseded.length = 0
+    this.servedTerms.fill(0)
+  }
+
   /** Call `rollBack` after the writes that came with this news: they may build on the keys of the former tail. */
   noteServed(scope: number, term: number): void {
     if (term <= this.servedTerms[scope]!) return

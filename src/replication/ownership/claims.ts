@@ -128,6 +128,13 @@ export class Claims {
     return true
   }
 
+  /** The terms of one mesh mean nothing in another. */
+  forgetMesh(): void {
+    for (const bySlot of [this.#holders, this.#terms, this.#isInformed]) bySlot.fill(0)
+    this.#lastId = ''
+    this.#hasLearnt = false
+  }
+
   /** This node no longer owns the slot. */
   release(slot: number): void {
     this.#holders[slot] = NONE

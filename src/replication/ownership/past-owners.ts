@@ -133,9 +133,9 @@ export class PastOwners {
     this.#wasOpen.set(this.#open)
     // This node was no member: the mesh may have had owners that it has never heard of.
     if (before.copies === 0) this.#before.fill(NOBODY)
-    if (before.copies === 0) return
     for (const id of this.#dataLost)
       if (now.members.includes(id) && !before.members.includes(id)) this.#dataLost.delete(id)
+    if (before.copies === 0) return
     // The cache compares bits, and bits are reused.
     this.#known = null
     const bit = this.#freeBit()
@@ -151,6 +151,26 @@ export class PastOwners {
       lost++
     }
     if (lost > 0) this.#intervals.unshift({ lists, dataLost: new Set(this.#dataLost), bit })
+  }
+
+  forgetMesh(): void {
+    this.#intervals = []
+    this.#known = null
+    this.#open.fill(0)
+    this.#wasOpen.fill(0)
+    this.#before.fill(NOBODY)
+  }
+
+  /** Past owners whose reply some slot may still need. */
+  get awaitedIds(): string[] {
+    const ids = new Set<string>()
+    for (const { bit, dataLost, lists } of this.#intervals) {
+      lists.forEachRange((start, end, list) => {
+        if (!this.#open.subarray(start, end).some((open) => (open & bit) !== 0)) return
+        for (const id of lists.all[list]!) if (!dataLost.has(id)) ids.add(id)
+      })
+    }
+    return [...ids]
   }
 
   /** The member runs as this process. If it ran as another before, it has forgotten what it confirmed. */

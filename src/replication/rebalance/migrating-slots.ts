@@ -153,6 +153,10 @@ export class MigratingSlots {
     this.#neededPastOwners.fill(1)
   }
 
+  forgetMesh(): void {
+    for (let slot = 0; slot < SLOT_COUNT; slot++) this.#forget(slot)
+  }
+
   onTick(nowMs: number): void {
     this.#pending.onTick(nowMs)
     this.#awaitNewcomers(nowMs)

@@ -14,6 +14,8 @@ export const TOO_FEW_OWNERS = 'NOREPLICAS Not enough good replicas to write.'
 export const DOWN = 'CLUSTERDOWN The cluster is down'
 export const NOT_SERVED = 'CLUSTERDOWN Hash slot not served'
 export const NO_MESH = 'CLUSTERDOWN this node has just started and has not found its mesh yet'
+export const OTHER_MESH =
+  'CLUSTERDOWN this node has founded a second mesh beside an older one: run hypercache status'
 export const UNREACHABLE = replyOf('CLUSTERDOWN the primary of the slot does not answer')
 
 /** Clients compare the first words, which are those of Redis. */

@@ -21,7 +21,7 @@ import { Barrier } from '../../replication/writes/reply-barrier.ts'
 import type { Level } from '../../session/consistency-level.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { refuse, type Session } from '../../session/session.ts'
-import { DATABASE_COUNT } from '../../store/entry.ts'
+import { ALL_DATABASES, DATABASE_COUNT } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
@@ -30,7 +30,6 @@ import { FLUSH_LATE, NOT_PRIMARY, TOO_FEW_OWNERS } from '../forwarding/refusals.
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RoutingParts } from '../forwarding/routing-parts.ts'
 
-const ALL_DATABASES = -1
 const DEADLINE_MS = 4000
 /** How long a node expects the flush after a drain. Less than DEADLINE_MS, after which the flush may go on without this node. */
 const EXPECTED_MS = 2000
@@ -357,6 +356,11 @@ class DatabaseOrder {
     }
     this.#onChanged()
     return true
+  }
+
+  forgetMesh(): void {
+    this.follow(Uint8Array.from({ length: DATABASE_COUNT }, (_, physical) => physical))
+    this.version = 0
   }
 
   /** For an edge node, which may outlive its mesh: applies also an older order. */

@@ -9,8 +9,16 @@ const EVENTS_SHOWN = 12
 const NEARLY_FULL = 0.8
 const COLORS = ['#3563d4', '#0b7a80', '#7d4fcc', '#a83f88', '#52657f', '#1a6fa3']
 /** All other states are warnings. */
-const TONES = { ok: 'good', serving: 'good', left: '', down: 'bad', unreachable: 'bad', 'no quorum': 'bad' }
-const NOT_DRAINABLE = ['draining', 'left', 'unreachable']
+const TONES = {
+  ok: 'good',
+  serving: 'good',
+  left: '',
+  down: 'bad',
+  unreachable: 'bad',
+  lost: 'bad',
+  'no quorum': 'bad',
+}
+const NOT_DRAINABLE = ['draining', 'left', 'unreachable', 'lost']
 
 let history = []
 let colors = new Map()
@@ -19,7 +27,7 @@ const sum = (items, name) => items.reduce((total, item) => total + item[name], 0
 
 export function showOverview(overview) {
   byId('summary').dataset.tone = TONES[overview.state] ?? 'warn'
-  setText(byId('summary'), overview.summary)
+  setText(byId('summary'), [overview.summary, ...overview.troubles.map(({ advice }) => advice)].join(' '))
   showTotals(overview)
   assignColors(overview.nodes)
   showShares(overview.nodes)

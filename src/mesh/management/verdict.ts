@@ -1,0 +1,210 @@
+/**
+ * Verdict [Table]: the one rule by which `status`, `doctor`, the page and CLUSTER INFO judge a mesh.
+ *
+ *   down       (red)      some slot is not served, or there are two meshes
+ *   degraded   (yellow)   all keys are served, but one more failure would stop some, or a node needs attention
+ *   ok         (green)    every key answers, and any one node may fail
+ *
+ * Red needs only what this node knows by itself. The reports of the nodes add the causes, and most of yellow.
+ */
+import { differingDirectives } from '../../config/index.ts'
+import { counted, listed } from '../../log/operator-log.ts'
+import type { NamedNode, OtherMesh, Situation } from '../../session/mesh-interface.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import type { NodeCondition, NodeOverview, Overview, Trouble } from './reports.ts'
+
+export interface JudgedNode extends Pick<NodeOverview, 'name' | 'state' | 'virtualNodes' | 'figures'> {
+  readonly condition: NodeCondition | undefined
+}
+
+interface Mesh extends Situation {
+  /** Those that store data. Nodes without data may be frozen or away at any time. */
+  readonly nodes: readonly JudgedNode[]
+}
+
+type Text = Pick<Trouble, 'text' | 'advice'>
+
+interface Rule extends Pick<Trouble, 'state' | 'check' | 'level'> {
+  readonly find: (mesh: Mesh) => Text | null | undefined
+}
+
+const RULES: readonly Rule[] = [
+  {
+    state: 'down',
+    check: 'keys',
+    level: 'problem',
+    find: ({ meshId, otherMesh }) => otherMesh && twoMeshes(meshId, otherMesh),
+  },
+  { state: 'down', check: 'keys', level: 'problem', find: unserved },
+  { state: 'degraded', check: 'keys', level: 'warning', find: fewCopies },
+  { state: 'degraded', check: 'keys', level: 'warning', find: moving },
+  { state: 'degraded', check: 'memory', level: 'problem', find: full },
+  { state: 'degraded', check: 'memory', level: 'problem', find: unequalLimits },
+  { state: 'degraded', check: 'settings', level: 'problem', find: unequalSettings },
+  { state: 'degraded', check: 'settings', level: 'warning', find: withoutSeeds },
+]
+
+/** Limits that follow the memory of a container differ a little. */
+const LIMITS_RATIO_MAX = 1.25
+
+export function verdictOf(
+  situation: Situation,
+  present: readonly JudgedNode[],
+): Pick<Overview, 'state' | 'summary' | 'troubles' | 'awaited' | 'otherMesh'> {
+  const nodes = present.filter(({ virtualNodes }) => virtualNodes > 0)
+  const reported = nodes.flatMap(({ condition }) => condition?.awaited ?? [])
+  const awaited = [...new Map([...reported, ...situation.awaited].map((one) => [one.id, one])).values()]
+  const otherMesh =
+    situation.otherMesh ?? nodes.find(({ condition }) => condition?.otherMesh)?.condition?.otherMesh ?? null
+  const mesh = { ...situation, awaited, otherMesh, nodes }
+  const found = RULES.flatMap(({ find, ...rule }) => {
+    const text = find(mesh)
+    return text ? [{ ...rule, ...text }] : []
+  })
+  const isDown = found.some(({ state }) => state === 'down')
+  const troubles = isDown ? found.filter(({ check, state }) => state === 'down' || check !== 'keys') : found
+  const texts = troubles.map(({ text }) => text)
+  const states = statesOf(present)
+  if (isDown) {
+    const summary = [...texts, ...(states === '' ? [] : [`${states}.`])].join(' ')
+    return { state: 'down', summary, troubles, awaited, otherMesh }
+  }
+  const isSlow = present.some(({ state }) => state === 'slow')
+  const opening =
+    states === ''
+      ? `${counted(present.length, 'node')}, all keys are served.`
+      : `${isSlow ? 'Requests may have to wait:' : 'All keys are served, but'} ${states}.`
+  const isOk = troubles.length === 0 && nodes.every(({ state }) => state === 'serving')
+  return {
+    state: isOk ? 'ok' : 'degraded',
+    summary: [opening, ...texts].join(' '),
+    troubles,
+    awaited: [],
+    otherMesh,
+  }
+}
+
+/** `a is slow; b and c are unreachable`, or nothing if all nodes serve. */
+function statesOf(nodes: readonly JudgedNode[]): string {
+  const states = new Set(nodes.map(({ state }) => state).filter((state) => state !== 'serving'))
+  const parts = [...states].map((state) => {
+    const those = nodes.filter((node) => node.state === state)
+    const verbs = state === 'left' || state === 'no quorum' ? ['has', 'have'] : ['is', 'are']
+    return `${namesOf(those)} ${verbs[Number(those.length > 1)]} ${state}`
+  })
+  return parts.join('; ')
+}
+
+export function twoMeshes(ownId: string, { addresses, meshId }: OtherMesh): Text {
+  const [younger, which] = ownId > meshId ? [ownId, 'this one'] : [meshId, 'the other one']
+  return {
+    text: `Two meshes were founded, and both have data: this one (${ownId}), and ${meshId} at ${listed(addresses)}.`,
+    advice: `The younger is ${which}. To drop its keys and let its nodes join the older one, run: hypercache dissolve ${younger}`,
+  }
+}
+
+function unserved({ awaited, nodes, seeking, stalled, unservedSlots }: Mesh): Text | undefined {
+  const isStalled = stalled.length > 0 || nodes.some(({ condition }) => condition?.isStalled)
+  if (unservedSlots === 0 && !isStalled) return undefined
+  const opening = `${unservedSlots === SLOT_COUNT ? 'No keys are' : 'Not all keys are'} served`
+  if (awaited.length > 0) return waitingFor(awaited, opening)
+  if (seeking !== undefined) return seekingText(seeking, opening)
+  return {
+    text: `${opening}.`,
+    advice: 'If this lasts, run hypercache doctor: the nodes may not reach each other.',
+  }
+}
+
+export function waitingFor(awaited: readonly NamedNode[], opening: string): Text {
+  const commands = awaited.slice(0, 3).map(({ name }) => `hypercache forget ${name}`)
+  return {
+    text: `${opening}: the mesh waits for ${namesOf(awaited)}.`,
+    advice: `Start the missing nodes, or mend the network. If a node will not return, run: ${commands.join('; ')}`,
+  }
+}
+
+export function seekingText({ count, seeds }: NonNullable<Situation['seeking']>, opening: string): Text {
+  if (count > 0)
+    return {
+      text: `${opening}: this node has found no mesh, and waits for ${count} more ${count === 1 ? 'node' : 'nodes'} to found one.`,
+      advice: 'Start the other nodes. For a mesh of fewer nodes, set bootstrap-expect.',
+    }
+  if (seeds.length === 0)
+    return {
+      text: `${opening}: this node waits for the mesh to let it in.`,
+      advice: 'A new mesh is founded only by nodes that are among their own seeds.',
+    }
+  return {
+    text: `${opening}: this node has found no mesh, and waits for the seeds ${listed(seeds)}.`,
+    advice:
+      'Start the nodes at these addresses, or open their bus ports. A new mesh needs a majority of the seeds.',
+  }
+}
+
+function fewCopies({ copies, isOn, replicationFactor, spareOwners }: Mesh): Text | undefined {
+  if (!isOn || spareOwners > 0) return undefined
+  const advice =
+    replicationFactor < 3 ? 'Run hypercache replication-factor 3.' : 'Start the missing node, or another one.'
+  return {
+    text: `Some or all keys have only ${counted(copies, 'copy', 'copies')}: one more failure stops them.`,
+    advice,
+  }
+}
+
+/** A new owner does not count until it has its copy. */
+function moving({ nodes }: Mesh): Text | undefined {
+  if (nodes.some(({ state }) => state !== 'serving')) return undefined
+  const placements = new Set(nodes.map(({ condition }) => condition?.fingerprint))
+  const isMoving = placements.size > 1 || nodes.some(({ condition }) => condition?.isRecovering)
+  return isMoving
+    ? { text: 'Slots are changing their owners.', advice: 'Stop no node until that is done.' }
+    : undefined
+}
+
+function full({ nodes }: Mesh): Text | undefined {
+  const those = nodes.filter(({ condition }) => condition?.isFull)
+  if (those.length === 0) return undefined
+  return {
+    text: `${namesOf(those)} ${those.length === 1 ? 'is' : 'are'} full, so writes get -OOM.`,
+    advice: 'Raise maxmemory, add nodes, or set a maxmemory-policy that evicts.',
+  }
+}
+
+/** Every key has a copy on several nodes, so the node with the least room for its share limits all. */
+function unequalLimits({ nodes }: Mesh): Text | undefined {
+  const roomOf = ({ figures, virtualNodes }: JudgedNode): number =>
+    figures!.maxBytes / virtualNodes || Number.MAX_SAFE_INTEGER
+  const sorted = nodes.filter(({ figures }) => figures !== null).sort((a, b) => roomOf(a) - roomOf(b))
+  const [least, most] = [sorted[0], sorted.at(-1)]
+  if (least === undefined || roomOf(most!) <= roomOf(least) * LIMITS_RATIO_MAX) return undefined
+  return {
+    text: `${least.name} has a lower maxmemory for its share than ${most!.name}, and limits the whole mesh.`,
+    advice: 'Give all nodes the same maxmemory, or set virtual-nodes in proportion to it.',
+  }
+}
+
+function unequalSettings({ nodes }: Mesh): Text | undefined {
+  const [first, ...others] = nodes.filter(({ condition }) => condition !== undefined)
+  for (const { condition, name } of others) {
+    const directives = differingDirectives(first!.condition!.marks, condition!.marks)
+    if (directives.length > 0)
+      return {
+        text: `${first!.name} and ${name} differ in ${directives.join(', ')}.`,
+        advice: 'Give all nodes the same value. CONFIG SET changes only the node that gets it.',
+      }
+  }
+  return undefined
+}
+
+function withoutSeeds({ nodes }: Mesh): Text | undefined {
+  const those = nodes.filter(({ condition }) => condition?.hasSeeds === false)
+  if (those.length === 0 || nodes.length === 1) return undefined
+  return {
+    text: `${namesOf(those)} ${those.length === 1 ? 'has' : 'have'} no seeds, and would found a second mesh after a restart out of reach of the others.`,
+    advice: 'Give all nodes the same list of seeds.',
+  }
+}
+
+function namesOf(nodes: readonly { readonly name: string }[]): string {
+  return listed(nodes.map(({ name }) => name))
+}

@@ -1,0 +1,85 @@
+/*
+ * Deployments: the ways in which people start a mesh. The directives are read from the README, the documents and
+ * examples/deploy, so the simulator tries what operators copy.
+ */
+import assert from 'node:assert/strict'
+import { readText } from '../tidy/source.ts'
+
+export interface Deployment {
+  readonly name: string
+  directivesOf(number: number): Readonly<Record<string, string>>
+  /** The names under which DNS lists this node while it runs. */
+  namesOf(number: number): readonly string[]
+  /** A node that restarts has another address. */
+  readonly changesAddress: boolean
+}
+
+/** The simulated nodes have the addresses that the README names, from 10.0.0.1 on. */
+const FIRST_NODE = '10.0.0.1:16379'
+
+function found(file: string, pattern: RegExp): string {
+  const text = pattern.exec(readText(file))?.[1]
+  assert.ok(text !== undefined, `${file} has nothing that matches ${pattern}`)
+  return text
+}
+
+const README = {
+  seeds: found('README.md', /^seeds (.+)$/m),
+  'mesh-secret': found('README.md', /^mesh-secret (.+)$/m),
+}
+const SYSTEMD = found('docs/run/deploy.md', /hypercache\.conf\nseeds (.+)$/m)
+const COMPOSE = found('examples/deploy/compose.yaml', /HYPERCACHE_SEEDS: (.+)$/m)
+const KUBERNETES = found('examples/deploy/kubernetes.yaml', /HYPERCACHE_SEEDS\s+value: (.+)$/m)
+const FLY = {
+  seeds: found('examples/deploy/fly.toml', /--seeds (\S+)"/).replace('$FLY_APP_NAME', 'my-cache'),
+  'bootstrap-expect': found('examples/deploy/fly.toml', /HYPERCACHE_BOOTSTRAP_EXPECT = "(\d+)"/),
+}
+const RENDER = found('docs/run/deploy.md', /`HYPERCACHE_SEEDS=(dns:[^`]+)`/)
+
+const cache = (number: number): string => `cache-${number + 1}`
+
+export const DEPLOYMENTS = {
+  readme: { directivesOf: () => README, namesOf: () => [], changesAddress: false },
+  /** One node was started alone, and the others were added later. */
+  grown: {
+    directivesOf: (number) => (number === 0 ? {} : { seeds: FIRST_NODE }),
+    namesOf: () => [],
+    changesAddress: false,
+  },
+  systemd: {
+    directivesOf: (number) => ({ seeds: SYSTEMD, id: cache(number) }),
+    namesOf: (number) => [cache(number)],
+    changesAddress: false,
+  },
+  compose: {
+    directivesOf: (number) => ({ seeds: COMPOSE, id: cache(number) }),
+    namesOf: (number) => [cache(number)],
+    changesAddress: true,
+  },
+  kubernetes: {
+    directivesOf: (number) => ({ seeds: KUBERNETES, id: `hypercache-${number}` }),
+    namesOf: (number) => [`hypercache-${number}.hypercache-peers`],
+    changesAddress: true,
+  },
+  fly: {
+    directivesOf: (number) => ({ ...FLY, id: `machine-${number}` }),
+    namesOf: () => ['my-cache.internal'],
+    changesAddress: false,
+  },
+  render: {
+    directivesOf: () => ({ seeds: RENDER }),
+    namesOf: (number) => [`${cache(number)}-discovery`],
+    changesAddress: true,
+  },
+} satisfies Record<string, Omit<Deployment, 'name'>>
+
+export type DeploymentName = keyof typeof DEPLOYMENTS
+
+export function deploymentNamed(name: DeploymentName): Deployment {
+  return { name, ...DEPLOYMENTS[name] }
+}
+
+export function deploymentOf(seed: number): Deployment {
+  const names = Object.keys(DEPLOYMENTS) as DeploymentName[]
+  return deploymentNamed(names[seed % names.length]!)
+}

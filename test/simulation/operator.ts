@@ -1,0 +1,212 @@
+/*
+ * Operator: restarts the nodes of a simulated mesh as people do, and knows only what `hypercache status` tells.
+ *
+ * A node may fail whenever the verdict is green, so the check of the history shows that green is true. While the verdict is
+ * red, the operator follows its advice: `forget` for a node that will not return, `dissolve` for the younger of two meshes.
+ *
+ * Two events may lose writes (docs/inside/promises.md, "Not promised"). After one of them the history is not judged, but the
+ * mesh must heal all the same. restarts.test.ts checks which keys are left then.
+ */
+import { OverviewFeed } from '../../src/mesh/management/overview-feed.ts'
+import type { Overview } from '../../src/mesh/management/reports.ts'
+import { NOBODY } from '../../src/replication/ownership/slot-roles.ts'
+import type { SimulatedWorld } from '../support/simulated-world.ts'
+import { type DataMesh, nameOf } from './data-mesh.ts'
+import type { DataNode } from './data-node.ts'
+
+const LOOK_MS = 700
+/** The operator follows the advice of a verdict that has been red for so long. */
+const PATIENCE_MS = 15_000
+/** Longer than the ages of tombstones and hints in these runs. */
+const ABSENCE_MS = 100_000
+export const SHORT_AGES = { 'tombstones-min-age': '60', 'hints-max-age': '30' }
+
+const ACTIONS = [
+  ...(['restart', 'restart', 'restart', 'cut-off restart', 'cut-off restart', 'cut-off restart'] as const),
+  ...(['factor', 'absence', 'two restarts'] as const),
+]
+
+export function overviewAt(node: DataNode, done: (overview: Overview) => void): void {
+  new OverviewFeed(node.mesh.management).next(done)
+}
+
+export class Operator {
+  readonly log: string[] = []
+  readonly violations: string[] = []
+  /** Why writes may be lost in this run; undefined: none may. */
+  exception: string | undefined
+  readonly #mesh: DataMesh
+  readonly #world: SimulatedWorld
+  readonly #undo = new Set<() => void>()
+  readonly #writtenMeshes = new Set<number>()
+  /** Counts the faults, so that a verdict from before the last one is not used. */
+  #faultCount = 0
+  #redSinceMs: number | undefined
+  #isOver = false
+  #isActing = true
+  #absentUntilMs = 0
+
+  constructor(mesh: DataMesh) {
+    this.#mesh = mesh
+    this.#world = mesh.world
+    this.#look()
+  }
+
+  /** Begins no more faults. Returns when the last absence ends, which proves nothing if it is cut short. */
+  stopActing(): number {
+    this.#isActing = false
+    return this.#absentUntilMs
+  }
+
+  /** Ends all faults. The operator goes on following advice. */
+  end(): void {
+    this.#isOver = true
+    this.#isActing = false
+    while (this.#undo.size > 0) for (const undo of [...this.#undo]) undo()
+    this.#note('the end of all troubles')
+  }
+
+  #note(text: string): void {
+    this.log.push(`${this.#world.nowMs.toFixed(0)} ${text}`)
+  }
+
+  #later(delayMs: number, undo: () => void): void {
+    const once = (): void => void (this.#undo.delete(once) && undo())
+    this.#undo.add(once)
+    this.#world.at(this.#world.nowMs + delayMs, once)
+  }
+
+  #look(): void {
+    const { rng } = this.#world
+    this.#world.at(this.#world.nowMs + rng.between(50, 2 * LOOK_MS), () => this.#look())
+    this.#countMeshes()
+    const awake = this.#mesh.up.filter(({ address }) => !this.#world.isPaused(address))
+    const asked = awake[rng.below(awake.length)]
+    const faultCount = this.#faultCount
+    if (asked !== undefined)
+      overviewAt(asked, (overview) =>
+        // Outside of the node's own call.
+        this.#world.at(
+          this.#world.nowMs,
+          () => faultCount === this.#faultCount && this.#onVerdict(asked, overview),
+        ),
+      )
+  }
+
+  #countMeshes(): void {
+    for (const { mesh } of this.#mesh.up) {
+      const { meshId, standing } = mesh.membership.identity
+      if (standing !== 'written' || this.#writtenMeshes.has(meshId)) continue
+      this.#writtenMeshes.add(meshId)
+      if (this.#writtenMeshes.size > 1 && this.exception === undefined)
+        this.violations.push(`at ${this.#world.nowMs.toFixed(0)} a second mesh has taken writes`)
+    }
+  }
+
+  #onVerdict(asked: DataNode, overview: Overview): void {
+    const { nodes, state, troubles } = overview
+    if (state === 'down') return this.#onRed(asked, overview)
+    this.#redSinceMs = undefined
+    // A mesh that has grown from one node is always yellow for that.
+    const isSeedless = troubles.length === 1 && /no seeds/.test(troubles[0]!.text)
+    const areServing = nodes.every((node) => node.state === 'serving' || node.state === 'lost')
+    if (state !== 'ok' && !(isSeedless && areServing)) return
+    this.#checkGreen(overview)
+    if (this.#isActing && this.exception === undefined) this.#act(asked)
+  }
+
+  #checkGreen({ nodes }: Overview): void {
+    for (const { id, name, state } of nodes) {
+      const roles = this.#mesh.up.find(({ mesh }) => mesh.settings.id === id)?.mesh.roles
+      if (state === 'lost' || (roles !== undefined && !roles.roles.includes(NOBODY))) continue
+      this.violations.push(
+        `at ${this.#world.nowMs.toFixed(0)} the verdict is green, but ${name} does not serve all keys`,
+      )
+    }
+  }
+
+  #onRed(asked: DataNode, { awaited, meshId, otherMesh }: Overview): void {
+    const { nowMs } = this.#world
+    this.#redSinceMs ??= nowMs
+    if (nowMs - this.#redSinceMs < PATIENCE_MS || this.#undo.size > 0 || !this.#mesh.up.includes(asked))
+      return
+    const { management } = asked.mesh
+    if (otherMesh !== null) {
+      const younger = otherMesh.meshId > meshId ? otherMesh.meshId : meshId
+      this.#note(`dissolve ${younger} at ${asked.name}`)
+      management.requestAll(asked.node.state.mesh.nodes(), 'dissolve', { meshId: younger }, () => {})
+      return
+    }
+    for (const { id, name } of awaited) {
+      if (this.#mesh.up.some(({ mesh }) => mesh.settings.id === id)) continue
+      this.#note(`forget ${name} at ${asked.name}`)
+      management.forgetEverywhere(id, () => {})
+    }
+  }
+
+  #act(asked: DataNode): void {
+    const { rng } = this.#world
+    const mesh = this.#mesh
+    const numbers = mesh.addresses
+      .map((_, number) => number)
+      .filter((one) => mesh.stays(one) && !mesh.isPaused(one))
+    const [number] = numbers.splice(rng.below(numbers.length), 1)
+    if (number === undefined || numbers.length < 2) return
+    this.#faultCount++
+    const action = ACTIONS[rng.below(ACTIONS.length)]!
+    if (action === 'factor') {
+      const factor = asked.mesh.members.replicationFactor === 3 ? 5 : 3
+      this.#note(`replication-factor ${factor} at ${asked.name}`)
+      asked.mesh.members.setReplicationFactor(factor)
+    } else if (action === 'absence') this.#sendAway(number)
+    else if (action !== 'two restarts') this.#restart(number, action === 'cut-off restart')
+    else if (this.#undo.size === 0 && rng.chance(0.3)) {
+      this.exception = 'a quorum of owners has restarted at once'
+      for (const one of [number, numbers[rng.below(numbers.length)]!])
+        this.#restart(one, rng.chance(0.3), false)
+    }
+  }
+
+  #restart(number: number, isCutOff: boolean, mayHandOver = true): void {
+    const { rng } = this.#world
+    const mesh = this.#mesh
+    const way = (['kill', 'power', 'SIGTERM'] as const)[rng.below(mayHandOver ? 3 : 2)]!
+    const awayMs = rng.chance(0.7) ? rng.between(50, 3000) : rng.between(3000, 25_000)
+    this.#note(`${way} ${nameOf(number)}`)
+    const start = (): void => {
+      const address = mesh.nextAddress(number)
+      this.#note(`start ${nameOf(number)} at ${address}${isCutOff ? ', cut off' : ''}`)
+      if (isCutOff && !this.#isOver) this.#cutOff(address, rng.between(500, 20_000))
+      mesh.start(number, address)
+      if (isCutOff && mesh.nodes[number]!.node.state.config.words('seeds').length === 0)
+        this.exception ??= 'a node without seeds has restarted out of reach'
+    }
+    if (way === 'SIGTERM') mesh.terminate(number, () => this.#later(this.#isOver ? 0 : awayMs, start))
+    else {
+      mesh.crash(number, way === 'power')
+      this.#later(awayMs, start)
+    }
+  }
+
+  #sendAway(number: number): void {
+    const address = this.#mesh.addresses[number]!
+    const isFrozen = this.#world.rng.chance(0.5)
+    this.#note(`${isFrozen ? 'freeze' : 'cut off'} ${nameOf(number)}`)
+    this.#absentUntilMs = this.#world.nowMs + ABSENCE_MS
+    if (!isFrozen) return this.#cutOff(address, ABSENCE_MS)
+    this.#world.pause(address)
+    this.#later(ABSENCE_MS, () => {
+      this.#note(`thaw ${nameOf(number)}`)
+      this.#world.resume(address)
+    })
+  }
+
+  /** Clients still reach the node. */
+  #cutOff(address: string, forMs: number): void {
+    this.#mesh.isolate(address, true)
+    this.#later(forMs, () => {
+      this.#note(`${address} is in reach again`)
+      this.#mesh.isolate(address, false)
+    })
+  }
+}

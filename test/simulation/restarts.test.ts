@@ -1,0 +1,258 @@
+/* Restarts as operators make them, with the configurations of the documents. Most are from a review of what lost writes. */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { CALLED_MAX } from '../../gossip/calls.ts'
+import type { Overview } from '../../src/mesh/management/reports.ts'
+import { STRANGERS_MAX } from '../../src/mesh/other-meshes.ts'
+import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
+import { runUntil, runUntilCalm, send } from './data-scenes.ts'
+import { type DeploymentName, deploymentNamed } from './deployments.ts'
+import { overviewAt } from './operator.ts'
+
+function deployed(name: DeploymentName, more: Partial<DataMeshOptions> = {}): DataMesh {
+  const usual = {
+    seed: 1,
+    size: 3,
+    replicationFactor: 3,
+    areDatagramsBlocked: false,
+  }
+  const mesh = new DataMesh({ ...usual, deployment: deploymentNamed(name), ...more })
+  runUntilCalm(mesh)
+  assert.equal(send(mesh, 0, 'SET k old'), 'OK')
+  runUntil(mesh, 'all owners have the key', () => mesh.slotsThatDiffer().length === 0)
+  return mesh
+}
+
+function status(mesh: DataMesh, number: number): Overview {
+  let overview: Overview | undefined
+  overviewAt(mesh.nodes[number]!, (one) => (overview = one))
+  runUntil(mesh, 'an overview', () => overview !== undefined, 1)
+  return overview!
+}
+
+function restartCutOff(mesh: DataMesh, number: number): () => void {
+  mesh.crash(number, false)
+  const address = mesh.nextAddress(number)
+  mesh.isolate(address, true)
+  mesh.start(number, address)
+  return () => mesh.isolate(address, false)
+}
+
+const meshIds = (mesh: DataMesh): number =>
+  new Set(mesh.up.map((node) => node.mesh.membership.identity.meshId)).size
+const valuesOf = (mesh: DataMesh, key: string): string[] =>
+  mesh.addresses.map((_, at) => send(mesh, at, `GET ${key}`))
+const stateAt = (mesh: DataMesh, number: number) => mesh.nodes[number]!.node.state.mesh
+
+for (const name of ['readme', 'kubernetes', 'fly', 'render'] as const) {
+  test(`${name}: the first seed that restarts out of reach founds no mesh, and says for whom it waits`, () => {
+    const mesh = deployed(name)
+    const mend = restartCutOff(mesh, 0)
+    assert.equal(send(mesh, 0, 'GET k'), 'no reply', 'the request waits')
+    assert.equal(stateAt(mesh, 0).isReady, false)
+    assert.match(status(mesh, 0).summary, /^No keys are served: this node has found no mesh, and waits for /)
+    mend()
+    runUntilCalm(mesh)
+    assert.deepEqual(valuesOf(mesh, 'k'), ['old', 'old', 'old'])
+  })
+}
+
+for (const areDatagramsBlocked of [false, true]) {
+  for (const awayMs of [0, 3000, 60_000]) {
+    const network = areDatagramsBlocked ? ' where datagrams are blocked' : ''
+    test(`a node without seeds that restarts after ${awayMs} ms is found before it founds a mesh${network}`, () => {
+      const mesh = deployed('grown', { areDatagramsBlocked })
+      assert.match(status(mesh, 1).summary, /10\.0\.0\.1:6379 has no seeds/)
+      mesh.world.runFor(10_000)
+      mesh.crash(0, false)
+      mesh.world.runFor(awayMs)
+      mesh.start(0)
+      assert.equal(send(mesh, 0, 'GET k'), 'old')
+      assert.equal(meshIds(mesh), 1)
+    })
+  }
+}
+
+test('a second mesh without writes joins the older one by itself, and brings none of its terms', () => {
+  const mesh = deployed('grown')
+  const mend = restartCutOff(mesh, 0)
+  runUntil(mesh, 'a second mesh', () => stateAt(mesh, 0).isReady)
+  const { claims } = mesh.nodes[0]!.mesh.replication
+  claims.learn(0, 1000)
+  mend()
+  runUntilCalm(mesh)
+  assert.ok(claims.termOf(0) < 1000)
+  assert.deepEqual(valuesOf(mesh, 'k'), ['old', 'old', 'old'])
+})
+
+for (const asked of [0, 1]) {
+  test(`two meshes with writes stay apart, until the younger is dissolved through node ${asked}`, () => {
+    const mesh = deployed('grown')
+    mesh.world.runFor(2000)
+    const mend = restartCutOff(mesh, 0)
+    assert.deepEqual([send(mesh, 0, 'FLUSHALL'), send(mesh, 0, 'SET other new')], ['OK', 'OK'])
+    mend()
+    mesh.world.runFor(60_000)
+    assert.deepEqual(valuesOf(mesh, 'k'), ['-CLUSTERDOWN', 'old', 'old'])
+    assert.deepEqual(
+      mesh.up.map(({ node }) => node.space.keyCount[0]),
+      [1, 1, 1],
+    )
+    assert.deepEqual(
+      [0, 1].map((at) => [stateAt(mesh, at).state, stateAt(mesh, at).isReady]),
+      [
+        ['fail', false],
+        ['fail', true],
+      ],
+    )
+    const younger = status(mesh, 0).meshId
+    assert.ok(status(mesh, asked).troubles[0]!.advice.endsWith(`hypercache dissolve ${younger}`))
+    mesh.nodes[asked]!.mesh.management.requestAll(
+      stateAt(mesh, asked).nodes(),
+      'dissolve',
+      { meshId: younger },
+      () => {},
+    )
+    runUntilCalm(mesh)
+    assert.deepEqual(
+      [...valuesOf(mesh, 'k'), ...valuesOf(mesh, 'other')],
+      ['old', 'old', 'old', 'nil', 'nil', 'nil'],
+    )
+    assert.equal(stateAt(mesh, 1).state, 'ok')
+  })
+}
+
+test('CLUSTER MEET lets an empty mesh join one with keys, even a younger one, and leaves two with keys apart', () => {
+  const mesh = new DataMesh({
+    seed: 1,
+    size: 1,
+    replicationFactor: 3,
+    areDatagramsBlocked: false,
+    seedsOf: () => [],
+  })
+  for (const value of ['second', 'third']) {
+    mesh.world.runFor(2000)
+    assert.equal(send(mesh, mesh.grow(), `SET k ${value}`), 'OK')
+  }
+  stateAt(mesh, 0).meet('10.0.0.2', 16379)
+  mesh.world.runFor(5000)
+  stateAt(mesh, 2).meet('10.0.0.2', 16379)
+  mesh.world.runFor(5000)
+  assert.deepEqual(valuesOf(mesh, 'k'), ['second', 'second', 'third'])
+  assert.equal(status(mesh, 2).state, 'down')
+  mesh.world.runFor(120_000)
+  assert.equal(stateAt(mesh, 2).state, 'ok', 'a mistaken MEET does not keep the verdict red')
+})
+
+for (const awayMs of [2000, 30_000]) {
+  test(`two of three nodes without an id restart after ${awayMs} ms: the mesh heals by itself`, () => {
+    const mesh = deployed('readme')
+    for (const number of [1, 2]) mesh.crash(number, false)
+    mesh.world.runFor(awayMs)
+    assert.deepEqual([stateAt(mesh, 0).state, stateAt(mesh, 0).isReady], ['fail', false])
+    for (const number of [1, 2]) mesh.start(number)
+    assert.ok(
+      mesh.world.runUntil(() => mesh.isCalm, 15_000, 250),
+      mesh.describe(),
+    )
+    assert.deepEqual(valuesOf(mesh, 'k'), ['old', 'old', 'old'])
+  })
+
+  test(`two of three nodes are replaced after ${awayMs} ms: every node names them, and one forget for each goes on`, () => {
+    const mesh = deployed('render')
+    for (const number of [1, 2]) mesh.crash(number, false)
+    mesh.world.runFor(awayMs)
+    for (const number of [1, 2]) mesh.start(number, mesh.nextAddress(number))
+    mesh.world.runFor(60_000)
+    for (const number of [0, 1, 2]) {
+      const { state, summary } = status(mesh, number)
+      assert.deepEqual([state, stateAt(mesh, number).isReady], ['down', false])
+      assert.match(summary, /the mesh waits for 10\.0\.0\.[23]:\d+ and 10\.0\.0\.[23]:\d+/)
+    }
+    for (const { id } of status(mesh, 2).awaited)
+      mesh.nodes[2]!.mesh.management.forgetEverywhere(id, () => {})
+    runUntilCalm(mesh)
+    assert.deepEqual(valuesOf(mesh, 'k'), ['old', 'old', 'old'])
+  })
+}
+
+test('the addresses that a node calls, and the nodes of other meshes that it remembers, are limited', () => {
+  const mesh = deployed('readme')
+  const { membership, otherMeshes } = mesh.nodes[0]!.mesh
+  const called = new Set<string>()
+  const sendPacked = membership.messenger.sendPacked.bind(membership.messenger)
+  membership.messenger.sendPacked = (to, ...rest) => {
+    if (to.startsWith('10.9.')) called.add(to)
+    return sendPacked(to, ...rest)
+  }
+  const younger = { meshId: membership.identity.meshId + 1, standing: 'written', demand: 'none' } as const
+  for (let number = 0; number < 200; number++) {
+    const address = `10.9.0.${number}:16379`
+    membership.meet(address)
+    otherMeshes.admits(
+      { id: address, address, birth: 1, linkSerial: 1, isTracing: false, isEdge: false },
+      younger,
+    )
+  }
+  mesh.world.runFor(1000)
+  assert.deepEqual([called.size, otherMeshes.count], [CALLED_MAX, STRANGERS_MAX])
+})
+
+test('a lost node stays listed at every node, also at a later one, until it is forgotten', () => {
+  const mesh = deployed('readme')
+  assert.equal(status(mesh, 0).state, 'ok')
+  mesh.crash(2, true)
+  mesh.world.runFor(30_000)
+  const { nodes, state, summary } = status(mesh, 0)
+  assert.equal(state, 'degraded')
+  assert.match(summary, /keys have only 2 copies: one more failure/)
+  assert.deepEqual([stateAt(mesh, 0).state, stateAt(mesh, 0).isReady], ['ok', true])
+  const later = mesh.grow()
+  runUntil(mesh, 'the verdict is green', () => mesh.nodes[later]!.mesh.readiness.isReady)
+  mesh.world.runFor(3000)
+  const listed = () => status(mesh, later).nodes.map((node) => node.state)
+  assert.deepEqual([status(mesh, later).state, ...listed()], ['ok', 'serving', 'serving', 'serving', 'lost'])
+  assert.equal(stateAt(mesh, 0).forget(nodes.at(-1)!.id), undefined)
+  mesh.world.runFor(3000)
+  assert.deepEqual(listed(), ['serving', 'serving', 'serving'])
+})
+
+test('nodes that restart with another replication-factor take that of the mesh, which one command changes', () => {
+  const lines: string[] = []
+  let directives = {}
+  const onLine = (_node: string, line: string) => void (/replication.factor/.test(line) && lines.push(line))
+  const mesh = deployed('readme', { size: 5, directivesOf: () => directives, onLine })
+  const copies = () => mesh.up.map((node) => node.mesh.placement.copies)
+  directives = { 'replication-factor': '2' }
+  mesh.crash(1, false)
+  mesh.start(1)
+  runUntilCalm(mesh)
+  assert.deepEqual(copies(), [3, 3, 3, 3, 3])
+  assert.match(lines.join(), /configured with replication-factor 2, but uses that of the mesh: 3/)
+  const seen = new Set<number>()
+  mesh.nodes[4]!.mesh.members.setReplicationFactor(5)
+  runUntil(mesh, 'five copies', () => seen.add(copies()[0]!) && copies()[0] === 5 && mesh.isCalm, 20)
+  assert.deepEqual([...seen], [3, 4, 5])
+  assert.deepEqual(
+    mesh.up.map(({ node }) => node.space.keyCount[0]),
+    [1, 1, 1, 1, 1],
+  )
+})
+
+test('the verdict is yellow for a full node, for unequal limits, and for a setting that CONFIG SET has changed at one node', () => {
+  const mesh = deployed('systemd', { directivesOf: () => ({ maxmemory: '100mb' }) })
+  const { config } = mesh.nodes[1]!.node.state
+  config.set('notify-keyspace-events', 'Ex')
+  config.set('maxmemory', '1')
+  mesh.world.runFor(2000)
+  const { state, troubles } = status(mesh, 0)
+  assert.equal(state, 'degraded')
+  assert.deepEqual(
+    troubles.map(({ text }) => text),
+    [
+      'cache-2 is full, so writes get -OOM.',
+      'cache-2 has a lower maxmemory for its share than cache-3, and limits the whole mesh.',
+      'cache-1 and cache-2 differ in notify-keyspace-events.',
+    ],
+  )
+})
