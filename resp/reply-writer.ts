@@ -18,9 +18,12 @@ const CR = 13
 const LF = 10
 const ZERO = 48
 
-/** Called before a reply gets a larger buffer; throws if that is not allowed. */
+/** Asked before a reply gets a larger buffer. */
 export interface GrowthLimit {
-  onGrowth(neededBytes: number): void
+  /** The length that the writer may reach. */
+  lengthMax(writer: ReplyWriter): number
+  /** The writer needs more than that. Throws if the reply has to be stopped. */
+  onExcess(): void
 }
 
 export class ReplyWriter {
@@ -178,7 +181,9 @@ export class ReplyWriter {
 
   /** Announces about `count` more bytes: copying a long reply from buffer to buffer would cost more than all else. */
   expect(count: number): void {
-    if (count > longBytesMin) this.#room(Math.min(count, expectedBytesMax))
+    if (count <= longBytesMin) return
+    // An estimate must not stop a reply.
+    this.#room(Math.min(count, expectedBytesMax, this.#lengthMax() - this.length))
   }
 
   /** Remembers this position, for a header that is written after its elements were counted. */
@@ -246,11 +251,17 @@ export class ReplyWriter {
       }
       this.#slabs.give(slab)
     }
-    this.limit?.onGrowth(needed)
-    const bigger = takeLarge(Math.max(needed, old.length * 2))
+    const lengthMax = this.#lengthMax()
+    if (needed > lengthMax) this.limit!.onExcess()
+    const ample = needed > lengthMax ? old.length * 2 : Math.min(old.length * 2, lengthMax)
+    const bigger = takeLarge(Math.max(needed, ample))
     old.copy(bigger, 0, 0, this.length)
     this.#slabs.give(old)
     this.bytes = bigger
+  }
+
+  #lengthMax(): number {
+    return this.limit?.lengthMax(this) ?? Number.POSITIVE_INFINITY
   }
 
   #numberLine(marker: number, n: number): void {

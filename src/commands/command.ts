@@ -70,7 +70,8 @@ export type KeyFinder = (call: Call, into: number[]) => void
 /** Keys named by stored values (SORT BY weight_*): the patterns, and the names once the values are known. */
 export interface NamedByValues {
   readonly patterns: KeyFinder
-  readonly keys: (call: Call, visit: (key: Buffer) => void) => void
+  /** Ends when `visit` returns false. */
+  readonly keys: (call: Call, visit: (key: Buffer) => boolean) => void
 }
 
 export const NO_KEYS: KeyRange = { first: 0, last: 0, step: 0 }

@@ -66,6 +66,7 @@ export class Dispatch {
   #serve(session: Session, args: Args): void {
     session.requestCount++
     const before = session.writer.length
+    session.replyStart = before
     const row = this.#admit(session, args)
     if (row !== null) {
       if (session.transaction !== null && !RUNS_INSIDE_MULTI.has(row.name)) this.#queue(session, row, args)
@@ -80,6 +81,7 @@ export class Dispatch {
       const kept = session.database
       session.database = this.#executor.call.space.logicalDatabase(database)
       const { length } = session.writer
+      session.replyStart = length
       const hasReplied = this.#executor.execute(session, row as CommandRow, args, true)
       session.database = kept
       const { router } = this.#node
@@ -162,6 +164,7 @@ export class Dispatch {
       session.maySuspend = true
       connection.unblock()
       const start = writer.mark()
+      session.replyStart = start
       writer.raw(begun, 0, begun.length)
       writeReply()
       if (session.transaction !== null) runQueue(node, session, session.transaction)

@@ -127,6 +127,7 @@ export class Executor {
 
   /** Runs a command of a script. The monitors of the node that runs the script see it. */
   executeForScript(session: Session, row: CommandRow, args: Args): void {
+    session.replyStart = session.writer.length
     this.execute(session, row, args, false)
     const { monitors } = this.#node
     if (monitors.count !== 0 && (row.flags & ADMIN) === 0)

@@ -7,6 +7,7 @@
  */
 
 import { takesWords } from './assignment.ts'
+import { nodeMemory, shareOf } from './container-memory.ts'
 import { meaning } from './describe.ts'
 import type { Directive } from './directive.ts'
 import {
@@ -36,7 +37,7 @@ interface Slot {
   readonly row: Directive
   value: Value
   source: Source
-  /** The value was once derived from the container, and a restart would derive it again. */
+  /** The value was once derived from the node's memory, and a restart would derive it again. */
   needsLine?: boolean
   readonly listeners: (() => void)[]
 }
@@ -61,14 +62,23 @@ function readDefault(row: Directive): Value {
 
 export class Config {
   private readonly slots: Map<string, Slot>
+  private readonly containerBytes: number | undefined
 
-  constructor() {
+  /** `containerBytes`: the memory limit of the container, if it has one. */
+  constructor(containerBytes?: number) {
+    this.containerBytes = containerBytes
     this.slots = new Map()
     defaults ??= directives.map(readDefault)
     defaults.forEach((value, i) => {
       const row = directives[i]!
       this.slots.set(row.name, { row, value, source: 'default', listeners: [] })
     })
+    this.followMemory()
+  }
+
+  /** The memory that the node may take; Infinity: it has no limit. It changes with `maxmemory`. */
+  get memoryBytes(): number {
+    return nodeMemory(this.number('maxmemory'), this.containerBytes)
   }
 
   number(name: NumberName): number {
@@ -109,6 +119,7 @@ export class Config {
     slot.value = parsed.value
     slot.source = source
     if (source === 'container') slot.needsLine = true
+    if (row.name === 'maxmemory') this.followMemory()
     return undefined
   }
 
@@ -144,7 +155,7 @@ export class Config {
       return failed(pairs[0]!, problem)
     }
     for (const slot of changes.keys()) slot.source = 'runtime'
-    for (const [slot] of changed) {
+    for (const slot of [...changed.map(([one]) => one), ...this.followMemory()]) {
       for (const listener of slot.listeners) listener()
     }
     return undefined
@@ -167,7 +178,7 @@ export class Config {
   /** CONFIG REWRITE: returns the text of the file, changed so that a restart with the file gives the present values. */
   rewrite(text: string): string {
     const kept = [...this.slots.values()].filter(
-      ({ row, source }) => source !== 'container' && !(row.isSecret && KEPT_ELSEWHERE.includes(source)),
+      (slot) => !isDerived(slot) && !(slot.row.isSecret && KEPT_ELSEWHERE.includes(slot.source)),
     )
     return rewriteFile(text, kept)
   }
@@ -180,6 +191,21 @@ export class Config {
       described.push({ name: row.name, text: visible(row, value), source })
     }
     return described
+  }
+
+  /** Returns the directives that have changed. */
+  private followMemory(): Slot[] {
+    const changed: Slot[] = []
+    for (const slot of this.slots.values()) {
+      const { row } = slot
+      if (row.memoryShare === undefined || slot.source !== 'default') continue
+      const text = String(shareOf(this.memoryBytes, row.memoryShare, Number(row.default)))
+      if (text === slot.value.text) continue
+      this.assign(row, text, 'default')
+      slot.needsLine = true
+      changed.push(slot)
+    }
+    return changed
   }
 
   private find(name: string): Slot | undefined {
@@ -207,6 +233,10 @@ export class Config {
     const allowed = this.text('enable-protected-configs')
     return allowed === 'yes' || (allowed === 'local' && isLocal)
   }
+}
+
+function isDerived({ row, source }: Slot): boolean {
+  return source === 'container' || (source === 'default' && row.memoryShare !== undefined)
 }
 
 function failed(name: string, reason: string): string {

@@ -1,6 +1,7 @@
 /**
  * Container memory [Rule]: finds the memory limit of this process's cgroup, and derives the default of maxmemory from it.
- * Without that default a node grows until the kernel kills it, and the other owners of its keys at the same moment.
+ * Without that default a node grows until the kernel kills it, and the other owners of its keys at the same moment. The limits
+ * of replies, scripts and forwarded requests are shares of the same memory.
  */
 import type { ReadFile } from './read-file.ts'
 
@@ -11,6 +12,8 @@ const PROCESS_BYTES = 256 * MEBIBYTE
 const RESIDENT_PER_DATA_BYTE = 2
 /** A container that is too small for full load can still hold some data. */
 const DATA_SHARE_MIN = 1 / 16
+/** Shares of less memory would refuse ordinary requests. */
+const MEMORY_BYTES_MIN = 128 * MEBIBYTE
 
 /** cgroup v2 and v1: the line in /proc/self/cgroup that has the path of the group, and where its limit is. */
 const HIERARCHIES = [
@@ -49,6 +52,20 @@ export function maxmemoryWithin(limitBytes: number, nodeCount: number): string {
   const share = limitBytes / nodeCount
   const bytes = Math.max((share - PROCESS_BYTES) / RESIDENT_PER_DATA_BYTE, share * DATA_SHARE_MIN)
   return `${Math.ceil(bytes / MEBIBYTE)}mb`
+}
+
+/** The memory that a node may take: what `maxmemoryWithin` needs for this maxmemory, unless the container has less. */
+export function nodeMemory(maxmemoryBytes: number, containerBytes = Number.POSITIVE_INFINITY): number {
+  if (maxmemoryBytes === 0) return containerBytes
+  return Math.min(containerBytes, PROCESS_BYTES + maxmemoryBytes * RESIDENT_PER_DATA_BYTE)
+}
+
+/** A limit that follows the memory of the node. `bytesMax`: the limit of a node with much memory, or with no limit. */
+export function shareOf(memoryBytes: number, share: number, bytesMax: number): number {
+  return Math.min(
+    bytesMax,
+    Math.floor((Math.max(memoryBytes, MEMORY_BYTES_MIN) * share) / MEBIBYTE) * MEBIBYTE,
+  )
 }
 
 export function containerNotice(limitBytes: number, nodeCount: number): string {

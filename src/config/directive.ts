@@ -24,6 +24,8 @@ export interface Directive {
   readonly name: string
   readonly type: DirectiveType
   readonly default: string
+  /** Unless the directive is set, it is at most this share of the node's memory (container-memory.ts). */
+  readonly memoryShare?: number
   readonly min?: number | bigint
   readonly max?: number | bigint
   /** A value outside these limits is not refused but set to the nearer limit, as Redis does for `hz`. */

@@ -3,6 +3,7 @@
  * start, `Config` for the running node, the bits of keyspace events, and the pages generated from the table.
  */
 export { Config, type Described, type Source } from './config.ts'
+export { shareOf } from './container-memory.ts'
 export { configurationPage, helpText } from './describe.ts'
 export type { ClaimName, DirectiveName, ListName, NumberName, TextName } from './directives.ts'
 export * from './keyspace-events.ts'

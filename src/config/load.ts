@@ -37,7 +37,7 @@ export interface Loaded {
 }
 
 export function loadConfig(sources: Sources): Loaded {
-  const config = new Config()
+  const config = new Config(sources.containerBytes)
   const flags = readFlags(sources.argv, sources.ownFlags)
   const environment = readEnvironment(sources.environment)
   const configFile = flags.configFile || sources.environment[CONFIG_VARIABLE] || ''

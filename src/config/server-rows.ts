@@ -101,10 +101,13 @@ export const serverRows = [
     name: 'proto-max-reply-len',
     type: 'bytes',
     default: '536870912',
+    memoryShare: 1 / 16,
     min: 1048576,
     max: INT64_MAX,
     isMutable: true,
-    doc: 'The longest reply to a command that only reads. A command that would exceed it is stopped, and the client gets an error.',
+    doc:
+      'The longest reply to a command that only reads. A command that would exceed it is stopped, and the client gets an error. ' +
+      'If it is not set, it is at most a sixteenth of the memory of the node (see docs/run/deploy.md), but a single value can always be read.',
   },
   {
     name: 'protected-mode',
@@ -179,10 +182,11 @@ export const serverRows = [
     name: 'lua-memory-limit',
     type: 'bytes',
     default: String(256 * 2 ** 20),
+    memoryShare: 1 / 8,
     min: 2 ** 20,
     max: 2 ** 30,
     isMutable: true,
-    doc: 'Memory that a running script may use. A script that needs more ends with an error.',
+    doc: 'Memory that a running script may use. A script that needs more ends with an error. If it is not set, it is at most an eighth of the memory of the node.',
   },
   {
     name: 'script-cache-limit',

@@ -3,7 +3,7 @@
  * requests, and scatter-gather requests for several nodes.
  */
 import type { Args } from '../../resp/index.ts'
-import { policyRules } from '../config/index.ts'
+import { policyRules, shareOf } from '../config/index.ts'
 import type { Claims } from '../replication/ownership/claims.ts'
 import type { SlotRoles } from '../replication/ownership/slot-roles.ts'
 import { BlockingRequests } from '../routing/blocking/blocking-requests.ts'
@@ -114,6 +114,16 @@ export class MeshRouting {
     this.lease = new ReadLease(parts)
     const { lease, scatterGather, waits } = this
     this.router = new Router({ ...parts, lease, scatterGather, waits })
+    this.#followMemory(node.config.memoryBytes)
+    node.config.onChange('maxmemory', () => this.#followMemory(node.config.memoryBytes))
+  }
+
+  #followMemory(bytes: number): void {
+    const { backlog, forwards } = this.requests
+    this.parking.limits.bytesMax = shareOf(bytes, 1 / 8, 256 * 2 ** 20)
+    forwards.limits.bytesMax = shareOf(bytes, 1 / 8, 256 * 2 ** 20)
+    forwards.flow.limits.totalBytes = shareOf(bytes, 1 / 16, 32 * 2 ** 20)
+    backlog.limits.heldBytes = shareOf(bytes, 1 / 32, 64 * 2 ** 20)
   }
 
   /** Resumes requests parked for these slots: the slots have recovered, or have another primary. */

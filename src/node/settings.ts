@@ -3,7 +3,6 @@
  * no hot path reads the configuration.
  */
 import type { OutputLimits, ServerLimits } from '../../resp/index.ts'
-import type { Executor } from '../commands/execute.ts'
 import type { Config, DirectiveName } from '../config/index.ts'
 import type { LogLevel } from '../log/log.ts'
 import type { NodeState } from '../session/node-state.ts'
@@ -17,7 +16,6 @@ export interface AdjustedNode {
   readonly space: Keyspace
   readonly eviction: Eviction
   readonly defragmentation: Defragmentation
-  readonly executor: Executor
   readonly serverLimits: ServerLimits
   readonly outputLimits: Readonly<Record<'normal' | 'pubsub', OutputLimits>>
   cycleMs: number
@@ -102,7 +100,6 @@ const SETTINGS: readonly Setting[] = [
   {
     directives: ['proto-max-reply-len'],
     apply: (node, config) => {
-      node.executor.replyLimit.bytesMax = config.number('proto-max-reply-len')
       node.state.scripting.limits.replyBytesMax = config.number('proto-max-reply-len')
     },
   },

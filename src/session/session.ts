@@ -83,6 +83,8 @@ export class Session {
   replyMode: ReplyMode = 'on'
   /** Requests so far: a command may run again only if no later request has arrived. */
   requestCount = 0
+  /** Where the reply to the present request begins in `writer`. */
+  replyStart = 0
   isBlocked = false
   isMonitor = false
   isNoEvict = false

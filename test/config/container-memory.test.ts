@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { containerLimit, maxmemoryWithin } from '../../src/config/container-memory.ts'
-import { loadConfig } from '../../src/config/index.ts'
+import { Config, loadConfig } from '../../src/config/index.ts'
 import { OWN_FLAGS, planLocalMesh } from '../../src/process/local-mesh.ts'
 import { readText } from '../tidy/source.ts'
 
@@ -54,6 +54,27 @@ test('CONFIG REWRITE does not write a derived maxmemory, but writes a 0 that rep
   assert.equal(config.rewrite(''), '')
   config.set('maxmemory', '0')
   assert.match(config.rewrite(''), /^maxmemory 0$/m)
+})
+
+test('the limits of replies and scripts follow the memory of the node, unless they are given', () => {
+  const limits = (config: Config): number[] =>
+    (['proto-max-reply-len', 'lua-memory-limit'] as const).map((name) => config.number(name) / MB)
+  assert.deepEqual(limits(load('--maxmemory', '0').config), [64, 128])
+  assert.deepEqual(limits(load('--maxmemory', '128mb', '--lua-memory-limit', '1gb').config), [32, 1024])
+  assert.deepEqual(limits(new Config(MB)), [8, 16])
+  const config = new Config()
+  const seen: number[][] = []
+  config.onChange('lua-memory-limit', () => seen.push(limits(config)))
+  for (const text of ['128mb', '64gb', '1', '0']) config.set('maxmemory', text)
+  assert.deepEqual(seen.map(String), ['32,64', '512,256', '16,32', '512,256'])
+  config.setMany(['maxmemory', '128mb', 'lua-memory-limit', '256mb'])
+  assert.deepEqual(
+    config
+      .rewrite('')
+      .match(/^[a-z].*/gm)
+      ?.sort(),
+    ['lua-memory-limit 256mb', 'maxmemory 128mb'],
+  )
 })
 
 test('the nodes of a local mesh share the limit, but each gets all of a given maxmemory', () => {

@@ -3,6 +3,7 @@
  * indexes, and replies the requested range or stores it as a list.
  */
 import type { Args } from '../../../resp/index.ts'
+import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, TYPE_STRING } from '../../store/entry.ts'
 import { hashGet } from '../../store/hashes/hash.ts'
 import { listCreate, listPush } from '../../store/lists/list.ts'
@@ -21,6 +22,7 @@ import {
   READONLY,
   WRITE,
 } from '../command.ts'
+import { replyBytesMax, stopReply } from '../reply-limit.ts'
 import { SortElements } from './sort-elements.ts'
 
 const NOT_A_WEIGHT = "ERR One or more scores can't be converted into double"
@@ -67,10 +69,13 @@ function sort(call: Call, mayStore: boolean): void {
   }
   const source = type === TYPE_SORTED_SET ? makeLarge(call.space, ref) : ref
   elements.load(call.space, source, isUnsorted && options.isDescending)
-  if (!isUnsorted && !putInOrder(call)) call.reply.error(NOT_A_WEIGHT)
-  else if (options.storeArgument === 0) answer(call)
-  else store(call)
-  elements.clear()
+  try {
+    if (!isUnsorted && !putInOrder(call)) call.reply.error(NOT_A_WEIGHT)
+    else if (options.storeArgument === 0) answer(call)
+    else store(call)
+  } finally {
+    elements.clear()
+  }
 }
 
 /** False: invalid, and the error is replied. */
@@ -162,9 +167,13 @@ function store(call: Call): void {
   const to = options.storeArgument
   const count = resultCount()
   // GET returns values inside the store, possibly of the key that is replaced: copy all before the change.
-  const results: Buffer[] = []
+  const results = new ByteWriter()
+  // Only GET can make the result larger than its source.
+  const bytesMax = options.getArguments.length === 0 ? Number.POSITIVE_INFINITY : replyBytesMax(call)
   eachResult(call, (bytes, start, end) => {
-    results.push(bytes === null ? Buffer.alloc(0) : Buffer.from(bytes.subarray(start, end)))
+    if (results.length > bytesMax) stopReply(call)
+    if (bytes === null) results.u32(0)
+    else results.sized(bytes, start, end)
   })
   const old = call.findForWrite(to)
   if (count === 0) {
@@ -172,11 +181,22 @@ function store(call: Call): void {
   } else {
     if (old !== 0) space.remove(old)
     let ref = 0
-    for (const result of results) {
-      if (ref !== 0) ref = listPush(space, ref, false, result, 0, result.length)
+    const result = new ByteReader(results.bytes, 0, results.length)
+    while (!result.isAtEnd) {
+      result.sized()
+      if (ref !== 0) ref = listPush(space, ref, false, result.bytes, result.start, result.stop)
       else {
         const start = args.starts[to]!
-        ref = listCreate(space, database, args.bytes, start, args.ends[to]!, result, 0, result.length)
+        ref = listCreate(
+          space,
+          database,
+          args.bytes,
+          start,
+          args.ends[to]!,
+          result.bytes,
+          result.start,
+          result.stop,
+        )
       }
     }
     space.changed(ref)
@@ -312,10 +332,10 @@ const namedByElements: NamedByValues = {
     const type = ref === 0 ? TYPE_STRING : call.space.entries.typeOf(ref)
     if (type !== TYPE_LIST && type !== TYPE_SET && type !== TYPE_SORTED_SET) return
     elements.load(call.space, type === TYPE_SORTED_SET ? makeLarge(call.space, ref) : ref, false)
-    for (let i = 0; i < elements.count; i++) {
-      for (const pattern of patterns) {
-        visit(keyByPattern(call, pattern, elements.bytes, elements.startOf(i), elements.endOf(i))!)
-      }
+    let goesOn = true
+    for (let i = 0; goesOn && i < elements.count; i++) {
+      const [start, end] = [elements.startOf(i), elements.endOf(i)]
+      goesOn = patterns.every((pattern) => visit(keyByPattern(call, pattern, elements.bytes, start, end)!))
     }
     elements.clear()
   },

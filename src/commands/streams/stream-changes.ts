@@ -7,8 +7,9 @@ import type { Consumer, ConsumerGroup } from '../../store/streams/consumer-group
 import { Stream, storeStream } from '../../store/streams/stream.ts'
 import { EditWriter } from '../../store/streams/stream-edits.ts'
 import type { StreamId } from '../../store/streams/stream-id.ts'
+import { OUT_OF_MEMORY } from '../arguments.ts'
 import { type Call, NOTIFY_STREAM } from '../call.ts'
-import { nameAt } from './stream-arguments.ts'
+import { nameAt, refuse } from './stream-arguments.ts'
 
 const edits = new EditWriter(new ByteWriter())
 
@@ -46,6 +47,17 @@ export function createStream({ args, database, space }: Call, i: number): number
 /** The time of the command in whole milliseconds. */
 export function wholeMs(call: Call): number {
   return Math.floor(call.nowMs)
+}
+
+/**
+ * False: the consumer is new and memory is full, and the error is replied. Known consumers go on, so that a full stream can be
+ * worked off. So does a script, which must not end half done.
+ */
+export function checkRoom(call: Call, ref: number, group: ConsumerGroup, consumerAt: number): boolean {
+  const { args, node, session, space } = call
+  const isFull = node.scripting.isMemoryFull || node.router?.isFullAt(space.slotOfRef(ref)) === true
+  if (!isFull || session.caller !== null || group.consumers.has(nameAt(args, consumerAt))) return true
+  return refuse(call, OUT_OF_MEMORY)
 }
 
 /** The consumer at argument `consumerAt` is active now; it is created if it is new. Its group must be noted before. */

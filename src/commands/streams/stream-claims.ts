@@ -14,9 +14,10 @@ import { LOWEST_ID, StreamId } from '../../store/streams/stream-id.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { type Command, FAST, FIRST_KEY, WRITE } from '../command.ts'
+import { isReplyFull } from '../reply-limit.ts'
 import { groupOfCommand } from './group-lookup.ts'
 import { checkName, isId, parseId, quoted, readBound, readId, refuse } from './stream-arguments.ts'
-import { assign, commitQuietly, editsOf, seeConsumer, wholeMs } from './stream-changes.ts'
+import { assign, checkRoom, commitQuietly, editsOf, seeConsumer, wholeMs } from './stream-changes.ts'
 import { cursor, writeEntry, writeId } from './stream-replies.ts'
 
 const CONSUMER_AT = 3
@@ -90,7 +91,8 @@ function xclaim(call: Call): void {
   const { args, reply } = call
   const ref = call.findTyped(1, TYPE_STREAM)
   const group = groupOfCommand(call, ref)
-  if (group === undefined || !checkName(call, CONSUMER_AT)) return
+  if (group === undefined || !checkName(call, CONSUMER_AT) || !checkRoom(call, ref, group, CONSUMER_AT))
+    return
   const claim = new Claim(call, ref, group)
   claim.minIdleMs = call.integer(4)
   if (Number.isNaN(claim.minIdleMs)) return reply.error('ERR Invalid min-idle-time argument for XCLAIM')
@@ -105,7 +107,7 @@ function xclaim(call: Call): void {
   }
   const mark = reply.mark()
   let count = 0
-  for (let i = 5; i < idsEnd; i++) {
+  for (let i = 5; i < idsEnd && !isReplyFull(call); i++) {
     parseId(args, i, id)
     if (!claim.exists(id)) claim.drop(id)
     else if (group.pending.find(id) ? claim.isIdle : claim.isForced) {
@@ -159,7 +161,8 @@ function xautoclaim(call: Call): void {
   }
   const ref = call.findTyped(1, TYPE_STREAM)
   const group = groupOfCommand(call, ref)
-  if (group === undefined || !checkName(call, CONSUMER_AT)) return
+  if (group === undefined || !checkName(call, CONSUMER_AT) || !checkRoom(call, ref, group, CONSUMER_AT))
+    return
   const claim = new Claim(call, ref, group)
   claim.minIdleMs = minIdleMs
   claim.isJustId = isJustId

@@ -15,9 +15,10 @@ import { HIGHEST_ID, StreamId } from '../../store/streams/stream-id.ts'
 import { NOT_AN_INTEGER, readInteger, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, WRONG_TYPE_REF } from '../call.ts'
 import { BLOCKING, type Command, MOVABLE_KEYS, READONLY, WRITE } from '../command.ts'
+import { isReplyFull } from '../reply-limit.ts'
 import { groupAt, noKeyOrGroup } from './group-lookup.ts'
 import { checkName, nameAt, parseId, readId, refuse } from './stream-arguments.ts'
-import { assign, commitQuietly, editsOf, seeConsumer, wholeMs } from './stream-changes.ts'
+import { assign, checkRoom, commitQuietly, editsOf, seeConsumer, wholeMs } from './stream-changes.ts'
 import { cursor, writeEntry, writeId, writeRange } from './stream-replies.ts'
 
 const DOLLAR_IN_GROUP =
@@ -113,7 +114,10 @@ function read(call: Call, isGroupRead: boolean): void {
   if (isGroupRead && !checkName(call, options.groupAt + 1)) return
   const mark = reply.mark()
   let count = 0
-  for (let i = options.firstKey; i < end; i++) if (readKey(call, call.find(i), i)) count++
+  for (let i = options.firstKey; i < end; i++) {
+    if (readKey(call, call.find(i), i)) count++
+    if (isGroupRead && count > 0 && isReplyFull(call)) break
+  }
   finish(call, mark, count)
 }
 
@@ -144,12 +148,17 @@ function checkKey(call: Call, i: number): boolean {
   const isGroupRead = options.groupAt !== 0
   const ref = call.findTyped(i, TYPE_STREAM)
   if (ref === WRONG_TYPE_REF) return false
-  if (isGroupRead && groupAt(call, ref, options.groupAt) === undefined)
+  const group = isGroupRead ? groupAt(call, ref, options.groupAt) : undefined
+  if (isGroupRead && group === undefined)
     return refuse(call, `${noKeyOrGroup(args, i, options.groupAt)} in XREADGROUP with GROUP option`)
   const idAt = i + options.keyCount
   if (args.is(idAt, '$')) return !isGroupRead || refuse(call, DOLLAR_IN_GROUP)
-  if (args.is(idAt, '>')) return isGroupRead || refuse(call, NEW_WITHOUT_GROUP)
-  return readId(call, idAt, id)
+  const wantsNew = args.is(idAt, '>')
+  if (!wantsNew && !readId(call, idAt, id)) return false
+  if (group === undefined) return !wantsNew || refuse(call, NEW_WITHOUT_GROUP)
+  // A consumer that asks for new entries is created only when there are some.
+  if (wantsNew && streamOf(call.space, ref).topId.compare(group.lastId) <= 0) return true
+  return checkRoom(call, ref, group, options.groupAt + 1)
 }
 
 /** Writes the key at argument i with its entries. False: it has nothing for the client. */
@@ -186,7 +195,7 @@ function deliverNew(call: Call, stream: Stream, group: ConsumerGroup, consumer: 
     writeEntry(call.reply)
     advance(stream, group, cursor.id)
     if (!options.isNoAck) assign(call, group, consumer, cursor.id, wholeMs(call), 1)
-    if (++count === options.count) break
+    if (++count === options.count || isReplyFull(call)) break
   }
   editsOf(call)?.group(group)
   return count
@@ -206,7 +215,7 @@ function deliverPending(call: Call, stream: Stream, group: ConsumerGroup, consum
       writeId(reply, id)
       reply.nilArray()
     }
-    if (++count === options.count) break
+    if (++count === options.count || isReplyFull(call)) break
   }
   return count
 }

@@ -7,6 +7,7 @@
  */
 import { Buffer } from 'node:buffer'
 import { type Ends, replyEnd } from '../../../resp/index.ts'
+import { SHORT_REPLY_BYTES_MAX } from '../../commands/reply-limit.ts'
 import { useConfiguredLevels } from '../../session/consistency.ts'
 import { LEVELS, type Level } from '../../session/consistency-level.ts'
 import { parseTraceparent } from '../../tracing/traceparent.ts'
@@ -21,7 +22,7 @@ import { ReplyCollector } from './reply-collector.ts'
 export const REST_METHODS: readonly string[] = ['GET', 'HEAD', 'POST', 'PUT']
 /** On every response: the SDK forgets its token when a response has none. */
 export const REST_HEADERS = { 'upstash-sync-token': 'quorum' }
-export const REPLIES_BYTES_MAX = 32 * 2 ** 20
+export const REPLIES_BYTES_MAX = SHORT_REPLY_BYTES_MAX
 
 const RESP2_HEADERS = { ...REST_HEADERS, 'content-type': 'application/octet-stream' }
 const TOO_LARGE = `ERR max response size exceeded (${REPLIES_BYTES_MAX} bytes): commands of this request may have run`

@@ -24,7 +24,8 @@ const PROTOCOL_3 = 1
 const NO_TOUCH = 2
 const WRITE_LEVEL_SHIFT = 2
 const READ_LEVEL_SHIFT = 4
-const CLIENT_SHIFT = 6
+const IS_HTTP = 64
+const CLIENT_SHIFT = 7
 /** Two clients may get the same number: their requests then run in one common order, which is harmless. */
 const CLIENTS = 2 ** 24
 
@@ -34,6 +35,7 @@ export interface ClientFlags {
   readonly id: number
   protocol: 2 | 3
   isNoTouch: boolean
+  isHttp: boolean
   writeLevel: Level
   readLevel: Level
 }
@@ -43,6 +45,7 @@ export function clientFlagsOf(session: Readonly<ClientFlags>): number {
     ((session.id % CLIENTS) << CLIENT_SHIFT) |
     (session.protocol === 3 ? PROTOCOL_3 : 0) |
     (session.isNoTouch ? NO_TOUCH : 0) |
+    (session.isHttp ? IS_HTTP : 0) |
     (LEVELS.indexOf(session.writeLevel) << WRITE_LEVEL_SHIFT) |
     (LEVELS.indexOf(session.readLevel) << READ_LEVEL_SHIFT)
   )
@@ -98,6 +101,10 @@ export function protocolOf(clientFlags: number): 2 | 3 {
 
 export function isNoTouch(clientFlags: number): boolean {
   return (clientFlags & NO_TOUCH) !== 0
+}
+
+export function isHttp(clientFlags: number): boolean {
+  return (clientFlags & IS_HTTP) !== 0
 }
 
 export function writeLevelOf(clientFlags: number): Level {

@@ -22,6 +22,7 @@ import {
   databaseOf,
   headAt,
   headsOf,
+  isHttp,
   isNoTouch,
   protocolOf,
   readLevelOf,
@@ -268,6 +269,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     session.database = databaseOf(headAt(this.#heads, i))
     session.writer.protocol = protocolOf(clientFlags)
     session.isNoTouch = isNoTouch(clientFlags)
+    session.isHttp = isHttp(clientFlags)
     session.writeLevel = writeLevelOf(clientFlags)
     session.readLevel = readLevelOf(clientFlags)
     this.#host.onRequest(session, args)

@@ -26,7 +26,6 @@ import type { ScratchStore, ScratchWork } from './scratch-store.ts'
 /** Limit for all entries of one request together. */
 export const BROUGHT_BYTES_MAX = 63 * 1024 * 1024
 export const TOO_LARGE = 'ERR the values are too large to be fetched from several nodes'
-const NAMED_KEYS_MAX = 262_144
 const TOO_MANY_KEYS = 'ERR too many keys to be fetched from several nodes'
 const STAR = 42
 const OPENING_BRACE = 123
@@ -45,11 +44,11 @@ export function gatherAndRun(
 ): void {
   const { scratch } = parts
   const place = new ReplyPlaceholder(session)
-  const { database, protocol } = session
+  const { database, isHttp, protocol } = session
   const names = new Set(requestKeys.positions.map((i) => args.text(i)))
   const keys = [...names].map((name) => Buffer.from(name, 'latin1'))
   const question = { name: ENTRIES, keys, database, clientFlags: clientFlagsOf(session) }
-  const work = { row, args: keepArgs(args), database, protocol }
+  const work = { row, args: keepArgs(args), database, isHttp, protocol }
   // Two rounds of reads are needed; block later commands of this client until both are done.
   if (row.namedByValues !== undefined) place.hold()
   const fetch = bringAll(parts, question, work, (error, entries) => {
@@ -71,9 +70,9 @@ export function bringAll(
     if (error !== undefined) return brought(error, [])
     if (isTooLarge(entries)) return brought(errorReply(TOO_LARGE), [])
     const named = parts.scratch.keysNamedBy({ ...work, entries })
+    if (named === undefined) return brought(errorReply(TOO_MANY_KEYS), [])
     const keys = named.filter((key) => !question.keys.some((known) => known.equals(key)))
     if (keys.length === 0) return brought(undefined, entries)
-    if (keys.length > NAMED_KEYS_MAX) return brought(errorReply(TOO_MANY_KEYS), [])
     queryKeys(parts, { ...question, keys }, (failure, more) => {
       const all = [...entries, ...more]
       if (failure !== undefined) brought(failure, [])

@@ -8,6 +8,7 @@ import { Call, NOTIFY_KEY_MISS } from '../../commands/call.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import type { CommandTable } from '../../commands/command-table.ts'
 import { Replay } from '../../commands/replay.ts'
+import { ReplyLimit } from '../../commands/reply-limit.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { ownSession } from '../../session/own-session.ts'
 import { Waiters } from '../../session/waiters.ts'
@@ -20,6 +21,8 @@ import { Keyspace } from '../../store/keyspace.ts'
 
 const BROKEN = 'ERR a value could not be fetched from its node'
 const EVERY_EVENT = -1
+const NAMED_KEYS_MAX = 262_144
+const NAMES_BYTES_MAX = 32 * 2 ** 20
 
 export interface ScratchWork {
   readonly row: CommandRow
@@ -29,6 +32,8 @@ export interface ScratchWork {
   /** The logical database. */
   readonly database: number
   readonly protocol: 2 | 3
+  /** The client has the reply limit of the HTTP port. */
+  readonly isHttp?: boolean
 }
 
 /** A key in a logical database. */
@@ -51,6 +56,7 @@ export class ScratchStore {
   readonly #space: Keyspace
   readonly #replay: Replay
   readonly #call: Call
+  readonly #limit: ReplyLimit
   readonly #node: NodeState
   readonly #keyState: KeyState
   #heard: Heard[] = []
@@ -72,11 +78,13 @@ export class ScratchStore {
     }
     this.#replay = new Replay(own, table)
     this.#call = new Call(own, this.#space, new EffectLog(this.#space), ownSession(), table.rows[0]!, table)
+    this.#limit = new ReplyLimit(this.#call)
+    this.#call.reply.limit = this.#limit
     this.#keyState = new KeyState(this.#space)
   }
 
   /** The reply, or an error if an entry is broken. Keys that the command has written stay until `clear`. */
-  run({ args, database, entries, protocol, row }: ScratchWork): Buffer {
+  run({ args, database, entries, isHttp = false, protocol, row }: ScratchWork): Buffer {
     const space = this.#space
     const call = this.#call
     const { writer } = call.session
@@ -86,25 +94,37 @@ export class ScratchStore {
     call.nowMs = space.nowMs
     call.mayBlock = false
     call.database = space.databaseMap[database]!
+    call.session.isHttp = isHttp
     writer.protocol = protocol
-    if (isSound) row.handler(call)
-    else writer.error(BROKEN)
+    this.#limit.isRunning = true
+    try {
+      if (isSound) row.handler(call)
+      else writer.error(BROKEN)
+    } catch (error) {
+      if (!this.#limit.takes(error, 0)) throw error
+    }
     const reply = Buffer.from(writer.bytes.subarray(0, writer.length))
     writer.reset(true)
     return reply
   }
 
-  /** The keys that these values name, each once. The command reads them beside the entries. */
-  keysNamedBy({ args, database, entries, row }: ScratchWork): Buffer[] {
+  /** The keys that these values name, each once. The command reads them beside the entries. Undefined: too many. */
+  keysNamedBy({ args, database, entries, row }: ScratchWork): Buffer[] | undefined {
     const call = this.#call
     const names = new Set<string>()
     if (row.namedByValues === undefined || !this.#load(entries)) return []
     call.args = args
     call.row = row
     call.database = this.#space.databaseMap[database]!
-    row.namedByValues.keys(call, (key) => names.add(key.toString('latin1')))
+    let bytes = 0
+    const areFew = (): boolean => names.size <= NAMED_KEYS_MAX && bytes <= NAMES_BYTES_MAX
+    row.namedByValues.keys(call, (key) => {
+      const { size } = names
+      if (names.add(key.toString('latin1')).size > size) bytes += key.length
+      return areFew()
+    })
     this.clear()
-    return [...names].map((name) => Buffer.from(name, 'latin1'))
+    return areFew() ? [...names].map((name) => Buffer.from(name, 'latin1')) : undefined
   }
 
   /** The version token of a key among these entries, as its primary sees it. */

@@ -1,0 +1,94 @@
+// No short request makes a node build a reply that its memory cannot hold, at whichever node it runs.
+
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { keyOf, MeshStage } from './mesh-stage.ts'
+
+const KEY = keyOf(1, 'key')
+const VALUE = 'v'.repeat(100_000)
+const TOO_LONG = '-ERR the reply would be longer than proto-max-reply-len allows\r\n'
+
+/** A client of a node that is not the primary of KEY. */
+function stage(directive = 'proto-max-reply-len 1mb') {
+  const mesh = new MeshStage(3)
+  const configure = (words: string): void => {
+    for (const node of mesh.nodes) assert.equal(node.client().request(`CONFIG SET ${words}`), '+OK\r\n')
+  }
+  configure(directive)
+  const client = mesh.nodes[0]!.client()
+  /** Only the beginning: a failure must not print megabytes. */
+  const say = (line: string): string => client.request(line).slice(0, 100)
+  return { client, configure, mesh, say }
+}
+
+test('SORT is stopped at the limit: at its primary, in the scratch store, and before it stores', () => {
+  const { say } = stage()
+  say(`RPUSH {${KEY}} ${VALUE}`)
+  const gets = ' GET #'.repeat(100)
+  for (const words of [gets, ` GET x*${gets}`, `${gets} STORE {${KEY}}to`, `${gets} STORE ${keyOf(2, 'to')}`])
+    assert.equal(say(`SORT {${KEY}} BY nosort${words}`), TOO_LONG, words.replace(gets, ' ...'))
+  assert.equal(say(`SORT_RO {${KEY}} BY nosort GET x*${gets}`), TOO_LONG)
+  assert.equal(say(`SORT {${KEY}} BY nosort GET # GET {${KEY}}* STORE {${KEY}}to`), ':2\r\n')
+})
+
+test('the names of the keys that SORT fetches are limited in bytes', () => {
+  const { say } = stage()
+  say(`RPUSH ${KEY} ${VALUE}`)
+  const gets = Array.from({ length: 400 }, (_, i) => `GET ${i}*`).join(' ')
+  assert.match(say(`SORT_RO ${KEY} BY nosort ${gets}`), /^-ERR too many keys to be fetched/)
+})
+
+test('XCLAIM and XREADGROUP stop delivering at the limit, and the rest comes with the next request', () => {
+  const { client, say } = stage()
+  const entriesOf = (line: string): number => client.request(line).split(VALUE).length - 1
+  say(`XGROUP CREATE ${KEY} g 0 MKSTREAM`)
+  for (let i = 1; i <= 15; i++) say(`XADD ${KEY} ${i}-1 f ${VALUE}`)
+  const fresh = `XREADGROUP GROUP g c STREAMS ${KEY} >`
+  assert.deepEqual([entriesOf(fresh), entriesOf(fresh)], [11, 4])
+  assert.equal(entriesOf(`XREADGROUP GROUP g c STREAMS${` ${KEY}`.repeat(20)}${' 14'.repeat(20)}`), 11)
+  assert.equal(entriesOf(`XCLAIM ${KEY} g c 0${' 1-1'.repeat(100)}`), 11)
+})
+
+test('a new consumer is refused when memory is full, and a known one goes on', () => {
+  const { configure, say } = stage()
+  say(`XGROUP CREATE ${KEY} g 0 MKSTREAM`)
+  say(`XADD ${KEY} 1-1 f v`)
+  say(`XREADGROUP GROUP g known STREAMS ${KEY} >`)
+  configure('maxmemory 1')
+  const requests = (name: string): string[] => [
+    `XREADGROUP GROUP g ${name} STREAMS ${KEY} 0`,
+    `XCLAIM ${KEY} g ${name} 0 1-1`,
+    `XAUTOCLAIM ${KEY} g ${name} 0 0`,
+  ]
+  for (const line of requests('new')) assert.match(say(line), /^-OOM /, line)
+  for (const line of requests('known')) assert.match(say(line), /^\*/, line)
+  assert.equal(say(`XREADGROUP GROUP g new STREAMS ${KEY} >`), '*-1\r\n', 'this creates no consumer')
+})
+
+test('the limit counts neither the replies of other clients in the same frame nor an estimate', () => {
+  const { client, mesh, say } = stage()
+  say(`SET ${KEY} ${VALUE}`)
+  const clients = Array.from({ length: 100 }, () => mesh.nodes[0]!.client())
+  for (const one of clients) one.send(`GET ${KEY}`)
+  mesh.settle(() => clients.every(({ hasReply }) => hasReply))
+  assert.deepEqual(new Set(clients.map((one) => one.read().slice(0, 7))), new Set(['$100000']))
+  assert.match(client.request(`MGET ${KEY}${` {${KEY}}none`.repeat(100)}`), /^\*101\r\n/)
+})
+
+test('with maxmemory alone replies and the table of LCS are limited, but one value can always be read', () => {
+  const mesh = new MeshStage(1)
+  const client = mesh.nodes[0]!.client()
+  const say = (line: string): string => client.request(line).slice(0, 100)
+  for (const line of ['SETRANGE long 17000000 x', 'SETRANGE short 4000 x', 'CONFIG SET maxmemory 1'])
+    say(line)
+  assert.equal(say(`MGET${' long'.repeat(4)}`), TOO_LONG)
+  assert.match(say('GET long'), /^\$17000001\r\n/)
+  assert.match(say('LCS short short LEN'), /^-ERR Insufficient memory/)
+})
+
+test('the primary builds no more for a client of the HTTP port than a response may hold', () => {
+  const { client, say } = stage('maxmemory 0')
+  say(`SET ${KEY} ${VALUE}`)
+  client.session.isHttp = true
+  assert.match(say(`MGET${` ${KEY}`.repeat(1500)}`), /^-ERR max response size exceeded \(33554432 bytes\)/)
+})
