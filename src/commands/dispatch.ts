@@ -3,6 +3,7 @@
  * request. The checks follow the order of Redis, so that the same error wins.
  */
 import type { Args } from '../../resp/index.ts'
+import { AssertionFailure } from '../assertion.ts'
 import { refusesWhileSubscribed } from '../session/channels.ts'
 import type { Resume } from '../session/clients.ts'
 import type { NodeState } from '../session/node-state.ts'
@@ -18,6 +19,7 @@ import type { CommandTable } from './command-table.ts'
 import type { Executor } from './execute.ts'
 import { runQueue } from './transactions/transactions.ts'
 
+export const INTERNAL_ERROR = 'ERR internal error'
 const NO_AUTH_ERROR = 'NOAUTH Authentication required.'
 /** A linked peer has proved that it is a member, not that it may administer this node. */
 const NOT_FOR_PEERS = 'ERR this command is only for clients of this node, not for other nodes'
@@ -75,6 +77,26 @@ export class Dispatch {
     if (session.replyMode !== 'on') this.#mute(session, row, before)
   }
 
+  /**
+   * A request has thrown where no connection catches it: it was forwarded, or it has waited. That costs what it costs there: an
+   * error in place of the reply, which begins at `start`, and the connection if it is a client's.
+   */
+  onFault(session: Session, start: number, error: unknown): void {
+    this.report(error)
+    // The next request of a forwarded frame may be another client's.
+    session.transaction = null
+    session.writer.truncate(start)
+    session.writer.error(INTERNAL_ERROR)
+    session.connection.closeAfterFlush()
+  }
+
+  /** After a failed assertion nothing more may run. */
+  report(error: unknown): void {
+    if (error instanceof AssertionFailure) throw error
+    this.#node.onError('request', error)
+    this.#node.connectionStats.internalErrors++
+  }
+
   /** Serves clients that are blocked on keys which earlier commands made ready. */
   serveWaiters(): void {
     this.#node.waiters.serveReady((session, row, args, database) => {
@@ -82,7 +104,12 @@ export class Dispatch {
       session.database = this.#executor.call.space.logicalDatabase(database)
       const { length } = session.writer
       session.replyStart = length
-      const hasReplied = this.#executor.execute(session, row as CommandRow, args, true)
+      let hasReplied = true
+      try {
+        hasReplied = this.#executor.execute(session, row as CommandRow, args, true)
+      } catch (error) {
+        this.onFault(session, length, error)
+      }
       session.database = kept
       const { router } = this.#node
       if (router?.hasWritten) {
@@ -117,7 +144,12 @@ export class Dispatch {
       this.#executor.beginTurn(node.ports.wallMs())
       node.router?.onTurnStart()
       session.maySuspend = maySuspend
-      resume(session, args)
+      const { length } = session.writer
+      try {
+        resume(session, args)
+      } catch (error) {
+        this.onFault(session, length, error)
+      }
       session.maySuspend = false
       this.#executor.endTurn()
       node.router?.onTurnEnd(session)
@@ -167,7 +199,11 @@ export class Dispatch {
       session.replyStart = start
       writer.raw(begun, 0, begun.length)
       writeReply()
-      if (session.transaction !== null) runQueue(node, session, session.transaction)
+      try {
+        if (session.transaction !== null) runQueue(node, session, session.transaction)
+      } catch (error) {
+        this.onFault(session, start, error)
+      }
       this.#executor.endTurn()
       if (node.scripting.long === null) this.#executor.endSuspended()
       const isStillHeard = isHeard && (session.isProxied || node.clients.get(session.id) === session)

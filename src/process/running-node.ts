@@ -48,6 +48,7 @@ export class RunningNode {
   constructor(config: Config, log: Log, ports: Partial<NodePorts> = {}) {
     const system = systemPorts((reason) => void this.stop(reason), this.#timers, this.#lua)
     this.node = new Node(config, log, { ...system, ...ports }, freshId())
+    this.node.state.onError = this.#onError
     this.closed = new Promise((resolve) => {
       this.#onClosed = resolve
     })

@@ -78,12 +78,17 @@ export function freshState(
     pausesWritesOnly: false,
     isActiveExpireOn: true,
     isShuttingDown: false,
+    onError: throwAgain,
     runRow() {},
     notifyKeyspace(eventClass, event, database, key, start, end) {
       publishKeyspaceEvent(channels, space, state.notifyFlags, eventClass, event, database, key, start, end)
     },
   }
   return state
+}
+
+function throwAgain(_what: string, error: unknown): never {
+  throw error
 }
 
 /** The limits are set from the directives (node/settings.ts). */

@@ -3,6 +3,7 @@
  * builds one; command rows reach it as `call.node`. Flags for the hot path are plain fields.
  */
 import type { Args, ConnectionStats } from '../../resp/index.ts'
+import type { OnError } from '../assertion.ts'
 import type { Config } from '../config/index.ts'
 import type { Log } from '../log/log.ts'
 import type { Clock } from '../scheduling/clock.ts'
@@ -129,6 +130,8 @@ export interface NodeState {
   pausesWritesOnly: boolean
   isActiveExpireOn: boolean
   isShuttingDown: boolean
+  /** Gets what a request has thrown outside of its own connection. Until the owner of the node sets it, it throws that again. */
+  onError: OnError
   /** Runs a row for a session inside the running command (the queue of EXEC); a row must not block there. */
   runRow: (session: Session, row: unknown, args: Args) => void
   notifyKeyspace(

@@ -59,6 +59,14 @@ for (const [where, prototype, method, trigger] of ENTRIES) {
   })
 }
 
+test('any other exception in a forwarded request ends no node', async (t) => {
+  const mesh = await startMesh({ nodes: 3, placement: 'together' })
+  t.after(() => mesh.close())
+  t.mock.method(Router.prototype, 'onUnchanged', () => assert.fail('The test wants this.'), { times: 1 })
+  assert.match(await call(mesh.nodes[1]!, 'DEL', 'key'), /ERR internal error/)
+  assert.deepEqual([await call(mesh.nodes[1]!, 'DEL', 'key'), mesh.urls.length], ['0', 3])
+})
+
 test('a process whose assertion fails logs the rule and its state, and exits with code 70', () => {
   const source = (path: string): string => JSON.stringify(new URL(`../../src/${path}`, import.meta.url).href)
   const program = `

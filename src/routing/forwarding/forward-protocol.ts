@@ -132,7 +132,13 @@ export class ForwardProtocol {
 
   /** The commands that only nodes send have no row in the table of commands, so that no client finds them. */
   #dispatch(session: Session, args: Args): void {
-    if (!this.#listeners.internal.takes(session, args)) this.#parts.dispatch.onRequest(session, args)
+    const { dispatch } = this.#parts
+    const { length } = session.writer
+    try {
+      if (!this.#listeners.internal.takes(session, args)) dispatch.onRequest(session, args)
+    } catch (error) {
+      dispatch.onFault(session, length, error)
+    }
   }
 
   #bind(table: Verbs): void {

@@ -11,6 +11,7 @@
 import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
+import { INTERNAL_ERROR } from '../../commands/dispatch.ts'
 import { keepArgs } from '../../session/kept-args.ts'
 import type { Session } from '../../session/session.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
@@ -19,7 +20,7 @@ import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { SplitRequest } from '../forwarding/split-request.ts'
 import type { SubRequestParts } from '../forwarding/sub-request-sender.ts'
-import { type Question, queryKeys } from '../internal-commands/fetch-keys.ts'
+import { type Answers, type Question, queryKeys } from '../internal-commands/fetch-keys.ts'
 import { ENTRIES } from '../internal-commands/internal-commands.ts'
 import type { ScratchStore, ScratchWork } from './scratch-store.ts'
 
@@ -53,8 +54,9 @@ export function gatherAndRun(
   if (row.namedByValues !== undefined) place.hold()
   const fetch = bringAll(parts, question, work, (error, entries) => {
     if (error !== undefined) return place.fill(error)
-    place.fill(scratch.run({ ...work, entries }))
+    const reply = scratch.run({ ...work, entries })
     scratch.clear()
+    place.fill(reply)
   })
   if (fetch.isWaiting) place.hold()
 }
@@ -66,19 +68,32 @@ export function bringAll(
   work: Omit<ScratchWork, 'entries'>,
   brought: (error: Buffer | undefined, entries: readonly Buffer[]) => void,
 ): SplitRequest {
-  return queryKeys(parts, question, (error, entries) => {
-    if (error !== undefined) return brought(error, [])
+  // The scratch store works when replies arrive, where an exception would end the node.
+  const guarded =
+    (step: (entries: readonly Buffer[]) => void): Answers =>
+    (error, entries) => {
+      if (error !== undefined) return brought(error, [])
+      try {
+        step(entries)
+      } catch (thrown) {
+        parts.dispatch.report(thrown)
+        parts.scratch.clear()
+        brought(errorReply(INTERNAL_ERROR), [])
+      }
+    }
+  const onFirst = (entries: readonly Buffer[]): void => {
     if (isTooLarge(entries)) return brought(errorReply(TOO_LARGE), [])
     const named = parts.scratch.keysNamedBy({ ...work, entries })
     if (named === undefined) return brought(errorReply(TOO_MANY_KEYS), [])
     const keys = named.filter((key) => !question.keys.some((known) => known.equals(key)))
     if (keys.length === 0) return brought(undefined, entries)
-    queryKeys(parts, { ...question, keys }, (failure, more) => {
+    const onNamed = (more: readonly Buffer[]): void => {
       const all = [...entries, ...more]
-      if (failure !== undefined) brought(failure, [])
-      else brought(isTooLarge(all) ? errorReply(TOO_LARGE) : undefined, all)
-    })
-  })
+      brought(isTooLarge(all) ? errorReply(TOO_LARGE) : undefined, all)
+    }
+    queryKeys(parts, { ...question, keys }, guarded(onNamed))
+  }
+  return queryKeys(parts, question, guarded(onFirst))
 }
 
 function isTooLarge(entries: readonly Buffer[]): boolean {

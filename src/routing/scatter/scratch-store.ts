@@ -101,7 +101,10 @@ export class ScratchStore {
       if (isSound) row.handler(call)
       else writer.error(BROKEN)
     } catch (error) {
-      if (!this.#limit.takes(error, 0)) throw error
+      if (!this.#limit.takes(error, 0)) {
+        writer.reset(true)
+        throw error
+      }
     }
     const reply = Buffer.from(writer.bytes.subarray(0, writer.length))
     writer.reset(true)

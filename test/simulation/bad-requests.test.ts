@@ -1,0 +1,88 @@
+// What one request can do to a mesh: it gets an error, and all nodes go on.
+
+import assert from 'node:assert/strict'
+import test, { type TestContext } from 'node:test'
+import { Args } from '../../resp/index.ts'
+import { AssertionFailure } from '../../src/assertion.ts'
+import type { Call } from '../../src/commands/call.ts'
+import { slotOf } from '../../src/store/index/hash-slot.ts'
+import type { DataMesh } from './data-mesh.ts'
+import { keyAt, repeat, replyOf, runUntil, send, threeNodes } from './data-scenes.ts'
+
+/** Until the test ends, the command calls `run` first. All nodes of a process share their commands. */
+function before(t: TestContext, mesh: DataMesh, name: string, run: (call: Call) => void): void {
+  const row = mesh.up[0]!.node.table.find(Args.from(name))!
+  const { handler } = row
+  t.mock.method(row, 'handler', (call: Call) => {
+    run(call)
+    handler(call)
+  })
+}
+
+function runOutOfMemory({ reply }: Call): never {
+  reply.array(2)
+  throw new RangeError('Array buffer allocation failed')
+}
+
+/** The errors that nodes have caught and reported. Those that would end a process are the `faults` of the mesh. */
+function reportsOf(mesh: DataMesh): unknown[] {
+  const reports: unknown[] = []
+  for (const { node } of mesh.up) node.state.onError = (_what, error) => void reports.push(error)
+  return reports
+}
+
+test('an exception in a forwarded command or in the scratch store costs one error', (t) => {
+  const mesh = threeNodes()
+  const reports = reportsOf(mesh)
+  const [key, other] = [keyAt(mesh, 1), keyAt(mesh, 2)]
+  for (const name of ['STRLEN', 'SUNION', 'SUNIONSTORE']) before(t, mesh, name, runOutOfMemory)
+  send(mesh, 0, `SADD ${key} a`)
+  const clients = [`STRLEN ${key}`, `SCARD ${key}`].map((request) => repeat(mesh, 0, request, 1))
+  runUntil(mesh, 'both have replies', () => clients.every(({ isDone }) => isDone), 1)
+  assert.deepEqual(
+    clients.map(({ history }) => history[0]!.reply!.value),
+    ['ERR internal error', '1'],
+  )
+  assert.equal(send(mesh, 0, `SUNION ${key} ${other}`), '-ERR')
+  assert.equal(send(mesh, 0, `SUNIONSTORE ${other} ${key}`), '-ERR')
+  send(mesh, 0, `DEL ${key}`)
+  assert.equal(send(mesh, 0, `SDIFFSTORE ${other} ${key}`), '0', 'the scratch store is empty again')
+  assert.equal(reports.length, 3)
+})
+
+test('so does an exception in a request that has waited: for its slot, for the end of a pause, or for an element', (t) => {
+  const mesh = threeNodes()
+  const reports = reportsOf(mesh)
+  const key = keyAt(mesh, 1)
+  const primary = mesh.nodes[1]!
+  before(t, mesh, 'STRLEN', runOutOfMemory)
+  before(t, mesh, 'BLPOP', (call) => call.node.waiters.isWaking && runOutOfMemory(call))
+  const { roles, routing } = primary.mesh
+  const route = routing.router.route.bind(routing.router)
+  const routed = t.mock.method(routing.router, 'route')
+  // The first request is the greeting of the client.
+  routed.mock.mockImplementationOnce((...words) => {
+    roles.demote(slotOf(Buffer.from(key), 0, key.length))
+    return route(...words)
+  }, 1)
+  assert.deepEqual([send(mesh, 1, `STRLEN ${key}`), routed.mock.callCount()], ['-ERR', 3])
+  send(mesh, 1, 'CLIENT PAUSE 200')
+  assert.equal(send(mesh, 0, `STRLEN ${key}`), '-ERR')
+  const waiter = repeat(mesh, 0, `BLPOP ${key} 0`, 1)
+  runUntil(mesh, 'it waits', () => primary.node.state.waiters.count === 1, 1)
+  assert.equal(send(mesh, 2, `RPUSH ${key} a`), '1')
+  runUntil(mesh, 'it has a reply', () => waiter.isDone, 1)
+  assert.deepEqual([replyOf(waiter.history[0]!), reports.length], ['-ERR', 3])
+})
+
+test('a failed assertion in a forwarded command still stops the node', (t) => {
+  const mesh = threeNodes()
+  const reports = reportsOf(mesh)
+  const failure = new AssertionFailure('A test says so.')
+  before(t, mesh, 'INCR', () => {
+    throw failure
+  })
+  repeat(mesh, 0, `INCR ${keyAt(mesh, 1)}`, 1)
+  assert.throws(() => mesh.world.runUntil(() => false, 1000), failure)
+  assert.deepEqual(reports, [])
+})
