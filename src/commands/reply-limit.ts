@@ -8,9 +8,11 @@ import type { Call } from './call.ts'
 import { READONLY, WRITE } from './command.ts'
 
 export const REPLY_TOO_LONG = 'ERR the reply would be longer than proto-max-reply-len allows'
-/** The limit for clients of the HTTP port, at whichever node their request runs. */
+/** The limit for clients of the HTTP port, at whichever node their request runs, and for a read that has failed over. */
 export const SHORT_REPLY_BYTES_MAX = 32 * 2 ** 20
 const RESPONSE_TOO_LONG = `ERR max response size exceeded (${SHORT_REPLY_BYTES_MAX} bytes): ask for less at a time`
+const TOO_LONG_TO_REPEAT =
+  'TIMEOUT no reply from the primary of the slot: this long read may have ended that node, so no other node runs it'
 
 /** For the lines around a value of the greatest length, and for room that is reserved and not used. */
 const MARGIN_BYTES = 65_536
@@ -57,7 +59,7 @@ export class ReplyLimit implements GrowthLimit {
 }
 
 function hasShortReplies({ session }: Call): boolean {
-  return (session.caller ?? session).isHttp
+  return session.hasFailedOver || (session.caller ?? session).isHttp
 }
 
 export function replyBytesMax(call: Call): number {
@@ -68,7 +70,8 @@ export function replyBytesMax(call: Call): number {
 /** Ends a command that has changed nothing yet with the error of the limit. */
 export function stopReply(call: Call): never {
   const isShort = hasShortReplies(call) && replyBytesMax(call) === SHORT_REPLY_BYTES_MAX
-  throw new Stopped(isShort ? RESPONSE_TOO_LONG : REPLY_TOO_LONG)
+  if (!isShort) throw new Stopped(REPLY_TOO_LONG)
+  throw new Stopped(call.session.hasFailedOver ? TOO_LONG_TO_REPEAT : RESPONSE_TOO_LONG)
 }
 
 export function isReplyFull(call: Call): boolean {

@@ -3,7 +3,9 @@
  * node travel in one frame. Each has reserved its reply's place in the client's connection.
  *
  * A node that is not, or no longer, the primary replies so and has run nothing: its requests are routed again, a few times,
- * after a short delay. If no reply comes, reads are routed again; a write may have been run, and its client is told so.
+ * after a short delay. If no reply comes, a write may have been run, and its client is told so. A read is routed again, but it may
+ * be what has ended its primary. So it goes to one other node at most, with a mark. That node runs only plain reads (router.ts),
+ * and only up to a short reply (reply-limit.ts).
  */
 import type { Args } from '../../resp/index.ts'
 import { assertionFailed } from '../assertion.ts'
@@ -20,8 +22,14 @@ import {
   writeHead,
   writeRequests,
 } from './forwarding/forward-codec.ts'
-import { type ForwardItem, type ForwardTracer, Frame } from './forwarding/forward-frame.ts'
-import { OUTCOME_OPEN, OVERLOADED_REPLY, STALE, UNREACHABLE } from './forwarding/refusals.ts'
+import { type ForwardItem, type ForwardTracer, Frame, isFailover } from './forwarding/forward-frame.ts'
+import {
+  NOT_REPEATED_REPLY,
+  OUTCOME_OPEN,
+  OVERLOADED_REPLY,
+  STALE,
+  UNREACHABLE,
+} from './forwarding/refusals.ts'
 import {
   type FetcherPorts,
   type ForwardAnswer,
@@ -220,7 +228,11 @@ export class Forwards {
     item.start = frame.raws.length
     frame.raws.raw(bytes, start, end)
     item.end = frame.raws.length
-    writeHead(headOf(item.database, item.isWrite), item.clientFlags, frame.heads)
+    writeHead(
+      headOf(item.database, item.isWrite, isFailover(item.tries, peerId)),
+      item.clientFlags,
+      frame.heads,
+    )
     item.order = ++this.#lastOrder
     frame.items.push(item)
     this.#ports.tracer?.onAttempt(peerId, item)
@@ -313,8 +325,12 @@ export class Forwards {
   #onSilence(frame: Frame, item: ForwardItem, outcome: ForwardOutcome): void {
     const hasRunMaybe = outcome.kind === 'answer' || (outcome.kind === 'failed' && outcome.hasRunMaybe)
     if (item.isWrite && hasRunMaybe) return this.#fail(item, OUTCOME_OPEN)
+    if (hasRunMaybe) {
+      if (isFailover(item.tries, frame.peerId)) return this.#fail(item, NOT_REPEATED_REPLY)
+      return this.#again(frame, { ...item, tries: { count: item.tries.count, silentId: frame.peerId } })
+    }
     const isOverloaded = outcome.kind === 'failed' && outcome.isOverloaded
-    if (!isOverloaded || item.tries < OVERLOADED_TRIES_MAX) return this.#again(frame, item)
+    if (!isOverloaded || item.tries.count < OVERLOADED_TRIES_MAX) return this.#again(frame, item)
     this.counters.overloaded++
     this.#fail(item, OVERLOADED_REPLY)
   }
@@ -325,13 +341,14 @@ export class Forwards {
 
   /** After a delay, sends a request that has changed nothing to the current primary of its slot. The bytes are copied. */
   retry(item: ForwardItem, bytes: Buffer, start: number, end: number): void {
-    if (item.tries >= TRIES_MAX) return this.#fail(item, UNREACHABLE)
+    if (item.tries.count >= TRIES_MAX) return this.#fail(item, UNREACHABLE)
     this.counters.rerouted++
-    const delayMs = RETRY_DELAY_MS * 2 ** Math.min(item.tries, 4)
+    const delayMs = RETRY_DELAY_MS * 2 ** Math.min(item.tries.count, 4)
+    const tries = { ...item.tries, count: item.tries.count + 1 }
     const { taker } = item
     const raw = Buffer.from(bytes.subarray(start, end))
     if (taker.reroute !== undefined) {
-      this.#ports.clock.after(delayMs, () => taker.reroute!(item.place, item.tries + 1, raw))
+      this.#ports.clock.after(delayMs, () => taker.reroute!(item.place, tries, raw))
       return
     }
     this.count++
@@ -341,7 +358,7 @@ export class Forwards {
       this.bytes -= raw.length
       const peerId = this.#ports.primaryId(item.slot)
       if (peerId === undefined) this.#fail(item, UNREACHABLE)
-      else this.#add(peerId, { ...item, tries: item.tries + 1, isDone: false }, raw, 0, raw.length)
+      else this.#add(peerId, { ...item, tries, isDone: false }, raw, 0, raw.length)
     })
   }
 

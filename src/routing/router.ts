@@ -27,6 +27,7 @@ import {
   CROSS_SLOT,
   DOWN,
   NOT_PRIMARY,
+  NOT_REPEATED,
   NOT_SERVED,
   OVERLOADED,
   TOO_FEW_OWNERS,
@@ -96,6 +97,7 @@ export class Router implements RequestRouter {
 
   route(session: Session, row: CommandRow, args: Args): boolean {
     if (args.requestEnd - args.requestStart > carriedBytesMax) return this.#refuse(session, TOO_LONG)
+    if (session.hasFailedOver && !isPlainRead(row)) return this.#refuse(session, NOT_REPEATED)
     if (this.isClosed && this.#needsPeers(row)) {
       if (this.refusal !== undefined) return this.#refuseAll(session, this.refusal)
       if (!session.isProxied) return this.#park(session, args, NO_OWNERS)
@@ -140,6 +142,7 @@ export class Router implements RequestRouter {
   }
 
   refusesQueued(session: Session, row: CommandRow, args: Args): string | undefined {
+    if (session.hasFailedOver && !isPlainRead(row)) return NOT_REPEATED
     if (row.script !== undefined && !session.isProxied) this.#scripts.prepare(row, args)
     const { policy } = this.settings
     if (policy !== null) {
@@ -384,6 +387,12 @@ export class Router implements RequestRouter {
     session.writer.error(error)
     return false
   }
+}
+
+/** Costs little more than its reply. Not so scripts, SORT, and commands that compute over several keys, such as SUNION and LCS. */
+function isPlainRead({ findKeys, keys, script, spread }: CommandRow): boolean {
+  if (script !== undefined) return false
+  return spread === 'by-slot' || spread === 'one-slot' || (keys.first === keys.last && findKeys === undefined)
 }
 
 /** False for commands without keys, such as PING, INFO and CONFIG. */

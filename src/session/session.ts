@@ -95,6 +95,8 @@ export class Session {
   isReadonly = false
   /** Requests forwarded by another node for its client: run here or refused, never forwarded again. */
   isProxied = false
+  /** The present request may have ended another primary: it runs only if it is known to cost little. */
+  hasFailedOver = false
   /** How many owners must have a write before its reply, and are asked before the reply to a read. */
   writeLevel: Level = 'quorum'
   readLevel: Level = 'one'

@@ -318,7 +318,7 @@ export const verbs = {
     answer: bytesOnly,
   },
   /**
-   * A blocking request without a deadline: the sender's number of it (always rising), its database, the
+   * A blocking request without a deadline: the sender's number of it (always rising), its database byte, the
    * client flags. The reply says whether there was room for it; the client's reply follows as `woken`.
    */
   wait: {

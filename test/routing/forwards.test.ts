@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
+import { NO_TRIES } from '../../src/routing/forwarding/forward-frame.ts'
 import type { ForwardOutcome } from '../../src/routing/forwarding/reply-fetcher.ts'
 import { Forwards } from '../../src/routing/forwarding.ts'
 import { buffersMade } from '../support/made-buffers.ts'
@@ -44,7 +45,7 @@ function stage() {
       isWrite,
       database: 0,
       clientFlags: 0,
-      tries: 0,
+      tries: NO_TRIES,
       origin: null,
       request: 0,
       order: 0,

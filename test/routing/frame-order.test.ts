@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { frameNumberOf, rawsAt } from '../../src/routing/forwarding/forward-codec.ts'
+import { NO_TRIES } from '../../src/routing/forwarding/forward-frame.ts'
 import { FrameOrder } from '../../src/routing/forwarding/frame-order.ts'
 import { Forwards } from '../../src/routing/forwarding.ts'
 import { Clock, rngOf } from '../transport/mesh-world.ts'
@@ -54,7 +55,15 @@ function lossyPair(lossShare: number, seed: number) {
   })
   const taker = { fillReply: (_place: number, reply: Buffer) => void replies.push(reply.toString('latin1')) }
   const send = (number: number): void => {
-    const fields = { slot: 1, isWrite: true, database: 0, clientFlags: 0, tries: 0, origin: null, request: 0 }
+    const fields = {
+      slot: 1,
+      isWrite: true,
+      database: 0,
+      clientFlags: 0,
+      tries: NO_TRIES,
+      origin: null,
+      request: 0,
+    }
     const item = { taker, place: 0, ...fields, order: 0, isDone: false, start: 0, end: 0 }
     forwards.forward('b', Args.from('SET', 'k', String(number)), item)
   }

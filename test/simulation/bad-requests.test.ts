@@ -6,8 +6,8 @@ import { Args } from '../../resp/index.ts'
 import { AssertionFailure } from '../../src/assertion.ts'
 import type { Call } from '../../src/commands/call.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
-import type { DataMesh } from './data-mesh.ts'
-import { keyAt, repeat, replyOf, runUntil, send, threeNodes } from './data-scenes.ts'
+import { DataMesh } from './data-mesh.ts'
+import { keyAt, repeat, replyOf, runUntil, runUntilCalm, send, threeNodes } from './data-scenes.ts'
 
 /** Until the test ends, the command calls `run` first. All nodes of a process share their commands. */
 function before(t: TestContext, mesh: DataMesh, name: string, run: (call: Call) => void): void {
@@ -85,4 +85,47 @@ test('a failed assertion in a forwarded command still stops the node', (t) => {
   repeat(mesh, 0, `INCR ${keyAt(mesh, 1)}`, 1)
   assert.throws(() => mesh.world.runUntil(() => false, 1000), failure)
   assert.deepEqual(reports, [])
+})
+
+/** Each node that runs the command on the key `k` is killed before a reply has left it. Returns the reply, and how many nodes have ended. */
+function sendDeadly(t: TestContext, mesh: DataMesh, request: string, deathsMax = Infinity): [string, number] {
+  const owners = mesh.up[0]!.mesh.roles.ownersOf(slotOf(Buffer.from('k'), 0, 1))
+  const coordinator = mesh.nodes.findIndex((node) => node!.mesh.settings.id === owners.at(-1))
+  let deaths = 0
+  before(t, mesh, request.split(' ')[0]!, ({ args, node }) => {
+    if (deaths === deathsMax || !args.bytes.subarray(args.requestStart, args.requestEnd).includes('\nk\r'))
+      return
+    deaths++
+    mesh.crash(
+      mesh.nodes.findIndex((one) => one?.node.state === node),
+      false,
+    )
+  })
+  const client = repeat(mesh, coordinator, request, 1)
+  runUntil(mesh, 'it has a reply', () => client.isDone, 10)
+  return [replyOf(client.history[0]!), deaths]
+}
+
+test('a plain read outlives its primary', (t) => {
+  const mesh = threeNodes()
+  send(mesh, 0, 'SET k v')
+  assert.deepEqual(sendDeadly(t, mesh, 'GET k', 1), ['v', 1])
+})
+
+for (const request of ['EVAL_RO return(1) 1 k', 'SORT_RO k', 'SUNION k {k}2'])
+  test(`a read that can cost much ends no second node: ${request}`, (t) => {
+    assert.deepEqual(sendDeadly(t, threeNodes(), request), ['-TIMEOUT', 1])
+  })
+
+test('a read that has failed over gets no long reply, also as a part of a split request', (t) => {
+  const mesh = threeNodes()
+  send(mesh, 0, 'SETRANGE k 1000000 v')
+  const other = [0, 1, 2].map((number) => keyAt(mesh, number)).join(' ')
+  assert.deepEqual(sendDeadly(t, mesh, `MGET ${other}${' k'.repeat(140)}`, 1), ['-TIMEOUT', 1])
+})
+
+test('no read is sent to a third primary', (t) => {
+  const mesh = new DataMesh({ seed: 1, size: 5, replicationFactor: 5, areDatagramsBlocked: false })
+  runUntilCalm(mesh)
+  assert.deepEqual(sendDeadly(t, mesh, 'GET k'), ['-TIMEOUT', 2])
 })

@@ -62,8 +62,8 @@ export class LocalWaits {
     this.#parts = parts
     this.#host = withSmallBuffers(parts.host)
     parts.handlers.bind('wait', (from, { body, correlation, fields }) => {
-      const [number, database, clientFlags] = fields as [number, number, number]
-      const isTaken = this.begin(from.peer.id, number, database, clientFlags, body)
+      const [number, head, clientFlags] = fields as [number, number, number]
+      const isTaken = this.begin(from.peer.id, number, head, clientFlags, body)
       from.answer(correlation, [isTaken])
     })
     parts.handlers.bind('unwait', (from, { correlation, fields }) => {
@@ -92,13 +92,13 @@ export class LocalWaits {
   }
 
   /** False: there is no room. The bytes are used during the call only. */
-  begin(peerId: string, number: number, database: number, clientFlags: number, raw: Buffer): boolean {
+  begin(peerId: string, number: number, head: number, clientFlags: number, raw: Buffer): boolean {
     const waits = this.#waitsOf(peerId)
     if (waits.size >= this.limits.perPeerMax || waits.has(number)) {
       this.counters.refused++
       return false
     }
-    const body = requestBody(database, clientFlags, raw)
+    const body = requestBody(head, clientFlags, raw)
     const wait = new ServedWait(
       this.#host,
       peerId,

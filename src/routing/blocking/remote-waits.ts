@@ -19,7 +19,7 @@ import type { Session } from '../../session/session.ts'
 import { UNBLOCKED_ERROR } from '../../session/waiters.ts'
 import type { Callback } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { clientFlagsOf } from '../forwarding/forward-codec.ts'
+import { clientFlagsOf, headOf } from '../forwarding/forward-codec.ts'
 import { errorReply } from '../forwarding/merge-replies.ts'
 import { CROSS_SLOT, OUTCOME_OPEN, UNREACHABLE } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
@@ -51,6 +51,8 @@ interface Wait {
   peerId: string
   /** Something was popped for the client, and is not confirmed yet. */
   isServed: boolean
+  /** A node has lost this wait, perhaps by ending while it ran the request. */
+  hasFailedOver: boolean
   /** When the other node accepted the wait; 0: it has not. */
   letInMs: number
   /** Since when no node has kept the wait in line; 0: it was never refused. */
@@ -120,6 +122,7 @@ export class RemoteWaits {
       number: 0,
       peerId: '',
       isServed: false,
+      hasFailedOver: false,
       letInMs: 0,
       outsideSinceMs: 0,
     }
@@ -176,7 +179,8 @@ export class RemoteWaits {
     if (wait.slots.some((slot) => roles.primaries[slot] !== roles.primaries[first!])) {
       return this.#answer(wait, errorReply(CROSS_SLOT))
     }
-    const { database, clientFlags, raw } = wait
+    const { clientFlags, raw } = wait
+    const head = headOf(wait.database, wait.isWrite, wait.hasFailedOver)
     const number = ++this.#lastNumber
     wait.number = number
     wait.peerId = peerId
@@ -185,7 +189,7 @@ export class RemoteWaits {
     // Earlier requests of the client have to leave first.
     forwards.flush()
     if (peerId !== selfId) {
-      const fields = [number, database, clientFlags]
+      const fields = [number, head, clientFlags]
       const done: Callback = (outcome) => {
         if (this.#byNumber.get(number) !== wait) return
         if (outcome.kind === 'answer') this.#onRegistered(wait, outcome.fields[0] === true)
@@ -196,7 +200,7 @@ export class RemoteWaits {
       peers.request(peerId, verbs.wait, fields, raw, DEADLINE_MS, done)
     } else {
       wait.letInMs = this.#parts.clock.monotonicMs()
-      if (!served.begin(selfId, number, database, clientFlags, raw)) this.#onRefused(wait)
+      if (!served.begin(selfId, number, head, clientFlags, raw)) this.#onRefused(wait)
     }
   }
 
@@ -208,6 +212,7 @@ export class RemoteWaits {
   /** The request does not wait at the other node, or no longer. */
   #onRefused(wait: Wait): void {
     this.#withdraw(wait)
+    wait.hasFailedOver = true
     if (wait.isServed) this.#leaveOpen(wait)
     else if (wait.ending !== null) this.#answer(wait, wait.ending)
     else this.#retryLater(wait)

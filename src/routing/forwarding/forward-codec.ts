@@ -18,6 +18,8 @@ const PREFIX_BYTES = 8
 const HEAD_BYTES = 5
 /** Flag in the database byte: the request changes nothing, so it may run again or not at all. */
 const IS_READ = 128
+/** Flag in the database byte: another primary fell silent while it may have run this request. */
+const IS_FAILOVER = 64
 const DEFERRED = 0xffffffff
 
 const PROTOCOL_3 = 1
@@ -69,8 +71,8 @@ export function idOfClient(
   return undefined
 }
 
-export function headOf(database: number, isWrite: boolean): number {
-  return isWrite ? database : database | IS_READ
+export function headOf(database: number, isWrite: boolean, isFailover: boolean): number {
+  return database | (isWrite ? 0 : IS_READ) | (isFailover ? IS_FAILOVER : 0)
 }
 
 export function writeHead(head: number, clientFlags: number, heads: ByteWriter): void {
@@ -93,6 +95,10 @@ export function databaseOf(head: number): number {
 
 export function isRead(head: number): boolean {
   return (head & IS_READ) !== 0
+}
+
+export function hasFailedOver(head: number): boolean {
+  return (head & IS_FAILOVER) !== 0
 }
 
 export function protocolOf(clientFlags: number): 2 | 3 {
@@ -130,11 +136,11 @@ export function writeRequests(
 }
 
 /** A body of one request. */
-export function requestBody(database: number, clientFlags: number, raw: Buffer): Buffer {
+export function requestBody(head: number, clientFlags: number, raw: Buffer): Buffer {
   const body = Buffer.allocUnsafe(PREFIX_BYTES + HEAD_BYTES + raw.length)
   body.writeUInt32LE(1, 0)
   body.writeUInt32LE(0, 4)
-  body[PREFIX_BYTES] = database
+  body[PREFIX_BYTES] = head
   body.writeUInt32LE(clientFlags, PREFIX_BYTES + 1)
   raw.copy(body, PREFIX_BYTES + HEAD_BYTES)
   return body

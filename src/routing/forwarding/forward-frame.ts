@@ -6,12 +6,26 @@ import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Span } from '../../tracing/spans.ts'
 import type { Traceparent } from '../../tracing/traceparent.ts'
 
+/** The attempts that a request has behind it. */
+export interface Tries {
+  readonly count: number
+  /** The primary that fell silent while it may have run the request; undefined: none has. */
+  readonly silentId: string | undefined
+}
+
+export const NO_TRIES: Tries = { count: 0, silentId: undefined }
+
+/** Would this node be the second one to run a request that may have ended the first? */
+export function isFailover({ silentId }: Tries, nodeId: string): boolean {
+  return silentId !== undefined && silentId !== nodeId
+}
+
 /** Receives the reply: a client's connection, or an object that joins several replies. */
 export interface ReplyTaker extends Pick<SessionConnection, 'fillReply'> {
   /** The same for the reply in replies[start, end), without the cost of a Buffer view for each short reply. */
   fillSpan?(place: number, replies: Buffer, start: number, end: number): void
   /** Takes back a request that was not run. Without this method, the request is sent to the slot's current primary. */
-  reroute?(place: number, tries: number, raw: Buffer): void
+  reroute?(place: number, tries: Tries, raw: Buffer): void
 }
 
 export interface ForwardItem {
@@ -21,7 +35,7 @@ export interface ForwardItem {
   readonly isWrite: boolean
   readonly database: number
   readonly clientFlags: number
-  readonly tries: number
+  readonly tries: Tries
   /** The client, and this request's number in its session; null: it is unknown whether the client has sent more requests since. */
   readonly origin: Session | null
   readonly request: number

@@ -20,6 +20,7 @@ import { ByteWriter } from '../../store/byte-writer.ts'
 import {
   clientFlagsAt,
   databaseOf,
+  hasFailedOver,
   headAt,
   headsOf,
   isHttp,
@@ -266,7 +267,9 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     const mayDefer = flow !== null && (flow.isBehind || start > flow.replyBytes)
     if (mayDefer && flow.defers(i, this.#heads, this.#ends, args)) return this.#defer(start)
     const clientFlags = clientFlagsAt(this.#heads, i)
-    session.database = databaseOf(headAt(this.#heads, i))
+    const head = headAt(this.#heads, i)
+    session.database = databaseOf(head)
+    session.hasFailedOver = hasFailedOver(head)
     session.writer.protocol = protocolOf(clientFlags)
     session.isNoTouch = isNoTouch(clientFlags)
     session.isHttp = isHttp(clientFlags)

@@ -36,6 +36,10 @@ export const STALE = replyOf('TRYAGAIN the slot changed hands: nothing was chang
 export const OUTCOME_OPEN = replyOf(
   'TIMEOUT no reply from the primary of the slot: the write may or may not have been run',
 )
+/** A read that may have ended its primary gets no chance to end the next one. */
+export const NOT_REPEATED =
+  'TIMEOUT no reply from the primary of the slot: this read may have ended that node, so no other node runs it'
+export const NOT_REPEATED_REPLY = replyOf(NOT_REPEATED)
 /** The primary has run the write, but too few other owners have confirmed it. */
 export const UNCONFIRMED = replyOf(
   'TIMEOUT the write was run but not confirmed by enough owners in time: its outcome is unknown',

@@ -11,6 +11,7 @@
 import { type Args, replyEnd } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
+import { NO_TRIES, type Tries } from './forward-frame.ts'
 import { arrayHead, errorAmong, isError } from './merge-replies.ts'
 import { MALFORMED, UNREACHABLE } from './refusals.ts'
 import { type SubRequestParts, type SubRequestTaker, wordsOf } from './sub-request-sender.ts'
@@ -67,7 +68,7 @@ export class SplitRequest implements SubRequestTaker {
     this.#done = done
     this.#subOf = new Array<number>((args.count - 1) / options.step)
     for (let key = 0; key < this.#subOf.length; key++) this.#subOf[key] = COMPLETE
-    this.#split(COMPLETE, args, 0)
+    this.#split(COMPLETE, args, NO_TRIES)
   }
 
   get keyCount(): number {
@@ -124,14 +125,14 @@ export class SplitRequest implements SubRequestTaker {
     this.#done(this.#hasError ? errorAmong(this.replies, this.#options.isWrite) : undefined, this)
   }
 
-  reroute(place: number, tries: number, raw: Buffer): void {
+  reroute(place: number, tries: Tries, raw: Buffer): void {
     if (this.#subs[place]!.reply !== null) assertionFailed('A part that has run is not sent again.')
     this.#pendingCount--
     this.#split(place, wordsOf(raw), tries)
   }
 
   /** Distributes the keys of sub-request `from`, given in `args`, to new sub-requests: one for each primary. */
-  #split(from: number, args: Args, tries: number): void {
+  #split(from: number, args: Args, tries: Tries): void {
     const first = this.#subs.length
     let at = 1
     for (let key = 0; key < this.#subOf.length; key++) {
@@ -172,7 +173,7 @@ export class SplitRequest implements SubRequestTaker {
     return writer.end()
   }
 
-  #send(place: number, raw: Buffer, tries: number): void {
+  #send(place: number, raw: Buffer, tries: Tries): void {
     const { primary, slot } = this.#subs[place]!
     const { roles, sender } = this.#parts
     if (primary === NO_MEMBER) return this.fillReply(place, UNREACHABLE)

@@ -6,8 +6,8 @@
 import { Args, defaultParserLimits, READY, RequestParser } from '../../../resp/index.ts'
 import type { KeyGroups } from '../../store/index/key-groups.ts'
 import { isNotPrimary } from '../forwarding.ts'
-import { rawsAt, replyOf, requestBody } from './forward-codec.ts'
-import type { ReplyTaker } from './forward-frame.ts'
+import { headOf, rawsAt, replyOf, requestBody } from './forward-codec.ts'
+import { isFailover, NO_TRIES, type ReplyTaker, type Tries } from './forward-frame.ts'
 import { Forwarded, type ForwardedHost, withSmallBuffers } from './forwarded-requests.ts'
 import { OUTCOME_OPEN, UNREACHABLE } from './refusals.ts'
 import type { RequestWriter } from './request-writer.ts'
@@ -33,7 +33,7 @@ export interface SubRequestParts extends RoutingParts {
 /** Receives the reply of a sub-request, and chooses a new node when the first one did not run it. */
 export interface SubRequestTaker extends ReplyTaker {
   /** `raw`: the bytes of the sub-request. */
-  reroute(place: number, tries: number, raw: Buffer): void
+  reroute(place: number, tries: Tries, raw: Buffer): void
 }
 
 /** The client on whose behalf the request is sent. */
@@ -57,7 +57,7 @@ export class SubRequestSender {
   }
 
   /** False: the sub-request is parked here, and the client's next requests must wait for it. The reply may come within the call. */
-  send(nodeId: string, request: SubRequest, taker: SubRequestTaker, place: number, tries: number): boolean {
+  send(nodeId: string, request: SubRequest, taker: SubRequestTaker, place: number, tries: Tries): boolean {
     if (nodeId === this.#parts.selfId) return this.#runHere(request, taker, place, tries)
     const { database, isWrite, clientFlags, raw, slot } = request
     const fields = { slot, isWrite, database, clientFlags, tries, origin: null, request: 0 }
@@ -66,9 +66,10 @@ export class SubRequestSender {
     return true
   }
 
-  #runHere(request: SubRequest, taker: SubRequestTaker, place: number, tries: number): boolean {
+  #runHere(request: SubRequest, taker: SubRequestTaker, place: number, tries: Tries): boolean {
     const { clock } = this.#parts
-    const body = requestBody(request.database, request.clientFlags, request.raw)
+    const head = headOf(request.database, request.isWrite, isFailover(tries, this.#parts.selfId))
+    const body = requestBody(head, request.clientFlags, request.raw)
     const forwarded = new Forwarded(
       this.#host,
       this.#parts.selfId,
@@ -79,8 +80,11 @@ export class SubRequestSender {
         const reply = answer === undefined ? undefined : replyOf(answer, length)
         if (reply === undefined) taker.fillReply(place, request.isWrite ? OUTCOME_OPEN : UNREACHABLE)
         else if (!isNotPrimary(reply)) taker.fillReply(place, reply)
-        else if (tries >= TRIES_MAX) taker.fillReply(place, UNREACHABLE)
-        else clock.after(RETRY_DELAY_MS, () => taker.reroute(place, tries + 1, body.subarray(rawsAt(body))))
+        else if (tries.count >= TRIES_MAX) taker.fillReply(place, UNREACHABLE)
+        else {
+          const next = { ...tries, count: tries.count + 1 }
+          clock.after(RETRY_DELAY_MS, () => taker.reroute(place, next, body.subarray(rawsAt(body))))
+        }
       },
     )
     forwarded.run()
@@ -108,7 +112,7 @@ export function sendSubRequest(
   }
   const slot = parts.groups.slotOf(key, 0, key.length)
   const request = { raw: writer.end(), slot, isWrite, ...caller }
-  const send = (tries: number): void => {
+  const send = (tries: Tries): void => {
     const nodeId = roles.primaryId(slot)
     if (nodeId === undefined) replied(UNREACHABLE)
     else sender.send(nodeId, request, taker, 0, tries)
@@ -117,7 +121,7 @@ export function sendSubRequest(
     fillReply: (_place, reply) => replied(reply),
     reroute: (_place, tries) => send(tries),
   }
-  send(0)
+  send(NO_TRIES)
 }
 
 /** The arguments of a raw request that this node made. */

@@ -9,7 +9,7 @@ import { needsWriteQuorum } from '../../commands/scripting/script-lookup.ts'
 import { Barrier, type BarrierOwner } from '../../replication/writes/reply-barrier.ts'
 import type { Session, SessionConnection } from '../../session/session.ts'
 import { clientFlagsOf } from './forward-codec.ts'
-import type { ForwardItem, ReplyTaker } from './forward-frame.ts'
+import { type ForwardItem, NO_TRIES, type ReplyTaker } from './forward-frame.ts'
 import { Forwarded } from './forwarded-requests.ts'
 import { STALE, UNCONFIRMED } from './refusals.ts'
 import { RequestKeys } from './request-keys.ts'
@@ -123,7 +123,7 @@ export function itemOf(
     isWrite,
     database: session.database,
     clientFlags: clientFlagsOf(session),
-    tries: 0,
+    tries: NO_TRIES,
     origin: session,
     request: session.requestCount,
     order: 0,

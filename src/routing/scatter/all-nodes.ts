@@ -13,6 +13,7 @@ import { refuse, type Session } from '../../session/session.ts'
 import { randomIndex } from '../../store/collections/random-choice.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
+import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
 import {
   concatOf,
   errorAmong,
@@ -139,7 +140,7 @@ class NodeRound implements SubRequestTaker {
   /** This node's own part has yet to run. */
   isWaiting = false
 
-  constructor(parts: AllNodesParts, request: RoundRequest, done: RoundDone, tries = 0) {
+  constructor(parts: AllNodesParts, request: RoundRequest, done: RoundDone, tries = NO_TRIES) {
     this.#parts = parts
     this.#request = request
     this.#done = done
@@ -160,7 +161,7 @@ class NodeRound implements SubRequestTaker {
     if (this.#pendingCount === 0) this.#end(this.#replies)
   }
 
-  reroute(_place: number, tries: number): void {
+  reroute(_place: number, tries: Tries): void {
     if (this.#isOver) return
     this.#isOver = true
     new NodeRound(this.#parts, this.#request, this.#done, tries)
@@ -207,10 +208,10 @@ class RandomKey implements SubRequestTaker {
   fillReply(place: number, reply: Buffer): void {
     if (!isNil(reply)) return this.#done(reply)
     this.#counts[place] = 0
-    this.#draw(0)
+    this.#draw(NO_TRIES)
   }
 
-  reroute(place: number, tries: number): void {
+  reroute(place: number, tries: Tries): void {
     this.#counts[place] = 0
     this.#draw(tries)
   }
@@ -220,10 +221,10 @@ class RandomKey implements SubRequestTaker {
     if (error !== undefined) return this.#done(error)
     this.#nodes = nodes
     this.#counts = replies.map(integerOf)
-    this.#draw(0)
+    this.#draw(NO_TRIES)
   }
 
-  #draw(tries: number): void {
+  #draw(tries: Tries): void {
     const total = this.#counts.reduce((sum, count) => sum + count, 0)
     if (total === 0) return this.#done(this.#nothing(tries))
     let left = randomIndex(this.#parts.node.ports.random32, total)
@@ -241,8 +242,8 @@ class RandomKey implements SubRequestTaker {
   }
 
   /** There are no keys, or their nodes cannot be reached. */
-  #nothing(tries: number): Buffer {
-    if (tries > 0) return UNREACHABLE
+  #nothing(tries: Tries): Buffer {
+    if (tries.count > 0) return UNREACHABLE
     return this.#request.protocol === 3 ? NIL_3 : NIL_2
   }
 }

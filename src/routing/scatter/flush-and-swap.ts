@@ -25,6 +25,7 @@ import { ALL_DATABASES, DATABASE_COUNT } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
+import { NO_TRIES } from '../forwarding/forward-frame.ts'
 import { errorReply } from '../forwarding/merge-replies.ts'
 import { FLUSH_LATE, NOT_PRIMARY, TOO_FEW_OWNERS } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
@@ -258,7 +259,7 @@ export class FlushAndSwap {
       isWrite: true,
       database: session.database,
       clientFlags: clientFlagsOf(session),
-      tries: 0,
+      tries: NO_TRIES,
       origin: null,
       request: 0,
       order: 0,

@@ -9,6 +9,7 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import { CURSORS_PER_SLOT } from '../../commands/keys/walk-keys.ts'
+import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
 import { elementsOf, isError } from '../forwarding/merge-replies.ts'
 import { UNREACHABLE } from '../forwarding/refusals.ts'
 import type { SubRequestParts, SubRequestTaker } from '../forwarding/sub-request-sender.ts'
@@ -38,7 +39,7 @@ export class ScanWalk implements SubRequestTaker {
     this.#done = done
     this.#cursor = cursor
     this.#options = Array.from({ length: args.count - 2 }, (_, i) => args.copy(i + 2))
-    this.reroute(0, 0)
+    this.reroute(0, NO_TRIES)
   }
 
   fillReply(_place: number, reply: Buffer): void {
@@ -50,10 +51,10 @@ export class ScanWalk implements SubRequestTaker {
     this.#stretches++
     if (!isEmpty || next === 0 || this.#stretches >= STRETCHES_MAX) return this.#done(reply)
     this.#cursor = next
-    this.reroute(0, 0)
+    this.reroute(0, NO_TRIES)
   }
 
-  reroute(_place: number, tries: number): void {
+  reroute(_place: number, tries: Tries): void {
     const { roles, sender, writer } = this.#parts
     const { database, clientFlags } = this.#request
     const slot = Math.floor(this.#cursor / CURSORS_PER_SLOT)

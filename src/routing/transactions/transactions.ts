@@ -18,6 +18,7 @@ import { refuse, type Session } from '../../session/session.ts'
 import type { Transaction } from '../../session/transaction.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
+import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
 import { errorReply, isError, OK } from '../forwarding/merge-replies.ts'
 import { ALL_NODES, CROSS_SLOT, NOT_SERVED, UNREACHABLE } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
@@ -211,7 +212,7 @@ class ForwardedTransaction implements SubRequestTaker {
       database: session.database,
       clientFlags: clientFlagsOf(session),
     }
-    this.reroute(0, 0)
+    this.reroute(0, NO_TRIES)
   }
 
   fillReply(_place: number, reply: Buffer): void {
@@ -220,7 +221,7 @@ class ForwardedTransaction implements SubRequestTaker {
     this.#place.fill(reply)
   }
 
-  reroute(_place: number, tries: number): void {
+  reroute(_place: number, tries: Tries): void {
     const { roles, sender } = this.#parts
     const [first] = this.#slots
     const id = roles.primaryId(first!)
