@@ -36,6 +36,7 @@ import {
   type ForwardOutcome,
   ReplyFetcher,
 } from './forwarding/reply-fetcher.ts'
+import { takeSignal } from './forwarding/signals.ts'
 
 const NO_SCRIPT_REPLY = Buffer.from(`-${NO_SCRIPT}\r\n`, 'latin1')
 const NOT_PRIMARY_BYTES = Buffer.from('-NOTPRIMARY ', 'latin1')
@@ -71,7 +72,6 @@ export interface ForwardPorts extends Pick<FetcherPorts, 'fetchReplies' | 'clock
 }
 
 const OK = Buffer.from('+OK\r\n', 'latin1')
-const MINUS = 45
 const PLUS = 43
 
 const TRIES_MAX = 8
@@ -300,11 +300,11 @@ export class Forwards {
 
   #fill(frame: Frame, item: ForwardItem, replies: Buffer, start: number, end: number): void {
     const { taker, place } = item
-    const first = replies[start]
+    const isSignal = takeSignal(replies, start)
     item.trace?.span?.end(errorOf(replies, start, end))
-    if (first === PLUS && isOk(replies, start, end)) taker.fillReply(place, OK)
-    else if (first === MINUS && this.#runsAgain(item, replies.subarray(start, end))) this.#again(frame, item)
-    else if (first === MINUS && this.#sendsScript(frame, item, replies.subarray(start, end))) return
+    if (replies[start] === PLUS && isOk(replies, start, end)) taker.fillReply(place, OK)
+    else if (isSignal && this.#runsAgain(item, replies.subarray(start, end))) this.#again(frame, item)
+    else if (isSignal && this.#sendsScript(frame, item, replies.subarray(start, end))) return
     else if (taker.fillSpan !== undefined) taker.fillSpan(place, replies, start, end)
     else taker.fillReply(place, replies.subarray(start, end))
   }

@@ -36,6 +36,7 @@ import {
 } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
 import type { RouterSettings } from './forwarding/router-settings.ts'
+import { refuseOrSignal } from './forwarding/signals.ts'
 import { isOneSlot, isTogether, needsOneSlot, readsRelatedKeys } from './forwarding/slot-rule.ts'
 import { itemOf, TurnBarriers, type TurnBarriersParts, UNHEARD } from './forwarding/turn-barriers.ts'
 import { refusesShardChannels } from './pubsub/shard-channels.ts'
@@ -384,8 +385,7 @@ export class Router implements RequestRouter {
   #refuse(session: Session, error: string): false {
     // The coordinator routes this one again: no client sees it.
     if (error !== NOT_PRIMARY) this.#parts.call.node.statistics.countError(error.slice(0, error.indexOf(' ')))
-    session.writer.error(error)
-    return false
+    return refuseOrSignal(session, error)
   }
 }
 

@@ -97,6 +97,8 @@ export class Session {
   isProxied = false
   /** The present request may have ended another primary: it runs only if it is known to cost little. */
   hasFailedOver = false
+  /** The present request has not run, and its error tells the coordinator to send it again (routing/forwarding/signals.ts). */
+  isSignalling = false
   /** How many owners must have a write before its reply, and are asked before the reply to a read. */
   writeLevel: Level = 'quorum'
   readLevel: Level = 'one'

@@ -26,6 +26,7 @@ function run(call: Call, by: ScriptName): void {
   const keyCount = call.integer(KEY_COUNT_AT)
   if (!(keyCount >= 0 && keyCount < args.count - KEY_COUNT_AT)) return reply.error(keyCountError(call, by))
   const script = resolveScript(node.scripting, by, args)
+  if (script === NO_SCRIPT) session.isSignalling = true
   if (typeof script === 'string') reply.error(script)
   else node.scripting.run(script, keyCount)
 }

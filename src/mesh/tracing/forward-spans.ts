@@ -2,6 +2,7 @@
  * Forward spans [Machine]: the spans of forwarded requests. `Forward` at the coordinator lasts for one attempt. Its child
  * `Execute` at the primary lasts from the arrival of the frame until the replies leave.
  */
+
 import { EARLY_BYTES, earlyOf, frameNumberOf, replyEndsOf } from '../../routing/forwarding/forward-codec.ts'
 import type {
   ForwardItem,
@@ -10,6 +11,7 @@ import type {
   FrameTracer,
 } from '../../routing/forwarding/forward-frame.ts'
 import type { Forwarded } from '../../routing/forwarding/forwarded-requests.ts'
+import { takeSignal } from '../../routing/forwarding/signals.ts'
 import type { Session } from '../../session/session.ts'
 import { errorOf, type Span, type Spans } from '../../tracing/spans.ts'
 import type { Traceparent } from '../../tracing/traceparent.ts'
@@ -69,6 +71,15 @@ class TracedFrame implements FrameTracer {
   onReplies(body: Buffer | undefined, length: number): void {
     const ends = body && replyEndsOf(body, earlyOf(body, 0, length) ? EARLY_BYTES : 0, length, this.#count)
     for (const [index, span] of this.#byIndex)
-      span.end(body && ends ? errorOf(body, ends[index], ends[index + 1]) : 'malformed_frame')
+      span.end(
+        body && ends ? errorOrSignalOf(body.subarray(ends[index], ends[index + 1])) : 'malformed_frame',
+      )
   }
+}
+
+/** Reads a copy of the beginning, because the reply has yet to leave. */
+function errorOrSignalOf(reply: Buffer): string | undefined {
+  const beginning = Buffer.from(reply.subarray(0, 32))
+  takeSignal(beginning)
+  return errorOf(beginning)
 }

@@ -17,6 +17,7 @@ import { Forwarded, type ForwardedHost, withSmallBuffers } from '../forwarding/f
 import { errorReply } from '../forwarding/merge-replies.ts'
 import { NOT_PRIMARY, OUTCOME_OPEN } from '../forwarding/refusals.ts'
 import type { RoutingParts } from '../forwarding/routing-parts.ts'
+import { takeSignal } from '../forwarding/signals.ts'
 
 /**
  * Called when a wait is being served, and when it is over; `isOver`: with this reply. Earlier bytes are its rewritten request.
@@ -108,6 +109,8 @@ export class LocalWaits {
       (bytes, length) => {
         if (!waits.delete(number)) return
         const reply = bytes === undefined ? undefined : replyOf(bytes, length)
+        // No script waits, so here the text of an error can be trusted.
+        if (reply !== undefined) takeSignal(reply)
         this.#sendReply(peerId, number, reply ?? errorReply(NOT_PRIMARY), 0)
       },
     )

@@ -32,6 +32,7 @@ import {
   writeReplies,
 } from './forward-codec.ts'
 import { STALE, UNCONFIRMED } from './refusals.ts'
+import { markSignal } from './signals.ts'
 
 export interface ForwardedHost {
   readonly slabs: SlabPool
@@ -59,6 +60,7 @@ export function withSmallBuffers(host: ForwardedHost): ForwardedHost {
 export type RespondForwarded = (body: Buffer | undefined, length: number) => void
 
 const NOTHING = Buffer.alloc(0)
+const STALE_SIGNAL = markSignal(Buffer.from(STALE), 0)
 
 /**
  * Decides which requests of a frame run at once, and which replies leave with the reply to the frame (reply-backlog.ts).
@@ -195,7 +197,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
 
   markDirty(): void {
     if (this.#isRunning || this.hasRun || this.#isWaiting) return
-    this.#ends.push(this.session.writer.length)
+    this.#endReply()
     this.run()
   }
 
@@ -228,7 +230,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     const replies: Buffer[] = []
     let start = 0
     for (const [at, end] of this.#ends.entries()) {
-      const error = writes.has(at) ? UNCONFIRMED : reads.has(at) ? STALE : undefined
+      const error = writes.has(at) ? UNCONFIRMED : reads.has(at) ? STALE_SIGNAL : undefined
       replies.push(error ?? Buffer.from(writer.bytes.subarray(start, end)))
       start = end
     }
@@ -269,6 +271,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     const clientFlags = clientFlagsAt(this.#heads, i)
     const head = headAt(this.#heads, i)
     session.database = databaseOf(head)
+    session.isSignalling = false
     session.hasFailedOver = hasFailedOver(head)
     session.writer.protocol = protocolOf(clientFlags)
     session.isNoTouch = isNoTouch(clientFlags)
@@ -282,8 +285,14 @@ export class Forwarded implements SessionConnection, BarrierOwner {
       session.writer.truncate(start)
       return this.#defer(start)
     }
-    this.#ends.push(session.writer.length)
+    this.#endReply()
     return true
+  }
+
+  #endReply(): void {
+    const { session } = this
+    if (session.isSignalling) markSignal(session.writer.bytes, this.#ends.at(-1) ?? 0)
+    this.#ends.push(session.writer.length)
   }
 
   #defer(length: number): true {

@@ -12,6 +12,7 @@ import { Forwarded, type ForwardedHost, withSmallBuffers } from './forwarded-req
 import { OUTCOME_OPEN, UNREACHABLE } from './refusals.ts'
 import type { RequestWriter } from './request-writer.ts'
 import type { RoutingParts } from './routing-parts.ts'
+import { takeSignal } from './signals.ts'
 
 export interface SubRequest {
   /** Copied when it is sent. */
@@ -79,7 +80,7 @@ export class SubRequestSender {
       (answer, length) => {
         const reply = answer === undefined ? undefined : replyOf(answer, length)
         if (reply === undefined) taker.fillReply(place, request.isWrite ? OUTCOME_OPEN : UNREACHABLE)
-        else if (!isNotPrimary(reply)) taker.fillReply(place, reply)
+        else if (!takeSignal(reply) || !isNotPrimary(reply)) taker.fillReply(place, reply)
         else if (tries.count >= TRIES_MAX) taker.fillReply(place, UNREACHABLE)
         else {
           const next = { ...tries, count: tries.count + 1 }

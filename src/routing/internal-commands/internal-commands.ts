@@ -38,6 +38,7 @@ import {
 } from '../forwarding/refusals.ts'
 import { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RoutingParts } from '../forwarding/routing-parts.ts'
+import { refuseOrSignal } from '../forwarding/signals.ts'
 import { isTogether } from '../forwarding/slot-rule.ts'
 import { isSubscribing } from '../pubsub/shard-channels.ts'
 import { ConditionalStore, STORE, TAKE } from './conditional-store.ts'
@@ -164,7 +165,7 @@ export class InternalCommands {
     const slot = this.#parts.space.groups.slotOf(args.bytes, args.starts[1]!, args.ends[1]!)
     const obstacle = this.obstacle(session, args, [slot], true)
     if (obstacle === 'parked') return
-    if (obstacle !== undefined) session.writer.error(obstacle)
+    if (obstacle !== undefined) refuseOrSignal(session, obstacle)
     else write()
   }
 
@@ -186,7 +187,7 @@ export class InternalCommands {
       slots.push(this.#parts.space.groups.slotOf(args.bytes, args.starts[i]!, args.ends[i]!))
     const obstacle = this.obstacle(session, args, slots, false)
     const { writer } = session
-    if (obstacle !== undefined && obstacle !== 'parked') writer.error(obstacle)
+    if (obstacle !== undefined && obstacle !== 'parked') refuseOrSignal(session, obstacle)
     if (obstacle !== undefined) return false
     writer.array(slots.length)
     this.#parts.space.touchesAccess = !session.isNoTouch
@@ -236,7 +237,7 @@ export class InternalCommands {
     const obstacle = this.refusesSlots(slots) ?? this.obstacleOfExec(session, args, slots)
     if (obstacle !== undefined || this.#isAnyTouched(args, requestsAt)) session.transaction = null
     if (obstacle === 'parked') return
-    if (obstacle !== undefined) return writer.error(refusalOfExec(obstacle))
+    if (obstacle !== undefined) return void refuseOrSignal(session, refusalOfExec(obstacle))
     if (session.transaction === null) return writer.nilArray()
     dispatch.onRequest(session, EXEC)
   }

@@ -25,6 +25,7 @@ import {
 } from '../forwarding/merge-replies.ts'
 import { DOWN, NOT_PRIMARY, NOT_SERVED, TOO_MANY_WAITING, UNREACHABLE } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
+import { refuseOrSignal } from '../forwarding/signals.ts'
 import type { SubRequestParts, SubRequestTaker } from '../forwarding/sub-request-sender.ts'
 import { ScanWalk } from './scan.ts'
 
@@ -76,7 +77,7 @@ export class AllNodes {
     const slot = Math.floor(cursor / CURSORS_PER_SLOT)
     const role = roles.roles[slot]!
     if (role === RECOVERING) return this.#park(session, args, slot)
-    if (role !== SERVING) return refuse(session, NOT_PRIMARY)
+    if (role !== SERVING) return refuseOrSignal(session, NOT_PRIMARY)
     const isLapsed = roles.hasLapses && roles.isLapsed(slot)
     return !isLapsed || settings.allowsStaleReads || refuse(session, DOWN)
   }

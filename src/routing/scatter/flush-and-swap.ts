@@ -30,6 +30,7 @@ import { errorReply } from '../forwarding/merge-replies.ts'
 import { FLUSH_LATE, NOT_PRIMARY, TOO_FEW_OWNERS } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RoutingParts } from '../forwarding/routing-parts.ts'
+import { refuseOrSignal } from '../forwarding/signals.ts'
 
 const DEADLINE_MS = 4000
 /** How long a node expects the flush after a drain. Less than DEADLINE_MS, after which the flush may go on without this node. */
@@ -243,7 +244,7 @@ export class FlushAndSwap {
   }
 
   #sendOn(session: Session, args: Args, decider: string): false {
-    if (session.isProxied) return refuse(session, NOT_PRIMARY)
+    if (session.isProxied) return refuseOrSignal(session, NOT_PRIMARY)
     const place = new ReplyPlaceholder(session)
     // The client's next requests must see the new order.
     place.hold()

@@ -1,0 +1,30 @@
+/**
+ * Signals [Rule]: the errors after which a coordinator sends a request again: -NOTPRIMARY, -NOSCRIPT, and the -TRYAGAIN of a read
+ * that no quorum has voted for. A script can write and then reply with any of these texts. So in a frame a signal begins with a
+ * byte that begins no reply, in place of its dash.
+ */
+import type { Session } from '../../session/session.ts'
+import { NOT_PRIMARY } from './refusals.ts'
+
+const SIGNAL = 0
+const MINUS = 45
+
+/** Replies with a refusal that may be -NOTPRIMARY. The result tells the caller of a router not to run the request. */
+export function refuseOrSignal(session: Session, error: string): false {
+  session.isSignalling = error === NOT_PRIMARY
+  session.writer.error(error)
+  return false
+}
+
+/** Makes a signal of the reply at `start`, if it is an error. */
+export function markSignal(replies: Buffer, start: number): Buffer {
+  if (replies[start] === MINUS) replies[start] = SIGNAL
+  return replies
+}
+
+/** Is the reply at `start` a signal? It is an ordinary error afterwards. */
+export function takeSignal(replies: Buffer, start = 0): boolean {
+  if (replies[start] !== SIGNAL) return false
+  replies[start] = MINUS
+  return true
+}
