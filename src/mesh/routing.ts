@@ -5,7 +5,7 @@
 import type { Args } from '../../resp/index.ts'
 import { policyRules, shareOf } from '../config/index.ts'
 import type { Claims } from '../replication/ownership/claims.ts'
-import type { SlotRoles } from '../replication/ownership/slot-roles.ts'
+import { RECOVERING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
 import { BlockingRequests } from '../routing/blocking/blocking-requests.ts'
 import { ForwardProtocol, type ProtocolParts } from '../routing/forwarding/forward-protocol.ts'
 import { expiryOf, Parking } from '../routing/forwarding/parking.ts'
@@ -87,6 +87,7 @@ export class MeshRouting {
         node.watches.unwatch(session)
       },
       clock.pausableMs,
+      () => [...roles.roles.keys()].filter((slot) => roles.roles[slot] === RECOVERING),
     )
     const settings: RouterSettings = {
       isTogether: roles.isTogether,
@@ -128,7 +129,7 @@ export class MeshRouting {
 
   /** Resumes requests parked for these slots: the slots have recovered, or have another primary. */
   release(slots: readonly number[]): void {
-    if (this.parking.count > 0) this.parking.release(new Set(slots))
+    if (!this.parking.isIdle) this.parking.release(new Set(slots))
   }
 
   onTick(nowMs: number): void {

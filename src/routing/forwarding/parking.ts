@@ -3,7 +3,8 @@
  * or this node has just started and knows no slot owners yet. The session reads no further requests until its parked one is
  * resumed, so no request overtakes another.
  *
- * A request that waits too long is handed to `onExpired`. A session that closes takes its request with it.
+ * A request that waits too long is handed to `onExpired`. From then on, so is at once every request for something that was missing
+ * then and still is: otherwise each request of a pipeline would wait in turn. A session that closes takes its request with it.
  */
 import type { Args } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
@@ -41,16 +42,21 @@ export class Parking {
   readonly counters = { refused: 0 }
   readonly #bySession = new Map<Session, Parked>()
   #bytes = 0
+  /** Slots, NO_ROOM and NO_OWNERS for which no request waits until they are released. */
+  readonly #givenUp = new Set<number>()
   readonly #run: (session: Session, args: Args) => void
   readonly #onExpired: (session: Session, slot: number, refusal?: string) => void
   readonly #nowMs: () => number
+  readonly #recoveringSlots: () => Iterable<number>
 
   /** `nowMs`: the clock that measures the waiting time. */
   constructor(
     run: (session: Session, args: Args) => void,
     onExpired: (session: Session, slot: number, refusal?: string) => void,
     nowMs: () => number,
+    recoveringSlots: () => Iterable<number> = () => [],
   ) {
+    this.#recoveringSlots = recoveringSlots
     this.#nowMs = nowMs
     this.#run = run
     this.#onExpired = onExpired
@@ -64,6 +70,11 @@ export class Parking {
     return this.#bytes
   }
 
+  /** Would `release` change nothing? */
+  get isIdle(): boolean {
+    return this.count === 0 && this.#givenUp.size === 0
+  }
+
   /** Slots that requests wait for. */
   get slots(): Set<number> {
     const slots = new Set<number>()
@@ -71,9 +82,13 @@ export class Parking {
     return slots
   }
 
-  /** False: there is no room, and the caller has to refuse the request. */
+  /** False: there is no room, and the caller has to refuse the request. True: it is parked, or has expired at once. */
   park(session: Session, args: Args, slot: number, refusal?: string): boolean {
     if (this.has(session)) assertionFailed('A session has at most one parked request.', { slot })
+    if (this.#givenUp.has(slot)) {
+      this.#onExpired(session, slot, refusal)
+      return true
+    }
     const { bytesMax, countMax, startMs, waitMs } = this.limits
     const bytes = args.requestEnd - args.requestStart
     const isTooMuch = this.#bytes > 0 && this.#bytes + bytes > bytesMax
@@ -101,12 +116,14 @@ export class Parking {
 
   /** These slots are recovered or have another primary: resume their requests. */
   release(slots: ReadonlySet<number>): void {
+    if (this.#givenUp.size > 0) for (const slot of slots) this.#givenUp.delete(slot)
     for (const parked of [...this.#bySession.values()])
       if (slots.has(parked.slot)) this.#resume(parked, () => this.#run(parked.session, parked.args))
   }
 
   /** Resumes requests that wait for room, in order, as long as there is room. */
   releaseRoom(hasRoom: () => boolean): void {
+    this.#givenUp.delete(NO_ROOM)
     for (const parked of [...this.#bySession.values()]) {
       if (parked.slot !== NO_ROOM) continue
       if (!hasRoom()) return
@@ -123,7 +140,18 @@ export class Parking {
 
   onTick(): void {
     const nowMs = this.#nowMs()
-    for (const { session, untilMs } of this.#bySession.values()) if (nowMs >= untilMs) this.expire(session)
+    for (const { refusal, session, slot, untilMs } of this.#bySession.values()) {
+      if (nowMs < untilMs) continue
+      // Who names a refusal decides by itself how long requests wait (`isInFlux`).
+      if (refusal === undefined) this.#giveUp(slot)
+      this.expire(session)
+    }
+  }
+
+  #giveUp(slot: number): void {
+    if (this.#givenUp.has(slot)) return
+    this.#givenUp.add(slot)
+    if (slot >= 0) for (const other of this.#recoveringSlots()) this.#givenUp.add(other)
   }
 
   #resume(parked: Parked, answer: () => void): void {
