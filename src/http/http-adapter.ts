@@ -63,6 +63,7 @@ export class HttpAdapter {
       bodiesBytes: 0,
       unreadBytes: 0,
       onOutputFull: () => this.#dropSlowestReader(),
+      onBodiesFull: (bytes) => this.#endLargestWaits(bytes),
       onError,
       soon: timers.soon,
     }
@@ -145,6 +146,15 @@ export class HttpAdapter {
   #onTick(): void {
     this.connectionContext.date = new Date().toUTCString()
     for (const connection of this.#connections) connection.onTick(TICK_MS)
+  }
+
+  /** A blocked request has no timeout, so a client that may only read could keep all others out. Nobody is ended in vain. */
+  #endLargestWaits(bytes: number): void {
+    const waiting = [...this.#connections].filter((one) => one.waitingBodyBytes > 0)
+    if (waiting.reduce((sum, one) => sum + one.waitingBodyBytes, 0) < bytes) return
+    const bytesMax = this.connectionContext.bodiesBytes - bytes
+    for (const connection of waiting.sort((a, b) => b.waitingBodyBytes - a.waitingBodyBytes))
+      if (this.connectionContext.bodiesBytes > bytesMax) connection.endWait()
   }
 
   #dropSlowestReader(): void {

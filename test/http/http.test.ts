@@ -149,7 +149,7 @@ test('a body that is too large is refused before or while it is sent, and the co
   }))
 
 test('the bodies of all requests together are limited', () =>
-  withStage({}, { bodyBytesMax: 1000, bodiesBytesMax: 1500 }, async (stage) => {
+  withStage({}, { bodyBytesMax: 1000, bodiesBytesMax: 1500, smallBodyBytes: 0 }, async (stage) => {
     const body = JSON.stringify({ key: 'k', value: 'v'.repeat(900) })
     const headers = { 'content-type': 'application/json', 'content-length': body.length }
     const options = { port: stage.http.port, method: 'POST', path: '/internal/set', headers }

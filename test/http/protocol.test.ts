@@ -32,7 +32,12 @@ function parse(stream: string, size = stream.length): { bodies: string[]; output
       bodiesBytes: 0,
       unreadBytes: 0,
     },
-    ...{ onOutputFull: assert.fail, onError: assert.ifError, soon: (run) => later.push(run) },
+    ...{
+      onOutputFull: assert.fail,
+      onBodiesFull() {},
+      onError: assert.ifError,
+      soon: (run) => later.push(run),
+    },
   }
   const write = (bytes: Buffer): number => {
     result.output += bytes

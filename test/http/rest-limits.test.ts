@@ -5,7 +5,7 @@ import fc from 'fast-check'
 import { JSON_BYTES_MAX, JsonReplies, PIECE_BYTES } from '../../src/http/rest/json-replies.ts'
 import { JSON_VALUES_MAX, jsonOf } from '../../src/http/route.ts'
 import { eventually } from '../support/eventually.ts'
-import { withStage } from './http-stage.ts'
+import { type HttpStage, withStage } from './http-stage.ts'
 
 test('a request without a token may have no body, so it takes no room from the bodies of clients', () =>
   withStage({ 'http-token': 'w'.repeat(16) }, { bodyMs: 1 }, async (stage) => {
@@ -86,4 +86,32 @@ test('the replies of all unfinished requests are limited, and the request that h
     await blocked(1)
     await stage.request('GET', '/rpush/list/a')
     assert.equal((await last).status, 200)
+  }))
+
+/** Blocked reads whose bodies are padded to these lengths. */
+async function blockedReads(stage: HttpStage, lengths: readonly number[]) {
+  const read = JSON.stringify(['xread', 'block', 0, 'streams', 'none', '$'])
+  const head = 'POST / HTTP/1.1\r\nhost: localhost\r\ncontent-length:'
+  const clients = await Promise.all(
+    lengths.map((length) => stage.connect(`${head} ${length}\r\n\r\n${read.padEnd(length)}`)),
+  )
+  await eventually('all are blocked', () => stage.node.state.clients.figures().blocked === lengths.length)
+  return clients
+}
+
+test('a small body is taken even if waiting requests have used all room', () =>
+  withStage({}, { bodiesBytesMax: 200_000 }, async (stage) => {
+    const readers = await blockedReads(stage, [100_000, 100_000])
+    assert.equal((await stage.request('POST', '/', ['set', 'a', 'b'])).status, 200)
+    assert.equal(stage.node.state.clients.figures().blocked, 2)
+    for (const { socket } of readers) socket.destroy()
+  }))
+
+test('a large body gets the room of the largest waiting request', () =>
+  withStage({}, { bodiesBytesMax: 200_000, servingMs: -1 }, async (stage) => {
+    const [other, largest] = await blockedReads(stage, [90_000, 110_000])
+    assert.equal((await stage.request('POST', '/', ['set', 'a', 'b'.repeat(100_000)])).status, 200)
+    await largest!.until(/^HTTP\/1\.1 400 .*TIMEOUT/s)
+    assert.equal(stage.node.state.clients.figures().blocked, 1)
+    other!.socket.destroy()
   }))

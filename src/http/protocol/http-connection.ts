@@ -18,7 +18,7 @@ import { areFieldLines, MALFORMED, type Origin, type RequestHead, readHead } fro
 export interface HttpConversation {
   /** Returns the refusal, or the function that takes the body. */
   route(head: HttpHead): HttpAnswer | Handler
-  /** The client will send no more, and its last request is not answered yet. */
+  /** The client will send no more, or its room is needed, and its last request is not answered yet: that must not wait on. */
   onEnd(): void
   onClose(): void
 }
@@ -36,6 +36,8 @@ export interface HttpConnectionContext {
   unreadBytes: number
   /** `unreadBytes` is above its limit. */
   onOutputFull(): void
+  /** A body lacks this many bytes of room. */
+  onBodiesFull(bytes: number): void
   onError(error: unknown): void
   soon(run: () => void): void
 }
@@ -86,6 +88,16 @@ export class HttpConnection {
 
   get isServing(): boolean {
     return this.#step === 'serving'
+  }
+
+  /** The room that `endWait` would free. */
+  get waitingBodyBytes(): number {
+    return this.isServing && this.#stepMs > this.#context.limits.servingMs ? this.#bodyBytes : 0
+  }
+
+  /** A request that is blocked gets an error now. */
+  endWait(): void {
+    this.#conversation.onEnd()
   }
 
   get #isOver(): boolean {
@@ -246,9 +258,13 @@ export class HttpConnection {
   }
 
   #refusesBody(bytes: number): Problem | undefined {
-    const { bodiesBytes, limits } = this.#context
+    const context = this.#context
+    const { limits } = context
     if (bytes > limits.bodyBytesMax) return TOO_LARGE
-    return bodiesBytes - this.#bodyBytes + bytes > limits.bodiesBytesMax ? overloaded : undefined
+    if (bytes <= limits.smallBodyBytes) return undefined
+    const bytesOfOthersMax = limits.bodiesBytesMax + this.#bodyBytes - bytes
+    if (context.bodiesBytes > bytesOfOthersMax) context.onBodiesFull(context.bodiesBytes - bytesOfOthersMax)
+    return context.bodiesBytes > bytesOfOthersMax ? overloaded : undefined
   }
 
   #serve(handler: Handler, body: Buffer): void {

@@ -20,6 +20,10 @@ export interface HttpLimits {
   readonly bodyBytesMax: number
   /** Of all requests together, while they are read and served. */
   readonly bodiesBytesMax: number
+  /** A body up to this length is taken even above that. */
+  readonly smallBodyBytes: number
+  /** A request that has been served for longer than this is ended if another body needs its room. */
+  readonly servingMs: number
   /** Replies of all REST requests that still wait for a further reply. */
   readonly repliesBytesMax: number
   /** Unread output of one event stream. */
@@ -40,6 +44,8 @@ export function defaultHttpLimits(): HttpLimits {
     heartbeatMs: 15_000,
     bodyBytesMax: 16 * 2 ** 20,
     bodiesBytesMax: 128 * 2 ** 20,
+    smallBodyBytes: 65_536,
+    servingMs: 1000,
     repliesBytesMax: 256 * 2 ** 20,
     streamBytesMax: 32 * 2 ** 20,
     unreadBytesMax: 256 * 2 ** 20,
