@@ -64,6 +64,15 @@ const ROWS: readonly Row[] = [
     },
   },
   {
+    name: 'fetched-replies-bytes',
+    beyond: 'long replies wait at their primaries; a client that reads nothing for 10 s meanwhile is closed',
+    read: ({ forwards: { fetcher } }) => [
+      fetcher.room.bytes,
+      fetcher.limits.heldBytes,
+      fetcher.counters.delayed,
+    ],
+  },
+  {
     name: 'evaluated-scripts',
     beyond: 'scripts that were not used lately are evicted',
     read: ({ node }) => {

@@ -124,6 +124,7 @@ export class MeshRouting {
     this.parking.limits.bytesMax = shareOf(bytes, 1 / 8, 256 * 2 ** 20)
     forwards.limits.bytesMax = shareOf(bytes, 1 / 8, 256 * 2 ** 20)
     forwards.flow.limits.totalBytes = shareOf(bytes, 1 / 16, 32 * 2 ** 20)
+    forwards.fetcher.limits.heldBytes = shareOf(bytes, 1 / 16, 256 * 2 ** 20)
     backlog.limits.heldBytes = shareOf(bytes, 1 / 32, 64 * 2 ** 20)
   }
 

@@ -146,13 +146,14 @@ export const verbs = {
   },
   /**
    * The next part of the replies that `forward` has deferred: number of the client, how many bytes (0:
-   * the client has disconnected). Reply: pieces of replies; empty: nothing is left for that client.
+   * the client has disconnected), the longest reply that may be begun. Reply: pieces of replies, or only
+   * the length of the next one; empty: nothing is left for that client.
    */
   fetch: {
     number: 56,
     name: 'fetch',
     isPausable: true,
-    fields: [isU32, isU32],
+    fields: [isU32, isU32, isU32],
     bodyBytesMax: 0,
     answer: values,
   },

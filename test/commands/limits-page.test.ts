@@ -56,6 +56,10 @@ const REACHED: Readonly<Record<string, Reached>> = {
     'routing/deferred-replies',
     'when too many replies wait, reads run again once their replies are fetched',
   ],
+  'fetched-replies-bytes': [
+    'routing/deferred-replies',
+    'long replies wait for room at the node of their clients, and short ones do not',
+  ],
   'waits-elsewhere': [
     'routing/blocking-requests',
     "blocking requests above the limits are refused, at the client's node and at the primary",

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { keyOf, MeshStage, type StageNode } from './mesh-stage.ts'
+import type { StageClient } from './stage-client.ts'
 
 const LONG = 'x'.repeat(1000)
 
@@ -28,6 +29,7 @@ function stage(): { mesh: MeshStage; near: StageNode; far: StageNode } {
     pendingMax: 2,
     unsentBytes: 1000,
     waitingBytes: 2000,
+    heldBytes: 1e6,
   }
   return { mesh, near, far }
 }
@@ -153,4 +155,87 @@ test('when too many replies wait, reads run again once their replies are fetched
   mesh.settle()
   for (const client of clients) assert.equal(client.read(), `$1000\r\n${LONG}\r\n`)
   requireNothingLeft(near, far)
+})
+
+const HUGE = 'y'.repeat(10_000)
+
+/** Thirty clients ask for one value at once. They read nothing of it until the test lets them. */
+function crowd(near: StageNode): StageClient[] {
+  near.client().request(`SET ${BIG} ${HUGE}`, `SET ${SMALL} 0`)
+  const clients = Array.from({ length: 30 }, () => near.client())
+  for (const client of clients) {
+    const fill = client.fillReply.bind(client)
+    client.fillReply = (place, reply) => {
+      client.unsentBytes += reply.length
+      fill(place, reply)
+    }
+    client.send(`GET ${BIG}`)
+  }
+  return clients
+}
+
+test('a primary builds only a few of the long replies that many clients fetch at once', () => {
+  const { far, mesh, near } = stage()
+  far.backlog.limits.heldBytes = 25_000
+  const clients = crowd(near)
+  let bytesMax = 0
+  const hold = far.backlog.hold.bind(far.backlog)
+  far.backlog.hold = (...words) => {
+    hold(...words)
+    bytesMax = Math.max(bytesMax, far.backlog.heldBytes)
+  }
+  mesh.settle(() => clients.every(({ hasReply }) => hasReply))
+  assert.ok(bytesMax <= 60_000, `${bytesMax}`)
+  for (const client of clients) assert.ok(client.read() === `$10000\r\n${HUGE}\r\n`)
+  requireNothingLeft(near, far)
+  assert.deepEqual([far.backlog.runningBytes, near.forwards.fetcher.room.reservedBytes], [0, 0])
+})
+
+test('replies that wait for the votes of other owners count too', () => {
+  const { far, mesh, near } = stage()
+  far.backlog.limits.heldBytes = 25_000
+  near.client().request(`SET ${BIG} ${HUGE}`)
+  far.deafTo.add(near.id)
+  for (let i = 0; i < 30; i++) {
+    const client = near.client()
+    client.session.readLevel = 'quorum'
+    client.send(`GET ${BIG}`)
+    mesh.settle(() => true)
+  }
+  assert.equal(far.backlog.counters.takenBack >= 27, true, `${far.backlog.counters.takenBack}`)
+})
+
+test('long replies wait for room at the node of their clients, and short ones do not', () => {
+  const { far, mesh, near } = stage()
+  near.forwards.fetcher.limits.heldBytes = 25_000
+  const clients = crowd(near)
+  const served = (): StageClient[] => clients.filter(({ hasReply }) => hasReply)
+  const untilMs = mesh.nowMs + 100
+  mesh.settle(() => mesh.nowMs > untilMs)
+  assert.deepEqual([served().length, clients[2]!.hasReply], [3, true])
+  const short = `$1\r\n0\r\n`.repeat(500)
+  assert.equal(near.client().request(...new Array<string>(500).fill(`GET ${SMALL}`)), short)
+  assert.equal(served().length, 3)
+  mesh.settle(() => {
+    for (const client of clients) client.unsentBytes = 0
+    return served().length === 30
+  })
+  assert.equal(served().length, 30)
+  requireNothingLeft(near, far)
+})
+
+test('a client that reads nothing for ten seconds while others wait for its room is closed, and a slow one is not', () => {
+  const { mesh, near } = stage()
+  near.forwards.fetcher.limits.heldBytes = 15_000
+  const [stuck, slow, next] = crowd(near) as [StageClient, StageClient, StageClient]
+  const startMs = mesh.nowMs
+  mesh.settle(() => {
+    if (slow.hasReply) slow.unsentBytes = 10_000 - Math.floor((mesh.nowMs - startMs) / 1000)
+    return next.hasReply
+  })
+  assert.ok(mesh.nowMs - startMs >= 10_000)
+  assert.deepEqual(
+    [next.hasReply, near.clients.includes(stuck), near.clients.includes(slow)],
+    [true, false, true],
+  )
 })

@@ -230,7 +230,7 @@ export class StageNode {
     this.unconfirmed = new UnconfirmedWrites({ ...context, batches: this.batches })
     this.forwards = new Forwards({
       request: (peer, _previous, body, length, callback) => this.#forward(peer, body, length, callback),
-      fetchReplies: (peer, client, bytes, callback) => this.#fetch(peer, client, bytes, callback),
+      fetchReplies: (...words) => this.#fetch(...words),
       connectionOf: (client) => this.clients[client - 1],
       primaryId: (slot) => this.roles.primaryId(slot),
       clock,
@@ -505,10 +505,16 @@ export class StageNode {
     new Forwarded(this.#host, from, body, rawsAt(body), nowMs, respond, flow).run()
   }
 
-  #fetch(peer: string, client: number, bytes: number, callback: (outcome: ForwardOutcome) => void): void {
+  #fetch(
+    peer: string,
+    client: number,
+    bytes: number,
+    lengthMax: number,
+    callback: (outcome: ForwardOutcome) => void,
+  ): void {
     this.#stage.deliver(() => {
       const { backlog } = this.#stage.node(peer)
-      backlog.serve(this.id, client, bytes, (body, length) => this.#answer(callback, body, length))
+      backlog.serve(this.id, client, bytes, lengthMax, (body, length) => this.#answer(callback, body, length))
     })
   }
 

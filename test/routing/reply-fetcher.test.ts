@@ -19,7 +19,7 @@ function stage() {
   const replies: string[] = []
   const lostWith: (ForwardOutcome | undefined)[] = []
   const fetcher = new ReplyFetcher({
-    fetchReplies: (_peerId, _client, _bytes, callback) => void requests.push(callback),
+    fetchReplies: (_peerId, _client, _bytes, _lengthMax, callback) => void requests.push(callback),
     connectionOf: () => ({ hold() {}, release() {}, queuedBytes: 0, unsentBytes: 0 }) as never,
     clock: { monotonicMs: () => 0, wallMs: () => 0, after: (_delayMs, run) => run() },
     frameOf: () => frame,

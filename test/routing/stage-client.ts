@@ -10,7 +10,6 @@ import type { MeshStage, StageNode } from './mesh-stage.ts'
 /** One client: its replies in order; its requests are held back while it is blocked. */
 export class StageClient implements SessionConnection {
   readonly session: Session
-  readonly queuedBytes = 0
   unsentBytes = 0
   readonly pendingBytes = 0
   readonly bufferBytes = 0
@@ -53,6 +52,10 @@ export class StageClient implements SessionConnection {
     const { clients, router } = this.#node
     clients[clients.indexOf(this)] = undefined
     router.forget(this.session)
+  }
+
+  get queuedBytes(): number {
+    return this.unsentBytes
   }
 
   get hasReply(): boolean {
@@ -104,7 +107,9 @@ export class StageClient implements SessionConnection {
     this.#pending.replace(place, distances, replies)
   }
   closeAfterFlush(): void {}
-  destroy(): void {}
+  destroy(): void {
+    this.leave()
+  }
   listens(): void {}
 
   #hasPending(): boolean {

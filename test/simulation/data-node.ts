@@ -224,7 +224,7 @@ function tightenFlow({ forwards, routing }: MeshNode): void {
   const replies = { replyBytes: 8, answerBytes: 16, longBytes: 4 }
   routing.requests.backlog.limits = { ...replies, runMs: 20, queuedBytes: 1e6, heldBytes: 64, restMs: 5000 }
   const pieces = { totalBytes: 64, pieceBytesMin: 8, pieceBytesMax: 16, pendingMax: 2 }
-  forwards.fetcher.limits = { ...pieces, unsentBytes: 64, waitingBytes: 64 }
+  forwards.fetcher.limits = { ...pieces, unsentBytes: 64, waitingBytes: 64, heldBytes: 64 }
   forwards.flow.limits = { totalBytes: 2000, clientBytes: 500, startBytes: 500, longBytes: 40 }
 }
 

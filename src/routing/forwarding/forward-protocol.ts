@@ -90,7 +90,10 @@ export class ForwardProtocol {
         if (peerId === selfId) this.#runLocally(body, length, callback)
         else this.#request(peerId, previous, body, length, callback)
       },
-      fetchReplies: (peerId, client, bytes, callback) => this.#fetchReplies(peerId, client, bytes, callback),
+      fetchReplies: (peerId, client, bytes, lengthMax, callback) => {
+        pool.request(peerId, verbs.fetch, [client, bytes, lengthMax], NOTHING, DEADLINE_MS, relayTo(callback))
+        parts.wake()
+      },
       connectionOf: (client) => this.#connectionOf(client),
       primaryId: (slot) => roles.primaryId(slot),
       withScript: (request) => withScript(node.scripting.cache, request),
@@ -162,8 +165,8 @@ export class ForwardProtocol {
     })
     table.bind('fetch', (from, arrival) => {
       const { correlation, fields } = arrival
-      const [client, bytes] = fields as [number, number]
-      this.backlog.serve(from.peer.id, client, bytes, (body, length) => {
+      const [client, bytes, lengthMax] = fields as [number, number, number]
+      this.backlog.serve(from.peer.id, client, bytes, lengthMax, (body, length) => {
         from.answer(correlation, [], body, 0, length)
         this.#parts.wake()
       })
@@ -221,16 +224,6 @@ export class ForwardProtocol {
     })
     const fields = [this.#parts.fingerprint(), previous]
     this.#parts.pool.request(peerId, verbs.forward, fields, body, DEADLINE_MS, onOutcome, 0, length)
-  }
-
-  #fetchReplies(
-    peerId: string,
-    client: number,
-    bytes: number,
-    callback: (outcome: ForwardOutcome) => void,
-  ): void {
-    this.#parts.pool.request(peerId, verbs.fetch, [client, bytes], NOTHING, DEADLINE_MS, relayTo(callback))
-    this.#parts.wake()
   }
 
   #connectionOf(client: number): SessionConnection | undefined {

@@ -75,8 +75,10 @@ export interface ReplyFlowControl {
   readonly isFull: boolean
   /** Called before a request runs. True: the request is kept, and runs later. */
   defers(at: number, heads: Buffer, ends: readonly number[], args: Args): boolean
-  /** Called after a request with a long reply; `frameBytes`: all replies so far. True: the request runs again later. */
-  takesBack(at: number, heads: Buffer, args: Args, frameBytes: number): boolean
+  /** Called after a request, once the replies are long. `bytes`: its own reply. True: the request runs again later. */
+  takesBack(at: number, heads: Buffer, args: Args, bytes: number): boolean
+  /** The replies of the frame are so long now, and may have to wait for other owners; 0: they have left, or are kept. */
+  count(frameBytes: number): void
   /** Called before the reply to the frame leaves. True: this reply is kept, and with it the buffer that holds it. */
   holds(at: number, heads: Buffer, replies: Buffer, start: number, end: number): boolean
 }
@@ -280,10 +282,13 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     session.readLevel = readLevelOf(clientFlags)
     this.#host.onRequest(session, args)
     if (this.#isWaiting) return true
-    const isLong = flow !== null && session.writer.length - start > flow.replyBytes
-    if (isLong && flow.takesBack(i, this.#heads, args, session.writer.length)) {
-      session.writer.truncate(start)
-      return this.#defer(start)
+    const { length } = session.writer
+    if (flow !== null && length > flow.replyBytes) {
+      if (flow.takesBack(i, this.#heads, args, length - start)) {
+        session.writer.truncate(start)
+        return this.#defer(start)
+      }
+      flow.count(length)
     }
     this.#endReply()
     return true
@@ -354,6 +359,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   #end(body: Buffer | undefined, length = 0, isKept = false): void {
     if (this.#isOver) return
     this.#isOver = true
+    this.#flow?.count(0)
     this.#respond(body, length)
     this.session.writer.reset(!isKept)
   }

@@ -7,6 +7,10 @@
  *   fetch      -> pieces of the next replies, as many bytes as the client's node has asked for
  *
  * So the replies of other clients never queue behind many long ones, and a reply that no client reads is not even built.
+ *
+ * A long reply is begun only when both nodes have room for it. Until then a fetch gets its length in place of pieces. Here,
+ * `heldBytes` limits the replies that are built in advance, which clients that do not read can use up. So replies that are asked
+ * for have as much room again: once begun, they are fetched to their end, whatever their client does.
  */
 
 import type { Args } from '../../../resp/index.ts'
@@ -51,6 +55,10 @@ export class ReplyBacklog {
   count = 0
   /** Bytes of the replies that wait. */
   heldBytes = 0
+  /** The part of them whose first piece has left. */
+  #begunBytes = 0
+  /** Bytes of long replies whose frames still run, or wait for other owners. */
+  runningBytes = 0
   readonly clock: Clock
   readonly #ports: BacklogPorts
   readonly #byPeer = new Map<string, Backlogs>()
@@ -78,6 +86,14 @@ export class ReplyBacklog {
     return this.#ports.queuedBytesTo(peerId) !== undefined
   }
 
+  mayKeep(bytes: number): boolean {
+    return this.heldBytes + this.runningBytes + bytes <= this.limits.heldBytes
+  }
+
+  get mayBegin(): boolean {
+    return this.#begunBytes + this.runningBytes < this.limits.heldBytes
+  }
+
   of(peerId: string, client: number): Backlog | undefined {
     return this.#byPeer.get(peerId)?.get(client)
   }
@@ -99,13 +115,14 @@ export class ReplyBacklog {
   }
 
   /**
-   * Replies with `bytes` of a client's next replies; 0: the client has left. `callback` gets an empty body if nothing is
-   * known of the client. It may be called within the call.
+   * Replies with `bytes` of a client's next replies; 0: the client has left. No reply is begun that is longer than `lengthMax`.
+   * `callback` gets an empty body if nothing is known of the client. It may be called within the call.
    */
   serve(
     peerId: string,
     client: number,
     bytes: number,
+    lengthMax: number,
     callback: (body: Buffer, length: number) => void,
   ): void {
     const backlog = this.of(peerId, client)
@@ -116,12 +133,15 @@ export class ReplyBacklog {
     backlog.usedMs = this.clock.monotonicMs()
     const answer = (): void => {
       body.clear()
-      this.#takePieces(backlog, bytes)
+      this.#takePieces(backlog, bytes, lengthMax)
+      if (body.length === 0 && backlog.nextBytes > 0) body.u32(backlog.nextBytes)
       this.#closeEmpty(peerId, client, backlog)
       callback(body.bytes, body.length)
     }
-    if (backlog.replies.length > 0 || backlog.isRunning) answer()
-    else this.#run(peerId, client, backlog, bytes, answer)
+    const { nextBytes } = backlog
+    const lacksRoom = nextBytes > lengthMax || (nextBytes > 0 && !this.mayBegin)
+    if (backlog.replies.length > 0 || backlog.isRunning || lacksRoom) answer()
+    else this.#run(peerId, client, backlog, bytes, lengthMax, answer)
   }
 
   /** Cancels what is never fetched: the client's node got the reply to the frame too late, or the client had left. */
@@ -162,13 +182,20 @@ export class ReplyBacklog {
     if (backlogs.size === 0) this.#byPeer.delete(peerId)
   }
 
-  #run(peerId: string, client: number, backlog: Backlog, bytes: number, done: () => void): void {
+  #run(
+    peerId: string,
+    client: number,
+    backlog: Backlog,
+    bytes: number,
+    lengthMax: number,
+    done: () => void,
+  ): void {
     if (backlog.isRunning) assertionFailed('The deferred requests of a client run in order.', { client })
     const batch = takeBatch(backlog.requests)
     this.count -= batch.length
     if (this.count < 0) assertionFailed('Each deferred request is counted.', { count: this.count })
     backlog.isRunning = true
-    const flow = new BatchFlowControl(this, backlog, batch, bytes)
+    const flow = new BatchFlowControl(this, backlog, batch, bytes, lengthMax)
     this.#ports.run(peerId, writeBatch(batch), flow, () => {
       backlog.isRunning = false
       if (backlog.isForgotten) return this.#dropReplies(backlog)
@@ -190,21 +217,24 @@ export class ReplyBacklog {
     this.count -= backlog.requests.length - writes.length
     backlog.requests = writes
     if (writes.length === 0) this.#closeEmpty(peerId, client, backlog)
-    else this.#run(peerId, client, backlog, this.limits.replyBytes, () => {})
+    else this.#run(peerId, client, backlog, this.limits.replyBytes, 0, () => {})
   }
 
   #dropReplies(backlog: Backlog): void {
     for (const reply of backlog.replies.splice(0)) this.#release(reply)
   }
 
-  #takePieces(backlog: Backlog, bytes: number): void {
+  #takePieces(backlog: Backlog, bytes: number, lengthMax: number): void {
     const { replies } = backlog
     let left = bytes
     let takenCount = 0
-    body.reserve(Math.min(bytes, replies[0]?.length ?? 0))
     while (takenCount < replies.length && left > 0) {
       const reply = replies[takenCount]!
       const { end, frame, length, place, source, start } = reply
+      if (!isBegun(reply)) {
+        if (length > (takenCount === 0 ? lengthMax : Math.min(bytes, lengthMax))) break
+        this.#begunBytes += length
+      }
       const pieceEnd = Math.min(end, start + left)
       body.u32(frame)
       body.u32(place)
@@ -220,11 +250,17 @@ export class ReplyBacklog {
     replies.splice(0, takenCount)
   }
 
-  #release({ length, source }: DeferredReply): void {
+  #release(reply: DeferredReply): void {
+    const { length, source } = reply
+    if (isBegun(reply)) this.#begunBytes -= length
     this.heldBytes -= length
     if (--source.repliesCount < 0 || this.heldBytes < 0) assertionFailed('A reply is released only once.')
     if (source.repliesCount === 0) this.#ports.give(source.buffer)
   }
+}
+
+function isBegun({ end, length, start }: DeferredReply): boolean {
+  return end - start < length
 }
 
 /** Takes as many requests as may run in one go. */
@@ -287,6 +323,8 @@ interface DeferredRequest {
   readonly head: number
   readonly clientFlags: number
   readonly raw: Buffer
+  /** The length of the reply that was dropped for lack of room; 0: the request has not run. */
+  replyBytes: number
 }
 
 interface DeferredReply {
@@ -310,14 +348,21 @@ class Backlog {
   isForgotten = false
   /** When something was last added or fetched. */
   usedMs = 0
+
+  /** The length of the next reply; 0: it is not known. */
+  get nextBytes(): number {
+    return this.replies[0]?.length ?? this.requests[0]?.replyBytes ?? 0
+  }
 }
 
 /** Where flow control keeps what does not leave with the reply to the frame. */
 interface DeferredReplies {
   readonly counters: { takenBack: number }
-  readonly heldBytes: number
+  runningBytes: number
+  readonly mayBegin: boolean
   readonly limits: BacklogLimits
   readonly clock: Clock
+  mayKeep(bytes: number): boolean
   isBehind(peerId: string): boolean
   isFull(peerId: string): boolean
   isReachable(peerId: string): boolean
@@ -359,6 +404,7 @@ class FrameFlowControl implements ReplyFlowControl {
   #from = 0
   /** Bytes of long replies that leave with the reply to the frame. */
   #longBytes = 0
+  #countedBytes = 0
   readonly #turn: Turn
   #source: Source | null = null
 
@@ -391,17 +437,22 @@ class FrameFlowControl implements ReplyFlowControl {
       const end = at === 0 ? 0 : ends[at - 1]!
       if (end - this.#from <= this.replyBytes || !this.#backlog.isReachable(this.#peerId)) return false
     }
-    this.#keep(at, frameHeads, args)
+    this.#keep(at, frameHeads, args, 0)
     return true
   }
 
-  takesBack(at: number, frameHeads: Buffer, args: Args, frameBytes: number): boolean {
-    const { counters, heldBytes, limits } = this.#backlog
-    if (heldBytes + frameBytes <= limits.heldBytes || !isRead(headAt(frameHeads, at))) return false
-    if (!this.#backlog.isReachable(this.#peerId)) return false
-    counters.takenBack++
-    this.#keep(at, frameHeads, args)
+  takesBack(at: number, frameHeads: Buffer, args: Args, bytes: number): boolean {
+    const backlog = this.#backlog
+    if (!isDroppable(backlog, headAt(frameHeads, at), bytes) || !backlog.isReachable(this.#peerId))
+      return false
+    backlog.counters.takenBack++
+    this.#keep(at, frameHeads, args, bytes)
     return true
+  }
+
+  count(frameBytes: number): void {
+    this.#backlog.runningBytes += frameBytes - this.#countedBytes
+    this.#countedBytes = frameBytes
   }
 
   holds(at: number, frameHeads: Buffer, replies: Buffer, start: number, end: number): boolean {
@@ -418,13 +469,14 @@ class FrameFlowControl implements ReplyFlowControl {
     return true
   }
 
-  #keep(place: number, frameHeads: Buffer, args: Args): void {
+  #keep(place: number, frameHeads: Buffer, args: Args, replyBytes: number): void {
     this.#backlog.keepRequest(this.#peerId, {
       frame: this.#frame,
       place,
       head: headAt(frameHeads, place),
       clientFlags: clientFlagsAt(frameHeads, place),
       raw: Buffer.from(args.bytes.subarray(args.requestStart, args.requestEnd)),
+      replyBytes,
     })
   }
 }
@@ -440,14 +492,23 @@ class BatchFlowControl implements ReplyFlowControl {
   readonly #backlog: Backlog
   readonly #batch: readonly DeferredRequest[]
   readonly #bytes: number
+  readonly #lengthMax: number
+  #countedBytes = 0
   #source: Source | null = null
   readonly #turn: Turn
 
-  constructor(owner: DeferredReplies, backlog: Backlog, batch: readonly DeferredRequest[], bytes: number) {
+  constructor(
+    owner: DeferredReplies,
+    backlog: Backlog,
+    batch: readonly DeferredRequest[],
+    bytes: number,
+    lengthMax: number,
+  ) {
     this.#owner = owner
     this.#backlog = backlog
     this.#batch = batch
     this.#bytes = bytes
+    this.#lengthMax = lengthMax
     this.#turn = new Turn(owner)
   }
 
@@ -457,8 +518,21 @@ class BatchFlowControl implements ReplyFlowControl {
     return isEnough
   }
 
-  takesBack(): boolean {
-    return false
+  takesBack(at: number, _heads: Buffer, _args: Args, bytes: number): boolean {
+    const owner = this.#owner
+    const request = this.#batch[at]!
+    const isWanted = bytes <= (at === 0 ? this.#lengthMax : Math.min(this.#bytes, this.#lengthMax))
+    if ((isWanted && owner.mayBegin) || !isDroppable(owner, request.head, bytes)) return false
+    owner.counters.takenBack++
+    request.replyBytes = bytes
+    this.runCount = at
+    this.#turn.isEnded = true
+    return true
+  }
+
+  count(frameBytes: number): void {
+    this.#owner.runningBytes += frameBytes - this.#countedBytes
+    this.#countedBytes = frameBytes
   }
 
   holds(at: number, _heads: Buffer, replies: Buffer, start: number, end: number): boolean {
@@ -467,6 +541,11 @@ class BatchFlowControl implements ReplyFlowControl {
     this.#owner.hold(this.#backlog, { frame, place, source: this.#source, start, end, length: end - start })
     return true
   }
+}
+
+/** A long reply to a read, for which there is no room. Short replies never wait for the long ones of other clients. */
+function isDroppable(owner: DeferredReplies, head: number, bytes: number): boolean {
+  return bytes > owner.limits.longBytes && isRead(head) && !owner.mayKeep(bytes)
 }
 
 function clientAt(heads: Buffer, place: number): number {

@@ -6,6 +6,9 @@
  *                 ^                      |
  *                 +-- once the client has read what it got
  *
+ * A reply that is longer than a piece needs room (reply-room.ts). The primary says how long it is, and it is asked for again when
+ * there is room, the oldest request first.
+ *
  * If a client has left, its reads are cancelled. A reply that the primary no longer knows is lost: `onLost` decides.
  */
 import { takeLarge } from '../../../resp/index.ts'
@@ -13,6 +16,7 @@ import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { SessionConnection } from '../../session/session.ts'
 import type { ForwardItem, Frame } from './forward-frame.ts'
+import { ReplyRoom } from './reply-room.ts'
 
 export interface ForwardAnswer {
   readonly kind: 'answer'
@@ -29,11 +33,12 @@ export type ForwardOutcome =
   | { readonly kind: 'failed'; readonly hasRunMaybe: boolean; readonly isOverloaded: boolean }
 
 export interface FetcherPorts {
-  /** Fetches `bytes` of a client's next replies from a peer; 0: the client has left. */
+  /** Fetches `bytes` of a client's next replies from a peer; 0: the client has left. No reply above `lengthMax` is begun. */
   fetchReplies(
     peerId: string,
     client: number,
     bytes: number,
+    lengthMax: number,
     callback: (outcome: ForwardOutcome) => void,
   ): void
   /** Undefined: the client has left. */
@@ -55,6 +60,8 @@ export interface FetcherLimits {
   unsentBytes: number
   /** Bytes of replies that wait for earlier ones, above which only the client's earliest replies are fetched. */
   waitingBytes: number
+  /** Bytes of fetched replies that all clients have yet to read, above which only short replies are begun. */
+  heldBytes: number
 }
 
 /** The deferred replies of one client at one peer. */
@@ -66,6 +73,10 @@ interface Fetch {
   /** The reply that has come in part. */
   partial: Buffer | null
   partialBytes: number
+  /** The length of the next reply, if the peer has not begun it for lack of room; else 0. */
+  nextBytes: number
+  /** Its part of the room. */
+  reservedBytes: number
   /** Number of fetches in a row that did not reach the peer. */
   unheardCount: number
 }
@@ -78,6 +89,8 @@ const UNHEARD_MAX = 16
 const MAYBE_RUN: ForwardOutcome = { kind: 'failed', hasRunMaybe: true, isOverloaded: false }
 /** In front of each piece: frame, place, length of the reply, offset of the piece in the reply, length of the piece. */
 const PIECE_HEAD_BYTES = 20
+/** In place of pieces: the length of the next reply. */
+const LENGTH_BYTES = 4
 
 export class ReplyFetcher {
   limits: FetcherLimits = {
@@ -87,19 +100,24 @@ export class ReplyFetcher {
     pendingMax: 16,
     unsentBytes: 1024 * 1024,
     waitingBytes: 8 * 2 ** 20,
+    heldBytes: 256 * 2 ** 20,
   }
-  readonly counters = { fetched: 0 }
+  readonly counters = { fetched: 0, delayed: 0 }
   /** Replies that are deferred. */
   count = 0
+  readonly room: ReplyRoom
   readonly #ports: FetcherPorts
   readonly #byClient = new Map<number, Fetch[]>()
   #wanted: Fetch[] = []
   #delayed: Fetch[] = []
+  /** Those that wait for room, the oldest request first. */
+  readonly #long: Fetch[] = []
   #pendingCount = 0
   #isAwake = false
 
   constructor(ports: FetcherPorts) {
     this.#ports = ports
+    this.room = new ReplyRoom(ports.connectionOf, ports.clock.monotonicMs)
   }
 
   /** The peer has deferred the reply of this item. */
@@ -111,7 +129,16 @@ export class ReplyFetcher {
     }
     let fetch = fetches.find((one) => one.peerId === peerId)
     if (fetch === undefined) {
-      fetch = { peerId, client, items: new Map(), partial: null, partialBytes: 0, unheardCount: 0 }
+      fetch = {
+        peerId,
+        client,
+        items: new Map(),
+        partial: null,
+        partialBytes: 0,
+        nextBytes: 0,
+        reservedBytes: 0,
+        unheardCount: 0,
+      }
       fetches.push(fetch)
       this.#wanted.push(fetch)
     }
@@ -121,33 +148,72 @@ export class ReplyFetcher {
 
   /** Sends the next fetches; called after each reply to a frame. */
   go(): void {
-    const { pendingMax } = this.limits
-    while (this.#pendingCount < pendingMax && this.#wanted.length > 0) this.#request(this.#wanted.shift()!)
+    const { heldBytes, pendingMax } = this.limits
+    while (this.#pendingCount < pendingMax && this.#wanted.length > 0)
+      this.#request(this.#wanted.shift()!, false)
+    while (this.#pendingCount < pendingMax && this.#long.length > 0 && this.room.isBelow(heldBytes))
+      this.#request(this.#long.shift()!, true)
+    // Nothing tells this node that a client has read.
+    if (this.#long.length > 0) this.#lookAgain()
   }
 
-  #request(fetch: Fetch): void {
+  /** `isLong`: there is room for the reply whose length is known. */
+  #request(fetch: Fetch, isLong: boolean): void {
     const { client, peerId } = fetch
-    const { pieceBytesMax, pieceBytesMin, totalBytes } = this.limits
+    const { heldBytes, pendingMax, pieceBytesMax, pieceBytesMin, totalBytes } = this.limits
     const connection = client === NO_CLIENT ? undefined : this.#ports.connectionOf(client)
     const hasLeft = client !== NO_CLIENT && connection === undefined
-    if (connection !== undefined && !this.#isTaking(fetch, connection)) return this.#backOff(fetch)
+    // A reply that has begun takes its room on both nodes until its end.
+    const isTaking = connection === undefined || this.#isTaking(fetch, connection)
+    if (!isTaking && fetch.partial === null) return this.#backOff(fetch)
+    if (fetch.nextBytes > 0 && !isLong && !hasLeft) return this.#awaitRoom(fetch)
     this.#pendingCount++
-    const share = totalBytes / Math.min(this.limits.pendingMax, this.#pendingCount + this.#wanted.length)
+    const share = totalBytes / Math.min(pendingMax, this.#pendingCount + this.#wanted.length)
     const bytes = Math.floor(Math.max(pieceBytesMin, Math.min(pieceBytesMax, share)))
-    this.#ports.fetchReplies(peerId, client, hasLeft ? 0 : bytes, (outcome) => {
+    const hasRoom = this.#long.length === 0 && this.room.isBelow(heldBytes)
+    const lengthMax = isTaking ? Math.max(fetch.nextBytes, hasRoom ? bytes : pieceBytesMin) : 0
+    if (isLong) this.#reserve(fetch, fetch.nextBytes)
+    this.#ports.fetchReplies(peerId, client, hasLeft ? 0 : bytes, lengthMax, (outcome) => {
       if (--this.#pendingCount < 0) assertionFailed('Each fetch gets one result.', { peerId })
-      const hasCome = outcome.kind === 'answer' && outcome.end > outcome.start
-      if (hasCome) this.#onPieces(fetch, outcome.bytes, outcome.start, outcome.end)
-      else if (!hasLeft && wasNotHeard(outcome) && ++fetch.unheardCount <= UNHEARD_MAX) {
-        this.#backOff(fetch)
-        return this.go()
-      } else this.#lose(fetch, hasLeft ? undefined : MAYBE_RUN)
-      fetch.unheardCount = 0
+      const isNext = this.#onOutcome(fetch, outcome, hasLeft, lengthMax)
+      this.#reserve(fetch, fetch.partial?.length ?? 0)
       // A reply may come in part before its frame's reply. No item waits for it yet, but the rest must be fetched.
-      if (fetch.items.size > 0 || fetch.partial !== null) this.#wanted.push(fetch)
-      else this.#close(fetch)
+      if (fetch.items.size === 0 && fetch.partial === null) this.#close(fetch)
+      else if (isNext) this.#wanted.push(fetch)
+      else this.#backOff(fetch)
       this.go()
     })
+  }
+
+  /** False: the peer needs a moment. */
+  #onOutcome(fetch: Fetch, outcome: ForwardOutcome, hasLeft: boolean, lengthMax: number): boolean {
+    if (!hasLeft && wasNotHeard(outcome) && ++fetch.unheardCount <= UNHEARD_MAX) return false
+    fetch.unheardCount = 0
+    fetch.nextBytes = 0
+    if (outcome.kind !== 'answer' || outcome.end === outcome.start)
+      this.#lose(fetch, hasLeft ? undefined : MAYBE_RUN)
+    else if (outcome.end - outcome.start !== LENGTH_BYTES)
+      this.#onPieces(fetch, outcome.bytes, outcome.start, outcome.end)
+    else {
+      fetch.nextBytes = outcome.bytes.readUInt32LE(outcome.start)
+      // The peer has cancelled a reply that had begun.
+      fetch.partial = null
+      fetch.partialBytes = 0
+      return fetch.nextBytes > lengthMax
+    }
+    return true
+  }
+
+  #reserve(fetch: Fetch, bytes: number): void {
+    this.room.reservedBytes += bytes - fetch.reservedBytes
+    fetch.reservedBytes = bytes
+  }
+
+  #awaitRoom(fetch: Fetch): void {
+    const long = this.#long
+    const order = firstOrderOf(fetch)
+    long.splice(long.findLastIndex((other) => firstOrderOf(other) < order) + 1, 0, fetch)
+    if (!this.room.isBelow(this.limits.heldBytes)) this.counters.delayed++
   }
 
   /** The client's earliest replies are always fetched, because all later ones wait for them. */
@@ -161,12 +227,17 @@ export class ReplyFetcher {
 
   #backOff(fetch: Fetch): void {
     this.#delayed.push(fetch)
+    this.#lookAgain()
+  }
+
+  #lookAgain(): void {
     if (this.#isAwake) return
     this.#isAwake = true
     this.#ports.clock.after(LOOK_AGAIN_MS, () => {
       this.#isAwake = false
       this.#wanted.push(...this.#delayed)
       this.#delayed = []
+      if (this.#long.length > 0 && !this.room.isBelow(this.limits.heldBytes)) this.room.closeStuck()
       this.go()
     })
   }
@@ -191,6 +262,7 @@ export class ReplyFetcher {
       this.#forget(fetch, item)
       this.#ports.onReply(frame, item, reply, 0, length)
     }
+    this.room.addReader(fetch.client)
   }
 
   #lose(fetch: Fetch, outcome: ForwardOutcome | undefined): void {
