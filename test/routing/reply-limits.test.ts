@@ -92,3 +92,12 @@ test('the primary builds no more for a client of the HTTP port than a response m
   client.session.isHttp = true
   assert.match(say(`MGET${` ${KEY}`.repeat(1500)}`), /^-ERR max response size exceeded \(33554432 bytes\)/)
 })
+
+test('values that are too large to be gathered do not leave their primary', () => {
+  const mesh = new MeshStage(2, 1)
+  const [near, far] = [0, 1].map((number) => keyOf(number, 'key', 2))
+  const client = mesh.nodes[0]!.client()
+  client.request(`SETRANGE {${far}}1 34000000 x`, `SETRANGE {${far}}2 34000000 x`)
+  assert.match(client.request(`BITOP OR ${near} {${far}}1 {${far}}2`), /^-ERR the values are too large/)
+  assert.equal(mesh.nodes[0]!.forwards.fetcher.counters.fetched, 0)
+})

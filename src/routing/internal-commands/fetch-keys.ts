@@ -6,6 +6,10 @@ import { MALFORMED } from '../forwarding/refusals.ts'
 import { SplitRequest } from '../forwarding/split-request.ts'
 import { type SubRequestParts, wordsOf } from '../forwarding/sub-request-sender.ts'
 
+/** Limit for all entries of one request together. */
+export const BROUGHT_BYTES_MAX = 63 * 1024 * 1024
+export const TOO_LARGE = 'ERR the values are too large to be fetched from several nodes'
+
 export interface Question {
   /** Name of the internal command. */
   readonly name: string

@@ -42,6 +42,7 @@ import { refuseOrSignal } from '../forwarding/signals.ts'
 import { isTogether } from '../forwarding/slot-rule.ts'
 import { isSubscribing } from '../pubsub/shard-channels.ts'
 import { ConditionalStore, STORE, TAKE } from './conditional-store.ts'
+import { BROUGHT_BYTES_MAX, TOO_LARGE } from './fetch-keys.ts'
 
 export const VERSIONS = 'MESH-VERSIONS'
 export const ENTRIES = 'MESH-ENTRIES'
@@ -189,26 +190,36 @@ export class InternalCommands {
     const { writer } = session
     if (obstacle !== undefined && obstacle !== 'parked') refuseOrSignal(session, obstacle)
     if (obstacle !== undefined) return false
+    const start = writer.length
+    let bytes = 0
     writer.array(slots.length)
     this.#parts.space.touchesAccess = !session.isNoTouch
     for (let i = 1; i < args.count; i++) {
-      if (wantsEntries) this.#writeEntry(session, args, i, longBytes)
-      else writer.bulkText(this.#lookAt(session.database, args.bytes, args.starts[i]!, args.ends[i]!))
+      if (!wantsEntries)
+        writer.bulkText(this.#lookAt(session.database, args.bytes, args.starts[i]!, args.ends[i]!))
+      else if ((bytes += this.#writeEntry(session, args, i, longBytes)) > BROUGHT_BYTES_MAX) {
+        // The coordinator would refuse them, but only after both nodes have held them all.
+        writer.truncate(start)
+        return refuseOrSignal(session, TOO_LARGE)
+      }
     }
     return true
   }
 
-  /** This read is on behalf of a client, so it counts as a hit or a miss. */
-  #writeEntry(session: Session, args: Args, i: number, longBytes: number): void {
+  /** This read is on behalf of a client, so it counts as a hit or a miss. Returns the length of the entry. */
+  #writeEntry(session: Session, args: Args, i: number, longBytes: number): number {
     const { space } = this.#parts
     const database = space.databaseMap[session.database]!
     const [start, end] = [args.starts[i]!, args.ends[i]!]
     const ref = space.lookupRead(database, args.bytes, start, end)
-    if (ref !== 0 && space.entries.bytesOf(ref) >= longBytes)
-      return session.writer.bulkText(this.#lookAt(session.database, args.bytes, start, end))
+    if (ref !== 0 && space.entries.bytesOf(ref) >= longBytes) {
+      session.writer.bulkText(this.#lookAt(session.database, args.bytes, start, end))
+      return 0
+    }
     this.#entry.clear()
     if (ref !== 0) writeLiving(space, ref, this.#entry)
     session.writer.bulk(this.#entry.bytes, 0, this.#entry.length)
+    return this.#entry.length
   }
 
   #runTransaction(session: Session, args: Args): void {

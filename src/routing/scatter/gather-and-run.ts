@@ -20,13 +20,16 @@ import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { SplitRequest } from '../forwarding/split-request.ts'
 import type { SubRequestParts } from '../forwarding/sub-request-sender.ts'
-import { type Answers, type Question, queryKeys } from '../internal-commands/fetch-keys.ts'
+import {
+  type Answers,
+  BROUGHT_BYTES_MAX,
+  type Question,
+  queryKeys,
+  TOO_LARGE,
+} from '../internal-commands/fetch-keys.ts'
 import { ENTRIES } from '../internal-commands/internal-commands.ts'
 import type { ScratchStore, ScratchWork } from './scratch-store.ts'
 
-/** Limit for all entries of one request together. */
-export const BROUGHT_BYTES_MAX = 63 * 1024 * 1024
-export const TOO_LARGE = 'ERR the values are too large to be fetched from several nodes'
 const TOO_MANY_KEYS = 'ERR too many keys to be fetched from several nodes'
 const STAR = 42
 const OPENING_BRACE = 123
