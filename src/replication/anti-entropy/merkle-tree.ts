@@ -11,8 +11,10 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import type { SlotRoles } from '../ownership/slot-roles.ts'
 
+/** The simulator may run with fewer slots. */
+const SLOT_BITS = Math.log2(SLOT_COUNT)
 /** By level: log2 of the number of slots below a node. */
-const SHIFTS = [14, 9, 4, 0] as const
+const SHIFTS = [SLOT_BITS, Math.min(9, SLOT_BITS), 4, 0] as const
 export const LEAF_LEVEL = 3
 
 export function nodeCount(level: number): number {
