@@ -7,7 +7,7 @@ import { AntiEntropy, RepairedSlots } from '../replication/anti-entropy/schedule
 import { SlotScans } from '../replication/anti-entropy/slot-scan.ts'
 import { ZombieCheck } from '../replication/anti-entropy/zombie-check.ts'
 import type { OwnerParts } from '../replication/owner-queries/key-pull.ts'
-import { RECOVERING } from '../replication/ownership/slot-roles.ts'
+import { RECOVERING, SERVING } from '../replication/ownership/slot-roles.ts'
 import type { SlotRecovery } from '../replication/recovery/slot-recovery.ts'
 import type { RepairState } from '../session/mesh-interface.ts'
 
@@ -15,8 +15,10 @@ export interface MeshAntiEntropyParts extends OwnerParts {
   readonly recovery: SlotRecovery
   /** `repair-interval` in milliseconds; 0: repair is off. */
   intervalMs(): number
-  /** True if an owner is away, was evicted and may return, or has pending hints. */
+  /** True if an owner is away, or has pending hints. */
   isAnyBehind(): boolean
+  /** Has this replica all that the primary has written to the slot so far? If that is not known, the primary is asked. */
+  followsPrimary(slot: number): boolean
 }
 
 const TOMBSTONE_BUDGET_US = 200
@@ -69,7 +71,8 @@ export class MeshAntiEntropy {
 
   /**
    * Purges expired tombstones in small steps: those of deletes once every owner of the slot was compared since; those of
-   * expired keys while no owner is behind, because each owner sees the expiry itself.
+   * expired keys while no owner is behind, because each owner sees the expiry itself. Both only where a purge mark can
+   * take their place.
    */
   #tendTombstones(): void {
     const { tombstones } = this.#parts.space
@@ -80,8 +83,18 @@ export class MeshAntiEntropy {
       tombstones.limits.ageMsMin,
       TOMBSTONE_BUDGET_US,
       (slot, removedMs, hasExpired) =>
-        hasExpired ? !isAnyBehind : this.repaired.isSince(slot, removedMs, this.#parts.roles),
+        (hasExpired ? !isAnyBehind : this.repaired.isSince(slot, removedMs, this.#parts.roles)) &&
+        this.#hasCaughtUp(slot, removedMs),
     )
+    tombstones.purgeMarks.advance(tombstones.isCrowded, this.#hasCaughtUp)
+  }
+
+  /** Does this copy include every write that was confirmed before that time? */
+  readonly #hasCaughtUp = (slot: number, sinceMs: number): boolean => {
+    const { followsPrimary, past, recovery, roles } = this.#parts
+    if (roles.roles[slot] === SERVING) return true
+    if (!recovery.isComplete(slot) || past.areNeeded(slot) || roles.roles[slot] === RECOVERING) return false
+    return this.repaired.isSince(slot, sinceMs, roles) || followsPrimary(slot)
   }
 }
 

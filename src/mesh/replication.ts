@@ -9,7 +9,6 @@ import { OwnerReplies } from '../replication/owner-queries/owner-replies.ts'
 import { Claims } from '../replication/ownership/claims.ts'
 import { CompleteSlots } from '../replication/ownership/complete-slots.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
-import { EvictedMembers } from '../replication/ownership/evicted-members.ts'
 import { PastOwners } from '../replication/ownership/past-owners.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import { ReadIndex } from '../replication/reads/read-index.ts'
@@ -26,7 +25,6 @@ import { EffectFrames, type EffectFramesParts } from '../replication/writes/effe
 import { Hints } from '../replication/writes/hinted-handoff.ts'
 import { Transfers } from '../replication/writes/transfers.ts'
 import { UnconfirmedWrites } from '../replication/writes/unconfirmed-writes.ts'
-import { tombstoneAgeMs } from '../replication/writes/zombie-rule.ts'
 import { verbs } from '../transport/verbs.ts'
 import { MeshAntiEntropy } from './anti-entropy.ts'
 import { FanoutSpans } from './tracing/fanout-spans.ts'
@@ -57,7 +55,6 @@ export class MeshReplication {
   readonly tracer: FanoutSpans | null
   readonly atomic: AtomicWrites
   readonly stalePrimaries: StalePrimaryNotices
-  readonly givenUp: EvictedMembers
   readonly transfers: Transfers
   readonly repairs: PushQueue
   readonly past = new PastOwners()
@@ -99,7 +96,6 @@ export class MeshReplication {
     const counters = this.exchangeCounters
     this.exchange = { space, replica, peers, wallMs: clock.wallMs, deadlineMs, counters }
     const parts = { ...context, batches, replica, transfers: this.transfers, exchange: this.exchange }
-    this.givenUp = new EvictedMembers(() => tombstoneAgeMs(space))
     this.stalePrimaries = new StalePrimaryNotices(parts)
     this.repairs = new PushQueue(parts)
     this.contents = new SlotStreamSource(parts)
@@ -157,13 +153,14 @@ export class MeshReplication {
   }
 
   #makeRepair(parts: ReplicationParts & OwnerParts): MeshAntiEntropy {
-    const { clock, isAnyAway, mayAnswer, node } = parts
+    const { claims, isAnyAway, node, roles } = parts
     return new MeshAntiEntropy({
       ...parts,
       recovery: this.recovery,
       intervalMs: () => (node.config.is('repair') ? node.config.number('repair-interval') * 1000 : 0),
-      isAnyBehind: () =>
-        isAnyAway() || this.hints.rows().length > 0 || this.givenUp.isAnyOut(clock.monotonicMs(), mayAnswer),
+      isAnyBehind: () => isAnyAway() || this.hints.rows().length > 0,
+      followsPrimary: (slot) =>
+        claims.holderOf(slot) === roles.primaryId(slot) && this.atomic.copies.admitRead(slot),
     })
   }
 
@@ -229,7 +226,6 @@ export class MeshReplication {
 
   /** The peer was evicted for good. */
   onGone(id: string): void {
-    this.givenUp.onGone(id, this.#parts.clock.monotonicMs())
     this.hints.forget(id)
     this.past.forgetMember(id)
     this.repair.repaired.forget(id)
@@ -237,7 +233,6 @@ export class MeshReplication {
 
   /** The member left gracefully, or its data is given up: do not wait for its replies. False: no slot waited for them. */
   markDataLost(id: string): boolean {
-    this.givenUp.markDataLost(id)
     return this.past.markDataLost(id)
   }
 

@@ -9,8 +9,8 @@
  *
  * A key has an entry or a tombstone, never both. A flush leaves one mark per database instead of tombstones: all versions
  * up to the mark are deleted. Tombstones over a limit are dropped, the oldest first, and counted. `purgedUpTo` is the
- * newest version of all purged tombstones: at or below it, a missing tombstone does not prove that a key was never
- * removed. `mayPurge` tells when every owner knows of a removal.
+ * newest version of all purged deletions: at or below it, a missing tombstone does not prove that a key was never
+ * removed. `purgeMarks` tell where it proves that a key was removed. `mayPurge` tells when a tombstone is not needed.
  */
 
 import { supersedes } from './conflict-rule.ts'
@@ -22,6 +22,7 @@ import { type HashSecret, hashOf, SLOT_COUNT } from './index/hash-slot.ts'
 import type { KeyGroups } from './index/key-groups.ts'
 import type { RemoveReason } from './keyspace-observer.ts'
 import { Arena, SEGMENT_MASK, SEGMENT_SHIFT } from './memory/arena.ts'
+import { PurgeMarks } from './purge-marks.ts'
 
 const NEWER_WORD = 5
 const OLDER_WORD = 6
@@ -33,7 +34,7 @@ const REPLICATED_MS = 0.5
 /** Tombstones of expired keys are kept this long: an owner that misses writes for longer is known to be down. */
 const EXPIRED_TTL_MS = 30_000
 
-/** True if every owner that may hold an older value knows of this removal or expiry. */
+/** True if the tombstone is not needed any more, and this node has missed no confirmed write before it. */
 export type MayPurge = (slot: number, removedMs: number, hasExpired: boolean) => boolean
 
 /** Longer than hints are kept, and longer than owners need to compare their keys. */
@@ -73,6 +74,7 @@ export class Tombstones {
   readonly sums = new Uint32Array(SLOT_COUNT)
   /** Tombstones up to this version may have been purged. */
   purgedUpTo = 0
+  readonly purgeMarks = new PurgeMarks()
   /** Set by `look`. */
   version = 0
   term = 0
@@ -100,6 +102,11 @@ export class Tombstones {
 
   usedBytes(): number {
     return this.arena.usedBytes + this.entries.outsideBytes
+  }
+
+  /** Half of the room is used. */
+  get isCrowded(): boolean {
+    return 2 * this.count >= this.limits.countMax || 2 * this.usedBytes() >= this.limits.bytesMax
   }
 
   removedMsOf(ref: number): number {
@@ -182,9 +189,11 @@ export class Tombstones {
     this.#write(ref, version, term, removedMs)
     this.sums[slot]! += this.#addendOf(ref)
     this.#addToList(ref)
+    this.purgeMarks.onTombstone(slot, version, term)
     while (this.count > this.limits.countMax || (this.count > 0 && this.usedBytes() > this.limits.bytesMax)) {
       this.counters.dropped++
       this.notePurged(this.entries.versionOf(this.#oldest))
+      this.#markPurged(this.#oldest, 0)
       this.#remove(this.#oldest)
     }
   }
@@ -239,6 +248,7 @@ export class Tombstones {
     this.#reset()
     this.flushVersion.fill(0)
     this.purgedUpTo = 0
+    for (let slot = 0; slot < SLOT_COUNT; slot++) this.purgeMarks.clear(slot)
   }
 
   countIn(slot: number): number {
@@ -279,6 +289,7 @@ export class Tombstones {
       if (this.isFlushed(ref)) this.#purge(ref)
       else if (this.#isPurgeable(ref, nowMs, nowMs - ttlMs, mayPurge)) {
         if (!this.hasExpired(ref)) this.notePurged(this.entries.versionOf(ref))
+        this.#markPurged(ref, this.removedMsOf(ref))
         this.#purge(ref)
       }
       if (visits % VISITS_PER_CLOCK_READING === 0 && this.#monotonicUs() - startUs > budgetUs) break
@@ -302,6 +313,11 @@ export class Tombstones {
     const hasExpired = this.hasExpired(ref)
     const isOld = removedMs <= untilMs || (hasExpired && removedMs <= nowMs - EXPIRED_TTL_MS)
     return isOld && mayPurge(this.slotOfRef(ref), removedMs, hasExpired)
+  }
+
+  #markPurged(ref: number, caughtUpMs: number): void {
+    const { entries } = this
+    this.purgeMarks.onPurged(this.slotOfRef(ref), entries.versionOf(ref), entries.termOf(ref), caughtUpMs)
   }
 
   #purge(ref: number): void {

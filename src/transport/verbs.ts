@@ -245,6 +245,8 @@ export const verbs = {
   },
   /** Body: a page of versions that the sender has. The reply lists, by index, those that are new to the receiver. */
   offer: { number: 26, name: 'offer', fields: [], bodyBytesMax, answer: bytesOnly },
+  /** Body: the same. The reply is a list of those entries that the receiver knows to be removed, by its purge marks. */
+  removed: { number: 84, name: 'removed', fields: [], bodyBytesMax, answer: bytesOnly },
   /** Whole entries and tombstones that an owner missed. Reply: how many were applied, outdated, late, refused. */
   transfer: {
     number: 27,

@@ -112,7 +112,7 @@ class Matrix {
     for (const { hint, key } of all) {
       if (hint.what === 'none' || hint.when !== when) continue
       const node = this.world.nodes[hint.to]!
-      node.replica.onSent(this.#bytes.get(key)![hint.what], node.wallMs())
+      node.replica.onTransfer(this.#bytes.get(key)![hint.what], node.wallMs(), 'sent')
     }
   }
 

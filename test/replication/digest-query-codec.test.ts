@@ -73,7 +73,7 @@ test('adjacent empty slots take a single run, however many they are', () => {
   const answer = new AnswerWriter(out)
   for (const _ of slots) answer.add(OWNED, 0, new SlotSummary(), 0)
   answer.end()
-  assert.equal(out.length, 11)
+  assert.equal(out.length, 23)
 })
 
 test('malformed queries and replies are detected', () => {

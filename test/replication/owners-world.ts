@@ -215,6 +215,7 @@ export class WorldNode implements PeerPort {
       recovery: this.recovery,
       intervalMs: () => this.repairIntervalMs,
       isAnyBehind: () => false,
+      followsPrimary: () => false,
     })
   }
 

@@ -237,7 +237,10 @@ test("5: an entry that arrives late as a hint gets the primary's term at the fir
   space.nowMs = second.wallMs()
   space.setString(0, Buffer.from(KEY), 0, KEY.length, Buffer.from('late'), 0, 4, false)
   claimAnew(all, 99)
-  assert.deepEqual(primary.replica.onSent(second.entryOf(0, Buffer.from(KEY)), primary.wallMs()).refusals, [])
+  assert.deepEqual(
+    primary.replica.onTransfer(second.entryOf(0, Buffer.from(KEY)), primary.wallMs(), 'sent').refusals,
+    [],
+  )
   assert.equal(client.request(`GET ${KEY}`), '$4\r\nlate\r\n')
   assert.equal(valueAt(third), 'late')
 })

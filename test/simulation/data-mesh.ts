@@ -248,8 +248,8 @@ export class DataMesh {
     return count
   }
 
-  /** Slots whose owners have different entries. */
-  slotsThatDiffer(): number[] {
+  /** Slots whose owners have different entries, or tombstones. */
+  slotsThatDiffer(countsTombstones = true): number[] {
     const differing: number[] = []
     const own = new SlotSummary()
     const other = new SlotSummary()
@@ -260,6 +260,7 @@ export class DataMesh {
         if (!mesh.roles.owns(slot)) continue
         const summary = hasOwner ? other : own
         summary.measure(node.space, slot)
+        if (!countsTombstones) summary.removals = 0
         hasOwner = true
         if (summary === own || own.isEqual(other)) continue
         differing.push(slot)

@@ -191,9 +191,9 @@ class DataRun {
         this.#addViolation(`not done though all is calm: ${lineOf(operation)}`)
     }
     const startMs = this.#world.nowMs
-    const isEqual = (): boolean => this.mesh.slotsThatDiffer().length === 0
+    const isEqual = (): boolean => this.mesh.slotsThatDiffer(!this.#workload.purgesTombstones).length === 0
     if (!this.#world.runUntil(isEqual, EQUAL_MS, 1000)) {
-      const slots = this.mesh.slotsThatDiffer()
+      const slots = this.mesh.slotsThatDiffer(!this.#workload.purgesTombstones)
       this.#addViolation(
         `after ${EQUAL_MS / 1000} s owners still differ in slots ${slots.slice(0, 10).join(' ')}`,
       )

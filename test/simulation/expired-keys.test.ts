@@ -33,8 +33,7 @@ test('an owner that was cut off for a moment does not bring back the value befor
   assert.equal(send(mesh, 2, `GET ${key}`), 'nil')
 })
 
-// Guards src/replication/ownership/evicted-members.ts: the tombstones of expired keys stay while a removed node may
-// come back.
+// Guards src/store/purge-marks.ts: the mark takes the place of the tombstone of an expired key.
 test('a node that the mesh had removed does not bring back the value before an expired one', () => {
   const mesh = threeNodes()
   const key = keyAt(mesh, 2)

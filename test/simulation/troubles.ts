@@ -22,6 +22,8 @@ export interface Pacing {
   readonly gapMsMax: number
   readonly lastMsMin: number
   readonly lastMsMax: number
+  /** The longest freeze, if it is not the usual one. */
+  readonly pauseMsMax?: number
 }
 
 /** Several at a time, and rarely a cut-off long enough for an eviction. */
@@ -178,7 +180,7 @@ export class Troubles {
     this.#note(`${isSpokenFor ? 'busy' : 'freeze'} ${nameOf(number)}`)
     this.#world.pause(address)
     const silence = isSpokenFor ? this.#speakFor(number) : () => {}
-    this.#last(PAUSE_MS_MAX, () => {
+    this.#last(this.#pace.pauseMsMax ?? PAUSE_MS_MAX, () => {
       silence()
       this.#note(`thaw ${nameOf(number)}`)
       if (this.#mesh.isUp(number)) this.#world.resume(address)

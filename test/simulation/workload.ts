@@ -13,11 +13,15 @@ export type Request = readonly string[]
 
 export interface Workload {
   readonly directives: Readonly<Record<string, string>>
-  readonly clients: readonly Pick<ClientOptions, 'readLevel' | 'isReadonly' | 'next'>[]
+  readonly clients: readonly (Pick<ClientOptions, 'readLevel' | 'isReadonly' | 'next'> & {
+    thinkMsMax?: number
+  })[]
   /** Sent once, before the troubles begin. */
   readonly firstRequests: readonly Request[]
   /** Sent to every node when all is calm again. */
   readonly lastRequests: readonly Request[]
+  /** Each owner purges tombstones in its own time, so only their entries must become equal. */
+  readonly purgesTombstones?: boolean
   /** Called when the troubles begin. */
   watch?(mesh: DataMesh): void
   judge(history: readonly Operation[]): { violations: readonly string[]; undecided: readonly string[] }

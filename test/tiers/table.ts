@@ -44,6 +44,7 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['changes', `data --chaos 30 --kinds ${CHANGES}`, 4, 60],
   ['busy', `data --kinds ${HELD_UP}`, 6, 100],
   ['operator', 'data --operator --chaos 40', 7, 140],
+  ['forgetting', 'forgetting', 2, 60],
   ['edges', 'data --edges 4', 4, 60],
 ]
 

@@ -84,6 +84,7 @@ function lose({ args, node, reply, space }: Call): void {
     space.index.each(slot, (_hash, ref) => {
       if ((node.ports.random32() >>> 0) * 100 < percent * WORD) doomed.push(ref)
     })
+  space.tombstones?.purgeMarks.switchOff()
   for (const ref of doomed) space.vanish(ref, 'moved')
   reply.integer(doomed.length)
 }

@@ -255,7 +255,9 @@ export class Comparison {
       this.result.keysListed++
       if (list.isNewerThanHere(keyState)) {
         // A possibly deleted key is not pulled: its holder checks it when it begins a comparison itself.
+        // It may be a write that this node has missed, so the slot does not count as equal.
         if (!list.isEntry || !isPossiblyDeleted(space, keyState, list.version)) note(pulls, list)
+        else this.open.add(space.groups.slotOf(list.bytes, list.start, list.end))
       } else if (list.isOlderThanHere(keyState) && isOldEnough(keyState.version, this.#asOfMs)) {
         note(pushes, list)
       }

@@ -20,7 +20,7 @@ import type { OwnerParts } from '../owner-queries/key-pull.ts'
 import { SlotSummary, takeMarks, writeMarks } from '../owner-queries/slot-summary.ts'
 import { VersionList } from '../writes/entry-transfer.ts'
 import type { Replica } from '../writes/replica.ts'
-import { isPossiblyDeleted } from '../writes/zombie-rule.ts'
+import { isDeleted, isPossiblyDeleted } from '../writes/zombie-rule.ts'
 import { isOldEnough } from './bucket-digest.ts'
 import { BucketList, bucketDigestOf } from './bucket-scan.ts'
 import { KeyBuckets } from './key-buckets.ts'
@@ -153,12 +153,7 @@ export class MerkleReplies {
       if (!roles.owns(slot)) continue
       if (!list.isNewerThanHere(keyState)) {
         if (list.isOlderThanHere(keyState) && isOldEnough(keyState.version, asOfMs)) older.push(index)
-      } else if (
-        list.isEntry &&
-        isPossiblyDeleted(space, keyState, list.version) &&
-        this.#parts.mayCompare(slot)
-      )
-        late.push(index)
+      } else if (list.isEntry && this.#isLate(slot, list)) late.push(index)
       else wanted.push(index)
     }
     for (const numbers of [wanted, older, late]) {
@@ -166,6 +161,13 @@ export class MerkleReplies {
       for (const number of numbers) out.u32(number)
     }
     return !list.isBroken
+  }
+
+  /** `#keyState` has looked up the key. */
+  #isLate(slot: number, { term, version }: VersionList): boolean {
+    const { mayCompare, space } = this.#parts
+    if (isDeleted(space, this.#keyState, slot, version, term)) return true
+    return isPossiblyDeleted(space, this.#keyState, version) && mayCompare(slot)
   }
 }
 

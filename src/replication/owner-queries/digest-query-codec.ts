@@ -3,7 +3,8 @@
  * hundreds in a loaded one), so what adjacent slots have in common is sent once, and of empty slots nothing else.
  *
  *   query   { u16 first slot, the top bit: the requester claims them | u16 count | u32 term, of a claim }*
- *   reply   { u16 count | u8 flags (slot-summary.ts) | u32 promised term | u32 tail state | unless EMPTY: a summary of each }*
+ *   reply   { u16 count | u8 flags (slot-summary.ts) | u32 promised term | u32 tail state
+ *             | f64 version, u32 term of the purge mark | unless EMPTY: a summary of each }*
  *
  * The reply goes through the queried slots in their order; its runs need not be those of the query. The tail state is twice
  * the served term, plus 1 if the slot has a tail (tail-hooks.ts).
@@ -86,15 +87,27 @@ export class AnswerWriter {
   #flags = 0
   #term = 0
   #tailState = 0
+  #purgedVersion = 0
+  #purgedTerm = 0
 
   constructor(out: ByteWriter) {
     this.#out = out
   }
 
-  add(flags: number, promisedTerm: number, summary: SlotSummary, tailState: number): void {
+  add(
+    flags: number,
+    promisedTerm: number,
+    summary: SlotSummary,
+    tailState: number,
+    purgedVersion = 0,
+    purgedTerm = 0,
+  ): void {
     const all = summary.isEmpty ? flags | EMPTY : flags
     const isSame = all === this.#flags && promisedTerm === this.#term && tailState === this.#tailState
-    if (this.#mark < 0 || !isSame) this.#begin(all, promisedTerm, tailState)
+    const isSameMark = purgedVersion === this.#purgedVersion && purgedTerm === this.#purgedTerm
+    this.#purgedVersion = purgedVersion
+    this.#purgedTerm = purgedTerm
+    if (this.#mark < 0 || !isSame || !isSameMark) this.#begin(all, promisedTerm, tailState)
     if (++this.#count > SLOT_COUNT) assertionFailed('A reply has no more slots than exist.')
     if ((all & EMPTY) === 0) summary.write(this.#out)
   }
@@ -115,7 +128,17 @@ export class AnswerWriter {
     this.#out.u8(flags)
     this.#out.u32(term)
     this.#out.u32(tailState)
+    this.#out.f64(this.#purgedVersion)
+    this.#out.u32(this.#purgedTerm)
   }
+}
+
+/** The purge mark of a slot at another node (store/purge-marks.ts). */
+export interface PurgeMark {
+  readonly version: number
+  readonly term: number
+  /** Not sent: the requester has checked its entries there since its last pull (rebalance/slot-check.ts). */
+  isChecked: boolean
 }
 
 /** What one owner has replied about the slots of a query, by their places in it. */
@@ -128,6 +151,8 @@ export class DigestReply {
   /** By place: the served term of the slot at the owner, and 1 if it has a tail there (atomic/tails.ts). */
   readonly servedTerms: Uint32Array
   readonly hasTail: Uint8Array
+  /** By place, of the slots that have one. */
+  readonly purgeMarks = new Map<number, PurgeMark>()
   /** Null as long as the owner has data in no slot. */
   #sums: Int32Array | null = null
 
@@ -199,13 +224,15 @@ export class DigestReply {
       const flags = input.u8()
       const term = input.u32()
       const tailState = input.u32()
-      if (count === 0 || at + count > places.length) return false
+      const [version, purgedTerm] = [input.f64(), input.u32()]
+      if (count === 0 || at + count > places.length || !Number.isSafeInteger(version)) return false
       for (const end = at + count; at < end; at++) {
         const place = places[at]!
         this.flags[place] = flags & ~(HOLDS_ALL | PULLED)
         this.promisedTerms[place] = term
         this.servedTerms[place] = tailState >>> 1
         this.hasTail[place] = tailState & 1
+        if (version > 0) this.purgeMarks.set(place, { version, term: purgedTerm, isChecked: false })
         if ((flags & EMPTY) !== 0) continue
         summary.read(input)
         this.#note(place, summary)

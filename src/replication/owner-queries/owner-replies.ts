@@ -1,6 +1,6 @@
 /**
  * Owner replies [Machine]: replies to other owners' queries about this node's slots: summaries, lists of versions, the
- * version of a key, whole entries, and which of their offers this node lacks.
+ * version of a key, whole entries, which of their offers this node lacks, and which of their entries were removed.
  *
  * A digest query may also claim slots. Once a claim is granted, this owner refuses effects of earlier claimants. So the
  * reply includes everything that they will ever have confirmed with this owner's help. Effects that still wait for a
@@ -20,7 +20,7 @@ import {
   VersionList,
   writeKeyState,
 } from '../writes/entry-transfer.ts'
-import { isPossiblyDeleted } from '../writes/zombie-rule.ts'
+import { isDeleted, isPossiblyDeleted } from '../writes/zombie-rule.ts'
 import { AnswerWriter, QueryReader } from './digest-query-codec.ts'
 import type { OwnerParts } from './key-pull.ts'
 import {
@@ -72,6 +72,7 @@ export class OwnerReplies {
     parts.handlers.bind('digests', (from, arrival) => this.#onDigests(from, arrival))
     parts.handlers.bind('versions', (from, arrival) => this.#onVersions(from, arrival))
     parts.handlers.bind('offer', (from, arrival) => this.#onOffer(from, arrival))
+    parts.handlers.bind('removed', (from, arrival) => this.#onRemoved(from, arrival))
     parts.handlers.bind('read', (from, arrival) => this.#onRead(from, arrival))
   }
 
@@ -87,6 +88,7 @@ export class OwnerReplies {
     const outclaimed: number[] = []
     const question = new QueryReader(input)
     const answer = new AnswerWriter(this.#out)
+    const marks = space.tombstones?.purgeMarks
     while (question.next()) {
       const { claimTerm, slot } = question
       this.#endFormerPromise(slot)
@@ -94,7 +96,15 @@ export class OwnerReplies {
       if (flags === 0) flags = this.#formerOwnershipOf(slot)
       else if (claimTerm !== 0) flags |= this.#grant(slot, from.peer.id, claimTerm, outclaimed)
       this.#summary.measure(space, slot)
-      answer.add(flags, claims.termOf(slot), this.#summary, replica.tails?.stateOf(slot) ?? 0)
+      const tailState = replica.tails?.stateOf(slot) ?? 0
+      answer.add(
+        flags,
+        claims.termOf(slot),
+        this.#summary,
+        tailState,
+        marks?.versions[slot],
+        marks?.terms[slot],
+      )
     }
     answer.end()
     if (question.isBroken) from.fail(correlation, 'not a list of slots')
@@ -159,6 +169,20 @@ export class OwnerReplies {
     for (let index = 0; list.next(); index++) {
       const isNews = list.isNewerThanHere(this.#keyState)
       if (isNews && this.#isWanted(list)) this.#out.u32(index)
+    }
+    if (list.isBroken) return from.fail(correlation, 'not a list of versions')
+    from.answer(correlation, [], this.#out.bytes, 0, this.#out.length)
+  }
+
+  #onRemoved(from: Correspondent, { correlation, bytes, start, end }: Arrival): void {
+    this.#begin()
+    const { space } = this.#parts
+    const list = new VersionList(new ByteReader(bytes, start, end))
+    while (list.next()) {
+      const slot = space.groups.slotOf(bytes, list.start, list.end)
+      this.#keyState.look(list.database, bytes, list.start, list.end)
+      if (list.isEntry && isDeleted(space, this.#keyState, slot, list.version, list.term))
+        list.copyTo(this.#out)
     }
     if (list.isBroken) return from.fail(correlation, 'not a list of versions')
     from.answer(correlation, [], this.#out.bytes, 0, this.#out.length)
@@ -229,7 +253,7 @@ const PAGE_KEYS = 1024
 const PAGE_BYTES = 1024 * 1024
 /** A key longer than this is listed nowhere: no frame could carry it. */
 const LISTED_BYTES_MAX = 48 * 1024 * 1024
-const REMOVALS = 0x100000000
+export const REMOVALS = 0x100000000
 const CURSOR_MAX = 2 * REMOVALS - 1
 
 /**

@@ -4,6 +4,7 @@
  *
  *   wanted -> nothing, or next to nothing, is here: streamed, many in a row  -> done | failed
  *          -> nearly all is here: versions compared, differences pulled      -> done | failed
+ *          -> too much may be here: removed entries dropped                  -> done | failed
  *
  * Slots that requests wait for come first: they have streams of their own and skip the throttle. Then come slots of which
  * this node is the primary, then its replicas. Streams give way to the clients of the node they come from. The
@@ -13,6 +14,7 @@ import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import { slowestBytesPerMs } from '../../transport/frame.ts'
 import type { ExchangeParts } from '../owner-queries/key-pull.ts'
+import { SlotCheck } from './slot-check.ts'
 import { SlotPull } from './slot-pull.ts'
 import { SlotStream } from './slot-stream.ts'
 
@@ -45,6 +47,8 @@ export interface Wanted {
   readonly isClaim: boolean
   /** Hardly anything of the slot is here. */
   readonly isNew: boolean
+  /** Nothing is fetched: the entries here are checked against the purge mark of that owner. */
+  readonly isCheck?: boolean
   /** False: the caller does not need the slot any more. */
   isNeeded(): boolean
   readonly done: (isDone: boolean) => void
@@ -116,7 +120,7 @@ export class ImportingSlots {
     const lane = this.#laneOf(wanted.peerId)
     const keys = this.#keysIn(wanted.slot)
     const isStreamed = keys === 0 || (wanted.isNew && keys <= this.limits.streamedKeysMax)
-    const queue = isStreamed ? lane.streamed : lane.compared
+    const queue = isStreamed && !wanted.isCheck ? lane.streamed : lane.compared
     const former = queue.get(wanted.slot)
     queue.set(wanted.slot, wanted)
     this.#queued++
@@ -284,7 +288,8 @@ export class ImportingSlots {
   #compare(queue: Map<number, Wanted>, wanted: Wanted): void {
     if (this.#take(queue, wanted) === undefined) return
     this.#comparisons++
-    const pull: SlotPull = new SlotPull(this.#parts, wanted.peerId, wanted.slot, (isDone) => {
+    const Exchange = wanted.isCheck ? SlotCheck : SlotPull
+    const pull: SlotCheck | SlotPull = new Exchange(this.#parts, wanted.peerId, wanted.slot, (isDone) => {
       if (--this.#comparisons < 0) assertionFailed('A slot pull ends once.', { slot: wanted.slot })
       this.throttle.onMoved(pull.bytes)
       this.#onDone(wanted, isDone)

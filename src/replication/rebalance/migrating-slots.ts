@@ -358,6 +358,7 @@ export class MigratingSlots {
     const refs = this.#refs
     const count = space.index.countOf(slot)
     refs.length = 0
+    space.tombstones?.purgeMarks.clear(slot)
     if (count <= DROP_WHOLE_KEYS_MAX) space.clearSlot(slot, -1, 'moved')
     else space.index.walk(slot, 0, DROP_STEP_KEYS, refs)
     for (const ref of refs) space.vanish(ref, 'moved')

@@ -8,6 +8,8 @@
  *
  * WHAT A NEW PRIMARY MUST KNOW before it replies to a client:
  *   1. Every confirmed write. So it sends the other owners a digest query, and pulls the entries that are newer there.
+ *      A removal whose tombstone is purged cannot be pulled. So it also checks its entries at each owner that has a later
+ *      purge mark, drops those that were removed, and takes over the mark (store/purge-marks.ts).
  *   2. That no older primary can confirm anything more. So the query carries a claim: an election for this one slot, under a
  *      new, higher term. An owner that grants the claim rejects effects of lower terms from then on (claims.ts).
  *   3. That its own copy is safe. The copy may hold unconfirmed writes, and clients are about to read them. So the primary
@@ -37,7 +39,7 @@
  *
  * THE STEPS. First the old primary is asked to finish its work (leadership-transfer.ts). Then:
  *
- *   due -> queried -> enough replies -> newer entries pulled, unconfirmed ones pushed -> recovered
+ *   due -> queried -> enough replies -> newer entries pulled, removed ones dropped, unconfirmed ones pushed -> recovered
  *    ^        |  too few replies, or a pull failed
  *    +----- backoff
  *
@@ -50,7 +52,7 @@
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { DigestQuery, type DigestQueryEvents } from '../owner-queries/digest-query.ts'
-import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
+import type { DigestReply, PurgeMark } from '../owner-queries/digest-query-codec.ts'
 import type { OwnerParts } from '../owner-queries/key-pull.ts'
 import { GRANTED, OWNED, SlotSummary } from '../owner-queries/slot-summary.ts'
 import type { CompleteSlots } from '../ownership/complete-slots.ts'
@@ -287,7 +289,9 @@ export class SlotRecovery implements DigestQueryEvents {
       const isOwner = answer.isOwner(place)
       if (!isOwner && !past.areNeeded(slot)) continue
       // The owner has promised a higher term and would reject this primary's writes: the primary claims the slot again.
-      if (isOwner && claims.learn(slot, answer.promisedTerms[place]!)) roles.demote(slot)
+      // The mark of a former owner may be all that is left of its terms.
+      const term = isOwner ? answer.promisedTerms[place]! : (answer.purgeMarks.get(place)?.term ?? 0)
+      if (claims.learn(slot, term)) roles.demote(slot)
       const hasRecovered = !this.#pending.has(slot) && roles.roles[slot] === SERVING
       if (isOwner && hasRecovered) this.#offer(slot, place, [answer])
       if (queries[slot] !== query) continue
@@ -452,7 +456,7 @@ export class SlotRecovery implements DigestQueryEvents {
     }
   }
 
-  /** Pulls newer entries first, then pushes what a quorum lacks, then finishes. `isHot`: requests wait for the slot. */
+  /** Pulls, drops removed entries, pushes what a quorum lacks, then finishes. `isHot`: requests wait for the slot. */
   #advance(slot: number, isHot: boolean): void {
     const { isClaim, places, queries } = this.#pending
     const { answers } = queries[slot]!
@@ -464,6 +468,8 @@ export class SlotRecovery implements DigestQueryEvents {
     // That owner's digest was equal before, because digests leave out the tombstones of expired keys.
     const news = answers.find((answer) => answer.hasNews(place, this.#own))
     if (news !== undefined) return this.#pull(slot, news)
+    const unchecked = answers.find((answer) => this.#needsCheck(slot, answer, place))
+    if (unchecked !== undefined) return this.#check(slot, unchecked, place)
     const isPrimary = isClaim[slot] === 1
     const behind = isPrimary
       ? this.#recoveryQuorum.firstBehind(slot, queries[slot]!, place, this.#own)
@@ -483,7 +489,11 @@ export class SlotRecovery implements DigestQueryEvents {
 
   #pull(slot: number, answer: DigestReply): void {
     this.counters.pulls++
-    const { attempts, exchanges, isClaim, places } = this.#pending
+    const { attempts, exchanges, isClaim, places, queries } = this.#pending
+    for (const { purgeMarks } of queries[slot]!.answers) {
+      const mark = purgeMarks.get(places[slot]!)
+      if (mark !== undefined) mark.isChecked = false
+    }
     const isNew = attempts[slot] === 0 && exchanges[slot] === 0 && !this.isComplete(slot)
     const { done, isNeeded } = this.#exchange(slot, answer, () => answer.notePulled(places[slot]!))
     this.#parts.importing.want({
@@ -494,6 +504,48 @@ export class SlotRecovery implements DigestQueryEvents {
       isNeeded,
       done,
     })
+  }
+
+  /** The purge mark of a reply that counts, if it is later than that of this node. */
+  #laterMark(slot: number, answer: DigestReply, place: number): PurgeMark | undefined {
+    const { claims, clock, replica, space } = this.#parts
+    const mark = answer.purgeMarks.get(place)
+    if (mark === undefined || answer.flags[place] === 0) return undefined
+    const isSound = mark.term <= claims.termOf(slot) && !replica.isSkewed(mark.version, clock.wallMs())
+    return isSound && space.tombstones?.purgeMarks.isBelow(slot, mark.version, mark.term) ? mark : undefined
+  }
+
+  #needsCheck(slot: number, answer: DigestReply, place: number): boolean {
+    if (this.#laterMark(slot, answer, place)?.isChecked !== false) return false
+    return this.#parts.space.index.countOf(slot) > 0 && !answer.hasSameEntries(place, this.#own)
+  }
+
+  #check(slot: number, answer: DigestReply, place: number): void {
+    const exchange = this.#exchange(slot, answer, () => {
+      answer.purgeMarks.get(place)!.isChecked = true
+    })
+    const isClaim = this.#pending.isClaim[slot] === 1
+    this.#parts.importing.want({
+      slot,
+      peerId: answer.peerId,
+      isClaim,
+      isNew: false,
+      isCheck: true,
+      ...exchange,
+    })
+  }
+
+  /** Only at the end of a recovery: a mark says that no confirmed write before it is missing here. */
+  #takePurgeMarks(slot: number, answers: readonly DigestReply[], place: number): void {
+    const { space } = this.#parts
+    for (const answer of answers) {
+      const mark = this.#laterMark(slot, answer, place)
+      if (mark === undefined || this.#needsCheck(slot, answer, place)) continue
+      space.hlc.observe(mark.version)
+      space.tombstones!.purgeMarks.adopt(slot, mark.version, mark.term)
+    }
+    // A replica may have missed writes since its query.
+    if (this.#pending.isClaim[slot] === 1) space.tombstones?.purgeMarks.onCaughtUp(slot)
   }
 
   #push(slot: number, answer: DigestReply): void {
@@ -546,6 +598,8 @@ export class SlotRecovery implements DigestQueryEvents {
     const { isClaim, places, terms } = this.#pending
     const term = terms[slot]!
     const wasComplete = this.isComplete(slot)
+    this.#own.measure(this.#parts.space, slot)
+    this.#takePurgeMarks(slot, answers, places[slot]!)
     this.#pending.drop(slot)
     this.#noteRecovered(slot, term)
     // A replica that has just learnt the slot has nothing to offer to the owners it learnt from.

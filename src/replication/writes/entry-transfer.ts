@@ -181,6 +181,7 @@ export class VersionList {
   readonly bytes: Buffer
   readonly #input: ByteReader
   #isBroken = false
+  #rowStart = 0
 
   constructor(input: ByteReader) {
     this.#input = input
@@ -194,6 +195,7 @@ export class VersionList {
   next(): boolean {
     const input = this.#input
     if (this.#isBroken || input.isAtEnd) return false
+    this.#rowStart = input.position
     const kind = input.u8()
     this.isEntry = kind === 1
     this.database = input.u8()
@@ -205,6 +207,11 @@ export class VersionList {
     const isSound = kind <= 1 && this.database < DATABASE_COUNT && Number.isSafeInteger(this.version)
     this.#isBroken = input.isBroken || !isSound || this.version <= 0
     return !this.#isBroken
+  }
+
+  /** Writes the current row into another list. */
+  copyTo(out: ByteWriter): void {
+    out.raw(this.bytes, this.#rowStart, this.end)
   }
 
   /** Is the lister's version newer than this node's? Then the entry must be pulled. */

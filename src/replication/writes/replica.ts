@@ -28,7 +28,7 @@ import {
   type RefusalReason,
 } from './received-batches.ts'
 import type { TailHooks } from './tail-hooks.ts'
-import { isPossiblyDeleted } from './zombie-rule.ts'
+import { isDeleted, isPossiblyDeleted } from './zombie-rule.ts'
 
 const NO_KEY = Buffer.alloc(0)
 
@@ -78,6 +78,9 @@ export interface ApplyResult {
 
 /** May the sender of a batch be the primary of this slot under this term? */
 type AdmitSender = (slot: number, term: number) => boolean
+
+/** How whole entries come: this node asked for them, one owner sent them unasked, or a quorum is known to hold them. */
+type Origin = 'pulled' | 'sent' | 'confirmed'
 
 export class Replica {
   readonly limits: ReplicaLimits = { driftMsMax: 120_000, exceptionsMax: 1024 }
@@ -171,16 +174,12 @@ export class Replica {
     return received?.acknowledgement() ?? { upTo: 0, waiting: [], refusals: [], lost: [] }
   }
 
-  /** Whole entries and removals of any number of keys, from any node. Those older than this node's are skipped. */
-  onTransfer(bytes: Buffer, nowMs: number): ApplyResult {
-    const result = this.#takeTransfer(bytes, nowMs, false)
-    this.#sendDueAcks('')
-    return result
-  }
-
-  /** The same, but sent unasked by one owner: possibly deleted keys are refused (zombie-rule.ts). */
-  onSent(bytes: Buffer, nowMs: number): ApplyResult {
-    const result = this.#takeTransfer(bytes, nowMs, true)
+  /**
+   * Whole entries and removals of any number of keys, from any node. Those older than this node's are skipped, and so are
+   * deleted keys; of those sent unasked, possibly deleted keys are refused (zombie-rule.ts).
+   */
+  onTransfer(bytes: Buffer, nowMs: number, origin: Origin = 'pulled'): ApplyResult {
+    const result = this.#takeTransfer(bytes, nowMs, origin)
     this.#sendDueAcks('')
     return result
   }
@@ -193,7 +192,9 @@ export class Replica {
     const pull = this.pulls.find(database, key, 0, key.length)
     let isComplete = bytes !== null
     if (bytes !== null && bytes.length !== 0) {
-      isComplete = this.#takeTransfer(bytes, nowMs, false).refusals.every(({ reason }) => reason === 'ahead')
+      isComplete = this.#takeTransfer(bytes, nowMs, 'pulled').refusals.every(
+        ({ reason }) => reason === 'ahead',
+      )
     } else if (bytes !== null && pull !== undefined) this.#takeAbsence(pull, nowMs)
     if (!isComplete) this.counters.pullsFailed++
     if (pull !== undefined) this.#afterPull(pull, !isComplete, nowMs)
@@ -337,7 +338,7 @@ export class Replica {
     }
   }
 
-  #takeTransfer(frame: Buffer, nowMs: number, mayBeLate: boolean): ApplyResult {
+  #takeTransfer(frame: Buffer, nowMs: number, origin: Origin): ApplyResult {
     const bytes = this.tails?.admit(frame) ?? frame
     const replay = this.#replay
     const result: ApplyResult = { applied: 0, waiting: 0, refusals: [] }
@@ -353,7 +354,7 @@ export class Replica {
       }
       const isComplete = replay.read(input) && (replay.verb === EFFECT_PUT || replay.verb === EFFECT_REMOVE)
       if (!isComplete) replay.keyEnd = -1
-      const reason = isComplete ? this.#takeWhole(bytes, nowMs, mayBeLate) : 'broken'
+      const reason = isComplete ? this.#takeWhole(bytes, nowMs, origin) : 'broken'
       if (reason === null) result.applied++
       else result.refusals.push(this.#refusal(batch, index, reason))
       if (reason === 'broken') break
@@ -363,23 +364,30 @@ export class Replica {
     return result
   }
 
-  #takeWhole(bytes: Buffer, nowMs: number, mayBeLate: boolean): RefusalReason | null {
+  #takeWhole(bytes: Buffer, nowMs: number, origin: Origin): RefusalReason | null {
     const { keyEnd, keyStart, term } = this.#replay
     const { ahead } = this.#space
     ahead.place(bytes, keyStart, keyEnd)
     const { slot } = ahead
-    if (mayBeLate && this.#isPossiblyDeleted(slot, bytes, nowMs)) return 'late'
+    const refusal = this.#refuseZombie(slot, bytes, nowMs, origin)
+    if (refusal !== null) return refusal
     if (!this.#ports.noteTerm(slot, term)) return 'skewed'
     this.tails?.onEntry(slot, term)
     return this.#applyRead(bytes, nowMs)
   }
 
-  #isPossiblyDeleted(slot: number, bytes: Buffer, nowMs: number): boolean {
-    const { database, keyEnd, keyStart, verb, version } = this.#replay
-    if (verb !== EFFECT_PUT || version > (this.#space.tombstones?.purgedUpTo ?? 0)) return false
-    this.#space.nowMs = nowMs
-    this.#keyState.look(database, bytes, keyStart, keyEnd)
-    return isPossiblyDeleted(this.#space, this.#keyState, version) && this.#ports.isComplete?.(slot) === true
+  #refuseZombie(slot: number, bytes: Buffer, nowMs: number, origin: Origin): RefusalReason | null {
+    const { database, keyEnd, keyStart, term, verb, version } = this.#replay
+    const space = this.#space
+    if (verb !== EFFECT_PUT || origin === 'confirmed' || space.tombstones === null) return null
+    const mayBeLate = origin === 'sent' && version <= space.tombstones.purgedUpTo
+    if (!mayBeLate && !space.tombstones.purgeMarks.covers(slot, version, term)) return null
+    const keyState = this.#keyState
+    space.nowMs = nowMs
+    keyState.look(database, bytes, keyStart, keyEnd)
+    if (mayBeLate && isPossiblyDeleted(space, keyState, version) && this.#ports.isComplete?.(slot))
+      return 'late'
+    return isDeleted(space, keyState, slot, version, term) ? 'ahead' : null
   }
 
   /** The sender of the waiting effects no longer has the key: applies a removal with the latest of their versions. */
@@ -394,7 +402,7 @@ export class Replica {
     if (version === 0) return
     this.#removal.clear()
     writeRemoval(pull.database, pull.key, 0, pull.key.length, version, term, this.#removal)
-    this.#takeTransfer(this.#removal.bytes.subarray(0, this.#removal.length), nowMs, false)
+    this.#takeTransfer(this.#removal.bytes.subarray(0, this.#removal.length), nowMs, 'pulled')
   }
 
   /** After a reply, or none: asks again for an entry that effects still wait for, or refuses these effects. */

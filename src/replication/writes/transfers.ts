@@ -142,8 +142,7 @@ export class Transfers {
 
   #onTransfer(from: Correspondent, { correlation, body }: Arrival, isConfirmed: boolean): void {
     const nowMs = this.#parts.clock.wallMs()
-    const replica = this.#replica
-    const { applied, refusals } = isConfirmed ? replica.onTransfer(body, nowMs) : replica.onSent(body, nowMs)
+    const { applied, refusals } = this.#replica.onTransfer(body, nowMs, isConfirmed ? 'confirmed' : 'sent')
     const countOf = (wanted: RefusalReason): number =>
       refusals.filter(({ reason }) => reason === wanted).length
     const [outdated, late] = [countOf('ahead'), countOf('late')]

@@ -1,0 +1,56 @@
+/**
+ * Slot check [Machine]: drops the entries of one slot that another owner knows to be removed, though it has purged their
+ * tombstones (store/purge-marks.ts). A pull cannot do that: the other owner has nothing left to send. So this node lists its
+ * entries page by page, and the other owner names those that it does not know and that its mark covers.
+ */
+import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
+import { KeyState } from '../../store/key-state.ts'
+import type { Outcome } from '../../transport/link-ports.ts'
+import { verbs } from '../../transport/verbs.ts'
+import type { ExchangeParts } from '../owner-queries/key-pull.ts'
+import { REMOVALS, writePage } from '../owner-queries/owner-replies.ts'
+import { VersionList } from '../writes/entry-transfer.ts'
+
+export class SlotCheck {
+  /** Bytes of the pages sent so far. */
+  bytes = 0
+  readonly #parts: ExchangeParts
+  readonly #peerId: string
+  readonly #slot: number
+  readonly #done: (isDone: boolean) => void
+
+  constructor(parts: ExchangeParts, peerId: string, slot: number, done: (isDone: boolean) => void) {
+    this.#parts = parts
+    this.#peerId = peerId
+    this.#slot = slot
+    this.#done = done
+  }
+
+  start(cursor = 0): void {
+    const { counters, deadlineMs, peers, space, wallMs } = this.#parts
+    const page = new ByteWriter()
+    const next = writePage(space, this.#slot, cursor, wallMs(), page)
+    counters.pages++
+    this.bytes += page.length
+    const onEnd = (outcome: Outcome): void => {
+      if (outcome.kind === 'failed' || !this.#drop(outcome.body)) this.#done(false)
+      else if (next === 0 || next >= REMOVALS) this.#done(true)
+      else this.start(next)
+    }
+    peers.request(this.#peerId, verbs.removed, [], page.bytes, deadlineMs(), onEnd, 0, page.length)
+  }
+
+  /** False: the list is malformed. */
+  #drop(bytes: Buffer): boolean {
+    const { space, wallMs } = this.#parts
+    const keyState = new KeyState(space)
+    const list = new VersionList(new ByteReader(bytes, 0, bytes.length))
+    space.nowMs = wallMs()
+    while (list.next()) {
+      keyState.look(list.database, bytes, list.start, list.end)
+      const { here, ref, term, version } = keyState
+      if (here === 'entry' && version === list.version && term === list.term) space.vanish(ref, 'moved')
+    }
+    return !list.isBroken
+  }
+}

@@ -1,0 +1,156 @@
+/*
+ * Whole nodes: a node is away while keys end, and the others forget these removals. Then it returns with the old values.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { slotOf } from '../../src/store/index/hash-slot.ts'
+import { DataMesh } from './data-mesh.ts'
+import { isPrimary, keyAt, ownerCountAt, runUntil, runUntilCalm, send, threeNodes } from './data-scenes.ts'
+import { SHORT_AGES, STAYS_MEMBER } from './forgetting.ts'
+
+function setOld(mesh: DataMesh, ...keys: readonly string[]): void {
+  for (const key of keys) assert.equal(send(mesh, 0, `SET ${key} 100`), 'OK')
+  mesh.world.runFor(100)
+}
+
+function runUntilRemoved(mesh: DataMesh): void {
+  runUntil(
+    mesh,
+    'a node is removed',
+    () => ownerCountAt(mesh, 0) < mesh.size && ownerCountAt(mesh, 1) < mesh.size,
+  )
+}
+
+function runUntilPurged(mesh: DataMesh, ...numbers: readonly number[]): void {
+  const arePurged = (): boolean => numbers.every((number) => mesh.nodes[number]!.mesh.tombstones.count === 0)
+  assert.ok(mesh.world.runUntil(arePurged, 300_000, 1000), 'the tombstones are purged')
+}
+
+/** No node has room for the tombstone of the key. */
+function deleteWithoutRoom(mesh: DataMesh, key: string): void {
+  for (const { mesh: node } of mesh.up) node.tombstones.limits.countMax = 0
+  assert.equal(send(mesh, 0, `DEL ${key}`), '1')
+  mesh.world.runFor(1000)
+}
+
+/** A removed node hands over and drops its slots until it is let in again. With much data it does not get far. */
+function delayHandover(mesh: DataMesh): void {
+  mesh.nodes[2]!.mesh.replication.migrating.limits.backoffMsMin = 60_000
+}
+
+/** A write does not ask the other owners, as a read at QUORUM does. */
+function assertGone(mesh: DataMesh, number: number, key: string): void {
+  assert.equal(send(mesh, number, `INCR ${key}`), '1')
+}
+
+test('a frozen node that returns after the tombstones are purged brings back no deleted key, and keeps the others', () => {
+  const mesh = threeNodes(SHORT_AGES)
+  const key = keyAt(mesh, 2)
+  setOld(mesh, key, `{${key}}kept`)
+  mesh.world.pause(mesh.addresses[2]!)
+  runUntilRemoved(mesh)
+  assert.equal(send(mesh, 0, `DEL ${key}`), '1')
+  runUntilPurged(mesh, 0, 1)
+  delayHandover(mesh)
+  mesh.world.resume(mesh.addresses[2]!)
+  runUntil(mesh, 'node 2 is back', () => ownerCountAt(mesh, 0) === 3 && mesh.isCalm, 10)
+  assertGone(mesh, 2, key)
+  assert.equal(send(mesh, 2, `GET {${key}}kept`), '100')
+})
+
+for (const [state, directives] of Object.entries({ removed: {}, 'still a member': STAYS_MEMBER })) {
+  test(`tombstones dropped for lack of room bring back no key from an owner that is ${state}`, () => {
+    // Anti-entropy would find the key as well, but mostly too late.
+    const mesh = threeNodes({ ...directives, repair: 'no' })
+    const key = keyAt(mesh, 2)
+    setOld(mesh, key)
+    mesh.world.partition([mesh.addresses[2]!])
+    runUntil(mesh, 'another primary', () => isPrimary(mesh, 0, key) || isPrimary(mesh, 1, key))
+    if (state === 'removed') runUntilRemoved(mesh)
+    deleteWithoutRoom(mesh, key)
+    delayHandover(mesh)
+    mesh.world.heal()
+    runUntil(mesh, 'node 2 is back', () => mesh.isCalm, 10)
+    assertGone(mesh, 2, key)
+  })
+}
+
+/** Node 2 was cut off. It returns at the moment at which node 0 is lost. */
+function swapAbsentNodes(mesh: DataMesh, key: string): void {
+  mesh.crash(0, true)
+  mesh.world.heal()
+  runUntil(mesh, 'the key is served', () => send(mesh, 1, `SET {${key}}other 1`) === 'OK')
+}
+
+test('a replica that had no room for a tombstone still knows of the removal when its primary is lost', () => {
+  const mesh = threeNodes(STAYS_MEMBER)
+  const key = keyAt(mesh, 0)
+  setOld(mesh, key)
+  mesh.world.partition([mesh.addresses[2]!])
+  deleteWithoutRoom(mesh, key)
+  swapAbsentNodes(mesh, key)
+  assertGone(mesh, 1, key)
+})
+
+test('a replica that has missed a confirmed write does not take it for deleted, whatever tombstones it drops', () => {
+  const mesh = threeNodes({ ...STAYS_MEMBER, repair: 'no' })
+  const key = keyAt(mesh, 0)
+  setOld(mesh, key, `{${key}}deleted`)
+  const { space } = mesh.nodes[1]!.node
+  space.vanish(space.peek(0, Buffer.from(key), 0, key.length), 'moved')
+  deleteWithoutRoom(mesh, `{${key}}deleted`)
+  assert.deepEqual(mesh.slotsThatDiffer(), [slotOf(Buffer.from(key), 0, key.length)])
+  swapAbsentNodes(mesh, key)
+  assert.equal(send(mesh, 1, `INCR ${key}`), '101')
+})
+
+test('the value before an expired one stays away, also if every other node has restarted since', () => {
+  const mesh = threeNodes()
+  const key = keyAt(mesh, 2)
+  setOld(mesh, key)
+  mesh.world.partition([mesh.addresses[2]!])
+  runUntilRemoved(mesh)
+  mesh.grow()
+  const others = [0, 1, 3].map((number) => () => mesh.nodes[number]!.mesh)
+  const areWhole = (): boolean =>
+    others.every(
+      (node) => node().isReady && node().placement.members.length === 3 && node().replication.hasRecovered,
+    )
+  runUntil(mesh, 'node 3 has joined', areWhole)
+  assert.equal(send(mesh, 0, `SET ${key} new PX 1000`), 'OK')
+  for (const isPurged of [false, true]) {
+    for (const number of [0, 1, 3]) {
+      mesh.crash(number, false)
+      mesh.start(number)
+      runUntil(mesh, `node ${number} is back`, areWhole)
+    }
+    if (!isPurged) runUntilPurged(mesh, 0, 1, 3)
+  }
+  mesh.world.heal()
+  runUntilCalm(mesh)
+  runUntil(mesh, 'all owners are equal', () => mesh.slotsThatDiffer().length === 0)
+  assertGone(mesh, 2, key)
+})
+
+test('a returning node hands over no ended key with the slots that it owns no longer', () => {
+  const shape = { seed: 1, size: 4, replicationFactor: 3, areDatagramsBlocked: false }
+  const mesh = new DataMesh({ ...shape, directivesOf: () => SHORT_AGES })
+  runUntilCalm(mesh)
+  const away = mesh.nodes[3]!
+  const isOwned = (key: string): boolean => away.mesh.roles.owns(slotOf(Buffer.from(key), 0, key.length))
+  const keys = Array.from({ length: 60 }, (_, at) => `k${at}`).filter(isOwned)
+  setOld(mesh, ...keys)
+  mesh.world.partition([away.address])
+  runUntilRemoved(mesh)
+  mesh.grow()
+  mesh.grow()
+  for (const key of keys) assert.equal(send(mesh, 0, `SET ${key} new PX 1000`), 'OK')
+  mesh.world.runFor(2000)
+  runUntilPurged(mesh, 0, 1, 2, 4, 5)
+  mesh.world.heal()
+  runUntilCalm(mesh)
+  const { migrating } = away.mesh.replication
+  runUntil(mesh, 'the slots are handed over', () => migrating.pendingCount + migrating.droppingCount === 0)
+  assert.ok(!keys.every(isOwned))
+  for (const key of keys) assertGone(mesh, 0, key)
+})
