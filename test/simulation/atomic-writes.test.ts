@@ -5,6 +5,9 @@
 import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { writeKeyState } from '../../src/replication/writes/entry-transfer.ts'
+import { ByteWriter } from '../../src/store/byte-writer.ts'
+import { KeyState } from '../../src/store/key-state.ts'
 import type { Arrival } from '../../src/transport/link-ports.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { verbs } from '../../src/transport/verbs.ts'
@@ -282,8 +285,74 @@ test('an importing replica takes a tail even after a later claim, because the cl
   replication.recovery.forgetAll()
   scene.until(() => replication.recovery.missingCount === 0)
   assert.ok(primary.mesh.atomic.tails.byScope.has(slot))
-  assert.deepEqual([atomic.tails.byScope.has(slot), replication.recovery.missingCount], [true, 0])
+  assert.deepEqual([atomic.hasLate(slot), replication.recovery.missingCount], [true, 0])
   scene.isDropped = () => false
   scene.until(() => scene.mesh.isCalm && scene.mesh.slotsThatDiffer().length === 0)
   assert.deepEqual([atomic.tails.counters.rolledBack, scene.bank.watches[1]!.violation], [0, undefined])
 })
+
+/** The primary is cut off with an open tail, and its successor has recovered the slot. Then the third owner imports the tail. */
+function importLateTail(scene: Scene): { old: DataNode; claimant: DataNode; importer: DataNode } {
+  const { accounts, mesh, primary: old, replicas, slot } = scene
+  assert.equal(scene.transfer(old, 's0', 'h0', 500).outcome, 'done')
+  mesh.world.partition([old.address])
+  scene.transfer(old, 's0', 's1')
+  const serving = () => replicas.find((node) => node.mesh.roles.roles[slot] === SERVING)
+  scene.until(() => serving() !== undefined)
+  const claimant = serving()!
+  const importer = replicas.find((node) => node !== claimant)!
+  const key = Buffer.from(accounts.keys[0]!)
+  const keyState = new KeyState(old.node.space)
+  const frame = new ByteWriter()
+  keyState.look(0, key, 0, key.length)
+  writeKeyState(old.node.space, keyState, 0, key, 0, key.length, frame)
+  old.mesh.atomic.attach(frame)
+  // As for a new owner that has queried the others before the claimant served.
+  const { recovery } = importer.mesh.replication
+  recovery.isImporting = () => true
+  importer.mesh.replica.onTransfer(frame.copy(), importer.mesh.clock.wallMs())
+  recovery.isImporting = () => false
+  return { old, claimant, importer }
+}
+
+for (const placement of ['spread', 'together']) {
+  test(`a tail that arrives after a claim costs no confirmed value, also if the claimant dies: ${placement}`, (t) => {
+    const scene = new Scene(t, placement === 'together')
+    const { accounts, mesh } = scene
+    const { claimant, importer } = importLateTail(scene)
+    // The importer learns of the new term, and can fetch nothing before the claimant dies.
+    scene.isDropped = (verb) => verb === verbs.read.number
+    assert.equal(scene.transfer(claimant, 's2', 's3', 100).outcome, 'done')
+    mesh.crash(mesh.nodes.indexOf(claimant), true)
+    scene.isDropped = () => false
+    mesh.world.heal()
+    scene.until(() => scene.request(importer, [accounts.audit], 500)[0]!.outcome === 'done')
+    assert.deepEqual([violationIn(scene.history), mesh.faults], [undefined, []])
+  })
+}
+
+for (const isClaimantLost of [true, false]) {
+  const end = isClaimantLost
+    ? 'is adopted by the next claimant'
+    : 'ends by itself when a later primary serves'
+  test(`a late tail ${end}`, (t) => {
+    const scene = new Scene(t)
+    const { mesh, slot } = scene
+    const { claimant, importer, old } = importLateTail(scene)
+    assert.ok(importer.mesh.atomic.hasLate(slot))
+    if (isClaimantLost) {
+      // Only the late tail is left of the transfer.
+      const { tails } = old.mesh.atomic
+      const tail = tails.byScope.get(slot)!
+      tails.forget(tail)
+      tails.discardKeys(tail)
+      mesh.crash(mesh.nodes.indexOf(claimant), true)
+      mesh.world.heal()
+    }
+    scene.until(() => !importer.mesh.atomic.hasLate(slot))
+    scene.until(() => scene.request(importer, [scene.accounts.audit], 500)[0]!.outcome === 'done')
+    assert.deepEqual([violationIn(scene.history), mesh.faults], [undefined, []])
+    const adopted = mesh.up.reduce((sum, node) => sum + node.mesh.atomic.tails.counters.adopted, 0)
+    assert.equal(adopted > 0, isClaimantLost)
+  })
+}

@@ -98,13 +98,17 @@ export class AtomicWrites implements TailHooks, BatchHooks {
   stateOf(slot: number): number {
     const scope = this.tails.scopeOf(slot)
     this.marker.update()
-    return 2 * this.tails.servedTerms[scope]! + (this.tails.byScope.has(scope) ? 1 : 0)
+    return 2 * this.tails.servedTerms[scope]! + (this.tails.has(scope) ? 1 : 0)
+  }
+
+  hasLate(slot: number): boolean {
+    return this.tails.late.byScope.has(this.tails.scopeOf(slot))
   }
 
   onTick(): void {
     this.marker.onTick()
     this.copies.onTick()
-    if (this.tails.byScope.size === 0) return
+    if (this.tails.byScope.size + this.tails.late.byScope.size === 0) return
     if (++this.#ticks % COMPACT_TICKS === 0)
       for (const tail of this.tails.byScope.values()) this.tails.compact(tail)
     this.#queryIdleTails()
@@ -112,22 +116,31 @@ export class AtomicWrites implements TailHooks, BatchHooks {
 
   /** No batch follows the last write of a slot to tell that it is committed. */
   #queryIdleTails(): void {
-    const { migrating, roles } = this.#parts
+    const { roles } = this.#parts
+    const { late, servedTerms } = this.tails
     const byPrimary = new Map<string, Mark[]>()
     for (const tail of this.tails.byScope.values()) {
       const { committed, last, scope, term } = tail
-      const { droppingCount, pendingCount } = migrating
-      const hasMigrated =
-        !roles.owns(scope) && roles.ownersOf(scope).length > 0 && pendingCount + droppingCount === 0
-      if (hasMigrated) this.tails.forget(tail)
+      if (this.#hasMigrated(scope)) this.tails.forget(tail)
       else if (tail.idleTicks++ > 0 && roles.roles[scope] === ELSEWHERE)
         pushTo(byPrimary, roles.primaryId(scope)!, { slot: scope, term, committed, previous: 0, last })
+    }
+    for (const slot of late.byScope.keys()) {
+      const mark = { slot, term: servedTerms[slot]!, committed: 0, previous: 0, last: 0 }
+      if (this.#hasMigrated(slot)) late.forget(slot)
+      else if (roles.roles[slot] === ELSEWHERE) pushTo(byPrimary, roles.primaryId(slot)!, mark)
     }
     for (const [primaryId, marks] of byPrimary) {
       if (this.#pending.has(primaryId)) continue
       this.#pending.add(primaryId)
       this.#snapshots.request(primaryId, marks, false, () => this.#pending.delete(primaryId))
     }
+  }
+
+  #hasMigrated(scope: number): boolean {
+    const { migrating, roles } = this.#parts
+    const isIdle = migrating.pendingCount + migrating.droppingCount === 0
+    return isIdle && !roles.owns(scope) && roles.ownersOf(scope).length > 0
   }
 
   /** If the pull fails, anti-entropy finds the keys. */

@@ -110,7 +110,7 @@ export class TailRecovery implements RecoveredTails {
     const scope = tails.scopeOf(slot)
     const term = space.terms[slot]!
     primary.update()
-    let hasTails = tails.byScope.has(scope)
+    let hasTails = tails.has(scope)
     for (let at = 0; at < answers.length; at++)
       hasTails ||= this.#collected.get(answers[at]!)?.has(scope) === true
     const names = hasTails ? this.#merge(scope, this.#collectedOf(scope, answers)) : undefined
@@ -128,9 +128,12 @@ export class TailRecovery implements RecoveredTails {
     const { clock, replica, tails } = this.#parts
     const latest = Math.max(tails.servedTerms[scope]!, ...collected.map(({ term }) => term))
     const own = tails.byScope.get(scope)
-    const all = new Set(own?.keys.keys())
+    const all = new Set([...(own?.keys.keys() ?? []), ...(tails.late.byScope.get(scope)?.keys() ?? [])])
+    const late = tails.servedTerms[scope] === latest ? tails.late.entriesOf(scope) : undefined
+    tails.late.forget(scope)
     if (own !== undefined) tails.forget(own)
     if (own !== undefined && own.term < latest) tails.discardKeys(own)
+    if (late !== undefined) replica.onTransfer(late, clock.wallMs())
     for (const { committed, names, term, uncommitted } of collected) {
       for (const name of names) all.add(name)
       const entries = new EffectReader(uncommitted, uncommitted.length)
@@ -183,7 +186,8 @@ export class TailRecovery implements RecoveredTails {
       (name) => term !== tail.term || this.#versionOf(name) > (theirs.get(name) ?? 0),
     )
     const committed = isOutdated ? [...theirs.keys()].filter((name) => !tail.keys.has(name)) : []
-    return snapshots.write(scope, tail, news, out) && snapshots.write(scope, tail, committed, out)
+    const late = this.#parts.tails.late.entriesOf(scope)
+    return snapshots.write(scope, tail, news, out, 0, late) && snapshots.write(scope, tail, committed, out)
   }
 
   /** It may be newer than the tail says: a replica hears later than the primary that a tail has ended. */

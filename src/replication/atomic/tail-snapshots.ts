@@ -63,12 +63,23 @@ export class TailSnapshots {
     out.clear()
   }
 
-  /** False: the frame would be too long, with `otherBytes` more. Nothing is written, and the tail is given up. */
-  write(slot: number, tail: Tail, names: Iterable<string>, out: ByteWriter, otherBytes = 0): boolean {
+  /**
+   * False: the frame would be too long, with `otherBytes` more. Nothing is written, and the tail is given up. `late`: entries
+   * of the tail that are not in the store.
+   */
+  write(
+    slot: number,
+    tail: Tail,
+    names: Iterable<string>,
+    out: ByteWriter,
+    otherBytes = 0,
+    late?: Buffer,
+  ): boolean {
     const { clock, space, tails } = this.#parts
     const { committed, last, term } = tail
     const start = out.length
     const sized = beginSnapshot({ slot, term, committed, previous: 0, last }, out)
+    if (late !== undefined) out.raw(late, 0, late.length)
     space.nowMs = clock.wallMs()
     for (const name of names) {
       const { database, key } = keyNameOf(name)
@@ -135,13 +146,18 @@ export class TailSnapshots {
 
   /** Notes the keys of a snapshot; the caller applies its entries. False: it must not. */
   #take(snapshot: Snapshot): boolean {
-    const { space, tails } = this.#parts
+    const { claims, space, tails } = this.#parts
     const { committed, last, slot, term } = snapshot
     const scope = tails.scopeOf(slot)
     if (term < tails.servedTerms[scope]! || (last > committed && !this.#mayTake(snapshot))) return false
     // This node has made these writes itself.
     if (term === space.terms[scope]) return true
     if (!this.#parts.noteTerm(scope, term)) return false
+    if (last > committed && term < claims.termOf(scope)) {
+      tails.noteServed(scope, term)
+      tails.late.add(scope, snapshot.entries)
+      return false
+    }
     const tail = tails.open(scope, term, 0)
     const entries = new EffectReader(snapshot.entries, snapshot.entries.length)
     const starts: number[] = []
@@ -151,7 +167,7 @@ export class TailSnapshots {
     return true
   }
 
-  /** An owner that has granted a later claim takes no tail: the claimant relies on the state that this owner has reported. */
+  /** After it has granted a later claim, an owner takes a tail only with an import, and keeps it aside (late-tails.ts). */
   #mayTake({ last, slot, term }: Mark): boolean {
     const { claims, clock, replica, roles, tails } = this.#parts
     if (!roles.owns(slot) || replica.isSkewed(last, clock.wallMs())) return false

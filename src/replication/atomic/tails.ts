@@ -19,6 +19,7 @@ import type { Keyspace } from '../../store/keyspace.ts'
 import { carriedBytesMax } from '../../transport/frame.ts'
 import { TERM_MAX } from '../ownership/claims.ts'
 import { type KeyName, keyNameOf } from '../peer-port.ts'
+import { LateTails } from './late-tails.ts'
 import { Tail, type Writes } from './tail.ts'
 
 export interface TailEvents {
@@ -34,6 +35,7 @@ export class Tails {
   readonly counters = { adopted: 0, rolledBack: 0, givenUp: 0 }
   keyCount = 0
   readonly byScope = new Map<number, Tail>()
+  readonly late: LateTails
   /** By scope: the highest term under which a primary is known to have served. A claim alone does not count. */
   readonly servedTerms = new Uint32Array(SLOT_COUNT)
   readonly isTogether: boolean
@@ -44,6 +46,7 @@ export class Tails {
 
   constructor(space: Keyspace, isTogether: boolean, events: TailEvents) {
     this.#space = space
+    this.late = new LateTails(space)
     this.isTogether = isTogether
     this.#events = events
     this.#keyState = new KeyState(space)
@@ -55,6 +58,11 @@ export class Tails {
 
   scopeOfKey(bytes: Buffer, start: number, end: number): number {
     return this.isTogether ? 0 : this.#space.groups.slotOf(bytes, start, end)
+  }
+
+  /** Is there a tail in the store, or a late one? */
+  has(scope: number): boolean {
+    return this.byScope.has(scope) || this.late.byScope.has(scope)
   }
 
   /** The tail of this term, which is not below the served term. */
@@ -117,6 +125,7 @@ export class Tails {
     if (term > TERM_MAX) assertionFailed('A served term was checked before.', { scope, term })
     this.#events.onNewTerm(scope)
     this.servedTerms[scope] = term
+    this.late.forget(scope)
     const tail = this.byScope.get(scope)
     if (tail === undefined) return
     this.forget(tail)

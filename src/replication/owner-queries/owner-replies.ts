@@ -95,6 +95,7 @@ export class OwnerReplies {
       let flags = this.#ownershipOf(slot)
       if (flags === 0) flags = this.#formerOwnershipOf(slot)
       else if (claimTerm !== 0) flags |= this.#grant(slot, from.peer.id, claimTerm, outclaimed)
+      if (claimTerm === 0 && replica.tails?.hasLate(slot)) flags &= ~COMPLETE
       this.#summary.measure(space, slot)
       const tailState = replica.tails?.stateOf(slot) ?? 0
       answer.add(
@@ -218,7 +219,7 @@ export class OwnerReplies {
 
   #isKnown(names: KeyNames): boolean {
     const slot = this.#parts.space.groups.slotOf(names.bytes, names.start, names.end)
-    return (this.#ownershipOf(slot) & COMPLETE) !== 0
+    return (this.#ownershipOf(slot) & COMPLETE) !== 0 && !this.#parts.replica.tails?.hasLate(slot)
   }
 
   #writeVersionOf(names: KeyNames, isKnown: boolean): void {

@@ -15,4 +15,6 @@ export interface TailHooks {
   onApplied(): void
   /** For a digest reply: twice the served term of the slot, plus 1 if it has a tail. */
   stateOf(slot: number): number
+  /** Is a tail of the slot kept aside, which only a claimant collects (atomic/late-tails.ts)? */
+  hasLate(slot: number): boolean
 }
