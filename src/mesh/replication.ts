@@ -13,6 +13,7 @@ import { PastOwners } from '../replication/ownership/past-owners.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import { ReadIndex } from '../replication/reads/read-index.ts'
 import { ReadRepair } from '../replication/reads/read-repair.ts'
+import { ImportRoom } from '../replication/rebalance/import-room.ts'
 import { ImportingSlots } from '../replication/rebalance/importing-slots.ts'
 import { MigratingSlots } from '../replication/rebalance/migrating-slots.ts'
 import { Rebalance } from '../replication/rebalance/rebalance-progress.ts'
@@ -99,7 +100,8 @@ export class MeshReplication {
     this.stalePrimaries = new StalePrimaryNotices(parts)
     this.repairs = new PushQueue(parts)
     this.contents = new SlotStreamSource(parts)
-    this.importing = new ImportingSlots(this.exchange, { ...clock, waitingSlots: given.waitingSlots })
+    const room = new ImportRoom({ ...context, log: node.log })
+    this.importing = new ImportingSlots(this.exchange, { ...clock, room, waitingSlots: given.waitingSlots })
     this.migrating = new MigratingSlots(parts)
     this.rebalance = new Rebalance(parts)
     this.unconfirmed = new UnconfirmedWrites(parts)

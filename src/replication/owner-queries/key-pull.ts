@@ -37,14 +37,15 @@ export interface PulledKeys {
   bytes: number
 }
 
-/** `done` follows exactly once: within the call when there is nothing to fetch. */
+/** `done` follows exactly once: within the call when there is nothing to fetch. The pull fails without `hasRoom`. */
 export function pullKeys(
   parts: ExchangeParts,
   peerId: string,
   keys: readonly KeyName[],
   done: (pulled: PulledKeys) => void,
+  hasRoom = () => true,
 ): void {
-  new KeyPull(parts, peerId, keys, done).goOn()
+  new KeyPull(parts, peerId, keys, done, hasRoom).goOn()
 }
 
 class KeyPull {
@@ -52,6 +53,7 @@ class KeyPull {
   readonly #peerId: string
   readonly #keys: readonly KeyName[]
   readonly #done: (pulled: PulledKeys) => void
+  readonly #hasRoom: () => boolean
   readonly #pulled: PulledKeys = { isDone: true, keys: 0, bytes: 0 }
   #next = 0
 
@@ -60,7 +62,9 @@ class KeyPull {
     peerId: string,
     keys: readonly KeyName[],
     done: (pulled: PulledKeys) => void,
+    hasRoom: () => boolean,
   ) {
+    this.#hasRoom = hasRoom
     this.#parts = parts
     this.#peerId = peerId
     this.#keys = keys
@@ -69,6 +73,7 @@ class KeyPull {
 
   goOn(): void {
     if (this.#next >= this.#keys.length) return this.#done(this.#pulled)
+    if (!this.#hasRoom()) return this.#fail()
     const { deadlineMs, peers } = this.#parts
     const body = new ByteWriter()
     for (let at = this.#next; at < this.#keys.length; at++) writeKeyName(this.#keys[at]!, body)

@@ -14,6 +14,7 @@ import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import { slowestBytesPerMs } from '../../transport/frame.ts'
 import type { ExchangeParts } from '../owner-queries/key-pull.ts'
+import type { ImportRoom } from './import-room.ts'
 import { SlotCheck } from './slot-check.ts'
 import { SlotPull } from './slot-pull.ts'
 import { SlotStream } from './slot-stream.ts'
@@ -21,6 +22,7 @@ import { SlotStream } from './slot-stream.ts'
 export interface ImportPorts extends Pick<Clock, 'monotonicMs' | 'after'> {
   /** Slots that requests wait for. */
   waitingSlots(): Iterable<number>
+  readonly room?: ImportRoom
 }
 
 export interface ImportLimits {
@@ -49,6 +51,8 @@ export interface Wanted {
   readonly isNew: boolean
   /** Nothing is fetched: the entries here are checked against the purge mark of that owner. */
   readonly isCheck?: boolean
+  /** One more copy, without which the slot can be served: it fails while this node has no memory for it. */
+  readonly needsRoom?: boolean
   /** False: the caller does not need the slot any more. */
   isNeeded(): boolean
   readonly done: (isDone: boolean) => void
@@ -108,6 +112,11 @@ export class ImportingSlots {
     return this.#queued
   }
 
+  /** By about how much `maxmemory` is too small for the slots of this node; 0: no import waits for memory. */
+  get missingBytes(): number {
+    return this.#ports.room?.missingBytes ?? 0
+  }
+
   get underWayCount(): number {
     return this.#streams + this.#hotStreams + this.#comparisons
   }
@@ -154,6 +163,7 @@ export class ImportingSlots {
   }
 
   onTick(): void {
+    this.#ports.room?.onTick()
     for (const stream of [...this.#paused]) {
       this.#paused.delete(stream)
       stream.goOn()
@@ -165,17 +175,21 @@ export class ImportingSlots {
     return this.#parts.space.index.countOf(slot)
   }
 
+  #hasRoom({ needsRoom }: Wanted): boolean {
+    return !needsRoom || (this.#ports.room?.admit() ?? true)
+  }
+
   #letGo(wanted: Wanted): void {
     this.#queued--
     this.counters.dropped++
     wanted.done(false)
   }
 
-  /** Takes a slot out of its queue. Undefined: it is not needed any more, or a newer request has replaced this one. */
+  /** Takes a slot out of its queue. Undefined: it is not needed any more, has no room, or a newer request has replaced this one. */
   #take(queue: Map<number, Wanted>, wanted: Wanted): Wanted | undefined {
     if (queue.get(wanted.slot) !== wanted) return undefined
     queue.delete(wanted.slot)
-    if (!wanted.isNeeded()) {
+    if (!wanted.isNeeded() || !this.#hasRoom(wanted)) {
       this.#letGo(wanted)
       return undefined
     }
@@ -242,6 +256,7 @@ export class ImportingSlots {
     const timing = { sentMs: 0, restMs: 0 }
     const stream: SlotStream = new SlotStream(this.#parts, lane.peerId, slots, {
       admitRequest: () => isHot || this.#admitRequest(stream, timing),
+      hasRoom: () => needed.some((wanted) => this.#hasRoom(wanted)),
       onFrame: (bytes, isServing) => {
         this.throttle.onMoved(bytes)
         const tookMs = this.#ports.monotonicMs() - timing.sentMs
@@ -288,13 +303,16 @@ export class ImportingSlots {
   #compare(queue: Map<number, Wanted>, wanted: Wanted): void {
     if (this.#take(queue, wanted) === undefined) return
     this.#comparisons++
-    const Exchange = wanted.isCheck ? SlotCheck : SlotPull
-    const pull: SlotCheck | SlotPull = new Exchange(this.#parts, wanted.peerId, wanted.slot, (isDone) => {
-      if (--this.#comparisons < 0) assertionFailed('A slot pull ends once.', { slot: wanted.slot })
+    const { peerId, slot } = wanted
+    const done = (isDone: boolean): void => {
+      if (--this.#comparisons < 0) assertionFailed('A slot pull ends once.', { slot })
       this.throttle.onMoved(pull.bytes)
       this.#onDone(wanted, isDone)
       this.pump()
-    })
+    }
+    const pull: SlotCheck | SlotPull = wanted.isCheck
+      ? new SlotCheck(this.#parts, peerId, slot, done)
+      : new SlotPull(this.#parts, peerId, slot, done, () => this.#hasRoom(wanted))
     pull.start()
   }
 

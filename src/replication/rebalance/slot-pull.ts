@@ -10,7 +10,7 @@ import { ByteReader } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { type ExchangeParts, pullKeys } from '../owner-queries/key-pull.ts'
+import { type ExchangeParts, type PulledKeys, pullKeys } from '../owner-queries/key-pull.ts'
 import type { KeyName } from '../peer-port.ts'
 import { VersionList } from '../writes/entry-transfer.ts'
 
@@ -23,10 +23,19 @@ export class SlotPull {
   bytes = 0
   readonly #parts: ExchangeParts
   readonly #done: (isDone: boolean) => void
+  readonly #hasRoom: () => boolean
   readonly #keyState: KeyState
   #cursor = 0
 
-  constructor(parts: ExchangeParts, peerId: string, slot: number, done: (isDone: boolean) => void) {
+  /** `hasRoom`: false ends the pull as failed. */
+  constructor(
+    parts: ExchangeParts,
+    peerId: string,
+    slot: number,
+    done: (isDone: boolean) => void,
+    hasRoom = () => true,
+  ) {
+    this.#hasRoom = hasRoom
     this.#parts = parts
     this.peerId = peerId
     this.slot = slot
@@ -61,10 +70,11 @@ export class SlotPull {
       wanted.push({ database: list.database, key: Buffer.from(bytes.subarray(list.start, list.end)) })
     }
     if (list.isBroken) return this.#done(false)
-    pullKeys(this.#parts, this.peerId, wanted, ({ bytes: pulledBytes, isDone }) => {
+    const onPulled = ({ bytes: pulledBytes, isDone }: PulledKeys): void => {
       this.bytes += pulledBytes
       if (isDone && this.#cursor !== 0) this.#fetchPage()
       else this.#done(isDone)
-    })
+    }
+    pullKeys(this.#parts, this.peerId, wanted, onPulled, this.#hasRoom)
   }
 }

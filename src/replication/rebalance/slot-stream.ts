@@ -15,6 +15,8 @@ import { dropIfOversized, writeLiving, writeRemoval } from '../writes/entry-tran
 export interface SlotStreamEvents {
   /** The stream is about to request its next frame. False: it pauses, and `goOn` is called at the end of the pause. */
   admitRequest(): boolean
+  /** False: this node has no memory for another frame, and the stream fails. */
+  hasRoom(): boolean
   /** `isServing`: the node that sent the frame has clients to serve. */
   onFrame(bytes: number, isServing: boolean): void
   onSlot(slot: number, isDone: boolean): void
@@ -69,7 +71,8 @@ export class SlotStream {
     this.#cursor = cursor
     for (let at = from; at < from + sentCount; at++) this.#events.onSlot(this.#slots[at]!, true)
     if (this.#next >= this.#slots.length) this.#events.onEnd()
-    else this.goOn()
+    else if (this.#events.hasRoom()) this.goOn()
+    else this.#fail()
   }
 
   #fail(): void {

@@ -501,6 +501,7 @@ export class SlotRecovery implements DigestQueryEvents {
       peerId: answer.peerId,
       isClaim: isClaim[slot] === 1,
       isNew,
+      needsRoom: isClaim[slot] === 0 && !this.isComplete(slot),
       isNeeded,
       done,
     })

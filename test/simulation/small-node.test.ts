@@ -1,0 +1,61 @@
+/*
+ * Whole nodes: one restarts with too little memory for its share of the keys.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { NO_ROOM_FOR_SHARE } from '../../src/replication/rebalance/import-room.ts'
+import { DataClient } from './data-client.ts'
+import { DataMesh } from './data-mesh.ts'
+import { runUntil, runUntilCalm, send } from './data-scenes.ts'
+
+const MB = 2 ** 20
+const KEYS = 1000
+const VALUE = 'v'.repeat(8000)
+const MAXMEMORY = 2 * MB
+
+function fill(mesh: DataMesh, prefix: string): void {
+  let count = 0
+  const client: DataClient = new DataClient(mesh.world, mesh.wires, [], {
+    ...{
+      name: 'client',
+      addresses: [mesh.addresses[0]!],
+      readLevel: 'quorum',
+      thinkMsMin: 0,
+      thinkMsMax: 0,
+      pipeline: 1,
+    },
+    next: () => {
+      client.isStopped = ++count === KEYS
+      return ['SET', `${prefix}${count}`, VALUE]
+    },
+  })
+  runUntil(mesh, 'the keys are written', () => client.isDone)
+}
+
+for (const [where, prefix] of Object.entries({ 'many slots': 'k', 'one slot': '{k}' })) {
+  test(`a node that is too small for its share stops fetching, says so once, and is not ready: ${where}`, () => {
+    const warnings: string[] = []
+    let maxmemory = '0'
+    const mesh = new DataMesh({
+      ...{ seed: 1, size: 3, replicationFactor: 3, areDatagramsBlocked: false },
+      directivesOf: () => ({ maxmemory }),
+      onLine: (_, line) => void (line.includes(NO_ROOM_FOR_SHARE) && warnings.push(line)),
+    })
+    runUntilCalm(mesh)
+    fill(mesh, prefix)
+    maxmemory = String(MAXMEMORY)
+    mesh.crash(2, false)
+    mesh.start(2)
+    const { mesh: small, node } = mesh.nodes[2]!
+    const { importing } = small.replication
+    mesh.world.runFor(15_000)
+    // The ceiling, and the frames that were under way.
+    assert.ok(node.space.usedBytes() < 1.25 * MAXMEMORY + MB, `${node.space.usedBytes()} bytes`)
+    assert.deepEqual([small.isReady, warnings.length, importing.missingBytes > 0], [false, 1, true])
+    assert.match(warnings[0]!, /maxmemory\D+2097152.*needed\D+\d{7}/)
+    assert.equal(send(mesh, 0, `STRLEN ${prefix}1`), String(VALUE.length))
+    assert.equal(send(mesh, 2, 'CONFIG SET maxmemory 100mb'), 'OK')
+    runUntilCalm(mesh)
+    assert.deepEqual([importing.missingBytes, mesh.slotsThatDiffer()], [0, []])
+  })
+}
