@@ -200,7 +200,7 @@ export class Dispatch {
       writer.raw(begun, 0, begun.length)
       writeReply()
       try {
-        if (session.transaction !== null) runQueue(node, session, session.transaction)
+        if (session.transaction !== null) runQueue(node, session, session.transaction, start)
       } catch (error) {
         this.onFault(session, start, error)
       }

@@ -23,6 +23,8 @@ export class Executor {
   /** First clock reading since the client's turn began (0: none yet), and the latest one. */
   firstUs = 0
   lastUs = 0
+  /** The last version before the running script, or before its transaction. */
+  versionBeforeRequest = 0
   readonly #node: NodeState
   #runRow: CommandRow | null = null
   #runCalls = 0
@@ -179,7 +181,7 @@ export class Executor {
 
   #executeTimed(call: Call, row: CommandRow, args: Args): void {
     this.endTurn()
-    this.#depth++
+    if (this.#depth++ === 0 && this.#suspended === null) this.versionBeforeRequest = call.space.hlc.last
     const session = call.session
     const startUs = this.#readUs()
     try {

@@ -203,7 +203,7 @@ export const meshRows = [
     max: 86400,
     unit: 'seconds',
     isMutable: true,
-    doc: 'How long a command may block this node before the other nodes declare it dead. Until then they wait for it, as clients of Redis do. 0: they never wait.',
+    doc: 'How long a command may block this node before the other nodes declare it dead. Until then they wait for it, as clients of Redis do. 0: they never wait. A script that runs longer is killed, and its writes are rolled back.',
   },
   {
     name: 'repair-interval',

@@ -5,6 +5,7 @@
  * A row without a limit does not exist. State that can grow and is missing here is a defect.
  */
 import type { Catalog } from '../scripting/catalog.ts'
+import { REFUSED_COUNT_MAX } from '../scripting/refused-scripts.ts'
 import { EVICTABLE_COUNT_MAX } from '../scripting/script-cache.ts'
 import type { Bound } from '../session/mesh-interface.ts'
 import { OPEN_SPANS_MAX } from '../tracing/spans.ts'
@@ -96,6 +97,14 @@ const ROWS: readonly Row[] = [
     read: ({ node }) => {
       const { pause } = node.state
       return [pause.bytes, pause.bytesMax, pause.overflowCount]
+    },
+  },
+  {
+    name: 'refused-scripts',
+    beyond: 'the script that was refused first may run again',
+    read: ({ node }) => {
+      const { refused } = node.state.scripting
+      return [refused.list().length, REFUSED_COUNT_MAX, refused.droppedCount]
     },
   },
   {

@@ -125,7 +125,7 @@ export class MeshNode implements MeshParts {
     this.replication = this.#makeReplication(context)
     this.routing = this.#makeRouting(context)
     this.pubsub = new MeshPubsub(this)
-    this.scripts = new MeshScripts(this)
+    this.scripts = new MeshScripts(this, context)
     this.eventLog = new MeshEventLog(this)
     this.udpProbes = new UdpProbes(this, ports)
     this.management = new Management(node.state, this, ports)
@@ -197,7 +197,7 @@ export class MeshNode implements MeshParts {
   }
 
   onDatagram(from: Address, bytes: Uint8Array): void {
-    if (this.node.state.pause.holds('control') || this.udpProbes.onDatagram(bytes)) return
+    if (this.udpProbes.onDatagram(bytes)) return
     if (!this.busy.onDatagram(bytes)) this.membership.onDatagram(from, bytes)
   }
 

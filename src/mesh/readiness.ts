@@ -47,8 +47,7 @@ export class MeshReadiness {
 
   get isReady(): boolean {
     const { members, node, otherMeshes } = this.#parts
-    // In the stage `silent`, a script has run for so long that the peers take this node for dead.
-    const isAnswering = node.state.pause.stage !== 'silent' && otherMeshes.refusal === undefined
+    const isAnswering = !node.state.scripting.long?.isOverdue && otherMeshes.refusal === undefined
     return (
       this.#hasBeenReady && isAnswering && members.isReady && this.hasQuorum && this.#stalledIds.length === 0
     )

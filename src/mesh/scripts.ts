@@ -1,14 +1,19 @@
 /**
  * Mesh scripts [Machine]: makes SCRIPT and FUNCTION act on the whole mesh: every node knows the loaded scripts and the libraries,
- * and KILL and STATS find the node that runs a long script. The run of a script needs nothing from here: its effects are
- * replicated like those of any command.
+ * and KILL and STATS find the node that runs a long script. The effects of a script are replicated like those of any command. One
+ * that does not end is rolled back, and all nodes refuse it.
  */
 import { Args } from '../../resp/index.ts'
+import { ScriptRollback } from '../replication/atomic/script-rollback.ts'
 import { CatalogSync } from '../replication/catalog-sync.ts'
+import type { MeshContext } from '../replication/ownership/context.ts'
 import { errorReply, NOTHING } from '../routing/forwarding/merge-replies.ts'
 import { TOO_FEW_OWNERS, UNCONFIRMED } from '../routing/forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../routing/forwarding/reply-placeholder.ts'
+import { decodeNodeMeta } from '../routing/peer-status.ts'
 import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
+import { idOf, REFUSED_MS } from '../scripting/refused-scripts.ts'
+import type { Script } from '../scripting/script.ts'
 import { shaOf } from '../scripting/script-cache.ts'
 import { readLibraryShebang } from '../scripting/shebang.ts'
 import { ownSession } from '../session/own-session.ts'
@@ -28,6 +33,7 @@ const DEADLINE_MS = 2000
 const REPAIR_MS = 1000
 
 export class MeshScripts implements ScriptPeers {
+  readonly rollback: ScriptRollback
   readonly #parts: MeshScriptsParts
   readonly #scripts: CatalogSync
   readonly #libraries: CatalogSync
@@ -36,10 +42,11 @@ export class MeshScripts implements ScriptPeers {
   readonly #edges = new Set<string>()
   #repairedMs = 0
 
-  constructor(parts: MeshScriptsParts) {
-    const { handlers, pool: peers } = parts
+  constructor(parts: MeshScriptsParts, context: MeshContext) {
+    const { batches, handlers, pool: peers } = parts
+    const { atomic, recovery } = parts.replication
     this.#parts = parts
-    const { cache, libraries } = parts.node.state.scripting
+    const { cache, libraries, refused } = parts.node.state.scripting
     this.#scripts = new CatalogSync(cache.catalog, {
       peers,
       handlers,
@@ -53,12 +60,34 @@ export class MeshScripts implements ScriptPeers {
       isValid: isLibrary,
     })
     handlers.bind('running-script', (from, arrival) => this.#onRunningScript(from, arrival))
+    handlers.bind('refused-script', (_from, { fields }) => refused.add(...(fields as [string, number])))
+    const isUpToDate = (peerId: string): boolean => this.#isUpToDate(peerId)
+    this.rollback = new ScriptRollback({ ...context, atomic, batches, isUpToDate, pool: peers, recovery })
+  }
+
+  /** Gossip goes on during a pause, but the statuses of the peers stand still. */
+  #isUpToDate(peerId: string): boolean {
+    const { membership, replication } = this.#parts
+    const member = membership.life.swim.get(peerId)
+    const isReady = member?.liveness === 'alive' && decodeNodeMeta(member.record.meta).isReady
+    return isReady && !replication.hints.isBehind(peerId)
+  }
+
+  refuse(script: Script): void {
+    const { node, pool, wake } = this.#parts
+    const fields = [idOf(script), REFUSED_MS] as const
+    node.state.scripting.refused.add(...fields)
+    for (const peerId of this.#linked) pool.send(peerId, verbs.refusedScript, fields, NOTHING)
+    wake()
   }
 
   onLinkUp(peerId: string, isEdge = false): void {
     if (isEdge) this.#edges.add(peerId)
     else this.#linked.add(peerId)
     for (const sync of [this.#libraries, this.#scripts]) sync.onLinkUp(peerId)
+    const { node, pool } = this.#parts
+    for (const fields of node.state.scripting.refused.list())
+      pool.send(peerId, verbs.refusedScript, fields, NOTHING)
   }
 
   onLinkDown(peerId: string): void {
@@ -71,6 +100,7 @@ export class MeshScripts implements ScriptPeers {
     if (nowMs - this.#repairedMs < REPAIR_MS) return
     this.#repairedMs = nowMs
     for (const sync of [this.#libraries, this.#scripts]) sync.repair()
+    this.#parts.node.state.scripting.refused.dropOld()
   }
 
   refusesLibraryChange(): string | undefined {

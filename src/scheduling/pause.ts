@@ -16,8 +16,6 @@ const STAGES = {
   waiting: { data: false, request: false, control: true },
   /** After `busy-reply-threshold`: requests get -BUSY. */
   busy: { data: false, request: true, control: true },
-  /** After `busy-timeout`: the node is silent, so its peers take over its slots. */
-  silent: { data: false, request: false, control: false },
 } as const satisfies Record<string, Record<InputKind, boolean>>
 
 export type PauseStage = keyof typeof STAGES

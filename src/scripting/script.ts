@@ -28,6 +28,8 @@ export interface ScriptJob extends Pick<Script, 'kind' | 'name' | 'body'> {
 }
 
 export interface ScriptThreadEvents {
+  /** While this is true, only `onTick` is called. */
+  readonly isHeld: boolean
   /** Returns the reply, which is copied at once. */
   onCall(kind: HostCall, args: Args): Buffer
   /** Called every few milliseconds. */

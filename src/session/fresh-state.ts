@@ -8,6 +8,7 @@ import { IdleMode } from '../scheduling/idle-mode.ts'
 import { Pause } from '../scheduling/pause.ts'
 import { Pressure } from '../scheduling/pressure.ts'
 import { FunctionLibraries } from '../scripting/function-libraries.ts'
+import { RefusedScripts } from '../scripting/refused-scripts.ts'
 import { ScriptCache } from '../scripting/script-cache.ts'
 import type { ExpiryCycle } from '../store/eviction/expiry.ts'
 import type { Keyspace } from '../store/keyspace.ts'
@@ -97,6 +98,7 @@ function freshScripting(ports: NodePorts, log: Log): Scripting {
   return {
     cache: new ScriptCache(ports.lua),
     libraries: new FunctionLibraries(ports, limits, log),
+    refused: new RefusedScripts(() => ports.monotonicUs() / 1000),
     limits,
     busyAfterMs: 0,
     isMemoryFull: false,

@@ -19,6 +19,8 @@ export interface QueuedRow {
 export class Transaction {
   /** A request could not be queued: EXEC will refuse the transaction. */
   hasError = false
+  /** One of its scripts did not end, so all its writes were taken back. */
+  isRolledBack = false
   /** Flags of all queued rows, combined. */
   flags = 0
   /** The strictest levels that the policy sets for the queued keys; null: not looked up yet. */

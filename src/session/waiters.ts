@@ -182,6 +182,12 @@ export class Waiters<Row = unknown> {
     }
   }
 
+  /** The writes that made keys ready were rolled back. */
+  forgetReady(): void {
+    for (const key of this.#ready.splice(0)) key.isReady = false
+    this.readyCount = 0
+  }
+
   /** May the running request take from the key at argument i? A woken request may take only from the key that woke it. */
   offers(args: Args, i: number): boolean {
     const key = this.#offered

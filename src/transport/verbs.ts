@@ -69,6 +69,7 @@ const bytesOnly: AnswerShape = { fields: [], bodyBytesMax }
 const digest: AnswerShape = { fields: [isU32, isU32], bodyBytesMax: 0 }
 const long = { bodyBytesMax: longBodyBytesMax, answer: undefined }
 const contexts = { fields: [isCount], bodyBytesMax, answer: undefined }
+const notice = { kind: 'control', bodyBytesMax: 0, answer: undefined } as const
 const values: AnswerShape = { fields: [], bodyBytesMax: longBodyBytesMax }
 /** Entries of a catalog (catalog-sync.ts): the version of its last flush. The reply holds the receiver's digest. */
 const catalog = {
@@ -375,6 +376,14 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: values,
   },
+  /** A script that every node is to refuse (refused-scripts.ts): its id, and for how many milliseconds. */
+  refusedScript: { ...notice, number: 73, name: 'refused-script', fields: [isName(40), isU32] },
+  /**
+   * Does the receiver hold the keys of the body (script-rollback.ts)? Field: the number of the question. Its yes is a verb of its
+   * own, because the sender is paused, and replies wait for the end of a pause.
+   */
+  holdsKeys: { ...notice, number: 74, name: 'holds-keys', fields: [isCount], bodyBytesMax },
+  keysHeld: { ...notice, number: 75, name: 'keys-held', fields: [isCount] },
   /** To an edge node: the replication factor, and version and bytes of `order`. Body: the member list. */
   members: {
     number: 90,

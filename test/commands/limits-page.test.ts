@@ -32,6 +32,7 @@ const REACHED: Readonly<Record<string, Reached>> = {
   'loaded-scripts-bytes': ['scripting/limits', 'loading is refused above script-cache-limit'],
   'function-libraries-bytes': ['scripting/limits', 'loading is refused above script-cache-limit'],
   'long-script-held-bytes': ['scripting/limits', 'a pause reports when it is full'],
+  'refused-scripts': ['scripting/limits', 'the list of refused scripts drops the oldest'],
   'parked-requests': [
     'routing/parking',
     'a request above the limit is refused and counted, and a free place is used again',

@@ -114,19 +114,34 @@ test('a long script can be killed at any node, and no owner shows half of it', P
   }),
 )
 
-test('after busy-timeout a reader is killed, and the slots of an endless writer fail over', PATIENCE, () =>
-  withMesh(3, ['--lua-time-limit', '10', '--busy-timeout', '2'], async (mesh) => {
-    const { clients, tags } = await meet(mesh)
-    const [a, primary] = clients
-    const key = tags[1]
-    await a.call('SET', key, 'before')
-    assert.match(await text(primary, 'EVAL', ENDLESS, '1', key), /longer than 'busy-timeout'/)
-    await mesh.formed(3)
-    assert.equal(await text(primary, 'GET', key), 'before')
-    primary.command('EVAL', `redis.call('set', KEYS[1], 'half') ${ENDLESS}`, '1', key)
-    await untilBusy(a, 'GET', key)
-    await until(mesh.at(0), ['GET', key], ({ type }) => type !== 'error')
-    assert.equal(plain(await a.call('GETSET', key, 'after')), 'before')
-    assert.equal((await fetch(`http://127.0.0.1:${mesh.at(1).port + HTTP_OFFSET}/readyz`)).status, 503)
-  }),
+test(
+  'after busy-timeout a reader is killed, and an endless writer is rolled back and refused',
+  PATIENCE,
+  () =>
+    withMesh(3, ['--lua-time-limit', '10', '--busy-timeout', '2'], async (mesh) => {
+      const { clients, tags } = await meet(mesh)
+      const [a, primary] = clients
+      const key = tags[1]
+      await a.call('SET', key, 'before')
+      assert.match(await text(primary, 'EVAL', ENDLESS, '1', key), /longer than 'busy-timeout'/)
+      await mesh.formed(3)
+      assert.equal(await text(primary, 'GET', key), 'before')
+      // Every node gets the writer at once, for a key of the next node. It goes on to write new keys while the owners are asked.
+      const writer =
+        "for i = 1, 1e12 do redis.call('set', KEYS[1], i) redis.call('set', KEYS[1] .. i % 1000, i) end"
+      for (const tag of tags) await a.call('SET', tag, 'before')
+      const sendAll = (): Promise<string[]> =>
+        Promise.all(clients.map((client, i) => text(client, 'EVAL', writer, '1', tags[(i + 1) % 3]!)))
+      const replies = await sendAll()
+      assert.ok(
+        replies.some((reply) => /Nothing was written/.test(reply)),
+        replies.join(),
+      )
+      for (const tag of tags) {
+        await until(mesh.at(0), ['GET', tag], ({ type }) => type !== 'error')
+        assert.equal(plain(await a.call('GET', tag)), 'before')
+      }
+      for (const reply of await sendAll()) assert.match(reply, /^ERR Script refused/)
+      assert.equal(await text(a, 'DBSIZE'), '3')
+    }),
 )

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Pause } from '../../src/scheduling/pause.ts'
+import { REFUSED_COUNT_MAX, REFUSED_MS } from '../../src/scripting/refused-scripts.ts'
 import { EVICTABLE_BYTES_MAX, EVICTABLE_COUNT_MAX, shaOf } from '../../src/scripting/script-cache.ts'
 import { NodeStage } from '../commands/node-stage.ts'
 
@@ -34,6 +35,15 @@ test('loading is refused above script-cache-limit, and works again after a flush
     stage.say(command, 'FLUSH')
     assert.match(stage.say(command, 'LOAD', source(30)), /^\$/)
   }
+})
+
+test('the list of refused scripts drops the oldest', () => {
+  const stage = new NodeStage()
+  const { refused } = stage.node.state.scripting
+  for (let i = 0; i <= REFUSED_COUNT_MAX; i++) refused.add(shaOf(`return ${i}`), REFUSED_MS)
+  assert.equal(stage.say('EVAL', 'return 0', '0'), ':0\r\n')
+  assert.match(stage.say('EVAL', 'return 1', '0'), /^-ERR Script refused/)
+  assert.equal(refused.list().length, REFUSED_COUNT_MAX)
 })
 
 test('a reply that is nested 10,000 deep ends in an error at the depth of Redis', () => {

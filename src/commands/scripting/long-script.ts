@@ -4,7 +4,7 @@
  *
  *   at first                       other requests wait
  *   after busy-reply-threshold     other requests get -BUSY
- *   after busy-timeout, in a mesh  a script that has not written is killed; else the node falls silent and loses its slots
+ *   after busy-timeout, in a mesh  a script that has not written is killed; else it is rolled back, as soon as that is safe
  */
 import type { Args } from '../../../resp/index.ts'
 import type { LogFields } from '../../log/log.ts'
@@ -17,17 +17,21 @@ import type { RunningScript } from '../../session/scripting.ts'
 import type { Session } from '../../session/session.ts'
 import type { CommandRow } from '../command-row.ts'
 import type { Executor } from '../execute.ts'
+import { ROLLED_BACK, rollBack, timeoutMsOf } from './endless-script.ts'
 import type { ScriptCalls } from './script-calls.ts'
 
 const KILLED = 'ERR Script killed by user with SCRIPT KILL...'
 const TIMED_OUT = "ERR Script killed: it ran longer than 'busy-timeout'"
-/** With a shorter `busy-timeout` the peers wait about this long anyway. */
-const TIMEOUT_MS_MIN = 1000
+/** The script is held for this long while the other owners are asked. By then gossip suspects one that has just died. */
+const QUERY_MS = 3000
+const QUERY_INTERVAL_MS = 10_000
 
 export class LongScript implements RunningScript, ScriptThreadEvents {
   readonly script: Script
   readonly args: Args
   readonly busyError: string
+  isHeld = false
+  isOverdue = false
   resume!: (writeReply: () => void) => void
   readonly #node: NodeState
   readonly #executor: Executor
@@ -39,6 +43,9 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
   readonly #fields: LogFields
   #isKilled = false
   #isReported = false
+  #isRollingBack = false
+  /** How long the script had run when the other owners were last asked. */
+  #queriedMs = Number.NEGATIVE_INFINITY
 
   /** Takes over the running command of the executor. */
   constructor(executor: Executor, calls: ScriptCalls, script: Script, startUs: number) {
@@ -87,12 +94,16 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
   tryKill(error = KILLED): boolean {
     if (this.#calls.hasWritten) return false
     if (this.#isKilled) return true
+    this.#node.log.warning('killing a script', { ...this.#fields, error })
+    this.#kill(error)
+    return true
+  }
+
+  #kill(error: string): void {
     this.#isKilled = true
     // The end is near: the request that follows the KILL must not get -BUSY.
     this.#node.pause.stage = 'waiting'
-    this.#node.log.warning('killing a script', { ...this.#fields, error })
     this.#thread.interrupt(error)
-    return true
   }
 
   onCall(kind: HostCall, args: Args): Buffer {
@@ -106,11 +117,11 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
   }
 
   onTick(): void {
-    const { config, log, pause, router, scripting } = this.#node
-    if (this.#isKilled || pause.stage === 'silent') return
+    const { log, pause, scripting } = this.#node
+    if (this.#isKilled) return
     const ms = Math.floor(this.elapsedMs)
     const { kind } = this.script
-    const isTimedOut = router !== null && ms >= Math.max(config.number('busy-timeout') * 1000, TIMEOUT_MS_MIN)
+    const isTimedOut = ms >= timeoutMsOf(this.#node)
     if (isTimedOut && this.tryKill(TIMED_OUT)) return
     if (pause.stage === 'waiting' && (isTimedOut || ms >= scripting.busyAfterMs)) {
       log.warning(
@@ -121,12 +132,30 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
       pause.stage = 'busy'
       pause.release()
     }
-    if (!isTimedOut) return
-    log.warning(
-      'a script has written and runs longer than busy-timeout: other nodes take over; SHUTDOWN NOSAVE ends this node',
+    if (!this.#calls.hasWritten) return
+    if (this.isOverdue || isTimedOut || scripting.peers?.rollback.hasTooManyEffects) this.#tryRollback(ms)
+  }
+
+  #tryRollback(ms: number): void {
+    const peers = this.#node.scripting.peers!
+    const { rollback } = peers
+    const after = this.#executor.versionBeforeRequest
+    this.isOverdue = true
+    if (!this.isHeld) {
+      if (ms < this.#queriedMs + QUERY_INTERVAL_MS) return
+      this.#queriedMs = ms
+      this.isHeld = true
+      peers.refuse(this.script)
+      rollback.queryOwners(after)
+    }
+    if (!rollback.areKeysHeld && ms < this.#queriedMs + QUERY_MS) return
+    this.isHeld = false
+    this.#isRollingBack = rollback.areKeysHeld || rollback.areOwnersUpToDate(after)
+    if (this.#isRollingBack) return this.#kill(ROLLED_BACK)
+    this.#node.log.warning(
+      'a script has written and does not end, and too few other owners are known to hold its keys for a rollback: bring them back, or end this node with SHUTDOWN NOSAVE',
       { ...this.#fields, ms },
     )
-    pause.stage = 'silent'
   }
 
   onEnd(reply: Uint8Array, isErrorCounted: boolean): void {
@@ -134,12 +163,15 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
     const session = this.#session
     if (this.#isReported)
       log.notice('the slow script has ended', { ...this.#fields, ms: Math.floor(this.elapsedMs) })
+    if (this.#isRollingBack) rollBack(this.#executor, session, this.script)
     scripting.long = null
     pause.stage = 'off'
     this.#calls.replies.reset(true)
     this.resume(() => {
       const start = session.writer.mark()
-      session.writer.raw(reply, 0, reply.length)
+      // The script may have ended by itself while it was held.
+      if (this.#isRollingBack) session.writer.error(ROLLED_BACK)
+      else session.writer.raw(reply, 0, reply.length)
       this.#executor.endScript(session, this.#row, this.args, isErrorCounted)
       this.#executor.countResumed(this.#row, this.#startUs, start)
       if (!this.#calls.hasWritten) router?.onUnchanged(session, this.#row, this.args)

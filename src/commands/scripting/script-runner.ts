@@ -19,6 +19,7 @@ import { OUT_OF_MEMORY } from '../arguments.ts'
 import { READONLY } from '../command.ts'
 import type { CommandRow } from '../command-row.ts'
 import type { Executor } from '../execute.ts'
+import { ROLLED_BACK, rollBack, timeoutMsOf } from './endless-script.ts'
 import { LongScript } from './long-script.ts'
 import { ScriptCalls } from './script-calls.ts'
 
@@ -26,6 +27,7 @@ const MAIN_THREAD_MS = 100
 /** An overdue script gets this much more time, several times: a short script may only have waited for a processor. */
 const GRACE_US = 2000
 const GRACES_MAX = 5
+const ROLLBACK_INTERVAL_US = 100_000
 /** A script with more replies moves at once: in the thread it needs no journal. */
 const JOURNAL_BYTES_MAX = 32 * 2 ** 20
 const TOO_SLOW =
@@ -38,6 +40,7 @@ export class ScriptRunner implements ScriptHost {
   readonly #executor: Executor
   readonly #calls: ScriptCalls
   #canMove = false
+  #startUs = 0
   #deadlineUs = 0
   #graceCount = 0
   #interruption: string | undefined
@@ -55,14 +58,17 @@ export class ScriptRunner implements ScriptHost {
     const executor = this.#executor
     const { args, reply, session } = executor.call
     const row = executor.call.row as CommandRow
-    const refusal = (script.flags & NO_SHEBANG) === 0 ? this.#refusalOf(script.flags, row, args) : undefined
-    if (refusal !== undefined) return reply.error(refusal)
     const { ports, scripting } = this.#node
+    const refusal =
+      scripting.refused.refusalOf(script) ??
+      ((script.flags & NO_SHEBANG) === 0 ? this.#refusalOf(script.flags, row, args) : undefined)
+    if (refusal !== undefined) return reply.error(refusal)
     const startUs = executor.lastUs
     this.#canMove = session.maySuspend && ports.lua.thread !== null
+    this.#startUs = startUs
     this.#deadlineUs =
       startUs +
-      1000 * (this.#canMove ? Math.min(MAIN_THREAD_MS, scripting.busyAfterMs) : scripting.busyAfterMs)
+      1000 * Math.min(this.#canMove ? MAIN_THREAD_MS : timeoutMsOf(this.#node), scripting.busyAfterMs)
     this.#graceCount = 0
     this.#interruption = undefined
     this.#fingerprint = 0
@@ -74,6 +80,9 @@ export class ScriptRunner implements ScriptHost {
     executor.endScript(session, row, args, isErrorCounted)
     if (this.#interruption === ABANDONED) {
       new LongScript(executor, this.#calls, script, startUs).start(keyCount, this.#fingerprint)
+    } else if (this.#interruption === ROLLED_BACK) {
+      scripting.peers!.refuse(script)
+      rollBack(executor, session, script)
     }
     if (this.replies.bytes.length > slabBytes) this.replies.reset(true)
   }
@@ -102,6 +111,16 @@ export class ScriptRunner implements ScriptHost {
       this.#deadlineUs = nowUs + GRACE_US
     } else if (this.#canMove) this.#interruption = ABANDONED
     else if (!this.#calls.hasWritten) this.#interruption = TOO_SLOW
+    else if (this.#mayRollBack(nowUs)) this.#interruption = ROLLED_BACK
+    else this.#deadlineUs = nowUs + ROLLBACK_INTERVAL_US
+  }
+
+  /** The main thread hears no reply of another owner. */
+  #mayRollBack(nowUs: number): boolean {
+    const rollback = this.#node.scripting.peers?.rollback
+    if (rollback === undefined) return false
+    const isOverdue = nowUs - this.#startUs >= 1000 * timeoutMsOf(this.#node) || rollback.hasTooManyEffects
+    return isOverdue && rollback.areOwnersUpToDate(this.#executor.versionBeforeRequest)
   }
 
   /** A script that declares its flags is checked before it starts. */

@@ -21,6 +21,8 @@ import {
 } from '../command.ts'
 
 const EXECABORT = 'EXECABORT Transaction discarded because of previous errors.'
+const ROLLED_BACK =
+  'EXECABORT Transaction discarded because one of its scripts wrote and did not end. Nothing was written. Correct the script.'
 
 function multi(call: Call): void {
   const { node, reply, session } = call
@@ -47,16 +49,21 @@ function exec(call: Call): void {
   if (transaction.hasError) reply.error(EXECABORT)
   else if (isTouched) reply.nilArray()
   else {
+    const start = reply.mark()
     reply.array(transaction.count)
-    return runQueue(node, session, transaction)
+    return runQueue(node, session, transaction, start)
   }
   session.transaction = null
 }
 
-/** Stops at a script that moves to a thread. Dispatch calls it again for the rest when that script has ended. */
-export function runQueue(node: NodeState, session: Session, transaction: Transaction): void {
+/**
+ * Stops at a script that moves to a thread. Dispatch calls it again for the rest when that script has ended. The reply of EXEC
+ * begins at `start`.
+ */
+export function runQueue(node: NodeState, session: Session, transaction: Transaction, start: number): void {
   const reply = session.writer
   for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
+    if (transaction.isRolledBack) break
     const before = reply.mark()
     const wasClosing = session.isClosing
     node.runRow(session, queued.row, queued.args)
@@ -65,6 +72,9 @@ export function runQueue(node: NodeState, session: Session, transaction: Transac
     if (node.scripting.long !== null) return
   }
   session.transaction = null
+  if (!transaction.isRolledBack) return
+  reply.truncate(start)
+  reply.error(ROLLED_BACK)
 }
 
 /** Drops the open transaction, its queue and its watched keys. */

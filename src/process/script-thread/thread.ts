@@ -72,9 +72,17 @@ export class WorkerScriptThread implements ScriptThread {
 
   #serve(events: ScriptThreadEvents): void {
     if (this.#hasEnded) return
+    if (!events.isHeld && !this.#serveSlice(events)) return
+    events.onTick()
+    this.#soon(() => this.#serve(events))
+  }
+
+  /** False: the job has ended. */
+  #serveSlice(events: ScriptThreadEvents): boolean {
     if (this.#running === undefined) {
       const why = String(this.#failure).replace(/\s+/g, ' ')
-      return events.onEnd(Buffer.from(`-ERR the thread for long scripts has failed: ${why}\r\n`), false)
+      events.onEnd(Buffer.from(`-ERR the thread for long scripts has failed: ${why}\r\n`), false)
+      return false
     }
     const { channel } = this.#running
     const endMs = performance.now() + SLICE_MS
@@ -83,13 +91,13 @@ export class WorkerScriptThread implements ScriptThread {
       const bytes = channel.receive()
       if (tag === ENDED || tag === ENDED_WITH_COUNTED_ERROR) {
         this.#idleTimer = setTimeout(() => this.#close(), IDLE_MS).unref()
-        return events.onEnd(bytes, tag === ENDED_WITH_COUNTED_ERROR)
+        events.onEnd(bytes, tag === ENDED_WITH_COUNTED_ERROR)
+        return false
       }
       if (this.#interruption !== undefined) channel.send(INTERRUPTION, Buffer.from(this.#interruption))
       else channel.send(REPLY, events.onCall(HOST_CALLS[tag]!, decodeArgs(bytes)))
     }
-    events.onTick()
-    this.#soon(() => this.#serve(events))
+    return true
   }
 
   #spawn(): Running {

@@ -225,6 +225,12 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#pump()
   }
 
+  /** This primary has forgotten keys of these slots that may hold confirmed writes (atomic/script-rollback.ts). */
+  forget(slots: readonly number[]): void {
+    for (const slot of slots) this.memory.forget(slot)
+    this.#parts.roles.demoteEach(slots)
+  }
+
   /** This node has become the primary of these slots, or must recover them again. */
   onRecovering(slots: readonly number[]): void {
     if (slots.length === SLOT_COUNT && this.#recoverFirstMesh(slots)) return

@@ -1,0 +1,254 @@
+/*
+ * A script that writes and does not end, on three simulated nodes. The script really runs until it would move to the thread. A
+ * stand-in for the thread then lets simulated time pass until it is interrupted.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { REFUSED_MS } from '../../src/scripting/refused-scripts.ts'
+import type { ScriptThread } from '../../src/scripting/script.ts'
+import { shaOf } from '../../src/scripting/script-cache.ts'
+import type { Verbs } from '../../src/transport/verb-handlers.ts'
+import { verbs } from '../../src/transport/verbs.ts'
+import { DataClient, transactionOf } from './data-client.ts'
+import type { DataMesh } from './data-mesh.ts'
+import type { DataNode } from './data-node.ts'
+import { keyAt, runUntil, runUntilCalm, send, threeNodes } from './data-scenes.ts'
+
+/** Requests are split at spaces, so the scripts have tabs. */
+const LOOP = 'while\ttrue\tdo\tend'
+const WRITER = `redis.call('rpush',KEYS[1],'half')redis.call('set',KEYS[1]..'new',1)redis.call('del',KEYS[1]..'old')${LOOP}`
+const ROLLED_BACK = /^ERR Script killed.*Nothing was written/
+const REFUSED = /^ERR Script refused/
+
+class Scene {
+  readonly mesh: DataMesh
+  /** A list whose primary is node 0. */
+  readonly key: string
+  /** Added to the clock of the nodes. It runs fast while a script runs in the main thread. */
+  aheadUs = 0
+  /** The script in the thread ends by itself. */
+  isEnding = false
+
+  constructor({ hasThread = true, placement = 'spread' } = {}) {
+    this.mesh = threeNodes({ 'busy-timeout': '1', placement })
+    if (placement === 'together') this.mesh.nodes.sort((a, b) => this.#rankOf(a!) - this.#rankOf(b!))
+    this.key = `{${keyAt(this.mesh, 0)}}`
+    for (const node of this.mesh.up) this.#equip(node, hasThread)
+    this.mesh.onStart = (node) => this.#equip(node, hasThread)
+    assert.deepEqual(this.say(0, `RPUSH ${this.key} a`, `SET ${this.key}old 1`), ['1', 'OK'])
+    this.mesh.world.runFor(100)
+  }
+
+  #rankOf({ mesh }: DataNode): number {
+    return mesh.roles.rankOf(0, mesh.settings.id)
+  }
+
+  #equip({ node }: DataNode, hasThread: boolean): void {
+    const { world } = this.mesh
+    let isInterrupted = false
+    const thread: ScriptThread = {
+      start: (_job, events) => {
+        isInterrupted = false
+        const serve = (): void => {
+          if (isInterrupted || (this.isEnding && !events.isHeld))
+            return events.onEnd(Buffer.from('+ended\r\n'), false)
+          events.onTick()
+          world.at(world.nowMs + 20, serve)
+        }
+        world.at(world.nowMs, serve)
+      },
+      interrupt: () => {
+        isInterrupted = true
+      },
+    }
+    const { ports } = node.state
+    const { monotonicUs } = ports
+    const isScript = (): boolean => node.executor.isInCommand && node.state.scripting.long === null
+    Object.assign(ports.lua, { thread: hasThread ? thread : null })
+    Object.assign(ports, { monotonicUs: () => monotonicUs() + (this.aheadUs += isScript() ? 5000 : 0) })
+  }
+
+  /** Sends the requests as one pipeline. */
+  begin(number: number, ...requests: (string | string[])[]): DataClient {
+    const left = requests.map((request) => (typeof request === 'string' ? request.split(' ') : request))
+    const client: DataClient = new DataClient(this.mesh.world, this.mesh.wires, [], {
+      ...{ name: 'client', addresses: [this.mesh.nodes[number]!.address], readLevel: 'quorum' },
+      ...{ thinkMsMin: 0, thinkMsMax: 0, pipeline: left.length },
+      next: () => {
+        client.isStopped = left.length === 1
+        return left.shift()!
+      },
+    })
+    return client
+  }
+
+  repliesOf(client: DataClient): string[] {
+    runUntil(this.mesh, 'the replies', () => client.isDone, 10)
+    return client.history.map(({ reply }) => String(reply?.value))
+  }
+
+  say(number: number, ...requests: (string | string[])[]): string[] {
+    return this.repliesOf(this.begin(number, ...requests))
+  }
+
+  get isScriptRunning(): boolean {
+    return this.mesh.up.some(({ node }) => node.state.scripting.long !== null)
+  }
+
+  /** Node 1 misses a confirmed write, and gets no hint of it. */
+  letReplicaLag(): void {
+    const { handlers } = this.mesh.nodes[1]!.mesh
+    const { handlerOf } = handlers
+    const isMissed = (verb: number): boolean =>
+      verb === verbs.effects.number || verb === verbs.transfer.number
+    handlers.handlerOf = (verb): ReturnType<Verbs['handlerOf']> =>
+      isMissed(verb) && !this.isScriptRunning && !this.#hasRun ? () => {} : handlerOf.call(handlers, verb)
+    assert.deepEqual(this.say(0, `RPUSH ${this.key} b`), ['2'])
+  }
+
+  get #hasRun(): boolean {
+    return this.mesh.nodes[0]!.node.state.scripting.refused.list().length > 0
+  }
+
+  /** The mesh heals, and all owners have the keys as they were before the script. */
+  assertRolledBack(length: number): void {
+    const { key, mesh } = this
+    runUntil(mesh, 'the script has ended', () => !this.isScriptRunning)
+    runUntilCalm(mesh)
+    const replies = this.say(2, `LLEN ${key}`, `EXISTS ${key}old`, `EXISTS ${key}new`)
+    assert.deepEqual(replies, [String(length), '1', '0'])
+    runUntil(mesh, 'the owners are equal', () => mesh.slotsThatDiffer().length === 0, 1000)
+  }
+}
+
+for (const options of [{}, { placement: 'together' }, { hasThread: false }]) {
+  test(`an endless script is rolled back, and every node refuses it: ${JSON.stringify(options)}`, () => {
+    const scene = new Scene(options)
+    const [reply, length] = scene.say(1, `EVAL ${WRITER} 1 ${scene.key}`, `LLEN ${scene.key}`)
+    assert.match(reply!, ROLLED_BACK)
+    assert.equal(length, '1')
+    scene.assertRolledBack(1)
+    for (const number of [0, 1, 2]) {
+      const key = options.placement === undefined ? keyAt(scene.mesh, number) : 'any'
+      assert.match(scene.say(1, `EVALSHA ${shaOf(WRITER)} 1 ${key}`)[0]!, REFUSED)
+    }
+  })
+}
+
+test('a node that restarts refuses the function too, until its library changes or the time is over', () => {
+  const scene = new Scene()
+  const { key, mesh } = scene
+  const load = (code: string): string[] =>
+    scene.say(0, [
+      'FUNCTION',
+      'LOAD',
+      'REPLACE',
+      `#!lua name=l\nredis.register_function('f', function(KEYS) ${code} end)`,
+    ])
+  load(WRITER)
+  assert.match(scene.say(2, `FCALL f 1 ${key}`)[0]!, ROLLED_BACK)
+  scene.assertRolledBack(1)
+  mesh.crash(1, false)
+  mesh.start(1)
+  runUntilCalm(mesh)
+  assert.match(scene.say(1, `FCALL f 1 ${keyAt(mesh, 1)}`)[0]!, REFUSED)
+  load('return 7')
+  assert.deepEqual(scene.say(1, `FCALL f 1 ${key}`), ['7'])
+  load(WRITER)
+  scene.aheadUs += REFUSED_MS * 1000
+  assert.match(scene.say(2, `FCALL f 1 ${key}`)[0]!, ROLLED_BACK)
+})
+
+for (const hasThread of [true, false]) {
+  test(`a transaction is rolled back with its script, ${hasThread ? 'in' : 'without'} a thread`, () => {
+    const scene = new Scene({ hasThread })
+    const { key } = scene
+    const transaction = transactionOf([`RPUSH ${key} first`, `EVAL ${WRITER} 1 ${key}`, `RPUSH ${key} last`])
+    assert.match(scene.say(1, transaction)[0]!, /^EXECABORT .*Nothing was written/)
+    scene.assertRolledBack(1)
+  })
+}
+
+test('earlier writes of the same round stay, and are not confirmed by a copy that was forgotten', () => {
+  const scene = new Scene()
+  const { key } = scene
+  const earlier = transactionOf([`RPUSH ${key} b`, `SET ${key}other 1`])
+  const [unknown, reply] = scene.say(0, earlier, `EVAL ${WRITER} 1 ${key}`)
+  assert.match(unknown!, /^TIMEOUT /)
+  assert.match(reply!, ROLLED_BACK)
+  scene.assertRolledBack(2)
+  assert.equal(send(scene.mesh, 1, `GET ${key}other`), '1')
+})
+
+test('a blocked reader does not take a stream that was forgotten for a deleted one', () => {
+  const scene = new Scene()
+  const stream = `${scene.key}stream`
+  scene.say(0, `XGROUP CREATE ${stream} group $ MKSTREAM`)
+  const reader = scene.begin(0, `XREADGROUP GROUP group reader BLOCK 4000 STREAMS ${stream} >`)
+  scene.mesh.world.runFor(100)
+  assert.match(scene.say(0, `EVAL redis.call('xadd',KEYS[1],'*','a',1)${LOOP} 1 ${stream}`)[0]!, ROLLED_BACK)
+  scene.repliesOf(reader)
+  assert.equal(reader.history[0]!.reply?.type, 'nil-array')
+})
+
+test('scripts at all nodes at once are rolled back: a paused owner replies too', () => {
+  const scene = new Scene()
+  const keys = [scene.key, ...[1, 2].map((number) => `{${keyAt(scene.mesh, number)}}`)]
+  for (const { mesh } of scene.mesh.up) mesh.scripts.rollback.areOwnersUpToDate = () => false
+  const clients = keys.map((key, number) => scene.begin(number, `EVAL ${WRITER} 1 ${key}`))
+  for (const client of clients) assert.match(scene.repliesOf(client)[0]!, ROLLED_BACK)
+  scene.assertRolledBack(1)
+})
+
+test('a replica that lags does not make the primary serve an old value', () => {
+  const scene = new Scene()
+  const { key, mesh } = scene
+  scene.letReplicaLag()
+  const client = scene.begin(0, `EVAL ${WRITER} 1 ${key}`)
+  runUntil(mesh, 'the script runs', () => scene.isScriptRunning, 1)
+  runUntil(mesh, 'the script has ended', () => !scene.isScriptRunning, 1)
+  // The only other copy of the write is out of reach just now.
+  mesh.world.pause(mesh.addresses[2]!)
+  assert.match(scene.repliesOf(client)[0]!, ROLLED_BACK)
+  assert.match(send(mesh, 0, `LLEN ${key}`), /^-/)
+  mesh.world.resume(mesh.addresses[2]!)
+  scene.assertRolledBack(2)
+})
+
+test('the last copy of a confirmed write is not forgotten', () => {
+  const scene = new Scene()
+  const { key, mesh } = scene
+  scene.letReplicaLag()
+  scene.begin(0, `EVAL ${WRITER} 1 ${key}`)
+  runUntil(mesh, 'the script runs', () => scene.isScriptRunning, 1)
+  mesh.crash(2, true)
+  mesh.world.runFor(15_000)
+  assert.ok(scene.isScriptRunning)
+  assert.equal(mesh.nodes[0]!.mesh.readiness.isReady, false)
+  scene.isEnding = true
+  mesh.start(2)
+  runUntilCalm(mesh)
+  assert.equal(send(mesh, 1, `LINDEX ${key} 1`), 'b')
+})
+
+test('while an owner is down the script is rolled back, and only its slot waits for that owner', () => {
+  const scene = new Scene()
+  const { key, mesh } = scene
+  const other = keyAt(mesh, 1)
+  mesh.crash(2, false)
+  mesh.world.runFor(3000)
+  assert.match(scene.say(1, `EVAL ${WRITER} 1 ${key}`)[0]!, ROLLED_BACK)
+  assert.equal(send(mesh, 0, `SET ${other} 1`), 'OK')
+  mesh.start(2)
+  scene.assertRolledBack(1)
+})
+
+test('with too many keys to ask for, the script is rolled back if all owners are up to date', () => {
+  const scene = new Scene()
+  scene.mesh.nodes[0]!.mesh.scripts.rollback.limits.keysMax = 2
+  const client = scene.begin(0, `EVAL ${WRITER} 1 ${scene.key}`)
+  scene.mesh.world.runFor(2000)
+  assert.ok(scene.isScriptRunning)
+  assert.match(scene.repliesOf(client)[0]!, ROLLED_BACK)
+  scene.assertRolledBack(1)
+})
