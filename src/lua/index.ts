@@ -18,6 +18,7 @@ import {
   type LibraryHost,
   type Program,
   type RegisteredFunction,
+  type RegisteredLibrary,
   type ScriptEngine,
   type ScriptHost,
 } from './redis/host.ts'
@@ -35,17 +36,19 @@ import { libraryOf, type Members } from './runtime/arguments.ts'
 import { forgetTailCall } from './runtime/calls.ts'
 import { Abort, failureOf, type LuaError, NO_MEMORY } from './runtime/errors.ts'
 import { globals, strictTable } from './runtime/globals.ts'
-import { beginRun, charge, checkMemory, meter } from './runtime/limits.ts'
+import { beginRun, charge, checkMemory, meter, STEPS_PER_TICK } from './runtime/limits.ts'
 import { numberText } from './runtime/numbers.ts'
 import { textOfBytes, untilZero } from './runtime/strings.ts'
-import { collectGarbage } from './runtime/v8.ts'
+import { collectGarbage, readHeap } from './runtime/v8.ts'
 import { first, isTrue, type LuaFunction, NONE, Table, type Value } from './runtime/values.ts'
 
 const FIRST_KEY_AT = 3
 const ARGUMENT_BYTES = 48
 const FUNCTIONS_PER_LIBRARY_MAX = 10_000
-/** A library can keep values from call to call. So the heap is checked now and then, even if each call is small. */
-const CALLS_PER_CHECK = 64
+/** Measuring takes two garbage collections. What a library with a short text and a short run keeps is estimated instead. */
+const ESTIMATED_LENGTH_MAX = 2 ** 14
+const BYTES_PER_CHARACTER = 16
+const BYTES_PER_STEP = 64
 
 function globalsWith(redis: Members): Table {
   const table = strictTable({
@@ -67,7 +70,6 @@ function globalsWith(redis: Members): Table {
 const scriptGlobals = globalsWith(scriptMembers)
 const functionGlobals = globalsWith(functionMembers)
 const lastRun = { randomState: random.state }
-let functionCalls = 0
 
 function begin(host: ScriptHost, table: Table): void {
   beginRun(host)
@@ -109,10 +111,7 @@ class LuaProgram implements Program {
     const keys = tableOf(args, FIRST_KEY_AT, firstArgumentAt)
     const others = tableOf(args, firstArgumentAt, args.count)
     const main = this.#main
-    if (this.#globals === functionGlobals) {
-      if (++functionCalls % CALLS_PER_CHECK === 0) checkMemory(0)
-      return first(main(keys, others))
-    }
+    if (this.#globals === functionGlobals) return first(main(keys, others))
     globals.KEYS = keys
     globals.ARGV = others
     try {
@@ -165,7 +164,27 @@ function messageOf(failure: LuaError | Abort): string {
   return value instanceof Table ? text : `ERR ${text}`
 }
 
-function loadLibrary(body: string, host: LibraryHost): RegisteredFunction[] | string {
+function heapBytes(collects: boolean): number {
+  if (collects) collectGarbage()
+  return readHeap().usedBytes
+}
+
+function loadLibrary(body: string, host: LibraryHost): RegisteredLibrary | string {
+  const estimatedBytes = (): number =>
+    BYTES_PER_CHARACTER * body.length + BYTES_PER_STEP * (STEPS_PER_TICK - meter.steps)
+  let baseBytes = host.isMeasured && body.length > ESTIMATED_LENGTH_MAX ? heapBytes(true) : undefined
+  // The first tick comes before the first large allocation.
+  const interruption = (): string | undefined => {
+    if (host.isMeasured) baseBytes ??= heapBytes(true) - estimatedBytes()
+    return host.interruption()
+  }
+  const functions = registerFunctions(body, { ...host, interruption })
+  if (typeof functions === 'string') return functions
+  const keptBytes = baseBytes === undefined ? estimatedBytes() : Math.max(0, heapBytes(true) - baseBytes)
+  return { functions, keptBytes }
+}
+
+function registerFunctions(body: string, host: LibraryHost): RegisteredFunction[] | string {
   const main = compile(body, '@user_function')
   if (typeof main === 'string') return `ERR Error compiling function: ${main}`
   const functions = new Map<string, RegisteredFunction>()
@@ -209,6 +228,7 @@ export const scriptEngine: ScriptEngine = {
       : new LuaProgram(sha, main, scriptGlobals)
   },
   loadLibrary,
+  heapBytes,
   randomStateOfLastRun: () => lastRun.randomState,
   setRandomState(state) {
     random.state = state

@@ -180,7 +180,9 @@ function isScript({ name, source }: CatalogEntry): boolean {
   return source !== null && shaOf(source) === name
 }
 
-function isLibrary({ name, source }: CatalogEntry): boolean {
+function isLibrary({ contents, name, source }: CatalogEntry): boolean {
   const shebang = source === null ? { name } : readLibraryShebang(source)
-  return typeof shebang !== 'string' && shebang.name === name
+  return (
+    typeof shebang !== 'string' && shebang.name === name && (source === null) === (contents === undefined)
+  )
 }

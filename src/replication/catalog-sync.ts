@@ -5,9 +5,11 @@
  * halfway - each node compares digests with every peer that has not confirmed its latest change. If the digests differ, it sends
  * the entries that have changed since that peer last confirmed. A catalog without changes causes no traffic.
  *
- *   { f64 version | u32 length | name | u8 0 = tombstone | u32 length | source }*
+ *   { f64 version | u32 length | name | u8 0 = tombstone | u32 length | source | u32 count | contents }*
+ *   contents, if the count of functions is not 0: f64 kept bytes | { u32 length | name | u32 flags | u8 0 = none | u32 length | description }*
  */
-import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
+import { isCount } from '../../gossip/index.ts'
+import type { Catalog, CatalogEntry, LibraryContents } from '../scripting/catalog.ts'
 import { ByteReader, ByteWriter } from '../store/byte-writer.ts'
 import type { Arrival, Correspondent } from '../transport/link-ports.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
@@ -101,13 +103,25 @@ export class CatalogSync {
 
 function encodeEntries(entries: readonly CatalogEntry[]): Buffer {
   const out = new ByteWriter()
-  for (const { name, source, version } of entries) {
+  for (const { contents, name, source, version } of entries) {
     out.f64(version)
     out.sizedText(name)
     out.u8(source === null ? 0 : 1)
     out.sizedText(source ?? '')
+    out.u32(contents?.functions.length ?? 0)
+    if (contents !== undefined) writeContents(contents, out)
   }
   return out.bytes.subarray(0, out.length)
+}
+
+function writeContents({ functions, keptBytes }: LibraryContents, out: ByteWriter): void {
+  out.f64(keptBytes)
+  for (const { description, flags, name } of functions) {
+    out.sizedText(name)
+    out.u32(flags)
+    out.u8(description === undefined ? 0 : 1)
+    out.sizedText(description ?? '')
+  }
 }
 
 function decodeEntries(body: Buffer): CatalogEntry[] | undefined {
@@ -119,8 +133,16 @@ function decodeEntries(body: Buffer): CatalogEntry[] | undefined {
   const entries: CatalogEntry[] = []
   while (!input.isAtEnd) {
     const [version, name, hasSource, source] = [input.f64(), readText(), input.u8(), readText()]
-    if (input.isBroken || !Number.isSafeInteger(version)) return undefined
-    entries.push({ name, version, source: hasSource === 0 ? null : source })
+    const count = input.u32()
+    const keptBytes = count === 0 ? 0 : input.f64()
+    const functions: LibraryContents['functions'][number][] = []
+    while (functions.length < count && !input.isBroken) {
+      const [name, flags, hasText, text] = [readText(), input.u32(), input.u8(), readText()]
+      functions.push({ name, flags, description: hasText === 0 ? undefined : text })
+    }
+    if (input.isBroken || !Number.isSafeInteger(version) || !isCount(keptBytes)) return undefined
+    const contents = count === 0 ? undefined : { functions, keptBytes }
+    entries.push({ name, version, source: hasSource === 0 ? null : source, contents })
   }
   return entries
 }

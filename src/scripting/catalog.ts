@@ -4,6 +4,7 @@
  * So copies agree once they have seen the same changes, in any order.
  */
 import { createHash } from 'node:crypto'
+import type { RegisteredFunction } from '../lua/redis/host.ts'
 import { Hlc } from '../store/hybrid-logical-clock.ts'
 
 export interface CatalogEntry {
@@ -11,6 +12,14 @@ export interface CatalogEntry {
   readonly version: number
   /** Null: a tombstone. */
   readonly source: string | null
+  readonly contents?: LibraryContents | undefined
+}
+
+/** What the code of a function library has left behind when it was first run. */
+export interface LibraryContents {
+  readonly functions: readonly Omit<RegisteredFunction, 'program'>[]
+  /** The memory of its compiled code and its values. */
+  readonly keptBytes: number
 }
 
 interface StoredEntry extends CatalogEntry {
@@ -59,8 +68,8 @@ export class Catalog {
   }
 
   /** A change by a client of this node. Returns the entry for the other nodes. */
-  put(name: string, source: string | null, nowMs: number): CatalogEntry {
-    const entry = { name, source, version: this.#clock.next(nowMs, 0) }
+  put(name: string, source: string | null, nowMs: number, contents?: LibraryContents): CatalogEntry {
+    const entry = { name, source, contents, version: this.#clock.next(nowMs, 0) }
     this.#store(entry)
     return entry
   }
@@ -98,16 +107,16 @@ export class Catalog {
     this.#observer.onFlushed?.()
   }
 
-  #store({ name, source, version }: CatalogEntry): void {
+  #store({ contents, name, source, version }: CatalogEntry): void {
     this.#remove(name)
     const hash = createHash('sha1').update(`${name} ${version} ${source}`, 'latin1').digest().readUInt32LE(0)
-    const entry = { name, source, version, hash, change: ++this.changeCount }
+    const entry = { name, source, contents, version, hash, change: ++this.changeCount }
     this.#entries.set(name, entry)
     this.bytes += bytesOf(entry)
     this.digest = (this.digest ^ hash) >>> 0
     if (source === null) this.#tombstones.add(name)
     if (this.#tombstones.size > TOMBSTONES_MAX) this.#remove(this.#tombstones.values().next().value!)
-    this.#observer.onChanged(name, source)
+    this.#observer.onChanged(name, source, contents)
   }
 
   #remove(name: string): void {
@@ -121,13 +130,13 @@ export class Catalog {
 }
 
 export interface CatalogObserver {
-  onChanged(name: string, source: string | null): void
+  onChanged(name: string, source: string | null, contents?: LibraryContents): void
   onFlushed?(): void
 }
 
-function bytesOf(entry: CatalogEntry | undefined): number {
+export function bytesOf(entry: Omit<CatalogEntry, 'version'> | undefined): number {
   if (entry === undefined) return 0
-  return entry.source === null ? entry.name.length : memoryOf(entry.source)
+  return entry.source === null ? entry.name.length : memoryOf(entry.source) + (entry.contents?.keptBytes ?? 0)
 }
 
 /** Two nodes can give out the same version. Then the text decides, so that all nodes choose the same entry. */

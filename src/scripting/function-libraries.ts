@@ -1,23 +1,27 @@
 /**
- * Function libraries [Machine]: the libraries of FUNCTION LOAD and their functions. The catalog holds the source texts; a library
- * from another node is compiled when a function is next looked up. A string result is an error reply.
+ * Function libraries [Machine]: the libraries of FUNCTION LOAD and their functions. A string result is an error reply.
+ *
+ * The catalog has the text of each library, its functions, and the memory that it keeps once its code has run. So a library of
+ * another node is loaded only when one of its own functions is called. All libraries together may keep half of `lua-memory-limit`,
+ * and a running script gets what they leave. Values that functions add later can only be seen in the size of the heap: when that
+ * has grown too much, all libraries are unloaded.
  */
 import type { Log } from '../log/log.ts'
-import type { ScriptLimits } from '../lua/redis/host.ts'
-import { CATALOG_FULL, Catalog, type CatalogEntry, memoryOf } from './catalog.ts'
+import type { RegisteredFunction, ScriptLimits } from '../lua/redis/host.ts'
+import { bytesOf, CATALOG_FULL, Catalog, type CatalogEntry, type LibraryContents } from './catalog.ts'
 import type { LuaPorts, Script } from './script.ts'
 import { logForScript } from './script-log.ts'
 import { readLibraryShebang } from './shebang.ts'
 
-export interface LibraryFunction extends Script {
-  readonly library: string
-  readonly description: string | undefined
-}
-
 export interface Library {
   readonly name: string
   readonly source: string
-  readonly functions: readonly LibraryFunction[]
+  readonly contents: LibraryContents
+}
+
+interface LoadedLibrary extends Library {
+  /** By name in lower case. */
+  readonly scripts: ReadonlyMap<string, Script>
 }
 
 /** What happens to the present libraries: all stay, those with the same names are replaced, or all are removed. */
@@ -32,17 +36,31 @@ interface LibraryPorts {
 const LOAD_MS = 500
 /** A library that another node has accepted must not fail here only because this machine is slower. */
 const ACCEPTED_LOAD_MS = 10_000
+/** Compiling cannot be interrupted, so the library that has begun by then is finished. */
+const RESTORE_MS = 2000
+const RESTORE_TIMEOUT =
+  'ERR FUNCTION RESTORE timeout: the libraries take too long to load, and none was restored. Send them one by one with FUNCTION LOAD.'
+const KEEPS_TOO_MUCH =
+  "OOM command not allowed when function libraries would keep more than half of 'lua-memory-limit'. Keep large values in keys, or raise the limit."
+/** A run without a tick of the engine allocates little. */
+const SMALL_RUNS_PER_CHECK = 16
+/** The heap may have this much garbage before a collection has to tell. */
+const GARBAGE_BYTES = 32 * 2 ** 20
 
 export class FunctionLibraries {
-  readonly catalog = new Catalog({ onChanged: (name, source) => this.#onCatalog(name, source) })
+  readonly catalog = new Catalog({ onChanged: (...words) => this.#onCatalog(...words) })
   readonly #ports: LibraryPorts
   readonly #limits: ScriptLimits
   readonly #log: Log
-  readonly #compiled = new Map<string, Library>()
-  /** Source texts by library name. */
-  readonly #uncompiled = new Map<string, string>()
-  /** By name in lower case. Two nodes can accept the same function name at the same time: the first library by name wins. */
-  readonly #functions = new Map<string, LibraryFunction[]>()
+  readonly #libraries = new Map<string, Library>()
+  readonly #loaded = new Map<string, LoadedLibrary>()
+  /** Libraries that could not be loaded under the present memory limit. */
+  readonly #failures = new Map<string, { readonly error: string; readonly memoryBytesMax: number }>()
+  /** By name of the function in lower case. Two nodes can accept the same one at the same time: the first library by name wins. */
+  readonly #libraryNames = new Map<string, string[]>()
+  #smallRunCount = 0
+  /** The smallest heap seen, without what the loaded libraries are known to keep. */
+  #baseBytes = Number.POSITIVE_INFINITY
 
   constructor(ports: LibraryPorts, limits: ScriptLimits, log: Log) {
     this.#ports = ports
@@ -51,131 +69,200 @@ export class FunctionLibraries {
   }
 
   get count(): number {
-    return this.#compiled.size + this.#uncompiled.size
+    return this.#libraries.size
   }
 
   has(name: string): boolean {
-    return this.#compiled.has(name) || this.#uncompiled.has(name)
+    return this.#libraries.has(name)
   }
 
-  /** Counts only compiled libraries. */
   get functionCount(): number {
-    return this.#functions.size
+    return this.#libraryNames.size
+  }
+
+  get #keptBytesMax(): number {
+    return this.#limits.memoryBytesMax / 2
   }
 
   /** Sorted by name, so that all nodes give the same order. */
   list(): Library[] {
-    this.compileAll()
-    return [...this.#compiled.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
+    return [...this.#libraries.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
-  findFunction(name: string): LibraryFunction | undefined {
-    if (this.#uncompiled.size > 0) this.compileAll()
-    return this.#functions.get(name.toLowerCase())?.[0]
+  /** Must not be called while a script runs in this thread: runs of the engine do not nest. */
+  findFunction(name: string): Script | string | undefined {
+    const key = name.toLowerCase()
+    const libraryName = this.#libraryNames.get(key)?.[0]
+    if (libraryName === undefined) return undefined
+    const library = this.#loaded.get(libraryName) ?? this.#loadAccepted(this.#libraries.get(libraryName)!)
+    return typeof library === 'string' ? library : library.scripts.get(key)
   }
 
-  /** Runs the code of a library, which registers its functions. Nothing is installed. */
-  compile(source: string, limitMs = LOAD_MS): Library | string {
+  /** Installs all libraries or none. Returns the entries for the other nodes. */
+  install(sources: readonly string[], policy: InstallPolicy, nowMs: number): CatalogEntry[] | string {
+    const libraries = this.#loadAll(sources)
+    if (typeof libraries === 'string') return libraries
+    const conflict =
+      conflictAmong(libraries) ?? (policy === 'FLUSH' ? undefined : this.#conflictOf(libraries, policy))
+    if (conflict !== undefined) return conflict
+    const present = [...this.#libraries.values()]
+    const replaced =
+      policy === 'FLUSH' ? present : libraries.flatMap(({ name }) => this.#libraries.get(name) ?? [])
+    const moreKeptBytes = sum(libraries, keptBytesOf) - sum(replaced, keptBytesOf)
+    if (moreKeptBytes > 0 && sum(present, keptBytesOf) + moreKeptBytes > this.#keptBytesMax)
+      return KEEPS_TOO_MUCH
+    const freedBytes = policy === 'FLUSH' ? this.catalog.bytes : sum(replaced, bytesOf)
+    if (!this.catalog.tryReserve(sum(libraries, bytesOf) - freedBytes)) return CATALOG_FULL
+    if (policy === 'FLUSH') this.catalog.flush(nowMs)
+    return libraries.map((library) => {
+      const entry = this.catalog.put(library.name, library.source, nowMs, library.contents)
+      this.#keep(library)
+      return entry
+    })
+  }
+
+  /** A function has run in this thread, and may have added values to its library. */
+  onRun(isSmall: boolean): void {
+    if (isSmall && ++this.#smallRunCount % SMALL_RUNS_PER_CHECK !== 0) return
+    const growthBytesMax = this.#limits.memoryBytesMax / 4
+    if (this.#growthBytes(false) <= growthBytesMax + GARBAGE_BYTES) return
+    const bytes = this.#growthBytes(true)
+    if (bytes <= growthBytesMax) return
+    this.#log.warning(
+      'the heap has grown by more than a quarter of lua-memory-limit: function libraries begin again with their variables as after loading; keep state in keys',
+      { bytes },
+    )
+    this.#unloadAll()
+    this.#baseBytes = Number.POSITIVE_INFINITY
+    this.#growthBytes(true)
+  }
+
+  #growthBytes(collects: boolean): number {
+    const bytes = this.#ports.lua.engine().heapBytes(collects) - this.#limits.keptBytes
+    this.#baseBytes = Math.min(this.#baseBytes, bytes)
+    return bytes - this.#baseBytes
+  }
+
+  #loadAll(sources: readonly string[]): LoadedLibrary[] | string {
+    const { monotonicUs } = this.#ports
+    const deadlineUs = monotonicUs() + RESTORE_MS * 1000
+    const libraries: LoadedLibrary[] = []
+    let keptBytes = 0
+    for (const source of sources) {
+      if (libraries.length > 0 && monotonicUs() > deadlineUs) return RESTORE_TIMEOUT
+      const library = this.#load(source)
+      if (typeof library === 'string') return library
+      keptBytes += keptBytesOf(library)
+      if (keptBytes > this.#keptBytesMax) return KEEPS_TOO_MUCH
+      libraries.push(library)
+    }
+    return libraries
+  }
+
+  #loadAccepted({ contents, name, source }: Library): LoadedLibrary | string {
+    const { memoryBytesMax } = this.#limits
+    const failure = this.#failures.get(name)
+    if (failure?.memoryBytesMax === memoryBytesMax) return failure.error
+    const library = contents.keptBytes > this.#keptBytesMax ? KEEPS_TOO_MUCH : this.#load(source, contents)
+    if (typeof library !== 'string') return this.#keep(library)
+    this.#log.warning('cannot load a function library of another node', { library: name, error: library })
+    this.#failures.set(name, { error: library, memoryBytesMax })
+    return library
+  }
+
+  /** Runs the code of a library, which registers its functions. `accepted`: what the node has found that got it from a client. */
+  #load(source: string, accepted?: LibraryContents): LoadedLibrary | string {
     const shebang = readLibraryShebang(source)
     if (typeof shebang === 'string') return shebang
     const { body, name } = shebang
     const { lua, monotonicUs } = this.#ports
     let deadlineUs: number | undefined
-    const registered = lua.engine().loadLibrary(body, {
-      limits: this.#limits,
+    const loaded = lua.engine().loadLibrary(body, {
+      // The same on every node, whatever it has loaded so far.
+      limits: { ...this.#limits, keptBytes: this.#keptBytesMax },
+      isMeasured: accepted === undefined,
       log: (args) => logForScript(this.#log, args),
       interruption: () => {
-        deadlineUs ??= monotonicUs() + limitMs * 1000
+        deadlineUs ??= monotonicUs() + (accepted === undefined ? LOAD_MS : ACCEPTED_LOAD_MS) * 1000
         return monotonicUs() > deadlineUs ? 'ERR FUNCTION LOAD timeout' : undefined
       },
     })
-    if (typeof registered === 'string') return registered
-    if (registered.length === 0) return 'ERR No functions registered'
-    const functions = registered.map(
-      (one): LibraryFunction => ({ ...one, kind: 'FUNCTION', body, library: name }),
+    if (typeof loaded === 'string') return loaded
+    const { functions, keptBytes } = loaded
+    if (functions.length === 0) return 'ERR No functions registered'
+    const scripts = new Map<string, Script>(
+      functions.toReversed().map((one) => [one.name.toLowerCase(), { ...one, kind: 'FUNCTION', body }]),
     )
-    return { name, source, functions }
+    return { name, source, scripts, contents: accepted ?? contentsOf(functions, keptBytes) }
   }
 
-  /** Installs all libraries or none. Returns the entries for the other nodes. */
-  install(libraries: readonly Library[], policy: InstallPolicy, nowMs: number): CatalogEntry[] | string {
-    this.compileAll()
-    const conflict =
-      conflictAmong(libraries) ?? (policy === 'FLUSH' ? undefined : this.#conflictOf(libraries, policy))
-    if (conflict !== undefined) return conflict
-    const replaced = libraries.flatMap(({ name }) => this.#compiled.get(name) ?? [])
-    const freedBytes = policy === 'FLUSH' ? this.catalog.bytes : bytesOf(replaced)
-    if (!this.catalog.tryReserve(bytesOf(libraries) - freedBytes)) return CATALOG_FULL
-    if (policy === 'FLUSH') this.catalog.flush(nowMs)
-    return libraries.map((library) => {
-      const entry = this.catalog.put(library.name, library.source, nowMs)
-      this.#register(library)
-      return entry
-    })
+  /** Nodes that accept libraries at the same time, or have a higher limit, may pass the limit of this one. */
+  #keep(library: LoadedLibrary): LoadedLibrary {
+    if (this.#limits.keptBytes + keptBytesOf(library) > this.#keptBytesMax) this.#unloadAll()
+    this.#loaded.set(library.name, library)
+    this.#limits.keptBytes += keptBytesOf(library)
+    if (this.#baseBytes === Number.POSITIVE_INFINITY) this.#growthBytes(false)
+    return library
+  }
+
+  #unloadAll(): void {
+    this.#loaded.clear()
+    this.#limits.keptBytes = 0
   }
 
   #conflictOf(libraries: readonly Library[], policy: InstallPolicy): string | undefined {
     const taken = policy === 'APPEND' ? libraries.find(({ name }) => this.has(name)) : undefined
     if (taken !== undefined) return `ERR Library ${taken.name} already exists`
     const replaced = new Set(libraries.map(({ name }) => name))
-    for (const { name } of libraries.flatMap(({ functions }) => functions)) {
-      const present = this.findFunction(name)
-      if (present !== undefined && !replaced.has(present.library))
-        return `ERR Function ${name} already exists`
+    for (const { name } of libraries.flatMap(({ contents }) => contents.functions)) {
+      const present = this.#libraryNames.get(name.toLowerCase())?.[0]
+      if (present !== undefined && !replaced.has(present)) return `ERR Function ${name} already exists`
     }
     return undefined
   }
 
-  /** Must not be called while a script runs in this thread: runs of the engine do not nest. */
-  compileAll(): void {
-    for (const [name, source] of this.#uncompiled) {
-      const library = this.compile(source, ACCEPTED_LOAD_MS)
-      if (typeof library === 'string') {
-        this.#log.warning('cannot load a function library of another node', { library: name, error: library })
-      }
-      this.#register({ name, source, functions: typeof library === 'string' ? [] : library.functions })
-    }
-  }
-
-  #register(library: Library): void {
-    this.#uncompiled.delete(library.name)
-    this.#compiled.set(library.name, library)
-    for (const one of library.functions) {
+  #onCatalog(name: string, source: string | null, contents?: LibraryContents): void {
+    for (const one of this.#libraries.get(name)?.contents.functions ?? []) {
       const key = one.name.toLowerCase()
-      const all = [...(this.#functions.get(key) ?? []), one]
-      this.#functions.set(
-        key,
-        all.sort((a, b) => (a.library < b.library ? -1 : 1)),
-      )
+      const others = this.#libraryNames.get(key)?.filter((other) => other !== name) ?? []
+      if (others.length === 0) this.#libraryNames.delete(key)
+      else this.#libraryNames.set(key, others)
     }
-  }
-
-  #onCatalog(name: string, source: string | null): void {
-    for (const one of this.#compiled.get(name)?.functions ?? []) {
+    this.#limits.keptBytes -= this.#loaded.get(name)?.contents.keptBytes ?? 0
+    for (const map of [this.#libraries, this.#loaded, this.#failures]) map.delete(name)
+    if (source === null || contents === undefined) return
+    this.#libraries.set(name, { name, source, contents })
+    for (const one of contents.functions) {
       const key = one.name.toLowerCase()
-      const others = this.#functions.get(key)!.filter((other) => other !== one)
-      if (others.length === 0) this.#functions.delete(key)
-      else this.#functions.set(key, others)
+      this.#libraryNames.set(key, [...(this.#libraryNames.get(key) ?? []), name].sort())
     }
-    this.#compiled.delete(name)
-    if (source === null) this.#uncompiled.delete(name)
-    else this.#uncompiled.set(name, source)
   }
 }
 
-function bytesOf(libraries: readonly Library[]): number {
-  return libraries.reduce((sum, { source }) => sum + memoryOf(source), 0)
+/** Functions may share one long description here, but other nodes get a copy for each. */
+function contentsOf(registered: readonly RegisteredFunction[], keptBytes: number): LibraryContents {
+  const functions = registered.map(({ description, flags, name }) => ({ name, description, flags }))
+  const textBytes = sum(functions, ({ description = '', name }) => name.length + description.length)
+  return { functions, keptBytes: keptBytes + textBytes }
+}
+
+function keptBytesOf({ contents }: Library): number {
+  return contents.keptBytes
+}
+
+function sum<Item>(items: readonly Item[], of: (item: Item) => number): number {
+  return items.reduce((total, item) => total + of(item), 0)
 }
 
 function conflictAmong(libraries: readonly Library[]): string | undefined {
   const libraryNames = new Set<string>()
   const functionNames = new Set<string>()
-  for (const { functions, name } of libraries) {
+  for (const { contents, name } of libraries) {
     if (libraryNames.has(name)) return `ERR Library '${name}' already exists`
     libraryNames.add(name)
-    const taken = functions.find((one) => functionNames.has(one.name.toLowerCase()))
+    const taken = contents.functions.find((one) => functionNames.has(one.name.toLowerCase()))
     if (taken !== undefined) return `ERR Function ${taken.name} already exists`
-    for (const one of functions) functionNames.add(one.name.toLowerCase())
+    for (const one of contents.functions) functionNames.add(one.name.toLowerCase())
   }
   return undefined
 }

@@ -94,7 +94,7 @@ function throwAgain(_what: string, error: unknown): never {
 
 /** The limits are set from the directives (node/settings.ts). */
 function freshScripting(ports: NodePorts, log: Log): Scripting {
-  const limits = { memoryBytesMax: 0, replyBytesMax: 0 }
+  const limits = { memoryBytesMax: 0, keptBytes: 0, replyBytesMax: 0 }
   return {
     cache: new ScriptCache(ports.lua),
     libraries: new FunctionLibraries(ports, limits, log),

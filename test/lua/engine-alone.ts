@@ -12,7 +12,7 @@ export const MB = 2 ** 20
 const OK = Buffer.from('+OK\r\n')
 /** Answers every command with OK. */
 const HOST: ScriptHost = {
-  limits: { memoryBytesMax: 256 * MB, replyBytesMax: 256 * MB },
+  limits: { memoryBytesMax: 256 * MB, keptBytes: 0, replyBytesMax: 256 * MB },
   replies: { bytes: OK, length: OK.length },
   call: () => 0,
   interruption: () => undefined,

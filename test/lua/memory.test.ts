@@ -41,11 +41,11 @@ test('the code of dropped scripts is freed', () => {
 })
 
 test('garbage does not count against the limit', () => {
-  const limits = { memoryBytesMax: 16 * MB, replyBytesMax: MB }
+  const limits = { memoryBytesMax: 16 * MB, keptBytes: 0, replyBytesMax: MB }
   assert.equal(textOf("local s for i = 1, 200 do s = ('x'):rep(1e6) end return #s", { limits }), '1000000')
 })
 
 test('a string that is too long for V8 is an error', () => {
-  const limits = { memoryBytesMax: 4096 * MB, replyBytesMax: MB }
+  const limits = { memoryBytesMax: 4096 * MB, keptBytes: 0, replyBytesMax: MB }
   assert.match(textOf("return ('x'):rep(2 ^ 29)", { limits }), NO_MEMORY)
 })

@@ -9,7 +9,10 @@ import { HUGE_SOURCES, MEMORY_BOMBS } from './hostile-scripts.ts'
 function report(name: string, script: string, memoryBytesMax = 4 * MB): void {
   // The name comes first, so that it is the last output if the process ends.
   writeSync(1, `${name}\t`)
-  writeSync(1, `${textOf(script, { limits: { memoryBytesMax, replyBytesMax: MB } }).slice(0, 200)}\n`)
+  writeSync(
+    1,
+    `${textOf(script, { limits: { memoryBytesMax, keptBytes: 0, replyBytesMax: MB } }).slice(0, 200)}\n`,
+  )
 }
 
 const GROUPS: Record<string, () => void> = {

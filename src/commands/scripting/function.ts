@@ -53,13 +53,7 @@ function restore(call: Call): void {
 
 function install(call: Call, sources: readonly string[], policy: InstallPolicy, name?: string): void {
   const { libraries } = call.node.scripting
-  const compiled: Library[] = []
-  for (const source of sources) {
-    const library = libraries.compile(source)
-    if (typeof library === 'string') return call.reply.error(library)
-    compiled.push(library)
-  }
-  const entries = libraries.install(compiled, policy, call.nowMs)
+  const entries = libraries.install(sources, policy, call.nowMs)
   if (typeof entries === 'string') call.reply.error(entries)
   else replyWhenShared(call, libraries.catalog, entries, name)
 }
@@ -102,8 +96,8 @@ function list({ args, node, reply }: Call): void {
 function writeLibrary(reply: ReplyWriter, library: Library, withCode: boolean): void {
   reply.map(withCode ? 4 : 3)
   writeTexts(reply, 'library_name', library.name, 'engine', 'LUA', 'functions')
-  reply.array(library.functions.length)
-  for (const { description, flags, name } of library.functions) {
+  reply.array(library.contents.functions.length)
+  for (const { description, flags, name } of library.contents.functions) {
     reply.map(3)
     writeTexts(reply, 'name', name, 'description', description, 'flags')
     writeWords(
@@ -118,7 +112,6 @@ function stats(call: Call): void {
   const { reply } = call
   const { libraries, long } = call.node.scripting
   if (long?.script.kind === 'SCRIPT' && long.isBusy) return reply.error(long.busyError)
-  libraries.compileAll()
   const start = reply.mark()
   reply.map(2)
   reply.bulkText('running_script')

@@ -43,6 +43,7 @@ export class ScriptRunner implements ScriptHost {
   #startUs = 0
   #deadlineUs = 0
   #graceCount = 0
+  #hasTicked = false
   #interruption: string | undefined
   #fingerprint = 0
 
@@ -70,6 +71,7 @@ export class ScriptRunner implements ScriptHost {
       startUs +
       1000 * Math.min(this.#canMove ? MAIN_THREAD_MS : timeoutMsOf(this.#node), scripting.busyAfterMs)
     this.#graceCount = 0
+    this.#hasTicked = false
     this.#interruption = undefined
     this.#fingerprint = 0
     this.replies.length = 0
@@ -78,6 +80,7 @@ export class ScriptRunner implements ScriptHost {
     executor.replyLimit.isRunning = false
     const isErrorCounted = script.program.run(this, args, keyCount, reply)
     executor.endScript(session, row, args, isErrorCounted)
+    if (script.kind === 'FUNCTION') scripting.libraries.onRun(!this.#hasTicked)
     if (this.#interruption === ABANDONED) {
       new LongScript(executor, this.#calls, script, startUs).start(keyCount, this.#fingerprint)
     } else if (this.#interruption === ROLLED_BACK) {
@@ -100,6 +103,7 @@ export class ScriptRunner implements ScriptHost {
   }
 
   interruption(): string | undefined {
+    this.#hasTicked = true
     this.#checkTime(this.#node.ports.monotonicUs())
     return this.#interruption
   }

@@ -19,6 +19,8 @@ export const ABANDONED = 'abandoned'
 
 export interface ScriptLimits {
   memoryBytesMax: number
+  /** The part of that memory which function libraries keep. */
+  keptBytes: number
   replyBytesMax: number
 }
 
@@ -34,6 +36,8 @@ export interface ScriptHost {
 
 /** Code that loads a library can run no commands. */
 export interface LibraryHost extends Pick<ScriptHost, 'limits' | 'interruption'> {
+  /** False: the host knows already what the library keeps. */
+  readonly isMeasured: boolean
   log(args: Args): void
 }
 
@@ -53,10 +57,18 @@ export interface RegisteredFunction {
   readonly program: Program
 }
 
+export interface RegisteredLibrary {
+  readonly functions: readonly RegisteredFunction[]
+  /** The memory of its compiled code and its values. */
+  readonly keptBytes: number
+}
+
 /** A string result is an error reply. */
 export interface ScriptEngine {
   compileScript(sha: string, body: string): Program | string
-  loadLibrary(body: string, host: LibraryHost): RegisteredFunction[] | string
+  loadLibrary(body: string, host: LibraryHost): RegisteredLibrary | string
+  /** The size of the heap of this thread, after a garbage collection if `collects`. */
+  heapBytes(collects: boolean): number
   /** The state of `math.random` when the last run began. */
   randomStateOfLastRun(): number
   setRandomState(state: number): void

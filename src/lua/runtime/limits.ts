@@ -9,11 +9,11 @@ import { Abort, NO_MEMORY } from './errors.ts'
 import { collectGarbage, readHeap } from './v8.ts'
 
 export interface Supervisor {
-  readonly limits: { readonly memoryBytesMax: number }
+  readonly limits: { readonly memoryBytesMax: number; readonly keptBytes: number }
   interruption(): string | undefined
 }
 
-const STEPS_PER_TICK = 10_000
+export const STEPS_PER_TICK = 10_000
 /** The most that one step allocates without `charge`. */
 const BYTES_PER_STEP = 256
 const BYTES_PER_CHECK = 8 * 2 ** 20
@@ -96,7 +96,7 @@ function chargeLarge(bytes: number): void {
   meter.uncheckedBytes += bytes
   // From now on a single step, such as `a == b`, may read this many bytes.
   meter.stepsPerTick = Math.min(meter.stepsPerTick, Math.ceil(2 ** 28 / bytes) | 0)
-  if (bytes > meter.supervisor.limits.memoryBytesMax) throw new Abort(NO_MEMORY)
+  if (bytes > runBytesMax()) throw new Abort(NO_MEMORY)
   if (meter.uncheckedBytes > BYTES_PER_CHECK) checkMemory(bytes)
   tick()
 }
@@ -111,13 +111,16 @@ export function checkMemory(wantedBytes: number): void {
   meter.uncheckedBytes = 0
 }
 
+/** The limit may have been lowered below what libraries keep. */
+function runBytesMax(): number {
+  const { keptBytes, memoryBytesMax } = meter.supervisor.limits
+  return Math.max(memoryBytesMax - keptBytes, memoryBytesMax / 2)
+}
+
 function hasRoom(wantedBytes: number, factor: number): boolean {
   const { bytesMax, usedBytes } = readHeap()
   meter.baseBytes = Math.min(meter.baseBytes, usedBytes)
-  const allowedBytes = Math.min(
-    meter.baseBytes + meter.supervisor.limits.memoryBytesMax * factor,
-    bytesMax * HEAP_SHARE_MAX * factor,
-  )
+  const allowedBytes = Math.min(meter.baseBytes + runBytesMax() * factor, bytesMax * HEAP_SHARE_MAX * factor)
   return usedBytes + wantedBytes <= allowedBytes
 }
 

@@ -80,9 +80,10 @@ class ReplayHost implements ScriptHost {
 
 function programOf({ body, kind, limits, name }: PostedJob): Program | string {
   if (kind === 'SCRIPT') return scriptEngine.compileScript(name, body)
-  const functions = scriptEngine.loadLibrary(body, { limits, log() {}, interruption: () => undefined })
-  if (typeof functions === 'string') return functions
-  return functions.find((one) => one.name === name)?.program ?? DIVERGED
+  const host = { limits, isMeasured: false, log() {}, interruption: () => undefined }
+  const library = scriptEngine.loadLibrary(body, host)
+  if (typeof library === 'string') return library
+  return library.functions.find((one) => one.name === name)?.program ?? DIVERGED
 }
 
 parentPort!.on('message', (job: PostedJob) => {
