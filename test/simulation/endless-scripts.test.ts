@@ -26,6 +26,7 @@ class Scene {
   readonly key: string
   /** Added to the clock of the nodes. It runs fast while a script runs in the main thread. */
   aheadUs = 0
+  stepUs = 5000
   /** The script in the thread ends by itself. */
   isEnding = false
 
@@ -65,7 +66,9 @@ class Scene {
     const { monotonicUs } = ports
     const isScript = (): boolean => node.executor.isInCommand && node.state.scripting.long === null
     Object.assign(ports.lua, { thread: hasThread ? thread : null })
-    Object.assign(ports, { monotonicUs: () => monotonicUs() + (this.aheadUs += isScript() ? 5000 : 0) })
+    Object.assign(ports, {
+      monotonicUs: () => monotonicUs() + (this.aheadUs += isScript() ? this.stepUs : 0),
+    })
   }
 
   /** Sends the requests as one pipeline. */
@@ -240,6 +243,17 @@ test('while an owner is down the script is rolled back, and only its slot waits 
   assert.match(scene.say(1, `EVAL ${WRITER} 1 ${key}`)[0]!, ROLLED_BACK)
   assert.equal(send(mesh, 0, `SET ${other} 1`), 'OK')
   mesh.start(2)
+  scene.assertRolledBack(1)
+})
+
+test('a script whose effects fill the memory is rolled back before busy-timeout', () => {
+  const scene = new Scene()
+  const { config } = scene.mesh.nodes[0]!.node.state
+  config.set('busy-timeout', '600')
+  config.set('maxmemory', '100mb')
+  const script = `local\tv=('x'):rep(2^24)for\ti=1,5\tdo\tredis.call('set',KEYS[1],v)end\t${LOOP}`
+  scene.stepUs = 500
+  assert.match(scene.say(0, `EVAL ${script} 1 ${scene.key}`)[0]!, ROLLED_BACK)
   scene.assertRolledBack(1)
 })
 

@@ -50,7 +50,7 @@ export interface ScriptRollbackParts extends MeshContext {
 }
 
 /** A script that changes one small key again and again may have more effects than a small node has data. */
-const EFFECT_BYTES_MIN = 128 * 2 ** 20
+const EFFECT_BYTES_MIN = 64 * 2 ** 20
 const NOTHING = Buffer.alloc(0)
 
 export class ScriptRollback implements Rollback {
@@ -76,7 +76,7 @@ export class ScriptRollback implements Rollback {
 
   get hasTooManyEffects(): boolean {
     const { batches, node } = this.#parts
-    const bytesMax = Math.max(node.config.number('maxmemory') || carriedBytesMax, EFFECT_BYTES_MIN)
+    const bytesMax = Math.max(node.config.number('maxmemory') / 2 || carriedBytesMax, EFFECT_BYTES_MIN)
     return batches.open.some((batch) => (batch?.writer.length ?? 0) > Math.min(bytesMax, carriedBytesMax))
   }
 
