@@ -3,6 +3,7 @@
  * executor refills, so nothing is allocated per command. Handlers read `args`, change `space`, write `reply` and
  * declare their `effects`. They never see sockets, nodes or promises.
  */
+
 import { Args, type ReplyWriter } from '../../resp/index.ts'
 import {
   EVENT_GENERIC as NOTIFY_GENERIC,
@@ -14,6 +15,7 @@ import type { WaitOptions } from '../session/waiters.ts'
 import type { EffectLog } from '../store/effects/effect-log.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import { readBigInteger, readFloat, readInteger, WRONG_TYPE } from './arguments.ts'
+import { COLLECTION_BYTES_MAX, refusesGrowth } from './collection-limit.ts'
 
 export {
   EVENT_GENERIC as NOTIFY_GENERIC,
@@ -61,6 +63,8 @@ export class Call {
   mayBlock = true
   /** Set by `block`: the client waits and got no reply yet. */
   isBlocked = false
+  /** Infinity in replays: the primary has decided. */
+  collectionBytesMax = COLLECTION_BYTES_MAX
 
   constructor(
     node: NodeState,
@@ -106,6 +110,12 @@ export class Call {
 
   findTypedForWrite(i: number, type: number): number {
     return this.#checked(this.findForWrite(i), type)
+  }
+
+  /** For a command that adds to a collection. WRONG_TYPE_REF also if that would become too large. */
+  findToGrow(i: number, type: number): number {
+    const ref = this.findTypedForWrite(i, type)
+    return ref === WRONG_TYPE_REF || refusesGrowth(this, ref) ? WRONG_TYPE_REF : ref
   }
 
   /** Creates the entry of the key at argument i, after a lookup found none. Fill it, then call `space.changed`. */

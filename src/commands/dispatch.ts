@@ -12,6 +12,7 @@ import type { RunningScript } from '../session/scripting.ts'
 import type { Session, SessionTracer } from '../session/session.ts'
 import type { Transaction } from '../session/transaction.ts'
 import type { Eviction } from '../store/eviction/eviction.ts'
+import { carriedBytesMax } from '../transport/frame.ts'
 import { OUT_OF_MEMORY } from './arguments.ts'
 import { ALLOW_BUSY, DENYOOM, MAY_REPLICATE, NO_AUTH, NO_MULTI, PUBSUB, READONLY, WRITE } from './command.ts'
 import type { CommandRow } from './command-row.ts'
@@ -23,6 +24,8 @@ export const INTERNAL_ERROR = 'ERR internal error'
 const NO_AUTH_ERROR = 'NOAUTH Authentication required.'
 /** A linked peer has proved that it is a member, not that it may administer this node. */
 const NOT_FOR_PEERS = 'ERR this command is only for clients of this node, not for other nodes'
+/** Also at a node that is alone: what it stores must reach the peers that it may get. */
+const TOO_LONG = 'ERR the request is too long to be sent to other nodes: nothing was done'
 const MONITOR_ERROR = "ERR Replica can't interact with the keyspace"
 /** Commands that run at once inside MULTI instead of being queued. */
 const RUNS_INSIDE_MULTI = new Set(['exec', 'discard', 'multi', 'watch', 'quit', 'reset'])
@@ -266,6 +269,7 @@ export class Dispatch {
     const flags = row.flags
     if (!session.isAuthenticated && (flags & NO_AUTH) === 0) return this.#reject(session, row, NO_AUTH_ERROR)
     if (session.isProxied && !row.travels) return this.#reject(session, row, NOT_FOR_PEERS)
+    if (args.requestEnd - args.requestStart > carriedBytesMax) return this.#reject(session, row, TOO_LONG)
     if ((flags & NO_MULTI) !== 0 && session.transaction !== null) {
       return this.#reject(session, row, 'ERR Command not allowed inside a transaction')
     }

@@ -92,6 +92,7 @@ export class Replay {
     // This effect log stays off: replayed effects were recorded at their primary and must not be recorded again.
     const silent = new EffectLog(node.space)
     this.#call = new Call(node, node.space, silent, ownSession(), table.rows[0]!, table)
+    this.#call.collectionBytesMax = Number.POSITIVE_INFINITY
     const touch = (database: number, ref: number): void => {
       if (node.watches.keyCount !== 0) node.watches.onEntryTouched(database, ref)
     }

@@ -86,7 +86,7 @@ export const metrics = {
   },
   rebalance_slots_total: { label: 'result', help: 'Slots fetched from other owners, by result.' },
   entries_oversized_total: {
-    help: 'Collections not sent to another owner because they are longer than 624 MiB. That owner has no copy.',
+    help: 'Entries that no frame could carry to another owner. Writes that would make one are refused, so any is a defect.',
   },
   rebalances_total: { help: 'Rebalances in which this node has received all slots it had gained.' },
   rebalance_seconds_total: { scale: 0.001, help: 'Total time of these rebalances.' },

@@ -20,7 +20,6 @@ import { stricter } from '../session/consistency-level.ts'
 import type { ConsistencyPolicy } from '../session/consistency-policy.ts'
 import type { RequestRouter, ScriptScope } from '../session/request-router.ts'
 import type { Session } from '../session/session.ts'
-import { carriedBytesMax } from '../transport/frame.ts'
 import type { BlockingRequests } from './blocking/blocking-requests.ts'
 import { NO_OWNERS, NO_ROOM } from './forwarding/parking.ts'
 import {
@@ -31,7 +30,6 @@ import {
   NOT_SERVED,
   OVERLOADED,
   TOO_FEW_OWNERS,
-  TOO_LONG,
   TOO_MANY_WAITING,
 } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
@@ -97,7 +95,6 @@ export class Router implements RequestRouter {
   }
 
   route(session: Session, row: CommandRow, args: Args): boolean {
-    if (args.requestEnd - args.requestStart > carriedBytesMax) return this.#refuse(session, TOO_LONG)
     if (session.hasFailedOver && !isPlainRead(row)) return this.#refuse(session, NOT_REPEATED)
     if (this.isClosed && this.#needsPeers(row)) {
       if (this.refusal !== undefined) return this.#refuseAll(session, this.refusal)

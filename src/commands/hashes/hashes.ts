@@ -49,7 +49,7 @@ function setFields(call: Call): number {
     call.reply.error(`ERR wrong number of arguments for '${call.row.name}' command`)
     return -1
   }
-  let ref = call.findTypedForWrite(1, TYPE_HASH)
+  let ref = call.findToGrow(1, TYPE_HASH)
   if (ref === WRONG_TYPE_REF) return -1
   let spareBytes = ref === 0 ? roomFor(call) : 0
   if (ref === 0) ref = createHash(call, spareBytes)
@@ -66,7 +66,7 @@ function setFields(call: Call): number {
 
 function hsetnx(call: Call): void {
   const { args, space, reply } = call
-  let ref = call.findTypedForWrite(1, TYPE_HASH)
+  let ref = call.findToGrow(1, TYPE_HASH)
   if (ref === WRONG_TYPE_REF) return
   if (ref !== 0 && hashGet(space, ref, args.bytes, args.starts[2]!, args.ends[2]!, value)) {
     reply.integer(0)
@@ -195,7 +195,7 @@ function hincrby(call: Call): void {
     reply.error(NOT_AN_INTEGER)
     return
   }
-  const ref = call.findTypedForWrite(1, TYPE_HASH)
+  const ref = call.findToGrow(1, TYPE_HASH)
   if (ref === WRONG_TYPE_REF) return
   sum.high = sum.low = 0
   const isThere = ref !== 0 && hashGet(space, ref, args.bytes, args.starts[2]!, args.ends[2]!, old)
@@ -223,7 +223,7 @@ function hincrbyfloat(call: Call): void {
     reply.error('ERR value is NaN or Infinity')
     return
   }
-  const ref = call.findTypedForWrite(1, TYPE_HASH)
+  const ref = call.findToGrow(1, TYPE_HASH)
   if (ref === WRONG_TYPE_REF) return
   const isThere = ref !== 0 && hashGet(space, ref, args.bytes, args.starts[2]!, args.ends[2]!, old)
   const before = isThere ? readLongDouble(old.bytes, old.start, old.end) : LONG_DOUBLE_ZERO

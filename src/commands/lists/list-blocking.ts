@@ -2,12 +2,14 @@
  * List moves and waits [Table]: takes elements from the first non-empty of several lists, and moves elements between
  * two lists. The blocking variants of both block the client while there is nothing to take (session/waiters.ts).
  */
+
 import { TYPE_LIST } from '../../store/entry.ts'
 import { ListCursor, listCreate, listDrop, listLength, listPush } from '../../store/lists/list.ts'
 import { reusable } from '../../store/reusable.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import { findOrWait, found, NEVER_BLOCKS, pop, REFUSED_TIMEOUT, readPop, readTimeoutMs } from '../blocking.ts'
 import { type Call, NOTIFY_LIST, WRONG_TYPE_REF } from '../call.ts'
+import { refusesGrowth } from '../collection-limit.ts'
 import {
   BLOCKING,
   type Command,
@@ -71,6 +73,7 @@ function move(call: Call, fromHead: boolean, toHead: boolean, timeoutMs: number)
   const element = length <= CARRIER_BYTES ? carrier : Buffer.allocUnsafeSlow(length)
   cursor.buffer.copy(element, 0, cursor.start, cursor.end)
   cursor.release()
+  if (!isSameKey && refusesGrowth(call, target, length)) return
   if (isSameKey) rotate(call, source, fromHead, toHead, element, length)
   else {
     pushMoved(call, target, toHead, element, length)

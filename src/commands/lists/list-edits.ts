@@ -16,7 +16,7 @@ const cursor = reusable(new ListCursor())
 
 function lset(call: Call): void {
   const args = call.args
-  const ref = call.findTypedForWrite(1, TYPE_LIST)
+  const ref = call.findToGrow(1, TYPE_LIST)
   if (ref === WRONG_TYPE_REF) return
   if (ref === 0) return call.reply.error(NO_SUCH_KEY)
   let index = call.integer(2)
@@ -33,7 +33,7 @@ function linsert(call: Call): void {
   const args = call.args
   const isAfter = args.is(2, 'AFTER')
   if (!isAfter && !args.is(2, 'BEFORE')) return call.reply.error(SYNTAX_ERROR)
-  const ref = call.findTypedForWrite(1, TYPE_LIST)
+  const ref = call.findToGrow(1, TYPE_LIST)
   if (ref === WRONG_TYPE_REF) return
   if (ref === 0) return call.reply.integer(0)
   const pivot = indexOf(call, ref, 3)

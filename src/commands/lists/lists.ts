@@ -31,7 +31,7 @@ function push(call: Call, atHead: boolean, makesKey: boolean): void {
   const args = call.args
   const space = call.space
   const bytes = args.bytes
-  let ref = call.findTypedForWrite(1, TYPE_LIST)
+  let ref = call.findToGrow(1, TYPE_LIST)
   if (ref === WRONG_TYPE_REF) return
   let i = 2
   if (ref === 0) {

@@ -2,12 +2,14 @@
  * Set algebra [Table]: intersections, unions and differences, replied or stored. A result to store, or to free of
  * duplicates, is collected in a separate table before anything is changed: the target may also be a source.
  */
+
 import { countElements, eachElement } from '../../store/collections/elements.ts'
 import { LargeTable } from '../../store/collections/large-table.ts'
 import { TYPE_SET } from '../../store/entry.ts'
 import { setFill, setHas, setSome } from '../../store/sets/set.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_SET, WRONG_TYPE_REF } from '../call.ts'
+import { refusesResult } from '../collection-limit.ts'
 import { ALL_KEYS, type Command, DENYOOM, MOVABLE_KEYS, READONLY, WRITE } from '../command.ts'
 
 type MemberVisitor = (bytes: Buffer, start: number, end: number) => void
@@ -104,6 +106,7 @@ function store(operation: Operation, event: string): (call: Call) => void {
     const refs = findSets(call, 2, call.args.count - 1)
     if (refs === null) return
     const result = gather(call, refs, operation)
+    if (refusesResult(call, result)) return
     const count = result.table.count
     let target = call.findForWrite(1)
     if (count === 0) {

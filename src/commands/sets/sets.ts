@@ -2,6 +2,7 @@
  * Sets [Table]: the S commands over one set, and SMOVE. Set algebra has its own file and joins the table here. store/sets/
  * defines how members are stored in memory.
  */
+
 import {
   countElements,
   eachElement,
@@ -18,6 +19,7 @@ import { setAdd, setHas } from '../../store/sets/set.ts'
 import { Span } from '../../store/span.ts'
 import { MUST_BE_POSITIVE, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_SET, WRONG_TYPE_REF } from '../call.ts'
+import { refusesGrowth } from '../collection-limit.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, TWO_KEYS, WRITE } from '../command.ts'
 import { eachRandomElement, removeElements, scanElements } from '../elements.ts'
 import { readRandomCount, replyDraws } from '../random-count.ts'
@@ -25,7 +27,7 @@ import { setAlgebraCommands } from './set-algebra.ts'
 
 function sadd(call: Call): void {
   const { args, space, reply } = call
-  let ref = call.findTypedForWrite(1, TYPE_SET)
+  let ref = call.findToGrow(1, TYPE_SET)
   if (ref === WRONG_TYPE_REF) return
   if (ref === 0) ref = createSet(call, 1, args.ends[2]! - args.starts[2]!)
   let added = 0
@@ -69,6 +71,7 @@ function smove(call: Call): void {
     reply.integer(source === target && setHas(space, source, args.bytes, start, end) ? 1 : 0)
     return
   }
+  if (refusesGrowth(call, target)) return
   moveOut(call, removeElement(space, source, args.bytes, start, end))
   moveIn(call, target)
   reply.integer(1)

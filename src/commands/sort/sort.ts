@@ -12,6 +12,7 @@ import { makeLarge } from '../../store/sorted-sets/sorted-set.ts'
 import { Span } from '../../store/span.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR, WRONG_TYPE } from '../arguments.ts'
 import { type Call, NOTIFY_LIST } from '../call.ts'
+import { LIST_ELEMENT_BYTES, refusesGrowth } from '../collection-limit.ts'
 import {
   type Command,
   DENYOOM,
@@ -170,11 +171,15 @@ function store(call: Call): void {
   const results = new ByteWriter()
   // Only GET can make the result larger than its source.
   const bytesMax = options.getArguments.length === 0 ? Number.POSITIVE_INFINITY : replyBytesMax(call)
+  let resultBytes = 0
   eachResult(call, (bytes, start, end) => {
+    resultBytes += LIST_ELEMENT_BYTES + (bytes === null ? 0 : end - start)
+    if (resultBytes > call.collectionBytesMax) return
     if (results.length > bytesMax) stopReply(call)
     if (bytes === null) results.u32(0)
     else results.sized(bytes, start, end)
   })
+  if (refusesGrowth(call, 0, resultBytes)) return
   const old = call.findForWrite(to)
   if (count === 0) {
     if (old !== 0) call.removeEntry(old, to)

@@ -1,8 +1,10 @@
 /** Sorted set store [Machine]: stores the result of ZRANGESTORE, ZUNIONSTORE and the like under the destination key. */
+
 import { TYPE_SORTED_SET } from '../../store/entry.ts'
 import type { LargeSortedSet } from '../../store/sorted-sets/large-sorted-set.ts'
 import { makeSortedSet } from '../../store/sorted-sets/sorted-set.ts'
 import { type Call, NOTIFY_SORTED_SET } from '../call.ts'
+import { refusesResult } from '../collection-limit.ts'
 
 /**
  * Replaces the value of the key at argument i by `content` and replies the number of elements. An empty result removes
@@ -10,6 +12,7 @@ import { type Call, NOTIFY_SORTED_SET } from '../call.ts'
  */
 export function storeSortedSet(call: Call, i: number, content: LargeSortedSet, event: string): void {
   const { space, reply } = call
+  if (refusesResult(call, content)) return
   const count = content.count
   const target = call.findForWrite(i)
   if (count === 0) {

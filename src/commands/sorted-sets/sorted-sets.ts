@@ -59,7 +59,7 @@ function addScores(call: Call, given: number): void {
   const { args, space, reply } = call
   const first = readOptions(call, given)
   if (first === 0 || !readScores(call, first)) return
-  let ref = call.findTypedForWrite(1, TYPE_SORTED_SET)
+  let ref = call.findToGrow(1, TYPE_SORTED_SET)
   if (ref === WRONG_TYPE_REF) return
   addedCount = updatedCount = 0
   isRefusedByOption = true

@@ -33,7 +33,7 @@ function xadd(call: Call): void {
     return reply.error("ERR wrong number of arguments for 'xadd' command")
   if ((form === 'whole' || form === 'ms') && id.isZero)
     return reply.error('ERR The ID specified in XADD must be greater than 0-0')
-  let ref = call.findTypedForWrite(1, TYPE_STREAM)
+  let ref = call.findToGrow(1, TYPE_STREAM)
   if (ref === WRONG_TYPE_REF) return
   if (ref === 0 && !options.createsStream) return reply.nil()
   if (!settleId(call, form, ref === 0 ? LOWEST_ID : streamOf(space, ref).lastId)) return

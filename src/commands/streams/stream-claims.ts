@@ -2,6 +2,7 @@
  * Stream claims [Table]: XCLAIM and XAUTOCLAIM give pending entries to another consumer, usually because their consumer has
  * died. Both also drop the pending entries that they find deleted from the stream.
  */
+
 import { TYPE_STREAM } from '../../store/entry.ts'
 import {
   type Consumer,
@@ -13,6 +14,7 @@ import { streamOf } from '../../store/streams/stream.ts'
 import { LOWEST_ID, StreamId } from '../../store/streams/stream-id.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
+import { refusesDeliveries } from '../collection-limit.ts'
 import { type Command, FAST, FIRST_KEY, WRITE } from '../command.ts'
 import { isReplyFull } from '../reply-limit.ts'
 import { groupOfCommand } from './group-lookup.ts'
@@ -101,6 +103,7 @@ function xclaim(call: Call): void {
   while (idsEnd < args.count && isId(args, idsEnd, id)) idsEnd++
   const lastId = new StreamId()
   if (!readOptions(call, idsEnd, claim, lastId)) return
+  if (refusesDeliveries(call, ref, claim.isForced ? idsEnd - 5 : 0)) return
   if (lastId.compare(group.lastId) > 0) {
     group.lastId.copy(lastId)
     claim.noteGroup()
@@ -161,8 +164,8 @@ function xautoclaim(call: Call): void {
   }
   const ref = call.findTyped(1, TYPE_STREAM)
   const group = groupOfCommand(call, ref)
-  if (group === undefined || !checkName(call, CONSUMER_AT) || !checkRoom(call, ref, group, CONSUMER_AT))
-    return
+  if (group === undefined || !checkName(call, CONSUMER_AT) || refusesDeliveries(call, ref, 0)) return
+  if (!checkRoom(call, ref, group, CONSUMER_AT)) return
   const claim = new Claim(call, ref, group)
   claim.minIdleMs = minIdleMs
   claim.isJustId = isJustId

@@ -1,10 +1,12 @@
 /** Stream groups [Table]: XGROUP and its sub-commands, which create, move and remove consumer groups and their consumers. */
+
 import { TYPE_STREAM } from '../../store/entry.ts'
 import { UNKNOWN_COUNT } from '../../store/streams/consumer-group.ts'
 import { streamOf } from '../../store/streams/stream.ts'
 import { LOWEST_ID, StreamId } from '../../store/streams/stream-id.ts'
 import { NOT_AN_INTEGER } from '../arguments.ts'
 import { type Call, NOTIFY_STREAM, WRONG_TYPE_REF } from '../call.ts'
+import { refusesDeliveries } from '../collection-limit.ts'
 import { type Command, DENYOOM, LOADING, SECOND_KEY, STALE, WRITE } from '../command.ts'
 import { misusedSubcommand, writeHelp } from '../help-lines.ts'
 import { groupAt, groupOfSubcommand } from './group-lookup.ts'
@@ -39,7 +41,7 @@ const options = { createsStream: false, entriesRead: UNKNOWN_COUNT }
 function create(call: Call): void {
   const { args, reply, space } = call
   if (!readOptions(call, true)) return
-  const found = call.findTypedForWrite(2, TYPE_STREAM)
+  const found = call.findToGrow(2, TYPE_STREAM)
   if (found === WRONG_TYPE_REF) return
   if (found === 0 && !options.createsStream) return reply.error(NEEDS_KEY)
   if (args.count > 8) return reply.error(misused(call))
@@ -88,6 +90,7 @@ function createConsumer(call: Call): void {
   const group = groupOfSubcommand(call, ref)
   if (group === undefined || !checkName(call, 4)) return
   if (group.consumers.has(nameAt(call.args, 4))) return call.reply.integer(0)
+  if (refusesDeliveries(call, ref, 0)) return
   editsOf(call)?.group(group)
   seeConsumer(call, group, 2, 4)
   commitQuietly(call, ref)

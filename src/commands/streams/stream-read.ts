@@ -4,6 +4,7 @@
  * A waiting request runs again when one of its keys changes, and at the next primary after a failover. `$` would then mean a
  * later id, and the client would miss entries. So the request waits with each `$` replaced by the id that it meant at first.
  */
+
 import { Args } from '../../../resp/index.ts'
 import type { WaitCondition } from '../../session/waiters.ts'
 import { TYPE_STREAM } from '../../store/entry.ts'
@@ -14,6 +15,7 @@ import { type Stream, streamOf } from '../../store/streams/stream.ts'
 import { HIGHEST_ID, StreamId } from '../../store/streams/stream-id.ts'
 import { NOT_AN_INTEGER, readInteger, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, WRONG_TYPE_REF } from '../call.ts'
+import { refusesDeliveries } from '../collection-limit.ts'
 import { BLOCKING, type Command, MOVABLE_KEYS, READONLY, WRITE } from '../command.ts'
 import { isReplyFull } from '../reply-limit.ts'
 import { groupAt, noKeyOrGroup } from './group-lookup.ts'
@@ -131,6 +133,7 @@ function readWoken(call: Call): void {
   if (options.groupAt !== 0 && groupAt(call, ref, options.groupAt) === undefined)
     return reply.error('NOGROUP the consumer group this client was blocked on no longer exists')
   options.count ||= WOKEN_COUNT
+  if (!hasRoom(call, ref)) return
   const mark = reply.mark()
   finish(call, mark, readKey(call, ref, i) ? 1 : 0)
 }
@@ -151,6 +154,7 @@ function checkKey(call: Call, i: number): boolean {
   const group = isGroupRead ? groupAt(call, ref, options.groupAt) : undefined
   if (isGroupRead && group === undefined)
     return refuse(call, `${noKeyOrGroup(args, i, options.groupAt)} in XREADGROUP with GROUP option`)
+  if (!hasRoom(call, ref)) return false
   const idAt = i + options.keyCount
   if (args.is(idAt, '$')) return !isGroupRead || refuse(call, DOLLAR_IN_GROUP)
   const wantsNew = args.is(idAt, '>')
@@ -159,6 +163,14 @@ function checkKey(call: Call, i: number): boolean {
   // A consumer that asks for new entries is created only when there are some.
   if (wantsNew && streamOf(call.space, ref).topId.compare(group.lastId) <= 0) return true
   return checkRoom(call, ref, group, options.groupAt + 1)
+}
+
+/** False: the stream has no room for the entries that may become pending, and the error is replied. A key may be named often. */
+function hasRoom(call: Call, ref: number): boolean {
+  if (options.groupAt === 0) return true
+  const { length } = streamOf(call.space, ref)
+  const count = options.isNoAck ? 0 : Math.min(length, options.count * options.keyCount || length)
+  return !refusesDeliveries(call, ref, count)
 }
 
 /** Writes the key at argument i with its entries. False: it has nothing for the client. */

@@ -1,14 +1,12 @@
 /**
- * String limit [Rule]: the maximum length of a string: proto-max-bulk-len, at most what offsets can address, and in a
- * mesh at most what fits into a frame to the other owners.
+ * String limit [Rule]: the maximum length of a string: proto-max-bulk-len, and at most what fits into a frame to other owners. A node
+ * that is alone may get some at any time.
  */
-import { STRING_BYTES_MAX } from '../../store/strings/string.ts'
 import { carriedBytesMax } from '../../transport/frame.ts'
 import type { Call } from '../call.ts'
 
 export function stringBytesMax({ node }: Call): number {
-  const ownMax = node.router === null ? STRING_BYTES_MAX : carriedBytesMax
-  return Math.min(node.config.number('proto-max-bulk-len'), ownMax)
+  return Math.min(node.config.number('proto-max-bulk-len'), carriedBytesMax)
 }
 
 /** proto-max-bulk-len cannot be lower, so shorter strings need no look at the configuration. */

@@ -23,7 +23,6 @@ export const CROSS_SLOT =
   "CROSSSLOT Keys in request don't hash to the same slot; give them a common {tag}, a key-groups rule, or run the mesh with placement together"
 export const ALL_NODES = 'CROSSSLOT a command over the keys of all nodes cannot be part of a transaction'
 export const SWAP_QUEUED = 'ERR SWAPDB cannot be part of a transaction in a mesh'
-export const TOO_LONG = 'ERR the request is too long to be sent to other nodes: nothing was done'
 
 export const TOO_MANY_WAITING = 'TRYAGAIN too many requests wait for slot recovery: nothing was run'
 export const OVERLOADED = 'TRYAGAIN too many requests wait for the primary of the slot: nothing was run'

@@ -1,0 +1,69 @@
+/**
+ * Collection limit [Rule]: a collection travels to another owner in one frame, so a write that would make it too large for that is
+ * refused before its first change. This holds for a node that is alone too: it may get peers at any time.
+ *
+ * The size of a collection is its memory, which is known at any time, and which nearly always exceeds its encoding.
+ */
+import type { Args, ReplyWriter } from '../../resp/index.ts'
+import { firstByteOf, lastByteOf } from '../session/kept-args.ts'
+import type { LargeValue } from '../store/collections/large-value.ts'
+import { TYPE_LIST } from '../store/entry.ts'
+import { valueTypeOf } from '../store/entry-codec.ts'
+import type { Keyspace } from '../store/keyspace.ts'
+
+/** The part of a call that this rule reads. */
+interface Growth {
+  readonly args: Args
+  readonly reply: ReplyWriter
+  readonly space: Keyspace
+  readonly collectionBytesMax: number
+}
+
+/** With the room for deliveries, it is below `carriedBytesMax` of a frame. */
+export const COLLECTION_BYTES_MAX = 600 * 2 ** 20
+/** Consumers must be able to empty a full stream, so their pending entries may use this much more. */
+const DELIVERIES_SHARE = 1 / 32
+const PENDING_ENTRY_BYTES = 40
+/** How much longer an element can be in its encoding: that of a list, and that of a packed collection, such as an integer. */
+export const LIST_ELEMENT_BYTES = 4
+const PACKED_ELEMENT_BYTES = 24
+const ARGUMENT_BYTES = 8
+
+const TOO_LARGE =
+  'ERR the collection would be larger than 600 MiB, too large to be copied to other nodes: nothing was changed. Remove elements, or split it over several keys.'
+
+/** True if the entry (0: none) cannot take these bytes and the arguments of the request; then the error is replied. */
+export function refusesGrowth(call: Growth, ref: number, moreBytes = 0): boolean {
+  const { args, collectionBytesMax, space } = call
+  const roomBytes = collectionBytesMax - moreBytes - bytesOfRequest(args)
+  if (ref === 0 ? roomBytes >= 0 : fits(space, ref, roomBytes)) return false
+  call.reply.error(TOO_LARGE)
+  return true
+}
+
+/** The same for a stream that may get a consumer, and so many pending entries. */
+export function refusesDeliveries(call: Growth, ref: number, count: number): boolean {
+  const moreBytes = count * PENDING_ENTRY_BYTES - call.collectionBytesMax * DELIVERIES_SHARE
+  return refusesGrowth(call, ref, moreBytes)
+}
+
+/** The same for a result that is to replace a key. It is released if it is refused. */
+export function refusesResult(call: Growth, result: LargeValue): boolean {
+  const isRefused = refusesGrowth(call, 0, result.bytes + result.arenaBytes)
+  if (isRefused) result.release()
+  return isRefused
+}
+
+function bytesOfRequest(args: Args): number {
+  return lastByteOf(args) - firstByteOf(args) + ARGUMENT_BYTES * args.count
+}
+
+function fits(space: Keyspace, ref: number, roomBytes: number): boolean {
+  const { entries } = space
+  const bytes = entries.bytesOf(ref)
+  // An element takes at least a byte, so ordinary collections need no count.
+  if (bytes * (1 + PACKED_ELEMENT_BYTES) <= roomBytes) return true
+  const count = valueTypeOf(space, ref).length(space, ref)
+  if (entries.typeOf(ref) === TYPE_LIST) return bytes + count * LIST_ELEMENT_BYTES <= roomBytes
+  return bytes + (entries.isLarge(ref) ? 0 : count * PACKED_ELEMENT_BYTES) <= roomBytes
+}

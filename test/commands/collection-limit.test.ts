@@ -1,0 +1,110 @@
+/* No command makes a collection that no frame could carry. The limit is lowered here, and the node is alone. */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { COLLECTION_BYTES_MAX } from '../../src/commands/collection-limit.ts'
+import { ByteWriter } from '../../src/store/byte-writer.ts'
+import { writeEntry } from '../../src/store/entry-codec.ts'
+import { carriedBytesMax } from '../../src/transport/frame.ts'
+import { NodeStage } from './node-stage.ts'
+
+const LIMIT_BYTES = 32_768
+const TOO_LARGE = /-ERR the collection would be larger than 600 MiB/
+const LONG = 'x'.repeat(500)
+
+/**
+ * The last request of each row is repeated with rising numbers for `#` until it is refused, after those before it. It makes the
+ * key `k` larger. `$` is a long text.
+ */
+const GROWTH: readonly (readonly string[])[] = [
+  ...['HSET k # $', 'HMSET k # $', 'HSETNX k # $', 'HINCRBY k #$ 1', 'HINCRBYFLOAT k # 1e300'].map(alone),
+  ...['RPUSH k ', 'LPUSH k $', 'SADD k #$', 'SADD k -90000000000000#', 'ZADD k 1 #', 'ZINCRBY k 1 #$'].map(
+    alone,
+  ),
+  ['XADD k * a $'],
+  ["EVAL return(redis.call('rpush',KEYS[1],ARGV[1])) 1 k $"],
+  ['MULTI', 'RPUSH k $', 'EXEC'],
+  ['RPUSH k a', 'RPUSHX k $'],
+  ['RPUSH k a', 'LINSERT k AFTER a $'],
+  ['RPUSH k a', 'LSET k -1 $'],
+  ...['LMOVE from k LEFT LEFT', 'BRPOPLPUSH from k 0'].map((move) => ['RPUSH from $$$$$$$$', move]),
+  ['SADD from #$', 'SMOVE from k #$'],
+  ['DEL from', 'SADD from #$', 'SUNIONSTORE k k from'],
+  ['DEL from', 'ZADD from 1 #$', 'ZUNIONSTORE k 2 k from'],
+  ['RPUSH from $', 'SORT from BY nosort GET hash GET hash GET hash STORE k'],
+  ['XGROUP CREATE k #$ 0 MKSTREAM'],
+  ...['XGROUP CREATECONSUMER k g #$', 'XREADGROUP GROUP g #$ STREAMS k 0', 'XCLAIM k g #$ 0 1-1 FORCE'].map(
+    withGroup,
+  ),
+  ['XADD k 1-1 a a', 'XGROUP CREATE k g 0', 'XREADGROUP GROUP g c STREAMS k >', 'XAUTOCLAIM k g #$ 0 0'],
+]
+
+function alone(request: string): string[] {
+  return [request]
+}
+
+function withGroup(request: string): string[] {
+  return ['XADD k 1-1 a a', 'XGROUP CREATE k g 0', request]
+}
+
+function smallStage(): NodeStage {
+  const stage = new NodeStage({ 'set-max-intset-entries': '100000' })
+  stage.node.executor.call.collectionBytesMax = LIMIT_BYTES
+  return stage
+}
+
+function say(stage: NodeStage, request: string, number = 0): string {
+  const words = request.replaceAll('#', String(number)).replaceAll('$', LONG).replaceAll('hash', '#')
+  return stage.say(...words.split(' '))
+}
+
+function encodedBytesOf({ node: { space } }: NodeStage): number {
+  const out = new ByteWriter()
+  writeEntry(space, space.peek(0, Buffer.from('k'), 0, 1), out)
+  return out.length
+}
+
+test('every way to grow a collection is refused before its encoding is too long for a frame', () => {
+  for (const requests of GROWTH) {
+    const stage = smallStage()
+    const { space } = stage.node
+    const last = requests.at(-1)!
+    for (let number = 0, isRefused = false; !isRefused; number++) {
+      assert.ok(number < LIMIT_BYTES / 4, `never refused: ${last}`)
+      for (const request of requests.slice(0, -1)) say(stage, request, number)
+      const { changes } = space
+      isRefused = TOO_LARGE.test(say(stage, last, number))
+      if (isRefused) assert.equal(space.changes, changes, last)
+    }
+    const bytes = encodedBytesOf(stage)
+    assert.ok(
+      bytes > 1000 && bytes <= (LIMIT_BYTES * carriedBytesMax) / COLLECTION_BYTES_MAX,
+      `${last}: ${bytes}`,
+    )
+  }
+})
+
+test('pending entries count, in all groups of a stream', () => {
+  const stage = smallStage()
+  for (let i = 0; i < 300; i++) say(stage, 'XADD k * a a')
+  for (let group = 0; group < 5; group++) say(stage, 'XGROUP CREATE k # 0', group)
+  const replies = [0, 1, 2, 3, 4].map((group) => say(stage, 'XREADGROUP GROUP # c STREAMS k >', group))
+  assert.match(replies[0]!, /^\*1/)
+  assert.match(replies[4]!, TOO_LARGE)
+  assert.ok(encodedBytesOf(stage) <= LIMIT_BYTES)
+})
+
+test('a full list or stream can be emptied, and then grows again', () => {
+  const stage = smallStage()
+  stage.node.executor.call.collectionBytesMax = 8 * LIMIT_BYTES
+  say(stage, 'XGROUP CREATE stream g 0 MKSTREAM')
+  for (const request of ['RPUSH list $', 'XADD stream * a $']) while (!TOO_LARGE.test(say(stage, request)));
+  assert.doesNotMatch(say(stage, 'LMOVE list list LEFT RIGHT'), TOO_LARGE)
+  assert.match(say(stage, 'XREADGROUP GROUP g c COUNT 1 STREAMS stream >'), /^\*1/)
+  for (const request of ['LTRIM list 0 9', 'XTRIM stream MAXLEN 9', 'RPUSH list $', 'XADD stream * a $'])
+    assert.doesNotMatch(say(stage, request), /^-/)
+})
+
+test('a node that is alone takes no string that it could not send to a peer', () => {
+  const stage = new NodeStage({ 'proto-max-bulk-len': '2gb' })
+  assert.match(stage.say('SETRANGE', 'k', String(carriedBytesMax), 'x'), /^-ERR string exceeds/)
+})
