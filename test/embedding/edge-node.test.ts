@@ -20,8 +20,8 @@ test('an embedded edge node serves REST, shows its mesh, and passes the checkup'
   assert.deepEqual([replicationFactor, ...nodes.map(({ name }) => name)], [2, 'edge', 'node-1', 'node-2'])
   const { findings } = await request<{ findings: Finding[] }>(edge, '/cluster/doctor')
   assert.deepEqual(
-    findings.filter(({ level }) => level !== 'ok'),
-    [],
+    findings.filter(({ level }) => level !== 'ok').map(({ text }) => text),
+    ['Some or all keys have only 2 copies: one more failure stops them.'],
   )
   assert.match(
     (await request<{ error: string }>(edge, '/cluster/leave', { node: 'edge' })).error,

@@ -13,6 +13,7 @@ import { NOBODY } from '../../src/replication/ownership/slot-roles.ts'
 import type { SimulatedWorld } from '../support/simulated-world.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
+import { runUntil } from './data-scenes.ts'
 
 const LOOK_MS = 700
 /** The operator follows the advice of a verdict that has been red for so long. */
@@ -26,8 +27,15 @@ const ACTIONS = [
   ...(['factor', 'absence', 'two restarts'] as const),
 ]
 
-export function overviewAt(node: DataNode, done: (overview: Overview) => void): void {
+function overviewAt(node: DataNode, done: (overview: Overview) => void): void {
   new OverviewFeed(node.mesh.management).next(done)
+}
+
+export function status(mesh: DataMesh, number: number): Overview {
+  let overview: Overview | undefined
+  overviewAt(mesh.nodes[number]!, (one) => (overview = one))
+  runUntil(mesh, 'an overview', () => overview !== undefined, 1)
+  return overview!
 }
 
 export class Operator {

@@ -2,12 +2,11 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { CALLED_MAX } from '../../gossip/calls.ts'
-import type { Overview } from '../../src/mesh/management/reports.ts'
 import { STRANGERS_MAX } from '../../src/mesh/other-meshes.ts'
 import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
 import { runUntil, runUntilCalm, send } from './data-scenes.ts'
 import { type DeploymentName, deploymentNamed } from './deployments.ts'
-import { overviewAt } from './operator.ts'
+import { status } from './operator.ts'
 
 function deployed(name: DeploymentName, more: Partial<DataMeshOptions> = {}): DataMesh {
   const usual = {
@@ -21,13 +20,6 @@ function deployed(name: DeploymentName, more: Partial<DataMeshOptions> = {}): Da
   assert.equal(send(mesh, 0, 'SET k old'), 'OK')
   runUntil(mesh, 'all owners have the key', () => mesh.slotsThatDiffer().length === 0)
   return mesh
-}
-
-function status(mesh: DataMesh, number: number): Overview {
-  let overview: Overview | undefined
-  overviewAt(mesh.nodes[number]!, (one) => (overview = one))
-  runUntil(mesh, 'an overview', () => overview !== undefined, 1)
-  return overview!
 }
 
 function restartCutOff(mesh: DataMesh, number: number): () => void {

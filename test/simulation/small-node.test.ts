@@ -7,6 +7,7 @@ import { NO_ROOM_FOR_SHARE } from '../../src/replication/rebalance/import-room.t
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
 import { runUntil, runUntilCalm, send } from './data-scenes.ts'
+import { status } from './operator.ts'
 
 const MB = 2 ** 20
 const KEYS = 1000
@@ -53,6 +54,7 @@ for (const [where, prefix] of Object.entries({ 'many slots': 'k', 'one slot': '{
     assert.ok(node.space.usedBytes() < 1.25 * MAXMEMORY + MB, `${node.space.usedBytes()} bytes`)
     assert.deepEqual([small.isReady, warnings.length, importing.missingBytes > 0], [false, 1, true])
     assert.match(warnings[0]!, /maxmemory\D+2097152.*needed\D+\d{7}/)
+    assert.match(status(mesh, 0).summary, /n2 cannot hold its share of the keys/)
     assert.equal(send(mesh, 0, `STRLEN ${prefix}1`), String(VALUE.length))
     assert.equal(send(mesh, 2, 'CONFIG SET maxmemory 100mb'), 'OK')
     runUntilCalm(mesh)

@@ -70,6 +70,7 @@ export class Agent implements AgentMethods {
       isStalled: mesh?.readiness.isStalled === true,
       awaited: mesh?.readiness.awaited ?? [],
       isFull: mesh?.eviction.isFull === true,
+      missingBytes: mesh?.replication.importing.missingBytes ?? 0,
       hasSeeds: mesh?.membership.hasSeeds !== false,
       marks: meshWideMarks(this.#node.config),
       otherMesh: mesh?.otherMeshes.first ?? null,

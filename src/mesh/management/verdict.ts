@@ -38,6 +38,7 @@ const RULES: readonly Rule[] = [
   { state: 'down', check: 'keys', level: 'problem', find: unserved },
   { state: 'degraded', check: 'keys', level: 'warning', find: fewCopies },
   { state: 'degraded', check: 'keys', level: 'warning', find: moving },
+  { state: 'degraded', check: 'memory', level: 'problem', find: tooSmall },
   { state: 'degraded', check: 'memory', level: 'problem', find: full },
   { state: 'degraded', check: 'memory', level: 'problem', find: unequalLimits },
   { state: 'degraded', check: 'settings', level: 'problem', find: unequalSettings },
@@ -159,6 +160,15 @@ function moving({ nodes }: Mesh): Text | undefined {
   return isMoving
     ? { text: 'Slots are changing their owners.', advice: 'Stop no node until that is done.' }
     : undefined
+}
+
+function tooSmall({ nodes }: Mesh): Text | undefined {
+  const { condition, name } = nodes.find((node) => node.condition?.missingBytes) ?? {}
+  if (condition === undefined) return undefined
+  return {
+    text: `${name} cannot hold its share of the keys, and has stopped fetching them.`,
+    advice: `Raise its maxmemory by ${Math.ceil(condition.missingBytes / 2 ** 20)} MB or more, or add nodes.`,
+  }
 }
 
 function full({ nodes }: Mesh): Text | undefined {
