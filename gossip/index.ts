@@ -31,7 +31,7 @@ export {
 } from './membership.ts'
 export type { GossipEvent } from './membership-events.ts'
 export { MEMBERSHIP_TIMINGS, type MembershipTimings } from './membership-timings.ts'
-export { type MeshIdentity, meshIdText, NO_IDENTITY, NO_MESH_ID, STANDINGS } from './mesh-identity.ts'
+export { type MeshIdentity, meshIdText, NO_IDENTITY, NO_MESH_ID, STAGES } from './mesh-identity.ts'
 export {
   areFields,
   type FieldCheck,

@@ -20,15 +20,15 @@
 export const NO_MESH_ID = 0
 
 /** `joining`: the node has not been up in its mesh yet. `written`: it has, and some member has held data. */
-export const STANDINGS = ['joining', 'member', 'written'] as const
+export const STAGES = ['joining', 'member', 'written'] as const
 
 /** What a node tells others about its mesh. */
 export interface MeshIdentity {
   readonly meshId: number
-  readonly standing: (typeof STANDINGS)[number]
+  readonly stage: (typeof STAGES)[number]
 }
 
-export const NO_IDENTITY: MeshIdentity = { meshId: NO_MESH_ID, standing: 'joining' }
+export const NO_IDENTITY: MeshIdentity = { meshId: NO_MESH_ID, stage: 'joining' }
 
 const RANDOM_IDS = 2 ** 21
 /** A member is heard several times in this time. */
@@ -61,9 +61,9 @@ export class OwnMesh {
 
   get identity(): MeshIdentity {
     const { meshId } = this
-    if (!this.isMember) return { meshId, standing: 'joining' }
+    if (!this.isMember) return { meshId, stage: 'joining' }
     this.#isWritten ||= this.#holdsData()
-    return { meshId, standing: this.#isWritten ? 'written' : 'member' }
+    return { meshId, stage: this.#isWritten ? 'written' : 'member' }
   }
 
   enter(meshId: number, nowMs: number): void {
@@ -86,19 +86,19 @@ export class OwnMesh {
   }
 
   /** A node of this mesh was heard. */
-  onHeard({ standing }: MeshIdentity, nowMs: number): void {
-    if (standing !== 'joining') this.heardMs = nowMs
-    if (standing === 'written') this.#isWritten = true
+  onHeard({ stage }: MeshIdentity, nowMs: number): void {
+    if (stage !== 'joining') this.heardMs = nowMs
+    if (stage === 'written') this.#isWritten = true
   }
 
   /** Should this node leave its mesh for the other one? */
-  prefers({ meshId, standing }: MeshIdentity, nowMs: number): boolean {
-    if (standing === 'joining' || meshId === this.#dissolvedId) return false
+  prefers({ meshId, stage }: MeshIdentity, nowMs: number): boolean {
+    if (stage === 'joining' || meshId === this.#dissolvedId) return false
     if (!this.isMember && nowMs - this.heardMs > SILENCE_MS) return true
     const isOlder = meshId < this.meshId
-    if (this.identity.standing !== 'written' && !this.#isWritten) return standing === 'written' || isOlder
+    if (this.identity.stage !== 'written' && !this.#isWritten) return stage === 'written' || isOlder
     // Both meshes call a node that restarts, and the younger one may be quicker to admit it.
     const isNew = !this.isMember || (nowMs - this.#enteredMs < SILENCE_MS && !this.#holdsData())
-    return isNew && standing === 'written' && isOlder
+    return isNew && stage === 'written' && isOlder
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Packet header [Rule]: the unencrypted front of every packet, plain or sealed, datagram or stream frame:
  *
- *   magic 1 | version 1 | flags 1 | key hint 1 | label fingerprint 8 | mesh id 8 | standing 1 | id length 1 | sender id 1-64 | body
+ *   magic 1 | version 1 | flags 1 | key hint 1 | label fingerprint 8 | mesh id 8 | stage 1 | id length 1 | sender id 1-64 | body
  *
  * Foreign packets are detected by fixed offsets before anything is allocated, and two meshes that reach each other by
  * accident do not mix. The fingerprint is no secret; a sealed packet authenticates the complete label too.
@@ -9,7 +9,7 @@
 import type { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { ID_BYTES_MAX } from '../member.ts'
-import { type MeshIdentity, STANDINGS } from '../mesh-identity.ts'
+import { type MeshIdentity, STAGES } from '../mesh-identity.ts'
 import { isCount } from '../messages.ts'
 
 /** The one byte with which no MessagePack value begins. */
@@ -27,7 +27,7 @@ const FLAGS_AT = 2
 const HINT_AT = 3
 const FINGERPRINT_AT = 4
 const MESH_ID_AT = 12
-const STANDING_AT = 20
+const STAGE_AT = 20
 const ID_LENGTH_AT = 21
 const ID_AT = 22
 
@@ -52,9 +52,9 @@ export function headerBytes(senderId: string): number {
   return ID_AT + senderId.length
 }
 
-export function writeIdentity(packet: Buffer, { meshId, standing }: MeshIdentity): void {
+export function writeIdentity(packet: Buffer, { meshId, stage }: MeshIdentity): void {
   packet.writeDoubleBE(meshId, MESH_ID_AT)
-  packet[STANDING_AT] = STANDINGS.indexOf(standing)
+  packet[STAGE_AT] = STAGES.indexOf(stage)
 }
 
 export function writeHeader(
@@ -100,7 +100,7 @@ export function headerFault(packet: Buffer, label: PacketLabel, isStream: boolea
   const flags = packet[FLAGS_AT]!
   if ((flags & ~FLAGS_KNOWN) !== 0 || ((flags & FLAG_STREAM) !== 0) !== isStream) return 'header'
   if ((flags & FLAG_SEALED) === 0 && (packet[HINT_AT] !== 0 || isForOne(packet))) return 'header'
-  if (!isCount(packet.readDoubleBE(MESH_ID_AT)) || packet[STANDING_AT]! >= STANDINGS.length) return 'header'
+  if (!isCount(packet.readDoubleBE(MESH_ID_AT)) || packet[STAGE_AT]! >= STAGES.length) return 'header'
   const idBytes = packet[ID_LENGTH_AT]!
   if (idBytes === 0 || idBytes > ID_BYTES_MAX || ID_AT + idBytes >= packet.length) return 'header'
   for (let at = ID_AT; at < ID_AT + idBytes; at++) {
@@ -116,7 +116,7 @@ export function senderIdOf(packet: Buffer): string {
 }
 
 export function identityOf(packet: Buffer): MeshIdentity {
-  return { meshId: packet.readDoubleBE(MESH_ID_AT), standing: STANDINGS[packet[STANDING_AT]!]! }
+  return { meshId: packet.readDoubleBE(MESH_ID_AT), stage: STAGES[packet[STAGE_AT]!]! }
 }
 
 export function bodyAt(packet: Uint8Array): number {

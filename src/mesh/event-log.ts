@@ -151,7 +151,7 @@ export class MeshEventLog implements OperatorLog {
       const sentence = sentences.leftMesh(meshIdText(formerMeshId))
       this.report('notice', 'mesh-left', sentence, fields)
     }
-    if (this.#mesh.membership.identity.standing !== 'joining')
+    if (this.#mesh.membership.identity.stage !== 'joining')
       this.report('notice', 'mesh-founded', sentences.founded(fields.mesh), fields)
   }
 

@@ -12,11 +12,10 @@ import type { MeshCheck, PeerIdentity, PeerMesh } from '../transport/link-ports.
 import type { MeshEventLog } from './event-log.ts'
 import { twoMeshes } from './management/verdict.ts'
 import type { MeshParts } from './parts.ts'
-import type { MeshReadiness } from './readiness.ts'
 
 export interface OtherMeshesParts extends MeshParts {
   readonly eventLog: MeshEventLog
-  readonly readiness: MeshReadiness
+  readonly readiness: { readonly hasQuorum: boolean }
   soon(run: () => void): void
   /** Tells the other members to dissolve this mesh too. */
   onDissolving(meshId: string): void
@@ -128,7 +127,7 @@ export class OtherMeshes implements MeshCheck {
     const { clock, eventLog, membership } = this.#parts
     if (membership.onMeshHeard(address, mesh)) return
     // In all other cases one of the two is about to join the other.
-    if (mesh.standing !== 'written' || membership.identity.standing !== 'written') return
+    if (mesh.stage !== 'written' || membership.identity.stage !== 'written') return
     const isNews = this.#strangers.size === 0
     if (this.#strangers.size < STRANGERS_MAX || this.#strangers.has(id))
       this.#strangers.set(id, { ...mesh, address, heardMs: clock.monotonicMs() })

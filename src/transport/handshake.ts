@@ -182,13 +182,13 @@ export class Handshake {
   }
 }
 
-export function meshFields({ demand, meshId, standing }: PeerMesh): unknown[] {
-  return [meshId, standing, demand]
+export function meshFields({ demand, meshId, stage }: PeerMesh): unknown[] {
+  return [meshId, stage, demand]
 }
 
 /** The fields have been checked. */
-export function peerMeshOf([meshId, standing, demand]: readonly unknown[]): PeerMesh {
-  return { meshId, standing, demand } as PeerMesh
+export function peerMeshOf([meshId, stage, demand]: readonly unknown[]): PeerMesh {
+  return { meshId, stage, demand } as PeerMesh
 }
 
 /**

@@ -7,7 +7,7 @@ import { Buffer } from 'node:buffer'
 import type { MeshIdentity } from '../../gossip/index.ts'
 import type { BreakerLimits } from './circuit-breaker.ts'
 import { bodyBytesMax } from './frame.ts'
-import type { VerbRow } from './verbs.ts'
+import type { DEMANDS, VerbRow } from './verbs.ts'
 import type { Address } from './wires.ts'
 
 /** How this node introduces itself in every handshake. */
@@ -37,9 +37,6 @@ export interface PeerIdentity {
   /** A node without data, whose address may be unreachable or that of another node. */
   readonly isEdge: boolean
 }
-
-/** What a mesh wants of a node of another one: nothing, that it stops serving, or that it drops its keys and joins. */
-export const DEMANDS = ['none', 'stop', 'dissolve'] as const
 
 export interface PeerMesh extends MeshIdentity {
   readonly demand: (typeof DEMANDS)[number]

@@ -15,11 +15,10 @@ import {
   isName,
   isOneOf,
   isU32,
-  STANDINGS,
+  STAGES,
 } from '../../gossip/index.ts'
 import type { InputKind } from '../scheduling/pause.ts'
 import { bodyBytesMax, longBodyBytesMax } from './frame.ts'
-import { DEMANDS } from './link-ports.ts'
 
 export interface AnswerShape {
   readonly fields: readonly FieldCheck[]
@@ -92,8 +91,10 @@ const introduction: readonly FieldCheck[] = [
   isFlag, // whether it reads trace contexts
   isNonce,
 ]
-/** The id of the sender's mesh, its standing there, and what it demands of a receiver in another mesh. */
-const mesh: readonly FieldCheck[] = [isCount, isOneOf(...STANDINGS), isOneOf(...DEMANDS)]
+/** What a mesh wants of a node of another one: nothing, that it stops serving, or that it drops its keys and joins. */
+export const DEMANDS = ['none', 'stop', 'dissolve'] as const
+/** The id of the sender's mesh, its stage there, and what it demands of a receiver in another mesh. */
+const mesh: readonly FieldCheck[] = [isCount, isOneOf(...STAGES), isOneOf(...DEMANDS)]
 /** The proof of the secret, which is empty in a mesh without one, the key layout, and the mesh. */
 const proof: readonly FieldCheck[] = [isBytes(proofBytes), isText(layoutLengthMax), ...mesh]
 

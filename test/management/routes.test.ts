@@ -129,7 +129,7 @@ test('one node reports for a whole mesh', async (context) => {
       )
       assert.equal((await callApi(a, 'POST /cluster/drain', { node: 'node-2' })).body.code, 'UNSAFE')
       assert.equal((await callApi(a, 'POST /cluster/leave', { node: 'node-4' })).body.code, 'UNREACHABLE')
-      assert.equal((await callApi(a, 'POST /cluster/forget', { node: 'node-4' })).status, 200)
+      assert.equal((await callApi(a, 'POST /cluster/forget', { node: 'node-4' })).status, 202)
       await settled(b, 3)
     },
   )

@@ -103,8 +103,8 @@ export class Operator {
 
   #countMeshes(): void {
     for (const { mesh } of this.#mesh.up) {
-      const { meshId, standing } = mesh.membership.identity
-      if (standing !== 'written' || this.#writtenMeshes.has(meshId)) continue
+      const { meshId, stage } = mesh.membership.identity
+      if (stage !== 'written' || this.#writtenMeshes.has(meshId)) continue
       this.#writtenMeshes.add(meshId)
       if (this.#writtenMeshes.size > 1 && this.exception === undefined)
         this.violations.push(`at ${this.#world.nowMs.toFixed(0)} a second mesh has taken writes`)

@@ -177,7 +177,7 @@ test('the addresses that a node calls, and the nodes of other meshes that it rem
     if (to.startsWith('10.9.')) called.add(to)
     return sendPacked(to, ...rest)
   }
-  const younger = { meshId: membership.identity.meshId + 1, standing: 'written', demand: 'none' } as const
+  const younger = { meshId: membership.identity.meshId + 1, stage: 'written', demand: 'none' } as const
   for (let number = 0; number < 200; number++) {
     const address = `10.9.0.${number}:16379`
     membership.meet(address)

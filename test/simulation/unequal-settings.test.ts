@@ -44,5 +44,7 @@ test('a difference in any directive that must be equal on all nodes is detected'
     assert.deepEqual(differingDirectives(load(`--${name}`, other), ''), [name])
   }
   assert.equal(load(), '')
-  assert.deepEqual(differingDirectives(load('--databases', '2'), load('--databases', '4')), ['databases'])
+  assert.deepEqual(differingDirectives(load('--evict-timeout', '20000'), load('--evict-timeout', '40000')), [
+    'evict-timeout',
+  ])
 })

@@ -27,7 +27,7 @@ const OTHER_FLAGS: Readonly<Record<string, string>> = {
   'hypercache mesh': 'nodes',
   'redis-cli': 'bigkeys latency no-auth-warning raw',
   docker: 'memory name network wait',
-  'kubectl, systemctl and fly': 'from-literal now ha',
+  'kubectl, systemctl and fly': 'from-literal now ha strategy',
   'node and npm': 'import global test',
   'our benchmarks': 'only minutes',
 }

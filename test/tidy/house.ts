@@ -150,7 +150,8 @@ export const RETIRED_WORDS: readonly (readonly [pattern: RegExp, instead: string
   [/\b(tell|told)[A-Z]|[a-z](Tell|Told)|[.#](tell|told)\b/, 'send, notify, report or result'],
   [/[a-z]Answered|\bAnswered\b(?! [a-z])|[.#]answered|\banswered[A-Z(]/, 'callback or reply'],
   [/\bask(ed)?[A-Z(]|[a-z]Ask|[.#]ask(?!s_lost)|\basker|\ban ask\b/, 'request'],
-  [/Verdict/, 'outcome'],
+  // The verdict is that of management/verdict.ts, and nothing else.
+  [/[a-z]Verdict|Verdict(?! \[)/, 'outcome'],
   [/complaint/i, 'error'],
   [/ReplySlot|(?:open|fill)Slot\b|[rR]eply slot/, 'pending reply'],
   [/(?:Session|Connection|Traced)Link\b|session\.link\b/, 'connection'],

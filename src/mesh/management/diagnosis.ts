@@ -64,9 +64,9 @@ const CHECKS: readonly Check[] = [
 
 export function diagnose(checkup: Checkup, overview: Overview): Finding[] {
   return CHECKS.flatMap(({ check, fine, troubles }): Finding[] => {
-    const ofVerdict = overview.troubles.filter((one) => one.check === check)
+    const judged = overview.troubles.filter((one) => one.check === check)
     const all = [
-      ...ofVerdict.map(({ advice, level, text }) => [level, text, advice] as const),
+      ...judged.map(({ advice, level, text }) => [level, text, advice] as const),
       ...troubles(checkup, overview),
     ]
     if (all.length === 0) return [{ check, level: 'ok', text: fine(checkup.examined, overview), advice: '' }]
