@@ -15,6 +15,7 @@ import { structLibrary } from './library/struct.ts'
 import { tableLibrary } from './library/table.ts'
 import {
   ABANDONED,
+  type Collection,
   type LibraryHost,
   type Program,
   type RegisteredFunction,
@@ -164,23 +165,24 @@ function messageOf(failure: LuaError | Abort): string {
   return value instanceof Table ? text : `ERR ${text}`
 }
 
-function heapBytes(collects: boolean): number {
-  if (collects) collectGarbage()
+function heapBytes(collection: Collection): number {
+  if (collection === 'major') collectGarbage()
+  else if (collection === 'minor') collectGarbage({ type: 'minor' })
   return readHeap().usedBytes
 }
 
 function loadLibrary(body: string, host: LibraryHost): RegisteredLibrary | string {
   const estimatedBytes = (): number =>
     BYTES_PER_CHARACTER * body.length + BYTES_PER_STEP * (STEPS_PER_TICK - meter.steps)
-  let baseBytes = host.isMeasured && body.length > ESTIMATED_LENGTH_MAX ? heapBytes(true) : undefined
+  let baseBytes = host.isMeasured && body.length > ESTIMATED_LENGTH_MAX ? heapBytes('major') : undefined
   // The first tick comes before the first large allocation.
   const interruption = (): string | undefined => {
-    if (host.isMeasured) baseBytes ??= heapBytes(true) - estimatedBytes()
+    if (host.isMeasured) baseBytes ??= heapBytes('major') - estimatedBytes()
     return host.interruption()
   }
   const functions = registerFunctions(body, { ...host, interruption })
   if (typeof functions === 'string') return functions
-  const keptBytes = baseBytes === undefined ? estimatedBytes() : Math.max(0, heapBytes(true) - baseBytes)
+  const keptBytes = baseBytes === undefined ? estimatedBytes() : Math.max(0, heapBytes('major') - baseBytes)
   return { functions, keptBytes }
 }
 

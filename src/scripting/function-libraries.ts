@@ -7,7 +7,7 @@
  * has grown too much, all libraries are unloaded.
  */
 import type { Log } from '../log/log.ts'
-import type { RegisteredFunction, ScriptLimits } from '../lua/redis/host.ts'
+import type { Collection, RegisteredFunction, ScriptLimits } from '../lua/redis/host.ts'
 import { bytesOf, CATALOG_FULL, Catalog, type CatalogEntry, type LibraryContents } from './catalog.ts'
 import type { LuaPorts, Script } from './script.ts'
 import { logForScript } from './script-log.ts'
@@ -125,8 +125,10 @@ export class FunctionLibraries {
   onRun(isSmall: boolean): void {
     if (isSmall && ++this.#smallRunCount % SMALL_RUNS_PER_CHECK !== 0) return
     const growthBytesMax = this.#limits.memoryBytesMax / 4
-    if (this.#growthBytes(false) <= growthBytesMax + GARBAGE_BYTES) return
-    const bytes = this.#growthBytes(true)
+    if (this.#growthBytes('none') <= growthBytesMax + GARBAGE_BYTES) return
+    // A large young generation alone can have that much garbage.
+    if (this.#growthBytes('minor') <= growthBytesMax + GARBAGE_BYTES / 2) return
+    const bytes = this.#growthBytes('major')
     if (bytes <= growthBytesMax) return
     this.#log.warning(
       'the heap has grown by more than a quarter of lua-memory-limit: function libraries begin again with their variables as after loading; keep state in keys',
@@ -134,11 +136,11 @@ export class FunctionLibraries {
     )
     this.#unloadAll()
     this.#baseBytes = Number.POSITIVE_INFINITY
-    this.#growthBytes(true)
+    this.#growthBytes('major')
   }
 
-  #growthBytes(collects: boolean): number {
-    const bytes = this.#ports.lua.engine().heapBytes(collects) - this.#limits.keptBytes
+  #growthBytes(collection: Collection): number {
+    const bytes = this.#ports.lua.engine().heapBytes(collection) - this.#limits.keptBytes
     this.#baseBytes = Math.min(this.#baseBytes, bytes)
     return bytes - this.#baseBytes
   }
@@ -201,7 +203,7 @@ export class FunctionLibraries {
     if (this.#limits.keptBytes + keptBytesOf(library) > this.#keptBytesMax) this.#unloadAll()
     this.#loaded.set(library.name, library)
     this.#limits.keptBytes += keptBytesOf(library)
-    if (this.#baseBytes === Number.POSITIVE_INFINITY) this.#growthBytes(false)
+    if (this.#baseBytes === Number.POSITIVE_INFINITY) this.#growthBytes('none')
     return library
   }
 

@@ -63,12 +63,14 @@ export interface RegisteredLibrary {
   readonly keptBytes: number
 }
 
+export type Collection = 'none' | 'minor' | 'major'
+
 /** A string result is an error reply. */
 export interface ScriptEngine {
   compileScript(sha: string, body: string): Program | string
   loadLibrary(body: string, host: LibraryHost): RegisteredLibrary | string
-  /** The size of the heap of this thread, after a garbage collection if `collects`. */
-  heapBytes(collects: boolean): number
+  /** The size of the heap of this thread, after this garbage collection. */
+  heapBytes(collection: Collection): number
   /** The state of `math.random` when the last run began. */
   randomStateOfLastRun(): number
   setRandomState(state: number): void
