@@ -12,7 +12,7 @@ import { verbs } from '../../src/transport/verbs.ts'
 import { DataClient, transactionOf } from './data-client.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
-import { keyAt, runUntil, runUntilCalm, send, threeNodes } from './data-scenes.ts'
+import { keyAt, repeat, runUntil, runUntilCalm, send, threeNodes } from './data-scenes.ts'
 
 /** Requests are split at spaces, so the scripts have tabs. */
 const LOOP = 'while\ttrue\tdo\tend'
@@ -264,5 +264,23 @@ test('with too many keys to ask for, the script is rolled back if all owners are
   scene.mesh.world.runFor(2000)
   assert.ok(scene.isScriptRunning)
   assert.match(scene.repliesOf(client)[0]!, ROLLED_BACK)
+  scene.assertRolledBack(1)
+})
+
+test('transfers of other clients stay whole, and none that was confirmed is lost', () => {
+  const scene = new Scene()
+  const { key, mesh } = scene
+  const transfer = `EVAL redis.call('decr',KEYS[1])return(redis.call('incr',KEYS[2])) 2 ${key}a ${key}b`
+  let confirmedCount = 0
+  for (let round = 0; round < 4; round++) {
+    const clients = [0, 0, 1, 1, 2, 2].map((number) => repeat(mesh, number, transfer, 20))
+    const script = `redis.call('incrby',KEYS[1],1000)${LOOP}--${round}`
+    assert.match(scene.say(round % 3, `EVAL ${script} 1 ${key}a`)[0]!, ROLLED_BACK)
+    for (const client of clients)
+      confirmedCount += scene.repliesOf(client).filter((reply) => /^\d+$/.test(reply)).length
+  }
+  const [a, b] = scene.say(1, `GET ${key}a`, `GET ${key}b`).map(Number)
+  assert.equal(a, -b!)
+  assert.ok(confirmedCount > 0 && b! >= confirmedCount, `${b} of ${confirmedCount}`)
   scene.assertRolledBack(1)
 })

@@ -14,7 +14,7 @@
  *      is held meanwhile, so that it writes no further key. An owner that runs a long script itself replies too.
  *   3. It cannot ask if its links have ended, if the keys are too many, or if the script blocks the main thread. Then it goes on only
  *      if the other owners are alive, have caught up and have missed no write, and are enough for the recovery: the case in which
- *      this node may also fail without harm.
+ *      this node may also fail without harm. A blocked main thread knows only how they were when the script began.
  * If neither holds, nothing is forgotten. The script runs on, and if it ends after all, its keys are replicated as usual.
  *
  * Earlier writes of the same round still leave. If this node has forgotten one of their keys, its copy cannot count for their
