@@ -219,7 +219,16 @@ function registerFunctions(body: string, host: LibraryHost): RegisteredFunction[
     return [...functions.values()]
   } catch (thrown) {
     return `ERR Error registering functions: ${messageOf(failureOf(thrown))}`
+  } finally {
+    // Table and host refer to the functions. If they are dropped, they must not count as the base of the next measurement.
+    globals.table = functionGlobals
+    releaseHost()
   }
+}
+
+function releaseHost(): void {
+  connection.host = undefined
+  Object.assign(meter, { supervisor: undefined })
 }
 
 export const scriptEngine: ScriptEngine = {
@@ -235,8 +244,5 @@ export const scriptEngine: ScriptEngine = {
   setRandomState(state) {
     random.state = state
   },
-  releaseHost() {
-    connection.host = undefined
-    Object.assign(meter, { supervisor: undefined })
-  },
+  releaseHost,
 }

@@ -38,6 +38,14 @@ test('libraries may keep half of lua-memory-limit together, and a script gets th
   assert.match(stage.say('FUNCTION', 'RESTORE', payload.toString('latin1')), /^-OOM .*lua-memory-limit/)
 })
 
+test('a library that was refused does not make room for the next one', () => {
+  const stage = new NodeStage(LIMITS)
+  const load = (name: string): string =>
+    stage.say('FUNCTION', 'LOAD', `${keeping(name, 12e6)} --${'x'.repeat(20_000)}`)
+  assert.equal(load('a'), '$1\r\na\r\n')
+  for (const name of ['b', 'c']) assert.match(load(name), /^-OOM /)
+})
+
 test('a node loads only the library whose function is called, and no more than its own limit allows', () => {
   const stages = ['a', 'b', 'c'].map((name) => {
     const stage = new NodeStage(LIMITS)
