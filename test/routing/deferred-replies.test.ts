@@ -239,3 +239,11 @@ test('a client that reads nothing for ten seconds while others wait for its room
     [true, false, true],
   )
 })
+
+test('the long reply to a write reaches its client, though its frame is gone when the write is confirmed', () => {
+  const { far, near } = stage()
+  const client = near.client()
+  client.request(`SET ${BIG} ${HUGE}`)
+  assert.equal(client.request(`GETDEL ${BIG}`).slice(0, 10), '$10000\r\nyy')
+  requireNothingLeft(near, far)
+})

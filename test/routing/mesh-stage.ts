@@ -503,6 +503,8 @@ export class StageNode {
     const flow = this.backlog.flowOf(from, frameNumberOf(body))
     const respond: RespondForwarded = (reply, length) => this.#answer(callback, reply, length)
     new Forwarded(this.#host, from, body, rawsAt(body), nowMs, respond, flow).run()
+    // A link reads its next frames into the same buffer.
+    body.fill(0xff)
   }
 
   #fetch(

@@ -69,6 +69,8 @@ const STALE_SIGNAL = markSignal(Buffer.from(STALE), 0)
 export interface ReplyFlowControl {
   /** Replies of a frame up to this length need no decision. */
   readonly replyBytes: number
+  /** `holds` reads the heads only for a reply above this length. */
+  readonly longBytes: number
   /** Requests of this peer's clients are waiting, so `defers` has to check each new one. */
   readonly isBehind: boolean
   /** So many bytes are queued for this peer that long replies leave later. */
@@ -184,8 +186,11 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     if (this.#isWaiting) return this.#keepRest()
     if (this.#ends.length < this.#count) return this.#end(undefined)
     this.#giveReader()
-    if (this.#barrier === null) this.#answer()
-    else this.#barrier.seal()
+    if (this.#barrier === null) return this.#answer()
+    // A long reply is kept for its client once it is confirmed. By then other frames have overwritten this one.
+    if (this.#flow !== null && this.session.writer.length > this.#flow.longBytes)
+      this.#heads = Buffer.from(this.#heads)
+    this.#barrier.seal()
   }
 
   block(): void {

@@ -396,6 +396,7 @@ class Turn {
 /** For a frame of a peer: each client gets a limited number of reply bytes, and a client with a backlog stays in the backlog. */
 class FrameFlowControl implements ReplyFlowControl {
   readonly replyBytes: number
+  readonly longBytes: number
   readonly #backlog: DeferredReplies
   readonly #peerId: string
   readonly #frame: number
@@ -410,6 +411,7 @@ class FrameFlowControl implements ReplyFlowControl {
 
   constructor(backlog: DeferredReplies, peerId: string, frame: number) {
     this.replyBytes = backlog.limits.replyBytes
+    this.longBytes = backlog.limits.longBytes
     this.#backlog = backlog
     this.#peerId = peerId
     this.#frame = frame
@@ -484,6 +486,7 @@ class FrameFlowControl implements ReplyFlowControl {
 /** For requests of a backlog: they run until there are enough bytes to send, and every reply is fetched. */
 class BatchFlowControl implements ReplyFlowControl {
   readonly replyBytes = 0
+  readonly longBytes = Number.POSITIVE_INFINITY
   readonly isBehind = true
   readonly isFull = true
   /** Number of requests that have run; the others still wait. */
