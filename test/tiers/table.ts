@@ -210,6 +210,7 @@ export const ROWS: readonly Row[] = [
       'test/process/mesh-churn.test.ts',
       'test/process/mesh-eviction.test.ts',
       'test/process/mesh-kills.test.ts',
+      'test/process/mesh-memory-limit.test.ts',
       'test/process/mesh-repair.test.ts',
     ],
   },

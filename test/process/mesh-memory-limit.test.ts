@@ -1,0 +1,98 @@
+/*
+ * Three nodes with `maxmemory 128mb`, as in containers of 512 MB: short requests for huge replies, and many readers of one large
+ * value, end no node, and other clients see no error.
+ */
+import assert from 'node:assert/strict'
+import net from 'node:net'
+import test, { type TestContext } from 'node:test'
+import { MemoryWatcher } from '../support/memory-watcher.ts'
+import { type MeshMember, withMesh } from '../support/mesh-processes.ts'
+import { encodeRequest } from '../support/reply.ts'
+
+const MB = 2 ** 20
+const OPTIONS = { timeout: 180_000 }
+
+/** Runs the scene with the owners of the key `k`, the primary first, while a client of each node writes and reads. */
+function withSmallNodes(t: TestContext, scene: (owners: MeshMember[]) => Promise<void>): Promise<void> {
+  return withMesh(3, ['--maxmemory', '128mb'], async (mesh) => {
+    const watcher = new MemoryWatcher(mesh, 512 * MB)
+    const clients = await Promise.all(mesh.members.map((member) => member.connect()))
+    const shown = JSON.stringify(await clients[0]!.call('MESH', 'OWNERS', 'k'))
+    const owners = mesh.members.toSorted((a, b) => shown.indexOf(a.name) - shown.indexOf(b.name))
+    const errors: unknown[] = []
+    let isOver = false
+    const others = clients.map(async (client, number) => {
+      for (let i = 0; !isOver && errors.length === 0; i++) {
+        const key = `other:${number}:${i % 100}`
+        const replies = [await client.call('SET', key, String(i)), await client.call('GET', key)]
+        if (replies[0]!.value !== 'OK' || replies[1]!.value !== String(i)) errors.push(replies)
+      }
+    })
+    try {
+      await scene(owners)
+    } finally {
+      isOver = true
+      await Promise.all(others)
+      watcher.stop()
+      t.diagnostic(`peaks: ${watcher.describe()}`)
+    }
+    assert.deepEqual([[...watcher.killed], mesh.running.length, errors], [[], 3, []])
+  })
+}
+
+/** Sends the requests and a PING. Returns the beginning and the length of the replies, which it does not keep. */
+function read({ port }: MeshMember, ...requests: string[]): Promise<{ head: string; bytes: number }> {
+  const pong = '+PONG\r\n'
+  return new Promise((resolve, reject) => {
+    const result = { head: '', bytes: -pong.length }
+    let tail = ''
+    const socket = net.connect(port, '127.0.0.1')
+    socket.write(Buffer.concat([...requests, 'PING'].map((line) => encodeRequest(line.split(' ')))))
+    socket.on('error', reject).on('close', () => resolve(result))
+    socket.on('data', (chunk: Buffer) => {
+      result.head ||= chunk.toString('latin1', 0, 100)
+      result.bytes += chunk.length
+      tail = (tail + chunk.subarray(-pong.length).toString('latin1')).slice(-pong.length)
+      if (tail === pong) socket.destroy()
+    })
+  })
+}
+
+test('short requests for huge replies end no node', OPTIONS, (t) =>
+  withSmallNodes(t, async (owners) => {
+    const value = 'v'.repeat(MB)
+    const stream = [
+      'XGROUP CREATE {k}s g 0 MKSTREAM',
+      `XADD {k}s 1-1 f ${value}`,
+      'XREADGROUP GROUP g c STREAMS {k}s >',
+    ]
+    await read(owners[0]!, `SET k ${value}`, `RPUSH {k}l ${value}`, ...stream)
+    const gets = ' GET #'.repeat(700)
+    const refused = [
+      `MGET${' k'.repeat(600)}`,
+      `SORT {k}l BY nosort${gets}`,
+      `SORT {k}l BY nosort${gets} STORE {k}to`,
+      `SORT_RO {k}l BY nosort GET x*${gets}`,
+    ]
+    const cut = [
+      `XCLAIM {k}s g c 0${' 1-1'.repeat(700)}`,
+      `XREADGROUP GROUP g c STREAMS${' {k}s'.repeat(700)}${' 0'.repeat(700)}`,
+    ]
+    for (const member of owners.toReversed()) {
+      const response = await fetch(`http://127.0.0.1:${member.port + 2000}/mget${'/k'.repeat(600)}`)
+      assert.match(await response.text(), /^\{"error":"ERR max response size/)
+      for (const line of refused)
+        assert.match((await read(member, line)).head, /^-ERR the reply would be longer/)
+      for (const line of cut) assert.match((await read(member, line)).head, /^\*32\r\n/)
+    }
+  }),
+)
+
+test('200 clients of another node read one value of 4 MB twice, and end no node', OPTIONS, (t) =>
+  withSmallNodes(t, async (owners) => {
+    await read(owners[0]!, `SET k ${'v'.repeat(4 * MB)}`)
+    const results = await Promise.all(Array.from({ length: 200 }, () => read(owners[2]!, 'GET k', 'GET k')))
+    const bytes = 2 * (`$${4 * MB}\r\n\r\n`.length + 4 * MB)
+    assert.deepEqual(new Set(results.map((result) => result.bytes)), new Set([bytes]))
+  }),
+)
