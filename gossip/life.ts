@@ -37,6 +37,7 @@ export interface LifeHooks {
   emit(event: GossipEvent): void
   /** Did this mesh end for this node in a former life? */
   isOver(state: MeshState): boolean
+  formerState(): MeshState
   /** This peer is in no mesh either. */
   onNothingHeld(peerId: string): void
   /** Called once at the end of this life: it was downed or removed, or has finished leaving. */
@@ -97,6 +98,7 @@ export class Life {
       isReachable: (id) => this.#silent.size === 0 || !this.#silent.has(id),
       pickPeer: () => this.swim.pickAlive(),
       isOver: (state) => hooks.isOver(state),
+      formerState: () => hooks.formerState(),
       onNothingHeld: (peerId) => hooks.onNothingHeld(peerId),
     })
     const { lease, splitBrain } = settings

@@ -5,7 +5,7 @@
  * seeds, the id of its mesh) and starts a new life when the mesh has downed or removed the old one. Bytes go in and out through
  * ports, and every change is an event on the bus.
  */
-import { latestBirthOf } from './agreement/merge.ts'
+import { EMPTY_STATE, latestBirthOf } from './agreement/merge.ts'
 import type { MeshState } from './agreement/mesh-state.ts'
 import { AGREEMENT_ROWS } from './agreement/messages.ts'
 import type { AgreementSnapshot } from './agreement/snapshot.ts'
@@ -125,8 +125,8 @@ export class Membership {
   readonly #options: MembershipOptions
   readonly #mesh: OwnMesh
   readonly #calls: Calls
-  /** The settings of the mesh that has removed this node, in case it founds that mesh again. */
-  #lastSettings: MeshState['settings'] = new Map()
+  /** What the former life knew of its mesh. */
+  #former = EMPTY_STATE
   #life: Life
   #phase: 'new' | 'running' | 'leaving' | 'stopped'
   readonly #seeking: Seeking
@@ -233,7 +233,7 @@ export class Membership {
   found(): void {
     const { agreement } = this.#life
     if (agreement.state.members.size > 0 || this.#life.isOver) return
-    if (this.#seeking.founding.isRefounding) return void agreement.form(this.#lastSettings)
+    if (this.#seeking.founding.isRefounding) return void agreement.form(this.#former.settings)
     const formerMeshId = this.#mesh.meshId
     this.#mesh.enter(newMeshId(this.#ports.wallMs(), this.#ports.random()), this.#ports.monotonicMs())
     this.#mesh.isMember = true
@@ -440,6 +440,7 @@ export class Membership {
     const life: Life = new Life(record, this.#settings, this.#ports, this.messenger, {
       emit: (event) => this.#emit(event),
       isOver: (state) => this.#seeking.founding.hasEnded(state),
+      formerState: () => this.#former,
       onNothingHeld: (id) => this.#seeking.founding.onIdle(id, this.#ports.monotonicMs()),
       onEnded: () => this.#onEnded(life),
     })
@@ -481,7 +482,7 @@ export class Membership {
     }
     // A node that has never been up has no data, and must not continue the mesh without those that have.
     if (this.#mesh.isMember) this.#seeking.founding.onGivenUp(life.agreement.state)
-    this.#lastSettings = life.agreement.state.settings
+    this.#former = life.agreement.state
     const known = life.addresses
     life.end()
     if (this.#options.isReborn === false) return this.stop()
@@ -492,6 +493,7 @@ export class Membership {
   #startOver(formerMeshId: number, known: readonly Address[]): void {
     this.#life.end()
     this.#seeking.founding.forgetMesh()
+    this.#former = EMPTY_STATE
     this.#beReborn(this.#life, known, { type: 'mesh_changed', meshId: this.#mesh.meshId, formerMeshId })
   }
 

@@ -38,6 +38,8 @@ export interface AgreementHooks {
   pickPeer(): Peer | undefined
   /** Did this mesh end for this node? Then do not accept its state again from other nodes that still wait to join it. */
   isOver(state: MeshState): boolean
+  /** The last state of the former life of this node. */
+  formerState?(): MeshState
   /** This peer is in no mesh either. */
   onNothingHeld?(peerId: string): void
 }
@@ -291,7 +293,7 @@ export class Agreement {
   #onEnvelope(envelope: Envelope): void {
     const { state: remote, digest, seenBits } = envelope
     const before = this.state
-    if (before.members.size === 0 && this.#hooks.isOver(envelope.state)) return
+    if (before.members.size === 0 && (this.#hooks.isOver(remote) || this.#refutes(remote))) return
     const removals = expireRemovals(remote.removals, this.#ports.wallMs())
     const merged = mergeContent(before, { ...remote, removals }, this.#config.pool)
     const recordsCount = merged.state.reachability.length
@@ -307,6 +309,20 @@ export class Agreement {
     }
     if (isNews) this.counters.changesMerged++
     this.#settle(before, merged)
+  }
+
+  /**
+   * The first state that this life gets may be that of a member that was frozen while it was removed. That member sees the former
+   * life of this node end, and could then win a tie against the rest of the mesh. So it is told what the former life knew.
+   */
+  #refutes({ members }: MeshState): boolean {
+    const former = this.#hooks.formerState?.()
+    if (former === undefined) return false
+    const removed = [...members.values()].filter(
+      ({ birth, id, status }) => status === 'up' && birth <= (former.removals.get(id)?.birth ?? -1),
+    )
+    for (const { address } of removed) this.#exchange.sendFormer(address, former)
+    return removed.length > 0
   }
 
   /** A change made by this node: it raises the version, and only this node has seen the result. */

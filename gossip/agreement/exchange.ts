@@ -207,6 +207,14 @@ export class Exchange {
     answer(this.#messenger, to, envelope)
   }
 
+  /** Sends a complete state that this life does not hold. */
+  sendFormer(to: string, state: MeshState): void {
+    this.#messenger.sendReliably(
+      to,
+      encodeEnvelope(EMPTY_DIGEST, stateDigest(state), state, SeenSet.of(state.members)),
+    )
+  }
+
   /** A complete state goes by stream: it does not fit into a datagram, and no part of it may be lost. */
   #sendWhole(to: string): void {
     let envelope = this.#envelopesNow().get(EMPTY_DIGEST)

@@ -63,6 +63,22 @@ test('restarted nodes found a new mesh if only a dead newcomer is left of the ol
   awaitWhole(mesh, 3, 120_000)
 })
 
+// Guards `#refutes` in gossip/agreement/agreement.ts.
+test('a member that was removed while it was frozen does not win a tie against the rest of the mesh', () => {
+  const mesh = formed(1, 3)
+  const sizeAt = (index: number): number => mesh.at(index).life.agreement.state.members.size
+  mesh.pause(0)
+  awaitThat(mesh, 'the frozen member is removed', () => sizeAt(1) === 2 && sizeAt(2) === 2)
+  mesh.partition([1], [0, 2])
+  awaitThat(mesh, 'the lower address has won the tie', () => sizeAt(1) === 1 && sizeAt(2) === 0)
+  mesh.resume(0)
+  mesh.world.runFor(60_000)
+  assert.deepEqual(
+    [0, 1, 2].map((index) => mesh.at(index).life.agreement.status === 'up'),
+    [false, true, false],
+  )
+})
+
 seeded(
   'a crash is suspected, dead, downed, removed and evicted at everyone, in this order',
   [1, 2],
