@@ -116,7 +116,6 @@ export class MeshMembers {
       },
       {
         ...ports,
-        after: pause.timers('control', ports.after),
         sendStream: (to, bytes) => {
           // Copy the bytes: all packers share one buffer, and the frame header is packed before the body is read.
           parts.pool.sendToAddress(to, verbs.gossip, [], Buffer.from(bytes))

@@ -294,7 +294,7 @@ test('an importing replica takes a tail even after a later claim, because the cl
 /** The primary is cut off with an open tail, and its successor has recovered the slot. Then the third owner imports the tail. */
 function importLateTail(scene: Scene): { old: DataNode; claimant: DataNode; importer: DataNode } {
   const { accounts, mesh, primary: old, replicas, slot } = scene
-  assert.equal(scene.transfer(old, 's0', 'h0', 500).outcome, 'done')
+  assert.equal(scene.transfer(old, 's0', 's3', 500).outcome, 'done')
   mesh.world.partition([old.address])
   scene.transfer(old, 's0', 's1')
   const serving = () => replicas.find((node) => node.mesh.roles.roles[slot] === SERVING)

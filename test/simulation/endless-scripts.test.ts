@@ -138,6 +138,17 @@ for (const options of [{}, { placement: 'together' }, { hasThread: false }]) {
   })
 }
 
+test('the keys that a rollback has forgotten do not count as removed, although a later tombstone was purged', () => {
+  const scene = new Scene()
+  const { key, mesh } = scene
+  const { tombstones } = mesh.nodes[0]!.node.space
+  tombstones!.limits.countMax = 0
+  assert.deepEqual(scene.say(0, `SET ${key}gone 1`, `DEL ${key}gone`), ['OK', '1'])
+  runUntil(mesh, 'the slot has a purge mark', () => tombstones!.purgeMarks.versions.some(Boolean), 1000)
+  assert.match(scene.say(1, `EVAL ${WRITER} 1 ${key}`)[0]!, ROLLED_BACK)
+  scene.assertRolledBack(1)
+})
+
 test('a node that restarts refuses the function too, until its library changes or the time is over', () => {
   const scene = new Scene()
   const { key, mesh } = scene

@@ -196,6 +196,9 @@ export class ScriptRollback implements Rollback {
     const ref = space.peek(database, bytes, start, end)
     if (ref === 0) space.tombstones?.drop(database, bytes, start, end)
     else space.vanish(ref, 'moved')
-    return space.groups.slotOf(bytes, start, end)
+    const slot = space.groups.slotOf(bytes, start, end)
+    // Under its purge mark a missing key would count as removed (purge-marks.ts).
+    space.tombstones?.purgeMarks.suspend(slot, space.nowMs)
+    return slot
   }
 }

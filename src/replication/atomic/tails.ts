@@ -115,6 +115,7 @@ export class Tails {
 
   forgetMesh(): void {
     for (const tail of this.byScope.values()) this.forget(tail)
+    this.late.byScope.clear()
     this.#superseded.length = 0
     this.servedTerms.fill(0)
   }
