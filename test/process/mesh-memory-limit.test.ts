@@ -1,12 +1,13 @@
 /*
- * Three nodes with `maxmemory 128mb`, as in containers of 512 MB: short requests for huge replies, and many readers of one large
- * value, end no node, and other clients see no error.
+ * Three nodes with `maxmemory 128mb`, as in containers of 512 MB: short requests for huge replies, large function libraries, and
+ * many readers of one large value end no node, and other clients see no error. An endless script loses no key.
  */
 import assert from 'node:assert/strict'
 import net from 'node:net'
 import test, { type TestContext } from 'node:test'
+import { encodeFunctionDump } from '../../src/scripting/function-dump.ts'
 import { MemoryWatcher } from '../support/memory-watcher.ts'
-import { type MeshMember, withMesh } from '../support/mesh-processes.ts'
+import { type MeshMember, until, withMesh } from '../support/mesh-processes.ts'
 import { encodeRequest } from '../support/reply.ts'
 
 const MB = 2 ** 20
@@ -94,5 +95,51 @@ test('200 clients of another node read one value of 4 MB twice, and end no node'
     const results = await Promise.all(Array.from({ length: 200 }, () => read(owners[2]!, 'GET k', 'GET k')))
     const bytes = 2 * (`$${4 * MB}\r\n\r\n`.length + 4 * MB)
     assert.deepEqual(new Set(results.map((result) => result.bytes)), new Set([bytes]))
+  }),
+)
+
+test('libraries that keep much memory, or compile for long, end no node', OPTIONS, (t) =>
+  withSmallNodes(t, async (owners) => {
+    const clients = await Promise.all(owners.map((member) => member.connect()))
+    const library = (name: string, code: string): string =>
+      `#!lua name=${name}\n${code} redis.register_function('${name}', function() return #s end)`
+    const loaded: string[] = []
+    for (const bytes of [1e8, 1e7]) {
+      for (let number = 0; number < 12; number++) {
+        const name = `l${bytes}_${number}`
+        const code = library(name, `local s = ('x'):rep(${bytes})`)
+        const reply = await clients[number % 3]!.call('FUNCTION', 'LOAD', code)
+        if (reply.type === 'error') assert.match(String(reply.value), /memory/)
+        else loaded.push(name)
+      }
+    }
+    assert.ok(loaded.length > 0 && loaded.length < 12, loaded.join())
+    for (const client of clients)
+      for (const name of loaded)
+        assert.equal(String((await client.call('FCALL', name, '0')).value), '10000000')
+    const slow = `local s, a = '', 1 ${'a=a*a '.repeat(49_000)}`
+    const dump = encodeFunctionDump([0, 1, 2, 3, 4].map((number) => library(`slow${number}`, slow)))
+    await clients[0]!.call('FUNCTION', 'FLUSH')
+    t.diagnostic(`FUNCTION RESTORE: ${(await clients[0]!.call('FUNCTION', 'RESTORE', dump)).value}`)
+  }),
+)
+
+test('an endless script that has written is sent ten times, and no key is lost', OPTIONS, () =>
+  withMesh(3, ['--maxmemory', '128mb'], async (mesh) => {
+    const watcher = new MemoryWatcher(mesh, 512 * MB)
+    const clients = await Promise.all(mesh.members.map((member) => member.connect()))
+    const keys = ['job', ...Array.from({ length: 1000 }, (_, number) => `key:${number}`)]
+    for (const key of keys) await clients[0]!.call('SET', key, key)
+    const script = "redis.call('set',KEYS[1],'x') while true do end"
+    const replies: string[] = []
+    for (let attempt = 0; attempt < 10; attempt++) {
+      replies.push(String((await clients[attempt % 3]!.call('EVAL', script, '1', 'job')).value))
+      await until(mesh.at(0), ['GET', 'job'], ({ type }) => type !== 'error')
+    }
+    watcher.stop()
+    assert.match(replies.at(-1)!, /^ERR Script refused/, replies.join('\n'))
+    for (const client of clients)
+      for (const key of keys) assert.equal(String((await client.call('GET', key)).value), key)
+    assert.deepEqual([[...watcher.killed], mesh.running.length], [[], 3])
   }),
 )

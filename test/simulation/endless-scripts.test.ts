@@ -120,7 +120,8 @@ class Scene {
     runUntilCalm(mesh)
     const replies = this.say(2, `LLEN ${key}`, `EXISTS ${key}old`, `EXISTS ${key}new`)
     assert.deepEqual(replies, [String(length), '1', '0'])
-    runUntil(mesh, 'the owners are equal', () => mesh.slotsThatDiffer().length === 0, 1000)
+    const keepsTombstones = mesh.up.every(({ node }) => node.space.tombstones!.limits.countMax > 0)
+    runUntil(mesh, 'the owners are equal', () => mesh.slotsThatDiffer(keepsTombstones).length === 0, 1000)
   }
 }
 

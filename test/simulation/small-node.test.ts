@@ -34,13 +34,18 @@ function fill(mesh: DataMesh, prefix: string): void {
 }
 
 for (const [where, prefix] of Object.entries({ 'many slots': 'k', 'one slot': '{k}' })) {
-  test(`a node that is too small for its share stops fetching, says so once, and is not ready: ${where}`, () => {
+  test(`a node that is too small for its share says so before it fetches, stops, and is not ready: ${where}`, () => {
     const warnings: string[] = []
+    let keysAtWarning = -1
     let maxmemory = '0'
-    const mesh = new DataMesh({
+    const mesh: DataMesh = new DataMesh({
       ...{ seed: 1, size: 3, replicationFactor: 3, areDatagramsBlocked: false },
       directivesOf: () => ({ maxmemory }),
-      onLine: (_, line) => void (line.includes(NO_ROOM_FOR_SHARE) && warnings.push(line)),
+      onLine: (_, line) => {
+        if (!line.includes(NO_ROOM_FOR_SHARE)) return
+        warnings.push(line)
+        keysAtWarning = mesh.nodes[2]!.node.space.keyCount[0]!
+      },
     })
     runUntilCalm(mesh)
     fill(mesh, prefix)
@@ -53,6 +58,7 @@ for (const [where, prefix] of Object.entries({ 'many slots': 'k', 'one slot': '{
     // The ceiling, and the frames that were under way.
     assert.ok(node.space.usedBytes() < 1.25 * MAXMEMORY + MB, `${node.space.usedBytes()} bytes`)
     assert.deepEqual([small.isReady, warnings.length, importing.missingBytes > 0], [false, 1, true])
+    assert.equal(keysAtWarning, 0)
     assert.match(warnings[0]!, /maxmemory\D+2097152.*needed\D+\d{7}/)
     assert.match(status(mesh, 0).summary, /n2 cannot hold its share of the keys/)
     assert.equal(send(mesh, 0, `STRLEN ${prefix}1`), String(VALUE.length))

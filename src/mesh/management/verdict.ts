@@ -166,7 +166,7 @@ function tooSmall({ nodes }: Mesh): Text | undefined {
   const { condition, name } = nodes.find((node) => node.condition?.missingBytes) ?? {}
   if (condition === undefined) return undefined
   return {
-    text: `${name} cannot hold its share of the keys, and has stopped fetching them.`,
+    text: `${name} cannot hold its share of the keys, and will not become ready.`,
     advice: `Raise its maxmemory by ${Math.ceil(condition.missingBytes / 2 ** 20)} MB or more, or add nodes.`,
   }
 }

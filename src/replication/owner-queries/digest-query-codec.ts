@@ -153,6 +153,8 @@ export class DigestReply {
   readonly hasTail: Uint8Array
   /** By place, of the slots that have one. */
   readonly purgeMarks = new Map<number, PurgeMark>()
+  /** The memory that a slot takes at the owner, on average; 0: it does not know. It comes before the runs, as an f64. */
+  meanSlotBytes = 0
   /** Null as long as the owner has data in no slot. */
   #sums: Int32Array | null = null
 

@@ -207,6 +207,8 @@ export class DigestQuery {
     if (!takeMarks(input, space, (database, version) => replica.onFlush(database, version, nowMs)))
       return undefined
     const answer = new DigestReply(peerId, this.slots.length)
+    answer.meanSlotBytes = input.f64()
+    if (!(answer.meanSlotBytes >= 0 && answer.meanSlotBytes < Number.MAX_SAFE_INTEGER)) return undefined
     return answer.read(input, places) ? answer : undefined
   }
 }

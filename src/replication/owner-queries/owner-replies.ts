@@ -84,6 +84,7 @@ export class OwnerReplies {
     const flush = (database: number, version: number) => replica.onFlush(database, version, nowMs)
     if (!takeMarks(input, space, flush)) return from.fail(correlation, 'invalid flush marks')
     writeMarks(space, this.#out)
+    this.#out.f64(this.#meanSlotBytes())
     this.#owners = null
     const outclaimed: number[] = []
     const question = new QueryReader(input)
@@ -113,6 +114,18 @@ export class OwnerReplies {
     if (outclaimed.length === 0) return
     this.counters.outclaimed += outclaimed.length
     this.#parts.onOutclaimed(outclaimed)
+  }
+
+  /** Of the slots that are complete here. The keys of migrating slots take memory too, and are left out. */
+  #meanSlotBytes(): number {
+    const { completeSlots, space } = this.#parts
+    let [keys, completeKeys] = [0, 0]
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      keys += space.index.countOf(slot)
+      if (completeSlots.isComplete(slot)) completeKeys += space.index.countOf(slot)
+    }
+    if (completeKeys === 0 || completeSlots.missing > 0) return 0
+    return (space.usedBytes() * completeKeys) / keys / Math.max(1, completeSlots.ownedCount)
   }
 
   #ownershipOf(slot: number): number {

@@ -112,9 +112,14 @@ export class ImportingSlots {
     return this.#queued
   }
 
-  /** By about how much `maxmemory` is too small for the slots of this node; 0: no import waits for memory. */
+  /** By about how much `maxmemory` is too small for the slots of this node. 0: they fit, or are all here. */
   get missingBytes(): number {
     return this.#ports.room?.missingBytes ?? 0
+  }
+
+  /** Another owner has told how much memory a slot takes there. */
+  expect(meanSlotBytes: number): void {
+    this.#ports.room?.expect(meanSlotBytes)
   }
 
   get underWayCount(): number {

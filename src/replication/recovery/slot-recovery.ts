@@ -290,6 +290,7 @@ export class SlotRecovery implements DigestQueryEvents {
   onAnswer(query: DigestQuery, answer: DigestReply): void {
     const { claims, past, roles } = this.#parts
     const { isClaim, phases, queries } = this.#pending
+    this.#parts.importing.expect(answer.meanSlotBytes)
     for (let place = 0; place < query.slots.length; place++) {
       const slot = query.slots[place]!
       const isOwner = answer.isOwner(place)

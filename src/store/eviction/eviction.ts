@@ -14,7 +14,7 @@ const EVICTIONS_PER_CALL_MAX = 64
 const SAMPLING_ROUNDS_MAX = 8
 const VOLATILE_TRIES = 16
 /** How far copies of other primaries' keys may take a node above maxmemory. */
-const CEILING_SHARE = 1.25
+export const CEILING_SHARE = 1.25
 /** Above this share a write evicts own keys at once and does not wait for other primaries. */
 const URGENT_SHARE = 1.1
 /** After so many draws of slots whose primaries have nothing to evict, assume that no other primary has. */
