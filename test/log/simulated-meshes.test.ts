@@ -42,12 +42,17 @@ class Night {
   }
 }
 
+function waitingFor(one: string, other: string): string {
+  const advice = 'Start the missing nodes, or mend the network. If a node will not return, run:'
+  return `this node does not serve: the mesh waits for ${one} and ${other}. ${advice} hypercache forget ${one}; hypercache forget ${other}`
+}
+
 test('a starting mesh logs its nodes, and nothing more afterwards', () => {
   const night = new Night(3)
   const logged = Object.values(night.read()).flat()
   assert.ok(logged.length >= 3 && logged.length <= 9, logged.join('\n'))
   for (const line of logged)
-    assert.match(line, /^looking for the nodes|^this node has joined n|joined the mesh: \d nodes$/)
+    assert.match(line, /^looking for the nodes|^this node has (?:founded|joined n)|joined the mesh: \d nodes$/)
   night.pass(10 * CALM_MS)
   assert.deepEqual(night.read(), {})
 })
@@ -81,6 +86,7 @@ test('a killed, cut-off or frozen node and a lost majority take at most three li
   assert.deepEqual(night.read(), {
     n0: [
       'n1 and n2 do not answer: 2 of 3 nodes are gone, no reads or writes until one returns',
+      waitingFor('n1', 'n2'),
       'this node is back with n1 and n2 after _ s',
     ],
     n1: cutOff,
@@ -101,6 +107,7 @@ test('a killed, cut-off or frozen node and a lost majority take at most three li
   night.calm()
   assert.deepEqual(night.read().n2, [
     'n0 and n1 do not answer: 2 of 3 nodes are gone, no reads or writes until one returns',
+    waitingFor('n0', 'n1'),
     'n0 and n1 are back after _ s: all keys can be read and written again',
   ])
   assert.deepEqual(mesh.faults, [])
