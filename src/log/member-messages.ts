@@ -217,7 +217,8 @@ export class MemberMessages {
       keys: view.keysSent - Math.min(...back.map(({ keysSentBefore }) => keysSentBefore)),
       ms: Math.max(...back.map(({ nextMs }) => nextMs)) - returnedMs,
     }
-    const awayMs = returnedMs - Math.min(...back.map(({ sinceMs }) => sinceMs))
+    // A quick restart may be noticed only after the node is back.
+    const awayMs = Math.max(0, returnedMs - Math.min(...back.map(({ sinceMs }) => sinceMs)))
     const sentence = sentences.back(namesOf(back), { awayMs, caughtUp, isQuorumBack })
     const more = { awayMs: Math.round(awayMs), keys: caughtUp.keys }
     this.#report(isQuorumBack ? 'warning' : 'notice', 'back', sentence, back, more)

@@ -67,10 +67,6 @@ export class MeshReadiness {
 
   /** The absent nodes without which this node cannot join its mesh, or cannot recover some slot. */
   get awaited(): NamedNode[] {
-    return this.#awaited.sort((a, b) => (a.name < b.name ? -1 : 1))
-  }
-
-  get #awaited(): NamedNode[] {
     const { edge, eventLog, members, membership, peerStatuses, replication, roles } = this.#parts
     const { agreement } = membership.life
     const named = (id: string): NamedNode => ({ id, name: eventLog.names.of(id) })

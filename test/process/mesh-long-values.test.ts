@@ -77,7 +77,7 @@ test('a value longer than an ordinary frame is replicated, read at any node, ext
       await until(mesh.at(0), ['STRLEN', `long:${i}`], ({ value: actual }) => actual === length)
     }
     await mesh.restart(mesh.at(1))
-    await until(mesh.at(1), ['CLUSTER', 'INFO'], ({ value: info }) => /cluster_state:ok/.test(String(info)))
+    await until(mesh.at(1), ['INFO', 'mesh'], ({ value: info }) => /mesh_ready:1/.test(String(info)))
     const back = await mesh.at(1).connect()
     // A ready node has all keys that it owns: the operator may restart the next node now.
     assert.match(String((await back.call('INFO', 'keyspace')).value), /keys=3,/)

@@ -18,6 +18,8 @@ export interface ClientOptions {
   readonly readLevel: 'one' | 'quorum' | 'all'
   /** The client sends READONLY, so that replicas may answer its reads. */
   readonly isReadonly?: boolean
+  /** The client connects anew after each reply, as PHP does. So it also finds a node that has just restarted. */
+  readonly reconnects?: boolean
   readonly thinkMsMin: number
   readonly thinkMsMax: number
   /** The number of requests sent at once; by default mostly one, and sometimes a few. */
@@ -157,6 +159,7 @@ export class DataClient {
       } catch (error) {
         this.defects.push(error)
       }
+      if (this.#waiting.length === 0 && this.#options.reconnects) return this.#giveUp()
       if (this.#waiting.length === 0) this.#after(this.#thinkMs(), () => this.#request())
     }
   }

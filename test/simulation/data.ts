@@ -13,7 +13,7 @@ import type { DataNode } from './data-node.ts'
 import type { Deployment } from './deployments.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { lineOf, type Operation } from './history.ts'
-import { Operator, SHORT_AGES } from './operator.ts'
+import { Operator } from './operator.ts'
 import { type Scenario, Scripted } from './scenarios.ts'
 import { directivesFor, type SimulatedStrategyName } from './strategies.ts'
 import { type Pacing, RESTLESS, TROUBLES, type TroubleKind, Troubles } from './troubles.ts'
@@ -99,7 +99,6 @@ class DataRun {
     const directives = strategy && directivesFor(strategy, size)
     const directivesOf = () => ({
       ...directives,
-      ...(deployment && SHORT_AGES),
       placement: options.isTogether ? 'together' : 'spread',
       ...workload.directives,
     })

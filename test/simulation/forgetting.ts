@@ -9,7 +9,7 @@ import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import { readOf } from './models.ts'
 import type { Pacing } from './troubles.ts'
-import type { Request, Workload } from './workload.ts'
+import { type Request, SingleKeys, type Workload } from './workload.ts'
 
 export const SHORT_AGES = { 'tombstones-min-age': '60', 'hints-max-age': '30', 'repair-interval': '10' }
 export const STAYS_MEMBER = { 'evict-timeout': '600000' }
@@ -18,41 +18,55 @@ const SETUP_SALT = -12
 const CHAOS_MS = 240_000
 const ABSENCES: Pacing = { gapMsMax: 60_000, lastMsMin: 5000, lastMsMax: 200_000, pauseMsMax: 200_000 }
 const FEW_TOMBSTONES = 16
-const KEYS = Array.from({ length: 200 }, (_, at) => `${at % 2 === 0 ? 'd' : 'm'}${at}`)
 
 export function runForgetting(options: RunOptions): RunReport {
-  const rng = new SimulatedRandom(options.seed, SETUP_SALT)
-  const workload = new EndingKeys(rng.chance(0.5), rng.chance(0.3))
-  return runData({ pace: ABSENCES, ...options, chaosMs: CHAOS_MS }, workload)
+  return runData({ pace: ABSENCES, ...options, chaosMs: CHAOS_MS }, new EndingKeys(options.seed, 200, 3))
+}
+
+/** For the runs of an operator: the usual hot keys, and some that are left alone after their removal. */
+export function hotAndEndingKeys(seed: number): Workload {
+  const [hot, ending] = [new SingleKeys(), new EndingKeys(seed, 40, 1)]
+  return {
+    ...ending,
+    directives: SHORT_AGES,
+    clients: [{ ...hot.clients[0]!, reconnects: true }, ...hot.clients.slice(1), ...ending.clients],
+    lastRequests: [...hot.lastRequests, ...ending.lastRequests],
+  }
 }
 
 class EndingKeys implements Workload {
   readonly directives: Workload['directives']
-  readonly clients = Array.from({ length: 3 }, () => ({
-    readLevel: 'quorum' as const,
-    thinkMsMax: 1500,
-    next: (draw: () => number) => this.#request(draw),
-  }))
-  readonly firstRequests = KEYS.map((key) => ['SET', key, 'first'])
-  readonly lastRequests = KEYS.map(readOf)
+  readonly clients: Workload['clients']
+  readonly firstRequests: readonly Request[]
+  readonly lastRequests: readonly Request[]
   readonly purgesTombstones = true
   readonly judge = checkHistory
+  readonly #keys: readonly string[]
   readonly #hasLittleRoom: boolean
   #values = 0
 
-  constructor(hasLittleRoom: boolean, isEvictionLate: boolean) {
-    this.#hasLittleRoom = hasLittleRoom
-    this.directives = isEvictionLate ? { ...SHORT_AGES, ...STAYS_MEMBER } : SHORT_AGES
+  constructor(seed: number, keyCount: number, clientCount: number) {
+    const rng = new SimulatedRandom(seed, SETUP_SALT)
+    this.#hasLittleRoom = rng.chance(0.5)
+    this.directives = rng.chance(0.3) ? { ...SHORT_AGES, ...STAYS_MEMBER } : SHORT_AGES
+    this.#keys = Array.from({ length: keyCount }, (_, at) => `${at % 2 === 0 ? 'd' : 'm'}-${at}`)
+    this.firstRequests = this.#keys.map((key) => ['SET', key, 'first'])
+    this.lastRequests = this.#keys.map(readOf)
+    this.clients = Array.from({ length: clientCount }, () => ({
+      readLevel: 'quorum',
+      thinkMsMax: 1500,
+      next: (draw) => this.#request(draw),
+    }))
   }
 
-  watch(mesh: DataMesh): void {
+  readonly watch = (mesh: DataMesh): void => {
     if (!this.#hasLittleRoom) return
     mesh.onStart = shrinkRoom
     mesh.up.forEach(shrinkRoom)
   }
 
   #request(draw: () => number): Request {
-    const key = KEYS[Math.floor(draw() * KEYS.length)]!
+    const key = this.#keys[Math.floor(draw() * this.#keys.length)]!
     const kind = draw()
     if (kind < 0.5) return readOf(key)
     const write = ['SET', key, `v${++this.#values}`]

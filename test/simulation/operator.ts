@@ -5,8 +5,9 @@
  * red, the operator follows its advice: `forget` for a node that will not return, `dissolve` for the younger of two meshes.
  *
  * Two events may lose writes (docs/inside/promises.md, "Not promised"). After one of them the history is not judged, but the
- * mesh must heal all the same. restarts.test.ts checks which keys are left then.
+ * mesh must heal all the same. Two meshes must stay apart, and no node may give up its keys until the operator says so.
  */
+import { meshIdText } from '../../gossip/index.ts'
 import { OverviewFeed } from '../../src/mesh/management/overview-feed.ts'
 import type { Overview } from '../../src/mesh/management/reports.ts'
 import { NOBODY } from '../../src/replication/ownership/slot-roles.ts'
@@ -20,7 +21,6 @@ const LOOK_MS = 700
 const PATIENCE_MS = 15_000
 /** Longer than the ages of tombstones and hints in these runs. */
 const ABSENCE_MS = 100_000
-export const SHORT_AGES = { 'tombstones-min-age': '60', 'hints-max-age': '30' }
 
 const ACTIONS = [
   ...(['restart', 'restart', 'restart', 'cut-off restart', 'cut-off restart', 'cut-off restart'] as const),
@@ -47,6 +47,9 @@ export class Operator {
   readonly #world: SimulatedWorld
   readonly #undo = new Set<() => void>()
   readonly #writtenMeshes = new Set<number>()
+  readonly #dissolvedMeshes = new Set<string>()
+  /** The mesh in which each node held keys when it was last looked at. */
+  readonly #holders = new WeakMap<DataNode, number>()
   /** Counts the faults, so that a verdict from before the last one is not used. */
   #faultCount = 0
   #redSinceMs: number | undefined
@@ -88,6 +91,7 @@ export class Operator {
     const { rng } = this.#world
     this.#world.at(this.#world.nowMs + rng.between(50, 2 * LOOK_MS), () => this.#look())
     this.#countMeshes()
+    for (const node of this.#mesh.up) this.#checkApart(node)
     const awake = this.#mesh.up.filter(({ address }) => !this.#world.isPaused(address))
     const asked = awake[rng.below(awake.length)]
     const faultCount = this.#faultCount
@@ -108,6 +112,24 @@ export class Operator {
       this.#writtenMeshes.add(meshId)
       if (this.#writtenMeshes.size > 1 && this.exception === undefined)
         this.violations.push(`at ${this.#world.nowMs.toFixed(0)} a second mesh has taken writes`)
+    }
+  }
+
+  #checkApart(one: DataNode): void {
+    const { mesh, name, node } = one
+    const { meshId, stage } = mesh.membership.identity
+    const at = `at ${this.#world.nowMs.toFixed(0)}`
+    const former = this.#holders.get(one) ?? meshId
+    if (former !== meshId && !this.#dissolvedMeshes.has(meshIdText(former)))
+      this.violations.push(`${at} ${name} has dropped its keys for another mesh`)
+    this.#holders.delete(one)
+    if (stage !== 'written') return
+    if (node.space.keyCount[0]! > 0) this.#holders.set(one, meshId)
+    for (const other of this.#mesh.up) {
+      const theirs = other.mesh.membership.identity
+      const isOther = theirs.stage === 'written' && theirs.meshId !== meshId
+      if (isOther && mesh.pool.isUp(other.mesh.settings.id) && other.mesh.pool.isUp(mesh.settings.id))
+        this.violations.push(`${at} ${name} and ${other.name} are linked, but are in two meshes`)
     }
   }
 
@@ -142,6 +164,7 @@ export class Operator {
     if (otherMesh !== null) {
       const younger = otherMesh.meshId > meshId ? otherMesh.meshId : meshId
       this.#note(`dissolve ${younger} at ${asked.name}`)
+      this.#dissolvedMeshes.add(younger)
       management.requestAll(asked.node.state.mesh.nodes(), 'dissolve', { meshId: younger }, () => {})
       return
     }

@@ -17,7 +17,7 @@ import { runBank } from './bank.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
 import { HEAD, lineOfRun, recordOf, sentenceOf, story, summaryOf } from './data-report.ts'
 import { deploymentOf } from './deployments.ts'
-import { runForgetting } from './forgetting.ts'
+import { hotAndEndingKeys, runForgetting } from './forgetting.ts'
 import { HOT_LOADS } from './hot-loads.ts'
 import {
   measureLoss,
@@ -247,7 +247,8 @@ function runProgressMany(args: readonly string[]): void {
 
 const [what, ...args] = process.argv.slice(2)
 if (what === 'membership') runMembership(args)
-else if (what === 'data') runDataMany(args, runData)
+else if (what === 'data')
+  runDataMany(args, (options) => runData(options, options.deployment && hotAndEndingKeys(options.seed)))
 else if (what === 'bank') runDataMany(args, runBank)
 else if (what === 'forgetting') runDataMany(args, runForgetting)
 else if (what === 'progress') runProgressMany(args)

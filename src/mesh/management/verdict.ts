@@ -116,7 +116,8 @@ function unserved({ awaited, nodes, seeking, stalled, unservedSlots }: Mesh): Te
   }
 }
 
-export function waitingFor(awaited: readonly NamedNode[], opening: string): Text {
+export function waitingFor(nodes: readonly NamedNode[], opening: string): Text {
+  const awaited = nodes.toSorted((a, b) => (a.name < b.name ? -1 : 1))
   const commands = awaited.slice(0, 3).map(({ name }) => `hypercache forget ${name}`)
   return {
     text: `${opening}: the mesh waits for ${namesOf(awaited)}.`,
