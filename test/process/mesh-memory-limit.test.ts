@@ -133,11 +133,14 @@ test('an endless script that has written is sent ten times, and no key is lost',
     const script = "redis.call('set',KEYS[1],'x') while true do end"
     const replies: string[] = []
     for (let attempt = 0; attempt < 10; attempt++) {
-      replies.push(String((await clients[attempt % 3]!.call('EVAL', script, '1', 'job')).value))
+      const client = clients[attempt % 3]!
+      client.command('EVAL', script, '1', 'job')
+      replies.push(String((await client.next(OPTIONS.timeout)).value))
       await until(mesh.at(0), ['GET', 'job'], ({ type }) => type !== 'error')
     }
     watcher.stop()
-    assert.match(replies.at(-1)!, /^ERR Script refused/, replies.join('\n'))
+    assert.match(replies[0]!, /Nothing was written|^TIMEOUT/)
+    for (const reply of replies.slice(1)) assert.match(reply, /^ERR Script refused/)
     for (const client of clients)
       for (const key of keys) assert.equal(String((await client.call('GET', key)).value), key)
     assert.deepEqual([[...watcher.killed], mesh.running.length], [[], 3])
