@@ -219,6 +219,12 @@ export class Membership {
     return this.#seeking.silentSeeds(this.#life)
   }
 
+  /** This node is a member, and the silent seeds may soon be enough to found a second mesh. */
+  get areSeedsMissed(): boolean {
+    const count = this.silentSeeds.length
+    return count > 0 && 2 * count >= this.#seeking.seeds.length && this.#life.agreement.isMember
+  }
+
   /** Contacts the seeds, and joins or founds a mesh (seeking.ts). */
   start(seeds: readonly Address[] = [], remembered?: Remembered): void {
     if (this.#phase !== 'new') return

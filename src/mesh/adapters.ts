@@ -241,6 +241,7 @@ async function startWith(mesh: MeshNode, seeds: SeedNames, guard: Guard): Promis
   seeds.follow(
     () => membership.life.swim.aliveCount,
     (addresses) => membership.useSeeds(addresses),
+    () => membership.areSeedsMissed,
   )
 }
 

@@ -9,6 +9,9 @@
  * missing, as that peer may return at another address. Otherwise names are resolved now and then, for ever: two nodes may
  * each have founded a mesh, and find each other when the name lists both. An answer only ever adds addresses to dial. A name
  * that fails makes no node leave. A node whose seeds cannot be resolved yet waits for them instead of founding its own mesh.
+ *
+ * A majority of the seeds may found a mesh if no member calls it first (gossip/calls.ts). So while half of the seeds are silent, a
+ * member resolves their names several times in the time for which new seeds listen.
  */
 import { joinAddress, splitAddress } from '../../gossip/index.ts'
 import type { Clock } from '../scheduling/clock.ts'
@@ -32,6 +35,8 @@ export interface SeedTimings {
   /** How long a missing peer is looked for. */
   readonly missedMs: number
   readonly lookMs: number
+  /** Wait between two lookups while silent seeds could found a second mesh. */
+  readonly urgentMs: number
 }
 
 const SEED_TIMINGS: SeedTimings = {
@@ -40,6 +45,7 @@ const SEED_TIMINGS: SeedTimings = {
   calmMs: 60_000,
   missedMs: 600_000,
   lookMs: 1000,
+  urgentMs: 300,
 }
 
 interface Seed {
@@ -101,12 +107,17 @@ export class SeedNames {
   }
 
   /** Keeps resolving the names. `changed` gets all addresses whenever they differ from the last ones. */
-  follow(aliveCount: () => number, changed: (addresses: readonly Address[]) => void): void {
+  follow(
+    aliveCount: () => number,
+    changed: (addresses: readonly Address[]) => void,
+    isUrgent = () => false,
+  ): void {
     if (this.#seeds.every(({ host }) => isLiteral(host))) return
     let known = this.addresses.join()
     const look = (): void => {
       if (this.#isStopped) return
-      if (this.#isDue(aliveCount())) {
+      const { lookMs, urgentMs } = this.#timings
+      if (this.#isDue(aliveCount()) || (isUrgent() && !this.#isResolving)) {
         this.lookUp(() => {
           const { addresses } = this
           if (this.#isStopped || addresses.join() === known) return
@@ -114,7 +125,7 @@ export class SeedNames {
           changed(addresses)
         })
       }
-      this.#ports.after(this.#timings.lookMs, look)
+      this.#ports.after(isUrgent() ? urgentMs : lookMs, look)
     }
     this.#ports.after(this.#timings.lookMs, look)
   }

@@ -153,6 +153,7 @@ export class DataNode {
       names.follow(
         () => membership.life.swim.aliveCount,
         (addresses) => membership.useSeeds(addresses),
+        () => membership.areSeedsMissed,
       )
     })
   }

@@ -49,6 +49,17 @@ for (const name of ['readme', 'kubernetes', 'fly', 'render'] as const) {
   })
 }
 
+test('all seeds return at new addresses at once, and the other members find them before they found a mesh', () => {
+  const mesh = deployed('kubernetes', { size: 5 })
+  for (const number of [0, 1, 2]) {
+    mesh.crash(number, false)
+    mesh.world.runFor(20_000)
+  }
+  for (const number of [0, 1, 2]) mesh.start(number, mesh.nextAddress(number))
+  assert.equal(send(mesh, 0, 'GET k'), 'old')
+  assert.equal(meshIds(mesh), 1)
+})
+
 for (const areDatagramsBlocked of [false, true]) {
   for (const awayMs of [0, 3000, 60_000]) {
     const network = areDatagramsBlocked ? ' where datagrams are blocked' : ''
