@@ -304,7 +304,9 @@ export class Membership {
     if (this.#phase !== 'running') return
     this.#phase = 'leaving'
     const { agreement, swim } = this.#life
-    if (swim.aliveCount <= 1 || !agreement.leave(lingers)) swim.leave()
+    // Between two lives nobody is left to tell, and no timer of the last one runs.
+    if (this.#life.isOver) this.#onLeft()
+    else if (swim.aliveCount <= 1 || !agreement.leave(lingers)) swim.leave()
     else if (!lingers) this.go()
   }
 
@@ -477,14 +479,16 @@ export class Membership {
     if (others.length > 0) swim.join(others)
   }
 
+  #onLeft(): void {
+    this.stop()
+    this.events.emit({ type: 'self_left' })
+  }
+
   #onEnded(life: Life): void {
     if (life !== this.#life || life.isOver) return
     if (this.#phase === 'leaving') {
       // Removed as requested: send the leave message now. When that is done, this function is called again.
-      if (!life.swim.hasLeft) return life.swim.leave()
-      this.stop()
-      this.events.emit({ type: 'self_left' })
-      return
+      return life.swim.hasLeft ? this.#onLeft() : life.swim.leave()
     }
     // A node that has never been up has no data, and must not continue the mesh without those that have.
     if (this.#mesh.isMember) this.#seeking.founding.onGivenUp(life.agreement.state)

@@ -259,3 +259,12 @@ test('the verdict is yellow for a full node, for unequal limits, and for a setti
     ],
   )
 })
+
+test('a node that is told to stop just after it has given up its mesh stops at once', () => {
+  const mesh = deployed('readme')
+  const { members, membership } = mesh.nodes[2]!.mesh
+  mesh.isolate(mesh.addresses[2]!, true)
+  runUntil(mesh, 'the node has given up', () => membership.life.isOver)
+  members.decommission.begin(20_000)
+  assert.equal(membership.isRunning, false)
+})
