@@ -5,6 +5,10 @@
  * A node that restarts without seeds knows no mesh, and founds one after `loneMs`. Calls come so often that it hears of its
  * mesh before that. A call is a small datagram; now and then it also goes by stream, which opens a link. Calls are also how
  * two meshes notice each other. While nobody is missing, no timer runs.
+ *
+ * A machine that loses power may be back before anybody has missed it. So a member without seeds is called all the time. It gets
+ * only the second half of a call, the reply, which a member ignores. A stream would not help: TCP sends ever more rarely to a
+ * machine that is off.
  */
 import type { Life } from './life.ts'
 import type { MembershipTimings } from './membership-timings.ts'
@@ -21,6 +25,7 @@ export interface CallPorts extends Timing, Pick<RandomSource, 'random'> {
   /** Undefined: this node runs no more. */
   life(): Life | undefined
   silentSeeds(): readonly Address[]
+  seedless(): readonly Address[]
 }
 
 export const CALLED_MAX = 16
@@ -65,7 +70,7 @@ export class Calls {
   look(): void {
     if (this.#isArmed) return
     const life = this.#ports.life()
-    if (life === undefined || this.#missing(life).length === 0) return
+    if (life === undefined || this.#missing(life).length + this.#seedless(life).length === 0) return
     this.#isArmed = true
     this.#ports.after(this.#timings.callMs, () => {
       this.#isArmed = false
@@ -89,6 +94,11 @@ export class Calls {
       messenger.sendPacked(address, [[CALL, false]])
       if (isStream) messenger.sendReliably(address, [CALL, false])
     }
+    for (const address of this.#seedless(life)) messenger.sendPacked(address, [[CALL, true]])
+  }
+
+  #seedless({ agreement }: Life): readonly Address[] {
+    return agreement.isMember ? this.#ports.seedless().slice(0, CALLED_MAX) : []
   }
 
   #missing({ agreement, swim }: Life): Address[] {

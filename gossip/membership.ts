@@ -69,6 +69,8 @@ export interface MembershipOptions {
   readonly holdsData?: () => boolean
   /** True while the program cannot let go of its mesh, even of an empty one. */
   readonly isBusy?: () => boolean
+  /** The addresses of other members without seeds (calls.ts). Default: none. */
+  readonly seedless?: () => readonly Address[]
   /** Start a new life after this node was downed or removed. */
   readonly isReborn?: boolean
   readonly onListenerError?: (error: unknown) => void
@@ -420,8 +422,11 @@ export class Membership {
       if (sender.isStream) this.messenger.sendReliably(sender.address, [CALL, true])
       else this.messenger.sendPacked(sender.address, [[CALL, true]])
     } else if (isOurs) {
+      const { agreement, swim } = this.#life
+      const isRoutine = !this.hasSeeds && agreement.isMember && !this.#calls.isCalled(sender.address)
+      if (isRoutine && swim.get(sender.id)?.liveness === 'alive') return
       this.#calls.onReply(sender.address)
-      this.#life.swim.compareWith(sender.address)
+      swim.compareWith(sender.address)
     }
   }
 
@@ -549,6 +554,7 @@ export class Membership {
         messenger: this.messenger,
         life: () => (this.#phase === 'running' ? this.#life : undefined),
         silentSeeds: () => this.silentSeeds.filter((seed) => !isLinked(seed)),
+        seedless: () => this.#options.seedless?.() ?? [],
       },
       this.timings,
     )

@@ -108,6 +108,10 @@ export class MeshMembers {
         holdsData: () =>
           node.space.keyCount.some((count) => count > 0) || node.state.scripting.libraries.count > 0,
         isBusy: () => pause.isOn,
+        seedless: () =>
+          [...this.peerStatuses.all()].flatMap(({ isAlive, nodeMeta, record }) =>
+            isAlive && nodeMeta.isSeedless ? record.address : [],
+          ),
         receiverAt: (peerAddress) => parts.pool.idAt(peerAddress),
         onListenerError: (error) => ports.onError('an event of gossip', error),
         onHeartbeatMissed: () => idleMode.end(),
@@ -298,6 +302,7 @@ export class MeshMembers {
       httpPort,
       isReady: this.isReady,
       isStalled: this.#isStalled,
+      isSeedless: this.isReady && !this.membership.hasSeeds,
       host: client.host,
       name,
       marks,

@@ -14,6 +14,8 @@ export interface NodeMeta {
   readonly isReady: boolean
   /** The node is the primary of slots that it does not serve. */
   readonly isStalled?: boolean
+  /** The node would found a mesh after a restart, so the members keep calling it. */
+  readonly isSeedless?: boolean
   readonly host: string
   readonly name: string
   /** Marks of the directives that must be the same on all nodes (config/mesh-wide.ts); undefined: not known. */
@@ -24,13 +26,14 @@ export interface NodeMeta {
   readonly hostname?: string
 }
 
-const [READY, STALLED] = [1, 2]
+const [READY, STALLED, SEEDLESS] = [1, 2, 4]
 const NO_NODE_META: NodeMeta = { clientPort: 0, httpPort: 0, isReady: false, host: '', name: '' }
 
 /** An array without field names: the meta must fit into one datagram with the rest of the record. */
 export function encodeNodeMeta(nodeMeta: NodeMeta): Buffer {
   const { clientPort, host, hostname = '', httpPort, isReady, listensOnAll = 0, marks, name } = nodeMeta
-  const flags = (isReady ? READY : 0) | (nodeMeta.isStalled ? STALLED : 0)
+  const flags =
+    (isReady ? READY : 0) | (nodeMeta.isStalled ? STALLED : 0) | (nodeMeta.isSeedless ? SEEDLESS : 0)
   const fields = [1, clientPort, httpPort, flags, host, name, marks ?? '', listensOnAll, hostname]
   while (fields.length > 7 && (fields.at(-1) === '' || fields.at(-1) === 0)) fields.pop()
   return Buffer.from(JSON.stringify(fields), 'utf8')
@@ -50,6 +53,7 @@ export function decodeNodeMeta(meta: Uint8Array): NodeMeta {
       httpPort,
       isReady: (Number(flags) & READY) !== 0,
       isStalled: (Number(flags) & STALLED) !== 0,
+      isSeedless: (Number(flags) & SEEDLESS) !== 0,
       host,
       name,
       marks: areMarks(marks) ? marks : undefined,

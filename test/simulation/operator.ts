@@ -209,7 +209,9 @@ export class Operator {
       this.#note(`start ${nameOf(number)} at ${address}${isCutOff ? ', cut off' : ''}`)
       if (isCutOff && !this.#isOver) this.#cutOff(address, rng.between(500, 20_000))
       mesh.start(number, address)
-      if (isCutOff && mesh.nodes[number]!.node.state.config.words('seeds').length === 0)
+      // The others still write to connections that are gone, and only a datagram would reach the node.
+      const isUnheard = way === 'power' && mesh.options.areDatagramsBlocked && awayMs < 5000
+      if ((isCutOff || isUnheard) && mesh.nodes[number]!.node.state.config.words('seeds').length === 0)
         this.exception ??= 'a node without seeds has restarted out of reach'
     }
     if (way === 'SIGTERM') mesh.terminate(number, () => this.#later(this.#isOver ? 0 : awayMs, start))

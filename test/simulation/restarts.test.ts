@@ -60,6 +60,17 @@ test('all seeds return at new addresses at once, and the other members find them
   assert.equal(meshIds(mesh), 1)
 })
 
+test('a node without seeds that loses power is found, also if it is back before any member has missed it', () => {
+  const mesh = deployed('grown')
+  for (const idleMs of [10_000, 10_250, 10_500, 10_750]) {
+    mesh.world.runFor(idleMs)
+    mesh.crash(0, true)
+    mesh.start(0)
+    assert.equal(send(mesh, 0, 'GET k'), 'old')
+    runUntilCalm(mesh)
+  }
+})
+
 for (const areDatagramsBlocked of [false, true]) {
   for (const awayMs of [0, 3000, 60_000]) {
     const network = areDatagramsBlocked ? ' where datagrams are blocked' : ''
