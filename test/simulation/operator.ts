@@ -209,8 +209,8 @@ export class Operator {
       this.#note(`start ${nameOf(number)} at ${address}${isCutOff ? ', cut off' : ''}`)
       if (isCutOff && !this.#isOver) this.#cutOff(address, rng.between(500, 20_000))
       mesh.start(number, address)
-      // The others still write to connections that are gone, and only a datagram would reach the node.
-      const isUnheard = way === 'power' && mesh.options.areDatagramsBlocked && awayMs < 5000
+      // TCP repeats its attempts at a machine that is off only after seconds. Only a datagram would reach the node in time.
+      const isUnheard = way === 'power' && mesh.options.areDatagramsBlocked
       if ((isCutOff || isUnheard) && mesh.nodes[number]!.node.state.config.words('seeds').length === 0)
         this.exception ??= 'a node without seeds has restarted out of reach'
     }
