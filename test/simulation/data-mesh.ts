@@ -100,6 +100,10 @@ export class DataMesh {
     for (const other of this.addresses) this.#connect(address, other)
   }
 
+  isIsolated(address: string): boolean {
+    return this.#isolated.has(address)
+  }
+
   #connect(a: string, b: string): void {
     if (a === b) return
     const act = this.#isolated.has(a) || this.#isolated.has(b) ? 'cut' : 'mend'

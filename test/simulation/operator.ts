@@ -211,7 +211,10 @@ export class Operator {
       mesh.start(number, address)
       // TCP repeats its attempts at a machine that is off only after seconds. Only a datagram would reach the node in time.
       const isUnheard = way === 'power' && mesh.options.areDatagramsBlocked
-      if ((isCutOff || isUnheard) && mesh.nodes[number]!.node.state.config.words('seeds').length === 0)
+      if (
+        (mesh.isIsolated(address) || isUnheard) &&
+        mesh.nodes[number]!.node.state.config.words('seeds').length === 0
+      )
         this.exception ??= 'a node without seeds has restarted out of reach'
     }
     if (way === 'SIGTERM') mesh.terminate(number, () => this.#later(this.#isOver ? 0 : awayMs, start))
