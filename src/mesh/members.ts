@@ -61,6 +61,7 @@ export interface MembersParts {
   /** The peer was evicted for good: drop all state kept for it. */
   onGone(id: string): void
   forgetMesh(): void
+  readonly edgeLinks: { onMembers(): void }
   readonly otherMeshes: { readonly refusal: string | undefined }
 }
 
@@ -261,6 +262,7 @@ export class MeshMembers {
     if (isStalled === this.#isStalled) return
     this.#isStalled = isStalled
     this.membership.updateSelf({ meta: this.#nodeMeta() })
+    this.#parts.edgeLinks.onMembers()
   }
 
   /** The address `host:port` at which clients reach the node. */

@@ -119,8 +119,10 @@ export class OtherMeshes implements MeshCheck {
     for (const address of addresses) membership.meet(address)
   }
 
+  /** An order to dissolve was meant for the former mesh. */
   onMeshChanged(): void {
     this.#strangers.clear()
+    this.#dissolveAtMs = undefined
   }
 
   #onOther({ address, id }: PeerIdentity, mesh: PeerMesh): void {

@@ -4,8 +4,9 @@ import test from 'node:test'
 import { CALLED_MAX } from '../../gossip/calls.ts'
 import { STRANGERS_MAX } from '../../src/mesh/other-meshes.ts'
 import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
-import { runUntil, runUntilCalm, send } from './data-scenes.ts'
+import { runUntil, runUntilCalm, send, threeNodes } from './data-scenes.ts'
 import { type DeploymentName, deploymentNamed } from './deployments.ts'
+import { EdgeNodes } from './edge-nodes.ts'
 import { status } from './operator.ts'
 
 function deployed(name: DeploymentName, more: Partial<DataMeshOptions> = {}): DataMesh {
@@ -278,4 +279,28 @@ test('a node that is told to stop just after it has given up its mesh stops at o
   runUntil(mesh, 'the node has given up', () => membership.life.isOver)
   members.decommission.begin(20_000)
   assert.equal(membership.isRunning, false)
+})
+
+test('an order to dissolve a mesh does not hit the one that the node has joined meanwhile', () => {
+  const mesh = deployed('grown')
+  const mend = restartCutOff(mesh, 0)
+  const { membership, otherMeshes } = mesh.nodes[0]!.mesh
+  runUntil(mesh, 'a second mesh', () => membership.identity.stage === 'member')
+  assert.ok(otherMeshes.dissolve(stateAt(mesh, 0).situation().meshId))
+  mend()
+  mesh.world.runFor(5000)
+  runUntilCalm(mesh)
+  assert.deepEqual(valuesOf(mesh, 'k'), ['old', 'old', 'old'])
+})
+
+test('an edge node learns that a stalled primary serves again', () => {
+  const mesh = threeNodes()
+  const edges = new EdgeNodes(mesh, 1)
+  runUntil(mesh, 'the edge node is ready', () => edges.areCalm)
+  for (const { mesh: node } of mesh.up) {
+    node.members.announceStalled(true)
+    node.edgeLinks.onMembers()
+    mesh.world.runFor(5000)
+    assert.ok(edges.areCalm)
+  }
 })
