@@ -32,7 +32,7 @@ export const MEMBERSHIP_TIMINGS: MembershipTimings = {
   tickMs: 1000,
   hastyTickMs: 500,
   seedsHeardMs: 1100,
-  loneMs: 250,
+  loneMs: 205,
   callMs: 100,
   seedTimeoutMs: 3000,
   seekingMs: 200,
