@@ -58,6 +58,8 @@ export class CommandRow {
   readonly isSelfEffect: boolean
   /** Cheap and constant-time: consecutive calls are timed together instead of one by one. */
   readonly isTimedInRuns: boolean
+  /** One request may use keys of several slots, and cannot be split by slot. */
+  readonly mayJoinSlots: boolean
 
   constructor(command: Command, parent: string | undefined, numbers: { next: number }) {
     this.name = command.name
@@ -89,6 +91,8 @@ export class CommandRow {
     this.syntax = command.syntax
     this.isSelfEffect = command.effect === 'self'
     this.isTimedInRuns = (command.flags & FAST) !== 0 || this.fullName === 'set' || this.fullName === 'mset'
+    const hasSeveralKeys = this.keys.first !== this.keys.last || this.findKeys !== undefined
+    this.mayJoinSlots = (hasSeveralKeys && this.spread !== 'by-slot') || this.fullName === 'exec'
     this.handler = command.run ?? command.serve ?? noHandler
     this.#refuseImpossible()
   }

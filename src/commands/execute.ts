@@ -100,6 +100,8 @@ export class Executor {
     call.database = call.space.databaseMap[session.database]!
     call.mayBlock = mayBlock
     call.isBlocked = false
+    const isInner = this.#depth > 0 || session.caller !== null
+    if (row.mayJoinSlots || isInner) this.#node.guard?.onCommand(session, row, args, isInner)
     try {
       if (row.isTimedInRuns && this.#depth === 0 && this.#isSmall(args)) this.#executeInRun(call, row, args)
       else if (

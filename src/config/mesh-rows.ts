@@ -137,10 +137,19 @@ export const meshRows = [
   {
     name: 'placement',
     type: 'enum',
-    values: ['spread', 'together'],
-    default: 'spread',
+    values: ['auto', 'together', 'spread'],
+    default: 'auto',
     isMutable: false,
-    doc: 'spread: the slots are divided among all nodes, and the keys of a transaction or script must lie in one slot. together: one node is the primary of all keys and the others hold copies, so transactions and scripts may use any keys. A node with another value than its mesh is refused.',
+    doc: 'together: one node is the primary of all keys and the others hold copies, so transactions and scripts may use any keys. spread: the slots are divided among all nodes, and the keys of a transaction or script must lie in one slot. auto: together, until there are more data nodes than copies and no request has needed one primary. It counts when the mesh is founded; later nodes take the value of the mesh, which hypercache placement changes.',
+  },
+  {
+    name: 'spread-after',
+    type: 'int',
+    default: '60',
+    min: 1,
+    max: 35 * 86_400,
+    isMutable: true,
+    doc: 'With placement auto: for how many seconds a mesh must have had data, and more data nodes than copies, before it spreads.',
   },
   {
     name: 'key-groups',
@@ -151,7 +160,7 @@ export const meshRows = [
     patternText:
       'each pattern must be 1 to 64 printable characters without braces, must not begin with * and must not contain **',
     isMutable: false,
-    doc: `Up to ${PATTERNS_MAX} patterns for keys that belong in one slot. If a key has no hash tag and begins with a match, only the matched part is hashed (see docs/use/several-keys.md). The word presets stands for the patterns of known libraries: \`${PRESETS.join(' ')}\`. Empty: no rules. A node with another value than its mesh is refused.`,
+    doc: `Up to ${PATTERNS_MAX} patterns for keys that belong in one slot. If a key begins with a match that holds no hash tag, only the matched part is hashed (see docs/use/several-keys.md). The word presets stands for the patterns of known libraries: \`${PRESETS.join(' ')}\`. Empty: no rules. A node with another value than its mesh is refused.`,
   },
   {
     ...level,

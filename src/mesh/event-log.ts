@@ -10,6 +10,7 @@ import { MemberMessages } from '../log/member-messages.ts'
 import type { MemberState, MemberView, SeenNode } from '../log/member-sentences.ts'
 import * as sentences from '../log/member-sentences.ts'
 import type { MessageLevel, OperatorLog } from '../log/operator-log.ts'
+import { otherPlacement } from '../log/placement-sentences.ts'
 import { PAUSE_MS } from '../replication/ownership/failover-timing.ts'
 import { NO_MEMBER, type OwnerLists } from '../replication/ownership/owners-table.ts'
 import { NOBODY, RECOVERING } from '../replication/ownership/slot-roles.ts'
@@ -43,6 +44,7 @@ export class MeshEventLog implements OperatorLog {
   /** By id, the members that this node decided to remove, and the decider: this node's split-brain resolver, or an operator. */
   readonly #givenUpHere = new Map<string, string>()
   #factor: number | undefined
+  #hasMode = false
   #hasNews = true
   #lookedMs = 0
   #busyLoggedMs = Number.NEGATIVE_INFINITY
@@ -84,6 +86,15 @@ export class MeshEventLog implements OperatorLog {
     const sentence =
       former === undefined ? sentences.otherFactor('this node', own, factor) : sentences.newFactor(factor)
     this.report(former === undefined ? 'warning' : 'notice', 'replication-factor', sentence, { factor })
+  }
+
+  /** The mesh has this placement mode. Only the first one is compared with the directive. */
+  onMode(mode: string): void {
+    const own = this.#mesh.settings.placement
+    if (this.#hasMode) return
+    this.#hasMode = true
+    if (own !== 'auto' && own !== mode)
+      this.report('warning', 'placement', otherPlacement('this node', own, mode))
   }
 
   onLag(lagMs: number): void {

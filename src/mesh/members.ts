@@ -18,6 +18,7 @@ import {
 import type { OnError } from '../assertion.ts'
 import { differingDirectives } from '../config/index.ts'
 import type { Node } from '../node/node.ts'
+import { phaseOf } from '../placement/epoch.ts'
 import { KnownPlacements } from '../placement/known-placements.ts'
 import { Placement } from '../placement/placement.ts'
 import { planOf } from '../placement/plan.ts'
@@ -25,6 +26,7 @@ import { REPLICATION_MAX } from '../placement/ring.ts'
 import { Decommission } from '../replication/rebalance/decommission.ts'
 import { encodeNodeMeta, type NodeMeta, PeerStatuses } from '../routing/peer-status.ts'
 import { hostOf } from '../session/announced-address.ts'
+import { PLACEMENT_MODES, type PlacementMode } from '../session/mesh-interface.ts'
 import type { Session } from '../session/session.ts'
 import type { Pool } from '../transport/pool.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
@@ -54,7 +56,9 @@ export interface MembersParts {
   readonly eventLog: {
     onDiffering(name: string, directives: readonly string[]): void
     onFactor(factor: number): void
+    onMode(mode: PlacementMode): void
   }
+  readonly placing: { onSettings(): void }
   wake(): void
   /** `canDialChanged`: the peers or their addresses have changed, not only their statuses. */
   onMembers(canDialChanged: boolean): void
@@ -67,6 +71,9 @@ export interface MembersParts {
 
 /** Settings of the mesh: the number of copies that is in force, and the one that an operator has asked for. */
 const [FACTOR, WANTED_FACTOR] = ['replication-factor', 'wanted-replication-factor']
+
+/** The placement that the mesh is to have, and the one with which it was founded. */
+export const [MODE, FOUNDING_MODE] = ['placement', 'founding-placement']
 
 /** Shared by all nodes of one process. */
 const placements = new KnownPlacements()
@@ -105,7 +112,11 @@ export class MeshMembers {
         keys: gossipKeys,
         lease: ports.lease,
         expectedCount: settings.expectedCount,
-        settings: { [FACTOR]: String(settings.replicationFactor) },
+        settings: {
+          [FACTOR]: String(settings.replicationFactor),
+          [MODE]: settings.placement,
+          [FOUNDING_MODE]: settings.placement,
+        },
         holdsData: () =>
           node.space.keyCount.some((count) => count > 0) || node.state.scripting.libraries.count > 0,
         isBusy: () => pause.isOn,
@@ -166,8 +177,29 @@ export class MeshMembers {
     return this.membership.life.agreement.set(WANTED_FACTOR, String(factor))
   }
 
+  get placementMode(): PlacementMode {
+    const word = this.#followed?.placementMode ?? this.setting(MODE)
+    return PLACEMENT_MODES.find((mode) => mode === word) ?? this.#settings.placement
+  }
+
+  /** Do all slots have the same owners? On the way back to `together` they do before the epoch says so. */
+  get #hasOneGroup(): boolean {
+    return (
+      phaseOf(this.#parts.replication.placementSwitch.epoch) !== 'spread' || this.placementMode === 'together'
+    )
+  }
+
+  /** The owners that all slots would have together. */
+  get togetherIds(): readonly string[] {
+    return this.#placementOf(['up'], true).members
+  }
+
+  setting(name: string): string | undefined {
+    return this.membership.life.agreement.state.settings.get(name)?.value
+  }
+
   #factorOf(name: string): number | undefined {
-    const factor = Number(this.membership.life.agreement.state.settings.get(name)?.value)
+    const factor = Number(this.setting(name))
     return Number.isInteger(factor) && factor >= 1 && factor <= REPLICATION_MAX ? factor : undefined
   }
 
@@ -202,8 +234,9 @@ export class MeshMembers {
   follow(list: MemberList): void {
     for (const id of this.agreed.keys()) if (!list.members.has(id)) this.#onEvicted(id)
     this.#followed = list
+    this.#parts.replication.placementSwitch.follow({ number: list.epoch, term: 0 })
     for (const member of list.members.values()) this.peerStatuses.onGossip(member, member.mayHold)
-    this.#onAgreed()
+    this.onAgreed()
   }
 
   /** An operator says that the node will not return, and accepts the loss of what only that node had. False: it is unknown. */
@@ -240,12 +273,12 @@ export class MeshMembers {
     this.#stepFactor()
     const { members } = this.membership.life.agreement.state
     // With `together` ages decide the owners, and no event tells when a merge of two states changes an age.
-    if (this.#settings.isTogether && members !== this.#membersSeen) this.#placeIfChanged()
+    if (this.#hasOneGroup && members !== this.#membersSeen) this.#placeIfChanged()
     this.#membersSeen = members
   }
 
   #placeIfChanged(): void {
-    if (this.#placementOf('up').fingerprint !== this.placement.fingerprint) this.#onAgreed()
+    if (this.#placementOf(['up']).fingerprint !== this.placement.fingerprint) this.onAgreed()
   }
 
   /** Announces that this node has caught up with the owners of its slots. False: it is not a member yet. */
@@ -343,21 +376,22 @@ export class MeshMembers {
         return this.#parts.onMembers(true)
       case 'member_joined':
         // The new member will soon own slots. Compute that placement now, so that requests wait less at the change.
-        return void this.#placementOf('up', 'joining')
+        return void this.#placementOf(['up', 'joining'])
       case 'member_up':
       case 'member_left':
       case 'member_downed':
-        return this.#onAgreed()
+        return this.onAgreed()
       case 'member_exited':
-        this.#onAgreed()
+        this.onAgreed()
         return void this.#parts.replication.markDataLost(event.member.id)
       case 'member_removed':
-        this.#onAgreed()
+        this.onAgreed()
         if (event.previous === 'exiting') this.#parts.replication.markDataLost(event.member.id)
         return
       case 'settings_changed':
         this.#parts.eventLog.onFactor(this.replicationFactor)
-        return this.#onAgreed()
+        this.#parts.eventLog.onMode(this.placementMode)
+        return this.onAgreed()
       case 'member_forgotten':
         return void this.#parts.replication.markDataLost(event.id)
       case 'mesh_changed':
@@ -366,10 +400,10 @@ export class MeshMembers {
       case 'self_removed':
         this.isReady = false
         this.#parts.replication.onOut()
-        return this.#onAgreed()
+        return this.onAgreed()
       case 'self_reborn':
         this.membership.updateSelf({ meta: this.#nodeMeta() })
-        return this.#onAgreed()
+        return this.onAgreed()
       default:
     }
   }
@@ -382,20 +416,19 @@ export class MeshMembers {
       replication.markDataLost(id)
       this.#onEvicted(id)
     }
-    this.#onAgreed()
+    this.onAgreed()
     pool.closeLinks()
     this.#parts.forgetMesh()
   }
 
   /** The placement of all members with one of these statuses. */
-  #placementOf(...statuses: readonly MemberStatus[]): Placement {
+  #placementOf(statuses: readonly MemberStatus[], isTogether = this.#hasOneGroup): Placement {
     const { self } = this.membership
     // A leaving member owns no slots: it hands over its data before it goes. Nor does this node own those of its former
     // process: it must be admitted first, or nodes that removed it and nodes that missed the removal would both count it.
     const owning = [...this.agreed.values()].filter(({ birth, id, status }) => {
       return statuses.includes(status) && (id !== self.id || birth === self.birth)
     })
-    const { isTogether } = this.#settings
     const { replicationFactor } = this
     if (isTogether) owning.sort((a, b) => a.upNumber - b.upNumber || (a.id < b.id ? -1 : 1))
     const members = owning.map(({ id, roles }) => ({
@@ -409,12 +442,14 @@ export class MeshMembers {
       replicationFactor,
       isTogether,
       keyGroups: this.#settings.keyGroups,
+      epoch: this.#parts.replication.placementSwitch.epoch.number,
     })
   }
 
-  /** The agreed members have changed, and with them perhaps the slot owners. */
-  #onAgreed(): void {
-    const placement = this.#placementOf('up')
+  /** The agreed members, the settings or the epoch have changed, and with them perhaps the slot owners. */
+  onAgreed(): void {
+    this.#parts.placing.onSettings()
+    const placement = this.#placementOf(['up'])
     if (placement.fingerprint !== this.placement.fingerprint) {
       const { past, rebalance } = this.#parts.replication
       for (const { id, record } of this.peerStatuses.all()) past.onBirth(id, record.birth)

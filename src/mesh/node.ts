@@ -38,6 +38,7 @@ import { UdpProbes } from './management/udp-probes.ts'
 import { type MembersPorts, MeshMembers } from './members.ts'
 import { OtherMeshes } from './other-meshes.ts'
 import { isAwaited, isCalm, type MeshParts, roleEvents } from './parts.ts'
+import { MeshPlacement } from './placement.ts'
 import { MeshPubsub } from './pubsub.ts'
 import { MeshReadiness } from './readiness.ts'
 import { MeshReplication } from './replication.ts'
@@ -77,6 +78,7 @@ export class MeshNode implements MeshParts {
   readonly management: Management
   readonly udpProbes: UdpProbes
   readonly readiness: MeshReadiness
+  readonly placing: MeshPlacement
   readonly clock: MeshClock
   readonly handlers = new Verbs()
   readonly tombstones: Tombstones
@@ -104,11 +106,12 @@ export class MeshNode implements MeshParts {
     this.members = new MeshMembers(this, ports)
     this.edge = settings.isEdge ? new EdgeNode(this) : undefined
     const belief = this.edge ?? this.peerStatuses
-    this.roles = new SlotRoles(settings.id, belief, roleEvents(this), () => PRESENCE_MS, settings.isTogether)
+    this.roles = new SlotRoles(settings.id, belief, roleEvents(this), () => PRESENCE_MS, true)
     this.busy = new MeshBusy(this, ports.speaker)
     this.pool = makePool(this, ports, ports.wires)
     const context: MeshContext = {
       selfId: settings.id,
+      isEdge: settings.isEdge,
       node: node.state,
       space: node.space,
       effects: node.effects,
@@ -130,6 +133,7 @@ export class MeshNode implements MeshParts {
     this.udpProbes = new UdpProbes(this, ports)
     this.management = new Management(node.state, this, ports)
     this.readiness = new MeshReadiness(this)
+    this.placing = new MeshPlacement(this)
     this.#attach()
   }
 
@@ -258,6 +262,7 @@ export class MeshNode implements MeshParts {
     }
     this.replication.onTick(nowMs, this.node.state.pressure.share)
     this.members.onTick(nowMs)
+    this.placing.onTick(nowMs)
     this.otherMeshes.onTick(nowMs)
     this.pubsub.onTick(nowMs)
     this.scripts.onTick(nowMs)
@@ -324,6 +329,7 @@ export class MeshNode implements MeshParts {
     this.routing.scatterGather.databases.order.forgetMesh()
     for (const { catalog } of [state.scripting.cache, state.scripting.libraries]) catalog.clear(nowMs)
     this.otherMeshes.onMeshChanged()
+    this.placing.onMeshChanged()
     this.readiness.onMeshChanged()
   }
 
@@ -373,7 +379,10 @@ export class MeshNode implements MeshParts {
       isAnyAway: () => this.members.isAnyAway,
       onReady: (peerId) => this.peerStatuses.onReady(peerId) && this.onMembers(false),
       waitingSlots: () => this.routing.parking.slots,
+      onEpoch: () => this.members.onAgreed(),
       onRecovered: (slots) => {
+        const { placementSwitch } = this.replication
+        if (placementSwitch.isSealed) return placementSwitch.onRecovered()
         slots.forEach(this.roles.noteRecovered, this.roles)
         this.replication.unconfirmed.onTick(this.clock.pausableMs())
         this.routing.release(slots)

@@ -16,6 +16,7 @@ import { ReadRepair } from '../replication/reads/read-repair.ts'
 import { ImportRoom } from '../replication/rebalance/import-room.ts'
 import { ImportingSlots } from '../replication/rebalance/importing-slots.ts'
 import { MigratingSlots } from '../replication/rebalance/migrating-slots.ts'
+import { PlacementSwitch, type SwitchParts } from '../replication/rebalance/placement-switch.ts'
 import { Rebalance } from '../replication/rebalance/rebalance-progress.ts'
 import { PushQueue } from '../replication/rebalance/slot-push.ts'
 import { SlotStreamSource } from '../replication/rebalance/slot-stream.ts'
@@ -34,6 +35,7 @@ import { FrameContexts } from './tracing/frame-contexts.ts'
 export interface ReplicationParts
   extends MeshContext,
     Pick<EffectFramesParts, 'pool' | 'replay' | 'eviction'>,
+    Pick<SwitchParts, 'onEpoch'>,
     Pick<RecoveryParts, 'waitingSlots' | 'onRecovered' | 'onAllComplete'> {
   /** True if some peer is out of reach or has not caught up. */
   isAnyAway(): boolean
@@ -64,6 +66,7 @@ export class MeshReplication {
   readonly migrating: MigratingSlots
   readonly rebalance: Rebalance
   readonly recovery: SlotRecovery
+  readonly placementSwitch: PlacementSwitch
   readonly hints: Hints
   readonly readIndex: ReadIndex
   readonly readRepair: ReadRepair
@@ -118,6 +121,7 @@ export class MeshReplication {
     })
     this.atomic = this.#makeAtomicWrites(parts)
     this.recovery = this.#makeRecovery(parts)
+    this.placementSwitch = new PlacementSwitch({ ...parts, atomic: this.atomic, recovery: this.recovery })
     this.repair = this.#makeRepair(parts)
     this.readIndex = new ReadIndex({
       ...parts,
@@ -150,6 +154,12 @@ export class MeshReplication {
       repairs: this.repairs,
       importing: this.importing,
       tails: this.atomic.recovery,
+      hasOnlyConfirmed: (slot) => {
+        const { tails } = this.atomic
+        const scope = tails.scopeOf(slot)
+        const isQuiet = this.unconfirmed.size + this.writes.batches.waitingCount === 0 && !tails.has(scope)
+        return isQuiet && parts.space.terms[slot]! >= Math.max(1, tails.servedTerms[scope]!)
+      },
       takeOver: (slot, servers) => this.transfer.takeOver(slot, servers),
     })
   }
@@ -193,12 +203,13 @@ export class MeshReplication {
 
   /** True if no slot of this node is recovering or being copied. */
   get hasRecovered(): boolean {
-    return this.recovery.pendingCount === 0
+    return this.recovery.pendingCount === 0 && !this.placementSwitch.isSealed
   }
 
   /** Called at the end of each round of the event loop, after the batches were sent. */
   flush(): void {
     this.transfer.flush()
+    this.placementSwitch.flush()
     this.readIndex.flush()
     this.readRepair.flush()
   }
@@ -223,6 +234,7 @@ export class MeshReplication {
     this.past.forgetMesh()
     this.migrating.forgetMesh()
     this.atomic.tails.forgetMesh()
+    this.placementSwitch.forgetMesh()
     this.#parts.space.terms.fill(0)
   }
 

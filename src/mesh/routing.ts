@@ -90,7 +90,6 @@ export class MeshRouting {
       () => [...roles.roles.keys()].filter((slot) => roles.roles[slot] === RECOVERING),
     )
     const settings: RouterSettings = {
-      isTogether: roles.isTogether,
       redirects: false,
       allowsStaleReads: false,
       replyBytesMax: 0,

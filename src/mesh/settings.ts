@@ -15,6 +15,7 @@ import { groupPatterns } from '../config/key-groups.ts'
 import { splitBrainSettings } from '../config/split-brain.ts'
 import { type Announced, hostnameOf, listensOnAllOf } from '../session/announced-address.ts'
 import { hexIdOf } from '../session/hex-id.ts'
+import type { PlacementMode } from '../session/mesh-interface.ts'
 import { readSeed } from '../transport/seed-names.ts'
 import { type MeshSecret, meshSecret } from './secret.ts'
 
@@ -64,8 +65,8 @@ export interface MeshSettings extends MeshSecret {
   readonly replicationFactor: number
   /** `bootstrap-expect`, or its default. */
   readonly expectedCount: number
-  /** `placement together`. */
-  readonly isTogether: boolean
+  /** For a mesh that this node founds. */
+  readonly placement: PlacementMode
   /** The patterns of `key-groups`. */
   readonly keyGroups: readonly string[]
   /** What decides where keys lie, as text. Two nodes link only if theirs are equal. */
@@ -113,9 +114,9 @@ export function meshSettings(
     ...meshSecret(config),
     replicationFactor: config.number('replication-factor'),
     expectedCount: config.number('bootstrap-expect') || (hasDnsSeed ? EXPECTED_WITH_DNS : 1),
-    isTogether: config.text('placement') === 'together',
+    placement: config.text('placement') as PlacementMode,
     keyGroups,
-    layout: `placement ${config.text('placement')} and the key groups '${keyGroups.join(' ')}'`,
+    layout: `the key groups '${keyGroups.join(' ')}'`,
     membership: membershipSettings(config),
     marks: meshWideMarks(config),
   }

@@ -4,6 +4,8 @@
  */
 import { joinAddress, splitAddress } from '../../gossip/index.ts'
 import { RECOVERING, SERVING } from '../replication/ownership/slot-roles.ts'
+import { errorReply, OK } from '../routing/forwarding/merge-replies.ts'
+import { ReplyPlaceholder } from '../routing/forwarding/reply-placeholder.ts'
 import { SlotRanges } from '../routing/slot-ranges.ts'
 import { hostnameOf } from '../session/announced-address.ts'
 import type {
@@ -11,6 +13,8 @@ import type {
   MeshInterface,
   MeshNode,
   NodeHealth,
+  PlacementMode,
+  PlacementStatus,
   RebalanceStatus,
   RepairState,
   Situation,
@@ -18,6 +22,7 @@ import type {
   SlotState,
   SlotStatus,
 } from '../session/mesh-interface.ts'
+import type { Session } from '../session/session.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Faults } from '../transport/fault-injection.ts'
 import { figuresOf, slotsIn } from './figures.ts'
@@ -54,6 +59,10 @@ export class MeshStatus implements MeshInterface {
 
   situation(): Situation {
     return this.#mesh.readiness.situation
+  }
+
+  placement(): PlacementStatus {
+    return this.#mesh.placing.status
   }
 
   get slotsServed(): number {
@@ -196,6 +205,14 @@ export class MeshStatus implements MeshInterface {
     const { members, node } = this.#mesh
     members.decommission.begin(node.state.config.number('shutdown-timeout') * 1000)
     return undefined
+  }
+
+  orderPlacement(session: Session, mode: PlacementMode, isForced: boolean): void {
+    const place = new ReplyPlaceholder(session)
+    this.#mesh.placing.request(mode, isForced, (refusal) =>
+      place.fill(refusal === undefined ? OK : errorReply(`ERR ${refusal}`)),
+    )
+    place.hold()
   }
 
   failover(): string | undefined {

@@ -36,27 +36,23 @@ export class Placement {
   readonly copies: number
   /** Member numbers: the owner of rank r of slot s is at s * copies + r. */
   readonly owners: Uint16Array
-  readonly #keyGroups: readonly string[]
+  /** What else two nodes must agree on: the key groups, and the epoch. */
+  readonly #rules: string
   #fingerprint: number | undefined
   readonly #numbers: ReadonlyMap<string, number>
 
-  constructor(
-    members: readonly string[],
-    copies: number,
-    owners: Uint16Array,
-    keyGroups: readonly string[] = [],
-  ) {
+  constructor(members: readonly string[], copies: number, owners: Uint16Array, rules = '') {
     if (owners.length !== SLOT_COUNT * copies) throw new Error('a placement covers every slot')
     this.members = members
     this.copies = copies
     this.owners = owners
-    this.#keyGroups = keyGroups
+    this.#rules = rules
     this.#numbers = new Map(members.map((id, number) => [id, number]))
   }
 
-  /** Hash of the ids, the table and the key groups, below 2^53. */
+  /** Hash of the ids, the table and the rules, below 2^53. */
   get fingerprint(): number {
-    this.#fingerprint ??= fingerprint(this, this.#keyGroups)
+    this.#fingerprint ??= fingerprint(this, this.#rules)
     return this.#fingerprint
   }
 
@@ -103,7 +99,7 @@ export class Placement {
 const IS_BIG_ENDIAN = new Uint8Array(Uint16Array.of(1).buffer)[0] === 0
 
 /** Ids are written with their lengths and the table in little-endian order: the same bytes on every machine. */
-function fingerprint({ copies, members, owners }: Placement, keyGroups: readonly string[]): number {
+function fingerprint({ copies, members, owners }: Placement, rules: string): number {
   const parts: Uint8Array[] = [Uint8Array.of(copies)]
   for (const id of members) {
     const bytes = Buffer.from(id, 'utf8')
@@ -111,7 +107,7 @@ function fingerprint({ copies, members, owners }: Placement, keyGroups: readonly
   }
   const table = Buffer.from(owners.slice().buffer)
   if (IS_BIG_ENDIAN) table.swap16()
-  parts.push(table, Buffer.from(keyGroups.join(' '), 'latin1'))
+  parts.push(table, Buffer.from(rules, 'latin1'))
   return fingerprintOf(Buffer.concat(parts))
 }
 

@@ -31,6 +31,8 @@ export interface RingOptions {
   readonly isTogether?: boolean
   /** The patterns of `key-groups`. They change no owner, only the fingerprint. */
   readonly keyGroups?: readonly string[]
+  /** The number of the epoch (epoch.ts). It too changes only the fingerprint. */
+  readonly epoch?: number
 }
 
 export const REPLICATION_MAX = 7
@@ -46,7 +48,8 @@ export function defaultVirtualNodes(replicationFactor: number): number {
 
 export function placementOf(members: readonly PlacementMember[], options: RingOptions): Placement {
   const plain = plainPlacementOf(members, options)
-  return plain.isEmpty ? plain : new Placement(plain.members, plain.copies, plain.owners, options.keyGroups)
+  const rules = [...(options.keyGroups ?? []), ...(options.epoch ? [`{${options.epoch}}`] : [])].join(' ')
+  return plain.isEmpty ? plain : new Placement(plain.members, plain.copies, plain.owners, rules)
 }
 
 function plainPlacementOf(members: readonly PlacementMember[], options: RingOptions): Placement {

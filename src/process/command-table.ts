@@ -42,6 +42,11 @@ const OPERATOR_COMMANDS = {
   },
   dissolve: { operand: 'MESH', summary: 'Of two meshes, let one drop its keys and join the other' },
   'replication-factor': { operand: 'NUMBER', summary: 'Change how many copies each key has' },
+  placement: {
+    operand: '[auto|together|spread]',
+    summary: 'Show whether one node is the primary of all keys, or switch',
+    flags: { '--force': 'Spread although clients have sent requests that need one primary' },
+  },
   doctor: {
     summary: 'Check keys, memory, ports, UDP, clocks, versions, settings and secrets',
     flags: { '--before-start': 'Ask no node: check whether one could start here' },

@@ -65,7 +65,7 @@ export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTermina
   const shared = [...words, ...defaultFlags(config, isTerminal)]
   if (loaded.containerBytes !== undefined)
     shared.push('--maxmemory', maxmemoryWithin(loaded.containerBytes, count))
-  const primaryCount = config.text('placement') === 'together' ? 1 : count
+  const primaryCount = config.text('placement') === 'spread' ? count : 1
   const nodes = buses.map((bus, i): PlannedNode => {
     const name = `${config.text('id') || 'node'}-${i + 1}`
     const ports = ['--port', `${first.port + i}`, '--bus-port', `${first.bus + i}`]

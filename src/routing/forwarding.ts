@@ -66,6 +66,8 @@ export interface ForwardPorts extends Pick<FetcherPorts, 'fetchReplies' | 'clock
   primaryId(slot: number): string | undefined
   /** The EVAL that does what this EVALSHA asks for; undefined: this node does not have the script either. */
   withScript(request: Buffer): Buffer | undefined
+  /** True: the keys of the request have several primaries by now, and the callee takes it over. */
+  divide?(item: ForwardItem, request: Buffer): boolean
   wake(): void
   /** There is room again, after `hasRoom` has returned false. */
   onRoom(): void
@@ -358,7 +360,8 @@ export class Forwards {
       this.bytes -= raw.length
       const peerId = this.#ports.primaryId(item.slot)
       if (peerId === undefined) this.#fail(item, UNREACHABLE)
-      else this.#add(peerId, { ...item, tries, isDone: false }, raw, 0, raw.length)
+      else if (!this.#ports.divide?.(item, raw))
+        this.#add(peerId, { ...item, tries, isDone: false }, raw, 0, raw.length)
     })
   }
 

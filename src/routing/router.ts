@@ -23,7 +23,7 @@ import type { Session } from '../session/session.ts'
 import type { BlockingRequests } from './blocking/blocking-requests.ts'
 import { NO_OWNERS, NO_ROOM } from './forwarding/parking.ts'
 import {
-  CROSS_SLOT,
+  crossSlot,
   DOWN,
   NOT_PRIMARY,
   NOT_REPEATED,
@@ -35,10 +35,15 @@ import {
 import { RequestKeys } from './forwarding/request-keys.ts'
 import type { RouterSettings } from './forwarding/router-settings.ts'
 import { refuseOrSignal } from './forwarding/signals.ts'
-import { isOneSlot, isTogether, needsOneSlot, readsRelatedKeys } from './forwarding/slot-rule.ts'
+import {
+  isOneSlot,
+  isTogether,
+  namesOtherSlots,
+  needsOneSlot,
+  readsRelatedKeys,
+} from './forwarding/slot-rule.ts'
 import { itemOf, TurnBarriers, type TurnBarriersParts, UNHEARD } from './forwarding/turn-barriers.ts'
 import { refusesShardChannels } from './pubsub/shard-channels.ts'
-import { namesOtherSlots } from './scatter/gather-and-run.ts'
 import type { ScatterGather } from './scatter-gather.ts'
 import { ScriptRouting } from './scripts.ts'
 
@@ -83,7 +88,7 @@ export class Router implements RequestRouter {
 
   /** One node is the primary of all slots, and that does not depend on chance (slot-rule.ts). */
   get isTogether(): boolean {
-    return isTogether(this.#parts.roles, this.settings)
+    return isTogether(this.#parts.roles)
   }
 
   get confirmsReads(): boolean {
@@ -242,11 +247,11 @@ export class Router implements RequestRouter {
     const { call, roles, scatterGather } = this.#parts
     const first = keys.slots[0]!
     const namesOthers = namesOtherSlots(row, call, args, first)
-    const isRelated = session.isReadonly && readsRelatedKeys(row, keys, this.settings)
+    const isRelated = session.isReadonly && readsRelatedKeys(row, keys, this.#parts.roles)
     if (!namesOthers && isOneSlot(keys.slots, first))
       return this.#admitSlot(session, row, args, first, isRelated)
     if (!this.isTogether) {
-      if (needsOneSlot(row, keys)) return this.#refuse(session, CROSS_SLOT)
+      if (needsOneSlot(row, keys)) return this.#refuse(session, crossSlot(keys.ofTwoSlots(args)))
       if (namesOthers || !this.#hasOnePrimary(keys.slots)) {
         if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)
         return scatterGather.onManyNodes(session, row, args, keys)
@@ -269,7 +274,7 @@ export class Router implements RequestRouter {
       if (count === 0) return true
       return isOneSlot(slots, slot)
         ? this.#admitSlot(session, row, args, slot, true)
-        : this.#refuse(session, CROSS_SLOT)
+        : this.#refuse(session, crossSlot(this.#keys.ofTwoSlots(args)))
     }
     const { recoveringSlot } = this.#parts.roles
     return recoveringSlot === -1
@@ -304,7 +309,7 @@ export class Router implements RequestRouter {
 
   #admitChannels(session: Session, row: CommandRow, args: Args): boolean {
     if (!this.#redirects(session, row, args)) return true
-    const refusal = refusesShardChannels(row, this.#keys.slots, this.#parts.roles, this.settings, session)
+    const refusal = refusesShardChannels(row, args, this.#keys, this.#parts.roles, this.settings, session)
     return refusal === undefined || this.#refuse(session, refusal)
   }
 

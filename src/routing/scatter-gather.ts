@@ -18,18 +18,19 @@ import { commandTableOf } from '../commands/command-table.ts'
 import { NO_MEMBER } from '../replication/ownership/owners-table.ts'
 import { refuse, type Session } from '../session/session.ts'
 import { runInSteps } from './cross-slot/multi-step-commands.ts'
-import { NOT_SERVED } from './forwarding/refusals.ts'
+import type { ForwardItem } from './forwarding/forward-frame.ts'
+import { NOT_SERVED, STALE } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
 import { RequestWriter } from './forwarding/request-writer.ts'
 import type { RoutingParts } from './forwarding/routing-parts.ts'
-import { isReadOf, readsRelatedKeys } from './forwarding/slot-rule.ts'
-import { type SubRequestParts, SubRequestSender } from './forwarding/sub-request-sender.ts'
+import { isReadOf, needsOneSlot, readsRelatedKeys } from './forwarding/slot-rule.ts'
+import { type SubRequestParts, SubRequestSender, wordsOf } from './forwarding/sub-request-sender.ts'
 import type { InternalCommands } from './internal-commands/internal-commands.ts'
 import { AllNodes, Primaries } from './scatter/all-nodes.ts'
 import { FlushAndSwap } from './scatter/flush-and-swap.ts'
 import { type GatherParts, gatherAndRun } from './scatter/gather-and-run.ts'
 import { ScratchStore } from './scatter/scratch-store.ts'
-import { runBySlot } from './scatter/split-by-node.ts'
+import { runBySlot, split } from './scatter/split-by-node.ts'
 import { Transactions } from './transactions/transactions.ts'
 
 export class ScatterGather {
@@ -69,11 +70,30 @@ export class ScatterGather {
     const isSplit = row.spread === 'by-slot'
     // An incomplete key-value pair: the command itself replies with the error.
     if (isSplit && (args.count - 1) % row.keys.step !== 0) return true
-    const isHere = session.isReadonly && isRead && !readsRelatedKeys(row, keys, this.#parts.settings)
+    const isHere = session.isReadonly && isRead && !readsRelatedKeys(row, keys, this.#parts.roles)
     if (isHere && keys.slots.every((slot) => roles.rankOf(slot, selfId) >= 0)) return true
     if (keys.slots.some((slot) => roles.primaries[slot] === NO_MEMBER)) return refuse(session, NOT_SERVED)
     this.#begin(session, row, args, keys)
     return false
+  }
+
+  /** A forwarded request was not run. True: its keys have several primaries by now, so it cannot be forwarded again. */
+  divide(item: ForwardItem, request: Buffer): boolean {
+    const { call, roles } = this.#parts
+    const args = wordsOf(request)
+    const row = commandTableOf(call).find(args)
+    if (row === undefined || row.script !== undefined || row.subrows.size > 0) return false
+    const keys = new RequestKeys(call)
+    keys.read(row, args)
+    // Any primary refuses a request that needs one slot.
+    if (new Set(keys.slots.map((slot) => roles.primaries[slot])).size < 2 || needsOneSlot(row, keys))
+      return false
+    const fill = (reply: Buffer | readonly Buffer[]): void =>
+      item.taker.fillReply(item.place, Buffer.isBuffer(reply) ? reply : Buffer.concat(reply))
+    if (row.spread === 'by-slot' && (args.count - 1) % row.keys.step === 0)
+      split(this.#parts, item, row, args, fill)
+    else fill(STALE)
+    return true
   }
 
   #begin(session: Session, row: CommandRow, args: Args, keys: RequestKeys): void {

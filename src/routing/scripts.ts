@@ -5,20 +5,18 @@
 import type { Args } from '../../resp/index.ts'
 import { PUBSUB, WRITE } from '../commands/command.ts'
 import type { CommandRow } from '../commands/command-row.ts'
-import { ALLOW_CROSS_SLOT, NO_SHEBANG, NO_WRITES } from '../lua/redis/script-flags.ts'
+import { NO_WRITES } from '../lua/redis/script-flags.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import { memoryOf } from '../scripting/catalog.ts'
 import type { ScriptScope } from '../session/request-router.ts'
 import type { Session } from '../session/session.ts'
+import { ONE_PRIMARY_CURE, ONE_SLOT_CURE, quoted } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
 import type { RoutingParts } from './forwarding/routing-parts.ts'
-import { isTogether } from './forwarding/slot-rule.ts'
-import { namesOtherSlots } from './scatter/gather-and-run.ts'
+import { isTogether, slotOfScan, strayPatternOf } from './forwarding/slot-rule.ts'
 
 const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node'
-const OTHER_SLOT = 'ERR Script attempted to access keys that do not hash to the same slot'
 const NO_QUORUM = 'ERR Script attempted to execute a command while the cluster is down'
-const ALL_NODES = 'ERR Script attempted to run a command over the keys of all nodes'
 
 export class ScriptRouting {
   readonly #parts: RoutingParts
@@ -50,41 +48,57 @@ export class ScriptRouting {
     const { call, roles } = this.#parts
     if ((row.flags & PUBSUB) !== 0) return undefined
     if (row.keys.last === 1 && row.findKeys === undefined) {
-      return this.#refusesSlot(
-        session,
-        row,
-        call.space.groups.slotOf(args.bytes, args.starts[1]!, args.ends[1]!),
-        script,
-      )
+      const slot = call.space.groups.slotOf(args.bytes, args.starts[1]!, args.ends[1]!)
+      return this.#refusesSlot(session, row, slot, script, args, 1)
     }
-    const hasAllKeys = isTogether(roles, this.#parts.settings) && roles.roles[0] === SERVING
+    const hasAllKeys = isTogether(roles) && roles.roles[0] === SERVING
     if (row.spread === 'all-nodes') {
-      // KEYS and SCAN see the keys of this primary. Libraries look for the keys of their own group that way.
-      const isLocalRead = (row.flags & WRITE) === 0 && script.hasKeys && !session.isReadonly
-      return row.name !== 'swapdb' && (hasAllKeys || isLocalRead) ? undefined : ALL_NODES
+      // Libraries look for the keys of their own group with KEYS and SCAN. All of those lie at this primary.
+      const isInSlot = roles.roles[script.slot] === SERVING && slotOfScan(call, row, args) === script.slot
+      return row.name !== 'swapdb' && (hasAllKeys || isInSlot) ? undefined : overAllNodes(row)
     }
     const keys = this.#keys
     keys.read(row, args)
     for (let i = 0; i < keys.count; i++) {
-      const refusal = this.#refusesSlot(session, row, keys.slots[i]!, script)
+      const refusal = this.#refusesSlot(session, row, keys.slots[i]!, script, args, keys.positions[i]!)
       if (refusal !== undefined) return refusal
     }
-    return !hasAllKeys && keys.count > 0 && namesOtherSlots(row, call, args, keys.slots[0]!)
-      ? OTHER_SLOT
-      : undefined
+    const pattern = hasAllKeys || keys.count === 0 ? 0 : strayPatternOf(row, call, args, keys.slots[0]!)
+    return pattern === 0 ? undefined : otherSlot(args.copy(pattern), script)
   }
 
-  #refusesSlot(session: Session, row: CommandRow, slot: number, script: ScriptScope): string | undefined {
+  /** Another slot is refused even if this node is its primary today: the script would stop working when a node joins. */
+  #refusesSlot(
+    session: Session,
+    row: CommandRow,
+    slot: number,
+    script: ScriptScope,
+    args: Args,
+    at: number,
+  ): string | undefined {
     const { copies, roles } = this.#parts
+    if (slot !== script.slot && !isTogether(roles)) return otherSlot(args.copy(at), script)
     if (roles.roles[slot] !== SERVING) {
       const readsReplica = session.isReadonly && (script.flags & NO_WRITES) !== 0
-      if (!(readsReplica && roles.owns(slot) && copies.admitRead(slot))) return NOT_LOCAL
-    } else if (roles.hasLapses && roles.isLapsed(slot)) {
-      if ((row.flags & WRITE) !== 0 || !this.#parts.settings.allowsStaleReads) return NO_QUORUM
+      return readsReplica && roles.owns(slot) && copies.admitRead(slot) ? undefined : NOT_LOCAL
     }
-    if (script.slot === -1) script.slot = slot
-    const mayCross =
-      (script.flags & (NO_SHEBANG | ALLOW_CROSS_SLOT)) !== 0 || isTogether(roles, this.#parts.settings)
-    return slot === script.slot || mayCross ? undefined : OTHER_SLOT
+    if (!roles.hasLapses || !roles.isLapsed(slot)) return undefined
+    return (row.flags & WRITE) !== 0 || !this.#parts.settings.allowsStaleReads ? NO_QUORUM : undefined
   }
+}
+
+/** The first words are those of Redis. */
+function otherSlot(key: Buffer, { slot }: ScriptScope): string {
+  const cure = slot === -1 ? `declare it in KEYS, or ${ONE_PRIMARY_CURE}` : ONE_SLOT_CURE
+  const which = slot === -1 ? 'is not declared' : 'is not in the slot of the declared keys'
+  return `ERR Script attempted to access keys that do not hash to the same slot (${quoted(key)} ${which}): ${cure}`
+}
+
+function overAllNodes({ name, upperName }: CommandRow): string {
+  if (name === 'swapdb') return 'ERR SWAPDB cannot be part of a script in a mesh'
+  const cure =
+    name === 'keys' || name === 'scan'
+      ? 'begin its pattern with the {tag} or key group of the declared keys'
+      : 'send it alone'
+  return `ERR Script attempted to run ${upperName} over the keys of all nodes: ${cure}, or ${ONE_PRIMARY_CURE}`
 }

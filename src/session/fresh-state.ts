@@ -70,6 +70,7 @@ export function freshState(
     startedMs: ports.wallMs(),
     mesh: new SingleNodeMesh(config, runId, () => state.port),
     router: null,
+    guard: null,
     relay: null,
     servedSlots: null,
     port: config.number('port'),

@@ -10,6 +10,7 @@ import type {
   LinkStatus,
   MeshInterface,
   MeshNode,
+  PlacementStatus,
   RebalanceStatus,
   RepairState,
   Situation,
@@ -17,6 +18,7 @@ import type {
   SlotState,
   SlotStatus,
 } from './mesh-interface.ts'
+import type { Session } from './session.ts'
 
 const PORT_MAX = 65535
 const BUS_PORT_DISTANCE = 10000
@@ -62,6 +64,11 @@ export class SingleNodeMesh implements MeshInterface {
       ...none,
       ...copies,
     }
+  }
+
+  placement(): PlacementStatus {
+    const none = { standbys: NOTHING, spreadsInMs: null, requests: NOTHING, lastRequestAtMs: 0 }
+    return { mode: 'together', phase: 'together', primary: this.#name, ...none }
   }
 
   nodes(): readonly MeshNode[] {
@@ -150,6 +157,10 @@ export class SingleNodeMesh implements MeshInterface {
   /** Nothing to do: a node without peers has no mesh to leave. */
   leave(): string | undefined {
     return undefined
+  }
+
+  orderPlacement({ writer }: Session): void {
+    writer.error(`ERR ${ALONE}, and has no placement to change`)
   }
 
   failover(): string | undefined {

@@ -2,7 +2,9 @@
  * Mesh interface [Data]: what commands can read from the mesh and request of it, as `node.mesh`. On a
  * single node it describes a mesh of one node, so the rows of CLUSTER and MESH need no special case.
  */
+import type { PlacementFacts } from '../log/placement-sentences.ts'
 import type { Faults } from '../transport/fault-injection.ts'
+import type { Session } from './session.ts'
 
 export type NodeHealth = 'online' | 'suspect' | 'failed' | 'loading'
 
@@ -166,6 +168,16 @@ export interface OtherMesh {
   readonly addresses: readonly string[]
 }
 
+export const PLACEMENT_MODES = ['auto', 'together', 'spread'] as const
+
+export type PlacementMode = (typeof PLACEMENT_MODES)[number]
+
+export interface PlacementStatus extends PlacementFacts {
+  readonly mode: PlacementMode
+  /** When a request last needed one primary, to the hour; 0: none has lately. */
+  readonly lastRequestAtMs: number
+}
+
 /** What a node knows of its mesh without asking another node. */
 export interface Situation {
   /** False: this is a single node. */
@@ -198,6 +210,7 @@ export interface MeshInterface {
   /** This node is a member, has its share of the keys, and can get requests served. */
   readonly isReady: boolean
   situation(): Situation
+  placement(): PlacementStatus
   readonly slotsServed: number
   readonly slotsSuspect: number
   readonly slotsFailed: number
@@ -239,6 +252,8 @@ export interface MeshInterface {
   meet(host: string, busPort: number): string | undefined
   forget(nodeId: string): string | undefined
   leave(): string | undefined
+  /** MESH PLACEMENT with a mode. The reply may come later: the other nodes may have to tell their memory. */
+  orderPlacement(session: Session, mode: PlacementMode, isForced: boolean): void
   /** CLUSTER FAILOVER: always an error. The primary of a slot is the first owner that is ready, so no manual failover exists. */
   failover(): string | undefined
 }

@@ -21,7 +21,7 @@ import type { Clients } from './clients.ts'
 import type { LatencyMonitor } from './latency-monitor.ts'
 import type { MeshInterface } from './mesh-interface.ts'
 import type { Monitors } from './monitors.ts'
-import type { RequestRouter } from './request-router.ts'
+import type { RequestGuard, RequestRouter } from './request-router.ts'
 import type { Scripting } from './scripting.ts'
 import type { Session } from './session.ts'
 import type { SlowLog } from './slow-log.ts'
@@ -115,6 +115,8 @@ export interface NodeState {
   mesh: MeshInterface
   /** Decides on which node a request runs; null on a single node. */
   router: RequestRouter | null
+  /** Null while no request could change whether the mesh spreads. */
+  guard: RequestGuard | null
   /** Passes published messages to subscribers on other nodes; null while there are no other nodes. */
   relay: MessageRelay | null
   /** 1 for each slot whose keys this node counts when a command covers all keys; null: every slot. */

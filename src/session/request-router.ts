@@ -16,13 +16,19 @@ export interface RoutedRow {
   readonly gather: string | undefined
 }
 
+/** Sees the commands that may use keys of several slots, before they run (routing/placement-guard.ts). */
+export interface RequestGuard {
+  /** `isInner`: a transaction or script runs the command. */
+  onCommand(session: Session, row: RoutedRow, args: Args, isInner: boolean): void
+  /** The next EXEC has watched these keys at another node. */
+  onWatched(keys: readonly Buffer[]): void
+}
+
 /** What the router knows of a running script. */
 export interface ScriptScope {
   readonly flags: number
-  /** The request has declared keys. */
-  readonly hasKeys: boolean
-  /** The slot of the first key that the script has used; -1: none yet. */
-  slot: number
+  /** The slot of the first declared key; -1: there is none. */
+  readonly slot: number
 }
 
 export interface RequestRouter {

@@ -19,6 +19,8 @@ export interface QueuedRow {
 export class Transaction {
   /** A request could not be queued: EXEC will refuse the transaction. */
   hasError = false
+  /** Why, if it was for a reason that only a mesh has. */
+  refusal: string | undefined = undefined
   /** One of its scripts did not end, so all its writes were taken back. */
   isRolledBack = false
   /** Flags of all queued rows, combined. */

@@ -39,6 +39,8 @@ export class Exchange {
   isAccepting: boolean
   readonly #link: FlushableLink
   #isAnnounced: boolean
+  /** The last placement epoch that the peer was told on this link. */
+  #toldEpoch = 0
 
   constructor(context: LinkContext, link: FlushableLink) {
     this.context = context
@@ -126,13 +128,20 @@ export class Exchange {
     start: number,
     end: number,
   ): void {
-    const { counters, headers } = this.context
+    const { counters, epoch, headers } = this.context
+    if (epoch.number !== this.#toldEpoch) this.tellEpoch()
     if (verb.number > ownNumberMax && verb.isRoutine !== true) counters.workFrames++
     const header = headers.encode(verb.number, correlation, fields)
     this.output.append(header, body, start, end)
     counters.framesOut++
     counters.bytesOut += prefixBytes + header.length + end - start
     this.announce()
+  }
+
+  tellEpoch(): void {
+    const { number, term } = this.context.epoch
+    this.#toldEpoch = number
+    this.put(verbs.epoch, 0, [number, term], nothing, 0, 0)
   }
 
   /** Registers the link for the flush of this turn, unless its output may wait for more frames. */

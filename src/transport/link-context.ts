@@ -89,6 +89,8 @@ export class LinkContext {
   tickDueMs = Number.NEGATIVE_INFINITY
   /** The node is idle, so ticks are rare. */
   isIdle = false
+  /** Of this node. No peer may read a frame of this epoch before it knows the epoch (placement-switch.ts). */
+  epoch = { number: 0, term: 0 }
   readonly pause: Pause
   readonly #options: LinkContextOptions
   #linksCount: number

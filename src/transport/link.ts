@@ -141,6 +141,10 @@ export class Link implements ReceivingLink, WireEvents {
     return this.#exchange.send(verb, fields, body, start, end)
   }
 
+  tellEpoch(): void {
+    if (this.isUp) this.#exchange.tellEpoch()
+  }
+
   /** `deadlineMs` counts from now; Infinity: wait as long as the link lives. */
   request(
     verb: VerbRow,

@@ -241,6 +241,11 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     for (const link of this.#links) link.send(verbs.mesh, meshFields({ ...identity, demand: 'none' }))
   }
 
+  announceEpoch(epoch: LinkContext['epoch']): void {
+    this.context.epoch = epoch
+    for (const link of this.#links) link.tellEpoch()
+  }
+
   /** All links that are up, for CLUSTER LINKS. */
   describe(): LinkDescription[] {
     const rows: LinkDescription[] = []

@@ -182,6 +182,10 @@ export const verbs = {
   collectTails: { ...long, number: 82, name: 'collect-tails', fields: [], answer: values },
   /** To the primary: the digest of a slot, or of all slots if they are together. */
   scopeDigest: { number: 83, name: 'scope-digest', fields: [isU32], bodyBytesMax: 0, answer: digest },
+  /** The number and the term of the sender's placement epoch. A link sends it before the first frame of that epoch. */
+  epoch: { number: 85, name: 'epoch', fields: [isU32, isU32], bodyBytesMax: 0, answer: undefined },
+  /** A sealed primary asks the owners to note that its term has served (placement-switch.ts): fingerprint, term. */
+  seal: { number: 86, name: 'seal', fields: [isFingerprint, isU32], bodyBytesMax: 0, answer: empty },
   /** All batches up to this number are applied. Body: the exceptions. */
   acknowledge: { number: 19, name: 'acknowledge', fields: [isCount], bodyBytesMax, answer: undefined },
   /** Body: keys. Flags: 0 asks for their versions, anything else for whole entries. The reply says how many keys it covers. */
@@ -389,7 +393,7 @@ export const verbs = {
   members: {
     number: 90,
     name: 'members',
-    fields: [isU32, isCount, isBytes(16)],
+    fields: [isU32, isCount, isBytes(16), isU32, isName(16)],
     bodyBytesMax,
     answer: empty,
   },

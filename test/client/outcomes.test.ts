@@ -39,8 +39,8 @@ async function stage(t: TestContext, faults: Relay['faults'], options: Partial<C
 
 test('each temporary error of the mesh is understood, for commands and for scripts', () => {
   const errors = Object.values(refusals)
-    .map(textOf)
-    .filter((text) => !/^(?:ERR|CROSSSLOT|NOTPRIMARY|) /.test(text))
+    .flatMap((refusal) => (typeof refusal === 'function' ? [] : textOf(refusal)))
+    .filter((text) => /^(?!ERR|NOTPRIMARY)[A-Z]+ /.test(text))
   assert.ok(errors.length > 9, 'the errors are found')
   for (const message of errors) {
     for (const access of ['write', 'script'] as const)

@@ -98,6 +98,8 @@ export function meshOf(
     state: 'ok',
     isReady: true,
     situation: () => new SingleNodeMesh(new Config(), '', () => 0).situation(),
+    placement: () => ({ ...new SingleNodeMesh(new Config(), '', () => 0).placement(), phase: 'spread' }),
+    orderPlacement: ({ writer }) => writer.ok(),
     slotsServed: 16384,
     slotsSuspect: 0,
     slotsFailed: 0,

@@ -18,6 +18,7 @@ function healingOf(): MeshReplication {
     isAnyAway: () => false,
     onReady: () => {},
     waitingSlots: () => [],
+    onEpoch: () => {},
     onRecovered: () => {},
     onAllComplete: () => true,
   })

@@ -58,7 +58,7 @@ export class BankWatch {
     if (this.#checked.get(node) === digest) return
     const { roles } = node.mesh
     const role = this.#slots.every((slot) => roles.roles[slot] === SERVING) ? 'primary' : 'replica'
-    if (role === 'replica' && !node.mesh.atomic.copies.has(this.#slots[0]!)) return
+    if (role === 'replica' && !this.#slots.every((slot) => node.mesh.atomic.copies.has(slot))) return
     this.#checked.set(node, digest)
     this.checks[role]++
     const defect = defectIn(readStore(node, this.#reads))

@@ -9,20 +9,23 @@ import { SimulatedRandom } from '../support/simulated-random.ts'
 import { Accounts, type Draw, defectIn, LOAD_SCRIPTS, ledgerIn, ledgerLineOf, pick } from './bank-accounts.ts'
 import { BankWatch } from './bank-watch.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
+import { transactionOf } from './data-client.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import { lineOf, type Operation } from './history.ts'
-import { CHANGES, HELD_UP, LOST_FRAMES } from './troubles.ts'
+import { CHANGES, HELD_UP, LOST_FRAMES, TROUBLES, withSwitches } from './troubles.ts'
 import type { Request, Workload } from './workload.ts'
 
 const SETUP_SALT = -11
-const TOGETHER_SHARE = 0.3
+const TOGETHER_SHARE = 0.7
 const SMALL_FRAMES_SHARE = 0.5
 /** Undefined: a selection of the usual troubles. */
 const MIXES = [undefined, undefined, CHANGES, HELD_UP, LOST_FRAMES]
 
 export interface BankOptions {
   readonly isTogether: boolean
+  /** The placement changes during the run. The keys of one branch lie in several slots, so it is closed while the mesh is spread. */
+  readonly switches?: boolean
   /** Repair sends one key in a frame, as it does with large values. */
   readonly hasSmallFrames: boolean
 }
@@ -37,6 +40,13 @@ export function runBank(options: RunOptions): RunReport {
   return runData({ ...(kinds && { kinds }), ...options }, bank)
 }
 
+export function runSwitchingBank(options: RunOptions): RunReport {
+  const rng = new SimulatedRandom(options.seed, SETUP_SALT)
+  const kinds = withSwitches(pick(MIXES, () => rng.random()) ?? TROUBLES)
+  const bank = new Bank({ isTogether: true, switches: true, hasSmallFrames: rng.chance(SMALL_FRAMES_SHARE) })
+  return runData({ kinds, ...options }, bank)
+}
+
 export class Bank implements Workload {
   readonly directives: Workload['directives']
   readonly clients: Workload['clients']
@@ -47,14 +57,25 @@ export class Bank implements Workload {
   readonly #options: BankOptions
 
   constructor(options: BankOptions) {
-    const { isTogether } = options
+    const { isTogether, switches } = options
     this.#options = options
-    this.directives = isTogether ? { placement: 'together' } : { 'key-groups': 'bank:*' }
+    this.directives = {
+      ...(isTogether && { placement: 'together' }),
+      ...((switches || !isTogether) && { 'key-groups': 'bank:*' }),
+    }
     this.branches = ['bank:north:', isTogether ? 'south:' : '{south}:'].map((prefix) => new Accounts(prefix))
     this.firstRequests = [...LOAD_SCRIPTS, ...this.branches.map(({ opening }) => opening)]
     this.lastRequests = this.branches.map(({ audit }) => audit)
-    const read = (draw: Draw): Request => pick(this.branches, draw).read(draw)
-    const next = (draw: Draw): Request => (draw() < 0.8 ? pick(this.branches, draw).write(draw) : read(draw))
+    // A spread mesh would run a single command over several slots in steps. It refuses a transaction.
+    const whole = (request: Request): Request =>
+      !switches || !request[1]!.startsWith('south:')
+        ? request
+        : transactionOf(
+            request[0] === 'MGET' ? request.slice(1).map((key) => `GET ${key}`) : [request.join(' ')],
+          )
+    const read = (draw: Draw): Request => whole(pick(this.branches, draw).read(draw))
+    const next = (draw: Draw): Request =>
+      draw() < 0.8 ? whole(pick(this.branches, draw).write(draw)) : read(draw)
     this.clients = [
       ...(['quorum', 'quorum', 'all', 'one', 'one'] as const).map((readLevel) => ({ readLevel, next })),
       { readLevel: 'one', isReadonly: true, next: read },
@@ -69,6 +90,14 @@ export class Bank implements Workload {
     if (!this.#options.hasSmallFrames) return
     mesh.onStart = shrinkFrames
     mesh.up.forEach(shrinkFrames)
+  }
+
+  /** The last audit needs one primary. An order that was given at a node that is cut off may come later, so it is repeated. */
+  onTroublesOver(mesh: DataMesh): void {
+    if (!this.#options.switches) return
+    for (const { placing } of mesh.up.map((node) => node.mesh))
+      if (placing.status.mode !== 'together') placing.order('together')
+    mesh.world.at(mesh.world.nowMs + 200, () => this.onTroublesOver(mesh))
   }
 
   judge(history: readonly Operation[]): ReturnType<Workload['judge']> {

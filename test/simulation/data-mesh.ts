@@ -34,7 +34,7 @@ export interface DataMeshOptions {
   /** The seeds of a node without a deployment; by default the first nodes. */
   readonly seedsOf?: (number: number) => readonly string[]
   readonly onLine?: ((node: string, line: string) => void) | undefined
-  /** The directives of each node. */
+  /** The directives of each node. Unless they name another one, the placement is `spread`. */
   readonly directivesOf?: ((number: number) => Readonly<Record<string, string>>) | undefined
   readonly tracer?: TracerPort
 }
@@ -113,7 +113,11 @@ export class DataMesh {
 
   start(number: number, address = this.addresses[number]!): void {
     const { deployment, directivesOf, onLine, replicationFactor, seedsOf, size } = this.options
-    const directives = { ...deployment?.directivesOf(number), ...directivesOf?.(number) }
+    const directives: Record<string, string> = {
+      placement: 'spread',
+      ...deployment?.directivesOf(number),
+      ...directivesOf?.(number),
+    }
     const name = nameOf(number)
     this.addresses[number] = address
     for (const isolated of this.#isolated) this.#connect(isolated, address)
@@ -223,8 +227,10 @@ export class DataMesh {
     const [first] = up
     for (const { mesh } of up) {
       const { replicationFactor, wantedFactor } = mesh.members
-      const ownerCount = mesh.settings.isTogether ? Math.min(replicationFactor, up.length) : up.length
-      if (replicationFactor !== wantedFactor) return false
+      const ownerCount = mesh.roles.isTogether ? Math.min(replicationFactor, up.length) : up.length
+      const { mode, phase } = mesh.placing.status
+      const isSwitching = mesh.replication.placementSwitch.isSealed || (mode !== 'auto' && mode !== phase)
+      if (replicationFactor !== wantedFactor || isSwitching) return false
       if (!mesh.isReady || mesh.roles.hasLapses || mesh.placement.members.length !== ownerCount) return false
       if (mesh.placement.fingerprint !== first!.mesh.placement.fingerprint) return false
       if (mesh.placement !== mesh.roles.table || mesh.replication.recovery.pendingCount > 0) return false

@@ -147,6 +147,7 @@ class DataRun {
       endMs = troubles.stopActing()
     }
     troubles.end()
+    this.#workload.onTroublesOver?.(this.mesh)
     this.#edges.thaw()
     this.#heal()
     this.#judge()

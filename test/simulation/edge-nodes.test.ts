@@ -341,11 +341,12 @@ test('edge nodes beyond the limit are refused, and data nodes still join', () =>
 })
 
 test('a malformed member list is refused', () => {
+  const rules = { replicationFactor: 3, epoch: 0, placementMode: 'auto' }
   const sound = encodeMembers(sceneOf(1).mesh.up[0]!.mesh.members.listed())
-  assert.equal(decodeMemberList(3, sound)?.servingCount, 3)
-  assert.equal(decodeMemberList(0, sound), undefined)
+  assert.equal(decodeMemberList(rules, sound)?.servingCount, 3)
+  assert.equal(decodeMemberList({ ...rules, replicationFactor: 0 }, sound), undefined)
   const [member] = JSON.parse(sound.toString())
   const wrongFields = Object.keys(member).map((name) => JSON.stringify([{ ...member, [name]: {} }]))
   for (const text of ['', '{}', '[null]', '[1]', ...wrongFields])
-    assert.equal(decodeMemberList(3, Buffer.from(text)), undefined, text)
+    assert.equal(decodeMemberList(rules, Buffer.from(text)), undefined, text)
 })

@@ -26,7 +26,8 @@ export interface Operation {
 }
 
 /** Errors that guarantee that the request had no effect. */
-const REFUSALS = ['NOREPLICAS', 'CLUSTERDOWN', 'LOADING', 'TRYAGAIN']
+const REFUSALS = ['NOREPLICAS', 'CLUSTERDOWN', 'LOADING', 'TRYAGAIN', 'CROSSSLOT']
+const OTHER_SLOT = /^ERR Script attempted to access keys that do not hash to the same slot/
 
 /** Throws for an error that is neither a refusal nor an unknown outcome: that is a defect. */
 export function conclude(operation: Operation, reply: Reply, nowMs: number): void {
@@ -38,7 +39,8 @@ export function conclude(operation: Operation, reply: Reply, nowMs: number): voi
   if (word === 'TIMEOUT') {
     operation.outcome = 'open'
     operation.returnedMs = Number.POSITIVE_INFINITY
-  } else if (REFUSALS.includes(word!)) operation.outcome = 'failed'
+  } else if (REFUSALS.includes(word!) || (!operation.isWrite && OTHER_SLOT.test(reply.value as string)))
+    operation.outcome = 'failed'
   else throw new Error(`${operation.words.join(' ')} was answered with ${reply.value as string}`)
 }
 

@@ -5,7 +5,7 @@
  *   npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]
  *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--together] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]
  *   npm run sim -- data --operator --chaos 40 [the options of data]
- *   npm run sim -- bank|forgetting [the options of data]
+ *   npm run sim -- bank|switches|forgetting [the options of data]
  *   npm run sim -- progress [--from 1] [--seeds 1]
  *
  * Each measurement runs in a separate process, so that it does not pay for the garbage of others and a mesh of
@@ -13,7 +13,7 @@
  */
 import { execFileSync } from 'node:child_process'
 import { parseArgs } from 'node:util'
-import { runBank } from './bank.ts'
+import { runBank, runSwitchingBank } from './bank.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
 import { HEAD, lineOfRun, recordOf, sentenceOf, story, summaryOf } from './data-report.ts'
 import { deploymentOf } from './deployments.ts'
@@ -250,6 +250,7 @@ if (what === 'membership') runMembership(args)
 else if (what === 'data')
   runDataMany(args, (options) => runData(options, options.deployment && hotAndEndingKeys(options.seed)))
 else if (what === 'bank') runDataMany(args, runBank)
+else if (what === 'switches') runDataMany(args, runSwitchingBank)
 else if (what === 'forgetting') runDataMany(args, runForgetting)
 else if (what === 'progress') runProgressMany(args)
 else if (what === 'measure') {
@@ -261,7 +262,7 @@ else if (what === 'measure') {
     'npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]\n' +
       'npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]\n' +
       '                      [--scenario swizzle-clog] [--together] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
-      'npm run sim -- bank|forgetting [the options of data]\n' +
+      'npm run sim -- bank|switches|forgetting [the options of data]\n' +
       'npm run sim -- progress [--from 1] [--seeds 1]',
   )
   process.exitCode = 1

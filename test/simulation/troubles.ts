@@ -51,6 +51,8 @@ export type TroubleKind =
   | 'slow'
   | 'join'
   | 'leave'
+  /** An operator switches the placement. Often the primary fails while the mesh is sealed. */
+  | 'switch'
 
 export const TROUBLES: readonly TroubleKind[] = [
   ...(['loss', 'delay', 'split', 'alone', 'one-way', 'bridge', 'flapping'] as const),
@@ -66,8 +68,16 @@ export const HELD_UP: readonly TroubleKind[] = ['busy', 'busy', 'busy', 'busy', 
 /** Links stall during another fault. */
 export const LOST_FRAMES: readonly TroubleKind[] = ['frames', 'frames', 'frames', 'frames', ...TROUBLES]
 
+/** The same faults, and about as many switches of the placement as a third of them. */
+export function withSwitches(kinds: readonly TroubleKind[]): TroubleKind[] {
+  return [...kinds, ...Array.from({ length: kinds.length >> 1 }, () => 'switch' as const)]
+}
+
+const STRIKES: readonly TroubleKind[] = ['kill', 'power', 'alone', 'alone', 'freeze', 'one-way']
+const SEAL_WAIT_MS = 5000
+
 export function isTroubleKind(name: string): name is TroubleKind {
-  return [...CHANGES, ...HELD_UP, ...LOST_FRAMES].some((kind) => kind === name)
+  return [...CHANGES, ...HELD_UP, ...LOST_FRAMES, 'switch'].some((kind) => kind === name)
 }
 
 export class Troubles {
@@ -122,9 +132,7 @@ export class Troubles {
     this.#world.at(this.#world.nowMs + lastMs, once)
   }
 
-  #begin(kind: TroubleKind): void {
-    const { rng } = this.#world
-    const number = rng.below(this.#mesh.addresses.length)
+  #begin(kind: TroubleKind, number = this.#world.rng.below(this.#mesh.addresses.length)): void {
     if (kind === 'kill' || kind === 'power') this.#crash(number, kind === 'power')
     else if (kind === 'freeze' || kind === 'busy') this.#freeze(number, kind === 'busy')
     else if (kind === 'clock') this.#shiftClock(number)
@@ -134,9 +142,27 @@ export class Troubles {
     else if (kind === 'one-way') this.#cutOneWay(number)
     else if (kind === 'bridge') this.#bridge(number)
     else if (kind === 'flapping') this.#flap(number)
+    else if (kind === 'switch') this.#switch(number)
     else if (kind === 'join') this.#join()
     else if (kind === 'leave') this.#leave(number)
     else this.#split(kind === 'alone' ? [number] : this.#someNumbers())
+  }
+
+  #switch(number: number): void {
+    const { rng } = this.#world
+    const placing = this.#mesh.isPaused(number) ? undefined : this.#mesh.nodes[number]?.mesh.placing
+    const mode = placing?.status.mode === 'spread' ? 'together' : 'spread'
+    if (!placing?.order(mode)) return
+    this.#note(`placement ${mode} at ${nameOf(number)}`)
+    const untilMs = this.#world.nowMs + SEAL_WAIT_MS
+    const strike = (): void => {
+      const sealed = this.#mesh.nodes.findIndex((node) => node?.mesh.replication.placementSwitch.isSealed)
+      if (this.#isOver || this.#world.nowMs > untilMs) return
+      if (sealed === -1) return this.#world.at(this.#world.nowMs + rng.between(0.1, 12), strike)
+      const victim = rng.chance(0.7) ? sealed : rng.below(this.#mesh.addresses.length)
+      this.#begin(STRIKES[rng.below(STRIKES.length)]!, victim)
+    }
+    if (rng.chance(0.6)) strike()
   }
 
   #someNumbers(): number[] {

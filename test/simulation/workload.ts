@@ -24,6 +24,7 @@ export interface Workload {
   readonly purgesTombstones?: boolean
   /** Called when the troubles begin. */
   watch?(mesh: DataMesh): void
+  onTroublesOver?(mesh: DataMesh): void
   judge(history: readonly Operation[]): { violations: readonly string[]; undecided: readonly string[] }
 }
 

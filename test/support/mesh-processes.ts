@@ -121,14 +121,14 @@ export class MeshProcesses {
     environment: NodeJS.ProcessEnv,
     placeOf: (index: number) => Place,
   ) {
-    this.#flags = flags
+    this.#flags = flags.includes('--placement') ? flags : [...flags, '--placement', 'spread']
     this.#environment = environment
     this.#placeOf = placeOf
   }
 
   /**
    * Starts `count` nodes at once and waits until they are one mesh. `firstFlags`: additional flags of the first one.
-   * `environment`: additional variables for all nodes.
+   * `environment`: additional variables for all nodes. The placement is `spread`, unless the flags name another one.
    */
   static async start(
     count: number,
@@ -228,7 +228,7 @@ export class MeshProcesses {
     }
     const check = async (): Promise<boolean> => {
       views = (await Promise.all(clients.map((client) => client.call('MESH', 'INFO')))).map(figuresOf)
-      return isFormed(views, count, owners, this.#flags.includes('together') ? [] : primaries)
+      return isFormed(views, count, owners, this.#flags.includes('spread') ? primaries : [])
     }
     await eventually(describe, check, deadlineMs)
     for (const client of clients) client.destroy()

@@ -40,6 +40,7 @@ const FEWEST_SLOTS = 256
 const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: number, seedsLong: number])[] = [
   ['data', 'data', 30, 1500],
   ['bank', 'bank', 6, 300],
+  ['switches', 'switches', 6, 300],
   ['scenarios', 'data --scenario all', 6, 150],
   ['changes', `data --chaos 30 --kinds ${CHANGES}`, 4, 60],
   ['busy', `data --kinds ${HELD_UP}`, 6, 100],

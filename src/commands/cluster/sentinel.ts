@@ -20,7 +20,7 @@ const QUORUM = 1
 function primaryOf({ node }: Call): MeshNode {
   const nodes = node.mesh.nodes()
   const self = nodes.find(({ isSelf }) => isSelf)!
-  const isTogether = node.config.text('placement') === 'together'
+  const isTogether = node.mesh.placement().phase === 'together'
   const primary = isTogether ? nodes[node.mesh.ranges()[0]?.owners[0] ?? -1] : undefined
   if (primary !== undefined && !primary.isSelf && isStaying(primary)) return primary
   return node.handoff.isLeaving ? (nodes.find(isStaying) ?? self) : self

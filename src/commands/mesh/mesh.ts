@@ -4,16 +4,17 @@
  * maps with full names.
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
+import { placementText } from '../../log/placement-sentences.ts'
 import { hostOf } from '../../session/announced-address.ts'
 import { LEVELS, type Level } from '../../session/consistency-level.ts'
-import type { SlotStatus } from '../../session/mesh-interface.ts'
+import { PLACEMENT_MODES, type SlotStatus } from '../../session/mesh-interface.ts'
 import { TYPE_NAMES, TYPE_STRING } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { parseTraceparent, TRACEPARENT_LENGTH_MAX } from '../../tracing/traceparent.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { layoutOf } from '../cluster/cluster-layout.ts'
-import { ADMIN, type Command, FAST, LOADING, NOSCRIPT, READONLY, STALE } from '../command.ts'
+import { ADMIN, type Command, FAST, LOADING, NO_MULTI, NOSCRIPT, READONLY, STALE } from '../command.ts'
 import { misusedSubcommand, writeHelp } from '../help-lines.ts'
 import { CHAOS_HELP, CHAOS_SYNTAX, chaos } from './mesh-chaos.ts'
 import { REBALANCE_HELP, rebalanceCommand, SLOTS_HELP, slotsCommand } from './mesh-slots.ts'
@@ -54,6 +55,9 @@ const HELP: readonly string[] = [
   '    Return the nodes of the mesh and their health.',
   'OWNERS <key>',
   '    Return the owners of <key> in order of rank.',
+  'PLACEMENT [AUTO|TOGETHER|SPREAD [FORCE]]',
+  '    Return whether one node is the primary of all keys, or switch the mesh.',
+  '    FORCE spreads it although clients have sent requests that need one primary.',
   ...REBALANCE_HELP,
   ...REPAIR_HELP,
   'RING',
@@ -114,6 +118,26 @@ function ring(call: Call): void {
       owners.map((owner) => nodes[owner]!.name),
     )
   }
+}
+
+function placement({ args, node, reply, session }: Call): void {
+  if (args.count > 2) {
+    const mode = PLACEMENT_MODES.find((one) => args.is(2, one.toUpperCase()))
+    const isForced = mode === 'spread' && args.count === 4 && args.is(3, 'FORCE')
+    if (mode === undefined || (args.count > 3 && !isForced)) return reply.error(SYNTAX_ERROR)
+    return node.mesh.orderPlacement(session, mode, isForced)
+  }
+  const status = node.mesh.placement()
+  const { advice, text } = placementText(status)
+  reply.map(8)
+  writeValue(reply, 'mode', status.mode)
+  writeValue(reply, 'state', status.phase)
+  writeValue(reply, 'primary', status.primary ?? 'none')
+  writeWords(reply, 'standbys', status.standbys)
+  writeValue(reply, 'spreads-in-ms', status.spreadsInMs ?? -1)
+  writeWords(reply, 'requests', status.requests)
+  writeValue(reply, 'last-request-at-ms', status.lastRequestAtMs)
+  writeValue(reply, 'explanation', `${text} ${advice}`.trimEnd())
 }
 
 function keyGroups({ reply, space }: Call): void {
@@ -378,6 +402,7 @@ const PER_NODE = 'O(N) where N is the number of nodes'
 const subcommands: readonly Command[] = [
   { ...READS, name: 'members', arity: 2, serve: members, complexity: PER_NODE, syntax: '', summary: 'Returns the nodes of the mesh and their health' },
   { ...READS, name: 'ring', arity: 2, serve: ring, complexity: 'O(N) where N is the number of slot ranges', syntax: '', summary: 'Returns which nodes own which slots' },
+  { ...READS, name: 'placement', arity: -2, flags: ADMIN | NOSCRIPT | NO_MULTI | LOADING | STALE, serve: placement, complexity: PER_NODE, syntax: '[AUTO|TOGETHER|SPREAD [FORCE]]', summary: 'Returns or switches the placement of the keys' },
   { ...READS, name: 'keygroups', arity: 2, serve: keyGroups, syntax: '', summary: 'Returns the patterns of the key groups, for clients that compute slots' },
   { ...READS, name: 'owners', arity: 3, serve: owners, syntax: 'key', summary: 'Returns the owners of a key in order of rank' },
   { ...READS, name: 'explain', arity: 3, serve: explain, syntax: 'key|SPLIT', summary: 'Returns which node serves a key and why, or how a split would be decided' },

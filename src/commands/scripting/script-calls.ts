@@ -21,7 +21,6 @@ export class ScriptCalls implements ScriptScope {
   /** The replies of this run, one after the other. */
   readonly replies: ReplyWriter
   flags = 0
-  hasKeys = false
   slot = -1
   /** A write command has run, so the script can no longer be killed. */
   hasWritten = false
@@ -38,7 +37,7 @@ export class ScriptCalls implements ScriptScope {
     this.replies = this.#session.writer
   }
 
-  begin(caller: Session, flags: number, hasKeys: boolean): void {
+  begin(caller: Session, flags: number, slot: number): void {
     const session = this.#session
     if (session.caller !== caller) session.caller = caller
     session.database = caller.database
@@ -47,8 +46,7 @@ export class ScriptCalls implements ScriptScope {
     session.isReadonly = caller.isReadonly
     session.isProxied = caller.isProxied
     this.flags = flags
-    this.hasKeys = hasKeys
-    this.slot = -1
+    this.slot = slot
     this.hasWritten = false
   }
 

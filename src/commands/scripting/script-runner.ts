@@ -75,7 +75,10 @@ export class ScriptRunner implements ScriptHost {
     this.#interruption = undefined
     this.#fingerprint = 0
     this.replies.length = 0
-    this.#calls.begin(session, script.flags | ((row.flags & READONLY) === 0 ? 0 : NO_WRITES), keyCount > 0)
+    const { router, space } = this.#node
+    const slot =
+      keyCount === 0 || router === null ? -1 : space.groups.slotOf(args.bytes, args.starts[3]!, args.ends[3]!)
+    this.#calls.begin(session, script.flags | ((row.flags & READONLY) === 0 ? 0 : NO_WRITES), slot)
     // The engine limits the reply itself, also after a write.
     executor.replyLimit.isRunning = false
     const isErrorCounted = script.program.run(this, args, keyCount, reply)

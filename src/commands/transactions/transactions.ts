@@ -46,7 +46,9 @@ function exec(call: Call): void {
   }
   const isTouched = node.watches.isTouched(session)
   node.watches.unwatch(session)
-  if (transaction.hasError) reply.error(EXECABORT)
+  const { refusal } = transaction
+  if (refusal !== undefined) reply.error(`EXECABORT Transaction discarded because of: ${refusal}`)
+  else if (transaction.hasError) reply.error(EXECABORT)
   else if (isTouched) reply.nilArray()
   else {
     const start = reply.mark()

@@ -18,9 +18,17 @@ import {
   type NodeOverview,
   type Overview,
 } from '../../mesh/management/reports.ts'
-import { between, flag, object, type Schema, text, type ValueOf } from '../../mesh/management/schema.ts'
+import {
+  between,
+  flag,
+  object,
+  oneOf,
+  type Schema,
+  text,
+  type ValueOf,
+} from '../../mesh/management/schema.ts'
 import { REPLICATION_MAX } from '../../placement/ring.ts'
-import type { NamedNode } from '../../session/mesh-interface.ts'
+import { type NamedNode, PLACEMENT_MODES } from '../../session/mesh-interface.ts'
 import { badRequest, outcomeUnknown, type Problem, problem } from '../item-port.ts'
 import { BUSY } from '../node-items.ts'
 import type { HttpContext } from '../route.ts'
@@ -129,6 +137,26 @@ const replicationFactor = operation('POST', '/cluster/replication-factor', 'admi
   },
 })
 
+const placement = operation('POST', '/cluster/placement', 'admin', {
+  summary:
+    'Switches between one primary for all keys and keys that are spread over all nodes, while the mesh runs',
+  input: object(
+    { mode: oneOf(PLACEMENT_MODES) },
+    { force: flag('Spread although clients have sent requests that need one primary.') },
+  ),
+  output: MESSAGE,
+  run: ({ mesh }, { force = false, mode }, done) => {
+    if (mesh === undefined) return done(NO_MESH)
+    mesh.placing.request(mode, force, (refusal) =>
+      done(
+        refusal === undefined
+          ? { message: `The placement becomes ${mode}.` }
+          : problem(409, 'UNSAFE', refusal),
+      ),
+    )
+  },
+})
+
 interface Departure extends ValueOf<typeof TARGET> {
   readonly verb: 'drain' | 'leave'
   readonly from: string
@@ -220,6 +248,7 @@ export const ADMIN_ROUTES: readonly DescribedRoute[] = [
   forget,
   dissolve,
   replicationFactor,
+  placement,
   commandToAll('rebalance', 'Resumes, pauses or throttles the moving of slots, on all nodes'),
   commandToAll('repair', 'All nodes compare their keys with the other owners now, and repair what differs'),
 ]

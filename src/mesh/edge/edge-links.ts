@@ -23,7 +23,7 @@ export class EdgeLinks {
   /** Links that lack the present member list. */
   readonly #behind = new Set<Link>()
   #list = nothing
-  #orderVersion = 0
+  #fields = ''
   #agreed: unknown
   #unlogged = { connected: 0, gone: 0 }
   #loggedMs = Number.NEGATIVE_INFINITY
@@ -55,14 +55,15 @@ export class EdgeLinks {
   /** Also called when the order of the databases has changed: edge nodes need it before the next reply with an entry. */
   onMembers(): void {
     if (this.count === 0) return this.#behind.clear()
-    const { members, routing } = this.#mesh
+    const { members, replication, routing } = this.#mesh
     const { order } = routing.scatterGather.databases
-    const fields = [members.replicationFactor, order.version, order.bytes()]
+    const epoch = replication.placementSwitch.epoch.number
+    const fields = [members.replicationFactor, order.version, order.bytes(), epoch, members.placementMode]
     const list = encodeMembers(members.listed())
-    if (!list.equals(this.#list) || order.version !== this.#orderVersion)
+    if (!list.equals(this.#list) || String(fields) !== this.#fields)
       for (const link of this.#links.values()) this.#behind.add(link)
     this.#list = list
-    this.#orderVersion = order.version
+    this.#fields = String(fields)
     this.#agreed = members.agreed
     for (const link of this.#behind) {
       link.request(verbs.members, fields, list, Number.POSITIVE_INFINITY, (outcome) => {

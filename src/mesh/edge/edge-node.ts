@@ -60,8 +60,14 @@ export class EdgeNode implements MemberBelief, PoolEvents {
     this.#ranMs = mesh.clock.monotonicMs()
     this.#ranWallMs = mesh.clock.wallMs()
     mesh.handlers.bind('members', (from, { body, correlation, fields }) => {
-      const [replicationFactor, orderVersion, order] = fields as [number, number, Uint8Array]
-      const list = decodeMemberList(replicationFactor, body)
+      const [replicationFactor, orderVersion, order, epoch, placementMode] = fields as [
+        number,
+        number,
+        Uint8Array,
+        number,
+        string,
+      ]
+      const list = decodeMemberList({ replicationFactor, epoch, placementMode }, body)
       if (list === undefined) return from.fail(correlation, 'malformed member list')
       from.answer(correlation, [])
       this.#lists.set(from.peer.id, { ...list, orderVersion, order })

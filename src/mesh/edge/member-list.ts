@@ -22,8 +22,13 @@ export interface ListedMember extends StateMember, MemberRecord {
   readonly mayBePrimary: boolean
 }
 
-export interface MemberList {
+export interface PlacementRules {
   readonly replicationFactor: number
+  readonly epoch: number
+  readonly placementMode: string
+}
+
+export interface MemberList extends PlacementRules {
   /** Empty: the sender is in no mesh. */
   readonly members: ReadonlyMap<string, ListedMember>
   /** Equal for lists that lead to the same primaries. */
@@ -52,20 +57,23 @@ export function encodeMembers(members: readonly ListedMember[]): Buffer {
 }
 
 /** Undefined: malformed. */
-export function decodeMemberList(replicationFactor: number, body: Buffer): MemberList | undefined {
+export function decodeMemberList(rules: PlacementRules, body: Buffer): MemberList | undefined {
   let plain: unknown
   try {
     plain = JSON.parse(body.toString())
   } catch {
     return undefined
   }
-  if (replicationFactor < 1 || !Array.isArray(plain) || !plain.every(isMember)) return undefined
+  if (rules.replicationFactor < 1 || !Array.isArray(plain) || !plain.every(isMember)) return undefined
   const members: ListedMember[] = plain.map((one) => ({ ...one, meta: Buffer.from(one.meta, 'base64') }))
   const owners = members.filter(({ status }) => status === 'up')
   return {
-    replicationFactor,
+    ...rules,
     members: new Map(members.map((member) => [member.id, member])),
-    routing: String(owners.map(({ id, mayBePrimary }) => `${id} ${mayBePrimary}`).sort()),
+    routing: String([
+      ...Object.values(rules),
+      ...owners.map(({ id, mayBePrimary }) => `${id} ${mayBePrimary}`).sort(),
+    ]),
     servingCount: owners.filter(({ mayBePrimary }) => mayBePrimary).length,
   }
 }

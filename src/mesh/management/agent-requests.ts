@@ -57,6 +57,7 @@ export const AGENT_REQUESTS = {
       linkedTo: listOf(text(), 'The same for frames.'),
       silentSeeds: listOf(text(), 'Empty once the node is a member.'),
       replicationFactor: count('The directive.'),
+      placement: text('The directive.'),
       weaknesses: listOf(object({ text: text(), advice: text() })),
       otherSecrets: count('Connections and packets refused since the start.'),
       otherVersions: count(),

@@ -4,6 +4,7 @@
  */
 import { otherFactor } from '../../log/member-sentences.ts'
 import { counted, lasted, listed } from '../../log/operator-log.ts'
+import { otherPlacement, placementText } from '../../log/placement-sentences.ts'
 import type { OutputOf } from './agent-requests.ts'
 import { type Management, outputOf, type Reply } from './management.ts'
 import { membersOf } from './overview.ts'
@@ -27,6 +28,11 @@ const ALONE = 'Not checked: no other node has answered.'
 
 const CHECKS: readonly Check[] = [
   { check: 'keys', troubles: absentNodes, fine: (_nodes, { summary }) => summary },
+  {
+    check: 'placement',
+    troubles: placements,
+    fine: (_nodes, { placement }) => placementText(placement).text,
+  },
   { check: 'memory', troubles: () => [], fine: () => 'No node is full, and the limits fit the shares.' },
   {
     check: 'ports',
@@ -88,6 +94,21 @@ function* absentNodes(_checkup: Checkup, { nodes, state: verdict }: Overview): I
         `${name} does not serve: ${state}.`,
         'Stop no other node until it serves, or has left.',
       ]
+  }
+}
+
+function* placements({ examined }: Checkup, { placement }: Overview): Iterable<Trouble> {
+  const { advice, text } = placementText(placement)
+  // A restart of all nodes would forget the requests that hold the mesh together.
+  if (placement.mode === 'auto' && placement.standbys.length > 0 && placement.requests.length > 0)
+    yield ['warning', text, advice]
+  for (const { facts, name } of withData(examined)) {
+    if (facts.placement === placement.mode) continue
+    yield [
+      'warning',
+      `${otherPlacement(name, facts.placement, placement.mode)}.`,
+      'Change its configuration, which counts if the mesh is founded again. To change the mesh, run hypercache placement.',
+    ]
   }
 }
 
@@ -172,7 +193,7 @@ function* settings({ examined }: Checkup, { replicationFactor }: Overview): Iter
     examined,
     'otherMeshes',
     'of another mesh',
-    'Give all nodes the same --mesh-name, --placement and --key-groups.',
+    'Give all nodes the same --mesh-name and --key-groups.',
   )
 }
 

@@ -3,6 +3,7 @@
  * the mesh.
  */
 import { splitAddress } from '../../../gossip/index.ts'
+import { placementText } from '../../log/placement-sentences.ts'
 import type { MeshInterface, MeshNode, Situation } from '../../session/mesh-interface.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { BUS_OFFSET } from '../settings.ts'
@@ -67,11 +68,17 @@ export function overviewOf({ config, mesh, ports }: NodeState, reports: Replies<
   const judged = nodes.map((node) => ({ ...node, condition: outputOf(reports.get(node.id))?.condition }))
   // A node that has just started knows nothing of its mesh: a former member may be the one that waits.
   const ofPeers = situation.peerIds.flatMap((id) => outputOf(reports.get(id))?.condition.awaited ?? [])
+  const verdict = verdictOf({ ...situation, awaited: [...situation.awaited, ...ofPeers] }, judged)
+  const placement = mesh.placement()
+  const isNews =
+    verdict.state !== 'down' && (placement.standbys.length > 0 || placement.phase === 'gathering')
   return {
     name: config.text('mesh-name'),
     meshId: situation.meshId,
     atMs: ports.wallMs(),
-    ...verdictOf({ ...situation, awaited: [...situation.awaited, ...ofPeers] }, judged),
+    ...verdict,
+    summary: isNews ? `${verdict.summary} ${placementText(placement).text}` : verdict.summary,
+    placement,
     replicationFactor: situation.replicationFactor,
     keys: nodes.reduce((sum, { figures }) => sum + (figures?.keysServed ?? 0), 0),
     opsPerSecond: nodes.reduce((sum, { figures }) => sum + (figures?.opsPerSecond ?? 0), 0),

@@ -2,6 +2,8 @@
  * Reports [Data]: what a node reports about itself, and what any node reports about the whole mesh: to the web page, to the
  * command line and to programs. Nodes of different versions exchange these values, so a field that is added must be optional.
  */
+import { PHASES } from '../../placement/epoch.ts'
+import { PLACEMENT_MODES } from '../../session/mesh-interface.ts'
 import {
   count,
   flag,
@@ -63,7 +65,7 @@ export const NODE_CONDITION = object({
 })
 
 const FINDING_FIELDS = {
-  check: oneOf(['keys', 'memory', 'ports', 'udp', 'clocks', 'versions', 'settings', 'secrets']),
+  check: oneOf(['keys', 'placement', 'memory', 'ports', 'udp', 'clocks', 'versions', 'settings', 'secrets']),
   level: oneOf(['ok', 'warning', 'problem']),
   text: text(),
   advice: text('Empty if the level is ok.'),
@@ -97,6 +99,16 @@ const NODE_OVERVIEW = object({
   figures: orNull(NODE_FIGURES, 'null: the node has sent no report in time.'),
 })
 
+const PLACEMENT = object({
+  mode: oneOf(PLACEMENT_MODES, 'The directive of the founder, or the last order.'),
+  phase: oneOf(PHASES, 'spreading and gathering: a switch is under way.'),
+  primary: orNull(text(), 'The primary of all keys.'),
+  standbys: listOf(text(), 'Data nodes without keys.'),
+  spreadsInMs: orNull(count(), 'null: the mesh will not spread by itself, as things are.'),
+  requests: listOf(text(), 'Examples of requests that need one primary.'),
+  lastRequestAtMs: count('When there was the last one, to the hour; 0: not lately.'),
+})
+
 export const OVERVIEW = object({
   name: text('mesh-name'),
   meshId: text('Each founding makes a new one.'),
@@ -107,6 +119,7 @@ export const OVERVIEW = object({
   troubles: listOf(TROUBLE, 'Why the state is not ok, beside the states of the nodes.'),
   awaited: listOf(object(NODE_NAME), 'Absent nodes without which some keys are not served.'),
   replicationFactor: count(),
+  placement: PLACEMENT,
   keys: count('Of the nodes that have reported; each key counts once.'),
   opsPerSecond: count(),
   nodes: listOf(NODE_OVERVIEW, 'By name.'),

@@ -45,6 +45,8 @@ const RULES: readonly Rule[] = [
   { state: 'degraded', check: 'settings', level: 'warning', find: withoutSeeds },
 ]
 
+export const MOVING = 'Slots are changing their owners.'
+
 /** Limits that follow the memory of a container differ a little. */
 const LIMITS_RATIO_MAX = 1.25
 
@@ -158,9 +160,7 @@ function moving({ nodes }: Mesh): Text | undefined {
   if (nodes.some(({ state }) => state !== 'serving')) return undefined
   const placements = new Set(nodes.map(({ condition }) => condition?.fingerprint))
   const isMoving = placements.size > 1 || nodes.some(({ condition }) => condition?.isRecovering)
-  return isMoving
-    ? { text: 'Slots are changing their owners.', advice: 'Stop no node until that is done.' }
-    : undefined
+  return isMoving ? { text: MOVING, advice: 'Stop no node until that is done.' } : undefined
 }
 
 function tooSmall({ nodes }: Mesh): Text | undefined {

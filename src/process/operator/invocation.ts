@@ -52,7 +52,8 @@ export function readInvocation(
   const { action, config, errors, own } = loadConfig({ ...terminal, argv, ownFlags })
   if (action !== 'start') return 'help'
   if (errors.length > 0) throw new Failure(errors.join('; '), EXIT.usage)
-  if (operands.length !== (row.operand === undefined ? 0 : 1))
+  const isLeftOut = operands.length === 0 && row.operand?.startsWith('[') === true
+  if (operands.length !== (row.operand === undefined ? 0 : 1) && !isLeftOut)
     throw new Failure(`usage: ${usageOf(name)} [flags]`, EXIT.usage)
   const token = TOKENS.map((directive) => config.text(directive)).find(Boolean) ?? ''
   const api = new NodeApi(urlOf(config, own), token, own.has('url'))

@@ -4,6 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { counted, listed } from '../../log/operator-log.ts'
+import { placementText } from '../../log/placement-sentences.ts'
 import { AGENT_REQUESTS } from '../../mesh/management/agent-requests.ts'
 import {
   confirmationsOf,
@@ -12,6 +13,7 @@ import {
   type NodeFigures,
   type Overview,
 } from '../../mesh/management/reports.ts'
+import { MOVING } from '../../mesh/management/verdict.ts'
 import type { Invocation, Output, Result } from './invocation.ts'
 import { EXIT, Failure, failureOf, type NodeApi } from './node-api.ts'
 import { printable } from './views.ts'
@@ -140,6 +142,25 @@ export async function changeFactor({ api, operand, terminal }: Invocation): Prom
     if (json.replicationFactor !== factor || slots > 0)
       return `the factor is ${json.replicationFactor}, and the nodes have yet to fetch ${counted(slots, 'slot')}`
     return { json, text: `The replication factor is ${factor}. ${json.summary}`, isOk: json.state !== 'down' }
+  })
+}
+
+export async function placement({ api, flags, operand: mode, terminal }: Invocation): Promise<Result> {
+  if (mode !== '') await api.request('/cluster/placement', MESSAGE, { mode, force: flags.has('force') })
+  return follow(terminal.err, async () => {
+    const json = await api.overview()
+    const { advice, text } = placementText(json.placement)
+    const { phase, requests } = json.placement
+    const slots = sumOf(json.nodes, ({ figures }) => figures?.slotsImporting)
+    const isMoving = slots > 0 || json.troubles.some((trouble) => trouble.text === MOVING)
+    if ((mode === 'spread' || mode === 'together') && (phase !== mode || isMoving))
+      return `the mesh is ${phase}, and the nodes have yet to fetch ${counted(slots, 'slot')}`
+    const seen =
+      advice === '' && requests.length > 0
+        ? `Requests that need one primary: ${requests.join('; ')}.`
+        : advice
+    const lines = [`The placement is ${json.placement.mode}. ${text}`, seen]
+    return { json: json.placement, text: lines.filter(Boolean).join('\n'), isOk: json.state !== 'down' }
   })
 }
 

@@ -7,7 +7,7 @@ import { KEY_OWNERS, MEMBERS, MESSAGE } from '../../mesh/management/reports.ts'
 import { type OperatorCommand, operatorHelp } from '../command-table.ts'
 import { doctor } from './doctor.ts'
 import { type Invocation, type Result, readInvocation, type Terminal } from './invocation.ts'
-import { changeFactor, dissolve, drain, repair } from './long-work.ts'
+import { changeFactor, dissolve, drain, placement, repair } from './long-work.ts'
 import { EXIT, failureOf } from './node-api.ts'
 import { membersText, ownersText, printable, printableJson, statusText } from './views.ts'
 
@@ -23,6 +23,7 @@ const RUNNERS: Readonly<Record<OperatorCommand, (invocation: Invocation) => Prom
   forget,
   dissolve,
   'replication-factor': changeFactor,
+  placement,
   doctor,
 }
 

@@ -4,6 +4,7 @@
 import { joinAddress } from '../../../gossip/index.ts'
 import { humanBytes } from '../../commands/server/memory-figures.ts'
 import { counted, lasted } from '../../log/operator-log.ts'
+import { placementText } from '../../log/placement-sentences.ts'
 import type {
   Finding,
   KeyOwners,
@@ -25,6 +26,7 @@ export function statusText({
   name,
   nodes,
   opsPerSecond,
+  placement,
   state,
   summary,
   troubles,
@@ -43,7 +45,7 @@ export function statusText({
   return paragraphs(
     [
       `Mesh ${name} is ${state}. ${summary}`,
-      ...troubles.flatMap(({ advice }) => advice || []),
+      ...[...troubles, placementText(placement)].flatMap(({ advice }) => advice || []),
       `${counted(keys, 'key')}, ${counted(opsPerSecond, 'operation')} a second.`,
     ],
     table,

@@ -5,7 +5,7 @@
 import type { ByteWriter } from '../../store/byte-writer.ts'
 import { pullKeys } from '../owner-queries/key-pull.ts'
 import { pushTo } from '../owner-queries/key-versions.ts'
-import { ELSEWHERE } from '../ownership/slot-roles.ts'
+import { ELSEWHERE, NOBODY } from '../ownership/slot-roles.ts'
 import type { KeyName } from '../peer-port.ts'
 import type { MigratingSlots } from '../rebalance/migrating-slots.ts'
 import type { ArrivedBatch, BatchHooks } from '../writes/effect-frames.ts'
@@ -40,6 +40,8 @@ export class AtomicWrites implements TailHooks, BatchHooks {
   readonly #snapshots: TailSnapshots
   /** Primaries that are being asked whether tails are committed. */
   readonly #pending = new Set<string>()
+  /** Keys that were rolled back. Beyond the limit of keys in tails, anti-entropy finds them. */
+  #unfetched: KeyName[] = []
   #ticks = 0
 
   constructor(given: AtomicWritesParts) {
@@ -49,7 +51,7 @@ export class AtomicWrites implements TailHooks, BatchHooks {
         this.marker.update()
         this.copies.forget(scope)
       },
-      onRolledBack: (scope, keys) => this.#fetchAgain(scope, keys),
+      onRolledBack: (scope, keys) => this.#onRolledBack(scope, keys),
     })
     const parts = { ...given, tails: this.tails }
     this.marker = new PrimaryTails(parts)
@@ -64,7 +66,7 @@ export class AtomicWrites implements TailHooks, BatchHooks {
   }
 
   onBatch({ bytes, floor, isAwaited, number, previous, sender }: ArrivedBatch, markBytes: Buffer): void {
-    const marks = readMarks(markBytes)
+    const marks = readMarks(markBytes, this.tails)
     // A malformed batch is left out: the next one reveals it as lost.
     if (marks !== undefined)
       this.incoming.onBatch({ sender, number, previous, floor, isAwaited, bytes, marks })
@@ -105,7 +107,16 @@ export class AtomicWrites implements TailHooks, BatchHooks {
     return this.tails.late.byScope.has(this.tails.scopeOf(slot))
   }
 
+  /** The placement has switched under this term (placement-switch.ts). Returns the highest term that is known to have served. */
+  switchScopes(isTogether: boolean, term: number): number {
+    this.marker.update()
+    this.incoming.loseAll()
+    this.copies.forget()
+    return this.tails.switchScopes(isTogether, term)
+  }
+
   onTick(): void {
+    this.#fetchRolledBack()
     this.marker.onTick()
     this.copies.onTick()
     if (this.tails.byScope.size + this.tails.late.byScope.size === 0) return
@@ -143,11 +154,27 @@ export class AtomicWrites implements TailHooks, BatchHooks {
     return isIdle && !roles.owns(scope) && roles.ownersOf(scope).length > 0
   }
 
-  /** If the pull fails, anti-entropy finds the keys. */
-  #fetchAgain(scope: number, keys: readonly KeyName[]): void {
-    const { exchange, onRolledBack, roles } = this.#parts
-    onRolledBack(scope)
-    if (roles.owns(scope) && roles.roles[scope] === ELSEWHERE)
-      pullKeys(exchange, roles.primaryId(scope)!, keys, () => {})
+  #onRolledBack(scope: number, keys: readonly KeyName[]): void {
+    this.#parts.onRolledBack(scope)
+    if (this.#unfetched.length < this.tails.limits.keysMax) this.#unfetched = this.#unfetched.concat(keys)
+    this.#parts.clock.after(0, () => this.#fetchRolledBack())
+  }
+
+  /** Asks the primary of each key until it has replied. A primary finds its own keys by slot recovery. */
+  #fetchRolledBack(): void {
+    if (this.#unfetched.length === 0) return
+    const { exchange, roles, space } = this.#parts
+    const byPrimary = new Map<string, KeyName[]>()
+    for (const name of this.#unfetched.splice(0)) {
+      const slot = space.groups.slotOf(name.key, 0, name.key.length)
+      if (!roles.owns(slot)) continue
+      if (roles.roles[slot] === NOBODY) this.#unfetched.push(name)
+      else if (roles.roles[slot] === ELSEWHERE) pushTo(byPrimary, roles.primaryId(slot)!, name)
+    }
+    for (const [primaryId, keys] of byPrimary) {
+      pullKeys(exchange, primaryId, keys, ({ isDone }) => {
+        if (!isDone) this.#unfetched = this.#unfetched.concat(keys)
+      })
+    }
   }
 }

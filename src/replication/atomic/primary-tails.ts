@@ -65,7 +65,7 @@ export class PrimaryTails implements BatchMarker {
     for (const tail of marked) {
       const { committed, last, lastSent, scope, term } = tail
       if (last < lastSent) assertionFailed('The marks of a tail only rise.', { scope, last, lastSent })
-      writeMark({ slot: scope, term, committed, previous: lastSent, last }, batch.writer)
+      writeMark({ slot: scope, term, committed, previous: lastSent, last }, this.#parts.tails, batch.writer)
       tail.lastSent = last
     }
     batch.onCommitted = () => {

@@ -89,6 +89,10 @@ export class ReplicaTails {
     this.#queues.delete(sender)
   }
 
+  loseAll(): void {
+    for (const [sender, queue] of this.#queues) this.#lose(sender, queue)
+  }
+
   #querySoon(sender: string, queue: Queue): void {
     this.counters.waited++
     this.#parts.clock.after(QUERY_AFTER_MS, () => {

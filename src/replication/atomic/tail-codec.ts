@@ -4,12 +4,18 @@
  *   mark       u16 slot | u32 term | f64 committed | f64 previous | f64 last
  *   snapshot   u8 SNAPSHOT | mark | u32 length | whole entries (entry-transfer.ts)
  *
- * No effect begins with the byte SNAPSHOT, so snapshots can stand before the other entries of a frame.
+ * The top bit of the slot says that all slots share one tail. A mark of the other kind is from before a switch of the placement, and
+ * counts as malformed. No effect begins with the byte SNAPSHOT, so snapshots can stand before the other entries of a frame.
  */
 import { ByteReader, type ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 
 export const SNAPSHOT = 0x80
+const JOINT = 0x8000
+
+interface Scopes {
+  readonly isTogether: boolean
+}
 
 export interface Mark {
   /** A slot in the scope of the tail. */
@@ -25,17 +31,21 @@ export interface Snapshot extends Mark {
   readonly entries: Buffer
 }
 
-export function writeMark({ committed, last, previous, slot, term }: Mark, out: ByteWriter): void {
-  out.u16(slot)
+export function writeMark(
+  { committed, last, previous, slot, term }: Mark,
+  scopes: Scopes,
+  out: ByteWriter,
+): void {
+  out.u16(scopes.isTogether ? slot | JOINT : slot)
   out.u32(term)
   out.f64(committed)
   out.f64(previous)
   out.f64(last)
 }
 
-function readMark(input: ByteReader): Mark {
+function readMark(input: ByteReader, scopes: Scopes): Mark {
   const mark = {
-    slot: input.u16(),
+    slot: input.u16() ^ (scopes.isTogether ? JOINT : 0),
     term: input.u32(),
     committed: input.f64(),
     previous: input.f64(),
@@ -50,27 +60,30 @@ function readMark(input: ByteReader): Mark {
 }
 
 /** Undefined: the bytes are malformed. */
-export function readMarks(bytes: Buffer): Mark[] | undefined {
+export function readMarks(bytes: Buffer, scopes: Scopes): Mark[] | undefined {
   const input = new ByteReader(bytes, 0, bytes.length)
   const marks: Mark[] = []
-  while (!input.isAtEnd && marks.length <= SLOT_COUNT) marks.push(readMark(input))
+  while (!input.isAtEnd && marks.length <= SLOT_COUNT) marks.push(readMark(input, scopes))
   return input.isBroken || marks.length > SLOT_COUNT ? undefined : marks
 }
 
 /** The entries follow; then pass the result to `out.endSized`. */
-export function beginSnapshot(mark: Mark, out: ByteWriter): number {
+export function beginSnapshot(mark: Mark, scopes: Scopes, out: ByteWriter): number {
   out.u8(SNAPSHOT)
-  writeMark(mark, out)
+  writeMark(mark, scopes, out)
   return out.beginSized()
 }
 
 /** The snapshots at the start of a frame, and the bytes after them. Undefined: they are malformed. */
-export function readSnapshots(bytes: Buffer): { snapshots: Snapshot[]; rest: Buffer } | undefined {
+export function readSnapshots(
+  bytes: Buffer,
+  scopes: Scopes,
+): { snapshots: Snapshot[]; rest: Buffer } | undefined {
   const input = new ByteReader(bytes, 0, bytes.length)
   const snapshots: Snapshot[] = []
   while (bytes[input.position] === SNAPSHOT) {
     input.skip(1)
-    const mark = readMark(input)
+    const mark = readMark(input, scopes)
     input.sized()
     if (input.isBroken || snapshots.length === 2 * SLOT_COUNT) return undefined
     snapshots.push({ ...mark, entries: bytes.subarray(input.start, input.stop) })

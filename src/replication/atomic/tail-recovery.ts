@@ -98,6 +98,10 @@ export class TailRecovery implements RecoveredTails {
     out.clear()
   }
 
+  get isJoint(): boolean {
+    return this.#parts.tails.isTogether
+  }
+
   mayAdopt(slot: number, answers: readonly DigestReply[]): boolean {
     const { tails } = this.#parts
     const scope = tails.scopeOf(slot)
@@ -200,7 +204,7 @@ export class TailRecovery implements RecoveredTails {
   /** False: the reply is malformed, or the owner has heard of a later primary since it reported its digests. */
   #keep(answer: DigestReply, questions: readonly Question[], bytes: Buffer): boolean {
     const { clock, replica } = this.#parts
-    const snapshots = readSnapshots(bytes)?.snapshots
+    const snapshots = readSnapshots(bytes, this.#parts.tails)?.snapshots
     if (snapshots?.length !== 2 * questions.length) return false
     const collected = new Map<number, Collected>()
     for (const [at, question] of questions.entries()) {

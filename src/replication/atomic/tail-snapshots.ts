@@ -78,7 +78,7 @@ export class TailSnapshots {
     const { clock, space, tails } = this.#parts
     const { committed, last, term } = tail
     const start = out.length
-    const sized = beginSnapshot({ slot, term, committed, previous: 0, last }, out)
+    const sized = beginSnapshot({ slot, term, committed, previous: 0, last }, tails, out)
     if (late !== undefined) out.raw(late, 0, late.length)
     space.nowMs = clock.wallMs()
     for (const name of names) {
@@ -96,7 +96,7 @@ export class TailSnapshots {
 
   /** The entries of a received frame that are to be applied. Malformed bytes stay as they are: the replica refuses them. */
   admit(bytes: Buffer): Buffer {
-    const frame = bytes[0] === SNAPSHOT ? readSnapshots(bytes) : undefined
+    const frame = bytes[0] === SNAPSHOT ? readSnapshots(bytes, this.#parts.tails) : undefined
     if (frame === undefined) return bytes
     const taken = frame.snapshots.filter((snapshot) => this.#take(snapshot))
     return Buffer.concat([...taken.map(({ entries }) => entries), frame.rest])
@@ -109,11 +109,11 @@ export class TailSnapshots {
     wantsEntries: boolean,
     done: (taken: readonly Mark[]) => void,
   ): void {
-    const { clock, peers, replica } = this.#parts
+    const { clock, peers, replica, tails } = this.#parts
     const body = new ByteWriter()
-    for (const mark of marks) writeMark(mark, body)
+    for (const mark of marks) writeMark(mark, tails, body)
     const onEnd = (outcome: Outcome): void => {
-      const frame = outcome.kind === 'answer' ? readSnapshots(outcome.body) : undefined
+      const frame = outcome.kind === 'answer' ? readSnapshots(outcome.body, tails) : undefined
       const taken = frame?.snapshots.filter((snapshot) => this.#take(snapshot)) ?? []
       replica.onTransfer(Buffer.concat(taken.map(({ entries }) => entries)), clock.wallMs())
       done(taken)
@@ -122,7 +122,7 @@ export class TailSnapshots {
   }
 
   #onRequest(from: Correspondent, { body, correlation, fields }: Arrival): void {
-    const marks = readMarks(body)
+    const marks = readMarks(body, this.#parts.tails)
     if (marks === undefined) return from.fail(correlation, 'not a list of marks')
     this.#primary.update()
     const out = new ByteWriter()
@@ -141,7 +141,7 @@ export class TailSnapshots {
     const isOpen = tail !== undefined && (wanted.term !== term || wanted.last > tail.committed)
     if (isOpen && (!wantsEntries || this.write(slot, tail, tail.keys.keys(), out))) return
     const committed = Math.min(tail?.committed ?? space.hlc.last, space.hlc.last)
-    out.endSized(beginSnapshot({ slot, term, committed, previous: 0, last: committed }, out))
+    out.endSized(beginSnapshot({ slot, term, committed, previous: 0, last: committed }, tails, out))
   }
 
   /** Notes the keys of a snapshot; the caller applies its entries. False: it must not. */

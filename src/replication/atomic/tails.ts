@@ -38,7 +38,7 @@ export class Tails {
   readonly late: LateTails
   /** By scope: the highest term under which a primary is known to have served. A claim alone does not count. */
   readonly servedTerms = new Uint32Array(SLOT_COUNT)
-  readonly isTogether: boolean
+  isTogether: boolean
   readonly #space: Keyspace
   readonly #events: TailEvents
   readonly #keyState: KeyState
@@ -131,6 +131,22 @@ export class Tails {
     if (tail === undefined) return
     this.forget(tail)
     this.#superseded.push(tail)
+  }
+
+  noteAllServed(term: number): void {
+    for (let scope = 0; scope < (this.isTogether ? 1 : SLOT_COUNT); scope++) this.noteServed(scope, term)
+  }
+
+  /** Tails from before the term are void, and later ones are committed. Returns the served term of all new scopes. */
+  switchScopes(isTogether: boolean, term: number): number {
+    this.noteAllServed(term)
+    this.rollBack()
+    for (const tail of this.byScope.values()) this.forget(tail)
+    for (const scope of this.late.byScope.keys()) this.late.forget(scope)
+    const served = this.servedTerms.reduce((highest, each) => Math.max(highest, each))
+    this.servedTerms.fill(served)
+    this.isTogether = isTogether
+    return served
   }
 
   /** Nothing confirmed is lost: before the later primary served, it brought its own state of these keys to a quorum. */

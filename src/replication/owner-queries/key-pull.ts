@@ -3,6 +3,7 @@
  * are here.
  */
 import { ByteWriter } from '../../store/byte-writer.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
@@ -101,4 +102,13 @@ class KeyPull {
     this.#next += count
     this.goOn()
   }
+}
+
+const URGENT_BYTES = 32 * 2 ** 20
+const URGENT_SLOTS_MAX = 1024
+
+/** How many slots may be compared at once while all requests wait for them: round trips cost more than memory then. */
+export function urgentSlotsMax({ space }: ExchangeParts, usualMax: number): number {
+  const fitting = Math.floor((URGENT_BYTES * SLOT_COUNT) / space.usedBytes())
+  return Math.max(usualMax, Math.min(URGENT_SLOTS_MAX, fitting))
 }

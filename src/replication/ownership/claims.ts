@@ -19,7 +19,7 @@ const NAMES_MAX = 0xffff
 const TERM_JUMP_MAX = 2 ** 20
 /** A digest reply has 31 bits for a term. Peers may use only the lower half, so own claims never wrap. */
 export const TERM_MAX = 2 ** 31 - 1
-const PEER_TERM_MAX = 2 ** 30
+export const PEER_TERM_MAX = 2 ** 30
 
 /** Called once this owner knows what it has promised in the slot, including promises before its restart. */
 type OnInformed = (slot: number, promisedTerm: number) => void

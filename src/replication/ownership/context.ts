@@ -16,6 +16,7 @@ import type { SlotRoles } from './slot-roles.ts'
 /** Its functions may be called without their object. */
 export interface MeshContext {
   readonly selfId: string
+  readonly isEdge?: boolean
   readonly node: NodeState
   readonly space: Keyspace
   readonly effects: EffectLog

@@ -49,7 +49,7 @@ export class SlotRoles {
   readonly #isOwned = new Uint8Array(SLOT_COUNT)
   readonly counters = { updates: 0, primariesGained: 0, primariesLost: 0, lapses: 0 }
   /** `placement together`: a transaction may use any slots, so the primary serves all of them or none. */
-  readonly isTogether: boolean
+  isTogether: boolean
   groups: readonly Group[] = []
   table: OwnersTable = NO_TABLE
   lists = new OwnerLists(NO_TABLE)

@@ -13,7 +13,7 @@
 import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import { slowestBytesPerMs } from '../../transport/frame.ts'
-import type { ExchangeParts } from '../owner-queries/key-pull.ts'
+import { type ExchangeParts, urgentSlotsMax } from '../owner-queries/key-pull.ts'
 import type { ImportRoom } from './import-room.ts'
 import { SlotCheck } from './slot-check.ts'
 import { SlotPull } from './slot-pull.ts'
@@ -122,6 +122,11 @@ export class ImportingSlots {
     this.#ports.room?.expect(meanSlotBytes)
   }
 
+  get #comparisonsMax(): number {
+    const { comparisonsMax } = this.limits
+    return this.isUrgent ? urgentSlotsMax(this.#parts, comparisonsMax) : comparisonsMax
+  }
+
   get underWayCount(): number {
     return this.#streams + this.#hotStreams + this.#comparisons
   }
@@ -219,8 +224,7 @@ export class ImportingSlots {
       const wanted = isFull ? undefined : streamed.get(slot)
       if (wanted !== undefined && batch.length < this.limits.slotsPerStream) batch.push(wanted)
       const pulled = compared.get(slot)
-      if (pulled !== undefined && this.#comparisons < this.limits.comparisonsMax)
-        this.#compare(compared, pulled)
+      if (pulled !== undefined && this.#comparisons < this.#comparisonsMax) this.#compare(compared, pulled)
     }
     if (batch.length > 0) this.#stream(lane, batch, true)
   }
@@ -300,7 +304,7 @@ export class ImportingSlots {
 
   #beginComparisons({ compared }: Lane): void {
     for (const wanted of compared.values()) {
-      if (this.#comparisons >= this.limits.comparisonsMax) return
+      if (this.#comparisons >= this.#comparisonsMax) return
       this.#compare(compared, wanted)
     }
   }

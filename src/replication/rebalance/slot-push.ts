@@ -6,7 +6,7 @@ import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import type { ExchangeParts, OwnerParts } from '../owner-queries/key-pull.ts'
+import { type ExchangeParts, type OwnerParts, urgentSlotsMax } from '../owner-queries/key-pull.ts'
 import { writePage } from '../owner-queries/owner-replies.ts'
 import type { KeyName } from '../peer-port.ts'
 import { VersionList } from '../writes/entry-transfer.ts'
@@ -114,6 +114,8 @@ interface AwaitedPush extends Push {
 export class PushQueue {
   limits: PushLimits = { pushesMax: 8, bringsMax: 32, queuedMax: 65_536 }
   readonly counters = { pushes: 0, pushesFailed: 0, pushesDropped: 0 }
+  /** All requests wait for the pushes of `bring`. */
+  isUrgent = false
   readonly #exchange: ExchangeParts
   readonly #transfers: Transfers
   readonly #queue = new Map<string, Push>()
@@ -150,7 +152,9 @@ export class PushQueue {
   }
 
   #bringNext(): void {
-    const next = this.#awaitedUnderWay < this.limits.bringsMax ? this.#awaited.shift() : undefined
+    const { bringsMax } = this.limits
+    const max = this.isUrgent ? urgentSlotsMax(this.#exchange, bringsMax) : bringsMax
+    const next = this.#awaitedUnderWay < max ? this.#awaited.shift() : undefined
     if (next === undefined) return
     this.#awaitedUnderWay++
     this.#push(next, (isDone) => {

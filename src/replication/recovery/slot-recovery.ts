@@ -71,6 +71,8 @@ export interface RecoveryParts extends OwnerParts {
   readonly tails?: RecoveredTails
   /** These nodes, perhaps this node too, may still serve the slot: `onTakenOver` follows when they have finished. */
   takeOver(slot: number, servers: readonly string[]): void
+  /** Was this node the last one to serve the slot, and is each of its writes confirmed? */
+  hasOnlyConfirmed?(slot: number): boolean
   /** Slots that commands wait for: they are recovered first. */
   waitingSlots(): Iterable<number>
   /** This primary has recovered these slots, and no older primary can confirm a write there any more. */
@@ -84,6 +86,8 @@ export interface RecoveryParts extends OwnerParts {
 
 /** The uncommitted tails of former primaries (atomic/tail-recovery.ts). */
 export interface RecoveredTails {
+  /** All slots share one tail. */
+  readonly isJoint: boolean
   /** Fetches the owner's tails of the claimed slots. `done` follows once, perhaps within the call. */
   collect(
     slots: Uint16Array,
@@ -407,7 +411,7 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#isAdvancing = true
     this.#advanceReady()
     this.#isAdvancing = false
-    this.#parts.importing.isUrgent = this.#isJoint
+    this.#parts.importing.isUrgent = this.#parts.repairs.isUrgent = this.#isJoint
     this.#parts.importing.pump()
     if (this.#justRecovered.length > 0) this.#parts.onRecovered(this.#justRecovered.splice(0))
     if (this.memory.missing > 0 || this.memory.ownedCount === 0) this.#hasReportedReady = false
@@ -477,14 +481,24 @@ export class SlotRecovery implements DigestQueryEvents {
     if (news !== undefined) return this.#pull(slot, news)
     const unchecked = answers.find((answer) => this.#needsCheck(slot, answer, place))
     if (unchecked !== undefined) return this.#check(slot, unchecked, place)
-    const isPrimary = isClaim[slot] === 1
-    const behind = isPrimary
+    const mustPush = isClaim[slot] === 1 && !this.#isOnlyCopy(slot, answers, place)
+    const behind = mustPush
       ? this.#recoveryQuorum.firstBehind(slot, queries[slot]!, place, this.#own)
       : undefined
     if (behind === undefined) this.#finish(slot)
     else if (behind.isCompleteOwner(place) || !this.#isCopyAwaited(slot, isHot)) this.#push(slot, behind)
     else if (queries[slot]!.isOver) this.#backOff(slot)
     else this.#pending.turnTo(slot, QUERIED)
+  }
+
+  /**
+   * A single node gets its second one, and all requests would wait until that has all keys. But it need not: this copy holds only
+   * confirmed writes, and an incomplete copy counts in no recovery until it has been imported from here.
+   */
+  #isOnlyCopy(slot: number, answers: readonly DigestReply[], place: number): boolean {
+    if (!this.#isJoint || !this.isComplete(slot) || !this.#parts.hasOnlyConfirmed?.(slot)) return false
+    const importing = answers.filter((answer) => answer.isOwner(place) && !answer.isCompleteOwner(place))
+    return importing.length === this.#parts.roles.peersOf(slot).length
   }
 
   /** An owner with an incomplete copy fetches the whole slot itself: do not push it as well while another owner may reply. */
@@ -597,9 +611,12 @@ export class SlotRecovery implements DigestQueryEvents {
     const areHeld = slots.every(
       (each) => claims.holderOf(each) === selfId && claims.termOf(each) === terms[each],
     )
-    if (!areHeld || this.#parts.tails?.mayAdopt(slot, answers) === false) return this.#backOff(slot)
+    const { tails } = this.#parts
+    const scopes = tails?.isJoint ? [slot] : slots
+    if (!areHeld || scopes.some((each) => tails?.mayAdopt(each, answers) === false))
+      return this.#backOff(slot)
     for (const each of slots) this.#end(each, answers)
-    this.#parts.tails?.adopt(slot, answers)
+    for (const each of scopes) tails?.adopt(each, answers)
   }
 
   #end(slot: number, answers: readonly DigestReply[]): void {

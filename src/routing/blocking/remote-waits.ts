@@ -21,7 +21,7 @@ import type { Callback } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { clientFlagsOf, headOf } from '../forwarding/forward-codec.ts'
 import { errorReply } from '../forwarding/merge-replies.ts'
-import { CROSS_SLOT, OUTCOME_OPEN, UNREACHABLE } from '../forwarding/refusals.ts'
+import { OUTCOME_OPEN, UNREACHABLE } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
 import type { RoutingParts } from '../forwarding/routing-parts.ts'
@@ -176,9 +176,6 @@ export class RemoteWaits {
     const [first] = wait.slots
     const peerId = roles.primaryId(first!)
     if (peerId === undefined) return this.#retryLater(wait)
-    if (wait.slots.some((slot) => roles.primaries[slot] !== roles.primaries[first!])) {
-      return this.#answer(wait, errorReply(CROSS_SLOT))
-    }
     const { clientFlags, raw } = wait
     const head = headOf(wait.database, wait.isWrite, wait.hasFailedOver)
     const number = ++this.#lastNumber

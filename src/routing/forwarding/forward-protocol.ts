@@ -30,7 +30,7 @@ import {
   rawsAt,
   writeOutOfOrder,
 } from './forward-codec.ts'
-import type { ForwardTracer } from './forward-frame.ts'
+import type { ForwardItem, ForwardTracer } from './forward-frame.ts'
 import {
   Forwarded,
   type ForwardedHost,
@@ -55,6 +55,7 @@ export interface ProtocolParts extends MeshContext {
 /** The parts that need the forwards, and are therefore created later. They are not read before the first request. */
 export interface RequestListeners {
   readonly router: Pick<RequestRouter, 'onTurnStart' | 'onTurnEnd'> & { onRoom(): void }
+  readonly scatterGather: { divide(item: ForwardItem, request: Buffer): boolean }
   readonly internal: { takes(session: Session, args: Args): boolean }
 }
 
@@ -97,6 +98,7 @@ export class ForwardProtocol {
       connectionOf: (client) => this.#connectionOf(client),
       primaryId: (slot) => roles.primaryId(slot),
       withScript: (request) => withScript(node.scripting.cache, request),
+      divide: (item, request) => listeners.scatterGather.divide(item, request),
       onRoom: () => listeners.router.onRoom(),
     })
     this.host = {

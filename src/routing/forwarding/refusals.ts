@@ -18,10 +18,24 @@ export const OTHER_MESH =
   'CLUSTERDOWN this node has founded a second mesh beside an older one: run hypercache status'
 export const UNREACHABLE = replyOf('CLUSTERDOWN the primary of the slot does not answer')
 
-/** Clients compare the first words, which are those of Redis. */
-export const CROSS_SLOT =
-  "CROSSSLOT Keys in request don't hash to the same slot; give them a common {tag}, a key-groups rule, or run the mesh with placement together"
-export const ALL_NODES = 'CROSSSLOT a command over the keys of all nodes cannot be part of a transaction'
+export const ONE_PRIMARY_CURE = 'run hypercache placement together'
+export const ONE_SLOT_CURE = `give the keys a common {tag} or a key-groups rule, or ${ONE_PRIMARY_CURE}`
+const SHOWN_BYTES_MAX = 64
+
+export function quoted(key: Buffer): string {
+  const shown = key.toString('latin1', 0, SHOWN_BYTES_MAX).replace(/[^ -~]/g, '?')
+  return `'${shown}${key.length > SHOWN_BYTES_MAX ? '...' : ''}'`
+}
+
+/** Clients compare the first words, which are those of Redis. `keys`: of different slots. */
+export function crossSlot(keys: readonly Buffer[]): string {
+  return `CROSSSLOT Keys in request don't hash to the same slot (${keys.map(quoted).join(' and ')}): ${ONE_SLOT_CURE}`
+}
+
+export function allNodes(name: string): string {
+  return `CROSSSLOT ${name} concerns the keys of all nodes, so it cannot be part of a transaction: send it alone, or ${ONE_PRIMARY_CURE}`
+}
+
 export const SWAP_QUEUED = 'ERR SWAPDB cannot be part of a transaction in a mesh'
 
 export const TOO_MANY_WAITING = 'TRYAGAIN too many requests wait for slot recovery: nothing was run'

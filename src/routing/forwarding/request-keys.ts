@@ -40,6 +40,12 @@ export class RequestKeys {
     this.count = this.positions.length
   }
 
+  /** The first key of each of the first two slots, for an error. */
+  ofTwoSlots(args: Args): Buffer[] {
+    const other = this.slots.findIndex((slot) => slot !== this.slots[0])
+    return (other === -1 ? [0] : [0, other]).map((i) => args.copy(this.positions[i]!))
+  }
+
   /** Does a key group decide the slot of a key that was read? Clients cannot compute that slot, so they get no -MOVED. */
   hasGrouped({ bytes, ends, starts }: Args): boolean {
     const { groups } = this.#call.space

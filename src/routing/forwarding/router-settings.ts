@@ -5,8 +5,6 @@ import type { ConsistencyPolicy } from '../../session/consistency-policy.ts'
 import type { Session } from '../../session/session.ts'
 
 export interface RouterSettings {
-  /** `placement together`; fixed at start. */
-  readonly isTogether: boolean
   /** Reply with -MOVED instead of forwarding. */
   redirects: boolean
   /** Serve reads even if no quorum of owners can be reached. */

@@ -3,15 +3,16 @@
  * only one node holds data, it always runs. Otherwise all its keys must lie in one slot. Two slots that have the same
  * primary today are not enough: the application would stop working when a node joins.
  */
+import type { Args } from '../../../resp/index.ts'
+import type { Call } from '../../commands/call.ts'
 import { READONLY } from '../../commands/command.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import type { SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import type { RequestKeys } from './request-keys.ts'
-import type { RouterSettings } from './router-settings.ts'
 
 /** All slots have the same owners in the same order, so they have one primary at every moment. */
-export function isTogether(roles: SlotRoles, settings: RouterSettings): boolean {
-  return settings.isTogether || roles.table.members.length <= 1
+export function isTogether(roles: SlotRoles): boolean {
+  return roles.isTogether || roles.table.members.length <= 1
 }
 
 export function isOneSlot(slots: readonly number[], slot: number): boolean {
@@ -35,7 +36,30 @@ export interface ReplicaCopies {
 }
 
 /** Could this read see half of a transaction? A script and SORT may read more keys than they name. */
-export function readsRelatedKeys(row: CommandRow, { slots }: RequestKeys, settings: RouterSettings): boolean {
+export function readsRelatedKeys(row: CommandRow, { slots }: RequestKeys, roles: SlotRoles): boolean {
   if (row.spread === 'one-slot' || row.namedByValues !== undefined) return true
-  return slots.length > 1 && (settings.isTogether || new Set(slots).size < slots.length)
+  return slots.length > 1 && (roles.isTogether || new Set(slots).size < slots.length)
+}
+
+/** Do the values of this request name keys that may lie outside the slot? */
+export function namesOtherSlots(row: CommandRow, call: Call, args: Args, slot: number): boolean {
+  return strayPatternOf(row, call, args, slot) !== 0
+}
+
+/** The argument with the first pattern for such keys; 0: there is none. */
+export function strayPatternOf(row: CommandRow, call: Call, args: Args, slot: number): number {
+  if (row.namedByValues === undefined) return 0
+  const patterns: number[] = []
+  const kept = call.args
+  call.args = args
+  row.namedByValues.patterns(call, patterns)
+  call.args = kept
+  return patterns.find((i) => call.space.groups.slotOfPrefix(args.text(i).split('*')[0]!) !== slot) ?? 0
+}
+
+/** The slot of all keys that KEYS or SCAN can find; -1: they may be anywhere, or it is another command. */
+export function slotOfScan(call: Call, row: CommandRow, args: Args): number {
+  let at = row.name === 'keys' ? 1 : 0
+  if (row.name === 'scan') for (let i = 2; i + 1 < args.count; i += 2) if (args.is(i, 'MATCH')) at = i + 1
+  return at === 0 ? -1 : call.space.groups.slotOfPrefix(args.text(at).split(/[*?[\\]/)[0]!)
 }

@@ -28,8 +28,8 @@ import { DATABASE_COUNT } from '../../store/entry.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { Forwarded } from '../forwarding/forwarded-requests.ts'
 import {
-  ALL_NODES,
-  CROSS_SLOT,
+  allNodes,
+  crossSlot,
   DOWN,
   NOT_PRIMARY,
   SWAP_QUEUED,
@@ -39,7 +39,7 @@ import {
 import { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RoutingParts } from '../forwarding/routing-parts.ts'
 import { refuseOrSignal } from '../forwarding/signals.ts'
-import { isTogether } from '../forwarding/slot-rule.ts'
+import { isTogether, strayPatternOf } from '../forwarding/slot-rule.ts'
 import { isSubscribing } from '../pubsub/shard-channels.ts'
 import { ConditionalStore, STORE, TAKE } from './conditional-store.ts'
 import { BROUGHT_BYTES_MAX, TOO_LARGE } from './fetch-keys.ts'
@@ -108,20 +108,24 @@ export class InternalCommands {
     return undefined
   }
 
-  /** The slot rule for the transaction that `queued` has read; `slots` includes those of watched keys. */
-  refusesSlots(slots: ReadonlySet<number>): string | undefined {
-    const { roles, settings } = this.#parts
+  /** The slot rule for the transaction that `queued` has read; `slots` includes those of the `watched` keys. */
+  refusesSlots(session: Session, slots: ReadonlySet<number>, watched: () => Buffer[]): string | undefined {
+    const { roles, space } = this.#parts
     // The order of the databases does not travel with the effects, so other owners could not apply it as one with them.
-    if (isTogether(roles, settings))
-      return this.queued.hasSwap && roles.table.copies > 1 ? SWAP_QUEUED : undefined
-    if (this.queued.hasAllNodes) return ALL_NODES
-    return slots.size > 1 ? CROSS_SLOT : undefined
+    if (isTogether(roles)) return this.queued.hasSwap && roles.table.copies > 1 ? SWAP_QUEUED : undefined
+    if (this.queued.overAllNodes !== undefined) return allNodes(this.queued.overAllNodes)
+    const queued =
+      slots.size > 1 || this.queued.hasUnnamedKeys ? this.queued.strayKeys(session.transaction!) : []
+    if (slots.size <= 1 && queued.length < 2) return undefined
+    const bySlot = new Map(watched().map((key) => [space.groups.slotOf(key, 0, key.length), key]))
+    if (queued.length === 1) bySlot.delete([...this.queued.slots][0]!)
+    return crossSlot([...queued, ...bySlot.values()].slice(0, 2))
   }
 
   /** `obstacle` for the same transaction. If it may touch keys that it does not name, it waits for all slots. */
   obstacleOfExec(session: Session, args: Args, slots: ReadonlySet<number>): string | 'parked' | undefined {
-    const { roles, settings } = this.#parts
-    const needsAll = this.queued.hasUnnamedKeys && isTogether(roles, settings)
+    const { roles } = this.#parts
+    const needsAll = this.queued.hasUnnamedKeys && isTogether(roles)
     const needed = needsAll ? [Math.max(0, roles.recoveringSlot)] : slots
     return this.obstacle(session, args, needed, (session.transaction!.flags & MAY_WRITE) !== 0)
   }
@@ -245,11 +249,14 @@ export class InternalCommands {
     for (let i = 1; i < requestsAt; i += WORDS_PER_WATCH) {
       slots.add(this.#parts.space.groups.slotOf(args.bytes, args.starts[i + 1]!, args.ends[i + 1]!))
     }
-    const obstacle = this.refusesSlots(slots) ?? this.obstacleOfExec(session, args, slots)
+    const obstacle =
+      this.refusesSlots(session, slots, () => watchedKeysOf(args, requestsAt)) ??
+      this.obstacleOfExec(session, args, slots)
     if (obstacle !== undefined || this.#isAnyTouched(args, requestsAt)) session.transaction = null
     if (obstacle === 'parked') return
     if (obstacle !== undefined) return void refuseOrSignal(session, refusalOfExec(obstacle))
     if (session.transaction === null) return writer.nilArray()
+    if (requestsAt > 1) this.#parts.node.guard?.onWatched(watchedKeysOf(args, requestsAt))
     dispatch.onRequest(session, EXEC)
   }
 
@@ -261,6 +268,12 @@ export class InternalCommands {
   }
 }
 
+function watchedKeysOf(args: Args, end: number): Buffer[] {
+  const keys: Buffer[] = []
+  for (let i = 1; i < end; i += WORDS_PER_WATCH) keys.push(args.copy(i + 1))
+  return keys
+}
+
 /** As Redis refuses an EXEC whose commands could be queued but cannot be run. */
 export function refusalOfExec(error: string): string {
   return error === NOT_PRIMARY ? error : `EXECABORT Transaction discarded because of: ${error}`
@@ -269,8 +282,8 @@ export function refusalOfExec(error: string): string {
 /** The slots of all keys of a transaction that waits for its EXEC. Refilled for each transaction. */
 export class QueuedKeys {
   readonly slots = new Set<number>()
-  /** Some request concerns the keys of all nodes. */
-  hasAllNodes = false
+  /** The name of a request that concerns the keys of all nodes, if there is one. */
+  overAllNodes: string | undefined = undefined
   hasSwap = false
   /** Some request may touch keys that are not among its arguments. */
   hasUnnamedKeys = false
@@ -278,15 +291,17 @@ export class QueuedKeys {
   staying: string | undefined = undefined
   /** The logical database that SELECTs in the queue lead to; -1: there are none. */
   selected = -1
+  readonly #call: Call
   readonly #keys: RequestKeys
 
   constructor(call: Call) {
+    this.#call = call
     this.#keys = new RequestKeys(call)
   }
 
   read(transaction: Transaction): void {
     this.slots.clear()
-    this.hasAllNodes = false
+    this.overAllNodes = undefined
     this.hasSwap = false
     this.hasUnnamedKeys = false
     this.staying = undefined
@@ -296,7 +311,7 @@ export class QueuedKeys {
     for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
       const row = queued.row as CommandRow
       const { args } = queued
-      if (row.spread === 'all-nodes') this.hasAllNodes = true
+      if (row.spread === 'all-nodes') this.overAllNodes = row.upperName
       if (row.spread === 'all-nodes' || row.namedByValues !== undefined || row.script !== undefined)
         this.hasUnnamedKeys = true
       if (row.name === 'swapdb') this.hasSwap = true
@@ -308,6 +323,33 @@ export class QueuedKeys {
       for (const slot of keys.slots) this.slots.add(slot)
     }
     transaction.rewind()
+  }
+
+  /** The first key of the queue and of `next`, and the first key or pattern that may lie in another slot. */
+  strayKeys(transaction: Transaction, next?: { row: CommandRow; args: Args }): Buffer[] {
+    const found: Buffer[] = []
+    let first = -1
+    const look = (row: CommandRow, args: Args): void => {
+      if (isSubscribing(row)) return
+      const keys = this.#keys
+      keys.read(row, args)
+      for (const [i, slot] of keys.slots.entries()) {
+        if (slot !== first) found.push(args.copy(keys.positions[i]!))
+        if (first === -1) first = slot
+      }
+      const pattern = first === -1 ? 0 : strayPatternOf(row, this.#call, args, first)
+      if (pattern !== 0) found.push(args.copy(pattern))
+    }
+    transaction.rewind()
+    for (
+      let queued = transaction.next();
+      queued !== undefined && found.length < 2;
+      queued = transaction.next()
+    )
+      look(queued.row as CommandRow, queued.args)
+    transaction.rewind()
+    if (next !== undefined) look(next.row, next.args)
+    return found.slice(0, 2)
   }
 
   #noteSelected(database: number): void {

@@ -4,11 +4,13 @@
  * are sent to the slot's primary, as by Redis.
  */
 
+import type { Args } from '../../../resp/index.ts'
 import { PUBSUB } from '../../commands/command.ts'
 import { ELSEWHERE, NOBODY, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import type { RoutedRow } from '../../session/request-router.ts'
 import type { Session } from '../../session/session.ts'
-import { CROSS_SLOT, NOT_SERVED } from '../forwarding/refusals.ts'
+import { crossSlot, NOT_SERVED } from '../forwarding/refusals.ts'
+import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RouterSettings } from '../forwarding/router-settings.ts'
 import { isOneSlot, isTogether } from '../forwarding/slot-rule.ts'
 
@@ -18,20 +20,22 @@ export function isSubscribing(row: RoutedRow): boolean {
 }
 
 /**
- * For clients that get redirections. `slots`: those of the channels. Returns the error, or undefined. SUNSUBSCRIBE is always
+ * For clients that get redirections. `keys`: the channels. Returns the error, or undefined. SUNSUBSCRIBE is always
  * allowed.
  */
 export function refusesShardChannels(
   row: RoutedRow,
-  slots: readonly number[],
+  args: Args,
+  keys: RequestKeys,
   roles: SlotRoles,
   settings: RouterSettings,
   session: Session,
 ): string | undefined {
+  const { slots } = keys
   const [slot] = slots
   if (slot === undefined || row.fullName === 'sunsubscribe') return undefined
   if (roles.roles[slot] === NOBODY) return NOT_SERVED
-  if (!isOneSlot(slots, slot) && !isTogether(roles, settings)) return CROSS_SLOT
+  if (!isOneSlot(slots, slot) && !isTogether(roles)) return crossSlot(keys.ofTwoSlots(args))
   if (roles.roles[slot] !== ELSEWHERE) return undefined
   const address = settings.clientAddressOf(roles.primaryId(slot)!, session)
   return address === undefined ? undefined : `MOVED ${slot} ${address}`

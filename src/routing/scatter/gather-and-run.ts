@@ -9,7 +9,6 @@
  * values are fetched too. Patterns with the hash tag of the sorted key need none of this: all keys are then on one node.
  */
 import type { Args } from '../../../resp/index.ts'
-import type { Call } from '../../commands/call.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { INTERNAL_ERROR } from '../../commands/dispatch.ts'
 import { keepArgs } from '../../session/kept-args.ts'
@@ -31,9 +30,6 @@ import { ENTRIES } from '../internal-commands/internal-commands.ts'
 import type { ScratchStore, ScratchWork } from './scratch-store.ts'
 
 const TOO_MANY_KEYS = 'ERR too many keys to be fetched from several nodes'
-const STAR = 42
-const OPENING_BRACE = 123
-const CLOSING_BRACE = 125
 
 export interface GatherParts extends SubRequestParts {
   readonly scratch: ScratchStore
@@ -101,29 +97,4 @@ export function bringAll(
 
 function isTooLarge(entries: readonly Buffer[]): boolean {
   return entries.reduce((sum, entry) => sum + entry.length, 0) > BROUGHT_BYTES_MAX
-}
-
-/** May the request name keys outside this slot? The finder reads the arguments through `call`. */
-export function namesOtherSlots(row: CommandRow, call: Call, args: Args, slot: number): boolean {
-  if (row.namedByValues === undefined) return false
-  const patterns: number[] = []
-  const kept = call.args
-  call.args = args
-  row.namedByValues.patterns(call, patterns)
-  call.args = kept
-  return patterns.some((i) => slotOfPattern(call, args, i) !== slot)
-}
-
-/**
- * With a complete hash tag before the star, all keys of the pattern are in one slot; -1: they may be anywhere. A key group
- * is not enough: the element that replaces the star may contain a hash tag.
- */
-function slotOfPattern(call: Call, args: Args, i: number): number {
-  const { bytes } = args
-  const start = args.starts[i]!
-  const end = args.ends[i]!
-  const opened = bytes.subarray(start, end).indexOf(OPENING_BRACE)
-  const closed = opened === -1 ? -1 : bytes.subarray(start, end).indexOf(CLOSING_BRACE, opened + 1)
-  const star = bytes.subarray(start, end).indexOf(STAR)
-  return closed > opened + 1 && closed < star ? call.space.groups.slotOf(bytes, start, end) : -1
 }

@@ -10,22 +10,31 @@ import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { OK, sumOf, tooLong } from '../forwarding/merge-replies.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import { SplitRequest } from '../forwarding/split-request.ts'
-import type { SubRequestParts } from '../forwarding/sub-request-sender.ts'
+import type { Caller, SubRequestParts } from '../forwarding/sub-request-sender.ts'
 
 export function runBySlot(parts: SubRequestParts, session: Session, row: CommandRow, args: Args): void {
   const place = new ReplyPlaceholder(session)
+  const caller = { database: session.database, clientFlags: clientFlagsOf(session) }
+  if (split(parts, caller, row, args, (reply) => place.fill(reply)).isWaiting) place.hold()
+}
+
+export function split(
+  parts: SubRequestParts,
+  { clientFlags, database }: Caller,
+  row: CommandRow,
+  args: Args,
+  done: (reply: Buffer | readonly Buffer[]) => void,
+): SplitRequest {
   const options = {
     name: row.name,
     step: row.keys.step,
     isWrite: (row.flags & WRITE) !== 0,
-    database: session.database,
-    clientFlags: clientFlagsOf(session),
+    database,
+    clientFlags,
   }
-  const request = new SplitRequest(parts, options, args, (error, result) => {
-    const { replyBytesMax } = parts.settings
-    place.fill(error ?? tooLong(result.replies, replyBytesMax) ?? joined(row, result))
-  })
-  if (request.isWaiting) place.hold()
+  return new SplitRequest(parts, options, args, (error, result) =>
+    done(error ?? tooLong(result.replies, parts.settings.replyBytesMax) ?? joined(row, result)),
+  )
 }
 
 function joined({ gather }: CommandRow, request: SplitRequest): Buffer | readonly Buffer[] {

@@ -19,12 +19,12 @@ import type { Transaction } from '../../session/transaction.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
-import { errorReply, isError, OK } from '../forwarding/merge-replies.ts'
-import { ALL_NODES, CROSS_SLOT, NOT_SERVED, UNREACHABLE } from '../forwarding/refusals.ts'
+import { isError, OK } from '../forwarding/merge-replies.ts'
+import { allNodes, crossSlot, NOT_SERVED, UNREACHABLE } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
-import { isOneSlot, isTogether } from '../forwarding/slot-rule.ts'
+import { isOneSlot, isTogether, namesOtherSlots } from '../forwarding/slot-rule.ts'
 import type { SubRequest, SubRequestParts, SubRequestTaker } from '../forwarding/sub-request-sender.ts'
 import { queryKeys } from '../internal-commands/fetch-keys.ts'
 import {
@@ -35,7 +35,6 @@ import {
   VERSIONS,
 } from '../internal-commands/internal-commands.ts'
 import { isSubscribing } from '../pubsub/shard-channels.ts'
-import { namesOtherSlots } from '../scatter/gather-and-run.ts'
 
 export interface TransactionsParts extends SubRequestParts {
   readonly queued: QueuedKeys
@@ -52,16 +51,17 @@ export class Transactions {
 
   /** Why a request cannot join the transaction, or undefined. */
   refusesQueued(session: Session, row: CommandRow, args: Args): string | undefined {
-    const { call, keys, roles, settings } = this.#parts
+    const { call, keys, queued, roles, settings } = this.#parts
     if (session.isProxied || isSubscribing(row)) return undefined
-    const isSpread = !isTogether(roles, settings)
-    if (row.spread === 'all-nodes') return isSpread ? ALL_NODES : undefined
+    const isSpread = !isTogether(roles)
+    const transaction = session.transaction!
+    if (row.spread === 'all-nodes')
+      return isSpread ? remembered(transaction, allNodes(row.upperName)) : undefined
     keys.read(row, args)
     if (keys.count === 0) return undefined
-    const transaction = session.transaction!
     const first = transaction.slot === -1 ? keys.slots[0]! : transaction.slot
     if (isSpread && (!isOneSlot(keys.slots, first) || namesOtherSlots(row, call, args, first)))
-      return CROSS_SLOT
+      return remembered(transaction, crossSlot(queued.strayKeys(transaction, { row, args })))
     transaction.slot = first
     return settings.redirects && !session.isHttp && !keys.hasGrouped(args)
       ? this.#redirection(session, first)
@@ -80,15 +80,18 @@ export class Transactions {
     const watched = session.watches?.remote ?? []
     for (const { key } of watched) slots.add(groups.slotOf(key, 0, key.length))
     // Such a command runs only where all slots have one primary, so any slot leads to it.
-    if (queued.hasAllNodes || (queued.hasUnnamedKeys && isTogether(roles, this.#parts.settings))) slots.add(0)
-    const refusal = remote.refusesSlots(slots)
+    if (queued.overAllNodes !== undefined || (queued.hasUnnamedKeys && isTogether(roles))) slots.add(0)
+    const refusal = remote.refusesSlots(session, slots, () => [
+      ...node.watches.keysOf(session).map(([, key]) => key),
+      ...watched.map(({ key }) => key),
+    ])
     if (refusal !== undefined) return this.#discard(session, refusal)
     const [first] = slots
     if (first === undefined) return true
     if (roles.primaries[first] === NO_MEMBER) return this.#discard(session, NOT_SERVED)
     if (roles.primaryId(first) !== selfId) {
       if (queued.staying !== undefined) return this.#discard(session, staysHere(queued.staying))
-      return this.#sendOn(session, transaction, slots)
+      return this.#sendOn(session, transaction, first)
     }
     const obstacle = remote.obstacleOfExec(session, args, slots)
     if (obstacle === 'parked') return false
@@ -120,11 +123,11 @@ export class Transactions {
     return address === undefined ? undefined : `MOVED ${slot} ${address}`
   }
 
-  #sendOn(session: Session, transaction: Transaction, slots: ReadonlySet<number>): boolean {
+  #sendOn(session: Session, transaction: Transaction, slot: number): boolean {
     const { node, queued } = this.#parts
     // These keys were watched here until their slots moved: it is unknown whether they have changed since.
     if (node.watches.keysOf(session).length > 0) return this.#abort(session)
-    new ForwardedTransaction(this.#parts, session, transaction, [...slots], queued.selected)
+    new ForwardedTransaction(this.#parts, session, transaction, slot, queued.selected)
     this.#drop(session)
     return false
   }
@@ -174,19 +177,24 @@ function watchRemote(parts: TransactionsParts, session: Session, args: Args): vo
   })
 }
 
+/** Libraries mostly show only the error of EXEC, so that one names the keys too. */
+function remembered(transaction: Transaction, refusal: string): string {
+  transaction.refusal ??= refusal
+  return refusal
+}
+
 function staysHere(name: string): string {
   return `CROSSSLOT '${name}' cannot be part of a transaction that another node runs`
 }
 
 /**
  * One EXEC on its way to the primary of all its keys, as one request with the queue and the versions of the watched keys. If the
- * slots have moved, the request follows them, as long as they moved together.
+ * slots have moved, the request follows the first one. That node refuses it if the mesh has spread meanwhile.
  */
 class ForwardedTransaction implements SubRequestTaker {
   readonly #parts: SubRequestParts
   readonly #session: Session
   readonly #place: ReplyPlaceholder
-  readonly #slots: readonly number[]
   readonly #request: SubRequest
   /** The database that the queue selects, or -1. */
   readonly #selected: number
@@ -195,19 +203,18 @@ class ForwardedTransaction implements SubRequestTaker {
     parts: SubRequestParts,
     session: Session,
     transaction: Transaction,
-    slots: readonly number[],
+    slot: number,
     selected: number,
   ) {
     this.#parts = parts
     this.#session = session
-    this.#slots = slots
     this.#selected = selected
     this.#place = new ReplyPlaceholder(session)
     // The client's next request must use the selected database.
     if (selected >= 0) this.#place.hold()
     this.#request = {
       raw: rawOf(parts.writer, session, transaction),
-      slot: slots[0]!,
+      slot,
       isWrite: mayWrite(transaction),
       database: session.database,
       clientFlags: clientFlagsOf(session),
@@ -223,12 +230,8 @@ class ForwardedTransaction implements SubRequestTaker {
 
   reroute(_place: number, tries: Tries): void {
     const { roles, sender } = this.#parts
-    const [first] = this.#slots
-    const id = roles.primaryId(first!)
+    const id = roles.primaryId(this.#request.slot)
     if (id === undefined) return this.#place.fill(UNREACHABLE)
-    if (this.#slots.some((slot) => roles.primaries[slot] !== roles.primaries[first!])) {
-      return this.#place.fill(errorReply(CROSS_SLOT))
-    }
     if (!sender.send(id, this.#request, this, 0, tries)) this.#place.hold()
   }
 }

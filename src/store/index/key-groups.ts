@@ -1,6 +1,7 @@
 /**
- * Key groups [Machine]: the slot of a key under the rules of `key-groups`. If a key has no hash tag and begins with a match
- * of a pattern, only the matched part is hashed: with `bull:*`, the key `bull:mail:wait` lies where `bull:mail` lies.
+ * Key groups [Machine]: the slot of a key under the rules of `key-groups`. If a key begins with a match of a pattern, only
+ * the matched part is hashed: with `bull:*`, the key `bull:mail:wait` lies where `bull:mail` lies. A hash tag wins if it begins
+ * within that part. A later one does not: it may be a part of a job's id, which the application does not choose.
  *
  * A star stands for one or more bytes. It ends before the byte that follows it in the pattern; at the end of the pattern it
  * ends before a colon or with the key. So a match never goes back, and reads each byte once. The first pattern that matches
@@ -10,6 +11,7 @@ import { hasTag, type KeyPlaces, slotOf } from './hash-slot.ts'
 
 const STAR = 42
 const COLON = 58
+const OPENING_BRACE = 123
 const NO_MATCH = -1
 
 interface Rule {
@@ -45,6 +47,24 @@ export class KeyGroups {
     return this.#ruleOf(key, start, end)?.pattern
   }
 
+  /** The slot of all keys that begin with this latin1 text; -1: they may lie in several. */
+  slotOfPrefix(prefix: string): number {
+    const key = Buffer.from(prefix, 'latin1')
+    const rule = this.#ruleOf(key, 0, key.length)
+    if (rule === null) return hasTag(key, 0, key.length) ? slotOf(key, 0, key.length) : -1
+    // The match must be over, no earlier pattern may still match, and no hash tag may be open.
+    const isOver = this.#matchEnd < key.length || !rule.pattern.endsWith('*')
+    const isFirst = !this.#mayMatchEarlier(rule, prefix)
+    return isOver && isFirst && !prefix.includes('{') ? slotOf(key, 0, this.#matchEnd) : -1
+  }
+
+  #mayMatchEarlier({ pattern }: Rule, prefix: string): boolean {
+    return this.patterns.slice(0, this.patterns.indexOf(pattern)).some((earlier) => {
+      const literal = earlier.split('*')[0]!
+      return literal.startsWith(prefix) || prefix.startsWith(literal)
+    })
+  }
+
   /** Corrects the slots that `placeAll` has computed. */
   correct(bytes: Uint8Array, { ends, slots, starts }: KeyPlaces, count: number): void {
     if (this.patterns.length === 0) return
@@ -63,7 +83,10 @@ export class KeyGroups {
   #match(first: Rule, key: Uint8Array, start: number, end: number): Rule | null {
     for (let rule: Rule | null = first; rule !== null; rule = rule.next) {
       this.#matchEnd = matchEnd(rule.bytes, key, start, end)
-      if (this.#matchEnd !== NO_MATCH) return hasTag(key, start, end) ? null : rule
+      if (this.#matchEnd === NO_MATCH) continue
+      let brace = start
+      while (brace < this.#matchEnd && key[brace] !== OPENING_BRACE) brace++
+      return brace < this.#matchEnd && hasTag(key, start, end) ? null : rule
     }
     return null
   }

@@ -1,0 +1,72 @@
+/**
+ * Placement sentences [Rule]: what the log, the page, `status` and `doctor` say about the placement of a mesh.
+ */
+import { lasted, listed } from './operator-log.ts'
+
+export interface PlacementFacts {
+  /** `auto`, or the placement that an operator has chosen. */
+  readonly mode: string
+  readonly phase: 'together' | 'spreading' | 'spread' | 'gathering'
+  /** The name of the primary of all keys; null: there is no such node. */
+  readonly primary: string | null
+  /** Data nodes that hold no keys, because the mesh is together. */
+  readonly standbys: readonly string[]
+  /** Null: the mesh will not spread by itself, as things are. */
+  readonly spreadsInMs: number | null
+  /** Examples of requests that need one primary. */
+  readonly requests: readonly string[]
+}
+
+const PHASE_TEXTS = {
+  spread: 'The keys are spread over all nodes. A transaction or script needs its keys in one slot.',
+  spreading: 'The mesh is spreading its keys over all nodes.',
+  gathering: 'The mesh is bringing its keys together, under one primary.',
+}
+
+export function placementText(facts: PlacementFacts): { text: string; advice: string } {
+  const { mode, phase, primary, requests, spreadsInMs, standbys } = facts
+  if (phase !== 'together') return { text: PHASE_TEXTS[phase], advice: '' }
+  const together =
+    primary === null ? 'All keys are together.' : `All keys are together, and ${primary} is their primary.`
+  if (standbys.length === 0) return { text: together, advice: '' }
+  const text = `${together} ${listed(standbys)} ${standbys.length === 1 ? 'stands' : 'stand'} by`
+  if (mode === 'together')
+    return {
+      text: `${text}, because the placement is together.`,
+      advice: 'To use their memory, run hypercache placement spread.',
+    }
+  if (mode === 'spread')
+    return { text: `${text} until all members answer. Then the mesh spreads.`, advice: '' }
+  if (requests.length > 0)
+    return {
+      text: `${text}, because clients send requests that need one primary: ${requests.join('; ')}.`,
+      advice:
+        'To keep it so after a restart of all nodes, set the directive placement together. To grow, give the keys of each such ' +
+        'request a common {tag} or a key-groups rule, and run hypercache placement spread --force.',
+    }
+  const when = spreadsInMs === null ? 'some time after its first write' : `in ${lasted(spreadsInMs)}`
+  return {
+    text: `${text}. The mesh spreads its keys over all nodes ${when}, unless a request needs one primary.`,
+    advice: 'To decide now, run hypercache placement spread, or hypercache placement together.',
+  }
+}
+
+export function otherPlacement(name: string, own: string, mode: string): string {
+  return `${name} has the directive placement ${own}, but the placement of the mesh is ${mode}`
+}
+
+export function needsOnePrimary(requests: readonly string[]): string {
+  return (
+    `clients have sent requests that need one primary: ${requests.join('; ')}. A spread mesh refuses them, or runs them in ` +
+    'steps. Give the keys of each a common {tag} or a key-groups rule, then repeat this order with force'
+  )
+}
+
+export function noRoomTogether(
+  bytes: number,
+  nodes: readonly { name: string; missingBytes: number }[],
+): string {
+  const megabytes = (count: number): string => `${Math.ceil(count / 2 ** 20)} MB`
+  const lacks = nodes.map(({ missingBytes, name }) => `${name} lacks ${megabytes(missingBytes)}`)
+  return `all keys together take ${megabytes(bytes)}, and ${listed(lacks)}: raise maxmemory, or remove keys`
+}

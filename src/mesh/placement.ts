@@ -1,0 +1,236 @@
+/**
+ * Mesh placement [Machine]: decides when a mesh switches between `together` and `spread`. placement-switch.ts does the switch.
+ *
+ * The mode is a setting of the whole mesh: the directive of its founder, or the last order of an operator. With `auto` a mesh
+ * begins together, and spreads when it has outgrown its copies, unless the guard has seen a request that needs one primary. Such
+ * requests are a setting too, so every later primary knows of them. Only the primary of all slots begins a switch.
+ */
+import { needsOnePrimary, noRoomTogether, placementText } from '../log/placement-sentences.ts'
+import { FIRST_SPREAD_EPOCH, phaseOf } from '../placement/epoch.ts'
+import { SERVING } from '../replication/ownership/slot-roles.ts'
+import { type Example, PlacementGuard } from '../routing/placement-guard.ts'
+import type { NamedNode, PlacementMode, PlacementStatus } from '../session/mesh-interface.ts'
+import type { MeshEventLog } from './event-log.ts'
+import { type Management, outputOf, type Replies } from './management/management.ts'
+import { FOUNDING_MODE, MODE } from './members.ts'
+import type { MeshParts } from './parts.ts'
+import { weightOf } from './settings.ts'
+
+export interface PlacementParts extends MeshParts {
+  readonly eventLog: MeshEventLog
+  readonly management: Management
+  readonly readiness: { readonly isReady: boolean }
+}
+
+/** A setting of the mesh: the time of the last find, and the examples. */
+const ONE_PRIMARY = 'needs-one-primary'
+
+/** Longer than a month, so that monthly jobs count. */
+const REMEMBERED_MS = 35 * 86_400_000
+const EXAMPLES_MAX = 5
+/** After a find the guard rests: briefly while it collects examples, then for long. */
+const [SHORT_RESTS, SHORT_REST_MS, LONG_REST_MS] = [30, 1000, 3_600_000]
+const QUERY_MS = 250
+const NO_MEMBER = 'this node is no member of the mesh: ask a node that stores data'
+
+interface Finds {
+  readonly lastMs: number
+  readonly examples: readonly Example[]
+}
+
+export class MeshPlacement {
+  readonly #parts: PlacementParts
+  readonly #guard: PlacementGuard
+  /** Found here, and not yet a setting of the mesh. */
+  #found: Example | undefined
+  #findCount = 0
+  #restsUntilMs = 0
+  /** Since when this node has known that the mesh has data, and more data nodes than copies. */
+  #writtenMs: number | undefined
+  #outgrownMs: number | undefined
+  #queriedMs = Number.NEGATIVE_INFINITY
+  #logged = ''
+
+  constructor(parts: PlacementParts) {
+    this.#parts = parts
+    this.#guard = new PlacementGuard(parts.node.executor.call, (example) => {
+      this.#found ??= example.map((word) => word.replace(/[^!-~]|[|,]/g, '?') || '?')
+      parts.node.state.guard = null
+    })
+  }
+
+  get status(): PlacementStatus {
+    const { clock, eventLog, members, replication, roles } = this.#parts
+    const phase = phaseOf(replication.placementSwitch.epoch)
+    const mode = members.placementMode
+    const primaryId = roles.isTogether ? roles.primaryId(0) : undefined
+    const standbyIds = this.#dataNodeIds.filter((id) => members.placement.numberOf(id) < 0)
+    const dueMs = this.#spreadDueMs
+    return {
+      mode,
+      phase: phase === 'spread' && mode === 'together' ? 'gathering' : phase,
+      primary: primaryId === undefined ? null : eventLog.names.of(primaryId),
+      standbys: standbyIds.map((id) => eventLog.names.of(id)).sort(),
+      spreadsInMs: dueMs === undefined ? null : Math.max(0, Math.round(dueMs - clock.monotonicMs())),
+      requests: (this.#finds?.examples ?? []).map((example) => example.join(' ')),
+      lastRequestAtMs: this.#finds?.lastMs ?? 0,
+    }
+  }
+
+  /** An operator's order. `done` gets the reason if it is refused, and may be called within the call. */
+  request(mode: PlacementMode, isForced: boolean, done: (refusal: string | undefined) => void): void {
+    const { management, node, readiness, roles, settings } = this.#parts
+    const { requests } = this.status
+    const order = (): void => done(this.order(mode) ? undefined : NO_MEMBER)
+    if (settings.isEdge) return done(NO_MEMBER)
+    if (!readiness.isReady) return done('this node is not ready: see hypercache status')
+    if (mode === 'spread' && roles.isTogether && requests.length > 0 && !isForced)
+      return done(needsOnePrimary(requests))
+    if (mode !== 'together' || roles.isTogether) return order()
+    const members = node.state.mesh.nodes().filter(({ weight }) => weight > 0)
+    management.requestAll(members, 'report', {}, (replies) => {
+      const refusal = this.#riskOfGathering(members, replies)
+      if (refusal === undefined) order()
+      else done(refusal)
+    })
+  }
+
+  /** Each of the future owners needs room for all keys. */
+  #riskOfGathering(nodes: readonly NamedNode[], replies: Replies<'report'>): string | undefined {
+    const { members } = this.#parts
+    const reports = nodes.map(({ id, name }) => ({ id, name, figures: outputOf(replies.get(id))?.figures }))
+    const silent = reports.find(({ figures }) => figures === undefined)
+    if (silent !== undefined) return `${silent.name} does not answer: wait until the mesh is ok`
+    const bytes = reports.reduce((sum, { figures }) => sum + figures!.usedBytes, 0) / members.placement.copies
+    const ownerIds = members.togetherIds
+    const small = reports.filter(
+      ({ figures, id }) => ownerIds.includes(id) && figures!.maxBytes > 0 && figures!.maxBytes < bytes,
+    )
+    if (small.length === 0) return undefined
+    return noRoomTogether(
+      bytes,
+      small.map(({ figures, name }) => ({ name, missingBytes: bytes - figures!.maxBytes })),
+    )
+  }
+
+  /** False: this node is no member. */
+  order(mode: PlacementMode): boolean {
+    return this.#parts.membership.life.agreement.set(MODE, mode)
+  }
+
+  /** The settings of the mesh are known, or have changed. */
+  onSettings(): void {
+    const { members, replication } = this.#parts
+    if (members.setting(FOUNDING_MODE) === 'spread') replication.placementSwitch.learn(FIRST_SPREAD_EPOCH)
+    this.#arm()
+  }
+
+  onMeshChanged(): void {
+    this.#found = this.#writtenMs = this.#outgrownMs = undefined
+    this.#findCount = this.#restsUntilMs = 0
+  }
+
+  onTick(nowMs: number): void {
+    const { members, membership, replication, roles, settings } = this.#parts
+    if (settings.isEdge || !members.isUp) return
+    if (this.#found !== undefined) this.#record(this.#found, nowMs)
+    this.#arm()
+    if (membership.identity.stage === 'written') this.#writtenMs ??= nowMs
+    const isOutgrown = roles.isTogether && this.#dataNodeIds.length > members.wantedFactor
+    this.#outgrownMs = isOutgrown ? (this.#outgrownMs ?? nowMs) : undefined
+    this.#log()
+    const { placementSwitch } = replication
+    const phase = phaseOf(placementSwitch.epoch)
+    const mode = members.placementMode
+    if (phase === 'spread' && mode === 'together') this.#sealIfGathered(nowMs)
+    const isDue = mode === 'spread' || nowMs >= (this.#spreadDueMs ?? Number.POSITIVE_INFINITY)
+    if (phase === 'together' && isDue && this.#maySeal) placementSwitch.seal()
+  }
+
+  /** The ring would make an absent member an owner. */
+  get #maySeal(): boolean {
+    const { members, peerStatuses, roles } = this.#parts
+    if (roles.roles[0] !== SERVING || roles.roles.some((role) => role !== SERVING)) return false
+    return [...members.agreed.values()].every(
+      ({ id, status }) => status !== 'up' || peerStatuses.mayBePrimary(id),
+    )
+  }
+
+  /** Requests wait from the seal on, so it comes only when the owners have all slots. */
+  #sealIfGathered(nowMs: number): void {
+    const { management, node, replication, roles } = this.#parts
+    if (nowMs - this.#queriedMs < QUERY_MS || !this.#maySeal) return
+    this.#queriedMs = nowMs
+    const owners = roles.table.members.map((id) => ({ id }))
+    management.requestAll(owners, 'report', {}, (replies) =>
+      node.state.pause.run('data', () => {
+        const conditions = owners.map(({ id }) => outputOf(replies.get(id))?.condition)
+        const { fingerprint } = node.state.mesh
+        const areDone = conditions.every((one) => one?.fingerprint === fingerprint && !one.isRecovering)
+        const isWanted = this.#parts.members.placementMode === 'together' && !roles.isTogether
+        if (areDone && isWanted && this.#maySeal) replication.placementSwitch.seal()
+      }),
+    )
+  }
+
+  /** Undefined: the mesh will not spread by itself, as things are. */
+  get #spreadDueMs(): number | undefined {
+    const { members, node } = this.#parts
+    if (this.#writtenMs === undefined || this.#outgrownMs === undefined) return undefined
+    if (members.placementMode !== 'auto' || this.#found !== undefined || this.#finds !== undefined)
+      return undefined
+    return Math.max(this.#writtenMs, this.#outgrownMs) + 1000 * node.state.config.number('spread-after')
+  }
+
+  /** A node that replaces an unreachable one, or a leaving one, is not one more. */
+  get #dataNodeIds(): string[] {
+    const { members, peerStatuses } = this.#parts
+    return [...members.agreed.values()]
+      .filter(
+        ({ id, roles, status }) => status === 'up' && weightOf(roles) > 0 && peerStatuses.mayBePrimary(id),
+      )
+      .map(({ id }) => id)
+  }
+
+  get #finds(): Finds | undefined {
+    const [last, ...examples] = this.#parts.members.setting(ONE_PRIMARY)?.split('|') ?? []
+    const lastMs = Number(last)
+    if (!(this.#parts.clock.wallMs() - lastMs < REMEMBERED_MS)) return undefined
+    return { lastMs, examples: examples.map((example) => example.split(',')) }
+  }
+
+  /** The guard looks with `together` too: an operator may want to spread that mesh one day. */
+  #arm(): void {
+    const { clock, node, roles } = this.#parts
+    const isResting = this.#found !== undefined || clock.monotonicMs() < this.#restsUntilMs
+    node.state.guard = roles.isTogether && !isResting ? this.#guard : null
+  }
+
+  /** Keeps one example of each command. */
+  #record(example: Example, nowMs: number): void {
+    const { clock, membership } = this.#parts
+    const { examples = [], lastMs = 0 } = this.#finds ?? {}
+    const isNews = examples.length < EXAMPLES_MAX && examples.every(([name]) => name !== example[0])
+    const wallMs = Math.floor(clock.wallMs())
+    const value = [wallMs, ...examples, ...(isNews ? [example] : [])].join('|').slice(0, 256)
+    const isNeeded = isNews || wallMs - lastMs >= LONG_REST_MS
+    if (isNeeded && !membership.life.agreement.set(ONE_PRIMARY, value)) return
+    this.#found = undefined
+    this.#restsUntilMs = nowMs + (++this.#findCount < SHORT_RESTS ? SHORT_REST_MS : LONG_REST_MS)
+  }
+
+  /** One line when the placement changes, and one when the future of the standby nodes does. */
+  #log(): void {
+    const { eventLog, members, replication, roles } = this.#parts
+    const { epoch, isSealed } = replication.placementSwitch
+    const prospect =
+      this.#outgrownMs && `${members.placementMode} ${this.#spreadDueMs !== undefined} ${!this.#finds}`
+    const state = `${epoch.term} ${prospect}`
+    if (isSealed || state === this.#logged || !members.isReady || roles.primaryId(0) === undefined) return
+    const hasSwitched = this.#logged !== '' && !this.#logged.startsWith(`${epoch.term} `)
+    this.#logged = state
+    if (!hasSwitched && !prospect) return
+    const { advice, text } = placementText(this.status)
+    eventLog.report('notice', 'placement', `${text} ${advice}`.trimEnd())
+  }
+}

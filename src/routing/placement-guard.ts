@@ -1,0 +1,91 @@
+/**
+ * Placement guard [Machine]: finds the requests that need one primary for keys of several slots: those that `spread` would refuse,
+ * or run in steps. While it has seen such a request, `placement auto` keeps the mesh together (mesh/placement.ts).
+ *
+ * It sees the commands that run on this node, also on a node that is alone and has no router. MGET, MSET, DEL and their like do
+ * not count: a cache that uses them can spread.
+ */
+import type { Args } from '../../resp/index.ts'
+import type { Call } from '../commands/call.ts'
+import { PUBSUB } from '../commands/command.ts'
+import type { CommandRow } from '../commands/command-row.ts'
+import type { RequestGuard } from '../session/request-router.ts'
+import type { Session } from '../session/session.ts'
+import { RequestKeys } from './forwarding/request-keys.ts'
+import { namesOtherSlots, slotOfScan } from './forwarding/slot-rule.ts'
+
+/** The name of the request, then two keys, or a command that it has run. */
+export type Example = readonly string[]
+
+const NO_SLOT = -1
+/** Of a script without declared keys: it would run at the client's node, wherever its keys are. */
+const ANY_NODE = -2
+const KEY_BYTES_MAX = 18
+
+export class PlacementGuard implements RequestGuard {
+  readonly #call: Call
+  readonly #keys: RequestKeys
+  readonly #onFound: (example: Example) => void
+  /** Of the request that runs: its name, its first key, and the slot of that key. */
+  #name = ''
+  #slot = NO_SLOT
+  readonly #key = Buffer.alloc(KEY_BYTES_MAX)
+  #keyLength = 0
+  /** The client's node has asked for the versions of these keys, and they belong to the next EXEC. */
+  #watched: readonly Buffer[] = []
+
+  constructor(call: Call, onFound: (example: Example) => void) {
+    this.#call = call
+    this.#keys = new RequestKeys(call)
+    this.#onFound = onFound
+  }
+
+  onWatched(keys: readonly Buffer[]): void {
+    this.#watched = keys
+  }
+
+  onCommand(session: Session, row: CommandRow, args: Args, isInner: boolean): void {
+    if (!isInner) this.#begin(session, row)
+    if ((row.flags & PUBSUB) !== 0 || row.name === 'watch') return
+    if (row.spread === 'all-nodes') {
+      const isInSlot =
+        session.caller !== null && this.#slot >= 0 && slotOfScan(this.#call, row, args) === this.#slot
+      if (isInner && !isInSlot) this.#onFound([this.#name, row.upperName])
+      return
+    }
+    const keys = this.#keys
+    keys.read(row, args)
+    if (row.script !== undefined && keys.count === 0 && this.#slot === NO_SLOT) this.#slot = ANY_NODE
+    for (let i = 0; i < keys.count; i++) {
+      const at = keys.positions[i]!
+      this.#onKey(keys.slots[i]!, args.bytes, args.starts[at]!, args.ends[at]!)
+    }
+    if (keys.count > 0 && namesOtherSlots(row, this.#call, args, keys.slots[0]!))
+      this.#onFound([row.upperName, this.#key.toString('latin1', 0, this.#keyLength)])
+  }
+
+  #begin(session: Session, row: CommandRow): void {
+    this.#name = row.upperName
+    this.#slot = NO_SLOT
+    if (row.name !== 'exec' || (session.watches === null && this.#watched.length === 0)) return
+    const { node, space } = this.#call
+    const own = node.watches.keysOf(session).map(([, key]) => key)
+    const remote = session.watches?.remote.map(({ key }) => key) ?? []
+    for (const key of [...own, ...remote, ...this.#watched])
+      this.#onKey(space.groups.slotOf(key, 0, key.length), key, 0, key.length)
+    this.#watched = []
+  }
+
+  #onKey(slot: number, bytes: Buffer, start: number, end: number): void {
+    if (slot === this.#slot) return
+    const stop = Math.min(end, start + KEY_BYTES_MAX)
+    if (this.#slot === NO_SLOT) {
+      this.#slot = slot
+      this.#keyLength = stop - start
+      for (let at = start; at < stop; at++) this.#key[at - start] = bytes[at]!
+      return
+    }
+    const first = this.#slot === ANY_NODE ? [] : [this.#key.toString('latin1', 0, this.#keyLength)]
+    this.#onFound([this.#name, ...first, bytes.toString('latin1', start, stop)])
+  }
+}

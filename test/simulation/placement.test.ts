@@ -1,0 +1,309 @@
+/*
+ * Whole nodes with `placement auto`: when the mesh spreads, what holds it together, and faults at chosen steps of a switch.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { phaseOf } from '../../src/placement/epoch.ts'
+import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { verbs } from '../../src/transport/verbs.ts'
+import { show } from '../support/reply.ts'
+import { DataClient, transactionOf } from './data-client.ts'
+import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
+import { ownerCountAt, repeat, runUntil, runUntilCalm, send } from './data-scenes.ts'
+import { status } from './operator.ts'
+
+const DAY_MS = 86_400_000
+
+function meshOf(
+  size: number,
+  directives: Record<string, string> = {},
+  more: Partial<DataMeshOptions> = {},
+): DataMesh {
+  const shape = {
+    seed: Number(process.env.SEED ?? 1),
+    size,
+    replicationFactor: 3,
+    areDatagramsBlocked: false,
+  }
+  const mesh = new DataMesh({ ...shape, directivesOf: () => ({ placement: 'auto', ...directives }), ...more })
+  runUntilCalm(mesh)
+  return mesh
+}
+
+const placementAt = (mesh: DataMesh, number: number) => mesh.nodes[number]!.mesh.placing.status
+const primaryOf = (mesh: DataMesh): number =>
+  mesh.nodes.findIndex((node) => node?.mesh.roles.roles.every((role) => role === SERVING))
+const replicaOf = (mesh: DataMesh): number =>
+  mesh.nodes.findIndex((node, number) => node?.mesh.roles.owns(0) && number !== primaryOf(mesh))
+
+/** One connection. A text is one command, and an array has the words of one. */
+function begin(mesh: DataMesh, number: number, ...requests: (string | string[])[]): DataClient {
+  const left = requests.map((request) => (typeof request === 'string' ? request.split(' ') : request))
+  const client: DataClient = new DataClient(mesh.world, mesh.wires, [], {
+    ...{ name: `client-${mesh.world.nowMs}`, addresses: [mesh.addresses[number]!], readLevel: 'quorum' },
+    ...{ thinkMsMin: 0, thinkMsMax: 0, pipeline: 1 },
+    next: () => {
+      client.isStopped = left.length === 1
+      return left.shift()!
+    },
+  })
+  return client
+}
+
+function lastReplyOf(mesh: DataMesh, client: DataClient): string {
+  runUntil(mesh, 'the replies', () => client.isDone, 1)
+  return show(client.history.at(-1)!.reply, 500)
+}
+
+const say = (mesh: DataMesh, number: number, ...requests: (string | string[])[]): string =>
+  lastReplyOf(mesh, begin(mesh, number, ...requests))
+
+function switchTo(mesh: DataMesh, mode: string): void {
+  assert.equal(say(mesh, 0, `MESH PLACEMENT ${mode}`), '+OK')
+  mesh.world.runFor(100)
+  runUntilCalm(mesh)
+}
+
+test('a cache grows from three nodes to five and shrinks again without an order, and no client gets an error', () => {
+  const lines: string[] = []
+  const mesh = meshOf(3, {}, { onLine: (name, line) => void (name === 'n3' && lines.push(line)) })
+  assert.equal(send(mesh, 0, 'MSET a 1 b 2 c 3 d 4'), 'OK')
+  const late = [mesh.grow(), mesh.grow()]
+  runUntil(mesh, 'all are ready', () => mesh.isCalm && status(mesh, 0).state === 'ok')
+  assert.deepEqual(placementAt(mesh, 3).standbys, ['n3', 'n4'])
+  assert.match(
+    status(mesh, 0).summary,
+    /n3 and n4 stand by\. The mesh spreads its keys over all nodes in \d+ s/,
+  )
+  runUntil(mesh, 'the time is nearly over', () => placementAt(mesh, primaryOf(mesh)).spreadsInMs! < 500)
+  const requests = ['MSET a 1 b 2 c 3 d 4', 'MGET a b c d', 'INCR n', 'DEL x y z']
+  const clients = requests.flatMap((request) => [0, 1, 3].map((number) => repeat(mesh, number, request)))
+  mesh.world.runFor(1500)
+  for (const client of clients) client.isStopped = true
+  runUntil(mesh, 'all replies', () => clients.every(({ isDone }) => isDone))
+  const history = clients.flatMap((client) => client.history)
+  assert.deepEqual(new Set(history.map(({ outcome }) => outcome)), new Set(['done']))
+  assert.ok(history.every(({ invokedMs, returnedMs }) => returnedMs - invokedMs < 1000))
+  const replies = history.filter(({ words }) => words[0] === 'MGET').map(({ reply }) => show(reply))
+  assert.deepEqual(new Set(replies), new Set(['["1", "2", "3", "4"]']))
+  assert.equal(send(mesh, 4, 'GET n'), String(history.filter(({ words }) => words[0] === 'INCR').length))
+  assert.equal(ownerCountAt(mesh, 0), 5)
+  assert.match(lines.join('\n'), /stand by.*\n(?:.*\n)*.*The keys are spread over all nodes/)
+  for (const number of late) {
+    mesh.leave(number, 60_000)
+    runUntil(mesh, 'the node has left', () => !mesh.isUp(number))
+  }
+  runUntilCalm(mesh)
+  assert.deepEqual([placementAt(mesh, 0).phase, say(mesh, 1, 'MGET a d')], ['spread', '["1", "4"]'])
+})
+
+test('a mesh of five stays together until its first write is old enough, and a replacement is not one node more', () => {
+  const five = meshOf(5, { 'spread-after': '10' })
+  five.world.runFor(30_000)
+  assert.match(status(five, 0).summary, /some time after its first write/)
+  send(five, 4, 'SET k v')
+  five.world.runFor(9000)
+  assert.equal(placementAt(five, 0).phase, 'together')
+  five.world.runFor(4000)
+  assert.equal(placementAt(five, 0).phase, 'spread')
+
+  const three = meshOf(3, { 'spread-after': '10' })
+  send(three, 0, 'SET k v')
+  three.crash(2, true)
+  three.grow()
+  three.world.runFor(40_000)
+  assert.deepEqual([placementAt(three, 3).phase, placementAt(three, 3).standbys], ['together', []])
+})
+
+const script = (code: string, ...keys: string[]): string[] => ['EVAL', code, String(keys.length), ...keys]
+
+const NEED_ONE_PRIMARY: readonly (readonly [example: string, ...requests: (string | string[])[]])[] = [
+  ['EXEC a b', transactionOf(['SET a 1', 'SET b 1'])],
+  ['EXEC a b', transactionOf(['MSET a 1 b 1'])],
+  ['EXEC a b', 'WATCH a', transactionOf(['SET b 1'])],
+  ['EXEC DBSIZE', transactionOf(['DBSIZE'])],
+  ['EVAL a b', script('return 1', 'a', 'b')],
+  ['EVAL a b', script("return redis.call('get', 'b')", 'a')],
+  ['EVAL b', script("return redis.call('get', 'b')")],
+  ['EVAL KEYS', script("return redis.call('keys', 'a*')", 'a')],
+  ['BRPOP x y', 'BRPOP x y 0.01'],
+  ['RENAMENX a b', 'SET a 1', 'RENAMENX a b'],
+  ['SINTER x y', 'SINTER x y'],
+  ['SORT l', 'SORT l BY w*'],
+]
+
+const NEED_NONE = [
+  ...[
+    'MSET a 1 b 1',
+    'MGET a b',
+    'EXISTS a b',
+    'TOUCH a b',
+    'UNLINK a b',
+    'DEL a b',
+    'KEYS *',
+    'BRPOP {l}a {l}b 0.01',
+  ],
+  ...[transactionOf(['INCR a', 'EXPIRE a 9', 'PUBLISH b c']), script('return 1'), 'SORT {l} BY {l}*'],
+  script("redis.call('keys', 'bull:q:*') return redis.call('get', 'bull:q:{id}')", 'bull:q:a', 'bull:q:b'),
+]
+
+for (const size of [1, 3]) {
+  test(`the guard finds exactly the requests that need one primary: ${size} nodes`, () => {
+    const mesh = meshOf(size)
+    const entry = Math.max(0, replicaOf(mesh))
+    assert.doesNotMatch(say(mesh, entry, ...NEED_NONE), /^-/)
+    mesh.world.runFor(2000)
+    assert.deepEqual(placementAt(mesh, entry).requests, [])
+    for (const [example, ...requests] of NEED_ONE_PRIMARY) {
+      assert.doesNotMatch(say(mesh, entry, ...requests), /^-/)
+      mesh.world.runFor(1500)
+      assert.deepEqual(placementAt(mesh, entry).requests, [example])
+      mesh.nodes[entry]!.mesh.membership.life.agreement.set('needs-one-primary', '0')
+      mesh.world.runFor(1500)
+    }
+  })
+}
+
+test('a transaction holds the mesh together through a rolling restart, for 35 days', () => {
+  const mesh = meshOf(3, { 'spread-after': '5' })
+  say(mesh, 1, transactionOf(['LPUSH celery 1', 'HSET unacked f 1']))
+  mesh.world.runFor(1000)
+  for (const number of [0, 1, 2]) {
+    mesh.crash(number, false)
+    mesh.start(number)
+    runUntilCalm(mesh)
+  }
+  mesh.grow()
+  mesh.world.runFor(20_000)
+  assert.match(
+    status(mesh, 3).summary,
+    /n3 stands by, because clients send requests .*: EXEC celery unacked\./,
+  )
+  assert.match(say(mesh, 3, 'MESH PLACEMENT SPREAD'), /^-ERR .*EXEC celery unacked.*force/)
+  for (const [days, phase] of [
+    [34, 'together'],
+    [36, 'spread'],
+  ] as const) {
+    for (const address of mesh.addresses)
+      mesh.world.setSkew(address, { offsetMs: days * DAY_MS, driftPpm: 0 })
+    mesh.world.runFor(10_000)
+    assert.equal(placementAt(mesh, 3).phase, phase)
+  }
+})
+
+test('a spread mesh refuses by name, also what has waited or was queued before the switch', () => {
+  const mesh = meshOf(3)
+  const waiting = [0, 1, 2].map((number) => begin(mesh, number, 'BLMOVE a b LEFT LEFT 0'))
+  mesh.world.runFor(100)
+  switchTo(mesh, 'SPREAD FORCE')
+  const keys =
+    /CROSSSLOT Keys in request don't hash to the same slot \('a' and 'b'\): give the keys a common \{tag\}/
+  for (const client of waiting) assert.match(lastReplyOf(mesh, client), keys)
+  for (const number of [0, 1, 2]) {
+    assert.match(say(mesh, number, transactionOf(['SET a 1', 'SET b 1'])), keys)
+    assert.match(say(mesh, number, 'WATCH b', transactionOf(['SET a 1'])), keys)
+    assert.match(
+      say(mesh, number, transactionOf(['DBSIZE'])),
+      /^-EXECABORT .*DBSIZE concerns the keys of all nodes/,
+    )
+    assert.match(
+      say(mesh, number, script("return redis.call('keys', 'a*')", 'a')),
+      /KEYS over the keys of all nodes/,
+    )
+    assert.match(say(mesh, number, script("return redis.call('get', 'a')")), /'a' is not declared/)
+    // Some of these keys have the same primary as `a`.
+    for (const key of 'bcdefgh')
+      assert.match(
+        say(mesh, number, script(`return redis.call('get', '${key}')`, 'a')),
+        /is not in the slot of the declared/,
+      )
+    for (const request of NEED_NONE) assert.doesNotMatch(say(mesh, number, request), /^-/)
+  }
+})
+
+test('the way back says how much memory is missing, and works when the keys fit', () => {
+  const mesh = meshOf(6, { placement: 'spread', maxmemory: '6mb' })
+  const value = 'v'.repeat(20_000)
+  say(mesh, 0, ...Array.from({ length: 330 }, (_, at) => `SET k${at} ${value}`))
+  assert.match(
+    say(mesh, 0, 'MESH PLACEMENT TOGETHER'),
+    /^-ERR all keys together take \d+ MB, and n\d lacks \d MB/,
+  )
+  for (const number of mesh.addresses.keys()) send(mesh, number, 'CONFIG SET maxmemory 20mb')
+  switchTo(mesh, 'TOGETHER')
+  assert.equal(say(mesh, 5, transactionOf(['STRLEN k1', 'DBSIZE'])), '[:20000, :330]')
+  // The directive of a node that restarts does not count.
+  mesh.crash(0, false)
+  mesh.start(0)
+  runUntilCalm(mesh)
+  assert.deepEqual([placementAt(mesh, 0).mode, ownerCountAt(mesh, 0)], ['together', 3])
+})
+
+const DIRECTIONS = [
+  { from: 'together', to: 'spread', keys: ['a', 'b'] },
+  { from: 'spread', to: 'together', keys: ['{a}1', '{a}2'] },
+] as const
+
+for (const { from, keys, to } of DIRECTIONS) {
+  const write = (value: string): string[] => transactionOf(keys.map((key) => `SET ${key} ${value}`))
+  const read = `MGET ${keys.join(' ')}`
+
+  test(`a tail from before the switch is void, though the switch has written nothing: ${from} to ${to}`, () => {
+    const mesh = meshOf(3, { placement: from })
+    say(mesh, 0, write('old'))
+    const slot = mesh.up[0]!.node.space.groups.slotOf(Buffer.from(keys[0]), 0, keys[0].length)
+    const old = mesh.nodes.findIndex((node) => node!.mesh.roles.roles[slot] === SERVING)
+    const other = (old + 1) % 3
+    mesh.isolate(mesh.addresses[old]!, true)
+    begin(mesh, old, write('lost'))
+    runUntil(mesh, 'the node is removed', () => mesh.nodes[other]!.mesh.members.agreed.size === 2)
+    mesh.nodes[other]!.mesh.placing.order(to)
+    runUntil(mesh, 'the switch', () => placementAt(mesh, other).phase === to)
+    assert.equal(send(mesh, other, `SET ${keys[0]} new`), 'OK')
+    mesh.isolate(mesh.addresses[old]!, false)
+    runUntilCalm(mesh)
+    runUntil(mesh, 'the owners are equal', () => mesh.slotsThatDiffer().length === 0, 1000)
+    assert.equal(say(mesh, old, read), '["new", "old"]')
+  })
+
+  for (const copies of [3, 5]) {
+    test(`the primary dies after each frame of a switch, which goes on: ${from} to ${to}, ${copies} copies`, () => {
+      const mesh = meshOf(copies, { placement: from }, { replicationFactor: copies })
+      const counted = new Set<number>([verbs.epoch.number, verbs.digests.number, verbs.seal.number])
+      let [left, victim] = [0, -1]
+      mesh.onStart = ({ mesh: { handlers, replication } }) => {
+        const { handlerOf } = handlers
+        handlers.handlerOf = (verb) => {
+          const isSwitching = replication.placementSwitch.isSealed || verb === verbs.epoch.number
+          if (victim >= 0 && isSwitching && counted.has(verb) && --left === 0)
+            mesh.isolate(mesh.addresses[victim]!, true)
+          return handlerOf.call(handlers, verb)
+        }
+      }
+      mesh.up.forEach(mesh.onStart)
+      for (let frames = 1; left <= 0; frames++) {
+        say(mesh, 0, write(`v${frames}`))
+        for (const node of mesh.up) node.mesh.placing.order(to)
+        const isSealed = (number: number): boolean =>
+          mesh.nodes[number]!.mesh.replication.placementSwitch.isSealed
+        runUntil(mesh, 'the seal', () => [...mesh.nodes.keys()].some(isSealed), 0.1)
+        ;[left, victim] = [frames, [...mesh.nodes.keys()].find(isSealed)!]
+        mesh.world.runFor(50)
+        const number = victim
+        victim = -1
+        mesh.crash(number, false)
+        mesh.isolate(mesh.addresses[number]!, false)
+        mesh.start(number)
+        runUntilCalm(mesh)
+        assert.deepEqual(
+          new Set(mesh.up.map((node) => phaseOf(node.mesh.replication.placementSwitch.epoch))),
+          new Set([to]),
+        )
+        assert.equal(say(mesh, number, read), `["v${frames}", "v${frames}"]`)
+        mesh.nodes[0]!.mesh.placing.order(from)
+        mesh.world.runFor(100)
+        runUntilCalm(mesh)
+      }
+    })
+  }
+}
