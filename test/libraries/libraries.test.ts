@@ -47,7 +47,7 @@ async function runFlow({ context, setup, entry, other }: Round, library: Library
       hasPassed = true
     },
   )
-  const expected = isRefused ? 'refused' : 'yes'
+  const expected = isRefused ? 'needs one slot' : 'yes'
   outcomes.add(library, name, setup, hasPassed ? expected : 'FAILS')
 }
 
@@ -66,9 +66,9 @@ test('libraries work on one node', SIDE_BY_SIDE, async (context) => {
   await runAll({ context, setup: 'one node', entry: node, other: node })
 })
 
-for (const setup of ['spread', 'together'] as const) {
+for (const setup of ['auto', 'spread'] as const) {
   test(`libraries work at every node of a mesh with placement ${setup}`, SIDE_BY_SIDE, (context) =>
-    withMesh(3, setup === 'spread' ? [] : ['--placement', setup], async (mesh) => {
+    withMesh(3, ['--placement', setup], async (mesh) => {
       const rounds = mesh.members.map((entry, i) => ({ context, setup, entry, other: mesh.at((i + 1) % 3) }))
       await Promise.all(rounds.map(runAll))
       for (const library of LIBRARIES) {

@@ -29,9 +29,9 @@ export const LIBRARIES: readonly Library[] = [
   upstashAtTheEdge,
 ]
 
-export const SETUPS = ['one node', 'spread', 'together'] as const
+export const SETUPS = ['one node', 'auto', 'spread'] as const
 export type Setup = (typeof SETUPS)[number]
-export type Outcome = 'yes' | 'refused' | 'FAILS'
+export type Outcome = 'yes' | 'needs one slot' | 'FAILS'
 
 export function versionOf({ dependency }: Library): string {
   return load(`../../node_modules/${dependency}/package.json`).version.replace(/^v/, '')
@@ -49,7 +49,7 @@ export class Outcomes {
   /** Flows of a library with the same outcomes share a row. */
   table(): string {
     const rows = [
-      '| Library | Version | Flows tried | One node | Mesh | Mesh, `together` |',
+      '| Library | Version | Flows tried | One node | Mesh | After `placement spread` |',
       '|---|---|---|---|---|---|',
     ]
     for (const library of LIBRARIES) {

@@ -18,8 +18,7 @@ function withSmallNodes(t: TestContext, scene: (owners: MeshMember[]) => Promise
   return withMesh(3, ['--maxmemory', '128mb'], async (mesh) => {
     const watcher = new MemoryWatcher(mesh, 512 * MB)
     const clients = await Promise.all(mesh.members.map((member) => member.connect()))
-    const shown = JSON.stringify(await clients[0]!.call('MESH', 'OWNERS', 'k'))
-    const owners = mesh.members.toSorted((a, b) => shown.indexOf(a.name) - shown.indexOf(b.name))
+    const owners = await mesh.byRank()
     const errors: unknown[] = []
     let isOver = false
     const others = clients.map(async (client, number) => {

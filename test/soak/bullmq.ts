@@ -1,5 +1,5 @@
 /*
- * npm run soak:bullmq -- [--minutes 10] [--placement together] [--rate 60] [--logs]: BullMQ 5 and 6 on three nodes, while each
+ * npm run soak:bullmq -- [--minutes 10] [--placement spread] [--rate 60] [--logs]: BullMQ 5 and 6 on three nodes, while each
  * node in turn is killed and restarted empty. The rate is in jobs a second. `--logs` prints the logs of the nodes. The exit code
  * is 1 if a job has one of the defects of job-ledger.ts, or if the mesh has not confirmed nearly all jobs.
  */
@@ -25,7 +25,7 @@ const CONFIRMED_SHARE_MIN = 0.95
 const { values: flags } = parseArgs({
   options: {
     minutes: { type: 'string', default: '10' },
-    placement: { type: 'string', default: 'spread' },
+    placement: { type: 'string', default: 'auto' },
     rate: { type: 'string', default: '60' },
     logs: { type: 'boolean', default: false },
   },

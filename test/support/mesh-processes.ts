@@ -197,6 +197,15 @@ export class MeshProcesses {
     return this.members.filter((member) => member.isRunning)
   }
 
+  /** The owners of the key in order of rank, then the other nodes. */
+  async byRank(key = 'k'): Promise<MeshMember[]> {
+    const client = await this.running[0]!.connect()
+    const shown = JSON.stringify(await client.call('MESH', 'OWNERS', key))
+    client.destroy()
+    const rankOf = ({ name }: MeshMember): number => shown.indexOf(`"${name}"`) >>> 0
+    return this.members.toSorted((a, b) => rankOf(a) - rankOf(b))
+  }
+
   /** Starts another node; the others know it a moment after this returns. */
   async add(flags: readonly string[] = [], name?: string): Promise<MeshMember> {
     const seeds = this.running.filter(({ isBroker }) => !isBroker).map(({ bus }) => bus)

@@ -145,6 +145,7 @@ export const ROWS: readonly Row[] = [
       'test/conformance/',
       'test/deploy/',
       'test/embedding/',
+      'test/frameworks/',
       'test/fuzz/',
       'test/http/',
       'test/libraries/',
@@ -205,6 +206,7 @@ export const ROWS: readonly Row[] = [
     mode: 'file',
     paths: [
       'test/client/node-failures.test.ts',
+      'test/frameworks/changes.test.ts',
       'test/process/fresh-meshes.test.ts',
       'test/process/mesh-absence.test.ts',
       'test/process/mesh-busy.test.ts',
@@ -229,6 +231,7 @@ export const LONGEST_FIRST: readonly string[] = [
   'test/conformance/mesh.test.ts',
   'test/namespaces/readme.test.ts',
   'test/libraries/libraries.test.ts',
+  'test/frameworks/frameworks.test.ts',
   'test/process/mesh-failures.test.ts',
   'test/process/mesh-rebalance.test.ts',
   'test/namespaces/mesh.test.ts',

@@ -1,0 +1,94 @@
+/*
+ * Frameworks: programs in Python, Ruby and PHP that use a framework with its default settings and key names.
+ *
+ * `HYPERCACHE_PYTHON` names a Python with redis-py, Celery, RQ and Django. .ci/run installs all of them.
+ */
+import { type ChildProcessWithoutNullStreams, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
+import type { Address } from '../libraries/flow.ts'
+
+export interface Framework {
+  readonly title: string
+  readonly command: string
+  readonly file: string
+  /** Arguments with which the command succeeds only if the framework is installed. */
+  readonly probe: readonly string[]
+}
+
+const FOLDER = fileURLToPath(new URL('programs/', import.meta.url))
+
+function inPython(title: string, name: string, module = name): Framework {
+  const command = process.env.HYPERCACHE_PYTHON ?? 'python3'
+  const probe = ['-c', `import importlib.util as u; assert u.find_spec('${module}') and u.find_spec('redis')`]
+  return { title, command, file: `with_${name}.py`, probe }
+}
+
+export const CELERY = inPython('Celery', 'celery')
+export const SIDEKIQ: Framework = {
+  title: 'Sidekiq',
+  command: 'ruby',
+  file: 'with_sidekiq.rb',
+  probe: ['-e', "Gem::Specification.find_by_name('sidekiq')"],
+}
+
+export const FRAMEWORKS: readonly Framework[] = [
+  inPython('redis-py', 'redis_py', 'redis'),
+  CELERY,
+  inPython('RQ', 'rq'),
+  inPython("Django's cache", 'django', 'django.core.cache.backends.redis'),
+  SIDEKIQ,
+  { title: 'phpredis', command: 'php', file: 'with_phpredis.php', probe: ['--ri', 'redis'] },
+]
+
+/** The reason to skip its tests, or false. */
+export function absenceOf({ command, probe, title }: Framework): string | false {
+  return spawnSync(command, probe).status !== 0 && `${title} is not installed`
+}
+
+/** One run. Its first party connects to `entry`, and a worker or second client to `other`. */
+export class Program {
+  output = ''
+  readonly #child: ChildProcessWithoutNullStreams
+  readonly #closed: Promise<unknown>
+  /** By the word before the colon: the rest of such lines. */
+  readonly #reported = new Map<string, string[]>()
+
+  constructor({ command, file }: Framework, entry: Address, other: Address, ...words: string[]) {
+    const ports = { ENTRY_PORT: String(entry.port), OTHER_PORT: String(other.port) }
+    const env = { ...process.env, ...ports, PYTHONDONTWRITEBYTECODE: '1' }
+    this.#child = spawn(command, [file, ...words], { cwd: FOLDER, env, detached: true })
+    this.#closed = once(this.#child, 'close')
+    for (const input of [this.#child.stdout, this.#child.stderr]) {
+      createInterface({ input }).on('line', (line) => {
+        const [, word, rest] = /^(passed|confirmed|failed|done): (.*)/.exec(line) ?? []
+        if (word !== undefined) this.reported(word).push(rest!)
+        if (word !== 'confirmed' && word !== 'done') this.output += `${line}\n`
+      })
+    }
+  }
+
+  reported(word: string): string[] {
+    if (!this.#reported.has(word)) this.#reported.set(word, [])
+    return this.#reported.get(word)!
+  }
+
+  /** A producer adds no more jobs, and its worker goes on. */
+  stopProducing(): void {
+    this.#child.stdin.write('\n')
+  }
+
+  /** Resolves with the exit code. */
+  async end(): Promise<number | null> {
+    this.#child.stdin.end()
+    await this.#closed
+    return this.#child.exitCode
+  }
+
+  /** Also kills its workers. */
+  kill(): void {
+    if (this.#child.exitCode === null && this.#child.signalCode === null)
+      process.kill(-this.#child.pid!, 'SIGKILL')
+  }
+}

@@ -1,0 +1,27 @@
+import operator
+from datetime import timedelta
+
+from redis import Redis
+from rq import Queue, Retry, Worker
+from site_of_test import ENTRY, HOST, OTHER, passed, python_process, url, wait_until
+
+connection = Redis(HOST, ENTRY)
+queue, urgent = Queue(connection=connection), Queue("high", connection=connection)
+
+for number in range(3):
+    queue.enqueue(operator.add, number, 1)
+assert queue.empty() == 3
+passed("enqueue and empty")
+
+with python_process("-m", "rq.cli", "worker", "--with-scheduler", "--url", url(OTHER), "high", "default"):
+    jobs = [queue.enqueue(operator.add, 1, 2), urgent.enqueue(operator.mul, 2, 3)]
+    wait_until(lambda: [job.return_value(refresh=True) for job in jobs] == [3, 6])
+    assert len(Worker.all(connection=connection)) == 1
+    passed("a worker of two queues")
+    first = queue.enqueue_in(timedelta(seconds=0), operator.add, 1, 1)
+    second = queue.enqueue(operator.add, 2, 2, depends_on=first)
+    wait_until(lambda: second.return_value(refresh=True) == 4)
+    passed("scheduled and dependent jobs")
+    failing = queue.enqueue(operator.truediv, 1, 0, retry=Retry(max=1))
+    wait_until(lambda: failing.id in queue.failed_job_registry)
+    passed("retry and the registry of failed jobs")
