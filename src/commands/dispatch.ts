@@ -26,6 +26,7 @@ const NO_AUTH_ERROR = 'NOAUTH Authentication required.'
 const NOT_FOR_PEERS = 'ERR this command is only for clients of this node, not for other nodes'
 /** Also at a node that is alone: what it stores must reach the peers that it may get. */
 const TOO_LONG = 'ERR the request is too long to be sent to other nodes: nothing was done'
+const ERROR_MARK = 45
 const MONITOR_ERROR = "ERR Replica can't interact with the keyspace"
 /** Commands that run at once inside MULTI instead of being queued. */
 const RUNS_INSIDE_MULTI = new Set(['exec', 'discard', 'multi', 'watch', 'quit', 'reset'])
@@ -132,7 +133,8 @@ export class Dispatch {
   /** True: CLIENT PAUSE holds this request of a peer, which has no row, and `resume` gets it when the pause has ended. */
   holds(session: Session, args: Args, isWrite: boolean, resume: Resume): boolean {
     const node = this.#node
-    if (node.pausedUntilMs <= this.#executor.call.nowMs) return false
+    const { nowMs } = this.#executor.call
+    if (node.pausedUntilMs <= nowMs || nowMs < node.pausesPeersFromMs) return false
     if (node.pausesWritesOnly && !isWrite && !session.transaction?.hasWrites) return false
     node.clients.hold(session, args, resume)
     return true
@@ -235,15 +237,24 @@ export class Dispatch {
 
   /** False: the request was forwarded, parked or refused. */
   #route(router: RequestRouter, session: Session, row: CommandRow, args: Args): boolean {
-    const { length } = session.writer
-    const { transaction } = session
-    if (router.route(session, row, args)) return true
-    const isShown = this.#node.monitors.count !== 0 && router.hasTakenOver(session, length)
-    if (isShown) this.#show(session, row, args, transaction)
+    const { transaction, writer } = session
+    const { length } = writer
+    session.routedCommand = row.number
+    const isHere = router.route(session, row, args)
+    session.routedCommand = -1
+    if (isHere || session.isProxied) return isHere
+    const { monitors, statistics } = this.#node
+    if (router.hasTakenOver(session, length)) {
+      statistics.calls[row.number]!++
+      if (monitors.isWatched) this.#show(session, row, args, transaction)
+    } else if (writer.length > length && writer.bytes[length] === ERROR_MARK) {
+      statistics.rejectedCalls[row.number]!++
+      statistics.countErrorReply(writer.bytes, length, writer.length)
+    }
     return false
   }
 
-  /** Shows a request that another node runs to this node's monitors: first the queued commands, then the EXEC. */
+  /** Shows a request that another node runs to the monitors: first the queued commands, then the EXEC. */
   #show(session: Session, row: CommandRow, args: Args, transaction: Transaction | null): void {
     if (row.name === 'exec' && transaction !== null) {
       transaction.rewind()
@@ -340,8 +351,8 @@ export class Dispatch {
 
   #reject(session: Session, row: CommandRow | null, error: string): null {
     const statistics = this.#node.statistics
-    statistics.countError(error.slice(0, error.indexOf(' ')))
-    if (row !== null) statistics.rejectedCalls[row.number]!++
+    if (!session.isProxied) statistics.countError(error.slice(0, error.indexOf(' ')))
+    if (row !== null && !session.isProxied) statistics.rejectedCalls[row.number]!++
     if (row !== null && row.name === 'exec') {
       session.writer.error(`EXECABORT Transaction discarded because of: ${error.replace(/^ERR /, '')}`)
       session.transaction = null
@@ -368,6 +379,8 @@ export class Dispatch {
       return false
     }
     if (row.name === 'client' || row.fullName.startsWith('client|') || row.name === 'quit') return false
+    if (row.fullName === 'mesh|scope') return false
+    if (session.isProxied && this.#executor.call.nowMs < node.pausesPeersFromMs) return false
     // A forwarded transaction is held as a whole (`holds`).
     if (!node.pausesWritesOnly) return !session.isProxied || row.name !== 'multi'
     if (row.name === 'exec') return session.transaction?.hasWrites ?? false

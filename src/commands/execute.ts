@@ -4,6 +4,8 @@
  *
  * Timing: cheap constant-time rows are timed in runs (two clock readings for a whole pipeline of SETs). All other rows
  * are timed one by one, for the slow log and the latency monitor. In scripts, a sample of the short calls is timed.
+ *
+ * A forwarded request is counted by its coordinator (session/reply-tally.ts). Only the commands of its script count here.
  */
 import type { Args } from '../../resp/index.ts'
 import type { NodeState } from '../session/node-state.ts'
@@ -28,6 +30,7 @@ export class Executor {
   readonly #node: NodeState
   #runRow: CommandRow | null = null
   #runCalls = 0
+  #isRunForwarded = false
   #runStartUs = 0
   /** Nesting level: the commands that EXEC runs are timed one by one, never in runs. */
   #depth = 0
@@ -60,8 +63,14 @@ export class Executor {
     const row = this.#runRow
     if (row === null) return
     this.#runRow = null
-    this.#node.statistics.add(row.number, this.#runCalls, this.#readUs() - this.#runStartUs)
+    this.#count(this.#isRunForwarded, row, this.#runCalls, this.#readUs() - this.#runStartUs)
     this.#runCalls = 0
+  }
+
+  #count(isForwarded: boolean, row: CommandRow, calls: number, microseconds: number): void {
+    const { statistics } = this.#node
+    if (isForwarded) statistics.commandsProcessed += calls
+    else statistics.add(row.number, calls, microseconds)
   }
 
   #readUs(): number {
@@ -74,7 +83,7 @@ export class Executor {
   serve(session: Session, row: CommandRow, args: Args, mayBlock: boolean): void {
     this.execute(session, row, args, mayBlock)
     // A script shows itself, before its commands.
-    if (this.#node.monitors.count !== 0 && row.script === undefined) this.show(session, row, args)
+    if (this.#node.monitors.isWatched && row.script === undefined) this.show(session, row, args)
   }
 
   /** Monitors see the requests of this node's own clients, whichever node runs them. */
@@ -134,8 +143,7 @@ export class Executor {
     session.replyStart = session.writer.length
     this.execute(session, row, args, false)
     const { monitors } = this.#node
-    if (monitors.count !== 0 && (row.flags & ADMIN) === 0)
-      monitors.feed(session, args, this.call.nowMs, 'lua')
+    if (monitors.isWatched && (row.flags & ADMIN) === 0) monitors.feed(session, args, this.call.nowMs, 'lua')
   }
 
   /** Restores the call's fields for the request that ran the script. */
@@ -154,7 +162,7 @@ export class Executor {
     const { args, reply, session } = this.call
     this.endTurn()
     const elapsedUs = this.#readUs() - startUs
-    this.#node.statistics.add(row.number, 1, elapsedUs)
+    this.#count(isForwarded(session), row, 1, elapsedUs)
     this.#noteDuration(session, row, args, elapsedUs)
     if (reply.bytes[replyStart] === ERROR_MARK) this.#countError(row, session, replyStart)
   }
@@ -175,6 +183,7 @@ export class Executor {
     if (row !== this.#runRow || this.#runCalls >= RUN_CALLS_MAX) {
       this.endTurn()
       this.#runRow = row
+      this.#isRunForwarded = isForwarded(call.session)
       this.#runStartUs = this.#readUs()
     }
     this.#runCalls++
@@ -192,7 +201,7 @@ export class Executor {
       this.#depth--
     }
     const elapsedUs = this.#readUs() - startUs
-    if (!call.isBlocked) this.#node.statistics.add(row.number, 1, elapsedUs)
+    if (!call.isBlocked) this.#count(isForwarded(session), row, 1, elapsedUs)
     else if (row.script !== undefined) return
     this.#noteDuration(session, row, args, elapsedUs)
     // The commands after a slow command must not see a stale clock.
@@ -201,9 +210,12 @@ export class Executor {
 
   #noteDuration(session: Session, row: CommandRow, args: Args, elapsedUs: number): void {
     const { nowMs } = this.call
-    if ((row.flags & SKIP_SLOWLOG) === 0)
-      this.#node.slowLog.consider(elapsedUs, session.caller ?? session, args, nowMs)
-    if (elapsedUs > 1000) this.#node.latency.sample('command', elapsedUs / 1000, nowMs)
+    const { latency, others, slowLog } = this.#node
+    const client = session.caller ?? session
+    const entry =
+      (row.flags & SKIP_SLOWLOG) === 0 ? slowLog.consider(elapsedUs, client, args, nowMs) : undefined
+    if (entry !== undefined && client.isProxied) others?.nameClient(client, entry)
+    if (elapsedUs > 1000 && !client.isProxied) latency.sample('command', elapsedUs / 1000, nowMs)
   }
 
   #invoke(call: Call, row: CommandRow, args: Args): void {
@@ -234,12 +246,14 @@ export class Executor {
   }
 
   #countError(row: CommandRow, session: Session, at: number): void {
-    const bytes = session.writer.bytes
-    let end = at + 1
-    const limit = Math.min(session.writer.length, at + 33)
-    while (end < limit && bytes[end] !== 32 && bytes[end] !== 13) end++
-    if (!this.#isErrorCounted) this.#node.statistics.countError(bytes.toString('latin1', at + 1, end))
+    const { statistics } = this.#node
+    const { bytes, length } = session.writer
+    if (!this.#isErrorCounted && !session.isProxied) statistics.countErrorReply(bytes, at, length)
     this.#isErrorCounted = false
-    this.#node.statistics.failedCalls[row.number]!++
+    if (!isForwarded(session)) statistics.failedCalls[row.number]!++
   }
+}
+
+function isForwarded(session: Session): boolean {
+  return session.isProxied && session.caller === null
 }

@@ -119,6 +119,14 @@ export const meshRows = [
     doc: 'What happens to a request for keys whose primary is another node: never forwards it and returns the reply, moved replies -MOVED as Redis Cluster does.',
   },
   {
+    name: 'command-scope',
+    type: 'enum',
+    values: ['mesh', 'node'],
+    default: 'mesh',
+    isMutable: true,
+    doc: 'What PUBSUB, CLIENT, SLOWLOG, MONITOR and keyspace events cover for new connections: the whole mesh, or only the node of the client, as in Redis Cluster. Choose node for cluster clients that ask every node and add up the replies. MESH SCOPE changes it for one connection.',
+  },
+  {
     name: 'allow-stale-reads',
     type: 'bool',
     default: 'no',

@@ -156,6 +156,12 @@ const ROWS: readonly Row[] = [
     ],
   },
   {
+    name: 'remote-subscriptions-bytes',
+    beyond:
+      'PUBLISH and PUBSUB do not count further names of other nodes; their messages and keyspace events still arrive',
+    read: ({ observers: { counts } }) => [counts.bytes, counts.limits.bytesMax, counts.refusedCount],
+  },
+  {
     name: 'link-asks',
     beyond: 'they fail without having run: forwards with -TRYAGAIN, repair pauses',
     read: (mesh) => {

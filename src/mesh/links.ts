@@ -56,6 +56,7 @@ function linkEvents(mesh: LinkParts): PoolEvents {
     onLinkUp: (peerId, link) => {
       // Scripts first: an edge node serves as soon as it has the member list.
       mesh.scripts.onLinkUp(peerId, link.peer.isEdge)
+      mesh.observers.onLinkUp(peerId, link.peer.isEdge === true)
       if (link.peer.isEdge) {
         mesh.edgeLinks.onLinkUp(link)
         return mesh.pubsub.onMembers()
@@ -69,6 +70,7 @@ function linkEvents(mesh: LinkParts): PoolEvents {
       mesh.routing.waits.onLinkUp(peerId)
     },
     onLinkDown: (peerId, isLost) => {
+      mesh.observers.onLinkDown(peerId)
       if (mesh.edgeLinks.has(peerId)) {
         mesh.edgeLinks.onLinkDown(peerId)
         mesh.scripts.onLinkDown(peerId)

@@ -36,6 +36,7 @@ import { makePool } from './links.ts'
 import { Management } from './management/management.ts'
 import { UdpProbes } from './management/udp-probes.ts'
 import { type MembersPorts, MeshMembers } from './members.ts'
+import { MeshObservers } from './observers.ts'
 import { OtherMeshes } from './other-meshes.ts'
 import { isAwaited, isCalm, type MeshParts, roleEvents } from './parts.ts'
 import { MeshPlacement } from './placement.ts'
@@ -73,6 +74,7 @@ export class MeshNode implements MeshParts {
   readonly eviction: MeshEviction
   readonly routing: MeshRouting
   readonly pubsub: MeshPubsub
+  readonly observers: MeshObservers
   readonly scripts: MeshScripts
   readonly eventLog: MeshEventLog
   readonly management: Management
@@ -128,6 +130,7 @@ export class MeshNode implements MeshParts {
     this.replication = this.#makeReplication(context)
     this.routing = this.#makeRouting(context)
     this.pubsub = new MeshPubsub(this)
+    this.observers = new MeshObservers(this, ports.after)
     this.scripts = new MeshScripts(this, context)
     this.eventLog = new MeshEventLog(this)
     this.udpProbes = new UdpProbes(this, ports)
@@ -146,6 +149,8 @@ export class MeshNode implements MeshParts {
     effects.onSeveral = (before) => atomic.marker.onCommand(before)
     eviction.elsewhere = this.eviction
     scripting.peers = this.scripts
+    state.clients.idBase = Number.parseInt(state.runId.slice(0, 12), 16)
+    state.slowLog.offsetUs = state.clients.idBase % 1000
     pause.onEnd = () => this.flush()
     if (spans !== null) {
       spans.nodeName = this.settings.name
@@ -224,6 +229,8 @@ export class MeshNode implements MeshParts {
   /** Called at the end of each round of the event loop. */
   flush(): void {
     this.#isFlushDue = false
+    this.observers.counts.flush()
+    this.pubsub.relay.flushLines()
     // The effects of a long script leave together, when it has ended.
     if (this.node.state.pause.isOn) return this.pool.flush()
     if (this.node.state.idleMode.isOn) this.#lookWhileIdle()
@@ -265,6 +272,7 @@ export class MeshNode implements MeshParts {
     this.placing.onTick(nowMs)
     this.otherMeshes.onTick(nowMs)
     this.pubsub.onTick(nowMs)
+    this.observers.counts.onTick()
     this.scripts.onTick(nowMs)
     this.eventLog.onTick(nowMs)
     this.readiness.onTick(nowMs)

@@ -4,11 +4,12 @@
  */
 import { type GossipEvent, heartbeatChannel, type Membership } from '../../gossip/index.ts'
 import { decodeNodeMeta } from '../routing/peer-status.ts'
-import type { Counted, Hearing, MessageFrame } from '../routing/pubsub/message-queues.ts'
-import { PubsubRelay } from '../routing/pubsub/pubsub-relay.ts'
+import type { Hearing, MessageCounts, MessageFrame } from '../routing/pubsub/message-queues.ts'
+import { countsOf, PubsubRelay } from '../routing/pubsub/pubsub-relay.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import type { Channels } from '../session/channels.ts'
-import { type Callback, nothing } from '../transport/link-ports.ts'
+import { ByteReader } from '../store/byte-writer.ts'
+import { nothing } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
 import type { MeshParts } from './parts.ts'
@@ -17,9 +18,6 @@ export interface MeshPubsubPorts extends MeshParts {
   readonly edgeLinks: EdgeLinks
   readonly edge: { readonly relayId: string | undefined } | undefined
 }
-
-/** How long SPUBLISH waits for the subscriber counts of other nodes; nodes that are silent for longer are not counted. */
-const COUNT_DEADLINE_MS = 1000
 
 export class MeshPubsub {
   readonly relay: PubsubRelay
@@ -30,11 +28,10 @@ export class MeshPubsub {
     this.#ports = ports
     const { peerStatuses, membership, pool, settings } = ports
     const { channels } = ports.node.state
-    this.relay = new PubsubRelay(channels, {
+    this.relay = new PubsubRelay(ports.node.state, {
       peers: () => this.#peers(),
-      send: (peerId, count, body, length) =>
-        pool.to(peerId)?.send(verbs.publish, [count], body, 0, length) ?? false,
-      request: (peerId, count, body, length, counted) => this.#request(peerId, count, body, length, counted),
+      send: (peerId, { bytes, count, length }) =>
+        pool.to(peerId)?.send(verbs.publish, [count], bytes, 0, length) ?? false,
       hear: (peerId, callback) => this.#hear(peerId, callback),
       toEdges: (frame) => this.#toEdges(frame),
       wake: ports.wake,
@@ -51,19 +48,12 @@ export class MeshPubsub {
       this.relay.onMessages(fields[0] as number, bytes, start, end)
     })
     ports.handlers.bind('edge-publish', (from, { body, fields }) => {
-      const [count, isShard] = fields as [number, boolean]
-      if (from.peer.isEdge) this.#passOn(count, isShard, body, from.peer.id)
-      else if (isShard) this.relay.onShardMessages(count, body, 0, body.length)
-      else this.relay.onMessages(count, body, 0, body.length)
+      if (from.peer.isEdge)
+        this.#passOn(countsOf(fields[0] as number, new ByteReader(body, 0, body.length)), body, from.peer.id)
+      else this.relay.onMessages(fields[0] as number, body, 0, body.length)
     })
-    ports.handlers.bind('shard-publish', (from, { bytes, correlation, end, fields, start }) => {
-      if (fields[0] === 0) {
-        this.#ports.node.state.channels.slow.whenCaughtUp(() => from.answer(correlation, []))
-        return
-      }
-      const answer = this.relay.onShardMessages(fields[0] as number, bytes, start, end)
-      if (answer === undefined) from.fail(correlation, 'malformed publish frame')
-      else from.answer(correlation, [], answer.bytes, 0, answer.length)
+    ports.handlers.bind('delivered', (from, { correlation }) => {
+      channels.slow.whenCaughtUp(() => from.answer(correlation, []))
     })
   }
 
@@ -79,52 +69,30 @@ export class MeshPubsub {
   }
 
   /** Edge nodes have no links to each other, so one data node passes their messages on. */
-  #toEdges({ bytes, count, counted, length }: MessageFrame): void {
+  #toEdges(frame: MessageFrame): void {
+    const { bytes, count, length } = frame
     const { edge, edgeLinks, pool } = this.#ports
     const relayId = edge?.relayId
-    if (relayId !== undefined)
-      pool.send(relayId, verbs.edgePublish, [count, counted !== null], bytes, 0, length)
-    else if (edgeLinks.count > 0) this.#passOn(count, counted !== null, bytes.subarray(0, length), '')
+    if (relayId !== undefined) pool.send(relayId, verbs.edgePublish, [count], bytes, 0, length)
+    else if (edgeLinks.count > 0) this.#passOn(frame, bytes.subarray(0, length), '')
   }
 
-  #passOn(count: number, isShard: boolean, body: Buffer, fromId: string): void {
-    const sent = isShard ? 'shardSent' : 'sent'
-    this.#ports.edgeLinks.publish([count, isShard], body, fromId, (isTaken) => {
-      this.relay.counters[isTaken ? sent : 'dropped'] += count
-    })
+  #passOn(counts: MessageCounts, body: Buffer, fromId: string): void {
+    this.#ports.edgeLinks.publish([counts.count], body, fromId, (isTaken) =>
+      this.relay.onSent(counts, isTaken),
+    )
   }
 
   *#peers(): Iterable<string> {
     for (const { id, isAlive } of this.#ports.peerStatuses.all()) if (isAlive) yield id
   }
 
-  #request(peerId: string, count: number, body: Buffer, length: number, counted: Counted): boolean {
-    const link = this.#ports.pool.to(peerId)
-    if (link === undefined) return false
-    const done: Callback = (outcome) => {
-      if (outcome.kind === 'answer') counted(outcome.bytes, outcome.start, outcome.end)
-      else counted(undefined, 0, 0)
-    }
-    link.request(verbs.shardPublish, [count], body, COUNT_DEADLINE_MS, done, 0, length)
-    return true
-  }
-
-  /**
-   * Asks the peer to reply once its subscribers have received all earlier messages. The question is a `shard-publish` frame
-   * without messages: frames are served in order, so the peer has delivered all messages before it.
-   */
+  /** Asks the peer to reply once its subscribers have received all earlier messages. Frames are served in order. */
   #hear(peerId: string, callback: (hearing: Hearing) => void): void {
-    this.#ports.pool.request(
-      peerId,
-      verbs.shardPublish,
-      [0],
-      nothing,
-      Number.POSITIVE_INFINITY,
-      (outcome) => {
-        if (outcome.kind === 'answer') callback('heard')
-        else callback(outcome.reason === 'overload' ? 'later' : 'gone')
-      },
-    )
+    this.#ports.pool.request(peerId, verbs.delivered, [], nothing, Number.POSITIVE_INFINITY, (outcome) => {
+      if (outcome.kind === 'answer') callback('heard')
+      else callback(outcome.reason === 'overload' ? 'later' : 'gone')
+    })
   }
 }
 

@@ -79,7 +79,7 @@ export class MeshRouting {
       (session, slot, refusal) => {
         if (refusal !== undefined) roles.onGivenUp()
         const error = refusal ?? expiryOf(slot)
-        node.statistics.countError(error.slice(0, error.indexOf(' ')))
+        if (!session.isProxied) node.statistics.countError(error.slice(0, error.indexOf(' ')))
         session.writer.error(error)
         if (session.transaction === null) return
         // The request was EXEC. Left open, its queue would run with the client's next transaction.

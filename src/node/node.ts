@@ -12,6 +12,7 @@ import {
   unlimitedOutput,
 } from '../../resp/index.ts'
 import { Call } from '../commands/call.ts'
+import { BLOCKING } from '../commands/command.ts'
 import type { CommandRow } from '../commands/command-row.ts'
 import { CommandTable } from '../commands/command-table.ts'
 import { Dispatch } from '../commands/dispatch.ts'
@@ -32,6 +33,7 @@ import { useConfiguredLevels } from '../session/consistency.ts'
 import { freshState } from '../session/fresh-state.ts'
 import type { NodePorts, NodeState } from '../session/node-state.ts'
 import { ownSession } from '../session/own-session.ts'
+import { ReplyTally } from '../session/reply-tally.ts'
 import { requestFields } from '../session/request-fields.ts'
 import { Session } from '../session/session.ts'
 import { EffectLog } from '../store/effects/effect-log.ts'
@@ -108,6 +110,8 @@ export class Node {
       collectGarbage: () => ports.collectGarbage(FREE_HEAP_BYTES_MAX),
     }
     this.idleMemory = new IdleMemory(memory, this.state.pressure)
+    for (const { flags, number } of this.table.byNumber)
+      this.state.statistics.mayBlock[number] = Number((flags & BLOCKING) !== 0)
     const own = ownSession()
     const call = new Call(this.state, this.space, this.effects, own, this.table.rows[0]!, this.table)
     this.executor = new Executor(this.state, call)
@@ -141,10 +145,12 @@ export class Node {
     const session = new Session(connection.id, connection.writer, client, state.ports.wallMs())
     session.tracer = traced
     session.isAuthenticated = state.config.text('requirepass') === ''
+    session.isNodeScope = state.config.text('command-scope') === 'node'
     useConfiguredLevels(session, state.config)
     state.clients.add(session)
     const timer = new AnswerTimer(session, connection, state.statistics.answers, state.ports.monotonicUs)
     client.timer = timer
+    client.tally = new ReplyTally(state, session, connection)
     return new ClientConversation(session, state, space.ahead, dispatch, executor, timer)
   }
 
@@ -182,6 +188,8 @@ export class Node {
     pressure.onCycle(state.ports.monotonicUs() / 1000)
     const nowMs = state.ports.wallMs()
     this.executor.beginTurn(nowMs)
+    // After a freeze, another primary may have published the events of the keys that have expired meanwhile.
+    if (state.notifyFlags !== 0) state.router?.onTurnStart()
     this.eviction.refresh(nowMs)
     if (state.isActiveExpireOn) {
       const startUs = state.ports.monotonicUs()

@@ -385,8 +385,6 @@ export class Router implements RequestRouter {
   }
 
   #refuse(session: Session, error: string): false {
-    // The coordinator routes this one again: no client sees it.
-    if (error !== NOT_PRIMARY) this.#parts.call.node.statistics.countError(error.slice(0, error.indexOf(' ')))
     return refuseOrSignal(session, error)
   }
 }

@@ -5,6 +5,7 @@
  */
 import { type Args, longReplyBytesMin } from '../../resp/index.ts'
 import { matchesGlob } from '../config/glob.ts'
+import { RemoteSubscribers } from './remote-subscribers.ts'
 import { type Kind, type Session, Subscriptions } from './session.ts'
 
 /** Limits for one client; channels, patterns and shard channels together. */
@@ -17,15 +18,14 @@ const LINE_END = Buffer.from('\r\n')
 
 /** Passes published messages to subscribers on other nodes. Subscribers on this node have already received them. */
 export interface MessageRelay {
-  /**
-   * Arguments 1 and 2: channel and message. The number of remote receivers is not counted. A client
-   * that publishes faster than other nodes can deliver is throttled.
-   */
+  /** Arguments 1 and 2: channel and message. A client that publishes faster than other nodes can deliver is throttled. */
   publish(session: Session, args: Args): void
-  /** The same for a shard channel. The reply to the session is `receivers` plus the subscribers on other nodes. */
-  publishToShard(session: Session, args: Args, receivers: number): void
-  /** The same for a request whose reply does not wait for that number. */
-  publishToShardUncounted(session: Session, args: Args): void
+  /** The same for a shard channel. */
+  publishToShard(session: Session, args: Args): void
+  /** The same for a keyspace event, which throttles no client. */
+  publishEvent(channel: string, message: Uint8Array, start: number, end: number): void
+  /** A line for the monitors of other nodes. */
+  show(line: string): void
 }
 
 interface Listeners {
@@ -36,11 +36,15 @@ interface Listeners {
 
 export class Channels {
   readonly slow = new SlowListeners()
+  readonly remote = new RemoteSubscribers()
+  /** The number of subscribers of this name has changed. */
+  onChange: (kind: Kind, name: string) => void = () => {}
   readonly #listeners: Readonly<Record<Kind, Map<string, Listeners>>> = {
     channel: new Map(),
     pattern: new Map(),
     shard: new Map(),
   }
+  #skipsNodeScope = false
 
   get channelCount(): number {
     return this.#listeners.channel.size
@@ -74,6 +78,7 @@ export class Channels {
     if (subscriptions[kind].has(name)) return
     subscriptions[kind].add(name)
     subscriptions.nameBytes += name.length
+    this.onChange(kind, name)
     const listeners = this.#listeners[kind].get(name)
     if (listeners !== undefined) {
       listeners.sessions.add(session)
@@ -87,6 +92,7 @@ export class Channels {
     const subscriptions = session.subscriptions
     if (subscriptions === null || !subscriptions[kind].delete(name)) return
     subscriptions.nameBytes -= name.length
+    this.onChange(kind, name)
     const listeners = this.#listeners[kind].get(name)!
     listeners.sessions.delete(session)
     if (listeners.sessions.size === 0) this.#listeners[kind].delete(name)
@@ -122,14 +128,27 @@ export class Channels {
     return receivers
   }
 
+  /** A keyspace event of another node. */
+  publishRemoteEvent(channel: string, message: Uint8Array, start: number, end: number): void {
+    this.#skipsNodeScope = true
+    this.publish(channel, message, start, end)
+    this.#skipsNodeScope = false
+  }
+
   publishToShard(channel: string, message: Uint8Array, start: number, end: number): number {
     return this.#deliver('smessage', this.#listeners.shard.get(channel), null, message, start, end)
   }
 
-  /** Names with subscribers; with a pattern, only the matching ones. */
-  active(kind: Kind, pattern: Uint8Array | undefined): Buffer[] {
+  namesOf(kind: Kind): Iterable<string> {
+    return this.#listeners[kind].keys()
+  }
+
+  /** Names with subscribers here, or `withRemote` at any node; with a pattern, only the matching ones. */
+  active(kind: Kind, pattern: Uint8Array | undefined, withRemote = false): Buffer[] {
+    const here = this.#listeners[kind]
+    const all = withRemote ? new Map<string, { name: Buffer }>([...here, ...this.remote.byName[kind]]) : here
     const names: Buffer[] = []
-    for (const { name } of this.#listeners[kind].values()) {
+    for (const { name } of all.values()) {
       const isWanted =
         pattern === undefined || matchesGlob(pattern, 0, pattern.length, name, 0, name.length, false)
       if (isWanted) names.push(name)
@@ -158,6 +177,7 @@ export class Channels {
       return to.sessions.size
     }
     for (const session of to.sessions) {
+      if (this.#skipsNodeScope && session.isNodeScope) continue
       if (session.connection.isAnswering) {
         session.connection.sendShared(encoded(session.writer.protocol, words, message.subarray(start, end)))
         continue
@@ -181,6 +201,7 @@ export class Channels {
   ): void {
     const outputs: Partial<Record<2 | 3, Buffer>> = {}
     for (const session of sessions) {
+      if (this.#skipsNodeScope && session.isNodeScope) continue
       const { protocol } = session.writer
       session.connection.sendShared((outputs[protocol] ??= encoded(protocol, words, message)))
       this.slow.onWritten(session)

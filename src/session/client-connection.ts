@@ -4,6 +4,7 @@
  */
 import type { Connection, OutputLimits } from '../../resp/index.ts'
 import type { AnswerTimer } from './answer-times.ts'
+import type { ReplyTally } from './reply-tally.ts'
 import type { SessionConnection } from './session.ts'
 
 export interface OutputClasses {
@@ -16,6 +17,7 @@ type Reason = Parameters<Connection['destroy']>[0]
 export class ClientConnection implements SessionConnection {
   readonly connection: Connection
   timer: AnswerTimer | null = null
+  tally: ReplyTally | null = null
   readonly #limits: OutputClasses
 
   constructor(connection: Connection, limits: OutputClasses) {
@@ -46,18 +48,23 @@ export class ClientConnection implements SessionConnection {
     this.timer?.onDirty()
   }
   reserveReply(length?: number): number {
-    return length === undefined ? this.connection.reserveReply() : this.connection.pending.open(length)
+    const place = length === undefined ? this.connection.reserveReply() : this.connection.pending.open(length)
+    this.tally?.onReserved(place, length === undefined)
+    return place
   }
   distanceFrom(place: number, length: number): number {
     return this.connection.pending.distanceFrom(place, length)
   }
   fillReply(place: number, reply: Buffer): void {
+    this.tally?.onFilled(place, reply, 0, reply.length)
     this.connection.fillReply(place, reply)
   }
   fillSpan(place: number, bytes: Buffer, start: number, end: number): void {
+    this.tally?.onFilled(place, bytes, start, end)
     this.connection.fillReply(place, bytes, start, end)
   }
   fillPieces(place: number, pieces: readonly Buffer[]): void {
+    if (pieces[0] !== undefined) this.tally?.onFilled(place, pieces[0], 0, pieces[0].length)
     if (this.connection.isClosed) return
     this.connection.pending.fillPieces(place, pieces)
     this.connection.markDirty()
@@ -66,9 +73,10 @@ export class ClientConnection implements SessionConnection {
     const { connection } = this
     if (connection.isAnswering) connection.sendAfterReply(output)
     else if (connection.isRunning) connection.writer.raw(output, 0, output.length)
-    else connection.fillReply(connection.reserveReply(), output)
+    else connection.fillReply(this.reserveReply(connection.writer.length), output)
   }
   replaceReplies(place: number, distances: readonly number[], replies: readonly Buffer[]): void {
+    this.tally?.onReplaced(replies)
     if (!this.connection.isClosed) this.connection.pending.replace(place, distances, replies)
   }
   closeAfterFlush(): void {

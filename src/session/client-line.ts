@@ -38,7 +38,7 @@ export function clientLine(session: Session, nowMs: number): string {
     (subscriptions === null ? 0 : subscriptions.nameBytes) +
     (session.watches === null ? 0 : session.watches.bytes)
   return [
-    `id=${session.id} addr=${connection.remoteAddress} laddr=${connection.localAddress} fd=${connection.descriptor}`,
+    `id=${session.publicId} addr=${connection.remoteAddress} laddr=${connection.localAddress} fd=${connection.descriptor}`,
     `name=${session.name} age=${secondsSince(session.createdMs, nowMs)}`,
     `idle=${secondsSince(session.lastActiveMs, nowMs)} flags=${flagsOf(session)} db=${session.database}`,
     `sub=${subscriptions === null ? 0 : subscriptions.channel.size}`,

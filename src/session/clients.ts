@@ -34,6 +34,8 @@ export class Clients {
   readonly #held = new Map<Session, readonly [args: Args, resume: Resume]>()
   /** The id of the newest client. */
   latestId = 0
+  /** Added to the ids that clients see. Each process of a mesh draws one of 2^48, so that their ranges do not meet. */
+  idBase = 0
 
   /** RESP and HTTP clients share one sequence, because other nodes tell clients apart by the low bits of their ids. */
   get nextId(): number {
@@ -52,6 +54,7 @@ export class Clients {
   add(session: Session): void {
     this.#byId.set(session.id, session)
     this.latestId = session.id
+    session.publicId = this.idBase + session.id
   }
 
   remove(session: Session): void {
@@ -61,6 +64,10 @@ export class Clients {
 
   get(id: number): Session | undefined {
     return this.#byId.get(id)
+  }
+
+  withPublicId(publicId: number): Session | undefined {
+    return this.#byId.get(publicId - this.idBase)
   }
 
   /** In the order of connecting. */
@@ -118,7 +125,7 @@ export class Clients {
 
 function matches(session: Session, filter: ClientFilter): boolean {
   return (
-    (filter.id === undefined || session.id === filter.id) &&
+    (filter.id === undefined || session.publicId === filter.id) &&
     (filter.address === undefined || session.connection.remoteAddress === filter.address) &&
     (filter.localAddress === undefined || session.connection.localAddress === filter.localAddress) &&
     (filter.type === undefined || typeOfSession(session) === filter.type) &&

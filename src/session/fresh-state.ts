@@ -63,7 +63,7 @@ export function freshState(
     handoff: new ClientHandoff(clients, () => state.mesh, ports),
     waiters: new Waiters(space),
     watches: new Watches(space),
-    monitors: new Monitors(),
+    monitors: new Monitors((line) => state.relay?.show(line)),
     slowLog: new SlowLog(),
     latency: new LatencyMonitor(),
     statistics: new Statistics(commandCount),
@@ -72,18 +72,20 @@ export function freshState(
     router: null,
     guard: null,
     relay: null,
+    others: null,
     servedSlots: null,
     port: config.number('port'),
     configFile: '',
     notifyFlags: 0,
     pausedUntilMs: 0,
     pausesWritesOnly: false,
+    pausesPeersFromMs: 0,
     isActiveExpireOn: true,
     isShuttingDown: false,
     onError: throwAgain,
     runRow() {},
     notifyKeyspace(eventClass, event, database, key, start, end) {
-      publishKeyspaceEvent(channels, space, state.notifyFlags, eventClass, event, database, key, start, end)
+      publishKeyspaceEvent(state, eventClass, event, database, key, start, end)
     },
   }
   return state

@@ -1,35 +1,58 @@
 /**
  * Monitors [Machine]: sessions that receive every request (MONITOR), and the line sent for each.
- * Secrets in requests are redacted. Which commands are shown is decided by their rows.
+ * Secrets in requests are redacted. Which commands are shown is decided by their rows. The node of a client makes the lines of its
+ * requests, and relays them while another node has a monitor.
  */
 import type { Args } from '../../resp/index.ts'
 import { isSecretArgument, REDACTED } from './secret-arguments.ts'
 import type { Session } from './session.ts'
 
 export class Monitors {
+  /** The monitors at other nodes. */
+  remoteCount = 0
+  onChange: () => void = () => {}
   readonly #sessions = new Set<Session>()
+  readonly #relay: (line: string) => void
+
+  constructor(relay: (line: string) => void = () => {}) {
+    this.#relay = relay
+  }
 
   get count(): number {
     return this.#sessions.size
+  }
+
+  /** True if any node has a monitor. */
+  get isWatched(): boolean {
+    return this.#sessions.size !== 0 || this.remoteCount !== 0
   }
 
   add(session: Session): void {
     session.isMonitor = true
     session.connection.listens(true)
     this.#sessions.add(session)
+    this.onChange()
   }
 
   remove(session: Session): void {
     if (!this.#sessions.delete(session)) return
     session.isMonitor = false
     session.connection.listens(session.subscriptions !== null)
+    this.onChange()
   }
 
   /** Shows a request that `session` has just run. `addressWord` replaces the address for requests of scripts. */
   feed(session: Session, args: Args, nowMs: number, addressWord = session.connection.remoteAddress): void {
-    if (this.#sessions.size === 0) return
+    if (!this.isWatched) return
     const line = monitorLine(session.database, addressWord, args, nowMs)
+    if (this.remoteCount !== 0) this.#relay(line)
+    this.show(line, false)
+  }
+
+  /** `isRemote`: the line comes from another node. */
+  show(line: string, isRemote: boolean): void {
     for (const monitor of this.#sessions) {
+      if (isRemote && monitor.isNodeScope) continue
       monitor.writer.status(line)
       monitor.connection.markDirty()
     }

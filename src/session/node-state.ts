@@ -21,6 +21,7 @@ import type { Clients } from './clients.ts'
 import type { LatencyMonitor } from './latency-monitor.ts'
 import type { MeshInterface } from './mesh-interface.ts'
 import type { Monitors } from './monitors.ts'
+import type { OtherNodes } from './other-nodes.ts'
 import type { RequestGuard, RequestRouter } from './request-router.ts'
 import type { Scripting } from './scripting.ts'
 import type { Session } from './session.ts'
@@ -119,6 +120,8 @@ export interface NodeState {
   guard: RequestGuard | null
   /** Passes published messages to subscribers on other nodes; null while there are no other nodes. */
   relay: MessageRelay | null
+  /** Null while no other node is linked. */
+  others: OtherNodes | null
   /** 1 for each slot whose keys this node counts when a command covers all keys; null: every slot. */
   servedSlots: Uint8Array | null
   /** The actual port of the listener. */
@@ -130,6 +133,8 @@ export interface NodeState {
   /** Until this wall clock time (ms), commands of other sessions wait (CLIENT PAUSE). */
   pausedUntilMs: number
   pausesWritesOnly: boolean
+  /** Before this wall clock time (ms), the pause lets forwarded requests pass. */
+  pausesPeersFromMs: number
   isActiveExpireOn: boolean
   isShuttingDown: boolean
   /** Gets what a request has thrown outside of its own connection. Until the owner of the node sets it, it throws that again. */

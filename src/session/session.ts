@@ -66,7 +66,10 @@ export type MovingEndpoint = 'address' | 'name' | 'nothing'
 export type ReplyMode = 'on' | 'off' | 'skip-next' | 'skip'
 
 export class Session {
+  /** Its number at this node. */
   readonly id: number
+  /** What CLIENT ID replies: no client of another node has it. */
+  publicId: number
   readonly writer: ReplyWriter
   readonly connection: SessionConnection
   readonly createdMs: number
@@ -95,6 +98,12 @@ export class Session {
   isReadonly = false
   /** Requests forwarded by another node for its client: run here or refused, never forwarded again. */
   isProxied = false
+  /** For a forwarded request: the number by which its coordinator knows the client; 0: none. */
+  clientNumber = 0
+  /** The number of the command while the router decides where it runs; else -1. */
+  routedCommand = -1
+  /** MESH SCOPE NODE: the client observes and administers this node only, not the whole mesh. */
+  isNodeScope = false
   /** The present request may have ended another primary: it runs only if it is known to cost little. */
   hasFailedOver = false
   /** The present request has not run, and its error tells the coordinator to send it again (routing/forwarding/signals.ts). */
@@ -126,6 +135,7 @@ export class Session {
 
   constructor(id: number, writer: ReplyWriter, connection: SessionConnection, nowMs: number) {
     this.id = id
+    this.publicId = id
     this.writer = writer
     this.connection = connection
     this.createdMs = nowMs

@@ -15,18 +15,24 @@ const CHEAP_US = 1000
 
 export interface SlowLogEntry {
   readonly id: number
+  /** Its id among the entries of all nodes: about its time in microseconds. */
+  readonly meshId: number
   readonly unixSeconds: number
   readonly elapsedUs: number
   /** latin1: one character a byte. */
   readonly words: readonly string[]
-  readonly address: string
-  readonly clientName: string
+  /** For a forwarded request these are filled in when its coordinator has named the client. */
+  address: string
+  clientName: string
 }
 
 export class SlowLog {
   /** Negative: log nothing; 0: log everything. */
   thresholdUs = 10_000
   entriesMax = 128
+  /** Below 1000, and different at most nodes: it keeps apart the ids of entries of the same millisecond. */
+  offsetUs = 0
+  #meshId = 0
   readonly #entries = new Map<number, SlowLogEntry>()
   #oldestId = 0
   #nextId = 0
@@ -40,11 +46,14 @@ export class SlowLog {
     return this.thresholdUs >= 0 && this.thresholdUs < CHEAP_US
   }
 
-  consider(elapsedUs: number, session: Session, args: Args, nowMs: number): void {
-    if (this.thresholdUs < 0 || elapsedUs < this.thresholdUs) return
+  /** Returns the new entry, if there is one. */
+  consider(elapsedUs: number, session: Session, args: Args, nowMs: number): SlowLogEntry | undefined {
+    if (this.thresholdUs < 0 || elapsedUs < this.thresholdUs) return undefined
     const id = this.#nextId++
+    this.#meshId = Math.max(this.#meshId + 1, Math.floor(nowMs) * 1000 + this.offsetUs)
     this.#entries.set(id, {
       id,
+      meshId: this.#meshId,
       unixSeconds: Math.floor(nowMs / 1000),
       elapsedUs: Math.floor(elapsedUs),
       words: shortened(args),
@@ -52,6 +61,7 @@ export class SlowLog {
       clientName: session.name,
     })
     while (this.#entries.size > this.entriesMax) this.#entries.delete(this.#oldestId++)
+    return this.#entries.get(id)
   }
 
   /** At most `count` entries, newest first. */

@@ -19,6 +19,8 @@ export class Statistics {
   readonly microseconds: Float64Array
   readonly rejectedCalls: Float64Array
   readonly failedCalls: Float64Array
+  /** 1 for the commands that may block their client. */
+  readonly mayBlock: Uint8Array
   /** Histogram of call durations for each command. */
   readonly #latency: LatencyBuckets
   readonly #lastUs: Float64Array
@@ -27,6 +29,7 @@ export class Statistics {
   readonly answers = new AnswerTimes()
   /** Errors by code (first word) for INFO errorstats; limited to 128 codes, as clients could add new ones without end. */
   readonly errors = new Map<string, number>()
+  /** The commands that have run at this node, for any client. All other figures are those of its own clients. */
   commandsProcessed = 0
   errorReplies = 0
   peakUsedBytes = 0
@@ -43,6 +46,7 @@ export class Statistics {
     this.microseconds = new Float64Array(commandCount)
     this.rejectedCalls = new Float64Array(commandCount)
     this.failedCalls = new Float64Array(commandCount)
+    this.mayBlock = new Uint8Array(commandCount)
     this.#lastUs = new Float64Array(commandCount)
     this.#untimed = new Uint8Array(commandCount)
     this.#latency = new LatencyBuckets(commandCount)
@@ -62,6 +66,12 @@ export class Statistics {
     this.#latency.add(command, count, microseconds / count)
   }
 
+  /** The time of a call that another node has run. */
+  addTime(command: number, microseconds: number): void {
+    this.microseconds[command]! += microseconds
+    this.#latency.add(command, 1, microseconds)
+  }
+
   /** Counts a call that is not timed, with the last duration of its command. False: this call is to be timed instead. */
   tryEstimate(command: number): boolean {
     if (this.#lastUs[command]! > ESTIMATED_US_MAX) return false
@@ -72,6 +82,19 @@ export class Statistics {
     this.commandsProcessed++
     this.#latency.repeat(command)
     return true
+  }
+
+  /** A call has failed with the error reply that begins at `start`. */
+  countFailure(command: number, bytes: Buffer, start: number, end: number): void {
+    this.failedCalls[command]!++
+    this.countErrorReply(bytes, start, end)
+  }
+
+  countErrorReply(bytes: Buffer, start: number, end: number): void {
+    const limit = Math.min(end, start + 33)
+    let codeEnd = start + 1
+    while (codeEnd < limit && bytes[codeEnd] !== 32 && bytes[codeEnd] !== 13) codeEnd++
+    this.countError(bytes.toString('latin1', start + 1, codeEnd))
   }
 
   countError(code: string): void {

@@ -14,6 +14,8 @@ const TOO_LARGE = 'ERR transaction exceeds client-query-buffer-limit'
 
 export interface QueuedRow {
   readonly flags: number
+  readonly number: number
+  readonly travels: boolean
 }
 
 export class Transaction {

@@ -314,17 +314,36 @@ export const verbs = {
   full: { number: 55, name: 'full', fields: [isFlag], bodyBytesMax: 0, answer: empty },
   /** The reply comes when every earlier write on the receiver has been confirmed, or can no longer be. */
   drain: { number: 34, name: 'drain', isPausable: true, fields: [], bodyBytesMax: 0, answer: empty },
+  /** The reply comes when the subscribers of the receiver have received all messages before this frame. */
+  delivered: { number: 40, name: 'delivered', isPausable: true, fields: [], bodyBytesMax: 0, answer: empty },
   /**
-   * The same as `publish` for shard channels. The reply says how many subscribers each message has reached. A
-   * frame without messages is answered when the subscribers of the receiver have received all messages before it.
+   * Counts of the sender's subscribers (subscriber-counts.ts). Fields: whether they replace all earlier ones, whether the
+   * receiver is to send all of its own, and whether it is to add those of its edge nodes.
    */
-  shardPublish: {
-    number: 40,
-    name: 'shard-publish',
-    isPausable: true,
+  subscribers: {
+    ...long,
+    number: 64,
+    name: 'subscribers',
+    kind: 'control',
+    fields: [isFlag, isFlag, isFlag],
+    answer: empty,
+  },
+  /** A request about clients or slow requests (mesh/observers.ts): whether in RESP3, whether for edge nodes too. Reply: raw replies. */
+  nodeCommand: {
+    ...long,
+    number: 65,
+    name: 'node-command',
+    kind: 'control',
+    fields: [isFlag, isFlag],
+    answer: values,
+  },
+  /** Who is the receiver's client with this number? Reply: its address and name; empty if it has left. */
+  clientName: {
+    ...notice,
+    number: 66,
+    name: 'client-name',
     fields: [isU32],
-    bodyBytesMax: longBodyBytesMax,
-    answer: bytesOnly,
+    answer: { fields: [isText(256), isText(256)], bodyBytesMax: 0 },
   },
   /**
    * A blocking request without a deadline: the sender's number of it (always rising), its database byte, the
@@ -399,6 +418,6 @@ export const verbs = {
   },
   /** To an edge node, which gets no datagrams. Body: the busy notice of another node. */
   busyNotice: { number: 91, name: 'busy-notice', fields: [], bodyBytesMax: 256, answer: undefined },
-  /** Messages for edge nodes, which a data node only passes on: how many, and whether for shard channels. */
-  edgePublish: { ...long, number: 92, name: 'edge-publish', fields: [isU32, isFlag] },
+  /** Messages for edge nodes, which a data node only passes on: how many. */
+  edgePublish: { ...long, number: 92, name: 'edge-publish', fields: [isU32] },
 } as const satisfies Record<string, VerbRow>

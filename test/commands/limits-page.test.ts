@@ -82,6 +82,10 @@ const REACHED: Readonly<Record<string, Reached>> = {
     'routing/message-queues',
     'the queue for one node is limited, and further messages are dropped',
   ],
+  'remote-subscriptions-bytes': [
+    'simulation/observers',
+    'the counts of other nodes are limited, and keyspace events still reach their subscribers',
+  ],
   'link-asks': ['transport/link', 'the number and the bytes of open requests are limited'],
   links: ['transport/pool', 'the numbers of unknown nodes and of links are limited'],
   strangers: ['transport/pool', 'the numbers of unknown nodes and of links are limited'],

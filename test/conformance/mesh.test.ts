@@ -56,7 +56,7 @@ const DIFFERENT: readonly (readonly [pattern: RegExp, why: string])[] = [
   [/introspection|DEBUG (has the parts|DIGEST)/, 'DEBUG tells of the node it is asked of'],
   [
     /INFO (counts|keyspace)|SLOWLOG shortens|LATENCY answers/,
-    'INFO, SLOWLOG and LATENCY tell of what has run at the node they are asked of',
+    'INFO tells of the keys of one node, and the nodes that run the requests have their own settings for slow ones',
   ],
   [
     /WATCH ignores changes of consumer/,

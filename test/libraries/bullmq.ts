@@ -192,7 +192,7 @@ async function events(app: Application): Promise<void> {
 async function administration(app: Application): Promise<void> {
   const { queue, site } = app
   await queue.pause()
-  const worker = app.work(() => {}, { connection: site.entry })
+  const worker = app.work(() => {}, { connection: site.other })
   const [first] = await app.addNumbers(4)
   await waitUntil('the worker is listed', async () => (await queue.getWorkers()).length === 1)
   await first!.remove()

@@ -83,14 +83,19 @@ export const socketIo: Library = {
       await waitUntil('the missed news', () => far.news.includes('missed'))
       assert.equal(far.client.recovered, true)
     },
-    'fetchSockets and acknowledgements, all servers at one node': (site) =>
-      queryAllServers(site, [site.ioredis(), site.ioredis()]),
+    'fetchSockets and acknowledgements, servers at any nodes': (site) =>
+      queryAllServers(site, [site.ioredis(), site.ioredis(site.other)]),
   },
   meshFlows: {
-    async 'fetchSockets and acknowledgements, cluster-aware clients'(site) {
+    async 'fetchSockets and acknowledgements, cluster-aware clients with the scope node'(site) {
       const clients = [site.entry, site.other].map((seed) =>
         site.watch(new Cluster([seed]), (one) => one.disconnect()),
       )
+      // The adapter adds up the counts of all nodes. `command-scope node` does this for all connections.
+      for (const cluster of clients) {
+        await waitUntil('the client knows the nodes', () => cluster.status === 'ready')
+        await Promise.all(cluster.nodes().map((node) => node.call('MESH', 'SCOPE', 'NODE')))
+      }
       await queryAllServers(site, clients)
     },
   },

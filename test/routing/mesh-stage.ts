@@ -33,8 +33,8 @@ import type { ForwardOutcome } from '../../src/routing/forwarding/reply-fetcher.
 import type { RouterSettings } from '../../src/routing/forwarding/router-settings.ts'
 import { Forwards } from '../../src/routing/forwarding.ts'
 import { InternalCommands } from '../../src/routing/internal-commands/internal-commands.ts'
-import type { Counted } from '../../src/routing/pubsub/message-queues.ts'
 import { PubsubRelay } from '../../src/routing/pubsub/pubsub-relay.ts'
+import { SubscriberCounts } from '../../src/routing/pubsub/subscriber-counts.ts'
 import { Router } from '../../src/routing/router.ts'
 import { ScatterGather } from '../../src/routing/scatter-gather.ts'
 import type { Clock } from '../../src/scheduling/clock.ts'
@@ -71,6 +71,7 @@ export class MeshStage {
     for (const id of ids) this.alive.add(id)
     this.table = ownersInTurn(ids, copies)
     for (const [i, id] of ids.entries()) this.nodes.push(new StageNode(this, id, i + 1))
+    for (const node of this.nodes) for (const id of ids) if (id !== node.id) node.counts.onLinkUp(id, false)
     this.update()
   }
 
@@ -144,6 +145,7 @@ export class StageNode {
   readonly unconfirmed: UnconfirmedWrites
   readonly forwards: Forwards
   readonly relay: PubsubRelay
+  readonly counts: SubscriberCounts
   readonly parking: Parking
   readonly scatterGather: ScatterGather
   readonly waits: BlockingRequests
@@ -284,6 +286,7 @@ export class StageNode {
       waits,
     })
     this.relay = this.#makeRelay()
+    this.counts = new SubscriberCounts({ ...context, after: clock.after, relayId: () => undefined })
     state.relay = stage.count === 1 ? null : this.relay
     state.router = this.router
     state.servedSlots = roles.roles
@@ -304,6 +307,7 @@ export class StageNode {
   }
 
   flush(): void {
+    this.counts.flush()
     this.forwards.flush()
     this.relay.flush()
     this.eviction.flush()
@@ -422,32 +426,20 @@ export class StageNode {
 
   #makeRelay(): PubsubRelay {
     const stage = this.#stage
-    return new PubsubRelay(this.node.state.channels, {
+    return new PubsubRelay(this.node.state, {
       hear: (peer, callback) => {
         if (!this.deafTo.has(peer)) stage.deliver(() => callback('heard'))
       },
       peers: () => [...stage.alive].filter((peer) => peer !== this.id),
-      send: (peer, count, body, length) => {
+      send: (peer, { bytes: body, count, length }) => {
         if (this.deafTo.has(peer)) return false
         const own = Buffer.from(body.subarray(0, length))
         stage.messageFrames++
         stage.deliver(() => stage.node(peer).relay.onMessages(count, own, 0, length))
         return true
       },
-      request: (peer, count, body, length, counted) => {
-        const own = Buffer.from(body.subarray(0, length))
-        stage.messageFrames++
-        if (this.deafTo.has(peer)) stage.after(1000, () => counted(undefined, 0, 0))
-        else stage.deliver(() => stage.node(peer).#count(own, count, counted))
-        return true
-      },
       wake: () => {},
     })
-  }
-
-  #count(messages: Buffer, count: number, counted: Counted): void {
-    const answer = this.relay.onShardMessages(count, messages, 0, messages.length)
-    this.#stage.deliver(() => counted(answer?.bytes, 0, answer?.length ?? 0))
   }
 
   #makeBatches(monotonicMs: () => number): Batches {

@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
-import type { Counted, Hearing } from '../../src/routing/pubsub/message-queues.ts'
+import type { Hearing } from '../../src/routing/pubsub/message-queues.ts'
 import { PubsubRelay } from '../../src/routing/pubsub/pubsub-relay.ts'
 import { Channels } from '../../src/session/channels.ts'
+import { Monitors } from '../../src/session/monitors.ts'
 import { ownSession } from '../../src/session/own-session.ts'
 import type { Session } from '../../src/session/session.ts'
 
@@ -22,22 +23,22 @@ class Stage {
   readonly unreachable = new Set<string>()
   readonly relay: PubsubRelay
   readonly #questions: { peerId: string; callback: (hearing: Hearing) => void }[] = []
-  readonly #counts: { peerId: string; counted: Counted }[] = []
 
   constructor() {
-    const take = (peerId: string, count: number): boolean => {
+    const take = (peerId: string, { count }: { count: number }): boolean => {
       if (this.unreachable.has(peerId)) return false
       this.arrived[peerId]! += count
       return true
     }
-    this.relay = new PubsubRelay(new Channels(), {
-      peers: () => this.peers,
-      send: take,
-      request: (peerId, count, _body, _length, counted) =>
-        take(peerId, count) && this.#counts.push({ peerId, counted }) > 0,
-      hear: (peerId, callback) => void this.#questions.push({ peerId, callback }),
-      wake() {},
-    })
+    this.relay = new PubsubRelay(
+      { channels: new Channels(), monitors: new Monitors() },
+      {
+        peers: () => this.peers,
+        send: take,
+        hear: (peerId, callback) => void this.#questions.push({ peerId, callback }),
+        wake() {},
+      },
+    )
     this.relay.queues.limits.windowBytes = WINDOW * MESSAGE.length
     this.relay.queues.limits.timeoutMs = PATIENCE_MS
     this.tick(0)
@@ -49,7 +50,6 @@ class Stage {
       if (this.#questions[at]!.peerId !== peerId) continue
       this.#questions.splice(at--, 1)[0]!.callback(hearing)
     }
-    for (const { counted } of this.#counts.splice(0)) counted(Buffer.alloc(4), 0, 4)
   }
 
   tick(ms: number): void {
@@ -173,9 +173,9 @@ test('messages to shard channels count against the same limit', () => {
   const stage = new Stage()
   const publisher = new Publisher()
   for (let i = 0; i < 1000 && !publisher.isHeld; i++)
-    stage.relay.publishToShardUncounted(publisher.session, Args.from('SPUBLISH', 'c', MESSAGE))
+    stage.relay.publishToShard(publisher.session, Args.from('SPUBLISH', 'c', MESSAGE))
   assert.ok(publisher.isHeld)
-  stage.answer('', 'heard')
+  for (const peerId of ['b', 'c']) stage.answer(peerId, 'heard')
   assert.ok(!publisher.isHeld)
   assert.equal(stage.relay.counters.dropped, 0)
 })

@@ -4,6 +4,7 @@ import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { FRAME_BYTES, PubsubRelay } from '../../src/routing/pubsub/pubsub-relay.ts'
 import { Channels } from '../../src/session/channels.ts'
+import { Monitors } from '../../src/session/monitors.ts'
 import { ownSession } from '../../src/session/own-session.ts'
 import { keyOf, MeshStage } from './mesh-stage.ts'
 
@@ -13,12 +14,12 @@ function bulks(kind: string, ...words: string[]): string {
   return `*${words.length + 1}\r\n${[kind, ...words].map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`
 }
 
-test('a message reaches subscribers and patterns at every node once, and PUBLISH counts those of its own node', () => {
+test('a message reaches subscribers and patterns at every node once, and PUBLISH counts them all', () => {
   const stage = new MeshStage(3)
   const listeners = stage.nodes.map((node) => node.client())
   for (const listener of listeners) listener.request('SUBSCRIBE news', 'PSUBSCRIBE n*')
   for (const node of stage.nodes) {
-    assert.equal(node.client().request('PUBLISH news hi'), ':2\r\n', 'as Redis Cluster counts')
+    assert.equal(node.client().request('PUBLISH news hi'), ':6\r\n')
     stage.settle()
     for (const listener of listeners) {
       const expected = bulks('message', 'news', 'hi') + bulks('pmessage', 'n*', 'news', 'hi')
@@ -101,20 +102,6 @@ test('a client can subscribe to shard channels of several slots, and unsubscribe
   )
 })
 
-test('PUBSUB returns the subscribers of the node that gets the request', () => {
-  const stage = new MeshStage(2)
-  stage.nodes[0]!.client().request('SUBSCRIBE a', 'PSUBSCRIBE p*', `SSUBSCRIBE ${B}`)
-  const lines = ['PUBSUB CHANNELS', 'PUBSUB NUMSUB a', 'PUBSUB NUMPAT', 'PUBSUB SHARDCHANNELS']
-  const numbers = [`PUBSUB SHARDNUMSUB ${B}`]
-  const here = stage.nodes[0]!.client().request(...lines, ...numbers)
-  assert.match(
-    here,
-    /^\*1\r\n\$1\r\na\r\n\*2\r\n\$1\r\na\r\n:1\r\n:1\r\n\*1\r\n\$6\r\nshard\d\r\n\*2\r\n\$6\r\nshard\d\r\n:1\r\n$/,
-  )
-  const there = stage.nodes[1]!.client().request(...lines, ...numbers)
-  assert.match(there, /^\*0\r\n\*2\r\n\$1\r\na\r\n:0\r\n:0\r\n\*0\r\n\*2\r\n\$6\r\nshard\d\r\n:0\r\n$/)
-})
-
 test("with redirects on, SSUBSCRIBE replies -MOVED with the primary of the channel's slot", () => {
   const stage = new MeshStage(3)
   const node = stage.nodes[0]!
@@ -143,14 +130,14 @@ test('shard channels work at once, even if their slots are recovering', () => {
   assert.equal(stage.nodes[0]!.client().request(`SPUBLISH ${B} x`), ':1\r\n')
 })
 
-test('PUBLISH in a transaction reaches every node, and returns the number of subscribers at the node that runs EXEC', () => {
+test('PUBLISH in a transaction reaches every node, and returns the number of all subscribers', () => {
   const stage = new MeshStage(3)
   const listeners = stage.nodes.map((node) => node.client())
   const far = `far{${B}}`
   for (const listener of listeners) listener.request('SUBSCRIBE plain', `SSUBSCRIBE ${B}`)
   const client = stage.nodes[0]!.client()
   const replies = client.request('MULTI', `SET ${far} 1`, 'PUBLISH plain x', `SPUBLISH ${B} y`, 'EXEC')
-  assert.match(replies, /\*3\r\n\+OK\r\n:1\r\n:1\r\n$/)
+  assert.match(replies, /\*3\r\n\+OK\r\n:3\r\n:3\r\n$/)
   stage.settle()
   for (const listener of listeners) {
     assert.equal(listener.read(), bulks('message', 'plain', 'x') + bulks('smessage', B, 'y'))
@@ -174,12 +161,12 @@ test('a forwarded transaction cannot subscribe, because the subscription would b
   )
 })
 
-test('SPUBLISH waits only briefly for a silent node, and messages that may be lost are counted', () => {
+test('SPUBLISH does not wait for a silent node, and messages that may be lost are counted', () => {
   const stage = new MeshStage(3)
   const listeners = stage.nodes.map((node) => node.client())
   for (const listener of listeners) listener.request(`SSUBSCRIBE ${A}`)
   stage.nodes[0]!.deafTo.add('node-2')
-  assert.equal(stage.nodes[0]!.client().request(`SPUBLISH ${A} x`), ':2\r\n')
+  assert.equal(stage.nodes[0]!.client().request(`SPUBLISH ${A} x`), ':3\r\n')
   assert.equal(stage.nodes[0]!.relay.counters.dropped, 1)
   stage.nodes[0]!.client().request('PUBLISH c x', 'PUBLISH c y')
   stage.settle()
@@ -193,29 +180,6 @@ test('PUBLISH works with CLIENT REPLY OFF', () => {
   const publisher = stage.nodes[0]!.client()
   assert.equal(publisher.request('CLIENT REPLY SKIP', `SPUBLISH ${A} x`, 'PING'), '+PONG\r\n')
   assert.equal(listener.read(), bulks('smessage', A, 'x'))
-})
-
-test('keyspace events are published only at the primary', () => {
-  const stage = new MeshStage(2)
-  const listeners = stage.nodes.map((node) => node.client())
-  for (const [at, listener] of listeners.entries()) {
-    stage.nodes[at]!.node.setEventFlags(0xffff)
-    listener.request('PSUBSCRIBE __key*__:*')
-  }
-  const key = keyOf(1, 'key', 2)
-  stage.nodes[0]!.client().request(`SET ${key} x PX 5000`)
-  assert.equal(listeners[0]!.read(), '')
-  assert.match(listeners[1]!.read(), /__keyevent@0__:set/)
-  stage.nowMs += 6000
-  for (const { node } of stage.nodes) node.onCycle()
-  stage.settle()
-  assert.deepEqual(
-    stage.nodes.map(({ keyCount }) => keyCount),
-    [0, 0],
-    'every copy goes on its own',
-  )
-  assert.equal(listeners[0]!.read(), '')
-  assert.match(listeners[1]!.read(), /__keyevent@0__:expired/)
 })
 
 test('a node without peers does not encode messages', () => {
@@ -232,13 +196,15 @@ test('a node without peers does not encode messages', () => {
 })
 
 function relayInto(sizes: number[]): PubsubRelay {
-  return new PubsubRelay(new Channels(), {
-    peers: () => ['other'],
-    send: (_peer, count, _body, length) => sizes.push(count, length) > 0,
-    request: (_peer, count, _body, length) => sizes.push(count, length) > 0,
-    hear() {},
-    wake() {},
-  })
+  return new PubsubRelay(
+    { channels: new Channels(), monitors: new Monitors() },
+    {
+      peers: () => ['other'],
+      send: (_peer, { count, length }) => sizes.push(count, length) > 0,
+      hear() {},
+      wake() {},
+    },
+  )
 }
 
 test('many messages in one round are sent in several frames', () => {
@@ -247,7 +213,7 @@ test('many messages in one round are sent in several frames', () => {
   const session = ownSession()
   const message = Buffer.alloc(FRAME_BYTES / 4)
   for (let i = 0; i < 10; i++) relay.publish(session, Args.from('PUBLISH', 'c', message))
-  for (let i = 0; i < 5; i++) relay.publishToShardUncounted(session, Args.from('SPUBLISH', 'c', message))
+  for (let i = 0; i < 5; i++) relay.publishToShard(session, Args.from('SPUBLISH', 'c', message))
   assert.deepEqual(
     sizes.filter((_, i) => i % 2 === 0),
     [3, 3, 3, 3],
@@ -255,31 +221,27 @@ test('many messages in one round are sent in several frames', () => {
   relay.flush()
   assert.deepEqual(
     sizes.filter((_, i) => i % 2 === 0),
-    [3, 3, 3, 3, 1, 2],
+    [3, 3, 3, 3, 3],
   )
   assert.ok(sizes.every((size) => size <= FRAME_BYTES))
 })
 
-test('a malformed frame delivers the messages before the defect, and is refused for shard channels', () => {
-  const relay = relayInto([])
+test('a malformed frame delivers the messages before the defect', () => {
   const channels = new Channels()
   const reported: string[] = []
   channels.publish = (channel) => reported.push(channel)
-  channels.publishToShard = (channel) => reported.push(channel)
   Object.defineProperty(channels, 'hasListeners', { value: true })
-  Object.defineProperty(channels, 'shardChannelCount', { value: 1 })
-  const hearing = new PubsubRelay(channels, {
-    peers: () => [],
-    send: () => true,
-    request: () => true,
-    hear() {},
-    wake() {},
-  })
-  const sound = Buffer.from([1, 0, 0, 0, 97, 1, 0, 0, 0, 120])
+  const hearing = new PubsubRelay(
+    { channels, monitors: new Monitors() },
+    {
+      peers: () => [],
+      send: () => true,
+      hear() {},
+      wake() {},
+    },
+  )
+  const sound = Buffer.from([0, 0, 0, 0, 1, 0, 0, 0, 97, 1, 0, 0, 0, 120])
   const broken = Buffer.concat([sound, Buffer.from([200, 0, 0, 0, 98])])
   hearing.onMessages(2, broken, 0, broken.length)
   assert.deepEqual(reported, ['a'])
-  assert.equal(hearing.onShardMessages(2, broken, 0, broken.length), undefined)
-  assert.equal(hearing.onShardMessages(1, sound, 0, sound.length)!.length, 4)
-  assert.equal(relay.onShardMessages(1, sound, 0, sound.length)!.length, 0, 'nobody listens')
 })

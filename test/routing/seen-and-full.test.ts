@@ -16,7 +16,7 @@ function watching(stage: MeshStage, number: number): () => string[] {
   return () => [...monitor.read().matchAll(/\] (.*)\r\n/g)].map((line) => line[1]!.replaceAll('"', ''))
 }
 
-test('MONITOR shows each request where its client is connected, once, wherever it runs', () => {
+test('MONITOR shows each request once, at every node, wherever it runs', () => {
   const stage = new MeshStage(3)
   const shown = stage.nodes.map((_, number) => watching(stage, number))
   const requests = [
@@ -25,8 +25,8 @@ test('MONITOR shows each request where its client is connected, once, wherever i
   ]
   stage.nodes[0]!.client().request(...requests)
   assert.deepEqual(shown[0]!(), requests)
-  assert.deepEqual(shown[1]!(), [])
-  assert.deepEqual(shown[2]!(), [])
+  assert.deepEqual(shown[1]!(), requests)
+  assert.deepEqual(shown[2]!(), requests)
 })
 
 test('MONITOR shows a forwarded transaction: the queued commands, then EXEC', () => {

@@ -209,6 +209,7 @@ export class World {
       notifyFlags: 0,
       router: null,
       relay: null,
+      others: null,
       servedSlots: null,
       pausedUntilMs: 0,
       pausesWritesOnly: false,
@@ -221,7 +222,7 @@ export class World {
         start: number,
         end: number,
       ) {
-        publishKeyspaceEvent(channels, space, node.notifyFlags, eventClass, event, database, key, start, end)
+        publishKeyspaceEvent(node as unknown as NodeState, eventClass, event, database, key, start, end)
       },
     }
     return node as unknown as NodeState

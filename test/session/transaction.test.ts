@@ -141,7 +141,7 @@ test('the queue keeps requests with any bytes unchanged while it grows', () => {
   for (let i = 0; i < 300; i++) {
     const args = Args.from('SET', Buffer.from([i & 255, 0, 13, 10]), 'x'.repeat(i))
     sent.push(args)
-    assert.equal(transaction.queue({ flags: i === 200 ? 1 : 2 }, args), undefined)
+    assert.equal(transaction.queue({ flags: i === 200 ? 1 : 2, number: 0, travels: true }, args), undefined)
   }
   assert.ok(transaction.hasWrites)
   for (const args of sent) {
@@ -162,6 +162,6 @@ test('a transaction above the size limit is refused, with an error at EXEC', () 
   assert.match(client.request('EXEC'), /^-EXECABORT/)
   const transaction = new Transaction(10000, 1)
   let count = 0
-  while (transaction.queue({ flags: 0 }, Args.from('PING')) === undefined) count++
+  while (transaction.queue({ flags: 0, number: 0, travels: true }, Args.from('PING')) === undefined) count++
   assert.ok(count > 10 && transaction.queuedBytes <= 10000)
 })

@@ -1,9 +1,9 @@
 /**
  * Client [Table]: CLIENT and its sub-commands, which read or change the client's own connection or others. PAUSE only sets the
- * node's state; dispatch then holds requests back.
+ * node's state; dispatch then holds requests back. Those about other clients act on all nodes (mesh-scope.ts).
  */
 
-import type { Args } from '../../../resp/index.ts'
+import type { Args, ReplyWriter } from '../../../resp/index.ts'
 import { type ClientType, clientLine, clientTypeOf } from '../../session/client-line.ts'
 import type { ClientFilter } from '../../session/clients.ts'
 import type { MovingEndpoint, Session } from '../../session/session.ts'
@@ -11,9 +11,15 @@ import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { misusedSubcommand, writeHelp } from '../help-lines.ts'
+import { addUp, isAtAllNodes, runAtOtherNodes } from '../mesh-scope.ts'
 
 /** As in Redis, a pause whose end overflows int64 milliseconds ends at once. */
 const LAST_MS = 2 ** 63
+/**
+ * In a pause of all nodes, each holds its own clients. What they have forwarded by then still runs, or it would time out. After
+ * this time a forwarded request comes from a node that has missed the pause, and is held.
+ */
+const UNDER_WAY_MS = 1000
 const NEEDS_RESP3 = 'ERR maintenance notifications need RESP3: send HELLO 3 first'
 /** A node has the same address from inside and outside. */
 const MOVING_ENDPOINTS: Readonly<Record<string, MovingEndpoint>> = {
@@ -25,7 +31,7 @@ const MOVING_ENDPOINTS: Readonly<Record<string, MovingEndpoint>> = {
 }
 
 function id(call: Call): void {
-  call.reply.integer(call.session.id)
+  call.reply.integer(call.session.publicId)
 }
 
 function getName(call: Call): void {
@@ -135,13 +141,18 @@ function pause(call: Call): void {
   if (untilMs !== 0 || isPaused) {
     node.pausesWritesOnly = isWritesOnly && (!isPaused || node.pausesWritesOnly)
     node.pausedUntilMs = isPaused ? Math.max(node.pausedUntilMs, untilMs) : untilMs
+    if (!isPaused) node.pausesPeersFromMs = isAtAllNodes(call) ? call.nowMs + UNDER_WAY_MS : 0
   }
+  const start = reply.mark()
   reply.ok()
+  runAtOtherNodes(call, start)
 }
 
 function unpause(call: Call): void {
+  const start = call.reply.mark()
   call.node.pausedUntilMs = 0
   call.reply.ok()
+  runAtOtherNodes(call, start)
 }
 
 function help(call: Call): void {
@@ -211,7 +222,17 @@ function list(call: Call): void {
     reply.error(sessions)
     return
   }
+  const start = reply.mark()
   reply.verbatim('txt', sessions.map((session) => `${clientLine(session, call.nowMs)}\n`).join(''))
+  if (call.mayBlock) runAtOtherNodes(call, start, joinLines)
+}
+
+function joinLines(replies: readonly Buffer[], merged: ReplyWriter): void {
+  const formatLength = merged.protocol === 3 ? 'txt:'.length : 0
+  const texts = replies.map((reply) =>
+    reply.toString('utf8', reply.indexOf('\n') + 1 + formatLength, reply.length - 2),
+  )
+  merged.verbatim('txt', texts.join(''))
 }
 
 function selectedSessions(call: Call): Session[] | string {
@@ -227,7 +248,7 @@ function selectedSessions(call: Call): Session[] | string {
   for (let i = 3; i < args.count; i++) {
     const id = call.integer(i)
     if (Number.isNaN(id)) return 'ERR Invalid client ID'
-    const session = node.clients.get(id)
+    const session = node.clients.withPublicId(id)
     if (session !== undefined) sessions.push(session)
   }
   return sessions
@@ -257,11 +278,12 @@ interface Killing {
 /** CLIENT KILL address:port, or CLIENT KILL filter value [filter value ...]. */
 function kill(call: Call): void {
   const { args, node, reply, session } = call
+  const start = reply.mark()
   if (args.count === 3) {
     const [victim] = node.clients.matching({ ...ANYBODY, address: args.text(2) })
     if (victim === undefined) {
       reply.error('ERR No such client')
-      return
+      return runAtOtherNodes(call, start, keepLast)
     }
     reply.ok()
     end(call, victim)
@@ -274,7 +296,14 @@ function kill(call: Call): void {
   }
   const victims = node.clients.matching(killing).filter((victim) => victim !== session || !killing.sparesSelf)
   reply.integer(victims.length)
+  if (killing.id === undefined || victims.length === 0) runAtOtherNodes(call, start, addUp)
   for (const victim of victims) end(call, victim)
+}
+
+/** The OK of a node that has the client, or else the error of this node. */
+function keepLast(replies: readonly Buffer[], merged: ReplyWriter): void {
+  const last = replies.at(-1)!
+  merged.raw(last, 0, last.length)
 }
 
 function readKilling(call: Call): Killing | string {
@@ -344,11 +373,13 @@ function unblock(call: Call): void {
     reply.error(NOT_AN_INTEGER)
     return
   }
-  const session = node.clients.get(id)
+  const session = node.clients.withPublicId(id)
   const hasWaited =
     session !== undefined &&
     (node.waiters.unblock(session, withError) || (node.router?.unblock(session, withError) ?? false))
+  const start = reply.mark()
   reply.integer(hasWaited ? 1 : 0)
+  if (session === undefined) runAtOtherNodes(call, start, addUp)
 }
 
 const NAME_LENGTH_MAX = 65536

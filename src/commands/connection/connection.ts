@@ -100,7 +100,7 @@ function introduce(call: Call): void {
   reply.bulkText('proto')
   reply.integer(session.protocol)
   reply.bulkText('id')
-  reply.integer(session.id)
+  reply.integer(session.publicId)
   reply.bulkText('mode')
   reply.bulkText('cluster')
   reply.bulkText('role')
@@ -166,6 +166,7 @@ function reset(call: Call): void {
   session.isReadonly = false
   useConfiguredLevels(session, node.config)
   session.isNoTouch = false
+  session.isNodeScope = node.config.text('command-scope') === 'node'
   session.movingEndpoint = undefined
   session.traceparent = null
   reply.status('RESET')

@@ -1,6 +1,7 @@
-/** Monitor [Table]: MONITOR: shows every request of the node to this connection. The node's Monitors write the lines. */
+/** Monitor [Table]: MONITOR: shows every request of the mesh to this connection. The node's Monitors write the lines. */
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
+import { replyWhenCounted } from '../mesh-scope.ts'
 
 /** A second MONITOR on the same connection gets no reply, as in Redis. */
 function monitor(call: Call): void {
@@ -11,7 +12,9 @@ function monitor(call: Call): void {
   }
   if (session.isMonitor) return
   node.monitors.add(session)
+  const start = reply.mark()
   reply.ok()
+  replyWhenCounted(call, start)
 }
 
 export const monitorCommands: readonly Command[] = [
@@ -21,7 +24,7 @@ export const monitorCommands: readonly Command[] = [
     flags: ADMIN | NOSCRIPT | LOADING | STALE,
     group: 'server',
     serve: monitor,
-    summary: 'Streams every request that the node runs',
+    summary: 'Streams every request of the clients of the mesh',
     since: '1.0.0',
     complexity: 'O(1)',
     syntax: '',

@@ -62,6 +62,9 @@ const HELP: readonly string[] = [
   ...REPAIR_HELP,
   'RING',
   '    Return which nodes own which slots.',
+  'SCOPE [MESH|NODE]',
+  '    Set or return whether PUBSUB, CLIENT, SLOWLOG, MONITOR and keyspace events',
+  '    cover all nodes for this connection, or only this node.',
   ...SLOTS_HELP,
   'TRACE <traceparent>|OFF',
   '    Set the W3C trace context of the following commands of this connection.',
@@ -273,6 +276,13 @@ function consistency(call: Call): void {
   reply.ok()
 }
 
+function scope({ args, reply, session }: Call): void {
+  if (args.count === 2) return reply.bulkText(session.isNodeScope ? 'node' : 'mesh')
+  if (args.count > 3 || (!args.is(2, 'NODE') && !args.is(2, 'MESH'))) return reply.error(SYNTAX_ERROR)
+  session.isNodeScope = args.is(2, 'NODE')
+  reply.ok()
+}
+
 /** A malformed context counts as OFF, as the W3C rules demand: it must not make the client's pipeline fail. */
 function trace({ args, reply, session }: Call): void {
   const isShort = args.ends[2]! - args.starts[2]! <= TRACEPARENT_LENGTH_MAX
@@ -411,6 +421,7 @@ const subcommands: readonly Command[] = [
   { ...READS, name: 'limits', arity: 2, serve: limits, syntax: '', summary: 'Returns the size and the limit of everything that can grow' },
   { ...READS, name: 'info', arity: 2, serve: info, syntax: '', summary: 'Returns statistics of the mesh' },
   { ...READS, name: 'consistency', arity: -2, serve: consistency, syntax: '[READ one|quorum|all] [WRITE one|quorum|all]', summary: 'Sets or returns the consistency levels of this connection' },
+  { ...READS, name: 'scope', arity: -2, flags: NOSCRIPT | LOADING | STALE, serve: scope, syntax: '[MESH|NODE]', summary: 'Sets or returns whether this connection observes all nodes or only this one' },
   { ...READS, name: 'chaos', arity: -3, flags: ADMIN | NOSCRIPT | LOADING | STALE, serve: chaos, complexity: PER_NODE, syntax: CHAOS_SYNTAX, summary: 'Disturbs the traffic between this node and others, for tests' },
   { ...READS, name: 'trace', arity: 3, flags: NOSCRIPT | LOADING | STALE, serve: trace, syntax: 'traceparent|OFF', summary: 'Sets the trace context of this connection' },
   itemCommand,

@@ -1,7 +1,7 @@
 /**
  * Pub/sub [Table]: SUBSCRIBE, PUBLISH and PUBSUB with their variants. SUBSCRIBE replies one push message per name, so
  * that RESP3 clients can tell these messages from replies. The node's Channels keep the subscriptions and deliver
- * messages.
+ * messages. They also know how many subscribers the other nodes have, so no count has to wait.
  */
 import type { Kind } from '../../session/session.ts'
 import type { Call } from '../call.ts'
@@ -17,6 +17,7 @@ import {
   STALE,
 } from '../command.ts'
 import { misusedSubcommand, writeHelp } from '../help-lines.ts'
+import { hasMeshScope, replyWhenCounted } from '../mesh-scope.ts'
 
 /** Acknowledgements count channels and patterns together, and shard channels separately. */
 function subscriptionCount(call: Call, kind: Kind): number {
@@ -34,11 +35,13 @@ function subscribe(call: Call, kind: Kind, word: string): void {
     reply.error(refusal)
     return
   }
+  const start = reply.mark()
   for (let i = 1; i < args.count; i++) {
     const name = args.text(i)
     channels.subscribe(session, kind, name)
     confirm(call, kind, word, name)
   }
+  replyWhenCounted(call, start)
 }
 
 function subscribeToChannels(call: Call): void {
@@ -56,12 +59,14 @@ function subscribeToShards(call: Call): void {
 
 function unsubscribe(call: Call, kind: Kind, word: string): void {
   const { args, session } = call
+  const start = call.reply.mark()
   for (let i = 1; i < args.count; i++) {
     const name = args.text(i)
     call.node.channels.unsubscribe(session, kind, name)
     confirm(call, kind, word, name)
   }
   if (args.count === 1) unsubscribeFromAll(call, kind, word)
+  replyWhenCounted(call, start)
 }
 
 function unsubscribeFromAll(call: Call, kind: Kind, word: string): void {
@@ -101,11 +106,13 @@ function publish(call: Call): void {
   const session = call.session.caller ?? call.session
   const { channels, relay } = call.node
   if (relay !== null) relay.publish(session, args)
-  if (!channels.hasListeners) {
+  if (!channels.hasListeners && !channels.remote.hasListeners) {
     reply.integer(0)
     return
   }
-  reply.integer(channels.publish(args.text(1), args.bytes, args.starts[2]!, args.ends[2]!))
+  const channel = args.text(1)
+  const receivers = channels.publish(channel, args.bytes, args.starts[2]!, args.ends[2]!)
+  reply.integer(receivers + channels.remote.receiversOf(channel))
   channels.slow.holdBack(session)
 }
 
@@ -113,18 +120,12 @@ function publishToShard(call: Call): void {
   const { args, reply } = call
   const session = call.session.caller ?? call.session
   const { channels, relay } = call.node
-  const isAnyHere = channels.shardChannelCount !== 0
-  const receivers = isAnyHere
-    ? channels.publishToShard(args.text(1), args.bytes, args.starts[2]!, args.ends[2]!)
-    : 0
+  relay?.publishToShard(session, args)
+  if (channels.shardChannelCount === 0 && channels.remote.byName.shard.size === 0) return reply.integer(0)
+  const channel = args.text(1)
+  const receivers = channels.publishToShard(channel, args.bytes, args.starts[2]!, args.ends[2]!)
+  reply.integer(receivers + channels.remote.countOf('shard', channel))
   channels.slow.holdBack(session)
-  // Inside EXEC the reply cannot wait for other nodes: it counts only the subscribers of the slot's primary.
-  if (relay !== null && call.mayBlock && !session.isProxied) {
-    relay.publishToShard(session, args, receivers)
-    return
-  }
-  relay?.publishToShardUncounted(session, args)
-  reply.integer(receivers)
 }
 
 function listActive(call: Call, kind: Kind): void {
@@ -133,7 +134,11 @@ function listActive(call: Call, kind: Kind): void {
     reply.error(misusedSubcommand('PUBSUB', args.text(1)))
     return
   }
-  const names = call.node.channels.active(kind, args.count === 3 ? args.copy(2) : undefined)
+  const names = call.node.channels.active(
+    kind,
+    args.count === 3 ? args.copy(2) : undefined,
+    hasMeshScope(call),
+  )
   reply.array(names.length)
   for (const name of names) reply.bulkBuffer(name)
 }
@@ -148,10 +153,13 @@ function activeShardChannels(call: Call): void {
 
 function countListeners(call: Call, kind: Kind): void {
   const { args, reply } = call
+  const { channels } = call.node
   reply.array((args.count - 2) * 2)
   for (let i = 2; i < args.count; i++) {
     reply.bulk(args.bytes, args.starts[i]!, args.ends[i]!)
-    reply.integer(call.node.channels.listenerCount(kind, args.text(i)))
+    const name = args.text(i)
+    const remoteCount = hasMeshScope(call) ? channels.remote.countOf(kind, name) : 0
+    reply.integer(channels.listenerCount(kind, name) + remoteCount)
   }
 }
 
@@ -164,7 +172,7 @@ function shardChannelListeners(call: Call): void {
 }
 
 function countPatterns(call: Call): void {
-  call.reply.integer(call.node.channels.patternCount)
+  call.reply.integer(call.node.channels.active('pattern', undefined, hasMeshScope(call)).length)
 }
 
 function help(call: Call): void {

@@ -22,7 +22,7 @@ const KEY_COUNT_AT = 2
 function run(call: Call, by: ScriptName): void {
   const { args, node, reply, session } = call
   // Monitors see the script before its commands.
-  if (node.monitors.count !== 0 && !session.isProxied) node.monitors.feed(session, args, call.nowMs)
+  if (node.monitors.isWatched && !session.isProxied) node.monitors.feed(session, args, call.nowMs)
   const keyCount = call.integer(KEY_COUNT_AT)
   if (!(keyCount >= 0 && keyCount < args.count - KEY_COUNT_AT)) return reply.error(keyCountError(call, by))
   const script = resolveScript(node.scripting, by, args)

@@ -95,7 +95,7 @@ export class ScriptCalls implements ScriptScope {
   }
 
   #refuse(error: string): void {
-    this.#node.statistics.countError(error.slice(0, error.indexOf(' ')))
+    if (!this.#session.isProxied) this.#node.statistics.countError(error.slice(0, error.indexOf(' ')))
     this.replies.error(error)
   }
 

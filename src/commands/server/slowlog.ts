@@ -1,7 +1,9 @@
-/** Slowlog [Table]: SLOWLOG: the latest slow requests. session/slow-log decides which requests are logged. */
+/** Slowlog [Table]: SLOWLOG: the latest slow requests of all nodes. session/slow-log decides which requests are logged. */
+import { type ReplyWriter, replyEnd } from '../../../resp/index.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, STALE } from '../command.ts'
 import { misusedSubcommand, writeHelp } from '../help-lines.ts'
+import { addUp, isAtAllNodes, numberAt, runAtOtherNodes } from '../mesh-scope.ts'
 
 const COUNT_DEFAULT = 10
 
@@ -28,11 +30,13 @@ function get(call: Call): void {
     reply.error('ERR count should be greater than or equal to -1')
     return
   }
-  const entries = node.slowLog.latest(count === -1 ? Number.POSITIVE_INFINITY : count)
+  const countMax = count === -1 ? Number.POSITIVE_INFINITY : count
+  const entries = node.slowLog.latest(countMax)
+  const start = reply.mark()
   reply.array(entries.length)
   for (const entry of entries) {
     reply.array(6)
-    reply.integer(entry.id)
+    reply.integer(isAtAllNodes(call) ? entry.meshId : entry.id)
     reply.integer(entry.unixSeconds)
     reply.integer(entry.elapsedUs)
     reply.array(entry.words.length)
@@ -40,15 +44,33 @@ function get(call: Call): void {
     reply.bulkText(entry.address)
     reply.bulkText(entry.clientName)
   }
+  if (call.mayBlock) runAtOtherNodes(call, start, (replies, merged) => writeLatest(replies, countMax, merged))
+}
+
+function writeLatest(replies: readonly Buffer[], countMax: number, merged: ReplyWriter): void {
+  const entries: { readonly id: number; readonly bytes: Buffer }[] = []
+  for (const reply of replies) {
+    for (let at = reply.indexOf('\n') + 1, left = numberAt(reply, 0); left > 0 && at < reply.length; left--) {
+      const bytes = reply.subarray(at, (at = replyEnd(reply, at)))
+      entries.push({ id: numberAt(bytes, bytes.indexOf('\n') + 1), bytes })
+    }
+  }
+  const latest = entries.sort((a, b) => b.id - a.id).slice(0, countMax)
+  merged.array(latest.length)
+  for (const { bytes } of latest) merged.raw(bytes, 0, bytes.length)
 }
 
 function length(call: Call): void {
+  const start = call.reply.mark()
   call.reply.integer(call.node.slowLog.length)
+  if (call.mayBlock) runAtOtherNodes(call, start, addUp)
 }
 
 function reset(call: Call): void {
+  const start = call.reply.mark()
   call.node.slowLog.reset()
   call.reply.ok()
+  runAtOtherNodes(call, start)
 }
 
 function help(call: Call): void {

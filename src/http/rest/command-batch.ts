@@ -108,7 +108,7 @@ const EXCEPTIONS: readonly (readonly [Need, string])[] = [
   ['write', 'keys scan randomkey eval_ro evalsha_ro fcall_ro'],
   ['stream', 'subscribe psubscribe monitor'],
   ['unavailable', 'ssubscribe unsubscribe punsubscribe sunsubscribe readonly readwrite asking'],
-  ['unavailable', 'client|no-evict mesh|consistency mesh|trace'],
+  ['unavailable', 'client|no-evict mesh|consistency mesh|scope mesh|trace'],
 ]
 const NEEDS = new Map(EXCEPTIONS.flatMap(([need, names]) => names.split(' ').map((name) => [name, need])))
 

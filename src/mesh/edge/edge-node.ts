@@ -17,12 +17,14 @@ import { nothing } from '../../transport/link-ports.ts'
 import type { PoolEvents } from '../../transport/pool-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshEventLog } from '../event-log.ts'
+import type { MeshObservers } from '../observers.ts'
 import type { MeshParts } from '../parts.ts'
 import type { MeshScripts } from '../scripts.ts'
 import { bestOf, decodeMemberList, type MemberList } from './member-list.ts'
 
 export interface EdgeParts extends MeshParts {
   readonly eventLog: MeshEventLog
+  readonly observers: MeshObservers
   readonly scripts: MeshScripts
   /** Calls `run` after the input of this round of the event loop was read. */
   soon(run: () => void): void
@@ -121,6 +123,7 @@ export class EdgeNode implements MemberBelief, PoolEvents {
     const { clock, peerStatuses, routing, scripts } = this.#mesh
     peerStatuses.onLinkUp(id, clock.monotonicMs())
     scripts.onLinkUp(id)
+    this.#mesh.observers.onLinkUp(id, false)
     routing.waits.onLinkUp(id)
   }
 
@@ -130,6 +133,7 @@ export class EdgeNode implements MemberBelief, PoolEvents {
     this.#unproven.delete(id)
     peerStatuses.onLinkDown(id, false)
     scripts.onLinkDown(id)
+    this.#mesh.observers.onLinkDown(id)
     routing.waits.onLinkDown(id)
     this.look()
     // Requests wait, so dial when the backoff ends, not at the tick after that.

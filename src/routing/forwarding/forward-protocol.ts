@@ -13,7 +13,7 @@ import type { MeshContext } from '../../replication/ownership/context.ts'
 import type { Replica } from '../../replication/writes/replica.ts'
 import type { ScriptCache } from '../../scripting/script-cache.ts'
 import type { RequestRouter } from '../../session/request-router.ts'
-import type { Session, SessionConnection, SessionTracer } from '../../session/session.ts'
+import type { Session, SessionTracer } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Callback, Correspondent } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
@@ -95,7 +95,7 @@ export class ForwardProtocol {
         pool.request(peerId, verbs.fetch, [client, bytes, lengthMax], NOTHING, DEADLINE_MS, relayTo(callback))
         parts.wake()
       },
-      connectionOf: (client) => this.#connectionOf(client),
+      connectionOf: (client) => this.sessionOf(client)?.connection,
       primaryId: (slot) => roles.primaryId(slot),
       withScript: (request) => withScript(node.scripting.cache, request),
       divide: (item, request) => listeners.scatterGather.divide(item, request),
@@ -228,10 +228,11 @@ export class ForwardProtocol {
     this.#parts.pool.request(peerId, verbs.forward, fields, body, DEADLINE_MS, onOutcome, 0, length)
   }
 
-  #connectionOf(client: number): SessionConnection | undefined {
+  /** The session of this node that other nodes know by this number. */
+  sessionOf(client: number): Session | undefined {
     const { clients } = this.#parts.node
     const id = idOfClient(client, clients.latestId, (one) => clients.get(one) !== undefined)
-    return id === undefined ? undefined : clients.get(id)!.connection
+    return id === undefined ? undefined : clients.get(id)
   }
 
   /** Asks the primary if its early replies hold: this node has not applied the effects they depend on. */

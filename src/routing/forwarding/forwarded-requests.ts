@@ -19,6 +19,7 @@ import { Session, type SessionConnection } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import {
   clientFlagsAt,
+  clientOf,
   databaseOf,
   hasFailedOver,
   headAt,
@@ -278,6 +279,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     const clientFlags = clientFlagsAt(this.#heads, i)
     const head = headAt(this.#heads, i)
     session.database = databaseOf(head)
+    session.clientNumber = clientOf(clientFlags)
     session.isSignalling = false
     session.hasFailedOver = hasFailedOver(head)
     session.writer.protocol = protocolOf(clientFlags)

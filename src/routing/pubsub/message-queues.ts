@@ -22,12 +22,7 @@ export class MessageQueues {
   /** `onSent` is called once for each frame and node. */
   constructor(ports: MessageQueuePorts, onSent: (frame: MessageFrame, isTaken: boolean) => void) {
     this.#ports = {
-      send: (peerId, count, body, length) => ports.send(peerId, count, body, length),
-      request: (peerId, count, body, length, counted) =>
-        ports.request(peerId, count, body, length, (...answer) => {
-          counted(...answer)
-          this.#judge()
-        }),
+      send: (peerId, frame) => ports.send(peerId, frame),
       hear: (peerId, callback) =>
         ports.hear(peerId, (hearing) => {
           callback(hearing)
@@ -94,17 +89,12 @@ export class MessageQueues {
   }
 }
 
-/** Receives the reply to `count` messages; undefined: there is none. */
-export type Counted = (bytes: Buffer | undefined, start: number, end: number) => void
-
 /** `heard`: the node has delivered everything sent before. `later`: the query was not sent. */
 export type Hearing = 'heard' | 'later' | 'gone'
 
 export interface MessageQueuePorts {
-  /** The body is used during the call only. False: there is no link, or the link has not taken the body. */
-  send(peerId: string, count: number, body: Buffer, length: number): boolean
-  /** The same; if taken, `counted` is called once, and not within the call. */
-  request(peerId: string, count: number, body: Buffer, length: number, counted: Counted): boolean
+  /** The bytes are used during the call only. False: there is no link, or the link has not taken them. */
+  send(peerId: string, frame: MessageFrame): boolean
   /** Has the node delivered everything that was sent to it before? `callback` is called once, and not within the call. */
   hear(peerId: string, callback: (hearing: Hearing) => void): void
 }
@@ -118,21 +108,26 @@ interface MessageQueueLimits {
   timeoutMs: number
 }
 
+export interface MessageCounts {
+  readonly count: number
+  /** How many of them are for shard channels. */
+  readonly shardCount: number
+}
+
 /** Messages that leave together, the same for all nodes. */
-export class MessageFrame {
+export class MessageFrame implements MessageCounts {
   readonly count: number
   readonly length: number
-  /** Receives the number of subscribers that each message has reached, or null. */
-  readonly counted: Counted | null
+  readonly shardCount: number
   bytes: Buffer
   #isKept = false
 
   /** The bytes are borrowed until `keep`. */
-  constructor(count: number, bytes: Buffer, length: number, counted: Counted | null) {
+  constructor(count: number, bytes: Buffer, length: number, shardCount = 0) {
     this.count = count
     this.bytes = bytes
     this.length = length
-    this.counted = counted
+    this.shardCount = shardCount
   }
 
   keep(): void {
@@ -227,22 +222,13 @@ class MessageQueue {
   }
 
   #send(frame: MessageFrame): void {
-    const { bytes, count, counted, length } = frame
     if (this.#unheardBytes === 0) this.#heardMs = this.#nowMs
-    if (counted === null) {
-      const isTaken = this.#ports.send(this.peerId, count, bytes, length)
-      this.#onSent(frame, isTaken)
-      if (!isTaken) return
-      this.#unheardBytes += length
-      this.#unmarkedBytes += length
-      return this.#mark()
-    }
-    const isTaken = this.#ports.request(this.peerId, count, bytes, length, (answer, start, end) => {
-      this.#onHearing(length, answer === undefined ? 'gone' : 'heard')
-      counted(answer, start, end)
-    })
-    if (isTaken) this.#unheardBytes += length
+    const isTaken = this.#ports.send(this.peerId, frame)
     this.#onSent(frame, isTaken)
+    if (!isTaken) return
+    this.#unheardBytes += frame.length
+    this.#unmarkedBytes += frame.length
+    this.#mark()
   }
 
   /** A client waits: ask the node what it has delivered, however little was sent since. */

@@ -1,0 +1,179 @@
+/**
+ * Mesh observers [Machine]: makes what a client can observe that of the whole mesh. Subscribers are counted all the time
+ * (subscriber-counts.ts). Commands about clients and slow requests are rare, so each of them is run by all linked nodes. An edge
+ * node reaches the other edge nodes through the data node that passes its messages on.
+ */
+import { Args, defaultParserLimits, READY, RequestParser, replyEnd } from '../../resp/index.ts'
+import { Call } from '../commands/call.ts'
+import { NOTHING } from '../routing/forwarding/merge-replies.ts'
+import { RequestWriter } from '../routing/forwarding/request-writer.ts'
+import { BriefWaits } from '../routing/pubsub/brief-waits.ts'
+import { SubscriberCounts } from '../routing/pubsub/subscriber-counts.ts'
+import type { Clock } from '../scheduling/clock.ts'
+import type { OtherNodes } from '../session/other-nodes.ts'
+import { ownSession } from '../session/own-session.ts'
+import type { Session } from '../session/session.ts'
+import type { SlowLogEntry } from '../session/slow-log.ts'
+import type { Arrival, Correspondent } from '../transport/link-ports.ts'
+import { verbs } from '../transport/verbs.ts'
+import type { MeshParts } from './parts.ts'
+
+export interface MeshObserversParts extends MeshParts {
+  readonly edge: { readonly relayId: string | undefined } | undefined
+}
+
+/** The only commands that a peer may run by the verb `node-command`. */
+const NODE_COMMANDS = /^(?:client\|(?:list|kill|pause|unpause|unblock)|slowlog\|(?:get|len|reset))$/
+/** How long a command waits for a silent node. A node that passes a command on must reply before its sender gives up. */
+const [WAIT_MS, PASSED_ON_MS] = [1000, 500]
+/** A shorter deadline would let these requests open the circuit breaker for those of clients. */
+const DEADLINE_MS = 5000
+/** Above this number of open questions, a slow request keeps the id of its coordinator as its address. */
+const NAMINGS_MAX = 128
+const NAME_LENGTH_MAX = 256
+
+export class MeshObservers implements OtherNodes {
+  readonly counts: SubscriberCounts
+  readonly #parts: MeshObserversParts
+  readonly #waits: BriefWaits
+  /** By id: whether it is an edge node. */
+  readonly #linked = new Map<string, boolean>()
+  readonly #writer = new RequestWriter()
+  #namingCount = 0
+
+  /** The timers of `after` run during a long script too. */
+  constructor(parts: MeshObserversParts, after: Clock['after']) {
+    const { edge, handlers, node, pool, wake } = parts
+    this.#parts = parts
+    this.#waits = new BriefWaits(after)
+    const relayId = (): string | undefined => edge?.relayId
+    this.counts = new SubscriberCounts({ node: node.state, peers: pool, handlers, after, relayId, wake })
+    handlers.bind('node-command', (from, arrival) => this.#onCommand(from, arrival))
+    handlers.bind('client-name', (from, { correlation, fields }) => {
+      from.answer(correlation, this.#addressAndNameOf(fields[0] as number))
+    })
+  }
+
+  onLinkUp(peerId: string, isEdge: boolean): void {
+    this.#linked.set(peerId, isEdge)
+    this.counts.onLinkUp(peerId, isEdge)
+    this.#parts.node.state.others = this
+  }
+
+  onLinkDown(peerId: string): void {
+    this.#linked.delete(peerId)
+    this.counts.onLinkDown(peerId)
+    if (this.#linked.size === 0) this.#parts.node.state.others = null
+  }
+
+  awaitCounts(session: Session, start: number): void {
+    this.counts.awaitCounts(session, start)
+  }
+
+  run(args: Args, protocol: 2 | 3, done: (replies: readonly Buffer[]) => void): void {
+    const writer = this.#writer.begin(args.count)
+    for (let i = 0; i < args.count; i++) writer.bytes(args.bytes, args.starts[i]!, args.ends[i]!)
+    // Earlier requests of a pipeline must reach their primary before this one does.
+    this.counts.flush()
+    this.#parts.forwards.flush()
+    this.#ask([...this.#linked.keys()], writer.end(), protocol === 3, WAIT_MS, done)
+  }
+
+  nameClient({ clientNumber, connection }: Session, entry: SlowLogEntry): void {
+    const name = ([address, clientName]: readonly unknown[]): void => {
+      if (address !== '') Object.assign(entry, { address, clientName })
+    }
+    const { pool, settings } = this.#parts
+    const peerId = connection.remoteAddress
+    if (peerId === settings.id) return name(this.#addressAndNameOf(clientNumber))
+    if (clientNumber === 0 || this.#namingCount === NAMINGS_MAX) return
+    this.#namingCount++
+    // The question leaves before the reply to the slow request, so its client is still connected.
+    pool.request(peerId, verbs.clientName, [clientNumber], NOTHING, DEADLINE_MS, (outcome) => {
+      this.#namingCount--
+      if (outcome.kind === 'answer') name(outcome.fields)
+    })
+  }
+
+  #addressAndNameOf(clientNumber: number): [string, string] {
+    const session = this.#parts.routing.requests.sessionOf(clientNumber)
+    if (session === undefined) return ['', '']
+    return [
+      session.connection.remoteAddress.slice(0, NAME_LENGTH_MAX),
+      session.name.slice(0, NAME_LENGTH_MAX),
+    ]
+  }
+
+  #ask(
+    peerIds: readonly string[],
+    request: Buffer,
+    isResp3: boolean,
+    waitMs: number,
+    done: (replies: readonly Buffer[]) => void,
+  ): void {
+    const { edge, pool } = this.#parts
+    const byPeer: Buffer[][] = peerIds.map(() => [])
+    const onEnded = this.#waits.begin(peerIds, waitMs, () => done(byPeer.flat()))
+    for (const [at, id] of peerIds.entries()) {
+      pool.request(
+        id,
+        verbs.nodeCommand,
+        [isResp3, id === edge?.relayId],
+        request,
+        DEADLINE_MS,
+        (outcome) => {
+          if (outcome.kind === 'answer') byPeer[at] = repliesIn(Buffer.from(outcome.body))
+          onEnded(id)
+        },
+      )
+    }
+  }
+
+  #onCommand(from: Correspondent, { body, correlation, fields }: Arrival): void {
+    const [isResp3, passesOn] = fields as [boolean, boolean]
+    const own = this.#runHere(body, isResp3)
+    if (own === undefined) return from.fail(correlation, 'unknown command')
+    // What the clients of this node have sent before a pause is on its way when the pause is confirmed.
+    this.#parts.forwards.flush()
+    const edges = passesOn ? [...this.#linked].filter(([id, isEdge]) => isEdge && id !== from.peer.id) : []
+    const ids = edges.map(([id]) => id)
+    this.#ask(ids, body, isResp3, PASSED_ON_MS, (replies) => {
+      from.answer(correlation, [], Buffer.concat([own, ...replies]))
+    })
+  }
+
+  /** Undefined: a peer may not ask for this. It is no request of a client of this node, so no statistics count it. */
+  #runHere(request: Buffer, isResp3: boolean): Buffer | undefined {
+    const { dispatch, effects, space, state, table } = this.#parts.node
+    const parser = new RequestParser(defaultParserLimits())
+    const args = new Args()
+    parser.feed(request)
+    if (parser.next(args, true) !== READY || args.count < 2) return undefined
+    const row = table.find(args)?.subrows.get(args.text(1).toLowerCase())
+    if (row === undefined || !NODE_COMMANDS.test(row.fullName) || !row.acceptsCount(args.count))
+      return undefined
+    const session = ownSession()
+    session.isProxied = true
+    session.writer.protocol = isResp3 ? 3 : 2
+    const call = new Call(state, space, effects, session, row, table)
+    call.args = args
+    call.nowMs = this.#parts.clock.wallMs()
+    state.idleMode.end()
+    row.handler(call)
+    // During a long script, the first cycle after it ends the pause.
+    if (row.name === 'unpause' && !state.pause.isOn) dispatch.endPause()
+    return session.writer.detach()
+  }
+}
+
+/** The replies that follow each other in these bytes; none if they are malformed. */
+function repliesIn(bytes: Buffer): Buffer[] {
+  const replies: Buffer[] = []
+  let at = 0
+  try {
+    while (at < bytes.length) replies.push(bytes.subarray(at, (at = replyEnd(bytes, at))))
+  } catch {
+    return []
+  }
+  return at === bytes.length ? replies : []
+}

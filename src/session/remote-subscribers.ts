@@ -1,0 +1,50 @@
+/**
+ * Remote subscribers [Machine]: how many clients of other nodes have subscribed to each name, summed over those nodes. The
+ * nodes report every change (routing/pubsub/subscriber-counts.ts), so no command has to ask them.
+ */
+import { matchesGlob } from '../config/glob.ts'
+import type { Kind } from './session.ts'
+
+interface Subscribed {
+  readonly name: Buffer
+  count: number
+}
+
+export class RemoteSubscribers {
+  /** Some subscriptions did not fit into the limit, so any channel may have subscribers. */
+  isPartial = false
+  readonly byName: Readonly<Record<Kind, Map<string, Subscribed>>> = {
+    channel: new Map(),
+    pattern: new Map(),
+    shard: new Map(),
+  }
+
+  /** False: no message can reach a subscriber at another node. */
+  get hasListeners(): boolean {
+    return this.byName.channel.size !== 0 || this.byName.pattern.size !== 0 || this.isPartial
+  }
+
+  /** `change` is negative if subscribers have left. */
+  add(kind: Kind, name: string, change: number): void {
+    const names = this.byName[kind]
+    const subscribed = names.get(name) ?? { name: Buffer.from(name, 'latin1'), count: 0 }
+    subscribed.count += change
+    if (subscribed.count === 0) names.delete(name)
+    else names.set(name, subscribed)
+  }
+
+  countOf(kind: Kind, name: string): number {
+    return this.byName[kind].get(name)?.count ?? 0
+  }
+
+  /** How many subscribers of this channel, and of matching patterns, get a message. */
+  receiversOf(channel: string): number {
+    let receivers = this.countOf('channel', channel)
+    if (this.byName.pattern.size === 0) return receivers
+    const bytes = Buffer.from(channel, 'latin1')
+    for (const { count, name } of this.byName.pattern.values()) {
+      if (matchesGlob(name, 0, name.length, bytes, 0, bytes.length, false)) receivers += count
+    }
+    return receivers
+  }
+}

@@ -1,0 +1,567 @@
+/*
+ * What a client can observe is that of the whole mesh: subscribers, keyspace events, clients, slow requests, monitors and
+ * statistics. The client that looks is at a replica, with either placement. Others are at a standby and at edge nodes.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { verbs } from '../../src/transport/verbs.ts'
+import { encodeRequest, type Reply, ReplyParser, show } from '../support/reply.ts'
+import { DataMesh } from './data-mesh.ts'
+import { CLIENTS_PORT, type DataNode } from './data-node.ts'
+import { isPrimary, runUntil, runUntilCalm } from './data-scenes.ts'
+import { EdgeNodes } from './edge-nodes.ts'
+
+/** Some round trips, and less than any timeout. */
+const AT_ONCE_MS = 100
+
+class Scene {
+  readonly mesh: DataMesh
+  readonly edges: EdgeNodes
+  /** Of the key `k`. */
+  readonly primary: DataNode
+  readonly replica: DataNode
+  /** Data nodes first. With `together` one of them stands by. */
+  readonly nodes: DataNode[]
+  #clientCount = 0
+
+  constructor(placement: string, directives: Record<string, string> = {}) {
+    const shape = {
+      seed: Number(process.env.SEED ?? 1),
+      size: 4,
+      replicationFactor: 3,
+      areDatagramsBlocked: false,
+    }
+    const mesh = new DataMesh({ ...shape, directivesOf: () => ({ placement, ...directives }) })
+    this.mesh = mesh
+    this.edges = new EdgeNodes(mesh, 2)
+    runUntil(mesh, 'all nodes are calm', () => mesh.isCalm && this.edges.areCalm, 250)
+    mesh.world.runFor(1000)
+    this.nodes = [...mesh.up, ...this.edges.nodes]
+    this.primary = mesh.up.find((_, number) => isPrimary(mesh, number, 'k'))!
+    const slot = this.primary.node.space.groups.slotOf(Buffer.from('k'), 0, 1)
+    this.replica = mesh.up.find((node) => node !== this.primary && node.mesh.roles.owns(slot))!
+  }
+
+  /** A new connection, which has sent these requests and got their replies. */
+  connect(node: DataNode, ...requests: string[]): Client {
+    const client = new Client(this, node, `client-${this.#clientCount++}`)
+    for (const request of requests) client.call(request)
+    return client
+  }
+
+  atEach(...requests: string[]): Client[] {
+    return this.nodes.map((node) => this.connect(node, ...requests))
+  }
+
+  until(isSo: () => boolean, limitMs = AT_ONCE_MS): void {
+    const isDone = this.mesh.world.runUntil(isSo, limitMs, limitMs > 5000 ? 50 : 0.1)
+    assert.deepEqual([...this.mesh.faults, ...this.edges.faults], [])
+    assert.ok(isDone, `not within ${limitMs} ms: ${isSo}`)
+  }
+
+  pass(ms = AT_ONCE_MS): void {
+    this.mesh.world.runFor(ms)
+  }
+
+  get relayedCount(): number {
+    return this.nodes.reduce((sum, { mesh }) => sum + mesh.pubsub.relay.counters.sent, 0)
+  }
+}
+
+class Client {
+  readonly replies: Reply[] = []
+  isClosed = false
+  readonly #scene: Scene
+  readonly #wire
+
+  constructor(scene: Scene, { address }: DataNode, name: string) {
+    const { wires, world } = scene.mesh
+    const parser = new ReplyParser()
+    let isOpen = false
+    this.#scene = scene
+    this.#wire = wires.wiresOf(world.lifeAt(name), CLIENTS_PORT, true).dial(address, {
+      onOpen: () => void (isOpen = true),
+      onDrain() {},
+      onClosed: () => void (this.isClosed = true),
+      onBytes: (chunk) => {
+        parser.feed(Buffer.from(chunk))
+        for (let reply = parser.next(); reply !== undefined; reply = parser.next()) this.replies.push(reply)
+      },
+    })
+    scene.until(() => isOpen)
+  }
+
+  /** One pipeline. A `~` stands for a space within a word. */
+  send(...requests: string[]): void {
+    const words = requests.map((request) => request.split(' ').map((word) => word.replaceAll('~', ' ')))
+    this.#wire.write(Buffer.concat(words.map(encodeRequest)))
+  }
+
+  take(limitMs?: number): Reply {
+    this.#scene.until(() => this.replies.length > 0, limitMs)
+    return this.replies.shift()!
+  }
+
+  ask(request: string, limitMs?: number): Reply {
+    this.send(request)
+    return this.take(limitMs)
+  }
+
+  call(request: string, limitMs?: number): string {
+    return show(this.ask(request, limitMs), 5000)
+  }
+
+  text(request: string, limitMs?: number): string {
+    return String(this.ask(request, limitMs).value)
+  }
+
+  /** The last word of each message so far. */
+  messages(): string[] {
+    return this.replies.splice(0).map((reply) => String(elementsOf(reply).at(-1)!.value))
+  }
+
+  /** The lines of MONITOR so far, without time and address. */
+  lines(): string[] {
+    return this.replies.splice(0).map(({ value }) => String(value).replace(/^.*?\] |"/g, ''))
+  }
+
+  close(): void {
+    this.#wire.close()
+  }
+}
+
+const elementsOf = (reply: Reply): Reply[] => reply.value as Reply[]
+const namesIn = (list: string): string[] =>
+  [...list.matchAll(/ name=(\S+)/g)].map((match) => match[1]!).sort()
+
+/** One mesh for the tests that leave it as they found it. */
+const scenes = new Map<string, Scene>()
+
+function withEitherPlacement(title: string, run: (scene: Scene) => void): void {
+  for (const placement of ['together', 'spread']) {
+    test(`${title} (${placement})`, () => {
+      const scene = scenes.get(placement) ?? new Scene(placement)
+      scenes.delete(placement)
+      run(scene)
+      const last = scene.connect(
+        scene.replica,
+        'FLUSHALL',
+        'CLIENT KILL TYPE pubsub',
+        'CLIENT KILL TYPE normal',
+      )
+      last.close()
+      scene.pass()
+      scenes.set(placement, scene)
+    })
+  }
+}
+
+function configure(scene: Scene, name: string, value: string): void {
+  for (const client of scene.atEach()) {
+    assert.equal(client.call(`CONFIG SET ${name} ${value}`), '+OK')
+    client.close()
+  }
+}
+
+withEitherPlacement('keyspace events reach every subscriber once, also those of expired keys', (scene) => {
+  configure(scene, 'notify-keyspace-events', 'KEAn')
+  const writer = scene.connect(scene.replica)
+  const byKey = scene.atEach('SUBSCRIBE __keyspace@0__:k')
+  const byEvent = scene.atEach('PSUBSCRIBE __keyevent@*:expired')
+  const keys = [...'abcdefgh', 'k']
+  scene.pass()
+  for (const key of keys) writer.call(`SET ${key} v PX 500`)
+  scene.pass(3000)
+  for (const client of byKey) assert.deepEqual(client.messages(), ['new', 'set', 'expire', 'expired'])
+  for (const client of byEvent) assert.deepEqual(client.messages().sort(), keys)
+})
+
+withEitherPlacement(
+  'an event is relayed from the reply of SUBSCRIBE on, and only while it has a subscriber',
+  (scene) => {
+    configure(scene, 'notify-keyspace-events', 'KEA')
+    const [writer, listener] = [scene.connect(scene.primary), scene.connect(scene.replica, 'SUBSCRIBE other')]
+    const before = scene.relayedCount
+    writer.call('SET k unheard')
+    const [from, to] = [scene.replica.address, scene.primary.address]
+    scene.mesh.world.setLink(from, to, { latencyMsMin: 40, latencyMsMax: 40 })
+    listener.call('SUBSCRIBE __keyevent@0__:set')
+    assert.equal(scene.relayedCount, before)
+    writer.call('SET k heard')
+    scene.pass()
+    scene.mesh.world.clearLink(from, to)
+    assert.deepEqual(listener.messages(), ['k'])
+    listener.call('UNSUBSCRIBE __keyevent@0__:set')
+    const after = scene.relayedCount
+    writer.call('SET k unheard')
+    scene.pass()
+    assert.equal(scene.relayedCount, after)
+  },
+)
+
+test('each evicted key is announced once to every subscriber', () => {
+  const scene = new Scene('together', {
+    'notify-keyspace-events': 'Ee',
+    'maxmemory-policy': 'allkeys-random',
+  })
+  const listeners = scene.atEach('SUBSCRIBE __keyevent@0__:evicted')
+  const writer = scene.connect(scene.replica)
+  const keys = [...'abcdefgh']
+  for (const key of keys) writer.call(`SET ${key} v`)
+  for (const { node } of scene.mesh.up) node.eviction.settings.maxmemoryBytes = 1
+  scene.pass(3000)
+  for (const listener of listeners) assert.deepEqual(listener.messages().sort(), keys)
+})
+
+test('a primary that thaws does not announce again what its successor has announced', () => {
+  const scene = new Scene('together', { 'notify-keyspace-events': 'Ex' })
+  const listeners = [scene.replica, scene.primary].map((node) =>
+    scene.connect(node, 'SUBSCRIBE __keyevent@0__:expired'),
+  )
+  scene.connect(scene.replica, 'SET k v PX 3500')
+  scene.mesh.world.pause(scene.primary.address)
+  scene.until(() => listeners[0]!.replies.length > 0, 6000)
+  scene.mesh.world.resume(scene.primary.address)
+  scene.pass(5000)
+  assert.deepEqual(listeners[0]!.messages(), ['k'])
+  assert.ok(listeners[1]!.messages().length <= 1)
+})
+
+withEitherPlacement('PUBSUB, PUBLISH and SPUBLISH count the subscribers of all nodes', (scene) => {
+  const listeners = scene.atEach('SUBSCRIBE news', 'PSUBSCRIBE n*', 'SSUBSCRIBE shard')
+  listeners[5]!.call('SUBSCRIBE far')
+  listeners[5]!.call('PSUBSCRIBE f*')
+  scene.pass()
+  for (const client of scene.atEach()) {
+    assert.equal(client.call('PUBSUB NUMSUB news far none'), '["news", :6, "far", :1, "none", :0]')
+    assert.equal(client.call('PUBSUB NUMPAT'), ':2')
+    assert.deepEqual(
+      elementsOf(client.ask('PUBSUB CHANNELS'))
+        .map(({ value }) => value)
+        .sort(),
+      ['far', 'news'],
+    )
+    assert.equal(client.call('PUBSUB CHANNELS f*'), '["far"]')
+    assert.equal(client.call('PUBSUB SHARDCHANNELS'), '["shard"]')
+    assert.equal(client.call('PUBSUB SHARDNUMSUB shard'), '["shard", :6]')
+    assert.equal(client.call('PUBLISH news a'), ':12')
+    assert.equal(client.call('SPUBLISH shard b'), ':6')
+  }
+  scene.pass()
+  for (const listener of listeners) assert.equal(listener.messages().length, 18)
+  const client = scene.connect(scene.replica, 'MULTI', 'SET {shard} v', 'PUBLISH news c', 'SPUBLISH shard d')
+  assert.equal(client.call('EXEC'), '[+OK, :12, :6]')
+  assert.equal(client.call("EVAL return~redis.call('pubsub','numsub','news') 1 k"), '["news", :6]')
+  for (const listener of listeners) listener.close()
+  scene.pass()
+  assert.equal(client.call('PUBLISH news e'), ':0')
+  assert.deepEqual(
+    scene.nodes.map(({ mesh }) => mesh.observers.counts.bytes),
+    [0, 0, 0, 0, 0, 0],
+  )
+})
+
+test('subscribers count until their node dies, and a node that restarts learns those of the others', () => {
+  const scene = new Scene('together')
+  const { mesh } = scene
+  scene.atEach('SUBSCRIBE news')
+  // This node also passes on the counts of the first edge node.
+  const number = mesh.up.findIndex(
+    (node) => node.mesh.settings.id === scene.edges.nodes[0]!.mesh.edge!.relayId,
+  )
+  mesh.crash(number, false)
+  scene.pass(3000)
+  const count = (node: DataNode): string => scene.connect(node).call('PUBSUB NUMSUB news')
+  for (const node of [...mesh.up, ...scene.edges.nodes]) assert.equal(count(node), '["news", :5]')
+  mesh.start(number)
+  runUntilCalm(mesh)
+  for (const node of [...mesh.up, ...scene.edges.nodes]) assert.equal(count(node), '["news", :5]')
+})
+
+test('counts are sent again after a lost frame', (t) => {
+  const scene = new Scene('together')
+  const { pool } = scene.replica.mesh
+  const request = pool.request.bind(pool)
+  const lossy = t.mock.method(pool, 'request', (...words: Parameters<typeof request>) => {
+    if (words[1] !== verbs.subscribers) request(...words)
+    else pool.context.fail(words[5], 'overload', 'the test has dropped it')
+  })
+  scene.connect(scene.replica, 'SUBSCRIBE news')
+  const client = scene.connect(scene.primary)
+  assert.equal(client.call('PUBSUB NUMSUB news'), '["news", :0]')
+  lossy.mock.restore()
+  scene.pass(1500)
+  assert.equal(client.call('PUBSUB NUMSUB news'), '["news", :1]')
+})
+
+test('the counts of other nodes are limited, and keyspace events still reach their subscribers', () => {
+  const scene = new Scene('together', { 'notify-keyspace-events': 'KA' })
+  const { counts } = scene.primary.mesh.observers
+  counts.limits.bytesMax = 200
+  const listener = scene.connect(scene.replica, 'SUBSCRIBE first', 'SUBSCRIBE __keyspace@0__:k')
+  const client = scene.connect(scene.primary, 'SET k v')
+  assert.equal(client.call('PUBSUB CHANNELS'), '["first"]')
+  assert.equal(counts.refusedCount, 1)
+  scene.pass()
+  assert.deepEqual(listener.messages(), ['set'])
+})
+
+withEitherPlacement('CLIENT LIST has the clients of all nodes, each with an id of its own', (scene) => {
+  const clients = scene.atEach()
+  const names = clients.map((_, at) => `worker-${at}`)
+  for (const [at, client] of clients.entries()) client.call(`CLIENT SETNAME ${names[at]}`)
+  const ids = clients.map((client) => client.text('CLIENT ID'))
+  assert.equal(new Set(ids).size, ids.length)
+  for (const client of clients) assert.deepEqual(namesIn(client.text('CLIENT LIST')), names)
+  const client = scene.connect(scene.replica, 'HELLO 3')
+  assert.match(client.text('CLIENT LIST'), /^txt:(id=\d+ [^\n]*\n){7}$/)
+  assert.deepEqual(namesIn(client.text(`CLIENT LIST ID ${ids[0]} ${ids[5]}`)), [names[0], names[5]])
+  clients[4]!.call('SUBSCRIBE news')
+  assert.deepEqual(namesIn(client.text('CLIENT LIST TYPE pubsub')), [names[4]])
+  client.send('PING', 'CLIENT LIST TYPE master', 'CLIENT LIST TYPE x', 'ECHO last')
+  const replies = [0, 1, 2, 3].map(() => String(client.take().value))
+  assert.deepEqual(replies, ['PONG', 'txt:', "ERR Unknown client type 'x'", 'last'])
+})
+
+withEitherPlacement('CLIENT KILL and CLIENT UNBLOCK find their clients at any node', (scene) => {
+  const operator = scene.connect(scene.replica)
+  for (const client of scene.atEach()) {
+    const id = client.text('CLIENT ID')
+    client.send('BLPOP k 0')
+    scene.pass()
+    assert.equal(operator.call(`CLIENT UNBLOCK ${id} ERROR`), ':1')
+    assert.match(show(client.take()), /^-UNBLOCKED/)
+    assert.equal(operator.call(`CLIENT KILL ID ${id}`), ':1')
+    scene.until(() => client.isClosed)
+  }
+  const far = scene.connect(scene.primary)
+  const address = /addr=(\S+)/.exec(far.text('CLIENT INFO'))![1]
+  assert.equal(operator.call(`CLIENT KILL ${address}`), '+OK')
+  scene.until(() => far.isClosed)
+  assert.equal(operator.call(`CLIENT KILL ${address}`), '-ERR No such client')
+  const all = [operator, ...scene.atEach('PING')]
+  assert.equal(operator.call('CLIENT KILL TYPE normal SKIPME no'), ':7')
+  scene.until(() => all.every(({ isClosed }) => isClosed))
+})
+
+withEitherPlacement(
+  'CLIENT PAUSE holds the clients of all nodes without an error, and UNPAUSE frees them',
+  (scene) => {
+    const [operator, clients] = [scene.connect(scene.replica), scene.atEach()]
+    const [from, to] = [scene.edges.nodes[0]!.address, scene.primary.address]
+    scene.mesh.world.setLink(from, to, { latencyMsMin: 40, latencyMsMax: 40 })
+    clients[4]!.send('SET k 0')
+    scene.pass(10)
+    assert.equal(operator.call('CLIENT PAUSE 60000 WRITE'), '+OK')
+    assert.equal(show(clients[4]!.take(200)), '+OK', 'a write that was under way')
+    scene.mesh.world.clearLink(from, to)
+    for (const client of clients) client.send('GET k', 'INCR k')
+    scene.pass(6000)
+    for (const client of clients)
+      assert.deepEqual(
+        client.replies.splice(0).map((one) => show(one)),
+        ['"0"'],
+      )
+    assert.equal(operator.call('CLIENT UNPAUSE'), '+OK')
+    assert.deepEqual(clients.map((client) => show(client.take())).sort(), [
+      ':1',
+      ':2',
+      ':3',
+      ':4',
+      ':5',
+      ':6',
+    ])
+    operator.call('CLIENT PAUSE 1000')
+    for (const client of clients) client.send('PING')
+    scene.pass(900)
+    assert.ok(clients.every(({ replies }) => replies.length === 0))
+    for (const client of clients) assert.equal(show(client.take(500)), '+PONG')
+  },
+)
+
+withEitherPlacement(
+  'SLOWLOG has the entries of all nodes, newest first, with the address of each client',
+  (scene) => {
+    const clients = scene.atEach()
+    const operator = scene.connect(scene.replica, 'CLIENT SETNAME operator')
+    const address = /addr=(\S+)/.exec(operator.text('CLIENT INFO'))![1]
+    for (const { node } of scene.nodes) node.state.slowLog.thresholdUs = 0
+    for (const [at, client] of clients.entries()) {
+      client.call(`ECHO ${at}`)
+      scene.pass(5)
+    }
+    operator.call('SET k v')
+    for (const { node } of scene.nodes) node.state.slowLog.thresholdUs = -1
+    const entries = elementsOf(operator.ask('SLOWLOG GET -1')).map(elementsOf)
+    const echoes = [5, 4, 3, 2, 1, 0].map((at) => `["ECHO", "${at}"]`)
+    assert.deepEqual(
+      entries.map((entry) => show(entry[3])),
+      ['["SET", "k", "v"]', ...echoes],
+    )
+    assert.deepEqual([entries[0]![4]!.value, entries[0]![5]!.value], [address, 'operator'])
+    assert.equal(new Set(entries.map(([id]) => id!.value)).size, 7)
+    assert.deepEqual(elementsOf(operator.ask('SLOWLOG GET 2')).map(elementsOf), entries.slice(0, 2))
+    assert.equal(operator.call('SLOWLOG LEN'), ':7')
+    assert.equal(operator.call('SLOWLOG RESET'), '+OK')
+    for (const client of clients) assert.equal(client.call('SLOWLOG LEN'), ':0')
+  },
+)
+
+withEitherPlacement(
+  'MONITOR shows every command of the mesh once, and nothing is relayed without it',
+  (scene) => {
+    const clients = scene.atEach()
+    const monitors = scene.atEach('MONITOR')
+    scene.pass()
+    const requests = ['SET k v', 'MGET a b c k', 'PING', 'PUBLISH news x', 'MULTI', 'DEL k', 'EXEC']
+    const script = "return~redis.call('get',KEYS[1])"
+    for (const client of clients) {
+      for (const request of [...requests, `EVAL ${script} 1 k`]) {
+        client.call(request)
+        scene.pass(10)
+      }
+      const expected = [...requests, `EVAL ${script.replace('~', ' ')} 1 k`, 'get k']
+      for (const [at, monitor] of monitors.entries()) {
+        // Between edge nodes a line takes two hops, so those of the script may overtake it.
+        const inOrder = (lines: string[]): string[] =>
+          scene.nodes[at] === scene.primary ? lines : [...lines].sort()
+        assert.deepEqual(inOrder(monitor.lines()), inOrder(expected))
+      }
+    }
+    for (const monitor of monitors) monitor.close()
+    scene.pass()
+    const before = scene.relayedCount
+    for (const client of clients) client.call('SET k v')
+    assert.equal(scene.relayedCount, before)
+  },
+)
+
+withEitherPlacement('after MESH SCOPE NODE a client observes and administers only its own node', (scene) => {
+  configure(scene, 'notify-keyspace-events', 'KA')
+  const { primary, replica } = scene
+  const far = scene.connect(primary, 'CLIENT SETNAME far')
+  const farListener = scene.connect(primary, 'SUBSCRIBE news', 'PSUBSCRIBE n*')
+  const client = scene.connect(replica, 'CLIENT SETNAME near', 'MESH SCOPE NODE')
+  assert.equal(client.call('MESH SCOPE'), '"node"')
+  assert.equal(client.call('MESH SCOPE ALL'), '-ERR syntax error')
+  const pubsub = ['NUMSUB news', 'NUMPAT', 'CHANNELS'].map((words) => client.call(`PUBSUB ${words}`))
+  assert.deepEqual(pubsub, ['["news", :0]', ':0', '[]'])
+  assert.deepEqual(namesIn(client.text('CLIENT LIST')), ['near'])
+  assert.equal(client.call('CLIENT KILL TYPE pubsub'), ':0')
+  const observers = ['MONITOR', 'SUBSCRIBE __keyspace@0__:k'].map((one) =>
+    scene.connect(replica, 'MESH SCOPE NODE', one),
+  )
+  client.call('CLIENT PAUSE 60000')
+  primary.node.state.slowLog.thresholdUs = 0
+  scene.pass()
+  observers[0]!.replies.length = 0
+  assert.equal(far.call('SET k v'), '+OK')
+  primary.node.state.slowLog.thresholdUs = -1
+  scene.pass()
+  assert.deepEqual([...observers.map(({ replies }) => replies.length), farListener.isClosed], [0, 0, false])
+  client.call('CLIENT UNPAUSE')
+  assert.equal(client.call('SLOWLOG LEN'), ':0')
+  client.call('RESET')
+  assert.equal(client.call('SLOWLOG LEN'), ':1')
+  configure(scene, 'command-scope', 'node')
+  assert.equal(scene.connect(replica).call('PUBSUB NUMPAT'), ':0')
+  configure(scene, 'command-scope', 'mesh')
+})
+
+withEitherPlacement(
+  'inside MULTI, CLIENT KILL acts on all nodes, and its reply is that of this node',
+  (scene) => {
+    const listeners = scene.atEach('SUBSCRIBE news')
+    const client = scene.connect(scene.replica, 'MULTI', 'PUBSUB NUMSUB news', 'CLIENT KILL TYPE pubsub')
+    assert.equal(client.call('EXEC'), '[["news", :6], :1]')
+    scene.until(() => listeners.every(({ isClosed }) => isClosed))
+  },
+)
+
+withEitherPlacement(
+  'commandstats, errorstats and LATENCY count a request at the node of its client',
+  (scene) => {
+    configure(scene, 'latency-monitor-threshold', '20')
+    const observers = scene.atEach('CONFIG RESETSTAT', 'LATENCY RESET')
+    const client = scene.connect(scene.replica, 'SET k v', 'INCR k', 'MGET a b c k', 'BLPOP {k}q 0.01')
+    const requests = ['MULTI', 'APPEND k v', 'LPOP k', 'EXEC', ...Array<string>(50).fill('STRLEN k')]
+    client.send(...requests)
+    scene.until(() => client.replies.length === requests.length)
+    const [from, to] = [scene.replica.address, scene.primary.address]
+    scene.mesh.world.setLink(from, to, { latencyMsMin: 40, latencyMsMax: 40 })
+    scene.connect(scene.replica, 'TYPE k')
+    scene.mesh.world.clearLink(from, to)
+    for (const [at, observer] of observers.entries()) {
+      const info = observer.text('INFO commandstats errorstats')
+      const lines = [...info.matchAll(/cmdstat_(\w+):calls=(\d+).*failed_calls=(\d+)|errorstat_(.*)\r/g)]
+      const counts = lines
+        .map(([, name, calls, failed, error]) => error ?? `${name} ${calls} ${failed}`)
+        .sort()
+      const [histogram, latest] = [observer.call('LATENCY HISTOGRAM strlen'), observer.call('LATENCY LATEST')]
+      if (scene.nodes[at] !== scene.replica) {
+        assert.deepEqual([counts, histogram, latest], [[], '[]', '[]'])
+        continue
+      }
+      assert.deepEqual(counts, [
+        ...[
+          'ERR:count=1',
+          'WRONGTYPE:count=1',
+          'append 1 0',
+          'blpop 1 0',
+          'exec 1 0',
+          'incr 1 1',
+          'lpop 1 1',
+        ],
+        ...['mget 1 0', 'multi 1 0', 'set 1 0', 'strlen 50 0', 'type 1 0'],
+      ])
+      assert.match(info, /cmdstat_blpop:calls=1,usec=0,/)
+      assert.match(info, /cmdstat_type:calls=1,usec=4\d{4},/)
+      assert.match(histogram, /^\["strlen", \["calls", :50, "histogram_usec", \[.*:50\]\]\]$/)
+      assert.match(latest, /^\[\["command", :\d+, :4\d, :4\d\]\]$/)
+    }
+  },
+)
+
+test('a frozen node delays one command by a second at most, and no count at all', () => {
+  const scene = new Scene('together')
+  const standby = scene.mesh.up.find(({ mesh }) => !mesh.roles.owns(0))!
+  scene.atEach('CLIENT SETNAME listener', 'SUBSCRIBE news')
+  const client = scene.connect(scene.replica)
+  scene.pass()
+  scene.mesh.world.pause(standby.address)
+  scene.edges.freeze()
+  assert.equal(client.call('PUBLISH news x'), ':6')
+  assert.equal(client.call('SPUBLISH news x'), ':0')
+  const listener = scene.connect(scene.replica)
+  listener.send('SUBSCRIBE late')
+  assert.equal(namesIn(client.text('CLIENT LIST', 1100)).length, 3)
+  assert.equal(listener.replies.splice(0).length, 1)
+  assert.equal(client.call('SLOWLOG LEN'), ':0')
+  assert.equal(listener.call('SUBSCRIBE later'), '["subscribe", "later", :2]')
+  scene.mesh.world.resume(standby.address)
+  scene.edges.thaw()
+  scene.pass(3000)
+  assert.equal(namesIn(client.text('CLIENT LIST')).length, 6)
+  assert.equal(scene.connect(standby).call('PUBSUB NUMSUB later'), '["later", :1]')
+})
+
+test('a peer cannot run other commands by the verb for clients and slow requests', () => {
+  const scene = new Scene('together')
+  const { pool } = scene.replica.mesh
+  const outcomes: string[] = []
+  const requests = ['SLOWLOG LEN', 'CONFIG SET maxmemory 1', 'CLIENT KILL', 'CLIENT SETNAME x', 'SHUTDOWN']
+  for (const body of [...requests.map((one) => encodeRequest(one.split(' '))), Buffer.from('*2\r\n$x')]) {
+    pool.request(
+      scene.primary.mesh.settings.id,
+      verbs.nodeCommand,
+      [false, false],
+      body,
+      1000,
+      ({ kind }) => {
+        outcomes.push(kind)
+      },
+    )
+  }
+  scene.until(() => outcomes.length === 6, 2000)
+  assert.deepEqual(outcomes, ['answer', ...Array<string>(5).fill('failed')])
+})
