@@ -159,13 +159,6 @@ function isOfStage(reply: Reply): boolean {
   return keyOfEvent(reply)?.startsWith('far:') === true
 }
 
-/** A message with an event, not the reply to a subscription. */
-function isOfCase(reply: Reply): boolean {
-  return keyOfEvent(reply) !== undefined && !isOfStage(reply)
-}
-
-const isListeningToKeys = ({ argv }: Action): boolean =>
-  /^psubscribe$/i.test(String(argv[0])) && /^__key/i.test(String(argv[1]))
 const isIdOfClient = (argument: Argument): boolean => typeof argument === 'string' && /^@c\d$/.test(argument)
 const STAGE_LINES = /^seen \[0\] "(PING"$|EXISTS" "far:)/
 
@@ -227,22 +220,17 @@ class Stage {
    */
   private readonly nodes: readonly RespSocket[]
   private readonly control: RespSocket
-  private readonly protocol: 2 | 3
   private readonly ids = new Map<string, string>()
   private readonly before: [name: string, value: string][] = []
 
-  /** Connections that have subscribed to events at the other nodes, which publish the events of their own keys. */
-  private readonly listeners = new Map<string, RespSocket[]>()
-
-  private constructor(server: Subject, nodes: readonly RespSocket[], protocol: 2 | 3) {
+  private constructor(server: Subject, nodes: readonly RespSocket[]) {
     this.server = server
-    this.protocol = protocol
     this.nodes = nodes
     this.control = nodes[0]!
   }
 
   static async open(server: Subject, one: Case, actions: readonly Action[], protocol: 2 | 3): Promise<Stage> {
-    const stage = new Stage(server, await controlsOf(server), protocol)
+    const stage = new Stage(server, await controlsOf(server))
     await stage.control.call('FLUSHALL')
     // The time of the expiry cycle is random, so an expired key is removed when it is accessed.
     await stage.everywhere('DEBUG', 'SET-ACTIVE-EXPIRE', '0')
@@ -290,10 +278,7 @@ class Stage {
         continue
       }
       if (action.kind === 'close') client.destroy()
-      else {
-        if (isListeningToKeys(action)) await this.listenEverywhere(action)
-        await this.deliver(client, encodeRequest(this.withIds(action.argv)), delivery)
-      }
+      else await this.deliver(client, encodeRequest(this.withIds(action.argv)), delivery)
       const name = String(action.argv[0] ?? '')
       const waits = action.kind === 'send' && action.client === MAIN && !STREAMING.test(name)
       if (waits) replies.push(await this.wholeScan(client, action, await client.next()))
@@ -324,21 +309,6 @@ class Stage {
     const client = this.clients.get(MAIN)!
     client.send(Buffer.concat(actions.map((action) => encodeRequest(action.argv))))
     return client.take(actions.length)
-  }
-
-  /**
-   * To get the events of all keys a client subscribes at each node: keyspace events are published at the primary of
-   * the key.
-   */
-  private async listenEverywhere({ argv, client }: Action): Promise<void> {
-    const [target, ...others] = (await this.server.connectAll?.()) ?? []
-    target?.destroy()
-    for (const other of others) {
-      if (this.protocol === 3) await other.call('HELLO', '3')
-      other.send(encodeRequest(argv))
-    }
-    for (let turn = 0; turn < 3; turn++) await this.everywhere('PING')
-    this.listeners.set(client, others)
   }
 
   private async deliver(client: RespSocket, bytes: Buffer, delivery: Delivery): Promise<void> {
@@ -376,10 +346,6 @@ class Stage {
     for (const [name, client] of this.clients) {
       const replies = withoutClock(client.replies).filter((reply) => !isOfStage(reply))
       const pushes = client.pushes.filter((push) => !isOfStage(push))
-      for (const other of this.listeners.get(name) ?? []) {
-        replies.push(...other.replies.filter(isOfCase))
-        pushes.push(...other.pushes.filter(isOfCase))
-      }
       rests.set(name, { replies, pushes })
     }
     return rests
@@ -390,6 +356,5 @@ class Stage {
     await this.control.call('CLIENT', 'UNPAUSE')
     await this.everywhere('DEBUG', 'SET-ACTIVE-EXPIRE', '1')
     for (const [name, value] of this.before) await this.everywhere('CONFIG', 'SET', name, value)
-    for (const client of [...this.listeners.values()].flat()) client.destroy()
   }
 }

@@ -45,7 +45,7 @@ async function everyListenerHearsEveryPublisher(mesh: MeshProcesses): Promise<vo
   }
   for (const publisher of publishers) {
     const counts = new Set((await publisher.take(MESSAGES)).map((reply) => show(reply)))
-    assert.deepEqual([...counts], [':2'], 'the listeners of the node, as Redis Cluster counts')
+    assert.deepEqual([...counts], [':6'], 'the listeners of all nodes')
   }
   for (const listener of listeners) {
     const heard = (await listener.take(2 * publishers.length * MESSAGES)).map(wordsOf)
@@ -96,9 +96,12 @@ async function shardChannelsWorkFromAnyNode(mesh: MeshProcesses): Promise<void> 
     }
     const looking = publishers[listeners.indexOf(listener)]!
     assert.equal(wordsOf(await looking.call('PUBSUB', 'SHARDCHANNELS')).length, SHARD_CHANNELS.length)
-    assert.equal(show(await looking.call('PUBSUB', 'SHARDNUMSUB', 'shard:0')), '["shard:0", :1]')
-    listener.destroy()
+    assert.equal(
+      show(await looking.call('PUBSUB', 'SHARDNUMSUB', 'shard:0')),
+      `["shard:0", :${listeners.length}]`,
+    )
   }
+  for (const listener of listeners) listener.destroy()
   await eventually('nobody listens any more', async () => {
     return show(await publishers[0]!.call('SPUBLISH', 'shard:0', 'lost')) === ':0'
   })
