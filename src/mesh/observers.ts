@@ -76,7 +76,7 @@ export class MeshObservers implements OtherNodes {
     // Earlier requests of a pipeline must reach their primary before this one does.
     this.counts.flush()
     this.#parts.forwards.flush()
-    this.#ask([...this.#linked.keys()], writer.end(), protocol === 3, WAIT_MS, done)
+    this.#request([...this.#linked.keys()], writer.end(), protocol === 3, WAIT_MS, done)
   }
 
   nameClient({ clientNumber, connection }: Session, entry: SlowLogEntry): void {
@@ -104,7 +104,7 @@ export class MeshObservers implements OtherNodes {
     ]
   }
 
-  #ask(
+  #request(
     peerIds: readonly string[],
     request: Buffer,
     isResp3: boolean,
@@ -137,7 +137,7 @@ export class MeshObservers implements OtherNodes {
     this.#parts.forwards.flush()
     const edges = passesOn ? [...this.#linked].filter(([id, isEdge]) => isEdge && id !== from.peer.id) : []
     const ids = edges.map(([id]) => id)
-    this.#ask(ids, body, isResp3, PASSED_ON_MS, (replies) => {
+    this.#request(ids, body, isResp3, PASSED_ON_MS, (replies) => {
       from.answer(correlation, [], Buffer.concat([own, ...replies]))
     })
   }

@@ -39,7 +39,6 @@ export function freshState(
   expiry: ExpiryCycle,
   defragmentation: Defragmentation,
 ): NodeState {
-  const channels = new Channels()
   const clients = new Clients()
   const tracer = config.is('tracing') && ports.openTracer?.(log)
   const state: NodeState = {
@@ -58,7 +57,7 @@ export function freshState(
     scripting: freshScripting(ports, log),
     pause: new Pause(),
     spans: tracer ? new Spans(tracer, config.text('id') || runId) : null,
-    channels,
+    channels: new Channels(),
     clients,
     handoff: new ClientHandoff(clients, () => state.mesh, ports),
     waiters: new Waiters(space),
@@ -84,9 +83,7 @@ export function freshState(
     isShuttingDown: false,
     onError: throwAgain,
     runRow() {},
-    notifyKeyspace(eventClass, event, database, key, start, end) {
-      publishKeyspaceEvent(state, eventClass, event, database, key, start, end)
-    },
+    notifyKeyspace: (...event) => publishKeyspaceEvent(state, ...event),
   }
   return state
 }

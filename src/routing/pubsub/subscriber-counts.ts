@@ -224,11 +224,11 @@ export class SubscriberCounts {
   }
 
   /** False: the frame is malformed. The counts before the defect are taken. */
-  #take(peer: LinkedNode, [startsOver, isAsked, isRelay]: readonly boolean[], body: Buffer): boolean {
+  #take(peer: LinkedNode, [startsOver, wantsAll, isRelay]: readonly boolean[], body: Buffer): boolean {
     const wantsEdges = peer.isEdge && isRelay === true
     const isChanged = wantsEdges !== peer.wantsEdges
     peer.wantsEdges = wantsEdges
-    if (isAsked || isChanged) this.#startOver(peer)
+    if (wantsAll || isChanged) this.#startOver(peer)
     if (startsOver) this.#forgetCounts(peer)
     const input = new ByteReader(body, 0, body.length)
     while (!input.isAtEnd) {
