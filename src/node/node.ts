@@ -188,8 +188,6 @@ export class Node {
     pressure.onCycle(state.ports.monotonicUs() / 1000)
     const nowMs = state.ports.wallMs()
     this.executor.beginTurn(nowMs)
-    // After a freeze, another primary may have published the events of the keys that have expired meanwhile.
-    if (state.notifyFlags !== 0) state.router?.onTurnStart()
     this.eviction.refresh(nowMs)
     if (state.isActiveExpireOn) {
       const startUs = state.ports.monotonicUs()

@@ -221,6 +221,8 @@ test('a primary that thaws does not announce again what its successor has announ
   scene.connect(scene.replica, 'SET k v PX 3500')
   scene.mesh.world.pause(scene.primary.address)
   scene.until(() => listeners[0]!.replies.length > 0, 6000)
+  // Any timer may be the first to fire after a freeze.
+  scene.primary.node.onCycle()
   scene.mesh.world.resume(scene.primary.address)
   scene.pass(5000)
   assert.deepEqual(listeners[0]!.messages(), ['k'])
