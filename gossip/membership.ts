@@ -123,7 +123,7 @@ export class Membership {
     ofOtherMeshes: 0,
   }
   readonly #ports: GossipPorts
-  readonly #settings: LifeSettings
+  #settings: LifeSettings
   readonly #options: MembershipOptions
   readonly #mesh: OwnMesh
   readonly #calls: Calls
@@ -188,6 +188,15 @@ export class Membership {
       meta,
     })
     this.heartbeats = options.heartbeats && this.#makeHeartbeats(id, options, options.heartbeats)
+  }
+
+  /** Takes effect at once, and holds for later lives. Throws if the times are not valid, as the constructor does. */
+  configure(times: Required<Pick<MembershipOptions, 'swim' | 'heartbeats' | 'splitBrain'>>): void {
+    const { resolver, swim } = this.#life
+    const problem = swim.configure(times.swim)[0] ?? this.heartbeats?.configure(times.heartbeats)
+    if (problem !== undefined) throw new Error(problem)
+    resolver.configure(times.splitBrain)
+    this.#settings = { ...this.#settings, swim: swim.config, splitBrain: times.splitBrain }
   }
 
   get self(): MemberRecord {

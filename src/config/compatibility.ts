@@ -81,12 +81,18 @@ const NO_ALLOCATOR =
 
 /**
  * Redis directives about disk, process, log files and allocator. They are accepted so that an existing redis.conf works and
- * CONFIG GET returns them. They have no effect; each group says why.
+ * CONFIG GET returns them. They have no effect; each group says why. Values that promise data on disk are refused.
  */
 export const singleProcessRows: readonly Directive[] = [
-  ...withoutEffect(NO_DISK, [
+  refused(
+    `${NO_DISK}. Remove it, or use save ""`,
     savePoints('save', 'Snapshot points, as pairs of seconds and changes.'),
+  ),
+  refused(
+    `${NO_DISK}. Remove it, or use appendonly no`,
     bool('appendonly', 'no', 'Keep an append-only file.'),
+  ),
+  ...withoutEffect(NO_DISK, [
     atStart(text('appendfilename', 'appendonly.aof', 'Name of the append-only file.')),
     atStart(text('appenddirname', 'appendonlydir', 'Directory of the append-only files.')),
     choice('appendfsync', ['everysec', 'always', 'no'], 'When the append-only file is flushed.'),
@@ -222,7 +228,6 @@ export const manyProcessRows: readonly Directive[] = [
     ),
   ]),
   ...withoutEffect(NO_CLUSTER_FILE, [
-    atStart(bool('cluster-enabled', 'no', 'Run as a node of Redis Cluster.')),
     atStart(text('cluster-config-file', 'nodes.conf', 'File of Redis Cluster.')),
     int('cluster-node-timeout', 15000, [0, INT64_MAX], 'Milliseconds until a node is failing.'),
     atStart(int('cluster-port', 0, [0, 65535], 'The bus port. Here: bus-port.')),

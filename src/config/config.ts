@@ -3,13 +3,13 @@
  *
  * Values are read by name; a name of the wrong type does not compile. Code on a hot path copies
  * the value into a field of its own and updates it in `onChange`. Several changes in one call are
- * made all together or not at all. Secrets are returned by `text` only.
+ * made all together or not at all. Secrets are returned by `text` and `requested` only.
  */
 
 import { takesWords } from './assignment.ts'
-import { nodeMemory, shareOf } from './container-memory.ts'
+import { maxmemoryWithin, nodeMemory, shareOf } from './container-memory.ts'
 import { meaning } from './describe.ts'
-import type { Directive } from './directive.ts'
+import { belongsToMesh, type Directive } from './directive.ts'
 import {
   type ClaimName,
   type DirectiveName,
@@ -23,8 +23,8 @@ import {
 import { matchesName } from './glob.ts'
 import { formatMemory } from './memory-units.ts'
 import { type ClientClass, type OutputLimit, outputLimit, parseValue } from './parse-value.ts'
-import { relationProblems } from './relations.ts'
-import type { Value } from './value.ts'
+import { isRelated, relationProblems } from './relations.ts'
+import type { Parsed, Value } from './value.ts'
 import { quoteWord, splitWords } from './words.ts'
 
 /** In order of precedence; but `runtime` simply overrides the value before it. */
@@ -37,7 +37,11 @@ interface Slot {
   readonly row: Directive
   value: Value
   source: Source
-  /** The value was once derived from the node's memory, and a restart would derive it again. */
+  /** What a restart would give. */
+  started: { readonly value: Value; readonly source: Source }
+  /** The text of the last CONFIG SET, before a cap has lowered it. */
+  requested?: string
+  /** Without a line in the file, a restart would derive another value: from the node's memory, or from requirepass. */
   needsLine?: boolean
   readonly listeners: (() => void)[]
 }
@@ -54,9 +58,8 @@ const HIDDEN = '(hidden)'
 /** Parsed once for all nodes of a process. Values never change: a directive gets a new one. */
 let defaults: readonly Value[] | undefined
 
-function readDefault(row: Directive): Value {
-  const parsed = parseValue(row, row.default, undefined)
-  if ('error' in parsed) throw new Error(`default of ${row.name}: ${parsed.error}`)
+function validValue(parsed: Parsed): Value {
+  if ('error' in parsed) throw new Error(`a value that was checked is invalid: ${parsed.error}`)
   return parsed.value
 }
 
@@ -68,10 +71,11 @@ export class Config {
   constructor(containerBytes?: number) {
     this.containerBytes = containerBytes
     this.slots = new Map()
-    defaults ??= directives.map(readDefault)
+    defaults ??= directives.map((row) => validValue(parseValue(row, row.default, undefined)))
     defaults.forEach((value, i) => {
       const row = directives[i]!
-      this.slots.set(row.name, { row, value, source: 'default', listeners: [] })
+      const started = { value, source: 'default' } as const
+      this.slots.set(row.name, { row, ...started, started, listeners: [] })
     })
     this.followMemory()
   }
@@ -118,6 +122,7 @@ export class Config {
     if ('error' in parsed) return parsed.error
     slot.value = parsed.value
     slot.source = source
+    slot.started = { value: parsed.value, source }
     if (source === 'container') slot.needsLine = true
     if (row.name === 'maxmemory') this.followMemory()
     return undefined
@@ -146,19 +151,59 @@ export class Config {
       if ('error' in parsed) return failed(pairs[at]!, parsed.error)
       changes.set(slot, parsed.value)
     }
-    const changed = [...changes].filter(([slot, value]) => slot.value.text !== value.text)
-    const former = changed.map(([slot]) => [slot, slot.value] as const)
-    for (const [slot, value] of changed) slot.value = value
-    const [problem] = changed.length === 0 ? [] : relationProblems(this)
-    if (problem !== undefined) {
-      for (const [slot, value] of former) slot.value = value
-      return failed(pairs[0]!, problem)
+    const problem = this.change(changes)
+    return problem === undefined ? undefined : failed(pairs[0]!, problem)
+  }
+
+  /** The whole value that CONFIG SET has given the directive, for the other nodes. Each of them applies its own cap. */
+  requested(row: Directive): string {
+    const { requested, value } = this.slots.get(row.name)!
+    return requested ?? value.text
+  }
+
+  /**
+   * Takes the valid texts that CONFIG SET has given the mesh at other nodes. They may contradict the other values of this node.
+   * Then the directives that depend on each other stay as they are, and the problem is returned.
+   */
+  adopt(texts: ReadonlyMap<Directive, string>): string | undefined {
+    const changes = [...texts].map(
+      ([row, text]) => [this.slots.get(row.name)!, validValue(parseValue(row, text, undefined))] as const,
+    )
+    const problem = this.change(new Map(changes))
+    if (problem !== undefined) this.change(new Map(changes.filter(([{ row }]) => !isRelated(row.name))))
+    return problem
+  }
+
+  /** The directives of the mesh get the values of the start again. */
+  forgetMesh(): void {
+    const slots = [...this.slots.values()].filter(
+      ({ row, source }) => source === 'runtime' && belongsToMesh(row),
+    )
+    this.change(new Map(slots.map((slot) => [slot, slot.started.value])), true)
+  }
+
+  /** The names of the directives that have an effect, and that a restart of this node alone would set back. */
+  get unsaved(): string[] {
+    return [...this.slots.values()]
+      .filter(({ row, started, value }) => meaning(row) === 'used' && value.text !== started.value.text)
+      .map(({ row }) => row.name)
+  }
+
+  /** The text of `rewrite` is in the file now. Flags and the environment still win over it. */
+  onRewritten(): void {
+    for (const slot of this.slots.values()) {
+      if (slot.source === 'runtime' && !this.overridesFile(slot.row.name))
+        slot.started = { value: slot.value, source: 'file' }
     }
-    for (const slot of changes.keys()) slot.source = 'runtime'
-    for (const slot of [...changed.map(([one]) => one), ...this.followMemory()]) {
-      for (const listener of slot.listeners) listener()
-    }
-    return undefined
+  }
+
+  /** Lets `rewrite` keep the password that the nodes prove to each other, if a restart would take a new requirepass for it. */
+  keepMeshPassword(password: string): void {
+    const followsRequirepass = this.text('mesh-secret') === '' && this.source('mesh-password') === 'default'
+    if (!followsRequirepass || this.text('requirepass') === password || this.overridesFile('requirepass'))
+      return
+    this.assign(findDirective('mesh-password')!, password, 'file')
+    this.slots.get('mesh-password')!.needsLine = true
   }
 
   /** CONFIG GET: name, text, name, text ... of all directives that match any of the patterns. */
@@ -191,6 +236,47 @@ export class Config {
       described.push({ name: row.name, text: visible(row, value), source })
     }
     return described
+  }
+
+  /** All or nothing. Returns the relation that the new values would violate. */
+  private change(requested: ReadonlyMap<Slot, Value>, isUndo = false): string | undefined {
+    const changed = [...requested]
+      .map(([slot, value]) => ({
+        slot,
+        former: slot.value,
+        value: isUndo ? value : this.capped(slot, value),
+      }))
+      .filter(({ former, value }) => former.text !== value.text)
+    for (const { slot, value } of changed) slot.value = value
+    const [problem] = changed.length === 0 ? [] : relationProblems(this)
+    if (problem !== undefined) {
+      for (const { former, slot } of changed) slot.value = former
+      return problem
+    }
+    for (const [slot, { text }] of requested) {
+      slot.source = isUndo ? slot.started.source : 'runtime'
+      slot.requested = text
+    }
+    for (const slot of [...changed.map((one) => one.slot), ...this.followMemory()]) {
+      for (const listener of slot.listeners) listener()
+    }
+    return undefined
+  }
+
+  /** One maxmemory is set for nodes of all sizes, and must not get a small one killed. */
+  private capped({ row, started }: Slot, value: Value): Value {
+    if (row.name !== 'maxmemory') return value
+    const limitOf = ({ number }: Value): number => number || Number.POSITIVE_INFINITY
+    const read = (text: string): Value => validValue(parseValue(row, text, undefined))
+    const allowed = read(this.containerBytes === undefined ? '0' : maxmemoryWithin(this.containerBytes, 1))
+    const isGiven = started.source !== 'default'
+    const cap = this.number('memory-cap') || Math.max(limitOf(allowed), isGiven ? limitOf(started.value) : 0)
+    return limitOf(value) > cap ? read(String(cap)) : value
+  }
+
+  private overridesFile(name: string): boolean {
+    const { source } = this.slots.get(name)!.started
+    return source === 'environment' || source === 'flag'
   }
 
   /** Returns the directives that have changed. */

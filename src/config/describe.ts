@@ -2,7 +2,7 @@
  * Describe [Rule]: generates `--help` and docs/run/configuration.md from the directive table. A test
  * compares the page with the file, so both always match the rows.
  */
-import type { Directive } from './directive.ts'
+import { belongsToMesh, type Directive } from './directive.ts'
 import { directives, meaningfulDirectives } from './directives.ts'
 
 const HELP_COLUMNS = 100
@@ -67,10 +67,31 @@ function escapeCell(text: string): string {
 
 function usedRow(row: Directive): string {
   const older = row.aliases === undefined ? '' : ` Also \`${row.aliases.join('`, `')}\`.`
-  const when = row.isMutable ? 'any time' : 'start'
+  const when = belongsToMesh(row) ? 'mesh' : row.isMutable ? 'node' : 'start'
   const scope = row.isMeshWide ? ' **The same on every node.**' : ''
   return `| \`${row.name}\` | ${kind(row)} | ${code(row.default)} | ${when} | ${escapeCell(row.doc)}${scope}${older} |`
 }
+
+const CHANGES = [
+  '## Changing a running mesh',
+  '',
+  'The column "Changed" says what `CONFIG SET` does:',
+  '',
+  '- **mesh**: the directive belongs to the mesh. `CONFIG SET` at any node changes all nodes, also those that join or return later.',
+  '- **node**: it changes only the node that gets it.',
+  '- **start**: it is refused. The value is read at start.',
+  '',
+  '**A value that `CONFIG SET` has given the mesh wins over the file**, the environment and the flags of every node, for as long',
+  'as one node runs. Until a directive is set so, each node follows its own configuration. A restart of all nodes undoes the',
+  'change, and `hypercache doctor` names each such value. To keep it, change the configuration of each node, or send each one',
+  '`CONFIG REWRITE`, which writes the present values to its file. Each node lowers `maxmemory` to its `memory-cap`.',
+  '',
+  '`OK` means that a majority of the nodes that own slots have the change. Without a majority in reach the reply is `-NOREPLICAS`',
+  'after three seconds, and nothing has changed. After `-TIMEOUT` some nodes have the change, and pass it on when they reach the',
+  'others. Inside `MULTI` the reply does not wait for the other nodes. Of two changes at the same time, the later one wins everywhere.',
+  '',
+  'Some directives must have the same value on every node, and are marked so. If they differ, `hypercache status` names them.',
+]
 
 /** The text of docs/run/configuration.md. */
 export function configurationPage(): string {
@@ -82,16 +103,14 @@ export function configurationPage(): string {
     'A directive is given as a flag (`--maxmemory 1gb` or `--maxmemory=1gb`), as an environment variable',
     '(`HYPERCACHE_MAXMEMORY=1gb`, dashes become underscores) or as a line of a file in the style of `redis.conf`',
     '(`maxmemory 1gb`; name the file with `--config file`, `HYPERCACHE_CONFIG` or as the first word after `start`).',
-    'Flags win over the environment, the environment over the file, the file over the defaults. `CONFIG SET` changes',
-    'what says "any time" below; `CONFIG REWRITE` writes the present values back to the file.',
+    'Flags win over the environment, the environment over the file, the file over the defaults.',
     '',
     'Memory: `1k` is 1000 bytes, `1kb` is 1024; `m`, `mb`, `g`, `gb` likewise. In a file, `include other.conf` reads',
     'another file at that place, `#` begins a comment, and a directive may be set only once per file (an included',
     'file may be overridden). An unknown directive is an error that suggests the nearest known name. `CONFIG GET` returns',
     `\`(hidden)\` for a password that is set.`,
     '',
-    'Some directives must have the same value on every node of a mesh, and are marked so. If a value differs, the nodes log a',
-    'warning that names the other node and the directive.',
+    ...CHANGES,
     '',
     '## Directives',
     '',

@@ -39,7 +39,9 @@ export interface Directive {
   readonly patternText?: string
   /** May CONFIG SET change it? */
   readonly isMutable: boolean
-  /** Must be the same on every node of the mesh: nodes with different values warn each other. */
+  /** CONFIG SET changes only the node that gets it. Any other directive that it may change belongs to the mesh. */
+  readonly isPerNode?: boolean
+  /** Nodes that were started with different values are reported (mesh-wide.ts). */
   readonly isMeshWide?: boolean
   /** CONFIG SET also needs `enable-protected-configs`. */
   readonly isProtected?: boolean
@@ -56,6 +58,11 @@ export interface Directive {
   readonly notice?: string
   /** Any value but the default is an error with this text: to ignore it silently would be dangerous. */
   readonly refusal?: string
+}
+
+/** Does CONFIG SET change the directive on all nodes? */
+export function belongsToMesh({ isMutable, isPerNode, notice, refusal }: Directive): boolean {
+  return isMutable && !isPerNode && notice === undefined && refusal === undefined
 }
 
 export const INT_MAX = 2147483647

@@ -4,7 +4,7 @@
  */
 
 import { manyProcessRows, singleProcessRows } from './compatibility.ts'
-import type { Directive } from './directive.ts'
+import { belongsToMesh, type Directive } from './directive.ts'
 import { httpRows } from './http-rows.ts'
 import { membershipRows } from './membership-rows.ts'
 import { memoryRows } from './memory-rows.ts'
@@ -68,6 +68,12 @@ for (const row of directives) {
 /** Finds a row by the names that CONFIG accepts, ignoring case. */
 export function findDirective(name: string): Directive | undefined {
   return byName.get(name.toLowerCase())
+}
+
+/** The directives among the names and texts of a CONFIG SET that belong to the mesh. */
+export function meshRowsOf(pairs: readonly string[]): Directive[] {
+  const rows = pairs.map((word, at) => (at % 2 === 0 ? findDirective(word) : undefined))
+  return rows.filter((row): row is Directive => row !== undefined && belongsToMesh(row))
 }
 
 /** Finds a row by the names that a file, the environment or a flag may use, ignoring case. */

@@ -2,8 +2,8 @@
  * Membership rows [Table]: how soon a silent node is suspected, declared dead and removed, and
  * which nodes continue when the mesh is split.
  *
- * All are fixed at start, and most must be the same on every node (`isMeshWide`): nodes with different
- * rules or times could decide differently in a split. Names follow Akka and Pekko where these have one.
+ * All must be the same on every node (`isMeshWide`): nodes with different rules or times could decide differently
+ * in a split. CONFIG SET changes the four times; the rules are fixed at start. Names follow Akka and Pekko where these have one.
  */
 import type { Directive } from './directive.ts'
 
@@ -16,6 +16,7 @@ export const membershipRows = [
   {
     ...milliseconds,
     name: 'heartbeat-interval',
+    isMutable: true,
     default: '1000',
     min: 100,
     max: 60_000,
@@ -31,6 +32,7 @@ export const membershipRows = [
   {
     ...milliseconds,
     name: 'suspect-timeout',
+    isMutable: true,
     default: '1000',
     min: 100,
     max: DAY_MS,
@@ -39,6 +41,7 @@ export const membershipRows = [
   {
     ...milliseconds,
     name: 'dead-timeout',
+    isMutable: true,
     default: '5000',
     min: 200,
     max: DAY_MS,
@@ -47,6 +50,7 @@ export const membershipRows = [
   {
     ...milliseconds,
     name: 'evict-timeout',
+    isMutable: true,
     default: '0',
     min: 0,
     max: DAY_MS,

@@ -13,8 +13,22 @@ const lazyFree = {
 const entriesMax = { type: 'int', min: 0, max: INT64_MAX, isMutable: true } as const
 const valueBytesMax = { type: 'bytes', min: 0, max: INT64_MAX, isMutable: true } as const
 
-const wastePercent = { type: 'int', min: 0, max: 1000, unit: 'percent', isMutable: true } as const
-const effortPercent = { type: 'int', min: 1, max: 99, unit: 'percent', isMutable: true } as const
+const wastePercent = {
+  type: 'int',
+  min: 0,
+  max: 1000,
+  unit: 'percent',
+  isMutable: true,
+  isPerNode: true,
+} as const
+const effortPercent = {
+  type: 'int',
+  min: 1,
+  max: 99,
+  unit: 'percent',
+  isMutable: true,
+  isPerNode: true,
+} as const
 
 export const memoryRows = [
   {
@@ -26,6 +40,15 @@ export const memoryRows = [
       'Bytes of keys and values to keep; above it maxmemory-policy decides. 0 is no limit. If it is not set, it follows the memory limit ' +
       'of the container (see docs/run/deploy.md). Leave 256 MB and half of the rest for buffers and the process itself. In a mesh copies count too: a full node evicts keys it is the primary of, and asks ' +
       'other primaries to evict what is theirs. At 1.25 times the limit it refuses further copies.',
+  },
+  {
+    name: 'memory-cap',
+    type: 'bytes',
+    default: '0',
+    isMutable: false,
+    doc:
+      'The highest maxmemory that this node takes from CONFIG SET; a higher one, or 0, is lowered to it. 0: what the memory limit of ' +
+      'the container allows, or the maxmemory that the node was started with if that is more.',
   },
   {
     name: 'maxmemory-policy',
@@ -116,6 +139,7 @@ export const memoryRows = [
   },
   {
     name: 'hz',
+    isPerNode: true,
     type: 'int',
     default: '10',
     min: 0,
@@ -126,6 +150,7 @@ export const memoryRows = [
   },
   {
     name: 'dynamic-hz',
+    isPerNode: true,
     type: 'bool',
     default: 'yes',
     isMutable: true,
@@ -133,6 +158,7 @@ export const memoryRows = [
   },
   {
     name: 'activerehashing',
+    isPerNode: true,
     type: 'bool',
     default: 'yes',
     isMutable: true,
@@ -140,6 +166,7 @@ export const memoryRows = [
   },
   {
     name: 'activedefrag',
+    isPerNode: true,
     type: 'bool',
     default: 'yes',
     isMutable: true,
@@ -149,6 +176,7 @@ export const memoryRows = [
   },
   {
     name: 'active-defrag-ignore-bytes',
+    isPerNode: true,
     type: 'bytes',
     default: '16777216',
     min: 1,

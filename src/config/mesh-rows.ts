@@ -111,6 +111,24 @@ export const meshRows = [
     doc: 'The name of the mesh. Nodes with another name are ignored.',
   },
   {
+    name: 'cluster-enabled',
+    type: 'bool',
+    default: 'no',
+    isMutable: false,
+    doc: 'Tell clients that choose their mode by themselves, such as StackExchange.Redis, that this is a cluster. no: they see one Redis. The mesh and cluster clients work with either value (see docs/use/clients.md).',
+  },
+  {
+    name: 'sentinel-master-names',
+    type: 'list',
+    default: 'mymaster',
+    separator: ',',
+    wordsMax: 32,
+    pattern: /^[!-~]{1,128}$/,
+    patternText: 'argument must be a list of names separated by commas',
+    isMutable: true,
+    doc: 'The names, separated by commas, under which SENTINEL MASTERS lists the primary and +switch-master announces a new one. Empty: SENTINEL MASTERS is refused.',
+  },
+  {
     name: 'redirect',
     type: 'enum',
     values: ['never', 'moved'],
@@ -191,6 +209,7 @@ export const meshRows = [
   },
   {
     name: 'rebalance-rate',
+    isPerNode: true,
     type: 'bytes',
     default: '0',
     isMutable: true,
@@ -198,6 +217,7 @@ export const meshRows = [
   },
   {
     name: 'rebalance-concurrency',
+    isPerNode: true,
     type: 'int',
     default: '4',
     min: 1,
@@ -207,6 +227,7 @@ export const meshRows = [
   },
   {
     name: 'rebalance-yield',
+    isPerNode: true,
     type: 'bool',
     default: 'yes',
     isMutable: true,
@@ -271,6 +292,14 @@ export const meshRows = [
     pattern: /^(|.{16,})$/,
     patternText: 'argument must have at least 16 characters: hypercache secret prints a random one',
     doc: 'The secret that the nodes of a mesh share, at least 16 characters: hypercache secret prints a random one. Without it only nodes on this machine are accepted, and if requirepass is set, only those that were started with the same password.',
+  },
+  {
+    name: 'mesh-password',
+    type: 'text',
+    default: '',
+    isMutable: false,
+    isSecret: true,
+    doc: 'Without a mesh-secret: the password that nodes prove to each other. If it is not set, that is the requirepass with which the node starts. When requirepass changes, set this to the former one, or to "" if there was none; CONFIG REWRITE does so.',
   },
   {
     name: 'mesh-secret-file',

@@ -1,6 +1,7 @@
 /**
  * Mesh-wide directives [Rule]: the values that must be the same on every node. Each node publishes them as marks
- * of four letters, so that nodes can warn when they differ. Defaults are left out, so most nodes publish nothing.
+ * of four letters, so that nodes can warn when they differ. Defaults are left out, so most nodes publish nothing. Gossip carries
+ * the marks of the start, and so only those of directives that CONFIG SET cannot change. The verdict asks for all.
  *
  *   12 bits of the directive's name | 12 bits of its value, in base64
  */
@@ -19,11 +20,11 @@ function bitsOf(text: string): number {
   return createHash('sha256').update(text).digest().readUInt16BE(0) & 0xfff
 }
 
-export function meshWideMarks(config: Config): string {
+export function meshWideMarks(config: Config, which: 'all' | 'fixed' = 'all'): string {
   let marks = ''
   for (const [bits, name] of NAMES) {
     const row = meaningfulDirectives.find((one) => one.name === name)!
-    if (!config.differsFromDefault(row)) continue
+    if (!config.differsFromDefault(row) || (which === 'fixed' && row.isMutable)) continue
     const mark = Buffer.alloc(3)
     mark.writeUIntBE(bits * 0x1000 + bitsOf(config.get([name])[1]!), 0, 3)
     marks += mark.toString('base64')

@@ -3,7 +3,7 @@
  *
  * An included file is read at the place of its `include` line, and later lines may override it. Within
  * one file a directive set twice is an error, because one of the two lines would have no effect. Only
- * `save` and `client-output-buffer-limit` add up. Errors never quote a line: it may contain a password.
+ * `save` and `client-output-buffer-limit` may be repeated. Errors never quote a line: it may contain a password.
  */
 import { type Assignment, emptyReading, type Reading, takesWords } from './assignment.ts'
 import type { Directive } from './directive.ts'
@@ -90,10 +90,8 @@ function readLine(
     return
   }
   const before = seen.get(row)
-  let text = words.slice(1).join(' ')
-  if (before !== undefined && row.type === 'save-points') {
-    text = text === '' || before.text === '' ? text : `${before.text} ${text}`
-  } else if (before !== undefined && row.type !== 'output-limits') {
+  const text = words.slice(1).join(' ')
+  if (before !== undefined && row.type !== 'save-points' && row.type !== 'output-limits') {
     into.errors.push(`${here}: ${name}: already set at ${before.place}`)
     return
   }

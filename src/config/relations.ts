@@ -45,6 +45,10 @@ const RELATIONS: readonly Relation[] = [
   },
 ]
 
+export function isRelated(name: string): boolean {
+  return RELATIONS.some(({ longer, shorter }) => name === longer || name === shorter)
+}
+
 /** The violated relations, as sentences. */
 export function relationProblems(config: DirectiveValues): string[] {
   const problems: string[] = []

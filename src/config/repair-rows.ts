@@ -72,6 +72,7 @@ export const repairRows = [
   {
     ...toggle,
     name: 'rebalance',
+    isPerNode: true,
     doc: 'Fetch the slots that this node has gained when nodes have joined, left or been removed. no: only slots that requests wait for are fetched, and former owners keep serving the others. Use it for busy hours only: until the slots are fetched, a key may have fewer copies.',
   },
 ] as const satisfies readonly Directive[]

@@ -35,6 +35,7 @@ export const serverRows = [
   },
   {
     name: 'tcp-keepalive',
+    isPerNode: true,
     type: 'int',
     default: '300',
     min: 0,
@@ -55,6 +56,7 @@ export const serverRows = [
   },
   {
     name: 'maxclients',
+    isPerNode: true,
     type: 'int',
     default: '10000',
     min: 1,
@@ -64,6 +66,7 @@ export const serverRows = [
   },
   {
     name: 'maxmemory-clients',
+    isPerNode: true,
     type: 'bytes-or-percent',
     default: '0',
     isMutable: true,
@@ -122,7 +125,7 @@ export const serverRows = [
     default: '',
     isMutable: true,
     isSecret: true,
-    doc: 'The password of the default user. Clients must AUTH before anything else. Make it long: a client may try many per second. Without a mesh-secret, nodes join each other only if they were started with the same password.',
+    doc: 'The password of the default user. Clients must AUTH before anything else. Make it long: a client may try many per second. Without a mesh-secret, nodes join each other only if they were started with the same password: see mesh-password.',
   },
   {
     name: 'requirepass-file',
@@ -250,6 +253,7 @@ export const serverRows = [
   },
   {
     name: 'loglevel',
+    isPerNode: true,
     type: 'enum',
     default: 'notice',
     values: ['debug', 'verbose', 'notice', 'warning'],
@@ -274,6 +278,7 @@ export const serverRows = [
   },
   {
     name: 'tracing-sample-every',
+    isPerNode: true,
     type: 'int',
     default: '1000',
     min: 0,
@@ -283,6 +288,7 @@ export const serverRows = [
   },
   {
     name: 'shutdown-timeout',
+    isPerNode: true,
     type: 'int',
     default: '10',
     min: 0,

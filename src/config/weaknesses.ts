@@ -24,6 +24,12 @@ export function weaknessesOf(config: Config): Weakness[] {
     else if (value.length < LENGTH_MIN)
       found.push({ text: `${name} has fewer than ${LENGTH_MIN} characters.`, advice })
   }
+  const isBusOpen = config.source('mesh-password') !== 'default' && config.text('mesh-password') === ''
+  if (isBusOpen && config.text('mesh-secret') === '' && config.text('requirepass') !== '')
+    found.push({
+      text: 'mesh-password is empty, so any program on this machine can join the mesh.',
+      advice: 'Set a mesh-secret, and restart all nodes together.',
+    })
   const isLocal = config.is('protected-mode') || config.words('bind').every((host) => LOOPBACK.test(host))
   if (!isLocal && config.text('requirepass') === '')
     found.push({

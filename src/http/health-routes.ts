@@ -1,11 +1,12 @@
 /**
- * Health routes [Table]: the routes for load balancers, probes and Prometheus: liveness, readiness and metrics.
+ * Health routes [Table]: the routes for load balancers, probes and Prometheus: liveness, readiness, the primary and metrics.
  */
 import { answerOf, type HttpContext, INTERNAL, type Respond, type Route, type Visit } from './route.ts'
 
 export const HEALTH_ROUTES: readonly Route[] = [
   { method: 'GET', path: '/healthz', access: 'public', serve: health },
   { method: 'GET', path: '/readyz', access: 'public', serve: readiness },
+  { method: 'GET', path: '/primaryz', access: 'public', serve: primary },
   { method: 'GET', path: '/metrics', access: 'read', serve: metrics },
 ]
 
@@ -18,6 +19,18 @@ function readiness({ isDraining, node: { state } }: HttpContext, _visit: Visit, 
   if (isDraining || state.isShuttingDown) respond({ status: 503, json: { status: 'draining' } })
   else if (!state.mesh.isReady) respond({ status: 503, json: { status: 'not ready' } })
   else respond({ status: 200, json: { status: 'ready' } })
+}
+
+/** The status is 200 at a ready node that is the primary of any slot. So a load balancer still finds nodes when the mesh has spread. */
+function primary(context: HttpContext, visit: Visit, respond: Respond): void {
+  const { mesh } = context.node.state
+  readiness(context, visit, (answer) => {
+    if (answer.status !== 200) return respond(answer)
+    const self = mesh.nodes().findIndex(({ isSelf }) => isSelf)
+    if (mesh.ranges().some(({ owners }) => owners[0] === self))
+      respond({ status: 200, json: { status: 'primary' } })
+    else respond({ status: 503, json: { status: 'not primary' } })
+  })
 }
 
 function metrics({ scrape }: HttpContext, _visit: Visit, respond: Respond): void {

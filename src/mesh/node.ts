@@ -28,6 +28,8 @@ import type { Pool } from '../transport/pool.ts'
 import { Verbs } from '../transport/verb-handlers.ts'
 import type { Wires } from '../transport/wires.ts'
 import { type BusyPort, MeshBusy } from './busy.ts'
+import { MeshCatalogs } from './catalogs.ts'
+import { MeshDirectives } from './directives.ts'
 import { EdgeLinks } from './edge/edge-links.ts'
 import { EdgeNode } from './edge/edge-node.ts'
 import { MeshEventLog } from './event-log.ts'
@@ -40,6 +42,7 @@ import { MeshObservers } from './observers.ts'
 import { OtherMeshes } from './other-meshes.ts'
 import { isAwaited, isCalm, type MeshParts, roleEvents } from './parts.ts'
 import { MeshPlacement } from './placement.ts'
+import { PrimaryAnnouncer } from './primary-announcer.ts'
 import { MeshPubsub } from './pubsub.ts'
 import { MeshReadiness } from './readiness.ts'
 import { MeshReplication } from './replication.ts'
@@ -75,6 +78,8 @@ export class MeshNode implements MeshParts {
   readonly routing: MeshRouting
   readonly pubsub: MeshPubsub
   readonly observers: MeshObservers
+  readonly catalogs: MeshCatalogs = new MeshCatalogs(this)
+  readonly directives: MeshDirectives
   readonly scripts: MeshScripts
   readonly eventLog: MeshEventLog
   readonly management: Management
@@ -85,6 +90,7 @@ export class MeshNode implements MeshParts {
   readonly handlers = new Verbs()
   readonly tombstones: Tombstones
   readonly soon: MeshNodePorts['soon']
+  readonly #announcer = new PrimaryAnnouncer(this)
   #isFlushDue = false
   #isStopped = false
   #workFrames = 0
@@ -131,6 +137,7 @@ export class MeshNode implements MeshParts {
     this.routing = this.#makeRouting(context)
     this.pubsub = new MeshPubsub(this)
     this.observers = new MeshObservers(this, ports.after)
+    this.directives = new MeshDirectives(this)
     this.scripts = new MeshScripts(this, context)
     this.eventLog = new MeshEventLog(this)
     this.udpProbes = new UdpProbes(this, ports)
@@ -151,6 +158,7 @@ export class MeshNode implements MeshParts {
     scripting.peers = this.scripts
     state.clients.idBase = Number.parseInt(state.runId.slice(0, 12), 16)
     state.slowLog.offsetUs = state.clients.idBase % 1000
+    state.directivePeers = this.directives
     pause.onEnd = () => this.flush()
     if (spans !== null) {
       spans.nodeName = this.settings.name
@@ -276,6 +284,7 @@ export class MeshNode implements MeshParts {
     this.scripts.onTick(nowMs)
     this.eventLog.onTick(nowMs)
     this.readiness.onTick(nowMs)
+    this.#announcer.onTick(nowMs)
     this.flush()
     if (this.#hasWorked) this.#workedMs = nowMs
     this.#workFrames = this.pool.context.counters.workFrames
@@ -336,6 +345,7 @@ export class MeshNode implements MeshParts {
     this.tombstones.clear()
     this.routing.scatterGather.databases.order.forgetMesh()
     for (const { catalog } of [state.scripting.cache, state.scripting.libraries]) catalog.clear(nowMs)
+    this.directives.onMeshChanged(nowMs)
     this.otherMeshes.onMeshChanged()
     this.placing.onMeshChanged()
     this.readiness.onMeshChanged()

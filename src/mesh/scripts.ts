@@ -5,7 +5,6 @@
  */
 import { Args } from '../../resp/index.ts'
 import { ScriptRollback } from '../replication/atomic/script-rollback.ts'
-import { CatalogSync } from '../replication/catalog-sync.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
 import { errorReply, NOTHING } from '../routing/forwarding/merge-replies.ts'
 import { TOO_FEW_OWNERS, UNCONFIRMED } from '../routing/forwarding/refusals.ts'
@@ -21,10 +20,12 @@ import type { PendingReply, ScriptPeers } from '../session/scripting.ts'
 import type { Arrival, Correspondent } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MeshBusy } from './busy.ts'
+import type { MeshCatalogs } from './catalogs.ts'
 import type { MeshParts } from './parts.ts'
 
 export interface MeshScriptsParts extends MeshParts {
   readonly busy: MeshBusy
+  readonly catalogs: MeshCatalogs
 }
 
 /** The only commands that a peer may run by the verb `running-script`, by number. */
@@ -35,11 +36,7 @@ const REPAIR_MS = 1000
 export class MeshScripts implements ScriptPeers {
   readonly rollback: ScriptRollback
   readonly #parts: MeshScriptsParts
-  readonly #scripts: CatalogSync
-  readonly #libraries: CatalogSync
   readonly #linked = new Set<string>()
-  /** Linked edge nodes: they get every change, but no reply waits for them. */
-  readonly #edges = new Set<string>()
   #repairedMs = 0
 
   constructor(parts: MeshScriptsParts, context: MeshContext) {
@@ -47,18 +44,8 @@ export class MeshScripts implements ScriptPeers {
     const { atomic, recovery } = parts.replication
     this.#parts = parts
     const { cache, libraries, refused } = parts.node.state.scripting
-    this.#scripts = new CatalogSync(cache.catalog, {
-      peers,
-      handlers,
-      verb: verbs.scripts,
-      isValid: isScript,
-    })
-    this.#libraries = new CatalogSync(libraries.catalog, {
-      peers,
-      handlers,
-      verb: verbs.libraries,
-      isValid: isLibrary,
-    })
+    parts.catalogs.add(libraries.catalog, { verb: verbs.libraries, isValid: isLibrary })
+    parts.catalogs.add(cache.catalog, { verb: verbs.scripts, isValid: isScript })
     handlers.bind('running-script', (from, arrival) => this.#onRunningScript(from, arrival))
     handlers.bind('refused-script', (_from, { fields }) => refused.add(...(fields as [string, number])))
     const isUpToDate = (peerId: string): boolean => this.#isUpToDate(peerId)
@@ -82,9 +69,8 @@ export class MeshScripts implements ScriptPeers {
   }
 
   onLinkUp(peerId: string, isEdge = false): void {
-    if (isEdge) this.#edges.add(peerId)
-    else this.#linked.add(peerId)
-    for (const sync of [this.#libraries, this.#scripts]) sync.onLinkUp(peerId)
+    if (!isEdge) this.#linked.add(peerId)
+    this.#parts.catalogs.onLinkUp(peerId, isEdge)
     const { node, pool } = this.#parts
     for (const fields of node.state.scripting.refused.list())
       pool.send(peerId, verbs.refusedScript, fields, NOTHING)
@@ -92,38 +78,28 @@ export class MeshScripts implements ScriptPeers {
 
   onLinkDown(peerId: string): void {
     this.#linked.delete(peerId)
-    this.#edges.delete(peerId)
-    for (const sync of [this.#libraries, this.#scripts]) sync.onLinkDown(peerId)
+    this.#parts.catalogs.onLinkDown(peerId)
   }
 
   onTick(nowMs: number): void {
     if (nowMs - this.#repairedMs < REPAIR_MS) return
     this.#repairedMs = nowMs
-    for (const sync of [this.#libraries, this.#scripts]) sync.repair()
+    this.#parts.catalogs.repair()
     this.#parts.node.state.scripting.refused.dropOld()
   }
 
   refusesLibraryChange(): string | undefined {
-    return this.#isMajority(this.#linked) ? undefined : TOO_FEW_OWNERS
+    return this.#parts.catalogs.hasMajority ? undefined : TOO_FEW_OWNERS
   }
 
   share(catalog: Catalog, entries: readonly CatalogEntry[], reply: PendingReply | null): void {
-    const sync = catalog === this.#scripts.catalog ? this.#scripts : this.#libraries
-    for (const peerId of this.#edges) sync.send(peerId, entries, () => {})
-    if (this.#linked.size === 0) return
-    // Earlier requests of a pipeline must reach their primary before the change does.
-    this.#parts.forwards.flush()
-    const release = reply === null ? undefined : holdBack(reply)
-    const confirmed = new Set<string>()
-    let pendingCount = this.#linked.size
-    for (const peerId of this.#linked) {
-      sync.send(peerId, entries, (digest) => {
-        if (digest !== undefined) confirmed.add(peerId)
-        if (--pendingCount > 0) return
-        // Scripts are a cache: a client that gets -NOSCRIPT sends its script again.
-        release?.(sync === this.#scripts || this.#isMajority(confirmed) ? undefined : UNCONFIRMED)
-      })
-    }
+    const { catalogs, node } = this.#parts
+    const release = reply === null || this.#linked.size === 0 ? undefined : holdBack(reply)
+    // Scripts are a cache: a client that gets -NOSCRIPT sends its script again.
+    const isCache = catalog === node.state.scripting.cache.catalog
+    catalogs.share(catalog, entries, (isConfirmed) =>
+      release?.(isCache || isConfirmed ? undefined : UNCONFIRMED),
+    )
   }
 
   queryRunning(command: string, reply: PendingReply): void {
@@ -157,14 +133,6 @@ export class MeshScripts implements ScriptPeers {
     if (state.scripting.long !== null)
       executor.execute(session, table.named(words.join('|'))!, Args.from(...words), false)
     from.answer(correlation, [], session.writer.detach())
-  }
-
-  /** True if this node and these peers are more than half of the nodes that own slots. */
-  #isMajority(peerIds: ReadonlySet<string>): boolean {
-    const { members } = this.#parts.members.placement
-    return (
-      2 * members.filter((id) => id === this.#parts.settings.id || peerIds.has(id)).length > members.length
-    )
   }
 }
 

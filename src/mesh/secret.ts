@@ -2,13 +2,13 @@
  * Mesh secret [Rule]: the secret that nodes prove to each other, and the key that seals their gossip.
  *
  *   mesh-secret                 used as given; peers on other machines may connect
- *   requirepass and no secret   a key derived from the password at start; only peers on this machine may connect
+ *   requirepass and no secret   a key derived from the password at start, or from mesh-password; only peers on this machine may connect
  *   neither                     no proof; only peers on this machine may connect
  *
  * A password on the client port must not be bypassed through the bus port. Passwords are short, so each guess has to be
  * expensive (scrypt). A mesh-secret is long enough without that.
  */
-import { createHash, scryptSync } from 'node:crypto'
+import { createCipheriv, createDecipheriv, createHash, createHmac, scryptSync } from 'node:crypto'
 import type { Config } from '../config/index.ts'
 
 export interface MeshSecret {
@@ -26,9 +26,14 @@ const KEY_BYTES = 32
 
 export function meshSecret(config: Config): MeshSecret {
   const given = config.text('mesh-secret')
-  const password = config.text('requirepass')
+  const password = meshPassword(config)
   const secret = given !== '' || password === '' ? given : stretched(password, config.text('mesh-name'))
   return { secret, gossipKeys: gossipKeysOf(secret), isForOtherMachines: given !== '' }
+}
+
+/** It counts only as it is at start. */
+export function meshPassword(config: Config): string {
+  return config.text(config.source('mesh-password') === 'default' ? 'requirepass' : 'mesh-password')
 }
 
 /** The mesh name is the salt: apart from the password it is the only value that all nodes of a mesh share. */
@@ -45,6 +50,36 @@ function gossipKeysOf(secret: string): Uint8Array[] {
 export function passwordNotice({ isForOtherMachines, secret }: MeshSecret): string | undefined {
   if (isForOtherMachines) return undefined
   return secret === ''
-    ? 'requirepass now protects the client port, but not the bus port: until this node is started with a password or a mesh-secret, any program on this machine can join its mesh'
-    : 'requirepass was changed for clients only: nodes of this mesh authenticate with the password they were started with, so a node that is started with the new one cannot join until all are restarted with it; use a mesh-secret to avoid this'
+    ? 'requirepass now protects the client port, but not the bus port: until all nodes are started with a password or a mesh-secret, any program on this machine can join the mesh. A node that is started with the password needs mesh-password "" to join, which CONFIG REWRITE writes'
+    : 'requirepass was changed for clients only: nodes of this mesh go on proving the password they were started with. A node that is started with the new one needs the former one as mesh-password, which CONFIG REWRITE writes'
+}
+
+const [NONCE_BYTES, TAG_BYTES] = [12, 16]
+
+/** Links are not encrypted, so a password or token is sealed for its way. The nonce follows from the text: no two texts share one. */
+export function sealed(text: string, { secret }: MeshSecret): string {
+  const nonce = keyOf(secret, `nonce\0${text}`).subarray(0, NONCE_BYTES)
+  const cipher = createCipheriv('aes-256-gcm', keyOf(secret, 'directives'), nonce)
+  return Buffer.concat([nonce, cipher.update(text, 'latin1'), cipher.final(), cipher.getAuthTag()]).toString(
+    'latin1',
+  )
+}
+
+/** Undefined: the text was not sealed with this secret. */
+export function unsealed(text: string, { secret }: MeshSecret): string | undefined {
+  const bytes = Buffer.from(text, 'latin1')
+  if (bytes.length < NONCE_BYTES + TAG_BYTES) return undefined
+  const cipher = createDecipheriv('aes-256-gcm', keyOf(secret, 'directives'), bytes.subarray(0, NONCE_BYTES))
+  cipher.setAuthTag(bytes.subarray(-TAG_BYTES))
+  try {
+    return Buffer.concat([cipher.update(bytes.subarray(NONCE_BYTES, -TAG_BYTES)), cipher.final()]).toString(
+      'latin1',
+    )
+  } catch {
+    return undefined
+  }
+}
+
+function keyOf(secret: string, purpose: string): Buffer {
+  return createHmac('sha256', secret).update(purpose).digest()
 }

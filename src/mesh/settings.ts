@@ -72,7 +72,7 @@ export interface MeshSettings extends MeshSecret {
   /** What decides where keys lie, as text. Two nodes link only if theirs are equal. */
   readonly layout: string
   readonly membership: MembershipSettings
-  /** Hashes of the directives that must be equal on all nodes. */
+  /** Hashes of the directives that must be equal on all nodes, and are fixed at start. */
   readonly marks: string
 }
 
@@ -118,7 +118,7 @@ export function meshSettings(
     keyGroups,
     layout: `the key groups '${keyGroups.join(' ')}'`,
     membership: membershipSettings(config),
-    marks: meshWideMarks(config),
+    marks: meshWideMarks(config, 'fixed'),
   }
 }
 

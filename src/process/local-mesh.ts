@@ -63,8 +63,11 @@ export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTermina
   const outer = config.words('seeds')
   const { words, environment } = withoutSecrets(withoutDivided(argv))
   const shared = [...words, ...defaultFlags(config, isTerminal)]
-  if (loaded.containerBytes !== undefined)
-    shared.push('--maxmemory', maxmemoryWithin(loaded.containerBytes, count))
+  if (loaded.containerBytes !== undefined) {
+    const share = maxmemoryWithin(loaded.containerBytes, count)
+    shared.push('--maxmemory', share)
+    if (config.source('memory-cap') === 'default') shared.push('--memory-cap', share)
+  }
   const primaryCount = config.text('placement') === 'spread' ? count : 1
   const nodes = buses.map((bus, i): PlannedNode => {
     const name = `${config.text('id') || 'node'}-${i + 1}`

@@ -1,5 +1,5 @@
 /**
- * Catalog sync [Machine]: keeps one catalog (loaded scripts, or function libraries) equal on all nodes.
+ * Catalog sync [Machine]: keeps one catalog (loaded scripts, function libraries, or directives) equal on all nodes.
  *
  * A node sends its own changes to all peers at once. For what that misses - a node that joins or was away, a sender that died
  * halfway - each node compares digests with every peer that has not confirmed its latest change. If the digests differ, it sends
@@ -22,6 +22,8 @@ export interface CatalogSyncPorts {
   readonly verb: VerbRow
   /** True if the name belongs to the source. */
   isValid(entry: CatalogEntry): boolean
+  /** Called when all entries of a frame are merged, if they have changed the catalog. */
+  onMerged?(): void
 }
 
 interface PeerProgress {
@@ -83,8 +85,10 @@ export class CatalogSync {
     const { catalog } = this
     const entries = decodeEntries(body)
     if (!entries?.every(this.#ports.isValid)) return from.fail(correlation, 'malformed catalog entries')
+    const { changeCount } = catalog
     catalog.mergeFlush(fields[0] as number)
     const refused = entries.filter((entry) => !catalog.merge(entry))
+    if (catalog.changeCount !== changeCount) this.#ports.onMerged?.()
     if (refused.length === 0) from.answer(correlation, [catalog.digest])
     else from.fail(correlation, 'script-cache-limit is reached')
   }

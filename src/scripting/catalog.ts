@@ -1,6 +1,7 @@
 /**
- * Catalog [Machine]: source texts by name, of which every node of a mesh has a copy. A node has two: loaded scripts and function
- * libraries. It is a last-writer-wins map: the highest version of a name wins, and a flush removes everything up to its version.
+ * Catalog [Machine]: source texts by name, of which every node of a mesh has a copy. A node has three: loaded scripts, function
+ * libraries, and the directives of the mesh. It is a last-writer-wins map:
+ * the highest version of a name wins, and a flush removes everything up to its version.
  * So copies agree once they have seen the same changes, in any order.
  */
 import { createHash } from 'node:crypto'

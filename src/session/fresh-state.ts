@@ -40,7 +40,6 @@ export function freshState(
   defragmentation: Defragmentation,
 ): NodeState {
   const clients = new Clients()
-  const tracer = config.is('tracing') && ports.openTracer?.(log)
   const state: NodeState = {
     config,
     log,
@@ -56,7 +55,7 @@ export function freshState(
     idleMode: new IdleMode(),
     scripting: freshScripting(ports, log),
     pause: new Pause(),
-    spans: tracer ? new Spans(tracer, config.text('id') || runId) : null,
+    spans: freshSpans(config, log, ports, runId),
     channels: new Channels(),
     clients,
     handoff: new ClientHandoff(clients, () => state.mesh, ports),
@@ -68,6 +67,7 @@ export function freshState(
     statistics: new Statistics(commandCount),
     startedMs: ports.wallMs(),
     mesh: new SingleNodeMesh(config, runId, () => state.port),
+    directivePeers: null,
     router: null,
     guard: null,
     relay: null,
@@ -86,6 +86,11 @@ export function freshState(
     notifyKeyspace: (...event) => publishKeyspaceEvent(state, ...event),
   }
   return state
+}
+
+function freshSpans(config: Config, log: Log, ports: NodePorts, runId: string): Spans | null {
+  const tracer = config.is('tracing') && ports.openTracer?.(log)
+  return tracer ? new Spans(tracer, config.text('id') || runId) : null
 }
 
 function throwAgain(_what: string, error: unknown): never {

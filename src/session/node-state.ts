@@ -78,6 +78,14 @@ export interface ProcessFigures {
   executable: string
 }
 
+/** The other nodes, as CONFIG sees them. */
+export interface DirectivePeers {
+  /** CONFIG SET with a directive of the mesh: replies to the session, later if `mayWait`. */
+  set(session: Session, pairs: readonly string[], isLocal: boolean, mayWait: boolean): void
+  /** Called before CONFIG REWRITE. */
+  onRewrite(): void
+}
+
 export interface NodeState {
   readonly config: Config
   readonly log: Log
@@ -114,6 +122,8 @@ export interface NodeState {
   readonly spans: Spans | null
   /** The mesh as commands see it; on a single node, a mesh of one. */
   mesh: MeshInterface
+  /** Null on a node without a mesh. */
+  directivePeers: DirectivePeers | null
   /** Decides on which node a request runs; null on a single node. */
   router: RequestRouter | null
   /** Null while no request could change whether the mesh spreads. */

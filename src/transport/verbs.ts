@@ -420,4 +420,6 @@ export const verbs = {
   busyNotice: { number: 91, name: 'busy-notice', fields: [], bodyBytesMax: 256, answer: undefined },
   /** Messages for edge nodes, which a data node only passes on: how many. */
   edgePublish: { ...long, number: 92, name: 'edge-publish', fields: [isU32] },
+  /** The values that CONFIG SET has given the mesh (mesh/directives.ts). */
+  directives: { ...catalog, number: 93, name: 'directives' },
 } as const satisfies Record<string, VerbRow>

@@ -49,11 +49,26 @@ test('maxmemory follows the limit unless it is given, and the policy stays noevi
   assert.equal(load('--maxmemory', '0').config.number('maxmemory'), 0)
 })
 
-test('CONFIG REWRITE does not write a derived maxmemory, but writes a 0 that replaced it', () => {
+test('CONFIG REWRITE does not write a derived maxmemory, but writes one that replaced it', () => {
   const { config } = load()
   assert.equal(config.rewrite(''), '')
-  config.set('maxmemory', '0')
-  assert.match(config.rewrite(''), /^maxmemory 0$/m)
+  config.set('maxmemory', '100mb')
+  assert.match(config.rewrite(''), /^maxmemory 100mb$/m)
+})
+
+test('CONFIG SET gives a node no more maxmemory than its container or its own configuration allows', () => {
+  const taken = (...argv: string[]): number[] => {
+    const { config } = load(...argv)
+    return ['100mb', '450mb', '8gb', '0'].map((text) => {
+      assert.equal(config.set('maxmemory', text), undefined)
+      return config.number('maxmemory') / MB
+    })
+  }
+  assert.deepEqual(taken(), [100, 384, 384, 384])
+  assert.deepEqual(taken('--maxmemory', '50mb'), [100, 384, 384, 384])
+  assert.deepEqual(taken('--maxmemory', '500mb'), [100, 450, 500, 500])
+  assert.deepEqual(taken('--maxmemory', '0'), [100, 450, 8192, 0])
+  assert.deepEqual(taken(...planLocalMesh([], load(), false).nodes[0]!.argv.slice(1)), [43, 43, 43, 43])
 })
 
 test('the limits of replies and scripts follow the memory of the node, unless they are given', () => {

@@ -138,17 +138,20 @@ test('a missing file and an include loop are errors', () => {
   assert.match(loadFile('include *.conf').errors[0]!, /wildcards are not supported/)
 })
 
-test('several save lines are combined, and an empty one clears them', () => {
-  assert.equal(loadFile('save 3600 1\nsave 300 100\n').config.get(['save'])[1], '3600 1 300 100')
-  assert.equal(loadFile('save 3600 1\nsave ""\nsave 1 2\n').config.get(['save'])[1], '1 2')
+test('a line that promises data on disk is refused, and the other lines about the disk are accepted', () => {
+  const { errors } = loadFile('save 3600 1\nsave 300 100\nappendonly yes\n')
+  assert.equal(errors.length, 3)
+  assert.match(errors[1]!, /^redis\.conf:2: save: nothing is written to disk.*use save ""$/)
+  assert.match(errors[2]!, /^redis\.conf:3: appendonly: nothing is written to disk.*use appendonly no$/)
+  assert.deepEqual(loadFile('save ""\nappendonly no\nappendfsync always\nrdbcompression no\n').errors, [])
 })
 
 test('directives without effect are accepted, with a notice only if they are not at their default', () => {
-  const { errors, notices, config } = loadFile('daemonize no\nappendonly yes\nio-threads 4\n')
+  const { errors, notices, config } = loadFile('daemonize no\nappendfsync always\nio-threads 4\n')
   assert.deepEqual(errors, [])
   assert.equal(notices.length, 2)
-  assert.match(notices[0]!, /^redis\.conf:2: appendonly is accepted but has no effect: nothing is written/)
-  assert.equal(config.get(['appendonly'])[1], 'yes')
+  assert.match(notices[0]!, /^redis\.conf:2: appendfsync is accepted but has no effect: nothing is written/)
+  assert.equal(config.get(['appendfsync'])[1], 'always')
 })
 
 test('unknown environment variables give a notice, empty ones and those of Kubernetes services do not cause errors', () => {
@@ -219,7 +222,7 @@ test('REWRITE keeps comments, order and current lines, updates the others and ap
 })
 
 test('a rewritten file gives the same values at the next start', () => {
-  const { config } = loadFile('save 1 2\nsave 3 4\nclient-output-buffer-limit normal 1 2 3\n')
+  const { config } = loadFile('client-output-buffer-limit normal 1 2 3\n')
   config.setMany(['maxmemory', '1000', 'bind-source-addr', 'a b', 'latency-tracking-info-percentiles', ''])
   config.setMany(['save', '', 'client-output-buffer-limit', 'pubsub 1gb 2 3', 'requirepass', '\x01\xff#'])
   const again = loadFile(config.rewrite('save 1 2\nsave 3 4\n'))

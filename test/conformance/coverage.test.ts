@@ -19,10 +19,12 @@ const EXEMPT: Readonly<Record<string, string>> = {
   'client|no-touch': 'newer than 7.0: wanted for scanners that must not disturb LRU',
   'client|maint_notifications': 'known to Redis Cloud alone: in test/process/rolling-restart.test.ts',
   ...Object.fromEntries(
-    ['', '|get-master-addr-by-name', '|master', '|sentinels', '|replicas', '|slaves'].map((name) => [
-      `sentinel${name}`,
-      'answered by a sentinel, not by a server: in test/commands/sentinel.test.ts',
-    ]),
+    ['', '|get-master-addr-by-name', '|master', '|masters', '|sentinels', '|replicas', '|slaves'].map(
+      (name) => [
+        `sentinel${name}`,
+        'answered by a sentinel, not by a server: in test/commands/sentinel.test.ts',
+      ],
+    ),
   ),
 }
 

@@ -45,6 +45,8 @@ export interface Contest {
   readonly startOracle?: (flags: readonly string[]) => Promise<Subject>
   /** The server under test; by default one node of ours. */
   readonly startOurs?: (flags: readonly string[]) => Promise<Subject>
+  /** Further flags of the server under test. */
+  readonly ourFlags?: readonly string[]
   /**
    * An error that differs intentionally: the rest of the case, which depends on it, is not compared. This function is
    * called for each command that got it.
@@ -65,7 +67,7 @@ export function conformance(family: string, cases: readonly Case[], contest: Con
   let theirs: Subject
   before(async () => {
     theirs = await startOracle(FLAGS)
-    ours = await startOurs(FLAGS)
+    ours = await startOurs([...FLAGS, ...(contest.ourFlags ?? [])])
   })
   after(async () => {
     await Promise.all([ours?.kill(), theirs?.kill()])

@@ -218,9 +218,9 @@ test('clients in cluster mode go to the primary of each key', { timeout: 60_000 
   }
 })
 
-test('a plain client works although the mode is cluster', { timeout: 60_000 }, async () => {
+test('a plain client sees no cluster, and may use databases and any keys', { timeout: 60_000 }, async () => {
   await attended({}, async ({ witness }) => {
-    assert.equal(await figure(witness, 'cluster_enabled'), 1)
+    assert.equal(await figure(witness, 'cluster_enabled'), 0)
     assert.equal((await witness.call('SELECT', '5')).value, 'OK')
     assert.equal((await witness.call('MSET', 'a', '1', 'b', '2')).value, 'OK')
     assert.equal((await witness.call('DBSIZE')).value, '2')

@@ -64,9 +64,9 @@ const TYPED = [
   ],
 ].join('\n')
 
-/** HELLO returns the id of the connection, and the mode, which is always cluster here. */
+/** HELLO returns the id of the connection. */
 function withoutIdAndMode(out: string): string {
-  return out.replace(/^id \d+$/m, 'id').replace(/^mode \w+$/m, 'mode')
+  return out.replace(/^id \d+$/m, 'id')
 }
 
 test('redis-cli prints the same as with Redis', { timeout: 60_000 }, async (context) => {

@@ -254,7 +254,7 @@ test('nodes that restart with another replication-factor take that of the mesh, 
   )
 })
 
-test('the verdict is yellow for a full node, for unequal limits, and for a setting that CONFIG SET has changed at one node', () => {
+test('the verdict is yellow for a full node, for unequal limits, and for a setting that differs at one node', () => {
   const mesh = deployed('systemd', { directivesOf: () => ({ maxmemory: '100mb' }) })
   const { config } = mesh.nodes[1]!.node.state
   config.set('notify-keyspace-events', 'Ex')

@@ -12,11 +12,11 @@ function warningsOf(lines: readonly string[]): string[] {
   return lines.filter((line) => line.includes('has another value of'))
 }
 
-test("nodes with different values of evict-timeout log each other's names once", () => {
+test("nodes with different values of tombstones-min-age log each other's names once", () => {
   const lines = new Map<string, string[]>()
   const mesh = new DataMesh({
     ...{ seed: 1, size: 3, replicationFactor: 3, areDatagramsBlocked: false },
-    directivesOf: (number) => (number === 1 ? { 'evict-timeout': '600000' } : {}),
+    directivesOf: (number) => (number === 1 ? { 'tombstones-min-age': '600000' } : {}),
     onLine: (node, line) => lines.set(node, [...(lines.get(node) ?? []), line]),
   })
   assert.ok(
@@ -26,7 +26,7 @@ test("nodes with different values of evict-timeout log each other's names once",
   mesh.world.runFor(60_000)
   const [ofN0, ofN1, ofN2] = ['n0', 'n1', 'n2'].map((name) => warningsOf(lines.get(name)!))
   assert.equal(ofN0!.length, 1, ofN0!.join('\n'))
-  assert.match(ofN0![0]!, /n1 has another value of evict-timeout/)
+  assert.match(ofN0![0]!, /n1 has another value of tombstones-min-age/)
   assert.equal(ofN1!.length, 2)
   assert.equal(ofN2!.length, 1)
 })

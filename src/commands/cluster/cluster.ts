@@ -15,6 +15,7 @@ import type { Call } from '../call.ts'
 import { ADMIN, type Command, FAST, LOADING, NO_ASYNC_LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { misusedSubcommand, writeHelp } from '../help-lines.ts'
 import { isNewcomer, layoutOf, NOBODY, type Part } from './cluster-layout.ts'
+import { hidesNodes } from './server-mode.ts'
 
 const BUS_PORT_DISTANCE = 10000
 const HOST = /^[A-Za-z0-9._:-]{1,255}$/
@@ -66,11 +67,11 @@ function info(call: Call): void {
 }
 
 function nodes(call: Call): void {
-  call.reply.verbatim('txt', nodesText(call.node.mesh, call.session))
+  if (!hidesNodes(call)) call.reply.verbatim('txt', nodesText(call.node.mesh, call.session))
 }
 
 function slots(call: Call): void {
-  writeSlots(call.reply, call.node.mesh, call.session)
+  if (!hidesNodes(call)) writeSlots(call.reply, call.node.mesh, call.session)
 }
 
 function shards(call: Call): void {

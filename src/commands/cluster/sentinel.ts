@@ -61,6 +61,15 @@ function master(call: Call): void {
   writeInstance(call, primaryOf(call), call.args.text(2), 'master')
 }
 
+/** The request has no name in it: the client looks for its own in the reply. */
+function masters(call: Call): void {
+  const names = call.node.config.words('sentinel-master-names')
+  // RedisInsight takes any server that replies with a list for a sentinel.
+  if (names.length === 0) return call.reply.error('ERR no master has a name: set sentinel-master-names')
+  call.reply.array(names.length)
+  for (const name of names) writeInstance(call, primaryOf(call), name, 'master')
+}
+
 function sentinels(call: Call): void {
   const others = call.node.mesh.nodes().filter(({ isSelf, port }) => !isSelf && port !== 0)
   call.reply.array(others.length)
@@ -94,6 +103,15 @@ const subcommands: readonly Command[] = [
     serve: master,
     since: '2.8.4',
     summary: 'Describes that node',
+  },
+  {
+    ...ROW,
+    name: 'masters',
+    arity: 2,
+    syntax: '',
+    serve: masters,
+    since: '2.8.4',
+    summary: 'Describes that node under each name of `sentinel-master-names`',
   },
   {
     ...ROW,

@@ -5,6 +5,7 @@ import { isPassword } from '../../session/password.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
+import { modeOf } from '../cluster/server-mode.ts'
 import { ALLOW_BUSY, type Command, FAST, LOADING, NO_AUTH, NOSCRIPT, STALE } from '../command.ts'
 import { dropTransaction } from '../transactions/transactions.ts'
 import { BAD_CLIENT_NAME, isName } from './client.ts'
@@ -102,7 +103,7 @@ function introduce(call: Call): void {
   reply.bulkText('id')
   reply.integer(session.publicId)
   reply.bulkText('mode')
-  reply.bulkText('cluster')
+  reply.bulkText(modeOf(call))
   reply.bulkText('role')
   reply.bulkText('master')
   reply.bulkText('modules')

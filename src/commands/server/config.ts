@@ -2,6 +2,7 @@
  * Config [Table]: CONFIG: reads, sets and rewrites directives, and resets statistics. src/config defines the
  * directives.
  */
+import { meshRowsOf } from '../../config/directives.ts'
 import { freshKeyspaceStats } from '../../store/keyspace.ts'
 import { freshDefragmentationStats } from '../../store/memory/defragmentation.ts'
 import type { Call } from '../call.ts'
@@ -33,7 +34,12 @@ function get(call: Call): void {
 }
 
 function set(call: Call): void {
-  const refusal = call.node.config.setMany(words(call), isLocalSession(call.session))
+  const { node, session } = call
+  const pairs = words(call)
+  const isLocal = isLocalSession(session)
+  if (node.directivePeers !== null && meshRowsOf(pairs).length > 0)
+    return node.directivePeers.set(session, pairs, isLocal, call.mayBlock && !session.isProxied)
+  const refusal = node.config.setMany(pairs, isLocal)
   if (refusal === undefined) call.reply.ok()
   else call.reply.error(`ERR ${refusal}`)
 }
@@ -61,6 +67,7 @@ function rewrite(call: Call): void {
     call.reply.error('ERR The server is running without a config file')
     return
   }
+  call.node.directivePeers?.onRewrite()
   try {
     ports.writeFile(configFile, config.rewrite(ports.readFile(configFile)))
   } catch (error) {
@@ -69,6 +76,7 @@ function rewrite(call: Call): void {
     call.reply.error(`ERR Rewriting config file: ${reason}`)
     return
   }
+  config.onRewritten()
   log.notice('configuration file rewritten')
   call.reply.ok()
 }
@@ -105,7 +113,7 @@ export const configCommand: Command = {
       serve: set,
       complexity: 'O(N) for N directives',
       syntax: 'parameter value [parameter value ...]',
-      summary: 'Changes directives, all or none',
+      summary: 'Changes directives, all or none; most of them on all nodes',
     },
     {
       ...COMMON,

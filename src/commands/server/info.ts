@@ -7,6 +7,7 @@ import { lruClock } from '../../store/eviction/access.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import type { Call } from '../call.ts'
+import { clusterLines, modeOf } from '../cluster/server-mode.ts'
 import { type Command, LOADING, STALE } from '../command.ts'
 import { commandTableOf } from '../command-table.ts'
 import { humanBytes, memoryFigures, ratio } from './memory-figures.ts'
@@ -92,7 +93,8 @@ interface InfoSection {
   readonly lines: (call: Call) => readonly string[]
 }
 
-function server({ node, nowMs }: Call): string[] {
+function server(call: Call): string[] {
+  const { node, nowMs } = call
   const host = node.ports.readProcess()
   const uptimeSeconds = Math.max(0, Math.floor((nowMs - node.startedMs) / 1000))
   const hz = node.config.number('hz')
@@ -101,7 +103,7 @@ function server({ node, nowMs }: Call): string[] {
     'redis_git_sha1:00000000',
     'redis_git_dirty:0',
     'redis_build_id:0',
-    'redis_mode:cluster',
+    `redis_mode:${modeOf(call)}`,
     `hypercache_version:${VERSION}`,
     `node_version:${host.nodeVersion}`,
     `os:${host.platform} ${host.architecture}`,
@@ -323,6 +325,7 @@ function replyFigures({ node }: Call): string[] {
   ]
 }
 
+/** Every node is a master to its clients, which would refuse to write to a replica. */
 function replication({ node }: Call): string[] {
   return [
     'role:master',
@@ -410,7 +413,7 @@ const infoSections: readonly InfoSection[] = [
   { name: 'commandstats', title: 'Commandstats', isDefault: false, lines: commandStats },
   { name: 'errorstats', title: 'Errorstats', isDefault: true, lines: errorStats },
   { name: 'latencystats', title: 'Latencystats', isDefault: false, lines: latencyStats },
-  { name: 'cluster', title: 'Cluster', isDefault: true, lines: () => ['cluster_enabled:1'] },
+  { name: 'cluster', title: 'Cluster', isDefault: true, lines: clusterLines },
   {
     name: 'mesh',
     title: 'Mesh',

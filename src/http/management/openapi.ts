@@ -126,6 +126,11 @@ export function descriptions(): Descriptions {
       statuses: [200, 503],
       output: object({ status: oneOf(['ready', 'not ready', 'draining']) }),
     },
+    'GET /primaryz': {
+      summary: 'Whether this node is ready and a primary, so that a load balancer should prefer it',
+      statuses: [200, 503],
+      output: object({ status: oneOf(['primary', 'not primary', 'not ready', 'draining']) }),
+    },
     'GET /metrics': { summary: 'The metrics for Prometheus', mediaType: 'text/plain', output: text() },
     'GET /openapi.json': { summary: 'This document', output: { type: 'object' } },
     'GET /': { summary: 'The web page', mediaType: 'text/html', output: text() },

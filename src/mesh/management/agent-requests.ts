@@ -58,6 +58,7 @@ export const AGENT_REQUESTS = {
       silentSeeds: listOf(text(), 'Empty once the node is a member.'),
       replicationFactor: count('The directive.'),
       placement: text('The directive.'),
+      unsaved: listOf(text(), 'Directives that CONFIG SET has changed, and that a restart would not give.'),
       weaknesses: listOf(object({ text: text(), advice: text() })),
       otherSecrets: count('Connections and packets refused since the start.'),
       otherVersions: count(),

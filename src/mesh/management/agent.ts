@@ -152,6 +152,7 @@ export class Agent implements AgentMethods {
       silentSeeds: mesh === undefined || mesh.members.isUp ? [] : mesh.readiness.silentSeeds,
       replicationFactor: this.#node.config.number('replication-factor'),
       placement: mesh === undefined ? 'together' : this.#node.config.text('placement'),
+      unsaved: this.#node.config.unsaved,
       weaknesses: weaknessesOf(this.#node.config),
       otherSecrets: (refusals?.secret ?? 0) + plain + sealed + stranger,
       otherVersions: refusals?.version ?? 0,

@@ -24,6 +24,9 @@ const SKEW_MS_MAX = 1000
 const SET_CLOCKS =
   'Run NTP on all machines. Keys expire by these clocks, and a node that is 30 s off cannot join.'
 const UPGRADE = 'Finish the upgrade: run the same version on all nodes.'
+const KEEP_VALUE = 'Put the value into the configuration of each node, or send CONFIG REWRITE to each.'
+const KEEP_PASSWORD =
+  'Without a mesh-secret, also set mesh-password to the former password, as CONFIG REWRITE does.'
 const ALONE = 'Not checked: no other node has answered.'
 
 const CHECKS: readonly Check[] = [
@@ -151,7 +154,7 @@ function* udp({ examined }: Checkup): Iterable<Trouble> {
     ]
 }
 
-/** Edge nodes use neither UDP nor the mesh-wide directives. */
+/** Edge nodes use neither UDP nor the directives with which a mesh is founded. */
 function withData(nodes: readonly Examined[]): Examined[] {
   return nodes.filter(({ virtualNodes }) => virtualNodes > 0)
 }
@@ -187,6 +190,14 @@ function* settings({ examined }: Checkup, { replicationFactor }: Overview): Iter
       'warning',
       `${otherFactor(name, facts.replicationFactor, replicationFactor)}.`,
       'Change its configuration, which counts if the mesh is founded again. To change the mesh, run hypercache replication-factor.',
+    ]
+  }
+  for (const directive of new Set(examined.flatMap(({ facts }) => facts.unsaved))) {
+    const nodes = examined.filter(({ facts }) => facts.unsaved.includes(directive))
+    yield [
+      'warning',
+      `A restart of all nodes would undo the change of ${directive}: the configuration of ${namesOf(nodes)} has another value.`,
+      directive === 'requirepass' ? `${KEEP_VALUE} ${KEEP_PASSWORD}` : KEEP_VALUE,
     ]
   }
   yield* refusals(

@@ -201,7 +201,8 @@ function unequalSettings({ nodes }: Mesh): Text | undefined {
     if (directives.length > 0)
       return {
         text: `${first!.name} and ${name} differ in ${directives.join(', ')}.`,
-        advice: 'Give all nodes the same value. CONFIG SET changes only the node that gets it.',
+        advice:
+          'Give all nodes the same value in their configuration. CONFIG SET changes all at once, if the directive allows it.',
       }
   }
   return undefined

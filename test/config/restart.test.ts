@@ -1,0 +1,34 @@
+/*
+ * What a restart makes of a value that CONFIG SET has changed, with and without CONFIG REWRITE.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { type Config, loadConfig } from '../../src/config/index.ts'
+import { weaknessesOf } from '../../src/config/weaknesses.ts'
+import { meshPassword } from '../../src/mesh/secret.ts'
+
+function load(file: string, ...flags: string[]): Config {
+  const { config, errors } = loadConfig({ argv: ['a.conf', ...flags], environment: {}, readFile: () => file })
+  assert.deepEqual(errors, [])
+  return config
+}
+
+test('CONFIG REWRITE saves a value, unless a flag overrides the file', () => {
+  const config = load('timeout 5\n', '--maxmemory', '1gb')
+  config.setMany(['timeout', '6', 'maxmemory', '2gb', 'appendfsync', 'no'])
+  assert.deepEqual(config.unsaved, ['timeout', 'maxmemory'])
+  config.onRewritten()
+  assert.deepEqual(config.unsaved, ['maxmemory'])
+})
+
+test('a rewritten file with a new requirepass keeps what nodes prove to each other', () => {
+  for (const former of ['a former password', '']) {
+    const file = `requirepass "${former}"\n`
+    const config = load(file)
+    config.set('requirepass', 'the new password')
+    config.keepMeshPassword(former)
+    const again = load(config.rewrite(file))
+    assert.deepEqual([again.text('requirepass'), meshPassword(again)], ['the new password', former])
+    assert.equal(weaknessesOf(again).length, former === '' ? 1 : 0)
+  }
+})

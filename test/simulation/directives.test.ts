@@ -1,0 +1,336 @@
+/*
+ * CONFIG SET in a mesh with the default placement, and what that mesh tells clients that look at the server. Requests go through
+ * a replica.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { checkUp, diagnose } from '../../src/mesh/management/diagnosis.ts'
+import { sealed, unsealed } from '../../src/mesh/secret.ts'
+import { CatalogSync } from '../../src/replication/catalog-sync.ts'
+import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { Catalog } from '../../src/scripting/catalog.ts'
+import { Verbs } from '../../src/transport/verb-handlers.ts'
+import { verbs } from '../../src/transport/verbs.ts'
+import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
+import { DataMesh } from './data-mesh.ts'
+import { CLIENTS_PORT, type DataNode } from './data-node.ts'
+import { runUntil, runUntilCalm } from './data-scenes.ts'
+import { EdgeNodes } from './edge-nodes.ts'
+import { status } from './operator.ts'
+
+type Directives = Record<string, string>
+
+function sceneOf(directivesOf: (number: number) => Directives = () => ({}), size = 3) {
+  const mesh = new DataMesh({
+    ...{ seed: Number(process.env.SEED ?? 1), size, replicationFactor: 3, areDatagramsBlocked: false },
+    directivesOf: (number) => ({ placement: 'auto', ...directivesOf(number) }),
+  })
+  runUntilCalm(mesh)
+  const primary = mesh.nodes.findIndex((node) => node!.mesh.roles.roles[0] === SERVING)
+  const [replica, other] = [(primary + 1) % size, (primary + 2) % size]
+  const at = (number: number) => connect(mesh, mesh.nodes[number]!)
+  const valuesOf = (name: string): string[] => mesh.up.map(({ node }) => node.state.config.get([name])[1]!)
+  return { mesh, primary, replica, other, at, valuesOf }
+}
+
+function connect(mesh: DataMesh, { address }: DataNode) {
+  const parser = new ReplyParser()
+  const replies: string[] = []
+  const state = { isClosed: false }
+  const wire = mesh.wires.wiresOf(mesh.world.lifeAt('client'), CLIENTS_PORT, true).dial(address, {
+    ...{ onOpen() {}, onDrain() {} },
+    onClosed: () => void (state.isClosed = true),
+    onBytes(chunk) {
+      parser.feed(Buffer.from(chunk))
+      for (let reply = parser.next(); reply !== undefined; reply = parser.next())
+        replies.push(show(reply, 9000))
+    },
+  })
+  mesh.world.runFor(5)
+  const send = (words: string | string[]): void =>
+    void wire.write(encodeRequest(typeof words === 'string' ? words.split(' ') : words))
+  const take = (): string => {
+    runUntil(mesh, 'a reply', () => replies.length > 0, 1)
+    return replies.shift()!
+  }
+  const call = (words: string | string[]): string => {
+    send(words)
+    return take()
+  }
+  return { replies, state, send, take, call }
+}
+
+function warningsOf(mesh: DataMesh, number: number): string[] {
+  const overview = status(mesh, number)
+  let texts: string[] | undefined
+  checkUp(mesh.nodes[number]!.mesh.management, (checkup) => {
+    const findings = diagnose(checkup, overview).filter(
+      ({ check, level }) => check === 'settings' && level !== 'ok',
+    )
+    texts = findings.map(({ text }) => text)
+  })
+  runUntil(mesh, 'the diagnosis', () => texts !== undefined)
+  return texts!
+}
+
+test('when CONFIG SET replies, all nodes have the directives of the mesh, and only one has those of a node', () => {
+  const { at, primary, replica, valuesOf } = sceneOf()
+  const client = at(replica)
+  const pairs = 'maxmemory 1gb maxmemory-policy allkeys-lfu hash-max-ziplist-entries 1 lua-time-limit 70'
+  assert.equal(client.call(`CONFIG SET ${pairs} notify-keyspace-events Ex spread-after 9 hz 20`), '+OK')
+  const expected = {
+    ...{ maxmemory: '1073741824', 'maxmemory-policy': 'allkeys-lfu', 'hash-max-listpack-entries': '1' },
+    ...{ 'busy-reply-threshold': '70', 'notify-keyspace-events': 'xE', 'spread-after': '9' },
+  }
+  for (const [name, text] of Object.entries(expected)) assert.deepEqual(valuesOf(name), [text, text, text])
+  assert.deepEqual([valuesOf('hz')[replica], valuesOf('hz')[primary]], ['20', '10'])
+  client.call('HSET h a 1 b 2')
+  assert.equal(client.call('OBJECT ENCODING h'), '"hashtable"')
+  assert.match(client.call('CONFIG SET maxmemory 2gb timeout never'), /^-ERR CONFIG SET failed.*'timeout'/)
+  assert.deepEqual(new Set(valuesOf('maxmemory')), new Set(['1073741824']))
+  for (const words of ['appendonly yes', ['save', '60 1']])
+    assert.match(
+      client.call(['CONFIG', 'SET', ...(typeof words === 'string' ? words.split(' ') : words)]),
+      /^-ERR .*nothing is written to disk/,
+    )
+  assert.equal(client.call(['CONFIG', 'SET', 'save', '', 'appendonly', 'no', 'appendfsync', 'no']), '+OK')
+  for (const request of ['MULTI', 'CONFIG SET timeout 77']) client.call(request)
+  assert.equal(client.call('EXEC'), '[+OK]')
+  client.call('SET a 1')
+  assert.equal(valuesOf('timeout')[primary], '77')
+})
+
+test('nodes that join, restart or return take the value of the mesh, whatever their file says, up to their own cap', () => {
+  const { at, mesh, other, replica, valuesOf } = sceneOf((number) => ({
+    'maxmemory-policy': 'volatile-ttl',
+    ...(number === 3 && { 'memory-cap': '1mb' }),
+  }))
+  mesh.isolate(mesh.addresses[other]!, true)
+  assert.equal(at(replica).call('CONFIG SET maxmemory-policy allkeys-lru maxmemory 1gb'), '+OK')
+  assert.equal(valuesOf('maxmemory-policy')[other], 'volatile-ttl')
+  mesh.isolate(mesh.addresses[other]!, false)
+  runUntil(mesh, 'it has returned', () => valuesOf('maxmemory-policy')[other] === 'allkeys-lru')
+  runUntilCalm(mesh)
+  mesh.crash(replica, false)
+  mesh.start(replica)
+  mesh.grow()
+  runUntilCalm(mesh)
+  assert.deepEqual(new Set(valuesOf('maxmemory-policy')), new Set(['allkeys-lru']))
+  assert.deepEqual(valuesOf('maxmemory').map(Number), [2 ** 30, 2 ** 30, 2 ** 30, 2 ** 20])
+  assert.equal(at(3).call('CONFIG SET maxmemory 2gb'), '+OK')
+  assert.deepEqual(valuesOf('maxmemory').map(Number), [2 ** 31, 2 ** 31, 2 ** 31, 2 ** 20])
+  const edges = new EdgeNodes(mesh, 1)
+  runUntil(mesh, 'the edge node serves', () => edges.areCalm)
+  const edge = connect(mesh, edges.nodes[0]!)
+  assert.equal(edge.call('CONFIG GET maxmemory-policy'), '["maxmemory-policy", "allkeys-lru"]')
+  assert.equal(edge.call('CONFIG SET timeout 50'), '+OK')
+  assert.deepEqual(new Set(valuesOf('timeout')), new Set(['50']))
+  at(replica).call('CONFIG SET timeout 60')
+  assert.equal(edge.call('CONFIG GET timeout'), '["timeout", "60"]')
+})
+
+test('without a majority the outcome is unknown at first, and later nothing is changed', () => {
+  const { at, mesh, replica, valuesOf } = sceneOf()
+  const client = at(replica)
+  mesh.isolate(mesh.addresses[replica]!, true)
+  assert.match(client.call('CONFIG SET timeout 500'), /^-TIMEOUT CONFIG SET has changed this node/)
+  runUntil(mesh, 'the links have ended', () => !mesh.nodes[replica]!.mesh.catalogs.hasMajority)
+  assert.match(client.call('CONFIG SET lfu-log-factor 3 hz 30'), /^-NOREPLICAS .*nothing was changed/)
+  for (const request of ['MULTI', 'CONFIG SET lfu-log-factor 3']) client.call(request)
+  assert.match(client.call('EXEC'), /^\[-NOREPLICAS/)
+  assert.equal(client.call('CONFIG SET loglevel warning'), '+OK')
+  mesh.isolate(mesh.addresses[replica]!, false)
+  runUntil(mesh, 'all agree', () => valuesOf('timeout').every((text) => text === '500'))
+  assert.deepEqual(new Set([...valuesOf('lfu-log-factor'), ...valuesOf('hz')]), new Set(['10']))
+})
+
+test('CONFIG SET at a node that has just started alone waits until it has founded its mesh', () => {
+  const mesh = new DataMesh({ seed: 1, size: 1, replicationFactor: 3, areDatagramsBlocked: false })
+  const client = connect(mesh, mesh.nodes[0]!)
+  assert.equal(mesh.nodes[0]!.mesh.catalogs.hasMajority, false)
+  client.send('CONFIG SET timeout 50')
+  client.send('CONFIG GET timeout')
+  assert.deepEqual([client.take(), client.take()], ['+OK', '["timeout", "50"]'])
+})
+
+test('changes at two nodes at once end with one value, and times that contradict each other stop no node', () => {
+  const { at, mesh, other, replica, valuesOf } = sceneOf()
+  const [first, second] = [at(replica), at(other)]
+  first.send('CONFIG SET timeout 100 suspect-timeout 4000')
+  second.send('CONFIG SET timeout 200 dead-timeout 3000')
+  assert.deepEqual([first.take(), second.take()], ['+OK', '+OK'])
+  assert.equal(new Set(valuesOf('timeout')).size, 1)
+  assert.match(status(mesh, replica).summary, /differ in (suspect|dead)-timeout/)
+  assert.equal(first.call('CONFIG SET suspect-timeout 2000 dead-timeout 6000'), '+OK')
+  assert.equal(status(mesh, replica).state, 'ok')
+})
+
+test('the times of membership take effect without a restart', () => {
+  const { at, mesh, other, primary, replica } = sceneOf()
+  const { members, membership } = mesh.nodes[primary]!.mesh
+  const client = at(replica)
+  assert.equal(
+    client.call('CONFIG SET evict-timeout 600000 heartbeat-interval 500 dead-timeout 40000'),
+    '+OK',
+  )
+  assert.equal(membership.heartbeats!.config.heartbeatMs, 500)
+  mesh.crash(other, true)
+  mesh.world.runFor(30_000)
+  assert.equal(members.counters.dead, 0)
+  runUntil(mesh, 'it is dead', () => members.counters.dead > 0, 1000)
+  mesh.world.runFor(30_000)
+  assert.equal(members.agreed.size, 3)
+  assert.equal(client.call('CONFIG SET evict-timeout 45000'), '+OK')
+  runUntil(mesh, 'it is removed', () => members.agreed.size === 2, 1000)
+})
+
+test('a new password holds at all nodes, and a node joins with its old file or with the rewritten one', () => {
+  let files: Record<number, Directives> = {}
+  const { at, mesh, other, primary, replica } = sceneOf((number) => files[number] ?? { requirepass: 'old' })
+  const client = at(replica)
+  client.call('AUTH old')
+  assert.equal(client.call('CONFIG SET requirepass new'), '+OK')
+  assert.equal(client.call('SET a 1'), '+OK')
+  assert.match(at(primary).call('AUTH old'), /^-WRONGPASS/)
+  mesh.isolate(mesh.addresses[other]!, true)
+  mesh.crash(other, false)
+  mesh.world.runFor(100)
+  mesh.start(other)
+  const early = at(other)
+  assert.equal(early.call('AUTH old'), '+OK')
+  early.send('GET a')
+  mesh.isolate(mesh.addresses[other]!, false)
+  runUntilCalm(mesh)
+  assert.deepEqual([early.state.isClosed, early.replies.includes('"1"')], [true, false])
+  assert.equal(at(other).call('AUTH new'), '+OK')
+
+  files = { [other]: { requirepass: 'new', 'mesh-password': 'old' } }
+  mesh.crash(other, false)
+  mesh.start(other)
+  runUntilCalm(mesh)
+  const late = at(other)
+  assert.deepEqual([late.call('AUTH new'), late.call('GET a')], ['+OK', '"1"'])
+})
+
+test('doctor names each value that a restart of all nodes would undo, and that restart undoes it', () => {
+  const { at, mesh, replica, valuesOf } = sceneOf((number) => (number === 0 ? { timeout: '500' } : {}))
+  assert.deepEqual(warningsOf(mesh, replica), [])
+  at(replica).call('CONFIG SET timeout 500 maxmemory-policy allkeys-lru maxmemory-samples 5')
+  assert.deepEqual(warningsOf(mesh, replica).sort(), [
+    'A restart of all nodes would undo the change of maxmemory-policy: the configuration of n0, n1 and n2 has another value.',
+    'A restart of all nodes would undo the change of timeout: the configuration of n1 and n2 has another value.',
+  ])
+  for (const number of [0, 1, 2]) mesh.crash(number, false)
+  for (const number of [0, 1, 2]) mesh.start(number)
+  runUntilCalm(mesh)
+  assert.deepEqual(valuesOf('timeout'), ['500', '0', '0'])
+})
+
+test('an empty mesh that joins another one gives up its own values', () => {
+  const mesh = new DataMesh({
+    seed: 1,
+    size: 2,
+    replicationFactor: 3,
+    areDatagramsBlocked: false,
+    seedsOf: () => [],
+  })
+  const [first, second] = mesh.up.map((node) => connect(mesh, node))
+  assert.deepEqual([first!.call('CONFIG SET lfu-log-factor 3'), first!.call('SET a 1')], ['+OK', '+OK'])
+  assert.equal(second!.call('CONFIG SET lfu-log-factor 4 timeout 500'), '+OK')
+  assert.equal(second!.call('CLUSTER MEET 10.0.0.1 6379'), '+OK')
+  runUntilCalm(mesh)
+  for (const { node } of mesh.up)
+    assert.deepEqual(node.state.config.get(['timeout', 'lfu-log-factor']), [
+      'timeout',
+      '0',
+      'lfu-log-factor',
+      '3',
+    ])
+})
+
+test('a peer can set only valid values of directives of the mesh, and a password only under the seal', () => {
+  const { mesh, primary, replica } = sceneOf()
+  const { pool, settings } = mesh.nodes[replica]!.mesh
+  const ports = { peers: pool, handlers: new Verbs(), verb: verbs.directives, isValid: () => true }
+  const sync = new CatalogSync(new Catalog({ onChanged() {} }), ports)
+  const isTaken = (name: string, source: string | null): boolean => {
+    const digests: (number | undefined)[] = []
+    sync.send(mesh.nodes[primary]!.mesh.settings.id, [{ name, source, version: 5 }], (one) =>
+      digests.push(one),
+    )
+    runUntil(mesh, 'the reply', () => digests.length > 0, 10)
+    return digests[0] !== undefined
+  }
+  const bad = {
+    port: '1',
+    hz: '20',
+    timeout: 'x',
+    TIMEOUT: '1',
+    maxmemory: null,
+    requirepass: 'a'.repeat(40),
+  }
+  for (const [name, source] of Object.entries(bad)) assert.equal(isTaken(name, source), false, name)
+  assert.equal(isTaken('requirepass', sealed('hunter2', settings)), true)
+  assert.doesNotMatch(sealed('hunter2', settings), /hunter2/)
+  assert.equal(unsealed(sealed('hunter2', settings), { ...settings, secret: 'another' }), undefined)
+})
+
+test('a replica looks like one Redis, unless cluster-enabled is set', () => {
+  for (const [enabled, mode, flag] of [
+    ['no', 'standalone', 0],
+    ['yes', 'cluster', 1],
+  ] as const) {
+    const { at, replica } = sceneOf(() => ({ 'cluster-enabled': enabled }))
+    const client = at(replica)
+    assert.match(client.call('INFO server replication'), new RegExp(`redis_mode:${mode}.*role:master`, 's'))
+    assert.match(client.call('HELLO'), new RegExp(`"mode", "${mode}", "role", "master"`))
+    assert.match(client.call('INFO cluster'), new RegExp(`cluster_enabled:${flag}`))
+    assert.match(client.call('INFO'), /cluster_enabled:1/)
+    assert.match(client.call('CLUSTER NODES'), /myself,slave/)
+    for (const introduction of [
+      'CLIENT SETINFO lib-name SE.Redis',
+      'CLIENT SETNAME web-1(SE.Redis-v2.6.122)',
+    ]) {
+      const dotNet = at(replica)
+      dotNet.call(introduction)
+      for (const word of ['NODES', 'SLOTS'])
+        assert.equal(
+          /^-ERR This instance has cluster support disabled/.test(dotNet.call(`CLUSTER ${word}`)),
+          flag === 0,
+        )
+    }
+  }
+})
+
+test('SENTINEL MASTERS lists the primary under each name, and a new primary is published once', () => {
+  const { at, mesh, other, primary, replica } = sceneOf()
+  const [client, listener, stranger] = [at(replica), at(replica), at(replica)]
+  assert.match(
+    client.call('SENTINEL MASTERS'),
+    new RegExp(`^\\[\\["name", "mymaster", "ip", "10.0.0.${primary + 1}"`),
+  )
+  client.call(['CONFIG', 'SET', 'sentinel-master-names', ''])
+  assert.match(client.call('SENTINEL MASTERS'), /^-ERR .*sentinel-master-names/)
+  client.call('CONFIG SET sentinel-master-names jobs,cache')
+  assert.match(client.call('SENTINEL MASTERS'), /"name", "jobs".*"name", "cache"/)
+  listener.call('SUBSCRIBE +switch-master')
+  stranger.call('PSUBSCRIBE *')
+  mesh.isolate(mesh.addresses[replica]!, true)
+  mesh.world.runFor(8000)
+  mesh.isolate(mesh.addresses[replica]!, false)
+  runUntil(
+    mesh,
+    'all agree again',
+    () => mesh.isCalm && mesh.up.every((node) => node.mesh.membership.life.isRecovered),
+  )
+  assert.deepEqual(listener.replies, [])
+  mesh.crash(primary, false)
+  mesh.world.runFor(30_000)
+  const next = [replica, other].find((number) => mesh.nodes[number]!.mesh.roles.roles[0] === SERVING)!
+  const change = `10.0.0.${primary + 1} 6379 10.0.0.${next + 1} 6379`
+  assert.deepEqual(
+    listener.replies,
+    ['jobs', 'cache'].map((name) => `["message", "+switch-master", "${name} ${change}"]`),
+  )
+  assert.deepEqual(stranger.replies, [])
+})
