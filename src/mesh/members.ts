@@ -112,11 +112,7 @@ export class MeshMembers {
         keys: gossipKeys,
         lease: ports.lease,
         expectedCount: settings.expectedCount,
-        settings: {
-          [FACTOR]: String(settings.replicationFactor),
-          [MODE]: settings.placement,
-          [FOUNDING_MODE]: settings.placement,
-        },
+        settings: foundingSettings(settings),
         holdsData: () =>
           node.space.keyCount.some((count) => count > 0) || node.state.scripting.libraries.count > 0,
         isBusy: () => pause.isOn,
@@ -460,4 +456,8 @@ export class MeshMembers {
     if (placement.numberOf(this.#settings.id) === -1 && placement.copies > 0) this.becomeReady()
     this.#parts.onMembers(true)
   }
+}
+
+function foundingSettings({ placement, replicationFactor }: MeshSettings): Record<string, string> {
+  return { [FACTOR]: String(replicationFactor), [MODE]: placement, [FOUNDING_MODE]: placement }
 }

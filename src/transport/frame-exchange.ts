@@ -40,7 +40,7 @@ export class Exchange {
   readonly #link: FlushableLink
   #isAnnounced: boolean
   /** The last placement epoch that the peer was told on this link. */
-  #toldEpoch = 0
+  #sentEpoch = 0
 
   constructor(context: LinkContext, link: FlushableLink) {
     this.context = context
@@ -129,7 +129,7 @@ export class Exchange {
     end: number,
   ): void {
     const { counters, epoch, headers } = this.context
-    if (epoch.number !== this.#toldEpoch) this.tellEpoch()
+    if (epoch.number !== this.#sentEpoch) this.sendEpoch()
     if (verb.number > ownNumberMax && verb.isRoutine !== true) counters.workFrames++
     const header = headers.encode(verb.number, correlation, fields)
     this.output.append(header, body, start, end)
@@ -138,9 +138,9 @@ export class Exchange {
     this.announce()
   }
 
-  tellEpoch(): void {
+  sendEpoch(): void {
     const { number, term } = this.context.epoch
-    this.#toldEpoch = number
+    this.#sentEpoch = number
     this.put(verbs.epoch, 0, [number, term], nothing, 0, 0)
   }
 

@@ -141,8 +141,8 @@ export class Link implements ReceivingLink, WireEvents {
     return this.#exchange.send(verb, fields, body, start, end)
   }
 
-  tellEpoch(): void {
-    if (this.isUp) this.#exchange.tellEpoch()
+  sendEpoch(): void {
+    if (this.isUp) this.#exchange.sendEpoch()
   }
 
   /** `deadlineMs` counts from now; Infinity: wait as long as the link lives. */

@@ -243,7 +243,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
 
   announceEpoch(epoch: LinkContext['epoch']): void {
     this.context.epoch = epoch
-    for (const link of this.#links) link.tellEpoch()
+    for (const link of this.#links) link.sendEpoch()
   }
 
   /** All links that are up, for CLUSTER LINKS. */

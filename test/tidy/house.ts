@@ -27,7 +27,7 @@ export const LAYERS: readonly (readonly string[])[] = [
   ['src/routing/internal-commands/'],
   ['src/routing/scatter/'],
   ['src/routing/cross-slot/', 'src/routing/transactions/'],
-  ['src/routing/scatter-gather.ts', 'src/routing/scripts.ts'],
+  ['src/routing/scatter-gather.ts', 'src/routing/scripts.ts', 'src/routing/placement-guard.ts'],
   ['src/routing/router.ts'],
   ['src/node/', 'src/client/'],
   ['src/metrics/'],
