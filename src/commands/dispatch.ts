@@ -94,6 +94,20 @@ export class Dispatch {
     session.connection.closeAfterFlush()
   }
 
+  /** Runs a request of a transaction whose other requests have run at another node, and returns its reply. */
+  runQueued(session: Session, row: CommandRow, args: Args): Buffer {
+    const start = session.writer.mark()
+    session.replyStart = start
+    this.#executor.beginTurn(this.#node.ports.wallMs())
+    try {
+      this.#executor.execute(session, row, args, false)
+    } catch (error) {
+      this.onFault(session, start, error)
+    }
+    this.#executor.endTurn()
+    return session.writer.cut(start)
+  }
+
   /** After a failed assertion nothing more may run. */
   report(error: unknown): void {
     if (error instanceof AssertionFailure) throw error

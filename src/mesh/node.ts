@@ -45,6 +45,7 @@ import { MeshPlacement } from './placement.ts'
 import { PrimaryAnnouncer } from './primary-announcer.ts'
 import { MeshPubsub } from './pubsub.ts'
 import { MeshReadiness } from './readiness.ts'
+import { ReplicaWaits } from './replica-waits.ts'
 import { MeshReplication } from './replication.ts'
 import { MeshRouting } from './routing.ts'
 import { MeshScripts } from './scripts.ts'
@@ -81,6 +82,7 @@ export class MeshNode implements MeshParts {
   readonly catalogs: MeshCatalogs = new MeshCatalogs(this)
   readonly directives: MeshDirectives
   readonly scripts: MeshScripts
+  readonly replicaWaits: ReplicaWaits
   readonly eventLog: MeshEventLog
   readonly management: Management
   readonly udpProbes: UdpProbes
@@ -139,6 +141,7 @@ export class MeshNode implements MeshParts {
     this.observers = new MeshObservers(this, ports.after)
     this.directives = new MeshDirectives(this)
     this.scripts = new MeshScripts(this, context)
+    this.replicaWaits = new ReplicaWaits(this)
     this.eventLog = new MeshEventLog(this)
     this.udpProbes = new UdpProbes(this, ports)
     this.management = new Management(node.state, this, ports)
@@ -156,6 +159,7 @@ export class MeshNode implements MeshParts {
     effects.onSeveral = (before) => atomic.marker.onCommand(before)
     eviction.elsewhere = this.eviction
     scripting.peers = this.scripts
+    state.replicas = this.replicaWaits
     state.clients.idBase = Number.parseInt(state.runId.slice(0, 12), 16)
     state.slowLog.offsetUs = state.clients.idBase % 1000
     state.directivePeers = this.directives
@@ -359,7 +363,12 @@ export class MeshNode implements MeshParts {
       this.busy.onMembers()
     }
     const isAdopted = this.placement !== this.roles.table
+    const { changes } = this.roles.counters
     this.roles.update(this.placement, this.clock.monotonicMs())
+    if (this.roles.counters.changes !== changes) {
+      this.forwards.order.onPrimariesChanged()
+      this.replicaWaits.onPrimariesChanged()
+    }
     if (isAdopted) {
       this.batches.onGroups(this.roles.groups, this.roles.groupOf)
       // A node without other owners needs neither effects nor tombstones.

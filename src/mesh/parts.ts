@@ -37,6 +37,8 @@ export interface MeshParts {
   readonly clock: MeshClock
   /** Requests a flush at the end of this round of the event loop. It may be called without its object. */
   wake(): void
+  /** Calls `run` when this round of the event loop has ended. */
+  soon(run: () => void): void
   /** The status of a peer has changed. `canDialChanged`: the peers or their addresses have changed too. */
   onMembers(canDialChanged: boolean): void
 }

@@ -53,7 +53,7 @@ export class MeshPubsub {
       else this.relay.onMessages(fields[0] as number, body, 0, body.length)
     })
     ports.handlers.bind('delivered', (from, { correlation }) => {
-      channels.slow.whenCaughtUp(() => from.answer(correlation, []))
+      this.#whenDelivered(() => from.answer(correlation, []))
     })
   }
 
@@ -66,6 +66,13 @@ export class MeshPubsub {
   onTick(nowMs: number): void {
     this.relay.onTick(nowMs)
     this.channel.onTick(nowMs)
+  }
+
+  /** The only primary publishes for the clients of all nodes, so those also wait for the nodes to which it relays. */
+  #whenDelivered(done: () => void): void {
+    const { node, roles, settings } = this.#ports
+    const isPublisher = roles.isTogether && roles.primaryId(0) === settings.id
+    node.state.channels.slow.whenCaughtUp(() => (isPublisher ? this.relay.queues.whenRoom(done) : done()))
   }
 
   /** Edge nodes have no links to each other, so one data node passes their messages on. */

@@ -140,5 +140,6 @@ export class MeshRouting {
     this.parking.onTick()
     this.waits.remote.onTick(nowMs)
     this.requests.backlog.onTick(nowMs)
+    this.requests.refused.onTick()
   }
 }

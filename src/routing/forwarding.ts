@@ -3,7 +3,7 @@
  * node travel in one frame. Each has reserved its reply's place in the client's connection.
  *
  * A node that is not, or no longer, the primary replies so and has run nothing: its requests are routed again, a few times,
- * after a short delay. If no reply comes, a write may have been run, and its client is told so. A read is routed again, but it may
+ * in order (client-order.ts). If no reply comes, a write may have been run, and its client is told so. A read is routed again, but it may
  * be what has ended its primary. So it goes to one other node at most, with a mark. That node runs only plain reads (router.ts),
  * and only up to a short reply (reply-limit.ts).
  */
@@ -14,6 +14,7 @@ import type { SessionConnection } from '../session/session.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { errorOf } from '../tracing/spans.ts'
 import { Correlations, isAfter } from '../transport/pending-requests.ts'
+import { ClientOrder } from './forwarding/client-order.ts'
 import {
   clientOf,
   headOf,
@@ -36,10 +37,9 @@ import {
   type ForwardOutcome,
   ReplyFetcher,
 } from './forwarding/reply-fetcher.ts'
-import { takeSignal } from './forwarding/signals.ts'
+import { isNotPrimary, takeSignal } from './forwarding/signals.ts'
 
 const NO_SCRIPT_REPLY = Buffer.from(`-${NO_SCRIPT}\r\n`, 'latin1')
-const NOT_PRIMARY_BYTES = Buffer.from('-NOTPRIMARY ', 'latin1')
 
 export interface ForwardLimits {
   /** Forwarded requests without a reply, and their bytes. Above this, new requests of clients are parked or refused. */
@@ -83,6 +83,8 @@ const OVERLOADED_TRIES_MAX = 2
 /** Frames kept for reuse: allocating new buffers outside the JavaScript heap makes the garbage collector run often. */
 const SPARES_MAX = 64
 const RESENDS_MAX = 64
+/** Clients share this many counters of open requests. */
+const CLIENT_COUNTERS = 4096
 /** Nothing was run. */
 const NOT_RUN: ForwardOutcome = { kind: 'failed', hasRunMaybe: false, isOverloaded: false }
 
@@ -105,6 +107,7 @@ export class Forwards {
   readonly #ports: ForwardPorts
   readonly fetcher: ReplyFetcher
   readonly flow: FlowControl
+  readonly order: ClientOrder
   #isRoomWanted = false
   readonly #open = new Map<string, Frame>()
   readonly #sent = new Map<number, Frame>()
@@ -113,11 +116,13 @@ export class Forwards {
   readonly #spares: Frame[] = []
   readonly #body = new ByteWriter()
   readonly #numbers = new Correlations()
+  readonly #openCounts = new Uint32Array(CLIENT_COUNTERS)
   #lastOrder = 0
 
   constructor(ports: ForwardPorts) {
     this.#ports = ports
     this.flow = new FlowControl((client) => ports.connectionOf(client), ports.clock.monotonicMs)
+    this.order = new ClientOrder({ ...ports, firstOpen: () => this.#firstOpen() })
     this.fetcher = new ReplyFetcher({
       ...ports,
       frameOf: (number) => this.#sent.get(number),
@@ -152,6 +157,11 @@ export class Forwards {
     return this.count < countMax && this.bytes < bytesMax && (!isLong || this.flow.hasRoom)
   }
 
+  /** False: all forwarded requests of the client have their replies. */
+  mayHaveOpen(client: number): boolean {
+    return this.#openCounts[client % CLIENT_COUNTERS]! > 0 || this.order.holds(client)
+  }
+
   /** Sends the request to `peerId` at the end of this round; the reply fills the item's place. The item is kept, not copied. */
   forward(peerId: string, args: Args, item: ForwardItem): void {
     this.counters.forwarded++
@@ -169,12 +179,16 @@ export class Forwards {
   }
 
   #leave(peerId: string, frame: Frame): void {
+    this.#close(peerId, frame)
+    this.#send(frame)
+  }
+
+  #close(peerId: string, frame: Frame): void {
     this.#open.delete(peerId)
     if (frame.hasReply || frame.openCount !== 0) assertionFailed('A frame in flight is not reused.')
     this.counters.frames++
     frame.peerId = peerId
     frame.openCount = frame.items.length
-    this.#send(frame)
   }
 
   #send(frame: Frame): void {
@@ -191,9 +205,11 @@ export class Forwards {
     this.#ports.request(peerId, frame.previous, body.bytes, body.length, (outcome) => {
       // If the frame was sent again under another number, only the outcome of that attempt counts.
       if (frame.number !== number || this.#sent.get(number) !== frame) return
-      // The peer did not take this frame, so the next frame must not name it as its predecessor.
+      // The peer did not take this frame, so the next frame must not name it as its predecessor. But one that was begun
+      // already has to come back too: its requests would overtake these.
       const isUntaken = outcome.kind === 'failed' && !outcome.hasRunMaybe
-      if (isUntaken && this.#lastTo.get(peerId) === number) this.#lastTo.set(peerId, frame.previous)
+      if (isUntaken && this.#lastTo.get(peerId) === number && !this.#open.has(peerId))
+        this.#lastTo.set(peerId, frame.previous)
       if (outcome.kind === 'out-of-order') this.#resend(frame, outcome.lastTaken)
       else this.#onOutcome(peerId, frame, outcome)
     })
@@ -207,11 +223,22 @@ export class Forwards {
       if (frame.peerId !== refused.peerId) continue
       if (lastTaken === 0 || isAfter(frame.number, lastTaken)) behind.push(frame)
     }
-    this.#lastTo.set(refused.peerId, lastTaken)
+    const { peerId } = refused
+    // Requests of the missing frame may wait for their next attempt. Then all that follow them have to wait too.
+    const mayOvertake = this.order.hasHeld
+    const open = this.#open.get(peerId)
+    if (mayOvertake && open !== undefined) {
+      this.#close(peerId, open)
+      behind.push(open)
+    }
+    this.#lastTo.set(peerId, lastTaken)
     this.counters.framesResent += behind.length
     for (const frame of behind) {
-      this.#sent.delete(frame.number)
-      this.#send(frame)
+      if (mayOvertake && !frame.hasReply) this.#onOutcome(peerId, frame, NOT_RUN)
+      else {
+        this.#sent.delete(frame.number)
+        this.#send(frame)
+      }
     }
     this.#ports.wake()
   }
@@ -231,7 +258,7 @@ export class Forwards {
     frame.raws.raw(bytes, start, end)
     item.end = frame.raws.length
     writeHead(
-      headOf(item.database, item.isWrite, isFailover(item.tries, peerId)),
+      headOf(item.database, item.isWrite, isFailover(item.tries, peerId), item.tries.count > 0),
       item.clientFlags,
       frame.heads,
     )
@@ -240,6 +267,7 @@ export class Forwards {
     this.#ports.tracer?.onAttempt(peerId, item)
     this.count++
     this.bytes += end - start
+    this.#openCounts[clientOf(item.clientFlags) % CLIENT_COUNTERS]!++
     this.flow.add(clientOf(item.clientFlags), end - start)
   }
 
@@ -281,11 +309,17 @@ export class Forwards {
     if (item.isDone) assertionFailed('Each forwarded request gets one reply.', { slot: item.slot })
     item.isDone = true
     item.trace?.span?.end('no_reply')
-    this.count--
     const bytes = item.end - item.start
-    this.bytes -= bytes
+    this.#openCounts[clientOf(item.clientFlags) % CLIENT_COUNTERS]!--
     this.flow.remove(clientOf(item.clientFlags), bytes)
     if (--frame.openCount < 0) assertionFailed('A frame gets no more replies than it has requests.')
+    this.order.lookSoon()
+    this.#remove(bytes)
+  }
+
+  #remove(bytes: number): void {
+    this.count--
+    this.bytes -= bytes
     if (this.count > 0 ? this.bytes < 0 : this.count < 0 || this.bytes !== 0)
       assertionFailed('The totals are those of the open requests.', { count: this.count, bytes: this.bytes })
     if (!this.#isRoomWanted || !this.#hasRoomFor(this.flow.limits.longBytes)) return
@@ -329,7 +363,7 @@ export class Forwards {
     if (item.isWrite && hasRunMaybe) return this.#fail(item, OUTCOME_OPEN)
     if (hasRunMaybe) {
       if (isFailover(item.tries, frame.peerId)) return this.#fail(item, NOT_REPEATED_REPLY)
-      return this.#again(frame, { ...item, tries: { count: item.tries.count, silentId: frame.peerId } })
+      return this.#again(frame, { ...item, tries: { ...item.tries, silentId: frame.peerId } })
     }
     const isOverloaded = outcome.kind === 'failed' && outcome.isOverloaded
     if (!isOverloaded || item.tries.count < OVERLOADED_TRIES_MAX) return this.#again(frame, item)
@@ -338,31 +372,44 @@ export class Forwards {
   }
 
   #again(frame: Frame, item: ForwardItem): void {
-    this.retry(item, frame.raws.bytes, item.start, item.end)
+    this.retry(item, frame.peerId, frame.raws.bytes.subarray(item.start, item.end))
   }
 
-  /** After a delay, sends a request that has changed nothing to the current primary of its slot. The bytes are copied. */
-  retry(item: ForwardItem, bytes: Buffer, start: number, end: number): void {
+  /**
+   * Sends a request that has changed nothing at `triedId` to the current primary of its slot: after a delay, or as soon as that is
+   * another node. The bytes are copied.
+   */
+  retry(item: ForwardItem, triedId: string, request: Buffer): void {
     if (item.tries.count >= TRIES_MAX) return this.#fail(item, UNREACHABLE)
     this.counters.rerouted++
     const delayMs = RETRY_DELAY_MS * 2 ** Math.min(item.tries.count, 4)
-    const tries = { ...item.tries, count: item.tries.count + 1 }
-    const { taker } = item
-    const raw = Buffer.from(bytes.subarray(start, end))
-    if (taker.reroute !== undefined) {
-      this.#ports.clock.after(delayMs, () => taker.reroute!(item.place, tries, raw))
-      return
-    }
+    const order = orderOf(item) || ++this.#lastOrder
+    const next = { ...item, tries: { ...item.tries, count: item.tries.count + 1, order }, isDone: false }
+    const raw = Buffer.from(request)
     this.count++
     this.bytes += raw.length
-    this.#ports.clock.after(delayMs, () => {
-      this.count--
-      this.bytes -= raw.length
-      const peerId = this.#ports.primaryId(item.slot)
-      if (peerId === undefined) this.#fail(item, UNREACHABLE)
-      else if (!this.#ports.divide?.(item, raw))
-        this.#add(peerId, { ...item, tries, isDone: false }, raw, 0, raw.length)
-    })
+    const send = (): void => this.#sendAgain(next, raw)
+    this.order.add(clientOf(item.clientFlags), { order, slot: item.slot, triedId, send }, delayMs)
+  }
+
+  #sendAgain(item: ForwardItem, raw: Buffer): void {
+    const peerId = this.#ports.primaryId(item.slot)
+    if (item.taker.reroute !== undefined) item.taker.reroute(item.place, item.tries, raw)
+    else if (peerId === undefined) this.#fail(item, UNREACHABLE)
+    else if (!this.#ports.divide?.(item, raw)) this.#add(peerId, item, raw, 0, raw.length)
+    this.#remove(raw.length)
+  }
+
+  #firstOpen(): Map<number, number> {
+    const first = new Map<number, number>()
+    for (const { items } of [...this.#sent.values(), ...this.#open.values()]) {
+      for (const item of items) {
+        const client = clientOf(item.clientFlags)
+        if (!item.isDone && orderOf(item) < (first.get(client) ?? Number.POSITIVE_INFINITY))
+          first.set(client, orderOf(item))
+      }
+    }
+    return first
   }
 
   #fail(item: ForwardItem, error: Buffer): void {
@@ -371,12 +418,13 @@ export class Forwards {
   }
 }
 
-function isOk(replies: Buffer, start: number, end: number): boolean {
-  return end - start === OK.length && replies[start + 1] === OK[1] && replies[start + 2] === OK[2]
+/** The number that the request had at its first attempt; 0: it was never forwarded. */
+function orderOf(item: ForwardItem): number {
+  return item.tries.order ?? item.order
 }
 
-export function isNotPrimary(reply: Buffer): boolean {
-  return reply.length > NOT_PRIMARY_BYTES.length && reply.compare(NOT_PRIMARY_BYTES, 0, 12, 0, 12) === 0
+function isOk(replies: Buffer, start: number, end: number): boolean {
+  return end - start === OK.length && replies[start + 1] === OK[1] && replies[start + 2] === OK[2]
 }
 
 interface FlowLimits {

@@ -11,7 +11,7 @@
  */
 import type { Args } from '../../resp/index.ts'
 import { assertionFailed } from '../assertion.ts'
-import { PUBSUB, READONLY, WRITE } from '../commands/command.ts'
+import { ADMIN, ALLOW_BUSY, PUBSUB, READONLY, WRITE } from '../commands/command.ts'
 import type { CommandRow } from '../commands/command-row.ts'
 import { needsWriteQuorum } from '../commands/scripting/script-lookup.ts'
 import type { Claims } from '../replication/ownership/claims.ts'
@@ -21,7 +21,8 @@ import type { ConsistencyPolicy } from '../session/consistency-policy.ts'
 import type { RequestRouter, ScriptScope } from '../session/request-router.ts'
 import type { Session } from '../session/session.ts'
 import type { BlockingRequests } from './blocking/blocking-requests.ts'
-import { NO_OWNERS, NO_ROOM } from './forwarding/parking.ts'
+import { clientFlagsOf, clientOf } from './forwarding/forward-codec.ts'
+import { EARLIER, NO_OWNERS, NO_ROOM } from './forwarding/parking.ts'
 import {
   crossSlot,
   DOWN,
@@ -43,7 +44,7 @@ import {
   readsRelatedKeys,
 } from './forwarding/slot-rule.ts'
 import { itemOf, TurnBarriers, type TurnBarriersParts, UNHEARD } from './forwarding/turn-barriers.ts'
-import { refusesShardChannels } from './pubsub/shard-channels.ts'
+import { isMessage, refusesShardChannels } from './pubsub/shard-channels.ts'
 import type { ScatterGather } from './scatter-gather.ts'
 import { ScriptRouting } from './scripts.ts'
 
@@ -73,6 +74,8 @@ export class Router implements RequestRouter {
   readonly #keys: RequestKeys
   readonly #barriers: TurnBarriers
   readonly #scripts: ScriptRouting
+  /** The client whose request is being resumed, now that its earlier ones have their replies. */
+  #caughtUp: Session | null = null
 
   constructor(parts: RouterParts) {
     this.#parts = parts
@@ -203,13 +206,6 @@ export class Router implements RequestRouter {
     return this.#parts.waits.remote.unblock(session, withError)
   }
 
-  acknowledgements(session: Session): number {
-    if (session.writeLevel === 'one') return 0
-    const { copies, members } = this.#parts.roles.table
-    const others = Math.max(0, Math.min(copies, members.length) - 1)
-    return session.writeLevel === 'all' ? others : Math.floor((others + 1) / 2)
-  }
-
   forgetWritten(): void {
     this.#parts.batches.forgetTouched()
     this.#parts.readIndex.forget()
@@ -232,8 +228,42 @@ export class Router implements RequestRouter {
 
   #admitKeyless(session: Session, row: CommandRow, args: Args): boolean {
     if (row.name === 'exec') return this.#parts.scatterGather.transactions.routeExec(session, args)
+    if (isMessage(row)) return this.#admitMessage(session, row, args)
+    if (seesEarlierRequests(row) && this.#waitsForEarlier(session, args)) return false
     if (row.spread !== 'all-nodes') return true
     return this.#parts.scatterGather.onAllNodes(session, row, args)
+  }
+
+  /** For a request that does not travel behind the client's earlier ones, and would overtake them. True: it is parked or refused. */
+  #waitsForEarlier(session: Session, args: Args): boolean {
+    const { forwards, parking } = this.#parts
+    const client = clientOf(clientFlagsOf(session))
+    if (session.isProxied || session === this.#caughtUp || !forwards.mayHaveOpen(client)) return false
+    this.#park(session, args, EARLIER)
+    if (!parking.has(session)) return true
+    forwards.order.afterReplies(client, () => {
+      this.#caughtUp = session
+      parking.releaseOne(session)
+      this.#caughtUp = null
+    })
+    return true
+  }
+
+  /**
+   * Where one primary runs all writes, it publishes too: so a message follows the writes before it, on every link. A message needs
+   * no quorum, so it waits for a recovering primary only behind other requests, and without a primary it starts here.
+   */
+  #admitMessage(session: Session, row: CommandRow, args: Args): boolean {
+    const { node, parking, roles } = this.#parts
+    const role = roles.roles[0]
+    if (!roles.isTogether || role === SERVING || role === NOBODY) return true
+    if (role === ELSEWHERE) {
+      if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)
+      node.relay?.onForwarded(session, args, roles.primaryId(0)!)
+      return this.#sendOn(session, row, args, 0)
+    }
+    const mayOvertake = session.isProxied && parking.count > 0 && (roles.isInFlux || !roles.hasLapses)
+    return !mayOvertake || this.#park(session, args, 0)
   }
 
   /** Several keys: their primary is this node, or one other node, or they have several primaries. */
@@ -308,7 +338,8 @@ export class Router implements RequestRouter {
   }
 
   #admitChannels(session: Session, row: CommandRow, args: Args): boolean {
-    if (!this.#redirects(session, row, args)) return true
+    if (!this.#redirects(session, row, args))
+      return isMessage(row) ? this.#admitMessage(session, row, args) : !this.#waitsForEarlier(session, args)
     const refusal = refusesShardChannels(row, args, this.#keys, this.#parts.roles, this.settings, session)
     return refusal === undefined || this.#refuse(session, refusal)
   }
@@ -353,17 +384,21 @@ export class Router implements RequestRouter {
     const peerId = roles.primaryId(slot)
     if (peerId === undefined || peerId === this.#parts.selfId)
       assertionFailed('A request is forwarded only if another node is the primary.', { slot, peerId })
-    if (this.#redirects(session, row, args)) {
+    if (!isMessage(row) && this.#redirects(session, row, args)) {
       const address = this.settings.clientAddressOf(peerId, session)
       if (address !== undefined) return this.#refuse(session, `MOVED ${slot} ${address}`)
     }
     if (!forwards.hasRoom(args.requestEnd - args.requestStart)) {
       return parking.park(session, args, NO_ROOM) ? false : this.#refuse(session, OVERLOADED)
     }
-    if (row.mayWait(args) && waits.beginElsewhere(session, row, args, this.#keys.slots)) return false
+    if (row.mayWait(args)) {
+      if (this.#waitsForEarlier(session, args) || waits.beginElsewhere(session, row, args, this.#keys.slots))
+        return false
+    }
     if (row.script !== undefined) this.#scripts.prepare(row, args)
     const isMuted = session.replyMode !== 'on'
-    const isWrite = row.mayWrite(args)
+    // A message arrives at most once.
+    const isWrite = isMessage(row) || row.mayWrite(args)
     const place = isMuted ? 0 : session.connection.reserveReply()
     forwards.forward(
       peerId,
@@ -387,6 +422,18 @@ export class Router implements RequestRouter {
   #refuse(session: Session, error: string): false {
     return refuseOrSignal(session, error)
   }
+}
+
+/** Commands without keys that change what earlier requests would find, or that report on them. */
+function seesEarlierRequests({ flags, group, name }: CommandRow): boolean {
+  if ((flags & ALLOW_BUSY) !== 0) return false
+  return (
+    (flags & (ADMIN | WRITE)) !== 0 ||
+    group === 'scripting' ||
+    group === 'pubsub' ||
+    name === 'wait' ||
+    name === 'info'
+  )
 }
 
 /** Costs little more than its reply. Not so scripts, SORT, and commands that compute over several keys, such as SUNION and LCS. */

@@ -26,6 +26,8 @@ export interface MessageRelay {
   publishEvent(channel: string, message: Uint8Array, start: number, end: number): void
   /** A line for the monitors of other nodes. */
   show(line: string): void
+  /** Another node publishes this message. Its client waits here if that node cannot keep up. */
+  onForwarded(session: Session, args: Args, primaryId: string): void
 }
 
 interface Listeners {

@@ -70,6 +70,7 @@ export function freshState(
     directivePeers: null,
     router: null,
     guard: null,
+    replicas: null,
     relay: null,
     others: null,
     servedSlots: null,

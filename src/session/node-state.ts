@@ -22,7 +22,7 @@ import type { LatencyMonitor } from './latency-monitor.ts'
 import type { MeshInterface } from './mesh-interface.ts'
 import type { Monitors } from './monitors.ts'
 import type { OtherNodes } from './other-nodes.ts'
-import type { RequestGuard, RequestRouter } from './request-router.ts'
+import type { ReplicaCounter, RequestGuard, RequestRouter } from './request-router.ts'
 import type { Scripting } from './scripting.ts'
 import type { Session } from './session.ts'
 import type { SlowLog } from './slow-log.ts'
@@ -128,6 +128,8 @@ export interface NodeState {
   router: RequestRouter | null
   /** Null while no request could change whether the mesh spreads. */
   guard: RequestGuard | null
+  /** Null: the node is not part of a mesh. */
+  replicas: ReplicaCounter | null
   /** Passes published messages to subscribers on other nodes; null while there are no other nodes. */
   relay: MessageRelay | null
   /** Null while no other node is linked. */

@@ -24,6 +24,16 @@ export interface RequestGuard {
   onWatched(keys: readonly Buffer[]): void
 }
 
+/** WAIT: how many replicas have the writes so far (mesh/replica-waits.ts). */
+export interface ReplicaCounter {
+  /** What this node knows without asking. */
+  countNow(): number
+  /** Blocks the client, and replies when there are so many, or the time is over; 0: it never is. */
+  wait(session: Session, wanted: number, timeoutMs: number): void
+  /** CLIENT UNBLOCK; false: the session does not wait. */
+  unblock(session: Session, withError: boolean): boolean
+}
+
 /** What the router knows of a running script. */
 export interface ScriptScope {
   readonly flags: number
@@ -65,8 +75,6 @@ export interface RequestRouter {
   onTurnEnd(session: Session): void
   /** CLIENT UNBLOCK; false: the session does not wait on another node. */
   unblock(session: Session, withError: boolean): boolean
-  /** How many other owners have each of the session's writes by the time its reply leaves. */
-  acknowledgements(session: Session): number
   /** The client has disconnected. */
   forget(session: Session): void
 }

@@ -168,6 +168,22 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: values,
   },
+  /** WAIT, to a primary (replica-waits.ts): fingerprint, the number that is enough. Reply: how many replicas have its writes. */
+  countReplicas: {
+    number: 58,
+    name: 'count-replicas',
+    fields: [isFingerprint, isU32],
+    bodyBytesMax: 0,
+    answer: { fields: [isU32], bodyBytesMax: 0 },
+  },
+  /** From there to a replica: fingerprint. The reply follows an acknowledgement, and says whether all its copies are complete. */
+  isComplete: {
+    number: 59,
+    name: 'is-complete',
+    fields: [isFingerprint],
+    bodyBytesMax: 0,
+    answer: { fields: [isFlag], bodyBytesMax: 0 },
+  },
   /**
    * Effects of commands, and behind them marks (tail-codec.ts). Fields: the number of this batch, of the one before it on this
    * link, and of the oldest awaited one; whether a reply waits; the length of the effects.
@@ -313,7 +329,15 @@ export const verbs = {
   /** Whether the sender has no memory left and nothing to evict: then the receiver refuses writes that need memory there. */
   full: { number: 55, name: 'full', fields: [isFlag], bodyBytesMax: 0, answer: empty },
   /** The reply comes when every earlier write on the receiver has been confirmed, or can no longer be. */
-  drain: { number: 34, name: 'drain', isPausable: true, fields: [], bodyBytesMax: 0, answer: empty },
+  drain: {
+    number: 34,
+    name: 'drain',
+    kind: 'request',
+    isPausable: true,
+    fields: [],
+    bodyBytesMax: 0,
+    answer: empty,
+  },
   /** The reply comes when the subscribers of the receiver have received all messages before this frame. */
   delivered: { number: 40, name: 'delivered', isPausable: true, fields: [], bodyBytesMax: 0, answer: empty },
   /**
@@ -352,6 +376,7 @@ export const verbs = {
   wait: {
     number: 44,
     name: 'wait',
+    kind: 'request',
     isPausable: true,
     fields: [isCount, isU32, isU32],
     bodyBytesMax: longBodyBytesMax,

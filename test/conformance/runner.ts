@@ -52,13 +52,15 @@ export interface Contest {
    * called for each command that got it.
    */
   readonly meantToDiffer?: { readonly error: RegExp; onMet(command: string): void }
+  /** The cases take turns at RESP2 and RESP3, and none is sent byte by byte. */
+  readonly isBrief?: boolean
 }
 
 /** HYPERCACHE_SUBJECT=mesh uses a mesh instead of one node, with requests to a node that owns nothing. */
 const startUsual = process.env.HYPERCACHE_SUBJECT === 'mesh' ? startBrokeredSubject : startSubject
 
 export function conformance(family: string, cases: readonly Case[], contest: Contest = {}): void {
-  const { startOracle = startRealRedis, startOurs = startUsual } = contest
+  const { startOracle = startRealRedis, startOurs = startUsual, isBrief = false } = contest
   if (!hasRealRedis()) {
     test(`${family}: SKIPPED: redis-server not found`, { skip: true }, () => {})
     return
@@ -75,8 +77,9 @@ export function conformance(family: string, cases: readonly Case[], contest: Con
   for (const [index, one] of cases.entries()) {
     test(`${family}: ${one.name}`, { timeout: 120_000 }, async () => {
       const actions = one.run.map(actionOf)
-      for (const protocol of one.protocol === undefined ? ([2, 3] as const) : [one.protocol]) {
-        for (const delivery of deliveriesOf(index, actions)) {
+      const protocols = ([2, 3] as const).filter((protocol) => !isBrief || protocol % 2 === index % 2)
+      for (const protocol of one.protocol === undefined ? protocols : [one.protocol]) {
+        for (const delivery of deliveriesOf(index, actions, isBrief)) {
           const run = { one, actions, protocol, delivery }
           const ourTranscript = await transcriptOf(ours, run, contest.meantToDiffer?.error)
           const theirTranscript = await transcriptOf(theirs, run)
@@ -89,11 +92,12 @@ export function conformance(family: string, cases: readonly Case[], contest: Con
   }
 }
 
-function deliveriesOf(index: number, actions: readonly Action[]): Delivery[] {
+function deliveriesOf(index: number, actions: readonly Action[], isBrief: boolean): Delivery[] {
   const isAlone = actions.every((action) => action.client === MAIN && action.kind === 'send')
   const names = actions.map((action) => String(action.argv[0] ?? ''))
-  if (index % SAMPLE_EVERY !== 0 || !isAlone || names.some((name) => NOT_TOGETHER.test(name)))
-    return ['stepwise']
+  if (!isAlone || names.some((name) => NOT_TOGETHER.test(name))) return ['stepwise']
+  if (index % SAMPLE_EVERY !== 0) return ['stepwise']
+  if (isBrief) return ['stepwise', 'together']
   const bytes = actions.reduce((sum, action) => sum + encodeRequest(action.argv).length, 0)
   return bytes <= BYTEWISE_BYTES_MAX ? ['stepwise', 'bytewise', 'together'] : ['stepwise', 'together']
 }

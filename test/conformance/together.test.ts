@@ -1,7 +1,81 @@
-/* With placement together, transactions and blocking commands over any keys get the replies of one Redis. */
-import { startTogetherSubject } from '../support/mesh-subject.ts'
+/* The conformance scripts of one node, at a replica of the default mesh: with keys of any slots, the replies are those of one Redis. */
+import { startDefaultSubject } from '../support/mesh-subject.ts'
 import { conformance } from './runner.ts'
+import type { Case } from './script.ts'
+import { cases as arity } from './scripts/arity.ts'
+import { cases as binary } from './scripts/binary.ts'
+import { cases as bits } from './scripts/bits.ts'
 import { cases as blocking } from './scripts/blocking.ts'
+import { cases as commands } from './scripts/commands.ts'
+import { cases as connection } from './scripts/connection.ts'
+import { cases as encodings } from './scripts/encodings.ts'
+import { cases as functions } from './scripts/functions.ts'
+import { cases as hashes } from './scripts/hashes.ts'
+import { cases as keys } from './scripts/keys.ts'
+import { cases as keyspaceEvents } from './scripts/keyspace-events.ts'
+import { cases as lists } from './scripts/lists.ts'
+import { cases as luaLanguage } from './scripts/lua-language.ts'
+import { cases as luaLibraries } from './scripts/lua-libraries.ts'
+import { cases as pubSub } from './scripts/pub-sub.ts'
+import { cases as scripting } from './scripts/scripting.ts'
+import { cases as server } from './scripts/server.ts'
+import { cases as sets } from './scripts/sets.ts'
+import { cases as sortedSetRanges } from './scripts/sorted-set-ranges.ts'
+import { cases as sortedSets } from './scripts/sorted-sets.ts'
+import { cases as streams } from './scripts/streams.ts'
+import { cases as strings } from './scripts/strings.ts'
 import { cases as transactions } from './scripts/transactions.ts'
+import { cases as wrongTypes } from './scripts/wrong-types.ts'
 
-conformance('with placement together', [...transactions, ...blocking], { startOurs: startTogetherSubject })
+/** Cases that differ, each with its reason. */
+const DIFFERENT: readonly (readonly [pattern: RegExp, why: string])[] = [
+  [/WAIT (answers at once without|without) replicas/, 'this redis-server has no replicas'],
+  [
+    /WATCH ignores changes of consumer/,
+    'WATCH compares versions, and each change of a group makes a new one',
+  ],
+  [
+    /inside a transaction when memory is full/,
+    'only the primary knows whether it has memory left, so EXEC gets the error',
+  ],
+]
+
+/** These are answered before a key is looked up: one case for all, as most of the time of a case is its start. */
+const inOne = (cases: readonly Case[]): Case[] => [{ name: 'all', run: cases.flatMap(({ run }) => run) }]
+
+const FAMILIES = {
+  arity: inOne(arity),
+  commands: inOne(commands),
+  binary,
+  bits,
+  blocking,
+  connection,
+  encodings,
+  functions,
+  hashes,
+  keys,
+  keyspaceEvents,
+  lists,
+  luaLanguage,
+  luaLibraries,
+  pubSub,
+  scripting,
+  server,
+  sets,
+  sortedSetRanges,
+  sortedSets,
+  streams,
+  strings,
+  transactions,
+  wrongTypes,
+}
+
+conformance(
+  'through a replica',
+  Object.entries(FAMILIES).flatMap(([family, cases]) =>
+    cases
+      .filter(({ name }) => !DIFFERENT.some(([pattern]) => pattern.test(name)))
+      .map((one) => ({ ...one, name: `${family}: ${one.name}` })),
+  ),
+  { startOurs: startDefaultSubject, isBrief: !process.env.THOROUGH },
+)

@@ -4,46 +4,71 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { type Subject, startDefaultSubject } from '../support/mesh-subject.ts'
 import { startSubject } from '../support/our-node.ts'
 import { seedOfRun } from '../support/prng.ts'
 import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
 import { sized } from '../support/thorough.ts'
-import { Differential, type Finding, report, sequenceOf } from './differential.ts'
+import { type Command, Differential, type Finding, report, sequenceOf } from './differential.ts'
 
 const SEQUENCES = Number(process.env.SEQUENCES ?? sized(3000, 10_000))
 const BATCH = 25
 
-test('random command sequences get exactly the same replies as from redis-server', {
-  skip: !hasRealRedis(),
-  timeout: 3_600_000,
-}, async () => {
+const OPTIONS = { skip: !hasRealRedis(), timeout: 3_600_000 }
+
+test('random command sequences get exactly the same replies as from redis-server', OPTIONS, () =>
+  compare(startSubject, sequenceOf, SEQUENCES),
+)
+
+test('they also do at a replica of the default mesh', OPTIONS, () =>
+  compare(startDefaultSubject, withoutQueuedSwaps, Math.ceil(SEQUENCES / sized(6, 1))),
+)
+
+/** A mesh refuses SWAPDB in a transaction. */
+function withoutQueuedSwaps(seed: number): Command[] {
+  let isQueued = false
+  return sequenceOf(seed).filter(({ argv }) => {
+    if (argv.length === 1 && /^(MULTI|EXEC|DISCARD)$/.test(String(argv[0]))) isQueued = argv[0] === 'MULTI'
+    return !isQueued || argv[0] !== 'SWAPDB'
+  })
+}
+
+async function compare(
+  start: () => Promise<Subject>,
+  commandsOf: typeof sequenceOf,
+  count: number,
+): Promise<void> {
   const theirs = await startRealRedis()
-  const ours = await startSubject()
+  const ours = await start()
   try {
-    const fuzzer = new Differential(await ours.connect(), await theirs.connect())
-    await fuzzer.prepare()
-    const found = await findDifference(fuzzer)
+    const fuzzer = new Differential(await ours.connect(), await theirs.connect(), commandsOf)
+    await fuzzer.prepare(await ours.connectAll?.())
+    const found = await findDifference(fuzzer, commandsOf, count)
     assert.ok(!ours.hasExited, `our node ended:\n${ours.output}`)
     assert.ok(found === undefined, found)
   } finally {
     await Promise.all([ours.kill(), theirs.kill()])
   }
-})
+}
 
-async function findDifference(fuzzer: Differential): Promise<string | undefined> {
+async function findDifference(
+  fuzzer: Differential,
+  commandsOf: typeof sequenceOf,
+  count: number,
+): Promise<string | undefined> {
   const alone = process.env.SEQUENCE
   if (alone !== undefined) {
     const protocols = [2, 3] as const
     for (const protocol of protocols) {
-      const commands = sequenceOf(Number(alone))
+      const commands = commandsOf(Number(alone))
       const text = await fuzzer.runAlone(commands, protocol)
       if (text !== undefined) return report({ seed: Number(alone), protocol, commands, text })
     }
     return undefined
   }
   const seed = seedOfRun()
-  for (let first = 0; first < SEQUENCES; first += BATCH) {
-    const found: Finding | undefined = await fuzzer.runBatch(seed, first, Math.min(first + BATCH, SEQUENCES))
+  for (let first = 0; first < count; first += BATCH) {
+    const found: Finding | undefined = await fuzzer.runBatch(seed, first, Math.min(first + BATCH, count))
     if (found !== undefined) return `SEED=${seed} (SEQUENCE=${found.seed} replays it alone)\n${report(found)}`
   }
   return undefined

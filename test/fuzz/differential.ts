@@ -208,14 +208,17 @@ function differs(command: Command, ours: Reply, theirs: Reply): string | undefin
 export class Differential {
   private readonly ours: RespSocket
   private readonly theirs: RespSocket
+  private readonly commandsOf: (seed: number) => Command[]
 
-  constructor(ours: RespSocket, theirs: RespSocket) {
+  constructor(ours: RespSocket, theirs: RespSocket, commandsOf = sequenceOf) {
+    this.commandsOf = commandsOf
     this.ours = ours
     this.theirs = theirs
   }
 
-  async prepare(): Promise<void> {
-    for (const socket of [this.ours, this.theirs]) {
+  /** `others`: the other nodes of a mesh. */
+  async prepare(others: readonly RespSocket[] = []): Promise<void> {
+    for (const socket of [this.ours, this.theirs, ...others]) {
       for (const [name, value] of DIRECTIVES) {
         const reply = await socket.call('CONFIG', 'SET', name, value)
         if (reply.type !== 'status') throw new Error(`CONFIG SET ${name}: ${String(reply.value)}`)
@@ -229,7 +232,7 @@ export class Differential {
     for (let index = first; index < last; index++) {
       const seed = seedOf(seedOfAll, index)
       const protocol = index % 2 === 0 ? 2 : 3
-      const commands = sequenceOf(seed)
+      const commands = this.commandsOf(seed)
       sequences.push({ seed, protocol, commands, whole: [...opening(protocol), ...commands, ...closing()] })
     }
     const [ours, theirs] = await this.exchange(sequences.flatMap((sequence) => sequence.whole))

@@ -374,13 +374,3 @@ test("blocking requests above the limits are refused, at the client's node and a
   stage.nodes[0]!.router.unblock(waiting.session, false)
   assert.deepEqual(after(stage, waiting), ['*-1\r\n'])
 })
-
-test('WAIT returns how many replicas have confirmed the writes before it', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
-  assert.equal(client.request(`SET ${B} x`, 'WAIT 1 0'), '+OK\r\n:1\r\n')
-  client.session.writeLevel = 'all'
-  assert.equal(client.request(`SET ${B} x`, 'WAIT 2 0'), '+OK\r\n:2\r\n')
-  client.session.writeLevel = 'one'
-  assert.equal(client.request(`SET ${B} x`, 'WAIT 1 0'), '+OK\r\n:0\r\n')
-})

@@ -84,13 +84,13 @@ test('forwarded requests with keys run, alone and in a transaction', () => {
   assert.equal(forward(node!, [TRANSACTION, rawOf(['INCR', KEY]).toString('latin1')]), '*1\r\n:2\r\n')
 })
 
-test('a transaction that holds an administrative command runs only where its client is connected', () => {
+test('a transaction that holds an administrative command runs that command where its client is connected', () => {
   const [here, there] = new MeshStage(3).nodes
   const queue = ['MULTI', `SET ${KEY} 1`, 'CONFIG GET port', 'EXEC', `EXISTS ${KEY}`]
   assert.match(here!.client().request(...queue), /\*2\r\n\+OK\r\n\*2\r\n.*:1\r\n$/s)
   assert.match(
     there!.client().request('MULTI', `SET ${KEY} 2`, 'CONFIG GET port', 'EXEC', `GET ${KEY}`),
-    /-CROSSSLOT 'config\|get' cannot be part of a transaction that another node runs\r\n\$1\r\n1\r\n$/,
+    /\*2\r\n\+OK\r\n\*2\r\n\$4\r\nport\r\n.*\$1\r\n2\r\n$/s,
   )
 })
 

@@ -3,6 +3,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
+import type { SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
+import { RefusedClients } from '../../src/routing/forwarding/client-order.ts'
 import { NO_TRIES } from '../../src/routing/forwarding/forward-frame.ts'
 import type { ForwardOutcome } from '../../src/routing/forwarding/reply-fetcher.ts'
 import { Forwards } from '../../src/routing/forwarding.ts'
@@ -15,17 +17,23 @@ function stage() {
     peerId: string
     previous: number
     bytes: number
+    values: string
     callback: (outcome: ForwardOutcome) => void
   }[] = []
   const replies: string[] = []
+  const primary = { id: 'p' }
   const rooms: number[] = []
   const due: { delayMs: number; run: () => void }[] = []
   const forwards: Forwards = new Forwards({
-    request: (peerId, previous, _body, bytes, callback) =>
-      void requests.push({ peerId, previous, bytes, callback }),
+    request: (peerId, previous, body, bytes, callback) => {
+      const values = [...body.toString('latin1', 0, bytes).matchAll(/\nv(\d)\r/g)]
+        .map((found) => found[1])
+        .join('')
+      requests.push({ peerId, previous, bytes, values, callback })
+    },
     fetchReplies: () => {},
     connectionOf: () => undefined,
-    primaryId: () => 'p',
+    primaryId: () => primary.id,
     clock: {
       monotonicMs: () => 0,
       wallMs: () => 0,
@@ -44,7 +52,7 @@ function stage() {
       slot: 1,
       isWrite,
       database: 0,
-      clientFlags: 0,
+      clientFlags: 1 << 7,
       tries: NO_TRIES,
       origin: null,
       request: 0,
@@ -55,11 +63,14 @@ function stage() {
     })
   }
   const wait = (): number => {
-    const { delayMs, run } = due.shift()!
-    run()
-    return delayMs
+    let longestMs = 0
+    for (let next = due.shift(); next !== undefined; next = due.shift()) {
+      longestMs = Math.max(longestMs, next.delayMs)
+      next.run()
+    }
+    return longestMs
   }
-  return { forwards, requests, replies, due, send, wait }
+  return { primary, forwards, requests, replies, due, send, wait }
 }
 
 test('forwarded requests are counted until their replies arrive, and above the limit there is no room', () => {
@@ -101,14 +112,14 @@ test('a round too long for one frame is sent in several, in order', () => {
 
 test('a request to an overloaded node is repeated twice, and then the client gets -TRYAGAIN', () => {
   for (const isWrite of [true, false]) {
-    const { requests, due, forwards, replies, send, wait } = stage()
+    const { requests, forwards, replies, send, wait } = stage()
     send('GET a', isWrite)
     for (let attempt = 0; attempt < 3; attempt++) {
       forwards.flush()
       requests[attempt]!.callback(SHED)
       if (attempt < 2) assert.equal(wait(), [40, 80][attempt])
     }
-    assert.equal(due.length, 0)
+    assert.ok(wait() < 40)
     assert.deepEqual(replies, [
       '-TRYAGAIN too many requests wait for the primary of the slot: nothing was run\r\n',
     ])
@@ -130,6 +141,78 @@ test('a frame that was refused for lack of room does not block the next one', ()
     requests.map(({ previous }) => previous),
     [0, 1, 1],
   )
+})
+
+test('frames behind one that was not taken do not overtake its requests', () => {
+  for (const hasLeft of [true, false]) {
+    const { requests, forwards, send, wait } = stage()
+    send('SET a v1')
+    forwards.flush()
+    send('SET a v2')
+    if (hasLeft) forwards.flush()
+    requests[0]!.callback(SHED)
+    forwards.flush()
+    assert.equal(requests[1]!.previous, 1, 'the peer must not run it')
+    wait()
+    requests[1]!.callback({ kind: 'out-of-order', lastTaken: 0 })
+    wait()
+    forwards.flush()
+    assert.deepEqual(
+      requests
+        .slice(2)
+        .map(({ values }) => values)
+        .join(''),
+      '12',
+    )
+  }
+})
+
+test('a request that came back waits for earlier ones, but not for its delay once the slot has another primary', () => {
+  const { due, primary, requests, forwards, send } = stage()
+  const look = (): void => {
+    due
+      .splice(
+        due.findIndex(({ delayMs }) => delayMs < 40),
+        1,
+      )[0]!
+      .run()
+    forwards.flush()
+  }
+  for (const value of ['v1', 'v2']) {
+    send(`SET a ${value}`)
+    forwards.flush()
+  }
+  primary.id = 'q'
+  requests[1]!.callback(SHED)
+  look()
+  assert.equal(requests.length, 2)
+  requests[0]!.callback(SHED)
+  look()
+  assert.deepEqual([requests[2]!.peerId, requests[2]!.values], ['q', '12'])
+})
+
+test('a node that has refused a request refuses the next ones of its client, until one is sent again', () => {
+  const roles = { isTogether: false, counters: { primariesGained: 0 } }
+  let nowMs = 0
+  const refused = new RefusedClients(roles as SlotRoles, () => nowMs)
+  const [first, second] = [{}, {}]
+  refused.limits.countMax = 2
+  for (const client of [1, 2, 3]) refused.add('p', client, first)
+  assert.equal(refused.refuses('p', 1, second, false), false, 'the slot is still elsewhere')
+  roles.counters.primariesGained++
+  assert.deepEqual(
+    [1, 2, 3].map((client) => refused.refuses('p', client, second, false)),
+    [true, true, false],
+  )
+  assert.equal(refused.refuses('q', 1, second, false), false)
+  assert.deepEqual(
+    [first, second].map((frame) => refused.refuses('p', 1, frame, true)),
+    [true, false],
+  )
+  assert.equal(refused.refuses('p', 1, second, false), false)
+  nowMs = refused.limits.keptMs
+  refused.onTick()
+  assert.equal(refused.count, 0)
 })
 
 test('the memory of answered requests is reused for the next ones', () => {

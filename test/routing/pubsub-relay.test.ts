@@ -144,23 +144,6 @@ test('PUBLISH in a transaction reaches every node, and returns the number of all
   }
 })
 
-test('a forwarded transaction cannot subscribe, because the subscription would belong to the other node', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
-  for (const line of ['SUBSCRIBE c', 'PSUBSCRIBE c*', 'UNSUBSCRIBE c']) {
-    assert.match(
-      client.request('MULTI', `SET ${B} 1`, line, 'EXEC'),
-      /-CROSSSLOT '.*subscribe' cannot .*\r\n$/,
-    )
-  }
-  assert.equal(client.request(`EXISTS ${B}`), ':0\r\n')
-  assert.ok(stage.nodes.every(({ node }) => node.state.channels.channelCount === 0))
-  assert.match(
-    client.request('MULTI', `SET ${A} 1`, 'SUBSCRIBE c', 'EXEC'),
-    /\r\nsubscribe\r\n\$1\r\nc\r\n:1\r\n$/,
-  )
-})
-
 test('SPUBLISH does not wait for a silent node, and messages that may be lost are counted', () => {
   const stage = new MeshStage(3)
   const listeners = stage.nodes.map((node) => node.client())

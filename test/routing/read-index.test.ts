@@ -160,7 +160,7 @@ test('replies above the limit are refused at once, and their commands run again 
   primary.readIndex.limits.waitingMax = 2
   const read = (count: number): string => client.request(...new Array<string>(count).fill(`GET ${KEY}`))
   assert.equal(read(4), '$1\r\nv\r\n'.repeat(4), 'nothing had come behind those refused: they run again')
-  assert.equal(primary.readIndex.counters.overflowed, 2)
+  assert.equal(primary.readIndex.counters.overflowed, 1, 'the next request waits for the one that runs again')
   assert.equal(primary.readIndex.waiting, 0)
 })
 

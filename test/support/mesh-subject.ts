@@ -2,9 +2,11 @@
  * Mesh subject: a mesh that takes the place of one server in tests that compare two servers.
  *
  * A client must not notice the difference. Its node owns nothing: it forwards requests to one node that owns every
- * slot, or to two nodes that are each the primary of half of the slots and replicas for each other.
+ * slot, or to two nodes that are each the primary of half of the slots and replicas for each other. Or its node is
+ * a replica in a mesh with default settings.
  */
 import assert from 'node:assert/strict'
+import { primariesOf } from '../process/primaries.ts'
 import { BROKER_FLAGS, MeshProcesses, until } from './mesh-processes.ts'
 import type { Reply } from './reply.ts'
 import type { RespSocket } from './resp-socket.ts'
@@ -36,9 +38,9 @@ export function startDividedSubject(flags: readonly string[] = []): Promise<Subj
   return startSubjectWith(['--replication-factor', '2', ...flags], 1)
 }
 
-/** One other node is the primary of every key, and a write needs its replica. */
-export function startTogetherSubject(flags: readonly string[] = []): Promise<Subject> {
-  return startSubjectWith(['--placement', 'together', ...flags], 1, 1)
+/** The default mesh, entered at a replica. */
+export function startDefaultSubject(flags: readonly string[] = []): Promise<Subject> {
+  return startSubjectWith(['--placement', 'auto', ...flags], 0, 1)
 }
 
 async function startSubjectWith(
@@ -48,6 +50,8 @@ async function startSubjectWith(
 ): Promise<Subject> {
   const brokers = new Array<readonly string[]>(brokerCount).fill(BROKER_FLAGS)
   const mesh = await MeshProcesses.start(NODES, flags, brokers)
+  const [primary] = await primariesOf(mesh.at(0), ['far:0'])
+  if (primary === mesh.at(0).name) mesh.members.reverse()
   for (const key of WARM_UP) await until(mesh.at(0), ['SET', key, 'x'], ({ type }) => type !== 'error')
   const farKeys = await findFarKeys(mesh)
   assert.equal(farKeys.length, primaryCount, 'the keys are divided among the primaries')

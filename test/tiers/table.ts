@@ -229,6 +229,7 @@ export const LONGEST_FIRST: readonly string[] = [
   'test/gossip/',
   'test/placement/',
   'test/conformance/mesh.test.ts',
+  'test/conformance/together.test.ts',
   'test/namespaces/readme.test.ts',
   'test/libraries/libraries.test.ts',
   'test/frameworks/frameworks.test.ts',

@@ -376,7 +376,7 @@ function unblock(call: Call): void {
   const session = node.clients.withPublicId(id)
   const hasWaited =
     session !== undefined &&
-    (node.waiters.unblock(session, withError) || (node.router?.unblock(session, withError) ?? false))
+    [node.waiters, node.router, node.replicas].some((waits) => waits?.unblock(session, withError))
   const start = reply.mark()
   reply.integer(hasWaited ? 1 : 0)
   if (session === undefined) runAtOtherNodes(call, start, addUp)

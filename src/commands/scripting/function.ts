@@ -175,12 +175,12 @@ const PER_FUNCTION = 'O(N) for N functions'
 
 // biome-ignore format: one row a line
 const SUBCOMMANDS: readonly Command[] = [
-  { ...COMMON, name: 'load', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: withMajority(load), complexity: 'O(N) for code of N bytes', syntax: '[REPLACE] function-code', summary: 'Creates a library on all nodes' },
-  { ...COMMON, name: 'delete', arity: 3, flags: WRITE | NOSCRIPT, serve: withMajority(remove), syntax: 'library-name', summary: 'Removes a library from all nodes' },
-  { ...COMMON, name: 'flush', arity: -2, flags: WRITE | NOSCRIPT, serve: withMajority(flush), complexity: PER_FUNCTION, syntax: '[ASYNC|SYNC]', summary: 'Removes all libraries from all nodes' },
-  { ...COMMON, name: 'restore', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: withMajority(restore), complexity: PER_FUNCTION, syntax: 'serialized-value [FLUSH|APPEND|REPLACE]', summary: 'Creates the libraries of a payload on all nodes' },
-  { ...COMMON, name: 'dump', arity: 2, serve: dump, complexity: PER_FUNCTION, summary: 'Returns all libraries as a payload that Redis can read too' },
-  { ...COMMON, name: 'list', arity: -2, serve: list, complexity: PER_FUNCTION, syntax: '[LIBRARYNAME library-name-pattern] [WITHCODE]', summary: 'Lists the libraries and their functions' },
+  { ...COMMON, name: 'load', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: withMajority(load), travels: true, complexity: 'O(N) for code of N bytes', syntax: '[REPLACE] function-code', summary: 'Creates a library on all nodes' },
+  { ...COMMON, name: 'delete', arity: 3, flags: WRITE | NOSCRIPT, serve: withMajority(remove), travels: true, syntax: 'library-name', summary: 'Removes a library from all nodes' },
+  { ...COMMON, name: 'flush', arity: -2, flags: WRITE | NOSCRIPT, serve: withMajority(flush), travels: true, complexity: PER_FUNCTION, syntax: '[ASYNC|SYNC]', summary: 'Removes all libraries from all nodes' },
+  { ...COMMON, name: 'restore', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: withMajority(restore), travels: true, complexity: PER_FUNCTION, syntax: 'serialized-value [FLUSH|APPEND|REPLACE]', summary: 'Creates the libraries of a payload on all nodes' },
+  { ...COMMON, name: 'dump', arity: 2, serve: dump, travels: true, complexity: PER_FUNCTION, summary: 'Returns all libraries as a payload that Redis can read too' },
+  { ...COMMON, name: 'list', arity: -2, serve: list, travels: true, complexity: PER_FUNCTION, syntax: '[LIBRARYNAME library-name-pattern] [WITHCODE]', summary: 'Lists the libraries and their functions' },
   { ...COMMON, name: 'stats', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: stats, summary: 'Describes the running function and counts the libraries' },
   { ...COMMON, name: 'kill', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: (call) => kill(call, 'FUNCTION'), summary: 'Ends the running function if it has not written' },
   { ...COMMON, name: 'help', arity: 2, flags: LOADING | STALE, serve: (call) => writeHelp(call.reply, 'FUNCTION', HELP), summary: 'Lists the sub-commands' },

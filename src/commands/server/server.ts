@@ -34,17 +34,16 @@ function role(call: Call): void {
   reply.array(0)
 }
 
-/**
- * Replies leave in order. So when this one leaves, each earlier write was confirmed by as many other owners as its
- * level requires, or got an error. Waiting longer would not bring more acknowledgements.
- */
+/** In a transaction it cannot wait, as in Redis. Without a mesh no replica can ever come. */
 function wait(call: Call): void {
-  const { reply } = call
-  const timeoutMs = call.integer(2)
-  if (Number.isNaN(call.integer(1))) reply.error(NOT_AN_INTEGER)
+  const { node, reply, session } = call
+  const [wanted, timeoutMs] = [call.integer(1), call.integer(2)]
+  if (Number.isNaN(wanted)) reply.error(NOT_AN_INTEGER)
   else if (Number.isNaN(timeoutMs)) reply.error('ERR timeout is not an integer or out of range')
   else if (timeoutMs < 0) reply.error('ERR timeout is negative')
-  else reply.integer(call.node.router?.acknowledgements(call.session) ?? 0)
+  else if (node.replicas === null) reply.integer(0)
+  else if (call.mayBlock && !session.isProxied) node.replicas.wait(session, wanted, timeoutMs)
+  else reply.integer(node.replicas.countNow())
 }
 
 function moduleList(call: Call): void {
@@ -99,7 +98,7 @@ export const serverCommands: readonly Command[] = [
     travels: true,
     since: '3.0.0',
     complexity: 'O(1)',
-    summary: 'Returns how many replicas have acknowledged the last write',
+    summary: 'Waits until so many replicas have the earlier writes, and returns their number',
     syntax: 'numreplicas timeout',
   },
   {

@@ -47,7 +47,7 @@ export class SlotRoles {
   readonly primaries = new Uint16Array(SLOT_COUNT).fill(NO_MEMBER)
   readonly groupOf = new Uint16Array(SLOT_COUNT)
   readonly #isOwned = new Uint8Array(SLOT_COUNT)
-  readonly counters = { updates: 0, primariesGained: 0, primariesLost: 0, lapses: 0 }
+  readonly counters = { updates: 0, changes: 0, primariesGained: 0, primariesLost: 0, lapses: 0 }
   /** `placement together`: a transaction may use any slots, so the primary serves all of them or none. */
   isTogether: boolean
   groups: readonly Group[] = []
@@ -113,6 +113,7 @@ export class SlotRoles {
       const first = firstPrimary(owners, start * copies, copies, mayBePrimary)
       const primary = first === NO_MEMBER || isOutOfReach[first] ? NO_MEMBER : first
       if (!hasNewOwners && primary === primaries[start]) return
+      this.counters.changes++
       primaries.fill(primary, start, end)
       if (primary === self) for (let slot = start; slot < end; slot++) recovering.push(slot)
       else if (wasPrimary) {

@@ -128,6 +128,17 @@ export class Batches {
     return this.#waiting.length
   }
 
+  get lastSent(): number {
+    return this.#lastSent
+  }
+
+  /** Has the peer yet to reply to a batch up to this one? */
+  awaits(peerId: string, number: number): boolean {
+    const lane = this.#lanes.get(peerId)
+    if (lane === undefined) return false
+    return Math.min(lane.batches[lane.next]?.number ?? number + 1, ...lane.late.keys()) <= number
+  }
+
   /** By group: the batch of this round. */
   get open(): readonly (Batch | null)[] {
     return this.#open

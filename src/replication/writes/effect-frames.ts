@@ -171,7 +171,7 @@ export class EffectFrames {
   flush(): void {
     this.batches.flush()
     for (const sender of this.#owedLater) if (this.#isWritingTo(sender)) this.#owed.add(sender)
-    for (const sender of this.#owed) this.#acknowledge(sender)
+    for (const sender of this.#owed) this.acknowledge(sender)
     this.#owed.clear()
   }
 
@@ -225,7 +225,7 @@ export class EffectFrames {
     return !this.#unsent.has(peerId) && (this.#parts.pool.to(peerId)?.queuedBytes ?? 0) > 0
   }
 
-  #acknowledge(sender: string): void {
+  acknowledge(sender: string): void {
     this.#owedLater.delete(sender)
     const acknowledgement = this.replica.acknowledgementFor(sender)
     encodeExceptions(acknowledgement, this.#exceptions)

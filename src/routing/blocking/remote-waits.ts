@@ -172,7 +172,7 @@ export class RemoteWaits {
   }
 
   #request(wait: Wait): void {
-    const { forwards, peers, roles, selfId, served } = this.#parts
+    const { peers, roles, selfId, served } = this.#parts
     const [first] = wait.slots
     const peerId = roles.primaryId(first!)
     if (peerId === undefined) return this.#retryLater(wait)
@@ -183,8 +183,6 @@ export class RemoteWaits {
     wait.peerId = peerId
     wait.isServed = false
     this.#byNumber.set(number, wait)
-    // Earlier requests of the client have to leave first.
-    forwards.flush()
     if (peerId !== selfId) {
       const fields = [number, head, clientFlags]
       const done: Callback = (outcome) => {

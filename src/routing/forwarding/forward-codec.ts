@@ -20,6 +20,8 @@ const HEAD_BYTES = 5
 const IS_READ = 128
 /** Flag in the database byte: another primary fell silent while it may have run this request. */
 const IS_FAILOVER = 64
+/** Flag in the database byte: the request has come back before, so its coordinator holds the client (client-order.ts). */
+const IS_RETRY = 32
 const DEFERRED = 0xffffffff
 
 const PROTOCOL_3 = 1
@@ -71,8 +73,8 @@ export function idOfClient(
   return undefined
 }
 
-export function headOf(database: number, isWrite: boolean, isFailover: boolean): number {
-  return database | (isWrite ? 0 : IS_READ) | (isFailover ? IS_FAILOVER : 0)
+export function headOf(database: number, isWrite: boolean, isFailover: boolean, isRetry = false): number {
+  return database | (isWrite ? 0 : IS_READ) | (isFailover ? IS_FAILOVER : 0) | (isRetry ? IS_RETRY : 0)
 }
 
 export function writeHead(head: number, clientFlags: number, heads: ByteWriter): void {
@@ -99,6 +101,10 @@ export function isRead(head: number): boolean {
 
 export function hasFailedOver(head: number): boolean {
   return (head & IS_FAILOVER) !== 0
+}
+
+export function isRetry(head: number): boolean {
+  return (head & IS_RETRY) !== 0
 }
 
 export function protocolOf(clientFlags: number): 2 | 3 {

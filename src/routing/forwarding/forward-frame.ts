@@ -11,6 +11,8 @@ export interface Tries {
   readonly count: number
   /** The primary that fell silent while it may have run the request; undefined: none has. */
   readonly silentId: string | undefined
+  /** The `order` of the first attempt, from the second one on. */
+  readonly order?: number
 }
 
 export const NO_TRIES: Tries = { count: 0, silentId: undefined }

@@ -20,6 +20,7 @@ import type { Pool } from '../../transport/pool.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { Forwards } from '../forwarding.ts'
+import { RefusedClients } from './client-order.ts'
 import { EarlyReplies } from './early-replies.ts'
 import {
   EARLY_BYTES,
@@ -56,7 +57,10 @@ export interface ProtocolParts extends MeshContext {
 export interface RequestListeners {
   readonly router: Pick<RequestRouter, 'onTurnStart' | 'onTurnEnd'> & { onRoom(): void }
   readonly scatterGather: { divide(item: ForwardItem, request: Buffer): boolean }
-  readonly internal: { takes(session: Session, args: Args): boolean }
+  readonly internal: {
+    takes(session: Session, args: Args): boolean
+    refusalOf(args: Args, error: string): string
+  }
 }
 
 const DEADLINE_MS = 4000
@@ -71,6 +75,7 @@ export class ForwardProtocol {
   readonly forwards: Forwards
   readonly backlog: ReplyBacklog
   readonly host: ForwardedHost
+  readonly refused: RefusedClients
   readonly #parts: ProtocolParts
   readonly #listeners: RequestListeners
   readonly #early: EarlyReplies
@@ -85,6 +90,7 @@ export class ForwardProtocol {
     this.#listeners = listeners
     this.#early = new EarlyReplies(clock.wallMs())
     this.#order = new FrameOrder((peerId) => pool.isUp(peerId))
+    this.refused = new RefusedClients(roles, clock.pausableMs)
     this.forwards = new Forwards({
       ...parts,
       request: (peerId, previous, body, length, callback) => {
@@ -107,7 +113,7 @@ export class ForwardProtocol {
         // Forwarded frames wait for a long script, and get here only once it counts as busy.
         const { long } = node.scripting
         if (long === null) this.#dispatch(session, args)
-        else session.writer.error(long.busyError)
+        else session.writer.error(listeners.internal.refusalOf(args, long.busyError))
       },
       onTurnStart: () => {
         executor.beginTurn(clock.wallMs())
@@ -272,6 +278,7 @@ export class ForwardProtocol {
     const forwarded = new Forwarded(this.host, from, body, at, this.#parts.clock.wallMs(), respond, flow)
     forwarded.session.maySuspend = maySuspend
     forwarded.session.tracer = tracer
+    forwarded.refused = this.refused
     forwarded.run()
     forwarded.session.maySuspend = false
     return forwarded

@@ -17,6 +17,7 @@ import { assertionFailed } from '../../assertion.ts'
 import { Barrier, type BarrierOwner } from '../../replication/writes/reply-barrier.ts'
 import { Session, type SessionConnection } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
+import type { RefusedClients } from './client-order.ts'
 import {
   clientFlagsAt,
   clientOf,
@@ -26,14 +27,15 @@ import {
   headsOf,
   isHttp,
   isNoTouch,
+  isRetry,
   protocolOf,
   readLevelOf,
   writeEarly,
   writeLevelOf,
   writeReplies,
 } from './forward-codec.ts'
-import { STALE, UNCONFIRMED } from './refusals.ts'
-import { markSignal } from './signals.ts'
+import { NOT_PRIMARY, STALE, UNCONFIRMED } from './refusals.ts'
+import { isNotPrimary, markSignal, refuseOrSignal } from './signals.ts'
 
 export interface ForwardedHost {
   readonly slabs: SlabPool
@@ -108,6 +110,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   readonly descriptor = -1
   readonly isAnswering = false
   readonly remoteAddress: string
+  /** Null: the requests did not come in a sequence of frames. */
+  refused: RefusedClients | null = null
   readonly #host: ForwardedHost
   readonly #respond: RespondForwarded
   readonly #reader = idleReaders.pop() ?? new Reader()
@@ -287,7 +291,10 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     session.isHttp = isHttp(clientFlags)
     session.writeLevel = writeLevelOf(clientFlags)
     session.readLevel = readLevelOf(clientFlags)
-    this.#host.onRequest(session, args)
+    const { refused } = this
+    if (refused?.count && refused.refuses(this.remoteAddress, clientOf(clientFlags), this, isRetry(head)))
+      refuseOrSignal(session, NOT_PRIMARY)
+    else this.#host.onRequest(session, args)
     if (this.#isWaiting) return true
     const { length } = session.writer
     if (flow !== null && length > flow.replyBytes) {
@@ -303,8 +310,14 @@ export class Forwarded implements SessionConnection, BarrierOwner {
 
   #endReply(): void {
     const { session } = this
-    if (session.isSignalling) markSignal(session.writer.bytes, this.#ends.at(-1) ?? 0)
+    if (session.isSignalling) this.#signal(session.writer.bytes, this.#ends.at(-1) ?? 0)
     this.#ends.push(session.writer.length)
+  }
+
+  #signal(replies: Buffer, start: number): void {
+    markSignal(replies, start)
+    if (!isNotPrimary(replies, start)) return
+    this.refused?.add(this.remoteAddress, clientOf(clientFlagsAt(this.#heads, this.#ends.length)), this)
   }
 
   #defer(length: number): true {

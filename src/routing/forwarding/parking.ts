@@ -16,11 +16,13 @@ import { DOWN, NO_MESH, OVERLOADED } from './refusals.ts'
 export const NO_ROOM = -2
 /** In place of a slot: the request waits until this node knows the slot owners. */
 export const NO_OWNERS = -3
+/** In place of a slot: the request waits for the earlier ones of its client, which have their own deadlines. */
+export const EARLIER = -4
 
 interface Parked {
   readonly session: Session
   readonly args: Args
-  /** A slot, NO_ROOM or NO_OWNERS. */
+  /** A slot, NO_ROOM, NO_OWNERS or EARLIER. */
   readonly slot: number
   /** The error if the request waits too long; undefined: it follows from the slot (`expiryOf`). */
   readonly refusal: string | undefined
@@ -131,6 +133,11 @@ export class Parking {
     }
   }
 
+  releaseOne(session: Session): void {
+    const parked = this.#bySession.get(session)
+    if (parked !== undefined) this.#resume(parked, () => this.#run(session, parked.args))
+  }
+
   /** The session's request has waited in vain. */
   expire(session: Session): void {
     const parked = this.#bySession.get(session)
@@ -141,7 +148,7 @@ export class Parking {
   onTick(): void {
     const nowMs = this.#nowMs()
     for (const { refusal, session, slot, untilMs } of this.#bySession.values()) {
-      if (nowMs < untilMs) continue
+      if (nowMs < untilMs || slot === EARLIER) continue
       // Who names a refusal decides by itself how long requests wait (`isInFlux`).
       if (refusal === undefined) this.#giveUp(slot)
       this.expire(session)

@@ -8,12 +8,18 @@ import { NOT_PRIMARY } from './refusals.ts'
 
 const SIGNAL = 0
 const MINUS = 45
+const NOT_PRIMARY_CODE = 'NOTPRIMARY '
 
 /** Replies with a refusal that may be -NOTPRIMARY. The result tells the caller of a router not to run the request. */
 export function refuseOrSignal(session: Session, error: string): false {
   session.isSignalling = error === NOT_PRIMARY
   session.writer.error(error)
   return false
+}
+
+/** Is the error or signal at `start` -NOTPRIMARY? */
+export function isNotPrimary(replies: Buffer, start = 0): boolean {
+  return replies.toString('latin1', start + 1, start + 1 + NOT_PRIMARY_CODE.length) === NOT_PRIMARY_CODE
 }
 
 /** Makes a signal of the reply at `start`, if it is an error. */

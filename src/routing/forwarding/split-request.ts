@@ -24,6 +24,8 @@ export interface SplitOptions {
   readonly isWrite: boolean
   readonly database: number
   readonly clientFlags: number
+  /** Of the whole request, if it was forwarded before. */
+  readonly tries?: Tries
 }
 
 interface SubRequest {
@@ -68,7 +70,7 @@ export class SplitRequest implements SubRequestTaker {
     this.#done = done
     this.#subOf = new Array<number>((args.count - 1) / options.step)
     for (let key = 0; key < this.#subOf.length; key++) this.#subOf[key] = COMPLETE
-    this.#split(COMPLETE, args, NO_TRIES)
+    this.#split(COMPLETE, args, options.tries ?? NO_TRIES)
   }
 
   get keyCount(): number {

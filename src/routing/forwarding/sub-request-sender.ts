@@ -5,14 +5,13 @@
  */
 import { Args, defaultParserLimits, READY, RequestParser } from '../../../resp/index.ts'
 import type { KeyGroups } from '../../store/index/key-groups.ts'
-import { isNotPrimary } from '../forwarding.ts'
-import { headOf, rawsAt, replyOf, requestBody } from './forward-codec.ts'
-import { isFailover, NO_TRIES, type ReplyTaker, type Tries } from './forward-frame.ts'
+import { clientOf, headOf, rawsAt, replyOf, requestBody } from './forward-codec.ts'
+import { type ForwardItem, isFailover, NO_TRIES, type ReplyTaker, type Tries } from './forward-frame.ts'
 import { Forwarded, type ForwardedHost, withSmallBuffers } from './forwarded-requests.ts'
 import { OUTCOME_OPEN, UNREACHABLE } from './refusals.ts'
 import type { RequestWriter } from './request-writer.ts'
 import type { RoutingParts } from './routing-parts.ts'
-import { takeSignal } from './signals.ts'
+import { isNotPrimary, takeSignal } from './signals.ts'
 
 export interface SubRequest {
   /** Copied when it is sent. */
@@ -45,9 +44,6 @@ export interface Caller {
 
 export type Replied = (reply: Buffer) => void
 
-const RETRY_DELAY_MS = 40
-const TRIES_MAX = 8
-
 export class SubRequestSender {
   readonly #parts: RoutingParts
   readonly #host: ForwardedHost
@@ -59,16 +55,16 @@ export class SubRequestSender {
 
   /** False: the sub-request is parked here, and the client's next requests must wait for it. The reply may come within the call. */
   send(nodeId: string, request: SubRequest, taker: SubRequestTaker, place: number, tries: Tries): boolean {
-    if (nodeId === this.#parts.selfId) return this.#runHere(request, taker, place, tries)
-    const { database, isWrite, clientFlags, raw, slot } = request
-    const fields = { slot, isWrite, database, clientFlags, tries, origin: null, request: 0 }
-    const item = { taker, place, ...fields, order: 0, isDone: false, start: 0, end: 0 }
-    this.#parts.forwards.forwardRaw(nodeId, raw, item)
+    const { forwards, selfId } = this.#parts
+    // The earlier requests of a client that is held may still wait in a frame for this node.
+    if (nodeId === selfId && !forwards.order.holds(clientOf(request.clientFlags)))
+      return this.#runHere(request, taker, place, tries)
+    forwards.forwardRaw(nodeId, request.raw, itemOf(request, taker, place, tries))
     return true
   }
 
   #runHere(request: SubRequest, taker: SubRequestTaker, place: number, tries: Tries): boolean {
-    const { clock } = this.#parts
+    const { clock, forwards, selfId } = this.#parts
     const head = headOf(request.database, request.isWrite, isFailover(tries, this.#parts.selfId))
     const body = requestBody(head, request.clientFlags, request.raw)
     const forwarded = new Forwarded(
@@ -81,16 +77,18 @@ export class SubRequestSender {
         const reply = answer === undefined ? undefined : replyOf(answer, length)
         if (reply === undefined) taker.fillReply(place, request.isWrite ? OUTCOME_OPEN : UNREACHABLE)
         else if (!takeSignal(reply) || !isNotPrimary(reply)) taker.fillReply(place, reply)
-        else if (tries.count >= TRIES_MAX) taker.fillReply(place, UNREACHABLE)
-        else {
-          const next = { ...tries, count: tries.count + 1 }
-          clock.after(RETRY_DELAY_MS, () => taker.reroute(place, next, body.subarray(rawsAt(body))))
-        }
+        else forwards.retry(itemOf(request, taker, place, tries), selfId, body.subarray(rawsAt(body)))
       },
     )
     forwarded.run()
     return forwarded.hasRun
   }
+}
+
+function itemOf(request: SubRequest, taker: ReplyTaker, place: number, tries: Tries): ForwardItem {
+  const { database, isWrite, clientFlags, slot } = request
+  const fields = { slot, isWrite, database, clientFlags, tries, origin: null, request: 0 }
+  return { taker, place, ...fields, order: 0, isDone: false, start: 0, end: 0 }
 }
 
 /**

@@ -103,7 +103,7 @@ export class TurnBarriers {
     const item = itemOf(session, this.#keys.slots[0]!, call.row.mayWrite(args), UNHEARD, 0)
     return (turn) => {
       if (session.requestCount !== item.request) return false
-      forwards.retry({ ...item, taker: turn }, raw, 0, raw.length)
+      forwards.retry({ ...item, taker: turn }, this.#parts.selfId, raw)
       return true
     }
   }

@@ -87,6 +87,11 @@ export class InternalCommands {
     return true
   }
 
+  /** The error in the form that the client of this forwarded request expects. */
+  refusalOf(args: Args, error: string): string {
+    return args.is(0, TRANSACTION) ? refusalOfExec(error) : error
+  }
+
   /** Why these slots cannot be served here now; undefined: they can. `parked`: the request waits for recovery, or for CLIENT PAUSE. */
   obstacle(
     session: Session,
@@ -125,7 +130,9 @@ export class InternalCommands {
   /** `obstacle` for the same transaction. If it may touch keys that it does not name, it waits for all slots. */
   obstacleOfExec(session: Session, args: Args, slots: ReadonlySet<number>): string | 'parked' | undefined {
     const { roles } = this.#parts
-    const needsAll = this.queued.hasUnnamedKeys && isTogether(roles)
+    const { followsWrites, hasUnnamedKeys } = this.queued
+    const mayOvertake = followsWrites && session.isProxied && roles.roles[0] !== SERVING
+    const needsAll = (hasUnnamedKeys || mayOvertake) && isTogether(roles)
     const needed = needsAll ? [Math.max(0, roles.recoveringSlot)] : slots
     return this.obstacle(session, args, needed, (session.transaction!.flags & MAY_WRITE) !== 0)
   }
@@ -287,8 +294,10 @@ export class QueuedKeys {
   hasSwap = false
   /** Some request may touch keys that are not among its arguments. */
   hasUnnamedKeys = false
-  /** A queued command that may run only at the client's node, if there is one. */
-  staying: string | undefined = undefined
+  /** Some request may run only at the client's node. */
+  hasStaying = false
+  /** Some request has no keys, but must follow the writes before it: PUBLISH, WAIT. */
+  followsWrites = false
   /** The logical database that SELECTs in the queue lead to; -1: there are none. */
   selected = -1
   readonly #call: Call
@@ -304,7 +313,8 @@ export class QueuedKeys {
     this.overAllNodes = undefined
     this.hasSwap = false
     this.hasUnnamedKeys = false
-    this.staying = undefined
+    this.hasStaying = false
+    this.followsWrites = false
     this.selected = -1
     const keys = this.#keys
     transaction.rewind()
@@ -316,7 +326,8 @@ export class QueuedKeys {
         this.hasUnnamedKeys = true
       if (row.name === 'swapdb') this.hasSwap = true
       if (row.name === 'select') this.#noteSelected(readInteger(args.bytes, args.starts[1]!, args.ends[1]!))
-      if (!row.travels) this.staying = row.fullName
+      if (!row.travels) this.hasStaying = true
+      if (row.name === 'publish' || row.name === 'wait') this.followsWrites = true
       // Their arguments are channels, not keys.
       if (isSubscribing(row)) continue
       keys.read(row, args)

@@ -15,6 +15,8 @@ export class MessageQueues {
   readonly #queues = new Map<string, MessageQueue>()
   /** Clients that are held back, with the bytes that each has published last. */
   readonly #held = new Map<Session, number>()
+  /** Other nodes that hold back their publishers until there is room here. */
+  readonly #waiting: (() => void)[] = []
   #nowMs = 0
   /** Some queue has no room: clients that publish are held back. */
   #isFull = false
@@ -52,6 +54,19 @@ export class MessageQueues {
     session.connection.hold()
   }
 
+  /** The client's message travels to this node as a request, and counts like one that was sent there. */
+  onForwarded(session: Session, bytes: number, peerId: string): void {
+    const queue = this.#laneOf(peerId)
+    queue.count(bytes)
+    this.#isFull ||= queue.roomBytes <= 0
+    this.onPublished(session, bytes)
+  }
+
+  whenRoom(done: () => void): void {
+    this.#waiting.push(done)
+    this.#judge()
+  }
+
   onTick(nowMs: number, peerIds: Iterable<string>): void {
     this.#nowMs = nowMs
     if (this.#queues.size === 0) return
@@ -85,7 +100,8 @@ export class MessageQueues {
       this.#held.delete(session)
       session.connection.release()
     }
-    if (this.#held.size > 0) for (const queue of this.#queues.values()) queue.hurry()
+    if (!this.#isFull) while (this.#waiting.length > 0) this.#waiting.shift()!()
+    if (this.#held.size + this.#waiting.length > 0) for (const queue of this.#queues.values()) queue.hurry()
   }
 }
 
@@ -222,12 +238,16 @@ class MessageQueue {
   }
 
   #send(frame: MessageFrame): void {
-    if (this.#unheardBytes === 0) this.#heardMs = this.#nowMs
     const isTaken = this.#ports.send(this.peerId, frame)
     this.#onSent(frame, isTaken)
-    if (!isTaken) return
-    this.#unheardBytes += frame.length
-    this.#unmarkedBytes += frame.length
+    if (isTaken) this.count(frame.length)
+  }
+
+  /** So many more bytes are on their way to the node. */
+  count(bytes: number): void {
+    if (this.#unheardBytes === 0) this.#heardMs = this.#nowMs
+    this.#unheardBytes += bytes
+    this.#unmarkedBytes += bytes
     this.#mark()
   }
 

@@ -52,6 +52,10 @@ export class PubsubRelay implements MessageRelay {
     this.queues.onPublished(session, bytesOf(args))
   }
 
+  onForwarded(session: Session, args: Args, primaryId: string): void {
+    this.queues.onForwarded(session, bytesOf(args), primaryId)
+  }
+
   publishToShard(session: Session, args: Args): void {
     const out = this.#add(this.#messages, bytesOf(args))
     this.#messages.shardCount++

@@ -5,7 +5,7 @@
  */
 
 import type { Args } from '../../../resp/index.ts'
-import { PUBSUB } from '../../commands/command.ts'
+import { MAY_REPLICATE, PUBSUB } from '../../commands/command.ts'
 import { ELSEWHERE, NOBODY, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import type { RoutedRow } from '../../session/request-router.ts'
 import type { Session } from '../../session/session.ts'
@@ -17,6 +17,11 @@ import { isOneSlot, isTogether } from '../forwarding/slot-rule.ts'
 /** Does the command begin or end a subscription? It affects only its own client, and its channels are no keys. */
 export function isSubscribing(row: RoutedRow): boolean {
   return (row.flags & PUBSUB) !== 0 && row.fullName.endsWith('subscribe')
+}
+
+/** PUBLISH or SPUBLISH. */
+export function isMessage({ flags }: RoutedRow): boolean {
+  return (flags & (PUBSUB | MAY_REPLICATE)) === (PUBSUB | MAY_REPLICATE)
 }
 
 /**

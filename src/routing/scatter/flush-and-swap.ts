@@ -58,7 +58,9 @@ export class FlushAndSwap {
       from.answer(arrival.correlation, [this.#flushHere(number - 1, version)])
     })
     parts.handlers.bind('drain', (from, { correlation }) => {
-      this.#drainHere(() => from.answer(correlation, []))
+      const { long } = parts.node.scripting
+      if (long !== null) from.fail(correlation, long.busyError)
+      else this.#drainHere(() => from.answer(correlation, []))
     })
     parts.handlers.bind('order', (from, arrival) => {
       const version = arrival.fields[0] as number
@@ -82,17 +84,17 @@ export class FlushAndSwap {
   flush(session: Session, row: CommandRow, args: Args): boolean {
     if (!isFlushMode(args)) return true
     if (this.#parts.isEdge) return this.#flushElsewhere(session, args)
-    const { forwards, space } = this.#parts
+    const { space } = this.#parts
     const logical = session.database
     const peers = this.#begin(session)
     if (peers === undefined) return false
-    // Earlier requests have to leave first.
-    forwards.flush()
+    let busyError: string | undefined
     requestAll(
       [this.#parts.selfId, ...peers],
-      (id, callback) => this.#sendDrain(id, callback),
+      (id, callback) => this.#sendDrain(id, callback, (error) => (busyError = error)),
       () => {},
       () => {
+        if (busyError !== undefined) return this.#reply(session, busyError)
         // Read the database map only now: before its reply, each peer has sent its order of the databases, if that is newer.
         const database = row.name === 'flushall' ? ALL_DATABASES : space.databaseMap[logical]!
         this.#empty(session, database, peers)
@@ -125,13 +127,11 @@ export class FlushAndSwap {
 
   /** A data node runs the flush of an edge node, which could freeze between the steps. */
   #flushElsewhere(session: Session, args: Args): false {
-    const { clock, forwards, roles } = this.#parts
+    const { clock, roles } = this.#parts
     const raw = Buffer.from(args.bytes.subarray(args.requestStart, args.requestEnd))
     const place = new ReplyPlaceholder(session)
     const lateMs = clock.wallMs() + LATE_MS
     place.hold()
-    // Earlier requests have to reach their primaries first.
-    forwards.flush()
     const send = (): void => {
       const decider = roles.primaryId(DECIDING_SLOT)
       if (decider === undefined) place.fill(errorReply(TOO_FEW_OWNERS))
@@ -185,11 +185,15 @@ export class FlushAndSwap {
   }
 
   #end(session: Session, reached: ReadonlySet<string>): void {
+    this.#reply(session, isEnough(this.#parts.roles.table, reached, session.writeLevel) ? undefined : OPEN)
+  }
+
+  #reply(session: Session, error: string | undefined): void {
     if (!this.#waiting.delete(session)) return
     session.isBlocked = false
     session.connection.unblock()
-    if (isEnough(this.#parts.roles.table, reached, session.writeLevel)) session.writer.ok()
-    else session.writer.error(OPEN)
+    if (error === undefined) session.writer.ok()
+    else session.writer.error(error)
     session.connection.markDirty()
   }
 
@@ -225,9 +229,13 @@ export class FlushAndSwap {
     barrier.seal()
   }
 
-  #sendDrain(id: string, callback: (version: number) => void): void {
-    if (id === this.#parts.selfId) this.#drainHere(() => callback(0))
-    else this.#parts.peers.request(id, verbs.drain, [], NOTHING, DEADLINE_MS, () => callback(0))
+  /** `onBusy`: the node runs a long script. */
+  #sendDrain(id: string, callback: (version: number) => void, onBusy?: (error: string) => void): void {
+    if (id === this.#parts.selfId) return this.#drainHere(() => callback(0))
+    this.#parts.peers.request(id, verbs.drain, [], NOTHING, DEADLINE_MS, (outcome) => {
+      if (outcome.kind === 'failed' && outcome.detail.startsWith('BUSY ')) onBusy?.(outcome.detail)
+      callback(0)
+    })
   }
 
   #sendFlush(peerId: string, database: number, version: number, callback: (mark: number) => void): void {
@@ -268,6 +276,8 @@ export class FlushAndSwap {
       start: 0,
       end: 0,
     })
+    // The request waits at the other node. Requests behind it in its frame would be overtaken by the next frame.
+    this.#parts.forwards.flush()
   }
 }
 

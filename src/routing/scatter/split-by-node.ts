@@ -7,6 +7,7 @@ import { WRITE } from '../../commands/command.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import type { Session } from '../../session/session.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
+import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
 import { OK, sumOf, tooLong } from '../forwarding/merge-replies.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import { SplitRequest } from '../forwarding/split-request.ts'
@@ -20,7 +21,7 @@ export function runBySlot(parts: SubRequestParts, session: Session, row: Command
 
 export function split(
   parts: SubRequestParts,
-  { clientFlags, database }: Caller,
+  { clientFlags, database, tries = NO_TRIES }: Caller & { readonly tries?: Tries },
   row: CommandRow,
   args: Args,
   done: (reply: Buffer | readonly Buffer[]) => void,
@@ -31,6 +32,7 @@ export function split(
     isWrite: (row.flags & WRITE) !== 0,
     database,
     clientFlags,
+    tries,
   }
   return new SplitRequest(parts, options, args, (error, result) =>
     done(error ?? tooLong(result.replies, parts.settings.replyBytesMax) ?? joined(row, result)),

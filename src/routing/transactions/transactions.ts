@@ -8,19 +8,20 @@
  *
  * For a watched key with another primary, WATCH asks that primary for the key's version. EXEC sends the version along, and
  * the node that runs EXEC compares it. Of the session commands, only those whose rows allow it run at another node
- * (Command.travels): subscriptions and administration stay at the client's node.
+ * (Command.travels). Subscriptions and administration stay at the client's node: they run there when the primary has run the rest,
+ * and their replies are put in their places.
  */
-import type { Args } from '../../../resp/index.ts'
+import { type Args, replyEnd } from '../../../resp/index.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
-import { SERVING } from '../../replication/ownership/slot-roles.ts'
+import { ELSEWHERE, SERVING } from '../../replication/ownership/slot-roles.ts'
 import { refuse, type Session } from '../../session/session.ts'
 import type { Transaction } from '../../session/transaction.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
-import { isError, OK } from '../forwarding/merge-replies.ts'
-import { allNodes, crossSlot, NOT_SERVED, UNREACHABLE } from '../forwarding/refusals.ts'
+import { arrayHead, elementsOf, isError, isNil, OK } from '../forwarding/merge-replies.ts'
+import { allNodes, crossSlot, MALFORMED, NOT_SERVED, UNREACHABLE } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
@@ -34,7 +35,7 @@ import {
   TRANSACTION,
   VERSIONS,
 } from '../internal-commands/internal-commands.ts'
-import { isSubscribing } from '../pubsub/shard-channels.ts'
+import { isMessage, isSubscribing } from '../pubsub/shard-channels.ts'
 
 export interface TransactionsParts extends SubRequestParts {
   readonly queued: QueuedKeys
@@ -81,6 +82,7 @@ export class Transactions {
     for (const { key } of watched) slots.add(groups.slotOf(key, 0, key.length))
     // Such a command runs only where all slots have one primary, so any slot leads to it.
     if (queued.overAllNodes !== undefined || (queued.hasUnnamedKeys && isTogether(roles))) slots.add(0)
+    if (queued.followsWrites && roles.isTogether && roles.roles[0] === ELSEWHERE) slots.add(0)
     const refusal = remote.refusesSlots(session, slots, () => [
       ...node.watches.keysOf(session).map(([, key]) => key),
       ...watched.map(({ key }) => key),
@@ -89,10 +91,7 @@ export class Transactions {
     const [first] = slots
     if (first === undefined) return true
     if (roles.primaries[first] === NO_MEMBER) return this.#discard(session, NOT_SERVED)
-    if (roles.primaryId(first) !== selfId) {
-      if (queued.staying !== undefined) return this.#discard(session, staysHere(queued.staying))
-      return this.#sendOn(session, transaction, first)
-    }
+    if (roles.primaryId(first) !== selfId) return this.#sendOn(session, transaction, first)
     const obstacle = remote.obstacleOfExec(session, args, slots)
     if (obstacle === 'parked') return false
     if (obstacle !== undefined) return this.#discard(session, refusalOfExec(obstacle))
@@ -127,7 +126,7 @@ export class Transactions {
     const { node, queued } = this.#parts
     // These keys were watched here until their slots moved: it is unknown whether they have changed since.
     if (node.watches.keysOf(session).length > 0) return this.#abort(session)
-    new ForwardedTransaction(this.#parts, session, transaction, slot, queued.selected)
+    new ForwardedTransaction(this.#parts, session, transaction, slot, queued)
     this.#drop(session)
     return false
   }
@@ -183,10 +182,6 @@ function remembered(transaction: Transaction, refusal: string): string {
   return refusal
 }
 
-function staysHere(name: string): string {
-  return `CROSSSLOT '${name}' cannot be part of a transaction that another node runs`
-}
-
 /**
  * One EXEC on its way to the primary of all its keys, as one request with the queue and the versions of the watched keys. If the
  * slots have moved, the request follows the first one. That node refuses it if the mesh has spread meanwhile.
@@ -198,20 +193,23 @@ class ForwardedTransaction implements SubRequestTaker {
   readonly #request: SubRequest
   /** The database that the queue selects, or -1. */
   readonly #selected: number
+  /** The queue, if some of its requests stay at this node. */
+  readonly #kept: Transaction | null
 
   constructor(
     parts: SubRequestParts,
     session: Session,
     transaction: Transaction,
     slot: number,
-    selected: number,
+    { hasStaying, selected }: QueuedKeys,
   ) {
     this.#parts = parts
     this.#session = session
     this.#selected = selected
     this.#place = new ReplyPlaceholder(session)
-    // The client's next request must use the selected database.
-    if (selected >= 0) this.#place.hold()
+    this.#kept = hasStaying ? transaction : null
+    // The client's next request must find the session as the transaction leaves it.
+    if (selected >= 0 || hasStaying) this.#place.hold()
     this.#request = {
       raw: rawOf(parts.writer, session, transaction),
       slot,
@@ -223,9 +221,27 @@ class ForwardedTransaction implements SubRequestTaker {
   }
 
   fillReply(_place: number, reply: Buffer): void {
-    const hasRun = !isError(reply) && reply[1] !== 0x2d && reply[0] !== 0x5f
+    const hasRun = !isError(reply) && !isNil(reply)
     if (this.#selected >= 0 && hasRun) this.#session.database = this.#selected
-    this.#place.fill(reply)
+    this.#place.fill(hasRun && this.#kept !== null ? this.#complete(this.#kept, reply) : reply)
+  }
+
+  /** Runs the requests that have stayed. `reply`: that of the primary to the others. */
+  #complete(transaction: Transaction, reply: Buffer): Buffer {
+    const theirs = splitArray(reply)
+    if (theirs?.length !== transaction.rows.filter((row) => (row as CommandRow).travels).length)
+      return MALFORMED
+    const pieces = [arrayHead(transaction.count)]
+    let next = 0
+    transaction.rewind()
+    for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
+      const row = queued.row as CommandRow
+      if (row.travels) pieces.push(theirs[next++]!)
+      // The subscription of a client that has left would never end.
+      else if (!isSubscribing(row) || this.#parts.node.clients.get(this.#session.id) === this.#session)
+        pieces.push(this.#parts.dispatch.runQueued(this.#session, row, queued.args))
+    }
+    return Buffer.concat(pieces)
   }
 
   reroute(_place: number, tries: Tries): void {
@@ -236,10 +252,24 @@ class ForwardedTransaction implements SubRequestTaker {
   }
 }
 
+/** The elements; undefined: the reply is malformed. */
+function splitArray(reply: Buffer): Buffer[] | undefined {
+  const elements: Buffer[] = []
+  let { at } = elementsOf(reply)
+  try {
+    while (at < reply.length) elements.push(reply.subarray(at, (at = replyEnd(reply, at))))
+  } catch {
+    return undefined
+  }
+  return at === reply.length ? elements : undefined
+}
+
 function mayWrite(transaction: Transaction): boolean {
   transaction.rewind()
   for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
-    if ((queued.row as CommandRow).mayWrite(queued.args)) return true
+    const row = queued.row as CommandRow
+    // A message arrives at most once.
+    if (row.mayWrite(queued.args) || isMessage(row)) return true
   }
   return false
 }
@@ -250,7 +280,7 @@ function rawOf(writer: RequestWriter, session: Session, transaction: Transaction
   transaction.rewind()
   for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
     const { bytes, requestEnd, requestStart } = queued.args
-    requests.raw(bytes, requestStart, requestEnd)
+    if ((queued.row as CommandRow).travels) requests.raw(bytes, requestStart, requestEnd)
   }
   writer.begin(2 + watched.length * 3).text(TRANSACTION)
   for (const { database, key, token } of watched) {

@@ -1,0 +1,198 @@
+/**
+ * Replica waits [Machine]: WAIT in a mesh. As in Redis, a replica counts once it has everything that its primary had written when
+ * the client asked. In a spread mesh every primary is asked, and the slots with the fewest copies decide.
+ *
+ *   coordinator   once the client's earlier requests have their replies (router.ts), asks for one copy more than it knows of
+ *   primary       asks its replicas behind its last effects, and replies when it has counted so many, or has heard all
+ *   replica       acknowledges those effects, and says whether its copies are complete
+ *
+ * So the client's timeout finds the number that is known by then, also while a replica hangs.
+ */
+import { errorReply } from '../routing/forwarding/merge-replies.ts'
+import { ReplyPlaceholder } from '../routing/forwarding/reply-placeholder.ts'
+import { Primaries } from '../routing/scatter/all-nodes.ts'
+import type { ReplicaCounter } from '../session/request-router.ts'
+import type { Session } from '../session/session.ts'
+import { UNBLOCKED_ERROR } from '../session/waiters.ts'
+import { nothing } from '../transport/link-ports.ts'
+import { verbs } from '../transport/verbs.ts'
+import type { MeshParts } from './parts.ts'
+
+interface Wait {
+  readonly session: Session
+  readonly place: ReplyPlaceholder
+  readonly wanted: number
+  readonly untilMs: number
+  /** When to ask again; Infinity: a question is under way. */
+  dueMs: number
+  count: number
+}
+
+const REPLICA_DEADLINE_MS = 1500
+const PRIMARY_DEADLINE_MS = 2000
+const TICK_MS = 10
+const AGAIN_MS = 100
+const NEVER = Number.POSITIVE_INFINITY
+
+export class ReplicaWaits implements ReplicaCounter {
+  readonly #parts: MeshParts
+  readonly #primaries: Primaries
+  readonly #waits = new Map<Session, Wait>()
+  /** When each client last sent WAIT, and when the primaries last changed, by the wall clock. */
+  readonly #waitedMs = new WeakMap<Session, number>()
+  #changedMs = 0
+  #isTicking = false
+
+  constructor(parts: MeshParts) {
+    const { handlers, replication, roles } = parts
+    this.#parts = parts
+    this.#primaries = new Primaries(roles)
+    handlers.bind('count-replicas', (from, { correlation, fields }) => {
+      const answer = (count: number): void => {
+        from.answer(correlation, [count])
+        parts.wake()
+      }
+      if (fields[0] === this.#fingerprint) this.#countHere(fields[1] as number, answer)
+      else answer(0)
+    })
+    handlers.bind('is-complete', (from, { correlation, fields }) => {
+      replication.writes.acknowledge(from.peer.id)
+      from.answer(correlation, [fields[0] === this.#fingerprint && replication.recovery.missingCount === 0])
+    })
+  }
+
+  get #fingerprint(): number {
+    return this.#parts.members.placement.fingerprint
+  }
+
+  onPrimariesChanged(): void {
+    this.#changedMs = this.#parts.clock.wallMs()
+  }
+
+  countNow(): number {
+    const { batches, roles, settings } = this.#parts
+    const isOnlyPrimary = this.#primaries.all().every(({ id }) => id === settings.id)
+    const { lastSent } = batches
+    return isOnlyPrimary ? this.#fewest((id) => roles.mayBePrimary(id) && this.#holds(id, lastSent)) : 0
+  }
+
+  wait(session: Session, wanted: number, timeoutMs: number): void {
+    const { clock, node, soon } = this.#parts
+    const place = new ReplyPlaceholder(session)
+    const untilMs = timeoutMs > 0 ? clock.monotonicMs() + timeoutMs : NEVER
+    const wait = { session, place, wanted, untilMs, dueMs: NEVER, count: 0 }
+    place.hold()
+    this.#waits.set(session, wait)
+    this.#expectTick()
+    // Not within the command: the batch of its turn must stay open for the replies that join it.
+    soon(() => node.state.pause.run('data', () => this.#request(wait)))
+  }
+
+  unblock(session: Session, withError: boolean): boolean {
+    const wait = this.#waits.get(session)
+    if (wait !== undefined) this.#end(wait, withError ? errorReply(UNBLOCKED_ERROR) : undefined)
+    return wait !== undefined
+  }
+
+  #request(wait: Wait): void {
+    const { pool, settings, wake } = this.#parts
+    const primaries = this.#primaries.isComplete ? this.#primaries.all() : []
+    const next = wait.count + 1
+    let [left, fewest] = [primaries.length, NEVER]
+    const onCount = (count: number): void => {
+      fewest = Math.min(fewest, count)
+      if (--left <= 0) this.#onCount(wait, fewest)
+    }
+    wait.dueMs = NEVER
+    if (left === 0) onCount(0)
+    for (const { id } of primaries) {
+      if (id === settings.id) this.#countHere(next, onCount)
+      else {
+        pool.request(
+          id,
+          verbs.countReplicas,
+          [this.#fingerprint, next],
+          nothing,
+          PRIMARY_DEADLINE_MS,
+          (outcome) => onCount(outcome.kind === 'answer' ? (outcome.fields[0] as number) : 0),
+        )
+      }
+    }
+    wake()
+  }
+
+  #onCount(wait: Wait, count: number): void {
+    const { session } = wait
+    if (this.#waits.get(session) !== wait) return
+    // No quorum had such a write, so the new primary may lack it.
+    const sinceMs = this.#waitedMs.get(session) ?? session.createdMs
+    if (session.writeLevel === 'one' && this.#changedMs > sinceMs) return this.#end(wait)
+    const hasGrown = count > wait.count
+    if (hasGrown) wait.count = count
+    if (wait.count >= wait.wanted) this.#end(wait)
+    else if (hasGrown) this.#request(wait)
+    else wait.dueMs = this.#parts.clock.monotonicMs() + AGAIN_MS
+  }
+
+  #end({ count, place, session }: Wait, error?: Buffer): void {
+    this.#waits.delete(session)
+    this.#waitedMs.set(session, this.#parts.clock.wallMs())
+    place.fill(error ?? Buffer.from(`:${count}\r\n`, 'latin1'))
+  }
+
+  /** A timer of its own: a node that is alone and idle has hardly any ticks. */
+  #expectTick(): void {
+    if (this.#isTicking || this.#waits.size === 0) return
+    const { clock, node } = this.#parts
+    this.#isTicking = true
+    clock.after(TICK_MS, () => {
+      const nowMs = clock.monotonicMs()
+      for (const [session, wait] of this.#waits) {
+        if (nowMs >= wait.untilMs || node.state.clients.get(session.id) !== session) this.#end(wait)
+        else if (nowMs >= wait.dueMs) this.#request(wait)
+      }
+      this.#isTicking = false
+      this.#expectTick()
+    })
+  }
+
+  /** Calls `done` once, perhaps within the call. */
+  #countHere(wanted: number, done: (count: number) => void): void {
+    const { batches, pool, roles } = this.#parts
+    const peerIds = new Set(roles.groups.flatMap((group) => group.peerIds))
+    if (peerIds.size === 0) return done(0)
+    batches.flush()
+    const { lastSent } = batches
+    const fingerprint = this.#fingerprint
+    const holders = new Set<string>()
+    let left = peerIds.size
+    for (const id of peerIds) {
+      pool.request(id, verbs.isComplete, [fingerprint], nothing, REPLICA_DEADLINE_MS, (outcome) => {
+        if (left === 0) return
+        if (outcome.kind === 'answer' && outcome.fields[0] === true && this.#holds(id, lastSent))
+          holders.add(id)
+        const count = fingerprint === this.#fingerprint ? this.#fewest((one) => holders.has(one)) : 0
+        left = count >= wanted ? 0 : left - 1
+        if (left === 0) done(count)
+      })
+    }
+  }
+
+  /** What a replica has refused or missed is a hint until it has it. */
+  #holds(peerId: string, batch: number): boolean {
+    const { batches, replication } = this.#parts
+    return !batches.awaits(peerId, batch) && !replication.hints.isBehind(peerId)
+  }
+
+  /** Among the slots of which this node is the primary: the fewest replicas that count. */
+  #fewest(counts: (peerId: string) => boolean): number {
+    const { roles, settings } = this.#parts
+    let fewest = NEVER
+    if (roles.recoveringSlot !== -1) return 0
+    roles.lists.forEachRange((slot) => {
+      if (roles.primaryId(slot) === settings.id)
+        fewest = Math.min(fewest, roles.peersOf(slot).filter(counts).length)
+    })
+    return fewest === NEVER ? 0 : fewest
+  }
+}

@@ -1,0 +1,317 @@
+/*
+ * A mesh that is together, seen through a replica and a standby: the order of pipelines, PUBLISH, transactions and WAIT.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import type { Wire } from '../../src/transport/wires.ts'
+import { encodeRequest, type Reply, ReplyParser, show } from '../support/reply.ts'
+import { DataMesh } from './data-mesh.ts'
+import { CLIENTS_PORT, type DataNode } from './data-node.ts'
+import { runUntil, runUntilCalm } from './data-scenes.ts'
+
+let clientCount = 0
+
+/** A connection that sends without waiting for replies. */
+class Client {
+  readonly replies: Reply[] = []
+  onReply: (reply: Reply) => void = () => {}
+  readonly #mesh: DataMesh
+  readonly #wire: Wire
+
+  constructor(mesh: DataMesh, number: number) {
+    const parser = new ReplyParser()
+    let isOpen = false
+    this.#mesh = mesh
+    const wires = mesh.wires.wiresOf(mesh.world.lifeAt(`client-${++clientCount}`), CLIENTS_PORT, true)
+    this.#wire = wires.dial(mesh.addresses[number]!, {
+      onOpen: () => void (isOpen = true),
+      onBytes: (chunk) => {
+        parser.feed(Buffer.from(chunk))
+        for (let reply = parser.next(); reply !== undefined; reply = parser.next()) {
+          this.replies.push(reply)
+          this.onReply(reply)
+        }
+      },
+      onDrain() {},
+      onClosed() {},
+    })
+    runUntil(mesh, 'the connection is open', () => isOpen, 1)
+  }
+
+  send(...requests: (string | string[])[]): void {
+    const words = requests.map((request) => (typeof request === 'string' ? request.split(' ') : request))
+    this.#wire.write(Buffer.concat(words.map((one) => encodeRequest(one))))
+  }
+
+  take(count: number): string[] {
+    runUntil(this.#mesh, `${count} replies`, () => this.replies.length >= count, 1)
+    return this.replies.splice(0, count).map((reply) => show(reply, 10_000))
+  }
+
+  say(...requests: (string | string[])[]): string[] {
+    this.send(...requests)
+    return this.take(requests.length)
+  }
+
+  close(): void {
+    this.#wire.close()
+  }
+}
+
+/** The nodes by their roles. */
+function fourNodes() {
+  const mesh = new DataMesh({
+    ...{ seed: Number(process.env.SEED ?? 1), size: 4, replicationFactor: 3, areDatagramsBlocked: false },
+    directivesOf: () => ({ placement: 'auto', 'spread-after': '3600' }),
+  })
+  runUntilCalm(mesh)
+  const rankOf = ({ mesh }: DataNode): number => mesh.roles.rankOf(0, mesh.settings.id)
+  const at = (rank: number): number => mesh.nodes.findIndex((node) => rankOf(node!) === rank)
+  return { mesh, primary: at(0), successor: at(1), replica: at(2), standby: at(-1) }
+}
+
+type Scene = ReturnType<typeof fourNodes>
+
+/**
+ * A client of each node but the primary pushes rising numbers onto a list of its own, some in a transaction, until 300 ms after
+ * `isOver`. Returns the longest time for which a client got no reply but errors.
+ */
+function pushAround({ mesh, replica, standby, successor }: Scene, change: () => void, isOver: () => boolean) {
+  const { world } = mesh
+  const clients = [successor, replica, standby].map((number) => new Client(mesh, number))
+  const lastMs = clients.map(() => world.nowMs)
+  let [pushCount, sentCount, longestMs] = [0, 0, 0]
+  for (const [i, client] of clients.entries()) {
+    client.onReply = ({ type }) => {
+      if (type === 'error') return
+      longestMs = Math.max(longestMs, world.nowMs - lastMs[i]!)
+      lastMs[i] = world.nowMs
+    }
+  }
+  const pushWhile = (goesOn: () => boolean): void => {
+    for (; goesOn(); world.runFor(0.4)) {
+      const isTransaction = ++pushCount % 3 === 0
+      sentCount += isTransaction ? 3 : 1
+      for (const [i, client] of clients.entries()) {
+        const push = `RPUSH list${i} ${pushCount}`
+        client.send(...(isTransaction ? ['MULTI', push, 'EXEC'] : [push]))
+      }
+      assert.ok(pushCount < 50_000, mesh.describe())
+    }
+  }
+  pushWhile(() => pushCount < 20)
+  change()
+  pushWhile(() => !isOver())
+  const endMs = world.nowMs + 300
+  pushWhile(() => world.nowMs < endMs)
+  for (const [i, client] of clients.entries()) {
+    const errors = client.take(sentCount).filter((reply) => reply.startsWith('-'))
+    for (const error of errors) assert.match(error, /^-TIMEOUT /)
+    client.send(`LRANGE list${i} 0 -1`)
+    runUntil(mesh, 'the list', () => client.replies.length > 0, 1)
+    const numbers = (client.replies[0]!.value as readonly Reply[]).map(({ value }) => Number(value))
+    const late = numbers.findIndex((number, at) => number <= (numbers[at - 1] ?? 0))
+    assert.equal(late, -1, `client ${i}: ${numbers[late]} ran after ${numbers[late - 1]}`)
+    assert.ok(numbers.length >= pushCount - errors.length)
+  }
+  return longestMs
+}
+
+function freeze({ addresses, world }: DataMesh, number: number, forMs: number): void {
+  world.pause(addresses[number]!)
+  world.at(world.nowMs + forMs, () => world.resume(addresses[number]!))
+}
+
+function isServing(mesh: DataMesh, number: number): boolean {
+  const { roles, settings } = mesh.nodes[number]!.mesh
+  return roles.primaryId(0) === settings.id && roles.isServed(0)
+}
+
+test('pipelines keep their order, and wait less than 300 ms, when the primary is killed', () => {
+  const scene = fourNodes()
+  const { mesh, primary, successor } = scene
+  const kill = (): void => mesh.crash(primary, false)
+  const longestMs = pushAround(scene, kill, () => isServing(mesh, successor))
+  assert.ok(longestMs < 300, `${longestMs} ms`)
+})
+
+test('pipelines keep their order when the primary hands over and leaves', () => {
+  const scene = fourNodes()
+  const { mesh, primary } = scene
+  const leave = (): void => mesh.terminate(primary, () => {})
+  pushAround(scene, leave, () =>
+    mesh.up.some((node) => isServing(mesh, mesh.nodes.indexOf(node)) && node !== mesh.nodes[primary]),
+  )
+})
+
+test('pipelines keep their order when the mesh spreads, and when it comes together again', () => {
+  for (const phases of [['spread'], ['spread', 'together']]) {
+    const scene = fourNodes()
+    const { mesh } = scene
+    const operator = new Client(mesh, scene.replica)
+    const phase = phases.pop()!
+    for (const before of phases) {
+      assert.deepEqual(operator.say(`MESH PLACEMENT ${before}`), ['+OK'])
+      mesh.world.runFor(100)
+      runUntilCalm(mesh)
+    }
+    const order = (): void => operator.send(`MESH PLACEMENT ${phase}`)
+    pushAround(scene, order, () => mesh.up.every((node) => node.mesh.placing.status.phase === phase))
+  }
+})
+
+test('FLUSHALL and BLPOP do not overtake earlier requests that the primary has deferred', () => {
+  const { mesh, primary, replica } = fourNodes()
+  const client = new Client(mesh, replica)
+  const reads = new Array<string>(40).fill('GET long')
+  for (const last of ['BLPOP list 0', 'FLUSHALL']) {
+    client.say(`SET long ${'x'.repeat(50_000)}`, 'RPUSH list a')
+    assert.equal(client.say(...reads, 'LLEN list', last).at(-2), ':1', last)
+  }
+  assert.ok(mesh.nodes[primary]!.mesh.routing.requests.backlog.counters.deferred > 0)
+})
+
+test('a subscriber at any node finds the key that was written before the message was published', () => {
+  const { mesh, primary, replica, standby, successor } = fourNodes()
+  const script = "return redis.call('publish', 'ch', ARGV[1])"
+  const forms = [
+    (key: string) => [`PUBLISH ch ${key}`],
+    (key: string) => [`SPUBLISH ch ${key}`],
+    (key: string) => ['MULTI', `PUBLISH ch ${key}`, 'EXEC'],
+    (key: string) => [['EVAL', script, '0', key]],
+  ]
+  const heard = [primary, successor, replica, standby].map((number) => {
+    const [subscriber, reader] = [new Client(mesh, number), new Client(mesh, number)]
+    reader.say('READONLY')
+    subscriber.say('SUBSCRIBE ch', 'SSUBSCRIBE ch')
+    const keys: string[] = []
+    subscriber.onReply = ({ value }) => {
+      keys.push(String((value[2] as Reply).value))
+      reader.send(`EXISTS ${keys.at(-1)}`)
+    }
+    return { keys, reader }
+  })
+  mesh.world.runFor(100)
+  const keys: string[] = []
+  for (const number of [replica, standby]) {
+    const publisher = new Client(mesh, number)
+    for (let round = 0; round < 20; round++) {
+      const requests = forms.flatMap((form) => {
+        const key = `k${keys.length}`
+        keys.push(key)
+        return [`SET ${key} v`, ...form(key)]
+      })
+      publisher.say(...requests)
+    }
+  }
+  for (const one of heard) {
+    assert.deepEqual(new Set(one.reader.take(keys.length)), new Set([':1']))
+    // Shard channels have an order of their own.
+    const isPlain = (key: string): boolean => Number(key.slice(1)) % forms.length !== 1
+    assert.deepEqual(one.keys.filter(isPlain), keys.filter(isPlain))
+  }
+})
+
+test('PUBLISH works at nodes that have lost the primary and the quorum', () => {
+  const { mesh, primary, replica, standby, successor } = fourNodes()
+  const subscriber = new Client(mesh, standby)
+  subscriber.say('SUBSCRIBE ch')
+  const publishAt = (number: number): void => {
+    mesh.world.runFor(4000)
+    assert.match(new Client(mesh, number).say('PUBLISH ch m')[0]!, /^:/)
+    assert.deepEqual(subscriber.take(1), ['["message", "ch", "m"]'])
+  }
+  for (const number of [primary, successor]) mesh.crash(number, false)
+  publishAt(replica)
+  publishAt(standby)
+  mesh.crash(replica, false)
+  publishAt(standby)
+})
+
+test('a publisher at a replica waits for a node that takes no messages, and the clients beside it do not', () => {
+  const { mesh, replica, standby } = fourNodes()
+  const [subscriber, publisher] = [new Client(mesh, standby), new Client(mesh, replica)]
+  subscriber.say('SUBSCRIBE ch')
+  mesh.world.runFor(100)
+  freeze(mesh, standby, 900)
+  const count = 6000
+  for (let i = 0; i < count; i += 100) {
+    publisher.send(...new Array<string>(100).fill(`PUBLISH ch ${'m'.repeat(1000)}`))
+    mesh.world.runFor(10)
+  }
+  assert.deepEqual(new Client(mesh, replica).say('SET k v'), ['+OK'])
+  assert.ok(publisher.replies.length < count / 2, `${publisher.replies.length} replies`)
+  runUntil(mesh, 'all messages', () => subscriber.replies.length === count)
+})
+
+test('a transaction at a replica or standby takes commands of the connection and of the node', () => {
+  const { mesh, primary, replica, standby } = fourNodes()
+  const library = "#!lua name=lib\nredis.register_function('f', function() return 7 end)"
+  for (const number of [primary, replica, standby]) {
+    const client = new Client(mesh, number)
+    const exec = (...queue: (string | string[])[]): string => client.say('MULTI', ...queue, 'EXEC').at(-1)!
+    assert.equal(
+      exec('CLIENT SETNAME me', 'SET k 1', 'UNWATCH', 'INCR k', 'CONFIG GET databases', 'CLIENT GETNAME'),
+      '[+OK, +OK, +OK, :2, ["databases", "16"], "me"]',
+    )
+    assert.match(
+      exec('INFO cluster', 'COMMAND COUNT', 'GET k', 'SLOWLOG LEN', 'PUBSUB NUMPAT', 'CLIENT SETNAME \n'),
+      /^\["# Cluster.*", :\d+, "2", :\d+, :0, -ERR Client names/s,
+    )
+    assert.match(
+      exec('FUNCTION FLUSH', ['FUNCTION', 'LOAD', library], 'FCALL f 0', 'FUNCTION LIST'),
+      /^\[\+OK, "lib", :7, \[\["library_name"/,
+    )
+    client.say('WATCH k', 'SET k 3')
+    assert.doesNotMatch(exec('CLIENT SETNAME other', 'INCR k'), /OK/)
+    assert.deepEqual(
+      client.say('MULTI', 'GET k', 'CLIENT SETNAME next', 'EXEC', 'CLIENT GETNAME').at(-1),
+      '"next"',
+    )
+    assert.equal(exec('GET k', 'SUBSCRIBE own'), '["3", ["subscribe", "own", :1]]')
+    new Client(mesh, number).say('PUBLISH own m')
+    assert.deepEqual(client.take(1), ['["message", "own", "m"]'])
+    client.close()
+    const victim = new Client(mesh, number)
+    const kill = `CLIENT KILL ID ${victim.say('CLIENT ID')[0]!.slice(1)} SKIPME no`
+    assert.equal(victim.say('MULTI', 'GET k', kill, 'EXEC').at(-1), '["3", :1]')
+  }
+})
+
+test('WAIT waits for the copies, and tells how many there are when its time is over', () => {
+  const { mesh, primary, replica, standby, successor } = fourNodes()
+  for (const number of [primary, successor, standby]) {
+    const client = new Client(mesh, number)
+    client.say('MESH CONSISTENCY WRITE one')
+    assert.deepEqual(client.say('SET k 1', 'WAIT 2 0', 'WAIT 3 100'), ['+OK', ':2', ':2'])
+    assert.equal(client.say('MULTI', 'WAIT 3 0', 'EXEC').at(-1), '[:2]')
+    freeze(mesh, replica, 800)
+    assert.deepEqual(client.say('SET k 2', 'WAIT 1 0', 'WAIT 2 100'), ['+OK', ':1', ':1'])
+    assert.ok(mesh.isPaused(replica))
+    assert.deepEqual(client.say('WAIT 2 0'), [':2'])
+    assert.ok(!mesh.isPaused(replica))
+    runUntilCalm(mesh)
+  }
+})
+
+test('WAIT counts a new owner only once it has the keys, and CLIENT UNBLOCK ends it', () => {
+  const { mesh, replica, standby, successor } = fourNodes()
+  const [client, other] = [new Client(mesh, successor), new Client(mesh, successor)]
+  mesh.crash(replica, false)
+  const id = client.say('CLIENT ID')[0]!.slice(1)
+  client.say('SET k 1')
+  client.send('WAIT 2 0')
+  mesh.world.runFor(500)
+  assert.deepEqual([other.say(`CLIENT UNBLOCK ${id}`), client.take(1)], [[':1'], [':1']])
+  assert.deepEqual(client.say('WAIT 2 0'), [':2'])
+  assert.equal(mesh.nodes[standby]!.node.space.keyCount[0], 1)
+})
+
+test('WAIT counts no copy of a write at level ONE that a failover may have lost', () => {
+  const { mesh, primary, standby } = fourNodes()
+  const client = new Client(mesh, standby)
+  client.say('MESH CONSISTENCY WRITE one', 'SET k 1')
+  mesh.crash(primary, false)
+  mesh.world.runFor(1000)
+  assert.deepEqual(client.say('WAIT 1 0', 'SET k 2', 'WAIT 1 0'), [':0', '+OK', ':1'])
+})
