@@ -84,6 +84,7 @@ test('each operation of the document answers as described', async () => {
     '/multi-exec': batch,
     '/cluster/join': { address: other.busAddress },
     '/cluster/replication-factor': { factor: 3 },
+    '/cluster/placement': { mode: 'auto' },
     '/cluster/repair': { slot: 1 },
     '/cluster/rebalance': { bytesPerSecond: 0 },
     '/cluster/leave': { node: 'node-2', force: true },

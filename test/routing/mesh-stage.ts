@@ -150,8 +150,7 @@ export class StageNode {
   readonly scatterGather: ScatterGather
   readonly waits: BlockingRequests
   readonly router: Router
-  readonly settings: RouterSettings & { isTogether: boolean } = {
-    isTogether: false,
+  readonly settings: RouterSettings = {
     replyBytesMax: 2 ** 29,
     redirects: false,
     allowsStaleReads: false,

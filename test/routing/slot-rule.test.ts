@@ -14,7 +14,7 @@ function togetherStage(): MeshStage {
     stage.nodes.map(({ id }) => ({ id, weight: 1, zone: '', dc: '' })),
     3,
   )
-  for (const { settings } of stage.nodes) settings.isTogether = true
+  for (const { roles } of stage.nodes) roles.isTogether = true
   stage.update()
   return stage
 }

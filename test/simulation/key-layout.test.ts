@@ -26,35 +26,30 @@ test('the longest key-groups fit into the handshake', () => {
   formed({ size: 2, directivesOf: () => ({ 'key-groups': `presets ${patterns.join(' ')}` }) })
 })
 
-for (const [name, value, own] of [
-  ['key-groups', 'cart:*', "placement spread and the key groups 'cart:*'"],
-  ['placement', 'together', `placement together and the key groups '${PRESET_GROUPS}'`],
-] as const) {
-  test(`a node that restarts with another value of ${name} stays outside, and logs both values`, () => {
-    let directives = {}
-    const lines: string[] = []
-    const onLine = (node: string, line: string) => node === 'n2' && lines.push(line)
-    const mesh = formed({ directivesOf: () => directives, onLine })
-    const restart = (given: object): void => {
-      directives = given
-      mesh.crash(2, false)
-      mesh.start(2)
-    }
-    restart({ [name]: value })
-    mesh.world.runFor(90_000)
-    assert.deepEqual(
-      mesh.up.map((node) => node.mesh.membership.life.agreement.state.members.size),
-      [2, 2, 0],
-    )
-    const both = `That node has placement spread and the key groups '${PRESET_GROUPS}'; this node has ${own}`
-    assert.ok(
-      lines.some((line) => line.includes(both)),
-      lines.slice(0, 80).join('\n'),
-    )
-    restart({})
-    awaitCalm(mesh)
-  })
-}
+test('a node that restarts with other key-groups stays outside, and logs both values', () => {
+  let directives = {}
+  const lines: string[] = []
+  const onLine = (node: string, line: string) => node === 'n2' && lines.push(line)
+  const mesh = formed({ directivesOf: () => directives, onLine })
+  const restart = (given: object): void => {
+    directives = given
+    mesh.crash(2, false)
+    mesh.start(2)
+  }
+  restart({ 'key-groups': 'cart:*' })
+  mesh.world.runFor(90_000)
+  assert.deepEqual(
+    mesh.up.map((node) => node.mesh.membership.life.agreement.state.members.size),
+    [2, 2, 0],
+  )
+  const both = `That node has the key groups '${PRESET_GROUPS}'; this node has the key groups 'cart:*'`
+  assert.ok(
+    lines.some((line) => line.includes(both)),
+    lines.slice(0, 80).join('\n'),
+  )
+  restart({})
+  awaitCalm(mesh)
+})
 
 test('with together a join moves nothing, a standby replaces an owner, and a returning node stays behind', () => {
   const mesh = formed({ directivesOf: () => ({ placement: 'together' }) })

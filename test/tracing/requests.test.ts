@@ -15,7 +15,7 @@ const options = {
   ...({ tracing: true, tracingSampleEvery: 0, loglevel: 'debug', logFormat: 'json' } as const),
   log: (line: string) => void lines.push(line),
 }
-const mesh = await startMesh({ ...options, nodes: 3, httpItems: true })
+const mesh = await startMesh({ ...options, nodes: 3, httpItems: true, placement: 'spread' })
 after(() => mesh.close())
 const first = mesh.nodes[0]!
 

@@ -3,7 +3,7 @@ import { type ReplyWriter, replyEnd } from '../../../resp/index.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, STALE } from '../command.ts'
 import { misusedSubcommand, writeHelp } from '../help-lines.ts'
-import { addUp, isAtAllNodes, numberAt, runAtOtherNodes } from '../mesh-scope.ts'
+import { isAtAllNodes, numberAt, runAtOtherNodes } from '../mesh-scope.ts'
 
 const COUNT_DEFAULT = 10
 
@@ -44,7 +44,9 @@ function get(call: Call): void {
     reply.bulkText(entry.address)
     reply.bulkText(entry.clientName)
   }
-  if (call.mayBlock) runAtOtherNodes(call, start, (replies, merged) => writeLatest(replies, countMax, merged))
+  const mergedMax = Math.min(countMax, node.config.number('slowlog-max-len'))
+  if (call.mayBlock)
+    runAtOtherNodes(call, start, (replies, merged) => writeLatest(replies, mergedMax, merged))
 }
 
 function writeLatest(replies: readonly Buffer[], countMax: number, merged: ReplyWriter): void {
@@ -63,7 +65,11 @@ function writeLatest(replies: readonly Buffer[], countMax: number, merged: Reply
 function length(call: Call): void {
   const start = call.reply.mark()
   call.reply.integer(call.node.slowLog.length)
-  if (call.mayBlock) runAtOtherNodes(call, start, addUp)
+  const countMax = call.node.config.number('slowlog-max-len')
+  const sumOf = (replies: readonly Buffer[]): number =>
+    replies.reduce((sum, reply) => sum + numberAt(reply, 0), 0)
+  if (call.mayBlock)
+    runAtOtherNodes(call, start, (replies, merged) => merged.integer(Math.min(countMax, sumOf(replies))))
 }
 
 function reset(call: Call): void {
