@@ -35,24 +35,24 @@ test('a script cannot use the keys of another node', () => {
   for (const command of [`set ${A} v`, `mset ${B} v ${A} v`]) {
     assert.match(
       client.request(`EVAL ${CALL} 1 ${B} ${command}`),
-      /^-ERR Script attempted to access a non local key/,
+      new RegExp(`^-ERR Script attempted .* the same slot \\('${A}' is not in the slot of the declared keys`),
     )
   }
   assert.match(client.request(`EVAL ${CALL} 1 ${B} sort ${B} by w*`), /do not hash to the same slot/)
-  for (const rest of [`1 ${B} flushall`, `1 ${B} swapdb 0 1`, '0 keys *'])
+  for (const rest of [`1 ${B} flushall`, `1 ${B} keys *`, '0 keys *'])
     assert.match(client.request(`EVAL ${CALL} ${rest}`), /keys of all nodes/)
+  assert.match(client.request(`EVAL ${CALL} 1 ${B} swapdb 0 1`), /SWAPDB cannot be part of a script/)
   assert.deepEqual(
     stage.nodes.map(({ keyCount }) => keyCount),
     [0, 0, 0],
   )
 })
 
-test('the flags of a script decide whether it may use a second slot of its primary', () => {
+test('no flag lets a script use a second slot that its primary happens to serve', () => {
   const client = new MeshStage(3).nodes[0]!.client()
   const run = (head: string): string => client.request(`EVAL ${head}${TWO_KEYS} 1 ${B} ${B2}`)
-  assert.equal(run(''), ':0\r\n')
-  assert.equal(run('#!lua\tflags=allow-cross-slot-keys\n'), ':0\r\n')
-  assert.match(run('#!lua\n'), /do not hash to the same slot/)
+  for (const head of ['', '#!lua\tflags=allow-cross-slot-keys\n', '#!lua\n'])
+    assert.match(run(head), /do not hash to the same slot/)
   assert.match(run('#!lua\tflags=no-cluster\n'), /'no-cluster' flag is set/)
 })
 

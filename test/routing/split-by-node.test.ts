@@ -70,10 +70,11 @@ test('a parked part makes the client wait, and no later request overtakes it', (
 test('keys of several nodes are refused for a command that needs them at one moment', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()
-  const refused =
-    "-CROSSSLOT Keys in request don't hash to the same slot; give them a common {tag}, a key-groups rule, or run the mesh with placement together\r\n"
+  const refused = new RegExp(
+    `^-CROSSSLOT Keys in request don't hash to the same slot \\('${A}' and '(${B}|${C})'`,
+  )
   for (const line of [`MSETNX ${A} 1 ${B} 2`, `BLPOP ${A} ${B} 0`, `BLMOVE ${A} ${C} LEFT LEFT 0`]) {
-    assert.equal(client.request(line), refused, line)
+    assert.match(client.request(line), refused, line)
   }
 })
 

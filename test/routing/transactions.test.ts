@@ -9,9 +9,11 @@ import { keyOf, MeshStage } from './mesh-stage.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key'))
 const B2 = `{${B}}other`
-const CROSS =
-  "-CROSSSLOT Keys in request don't hash to the same slot; give them a common {tag}, a key-groups rule, or run the mesh with placement together\r\n"
-const ABORTED = '-EXECABORT Transaction discarded because of previous errors.\r\n'
+const CURE = 'give the keys a common {tag} or a key-groups rule, or run hypercache placement together'
+const cross = (other: string): string =>
+  `CROSSSLOT Keys in request don't hash to the same slot ('${A}' and '${other}'): ${CURE}\r\n`
+const aborted = (other: string): string =>
+  `-${cross(other)}-EXECABORT Transaction discarded because of: ${cross(other)}`
 
 test('a transaction runs at the primary of its keys, and returns one reply', () => {
   const stage = new MeshStage(3)
@@ -32,9 +34,9 @@ test('keys of several nodes are refused when they are queued, and EXEC discards 
   const client = stage.nodes[0]!.client()
   assert.equal(
     client.request('MULTI', `SET ${A} 1`, `SET ${B} 1`, 'EXEC', `EXISTS ${A}`),
-    `+OK\r\n+QUEUED\r\n${CROSS}${ABORTED}:0\r\n`,
+    `+OK\r\n+QUEUED\r\n${aborted(B!)}:0\r\n`,
   )
-  assert.equal(client.request('MULTI', `MSET ${A} 1 ${C} 1`, 'EXEC'), `+OK\r\n${CROSS}${ABORTED}`)
+  assert.equal(client.request('MULTI', `MSET ${A} 1 ${C} 1`, 'EXEC'), `+OK\r\n${aborted(C!)}`)
 })
 
 test('a node that is the primary of all slots accepts any keys', () => {
@@ -135,7 +137,7 @@ test('EXEC is refused if the watched keys are on several nodes', () => {
   const client = stage.nodes[0]!.client()
   assert.equal(
     client.request(`WATCH ${A} ${B}`, 'MULTI', `SET ${A} 1`, 'EXEC', `EXISTS ${A}`),
-    `+OK\r\n+OK\r\n+QUEUED\r\n${CROSS}:0\r\n`,
+    `+OK\r\n+OK\r\n+QUEUED\r\n-${cross(B!)}:0\r\n`,
   )
 })
 

@@ -55,9 +55,10 @@ test('the presets keep the keys of one queue or limiter in one slot, whatever it
   }
 })
 
-test('a hash tag wins over a rule, and a key without a match keeps the slot of Redis Cluster', () => {
-  assert.equal(slotUnder(PRESETS, 'bull:mail:wait'), plainSlot('bull:mail'))
-  for (const key of ['bull:mail:{7}', '', 'b', 'bull:', 'bulls:a:b', 'b_a:b', 'my:bull:a:b'])
+test('a hash tag wins only in the matched part, and a key without a match keeps the slot of Redis Cluster', () => {
+  for (const key of ['bull:mail:wait', 'bull:mail:{7}'])
+    assert.equal(slotUnder(PRESETS, key), plainSlot('bull:mail'))
+  for (const key of ['bull:{a:b}:7', '', 'b', 'bull:', 'bulls:a:b', 'b_a:b', 'my:bull:a:b'])
     assert.equal(slotUnder(PRESETS, key), plainSlot(key), key)
 })
 
@@ -76,10 +77,29 @@ test('generated patterns match as regular expressions do, and the first match co
       .map((source) => new RegExp(`^${source}`).exec(key)?.[0])
       .find((part) => part !== undefined)
     if (match !== undefined) matches++
-    const hashed = /^[^{]*\{[^}]+\}/.test(key) ? key : (match ?? key)
+    const hashed = match?.includes('{') && /^[^{]*\{[^}]+\}/.test(key) ? key : (match ?? key)
     assert.equal(slotUnder(patterns, key), plainSlot(hashed), `${key} under ${patterns}`)
   }
   assert.ok(matches > 1000)
+})
+
+test('a prefix has a slot only if every key that begins with it lies there', () => {
+  const random = new Prng(2)
+  const word = (letters: string, lengths: number[]): string =>
+    Array.from({ length: random.pick(lengths) }, () => random.pick([...letters])).join('')
+  const groups = new KeyGroups()
+  let decided = 0
+  for (let round = 0; round < 10_000; round++) {
+    const patterns = [0, 1].map(() => word('ab:**', [1, 2, 3])).filter((one) => GROUP_PATTERN.test(one))
+    groups.use(patterns)
+    const prefix = word('aabb::{}', [1, 2, 4, 6])
+    const slot = groups.slotOfPrefix(prefix)
+    if (slot === -1) continue
+    decided++
+    const key = prefix + word('ab:{}', [0, 1, 3, 6])
+    assert.equal(slotUnder(patterns, key), slot, `${key} after ${prefix} under ${patterns}`)
+  }
+  assert.ok(decided > 1000)
 })
 
 test('key-groups takes presets, patterns or nothing, refuses bad patterns, and cannot change at run time', () => {
