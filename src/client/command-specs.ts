@@ -32,7 +32,7 @@ export interface Nature {
 
 /** All calls share the connections, so no call may change their state. */
 const STATEFUL =
-  /^(?:multi|exec|discard|(?:un)?watch|[ps]?(?:un)?subscribe|monitor|select|hello|auth|reset|quit|readonly|readwrite|client\|(?:reply|tracking|maint_notifications)|mesh\|(?:consistency|trace))$/
+  /^(?:multi|exec|discard|(?:un)?watch|[ps]?(?:un)?subscribe|monitor|select|hello|auth|reset|quit|readonly|readwrite|client\|(?:reply|tracking|maint_notifications)|mesh\|(?:consistency|scope|trace))$/
 
 export class CommandSpecs {
   readonly #infos = new Map<string, CommandInfo>()
@@ -46,7 +46,8 @@ export class CommandSpecs {
       throw new CacheError("INVALID a command is a list of words, such as ['GET', 'key']")
     let name = textOf(words[0]).toLowerCase()
     if (words.length > 1 && this.#infos.get(name)?.[9].length) name += `|${textOf(words[1]).toLowerCase()}`
-    if (STATEFUL.test(name))
+    const isQuestion = name.startsWith('mesh|') && words.length === 2
+    if (STATEFUL.test(name) && !isQuestion)
       throw new CacheError(
         `INVALID ${name} would change a connection that all calls share: use an option, multi(), or a Redis client`,
       )

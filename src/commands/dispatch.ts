@@ -337,7 +337,7 @@ export class Dispatch {
     return null
   }
 
-  /** The primary that runs the command needs memory. The primary also checks the slot's other owners. */
+  /** Each owner needs memory. A full one refuses at once, also inside MULTI as Redis does; the primary also checks the others. */
   #lacksRoom(isFull: boolean, row: CommandRow, args: Args): boolean {
     const { router } = this.#node
     if (router === null) return isFull

@@ -330,6 +330,8 @@ function failed(name: string, reason: string): string {
 }
 
 function visible(row: Directive, value: Value): string {
+  // Redis 7.0 does not print the n behind an A. Other nodes and the rewritten file need it.
+  if (row.type === 'keyspace-events') return value.text.replace('An', 'A')
   return row.isSecret && value.text !== '' ? HIDDEN : value.text
 }
 

@@ -57,9 +57,7 @@ export function parseKeyspaceEvents(letters: string): number {
 export function formatKeyspaceEvents(bits: number): string {
   const isAll = (bits & EVENT_ALL) === EVENT_ALL
   let letters = isAll ? 'A' : ''
-  for (const [letter, bit] of isAll
-    ? EXTRAS.filter(([, bit]) => bit !== EVENT_NEW)
-    : [...CLASSES, ...EXTRAS]) {
+  for (const [letter, bit] of isAll ? EXTRAS : [...CLASSES, ...EXTRAS]) {
     if ((bits & bit) !== 0) letters += letter
   }
   return letters

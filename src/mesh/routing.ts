@@ -141,5 +141,6 @@ export class MeshRouting {
     this.waits.remote.onTick(nowMs)
     this.requests.backlog.onTick(nowMs)
     this.requests.refused.onTick()
+    this.scatterGather.databases.onTick()
   }
 }

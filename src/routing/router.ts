@@ -130,9 +130,9 @@ export class Router implements RequestRouter {
   }
 
   hasKeysElsewhere(row: CommandRow, args: Args): boolean {
-    const { roles } = this.#parts.roles
+    const { roles } = this.#parts
     this.#keys.read(row, args)
-    return this.#keys.slots.some((slot) => roles[slot] === ELSEWHERE)
+    return this.#keys.slots.some((slot) => roles.roles[slot] === ELSEWHERE && !roles.owns(slot))
   }
 
   growsFullOwner(row: CommandRow, args: Args): boolean {

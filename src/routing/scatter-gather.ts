@@ -72,7 +72,13 @@ export class ScatterGather {
     if (isSplit && (args.count - 1) % row.keys.step !== 0) return true
     const isHere = session.isReadonly && isRead && !readsRelatedKeys(row, keys, this.#parts.roles)
     if (isHere && keys.slots.every((slot) => roles.rankOf(slot, selfId) >= 0)) return true
-    if (keys.slots.some((slot) => roles.primaries[slot] === NO_MEMBER)) return refuse(session, NOT_SERVED)
+    const unserved = keys.slots.find((slot) => roles.primaries[slot] === NO_MEMBER)
+    if (unserved !== undefined) {
+      // While membership changes, the slot will soon have a primary.
+      const mayWait = roles.isInFlux && !session.isProxied
+      if (mayWait && this.#parts.parking.park(session, args, unserved, NOT_SERVED)) return false
+      return refuse(session, NOT_SERVED)
+    }
     this.#begin(session, row, args, keys)
     return false
   }

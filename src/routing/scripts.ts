@@ -55,7 +55,7 @@ export class ScriptRouting {
     if (row.spread === 'all-nodes') {
       // Libraries look for the keys of their own group with KEYS and SCAN. All of those lie at this primary.
       const isInSlot = roles.roles[script.slot] === SERVING && slotOfScan(call, row, args) === script.slot
-      return row.name !== 'swapdb' && (hasAllKeys || isInSlot) ? undefined : overAllNodes(row)
+      return hasAllKeys || isInSlot ? undefined : overAllNodes(row)
     }
     const keys = this.#keys
     keys.read(row, args)
@@ -95,7 +95,6 @@ function otherSlot(key: Buffer, { slot }: ScriptScope): string {
 }
 
 function overAllNodes({ name, upperName }: CommandRow): string {
-  if (name === 'swapdb') return 'ERR SWAPDB cannot be part of a script in a mesh'
   const cure =
     name === 'keys' || name === 'scan'
       ? 'begin its pattern with the {tag} or key group of the declared keys'

@@ -53,7 +53,7 @@ export interface RequestRouter {
    * refused (error at `replyPlace`) or parked.
    */
   hasTakenOver(session: Session, replyPlace: number): boolean
-  /** Is another node the primary of any key of the request? */
+  /** Do only other nodes hold some key of the request? */
   hasKeysElsewhere(row: RoutedRow, args: Args): boolean
   /** Would this request write a key here of which another owner has no memory left? */
   growsFullOwner(row: RoutedRow, args: Args): boolean

@@ -99,13 +99,13 @@ test('a quoted word is parsed to the same bytes', () => {
   assert.equal(quoteWord('127.0.0.1:6379'), '127.0.0.1:6379')
 })
 
-test('event letters are printed in the order of Redis', () => {
+test('event letters are kept in the order of Redis, also the n that it leaves out behind A', () => {
   const rows: [string, string][] = [
     ['', ''],
     ['KEA', 'AKE'],
     ['Ex$lgmdtn', 'g$lxtdnEm'],
     ['K$lshzxetdmn', '$lshzxetdnKm'],
-    ['g$lshzxetdmnKE', 'AKEm'],
+    ['g$lshzxetdmnKE', 'AnKEm'],
     ['Kn', 'nK'],
     ['nm', 'nm'],
   ]

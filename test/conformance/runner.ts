@@ -166,7 +166,7 @@ function isOfStage(reply: Reply): boolean {
 }
 
 const isIdOfClient = (argument: Argument): boolean => typeof argument === 'string' && /^@c\d$/.test(argument)
-const STAGE_LINES = /^seen \[0\] "(PING"$|EXISTS" "far:)/
+const STAGE_LINES = /^seen \[0\] "(PING"$|UNSUBSCRIBE"$|EXISTS" "far:)/
 
 /** Lines of MONITOR, without time and address, and without the runner's own PINGs. */
 function withoutClock(replies: readonly Reply[]): Reply[] {
@@ -291,6 +291,7 @@ class Stage {
       else {
         if (OF_ALL_NODES.test(name)) await client.holds(repliesAfter)
         await this.settle()
+        if (STREAMING.test(name) && this.nodes.length > 1) await this.settleSubscription()
         replies.push(undefined)
       }
     }
@@ -340,6 +341,12 @@ class Stage {
       this.control.send(bytes)
       await this.control.take(requests.length)
     }
+  }
+
+  /** The reply to a change of subscriptions waits for every other node. So does this one, which is sent behind it. */
+  private async settleSubscription(): Promise<void> {
+    await this.control.call('UNSUBSCRIBE')
+    await this.settle()
   }
 
   /** Output that was not read yet: replies on other connections, messages, pushes, a closed socket. */

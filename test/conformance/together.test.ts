@@ -27,18 +27,8 @@ import { cases as strings } from './scripts/strings.ts'
 import { cases as transactions } from './scripts/transactions.ts'
 import { cases as wrongTypes } from './scripts/wrong-types.ts'
 
-/** Cases that differ, each with its reason. */
-const DIFFERENT: readonly (readonly [pattern: RegExp, why: string])[] = [
-  [/WAIT (answers at once without|without) replicas/, 'this redis-server has no replicas'],
-  [
-    /WATCH ignores changes of consumer/,
-    'WATCH compares versions, and each change of a group makes a new one',
-  ],
-  [
-    /inside a transaction when memory is full/,
-    'only the primary knows whether it has memory left, so EXEC gets the error',
-  ],
-]
+/** These cases expect no replica, as their redis-server has none. test/simulation/one-redis.test.ts has WAIT with replicas. */
+const WITHOUT_REPLICAS = /WAIT (answers at once without|without) replicas/
 
 /** These are answered before a key is looked up: one case for all, as most of the time of a case is its start. */
 const inOne = (cases: readonly Case[]): Case[] => [{ name: 'all', run: cases.flatMap(({ run }) => run) }]
@@ -74,7 +64,7 @@ conformance(
   'through a replica',
   Object.entries(FAMILIES).flatMap(([family, cases]) =>
     cases
-      .filter(({ name }) => !DIFFERENT.some(([pattern]) => pattern.test(name)))
+      .filter(({ name }) => !WITHOUT_REPLICAS.test(name))
       .map((one) => ({ ...one, name: `${family}: ${one.name}` })),
   ),
   { startOurs: startDefaultSubject, isBrief: !process.env.THOROUGH },

@@ -9,7 +9,7 @@ import { startSubject } from '../support/our-node.ts'
 import { seedOfRun } from '../support/prng.ts'
 import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
 import { sized } from '../support/thorough.ts'
-import { type Command, Differential, type Finding, report, sequenceOf } from './differential.ts'
+import { Differential, type Finding, report, sequenceOf } from './differential.ts'
 
 const SEQUENCES = Number(process.env.SEQUENCES ?? sized(3000, 10_000))
 const BATCH = 25
@@ -17,33 +17,20 @@ const BATCH = 25
 const OPTIONS = { skip: !hasRealRedis(), timeout: 3_600_000 }
 
 test('random command sequences get exactly the same replies as from redis-server', OPTIONS, () =>
-  compare(startSubject, sequenceOf, SEQUENCES),
+  compare(startSubject, SEQUENCES),
 )
 
 test('they also do at a replica of the default mesh', OPTIONS, () =>
-  compare(startDefaultSubject, withoutQueuedSwaps, Math.ceil(SEQUENCES / sized(6, 1))),
+  compare(startDefaultSubject, Math.ceil(SEQUENCES / sized(6, 1))),
 )
 
-/** A mesh refuses SWAPDB in a transaction. */
-function withoutQueuedSwaps(seed: number): Command[] {
-  let isQueued = false
-  return sequenceOf(seed).filter(({ argv }) => {
-    if (argv.length === 1 && /^(MULTI|EXEC|DISCARD)$/.test(String(argv[0]))) isQueued = argv[0] === 'MULTI'
-    return !isQueued || argv[0] !== 'SWAPDB'
-  })
-}
-
-async function compare(
-  start: () => Promise<Subject>,
-  commandsOf: typeof sequenceOf,
-  count: number,
-): Promise<void> {
+async function compare(start: () => Promise<Subject>, count: number): Promise<void> {
   const theirs = await startRealRedis()
   const ours = await start()
   try {
-    const fuzzer = new Differential(await ours.connect(), await theirs.connect(), commandsOf)
+    const fuzzer = new Differential(await ours.connect(), await theirs.connect())
     await fuzzer.prepare(await ours.connectAll?.())
-    const found = await findDifference(fuzzer, commandsOf, count)
+    const found = await findDifference(fuzzer, count)
     assert.ok(!ours.hasExited, `our node ended:\n${ours.output}`)
     assert.ok(found === undefined, found)
   } finally {
@@ -51,16 +38,12 @@ async function compare(
   }
 }
 
-async function findDifference(
-  fuzzer: Differential,
-  commandsOf: typeof sequenceOf,
-  count: number,
-): Promise<string | undefined> {
+async function findDifference(fuzzer: Differential, count: number): Promise<string | undefined> {
   const alone = process.env.SEQUENCE
   if (alone !== undefined) {
     const protocols = [2, 3] as const
     for (const protocol of protocols) {
-      const commands = commandsOf(Number(alone))
+      const commands = sequenceOf(Number(alone))
       const text = await fuzzer.runAlone(commands, protocol)
       if (text !== undefined) return report({ seed: Number(alone), protocol, commands, text })
     }

@@ -208,10 +208,8 @@ function differs(command: Command, ours: Reply, theirs: Reply): string | undefin
 export class Differential {
   private readonly ours: RespSocket
   private readonly theirs: RespSocket
-  private readonly commandsOf: (seed: number) => Command[]
 
-  constructor(ours: RespSocket, theirs: RespSocket, commandsOf = sequenceOf) {
-    this.commandsOf = commandsOf
+  constructor(ours: RespSocket, theirs: RespSocket) {
     this.ours = ours
     this.theirs = theirs
   }
@@ -232,7 +230,7 @@ export class Differential {
     for (let index = first; index < last; index++) {
       const seed = seedOf(seedOfAll, index)
       const protocol = index % 2 === 0 ? 2 : 3
-      const commands = this.commandsOf(seed)
+      const commands = sequenceOf(seed)
       sequences.push({ seed, protocol, commands, whole: [...opening(protocol), ...commands, ...closing()] })
     }
     const [ours, theirs] = await this.exchange(sequences.flatMap((sequence) => sequence.whole))

@@ -41,7 +41,7 @@ test('a script cannot use the keys of another node', () => {
   assert.match(client.request(`EVAL ${CALL} 1 ${B} sort ${B} by w*`), /do not hash to the same slot/)
   for (const rest of [`1 ${B} flushall`, `1 ${B} keys *`, '0 keys *'])
     assert.match(client.request(`EVAL ${CALL} ${rest}`), /keys of all nodes/)
-  assert.match(client.request(`EVAL ${CALL} 1 ${B} swapdb 0 1`), /SWAPDB cannot be part of a script/)
+  assert.match(client.request(`EVAL ${CALL} 1 ${B} swapdb 0 1`), /SWAPDB over the keys of all nodes/)
   assert.deepEqual(
     stage.nodes.map(({ keyCount }) => keyCount),
     [0, 0, 0],

@@ -90,7 +90,7 @@ test('with together a request waits until the new primary has recovered every sl
   }
 })
 
-test('with together a flush in a transaction reaches all owners, and SWAPDB in one is refused', () => {
+test('with together a flush in a transaction reaches all owners', () => {
   const stage = togetherStage()
   const client = stage.nodes[3]!.client()
   const keyCounts = () => stage.nodes.map(({ keyCount }) => keyCount)
@@ -98,7 +98,22 @@ test('with together a flush in a transaction reaches all owners, and SWAPDB in o
   assert.deepEqual(keyCounts(), [4, 4, 4, 0])
   client.request('MULTI', 'FLUSHALL', 'EXEC')
   assert.deepEqual(keyCounts(), [0, 0, 0, 0])
-  assert.match(client.request('MULTI', 'SWAPDB 0 1', 'EXEC'), /-ERR SWAPDB cannot/)
+})
+
+test('SWAPDB in a transaction moves the keys at all owners, and nothing if they are too long together', () => {
+  const stage = togetherStage()
+  const client = stage.nodes[3]!.client()
+  client.request('MSET a 1 b 2', 'SELECT 1', 'RPUSH a x', 'MULTI', 'SWAPDB 0 1', 'SET c 3', 'EXEC')
+  const assertSwapped = (): void => {
+    for (const node of stage.nodes.slice(0, 3)) {
+      const replies = node.client().request('READONLY', 'LLEN a', 'EXISTS b', 'SELECT 1', 'GET a', 'GET c')
+      assert.equal(replies, '+OK\r\n:1\r\n:0\r\n+OK\r\n$1\r\n1\r\n$1\r\n3\r\n')
+    }
+  }
+  assertSwapped()
+  client.request(`SETRANGE long ${2 ** 25} x`)
+  assert.match(client.request('MULTI', 'SWAPDB 0 1', 'EXEC'), /-ERR too many keys to swap/)
+  assertSwapped()
 })
 
 test('a flush in a transaction removes nothing if the names of the keys are too long together', () => {

@@ -191,9 +191,10 @@ export class World {
     const { space, settings } = this
     const channels = new Channels()
     const clients = new Clients()
+    const read = (name: string): unknown => settings[name]
     const ports = { monotonicUs: () => 0, wallMs: () => this.nowMs, random32: () => 7 }
     const node = {
-      config: { number: (name: string) => settings[name], text: (name: string) => settings[name] },
+      config: { number: read, text: read, is: read },
       ports,
       space,
       channels,

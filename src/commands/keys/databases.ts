@@ -1,10 +1,13 @@
 /**
  * Databases [Table]: commands on whole databases: count the keys, flush one or all, swap two. Every node runs them on
- * the keys it holds, so they record no effects; only a flush inside a transaction or script does.
+ * the keys it holds, so they record no effects; only a flush or swap inside a transaction or script does.
  */
 
 import type { Args } from '../../../resp/index.ts'
+import { assertionFailed } from '../../assertion.ts'
+import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { ALL_DATABASES, DATABASE_COUNT } from '../../store/entry.ts'
+import { readEntry, writeEntry } from '../../store/entry-codec.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
@@ -12,10 +15,9 @@ import { type Command, FAST, READONLY, WRITE } from '../command.ts'
 import { isServed, servedKeyCount } from './served-slots.ts'
 
 const NO_INDEX = Number.NEGATIVE_INFINITY
-/** Limit for the effects of a flush that removes keys one by one: they travel in one frame. */
-const REMOVALS_BYTES_MAX = 32 * 2 ** 20
-const BYTES_PER_REMOVAL = 48
-const TOO_MANY_KEYS = 'ERR too many keys to flush inside a transaction or script: send the command on its own'
+/** Limit for the effects of a flush or swap that goes key by key: they travel in one frame. */
+const EFFECTS_BYTES_MAX = 32 * 2 ** 20
+const BYTES_PER_EFFECT = 48
 
 function size(call: Call): void {
   call.reply.integer(servedKeyCount(call))
@@ -52,27 +54,66 @@ function flush(call: Call, logical: number, physical: number): void {
  * The router sends a flush to all nodes, unless it is part of a transaction or script. Then the other owners must apply it as
  * one with the writes around it, so it travels as removals.
  */
-function removeEach({ effects, node, reply, space }: Call, physical: number): void {
+function removeEach(call: Call, physical: number): void {
+  const refs = refsIn(call, physical === ALL_DATABASES ? call.space.databaseMap : [physical], 'flush')
+  if (refs === undefined) return
+  for (const ref of refs) removeKey(call, ref)
+  call.reply.ok()
+}
+
+/** The same for a swap: the order of the databases does not travel with effects, so each key moves. It causes no events. */
+function swapEach(call: Call, first: number, second: number): void {
+  const { effects, node, reply, space } = call
+  const refs = refsIn(call, [first, second], 'swap')
+  if (refs === undefined) return
+  const { notifyFlags } = node
+  node.notifyFlags = 0
+  const values = new ByteWriter()
+  const moved = refs.map((ref) => {
+    writeEntry(space, ref, values)
+    return { database: first + second - space.entries.databaseOf(ref), key: removeKey(call, ref) }
+  })
+  const input = new ByteReader(values.bytes, 0, values.length)
+  for (const { database, key } of moved) {
+    const ref = readEntry(space, database, key, 0, key.length, input)
+    if (ref === 0) assertionFailed('An entry that this node has written can be read.')
+    space.changed(ref)
+    effects.put(ref)
+  }
+  node.notifyFlags = notifyFlags
+  reply.ok()
+}
+
+/** The entries of these physical databases. Undefined: their effects would be too long, and the error is replied. */
+function refsIn(
+  { node, reply, space }: Call,
+  databases: { includes(database: number): boolean },
+  verb: 'flush' | 'swap',
+): number[] | undefined {
   const { entries } = space
   const refs: number[] = []
   let bytes = 0
   const collect = (_hash: number, ref: number): void => {
-    if (physical !== ALL_DATABASES && entries.databaseOf(ref) !== physical) return
-    bytes += BYTES_PER_REMOVAL + entries.keyLength(ref)
-    if (bytes <= REMOVALS_BYTES_MAX) refs.push(ref)
+    if (!databases.includes(entries.databaseOf(ref))) return
+    bytes += BYTES_PER_EFFECT + entries.keyLength(ref) + (verb === 'swap' ? entries.bytesOf(ref) : 0)
+    if (bytes <= EFFECTS_BYTES_MAX) refs.push(ref)
   }
-  for (let slot = 0; slot < SLOT_COUNT; slot++) {
+  for (let slot = 0; slot < SLOT_COUNT && bytes <= EFFECTS_BYTES_MAX; slot++)
     if (isServed(node.servedSlots, slot)) space.index.each(slot, collect)
-    if (bytes > REMOVALS_BYTES_MAX) return reply.error(TOO_MANY_KEYS)
-  }
-  for (const ref of refs) {
-    const start = entries.keyStart(ref)
-    const key = Buffer.from(entries.keyBuffer(ref).subarray(start, start + entries.keyLength(ref)))
-    const database = entries.databaseOf(ref)
-    space.remove(ref)
-    effects.remove(database, key, 0, key.length)
-  }
-  reply.ok()
+  if (bytes <= EFFECTS_BYTES_MAX) return refs
+  reply.error(`ERR too many keys to ${verb} inside a transaction or script: send the command on its own`)
+  return undefined
+}
+
+/** Returns the name of the key. */
+function removeKey({ effects, space }: Call, ref: number): Buffer {
+  const { entries } = space
+  const start = entries.keyStart(ref)
+  const key = Buffer.from(entries.keyBuffer(ref).subarray(start, start + entries.keyLength(ref)))
+  const database = entries.databaseOf(ref)
+  space.remove(ref)
+  effects.remove(database, key, 0, key.length)
+  return key
 }
 
 function swap(call: Call): void {
@@ -87,6 +128,7 @@ function swap(call: Call): void {
   }
   const { node, space } = call
   if (first !== second) {
+    if (node.router !== null) return swapEach(call, space.databaseMap[first]!, space.databaseMap[second]!)
     space.swapDatabases(first, second)
     node.watches.onSwapped(first, second)
     node.waiters.onDatabasesSwapped(space.databaseMap[first]!, space.databaseMap[second]!)

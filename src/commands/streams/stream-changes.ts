@@ -4,7 +4,7 @@
  */
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Consumer, ConsumerGroup } from '../../store/streams/consumer-group.ts'
-import { Stream, storeStream } from '../../store/streams/stream.ts'
+import { Stream, storeStream, streamOf } from '../../store/streams/stream.ts'
 import { EditWriter } from '../../store/streams/stream-edits.ts'
 import type { StreamId } from '../../store/streams/stream-id.ts'
 import { OUT_OF_MEMORY } from '../arguments.ts'
@@ -27,8 +27,14 @@ export function commit(call: Call, ref: number): void {
 /** The same for a change that leaves the entries as they are. As in Redis, it aborts no transaction and wakes no client. */
 export function commitQuietly(call: Call, ref: number): void {
   const { space } = call
+  const stream = streamOf(space, ref)
   space.entries.account(ref)
   space.restamp(ref)
+  if (stream.quietVersion !== space.baseVersion) {
+    stream.watchedVersion = space.baseVersion
+    stream.watchedTerm = space.baseTerm
+  }
+  stream.quietVersion = space.newVersion
   space.changes++
   recordEffect(call, ref)
 }

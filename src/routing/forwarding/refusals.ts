@@ -36,8 +36,6 @@ export function allNodes(name: string): string {
   return `CROSSSLOT ${name} concerns the keys of all nodes, so it cannot be part of a transaction: send it alone, or ${ONE_PRIMARY_CURE}`
 }
 
-export const SWAP_QUEUED = 'ERR SWAPDB cannot be part of a transaction in a mesh'
-
 export const TOO_MANY_WAITING = 'TRYAGAIN too many requests wait for slot recovery: nothing was run'
 export const OVERLOADED = 'TRYAGAIN too many requests wait for the primary of the slot: nothing was run'
 export const OVERLOADED_REPLY = replyOf(OVERLOADED)

@@ -10,6 +10,9 @@ import type { CommandRow } from '../../commands/command-row.ts'
 import type { SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import type { RequestKeys } from './request-keys.ts'
 
+/** Only so much of a pattern is read for its slot. */
+const LITERAL_BYTES_MAX = 4096
+
 /** All slots have the same owners in the same order, so they have one primary at every moment. */
 export function isTogether(roles: SlotRoles): boolean {
   return roles.isTogether || roles.table.members.length <= 1
@@ -61,5 +64,11 @@ export function strayPatternOf(row: CommandRow, call: Call, args: Args, slot: nu
 export function slotOfScan(call: Call, row: CommandRow, args: Args): number {
   let at = row.name === 'keys' ? 1 : 0
   if (row.name === 'scan') for (let i = 2; i + 1 < args.count; i += 2) if (args.is(i, 'MATCH')) at = i + 1
-  return at === 0 ? -1 : call.space.groups.slotOfPrefix(args.text(at).split(/[*?[\\]/)[0]!)
+  if (at === 0) return -1
+  const { groups } = call.space
+  const pattern = args.text(at)
+  const escaped = /^(?:[^*?[\\]|\\.)*/s.exec(pattern.slice(0, LITERAL_BYTES_MAX))![0]
+  const literal = escaped.replace(/\\(.)/gs, '$1')
+  if (escaped !== pattern) return groups.slotOfPrefix(literal)
+  return groups.slotOf(Buffer.from(literal, 'latin1'), 0, literal.length)
 }

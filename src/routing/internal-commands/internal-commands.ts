@@ -24,15 +24,15 @@ import type { Session } from '../../session/session.ts'
 import type { Transaction } from '../../session/transaction.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { SENT_BYTES_MAX } from '../../store/effects/effect-log.ts'
-import { DATABASE_COUNT } from '../../store/entry.ts'
+import { DATABASE_COUNT, TYPE_STREAM } from '../../store/entry.ts'
 import { KeyState } from '../../store/key-state.ts'
+import { streamOf } from '../../store/streams/stream.ts'
 import { Forwarded } from '../forwarding/forwarded-requests.ts'
 import {
   allNodes,
   crossSlot,
   DOWN,
   NOT_PRIMARY,
-  SWAP_QUEUED,
   TOO_FEW_OWNERS,
   TOO_MANY_WAITING,
 } from '../forwarding/refusals.ts'
@@ -116,8 +116,7 @@ export class InternalCommands {
   /** The slot rule for the transaction that `queued` has read; `slots` includes those of the `watched` keys. */
   refusesSlots(session: Session, slots: ReadonlySet<number>, watched: () => Buffer[]): string | undefined {
     const { roles, space } = this.#parts
-    // The order of the databases does not travel with the effects, so other owners could not apply it as one with them.
-    if (isTogether(roles)) return this.queued.hasSwap && roles.table.copies > 1 ? SWAP_QUEUED : undefined
+    if (isTogether(roles)) return undefined
     if (this.queued.overAllNodes !== undefined) return allNodes(this.queued.overAllNodes)
     const queued =
       slots.size > 1 || this.queued.hasUnnamedKeys ? this.queued.strayKeys(session.transaction!) : []
@@ -139,9 +138,19 @@ export class InternalCommands {
 
   /** Has the key changed since it had this version token? `database` is a logical one. */
   isTouched(database: number, key: Buffer, token: string): boolean {
-    const now = this.#lookAt(database, key, 0, key.length)
+    const now = this.#watchToken(database, key, 0, key.length)
     // A key that was missing and still is has not changed, even if its tombstone was purged meanwhile.
     return now !== token && !(token.startsWith('none') && now === NEVER_HEARD_OF)
+  }
+
+  /** As in Redis, the work of a stream's consumers aborts no transaction. */
+  #watchToken(database: number, key: Uint8Array, start: number, end: number): string {
+    const { space } = this.#parts
+    const token = this.#lookAt(database, key, start, end)
+    const { ref, version } = this.#keyState
+    if (ref === 0 || space.entries.typeOf(ref) !== TYPE_STREAM) return token
+    const { quietVersion, watchedTerm, watchedVersion } = streamOf(space, ref)
+    return quietVersion === version ? `entry ${watchedVersion} ${watchedTerm}` : token
   }
 
   #lookAt(database: number, key: Uint8Array, start: number, end: number): string {
@@ -207,7 +216,7 @@ export class InternalCommands {
     this.#parts.space.touchesAccess = !session.isNoTouch
     for (let i = 1; i < args.count; i++) {
       if (!wantsEntries)
-        writer.bulkText(this.#lookAt(session.database, args.bytes, args.starts[i]!, args.ends[i]!))
+        writer.bulkText(this.#watchToken(session.database, args.bytes, args.starts[i]!, args.ends[i]!))
       else if ((bytes += this.#writeEntry(session, args, i, longBytes)) > BROUGHT_BYTES_MAX) {
         // The coordinator would refuse them, but only after both nodes have held them all.
         writer.truncate(start)
@@ -291,7 +300,6 @@ export class QueuedKeys {
   readonly slots = new Set<number>()
   /** The name of a request that concerns the keys of all nodes, if there is one. */
   overAllNodes: string | undefined = undefined
-  hasSwap = false
   /** Some request may touch keys that are not among its arguments. */
   hasUnnamedKeys = false
   /** Some request may run only at the client's node. */
@@ -311,7 +319,6 @@ export class QueuedKeys {
   read(transaction: Transaction): void {
     this.slots.clear()
     this.overAllNodes = undefined
-    this.hasSwap = false
     this.hasUnnamedKeys = false
     this.hasStaying = false
     this.followsWrites = false
@@ -324,7 +331,6 @@ export class QueuedKeys {
       if (row.spread === 'all-nodes') this.overAllNodes = row.upperName
       if (row.spread === 'all-nodes' || row.namedByValues !== undefined || row.script !== undefined)
         this.hasUnnamedKeys = true
-      if (row.name === 'swapdb') this.hasSwap = true
       if (row.name === 'select') this.#noteSelected(readInteger(args.bytes, args.starts[1]!, args.ends[1]!))
       if (!row.travels) this.hasStaying = true
       if (row.name === 'publish' || row.name === 'wait') this.followsWrites = true

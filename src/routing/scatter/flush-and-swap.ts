@@ -73,7 +73,14 @@ export class FlushAndSwap {
 
   /** The peer is reachable again, and may have missed the latest order of the databases. */
   onLinkUp(peerId: string): void {
+    this.onTick()
     if (this.order.version > 0) this.#sendOrder(peerId, () => {})
+  }
+
+  /** A node that is alone runs SWAPDB without the router. Its standbys and later members need that order too. */
+  onTick(): void {
+    if (!this.order.adoptOwn(this.#parts.clock.wallMs)) return
+    for (const peerId of this.#parts.reachablePeers()) this.#sendOrder(peerId, () => {})
   }
 
   forget(session: Session): void {
@@ -337,6 +344,8 @@ function indexAt(args: Args, i: number): number {
 class DatabaseOrder {
   /** 0: the initial order. */
   version = 0
+  /** The order of that version. */
+  readonly #known = Uint8Array.from({ length: DATABASE_COUNT }, (_, physical) => physical)
   readonly #onChanged: () => void
   readonly #node: NodeState
 
@@ -353,6 +362,16 @@ class DatabaseOrder {
     this.version = this.#node.space.hlc.next(nowMs, this.version)
     this.#swapHere(first, second)
     this.#onChanged()
+  }
+
+  /** Gives a new version to an order that the keyspace has got without this class. False: it has none. */
+  adoptOwn(wallMs: () => number): boolean {
+    const { databaseMap, hlc } = this.#node.space
+    if (Buffer.compare(this.#known, databaseMap) === 0) return false
+    this.#known.set(databaseMap)
+    this.version = hlc.next(wallMs(), this.version)
+    this.#onChanged()
+    return true
   }
 
   /** Applies the order if it is newer; false: these bytes are no order. */
@@ -383,6 +402,7 @@ class DatabaseOrder {
   #swapHere(first: number, second: number): void {
     const { space, waiters, watches } = this.#node
     space.swapDatabases(first, second)
+    this.#known.set(space.databaseMap)
     watches.onSwapped(first, second)
     waiters.onDatabasesSwapped(space.databaseMap[first]!, space.databaseMap[second]!)
   }

@@ -102,6 +102,10 @@ export class Stream implements LargeValue, StreamMemory {
   readonly topId = new StreamId()
   /** The highest id that XDEL has deleted. */
   readonly maxDeletedId = new StreamId()
+  /** Changes of consumer groups alone have led from the version `watchedVersion` to `quietVersion`. WATCH ignores those. */
+  watchedVersion = 0
+  watchedTerm = 0
+  quietVersion = 0
   #vacating: Iterator<void> | null = null
   #releasing: Iterator<void> | null = null
 
