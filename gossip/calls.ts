@@ -4,7 +4,7 @@
  *
  * A node that restarts without seeds knows no mesh, and founds one after `loneMs`. Calls come so often that it hears of its
  * mesh before that. A call is a small datagram; now and then it also goes by stream, which opens a link. Calls are also how
- * two meshes notice each other. While nobody is missing, no timer runs.
+ * two meshes notice each other. While there is nobody to call, no timer runs.
  *
  * A machine that loses power may be back before anybody has missed it. So a member without seeds is called all the time. It gets
  * only the second half of a call, the reply, which a member ignores. A stream would not help: TCP sends ever more rarely to a

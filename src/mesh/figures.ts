@@ -123,6 +123,7 @@ function rebalanceFigures({ replication }: MeshNode): Figure[] {
     ['mesh_rebalance_dropped', importing.counters.dropped, metrics.rebalance_slots_total, 'dropped'],
     ['mesh_rebalance_throttled_ms', throttledMs, metrics.rebalance_waited_milliseconds_total, 'throttle'],
     ['mesh_rebalance_yielded_ms', yieldedMs, metrics.rebalance_waited_milliseconds_total, 'clients'],
+    ['mesh_slots_recovered', recovery.counters.recovered],
     ['mesh_slots_handing_over', migrating.pendingCount, metrics.slots, 'handing_over'],
     ['mesh_slots_dropped', migrating.counters.dropped],
     ['mesh_keys_dropped', migrating.counters.keysDropped],

@@ -74,6 +74,7 @@ const [FACTOR, WANTED_FACTOR] = ['replication-factor', 'wanted-replication-facto
 
 /** The placement that the mesh is to have, and the one with which it was founded. */
 export const [MODE, FOUNDING_MODE] = ['placement', 'founding-placement']
+export const RING_SIZE = 'ring-size'
 
 /** Shared by all nodes of one process. */
 const placements = new KnownPlacements()
@@ -190,6 +191,16 @@ export class MeshMembers {
     return this.#placementOf(['up'], true).members
   }
 
+  /** Above 0: only so many of the oldest members are on the ring, and the others stand by (placement.ts). */
+  get ringSize(): number {
+    return this.#followed?.ringSize ?? Number(this.setting(RING_SIZE)) >>> 0
+  }
+
+  /** Computes that ring ahead, so that no request waits for it. */
+  prepareRing(ringSize: number): void {
+    this.#placementOf(['up'], false, ringSize)
+  }
+
   setting(name: string): string | undefined {
     return this.membership.life.agreement.state.settings.get(name)?.value
   }
@@ -268,8 +279,8 @@ export class MeshMembers {
     this.decommission.onTick(nowMs)
     this.#stepFactor()
     const { members } = this.membership.life.agreement.state
-    // With `together` ages decide the owners, and no event tells when a merge of two states changes an age.
-    if (this.#hasOneGroup && members !== this.#membersSeen) this.#placeIfChanged()
+    // Ages may decide the owners, and no event tells when a merge of two states changes an age.
+    if ((this.#hasOneGroup || this.ringSize > 0) && members !== this.#membersSeen) this.#placeIfChanged()
     this.#membersSeen = members
   }
 
@@ -418,7 +429,11 @@ export class MeshMembers {
   }
 
   /** The placement of all members with one of these statuses. */
-  #placementOf(statuses: readonly MemberStatus[], isTogether = this.#hasOneGroup): Placement {
+  #placementOf(
+    statuses: readonly MemberStatus[],
+    isTogether = this.#hasOneGroup,
+    ringSize = this.ringSize,
+  ): Placement {
     const { self } = this.membership
     // A leaving member owns no slots: it hands over its data before it goes. Nor does this node own those of its former
     // process: it must be admitted first, or nodes that removed it and nodes that missed the removal would both count it.
@@ -426,7 +441,8 @@ export class MeshMembers {
       return statuses.includes(status) && (id !== self.id || birth === self.birth)
     })
     const { replicationFactor } = this
-    if (isTogether) owning.sort((a, b) => a.upNumber - b.upNumber || (a.id < b.id ? -1 : 1))
+    if (isTogether || ringSize > 0) owning.sort((a, b) => a.upNumber - b.upNumber || (a.id < b.id ? -1 : 1))
+    if (!isTogether && ringSize > 0) owning.splice(Math.max(ringSize, replicationFactor))
     const members = owning.map(({ id, roles }) => ({
       id,
       weight: weightOf(roles),

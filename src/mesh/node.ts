@@ -251,6 +251,7 @@ export class MeshNode implements MeshParts {
     this.eviction.flush()
     this.replication.writes.flush()
     this.routing.requests.flush()
+    this.routing.waits.served.flush()
     this.replication.flush()
     this.pubsub.relay.flush()
     this.pool.flush()
@@ -362,6 +363,8 @@ export class MeshNode implements MeshParts {
       this.pool.onMembers(peers)
       this.busy.onMembers()
     }
+    // Any other member may be a former owner, whose old copy would bring deleted keys back.
+    if (this.members.hasOthers) this.node.space.tombstones = this.tombstones
     const isAdopted = this.placement !== this.roles.table
     const { changes } = this.roles.counters
     this.roles.update(this.placement, this.clock.monotonicMs())
@@ -371,10 +374,8 @@ export class MeshNode implements MeshParts {
     }
     if (isAdopted) {
       this.batches.onGroups(this.roles.groups, this.roles.groupOf)
-      // A node without other owners needs neither effects nor tombstones.
-      const hasPeers = this.roles.groups.some(({ peerIds }) => peerIds.length > 0)
-      this.node.effects.isOn = hasPeers
-      if (hasPeers) this.node.space.tombstones = this.tombstones
+      // A node without other owners needs no effects.
+      this.node.effects.isOn = this.roles.groups.some(({ peerIds }) => peerIds.length > 0)
       this.replication.onOwners()
     }
     this.replication.repair.antiEntropy.onMembers()

@@ -4,6 +4,9 @@
  * The mode is a setting of the whole mesh: the directive of its founder, or the last order of an operator. With `auto` a mesh
  * begins together, and spreads when it has outgrown its copies, unless the guard has seen a request that needs one primary. Such
  * requests are a setting too, so every later primary knows of them. Only the primary of all slots begins a switch.
+ *
+ * The switch itself moves no key: the ring begins with the former owners. Then the standbys get their share one by one, as nodes
+ * that join do. All at once, many slots would have to be copied before they could be served, and requests would wait for seconds.
  */
 import { needsOnePrimary, noRoomTogether, placementText } from '../log/placement-sentences.ts'
 import { FIRST_SPREAD_EPOCH, phaseOf } from '../placement/epoch.ts'
@@ -12,7 +15,7 @@ import { type Example, PlacementGuard } from '../routing/placement-guard.ts'
 import type { NamedNode, PlacementMode, PlacementStatus } from '../session/mesh-interface.ts'
 import type { MeshEventLog } from './event-log.ts'
 import { type Management, outputOf, type Replies } from './management/management.ts'
-import { FOUNDING_MODE, MODE } from './members.ts'
+import { FOUNDING_MODE, MODE, RING_SIZE } from './members.ts'
 import type { MeshParts } from './parts.ts'
 import { weightOf } from './settings.ts'
 
@@ -49,6 +52,7 @@ export class MeshPlacement {
   #writtenMs: number | undefined
   #outgrownMs: number | undefined
   #queriedMs = Number.NEGATIVE_INFINITY
+  #preparedSize = -1
   #logged = ''
 
   constructor(parts: PlacementParts) {
@@ -68,7 +72,14 @@ export class MeshPlacement {
     const dueMs = this.#spreadDueMs
     return {
       mode,
-      phase: phase === 'spread' && mode === 'together' ? 'gathering' : phase,
+      phase:
+        phase !== 'spread'
+          ? phase
+          : mode === 'together'
+            ? 'gathering'
+            : members.ringSize > 0
+              ? 'spreading'
+              : phase,
       primary: primaryId === undefined ? null : eventLog.names.of(primaryId),
       standbys: standbyIds.map((id) => eventLog.names.of(id)).sort(),
       spreadsInMs: dueMs === undefined ? null : Math.max(0, Math.round(dueMs - clock.monotonicMs())),
@@ -142,6 +153,9 @@ export class MeshPlacement {
     const { placementSwitch } = replication
     const phase = phaseOf(placementSwitch.epoch)
     const mode = members.placementMode
+    const isLeader = membership.life.agreement.leaderId === settings.id
+    if (isLeader && phase === 'together' && isOutgrown) this.#setRingSize(members.wantedFactor)
+    if (phase === 'spread' && mode !== 'together' && members.ringSize > 0) this.#growRing(nowMs, isLeader)
     if (phase === 'spread' && mode === 'together') this.#sealIfGathered(nowMs)
     const isDue = mode === 'spread' || nowMs >= (this.#spreadDueMs ?? Number.POSITIVE_INFINITY)
     if (phase === 'together' && isDue && this.#maySeal) placementSwitch.seal()
@@ -158,17 +172,40 @@ export class MeshPlacement {
 
   /** Requests wait from the seal on, so it comes only when the owners have all slots. */
   #sealIfGathered(nowMs: number): void {
-    const { management, node, replication, roles } = this.#parts
-    if (nowMs - this.#queriedMs < QUERY_MS || !this.#maySeal) return
+    const { members, replication, roles } = this.#parts
+    if (!this.#maySeal) return
+    this.#ifOwnersHaveAll(nowMs, () => {
+      const isWanted = members.placementMode === 'together' && !roles.isTogether
+      if (isWanted && this.#maySeal) replication.placementSwitch.seal()
+    })
+  }
+
+  #growRing(nowMs: number, isLeader: boolean): void {
+    const { members, replication } = this.#parts
+    const { ringSize } = members
+    const next = ringSize + 1 < members.agreed.size ? ringSize + 1 : 0
+    if (!replication.hasRecovered) return
+    if (this.#preparedSize !== ringSize) members.prepareRing(next)
+    this.#preparedSize = ringSize
+    if (isLeader) this.#ifOwnersHaveAll(nowMs, () => members.ringSize === ringSize && this.#setRingSize(next))
+  }
+
+  #setRingSize(size: number): void {
+    const { members, membership } = this.#parts
+    if (members.ringSize !== size) membership.life.agreement.set(RING_SIZE, String(size))
+  }
+
+  /** Asks the owners now and then. Calls `run` if all know this placement, and have recovered their slots. */
+  #ifOwnersHaveAll(nowMs: number, run: () => void): void {
+    const { management, node, roles } = this.#parts
+    if (nowMs - this.#queriedMs < QUERY_MS) return
     this.#queriedMs = nowMs
     const owners = roles.table.members.map((id) => ({ id }))
     management.requestAll(owners, 'report', {}, (replies) =>
       node.state.pause.run('data', () => {
         const conditions = owners.map(({ id }) => outputOf(replies.get(id))?.condition)
         const { fingerprint } = node.state.mesh
-        const areDone = conditions.every((one) => one?.fingerprint === fingerprint && !one.isRecovering)
-        const isWanted = this.#parts.members.placementMode === 'together' && !roles.isTogether
-        if (areDone && isWanted && this.#maySeal) replication.placementSwitch.seal()
+        if (conditions.every((one) => one?.fingerprint === fingerprint && !one.isRecovering)) run()
       }),
     )
   }
@@ -225,9 +262,10 @@ export class MeshPlacement {
     const { epoch, isSealed } = replication.placementSwitch
     const prospect =
       this.#outgrownMs && `${members.placementMode} ${this.#spreadDueMs !== undefined} ${!this.#finds}`
-    const state = `${epoch.term} ${prospect}`
+    const step = `${epoch.term} ${!roles.isTogether && members.ringSize > 0} `
+    const state = step + prospect
     if (isSealed || state === this.#logged || !members.isReady || roles.primaryId(0) === undefined) return
-    const hasSwitched = this.#logged !== '' && !this.#logged.startsWith(`${epoch.term} `)
+    const hasSwitched = this.#logged !== '' && !this.#logged.startsWith(step)
     this.#logged = state
     if (!hasSwitched && !prospect) return
     const { advice, text } = placementText(this.status)

@@ -4,6 +4,7 @@
  */
 import type { Config, DirectiveName } from '../config/index.ts'
 import { AtomicWrites } from '../replication/atomic/atomic-writes.ts'
+import { PlacementSwitch, type SwitchParts } from '../replication/atomic/placement-switch.ts'
 import type { ExchangeParts, OwnerParts } from '../replication/owner-queries/key-pull.ts'
 import { OwnerReplies } from '../replication/owner-queries/owner-replies.ts'
 import { Claims } from '../replication/ownership/claims.ts'
@@ -16,7 +17,6 @@ import { ReadRepair } from '../replication/reads/read-repair.ts'
 import { ImportRoom } from '../replication/rebalance/import-room.ts'
 import { ImportingSlots } from '../replication/rebalance/importing-slots.ts'
 import { MigratingSlots } from '../replication/rebalance/migrating-slots.ts'
-import { PlacementSwitch, type SwitchParts } from '../replication/atomic/placement-switch.ts'
 import { Rebalance } from '../replication/rebalance/rebalance-progress.ts'
 import { PushQueue } from '../replication/rebalance/slot-push.ts'
 import { SlotStreamSource } from '../replication/rebalance/slot-stream.ts'
@@ -101,7 +101,7 @@ export class MeshReplication {
     this.exchange = { space, replica, peers, wallMs: clock.wallMs, deadlineMs, counters }
     const parts = { ...context, batches, replica, transfers: this.transfers, exchange: this.exchange }
     this.stalePrimaries = new StalePrimaryNotices(parts)
-    this.repairs = new PushQueue(parts)
+    this.repairs = new PushQueue(parts, given.waitingSlots)
     this.contents = new SlotStreamSource(parts)
     const room = new ImportRoom({ ...context, log: node.log })
     this.importing = new ImportingSlots(this.exchange, { ...clock, room, waitingSlots: given.waitingSlots })

@@ -2,6 +2,7 @@
  * Node metrics [Table]: metrics of one node, standalone or in a mesh. The histogram of each command has few steps, because
  * each step adds a series per command; LATENCY HISTOGRAM has more.
  */
+import { ADMIN } from '../commands/command.ts'
 import { VERSION } from '../config/version.ts'
 import { TIMED_COMMANDS } from '../session/answer-times.ts'
 import { boundUs } from '../session/latency-buckets.ts'
@@ -35,8 +36,9 @@ function durations(scene: Scene): Sample[] {
   const { statistics } = scene.node
   return eachCommand(scene, (number, command) => {
     // The time of a container such as CLIENT is counted for its sub-commands.
-    const { run, serve } = scene.table.byNumber[number]!
-    if (run === undefined && serve === undefined) return []
+    const { flags, run, serve } = scene.table.byNumber[number]!
+    // The commands of operators are no load either.
+    if ((run === undefined && serve === undefined) || (flags & ADMIN) !== 0) return []
     const steps = statistics.histogram(number)
     const bucket = (le: string, value: number): Sample => ({
       suffix: '_bucket',
@@ -102,7 +104,7 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'command_duration_seconds',
     kind: 'histogram',
-    help: 'Time commands ran, without waiting for other nodes.',
+    help: 'Time commands ran, except those of operators. For a forwarded one: the time until its reply.',
     read: durations,
   },
   {

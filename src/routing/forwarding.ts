@@ -76,7 +76,7 @@ export interface ForwardPorts extends Pick<FetcherPorts, 'fetchReplies' | 'clock
 const OK = Buffer.from('+OK\r\n', 'latin1')
 const PLUS = 43
 
-const TRIES_MAX = 8
+const TRIES_MAX = 9
 const RETRY_DELAY_MS = 40
 /** More attempts would add load to a node that is overloaded. */
 const OVERLOADED_TRIES_MAX = 2
@@ -382,7 +382,8 @@ export class Forwards {
   retry(item: ForwardItem, triedId: string, request: Buffer): void {
     if (item.tries.count >= TRIES_MAX) return this.#fail(item, UNREACHABLE)
     this.counters.rerouted++
-    const delayMs = RETRY_DELAY_MS * 2 ** Math.min(item.tries.count, 4)
+    // The first delay is cut short if another node seems to be the primary, so the second one is no longer.
+    const delayMs = RETRY_DELAY_MS * 2 ** Math.min(Math.max(0, item.tries.count - 1), 4)
     const order = orderOf(item) || ++this.#lastOrder
     const next = { ...item, tries: { ...item.tries, count: item.tries.count + 1, order }, isDone: false }
     const raw = Buffer.from(request)

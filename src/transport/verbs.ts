@@ -216,14 +216,14 @@ export const verbs = {
   /** Digests of the slots in the body: fingerprint of the placement. */
   digests: { number: 22, name: 'digests', fields: [isFingerprint], bodyBytesMax, answer: bytesOnly },
   /**
-   * Everything stored in the slots of the body, from a cursor within the first slot: whole entries and tombstones. The
-   * reply says how many slots are complete, the cursor in the next one, and whether the replying node serves clients there.
+   * Everything stored in the slots of the body, from a cursor within the first slot and above a version: whole entries and
+   * tombstones. The reply says how many slots are complete, the cursor in the next one, and whether its sender serves clients.
    */
   stream: {
     number: 50,
     name: 'stream',
     isPausable: true,
-    fields: [isCount],
+    fields: [isCount, isCount],
     bodyBytesMax,
     answer: { fields: [isU32, isCount, isFlag], bodyBytesMax: longBodyBytesMax },
   },
@@ -393,13 +393,13 @@ export const verbs = {
   },
   /**
    * The result of a wait: its number (0: all waits) and its reply. Before that, without a body: the result is being confirmed;
-   * with a body: the request waits in this rewritten form.
+   * with a body: the request waits in this rewritten form. The last field is 0, or a batch that the receiver must have applied.
    */
   woken: {
     number: 46,
     name: 'woken',
     isPausable: true,
-    fields: [isCount, isFlag],
+    fields: [isCount, isFlag, isCount],
     bodyBytesMax: longBodyBytesMax,
     answer: empty,
   },
@@ -437,7 +437,7 @@ export const verbs = {
   members: {
     number: 90,
     name: 'members',
-    fields: [isU32, isCount, isBytes(16), isU32, isName(16)],
+    fields: [isU32, isCount, isBytes(16), isU32, isName(16), isU32],
     bodyBytesMax,
     answer: empty,
   },

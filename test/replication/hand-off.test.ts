@@ -79,6 +79,7 @@ test('an owner that learns late about the new placement is asked again while ano
   const [first, second, third, fourth] = world.nodes as [WorldNode, WorldNode, WorldNode, WorldNode]
   const keys = keysOf(world, 100)
   for (const key of keys) write(first, `SET ${key} v`, second, third)
+  for (const { recovery } of world.nodes) recovery.limits.queriedMax = 16_384
   world.latenessMs.set('n3', 1000)
   world.unaware.add('n1')
   world.replace(moved(world, keys, [0, 1, 3]))

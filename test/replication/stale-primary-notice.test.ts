@@ -19,6 +19,7 @@ const SIDES: readonly (readonly [number, number])[] = [
  */
 function afterBridge(): OwnersWorld {
   const world = OwnersWorld.noteRecovered(5, 5)
+  for (const { recovery } of world.nodes) recovery.limits.queriedMax = 16_384
   addTombstone(world)
   world.run(1000)
   for (const node of world.nodes) node.buried.clear()

@@ -88,7 +88,7 @@ test('a cache grows from three nodes to five and shrinks again without an order,
   assert.deepEqual(new Set(replies), new Set(['["1", "2", "3", "4"]']))
   assert.equal(send(mesh, 4, 'GET n'), String(history.filter(({ words }) => words[0] === 'INCR').length))
   assert.equal(ownerCountAt(mesh, 0), 5)
-  assert.match(lines.join('\n'), /stand by.*\n(?:.*\n)*.*The keys are spread over all nodes/)
+  assert.match(lines.join('\n'), /stands? by.*\n(?:.*\n)*.*The keys are spread over all nodes/)
   for (const number of late) {
     mesh.leave(number, 60_000)
     runUntil(mesh, 'the node has left', () => !mesh.isUp(number))
@@ -144,6 +144,7 @@ const NEED_NONE = [
     'BRPOP {l}a {l}b 0.01',
   ],
   ...[transactionOf(['INCR a', 'EXPIRE a 9', 'PUBLISH b c']), script('return 1'), 'SORT {l} BY {l}*'],
+  script("return redis.call('scan', 0, 'match', 'a\\\\*')", 'a*'),
   script("redis.call('keys', 'bull:q:*') return redis.call('get', 'bull:q:{id}')", 'bull:q:a', 'bull:q:b'),
 ]
 
@@ -237,6 +238,70 @@ test('the way back says how much memory is missing, and works when the keys fit'
   mesh.start(0)
   runUntilCalm(mesh)
   assert.deepEqual([placementAt(mesh, 0).mode, ownerCountAt(mesh, 0)], ['together', 3])
+})
+
+test('the last node of a spread mesh comes together alone, though its slots have different terms', () => {
+  const mesh = meshOf(2, { placement: 'spread' }, { replicationFactor: 1 })
+  mesh.leave(1, 60_000)
+  runUntil(mesh, 'the node has left', () => !mesh.isUp(1))
+  runUntilCalm(mesh)
+  const { claims } = mesh.up[0]!.mesh.replication
+  claims.learn(7, claims.termOf(7) + 5)
+  switchTo(mesh, 'TOGETHER')
+  assert.equal(say(mesh, 0, transactionOf(['SET a 1', 'GET a'])), '[+OK, "1"]')
+})
+
+test('the switch moves no key, and then the standbys get their share one by one', () => {
+  const mesh = meshOf(6)
+  const ownerCounts = new Set<number>()
+  assert.equal(say(mesh, 5, 'MESH PLACEMENT SPREAD'), '+OK')
+  const look = (): boolean => {
+    if (!mesh.nodes[5]!.mesh.roles.isTogether) ownerCounts.add(ownerCountAt(mesh, 5))
+    return placementAt(mesh, 5).phase === 'spread'
+  }
+  runUntil(mesh, 'the mesh has spread', look, 1)
+  assert.deepEqual([...ownerCounts], [3, 4, 5, 6])
+})
+
+test('a successor that lags gets the latest writes without a comparison of all keys, and older ones with it', () => {
+  for (const hasLaterWrite of [false, true]) {
+    const mesh = meshOf(3)
+    const at = (rank: number): number =>
+      mesh.nodes.findIndex((node) => node!.mesh.roles.rankOf(0, node!.mesh.settings.id) === rank)
+    const [primary, successor] = [at(0), at(1)]
+    const { handlers } = mesh.nodes[at(2)]!.mesh
+    const { hints } = mesh.nodes[primary]!.mesh.replication
+    say(mesh, primary, 'MSET {a}1 old {a}2 old b old')
+    mesh.world.runFor(100)
+    hints.limits.isOn = false
+    const lagging = mesh.nodes[successor]!.mesh.replica
+    const { onEffects } = lagging
+    lagging.onEffects = () => ({ applied: 0, waiting: 0, refusals: [] })
+    say(mesh, primary, 'SET {a}1 new', 'DEL b')
+    mesh.world.runFor(10)
+    lagging.onEffects = onEffects
+    if (hasLaterWrite) mesh.nodes[successor]!.node.space.hlc.observe(mesh.nodes[primary]!.node.space.hlc.last)
+    const { handlerOf } = handlers
+    let listCount = 0
+    handlers.handlerOf = (verb) => {
+      if (verb === verbs.versions.number) listCount++
+      return handlerOf.call(handlers, verb)
+    }
+    mesh.crash(primary, false)
+    assert.equal(say(mesh, successor, 'MGET {a}1 {a}2 b'), '["new", "old", (nil)]')
+    assert.equal(listCount > 0, hasLaterWrite)
+  }
+})
+
+test('the successor of a primary that leaves claims all slots once', () => {
+  const mesh = meshOf(3)
+  const primary = primaryOf(mesh)
+  const { counters } = mesh.nodes.find((node) => node!.mesh.roles.rankOf(0, node!.mesh.settings.id) === 1)!
+    .mesh.replication.recovery
+  const { retries } = counters
+  mesh.leave(primary, 60_000)
+  runUntil(mesh, 'another primary', () => ![-1, primary].includes(primaryOf(mesh)), 1)
+  assert.equal(counters.retries, retries)
 })
 
 const DIRECTIONS = [

@@ -58,7 +58,14 @@ export class EdgeLinks {
     const { members, replication, routing } = this.#mesh
     const { order } = routing.scatterGather.databases
     const epoch = replication.placementSwitch.epoch.number
-    const fields = [members.replicationFactor, order.version, order.bytes(), epoch, members.placementMode]
+    const fields = [
+      members.replicationFactor,
+      order.version,
+      order.bytes(),
+      epoch,
+      members.placementMode,
+      members.ringSize,
+    ]
     const list = encodeMembers(members.listed())
     if (!list.equals(this.#list) || String(fields) !== this.#fields)
       for (const link of this.#links.values()) this.#behind.add(link)

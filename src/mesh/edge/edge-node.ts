@@ -62,14 +62,15 @@ export class EdgeNode implements MemberBelief, PoolEvents {
     this.#ranMs = mesh.clock.monotonicMs()
     this.#ranWallMs = mesh.clock.wallMs()
     mesh.handlers.bind('members', (from, { body, correlation, fields }) => {
-      const [replicationFactor, orderVersion, order, epoch, placementMode] = fields as [
+      const [replicationFactor, orderVersion, order, epoch, placementMode, ringSize] = fields as [
         number,
         number,
         Uint8Array,
         number,
         string,
+        number,
       ]
-      const list = decodeMemberList({ replicationFactor, epoch, placementMode }, body)
+      const list = decodeMemberList({ replicationFactor, epoch, placementMode, ringSize }, body)
       if (list === undefined) return from.fail(correlation, 'malformed member list')
       from.answer(correlation, [])
       this.#lists.set(from.peer.id, { ...list, orderVersion, order })

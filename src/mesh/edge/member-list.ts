@@ -26,6 +26,7 @@ export interface PlacementRules {
   readonly replicationFactor: number
   readonly epoch: number
   readonly placementMode: string
+  readonly ringSize: number
 }
 
 export interface MemberList extends PlacementRules {

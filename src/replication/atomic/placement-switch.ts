@@ -37,12 +37,12 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
-import type { AtomicWrites } from './atomic-writes.ts'
 import type { OwnerParts } from '../owner-queries/key-pull.ts'
 import { PEER_TERM_MAX } from '../ownership/claims.ts'
 import { RECOVERING, SERVING } from '../ownership/slot-roles.ts'
 import type { SlotRecovery } from '../recovery/slot-recovery.ts'
 import type { Batches } from '../writes/batches.ts'
+import type { AtomicWrites } from './atomic-writes.ts'
 
 export interface SwitchParts extends OwnerParts {
   readonly pool: Pick<Pool, 'announceEpoch'>

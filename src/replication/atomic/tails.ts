@@ -113,9 +113,13 @@ export class Tails {
     if (this.byScope.size === 0 && this.keyCount !== 0) assertionFailed('Only open tails have keys.')
   }
 
-  forgetMesh(): void {
+  #forgetAll(): void {
     for (const tail of this.byScope.values()) this.forget(tail)
-    this.late.byScope.clear()
+    for (const scope of this.late.byScope.keys()) this.late.forget(scope)
+  }
+
+  forgetMesh(): void {
+    this.#forgetAll()
     this.#superseded.length = 0
     this.servedTerms.fill(0)
   }
@@ -141,8 +145,7 @@ export class Tails {
   switchScopes(isTogether: boolean, term: number): number {
     this.noteAllServed(term)
     this.rollBack()
-    for (const tail of this.byScope.values()) this.forget(tail)
-    for (const scope of this.late.byScope.keys()) this.late.forget(scope)
+    this.#forgetAll()
     const served = this.servedTerms.reduce((highest, each) => Math.max(highest, each))
     this.servedTerms.fill(served)
     this.isTogether = isTogether

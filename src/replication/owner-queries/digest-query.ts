@@ -86,14 +86,15 @@ export class DigestQuery {
   /** Number of owners whose reply about the slot has all of these flags. */
   countOf(place: number, flags: number): number {
     let count = 0
-    for (const answer of this.answers) if ((answer.flags[place]! & flags) === flags) count++
+    for (let at = 0; at < this.answers.length; at++)
+      if ((this.answers[at]!.flags[place]! & flags) === flags) count++
     return count
   }
 
   /** All flags for the slot as one number; beyond six replies it is no safe integer, and means nothing. */
   flagsKeyOf(place: number): number {
     let word = 0
-    for (const answer of this.answers) word = word * 256 + answer.flags[place]!
+    for (let at = 0; at < this.answers.length; at++) word = word * 256 + this.answers[at]!.flags[place]!
     return word
   }
 
@@ -120,9 +121,10 @@ export class DigestQuery {
     this.#claimTerms[place] = claimTerm
     if (peerIds !== this.#lastIds) {
       this.#lastIds = peerIds
-      this.#lastParts = peerIds.map((peerId) => this.#partFor(peerId))
+      this.#lastParts = peerIds.map(this.#partFor, this)
     }
-    for (const part of this.#lastParts) part.places[part.count++] = place
+    const parts = this.#lastParts
+    for (let at = 0; at < parts.length; at++) parts[at]!.places[parts[at]!.count++] = place
     return place
   }
 

@@ -92,10 +92,11 @@ export class OwnerReplies {
     const marks = space.tombstones?.purgeMarks
     while (question.next()) {
       const { claimTerm, slot } = question
-      this.#endFormerPromise(slot)
       let flags = this.#ownershipOf(slot)
       if (flags === 0) flags = this.#formerOwnershipOf(slot)
       else if (claimTerm !== 0) flags |= this.#grant(slot, from.peer.id, claimTerm, outclaimed)
+      // After the claim: the higher term would refuse it.
+      if ((flags & GRANTED) === 0) this.#endFormerPromise(slot)
       if (claimTerm === 0 && replica.tails?.hasLate(slot)) flags &= ~COMPLETE
       this.#summary.measure(space, slot)
       const tailState = replica.tails?.stateOf(slot) ?? 0
@@ -119,12 +120,14 @@ export class OwnerReplies {
   /** Of the slots that are complete here. The keys of migrating slots take memory too, and are left out. */
   #meanSlotBytes(): number {
     const { completeSlots, space } = this.#parts
+    if (completeSlots.missing > 0 || space.keyCount.every((count) => count === 0)) return 0
+    if (completeSlots.ownedCount === SLOT_COUNT) return space.usedBytes() / SLOT_COUNT
     let [keys, completeKeys] = [0, 0]
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       keys += space.index.countOf(slot)
       if (completeSlots.isComplete(slot)) completeKeys += space.index.countOf(slot)
     }
-    if (completeKeys === 0 || completeSlots.missing > 0) return 0
+    if (completeKeys === 0) return 0
     return (space.usedBytes() * completeKeys) / keys / Math.max(1, completeSlots.ownedCount)
   }
 
@@ -146,7 +149,7 @@ export class OwnerReplies {
   #endFormerPromise(slot: number): void {
     const { claims, roles } = this.#parts
     const holder = claims.holderOf(slot)
-    if (holder !== '' && roles.rankOf(slot, holder) < 0) claims.learn(slot, claims.termOf(slot) + 1)
+    if (holder !== '' && !roles.ownersOf(slot).includes(holder)) claims.learn(slot, claims.termOf(slot) + 1)
   }
 
   /** Refuses while an owner ranked before the claimant may be primary, so that claimants do not take turns for ever. */

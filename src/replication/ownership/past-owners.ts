@@ -16,7 +16,7 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { NO_MEMBER, NO_TABLE, OwnerLists, type OwnersTable } from './owners-table.ts'
+import { NO_TABLE, OwnerLists, type OwnersTable } from './owners-table.ts'
 
 /** What a node has replied about a slot. */
 export const UNHEARD = 0
@@ -141,16 +141,23 @@ export class PastOwners {
     const bit = this.#freeBit()
     if (this.#intervals.some((other) => other.bit === bit)) assertionFailed('Each interval has its own bit.')
     const lists = new OwnerLists(before)
-    const [haveStayed, wereOwners] = [areAmong(before, now), areAmong(now, before)]
-    let lost = 0
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const hasLost = !haveStayed(slot)
-      if (hasLost || !wereOwners(slot)) this.#before[slot] = lists.of(slot)
-      if (!hasLost) continue
-      this.#open[slot]! |= bit
-      lost++
-    }
-    if (lost > 0) this.#intervals.unshift({ lists, dataLost: new Set(this.#dataLost), bit })
+    const today = new OwnerLists(now)
+    let hasAnyLost = false
+    lists.forEachRange((start, end, list) => {
+      const former = lists.all[list]!
+      let [current, hasLost, hasChanged] = [-1, false, false]
+      for (let slot = start; slot < end; slot++) {
+        if (today.numbers[slot] !== current) {
+          current = today.numbers[slot]!
+          hasLost = !former.every((id) => today.all[current]!.includes(id))
+          hasChanged = hasLost || today.all[current]!.length !== former.length
+          hasAnyLost ||= hasLost
+        }
+        if (hasChanged) this.#before[slot] = former
+        if (hasLost) this.#open[slot]! |= bit
+      }
+    })
+    if (hasAnyLost) this.#intervals.unshift({ lists, dataLost: new Set(this.#dataLost), bit })
   }
 
   forgetMesh(): void {
@@ -217,8 +224,10 @@ export class PastOwners {
   #haveSamePast(slot: number, other: number): boolean {
     const open = this.#open[slot]!
     if (open === 0) return true
-    for (const { bit, lists } of this.#intervals)
+    for (let at = 0; at < this.#intervals.length; at++) {
+      const { bit, lists } = this.#intervals[at]!
       if ((open & bit) !== 0 && lists.numbers[slot] !== lists.numbers[other]) return false
+    }
     return true
   }
 
@@ -263,28 +272,11 @@ export class PastOwners {
   /** A bit that no slot uses; if there is none, the bit of the oldest interval. */
   #freeBit(): number {
     let used = 0
-    for (const open of this.#open) used |= open
+    for (let slot = 0; slot < SLOT_COUNT; slot++) used |= this.#open[slot]!
     this.#intervals = this.#intervals.filter(({ bit }) => (used & bit) !== 0)
     for (let at = 0; at < INTERVALS_MAX; at++) if ((used & (1 << at)) === 0) return 1 << at
     const { bit } = this.#intervals.pop()!
     for (let slot = 0; slot < SLOT_COUNT; slot++) this.#open[slot]! &= ~bit
     return bit
   }
-}
-
-/** Are all owners of a slot in the first table also its owners in the second? */
-function areAmong(first: OwnersTable, second: OwnersTable): (slot: number) => boolean {
-  const numbers = first.members.map((id) => second.members.indexOf(id))
-  return (slot) => {
-    for (let rank = 0; rank < first.copies; rank++) {
-      const owner = first.owners[slot * first.copies + rank]!
-      if (owner !== NO_MEMBER && !isAmong(second, slot, numbers[owner]!)) return false
-    }
-    return true
-  }
-}
-
-function isAmong({ copies, owners }: OwnersTable, slot: number, number: number): boolean {
-  for (let at = slot * copies; at < (slot + 1) * copies; at++) if (owners[at] === number) return true
-  return false
 }

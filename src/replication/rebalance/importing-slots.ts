@@ -3,6 +3,7 @@
  * at a time and how fast. The caller names an owner that has the slot, and is told once whether the slot has arrived.
  *
  *   wanted -> nothing, or next to nothing, is here: streamed, many in a row  -> done | failed
+ *          -> the latest writes may be missing: those are streamed           -> done | failed
  *          -> nearly all is here: versions compared, differences pulled      -> done | failed
  *          -> too much may be here: removed entries dropped                  -> done | failed
  *
@@ -49,6 +50,8 @@ export interface Wanted {
   readonly isClaim: boolean
   /** Hardly anything of the slot is here. */
   readonly isNew: boolean
+  /** Above 0: only entries and removals with a higher version are wanted. */
+  readonly afterVersion?: number
   /** Nothing is fetched: the entries here are checked against the purge mark of that owner. */
   readonly isCheck?: boolean
   /** One more copy, without which the slot can be served: it fails while this node has no memory for it. */
@@ -138,7 +141,8 @@ export class ImportingSlots {
   want(wanted: Wanted): void {
     const lane = this.#laneOf(wanted.peerId)
     const keys = this.#keysIn(wanted.slot)
-    const isStreamed = keys === 0 || (wanted.isNew && keys <= this.limits.streamedKeysMax)
+    const isStreamed =
+      keys === 0 || !!wanted.afterVersion || (wanted.isNew && keys <= this.limits.streamedKeysMax)
     const queue = isStreamed && !wanted.isCheck ? lane.streamed : lane.compared
     const former = queue.get(wanted.slot)
     queue.set(wanted.slot, wanted)
@@ -263,7 +267,8 @@ export class ImportingSlots {
     this.#count(lane, isHot, 1)
     const slots = [...bySlot.keys()]
     const timing = { sentMs: 0, restMs: 0 }
-    const stream: SlotStream = new SlotStream(this.#parts, lane.peerId, slots, {
+    const afterVersion = Math.min(...needed.map((wanted) => wanted.afterVersion ?? 0))
+    const stream: SlotStream = new SlotStream(this.#parts, lane.peerId, slots, afterVersion, {
       admitRequest: () => isHot || this.#admitRequest(stream, timing),
       hasRoom: () => needed.some((wanted) => this.#hasRoom(wanted)),
       onFrame: (bytes, isServing) => {
@@ -303,6 +308,8 @@ export class ImportingSlots {
   }
 
   #beginComparisons({ compared }: Lane): void {
+    // An iterator passes over all places of deleted entries, so begin many at once.
+    if (this.isUrgent && 4 * this.#comparisons > 3 * this.#comparisonsMax) return
     for (const wanted of compared.values()) {
       if (this.#comparisons >= this.#comparisonsMax) return
       this.#compare(compared, wanted)

@@ -20,7 +20,7 @@ import { SlotPush } from './slot-push.ts'
 
 export interface MigrationLimits {
   queriesMax: number
-  /** The same while this node leaves the mesh: its process cannot end before the replies. */
+  /** The same while this node leaves the mesh with few keys: its process cannot end before the replies. */
   queriesLeavingMax: number
   slotsPerQuery: number
   pushesMax: number
@@ -50,6 +50,8 @@ interface Question {
 
 /** Of the pause: more would exceed the longest pause. */
 const DOUBLINGS_MAX = 16
+/** No new owner is faster. */
+const FETCHED_KEYS_PER_MS = 1000
 const DROP_STEP_KEYS = 64
 /** A slot with at most so many keys is dropped in one step, which is cheaper than key by key: a tenth of a millisecond. */
 const DROP_WHOLE_KEYS_MAX = 256
@@ -89,6 +91,8 @@ export class MigratingSlots {
   #isDropDue = false
   /** This node owns no slot any more, so it is leaving: hurry. */
   #isLeaving = false
+  /** The new owners need at least this long. More queries meanwhile would only delay the claims for which requests wait. */
+  #fetchMs = 0
   #queriesUnderWay = 0
   #pushesUnderWay = 0
   #sweptMs = Number.NEGATIVE_INFINITY
@@ -129,6 +133,8 @@ export class MigratingSlots {
     const { ownsAll } = roles
     this.#isLeaving = !ownsAll
     if (ownsAll && this.pendingCount + this.droppingCount === 0) return void this.#wasComplete.fill(0)
+    this.#fetchMs =
+      this.#parts.exchange.space.keyCount.reduce((sum, count) => sum + count) / FETCHED_KEYS_PER_MS
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (this.#parts.roles.owns(slot)) {
         this.#isLeaving = false
@@ -194,8 +200,8 @@ export class MigratingSlots {
     // The slot has no owner at the moment: there is no node to hand it to, and this node may own it again.
     if (this.#parts.roles.ownersOf(slot).length === 0) return
     this.#pending.begin(slot, false, '', 0)
-    // A new owner has nothing yet: query it after a short pause.
-    this.#restFor(slot, this.limits.backoffMsMin)
+    // A new owner has nothing yet: query it after a pause.
+    this.#restFor(slot, this.#pauseMs(0))
   }
 
   /** Removes the slot from every queue. */
@@ -212,11 +218,15 @@ export class MigratingSlots {
   }
 
   #backOff(slot: number): void {
-    const { backoffMsMax, backoffMsMin } = this.limits
     const { attempts } = this.#pending
     this.counters.retries++
-    this.#restFor(slot, Math.min(backoffMsMax, backoffMsMin * 2 ** attempts[slot]!))
+    this.#restFor(slot, this.#pauseMs(attempts[slot]!))
     attempts[slot] = Math.min(attempts[slot]! + 1, DOUBLINGS_MAX)
+  }
+
+  #pauseMs(attempts: number): number {
+    const { backoffMsMax, backoffMsMin } = this.limits
+    return Math.min(backoffMsMax, Math.max(this.#fetchMs, backoffMsMin * 2 ** attempts))
   }
 
   #restFor(slot: number, restMs: number): void {
@@ -229,7 +239,8 @@ export class MigratingSlots {
   #pump(): void {
     const pending = this.#pending
     const { pushesBesideClientsMax, pushesMax, queriesLeavingMax, queriesMax } = this.limits
-    const atOnce = this.#isLeaving ? queriesLeavingMax : queriesMax
+    const atOnce =
+      this.#isLeaving && this.#fetchMs < this.limits.backoffMsMin ? queriesLeavingMax : queriesMax
     while (this.#queriesUnderWay < atOnce && pending.counts[DUE]! > 0) this.#query()
     const most = this.#parts.isServing() ? pushesBesideClientsMax : pushesMax
     for (let slot = pending.next(READY, 0); slot >= 0; slot = pending.next(READY, slot)) {

@@ -56,7 +56,9 @@ export class PendingSlots {
 
   /** All pending slots. */
   get slots(): number[] {
-    return [...this.phases.keys()].filter((slot) => this.has(slot))
+    const slots: number[] = []
+    for (let slot = 0; slot < SLOT_COUNT; slot++) if (this.phases[slot] !== NOT_PENDING) slots.push(slot)
+    return slots
   }
 
   /** The first slot of this phase at or after `from`, or -1. */

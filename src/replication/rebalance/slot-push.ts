@@ -119,11 +119,16 @@ export class PushQueue {
   readonly #exchange: ExchangeParts
   readonly #transfers: Transfers
   readonly #queue = new Map<string, Push>()
-  readonly #awaited: AwaitedPush[] = []
+  readonly #awaited = new Set<AwaitedPush>()
+  /** The latest of them for each slot. */
+  readonly #awaitedBySlot = new Map<number, AwaitedPush>()
+  readonly #waitingSlots: () => Iterable<number>
   #underWay = 0
   #awaitedUnderWay = 0
 
-  constructor({ exchange, transfers }: OwnerParts) {
+  /** `waitingSlots`: those that requests wait for. They are brought first. */
+  constructor({ exchange, transfers }: OwnerParts, waitingSlots: () => Iterable<number> = () => []) {
+    this.#waitingSlots = waitingSlots
     this.#exchange = exchange
     this.#transfers = transfers
   }
@@ -147,14 +152,26 @@ export class PushQueue {
 
   /** Pushes the slot past the queue, for a caller that waits for it. */
   bring(peerId: string, slot: number, done: (isDone: boolean) => void): void {
-    this.#awaited.push({ peerId, slot, done })
+    const push = { peerId, slot, done }
+    this.#awaited.add(push)
+    this.#awaitedBySlot.set(slot, push)
     this.#bringNext()
+  }
+
+  #takeAwaited(): AwaitedPush | undefined {
+    let push: AwaitedPush | undefined
+    if (!this.isUrgent) for (const slot of this.#waitingSlots()) push ??= this.#awaitedBySlot.get(slot)
+    push ??= this.#awaited.values().next().value
+    if (push === undefined) return undefined
+    this.#awaited.delete(push)
+    if (this.#awaitedBySlot.get(push.slot) === push) this.#awaitedBySlot.delete(push.slot)
+    return push
   }
 
   #bringNext(): void {
     const { bringsMax } = this.limits
     const max = this.isUrgent ? urgentSlotsMax(this.#exchange, bringsMax) : bringsMax
-    const next = this.#awaitedUnderWay < max ? this.#awaited.shift() : undefined
+    const next = this.#awaitedUnderWay < max ? this.#takeAwaited() : undefined
     if (next === undefined) return
     this.#awaitedUnderWay++
     this.#push(next, (isDone) => {

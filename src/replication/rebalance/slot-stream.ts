@@ -28,12 +28,20 @@ export class SlotStream {
   readonly peerId: string
   readonly #parts: ExchangeParts
   readonly #slots: readonly number[]
+  readonly #afterVersion: number
   readonly #events: SlotStreamEvents
   #next = 0
   #cursor = 0
   #isPending = false
 
-  constructor(parts: ExchangeParts, peerId: string, slots: readonly number[], events: SlotStreamEvents) {
+  constructor(
+    parts: ExchangeParts,
+    peerId: string,
+    slots: readonly number[],
+    afterVersion: number,
+    events: SlotStreamEvents,
+  ) {
+    this.#afterVersion = afterVersion
     this.#parts = parts
     this.peerId = peerId
     this.#slots = slots
@@ -48,7 +56,16 @@ export class SlotStream {
     const body = new ByteWriter()
     for (let at = this.#next; at < this.#slots.length; at++) body.u16(this.#slots[at]!)
     const done = (outcome: Outcome) => this.#onAnswer(outcome)
-    peers.request(this.peerId, verbs.stream, [this.#cursor], body.bytes, deadlineMs(), done, 0, body.length)
+    peers.request(
+      this.peerId,
+      verbs.stream,
+      [this.#cursor, this.#afterVersion],
+      body.bytes,
+      deadlineMs(),
+      done,
+      0,
+      body.length,
+    )
   }
 
   #onAnswer(outcome: Outcome): void {
@@ -95,13 +112,15 @@ interface StreamSourceLimits {
 const REMOVALS = 0x100000000
 /** Keys taken from the index at a time. */
 const STEP_KEYS = 32
+/** For one reply: about a millisecond of work too. */
+const SKIPPED_KEYS_MAX = 8192
 
 /**
  * Sends the full contents of many slots, frame by frame, to a node that has gained them: first the entries, then the removals,
  * with their versions and terms. Nothing is compared, because the receiver has next to nothing there. A receiver that has nearly
  * everything compares versions instead (slot-pull.ts).
  *
- *   request  { u16 slot }*, from a cursor within the first
+ *   request  { u16 slot }*, from a cursor within the first; only what has a version above the one that it names
  *   reply    how many slots were sent to their end, the next cursor, whether this node has clients to serve as well
  *
  * The cursor is one of this node's own key hashes; above 2^32 it is among the removals. Changes behind the cursor reach the
@@ -113,6 +132,9 @@ export class SlotStreamSource {
   readonly #parts: OwnerParts
   readonly #out = new ByteWriter()
   readonly #refs: number[] = []
+  /** Of the request that is being answered: the version that it names, and the keys left out so far. */
+  #afterVersion = 0
+  #skippedCount = 0
 
   constructor(parts: OwnerParts) {
     this.#parts = parts
@@ -120,7 +142,9 @@ export class SlotStreamSource {
   }
 
   #onStream(from: Correspondent, { correlation, fields, bytes, start, end }: Arrival): void {
-    const { frameBytes, frameSlots } = this.limits
+    const { frameSlots } = this.limits
+    this.#afterVersion = fields[1] as number
+    this.#skippedCount = 0
     const out = this.#out
     out.clear()
     this.#parts.space.nowMs = this.#parts.clock.wallMs()
@@ -128,7 +152,7 @@ export class SlotStreamSource {
     let cursor = fields[0] as number
     if (cursor >= 2 * REMOVALS) return from.fail(correlation, 'no such cursor')
     let sentCount = 0
-    while (!input.isAtEnd && sentCount < frameSlots && out.length < frameBytes) {
+    while (!input.isAtEnd && sentCount < frameSlots && this.#hasRoom) {
       const slot = input.u16()
       if (input.isBroken || slot >= SLOT_COUNT) return from.fail(correlation, 'not a list of slots')
       cursor = this.#write(slot, cursor)
@@ -139,11 +163,19 @@ export class SlotStreamSource {
     from.answer(correlation, [sentCount, cursor, this.#parts.isServing()], out.bytes, 0, out.length)
   }
 
+  get #hasRoom(): boolean {
+    return this.#out.length < this.limits.frameBytes && this.#skippedCount < SKIPPED_KEYS_MAX
+  }
+
+  #skips(version: number): boolean {
+    if (version <= this.#afterVersion) this.#skippedCount++
+    return version <= this.#afterVersion
+  }
+
   /** Writes until the frame is full or the slot ends. Returns the cursor to go on from; 0: the slot has ended. */
   #write(slot: number, from: number): number {
-    const { frameBytes } = this.limits
     let cursor = from
-    while (this.#out.length < frameBytes) {
+    while (this.#hasRoom) {
       cursor = cursor < REMOVALS ? this.#writeEntries(slot, cursor) : this.#writeRemovals(slot, cursor)
       if (cursor === 0) return 0
     }
@@ -158,7 +190,7 @@ export class SlotStreamSource {
     // First read the expiry of all entries: their cells lie far apart, and so the cache misses overlap.
     for (let at = 0; at < refs.length; at++) {
       const expiryMs = entries.expiryOf(refs[at]!)
-      if (expiryMs !== 0 && expiryMs <= nowMs) refs[at] = 0
+      if ((expiryMs !== 0 && expiryMs <= nowMs) || this.#skips(entries.versionOf(refs[at]!))) refs[at] = 0
     }
     for (let at = 0; at < refs.length; at++) {
       if (refs[at] !== 0) this.#writeEntry(refs[at]!)
@@ -186,6 +218,7 @@ export class SlotStreamSource {
     refs.length = 0
     const next = tombstones.walk(slot, cursor - REMOVALS, STEP_KEYS, refs)
     for (const ref of refs) {
+      if (this.#skips(entries.versionOf(ref))) continue
       const start = entries.keyStart(ref)
       const end = start + entries.keyLength(ref)
       const key = entries.keyBuffer(ref)

@@ -205,7 +205,8 @@ export class RecoveryQuorum {
   ): DigestReply | undefined {
     let holding = 0
     let behind: DigestReply | undefined
-    for (const answer of answers) {
+    for (let at = 0; at < answers.length; at++) {
+      const answer = answers[at]!
       if (!answer.isOwner(place)) continue
       if (own.isNothing || answer.holdsAll(place) || answer.isEqual(place, own)) holding++
       else if (behind === undefined || (answer.isCompleteOwner(place) && !behind.isCompleteOwner(place)))
@@ -216,8 +217,10 @@ export class RecoveryQuorum {
 
   /** Does a quorum of owners, this node included, hold exactly the same entries? */
   holdSame(slot: number, answers: readonly DigestReply[], place: number, own: SlotSummary): boolean {
-    const same = answers.filter((answer) => answer.isOwner(place) && answer.hasSameEntries(place, own))
-    return same.length >= this.#groupOf(slot).acksForQuorum
+    let sameCount = 0
+    for (let at = 0; at < answers.length; at++)
+      if (answers[at]!.isOwner(place) && answers[at]!.hasSameEntries(place, own)) sameCount++
+    return sameCount >= this.#groupOf(slot).acksForQuorum
   }
 
   /** True if an owner that may reply has not replied. */

@@ -48,15 +48,16 @@
  *
  * Uncommitted writes of several keys are adopted as a whole, in the last step (atomic/tail-recovery.ts). With `placement
  * together` they span slots, so the primary makes a joint claim: one query and one term for all slots, which finish together.
+ * All requests wait for it, and its code runs too rarely to be optimised. So what runs for each slot has no closures or iterators.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { DigestQuery, type DigestQueryEvents } from '../owner-queries/digest-query.ts'
 import type { DigestReply, PurgeMark } from '../owner-queries/digest-query-codec.ts'
 import type { OwnerParts } from '../owner-queries/key-pull.ts'
-import { GRANTED, OWNED, SlotSummary } from '../owner-queries/slot-summary.ts'
+import { COMPLETE, GRANTED, OWNED, SlotSummary } from '../owner-queries/slot-summary.ts'
 import type { CompleteSlots } from '../ownership/complete-slots.ts'
-import { RECOVERING, SERVING } from '../ownership/slot-roles.ts'
+import { ELSEWHERE, RECOVERING, SERVING } from '../ownership/slot-roles.ts'
 import type { ImportingSlots } from '../rebalance/importing-slots.ts'
 import { DUE, FINISHED, PendingSlots, QUERIED, READY, RESTING } from '../rebalance/pending-slots.ts'
 import type { PushQueue } from '../rebalance/slot-push.ts'
@@ -104,6 +105,12 @@ export interface RecoveredTails {
 interface RecoveryLimits {
   /** Digest queries under way, and slots in each. A reply for 512 slots costs either side about a millisecond. */
   queriesMax: number
+  /**
+   * While so many slots await replies, a query holds only slots that requests wait for: more would make each round trip of those
+   * slow. But an owner may be silent, so that holds only for so long after the last query.
+   */
+  queriedMax: number
+  queriedMs: number
   slotsPerQuery: number
   /** Slots being pulled or pushed at the same time. Within this limit, `ImportingSlots` and `PushQueue` queue them. */
   pullsMax: number
@@ -119,10 +126,14 @@ interface RecoveryLimits {
    * each of them serve for a while, until they have heard of each other.
    */
   reclaimMs: number
+  /** How long a replica puts off its own queries for a joint claim that it expects. */
+  jointClaimMs: number
 }
 
 const RECOVERY_LIMITS: RecoveryLimits = {
   queriesMax: 16,
+  queriedMax: 1024,
+  queriedMs: 100,
   slotsPerQuery: 512,
   pullsMax: SLOT_COUNT,
   formerAttemptsMax: 14,
@@ -130,6 +141,7 @@ const RECOVERY_LIMITS: RecoveryLimits = {
   backoffMsMin: 20,
   backoffMsMax: 500,
   reclaimMs: 100,
+  jointClaimMs: 300,
 }
 
 interface Exchange {
@@ -157,6 +169,11 @@ export class SlotRecovery implements DigestQueryEvents {
   #exchangesUnderWay = 0
   readonly #recoveryQuorum: RecoveryQuorum
   readonly #queries = new Set<DigestQuery>()
+  /** The term before the joint claim that this replica expects, and until when it does. */
+  #expected = { term: 0, untilMs: 0 }
+  /** The highest version that this node had seen at its last query. */
+  #lastVersion = 0
+  #queriedAtMs = 0
   #hasReportedReady = false
   #isAdvancing = false
   readonly #justRecovered: number[] = []
@@ -204,6 +221,7 @@ export class SlotRecovery implements DigestQueryEvents {
     const { claims, roles } = this.#parts
     const change = this.#latestChange()
     const nowMs = this.#parts.clock.monotonicMs()
+    this.#expected = { term: claims.termOf(0), untilMs: nowMs + this.limits.jointClaimMs }
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const isOwned = roles.owns(slot)
       const isNew = this.memory.own(slot, isOwned)
@@ -239,7 +257,9 @@ export class SlotRecovery implements DigestQueryEvents {
   onRecovering(slots: readonly number[]): void {
     if (slots.length === SLOT_COUNT && this.#recoverFirstMesh(slots)) return
     const nowMs = this.#parts.clock.monotonicMs()
-    for (const slot of slots) this.#begin(slot, true, nowMs)
+    // No query will level the terms of a node that is alone.
+    if (this.#isJoint && this.#parts.roles.table.copies === 1) this.#parts.claims.levelTerms()
+    for (let at = 0; at < slots.length; at++) this.#begin(slots[at]!, true, nowMs)
     this.#pump()
   }
 
@@ -259,7 +279,9 @@ export class SlotRecovery implements DigestQueryEvents {
 
   /** The old primary has finished its work on these slots, or does not reply: their owners can be queried. */
   onTakenOver(slots: readonly number[]): void {
-    for (const slot of slots) if (this.#pending.phases[slot] === RESTING) this.#pending.turnTo(slot, DUE)
+    const pending = this.#pending
+    for (let at = 0; at < slots.length; at++)
+      if (pending.phases[slots[at]!] === RESTING) pending.turnTo(slots[at]!, DUE)
     this.#pump()
   }
 
@@ -317,16 +339,17 @@ export class SlotRecovery implements DigestQueryEvents {
   #offer(slot: number, place: number, answers: readonly DigestReply[]): void {
     const { exchange, repairs } = this.#parts
     this.#own.measure(exchange.space, slot)
-    for (const answer of answers)
-      if (answer.isCompleteOwner(place) && !answer.isEqual(place, this.#own))
-        repairs.offer(answer.peerId, slot)
+    for (let at = 0; at < answers.length; at++)
+      if (!answers[at]!.isEqual(place, this.#own) && answers[at]!.isCompleteOwner(place))
+        repairs.offer(answers[at]!.peerId, slot)
   }
 
   onEnd(query: DigestQuery): void {
     if (!this.#queries.delete(query)) assertionFailed('A digest query ends once.')
     const { phases, queries } = this.#pending
     const nowMs = this.#parts.clock.monotonicMs()
-    for (const slot of query.slots) {
+    for (let place = 0; place < query.slots.length; place++) {
+      const slot = query.slots[place]!
       if (queries[slot] !== query || phases[slot] !== QUERIED) continue
       if (this.#concludeQuery(slot)) this.#pending.turnTo(slot, READY)
       else this.#backOff(slot, nowMs)
@@ -376,6 +399,14 @@ export class SlotRecovery implements DigestQueryEvents {
     return this.#parts.roles.isTogether && this.#parts.roles.recoveringSlot !== -1
   }
 
+  /** All requests wait for the reply of this replica to that claim, so it has nothing else to do meanwhile. */
+  get #isClaimExpected(): boolean {
+    const { claims, clock, roles } = this.#parts
+    const { term, untilMs } = this.#expected
+    const isReplica = roles.isTogether && roles.roles[0] === ELSEWHERE
+    return isReplica && claims.termOf(0) === term && clock.monotonicMs() < untilMs
+  }
+
   #backOff(
     slot: number,
     nowMs = this.#parts.clock.monotonicMs(),
@@ -406,8 +437,7 @@ export class SlotRecovery implements DigestQueryEvents {
   #pump(): void {
     // An exchange without work ends within the call. The loop that began it then continues with its slot.
     if (this.#isAdvancing) return
-    const dueMin = this.#isJoint ? Math.max(1, this.#pending.count) : 1
-    while (this.#queries.size < this.limits.queriesMax && this.#pending.counts[DUE]! >= dueMin) this.#query()
+    if (!this.#isClaimExpected) this.#queryDue()
     this.#isAdvancing = true
     this.#advanceReady()
     this.#isAdvancing = false
@@ -419,13 +449,30 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#recoveryQuorum.forget()
   }
 
-  #query(): void {
+  #queryDue(): void {
+    const { queriedMax, queriedMs, queriesMax, slotsPerQuery } = this.limits
     const { counts, phases } = this.#pending
+    while (this.#queries.size < queriesMax && counts[DUE]! > 0) {
+      const { replica, waitingSlots } = this.#parts
+      const hot = [...new Set([...waitingSlots(), ...replica.withheldSlots])].filter(
+        (slot) => phases[slot] === DUE,
+      )
+      const nowMs = this.#parts.clock.monotonicMs()
+      const isAnyDue = counts[QUERIED]! < queriedMax || nowMs - this.#queriedAtMs >= queriedMs
+      if (isAnyDue) this.#queriedAtMs = nowMs
+      const count = isAnyDue ? counts[DUE]! : hot.length
+      if (this.#isJoint ? counts[DUE]! < this.#pending.count : count === 0) return
+      this.#query(hot, this.#isJoint ? counts[DUE]! : Math.min(slotsPerQuery, count))
+    }
+  }
+
+  #query(hot: readonly number[], slotsMax: number): void {
+    const { phases } = this.#pending
     if (this.#isJoint) this.#parts.claims.levelTerms()
-    const slotsMax = Math.min(this.#isJoint ? SLOT_COUNT : this.limits.slotsPerQuery, counts[DUE]!)
+    this.#lastVersion = this.#parts.space.hlc.last
     const query = new DigestQuery(this.#parts.exchange, this, slotsMax)
     const nowMs = this.#parts.clock.monotonicMs()
-    for (const slot of this.#parts.waitingSlots()) {
+    for (const slot of hot) {
       if (query.isFull) break
       if (phases[slot] === DUE) this.#addToQuery(slot, query, nowMs)
     }
@@ -448,7 +495,8 @@ export class SlotRecovery implements DigestQueryEvents {
 
   #claim(slot: number, nowMs: number): number {
     const { claims, selfId } = this.#parts
-    const term = claims.termOf(slot) + 1
+    // An owner may have used the next term to end its promise to a former owner (owner-replies.ts), and would refuse the claim.
+    const term = claims.termOf(slot) + (this.#parts.roles.isTogether ? 2 : 1)
     claims.promise(slot, selfId, term)
     this.#claimedMs[slot] = nowMs
     return term
@@ -477,15 +525,15 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#own.measure(this.#parts.exchange.space, slot)
     // Check all replies again after each pull. It may have brought an old value of a key that expired at another owner.
     // That owner's digest was equal before, because digests leave out the tombstones of expired keys.
-    const news = answers.find((answer) => answer.hasNews(place, this.#own))
-    if (news !== undefined) return this.#pull(slot, news)
-    const unchecked = answers.find((answer) => this.#needsCheck(slot, answer, place))
-    if (unchecked !== undefined) return this.#check(slot, unchecked, place)
-    const mustPush = isClaim[slot] === 1 && !this.#isOnlyCopy(slot, answers, place)
-    const behind = mustPush
-      ? this.#recoveryQuorum.firstBehind(slot, queries[slot]!, place, this.#own)
-      : undefined
-    if (behind === undefined) this.#finish(slot)
+    for (let at = 0; at < answers.length; at++)
+      if (answers[at]!.hasNews(place, this.#own)) return this.#pull(slot, answers[at]!)
+    for (let at = 0; at < answers.length; at++)
+      if (this.#needsCheck(slot, answers[at]!, place)) return this.#check(slot, answers[at]!, place)
+    const behind =
+      isClaim[slot] === 1
+        ? this.#recoveryQuorum.firstBehind(slot, queries[slot]!, place, this.#own)
+        : undefined
+    if (behind === undefined || this.#isOnlyCopy(slot, queries[slot]!, place)) this.#finish(slot)
     else if (behind.isCompleteOwner(place) || !this.#isCopyAwaited(slot, isHot)) this.#push(slot, behind)
     else if (queries[slot]!.isOver) this.#backOff(slot)
     else this.#pending.turnTo(slot, QUERIED)
@@ -495,10 +543,10 @@ export class SlotRecovery implements DigestQueryEvents {
    * A single node gets its second one, and all requests would wait until that has all keys. But it need not: this copy holds only
    * confirmed writes, and an incomplete copy counts in no recovery until it has been imported from here.
    */
-  #isOnlyCopy(slot: number, answers: readonly DigestReply[], place: number): boolean {
+  #isOnlyCopy(slot: number, query: DigestQuery, place: number): boolean {
     if (!this.#isJoint || !this.isComplete(slot) || !this.#parts.hasOnlyConfirmed?.(slot)) return false
-    const importing = answers.filter((answer) => answer.isOwner(place) && !answer.isCompleteOwner(place))
-    return importing.length === this.#parts.roles.peersOf(slot).length
+    const importingCount = query.countOf(place, OWNED) - query.countOf(place, OWNED | COMPLETE)
+    return importingCount === this.#parts.roles.peersOf(slot).length
   }
 
   /** An owner with an incomplete copy fetches the whole slot itself: do not push it as well while another owner may reply. */
@@ -516,12 +564,18 @@ export class SlotRecovery implements DigestQueryEvents {
       if (mark !== undefined) mark.isChecked = false
     }
     const isNew = attempts[slot] === 0 && exchanges[slot] === 0 && !this.isComplete(slot)
-    const { done, isNeeded } = this.#exchange(slot, answer, () => answer.notePulled(places[slot]!))
+    // A successor that lags mostly lacks just the latest writes. If the digests still differ after those, all keys are compared.
+    const mayLag = this.#isJoint && exchanges[slot] === 0 && this.isComplete(slot)
+    const afterVersion = mayLag ? this.#lastVersion : 0
+    const { done, isNeeded } = this.#exchange(slot, answer, () => {
+      if (afterVersion === 0) answer.notePulled(places[slot]!)
+    })
     this.#parts.importing.want({
       slot,
       peerId: answer.peerId,
       isClaim: isClaim[slot] === 1,
       isNew,
+      afterVersion,
       needsRoom: isClaim[slot] === 0 && !this.isComplete(slot),
       isNeeded,
       done,
@@ -530,9 +584,9 @@ export class SlotRecovery implements DigestQueryEvents {
 
   /** The purge mark of a reply that counts, if it is later than that of this node. */
   #laterMark(slot: number, answer: DigestReply, place: number): PurgeMark | undefined {
-    const { claims, clock, replica, space } = this.#parts
     const mark = answer.purgeMarks.get(place)
     if (mark === undefined || answer.flags[place] === 0) return undefined
+    const { claims, clock, replica, space } = this.#parts
     const isSound = mark.term <= claims.termOf(slot) && !replica.isSkewed(mark.version, clock.wallMs())
     return isSound && space.tombstones?.purgeMarks.isBelow(slot, mark.version, mark.term) ? mark : undefined
   }
@@ -560,9 +614,9 @@ export class SlotRecovery implements DigestQueryEvents {
   /** Only at the end of a recovery: a mark says that no confirmed write before it is missing here. */
   #takePurgeMarks(slot: number, answers: readonly DigestReply[], place: number): void {
     const { space } = this.#parts
-    for (const answer of answers) {
-      const mark = this.#laterMark(slot, answer, place)
-      if (mark === undefined || this.#needsCheck(slot, answer, place)) continue
+    for (let at = 0; at < answers.length; at++) {
+      const mark = this.#laterMark(slot, answers[at]!, place)
+      if (mark === undefined || this.#needsCheck(slot, answers[at]!, place)) continue
       space.hlc.observe(mark.version)
       space.tombstones!.purgeMarks.adopt(slot, mark.version, mark.term)
     }
@@ -601,12 +655,16 @@ export class SlotRecovery implements DigestQueryEvents {
   }
 
   #finish(slot: number): void {
-    const { claims, selfId } = this.#parts
-    const { counts, isClaim, queries, terms } = this.#pending
+    const { counts, isClaim, queries } = this.#pending
     const { answers } = queries[slot]!
     if (isClaim[slot] === 0) return this.#end(slot, answers)
     this.#pending.turnTo(slot, FINISHED)
-    if (this.#isJoint && counts[FINISHED]! < this.#pending.count) return
+    if (!this.#isJoint || counts[FINISHED] === this.#pending.count) this.#finishClaim(slot, answers)
+  }
+
+  #finishClaim(slot: number, answers: readonly DigestReply[]): void {
+    const { claims, selfId } = this.#parts
+    const { terms } = this.#pending
     const slots = this.#isJoint ? this.#pending.slots : [slot]
     const areHeld = slots.every(
       (each) => claims.holderOf(each) === selfId && claims.termOf(each) === terms[each],
@@ -615,7 +673,7 @@ export class SlotRecovery implements DigestQueryEvents {
     const scopes = tails?.isJoint ? [slot] : slots
     if (!areHeld || scopes.some((each) => tails?.mayAdopt(each, answers) === false))
       return this.#backOff(slot)
-    for (const each of slots) this.#end(each, answers)
+    for (let at = 0; at < slots.length; at++) this.#end(slots[at]!, answers)
     for (const each of scopes) tails?.adopt(each, answers)
   }
 

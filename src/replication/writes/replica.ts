@@ -158,6 +158,11 @@ export class Replica {
     received.lose(batch.number - 1, batch.number)
   }
 
+  /** The slots for which acknowledgements wait until this owner knows what it has promised there. */
+  get withheldSlots(): Iterable<number> {
+    return this.#withheld.slots
+  }
+
   /** This owner now knows what it has promised in the slot: it confirms effects under no lower term. */
   onInformed(slot: number, promisedTerm: number): void {
     this.#withheld.onPromiseKnown(slot, promisedTerm, this.#ackDue)
@@ -569,6 +574,10 @@ interface Owed {
 class WithheldAcknowledgements {
   readonly #bySlot = new Map<number, Owed[]>()
   readonly #waiting = new Map<ReceivedBatches, string>()
+
+  get slots(): Iterable<number> {
+    return this.#bySlot.keys()
+  }
 
   add(slot: number, sender: string, received: ReceivedBatches, batch: number, term: number): void {
     const owed = this.#bySlot.get(slot) ?? []
