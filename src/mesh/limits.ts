@@ -124,6 +124,14 @@ const ROWS: readonly Row[] = [
     },
   },
   {
+    name: 'undelivered-pop-bytes',
+    beyond: 'an element that was popped for a client of a killed node is not put back',
+    read: ({ routing: { waits } }) => {
+      const { undelivered } = waits
+      return [undelivered.byteCount, undelivered.limits.bytesMax, undelivered.counters.refused]
+    },
+  },
+  {
     name: 'uncommitted-keys',
     beyond:
       'the keys of a transaction or script are repaired one by one: if its primary fails just then, a part of it may last',

@@ -93,7 +93,10 @@ function linkEvents(mesh: LinkParts): PoolEvents {
       mesh.membership.onStreamFailed(address)
       if (peerId === '') return
       mesh.peerStatuses.onLinkDown(peerId, wasRefused)
-      if (wasRefused) mesh.membership.onLinkDown(peerId)
+      if (wasRefused) {
+        mesh.membership.onLinkDown(peerId)
+        mesh.routing.waits.undelivered.onRefused(peerId)
+      }
       mesh.onMembers(false)
     },
   }

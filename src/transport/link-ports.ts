@@ -131,6 +131,8 @@ export interface Correspondent {
   answer(correlation: number, fields: readonly unknown[], body?: Buffer, start?: number, end?: number): void
   /** `isOpen`: the request may have been executed in part. */
   fail(correlation: number, detail: string, isOpen?: boolean): void
+  /** Writes what is queued now, and not at the end of this turn. */
+  flush(): void
 }
 
 /** The object that a link reports to. */

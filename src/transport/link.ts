@@ -223,7 +223,7 @@ export class Link implements ReceivingLink, WireEvents {
     this.#timeout.heardAtMs = nowMs
   }
 
-  /** Writes the output queued in this turn; called by the link context. */
+  /** Writes the output queued in this turn. The link context calls it at the end of the turn. */
   flush(): void {
     this.#exchange.onFlush()
     this.#write()

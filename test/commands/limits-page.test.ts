@@ -69,6 +69,7 @@ const REACHED: Readonly<Record<string, Reached>> = {
     'routing/blocking-requests',
     "blocking requests above the limits are refused, at the client's node and at the primary",
   ],
+  'undelivered-pop-bytes': ['simulation/one-redis', 'elements are put back only up to a limit of bytes'],
   'uncommitted-keys': [
     'simulation/atomic-writes',
     'beyond the limit of uncommitted keys half of a transfer can last, and both checks of the bank notice',

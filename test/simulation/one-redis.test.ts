@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import type { Wire } from '../../src/transport/wires.ts'
 import { encodeRequest, type Reply, ReplyParser, show } from '../support/reply.ts'
 import { DataMesh } from './data-mesh.ts'
@@ -58,13 +59,17 @@ class Client {
   }
 }
 
-/** The nodes by their roles. */
 function fourNodes() {
   const mesh = new DataMesh({
     ...{ seed: Number(process.env.SEED ?? 1), size: 4, replicationFactor: 3, areDatagramsBlocked: false },
     directivesOf: () => ({ placement: 'auto', 'spread-after': '3600' }),
   })
   runUntilCalm(mesh)
+  return rolesIn(mesh)
+}
+
+/** The nodes by their roles. */
+function rolesIn(mesh: DataMesh) {
   const rankOf = ({ mesh }: DataNode): number => mesh.roles.rankOf(0, mesh.settings.id)
   const at = (rank: number): number => mesh.nodes.findIndex((node) => rankOf(node!) === rank)
   return { mesh, primary: at(0), successor: at(1), replica: at(2), standby: at(-1) }
@@ -158,6 +163,120 @@ test('pipelines keep their order when the mesh spreads, and when it comes togeth
     const order = (): void => operator.send(`MESH PLACEMENT ${phase}`)
     pushAround(scene, order, () => mesh.up.every((node) => node.mesh.placing.status.phase === phase))
   }
+})
+
+test('a worker at a replica gets its job, or the job stays, whenever the primary is killed', () => {
+  const { mesh } = fourNodes()
+  for (let afterMs = 0.1; afterMs < 2; afterMs += 0.2) {
+    const { primary, replica } = rolesIn(mesh)
+    const [worker, producer] = [new Client(mesh, replica), new Client(mesh, replica)]
+    producer.say('DEL queue', 'LPUSH queue job')
+    worker.send('BRPOP queue 1')
+    mesh.world.runFor(afterMs)
+    mesh.crash(primary, false)
+    const [reply] = worker.take(1)
+    mesh.start(primary)
+    runUntilCalm(mesh)
+    const isStillThere = producer.say('LLEN queue')[0] === ':1'
+    assert.equal(reply === '["queue", "job"]', !isStillThere, `${reply} after ${afterMs} ms`)
+  }
+})
+
+test('elements that are popped for the clients of a killed node return to their places', () => {
+  const { mesh, primary, replica } = fourNodes()
+  const producer = new Client(mesh, primary)
+  const pops = [
+    'BLPOP l 0',
+    'BLPOP l 0',
+    'BRPOP l 0',
+    'BLMPOP 0 2 none l RIGHT COUNT 2',
+    'BLMOVE l m LEFT LEFT 0',
+  ]
+  for (const [i, pop] of [...pops, 'BZPOPMIN z 0', 'BZPOPMAX z 0', 'BZMPOP 0 1 z MIN COUNT 2'].entries()) {
+    const worker = new Client(mesh, replica)
+    worker.say(`HELLO ${2 + (i % 2)}`, 'SELECT 1')
+    worker.send(pop)
+    mesh.world.runFor(10)
+  }
+  // A killed process runs no more, but its sockets stay open for a moment.
+  mesh.world.pause(mesh.addresses[replica]!)
+  producer.say('SELECT 1', 'RPUSH l 1 2 3 4 5 6 7', 'ZADD z -inf a 2.5 b 3 c 4 d 5 e')
+  assert.deepEqual(producer.say('LLEN l', 'ZCARD z'), [':1', ':1'])
+  mesh.crash(replica, false)
+  mesh.world.runFor(1000)
+  assert.deepEqual(producer.say('LRANGE l 0 -1', 'LRANGE m 0 -1', 'ZRANGE z 0 -1 WITHSCORES'), [
+    '["1", "2", "4", "5", "6", "7"]',
+    '["3"]',
+    '["a", "-inf", "b", "2.5", "c", "3", "d", "4", "e", "5"]',
+  ])
+})
+
+test('a worker gets its job, or the job stays, whenever the node of the worker is killed', () => {
+  const { mesh } = fourNodes()
+  for (let afterMs = 0.1; afterMs < 2.5; afterMs += 0.3) {
+    const { primary, standby } = rolesIn(mesh)
+    const [worker, producer] = [new Client(mesh, standby), new Client(mesh, primary)]
+    producer.say('DEL queue')
+    worker.send('BRPOP queue 0')
+    mesh.world.runFor(10)
+    producer.send('LPUSH queue job')
+    mesh.world.runFor(afterMs)
+    mesh.crash(standby, false)
+    mesh.world.runFor(300)
+    mesh.start(standby)
+    runUntilCalm(mesh)
+    producer.take(1)
+    assert.deepEqual(producer.say('LLEN queue'), [`:${1 - worker.replies.length}`], `after ${afterMs} ms`)
+  }
+})
+
+test('elements are put back only up to a limit of bytes', () => {
+  const { mesh, primary, replica } = fourNodes()
+  const { undelivered } = mesh.nodes[primary]!.mesh.routing.waits
+  undelivered.limits.bytesMax = 100
+  for (let i = 0; i < 3; i++) new Client(mesh, replica).send('BLPOP l 0')
+  mesh.world.runFor(10)
+  mesh.world.pause(mesh.addresses[replica]!)
+  const producer = new Client(mesh, primary)
+  producer.say('RPUSH l 1 2 3')
+  mesh.crash(replica, false)
+  mesh.world.runFor(1000)
+  assert.deepEqual(producer.say('LLEN l'), [':2'])
+  assert.deepEqual([undelivered.counters.refused, undelivered.byteCount], [1, 0])
+})
+
+test('the only owner of a slot keeps tombstones, so that a former owner brings no deleted key back', () => {
+  const mesh = new DataMesh({ seed: 1, size: 1, replicationFactor: 1, areDatagramsBlocked: false })
+  runUntilCalm(mesh)
+  const client = new Client(mesh, 0)
+  const keys = Array.from({ length: 20 }, (_, i) => `key:${i}`)
+  client.say(...keys.map((key) => `SET ${key} old`))
+  Object.assign(mesh.nodes[0]!.mesh.replication.migrating.limits, { backoffMsMin: 2000 })
+  const { roles } = mesh.nodes[mesh.grow()]!.mesh
+  runUntil(
+    mesh,
+    'the second node serves its slots',
+    () => roles.roles.includes(SERVING) && roles.recoveringSlot === -1,
+    1,
+  )
+  mesh.world.runFor(100)
+  assert.deepEqual(client.say(`DEL ${keys.join(' ')}`), [':20'])
+  runUntilCalm(mesh)
+  mesh.world.runFor(5000)
+  assert.deepEqual(client.say(`EXISTS ${keys.join(' ')}`), [':0'])
+})
+
+test('nodes that join learn of a SWAPDB from the time when the primary was alone', () => {
+  const mesh = new DataMesh({
+    ...{ seed: 1, size: 1, replicationFactor: 3, areDatagramsBlocked: false },
+    directivesOf: () => ({ placement: 'auto' }),
+  })
+  runUntilCalm(mesh)
+  new Client(mesh, 0).say('SET k v', 'SWAPDB 0 1')
+  const [second] = [mesh.grow(), mesh.grow()]
+  runUntilCalm(mesh)
+  mesh.crash(0, false)
+  assert.deepEqual(new Client(mesh, second).say('GET k', 'SELECT 1', 'GET k'), ['(nil)', '+OK', '"v"'])
 })
 
 test('FLUSHALL and BLPOP do not overtake earlier requests that the primary has deferred', () => {

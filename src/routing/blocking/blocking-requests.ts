@@ -15,8 +15,10 @@ import type { TakenOut } from '../../session/waiters.ts'
 import { RequestKeys } from '../forwarding/request-keys.ts'
 import { RequestWriter } from '../forwarding/request-writer.ts'
 import type { RoutingParts } from '../forwarding/routing-parts.ts'
+import { SubRequestSender } from '../forwarding/sub-request-sender.ts'
 import { LocalWaits } from './local-waits.ts'
 import { RemoteWaits, readWaitMs } from './remote-waits.ts'
+import { UndeliveredPops } from './undelivered-pops.ts'
 
 const TOO_MANY_WAITS =
   'TRYAGAIN too many clients of this node are blocked on keys of other nodes: nothing was run'
@@ -24,13 +26,17 @@ const TOO_MANY_WAITS =
 export class BlockingRequests {
   readonly served: LocalWaits
   readonly remote: RemoteWaits
+  readonly undelivered: UndeliveredPops
   readonly #parts: RoutingParts
   readonly #keys: RequestKeys
   readonly #movedSlots = new Set<number>()
 
   constructor(parts: RoutingParts) {
-    this.served = new LocalWaits(parts)
-    this.remote = new RemoteWaits({ ...parts, writer: new RequestWriter(), served: this.served })
+    const writer = new RequestWriter()
+    const sender = new SubRequestSender(parts)
+    this.undelivered = new UndeliveredPops({ ...parts, groups: parts.space.groups, sender, writer })
+    this.served = new LocalWaits(parts, this.undelivered)
+    this.remote = new RemoteWaits({ ...parts, writer, served: this.served })
     this.#parts = parts
     this.#keys = new RequestKeys(parts.call)
   }
@@ -62,6 +68,7 @@ export class BlockingRequests {
   onLinkUp(peerId: string): void {
     this.served.onLinkUp(peerId)
     this.remote.onLinkUp(peerId)
+    this.undelivered.onLinkUp(peerId)
   }
 
   onLinkDown(peerId: string): void {

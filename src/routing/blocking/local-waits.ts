@@ -7,17 +7,21 @@
  *
  * The notice that a wait is being served leaves before the effects do. If the link ends without it, no other owner knows of
  * anything popped for the client, so its node may wait elsewhere. Waits end with the link of the client's node. If the reply
- * does not reach that node, the popped element is lost, as in Redis when a client has disconnected by then.
+ * does not reach that node, the element is put back when it is certain that no client has it (undelivered-pops.ts).
+ *
+ * If the client's node is an owner, it also gets the reply right behind the effects (early-replies.ts). So the death of this
+ * node does not leave it with the pop and without the element: a job queue would lose that job.
  */
 import type { Args } from '../../../resp/index.ts'
 import type { Barrier } from '../../replication/writes/reply-barrier.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { rawsAt, replyOf, requestBody } from '../forwarding/forward-codec.ts'
+import { databaseOf, rawsAt, replyOf, requestBody, withoutClient } from '../forwarding/forward-codec.ts'
 import { Forwarded, type ForwardedHost, withSmallBuffers } from '../forwarding/forwarded-requests.ts'
 import { errorReply } from '../forwarding/merge-replies.ts'
 import { NOT_PRIMARY, OUTCOME_OPEN } from '../forwarding/refusals.ts'
 import type { RoutingParts } from '../forwarding/routing-parts.ts'
 import { takeSignal } from '../forwarding/signals.ts'
+import type { UndeliveredPops } from './undelivered-pops.ts'
 
 /**
  * Called when a wait is being served, and when it is over; `isOver`: with this reply. Earlier bytes are its rewritten request.
@@ -30,10 +34,14 @@ export const EVERY_WAIT = 0
 const DEADLINE_MS = 4000
 const RETRY_DELAY_MS = 200
 const TRIES_MAX = 20
+/** An early reply is sent twice, so a long one is left out. */
+const EARLY_BYTES_MAX = 2 ** 20
 const NOTHING = Buffer.alloc(0)
 
 /** One wait. Like all forwarded requests, it takes the place of a client's connection. */
 class ServedWait extends Forwarded {
+  /** The client's node has acknowledged the early reply. */
+  isDelivered = false
   onServing: () => void = () => {}
   onBlocked: () => void = () => {}
 
@@ -42,9 +50,12 @@ class ServedWait extends Forwarded {
     this.onBlocked()
   }
 
-  override barrierFor(wantsAll: boolean, isWrite: boolean): Barrier {
+  override barrierFor(wantsAll: boolean, isWrite: boolean, batch: number): Barrier {
     this.onServing()
-    return super.barrierFor(wantsAll, isWrite)
+    const barrier = super.barrierFor(wantsAll, isWrite, batch)
+    // The client's node may fail to apply the batch, and then waits for the confirmed reply.
+    barrier.isAwaited = true
+    return barrier
   }
 }
 
@@ -53,13 +64,17 @@ export class LocalWaits {
   readonly counters = { refused: 0 }
   readonly #parts: RoutingParts
   readonly #host: ForwardedHost
+  readonly #undelivered: UndeliveredPops
   readonly #byPeer = new Map<string, Map<number, ServedWait>>()
   /** Peers whose waits ended with a link. They may not have noticed that. */
   readonly #unheard = new Set<string>()
+  /** The waits that were served in this round. */
+  readonly #served: (readonly [ServedWait, number: number])[] = []
   /** For waits of this node's own clients. */
   #woken: Woken = () => {}
 
-  constructor(parts: RoutingParts) {
+  constructor(parts: RoutingParts, undelivered: UndeliveredPops) {
+    this.#undelivered = undelivered
     this.#parts = parts
     this.#host = withSmallBuffers(parts.host)
     parts.handlers.bind('wait', (from, { body, correlation, fields }) => {
@@ -100,21 +115,29 @@ export class LocalWaits {
       return false
     }
     const body = requestBody(head, clientFlags, raw)
-    const wait = new ServedWait(
+    const wait: ServedWait = new ServedWait(
       this.#host,
       peerId,
       body,
       rawsAt(body),
       this.#parts.clock.wallMs(),
       (bytes, length) => {
-        if (!waits.delete(number)) return
         const reply = bytes === undefined ? undefined : replyOf(bytes, length)
+        const onClosed = (): void => {
+          if (reply === undefined || wait.isDelivered) return
+          const caller = { database: databaseOf(head), clientFlags: withoutClient(clientFlags) }
+          this.#undelivered.keep(peerId, { caller, request: body.subarray(rawsAt(body)), reply })
+        }
+        if (!waits.delete(number)) return onClosed()
         // No script waits, so here the text of an error can be trusted.
         if (reply !== undefined) takeSignal(reply)
-        this.#sendReply(peerId, number, reply ?? errorReply(NOT_PRIMARY), 0)
+        this.#sendReply(peerId, number, reply ?? errorReply(NOT_PRIMARY), 0, onClosed)
       },
     )
-    wait.onServing = () => this.#sendServing(peerId, number)
+    wait.onServing = () => {
+      this.#served.push([wait, number])
+      this.#sendServing(peerId, number)
+    }
     wait.onBlocked = () =>
       this.#sendRewritten(peerId, number, this.#parts.node.waiters.rewrittenOf(wait.session), 0)
     waits.set(number, wait)
@@ -135,6 +158,28 @@ export class LocalWaits {
       const wait = waits.get(number)
       if (wait === undefined || wait.hasRun || number < first || number > last) continue
       if (!node.waiters.unblock(wait.session, false)) parking.expire(wait.session)
+    }
+  }
+
+  /** Called after the effects of this round were sent. */
+  flush(): void {
+    if (this.#served.length === 0) return
+    for (const [wait, number] of this.#served.splice(0)) {
+      const { remoteAddress, session, sharedBatch } = wait
+      const { bytes, length } = session.writer
+      if (sharedBatch === 0 || length > EARLY_BYTES_MAX) continue
+      this.#parts.peers.request(
+        remoteAddress,
+        verbs.woken,
+        [number, true, sharedBatch],
+        bytes,
+        DEADLINE_MS,
+        (outcome) => {
+          wait.isDelivered = outcome.kind === 'answer'
+        },
+        0,
+        length,
+      )
     }
   }
 
@@ -159,7 +204,7 @@ export class LocalWaits {
 
   onLinkUp(peerId: string): void {
     if (!this.#unheard.delete(peerId)) return
-    this.#parts.peers.request(peerId, verbs.woken, [EVERY_WAIT, true], NOTHING, DEADLINE_MS, () => {})
+    this.#parts.peers.request(peerId, verbs.woken, [EVERY_WAIT, true, 0], NOTHING, DEADLINE_MS, () => {})
   }
 
   #waitsOf(peerId: string): Map<number, ServedWait> {
@@ -176,7 +221,7 @@ export class LocalWaits {
     const { clock, peers, selfId } = this.#parts
     if (request === null) return
     if (peerId === selfId) return this.#woken(number, false, request.bytes)
-    peers.request(peerId, verbs.woken, [number, false], request.bytes, DEADLINE_MS, (outcome) => {
+    peers.request(peerId, verbs.woken, [number, false, 0], request.bytes, DEADLINE_MS, (outcome) => {
       if (outcome.kind === 'answer' || outcome.reason === 'closed' || tries === TRIES_MAX) return
       clock.after(RETRY_DELAY_MS, () => this.#sendRewritten(peerId, number, request, tries + 1))
     })
@@ -185,16 +230,17 @@ export class LocalWaits {
   #sendServing(peerId: string, number: number): void {
     const { peers, selfId } = this.#parts
     if (peerId === selfId) this.#woken(number, false, NOTHING)
-    else peers.request(peerId, verbs.woken, [number, false], NOTHING, DEADLINE_MS, () => {})
+    else peers.request(peerId, verbs.woken, [number, false, 0], NOTHING, DEADLINE_MS, () => {})
   }
 
   /** If the reply itself cannot be delivered, the peer is told at least that the outcome is open. */
-  #sendReply(peerId: string, number: number, reply: Buffer, tries: number): void {
+  #sendReply(peerId: string, number: number, reply: Buffer, tries: number, onClosed?: () => void): void {
     const { clock, peers, selfId } = this.#parts
     if (peerId === selfId) return this.#woken(number, true, reply)
-    peers.request(peerId, verbs.woken, [number, true], reply, DEADLINE_MS, (outcome) => {
-      if (outcome.kind === 'answer' || outcome.reason === 'closed') return
-      if (tries < TRIES_MAX)
+    peers.request(peerId, verbs.woken, [number, true, 0], reply, DEADLINE_MS, (outcome) => {
+      if (outcome.kind === 'answer') return
+      if (outcome.reason === 'closed') onClosed?.()
+      else if (tries < TRIES_MAX)
         clock.after(RETRY_DELAY_MS, () => this.#sendReply(peerId, number, OUTCOME_OPEN, tries + 1))
     })
   }

@@ -90,9 +90,13 @@ export class RemoteWaits {
     this.#lastNumber = this.#firstNumber
     parts.served.listen((number, isOver, reply) => this.#onWoken(parts.selfId, number, isOver, reply))
     parts.handlers.bind('woken', (from, { body, correlation, fields }) => {
-      const [number, isOver] = fields as [number, boolean]
-      this.#onWoken(from.peer.id, number, isOver, Buffer.from(body))
+      const [number, isOver, batch] = fields as [number, boolean, number]
+      if (batch !== 0 && !parts.replica.hasApplied(from.peer.id, batch))
+        return from.fail(correlation, 'the batch of this early reply was not applied')
       from.answer(correlation, [])
+      // The acknowledgement leaves before the client has the reply: see undelivered-pops.ts.
+      if (isOver && this.#byNumber.has(number)) from.flush()
+      this.#onWoken(from.peer.id, number, isOver, Buffer.from(body))
     })
   }
 

@@ -55,6 +55,11 @@ export function clientFlagsOf(session: Readonly<ClientFlags>): number {
   )
 }
 
+/** The same flags for a request that the node itself makes. */
+export function withoutClient(clientFlags: number): number {
+  return clientFlags % 2 ** CLIENT_SHIFT
+}
+
 /** The client's number; 0: the request was made by the node itself. */
 export function clientOf(clientFlags: number): number {
   return clientFlags >>> CLIENT_SHIFT

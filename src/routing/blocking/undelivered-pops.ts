@@ -1,0 +1,120 @@
+/**
+ * Undelivered pops [Machine]: puts back the elements that were popped for the clients of a node whose process had ended.
+ *
+ * A killed process keeps its sockets for some milliseconds, while the system frees its memory. In that time the primary serves
+ * its waiting clients, and nobody gets the reply. A Redis replica that is killed costs a job queue nothing, so ours must not.
+ *
+ * The rule: a node acknowledges a reply before it gives it to the client (remote-waits.ts). So if the link has ended without the
+ * acknowledgement, and the node's port then refuses a connection, the client never had the element. It returns to the end of
+ * the key that it came from. After any other end of a link the client may have it, and it stays popped.
+ */
+import { elementsOf } from '../forwarding/merge-replies.ts'
+import {
+  type Caller,
+  type SubRequestParts,
+  sendSubRequest,
+  wordsOf,
+} from '../forwarding/sub-request-sender.ts'
+
+/** A blocking request, and its confirmed reply. */
+export interface Pop {
+  readonly caller: Caller
+  readonly request: Buffer
+  readonly reply: Buffer
+}
+
+/** A node that refuses later than this may have served its client in the meantime. */
+const KEPT_MS = 5000
+const ARRAY = '*'.charCodeAt(0)
+const BULK = '$'.charCodeAt(0)
+
+export class UndeliveredPops {
+  readonly limits = { bytesMax: 64 * 2 ** 20 }
+  readonly counters = { refused: 0 }
+  byteCount = 0
+  readonly #parts: SubRequestParts
+  /** By peer, in the order in which they were popped. */
+  readonly #kept = new Map<string, Pop[]>()
+  /** Peers that have refused a connection since their link ended. */
+  readonly #ended = new Set<string>()
+
+  constructor(parts: SubRequestParts) {
+    this.#parts = parts
+  }
+
+  /** The link to the peer has ended, and the peer has not acknowledged this reply. */
+  keep(peerId: string, pop: Pop): void {
+    if (this.byteCount + sizeOf(pop) > this.limits.bytesMax) return void this.counters.refused++
+    this.byteCount += sizeOf(pop)
+    let pops = this.#kept.get(peerId)
+    if (pops === undefined) {
+      const isEnded = this.#ended.has(peerId)
+      pops = []
+      this.#kept.set(peerId, pops)
+      // A pop that is confirmed after the refusal arrives here in the middle of a turn.
+      this.#parts.clock.after(isEnded ? 0 : KEPT_MS, () => {
+        if (this.#kept.get(peerId) !== pops) return
+        if (isEnded) this.#putBack(peerId)
+        else this.#take(peerId)
+      })
+    }
+    pops.push(pop)
+  }
+
+  onRefused(peerId: string): void {
+    if (this.#ended.has(peerId)) return
+    this.#ended.add(peerId)
+    this.#parts.clock.after(KEPT_MS, () => this.#ended.delete(peerId))
+    this.#putBack(peerId)
+  }
+
+  onLinkUp(peerId: string): void {
+    if (!this.#ended.delete(peerId)) this.#take(peerId)
+  }
+
+  #putBack(peerId: string): void {
+    for (const pop of this.#take(peerId).reverse()) {
+      const words = inverseOf(pop)
+      if (words !== undefined) sendSubRequest(this.#parts, pop.caller, true, words[1], words, () => {})
+    }
+  }
+
+  #take(peerId: string): Pop[] {
+    const pops = this.#kept.get(peerId) ?? []
+    this.#kept.delete(peerId)
+    for (const pop of pops) this.byteCount -= sizeOf(pop)
+    return pops
+  }
+}
+
+function sizeOf({ reply, request }: Pop): number {
+  return request.length + reply.length
+}
+
+/** The request that undoes the pop; undefined: nothing was popped, or the command keeps its element, as BLMOVE does. */
+function inverseOf({ reply, request }: Pop): [string, Buffer, ...(string | Buffer)[]] | undefined {
+  const args = wordsOf(request)
+  const name = args.text(0).toLowerCase()
+  const isList = name === 'blpop' || name === 'brpop' || name === 'blmpop'
+  if (reply[0] !== ARRAY || !(isList || name.startsWith('bz'))) return undefined
+  const [key, ...values] = valuesOf(reply)
+  if (key === undefined) return undefined
+  if (isList) {
+    const isLeft = name === 'blmpop' ? args.is(3 + Number(args.text(2)), 'left') : name === 'blpop'
+    return [isLeft ? 'LPUSH' : 'RPUSH', key, ...values.reverse()]
+  }
+  // Reversed, each score stands before its member. NX: a score that was set since then wins.
+  return ['ZADD', key, 'NX', ...values.reverse()]
+}
+
+/** The strings and doubles of a reply, without the arrays around them. */
+function valuesOf(reply: Buffer): Buffer[] {
+  const values: Buffer[] = []
+  for (let start = 0; start < reply.length; ) {
+    const { at, count } = elementsOf(reply, start)
+    if (reply[start] === BULK) values.push(reply.subarray(at, at + count))
+    else if (reply[start] !== ARRAY) values.push(reply.subarray(start + 1, at - 2))
+    start = reply[start] === BULK ? at + count + 2 : at
+  }
+  return values
+}
