@@ -5,27 +5,21 @@
  * Clients read and write all the time. No key is ever deleted, so every nil reply is wrong. The transfer speed comes from MESH
  * REBALANCE STATUS of the new node.
  */
+
+import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { loadKeys } from '../bench/load.ts'
-import { figuresOf, type MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
+import { pause } from '../soak/workload.ts'
+import { MeshProcesses } from '../support/mesh-processes.ts'
 import { Prng } from '../support/prng.ts'
-import type { RespSocket } from '../support/resp-socket.ts'
+import { CacheClient, figureOfAll, figures, imbalanceOf, keyCountOf, VALUE_BYTES } from './cache-load.ts'
+import type { Task } from './row.ts'
 
-interface Task {
-  readonly isQuick: boolean
-  readonly seed: number
-  say(line: string): void
-}
-
-const [KEYS, KEYS_QUICK] = [1_000_000, 50_000]
-const VALUE_BYTES = 100
 const CLIENTS = 6
-const READ_SHARE = 0.7
 const [WARM_UP_MS, CALM_MS] = [1000, 5000]
 const JOIN_MS = 180_000
 const LOOK_MS = 100
 const COPIES = 3
 const [SPEED_MIN, P99_RATIO_MAX] = [200_000, 3]
-const SLOT_COUNT = 16_384
 
 /** The throughput and latency of the clients during one period. */
 interface Answers {
@@ -46,53 +40,8 @@ interface Join {
   readonly movedRatio: number
 }
 
-/** One connection with one request in flight. */
-class Client {
-  readonly errors: string[] = []
-  latenciesMs: number[] = []
-  wrongNils = 0
-  readonly #socket: RespSocket
-  readonly #random: Prng
-  readonly #keys: number
-  #isOver = false
-  #running: Promise<void> = Promise.resolve()
-
-  constructor(socket: RespSocket, random: Prng, keys: number) {
-    this.#socket = socket
-    this.#random = random
-    this.#keys = keys
-  }
-
-  start(): void {
-    this.#running = this.#run()
-  }
-
-  async stop(): Promise<void> {
-    this.#isOver = true
-    await this.#running
-    this.#socket.destroy()
-  }
-
-  async #run(): Promise<void> {
-    const value = 'w'.repeat(VALUE_BYTES)
-    while (!this.#isOver) {
-      const key = `key:${String(this.#random.below(this.#keys)).padStart(12, '0')}`
-      const isRead = this.#random.chance(READ_SHARE)
-      const startMs = performance.now()
-      const reply = await (isRead ? this.#socket.call('GET', key) : this.#socket.call('SET', key, value))
-      this.latenciesMs.push(performance.now() - startMs)
-      if (reply.type === 'error') this.errors.push(String(reply.value))
-      else if (isRead && reply.value === null) this.wrongNils++
-    }
-  }
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms))
-}
-
 /** Measures the clients until `goingOn` resolves. */
-async function answersDuring(clients: readonly Client[], goingOn: Promise<unknown>): Promise<Answers> {
+async function answersDuring(clients: readonly CacheClient[], goingOn: Promise<unknown>): Promise<Answers> {
   for (const client of clients) client.latenciesMs = []
   const startMs = performance.now()
   await goingOn
@@ -102,18 +51,6 @@ async function answersDuring(clients: readonly Client[], goingOn: Promise<unknow
     p99Ms: all[Math.floor(all.length * 0.99)] ?? 0,
     longestMs: all.at(-1) ?? 0,
   }
-}
-
-async function figures(member: MeshMember, ...words: string[]): Promise<ReadonlyMap<string, string>> {
-  const socket = await member.connect()
-  const reply = figuresOf(await socket.call('MESH', ...words))
-  socket.destroy()
-  return reply
-}
-
-async function figureOfAll(mesh: MeshProcesses, name: string): Promise<number[]> {
-  const all = await Promise.all(mesh.members.map((member) => figures(member, 'INFO')))
-  return all.map((one) => Number(one.get(name)))
 }
 
 async function joined(mesh: MeshProcesses): Promise<ReadonlyMap<string, string>> {
@@ -132,13 +69,13 @@ async function joined(mesh: MeshProcesses): Promise<ReadonlyMap<string, string>>
 }
 
 async function measureJoin({ isQuick, say, seed }: Task, clientCount: number): Promise<Join> {
-  const keys = isQuick ? KEYS_QUICK : KEYS
+  const keys = keyCountOf(isQuick)
   const mesh = await MeshProcesses.start(3)
-  const clients: Client[] = []
+  const clients: CacheClient[] = []
   try {
     say(`${keys} keys in ${(await loadKeys(mesh.at(0).port, keys, VALUE_BYTES)).toFixed(1)} s`)
     for (let i = 0; i < clientCount; i++)
-      clients.push(new Client(await mesh.at(i % 3).connect(), new Prng(seed + i), keys))
+      clients.push(new CacheClient(await mesh.at(i % 3).connect(), new Prng(seed + i), keys))
     for (const client of clients) client.start()
     await pause(WARM_UP_MS)
     const before = await answersDuring(clients, pause(clientCount === 0 ? 0 : CALM_MS))
@@ -148,17 +85,15 @@ async function measureJoin({ isQuick, say, seed }: Task, clientCount: number): P
     const status = await joining
     const gained = await figureOfAll(mesh, 'mesh_rebalance_places_gained')
     const moved = gained.reduce((sum, count, i) => sum + count - (gainedBefore[i] ?? 0), 0)
-    const slotCounts = await figureOfAll(mesh, 'mesh_slots_acting')
     for (const client of clients) await client.stop()
     for (const { errors } of clients) for (const error of errors) say(error)
-    const share = SLOT_COUNT / 4
     return {
       failed: clients.reduce((sum, { errors }) => sum + errors.length, 0),
       wrongNils: clients.reduce((sum, { wrongNils }) => sum + wrongNils, 0),
       before,
       during,
       keysPerSecond: (Number(status.get('keys')) / Number(status.get('elapsed-ms'))) * 1000,
-      imbalance: (Math.max(...slotCounts.map((count) => Math.abs(count - share))) / share) * 100,
+      imbalance: await imbalanceOf(mesh),
       movedRatio: moved / ((COPIES * SLOT_COUNT) / 4),
     }
   } finally {

@@ -10,7 +10,7 @@ import { Redis } from 'ioredis'
 import { addressOf, range } from '../libraries/flow.ts'
 import { type MeshMember, type MeshProcesses, withMesh } from '../support/mesh-processes.ts'
 import { DEFECTS } from './job-ledger.ts'
-import { LoadedQueue } from './loaded-queue.ts'
+import { LoadedFlows, LoadedQueue } from './loaded-queue.ts'
 
 const QUEUE_COUNT = 6
 const PACE_MS = 10
@@ -65,7 +65,7 @@ async function killInTurn(mesh: MeshProcesses, endMs: number): Promise<number> {
   }
 }
 
-function produce(queues: readonly LoadedQueue[]): NodeJS.Timeout {
+function produce(queues: readonly { add(): void }[]): NodeJS.Timeout {
   const beganMs = performance.now()
   let count = 0
   return setInterval(() => {
@@ -75,7 +75,12 @@ function produce(queues: readonly LoadedQueue[]): NodeJS.Timeout {
 }
 
 /** Prints the figures. True: the run has passed. */
-async function report(queues: readonly LoadedQueue[], client: Redis, kills: number): Promise<boolean> {
+async function report(
+  queues: readonly LoadedQueue[],
+  flows: LoadedFlows | undefined,
+  client: Redis,
+  kills: number,
+): Promise<boolean> {
   const sum = (count: (queue: LoadedQueue) => number) => queues.reduce((total, one) => total + count(one), 0)
   const figures: Record<string, number> = {
     kills,
@@ -87,6 +92,8 @@ async function report(queues: readonly LoadedQueue[], client: Redis, kills: numb
     ),
     'done but marked failed': 0,
     stalled: sum((queue) => queue.stalledCount),
+    flows: flows?.confirmed.size ?? 0,
+    'unfinished flows': flows?.unfinished.length ?? 0,
   }
   for (const queue of queues) {
     const stored = await queue.stored(client)
@@ -99,7 +106,7 @@ async function report(queues: readonly LoadedQueue[], client: Redis, kills: numb
   }
   for (const [kind, count] of errorCounts) say(`clients saw ${count} times: ${kind}`)
   const isAvailable = figures.confirmed! >= CONFIRMED_SHARE_MIN * figures.added!
-  const hasPassed = isAvailable && DEFECTS.every((defect) => figures[defect] === 0)
+  const hasPassed = isAvailable && [...DEFECTS, 'unfinished flows'].every((defect) => figures[defect] === 0)
   const shown = Object.entries(figures).map(([name, count]) => `${count} ${name}`)
   console.log(
     `BullMQ, ${flags.minutes} min, ${flags.placement}: ${shown.join(', ')}: ${hasPassed ? 'passed' : 'FAILED'}`,
@@ -108,11 +115,15 @@ async function report(queues: readonly LoadedQueue[], client: Redis, kills: numb
 }
 
 await withMesh(3, ['--placement', flags.placement], async (mesh) => {
+  // A spread mesh refuses flows over queues, and knows only the default prefix as a key group.
+  const isSpread = flags.placement === 'spread'
+  const nodesFrom = (first: number) => range(3).map((step) => addressOf(mesh.at((first + step) % 3)))
   const queues = range(QUEUE_COUNT).map((i) => {
-    const nodes = range(3).map((step) => addressOf(mesh.at((i + step) % 3)))
-    return new LoadedQueue(i % 2 === 0 ? 'bullmq' : 'bullmq5', `queue-${i}`, nodes, countError)
+    const prefix = isSpread || i < 2 ? 'bull' : 'shop'
+    return new LoadedQueue(i % 2 === 0 ? 'bullmq' : 'bullmq5', prefix, `queue-${i}`, nodesFrom(i), countError)
   })
-  const producing = produce(queues)
+  const flows = isSpread ? undefined : new LoadedFlows('shop', nodesFrom(0), countError)
+  const producing = produce(flows === undefined ? queues : [...queues, flows])
   const kills = await killInTurn(mesh, performance.now() + Number(flags.minutes) * 60_000)
   clearInterval(producing)
   say('no more jobs are added; the workers finish the rest')
@@ -120,9 +131,10 @@ await withMesh(3, ['--placement', flags.placement], async (mesh) => {
   for (const queue of queues) {
     while (!(await queue.isDrained()) && performance.now() < deadline) await sleep(500)
   }
+  while (flows?.unfinished.length && performance.now() < deadline) await sleep(500)
   mesh.members.forEach(checkNode)
   const client = new Redis(addressOf(mesh.at(0))).on('error', countError)
-  process.exitCode = (await report(queues, client, kills)) ? 0 : 1
+  process.exitCode = (await report(queues, flows, client, kills)) ? 0 : 1
 })
 // The clients would try to reconnect for ever.
 process.exit()

@@ -15,6 +15,7 @@ const KINDS: readonly (readonly [name: string, options: BullMQ.JobsOptions])[] =
   ['slow', {}],
   ...Array(6).fill(['plain', {}]),
 ]
+const STEPS = ['payments', 'parcels']
 const SLOW_MS = 500
 const LISTS = ['wait', 'paused', 'active']
 const SORTED_SETS = ['delayed', 'prioritized', 'completed', 'failed']
@@ -25,20 +26,28 @@ export class LoadedQueue {
   addedCount = 0
   stalledCount = 0
   #pendingCount = 0
+  readonly #prefix: string
   readonly #producers: BullMQ.Queue[]
   readonly #onError: (error: Error) => void
 
-  constructor(dependency: string, name: string, nodes: readonly Address[], onError: (error: Error) => void) {
+  constructor(
+    dependency: string,
+    prefix: string,
+    name: string,
+    nodes: readonly Address[],
+    onError: (error: Error) => void,
+  ) {
     const { Queue, QueueEvents, Worker }: typeof BullMQ = load(dependency)
     this.name = name
+    this.#prefix = prefix
     this.#onError = onError
-    this.#producers = nodes.map((connection) => new Queue(name, { connection }).on('error', onError))
+    this.#producers = nodes.map((connection) => new Queue(name, { connection, prefix }).on('error', onError))
     for (const connection of nodes) {
-      new Worker(name, (job) => this.#work(job), { connection, concurrency: 4 })
+      new Worker(name, (job) => this.#work(job), { connection, prefix, concurrency: 4 })
         .on('completed', (job) => this.ledger.completed.add(job.id!))
         .on('error', onError)
     }
-    new QueueEvents(name, { connection: nodes[0]!, lastEventId: '0' })
+    new QueueEvents(name, { connection: nodes[0]!, prefix, lastEventId: '0' })
       .on('completed', ({ jobId }) => this.ledger.announced.add(jobId))
       .on('stalled', () => this.stalledCount++)
       .on('error', onError)
@@ -68,7 +77,7 @@ export class LoadedQueue {
 
   /** Every id that was given out, has a key, or is in a state. BullMQ itself would not show a job that is in no state. */
   async stored(client: Redis): Promise<StoredJob[]> {
-    const prefix = `bull:${this.name}:`
+    const prefix = `${this.#prefix}:${this.name}:`
     const statesById = new Map<string, string[]>()
     for (let id = Number(await client.get(`${prefix}id`)); id > 0; id--) statesById.set(String(id), [])
     for (const key of await client.keys(`${prefix}[0-9]*`)) statesById.set(key.split(':')[2]!, [])
@@ -86,5 +95,43 @@ export class LoadedQueue {
       }
     })
     return Promise.all(jobs)
+  }
+}
+
+/** Flows of a parent and two children in three queues, with a producer and workers at every node. */
+export class LoadedFlows {
+  readonly confirmed = new Set<number>()
+  readonly #done = new Set<number>()
+  #addedCount = 0
+  readonly #producers: BullMQ.FlowProducer[]
+  readonly #onError: (error: Error) => void
+
+  constructor(prefix: string, nodes: readonly Address[], onError: (error: Error) => void) {
+    const { FlowProducer, Worker }: typeof BullMQ = load('bullmq')
+    const finish = async (parent: BullMQ.Job<number>): Promise<void> => {
+      if (Object.keys(await parent.getChildrenValues()).length === STEPS.length) this.#done.add(parent.data)
+    }
+    this.#onError = onError
+    this.#producers = nodes.map((connection) => new FlowProducer({ connection, prefix }).on('error', onError))
+    for (const connection of nodes) {
+      new Worker('orders', finish, { connection, prefix }).on('error', onError)
+      for (const step of STEPS)
+        new Worker(step, async () => step, { connection, prefix }).on('error', onError)
+    }
+  }
+
+  /** Confirmed flows whose parent has not run with the results of both children. */
+  get unfinished(): number[] {
+    return [...this.confirmed].filter((serial) => !this.#done.has(serial))
+  }
+
+  add(): void {
+    const serial = ++this.#addedCount
+    // BullMQ counts a -TIMEOUT of a completion as a failed attempt.
+    const job = (queueName: string) => ({ name: 'step', queueName, data: serial, opts: { attempts: 3 } })
+    this.#producers[serial % this.#producers.length]!.add({
+      ...job('orders'),
+      children: STEPS.map(job),
+    }).then(() => this.confirmed.add(serial), this.#onError)
   }
 }

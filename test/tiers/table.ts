@@ -41,6 +41,7 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['data', 'data', 30, 1500],
   ['bank', 'bank', 6, 300],
   ['switches', 'switches', 6, 300],
+  ['together', 'data --operator --together --chaos 40', 3, 60],
   ['scenarios', 'data --scenario all', 6, 150],
   ['changes', `data --chaos 30 --kinds ${CHANGES}`, 4, 60],
   ['busy', `data --kinds ${HELD_UP}`, 6, 100],

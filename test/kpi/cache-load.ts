@@ -1,0 +1,80 @@
+/**
+ * Cache load [Adapter]: clients that read and write the keys of a large cache all the time, and the figures of its nodes. No key
+ * is ever deleted, so every nil reply is wrong unless the mesh evicts.
+ */
+import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
+import { figuresOf, type MeshMember, type MeshProcesses } from '../support/mesh-processes.ts'
+import type { Prng } from '../support/prng.ts'
+import type { RespSocket } from '../support/resp-socket.ts'
+
+export const VALUE_BYTES = 100
+const READ_SHARE = 0.7
+
+export function keyCountOf(isQuick: boolean): number {
+  return isQuick ? 50_000 : 1_000_000
+}
+
+/** One connection with one request in flight. */
+export class CacheClient {
+  readonly errors: string[] = []
+  /** From each success to the next one, so that quick errors do not hide an outage. */
+  latenciesMs: number[] = []
+  wrongNils = 0
+  readonly #socket: RespSocket
+  readonly #random: Prng
+  readonly #keys: number
+  #isOver = false
+  #running: Promise<void> = Promise.resolve()
+
+  constructor(socket: RespSocket, random: Prng, keys: number) {
+    this.#socket = socket
+    this.#random = random
+    this.#keys = keys
+  }
+
+  start(): void {
+    this.#running = this.#run()
+  }
+
+  /** Waits for one more success. */
+  async stop(): Promise<void> {
+    this.#isOver = true
+    await this.#running
+    this.#socket.destroy()
+  }
+
+  async #run(): Promise<void> {
+    const value = 'w'.repeat(VALUE_BYTES)
+    for (let sinceMs = performance.now(); ; ) {
+      const key = `key:${String(this.#random.below(this.#keys)).padStart(12, '0')}`
+      const isRead = this.#random.chance(READ_SHARE)
+      const reply = await (isRead ? this.#socket.call('GET', key) : this.#socket.call('SET', key, value))
+      if (reply.type === 'error') {
+        this.errors.push(String(reply.value))
+        continue
+      }
+      this.latenciesMs.push(-sinceMs + (sinceMs = performance.now()))
+      if (isRead && reply.type === 'nil') this.wrongNils++
+      if (this.#isOver) return
+    }
+  }
+}
+
+export async function figures(member: MeshMember, ...words: string[]): Promise<ReadonlyMap<string, string>> {
+  const socket = await member.connect()
+  const reply = figuresOf(await socket.call('MESH', ...words))
+  socket.destroy()
+  return reply
+}
+
+export async function figureOfAll(mesh: MeshProcesses, name: string): Promise<number[]> {
+  const all = await Promise.all(mesh.running.map((member) => figures(member, 'INFO')))
+  return all.map((one) => Number(one.get(name)))
+}
+
+/** The largest deviation of a node from an equal share of primary slots, in percent. */
+export async function imbalanceOf(mesh: MeshProcesses): Promise<number> {
+  const slotCounts = await figureOfAll(mesh, 'mesh_slots_acting')
+  const share = SLOT_COUNT / slotCounts.length
+  return (Math.max(...slotCounts.map((count) => Math.abs(count - share))) / share) * 100
+}

@@ -1,0 +1,230 @@
+/**
+ * Placement [Adapter]: what the clients of a large cache notice on a mesh with default settings: when it grows and shrinks, when
+ * its only primary changes, and when it is full. A wait is the time between two successes of one client.
+ */
+import { loadKeys } from '../bench/load.ts'
+import { pause } from '../soak/workload.ts'
+import { eventually } from '../support/eventually.ts'
+import { type MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
+import { Prng } from '../support/prng.ts'
+import { CacheClient, figureOfAll, figures, imbalanceOf, keyCountOf, VALUE_BYTES } from './cache-load.ts'
+import type { Finding, Row, Task } from './row.ts'
+
+const CLIENTS_EACH = 2
+const WARM_UP_MS = 1000
+const MOVE_MS = 300_000
+const LOOK_MS = 500
+const [FAILOVER_MS, LAGGING_MS, GROWTH_MS] = [300, 1500, 1000]
+
+class Cache {
+  failed = 0
+  wrongNils = 0
+  readonly mesh: MeshProcesses
+  readonly task: Task
+  #seed: number
+
+  constructor(mesh: MeshProcesses, task: Task) {
+    this.mesh = mesh
+    this.task = task
+    this.#seed = task.seed
+  }
+
+  /** The longest wait of clients at these nodes, in ms. */
+  async waitDuring(entries: readonly MeshMember[], change: () => Promise<unknown>): Promise<number> {
+    const sockets = entries.flatMap((entry) => Array.from({ length: CLIENTS_EACH }, () => entry.connect()))
+    const clients = (await Promise.all(sockets)).map(
+      (socket) => new CacheClient(socket, new Prng(this.#seed++), keyCountOf(this.task.isQuick)),
+    )
+    for (const client of clients) client.start()
+    await pause(WARM_UP_MS)
+    for (const client of clients) client.latenciesMs = []
+    await change()
+    await Promise.all(clients.map((client) => client.stop()))
+    for (const { errors, wrongNils } of clients) {
+      for (const error of new Set(errors)) this.task.say(error)
+      this.failed += errors.length
+      this.wrongNils += wrongNils
+    }
+    return clients.flatMap(({ latenciesMs }) => latenciesMs).reduce((most, one) => Math.max(most, one))
+  }
+
+  /** All running nodes are members, and have their keys. */
+  async settled(): Promise<void> {
+    const { mesh } = this
+    const isDone = async (): Promise<boolean> => {
+      await pause(LOOK_MS)
+      const views = await Promise.all(mesh.running.map((member) => figures(member, 'INFO')))
+      return views.every(
+        (view) =>
+          view.get('mesh_nodes') === String(views.length) &&
+          view.get('mesh_ready') === '1' &&
+          view.get('mesh_rebalance_slots_missing') === '0' &&
+          view.get('mesh_slots_handing_over') === '0',
+      )
+    }
+    await eventually('all nodes have their keys', isDone, MOVE_MS)
+    await mesh.formed(mesh.running.length)
+  }
+}
+
+async function withCache<T>(
+  task: Task,
+  size: number,
+  flags: readonly string[],
+  run: (cache: Cache) => Promise<T>,
+): Promise<T> {
+  const mesh = await MeshProcesses.start(size, ['--placement', 'auto', ...flags])
+  try {
+    await loadKeys(mesh.at(0).port, keyCountOf(task.isQuick), VALUE_BYTES)
+    return await run(new Cache(mesh, task))
+  } finally {
+    await mesh.kill()
+  }
+}
+
+async function leave({ server }: MeshMember): Promise<void> {
+  server.signal('SIGTERM')
+  await server.waitForExit()
+}
+
+async function growth(cache: Cache): Promise<Finding> {
+  const { mesh } = cache
+  const first = [...mesh.members]
+  const growMs = await cache.waitDuring(first, async () => {
+    await Promise.all([mesh.add(), mesh.add()])
+    const hasSpread = async (): Promise<boolean> => {
+      await pause(LOOK_MS)
+      return (await figures(mesh.at(4), 'PLACEMENT')).get('state') === 'spread'
+    }
+    await eventually('the mesh has spread', hasSpread, MOVE_MS)
+    await cache.settled()
+  })
+  const ofFive = await imbalanceOf(mesh)
+  const shrinkMs = await cache.waitDuring(first, async () => {
+    for (const member of mesh.members.slice(first.length)) await leave(member)
+    await cache.settled()
+  })
+  const imbalance = Math.max(ofFive, await imbalanceOf(mesh))
+  const { failed, wrongNils } = cache
+  return {
+    values: {
+      failed,
+      'wrong nils': wrongNils,
+      'wait, ms': growMs,
+      shrinking: shrinkMs,
+      'imbalance %': imbalance,
+    },
+    unit: '',
+    holds: failed + wrongNils === 0 && Math.max(growMs, shrinkMs) < GROWTH_MS && imbalance <= 2,
+  }
+}
+
+async function failovers(cache: Cache): Promise<Finding> {
+  const { mesh, task } = cache
+  const comeBack = async (member: MeshMember): Promise<void> => {
+    await mesh.restart(member)
+    await cache.settled()
+  }
+  let rollingMs = 0
+  for (const member of await mesh.byRank()) {
+    const others = mesh.members.filter((other) => other !== member)
+    const waitMs = await cache.waitDuring(others, () => leave(member).then(() => comeBack(member)))
+    task.say(`the restart of ${member.name}: ${waitMs.toFixed(0)} ms`)
+    rollingMs = Math.max(rollingMs, waitMs)
+  }
+  const { failed } = cache
+  const [primary, ...replicas] = await mesh.byRank()
+  const killMs = await cache.waitDuring(replicas, () => primary!.kill().then(() => pause(WARM_UP_MS)))
+  await comeBack(primary!)
+  const laggingMs = await waitForLagging(cache)
+  const { wrongNils } = cache
+  return {
+    values: {
+      'kill -9, ms': killMs,
+      'rolling restart': rollingMs,
+      lagging: laggingMs,
+      failed,
+      'wrong nils': wrongNils,
+    },
+    unit: '',
+    holds: Math.max(killMs, rollingMs) < FAILOVER_MS && laggingMs < LAGGING_MS && failed + wrongNils === 0,
+  }
+}
+
+/** The successor is frozen while a tenth of the keys is written again. */
+async function waitForLagging(cache: Cache): Promise<number> {
+  const [primary, successor, third] = (await cache.mesh.byRank()) as [MeshMember, MeshMember, MeshMember]
+  const pulled = async (): Promise<number> =>
+    Number((await figures(successor, 'INFO')).get('mesh_rebalance_keys_in'))
+  const before = await pulled()
+  const waitMs = await cache.waitDuring([third], async () => {
+    successor.freeze()
+    await loadKeys(primary.port, keyCountOf(cache.task.isQuick) / 10, VALUE_BYTES)
+    await primary.kill()
+    successor.thaw()
+    await pause(WARM_UP_MS)
+  })
+  cache.task.say(`the successor has fetched ${(await pulled()) - before} keys`)
+  return waitMs
+}
+
+async function secondNode(cache: Cache): Promise<Finding> {
+  const { mesh } = cache
+  const waitMs = await cache.waitDuring([mesh.at(0)], () => mesh.add().then(() => cache.settled()))
+  const { failed, wrongNils } = cache
+  return {
+    values: { 'wait, ms': waitMs, failed, 'wrong nils': wrongNils },
+    unit: '',
+    holds: waitMs < FAILOVER_MS && failed + wrongNils === 0,
+  }
+}
+
+/** The primary evicts while clients of all nodes write keys that are gone, and another one writes new keys. */
+async function full(cache: Cache): Promise<Finding> {
+  const { mesh, task } = cache
+  const recovered = async (): Promise<number> =>
+    (await figureOfAll(mesh, 'mesh_slots_recovered')).reduce((sum, count) => sum + count)
+  const keyCount = keyCountOf(task.isQuick)
+  const before = await recovered()
+  const waitMs = await cache.waitDuring(mesh.members, () =>
+    loadKeys(mesh.at(1).port, keyCount, VALUE_BYTES, 'new:'),
+  )
+  const claimed = (await recovered()) - before
+  const { failed, wrongNils: misses } = cache
+  return {
+    values: { failed, 'slots claimed': claimed, misses, 'wait, ms': waitMs },
+    unit: '',
+    holds: failed + claimed === 0 && misses > 0,
+  }
+}
+
+export const rows: readonly Row[] = [
+  {
+    name: 'growth',
+    question: 'A cache of 1 M keys under load grows from 3 nodes to 5 and back, without an order',
+    target: '0 failed, 0 wrong nils, wait < 1 s, balance <= 2 %',
+    measure: (task) => withCache(task, 3, task.isQuick ? ['--spread-after', '1'] : [], growth),
+  },
+  {
+    name: 'failovers',
+    question:
+      'Together, with 1 M keys under load: the longest wait when the primary dies, in a rolling restart, and for a successor that has missed a tenth of the keys',
+    target: '< 300 ms, < 300 ms, < 1.5 s',
+    measure: (task) => withCache(task, 3, [], failovers),
+  },
+  {
+    name: 'second-node',
+    question: 'The longest wait when one node with 1 M keys under load gets a second one',
+    target: '< 300 ms, 0 failed',
+    measure: (task) => withCache(task, 1, [], secondNode),
+  },
+  {
+    name: 'full-mesh',
+    question: 'Together and full: errors and claims while 1 M new keys evict the old ones',
+    target: '0 failed, 0 claimed',
+    measure: (task) => {
+      const maxmemory = String(keyCountOf(task.isQuick) * 160)
+      return withCache(task, 3, ['--maxmemory', maxmemory, '--maxmemory-policy', 'allkeys-lru'], full)
+    },
+  },
+]
