@@ -188,7 +188,9 @@ test('a call can choose its consistency without changing that of other calls', a
   const cache = await clientOf(t, seed, { consistency: { write: 'one' } })
   const levels = ['all', undefined, 'quorum'] as const
   assert.deepEqual(
-    await Promise.all(levels.map((consistency) => cache.call(['MESH', 'CONSISTENCY'], { consistency }))).then((replies) => replies.map((reply) => /write\W+(\w+)/.exec(JSON.stringify(reply))?.[1])),
+    await Promise.all(levels.map((consistency) => cache.call(['MESH', 'CONSISTENCY'], { consistency }))).then(
+      (replies) => replies.map((reply) => /write\W+(\w+)/.exec(JSON.stringify(reply))?.[1]),
+    ),
     ['all', 'one', 'quorum'],
   )
 })

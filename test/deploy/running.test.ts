@@ -89,8 +89,8 @@ async function servesAndStops(nodes: readonly Container[], maxmemoryMb: number):
   for (const node of nodes) {
     await ready(node)
     await eventually(
-      'all nodes are primaries',
-      async () => (await call(node, 'CLUSTER', 'INFO')).includes(`cluster_size:${nodes.length}`),
+      'all nodes are members, and ready',
+      async () => (await call(node, 'CLUSTER', 'SHARDS')).match(/online/g)?.length === nodes.length,
       DEADLINE_MS,
     )
     assert.match(

@@ -9,6 +9,7 @@ import test, { type TestContext } from 'node:test'
 import { inspect } from 'node:util'
 import { withMesh } from '../support/mesh-processes.ts'
 import { startSubject } from '../support/our-node.ts'
+import { sized } from '../support/thorough.ts'
 import { type Address, FLOW_DEADLINE_MS, type Flow, type Library, load, Site } from './flow.ts'
 import { LIBRARIES, Outcomes, type Setup, versionOf } from './libraries.ts'
 
@@ -66,10 +67,18 @@ test('libraries work on one node', SIDE_BY_SIDE, async (context) => {
   await runAll({ context, setup: 'one node', entry: node, other: node })
 })
 
-for (const setup of ['auto', 'spread'] as const) {
-  test(`libraries work at every node of a mesh with placement ${setup}`, SIDE_BY_SIDE, (context) =>
-    withMesh(3, ['--placement', setup], async (mesh) => {
-      const rounds = mesh.members.map((entry, i) => ({ context, setup, entry, other: mesh.at((i + 1) % 3) }))
+for (const [setup, size] of [
+  ['auto', sized(3, 5)],
+  ['spread', 3],
+] as const) {
+  test(`libraries work at every node of a mesh of ${size} with placement ${setup}`, SIDE_BY_SIDE, (context) =>
+    withMesh(size, ['--placement', setup], async (mesh) => {
+      const rounds = mesh.members.map((entry, i) => ({
+        context,
+        setup,
+        entry,
+        other: mesh.at((i + 1) % size),
+      }))
       await Promise.all(rounds.map(runAll))
       for (const library of LIBRARIES) {
         for (const [name, flow] of Object.entries(library.meshFlows ?? {})) {

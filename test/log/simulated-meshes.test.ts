@@ -52,7 +52,10 @@ test('a starting mesh logs its nodes, and nothing more afterwards', () => {
   const logged = Object.values(night.read()).flat()
   assert.ok(logged.length >= 3 && logged.length <= 9, logged.join('\n'))
   for (const line of logged)
-    assert.match(line, /^looking for the nodes|^this node has (?:founded|joined n)|joined the mesh: \d nodes$/)
+    assert.match(
+      line,
+      /^looking for the nodes|^this node has (?:founded|joined n)|joined the mesh: \d nodes$/,
+    )
   night.pass(10 * CALM_MS)
   assert.deepEqual(night.read(), {})
 })

@@ -37,7 +37,7 @@ import {
 preferCurrentBuild()
 
 test('status, members, explain and repair show a mesh and mend it', async () => {
-  await using mesh = await startMesh({ httpItems: true, repair: false, ...NO_EVICTION })
+  await using mesh = await startMesh({ placement: 'spread', httpItems: true, repair: false, ...NO_EVICTION })
   const [a, b, c] = mesh.nodes
   await send(
     a,
@@ -109,7 +109,7 @@ test('drain moves the only copies of keys, also from the node that is asked, and
 })
 
 test('a drain shows its progress, and fails if the time for the handover runs out', async () => {
-  await using mesh = await startMesh({ nodes: 3, replicationFactor: 2 })
+  await using mesh = await startMesh({ nodes: 3, placement: 'spread', replicationFactor: 2 })
   const [a, b] = mesh.nodes
   await fill(a, 2000)
   await callApi(a, 'POST /cluster/rebalance', { paused: true })
@@ -123,7 +123,7 @@ test('a drain shows its progress, and fails if the time for the handover runs ou
 })
 
 test('a drain fails if the node dies during the handover, and the events do not call that a good order', async () => {
-  await using mesh = await startMesh({ replicationFactor: 1, deadTimeout: 2000 })
+  await using mesh = await startMesh({ placement: 'spread', replicationFactor: 1, deadTimeout: 2000 })
   const [a, b] = mesh.nodes
   const eventWith = async (words: RegExp): Promise<string> => {
     const find = ({ events }: Overview) => events.find(({ text }) => words.test(text))?.text

@@ -38,7 +38,7 @@ test('a mesh is ok as soon as all its nodes serve, before gossip has spread that
 })
 
 test('one node reports for a whole mesh', async (context) => {
-  await using mesh = await startMesh({ nodes: 4, maxmemory: '64mb', ...NO_EVICTION })
+  await using mesh = await startMesh({ nodes: 4, placement: 'spread', maxmemory: '64mb', ...NO_EVICTION })
   const [a, b, , d] = mesh.nodes
   await fill(b, 300)
 
@@ -211,7 +211,7 @@ test('wrong requests get a clear error, and change nothing', async () => {
 })
 
 test('a node in a long script is slow from both sides, and does not blame its peer', async () => {
-  await using mesh = await startMesh({ nodes: 2, busyReplyThreshold: 100 })
+  await using mesh = await startMesh({ nodes: 2, placement: 'spread', busyReplyThreshold: 100 })
   const [a, b] = mesh.nodes
   const killed = assert.rejects(send(b, ['EVAL', 'while true do end', '0']), /killed/)
   for (const node of [b, a])

@@ -35,10 +35,11 @@ async function scrapeAfterTrouble(): Promise<string[]> {
   const client = await RespSocket.connect(mesh.nodes[0]!.port)
   const provoke = (code: string): Promise<void> =>
     eventually(code, async () => `${(await client.call('SET', 'key', 'v')).value}`.startsWith(code))
-  await mesh.nodes[1]!.kill()
-  await provoke('NOREPLICAS')
   await client.call('CONFIG', 'SET', 'maxmemory', '1')
   await provoke('OOM')
+  await client.call('CONFIG', 'SET', 'maxmemory', '0')
+  await mesh.nodes[1]!.kill()
+  await provoke('NOREPLICAS')
   client.destroy()
   const text = await (await fetch(`${mesh.nodes[0]!.httpUrl}/metrics`)).text()
   return Array.from(

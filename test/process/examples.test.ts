@@ -32,7 +32,7 @@ const OUTPUTS: Readonly<Record<string, readonly RegExp[]>> = {
     /^worker 2 does not get the lock$/,
   ],
   'ioredis-cluster.ts': [
-    /^primaries: \d+, \d+, \d+$/,
+    /^primaries: \d+$/,
     /^cities: Lima, Oslo, Rome, Kyiv, Cairo, Quito$/,
     /^Ada has 3 apples and 2 pears$/,
   ],
