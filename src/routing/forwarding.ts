@@ -6,6 +6,9 @@
  * in order (client-order.ts). If no reply comes, a write may have been run, and its client is told so. A read is routed again, but it may
  * be what has ended its primary. So it goes to one other node at most, with a mark. That node runs only plain reads (router.ts),
  * and only up to a short reply (reply-limit.ts).
+ *
+ * A mesh that is together tells of an open outcome as a Redis does that dies: it closes the connection. Every library is
+ * prepared for that, whereas an unknown error ends a worker of Celery.
  */
 import type { Args } from '../../resp/index.ts'
 import { assertionFailed } from '../assertion.ts'
@@ -68,6 +71,8 @@ export interface ForwardPorts extends Pick<FetcherPorts, 'fetchReplies' | 'clock
   withScript(request: Buffer): Buffer | undefined
   /** True: the keys of the request have several primaries by now, and the callee takes it over. */
   divide?(item: ForwardItem, request: Buffer): boolean
+  /** Closes the client's connection, if that is how it is told of an open outcome. False: it needs an error. */
+  disconnect?(client: number): boolean
   wake(): void
   /** There is room again, after `hasRoom` has returned false. */
   onRoom(): void
@@ -78,6 +83,8 @@ const PLUS = 43
 
 const TRIES_MAX = 9
 const RETRY_DELAY_MS = 40
+/** Longer than a request waits for its next attempt. */
+const DISCONNECTED_MS = 10_000
 /** More attempts would add load to a node that is overloaded. */
 const OVERLOADED_TRIES_MAX = 2
 /** Frames kept for reuse: allocating new buffers outside the JavaScript heap makes the garbage collector run often. */
@@ -104,6 +111,8 @@ export class Forwards {
   /** Forwarded requests without a reply, including those that wait for their next attempt. */
   count = 0
   bytes = 0
+  /** Their requests are not sent again: such a client will repeat them on a new connection. */
+  readonly #disconnected = new Set<number>()
   readonly #ports: ForwardPorts
   readonly fetcher: ReplyFetcher
   readonly flow: FlowControl
@@ -360,7 +369,10 @@ export class Forwards {
 
   #onSilence(frame: Frame, item: ForwardItem, outcome: ForwardOutcome): void {
     const hasRunMaybe = outcome.kind === 'answer' || (outcome.kind === 'failed' && outcome.hasRunMaybe)
-    if (item.isWrite && hasRunMaybe) return this.#fail(item, OUTCOME_OPEN)
+    if (item.isWrite && hasRunMaybe) {
+      this.onOutcomeOpen(clientOf(item.clientFlags))
+      return this.#fail(item, OUTCOME_OPEN)
+    }
     if (hasRunMaybe) {
       if (isFailover(item.tries, frame.peerId)) return this.#fail(item, NOT_REPEATED_REPLY)
       return this.#again(frame, { ...item, tries: { ...item.tries, silentId: frame.peerId } })
@@ -369,6 +381,13 @@ export class Forwards {
     if (!isOverloaded || item.tries.count < OVERLOADED_TRIES_MAX) return this.#again(frame, item)
     this.counters.overloaded++
     this.#fail(item, OVERLOADED_REPLY)
+  }
+
+  /** A write of this client has got no reply. Call this before its place is filled. */
+  onOutcomeOpen(client: number): void {
+    if (this.#disconnected.has(client) || !this.#ports.disconnect?.(client)) return
+    this.#disconnected.add(client)
+    this.#ports.clock.after(DISCONNECTED_MS, () => this.#disconnected.delete(client))
   }
 
   #again(frame: Frame, item: ForwardItem): void {
@@ -395,7 +414,8 @@ export class Forwards {
 
   #sendAgain(item: ForwardItem, raw: Buffer): void {
     const peerId = this.#ports.primaryId(item.slot)
-    if (item.taker.reroute !== undefined) item.taker.reroute(item.place, item.tries, raw)
+    if (this.#disconnected.has(clientOf(item.clientFlags))) this.#fail(item, UNREACHABLE)
+    else if (item.taker.reroute !== undefined) item.taker.reroute(item.place, item.tries, raw)
     else if (peerId === undefined) this.#fail(item, UNREACHABLE)
     else if (!this.#ports.divide?.(item, raw)) this.#add(peerId, item, raw, 0, raw.length)
     this.#remove(raw.length)

@@ -5,7 +5,6 @@
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { figuresOf, type MeshMember, type MeshProcesses } from '../support/mesh-processes.ts'
 import type { Prng } from '../support/prng.ts'
-import type { RespSocket } from '../support/resp-socket.ts'
 
 export const VALUE_BYTES = 100
 const READ_SHARE = 0.7
@@ -14,20 +13,20 @@ export function keyCountOf(isQuick: boolean): number {
   return isQuick ? 50_000 : 1_000_000
 }
 
-/** One connection with one request in flight. */
+/** One connection with one request in flight. If the node closes it, that counts as an error, and the client connects again. */
 export class CacheClient {
   readonly errors: string[] = []
   /** From each success to the next one, so that quick errors do not hide an outage. */
   latenciesMs: number[] = []
   wrongNils = 0
-  readonly #socket: RespSocket
+  readonly #entry: MeshMember
   readonly #random: Prng
   readonly #keys: number
   #isOver = false
   #running: Promise<void> = Promise.resolve()
 
-  constructor(socket: RespSocket, random: Prng, keys: number) {
-    this.#socket = socket
+  constructor(entry: MeshMember, random: Prng, keys: number) {
+    this.#entry = entry
     this.#random = random
     this.#keys = keys
   }
@@ -40,22 +39,23 @@ export class CacheClient {
   async stop(): Promise<void> {
     this.#isOver = true
     await this.#running
-    this.#socket.destroy()
   }
 
   async #run(): Promise<void> {
     const value = 'w'.repeat(VALUE_BYTES)
+    let socket = await this.#entry.connect()
     for (let sinceMs = performance.now(); ; ) {
       const key = `key:${String(this.#random.below(this.#keys)).padStart(12, '0')}`
       const isRead = this.#random.chance(READ_SHARE)
-      const reply = await (isRead ? this.#socket.call('GET', key) : this.#socket.call('SET', key, value))
-      if (reply.type === 'error') {
-        this.errors.push(String(reply.value))
+      const reply = await (isRead ? socket.call('GET', key) : socket.call('SET', key, value))
+      if (reply.type === 'closed') socket = await this.#entry.connect()
+      if (reply.type === 'error' || reply.type === 'closed' || reply.type === 'silence') {
+        this.errors.push(String(reply.value) || reply.type)
         continue
       }
       this.latenciesMs.push(-sinceMs + (sinceMs = performance.now()))
       if (isRead && reply.type === 'nil') this.wrongNils++
-      if (this.#isOver) return
+      if (this.#isOver) return socket.destroy()
     }
   }
 }

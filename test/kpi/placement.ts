@@ -31,10 +31,9 @@ class Cache {
 
   /** The longest wait of clients at these nodes, in ms. */
   async waitDuring(entries: readonly MeshMember[], change: () => Promise<unknown>): Promise<number> {
-    const sockets = entries.flatMap((entry) => Array.from({ length: CLIENTS_EACH }, () => entry.connect()))
-    const clients = (await Promise.all(sockets)).map(
-      (socket) => new CacheClient(socket, new Prng(this.#seed++), keyCountOf(this.task.isQuick)),
-    )
+    const clients = entries
+      .flatMap((entry) => Array.from({ length: CLIENTS_EACH }, () => entry))
+      .map((entry) => new CacheClient(entry, new Prng(this.#seed++), keyCountOf(this.task.isQuick)))
     for (const client of clients) client.start()
     await pause(WARM_UP_MS)
     for (const client of clients) client.latenciesMs = []

@@ -75,7 +75,7 @@ async function measureJoin({ isQuick, say, seed }: Task, clientCount: number): P
   try {
     say(`${keys} keys in ${(await loadKeys(mesh.at(0).port, keys, VALUE_BYTES)).toFixed(1)} s`)
     for (let i = 0; i < clientCount; i++)
-      clients.push(new CacheClient(await mesh.at(i % 3).connect(), new Prng(seed + i), keys))
+      clients.push(new CacheClient(mesh.at(i % 3), new Prng(seed + i), keys))
     for (const client of clients) client.start()
     await pause(WARM_UP_MS)
     const before = await answersDuring(clients, pause(clientCount === 0 ? 0 : CALM_MS))

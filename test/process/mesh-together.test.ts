@@ -13,10 +13,11 @@ const TRANSFERS = 200
 
 /** Transfers run through `entry` before, during and after the change. Returns the errors and the longest wait. */
 async function transfersAround(entry: MeshMember, change: () => Promise<unknown>) {
-  const outcome = { confirmed: 0, errors: [] as string[], gapMs: 0 }
+  const outcome = { confirmed: 0, errors: [] as string[], gapMs: 0, reconnects: 0 }
   let isOver = false
   const run = async (): Promise<void> => {
     const client = new Redis(entry.port, entry.host)
+    client.on('reconnecting', () => outcome.reconnects++)
     let lastMs = performance.now()
     for (let i = 0, left = TRANSFERS; left > 0; i++, left -= isOver ? 1 : 0) {
       const [from, to] = [ACCOUNTS[i % 50]!, ACCOUNTS[(i * 7 + 1) % 50]!]
@@ -68,11 +69,8 @@ test(
       }
       const first = await primary()
       const killed = await transfersAround(standby, () => first.kill())
-      // Only a transaction that was on its way to the primary has an unknown outcome.
-      assert.deepEqual(
-        killed.errors.filter((error) => !error.startsWith('TIMEOUT')),
-        [],
-      )
+      // A transaction that was on its way to the primary costs its connection, and ioredis sends it again.
+      assert.deepEqual(killed.errors, [])
       const returned = await transfersAround(standby, () =>
         mesh.restart(first).then(() => mesh.formed(4, 60_000)),
       )
@@ -85,12 +83,13 @@ test(
         `longest waits in ms at kill, return, leave: ${[killed, returned, left].map(({ gapMs }) => Math.round(gapMs))}`,
       )
       assert.deepEqual([...returned.errors, ...left.errors], [])
+      assert.equal(returned.reconnects + left.reconnects, 0)
 
       const cluster = new Cluster([{ host: standby.host, port: standby.port }])
       t.after(() => cluster.disconnect())
       const extra =
         Number(await cluster.get('transfers')) - killed.confirmed - returned.confirmed - left.confirmed
-      assert.ok(extra >= 0 && extra <= killed.errors.length, `${extra} transfers more than were confirmed`)
+      assert.ok(extra >= 0 && extra <= killed.reconnects, `${extra} transfers more than were confirmed`)
       assert.equal(await cluster.msetnx('a', 1, 'b', 2), 1)
       assert.deepEqual([cluster.nodes('master').length, cluster.nodes('slave').length], [1, 2])
     }),

@@ -15,6 +15,7 @@ let clientCount = 0
 /** A connection that sends without waiting for replies. */
 class Client {
   readonly replies: Reply[] = []
+  isClosed = false
   onReply: (reply: Reply) => void = () => {}
   readonly #mesh: DataMesh
   readonly #wire: Wire
@@ -34,7 +35,7 @@ class Client {
         }
       },
       onDrain() {},
-      onClosed() {},
+      onClosed: () => void (this.isClosed = true),
     })
     runUntil(mesh, 'the connection is open', () => isOpen, 1)
   }
@@ -44,8 +45,9 @@ class Client {
     this.#wire.write(Buffer.concat(words.map((one) => encodeRequest(one))))
   }
 
+  /** Fewer if the connection is closed. */
   take(count: number): string[] {
-    runUntil(this.#mesh, `${count} replies`, () => this.replies.length >= count, 1)
+    runUntil(this.#mesh, `${count} replies`, () => this.replies.length >= count || this.isClosed, 1)
     return this.replies.splice(0, count).map((reply) => show(reply, 10_000))
   }
 
@@ -77,49 +79,80 @@ function rolesIn(mesh: DataMesh) {
 
 type Scene = ReturnType<typeof fourNodes>
 
-/**
- * A client of each node but the primary pushes rising numbers onto a list of its own, some in a transaction, until 300 ms after
- * `isOver`. Returns the longest time for which a client got no reply but errors.
- */
-function pushAround({ mesh, replica, standby, successor }: Scene, change: () => void, isOver: () => boolean) {
-  const { world } = mesh
-  const clients = [successor, replica, standby].map((number) => new Client(mesh, number))
-  const lastMs = clients.map(() => world.nowMs)
-  let [pushCount, sentCount, longestMs] = [0, 0, 0]
-  for (const [i, client] of clients.entries()) {
-    client.onReply = ({ type }) => {
-      if (type === 'error') return
-      longestMs = Math.max(longestMs, world.nowMs - lastMs[i]!)
-      lastMs[i] = world.nowMs
-    }
+/** Pushes rising numbers onto a list, some in a transaction. It connects again if it must, and repeats nothing. */
+class Pusher {
+  longestMs = 0
+  closedCount = 0
+  readonly #mesh: DataMesh
+  readonly #number: number
+  #client: Client
+  #lastMs: number
+  #pushCount = 0
+  #confirmedCount = 0
+  /** Requests on this connection. */
+  #sentCount = 0
+
+  constructor(mesh: DataMesh, number: number) {
+    this.#mesh = mesh
+    this.#number = number
+    this.#client = this.#connect()
+    this.#lastMs = mesh.world.nowMs
   }
-  const pushWhile = (goesOn: () => boolean): void => {
-    for (; goesOn(); world.runFor(0.4)) {
-      const isTransaction = ++pushCount % 3 === 0
-      sentCount += isTransaction ? 3 : 1
-      for (const [i, client] of clients.entries()) {
-        const push = `RPUSH list${i} ${pushCount}`
-        client.send(...(isTransaction ? ['MULTI', push, 'EXEC'] : [push]))
-      }
-      assert.ok(pushCount < 50_000, mesh.describe())
+
+  #connect(): Client {
+    const client = new Client(this.#mesh, this.#number)
+    this.#sentCount = 0
+    client.onReply = ({ type, value }) => {
+      assert.notEqual(type, 'error', String(value))
+      if (type === 'integer' || type === 'array') this.#confirmedCount++
+      this.longestMs = Math.max(this.longestMs, this.#mesh.world.nowMs - this.#lastMs)
+      this.#lastMs = this.#mesh.world.nowMs
     }
+    return client
   }
-  pushWhile(() => pushCount < 20)
-  change()
-  pushWhile(() => !isOver())
-  const endMs = world.nowMs + 300
-  pushWhile(() => world.nowMs < endMs)
-  for (const [i, client] of clients.entries()) {
-    const errors = client.take(sentCount).filter((reply) => reply.startsWith('-'))
-    for (const error of errors) assert.match(error, /^-TIMEOUT /)
-    client.send(`LRANGE list${i} 0 -1`)
-    runUntil(mesh, 'the list', () => client.replies.length > 0, 1)
+
+  push(): void {
+    if (this.#client.isClosed) {
+      this.closedCount++
+      this.#client = this.#connect()
+    }
+    const push = `RPUSH list${this.#number} ${++this.#pushCount}`
+    const requests = this.#pushCount % 3 === 0 ? ['MULTI', push, 'EXEC'] : [push]
+    this.#sentCount += requests.length
+    this.#client.send(...requests)
+    assert.ok(this.#pushCount < 50_000, this.#mesh.describe())
+  }
+
+  assertOrder(): void {
+    const client = this.#client
+    client.take(this.#sentCount)
+    client.onReply = () => {}
+    client.send(`LRANGE list${this.#number} 0 -1`)
+    runUntil(this.#mesh, 'the list', () => client.replies.length > 0, 1)
     const numbers = (client.replies[0]!.value as readonly Reply[]).map(({ value }) => Number(value))
     const late = numbers.findIndex((number, at) => number <= (numbers[at - 1] ?? 0))
-    assert.equal(late, -1, `client ${i}: ${numbers[late]} ran after ${numbers[late - 1]}`)
-    assert.ok(numbers.length >= pushCount - errors.length)
+    assert.equal(late, -1, `node ${this.#number}: ${numbers[late]} ran after ${numbers[late - 1]}`)
+    assert.ok(numbers.length >= this.#confirmedCount)
   }
-  return longestMs
+}
+
+/** A client of each node but the primary pushes until 300 ms after `isOver`. None may get an error. */
+function pushAround({ mesh, replica, standby, successor }: Scene, change: () => void, isOver: () => boolean) {
+  const { world } = mesh
+  const pushers = [successor, replica, standby].map((number) => new Pusher(mesh, number))
+  const pushFor = (ms: number): void => {
+    const endMs = world.nowMs + ms
+    for (; world.nowMs < endMs; world.runFor(0.4)) for (const pusher of pushers) pusher.push()
+  }
+  pushFor(8)
+  change()
+  while (!isOver()) pushFor(0.4)
+  pushFor(300)
+  for (const pusher of pushers) pusher.assertOrder()
+  return {
+    longestMs: Math.max(...pushers.map(({ longestMs }) => longestMs)),
+    closedCount: pushers.reduce((sum, { closedCount }) => sum + closedCount, 0),
+  }
 }
 
 function freeze({ addresses, world }: DataMesh, number: number, forMs: number): void {
@@ -136,17 +169,19 @@ test('pipelines keep their order, and wait less than 300 ms, when the primary is
   const scene = fourNodes()
   const { mesh, primary, successor } = scene
   const kill = (): void => mesh.crash(primary, false)
-  const longestMs = pushAround(scene, kill, () => isServing(mesh, successor))
+  const { closedCount, longestMs } = pushAround(scene, kill, () => isServing(mesh, successor))
   assert.ok(longestMs < 300, `${longestMs} ms`)
+  assert.equal(closedCount, 3, 'an open outcome closes the connection, as the death of a Redis does')
 })
 
 test('pipelines keep their order when the primary hands over and leaves', () => {
   const scene = fourNodes()
   const { mesh, primary } = scene
   const leave = (): void => mesh.terminate(primary, () => {})
-  pushAround(scene, leave, () =>
+  const { closedCount } = pushAround(scene, leave, () =>
     mesh.up.some((node) => isServing(mesh, mesh.nodes.indexOf(node)) && node !== mesh.nodes[primary]),
   )
+  assert.equal(closedCount, 0)
 })
 
 test('pipelines keep their order when the mesh spreads, and when it comes together again', () => {
@@ -161,7 +196,8 @@ test('pipelines keep their order when the mesh spreads, and when it comes togeth
       runUntilCalm(mesh)
     }
     const order = (): void => operator.send(`MESH PLACEMENT ${phase}`)
-    pushAround(scene, order, () => mesh.up.every((node) => node.mesh.placing.status.phase === phase))
+    const isOver = (): boolean => mesh.up.every((node) => node.mesh.placing.status.phase === phase)
+    assert.equal(pushAround(scene, order, isOver).closedCount, 0)
   }
 })
 

@@ -19,7 +19,7 @@ import type { Session } from '../../session/session.ts'
 import { UNBLOCKED_ERROR } from '../../session/waiters.ts'
 import type { Callback } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { clientFlagsOf, headOf } from '../forwarding/forward-codec.ts'
+import { clientFlagsOf, clientOf, headOf } from '../forwarding/forward-codec.ts'
 import { errorReply } from '../forwarding/merge-replies.ts'
 import { OUTCOME_OPEN, UNREACHABLE } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
@@ -278,6 +278,7 @@ export class RemoteWaits {
   #leaveOpen(wait: Wait): void {
     if (!wait.isWrite) return this.#onRefused(wait)
     this.#withdraw(wait)
+    this.#parts.forwards.onOutcomeOpen(clientOf(wait.clientFlags))
     this.#answer(wait, OUTCOME_OPEN)
   }
 

@@ -105,6 +105,14 @@ export class ForwardProtocol {
       primaryId: (slot) => roles.primaryId(slot),
       withScript: (request) => withScript(node.scripting.cache, request),
       divide: (item, request) => listeners.scatterGather.divide(item, request),
+      disconnect: (client) => {
+        const session = roles.isTogether ? this.sessionOf(client) : undefined
+        if (session === undefined || session.isHttp) return false
+        // The first call sends the replies that are ready.
+        session.connection.closeAfterFlush()
+        session.connection.destroy('error')
+        return true
+      },
       onRoom: () => listeners.router.onRoom(),
     })
     this.host = {
