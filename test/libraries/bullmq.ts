@@ -242,7 +242,9 @@ async function stalledByNode(dependency: string, { name }: Site, mesh: MeshProce
     if (!victim.isRunning) await mesh.restart(victim)
     await mesh.formed(mesh.members.length)
     // Cluster-aware clients of later flows learn the nodes only once.
-    const isListed = (reply: Reply) => JSON.stringify(reply).includes(`"${victim.port}"`)
+    // In a mesh of five that is together, the victim returns as a standby.
+    const isListed = (reply: Reply) =>
+      mesh.members.filter(({ port }) => JSON.stringify(reply).includes(`"${port}"`)).length >= 3
     for (const member of mesh.members) await until(member, ['CLUSTER', 'SLOTS'], isListed)
   }
 }
