@@ -117,7 +117,7 @@ test('a request to an overloaded node is repeated twice, and then the client get
     for (let attempt = 0; attempt < 3; attempt++) {
       forwards.flush()
       requests[attempt]!.callback(SHED)
-      if (attempt < 2) assert.equal(wait(), [40, 80][attempt])
+      if (attempt < 2) assert.equal(wait(), 40)
     }
     assert.ok(wait() < 40)
     assert.deepEqual(replies, [

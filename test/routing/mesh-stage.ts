@@ -545,6 +545,7 @@ export class StageNode {
           this.#stage.deliver(() => callback(answer))
         },
         fail: () => this.#stage.deliver(() => fail('closed')),
+        flush() {},
       }
       this.#stage.node(peer).#bound.handlerOf(verb.number)!(from as unknown as Correspondent, arrival)
     })
