@@ -75,8 +75,10 @@ test('HintReplay shows the keys that an absent replica has missed, and ReplicaFa
   send(mesh, writes(5, key), trace)
   mesh.start(2)
   settle(mesh)
+  // An attempt while the replica is unreachable has a span of its own, and is repeated.
+  const replays = moved('HintReplay').filter((span) => span['error.type'] !== 'no_reply')
   assert.deepEqual(
-    moved('HintReplay').map((span) => [span['mesh.node'], span['mesh.keys'], span['error.type']]),
+    replays.map((span) => [span['mesh.node'], span['mesh.keys'], span['error.type']]),
     [['n0', 5, undefined]],
   )
   const { attributes } = trace.spans.find(({ name }) => name === 'ReplicaFanout')!
