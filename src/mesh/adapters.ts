@@ -80,6 +80,7 @@ export async function openMesh(
   const faults = node.state.config.text('enable-debug-command') === 'no' ? null : new Faults(timing)
   const datagrams = faults === null ? null : new DatagramFaults(faults, sendDatagram)
   const speaker = speakerOf(settings, node.state.log, faults)
+  node.state.pause.onStart = () => speaker.onLongScript()
   const mesh = new MeshNode(node, settings, {
     ...timing,
     soon,

@@ -36,6 +36,7 @@ export class Pause {
   bytes = 0
   /** Inputs that arrived above the limit. */
   overflowCount = 0
+  onStart: () => void = () => {}
   /** Called at the end of a pause, before the held inputs run. */
   onEnd: () => void = () => {}
   readonly #held = new Set<HeldInput>()

@@ -13,7 +13,7 @@ import { type BusyPlan, encodeBusyNotice } from './busy-notice.ts'
 export interface BusyThreadSettings {
   readonly id: string
   readonly key: Uint8Array
-  /** True for a peer in the same event loop: it is blocked whenever this node is, and needs no notice. */
+  /** True for a peer in the same event loop: it is blocked whenever this node is, and needs no notice until `onLongScript`. */
   sharesLoop?(address: string): boolean
   /** The thread does not know injected faults: while any are set, it sends nothing. */
   isSilent(): boolean
@@ -43,6 +43,8 @@ export class BusyThread {
   /** Milliseconds that the thread was awake, as of the last turn. */
   #awakeMs = 0
   #isClosed = false
+  #plan: BusyPlan | undefined
+  #notifiesOwnLoop = false
 
   constructor(settings: BusyThreadSettings) {
     this.#settings = settings
@@ -66,10 +68,20 @@ export class BusyThread {
 
   /** Sets the peers to notify and the time limit. The thread starts as soon as there is a peer. */
   configure(plan: BusyPlan): void {
-    const peers = plan.peers.filter((address) => this.#settings.sharesLoop?.(address) !== true)
+    this.#plan = plan
+    const peers = plan.peers.filter(
+      (address) => this.#notifiesOwnLoop || !this.#settings.sharesLoop?.(address),
+    )
     if (this.#isClosed || (this.#worker === undefined && peers.length === 0)) return
     this.#worker ??= this.#begin()
     this.#worker.postMessage({ ...plan, peers: peers.map(splitAddress) } satisfies PostedPlan)
+  }
+
+  /** A long script holds up only this node. The peers in its event loop go on, and their deadlines would pass. */
+  onLongScript(): void {
+    if (this.#notifiesOwnLoop) return
+    this.#notifiesOwnLoop = true
+    if (this.#plan !== undefined) this.configure(this.#plan)
   }
 
   async close(): Promise<void> {

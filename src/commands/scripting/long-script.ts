@@ -76,6 +76,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
     const { body, kind, name } = this.script
     scripting.long = this
     pause.stage = 'waiting'
+    pause.onStart()
     this.#executor.call.isBlocked = true
     const request = {
       request: this.args,
