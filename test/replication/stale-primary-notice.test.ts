@@ -131,3 +131,13 @@ test('notices with another placement, malformed terms or impossible terms are ig
   assert.deepEqual(notify([low, high, 9, 0, 0, 0], world.fingerprint + 1), ['failed'], 'of another placement')
   assert.deepEqual([first.claims.termOf(slot), first.serves(key)], [term, true])
 })
+
+test('an owner that ends its promise to a former owner long after the change of owners notifies the primary', () => {
+  const { nodes, world, key } = three()
+  const [first, , third] = nodes
+  const slot = slotOfKey(key)
+  world.run(1000)
+  third.claims.learn(slot, third.claims.termOf(slot) + 1)
+  world.run(1000)
+  assert.deepEqual([third.claims.holderOf(slot), first.serves(key)], [first.id, true])
+})

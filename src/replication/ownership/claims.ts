@@ -34,7 +34,8 @@ export class Claims {
   #numbers = new Map<string, number>()
   #lastId = ''
   #lastNumber = NONE
-  #hasLearnt = false
+  /** How often this owner has raised a term without a claim. */
+  learntCount = 0
 
   constructor(onInformed: OnInformed = () => {}) {
     this.#onInformed = onInformed
@@ -42,7 +43,7 @@ export class Claims {
 
   /** This process has never promised a slot, nor heard of a term. So it has taken no effects and served no slot either. */
   get isBlank(): boolean {
-    return this.#lastId === '' && !this.#hasLearnt
+    return this.#lastId === '' && this.learntCount === 0
   }
 
   /** Only while `isBlank`: then no acknowledgement waits for `onInformed`. */
@@ -78,7 +79,7 @@ export class Claims {
     if (term <= this.#terms[slot]! || !this.isPossible(slot, term)) return false
     this.#terms[slot] = term
     this.#holders[slot] = NONE
-    this.#hasLearnt = true
+    this.learntCount++
     return true
   }
 
@@ -132,7 +133,7 @@ export class Claims {
   forgetMesh(): void {
     for (const bySlot of [this.#holders, this.#terms, this.#isInformed]) bySlot.fill(0)
     this.#lastId = ''
-    this.#hasLearnt = false
+    this.learntCount = 0
   }
 
   /** This node no longer owns the slot. */

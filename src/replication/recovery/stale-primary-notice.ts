@@ -32,8 +32,9 @@ export class StalePrimaryNotices {
   readonly #sentTerms = new Uint32Array(SLOT_COUNT)
   readonly #body = new ByteWriter()
   #table: OwnersTable = NO_TABLE
-  /** `roles.counters.updates` when the slots were last checked. */
+  /** The counts of `roles` and `claims` when the slots were last checked. */
   #updates = 0
+  #learntCount = 0
   #isDue = false
   #retryAtMs = 0
 
@@ -49,8 +50,10 @@ export class StalePrimaryNotices {
 
   onTick(nowMs: number): void {
     const { counters, table } = this.#parts.roles
-    if (counters.updates !== this.#updates) {
+    const { learntCount } = this.#parts.claims
+    if (counters.updates !== this.#updates || learntCount !== this.#learntCount) {
       this.#updates = counters.updates
+      this.#learntCount = learntCount
       this.#isDue = true
     }
     if (!this.#isDue || nowMs < this.#retryAtMs) return
