@@ -243,6 +243,12 @@ export class DataMesh {
     return areServed && this.overtakenCount === 0
   }
 
+  /** A mesh can be calm while a link waits for its next dial. Then requests at ALL are still refused. */
+  get areLinked(): boolean {
+    const { up } = this
+    return up.every(({ mesh }) => up.every((other) => mesh.peerStatuses.mayHold(other.mesh.settings.id)))
+  }
+
   /**
    * Slots that an owner has promised under a higher term than the primary's: the primary will have to claim them
    * again.

@@ -54,6 +54,7 @@ export class DataNode {
   readonly address: Address
   readonly node: Node
   readonly mesh: MeshNode
+  readonly widenFlow: (() => void) | undefined
   /** The faults that MESH CHAOS would set for its links. */
   readonly chaos: Faults
   readonly connections = new Set<Connection>()
@@ -119,7 +120,7 @@ export class DataNode {
         },
       },
     })
-    if (options.isFlowTight === true) tightenFlow(this.mesh)
+    if (options.isFlowTight === true) this.widenFlow = tightenFlow(this.mesh)
     this.node.state.mesh = new MeshStatus(this.mesh)
     world.attach(this.address, {
       onDatagram: (from, bytes) => {
@@ -221,12 +222,15 @@ function configOf(directives: Readonly<Record<string, string>>): Config {
   return config
 }
 
-function tightenFlow({ forwards, routing }: MeshNode): void {
+/** Returns the function that gives the pieces of long replies their usual size again. */
+function tightenFlow({ forwards, routing }: MeshNode): () => void {
+  const { pieceBytesMax, pieceBytesMin, totalBytes } = forwards.fetcher.limits
   const replies = { replyBytes: 8, answerBytes: 16, longBytes: 4 }
   routing.requests.backlog.limits = { ...replies, runMs: 20, queuedBytes: 1e6, heldBytes: 64, restMs: 5000 }
   const pieces = { totalBytes: 64, pieceBytesMin: 8, pieceBytesMax: 16, pendingMax: 2 }
   forwards.fetcher.limits = { ...pieces, unsentBytes: 64, waitingBytes: 64, heldBytes: 64 }
   forwards.flow.limits = { totalBytes: 2000, clientBytes: 500, startBytes: 500, longBytes: 40 }
+  return () => Object.assign(forwards.fetcher.limits, { pieceBytesMax, pieceBytesMin, totalBytes })
 }
 
 function outletOf(wire: Wire, remote: string): Outlet {

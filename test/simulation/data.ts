@@ -176,7 +176,7 @@ class DataRun {
     })
     const isCalm = this.#awaits('calm after the troubles', CALM_MS, () => {
       // The last decisions about membership may still be in flight, so the mesh must stay calm for a while.
-      if (!this.mesh.isCalm || !this.#edges.areCalm) calmSinceMs = Number.NaN
+      if (!this.mesh.isCalm || !this.mesh.areLinked || !this.#edges.areCalm) calmSinceMs = Number.NaN
       else if (Number.isNaN(calmSinceMs)) calmSinceMs = this.#world.nowMs
       return this.#world.nowMs - calmSinceMs >= AFTER_MS
     })
@@ -199,7 +199,10 @@ class DataRun {
       )
     }
     this.#equalMs = this.#world.nowMs - startMs
-    this.#requestAt([...this.mesh.up, ...this.#edges.nodes], 'reader', this.#workload.lastRequests)
+    const nodes = [...this.mesh.up, ...this.#edges.nodes]
+    // In pieces of 16 bytes, one reply after the other, the audits of seven nodes take longer than a client waits.
+    for (const node of nodes) node.widenFlow?.()
+    this.#requestAt(nodes, 'reader', this.#workload.lastRequests)
   }
 
   /** Sends the requests through each of the nodes, and waits for the replies. */
