@@ -160,7 +160,8 @@ export function left(names: Names, count: number): string {
 
 export function removed(names: Names, by: string, silentMs: number, count: number): string {
   const after = silentMs > 0 ? ` after ${lasted(silentMs)} without an answer` : ''
-  return `${subject(names, 'was', 'were')} removed from the mesh${after}, as ${by} decided: ${goOn(count)}`
+  const rest = count === 1 ? 'only this node is left' : goOn(count)
+  return `${subject(names, 'was', 'were')} removed from the mesh${after}, as ${by} decided: ${rest}`
 }
 
 function goOn(count: number): string {

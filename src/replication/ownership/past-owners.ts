@@ -249,6 +249,14 @@ export class PastOwners {
     return isBeginningKnown
   }
 
+  /** True if each other owner before the latest change has handed on its data, or the operator has declared it lost. */
+  areOthersGivenUp(slot: number, selfId: string): boolean {
+    for (const { bit, dataLost, lists } of this.#intervals)
+      if ((this.#open[slot]! & bit) !== 0)
+        return lists.of(slot).every((id) => id === selfId || dataLost.has(id))
+    return true
+  }
+
   /** Runs for every slot at every reply, so it allocates no lists. */
   #count({ dataLost, lists }: Interval, slot: number, replyOf: (id: string) => number): void {
     const replies = this.#replies

@@ -12,6 +12,9 @@
  *
  * The old primary and former owners are waited for all the same while they may reply, but not for ever: the writes they have
  * run and no quorum has confirmed are then confirmed here instead of left open.
+ *
+ * A node that has lost its last peer knows every write, but it waits too: for another node, or for the operator's `forget`.
+ * Otherwise two absences in a row would let it confirm writes with one copy, and one restart would lose them.
  */
 import type { DigestQuery } from '../owner-queries/digest-query.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
@@ -144,6 +147,7 @@ export class RecoveryQuorum {
   isPastKnown(slot: number, isComplete: boolean, query: DigestQuery | null, place: number): boolean {
     const { past, selfId } = this.#parts
     if (!past.areNeeded(slot)) return true
+    if (this.areNone(slot) && !past.areOthersGivenUp(slot, selfId)) return false
     const complete = query === null ? 0 : query.countOf(place, OWNED | COMPLETE)
     if (query !== null && complete > query.countOf(place, OWNED | COMPLETE | NEEDS_PAST)) return true
     const replyOf = (id: string): number => {

@@ -1,0 +1,48 @@
+/* Whole nodes: the mesh loses one node after the other, until one is left. That one must not confirm writes with its only copy. */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import type { DataMesh } from './data-mesh.ts'
+import { ownerCountAt, runUntil, runUntilCalm, send, threeNodes } from './data-scenes.ts'
+
+function loneNode(placement: string): DataMesh {
+  const mesh = threeNodes({ placement })
+  assert.equal(send(mesh, 0, 'SET k confirmed'), 'OK')
+  for (const number of [1, 2]) {
+    mesh.world.pause(mesh.addresses[number]!)
+    runUntil(mesh, `n${number} is removed`, () => ownerCountAt(mesh, 0) === 3 - number)
+    mesh.world.runFor(5000)
+  }
+  assert.equal(send(mesh, 0, 'SET k alone'), '-CLUSTERDOWN')
+  return mesh
+}
+
+for (const placement of ['together', 'spread']) {
+  test(`${placement}: the last node confirms no write, so nothing is lost when it is killed`, () => {
+    const mesh = loneNode(placement)
+    mesh.crash(0, false)
+    for (const number of [1, 2]) mesh.world.resume(mesh.addresses[number]!)
+    mesh.start(0)
+    runUntilCalm(mesh)
+    assert.equal(send(mesh, 0, 'GET k'), 'confirmed')
+  })
+}
+
+test('the last node serves again when a new node joins it', () => {
+  const mesh = loneNode('together')
+  const number = mesh.grow()
+  runUntil(mesh, 'the new node is ready', () => mesh.nodes[number]!.mesh.readiness.isReady)
+  assert.equal(send(mesh, number, 'APPEND k !'), '10')
+})
+
+test('the last node names the node that it waits for, and serves alone when the operator gives that one up', () => {
+  const mesh = loneNode('together')
+  const { node, mesh: last } = mesh.nodes[0]!
+  const { awaited } = last.readiness
+  assert.deepEqual(
+    awaited.map(({ name }) => name),
+    ['n2'],
+  )
+  node.state.mesh.forget(awaited[0]!.id)
+  runUntil(mesh, 'the node is ready', () => last.readiness.isReady)
+  assert.equal(send(mesh, 0, 'APPEND k !'), '10')
+})
