@@ -9,7 +9,7 @@ import test from 'node:test'
 import { type Subject, startBrokeredSubject, startDividedSubject } from '../support/mesh-subject.ts'
 import { hasRealRedis, startRealCluster } from '../support/real-redis.ts'
 import { conformance } from './runner.ts'
-import type { Case } from './script.ts'
+import { type Case, inOne } from './script.ts'
 import { cases as arity } from './scripts/arity.ts'
 import { cases as binary } from './scripts/binary.ts'
 import { cases as bits } from './scripts/bits.ts'
@@ -83,10 +83,6 @@ function casesOf(families: Readonly<Record<string, readonly Case[]>>): Case[] {
 }
 
 /** These are answered before a key is looked up: one case for all, as most of the time of a case is its start. */
-function inOne(name: string, cases: readonly Case[]): Case {
-  return { name, run: cases.flatMap(({ run }) => run) }
-}
-
 const refused = new Set<string>()
 let divided: Promise<Subject> | undefined
 const startDivided = (flags: readonly string[]): Promise<Subject> => {

@@ -130,3 +130,8 @@ export function manyPairs(prefix: string, first: number, last: number, flip = fa
     flip ? [String(first + index), word] : [word, String(first + index)],
   )
 }
+
+/** Many small cases as one, for subjects that take long to reset. */
+export function inOne(name: string, cases: readonly Case[]): Case {
+  return { name, run: cases.flatMap(({ run }) => run) }
+}

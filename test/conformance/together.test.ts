@@ -1,7 +1,7 @@
 /* The conformance scripts of one node, at a replica of the default mesh: with keys of any slots, the replies are those of one Redis. */
 import { startDefaultSubject } from '../support/mesh-subject.ts'
 import { conformance } from './runner.ts'
-import type { Case } from './script.ts'
+import { inOne } from './script.ts'
 import { cases as arity } from './scripts/arity.ts'
 import { cases as binary } from './scripts/binary.ts'
 import { cases as bits } from './scripts/bits.ts'
@@ -31,11 +31,9 @@ import { cases as wrongTypes } from './scripts/wrong-types.ts'
 const WITHOUT_REPLICAS = /WAIT (answers at once without|without) replicas/
 
 /** These are answered before a key is looked up: one case for all, as most of the time of a case is its start. */
-const inOne = (cases: readonly Case[]): Case[] => [{ name: 'all', run: cases.flatMap(({ run }) => run) }]
-
 const FAMILIES = {
-  arity: inOne(arity),
-  commands: inOne(commands),
+  arity: [inOne('all', arity)],
+  commands: [inOne('all', commands)],
   binary,
   bits,
   blocking,

@@ -44,6 +44,7 @@ export class UndeliveredPops {
 
   /** The link to the peer has ended, and the peer has not acknowledged this reply. */
   keep(peerId: string, pop: Pop): void {
+    if (inverseOf(pop) === undefined) return
     if (this.byteCount + sizeOf(pop) > this.limits.bytesMax) return void this.counters.refused++
     this.byteCount += sizeOf(pop)
     let pops = this.#kept.get(peerId)
@@ -74,8 +75,8 @@ export class UndeliveredPops {
 
   #putBack(peerId: string): void {
     for (const pop of this.#take(peerId).reverse()) {
-      const words = inverseOf(pop)
-      if (words !== undefined) sendSubRequest(this.#parts, pop.caller, true, words[1], words, () => {})
+      const words = inverseOf(pop)!
+      sendSubRequest(this.#parts, pop.caller, true, words[1], words, () => {})
     }
   }
 
