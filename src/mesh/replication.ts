@@ -160,7 +160,7 @@ export class MeshReplication {
         const isQuiet = this.unconfirmed.size + this.writes.batches.waitingCount === 0 && !tails.has(scope)
         return isQuiet && parts.space.terms[slot]! >= Math.max(1, tails.servedTerms[scope]!)
       },
-      takeOver: (slot, servers) => this.transfer.takeOver(slot, servers),
+      takeOver: (start, end, servers) => this.transfer.takeOver(start, end, servers),
     })
   }
 

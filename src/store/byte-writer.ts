@@ -25,7 +25,13 @@ export class ByteWriter {
   }
   u32(value: number): void {
     this.#room(4)
-    this.length = this.bytes.writeUInt32LE(value >>> 0, this.length)
+    // The methods of Buffer check their arguments, which takes most of the time in code that is not optimised.
+    const { bytes, length } = this
+    bytes[length] = value
+    bytes[length + 1] = value >>> 8
+    bytes[length + 2] = value >>> 16
+    bytes[length + 3] = value >>> 24
+    this.length = length + 4
   }
   f64(value: number): void {
     this.#room(8)
@@ -108,8 +114,9 @@ export class ByteReader {
   }
   u32(): number {
     if (!this.#has(4)) return 0
-    this.position += 4
-    return this.bytes.readUInt32LE(this.position - 4)
+    const { bytes, position: at } = this
+    this.position = at + 4
+    return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0
   }
   f64(): number {
     if (!this.#has(8)) return 0

@@ -72,7 +72,7 @@ test('a term is promised once, only rises, and does not overflow', () => {
   fails(() => claims.promise(5, 'b', 3), 'A new promise has a higher term.')
   fails(() => claims.promise(5, 'a', 2), 'A new promise has a higher term.')
   fails(() => claims.promise(5, 'a', TERM_MAX + 1), 'A term fits into 31 bits.')
-  fails(() => claims.promiseAll('a', 1), 'Only a node without promises promises')
+  fails(() => claims.promiseAll('a', 1), 'A promise of all slots raises')
   fails(() => claims.informAll(), 'Only a node without promises skips')
 })
 

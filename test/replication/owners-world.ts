@@ -180,9 +180,9 @@ export class WorldNode implements PeerPort {
       repairs: this.repairs,
       importing: this.importing,
       mayAnswer: (peerId) => !this.buried.has(peerId),
-      takeOver: (slot) => {
-        if (takenOver.push(slot) === 1)
-          world.clock.after(0, () => this.recovery.onTakenOver(takenOver.splice(0)))
+      takeOver: (start, end) => {
+        if (takenOver.length === 0) world.clock.after(0, () => this.recovery.onTakenOver(takenOver.splice(0)))
+        for (let slot = start; slot < end; slot++) takenOver.push(slot)
       },
       waitingSlots: () => this.waiting,
       onRecovered: (slots) => {

@@ -293,15 +293,20 @@ test('a successor that lags gets the latest writes without a comparison of all k
   }
 })
 
-test('the successor of a primary that leaves claims all slots once', () => {
+test('the successor of a primary that leaves claims all slots once, and judges the replies once for all', (t) => {
   const mesh = meshOf(3)
+  say(mesh, 0, 'SET a 1')
   const primary = primaryOf(mesh)
-  const { counters } = mesh.nodes.find((node) => node!.mesh.roles.rankOf(0, node!.mesh.settings.id) === 1)!
-    .mesh.replication.recovery
+  const successor = mesh.nodes.find((node) => node!.mesh.roles.rankOf(0, node!.mesh.settings.id) === 1)!
+  const { counters } = successor.mesh.replication.recovery
+  const judged = t.mock.method(successor.mesh.replication.past, 'haveReplied')
+  const promised = t.mock.method(successor.mesh.replication.claims, 'promise')
   const { retries } = counters
   mesh.leave(primary, 60_000)
   runUntil(mesh, 'another primary', () => ![-1, primary].includes(primaryOf(mesh)), 1)
   assert.equal(counters.retries, retries)
+  assert.equal(promised.mock.callCount(), 0)
+  assert.ok(judged.mock.callCount() <= 2, `${judged.mock.callCount()} judgements`)
 })
 
 const DIRECTIONS = [

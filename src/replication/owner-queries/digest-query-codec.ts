@@ -155,6 +155,10 @@ export class DigestReply {
   readonly purgeMarks = new Map<number, PurgeMark>()
   /** The memory that a slot takes at the owner, on average; 0: it does not know. It comes before the runs, as an f64. */
   meanSlotBytes = 0
+  /** The owner has replied the same flags about all slots, apart from EMPTY. */
+  isUniform = true
+  /** Of all its promises and purge marks. */
+  highestTerm = 0
   /** Null as long as the owner has data in no slot. */
   #sums: Int32Array | null = null
 
@@ -228,6 +232,8 @@ export class DigestReply {
       const tailState = input.u32()
       const [version, purgedTerm] = [input.f64(), input.u32()]
       if (count === 0 || at + count > places.length || !Number.isSafeInteger(version)) return false
+      this.isUniform &&= at === 0 || ((flags ^ this.flags[places[0]!]!) & ~EMPTY) === 0
+      this.highestTerm = Math.max(this.highestTerm, term, purgedTerm)
       for (const end = at + count; at < end; at++) {
         const place = places[at]!
         this.flags[place] = flags & ~(HOLDS_ALL | PULLED)

@@ -128,6 +128,18 @@ export class DigestQuery {
     return place
   }
 
+  /** Adds all other slots, like slot 0. */
+  copyFirst(): void {
+    if (this.#count !== 1 || this.slots[0] !== 0) assertionFailed('A query of all slots begins with slot 0.')
+    this.#count = this.#slotsMax
+    for (let slot = 0; slot < this.#count; slot++) this.slots[slot] = slot
+    this.#claimTerms.fill(this.#claimTerms[0]!)
+    for (const part of this.#lastParts) {
+      part.places.set(this.slots)
+      part.count = this.#count
+    }
+  }
+
   /** Ends at once when there is no owner to ask. `nowMs`: of the clock that `retry` uses, if it is called. */
   start(fingerprint: number, nowMs = 0): void {
     if (!this.isOver) assertionFailed('A digest query starts once.')

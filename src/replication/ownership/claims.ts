@@ -11,6 +11,7 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { isUniform } from './columns.ts'
 
 /** The number of no node. */
 const NONE = 0
@@ -46,6 +47,14 @@ export class Claims {
     return this.#lastId === '' && this.learntCount === 0
   }
 
+  get haveOneTerm(): boolean {
+    return isUniform(this.#terms)
+  }
+
+  get haveOneHolder(): boolean {
+    return isUniform(this.#holders)
+  }
+
   /** Only while `isBlank`: then no acknowledgement waits for `onInformed`. */
   informAll(): void {
     if (!this.isBlank) assertionFailed('Only a node without promises skips their recovery.')
@@ -53,7 +62,8 @@ export class Claims {
   }
 
   promiseAll(id: string, term: number): void {
-    if (!this.isBlank) assertionFailed('Only a node without promises promises all slots at once.')
+    if (!this.haveOneTerm || !(term > this.#terms[0]! && term <= TERM_MAX))
+      assertionFailed('A promise of all slots raises their common term.', { id, term })
     this.#terms.fill(term)
     this.#holders.fill(this.#numberOfLast(id))
   }
@@ -85,7 +95,7 @@ export class Claims {
 
   /** Raises all slots to the highest promised term, so that one term can claim them all. */
   levelTerms(): void {
-    this.#terms.fill(this.#terms.reduce((highest, term) => Math.max(highest, term)))
+    if (!this.haveOneTerm) this.#terms.fill(this.#terms.reduce((highest, term) => Math.max(highest, term)))
   }
 
   /** Does this owner know what it has promised in the slot, including promises before its restart? */

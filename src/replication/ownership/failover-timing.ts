@@ -17,3 +17,6 @@ export const PRESENCE_INTERVAL_MS = 100
 export const FLUX_MS = 3000
 /** A node whose process stood still for this long may have been replaced. Above any stall of a healthy node. */
 export const PAUSE_MS = 1500
+
+/** All requests wait for a joint claim, so other digest queries are put off for this long after a change of owners. */
+export const JOINT_CLAIM_MS = 300

@@ -16,6 +16,7 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { isUniform } from './columns.ts'
 import { NO_TABLE, OwnerLists, type OwnersTable } from './owners-table.ts'
 
 /** What a node has replied about a slot. */
@@ -218,6 +219,16 @@ export class PastOwners {
   areAlike(slot: number, other: number): boolean {
     if (this.#open[slot] !== this.#open[other] || this.#before[slot] !== this.#before[other]) return false
     return this.#haveSamePast(slot, other)
+  }
+
+  /** The same for all slots. */
+  get areAllAlike(): boolean {
+    const [before] = this.#before
+    const isShared = ({ bit, lists }: Interval): boolean =>
+      (this.#open[0]! & bit) === 0 || lists.all.length === 1
+    return (
+      isUniform(this.#open) && this.#intervals.every(isShared) && this.#before.every((ids) => ids === before)
+    )
   }
 
   /** Did both slots have the same owners in each interval that `slot` waits for? */

@@ -206,6 +206,7 @@ export class SlotRoles {
   /** A slot that this node is still recovering, or -1. Cheap enough for each request. */
   get recoveringSlot(): number {
     if (this.#recoveringFrom === SLOT_COUNT) return -1
+    if (this.roles[this.#recoveringFrom] === RECOVERING) return this.#recoveringFrom
     const slot = this.roles.indexOf(RECOVERING, this.#recoveringFrom)
     this.#recoveringFrom = slot === -1 ? SLOT_COUNT : slot
     return slot

@@ -15,6 +15,7 @@ import { DigestQuery } from '../owner-queries/digest-query.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
 import type { OwnerParts } from '../owner-queries/key-pull.ts'
 import { SlotSummary } from '../owner-queries/slot-summary.ts'
+import { JOINT_CLAIM_MS } from '../ownership/failover-timing.ts'
 import { DUE, EXCHANGING, PendingSlots, QUERIED, READY } from './pending-slots.ts'
 import { SlotPush } from './slot-push.ts'
 
@@ -201,7 +202,7 @@ export class MigratingSlots {
     if (this.#parts.roles.ownersOf(slot).length === 0) return
     this.#pending.begin(slot, false, '', 0)
     // A new owner has nothing yet: query it after a pause.
-    this.#restFor(slot, this.#pauseMs(0))
+    this.#restFor(slot, Math.max(this.#pauseMs(0), this.#parts.roles.isTogether ? JOINT_CLAIM_MS : 0))
   }
 
   /** Removes the slot from every queue. */

@@ -49,6 +49,8 @@ export class PendingSlots {
   readonly #floors = new Uint16Array(FINISHED + 1)
   readonly #dueMs = new Float64Array(SLOT_COUNT)
   #nextDueMs = Number.POSITIVE_INFINITY
+  /** All slots are in the state of slot 0: none has changed its phase since `copyFirst`. */
+  areAlike = false
 
   get count(): number {
     return SLOT_COUNT - this.counts[NOT_PENDING]!
@@ -88,6 +90,19 @@ export class PendingSlots {
     this.turnTo(slot, DUE)
   }
 
+  /** Gives all slots the state of slot 0. If they are queried, the place of each is its number. */
+  copyFirst(): void {
+    const { attempts, changes, exchanges, holders, isClaim, phases, places, queries, terms } = this
+    for (const column of [attempts, changes, exchanges, isClaim, phases, terms, this.#dueMs])
+      column.fill(column[0]!)
+    holders.fill(holders[0]!)
+    queries.fill(queries[0]!)
+    if (phases[0] === QUERIED) for (let slot = 0; slot < SLOT_COUNT; slot++) places[slot] = slot
+    this.counts.fill(0)[phases[0]!] = SLOT_COUNT
+    this.#floors.fill(0)
+    this.areAlike = true
+  }
+
   /** These two columns lie in the heap, and a node that is alone never needs them. */
   #allocate(): void {
     this.holders.length = this.queries.length = SLOT_COUNT
@@ -103,6 +118,7 @@ export class PendingSlots {
 
   turnTo(slot: number, phase: number): void {
     if (this.phases[slot] === undefined) assertionFailed('A pending slot is a hash slot.', { slot })
+    this.areAlike = false
     this.counts[this.phases[slot]!]!--
     this.counts[phase]!++
     this.phases[slot] = phase

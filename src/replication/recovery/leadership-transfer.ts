@@ -11,7 +11,6 @@
  * way, and then reject them. If the old primary does not reply in time, the claim alone deposes it (claims.ts).
  */
 import { assertionFailed } from '../../assertion.ts'
-import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { OwnerContext } from '../ownership/context.ts'
 import { RECOVERING, SERVING } from '../ownership/slot-roles.ts'
@@ -53,12 +52,14 @@ export class LeadershipTransfer {
     })
   }
 
-  /** This node is about to query the owners of a slot that `servers`, perhaps with this node among them, may still serve. */
-  takeOver(slot: number, servers: readonly string[]): void {
-    const slots = this.#slots.get(servers)
-    if (slots !== undefined) return void slots.push(slot)
-    this.#slots.set(servers, [slot])
-    this.#parts.wake()
+  /** This node is about to query the owners of slots that `servers`, perhaps with this node among them, may still serve. */
+  takeOver(start: number, end: number, servers: readonly string[]): void {
+    let slots = this.#slots.get(servers)
+    if (slots === undefined) {
+      this.#slots.set(servers, (slots = []))
+      this.#parts.wake()
+    }
+    for (let slot = start; slot < end; slot++) slots.push(slot)
   }
 
   /** At the end of a round of the event loop: asks each of those nodes once. */
@@ -108,10 +109,11 @@ export class LeadershipTransfer {
   #yieldTo(id: string): void {
     const { roles } = this.#parts
     const slots: number[] = []
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const role = roles.roles[slot]
-      if ((role === SERVING || role === RECOVERING) && roles.acceptsFrom(slot, id)) slots.push(slot)
-    }
+    roles.lists.forEachRange((start, end) => {
+      if (!roles.acceptsFrom(start, id)) return
+      for (let slot = start; slot < end; slot++)
+        if (roles.roles[slot] === SERVING || roles.roles[slot] === RECOVERING) slots.push(slot)
+    })
     if (slots.length > 0) this.#parts.onOutclaimed(slots)
   }
 

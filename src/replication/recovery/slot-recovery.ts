@@ -48,7 +48,8 @@
  *
  * Uncommitted writes of several keys are adopted as a whole, in the last step (atomic/tail-recovery.ts). With `placement
  * together` they span slots, so the primary makes a joint claim: one query and one term for all slots, which finish together.
- * All requests wait for it, and its code runs too rarely to be optimised. So what runs for each slot has no closures or iterators.
+ * All requests wait for it, and its code runs too rarely to be optimised. So what runs for each slot has no closures or iterators,
+ * and while all slots are alike, each step up to the comparison of digests runs for slot 0 only, and the others copy its result.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -56,7 +57,9 @@ import { DigestQuery, type DigestQueryEvents } from '../owner-queries/digest-que
 import type { DigestReply, PurgeMark } from '../owner-queries/digest-query-codec.ts'
 import type { OwnerParts } from '../owner-queries/key-pull.ts'
 import { COMPLETE, GRANTED, OWNED, SlotSummary } from '../owner-queries/slot-summary.ts'
+import { isUniform } from '../ownership/columns.ts'
 import type { CompleteSlots } from '../ownership/complete-slots.ts'
+import { JOINT_CLAIM_MS } from '../ownership/failover-timing.ts'
 import { ELSEWHERE, RECOVERING, SERVING } from '../ownership/slot-roles.ts'
 import type { ImportingSlots } from '../rebalance/importing-slots.ts'
 import { DUE, FINISHED, PendingSlots, QUERIED, READY, RESTING } from '../rebalance/pending-slots.ts'
@@ -70,8 +73,8 @@ export interface RecoveryParts extends OwnerParts {
   readonly repairs: PushQueue
   readonly importing: ImportingSlots
   readonly tails?: RecoveredTails
-  /** These nodes, perhaps this node too, may still serve the slot: `onTakenOver` follows when they have finished. */
-  takeOver(slot: number, servers: readonly string[]): void
+  /** These nodes, perhaps this node too, may still serve a range of slots: `onTakenOver` follows when they have finished. */
+  takeOver(start: number, end: number, servers: readonly string[]): void
   /** Was this node the last one to serve the slot, and is each of its writes confirmed? */
   hasOnlyConfirmed?(slot: number): boolean
   /** Slots that commands wait for: they are recovered first. */
@@ -141,7 +144,7 @@ const RECOVERY_LIMITS: RecoveryLimits = {
   backoffMsMin: 20,
   backoffMsMax: 500,
   reclaimMs: 100,
-  jointClaimMs: 300,
+  jointClaimMs: JOINT_CLAIM_MS,
 }
 
 interface Exchange {
@@ -222,14 +225,17 @@ export class SlotRecovery implements DigestQueryEvents {
     const change = this.#latestChange()
     const nowMs = this.#parts.clock.monotonicMs()
     this.#expected = { term: claims.termOf(0), untilMs: nowMs + this.limits.jointClaimMs }
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+    const isPendingAlike = this.#pending.count === 0 || this.#pending.areAlike
+    const wereAllOwned = this.memory.ownedCount === SLOT_COUNT
+    const count = isPendingAlike && wereAllOwned && claims.haveOneHolder && this.#areAlike ? SLOT_COUNT : 1
+    for (let slot = 0; slot < SLOT_COUNT; slot += count) {
       const isOwned = roles.owns(slot)
       const isNew = this.memory.own(slot, isOwned)
       // A recovery that `SlotRoles.update` has begun queries the new owners already.
       const isPending = this.#pending.has(slot)
       const isOpen = isNew || this.#parts.past.areNeeded(slot)
       const isStale = isPending ? this.#pending.changes[slot] !== change : isOpen
-      if (isOwned && isStale) this.#begin(slot, roles.roles[slot] === RECOVERING, nowMs)
+      if (isOwned && isStale) this.#begin(slot, roles.roles[slot] === RECOVERING, nowMs, count)
       if (isOwned) continue
       claims.release(slot)
       this.#pending.drop(slot)
@@ -259,7 +265,10 @@ export class SlotRecovery implements DigestQueryEvents {
     const nowMs = this.#parts.clock.monotonicMs()
     // No query will level the terms of a node that is alone.
     if (this.#isJoint && this.#parts.roles.table.copies === 1) this.#parts.claims.levelTerms()
-    for (let at = 0; at < slots.length; at++) this.#begin(slots[at]!, true, nowMs)
+    this.#latestChange()
+    const isWhole = slots.length === SLOT_COUNT && this.#parts.claims.haveOneHolder
+    if (isWhole && this.#areAlike) this.#begin(0, true, nowMs, SLOT_COUNT)
+    else for (let at = 0; at < slots.length; at++) this.#begin(slots[at]!, true, nowMs)
     this.#pump()
   }
 
@@ -280,8 +289,10 @@ export class SlotRecovery implements DigestQueryEvents {
   /** The old primary has finished its work on these slots, or does not reply: their owners can be queried. */
   onTakenOver(slots: readonly number[]): void {
     const pending = this.#pending
-    for (let at = 0; at < slots.length; at++)
-      if (pending.phases[slots[at]!] === RESTING) pending.turnTo(slots[at]!, DUE)
+    if (pending.areAlike && pending.phases[0] === RESTING && slots.length >= SLOT_COUNT) this.#turnAllTo(DUE)
+    else
+      for (let at = 0; at < slots.length; at++)
+        if (pending.phases[slots[at]!] === RESTING) pending.turnTo(slots[at]!, DUE)
     this.#pump()
   }
 
@@ -314,9 +325,47 @@ export class SlotRecovery implements DigestQueryEvents {
   }
 
   onAnswer(query: DigestQuery, answer: DigestReply): void {
+    this.#parts.importing.expect(answer.meanSlotBytes)
+    if (!this.#isAlikeForAll(query, answer)) this.#takeEach(query, answer)
+    else if (this.#concludeQuery(0)) {
+      for (let slot = 1; slot < SLOT_COUNT; slot++) this.#parts.claims.inform(slot)
+      this.#turnAllTo(READY)
+    }
+    if (!query.isOver) this.#pump()
+  }
+
+  /** True if the reply brings no higher term and refuses no claim, and what it means for slot 0 holds for all slots. */
+  #isAlikeForAll(query: DigestQuery, answer: DigestReply): boolean {
+    const { areAlike, isClaim, phases, queries } = this.#pending
+    if (!areAlike || queries[0] !== query || phases[0] !== QUERIED || !this.#areAlike) return false
+    const isRefused = isClaim[0] === 1 && answer.isOwner(0) && (answer.flags[0]! & GRANTED) === 0
+    const hasNewTerm = answer.highestTerm > this.#parts.claims.termOf(0)
+    return !isRefused && !hasNewTerm && query.answers.every((each) => each.isUniform)
+  }
+
+  /** Do all slots have the same owners, now and before, and does this node know the same of each? False for a node alone. */
+  get #areAlike(): boolean {
+    const { claims, past, roles } = this.#parts
+    if (!roles.isTogether || !roles.ownsAll || roles.lists.all.length > 1 || roles.table.copies === 1)
+      return false
+    const isMemoryAlike = this.memory.missing === 0 || this.memory.missing === SLOT_COUNT
+    return (
+      isMemoryAlike &&
+      claims.haveOneTerm &&
+      past.areAllAlike &&
+      isUniform(roles.roles) &&
+      isUniform(this.#claimedMs)
+    )
+  }
+
+  #turnAllTo(phase: number): void {
+    this.#pending.turnTo(0, phase)
+    this.#pending.copyFirst()
+  }
+
+  #takeEach(query: DigestQuery, answer: DigestReply): void {
     const { claims, past, roles } = this.#parts
     const { isClaim, phases, queries } = this.#pending
-    this.#parts.importing.expect(answer.meanSlotBytes)
     for (let place = 0; place < query.slots.length; place++) {
       const slot = query.slots[place]!
       const isOwner = answer.isOwner(place)
@@ -332,7 +381,6 @@ export class SlotRecovery implements DigestQueryEvents {
       if (isOwner && isClaim[slot] === 1 && (answer.flags[place]! & GRANTED) === 0) answer.flags[place] = 0
       else if (phases[slot] === QUERIED && this.#concludeQuery(slot)) this.#pending.turnTo(slot, READY)
     }
-    if (!query.isOver) this.#pump()
   }
 
   /** Queues a push of this recovered slot to each complete owner whose digest differs. */
@@ -357,7 +405,8 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#pump()
   }
 
-  #begin(slot: number, isClaim: boolean, nowMs = this.#parts.clock.monotonicMs()): void {
+  /** `count`: 1, or all slots if they are alike. */
+  #begin(slot: number, isClaim: boolean, nowMs = this.#parts.clock.monotonicMs(), count = 1): void {
     this.#pending.drop(slot)
     const change = this.#latestChange()
     const isAlone = this.#recoveryQuorum.areNone(slot)
@@ -371,9 +420,9 @@ export class SlotRecovery implements DigestQueryEvents {
     const holder = this.#parts.claims.holderOf(slot)
     this.#pending.begin(slot, isClaim, holder, change)
     if (isAlone) return this.#backOff(slot, nowMs, [slot])
-    if (dueMs > nowMs) return this.#pending.restUntil(slot, dueMs)
-    this.#pending.restUntil(slot, nowMs + TAKE_OVER_MS)
-    this.#parts.takeOver(slot, this.#recoveryQuorum.serversOf(slot, holder))
+    this.#pending.restUntil(slot, dueMs > nowMs ? dueMs : nowMs + TAKE_OVER_MS)
+    if (count === SLOT_COUNT) this.#pending.copyFirst()
+    if (dueMs <= nowMs) this.#parts.takeOver(slot, slot + count, this.#recoveryQuorum.serversOf(slot, holder))
   }
 
   /** `#begin` for all slots at once, if this node has never had a peer or a term. `claimed`: all slots or none. */
@@ -467,11 +516,12 @@ export class SlotRecovery implements DigestQueryEvents {
   }
 
   #query(hot: readonly number[], slotsMax: number): void {
-    const { phases } = this.#pending
+    const { areAlike, isClaim, phases } = this.#pending
     if (this.#isJoint) this.#parts.claims.levelTerms()
     this.#lastVersion = this.#parts.space.hlc.last
     const query = new DigestQuery(this.#parts.exchange, this, slotsMax)
     const nowMs = this.#parts.clock.monotonicMs()
+    if (this.#isJoint && areAlike && isClaim[0] === 1 && this.#areAlike) this.#addAllToQuery(query, nowMs)
     for (const slot of hot) {
       if (query.isFull) break
       if (phases[slot] === DUE) this.#addToQuery(slot, query, nowMs)
@@ -486,6 +536,17 @@ export class SlotRecovery implements DigestQueryEvents {
     query.start(this.#parts.fingerprint(), nowMs)
   }
 
+  #addAllToQuery(query: DigestQuery, nowMs: number): void {
+    const { claims, selfId } = this.#parts
+    const { attempts, terms } = this.#pending
+    terms[0] = this.#nextTerm(0)
+    claims.promiseAll(selfId, terms[0])
+    this.#claimedMs.fill(nowMs)
+    this.#pending.markQueried(0, query, query.add(0, terms[0], this.#recoveryQuorum.of(0, attempts[0]! > 0)))
+    this.#pending.copyFirst()
+    query.copyFirst()
+  }
+
   #addToQuery(slot: number, query: DigestQuery, nowMs: number): void {
     const { attempts, isClaim, terms } = this.#pending
     if (isClaim[slot] === 1) terms[slot] = this.#claim(slot, nowMs)
@@ -493,10 +554,14 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#pending.markQueried(slot, query, query.add(slot, terms[slot]!, recoveryQuorum))
   }
 
+  #nextTerm(slot: number): number {
+    // An owner may have used the next term to end its promise to a former owner (owner-replies.ts), and would refuse the claim.
+    return this.#parts.claims.termOf(slot) + (this.#parts.roles.isTogether ? 2 : 1)
+  }
+
   #claim(slot: number, nowMs: number): number {
     const { claims, selfId } = this.#parts
-    // An owner may have used the next term to end its promise to a former owner (owner-replies.ts), and would refuse the claim.
-    const term = claims.termOf(slot) + (this.#parts.roles.isTogether ? 2 : 1)
+    const term = this.#nextTerm(slot)
     claims.promise(slot, selfId, term)
     this.#claimedMs[slot] = nowMs
     return term
@@ -687,8 +752,9 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#noteRecovered(slot, term)
     // A replica that has just learnt the slot has nothing to offer to the owners it learnt from.
     if (!wasComplete && isClaim[slot] === 0) return
-    this.#offer(slot, places[slot]!, answers)
-    this.memory.noteShared(slot, this.#recoveryQuorum.holdSame(slot, answers, places[slot]!, this.#own))
+    const place = places[slot]!
+    this.#offer(slot, place, answers)
+    this.memory.noteShared(slot, this.#recoveryQuorum.holdSame(slot, answers, place, this.#own))
   }
 
   /** `term`: of the claim; 0 if this node is not the primary and claims nothing. */

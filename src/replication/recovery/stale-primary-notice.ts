@@ -13,6 +13,7 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { OwnerContext } from '../ownership/context.ts'
+import { JOINT_CLAIM_MS } from '../ownership/failover-timing.ts'
 import { NO_MEMBER, NO_TABLE, type OwnersTable } from '../ownership/owners-table.ts'
 import { ELSEWHERE } from '../ownership/slot-roles.ts'
 
@@ -50,11 +51,13 @@ export class StalePrimaryNotices {
 
   onTick(nowMs: number): void {
     const { counters, table } = this.#parts.roles
+    const wasDue = this.#isDue
     const { learntCount } = this.#parts.claims
     if (counters.updates !== this.#updates || learntCount !== this.#learntCount) {
       this.#updates = counters.updates
       this.#learntCount = learntCount
       this.#isDue = true
+      if (this.#parts.roles.isTogether && !wasDue) this.#retryAtMs = nowMs + JOINT_CLAIM_MS
     }
     if (!this.#isDue || nowMs < this.#retryAtMs) return
     this.#isDue = false
