@@ -276,6 +276,7 @@ export class Config {
 
   private overridesFile(name: string): boolean {
     const { source } = this.slots.get(name)!.started
+    if (source === 'secret-file') return this.overridesFile(`${name}-file`)
     return source === 'environment' || source === 'flag'
   }
 

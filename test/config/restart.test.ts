@@ -32,3 +32,22 @@ test('a rewritten file with a new requirepass keeps what nodes prove to each oth
     assert.equal(weaknessesOf(again).length, former === '' ? 1 : 0)
   }
 })
+
+test('CONFIG REWRITE does not save a password that a flag reads from a file', () => {
+  const readFile = (path: string): string => (path === 'a.conf' ? '' : 'the former password')
+  const { config } = loadConfig({
+    argv: ['a.conf', '--requirepass-file', 'secret'],
+    environment: {},
+    readFile,
+  })
+  config.set('requirepass', 'the new password')
+  config.keepMeshPassword('the former password')
+  assert.doesNotMatch(config.rewrite(''), /former/)
+  config.onRewritten()
+  assert.deepEqual(config.unsaved, ['requirepass'])
+})
+
+test('a value is refused if it is too long in the form that other nodes and the file get', () => {
+  const percentiles = Array.from({ length: 21_000 }, () => '.5').join(' ')
+  assert.match(load('').set('latency-tracking-info-percentiles', percentiles) ?? '', /at most 65536 bytes/)
+})
