@@ -275,6 +275,12 @@ export class MeshMembers {
     return [...this.agreed.keys()].some((id) => id !== this.#settings.id)
   }
 
+  /** A node that is leaving still counts, and one that waits to be admitted does not yet. */
+  isMember(id: string): boolean {
+    const status = this.agreed.get(id)?.status
+    return id === this.#settings.id || status === 'up' || status === 'leaving' || status === 'exiting'
+  }
+
   onTick(nowMs: number): void {
     this.decommission.onTick(nowMs)
     this.#stepFactor()

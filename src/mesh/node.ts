@@ -405,6 +405,7 @@ export class MeshNode implements MeshParts {
       replay: this.node.replay,
       eviction: this.node.eviction,
       isAnyAway: () => this.members.isAnyAway,
+      isMember: (id) => this.members.isMember(id),
       onReady: (peerId) => this.peerStatuses.onReady(peerId) && this.onMembers(false),
       waitingSlots: () => this.routing.parking.slots,
       onEpoch: () => this.members.onAgreed(),

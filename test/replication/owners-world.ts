@@ -180,6 +180,7 @@ export class WorldNode implements PeerPort {
       repairs: this.repairs,
       importing: this.importing,
       mayAnswer: (peerId) => !this.buried.has(peerId),
+      isMember: (peerId) => !this.buried.has(peerId),
       takeOver: (start, end) => {
         if (takenOver.length === 0) world.clock.after(0, () => this.recovery.onTakenOver(takenOver.splice(0)))
         for (let slot = start; slot < end; slot++) takenOver.push(slot)

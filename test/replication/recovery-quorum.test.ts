@@ -34,6 +34,7 @@ class Stage {
     this.recoveryQuorum = new RecoveryQuorum({
       ...{ selfId: 'a', roles, past, pending, isComplete },
       mayAnswer: () => true,
+      isMember: () => true,
     })
     for (const slot of slots) {
       this.pending.begin(slot, isClaim, '', 1)

@@ -21,6 +21,7 @@ function healingOf(): MeshReplication {
     onEpoch: () => {},
     onRecovered: () => {},
     onAllComplete: () => true,
+    isMember: () => true,
   })
 }
 

@@ -46,3 +46,23 @@ test('the last node names the node that it waits for, and serves alone when the 
   runUntil(mesh, 'the node is ready', () => last.readiness.isReady)
   assert.equal(send(mesh, 0, 'APPEND k !'), '10')
 })
+
+test('the last node does not serve because a removed node seems to be back', () => {
+  const mesh = loneNode('together')
+  const { peerStatuses, readiness } = mesh.nodes[0]!.mesh
+  const { id } = readiness.awaited[0]!
+  const { mayHold } = peerStatuses
+  peerStatuses.mayHold = (peerId) => peerId === id || mayHold.call(peerStatuses, peerId)
+  mesh.world.runFor(20_000)
+  assert.equal(send(mesh, 0, 'SET k alone'), '-CLUSTERDOWN')
+})
+
+test('a node serves alone when its last peer leaves in good order', () => {
+  const mesh = threeNodes({ placement: 'together' })
+  for (const number of [1, 2]) {
+    mesh.leave(number, 60_000)
+    runUntil(mesh, `n${number} owns nothing`, () => ownerCountAt(mesh, 0) === 3 - number, 1)
+    assert.equal(send(mesh, 0, 'INCR k'), String(number))
+    runUntil(mesh, `n${number} has gone`, () => !mesh.isUp(number))
+  }
+})

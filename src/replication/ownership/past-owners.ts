@@ -260,12 +260,12 @@ export class PastOwners {
     return isBeginningKnown
   }
 
-  /** True if each other owner before the latest change has handed on its data, or the operator has declared it lost. */
-  areOthersGivenUp(slot: number, selfId: string): boolean {
+  /** Is some owner before the latest change no member any more, though it has not handed on its data and was not given up? */
+  hasLostOwner(slot: number, isMember: (id: string) => boolean): boolean {
     for (const { bit, dataLost, lists } of this.#intervals)
       if ((this.#open[slot]! & bit) !== 0)
-        return lists.of(slot).every((id) => id === selfId || dataLost.has(id))
-    return true
+        return lists.of(slot).some((id) => !isMember(id) && !dataLost.has(id))
+    return false
   }
 
   /** Runs for every slot at every reply, so it allocates no lists. */

@@ -26,6 +26,8 @@ import type { PendingSlots } from '../rebalance/pending-slots.ts'
 
 export interface RecoveryQuorumParts extends Pick<OwnerContext, 'selfId' | 'roles' | 'past' | 'mayAnswer'> {
   readonly pending: PendingSlots
+  /** Is the node admitted, or on its way out in good order? */
+  readonly isMember: (id: string) => boolean
   readonly isComplete: (slot: number) => boolean
 }
 
@@ -145,9 +147,9 @@ export class RecoveryQuorum {
 
   /** Do the replies prove that every write is known that was confirmed before the last change of owners? */
   isPastKnown(slot: number, isComplete: boolean, query: DigestQuery | null, place: number): boolean {
-    const { past, selfId } = this.#parts
+    const { isMember, past, roles, selfId } = this.#parts
     if (!past.areNeeded(slot)) return true
-    if (this.areNone(slot) && !past.areOthersGivenUp(slot, selfId)) return false
+    if (roles.peersOf(slot).length === 0 && past.hasLostOwner(slot, isMember)) return false
     const complete = query === null ? 0 : query.countOf(place, OWNED | COMPLETE)
     if (query !== null && complete > query.countOf(place, OWNED | COMPLETE | NEEDS_PAST)) return true
     const replyOf = (id: string): number => {

@@ -65,11 +65,11 @@ import type { ImportingSlots } from '../rebalance/importing-slots.ts'
 import { DUE, FINISHED, PendingSlots, QUERIED, READY, RESTING } from '../rebalance/pending-slots.ts'
 import type { PushQueue } from '../rebalance/slot-push.ts'
 import { TAKE_OVER_MS } from './leadership-transfer.ts'
-import { RecoveryQuorum } from './recovery-quorum.ts'
+import { RecoveryQuorum, type RecoveryQuorumParts } from './recovery-quorum.ts'
 
 const NO_REPLIES: readonly DigestReply[] = []
 
-export interface RecoveryParts extends OwnerParts {
+export interface RecoveryParts extends OwnerParts, Pick<RecoveryQuorumParts, 'isMember'> {
   readonly repairs: PushQueue
   readonly importing: ImportingSlots
   readonly tails?: RecoveredTails
