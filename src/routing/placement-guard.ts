@@ -18,8 +18,6 @@ import { namesOtherSlots, slotOfScan } from './forwarding/slot-rule.ts'
 export type Example = readonly string[]
 
 const NO_SLOT = -1
-/** Of a script without declared keys: it would run at the client's node, wherever its keys are. */
-const ANY_NODE = -2
 const KEY_BYTES_MAX = 18
 
 export class PlacementGuard implements RequestGuard {
@@ -31,6 +29,8 @@ export class PlacementGuard implements RequestGuard {
   #slot = NO_SLOT
   readonly #key = Buffer.alloc(KEY_BYTES_MAX)
   #keyLength = 0
+  /** The latest script has declared no keys. A spread mesh lets it use none. */
+  #isScriptKeyless = false
   /** The client's node has asked for the versions of these keys, and they belong to the next EXEC. */
   #watched: readonly Buffer[] = []
 
@@ -46,22 +46,28 @@ export class PlacementGuard implements RequestGuard {
 
   onCommand(session: Session, row: CommandRow, args: Args, isInner: boolean): void {
     if (!isInner) this.#begin(session, row)
-    if ((row.flags & PUBSUB) !== 0 || row.name === 'watch') return
+    const isInScript = session.caller !== null
+    // The channel of SPUBLISH counts as a key of its transaction.
+    const hasChannelOnly = (row.flags & PUBSUB) !== 0 && (row.name !== 'spublish' || !isInner || isInScript)
+    if (hasChannelOnly || row.name === 'watch') return
+    const mayUseKeys = !isInScript || !this.#isScriptKeyless
     if (row.spread === 'all-nodes') {
       const isInSlot =
-        session.caller !== null && this.#slot >= 0 && slotOfScan(this.#call, row, args) === this.#slot
+        isInScript && mayUseKeys && this.#slot >= 0 && slotOfScan(this.#call, row, args) === this.#slot
       if (isInner && !isInSlot) this.#onFound([this.#name, row.upperName])
       return
     }
     const keys = this.#keys
     keys.read(row, args)
-    if (row.script !== undefined && keys.count === 0 && this.#slot === NO_SLOT) this.#slot = ANY_NODE
+    if (row.script !== undefined) this.#isScriptKeyless = keys.count === 0
     for (let i = 0; i < keys.count; i++) {
       const at = keys.positions[i]!
-      this.#onKey(keys.slots[i]!, args.bytes, args.starts[at]!, args.ends[at]!)
+      const start = args.starts[at]!
+      if (!mayUseKeys) return this.#onFound([this.#name, textOf(args.bytes, start, args.ends[at]!)])
+      this.#onKey(keys.slots[i]!, args.bytes, start, args.ends[at]!)
     }
     if (keys.count > 0 && namesOtherSlots(row, this.#call, args, keys.slots[0]!))
-      this.#onFound([row.upperName, this.#key.toString('latin1', 0, this.#keyLength)])
+      this.#onFound([row.upperName, textOf(this.#key, 0, this.#keyLength)])
   }
 
   #begin(session: Session, row: CommandRow): void {
@@ -85,7 +91,10 @@ export class PlacementGuard implements RequestGuard {
       for (let at = start; at < stop; at++) this.#key[at - start] = bytes[at]!
       return
     }
-    const first = this.#slot === ANY_NODE ? [] : [this.#key.toString('latin1', 0, this.#keyLength)]
-    this.#onFound([this.#name, ...first, bytes.toString('latin1', start, stop)])
+    this.#onFound([this.#name, textOf(this.#key, 0, this.#keyLength), textOf(bytes, start, end)])
   }
+}
+
+function textOf(bytes: Buffer, start: number, end: number): string {
+  return bytes.toString('latin1', start, Math.min(end, start + KEY_BYTES_MAX))
 }

@@ -125,6 +125,8 @@ const NEED_ONE_PRIMARY: readonly (readonly [example: string, ...requests: (strin
   ['EVAL a b', script('return 1', 'a', 'b')],
   ['EVAL a b', script("return redis.call('get', 'b')", 'a')],
   ['EVAL b', script("return redis.call('get', 'b')")],
+  ['EXEC a', transactionOf(['SET a 1', "EVAL return(redis.call('get','a')) 0"])],
+  ['EXEC a b', transactionOf(['SET a 1', 'SPUBLISH b c'])],
   ['EVAL KEYS', script("return redis.call('keys', 'a*')", 'a')],
   ['BRPOP x y', 'BRPOP x y 0.01'],
   ['RENAMENX a b', 'SET a 1', 'RENAMENX a b'],
