@@ -182,7 +182,7 @@ export class Dispatch {
     if (node.scripting.long !== null) return this.#executor.serve(session, row, args, true)
     if (node.pausedUntilMs !== 0 && this.#isHeldByPause(session, row)) {
       node.clients.hold(session, args, this.#resume)
-      return
+      return keepSkip(session)
     }
     const space = this.#executor.call.space
     space.touchesAccess = !session.isNoTouch
@@ -264,7 +264,7 @@ export class Dispatch {
     } else if (writer.length > length && writer.bytes[length] === ERROR_MARK) {
       statistics.rejectedCalls[row.number]!++
       statistics.countErrorReply(writer.bytes, length, writer.length)
-    }
+    } else keepSkip(session)
     return false
   }
 
@@ -326,8 +326,7 @@ export class Dispatch {
     if (isAllowed) return row
     if (script.isBusy) return this.#reject(session, row, script.busyError)
     this.#node.clients.hold(session, args, this.#resume)
-    // CLIENT REPLY SKIP is meant for this request, which has not run yet.
-    if (session.replyMode === 'skip') session.replyMode = 'skip-next'
+    keepSkip(session)
     if (this.#isReleaseAwaited) return null
     this.#isReleaseAwaited = true
     this.#node.pause.run('request', () => {
@@ -412,6 +411,11 @@ export class Dispatch {
       session.writer.truncate(before)
     }
   }
+}
+
+/** The request waits, and will be dispatched again: CLIENT REPLY SKIP is still meant for it. */
+function keepSkip(session: Session): void {
+  if (session.replyMode === 'skip') session.replyMode = 'skip-next'
 }
 
 /** The error quotes the client's arguments, cut and made printable as Redis does (%.128s). */

@@ -80,7 +80,9 @@ export class MeshRouting {
         if (refusal !== undefined) roles.onGivenUp()
         const error = refusal ?? expiryOf(slot)
         if (!session.isProxied) node.statistics.countError(error.slice(0, error.indexOf(' ')))
-        session.writer.error(error)
+        // A request that expires at once is still in dispatch, which applies CLIENT REPLY itself.
+        if (session.replyMode === 'on' || session.routedCommand !== -1) session.writer.error(error)
+        else if (session.replyMode === 'skip') session.replyMode = 'on'
         if (session.transaction === null) return
         // The request was EXEC. Left open, its queue would run with the client's next transaction.
         session.transaction = null

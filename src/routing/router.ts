@@ -22,7 +22,7 @@ import type { RequestRouter, ScriptScope } from '../session/request-router.ts'
 import type { Session } from '../session/session.ts'
 import type { BlockingRequests } from './blocking/blocking-requests.ts'
 import { clientFlagsOf, clientOf } from './forwarding/forward-codec.ts'
-import { EARLIER, NO_OWNERS, NO_ROOM } from './forwarding/parking.ts'
+import { awaitsPrimary, EARLIER, NO_OWNERS, NO_ROOM } from './forwarding/parking.ts'
 import {
   crossSlot,
   DOWN,
@@ -227,7 +227,10 @@ export class Router implements RequestRouter {
   }
 
   #admitKeyless(session: Session, row: CommandRow, args: Args): boolean {
-    if (row.name === 'exec') return this.#parts.scatterGather.transactions.routeExec(session, args)
+    if (row.name === 'exec') {
+      if (!this.#parts.scatterGather.transactions.routeExec(session, args)) return false
+      return session.transaction?.slot !== -1 || !this.#waitsForEarlier(session, args)
+    }
     if (isMessage(row)) return this.#admitMessage(session, row, args)
     if (seesEarlierRequests(row) && this.#waitsForEarlier(session, args)) return false
     if (row.spread !== 'all-nodes') return true
@@ -366,11 +369,10 @@ export class Router implements RequestRouter {
     return session.readLevel !== 'all' || roles.hasAll(slot) || this.#refuse(session, DOWN)
   }
 
-  /** While membership changes, the slot will soon have a primary: park the request, or let its coordinator route it again. */
+  /** The slot has no primary now: park the request, or let its coordinator route it again. */
   #hold(session: Session, args: Args, slot: number, refusal: string): false {
-    const { parking, roles } = this.#parts
-    if (roles.isInFlux && !session.isProxied && parking.park(session, args, slot, refusal)) return false
-    return this.#refuse(session, roles.isInFlux && session.isProxied ? NOT_PRIMARY : refusal)
+    if (awaitsPrimary(this.#parts, session, args, slot, refusal)) return false
+    return this.#refuse(session, this.#parts.roles.isInFlux && session.isProxied ? NOT_PRIMARY : refusal)
   }
 
   /** There is room for forwards again: resume the requests that were parked for it. */
@@ -409,7 +411,7 @@ export class Router implements RequestRouter {
   }
 
   #park(session: Session, args: Args, slot: number): false {
-    return this.#parts.parking.park(session, args, slot) ? false : this.#refuse(session, TOO_MANY_WAITING)
+    return this.#parts.parking.park(session, args, slot) ? false : this.#refuseAll(session, TOO_MANY_WAITING)
   }
 
   /** The request may be EXEC. Left open, its queue would run with the client's next transaction. */

@@ -19,11 +19,18 @@ import { NO_MEMBER } from '../replication/ownership/owners-table.ts'
 import { refuse, type Session } from '../session/session.ts'
 import { runInSteps } from './cross-slot/multi-step-commands.ts'
 import type { ForwardItem } from './forwarding/forward-frame.ts'
+import { awaitsPrimary } from './forwarding/parking.ts'
 import { NOT_SERVED, STALE } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
 import { RequestWriter } from './forwarding/request-writer.ts'
 import type { RoutingParts } from './forwarding/routing-parts.ts'
-import { isReadOf, needsOneSlot, readsRelatedKeys } from './forwarding/slot-rule.ts'
+import {
+  isReadOf,
+  isTogether,
+  namesOtherSlots,
+  needsOneSlot,
+  readsRelatedKeys,
+} from './forwarding/slot-rule.ts'
 import { type SubRequestParts, SubRequestSender, wordsOf } from './forwarding/sub-request-sender.ts'
 import type { InternalCommands } from './internal-commands/internal-commands.ts'
 import { AllNodes, Primaries } from './scatter/all-nodes.ts'
@@ -73,12 +80,8 @@ export class ScatterGather {
     const isHere = session.isReadonly && isRead && !readsRelatedKeys(row, keys, this.#parts.roles)
     if (isHere && keys.slots.every((slot) => roles.rankOf(slot, selfId) >= 0)) return true
     const unserved = keys.slots.find((slot) => roles.primaries[slot] === NO_MEMBER)
-    if (unserved !== undefined) {
-      // While membership changes, the slot will soon have a primary.
-      const mayWait = roles.isInFlux && !session.isProxied
-      if (mayWait && this.#parts.parking.park(session, args, unserved, NOT_SERVED)) return false
-      return refuse(session, NOT_SERVED)
-    }
+    if (unserved !== undefined)
+      return !awaitsPrimary(this.#parts, session, args, unserved, NOT_SERVED) && refuse(session, NOT_SERVED)
     this.#begin(session, row, args, keys)
     return false
   }
@@ -91,9 +94,11 @@ export class ScatterGather {
     if (row === undefined || row.script !== undefined || row.subrows.size > 0) return false
     const keys = new RequestKeys(call)
     keys.read(row, args)
+    const namesOthers =
+      keys.count > 0 && !isTogether(roles) && namesOtherSlots(row, call, args, keys.slots[0]!)
+    const isDivided = namesOthers || new Set(keys.slots.map((slot) => roles.primaries[slot])).size > 1
     // Any primary refuses a request that needs one slot.
-    if (new Set(keys.slots.map((slot) => roles.primaries[slot])).size < 2 || needsOneSlot(row, keys))
-      return false
+    if (!isDivided || needsOneSlot(row, keys)) return false
     const fill = (reply: Buffer | readonly Buffer[]): void =>
       item.taker.fillReply(item.place, Buffer.isBuffer(reply) ? reply : Buffer.concat(reply))
     if (row.spread === 'by-slot' && (args.count - 1) % row.keys.step === 0)

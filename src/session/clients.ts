@@ -110,6 +110,11 @@ export class Clients {
     session.connection.block()
   }
 
+  /** The stored request will never run. False: the session has none. */
+  dropHeld(session: Session): boolean {
+    return this.#held.delete(session)
+  }
+
   /** The pause is over: runs the stored requests in order. Requests that are stored meanwhile wait for the next call. */
   releaseHeld(run: (session: Session, args: Args, resume: Resume) => void): void {
     const held = [...this.#held]

@@ -470,3 +470,47 @@ test('WAIT counts no copy of a write at level ONE that a failover may have lost'
   mesh.world.runFor(1000)
   assert.deepEqual(client.say('WAIT 1 0', 'SET k 2', 'WAIT 1 0'), [':0', '+OK', ':1'])
 })
+
+test('a blocking pop that CLIENT PAUSE holds at the primary ends with its timeout or its client, and takes nothing later', () => {
+  const { mesh, primary, replica } = fourNodes()
+  const [direct, patient, gone] = [primary, replica, replica].map((number) => new Client(mesh, number))
+  direct!.say('MESH SCOPE NODE', 'CLIENT PAUSE 60000 WRITE')
+  mesh.world.runFor(2000)
+  gone!.send('BLPOP q 0')
+  assert.deepEqual(patient!.say('BLPOP q 1'), ['(nil-array)'])
+  gone!.close()
+  mesh.world.runFor(100)
+  assert.deepEqual(direct!.say('CLIENT UNPAUSE', 'RPUSH q a b', 'LLEN q'), ['+OK', ':2', ':2'])
+})
+
+test('CLIENT REPLY silences also a request that waits for earlier ones, and FLUSHALL', () => {
+  const { mesh, replica } = fourNodes()
+  const client = new Client(mesh, replica)
+  client.send('SET a 1', 'CLIENT REPLY SKIP', 'INFO', 'GET a')
+  assert.deepEqual(client.take(2), ['+OK', '"1"'])
+  client.send('CLIENT REPLY SKIP', 'FLUSHALL', 'EXISTS a')
+  assert.deepEqual(client.take(1), [':0'])
+})
+
+test('a transaction without keys does not overtake the earlier requests of its client', () => {
+  const { mesh, replica } = fourNodes()
+  const client = new Client(mesh, replica)
+  client.say('PUBLISH c before', 'MULTI', 'SUBSCRIBE c', 'EXEC')
+  mesh.world.runFor(100)
+  assert.deepEqual(client.replies, [])
+})
+
+test('EXEC and WATCH wait for a primary, as other requests do', () => {
+  const { mesh, standby } = fourNodes()
+  const [first, second] = [new Client(mesh, standby), new Client(mesh, standby)]
+  const { mesh: node } = mesh.nodes[standby]!
+  const { mayBePrimary } = node.peerStatuses
+  node.peerStatuses.mayBePrimary = () => false
+  node.onMembers(false)
+  first.send('MULTI', 'SET a 1', 'EXEC')
+  second.send('WATCH b')
+  mesh.world.runFor(200)
+  node.peerStatuses.mayBePrimary = mayBePrimary
+  node.onMembers(false)
+  assert.deepEqual([first.take(3).at(-1), ...second.take(1)], ['[+OK]', '+OK'])
+})

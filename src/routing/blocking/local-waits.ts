@@ -157,8 +157,17 @@ export class LocalWaits {
     for (const number of ended) {
       const wait = waits.get(number)
       if (wait === undefined || wait.hasRun || number < first || number > last) continue
-      if (!node.waiters.unblock(wait.session, false)) parking.expire(wait.session)
+      if (node.clients.dropHeld(wait.session)) this.#endHeld(wait)
+      else if (!node.waiters.unblock(wait.session, false)) parking.expire(wait.session)
     }
+  }
+
+  /** CLIENT PAUSE has kept the request from joining the line. */
+  #endHeld({ session }: ServedWait): void {
+    session.isBlocked = false
+    session.connection.unblock()
+    session.writer.nilArray()
+    session.connection.markDirty()
   }
 
   /** Called after the effects of this round were sent. */
@@ -189,6 +198,7 @@ export class LocalWaits {
     const waits = this.#waitsOf(peerId)
     for (const { session } of waits.values()) {
       node.waiters.forget(session)
+      node.clients.dropHeld(session)
       parking.forget(session)
     }
     if (waits.size > 0) this.#unheard.add(peerId)

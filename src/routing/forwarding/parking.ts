@@ -173,6 +173,17 @@ export class Parking {
   }
 }
 
+/** While membership changes, the slot will soon have a primary. True: the request waits for that, and else gets `refusal`. */
+export function awaitsPrimary(
+  { parking, roles }: { readonly parking: Parking; readonly roles: { readonly isInFlux: boolean } },
+  session: Session,
+  args: Args,
+  slot: number,
+  refusal: string,
+): boolean {
+  return roles.isInFlux && !session.isProxied && parking.park(session, args, slot, refusal)
+}
+
 /** The error for a request that has waited too long. */
 export function expiryOf(slot: number): string {
   if (slot === NO_OWNERS) return NO_MESH

@@ -47,7 +47,8 @@ type Send = (peerId: string, callback: (version: number) => void) => void
 export class FlushAndSwap {
   readonly #parts: RoutingParts
   readonly order: DatabaseOrder
-  readonly #waiting = new Set<Session>()
+  /** The value is false if CLIENT REPLY has turned the reply off. */
+  readonly #waiting = new Map<Session, boolean>()
 
   constructor(parts: RoutingParts) {
     this.#parts = parts
@@ -162,7 +163,7 @@ export class FlushAndSwap {
       refuse(session, TOO_FEW_OWNERS)
       return undefined
     }
-    this.#waiting.add(session)
+    this.#waiting.set(session, session.replyMode === 'on')
     session.isBlocked = true
     session.connection.block()
     return peers
@@ -196,11 +197,12 @@ export class FlushAndSwap {
   }
 
   #reply(session: Session, error: string | undefined): void {
+    const isHeard = this.#waiting.get(session)
     if (!this.#waiting.delete(session)) return
     session.isBlocked = false
     session.connection.unblock()
-    if (error === undefined) session.writer.ok()
-    else session.writer.error(error)
+    if (isHeard && error === undefined) session.writer.ok()
+    else if (isHeard) session.writer.error(error!)
     session.connection.markDirty()
   }
 

@@ -21,6 +21,7 @@ import { ByteWriter } from '../../store/byte-writer.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
 import { arrayHead, elementsOf, isError, isNil, OK } from '../forwarding/merge-replies.ts'
+import { awaitsPrimary } from '../forwarding/parking.ts'
 import { allNodes, crossSlot, MALFORMED, NOT_SERVED, UNREACHABLE } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
@@ -90,7 +91,10 @@ export class Transactions {
     if (refusal !== undefined) return this.#discard(session, refusal)
     const [first] = slots
     if (first === undefined) return true
-    if (roles.primaries[first] === NO_MEMBER) return this.#discard(session, NOT_SERVED)
+    if (roles.primaries[first] === NO_MEMBER)
+      return (
+        !awaitsPrimary(this.#parts, session, args, first, NOT_SERVED) && this.#discard(session, NOT_SERVED)
+      )
     if (roles.primaryId(first) !== selfId) return this.#sendOn(session, transaction, first)
     const obstacle = remote.obstacleOfExec(session, args, slots)
     if (obstacle === 'parked') return false
@@ -105,7 +109,9 @@ export class Transactions {
     if (session.transaction !== null || session.isProxied) return true
     keys.read(row, args)
     if (keys.slots.every((slot) => roles.roles[slot] === SERVING)) return true
-    if (keys.slots.some((slot) => roles.primaries[slot] === NO_MEMBER)) return refuse(session, NOT_SERVED)
+    const unserved = keys.slots.find((slot) => roles.primaries[slot] === NO_MEMBER)
+    if (unserved !== undefined)
+      return !awaitsPrimary(this.#parts, session, args, unserved, NOT_SERVED) && refuse(session, NOT_SERVED)
     const bytes = args.ends[args.count - 1]! - args.starts[1]!
     const refusal = node.watches.refusal(session, args.count - 1, bytes)
     if (refusal !== undefined) return refuse(session, refusal)
