@@ -155,12 +155,12 @@ export class Dispatcher implements RequestListener {
   }
 
   #startTicking(): void {
-    // Sockets are read between the two, so replies that came while this process stood still are in time.
-    this.#timer ??= setInterval(() => setImmediate(this.#tick), TICK_MS)
+    // Sockets are read between the two, so replies that came while this process stood still are in time. The time is taken
+    // before that: a call that is made in between has not been sent yet.
+    this.#timer ??= setInterval(() => setImmediate(this.#tick, performance.now()), TICK_MS)
   }
 
-  readonly #tick = (): void => {
-    const nowMs = performance.now()
+  readonly #tick = (nowMs: number): void => {
     this.#tickedMs += TICK_MS
     for (const request of this.#pending) {
       if (nowMs >= request.dueMs) this.#reject(request, LATE)

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { Socket } from 'node:net'
 import test, { after, type TestContext } from 'node:test'
+import { TICK_MS } from '../../src/client/connection.ts'
 import type { ClientOptions } from '../../src/client/index.ts'
 import { failureOf } from '../../src/client/outcomes.ts'
 import * as refusals from '../../src/routing/forwarding/refusals.ts'
@@ -104,6 +105,23 @@ test('a write that timed out behind a full socket never runs, and late replies r
   assert.deepEqual(outcomes, ['open', 'open', 'not-done'])
   await long
   assert.equal(await cache.incr('behind'), 1)
+})
+
+test('a call is sent before it times out, also if the client stands still just before a tick', async (t) => {
+  const cache = await clientOf(t, node, { direct: false })
+  node.signal('SIGSTOP')
+  const ticking = cache.get('k')
+  const outcome = new Promise((resolve) =>
+    setTimeout(() => {
+      cache.incr('late', 1, { timeoutMs: 10 }).catch((error) => resolve(error.outcome))
+      standStill(20)
+    }, TICK_MS + 5),
+  )
+  standStill(2 * TICK_MS)
+  await outcome
+  node.signal('SIGCONT')
+  assert.equal(await outcome, 'open')
+  await ticking
 })
 
 test('the calls of one moment leave in one write', async (t) => {
