@@ -279,7 +279,8 @@ test('an importing replica takes a tail even after a later claim, because the cl
   const scene = new Scene(t)
   const { primary, slot } = scene
   const { atomic, replication } = scene.replicas[0]!.mesh
-  scene.isDropped = isMarkedBatch
+  // No claimant exists in this scene, so the primary must not hear of the higher term.
+  scene.isDropped = (verb, arrival) => isMarkedBatch(verb, arrival) || verb === verbs.stalePrimaries.number
   scene.transfer(primary, 's0', 's1', 20)
   replication.claims.learn(slot, replication.claims.termOf(slot) + 1)
   replication.recovery.forgetAll()
