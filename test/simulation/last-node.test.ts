@@ -66,3 +66,19 @@ test('a node serves alone when its last peer leaves in good order', () => {
     runUntil(mesh, `n${number} has gone`, () => !mesh.isUp(number))
   }
 })
+
+test('a former owner keeps a slot with a tail until the owners have recovered it: a push does not bring them the tail', (t) => {
+  const mesh = threeNodes({ placement: 'together' })
+  assert.equal(send(mesh, 0, 'SET k confirmed'), 'OK')
+  const { atomic, replication } = mesh.nodes[2]!.mesh
+  const { stateOf } = atomic
+  t.mock.method(atomic, 'stateOf', (slot: number) => stateOf.call(atomic, slot) | 1)
+  const recovering = t.mock.method(mesh.nodes[0]!.mesh.replication.past, 'forgetSlot', () => {})
+  mesh.leave(2, 60_000)
+  mesh.world.runFor(5000)
+  assert.equal(replication.migrating.counters.keysDropped, 0)
+  assert.ok(mesh.isUp(2))
+  recovering.mock.restore()
+  mesh.nodes[0]!.mesh.roles.recoverAll()
+  runUntil(mesh, 'the handover is complete', () => replication.migrating.pendingCount === 0)
+})

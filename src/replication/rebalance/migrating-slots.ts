@@ -14,7 +14,7 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { DigestQuery } from '../owner-queries/digest-query.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
 import type { OwnerParts } from '../owner-queries/key-pull.ts'
-import { SlotSummary } from '../owner-queries/slot-summary.ts'
+import { NEEDS_PAST, SlotSummary } from '../owner-queries/slot-summary.ts'
 import { JOINT_CLAIM_MS } from '../ownership/failover-timing.ts'
 import { DUE, EXCHANGING, PendingSlots, QUERIED, READY } from './pending-slots.ts'
 import { SlotPush } from './slot-push.ts'
@@ -281,6 +281,9 @@ export class MigratingSlots {
     const slot = query.slots[place]!
     // An owner with an incomplete copy is still fetching the slot.
     if (this.#pending.queries[slot] !== query || !answer.isCompleteOwner(place)) return
+    // A push does not bring an owner this node's tail, nor the committed writes under it: only its own recovery does.
+    const isRecovering = (answer.flags[place]! & NEEDS_PAST) !== 0
+    if (isRecovering && (this.#parts.replica.tails?.stateOf(slot) ?? 0) % 2 === 1) return
     const { agreed, behind, own } = this.#questions.get(slot)!
     if (own.isNothing || answer.isEqual(place, own)) agreed.add(answer.peerId)
     else behind.push(answer.peerId)
