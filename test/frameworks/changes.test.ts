@@ -20,6 +20,7 @@ async function untilMoreAreDone(program: Program, count = JOBS_BETWEEN): Promise
   )
 }
 
+/** If Celery's traceback names `append`, the worker had the job and dropped it, as it does with Redis (docs/use/libraries.md). */
 async function assertAllDone(program: Program): Promise<void> {
   program.stopProducing()
   const missing = (): string[] => {
