@@ -6,6 +6,7 @@
  *
  * Everything follows from the seed - sizes, faults, requests, latencies - so one number describes a failure.
  */
+import { wallMsOf } from '../../src/store/hybrid-logical-clock.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
@@ -192,7 +193,9 @@ class DataRun {
     }
     const startMs = this.#world.nowMs
     const isEqual = (): boolean => this.mesh.slotsThatDiffer(!this.#workload.purgesTombstones).length === 0
-    if (!this.#world.runUntil(isEqual, EQUAL_MS, 1000)) {
+    // A comparison skips entries that are just changing. Those from a clock that was ahead look so until their time has come.
+    const aheadMs = this.mesh.up.map(({ mesh, node }) => wallMsOf(node.space.hlc.last) - mesh.clock.wallMs())
+    if (!this.#world.runUntil(isEqual, EQUAL_MS + Math.max(0, ...aheadMs), 1000)) {
       const slots = this.mesh.slotsThatDiffer(!this.#workload.purgesTombstones)
       this.#addViolation(
         `after ${EQUAL_MS / 1000} s owners still differ in slots ${slots.slice(0, 10).join(' ')}`,
