@@ -82,7 +82,6 @@ function casesOf(families: Readonly<Record<string, readonly Case[]>>): Case[] {
   })
 }
 
-/** These are answered before a key is looked up: one case for all, as most of the time of a case is its start. */
 const refused = new Set<string>()
 let divided: Promise<Subject> | undefined
 const startDivided = (flags: readonly string[]): Promise<Subject> => {

@@ -131,7 +131,7 @@ export function manyPairs(prefix: string, first: number, last: number, flip = fa
   )
 }
 
-/** Many small cases as one, for subjects that take long to reset. */
+/** For requests that are answered before a key is looked up: one case for all, as most of the time of a case is its start. */
 export function inOne(name: string, cases: readonly Case[]): Case {
   return { name, run: cases.flatMap(({ run }) => run) }
 }

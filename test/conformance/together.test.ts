@@ -30,7 +30,6 @@ import { cases as wrongTypes } from './scripts/wrong-types.ts'
 /** These cases expect no replica, as their redis-server has none. test/simulation/one-redis.test.ts has WAIT with replicas. */
 const WITHOUT_REPLICAS = /WAIT (answers at once without|without) replicas/
 
-/** These are answered before a key is looked up: one case for all, as most of the time of a case is its start. */
 const FAMILIES = {
   arity: [inOne('all', arity)],
   commands: [inOne('all', commands)],
