@@ -150,3 +150,24 @@ test('a stream pauses between frames when clients of its source wait longer, exc
     assert.equal(stage.requests.length, requestCount + stage.later.length, 'then it goes on')
   }
 })
+
+test('a stream that gives way to clients goes on at once when a request waits for one of its slots', () => {
+  const stage = new Stage()
+  for (let slot = 0; slot < 64; slot++) stage.want(slot, `${slot}`, yes)
+  stage.importing.pump()
+  answerAfter(stage, 1, true)
+  while (stage.later.length === 0) answerAfter(stage, 40, true)
+  const requestCount = stage.requests.length
+  stage.waiting = [0, 64]
+  stage.importing.onTick()
+  assert.equal(
+    stage.requests.length,
+    requestCount,
+    'one slot has arrived, and the other is not in the stream',
+  )
+  stage.waiting = [63]
+  stage.importing.onTick()
+  assert.equal(stage.requests.length, requestCount + 1)
+  for (let frame = 0; frame < 8; frame++) answerAfter(stage, 40, true)
+  assert.deepEqual([stage.requests.length, stage.later.length], [requestCount + 9, 1])
+})

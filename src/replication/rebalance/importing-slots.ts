@@ -7,8 +7,8 @@
  *          -> nearly all is here: versions compared, differences pulled      -> done | failed
  *          -> too much may be here: removed entries dropped                  -> done | failed
  *
- * Slots that requests wait for come first: they have streams of their own and skip the throttle. Then come slots of which
- * this node is the primary, then its replicas. Streams give way to the clients of the node they come from. The
+ * Slots that requests wait for come first: they have streams of their own, and no stream pauses while it brings one. Then come
+ * slots of which this node is the primary, then its replicas. Streams give way to the clients of the node they come from. The
  * caller tries a failed slot again.
  */
 import { assertionFailed } from '../../assertion.ts'
@@ -97,7 +97,9 @@ export class ImportingSlots {
   readonly #parts: ExchangeParts
   readonly #ports: ImportPorts
   readonly #lanes = new Map<string, Lane>()
-  readonly #paused = new Set<SlotStream>()
+  /** Streams that wait for the throttle, and those that give way to clients. */
+  readonly #throttled = new Set<SlotStream>()
+  readonly #yielding = new Set<SlotStream>()
   #streams = 0
   #hotStreams = 0
   #comparisons = 0
@@ -178,11 +180,13 @@ export class ImportingSlots {
 
   onTick(): void {
     this.#ports.room?.onTick()
-    for (const stream of [...this.#paused]) {
-      this.#paused.delete(stream)
-      stream.goOn()
-    }
+    for (const stream of [...this.#throttled]) resume(this.#throttled, stream)
+    for (const stream of [...this.#yielding]) if (this.#isAwaited(stream)) resume(this.#yielding, stream)
     this.pump()
+  }
+
+  #isAwaited(stream: SlotStream): boolean {
+    return this.isUrgent || stream.bringsAny(this.#ports.waitingSlots())
   }
 
   #keysIn(slot: number): number {
@@ -299,11 +303,13 @@ export class ImportingSlots {
     const { restMs } = timing
     timing.restMs = 0
     timing.sentMs = this.#ports.monotonicMs()
-    if (this.isUrgent) return true
+    if (this.#isAwaited(stream) || (restMs === 0 && this.throttle.earn(timing.sentMs))) return true
     this.yieldedMs += restMs
-    if (restMs > 0) this.#ports.after(restMs, () => stream.goOn())
-    else if (this.throttle.earn(timing.sentMs)) return true
-    else this.#paused.add(stream)
+    if (restMs === 0) this.#throttled.add(stream)
+    else {
+      this.#yielding.add(stream)
+      this.#ports.after(restMs, () => resume(this.#yielding, stream))
+    }
     return false
   }
 
@@ -337,6 +343,10 @@ export class ImportingSlots {
     else this.counters.failed++
     wanted.done(isDone)
   }
+}
+
+function resume(paused: Set<SlotStream>, stream: SlotStream): void {
+  if (paused.delete(stream)) stream.goOn()
 }
 
 // Limits how fast slots are imported. `Pacing` gives way to the clients of the source node, and `Throttle` keeps to the rate that

@@ -48,6 +48,12 @@ export class SlotStream {
     this.#events = events
   }
 
+  /** Is one of these slots still to come? */
+  bringsAny(slots: Iterable<number>): boolean {
+    for (const slot of slots) if (this.#slots.includes(slot, this.#next)) return true
+    return false
+  }
+
   goOn(): void {
     if (this.#isPending || this.#next >= this.#slots.length || !this.#events.admitRequest()) return
     this.#isPending = true
