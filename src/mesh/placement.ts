@@ -155,7 +155,9 @@ export class MeshPlacement {
     const mode = members.placementMode
     const isLeader = membership.life.agreement.leaderId === settings.id
     if (isLeader && phase === 'together' && isOutgrown) this.#setRingSize(members.wantedFactor)
-    if (phase === 'spread' && mode !== 'together' && members.ringSize > 0) this.#growRing(nowMs, isLeader)
+    const isGrowing = phase === 'spread' && mode !== 'together' && members.ringSize > 0
+    if (isGrowing || this.#spreadDueMs !== undefined) this.#prepareRings()
+    if (isGrowing && isLeader) this.#growRing(nowMs)
     if (phase === 'spread' && mode === 'together') this.#sealIfGathered(nowMs)
     const isDue = mode === 'spread' || nowMs >= (this.#spreadDueMs ?? Number.POSITIVE_INFINITY)
     if (phase === 'together' && isDue && this.#maySeal) placementSwitch.seal()
@@ -180,14 +182,26 @@ export class MeshPlacement {
     })
   }
 
-  #growRing(nowMs: number, isLeader: boolean): void {
+  /** 0: the ring has all members. */
+  get #nextRingSize(): number {
+    const { agreed, ringSize } = this.#parts.members
+    return ringSize + 1 < agreed.size ? ringSize + 1 : 0
+  }
+
+  /** Only at a calm moment: after a change, requests wait for the work of every node. */
+  #prepareRings(): void {
+    const { members, roles } = this.#parts
+    if (roles.isInFlux || members.ringSize === 0 || members.ringSize === this.#preparedSize) return
+    this.#preparedSize = members.ringSize
+    members.prepareRing(members.ringSize)
+    members.prepareRing(this.#nextRingSize)
+  }
+
+  #growRing(nowMs: number): void {
     const { members, replication } = this.#parts
-    const { ringSize } = members
-    const next = ringSize + 1 < members.agreed.size ? ringSize + 1 : 0
-    if (!replication.hasRecovered) return
-    if (this.#preparedSize !== ringSize) members.prepareRing(next)
-    this.#preparedSize = ringSize
-    if (isLeader) this.#ifOwnersHaveAll(nowMs, () => members.ringSize === ringSize && this.#setRingSize(next))
+    const [size, next] = [members.ringSize, this.#nextRingSize]
+    if (replication.hasRecovered)
+      this.#ifOwnersHaveAll(nowMs, () => members.ringSize === size && this.#setRingSize(next))
   }
 
   #setRingSize(size: number): void {

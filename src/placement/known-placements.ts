@@ -3,7 +3,7 @@
  * milliseconds to compute. Members that leave and return need the same ones again, and so do nodes of one process.
  */
 import type { Placement, PlacementMember } from './placement.ts'
-import { placementOf, type RingOptions } from './ring.ts'
+import { placementOf, type RingOptions, withRules } from './ring.ts'
 
 const KEPT_MAX = 16
 
@@ -13,11 +13,14 @@ export class KnownPlacements {
   readonly #byName = new Map<string, Placement>()
 
   of(members: readonly PlacementMember[], options: RingOptions): Placement {
-    const name = JSON.stringify([options, members])
+    const name = JSON.stringify([{ ...options, epoch: options.epoch ?? 0 }, members])
     let placement = this.#byName.get(name)
     if (placement === undefined) {
       this.counters.made++
-      placement = placementOf(members, options)
+      // A ring that was computed before a switch serves after it.
+      placement = options.epoch
+        ? withRules(this.of(members, { ...options, epoch: 0 }), options)
+        : placementOf(members, options)
     } else {
       this.counters.known++
       this.#byName.delete(name)

@@ -47,7 +47,11 @@ export function defaultVirtualNodes(replicationFactor: number): number {
 }
 
 export function placementOf(members: readonly PlacementMember[], options: RingOptions): Placement {
-  const plain = plainPlacementOf(members, options)
+  return withRules(plainPlacementOf(members, options), options)
+}
+
+/** The same owners, with the fingerprint for these options. */
+export function withRules(plain: Placement, options: RingOptions): Placement {
   const rules = [...(options.keyGroups ?? []), ...(options.epoch ? [`{${options.epoch}}`] : [])].join(' ')
   return plain.isEmpty ? plain : new Placement(plain.members, plain.copies, plain.owners, rules)
 }

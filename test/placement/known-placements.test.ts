@@ -30,6 +30,15 @@ test('any difference in members or options gives another placement', () => {
   assert.equal(placements[0]!.fingerprint, placementOf(members('a', 'b', 'c'), OPTIONS).fingerprint)
 })
 
+test('a ring serves in a later epoch, with the fingerprint of that epoch', () => {
+  const known = new KnownPlacements()
+  const all = members('a', 'b', 'c', 'd')
+  const before = known.of(all, OPTIONS)
+  const after = known.of(all, { ...OPTIONS, epoch: 2 })
+  assert.equal(after.owners, before.owners)
+  assert.equal(after.fingerprint, placementOf(all, { ...OPTIONS, epoch: 2 }).fingerprint)
+})
+
 test('the number of remembered placements is limited', () => {
   const known = new KnownPlacements()
   const first = known.of(members('a'), OPTIONS)
