@@ -406,6 +406,7 @@ export class MeshNode implements MeshParts {
       eviction: this.node.eviction,
       isAnyAway: () => this.members.isAnyAway,
       isMember: (id) => this.members.isMember(id),
+      isWritten: () => this.membership.identity.stage === 'written',
       onReady: (peerId) => this.peerStatuses.onReady(peerId) && this.onMembers(false),
       waitingSlots: () => this.routing.parking.slots,
       onEpoch: () => this.members.onAgreed(),

@@ -36,7 +36,7 @@ export interface ReplicationParts
   extends MeshContext,
     Pick<EffectFramesParts, 'pool' | 'replay' | 'eviction'>,
     Pick<SwitchParts, 'onEpoch'>,
-    Pick<RecoveryParts, 'isMember' | 'waitingSlots' | 'onRecovered' | 'onAllComplete'> {
+    Pick<RecoveryParts, 'isMember' | 'isWritten' | 'waitingSlots' | 'onRecovered' | 'onAllComplete'> {
   /** True if some peer is out of reach or has not caught up. */
   isAnyAway(): boolean
   /** The peer reported that it has caught up. */

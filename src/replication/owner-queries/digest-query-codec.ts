@@ -12,7 +12,7 @@
 import { assertionFailed } from '../../assertion.ts'
 import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { COMPLETE, EMPTY, HELD, OWNED, SlotSummary } from './slot-summary.ts'
+import { COMPLETE, EMPTY, HELD, OWNED, type SlotSummary } from './slot-summary.ts'
 
 /** Not sent, but set by the requester: the owner has everything that the requester has. */
 const HOLDS_ALL = 0x80
@@ -20,6 +20,7 @@ const HOLDS_ALL = 0x80
 const PULLED = 0x40
 const CLAIM = 0x8000
 const WORDS = 3
+const SUMMARY_BYTES = WORDS * Int32Array.BYTES_PER_ELEMENT
 
 /** Writes the slots at these places of a query, as runs. The slots of a query are distinct. */
 export function writeQuery(
@@ -223,7 +224,6 @@ export class DigestReply {
 
   /** Reads the reply to a query about these places; false: it is malformed. */
   read(input: ByteReader, places: ArrayLike<number>): boolean {
-    const summary = new SlotSummary()
     let at = 0
     while (!input.isAtEnd) {
       const count = input.u16()
@@ -234,26 +234,27 @@ export class DigestReply {
       if (count === 0 || at + count > places.length || !Number.isSafeInteger(version)) return false
       this.isUniform &&= at === 0 || ((flags ^ this.flags[places[0]!]!) & ~EMPTY) === 0
       this.highestTerm = Math.max(this.highestTerm, term, purgedTerm)
-      for (const end = at + count; at < end; at++) {
-        const place = places[at]!
-        this.flags[place] = flags & ~(HOLDS_ALL | PULLED)
-        this.promisedTerms[place] = term
-        this.servedTerms[place] = tailState >>> 1
-        this.hasTail[place] = tailState & 1
-        if (version > 0) this.purgeMarks.set(place, { version, term: purgedTerm, isChecked: false })
-        if ((flags & EMPTY) !== 0) continue
-        summary.read(input)
-        this.#note(place, summary)
+      for (const end = at + count; at < end; ) {
+        const first = places[at]!
+        let next = first
+        for (; at < end && places[at] === next; at++) next++
+        this.flags.fill(flags & ~(HOLDS_ALL | PULLED), first, next)
+        this.promisedTerms.fill(term, first, next)
+        this.servedTerms.fill(tailState >>> 1, first, next)
+        this.hasTail.fill(tailState & 1, first, next)
+        for (let place = first; version > 0 && place < next; place++)
+          this.purgeMarks.set(place, { version, term: purgedTerm, isChecked: false })
+        if ((flags & EMPTY) === 0) this.#readSummaries(input, first, next)
       }
     }
     return at === places.length && !input.isBroken
   }
 
-  #note(place: number, { high, low, removals }: SlotSummary): void {
+  /** One native copy: all requests may wait for the reply about 16384 slots. */
+  #readSummaries(input: ByteReader, first: number, next: number): void {
+    const start = input.position
+    if (!input.skip((next - first) * SUMMARY_BYTES)) return
     this.#sums ??= new Int32Array(this.flags.length * WORDS)
-    const word = place * WORDS
-    this.#sums[word] = low
-    this.#sums[word + 1] = high
-    this.#sums[word + 2] = removals | 0
+    input.bytes.copy(new Uint8Array(this.#sums.buffer), first * SUMMARY_BYTES, start, input.position)
   }
 }

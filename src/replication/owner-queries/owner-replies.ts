@@ -41,6 +41,9 @@ export const STANDS_AS_TOMBSTONE = 2
 /** This node's copy of the slot is incomplete: it does not know. */
 export const STANDS_UNKNOWN = 3
 
+/** How long the mean size of a slot is reused: a change of owners brings hundreds of queries. */
+const MEAN_MS = 250
+
 export interface AnswerLimits {
   /** Bytes of whole entries in one reply; beyond, the requester asks again for the rest. */
   entriesBytes: number
@@ -65,6 +68,7 @@ export class OwnerReplies {
   /** Caches for one list of owners whether the claimant is accepted: adjacent slots mostly share the list. */
   #owners: readonly string[] | null = null
   #isAccepted = false
+  #mean = { bytes: 0, untilMs: Number.NEGATIVE_INFINITY }
 
   constructor(parts: AnswerParts) {
     this.#parts = parts
@@ -119,9 +123,16 @@ export class OwnerReplies {
 
   /** Of the slots that are complete here. The keys of migrating slots take memory too, and are left out. */
   #meanSlotBytes(): number {
-    const { completeSlots, space } = this.#parts
+    const { clock, completeSlots, space } = this.#parts
     if (completeSlots.missing > 0 || space.keyCount.every((count) => count === 0)) return 0
     if (completeSlots.ownedCount === SLOT_COUNT) return space.usedBytes() / SLOT_COUNT
+    const nowMs = clock.monotonicMs()
+    if (nowMs >= this.#mean.untilMs) this.#mean = { bytes: this.#measureSlots(), untilMs: nowMs + MEAN_MS }
+    return this.#mean.bytes
+  }
+
+  #measureSlots(): number {
+    const { completeSlots, space } = this.#parts
     let [keys, completeKeys] = [0, 0]
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       keys += space.index.countOf(slot)

@@ -125,7 +125,7 @@ export class MigratingSlots {
 
   /** The slot's content, if any, is still to be handed over or dropped. */
   holds(slot: number): boolean {
-    return this.#pending.has(slot) || this.#dropping.has(slot)
+    return this.#pending.has(slot) || (this.#dropping.size > 0 && this.#dropping.has(slot))
   }
 
   /** Owners have changed. Call this before slot recovery hears of it: that forgets which of the lost slots were complete. */
@@ -215,7 +215,7 @@ export class MigratingSlots {
 
   #forget(slot: number): void {
     this.#wasComplete[slot] = 0
-    this.#take(slot)
+    if (this.holds(slot)) this.#take(slot)
   }
 
   #backOff(slot: number): void {

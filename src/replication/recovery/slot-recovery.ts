@@ -77,6 +77,8 @@ export interface RecoveryParts extends OwnerParts, Pick<RecoveryQuorumParts, 'is
   takeOver(start: number, end: number, servers: readonly string[]): void
   /** Was this node the last one to serve the slot, and is each of its writes confirmed? */
   hasOnlyConfirmed?(slot: number): boolean
+  /** Has any client written to this mesh? */
+  isWritten?(): boolean
   /** Slots that commands wait for: they are recovered first. */
   waitingSlots(): Iterable<number>
   /** This primary has recovered these slots, and no older primary can confirm a write there any more. */
@@ -115,6 +117,8 @@ interface RecoveryLimits {
   queriedMax: number
   queriedMs: number
   slotsPerQuery: number
+  /** Takes the place of `queriedMax` and `slotsPerQuery` while requests wait. */
+  queriedBesideRequestsMax: number
   /** Slots being pulled or pushed at the same time. Within this limit, `ImportingSlots` and `PushQueue` queue them. */
   pullsMax: number
   /** Attempts after which a slot no longer waits for a silent former owner that is believed to be alive. */
@@ -138,6 +142,7 @@ const RECOVERY_LIMITS: RecoveryLimits = {
   queriedMax: 1024,
   queriedMs: 100,
   slotsPerQuery: 512,
+  queriedBesideRequestsMax: 128,
   pullsMax: SLOT_COUNT,
   formerAttemptsMax: 14,
   copyAttemptsMax: 2,
@@ -375,7 +380,10 @@ export class SlotRecovery implements DigestQueryEvents {
       const term = isOwner ? answer.promisedTerms[place]! : (answer.purgeMarks.get(place)?.term ?? 0)
       if (claims.learn(slot, term)) roles.demote(slot)
       const hasRecovered = !this.#pending.has(slot) && roles.roles[slot] === SERVING
-      if (isOwner && hasRecovered) this.#offer(slot, place, [answer])
+      if (isOwner && hasRecovered) {
+        this.#own.measure(this.#parts.space, slot)
+        this.#offer(slot, place, [answer])
+      }
       if (queries[slot] !== query) continue
       // An owner that does not grant the claim counts as one that has not replied.
       if (isOwner && isClaim[slot] === 1 && (answer.flags[place]! & GRANTED) === 0) answer.flags[place] = 0
@@ -383,10 +391,9 @@ export class SlotRecovery implements DigestQueryEvents {
     }
   }
 
-  /** Queues a push of this recovered slot to each complete owner whose digest differs. */
+  /** Queues a push of this recovered slot, which was measured last, to each complete owner whose digest differs. */
   #offer(slot: number, place: number, answers: readonly DigestReply[]): void {
-    const { exchange, repairs } = this.#parts
-    this.#own.measure(exchange.space, slot)
+    const { repairs } = this.#parts
     for (let at = 0; at < answers.length; at++)
       if (!answers[at]!.isEqual(place, this.#own) && answers[at]!.isCompleteOwner(place))
         repairs.offer(answers[at]!.peerId, slot)
@@ -448,12 +455,15 @@ export class SlotRecovery implements DigestQueryEvents {
     return this.#parts.roles.isTogether && this.#parts.roles.recoveringSlot !== -1
   }
 
-  /** All requests wait for the reply of this replica to that claim, so it has nothing else to do meanwhile. */
-  get #isClaimExpected(): boolean {
-    const { claims, clock, roles } = this.#parts
+  /**
+   * All requests wait for the reply of this replica to a joint claim, and then the writes among them wait for its acknowledgement.
+   * Meanwhile it queries only the slots that hold back an acknowledgement.
+   */
+  #givesWayToClaim(nowMs: number): boolean {
+    const { claims, isWritten, roles } = this.#parts
     const { term, untilMs } = this.#expected
     const isReplica = roles.isTogether && roles.roles[0] === ELSEWHERE
-    return isReplica && claims.termOf(0) === term && clock.monotonicMs() < untilMs
+    return isReplica && nowMs < untilMs && (claims.termOf(0) === term || isWritten?.() === true)
   }
 
   #backOff(
@@ -486,7 +496,7 @@ export class SlotRecovery implements DigestQueryEvents {
   #pump(): void {
     // An exchange without work ends within the call. The loop that began it then continues with its slot.
     if (this.#isAdvancing) return
-    if (!this.#isClaimExpected) this.#queryDue()
+    this.#queryDue()
     this.#isAdvancing = true
     this.#advanceReady()
     this.#isAdvancing = false
@@ -499,17 +509,18 @@ export class SlotRecovery implements DigestQueryEvents {
   }
 
   #queryDue(): void {
-    const { queriedMax, queriedMs, queriesMax, slotsPerQuery } = this.limits
+    const { queriedBesideRequestsMax, queriedMax, queriedMs, queriesMax, slotsPerQuery } = this.limits
     const { counts, phases } = this.#pending
     while (this.#queries.size < queriesMax && counts[DUE]! > 0) {
       const { replica, waitingSlots } = this.#parts
-      const hot = [...new Set([...waitingSlots(), ...replica.withheldSlots])].filter(
-        (slot) => phases[slot] === DUE,
-      )
+      const waiting = new Set([...waitingSlots(), ...replica.withheldSlots])
+      const hot = [...waiting].filter((slot) => phases[slot] === DUE)
+      const most = waiting.size > 0 ? queriedBesideRequestsMax : queriedMax
       const nowMs = this.#parts.clock.monotonicMs()
-      const isAnyDue = counts[QUERIED]! < queriedMax || nowMs - this.#queriedAtMs >= queriedMs
+      const hasRoom = counts[QUERIED]! < most || nowMs - this.#queriedAtMs >= queriedMs
+      const isAnyDue = hasRoom && !this.#givesWayToClaim(nowMs)
       if (isAnyDue) this.#queriedAtMs = nowMs
-      const count = isAnyDue ? counts[DUE]! : hot.length
+      const count = Math.max(hot.length, isAnyDue ? Math.min(most, counts[DUE]!) : 0)
       if (this.#isJoint ? counts[DUE]! < this.#pending.count : count === 0) return
       this.#query(hot, this.#isJoint ? counts[DUE]! : Math.min(slotsPerQuery, count))
     }

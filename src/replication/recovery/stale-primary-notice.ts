@@ -57,7 +57,8 @@ export class StalePrimaryNotices {
       this.#updates = counters.updates
       this.#learntCount = learntCount
       this.#isDue = true
-      if (this.#parts.roles.isTogether && !wasDue) this.#retryAtMs = nowMs + JOINT_CLAIM_MS
+      // Mostly the new primaries are about to claim their slots anyway, and requests wait for that.
+      if (!wasDue) this.#retryAtMs = nowMs + JOINT_CLAIM_MS
     }
     if (!this.#isDue || nowMs < this.#retryAtMs) return
     this.#isDue = false
