@@ -61,6 +61,7 @@ function linkEvents(mesh: LinkParts): PoolEvents {
         mesh.edgeLinks.onLinkUp(link)
         return mesh.pubsub.onMembers()
       }
+      mesh.routing.requests.inDoubt.onLinkUp(peerId)
       mesh.replication.past.onBirth(peerId, link.peer.birth)
       mesh.peerStatuses.onLinkUp(peerId, mesh.clock.monotonicMs())
       mesh.onMembers(false)
@@ -96,6 +97,7 @@ function linkEvents(mesh: LinkParts): PoolEvents {
       if (wasRefused) {
         mesh.membership.onLinkDown(peerId)
         mesh.routing.waits.undelivered.onRefused(peerId)
+        mesh.routing.requests.inDoubt.onRefused(peerId)
       }
       mesh.onMembers(false)
     },

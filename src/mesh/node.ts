@@ -333,6 +333,7 @@ export class MeshNode implements MeshParts {
     this.eviction.forget(id)
     this.busy.peers.forget(id)
     this.replication.onGone(id)
+    this.routing.requests.inDoubt.forget(id)
   }
 
   onDissolving(meshId: string): void {
@@ -435,6 +436,7 @@ export class MeshNode implements MeshParts {
       members,
       pool,
       replica,
+      memberIds: () => [...members.agreed.keys(), ...members.reachableIds],
       claims: this.replication.claims,
       readIndex: this.replication.readIndex,
       copies: this.atomic.copies,

@@ -8,7 +8,8 @@
  * and only up to a short reply (reply-limit.ts).
  *
  * A mesh that is together tells of an open outcome as a Redis does that dies: it closes the connection. Every library is
- * prepared for that, whereas an unknown error ends a worker of Celery.
+ * prepared for that, whereas an unknown error ends a worker of Celery. But first it asks whether the write has left any trace
+ * (in-doubt-frames.ts). Like a read, a write without a trace goes to one other node at most, and only if it is plain and short.
  */
 import type { Args } from '../../resp/index.ts'
 import { assertionFailed } from '../assertion.ts'
@@ -20,13 +21,17 @@ import { Correlations, isAfter } from '../transport/pending-requests.ts'
 import { ClientOrder } from './forwarding/client-order.ts'
 import {
   clientOf,
+  headAt,
   headOf,
+  IS_REPEATABLE,
   isDeferred,
+  isRepeatable,
   replyEndsOf,
   writeHead,
   writeRequests,
 } from './forwarding/forward-codec.ts'
 import { type ForwardItem, type ForwardTracer, Frame, isFailover } from './forwarding/forward-frame.ts'
+import type { InDoubtFrames } from './forwarding/in-doubt-frames.ts'
 import {
   NOT_REPEATED_REPLY,
   OUTCOME_OPEN,
@@ -54,6 +59,9 @@ export interface ForwardLimits {
 
 export interface ForwardPorts extends Pick<FetcherPorts, 'fetchReplies' | 'clock' | 'connectionOf'> {
   readonly tracer?: ForwardTracer | null
+  readonly inDoubt?: Pick<InDoubtFrames, 'decide' | 'isDeciding'>
+  /** May a write that is forwarded now be repeated at the next primary? */
+  mayRepeat?(): boolean
   /**
    * Sends a frame of requests, copied within the call. `callback` is called once, never within the call. `previous`: the
    * number of the frame that the peer must take before this one, or 0.
@@ -90,6 +98,8 @@ const OVERLOADED_TRIES_MAX = 2
 /** Frames kept for reuse: allocating new buffers outside the JavaScript heap makes the garbage collector run often. */
 const SPARES_MAX = 64
 const RESENDS_MAX = 64
+/** A longer write may have taken the last memory of its primary. */
+const REPEATED_BYTES_MAX = 2 ** 20
 /** Clients share this many counters of open requests. */
 const CLIENT_COUNTERS = 4096
 /** Nothing was run. */
@@ -204,6 +214,8 @@ export class Forwards {
     const { peerId } = frame
     const number = this.#numbers.next()
     frame.number = number
+    // It would overtake the frames that are in doubt.
+    if (this.#ports.inDoubt?.isDeciding(peerId)) return this.#onOutcome(peerId, frame, NOT_RUN)
     frame.previous = this.#lastTo.get(peerId) ?? 0
     this.#lastTo.set(peerId, number)
     this.#sent.set(number, frame)
@@ -220,7 +232,24 @@ export class Forwards {
       if (isUntaken && this.#lastTo.get(peerId) === number && !this.#open.has(peerId))
         this.#lastTo.set(peerId, frame.previous)
       if (outcome.kind === 'out-of-order') this.#resend(frame, outcome.lastTaken)
+      else if (outcome.kind === 'failed' && outcome.hasRunMaybe) this.#onInDoubt(frame, outcome)
       else this.#onOutcome(peerId, frame, outcome)
+    })
+  }
+
+  #onInDoubt(frame: Frame, outcome: ForwardOutcome): void {
+    const { heads, items, number, peerId } = frame
+    const repeatable = items.filter((_item, at) => isRepeatable(headAt(heads.bytes, at)))
+    if (repeatable.length === 0) return this.#onOutcome(peerId, frame, outcome)
+    this.#ports.inDoubt!.decide(peerId, (lastTaken) => {
+      if (this.#sent.get(number) !== frame) assertionFailed('A frame in doubt is not sent again.', { number })
+      const hasNoTrace = lastTaken !== undefined && isAfter(number, lastTaken)
+      for (const item of repeatable) {
+        if (!hasNoTrace || item.isDone) continue
+        this.#again(frame, { ...item, tries: { ...item.tries, endedId: peerId } })
+        this.#complete(item, frame)
+      }
+      this.#onOutcome(peerId, frame, outcome)
     })
   }
 
@@ -266,11 +295,8 @@ export class Forwards {
     item.start = frame.raws.length
     frame.raws.raw(bytes, start, end)
     item.end = frame.raws.length
-    writeHead(
-      headOf(item.database, item.isWrite, isFailover(item.tries, peerId), item.tries.count > 0),
-      item.clientFlags,
-      frame.heads,
-    )
+    const head = headOf(item.database, item.isWrite, isFailover(item.tries, peerId), item.tries.count > 0)
+    writeHead(this.#mayRepeat(item) ? head | IS_REPEATABLE : head, item.clientFlags, frame.heads)
     item.order = ++this.#lastOrder
     frame.items.push(item)
     this.#ports.tracer?.onAttempt(peerId, item)
@@ -278,6 +304,11 @@ export class Forwards {
     this.bytes += end - start
     this.#openCounts[clientOf(item.clientFlags) % CLIENT_COUNTERS]!++
     this.flow.add(clientOf(item.clientFlags), end - start)
+  }
+
+  #mayRepeat({ end, isPlain, isWrite, start, tries }: ForwardItem): boolean {
+    const isFit = isWrite && isPlain && end - start <= REPEATED_BYTES_MAX && tries.endedId === undefined
+    return isFit && this.#ports.mayRepeat?.() === true
   }
 
   #onOutcome(peerId: string, frame: Frame, outcome: ForwardOutcome): void {
@@ -369,10 +400,7 @@ export class Forwards {
 
   #onSilence(frame: Frame, item: ForwardItem, outcome: ForwardOutcome): void {
     const hasRunMaybe = outcome.kind === 'answer' || (outcome.kind === 'failed' && outcome.hasRunMaybe)
-    if (item.isWrite && hasRunMaybe) {
-      this.onOutcomeOpen(clientOf(item.clientFlags))
-      return this.#fail(item, OUTCOME_OPEN)
-    }
+    if (item.isWrite && hasRunMaybe) return this.#failOpen(item)
     if (hasRunMaybe) {
       if (isFailover(item.tries, frame.peerId)) return this.#fail(item, NOT_REPEATED_REPLY)
       return this.#again(frame, { ...item, tries: { ...item.tries, silentId: frame.peerId } })
@@ -381,6 +409,11 @@ export class Forwards {
     if (!isOverloaded || item.tries.count < OVERLOADED_TRIES_MAX) return this.#again(frame, item)
     this.counters.overloaded++
     this.#fail(item, OVERLOADED_REPLY)
+  }
+
+  #failOpen(item: ForwardItem): void {
+    this.onOutcomeOpen(clientOf(item.clientFlags))
+    this.#fail(item, OUTCOME_OPEN)
   }
 
   /** A write of this client has got no reply. Call this before its place is filled. */
@@ -414,7 +447,10 @@ export class Forwards {
 
   #sendAgain(item: ForwardItem, raw: Buffer): void {
     const peerId = this.#ports.primaryId(item.slot)
+    const { endedId } = item.tries
     if (this.#disconnected.has(clientOf(item.clientFlags))) this.#fail(item, UNREACHABLE)
+    // A firewall refuses connections too. Then the process has not ended, and may have run the write.
+    else if (endedId !== undefined && (peerId ?? endedId) === endedId) this.#failOpen(item)
     else if (item.taker.reroute !== undefined) item.taker.reroute(item.place, item.tries, raw)
     else if (peerId === undefined) this.#fail(item, UNREACHABLE)
     else if (!this.#ports.divide?.(item, raw)) this.#add(peerId, item, raw, 0, raw.length)

@@ -38,6 +38,7 @@ import type { RouterSettings } from './forwarding/router-settings.ts'
 import { refuseOrSignal } from './forwarding/signals.ts'
 import {
   isOneSlot,
+  isPlain,
   isTogether,
   namesOtherSlots,
   needsOneSlot,
@@ -103,7 +104,7 @@ export class Router implements RequestRouter {
   }
 
   route(session: Session, row: CommandRow, args: Args): boolean {
-    if (session.hasFailedOver && !isPlainRead(row)) return this.#refuse(session, NOT_REPEATED)
+    if (session.hasFailedOver && !isPlain(row)) return this.#refuse(session, NOT_REPEATED)
     if (this.isClosed && this.#needsPeers(row)) {
       if (this.refusal !== undefined) return this.#refuseAll(session, this.refusal)
       if (!session.isProxied) return this.#park(session, args, NO_OWNERS)
@@ -115,8 +116,8 @@ export class Router implements RequestRouter {
       ahead.place(args.bytes, args.starts[first]!, args.ends[first]!)
       const { slot } = ahead
       const { roles } = this.#parts
-      const isPlain = session.readLevel !== 'all' && session.writeLevel !== 'all'
-      if (isPlain && roles.roles[slot] === SERVING && !roles.hasLapses) return true
+      const needsAll = session.readLevel === 'all' || session.writeLevel === 'all'
+      if (!needsAll && roles.roles[slot] === SERVING && !roles.hasLapses) return true
       return this.#admitSlot(session, row, args, slot)
     }
     if (first === 0 && row.findKeys === undefined) return this.#admitKeyless(session, row, args)
@@ -148,7 +149,7 @@ export class Router implements RequestRouter {
   }
 
   refusesQueued(session: Session, row: CommandRow, args: Args): string | undefined {
-    if (session.hasFailedOver && !isPlainRead(row)) return NOT_REPEATED
+    if (session.hasFailedOver && !isPlain(row)) return NOT_REPEATED
     if (row.script !== undefined && !session.isProxied) this.#scripts.prepare(row, args)
     const { policy } = this.settings
     if (policy !== null) {
@@ -402,10 +403,11 @@ export class Router implements RequestRouter {
     // A message arrives at most once.
     const isWrite = isMessage(row) || row.mayWrite(args)
     const place = isMuted ? 0 : session.connection.reserveReply()
+    const taker = isMuted ? UNHEARD : session.connection
     forwards.forward(
       peerId,
       args,
-      itemOf(session, slot, isWrite, isMuted ? UNHEARD : session.connection, place),
+      itemOf(session, slot, isWrite, taker, place, isPlain(row) && !isMessage(row)),
     )
     return false
   }
@@ -436,12 +438,6 @@ function seesEarlierRequests({ flags, group, name }: CommandRow): boolean {
     name === 'wait' ||
     name === 'info'
   )
-}
-
-/** Costs little more than its reply. Not so scripts, SORT, and commands that compute over several keys, such as SUNION and LCS. */
-function isPlainRead({ findKeys, keys, script, spread }: CommandRow): boolean {
-  if (script !== undefined) return false
-  return spread === 'by-slot' || spread === 'one-slot' || (keys.first === keys.last && findKeys === undefined)
 }
 
 /** False for commands without keys, such as PING, INFO and CONFIG. */

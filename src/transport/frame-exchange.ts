@@ -41,6 +41,8 @@ export class Exchange {
   #isAnnounced: boolean
   /** The last placement epoch that the peer was told on this link. */
   #sentEpoch = 0
+  /** The same for the count of taken frames. */
+  #sentTakenCount = 0
 
   constructor(context: LinkContext, link: FlushableLink) {
     this.context = context
@@ -128,7 +130,8 @@ export class Exchange {
     start: number,
     end: number,
   ): void {
-    const { counters, epoch, headers } = this.context
+    const { counters, epoch, headers, takenCount } = this.context
+    if (takenCount !== this.#sentTakenCount) this.#sendTaken()
     if (epoch.number !== this.#sentEpoch) this.sendEpoch()
     if (verb.number > ownNumberMax && verb.isRoutine !== true) counters.workFrames++
     const header = headers.encode(verb.number, correlation, fields)
@@ -142,6 +145,13 @@ export class Exchange {
     const { number, term } = this.context.epoch
     this.#sentEpoch = number
     this.put(verbs.epoch, 0, [number, term], nothing, 0, 0)
+  }
+
+  #sendTaken(): void {
+    const sentCount = this.#sentTakenCount
+    this.#sentTakenCount = this.context.takenCount
+    for (const { count, fields } of this.context.taken.values())
+      if (count > sentCount) this.put(verbs.taken, 0, fields, nothing, 0, 0)
   }
 
   /** Registers the link for the flush of this turn, unless its output may wait for more frames. */

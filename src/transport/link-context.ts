@@ -60,6 +60,13 @@ interface Failure {
   readonly detail: string
 }
 
+interface TakenFrame {
+  /** Those of the verb `taken`. */
+  readonly fields: [id: string, birth: number, number: number]
+  /** The value of `takenCount` with this frame. */
+  count: number
+}
+
 export const ANY_MESH: MeshCheck = {
   describeTo: () => ({ ...NO_IDENTITY, demand: 'none' }),
   admits: () => true,
@@ -91,6 +98,9 @@ export class LinkContext {
   isIdle = false
   /** Of this node. No peer may read a frame of this epoch before it knows the epoch (placement-switch.ts). */
   epoch = { number: 0, term: 0 }
+  /** By coordinator. No peer may read a frame before it knows which frames were taken until then (in-doubt-frames.ts). */
+  readonly taken = new Map<string, TakenFrame>()
+  takenCount = 0
   readonly pause: Pause
   readonly #options: LinkContextOptions
   #linksCount: number
@@ -130,6 +140,15 @@ export class LinkContext {
 
   isBeating(id: string): boolean {
     return this.#options.isBeating?.(id) ?? false
+  }
+
+  /** Call it before the requests of the frame run. */
+  noteTaken(id: string, birth: number, number: number): void {
+    let last = this.taken.get(id)
+    if (last === undefined) this.taken.set(id, (last = { fields: [id, birth, number], count: 0 }))
+    last.fields[1] = birth
+    last.fields[2] = number
+    last.count = ++this.takenCount
   }
 
   nextSerial(): number {

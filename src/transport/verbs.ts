@@ -168,6 +168,16 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: values,
   },
+  /** The last frame with repeatable writes that the sender has taken (in-doubt-frames.ts): id and birth of its coordinator, number. */
+  taken: { ...notice, number: 60, name: 'taken', isRoutine: true, fields: [isId, isCount, isU32] },
+  /** Which frame of the sender has a primary taken last before it ended? Its id and birth. Reply: the number; 0: unknown. */
+  lastTaken: {
+    number: 61,
+    name: 'last-taken',
+    fields: [isId, isCount],
+    bodyBytesMax: 0,
+    answer: { fields: [isU32], bodyBytesMax: 0 },
+  },
   /** WAIT, to a primary (replica-waits.ts): fingerprint, the number that is enough. Reply: how many replicas have its writes. */
   countReplicas: {
     number: 58,

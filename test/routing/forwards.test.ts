@@ -50,6 +50,7 @@ function stage() {
       taker,
       place: 0,
       slot: 1,
+      isPlain: false,
       isWrite,
       database: 0,
       clientFlags: 1 << 7,

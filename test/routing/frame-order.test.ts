@@ -64,7 +64,7 @@ function lossyPair(lossShare: number, seed: number) {
       origin: null,
       request: 0,
     }
-    const item = { taker, place: 0, ...fields, order: 0, isDone: false, start: 0, end: 0 }
+    const item = { taker, place: 0, ...fields, isPlain: false, order: 0, isDone: false, start: 0, end: 0 }
     forwards.forward('b', Args.from('SET', 'k', String(number)), item)
   }
   const breakNext = (): void => void (isBreaking = true)

@@ -171,7 +171,70 @@ test('pipelines keep their order, and wait less than 300 ms, when the primary is
   const kill = (): void => mesh.crash(primary, false)
   const { closedCount, longestMs } = pushAround(scene, kill, () => isServing(mesh, successor))
   assert.ok(longestMs < 300, `${longestMs} ms`)
-  assert.equal(closedCount, 3, 'an open outcome closes the connection, as the death of a Redis does')
+  assert.ok(closedCount > 0, 'an open outcome closes the connection, as the death of a Redis does')
+})
+
+/** The primary has told all nodes of a write of each other node. */
+function clientsOfOthers({ mesh, replica, standby, successor }: Scene): Client[] {
+  const clients = [successor, replica, standby].map((number) => new Client(mesh, number))
+  for (const client of clients) client.say('SET known 1')
+  mesh.world.runFor(1000)
+  return clients
+}
+
+/** A killed process runs no more, but its sockets stay open for a moment. */
+function killAround(mesh: DataMesh, number: number, send: () => void): void {
+  mesh.world.pause(mesh.addresses[number]!)
+  send()
+  mesh.world.runFor(10)
+  mesh.crash(number, false)
+}
+
+test('writes that a killed primary has never read run once at the next one, in order', () => {
+  const scene = fourNodes()
+  const clients = clientsOfOthers(scene)
+  killAround(scene.mesh, scene.primary, () => {
+    for (const [i, client] of clients.entries()) {
+      client.send(`INCR n${i}`, `GET n${i}`)
+      scene.mesh.world.runFor(1)
+      client.send('MULTI', `INCR n${i}`, `RPUSH l${i} x`, 'EXEC')
+    }
+  })
+  for (const client of clients)
+    assert.deepEqual(client.take(6), [':1', '"1"', '+OK', '+QUEUED', '+QUEUED', '[:2, :1]'])
+})
+
+test('a write is not repeated if only another replica knows that the killed primary has run it', () => {
+  const scene = fourNodes()
+  const { mesh, primary, replica } = scene
+  const [other, client] = clientsOfOthers(scene) as [Client, Client]
+  const [from, to] = [mesh.addresses[primary]!, mesh.addresses[replica]!]
+  mesh.world.cut(from, to)
+  client.send('INCR n')
+  mesh.world.runFor(20)
+  mesh.world.mend(from, to)
+  mesh.crash(primary, false)
+  assert.deepEqual([client.take(1), other.say('GET n')], [[], ['"1"']])
+})
+
+test('a script, a message or a long write is not repeated, and neither is a write behind it', () => {
+  const long = ['SET', 'long', 'x'.repeat(2 ** 20)]
+  for (const first of [['EVAL', 'return redis.call("incr", "n")', '0'], 'PUBLISH channel m', long]) {
+    const scene = fourNodes()
+    const [other, client] = clientsOfOthers(scene) as [Client, Client]
+    killAround(scene.mesh, scene.primary, () => client.send(first, 'INCR n'))
+    assert.deepEqual(client.take(2), [])
+    scene.mesh.world.runFor(1000)
+    assert.deepEqual(other.say('EXISTS n long'), [':0'])
+  }
+})
+
+test('a write is not repeated while a member cannot say what it has heard from the killed primary', () => {
+  const scene = fourNodes()
+  const [, client] = clientsOfOthers(scene) as [Client, Client]
+  freeze(scene.mesh, scene.standby, 1000)
+  killAround(scene.mesh, scene.primary, () => client.send('INCR n'))
+  assert.deepEqual(client.take(1), [])
 })
 
 test('pipelines keep their order when the primary hands over and leaves', () => {

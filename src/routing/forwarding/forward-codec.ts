@@ -22,6 +22,8 @@ const IS_READ = 128
 const IS_FAILOVER = 64
 /** Flag in the database byte: the request has come back before, so its coordinator holds the client (client-order.ts). */
 const IS_RETRY = 32
+/** Flag in the database byte: the write goes to the next primary if it leaves no trace (in-doubt-frames.ts). */
+export const IS_REPEATABLE = 16
 const DEFERRED = 0xffffffff
 
 const PROTOCOL_3 = 1
@@ -102,6 +104,17 @@ export function databaseOf(head: number): number {
 
 export function isRead(head: number): boolean {
   return (head & IS_READ) !== 0
+}
+
+export function isRepeatable(head: number): boolean {
+  return (head & IS_REPEATABLE) !== 0
+}
+
+/** Is any request of this well-formed frame repeatable? */
+export function hasRepeatable(body: Buffer): boolean {
+  for (let at = rawsAt(body) - HEAD_BYTES; at >= PREFIX_BYTES; at -= HEAD_BYTES)
+    if (isRepeatable(body[at]!)) return true
+  return false
 }
 
 export function hasFailedOver(head: number): boolean {

@@ -11,6 +11,8 @@ export interface Tries {
   readonly count: number
   /** The primary that fell silent while it may have run the request; undefined: none has. */
   readonly silentId: string | undefined
+  /** The primary whose process has ended without a trace of this write (in-doubt-frames.ts). */
+  readonly endedId?: string
   /** The `order` of the first attempt, from the second one on. */
   readonly order?: number
 }
@@ -35,6 +37,8 @@ export interface ForwardItem {
   readonly place: number
   readonly slot: number
   readonly isWrite: boolean
+  /** It is unlikely to end a process (`isPlain` in slot-rule.ts), and it publishes no message. */
+  readonly isPlain: boolean
   readonly database: number
   readonly clientFlags: number
   readonly tries: Tries

@@ -26,6 +26,7 @@ import {
   EARLY_BYTES,
   earlyOf,
   frameNumberOf,
+  hasRepeatable,
   idOfClient,
   lastTakenOf,
   rawsAt,
@@ -39,6 +40,7 @@ import {
   type RespondForwarded,
 } from './forwarded-requests.ts'
 import { FrameOrder } from './frame-order.ts'
+import { InDoubtFrames } from './in-doubt-frames.ts'
 import { ReplyBacklog } from './reply-backlog.ts'
 import type { ForwardOutcome } from './reply-fetcher.ts'
 import { wordsOf } from './sub-request-sender.ts'
@@ -49,6 +51,7 @@ export interface ProtocolParts extends MeshContext {
   readonly dispatch: Dispatch
   readonly replica: Replica
   readonly tracer: ForwardTracer | null
+  memberIds(): Iterable<string>
   /** Calls `run` when this round of the event loop has ended, and no long script runs. */
   soon(run: () => void): void
 }
@@ -76,6 +79,7 @@ export class ForwardProtocol {
   readonly backlog: ReplyBacklog
   readonly host: ForwardedHost
   readonly refused: RefusedClients
+  readonly inDoubt: InDoubtFrames
   readonly #parts: ProtocolParts
   readonly #listeners: RequestListeners
   readonly #early: EarlyReplies
@@ -91,8 +95,12 @@ export class ForwardProtocol {
     this.#early = new EarlyReplies(clock.wallMs())
     this.#order = new FrameOrder((peerId) => pool.isUp(peerId))
     this.refused = new RefusedClients(roles, clock.pausableMs)
+    this.inDoubt = new InDoubtFrames(parts)
     this.forwards = new Forwards({
       ...parts,
+      inDoubt: this.inDoubt,
+      // In a spread mesh every node would have to tell all others of the frames of all others.
+      mayRepeat: () => roles.isTogether && !pool.context.identity.isEdge,
       request: (peerId, previous, body, length, callback) => {
         if (peerId === selfId) this.#runLocally(body, length, callback)
         else this.#request(peerId, previous, body, length, callback)
@@ -165,6 +173,7 @@ export class ForwardProtocol {
       const { birth, id } = from.peer
       const isSound = rawsAt(body) >= 0
       if (!isSound || this.#order.takes(id, birth, fields[1] as number, frameNumberOf(body))) {
+        if (isSound && hasRepeatable(body)) this.#parts.pool.context.noteTaken(id, birth, frameNumberOf(body))
         return this.#onForward(from, correlation, body)
       }
       this.#outOfOrder.clear()

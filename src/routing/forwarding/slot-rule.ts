@@ -72,3 +72,9 @@ export function slotOfScan(call: Call, row: CommandRow, args: Args): number {
   if (escaped !== pattern) return groups.slotOfPrefix(literal)
   return groups.slotOf(Buffer.from(literal, 'latin1'), 0, literal.length)
 }
+
+/** Costs little more than its reply. Not so scripts, SORT, and commands that compute over several keys, such as SUNION and LCS. */
+export function isPlain({ findKeys, keys, script, spread }: CommandRow): boolean {
+  if (script !== undefined) return false
+  return spread === 'by-slot' || spread === 'one-slot' || (keys.first === keys.last && findKeys === undefined)
+}

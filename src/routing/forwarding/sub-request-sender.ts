@@ -19,6 +19,7 @@ export interface SubRequest {
   /** Any slot of the sub-request. */
   readonly slot: number
   readonly isWrite: boolean
+  readonly isPlain?: boolean
   readonly database: number
   readonly clientFlags: number
 }
@@ -86,8 +87,8 @@ export class SubRequestSender {
 }
 
 function itemOf(request: SubRequest, taker: ReplyTaker, place: number, tries: Tries): ForwardItem {
-  const { database, isWrite, clientFlags, slot } = request
-  const fields = { slot, isWrite, database, clientFlags, tries, origin: null, request: 0 }
+  const { database, isPlain = false, isWrite, clientFlags, slot } = request
+  const fields = { slot, isWrite, isPlain, database, clientFlags, tries, origin: null, request: 0 }
   return { taker, place, ...fields, order: 0, isDone: false, start: 0, end: 0 }
 }
 

@@ -115,12 +115,14 @@ export function itemOf(
   isWrite: boolean,
   taker: ReplyTaker,
   place: number,
+  isPlain = false,
 ): ForwardItem {
   return {
     taker,
     place,
     slot,
     isWrite,
+    isPlain,
     database: session.database,
     clientFlags: clientFlagsOf(session),
     tries: NO_TRIES,

@@ -275,6 +275,7 @@ export class FlushAndSwap {
       place: 0,
       slot: DECIDING_SLOT,
       isWrite: true,
+      isPlain: false,
       database: session.database,
       clientFlags: clientFlagsOf(session),
       tries: NO_TRIES,

@@ -26,7 +26,7 @@ import { allNodes, crossSlot, MALFORMED, NOT_SERVED, UNREACHABLE } from '../forw
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
-import { isOneSlot, isTogether, namesOtherSlots } from '../forwarding/slot-rule.ts'
+import { isOneSlot, isPlain, isTogether, namesOtherSlots } from '../forwarding/slot-rule.ts'
 import type { SubRequest, SubRequestParts, SubRequestTaker } from '../forwarding/sub-request-sender.ts'
 import { queryKeys } from '../internal-commands/fetch-keys.ts'
 import {
@@ -220,6 +220,7 @@ class ForwardedTransaction implements SubRequestTaker {
       raw: rawOf(parts.writer, session, transaction),
       slot,
       isWrite: mayWrite(transaction),
+      isPlain: (transaction.rows as CommandRow[]).every((row) => isPlain(row) && !isMessage(row)),
       database: session.database,
       clientFlags: clientFlagsOf(session),
     }
