@@ -7,12 +7,12 @@ import type { SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
 import { RefusedClients } from '../../src/routing/forwarding/client-order.ts'
 import { NO_TRIES } from '../../src/routing/forwarding/forward-frame.ts'
 import type { ForwardOutcome } from '../../src/routing/forwarding/reply-fetcher.ts'
-import { Forwards } from '../../src/routing/forwarding.ts'
+import { type ForwardPorts, Forwards } from '../../src/routing/forwarding.ts'
 import { buffersMade } from '../support/made-buffers.ts'
 
 const SHED: ForwardOutcome = { kind: 'failed', hasRunMaybe: false, isOverloaded: true }
 
-function stage() {
+function stage(ports: Partial<ForwardPorts> = {}) {
   const requests: {
     peerId: string
     previous: number
@@ -42,6 +42,7 @@ function stage() {
     wake: () => {},
     withScript: () => undefined,
     onRoom: () => void rooms.push(forwards.count),
+    ...ports,
   })
   const taker = { fillReply: (_place: number, reply: Buffer) => void replies.push(reply.toString('latin1')) }
   const send = (words: string, isWrite = true): void => {
@@ -50,7 +51,7 @@ function stage() {
       taker,
       place: 0,
       slot: 1,
-      isPlain: false,
+      isPlain: true,
       isWrite,
       database: 0,
       clientFlags: 1 << 7,
@@ -229,4 +230,29 @@ test('the memory of answered requests is reused for the next ones', () => {
     for (let i = 0; i < 100; i++) sendAndAnswer()
   })
   assert.deepEqual([made, replies.length], [[], 101])
+})
+
+test('a write without a trace goes to one other node at most, and never back to its first primary', () => {
+  for (const [nextId, peerIds] of [
+    ['q', ['p', 'q']],
+    ['p', ['p']],
+  ] as const) {
+    const { forwards, primary, replies, requests, send, wait } = stage({
+      mayRepeat: () => true,
+      inDoubt: { isDeciding: () => false, decide: (_id, done) => done(0) },
+    })
+    send('SET k v1')
+    primary.id = nextId
+    for (let at = 0; at < 3; at++) {
+      forwards.flush()
+      requests[at]?.callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
+      wait()
+      primary.id = 'r'
+    }
+    assert.deepEqual(
+      requests.map(({ peerId }) => peerId),
+      peerIds,
+    )
+    assert.match(replies.join(), /^-TIMEOUT[^,]*$/)
+  }
 })

@@ -173,7 +173,8 @@ export class ForwardProtocol {
       const { birth, id } = from.peer
       const isSound = rawsAt(body) >= 0
       if (!isSound || this.#order.takes(id, birth, fields[1] as number, frameNumberOf(body))) {
-        if (isSound && hasRepeatable(body)) this.#parts.pool.context.noteTaken(id, birth, frameNumberOf(body))
+        if (isSound && !from.peer.isEdge && hasRepeatable(body))
+          this.#parts.pool.context.noteTaken(id, birth, frameNumberOf(body))
         return this.#onForward(from, correlation, body)
       }
       this.#outOfOrder.clear()

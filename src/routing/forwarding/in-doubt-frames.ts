@@ -65,7 +65,7 @@ export class InDoubtFrames {
   constructor(parts: InDoubtParts) {
     this.#parts = parts
     parts.handlers.bind('taken', ({ peer }, { fields }) => {
-      this.#onTaken(peer.id, peer.birth, fields[0] as string, fields[1] as number, fields[2] as number)
+      if (!peer.isEdge) this.#onTaken(peer.id, peer.birth, ...(fields as [string, number, number]))
     })
     parts.handlers.bind('last-taken', (from, { correlation, fields }) => {
       const [primaryId, birth] = fields as [string, number]

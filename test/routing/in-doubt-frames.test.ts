@@ -1,0 +1,60 @@
+// What a node replies about the last frame that a primary has taken. Whole failovers are in simulation/one-redis.test.ts.
+
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { InDoubtFrames, type InDoubtParts } from '../../src/routing/forwarding/in-doubt-frames.ts'
+import { Verbs } from '../../src/transport/verb-handlers.ts'
+import { type VerbRow, verbs } from '../../src/transport/verbs.ts'
+
+const PRIMARY = { id: 'primary', birth: 5 }
+
+function stage() {
+  const handlers = new Verbs()
+  const links: { id: string }[] = []
+  const frames = new InDoubtFrames({ handlers, pool: { describe: () => links } } as unknown as InDoubtParts)
+  const receive = (peer: object, { number }: VerbRow, fields: unknown[]): unknown => {
+    let reply: unknown
+    const answer = (_correlation: number, [last]: unknown[]): void => void (reply = last)
+    handlers.handlerOf(number)!({ peer, answer, fail: () => (reply = 'later') } as never, { fields } as never)
+    return reply
+  }
+  return {
+    frames,
+    links,
+    taken: (id: string, number: number, peer: object = PRIMARY) =>
+      receive(peer, verbs.taken, [id, 1, number]),
+    lastTaken: (id: string, birth = 1, primary = PRIMARY) =>
+      receive({ id, birth }, verbs.lastTaken, [primary.id, primary.birth]),
+  }
+}
+
+test('a node names the last frame only when it can hear no more from that process', () => {
+  const { frames, lastTaken, links, taken } = stage()
+  taken('c', 8)
+  taken('c', 7)
+  assert.equal(lastTaken('c'), 'later')
+  links.push(PRIMARY)
+  frames.onRefused(PRIMARY.id)
+  assert.equal(lastTaken('c'), 'later')
+  links.pop()
+  frames.onRefused(PRIMARY.id)
+  assert.equal(lastTaken('c'), 8)
+  frames.onLinkUp(PRIMARY.id)
+  assert.equal(lastTaken('c'), 0)
+})
+
+test('a node knows nothing of another process of the primary or of the coordinator', () => {
+  const { frames, lastTaken, taken } = stage()
+  taken('c', 8)
+  frames.onRefused(PRIMARY.id)
+  assert.deepEqual([lastTaken('c', 2), lastTaken('c', 1, { ...PRIMARY, birth: 6 })], [0, 0])
+})
+
+test('a node keeps the frames of 1024 coordinators, and none that an edge node names', () => {
+  const { frames, lastTaken, taken } = stage()
+  for (let i = 0; i <= 1024; i++) taken(`c${i}`, 1)
+  taken('c0', 2)
+  taken('c0', 3, { ...PRIMARY, isEdge: true })
+  frames.onRefused(PRIMARY.id)
+  assert.deepEqual([lastTaken('c0'), lastTaken('c1023'), lastTaken('c1024')], [2, 1, 0])
+})
