@@ -1,4 +1,5 @@
 """As a module this is the application of the worker. `produce` adds tasks until its input ends, and then checks them."""
+import os
 import select
 import sys
 
@@ -28,7 +29,8 @@ def second_try(self):
 
 @app.task(name="note", ignore_result=True)
 def note(number):
-    print(f"done: {number}", file=sys.__stderr__, flush=True)
+    # One write: with PYTHONUNBUFFERED, `print` makes two, and the lines of the two worker processes mix.
+    os.write(2, f"done: {number}\n".encode())
 
 
 def run_flows():
