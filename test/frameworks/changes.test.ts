@@ -20,7 +20,7 @@ async function untilMoreAreDone(program: Program, count = JOBS_BETWEEN): Promise
   )
 }
 
-/** If Celery's traceback names `append`, the worker had the job and dropped it, as it does with Redis (docs/use/libraries.md). */
+/** Celery can lose the job that is on its way when the worker's own node is killed, as it does with Redis (docs/use/libraries.md). */
 async function assertAllDone(program: Program): Promise<void> {
   program.stopProducing()
   const missing = (): string[] => {
