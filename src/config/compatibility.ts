@@ -171,7 +171,6 @@ export const singleProcessRows: readonly Directive[] = [
 const NO_REPLICAOF = 'primaries and replicas are not configured: nodes find each other by `seeds`'
 const NO_CLUSTER_FILE = "the mesh is always on and needs none of Redis Cluster's settings"
 const NO_NETWORK = 'source addresses and socket marks are not supported'
-const NO_TLS = 'TLS is not supported, and no setting of it is read'
 
 /**
  * Redis directives about replicas, Redis Cluster, sockets and TLS. They are accepted so that an existing redis.conf works.
@@ -266,29 +265,14 @@ export const manyProcessRows: readonly Directive[] = [
     ),
     atStart(choice('enable-module-command', ['no', 'yes', 'local'], 'Which clients may load modules.')),
   ]),
-  ...withoutEffect(NO_TLS, [
-    text('tls-cert-file', '', 'A file or list for TLS.'),
-    text('tls-key-file', '', 'A file or list for TLS.'),
-    text('tls-client-cert-file', '', 'A file or list for TLS.'),
-    text('tls-client-key-file', '', 'A file or list for TLS.'),
-    text('tls-dh-params-file', '', 'A file or list for TLS.'),
-    text('tls-ca-cert-file', '', 'A file or list for TLS.'),
-    text('tls-ca-cert-dir', '', 'A file or list for TLS.'),
-    text('tls-protocols', '', 'A file or list for TLS.'),
-    text('tls-ciphers', '', 'A file or list for TLS.'),
-    text('tls-ciphersuites', '', 'A file or list for TLS.'),
-    secret('tls-key-file-pass', 'The pass phrase of a key.'),
-    secret('tls-client-key-file-pass', 'The pass phrase of a key.'),
-    choice('tls-auth-clients', ['no', 'yes', 'optional'], 'Ask clients for a certificate.', 'yes'),
-    bool('tls-prefer-server-ciphers', 'no', 'Prefer the ciphers of the server.'),
-    bool('tls-session-caching', 'yes', 'Resume sessions.'),
-    int('tls-session-cache-size', 20480, [0, INT_MAX], 'Sessions to remember.'),
-    int('tls-session-cache-timeout', 300, [0, INT_MAX], 'Seconds to remember them.'),
+  ...withoutEffect('a node has one certificate, that of tls-cert-file', [
+    text('tls-client-cert-file', '', 'The certificate for outgoing connections.'),
+    text('tls-client-key-file', '', 'Its key.'),
+    secret('tls-client-key-file-pass', 'The passphrase of that key.'),
   ]),
-  refused(
-    'TLS is not supported: put a TLS terminator in front',
-    int('tls-port', 0, [0, 65535], 'The port for TLS.'),
-  ),
+  ...withoutEffect('the clients keep the sessions, as tickets', [
+    int('tls-session-cache-size', 20480, [0, INT_MAX], 'Sessions to remember.'),
+  ]),
   refused('TLS is not supported', bool('tls-cluster', 'no', 'TLS between nodes.')),
   refused('TLS is not supported', bool('tls-replication', 'no', 'TLS to replicas.')),
   refused(

@@ -44,6 +44,7 @@ interface Slot {
   /** Without a line in the file, a restart would derive another value: from the node's memory, or from requirepass. */
   needsLine?: boolean
   readonly listeners: (() => void)[]
+  apply?: () => string | undefined
 }
 
 export interface Described {
@@ -113,6 +114,14 @@ export class Config {
   /** Calls `changed` when the value has changed, after all changes of the same call are made. */
   onChange(name: DirectiveName, changed: () => void): void {
     this.slots.get(name)!.listeners.push(changed)
+  }
+
+  /**
+   * For values that can fail when they are put to use, such as the name of a file. `apply` runs once for a CONFIG SET of any of
+   * these directives, even to the same value, as in Redis. If it returns a problem, all values stay as they were.
+   */
+  onApply(names: readonly DirectiveName[], apply: () => string | undefined): void {
+    for (const name of names) this.slots.get(name)!.apply = apply
   }
 
   /** At start: sets immutable directives too. Returns the error, without the name. */
@@ -248,7 +257,8 @@ export class Config {
       }))
       .filter(({ former, value }) => former.text !== value.text)
     for (const { slot, value } of changed) slot.value = value
-    const [problem] = changed.length === 0 ? [] : relationProblems(this)
+    let [problem] = changed.length === 0 ? [] : relationProblems(this)
+    for (const apply of new Set([...requested.keys()].map((slot) => slot.apply))) problem ??= apply?.()
     if (problem !== undefined) {
       for (const { former, slot } of changed) slot.value = former
       return problem

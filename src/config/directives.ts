@@ -11,11 +11,13 @@ import { memoryRows } from './memory-rows.ts'
 import { meshRows } from './mesh-rows.ts'
 import { repairRows } from './repair-rows.ts'
 import { serverRows } from './server-rows.ts'
+import { tlsRows } from './tls-rows.ts'
 
 export type Row = (
   | typeof serverRows
   | typeof memoryRows
   | typeof httpRows
+  | typeof tlsRows
   | typeof meshRows
   | typeof repairRows
   | typeof membershipRows
@@ -30,7 +32,7 @@ export type DirectiveName = Row['name']
 
 /** In the order in which CONFIG GET and the documentation list them. */
 export const meaningfulDirectives: readonly Directive[] = [
-  ...[...serverRows, ...memoryRows, ...httpRows],
+  ...[...serverRows, ...memoryRows, ...httpRows, ...tlsRows],
   ...[...meshRows, ...repairRows, ...membershipRows],
 ]
 export const directives: readonly Directive[] = [

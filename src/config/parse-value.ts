@@ -100,7 +100,7 @@ function noneOf(values: readonly string[]): Parsed {
 }
 
 function parseChoice(values: readonly string[], text: string): Parsed {
-  const index = values.indexOf(text.toLowerCase())
+  const index = values.findIndex((value) => value.toLowerCase() === text.toLowerCase())
   return index === -1 ? noneOf(values) : accepted(values[index]!, index)
 }
 

@@ -19,6 +19,7 @@ import { TimerGroup } from '../scheduling/timers.ts'
 import type { NodePorts } from '../session/node-state.ts'
 import { refusesStranger } from '../session/protected-mode.ts'
 import { releaseAll } from '../store/reusable.ts'
+import { type Certificates, openCertificates } from '../transport/certificates.ts'
 import { isLoopback, isOwnAddress } from '../transport/own-addresses.ts'
 import { bindHosts } from './bind-hosts.ts'
 import { luaPorts, releaseLuaHost } from './lua.ts'
@@ -37,6 +38,7 @@ export class RunningNode {
   failure: Error | undefined
   mesh: RunningMesh | undefined
   http: RunningHttp | undefined
+  certificates: Certificates | undefined
   #server: RunningServer | undefined
   #hosts: readonly string[] = []
   readonly #timers = new TimerGroup(guardOf((error) => this.#fail(error)))
@@ -64,6 +66,7 @@ export class RunningNode {
     const { config } = node.state
     const hosts = await Promise.all(bindHosts(config.words('bind')).map(addressOf))
     this.#hosts = hosts
+    this.certificates = await openCertificates(config, node.state.log, this.#timers)
     this.#server = await listen(node, hosts, this.#timers, this.#onError)
     node.state.port = this.#server.port
     if (config.is('mesh')) this.mesh = await openBus(node, hosts, this.#timers, this.#onError)

@@ -142,8 +142,8 @@ test('describe tells where each value came from', () => {
 
 test('directives that would be dangerous to ignore are refused', () => {
   const config = new Config()
-  assert.match(config.set('tls-port', '6380')!, /TLS is not supported/)
-  assert.equal(config.set('tls-port', '0'), undefined)
+  assert.match(config.set('appendonly', 'yes')!, /nothing is written to disk/)
+  assert.equal(config.set('appendonly', 'no'), undefined)
 })
 
 test('a value beyond 2^53 is printed exactly', () => {

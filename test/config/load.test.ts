@@ -88,7 +88,7 @@ test('all errors of a file are reported together, with their lines', () => {
       'timeout 1',
       'TIMEOUT 2',
       'client-output-buffer-limit normal 1 2',
-      'tls-port 6380',
+      'unixsocket redis.sock',
     ].join('\r\n'),
   )
   assert.deepEqual(errors, [
@@ -100,7 +100,7 @@ test('all errors of a file are reported together, with their lines', () => {
     'redis.conf:9: timeout: already set at redis.conf:8',
     'redis.conf:2: maxmemory: argument must be a memory value',
     'redis.conf:10: client-output-buffer-limit: Wrong number of arguments in buffer limit configuration.',
-    'redis.conf:11: tls-port: TLS is not supported: put a TLS terminator in front',
+    'redis.conf:11: unixsocket: local sockets are not supported: use port',
   ])
 })
 

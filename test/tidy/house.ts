@@ -56,6 +56,8 @@ export const ADAPTERS: Readonly<Record<string, string>> = {
   'src/client/single-flight.ts': 'callers that await one computation',
   'src/store/xxhash.ts': 'loads the hash functions asynchronously, once',
   'src/transport/own-addresses.ts': 'reads the network addresses of this machine',
+  'src/transport/certificate-files.ts': 'reads the files of certificates and keys',
+  'src/transport/certificates.ts': 'loads node:tls, and looks if these files have changed',
   'src/transport/tcp.ts': 'TCP connections to peers: connects, listens, reads and writes',
   'src/transport/busy-thread.ts': 'a thread that tells peers that a busy node is alive',
   'src/mesh/adapters.ts': 'opens the bus port of a node and resolves seed names',

@@ -1,0 +1,146 @@
+/**
+ * Certificate files [Adapter]: reads the files that the tls-* directives name, and checks that they belong together.
+ */
+import { Buffer } from 'node:buffer'
+import { constants, createPrivateKey, X509Certificate } from 'node:crypto'
+import { readdirSync, readFileSync, statSync } from 'node:fs'
+import type { SecureContext, SecureContextOptions } from 'node:tls'
+import type { Config } from '../config/index.ts'
+import type { Lifetime } from './certificate-expiry.ts'
+
+/** node:tls takes some milliseconds to load, so only a node that uses it loads it. */
+export type Tls = typeof import('node:tls')
+
+export interface Credentials extends Lifetime {
+  /** For `tls.createServer`. `ca` is always a list, so the public authorities of Node.js are never trusted. */
+  readonly options: SecureContextOptions
+  /** The same, for `tls.connect`. */
+  readonly context: SecureContext
+  readonly certificate: X509Certificate
+}
+
+const FILES = ['tls-cert-file', 'tls-key-file', 'tls-ca-cert-file', 'tls-dh-params-file'] as const
+const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*(?:-----END CERTIFICATE-----)?/g
+/** Also keeps the node from reading a device that never ends. */
+const FILE_BYTES_MAX = 4 * 2 ** 20
+
+/** The credentials, or a sentence that says what is wrong with them. */
+export function readCredentials(config: Config, tls: Tls): Credentials | string {
+  // Each step names its directive first, because the errors of OpenSSL do not say which file they are about.
+  let directive = ''
+  const read = (name: (typeof FILES)[number]): string => {
+    directive = name
+    if (config.text(name) === '') throw new Error('it is not set')
+    return readSmallFile(utf8(config.text(name)))
+  }
+  try {
+    const cert = read('tls-cert-file')
+    const chain = certificatesIn(cert)
+    const key = read('tls-key-file')
+    const passphrase = utf8(config.text('tls-key-file-pass'))
+    if (!chain[0]!.checkPrivateKey(privateKeyIn(key, passphrase)))
+      throw new Error('this key does not belong to the certificate in tls-cert-file')
+    const authorities = config.text('tls-ca-cert-file') === '' ? [] : certificatesIn(read('tls-ca-cert-file'))
+    directive = 'tls-ca-cert-dir'
+    if (config.text('tls-ca-cert-dir') !== '')
+      authorities.push(...certificatesIn(authorityFiles(config).map(readSmallFile).join('\n')))
+    directive = 'tls-auth-clients'
+    if (authorities.length === 0 && config.text('tls-auth-clients') !== 'no')
+      throw new Error(
+        'to check the certificates of clients, set tls-ca-cert-file; or set tls-auth-clients no',
+      )
+    const dhparam = config.text('tls-dh-params-file') === '' ? undefined : read('tls-dh-params-file')
+    directive = 'tls-cert-file, tls-ciphers, tls-ciphersuites or tls-dh-params-file'
+    const options = {
+      cert,
+      key,
+      passphrase,
+      ca: authorities.map(String),
+      dhparam,
+      ...protocolOptions(config, tls),
+    }
+    return {
+      options,
+      context: tls.createSecureContext(options),
+      certificate: chain[0]!,
+      startsMs: Date.parse(chain[0]!.validFrom),
+      expiresMs: Math.min(...chain.map(expiryOf)),
+      authoritiesExpireMs: authorities.length === 0 ? Infinity : Math.max(...authorities.map(expiryOf)),
+    }
+  } catch (error) {
+    return `${directive}: ${(error as Error).message}`
+  }
+}
+
+/** Changes when one of the files does. It follows symbolic links, which Kubernetes swaps to update a secret. */
+export function stampOfFiles(config: Config): string {
+  try {
+    const paths = FILES.map((name) => utf8(config.text(name))).filter((path) => path !== '')
+    const stats = [...paths, ...authorityFiles(config)].map((path) => statSync(path))
+    return stats.map(({ ctimeMs, ino, size }) => `${ino} ${size} ${ctimeMs}`).join()
+  } catch (error) {
+    return (error as Error).message
+  }
+}
+
+function expiryOf(certificate: X509Certificate): number {
+  return Date.parse(certificate.validTo)
+}
+
+function protocolOptions(config: Config, tls: Tls): SecureContextOptions {
+  const protocols = config.text('tls-protocols') || '1.2 1.3'
+  // Node.js has one list for both versions of TLS, and tells the suites of 1.3 by their names.
+  const usual = (isSuite: boolean): string[] =>
+    tls.DEFAULT_CIPHERS.split(':').filter((name) => name.startsWith('TLS_') === isSuite)
+  const ciphers = [config.text('tls-ciphersuites') || usual(true), config.text('tls-ciphers') || usual(false)]
+  const hasTickets = config.is('tls-session-caching') && config.number('tls-session-cache-timeout') > 0
+  return {
+    minVersion: protocols.includes('1.2') ? 'TLSv1.2' : 'TLSv1.3',
+    maxVersion: protocols.includes('1.3') ? 'TLSv1.3' : 'TLSv1.2',
+    ciphers: ciphers.flat().join(':'),
+    honorCipherOrder: config.is('tls-prefer-server-ciphers'),
+    secureOptions: constants.SSL_OP_NO_RENEGOTIATION | (hasTickets ? 0 : constants.SSL_OP_NO_TICKET),
+    sessionTimeout: config.number('tls-session-cache-timeout'),
+  }
+}
+
+function authorityFiles(config: Config): string[] {
+  const folder = utf8(config.text('tls-ca-cert-dir'))
+  if (folder === '') return []
+  const paths = readdirSync(folder).map((name) => `${folder}/${name}`)
+  return paths.filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile())
+}
+
+function readSmallFile(path: string): string {
+  const stats = statSync(path)
+  if (!stats.isFile() || stats.size > FILE_BYTES_MAX) throw new Error(`${path} is not a file of at most 4 MB`)
+  return readFileSync(path, 'latin1')
+}
+
+/** node:tls would skip a damaged certificate of a CA without a word. */
+function certificatesIn(text: string): X509Certificate[] {
+  const blocks = text.match(PEM_CERTIFICATE)
+  if (blocks === null) throw new Error('there is no certificate in PEM format in it')
+  try {
+    return blocks.map((block) => new X509Certificate(block))
+  } catch {
+    throw new Error('a certificate in it is damaged or incomplete')
+  }
+}
+
+function privateKeyIn(key: string, passphrase: string): ReturnType<typeof createPrivateKey> {
+  try {
+    return createPrivateKey({ key, passphrase })
+  } catch {
+    throw new Error(
+      key.includes('ENCRYPTED')
+        ? 'tls-key-file-pass is not the passphrase of this key'
+        : 'there is no complete private key in PEM format in it',
+    )
+  }
+}
+
+/** The values of directives are bytes, one character each. */
+function utf8(text: string): string {
+  return Buffer.from(text, 'latin1').toString()
+}
