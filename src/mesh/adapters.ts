@@ -180,12 +180,12 @@ function placeOf(address: string, ownHost: string): string {
   return host === ownHost || isOwnAddress(host) ? `here:${port}` : address
 }
 
-function speakerOf({ cluster, id, secret }: MeshSettings, log: Log, faults: Faults | null): BusyThread {
+function speakerOf({ cluster, id, keys }: MeshSettings, log: Log, faults: Faults | null): BusyThread {
   const onError = (error: unknown): void =>
     log.warning('busy notices are off: peers may take long commands for failures', { error: String(error) })
   return new BusyThread({
     id,
-    key: busyNoticeKey(cluster, secret),
+    key: busyNoticeKey(cluster, keys.first?.root.toString('hex') ?? ''),
     sharesLoop: (address) => addressesHere.has(address),
     isSilent: () => faults?.isOn === true,
     onError,

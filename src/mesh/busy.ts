@@ -44,8 +44,8 @@ export class MeshBusy {
   #awakeMs = 0
 
   constructor(parts: MeshBusyParts, speaker: BusyPort) {
-    const { cluster, isEdge, secret } = parts.settings
-    this.#key = busyNoticeKey(cluster, secret)
+    const { cluster, isEdge, keys } = parts.settings
+    this.#key = busyNoticeKey(cluster, keys.first?.root.toString('hex') ?? '')
     this.#isEdge = isEdge
     this.#speaker = speaker
     this.#parts = parts

@@ -16,7 +16,7 @@ import { wallMsOf } from '../store/hybrid-logical-clock.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MeshCatalogs } from './catalogs.ts'
 import type { MeshParts } from './parts.ts'
-import { meshPassword, sealed, unsealed } from './secret.ts'
+import { meshPassword } from './secret.ts'
 import { membershipSettings } from './settings.ts'
 
 export interface DirectivesParts extends MeshParts {
@@ -84,14 +84,13 @@ export class MeshDirectives implements DirectivePeers {
   }
 
   #change(pairs: readonly string[], isLocal: boolean, reply: (bytes: Buffer) => void): void {
-    const { catalogs, clock, node, settings, wake } = this.#parts
+    const { catalogs, clock, node, wake } = this.#parts
     const { config } = node.state
     const refusal = config.setMany(pairs, isLocal)
     if (refusal !== undefined) return reply(errorReply(`ERR ${refusal.replace(/[\r\n]/g, ' ')}`))
-    const entries = meshRowsOf(pairs).map((row) => {
-      const text = config.requested(row)
-      return this.#catalog.put(row.name, row.isSecret ? sealed(text, settings) : text, clock.wallMs())
-    })
+    const entries = meshRowsOf(pairs).map((row) =>
+      this.#catalog.put(row.name, config.requested(row), clock.wallMs()),
+    )
     this.#adopt()
     catalogs.share(this.#catalog, entries, (isConfirmed) => reply(isConfirmed ? OK : DIRECTIVES_UNCONFIRMED))
     wake()
@@ -121,7 +120,6 @@ export class MeshDirectives implements DirectivePeers {
   #read({ name, source }: CatalogEntry): [Directive, string] | undefined {
     const [row] = meshRowsOf([name])
     if (row?.name !== name || source === null) return undefined
-    const text = row.isSecret ? unsealed(source, this.#parts.settings) : source
-    return text === undefined || 'error' in parseValue(row, text, undefined) ? undefined : [row, text]
+    return 'error' in parseValue(row, source, undefined) ? undefined : [row, source]
   }
 }

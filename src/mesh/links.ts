@@ -21,7 +21,7 @@ interface LinkParts extends EdgeParts {
 }
 
 export function makePool(mesh: LinkParts, ports: MeshPorts, wires: Wires): Pool {
-  const { cluster, id, isEdge, layout, secret } = mesh.settings
+  const { cluster, id, isEdge, keys, layout } = mesh.settings
   return new Pool({
     ports,
     wires,
@@ -37,7 +37,7 @@ export function makePool(mesh: LinkParts, ports: MeshPorts, wires: Wires): Pool 
       address: mesh.busAddress,
       isEdge,
       isTracing: mesh.node.state.spans !== null,
-      secret,
+      keys,
       layout,
     },
     log: mesh.node.state.log,

@@ -28,6 +28,7 @@ import { encodeNodeMeta, type NodeMeta, PeerStatuses } from '../routing/peer-sta
 import { hostOf } from '../session/announced-address.ts'
 import { PLACEMENT_MODES, type PlacementMode } from '../session/mesh-interface.ts'
 import type { Session } from '../session/session.ts'
+import { derive } from '../transport/mesh-keys.ts'
 import type { Pool } from '../transport/pool.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
 import { verbs } from '../transport/verbs.ts'
@@ -105,12 +106,12 @@ export class MeshMembers {
     this.#parts = parts
     this.#ports = ports
     this.#settings = settings
-    const { gossipKeys, id, membership, roles } = settings
+    const { id, keys, membership, roles } = settings
     this.membership = new Membership(
       { id, address, roles, meta: this.#nodeMeta() },
       {
         cluster: gossipLabel(settings),
-        keys: gossipKeys,
+        keys: keys.all.map(({ root }) => derive(root, 'gossip')),
         lease: ports.lease,
         expectedCount: settings.expectedCount,
         settings: foundingSettings(settings),

@@ -1,34 +1,52 @@
 /**
- * Mesh secret [Rule]: the secret that nodes prove to each other, and the key that seals their gossip.
+ * Mesh secret [Rule]: from which text a node takes its keys (transport/mesh-keys.ts).
  *
- *   mesh-secret                 used as given; peers on other machines may connect
- *   requirepass and no secret   a key derived from the password at start, or from mesh-password; only peers on this machine may connect
- *   neither                     no proof; only peers on this machine may connect
+ *   mesh-secret                 a key for each line; peers on other machines may connect
+ *   requirepass and no secret   a key from the password at start, or from mesh-password; only peers on this machine may connect
+ *   neither                     no proof and no encryption; only peers on this machine may connect
  *
- * A password on the client port must not be bypassed through the bus port. Passwords are short, so each guess has to be
- * expensive (scrypt). A mesh-secret is long enough without that.
+ * A password on the client port must not be bypassed through the bus port. One recorded handshake lets an attacker guess without
+ * a node, so each guess has to be expensive (scrypt).
  */
-import { createCipheriv, createDecipheriv, createHash, createHmac, scryptSync } from 'node:crypto'
+import { Buffer } from 'node:buffer'
+import { scryptSync } from 'node:crypto'
 import type { Config } from '../config/index.ts'
+import { edgeKeyText, readEdgeKey, secretLines } from '../config/secret-lines.ts'
+import { edgeKeyOf, type MeshKey, MeshKeys, meshKeyOf } from '../transport/mesh-keys.ts'
 
 export interface MeshSecret {
-  /** Empty: no secret. */
-  readonly secret: string
-  /** Keys that seal gossip; none without a secret. */
-  readonly gossipKeys: readonly Uint8Array[]
+  readonly keys: MeshKeys
+  /** The ACL user of this node's edge key. Undefined: this node is trusted like a data node. */
+  readonly edgeUser: string | undefined
   /** True if peers on other machines may connect. */
   readonly isForOtherMachines: boolean
 }
 
-/** 16 MiB and about 60 ms of processor time per guess, and once per start with a password but no secret. */
+/** 16 MiB and about 60 ms of processor time per guess, and once per secret at start. */
 const STRETCH = { N: 2 ** 14, r: 8, p: 1 } as const
 const KEY_BYTES = 32
 
 export function meshSecret(config: Config): MeshSecret {
-  const given = config.text('mesh-secret')
-  const password = meshPassword(config)
-  const secret = given !== '' || password === '' ? given : stretched(password, config.text('mesh-name'))
-  return { secret, gossipKeys: gossipKeysOf(secret), isForOtherMachines: given !== '' }
+  const lines = secretLines(config.text('mesh-secret'))
+  const stretch = (text: string): MeshKey => meshKeyOf(scryptSync(...stretching(text, config)))
+  const passwords = [meshPassword(config)].filter((password) => password !== '')
+  const all =
+    lines.length > 0 ? lines.map((line) => edgeKeyIn(line) ?? stretch(line)) : passwords.map(stretch)
+  return { keys: new MeshKeys(all), edgeUser: all[0]?.edgeUser, isForOtherMachines: lines.length > 0 }
+}
+
+/** The arguments of scrypt. The mesh name is the salt: apart from the secret it is the only value that all nodes share. */
+export function stretching(text: string, config: Config) {
+  return [text, `hypercache-mesh\0${config.text('mesh-name')}`, KEY_BYTES, STRETCH] as const
+}
+
+export function edgeKeyIn(line: string): MeshKey | undefined {
+  const key = readEdgeKey(line)
+  return key && { id: key.id, edgeUser: key.user, root: Buffer.from(key.hex, 'hex') }
+}
+
+export function edgeKeyLine(key: MeshKey, user: string): string {
+  return edgeKeyText({ id: key.id, hex: edgeKeyOf(key, user).root.toString('hex'), user })
 }
 
 /** It counts only as it is at start. */
@@ -36,50 +54,10 @@ export function meshPassword(config: Config): string {
   return config.text(config.source('mesh-password') === 'default' ? 'requirepass' : 'mesh-password')
 }
 
-/** The mesh name is the salt: apart from the password it is the only value that all nodes of a mesh share. */
-function stretched(password: string, meshName: string): string {
-  return scryptSync(password, `hypercache requirepass\0${meshName}`, KEY_BYTES, STRETCH).toString('base64')
-}
-
-/** Derived from the secret, so that a leaked gossip key does not reveal it. */
-function gossipKeysOf(secret: string): Uint8Array[] {
-  return secret === '' ? [] : [createHash('sha256').update('gossip\0').update(secret).digest()]
-}
-
 /** Warning for an operator who changes requirepass while the node runs; undefined: none is needed. */
-export function passwordNotice({ isForOtherMachines, secret }: MeshSecret): string | undefined {
+export function passwordNotice({ isForOtherMachines, keys }: MeshSecret): string | undefined {
   if (isForOtherMachines) return undefined
-  return secret === ''
+  return keys.first === undefined
     ? 'requirepass now protects the client port, but not the bus port: until all nodes are started with a password or a mesh-secret, any program on this machine can join the mesh. A node that is started with the password needs mesh-password "" to join, which CONFIG REWRITE writes'
     : 'requirepass was changed for clients only: nodes of this mesh go on proving the password they were started with. A node that is started with the new one needs the former one as mesh-password, which CONFIG REWRITE writes'
-}
-
-const [NONCE_BYTES, TAG_BYTES] = [12, 16]
-
-/** Links are not encrypted, so a password or token is sealed for its way. The nonce follows from the text: no two texts share one. */
-export function sealed(text: string, { secret }: MeshSecret): string {
-  const nonce = keyOf(secret, `nonce\0${text}`).subarray(0, NONCE_BYTES)
-  const cipher = createCipheriv('aes-256-gcm', keyOf(secret, 'directives'), nonce)
-  return Buffer.concat([nonce, cipher.update(text, 'latin1'), cipher.final(), cipher.getAuthTag()]).toString(
-    'latin1',
-  )
-}
-
-/** Undefined: the text was not sealed with this secret. */
-export function unsealed(text: string, { secret }: MeshSecret): string | undefined {
-  const bytes = Buffer.from(text, 'latin1')
-  if (bytes.length < NONCE_BYTES + TAG_BYTES) return undefined
-  const cipher = createDecipheriv('aes-256-gcm', keyOf(secret, 'directives'), bytes.subarray(0, NONCE_BYTES))
-  cipher.setAuthTag(bytes.subarray(-TAG_BYTES))
-  try {
-    return Buffer.concat([cipher.update(bytes.subarray(NONCE_BYTES, -TAG_BYTES)), cipher.final()]).toString(
-      'latin1',
-    )
-  } catch {
-    return undefined
-  }
-}
-
-function keyOf(secret: string, purpose: string): Buffer {
-  return createHmac('sha256', secret).update(purpose).digest()
 }

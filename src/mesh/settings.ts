@@ -16,6 +16,7 @@ import { splitBrainSettings } from '../config/split-brain.ts'
 import { type Announced, hostnameOf, listensOnAllOf } from '../session/announced-address.ts'
 import { hexIdOf } from '../session/hex-id.ts'
 import type { PlacementMode } from '../session/mesh-interface.ts'
+import { edgeIdOf } from '../transport/mesh-keys.ts'
 import { readSeed } from '../transport/seed-names.ts'
 import { type MeshSecret, meshSecret } from './secret.ts'
 
@@ -98,12 +99,14 @@ export function meshSettings(
   const announcedBusPort = config.number('cluster-announce-bus-port') || busPort
   const hasDnsSeed = config.words('seeds').some((seed) => readSeed(seed, busPort).isSet)
   const keyGroups = groupPatterns(config.words('key-groups'))
+  const secret = meshSecret(config)
+  const edgeId = secret.edgeUser === undefined ? nodeId : edgeIdOf(nodeId, secret.edgeUser)
   return {
     cluster: config.text('mesh-name'),
     isEdge: points === 0,
     // The instances of a serverless function share one configuration, and so one name. A data node must be the
     // same node after a restart: the other owners wait for its reply before they serve a slot that it may know best.
-    id: points === 0 ? nodeId : hexIdOf(name || joinAddress(host, announcedBusPort)),
+    id: points === 0 ? edgeId : hexIdOf(name || joinAddress(host, announcedBusPort)),
     name: name === '' ? joinAddress(client.host, client.port || port) : name,
     host,
     busPort,
@@ -111,7 +114,7 @@ export function meshSettings(
     client,
     httpPort: config.number('http-port') || port + HTTP_OFFSET,
     roles: [...config.words('roles'), ...weightRole, ...priorityRole],
-    ...meshSecret(config),
+    ...secret,
     replicationFactor: config.number('replication-factor'),
     expectedCount: config.number('bootstrap-expect') || (hasDnsSeed ? EXPECTED_WITH_DNS : 1),
     placement: config.text('placement') as PlacementMode,

@@ -24,6 +24,7 @@ import {
   type PeerMesh,
   type Refusal,
 } from './link-ports.ts'
+import { derive, edgeIdOf, type MeshKey } from './mesh-keys.ts'
 import { PROTOCOL, type VerbRow, verbs } from './verbs.ts'
 
 export interface Greeting {
@@ -49,7 +50,8 @@ type Introduction = readonly [
   birth: number,
   address: string,
   linkSerial: number,
-  isSecured: boolean,
+  keyId: string,
+  edgeUser: string,
   isEdge: boolean,
   isTracing: boolean,
   nonce: Uint8Array,
@@ -70,6 +72,8 @@ const malformed: HandshakeStep = { refusal: 'malformed' }
 
 export class Handshake {
   peer: PeerIdentity | undefined
+  /** The key that both sides prove: the dialler's first one. */
+  key: MeshKey | undefined
   /** The other side's protocol if it differs from ours; for the log. */
   theirProtocol: number
   readonly #self: NodeIdentity
@@ -83,6 +87,7 @@ export class Handshake {
 
   constructor(self: NodeIdentity, part: HandshakePart, admits: (peer: PeerIdentity) => Refusal | undefined) {
     this.peer = undefined
+    this.key = self.keys.first
     this.theirProtocol = PROTOCOL
     this.#self = self
     this.#part = part
@@ -157,28 +162,31 @@ export class Handshake {
       return 'version'
     }
     if (!areFields(awaited.fields, fields)) return 'malformed'
-    const [, cluster, id, birth, address, linkSerial, isSecured, isEdge, isTracing] =
+    const [, cluster, id, birth, address, linkSerial, keyId, user, saysEdge, isTracing] =
       fields as unknown as Introduction
     if (cluster !== this.#self.cluster) return 'cluster'
-    if (isSecured !== this.#isSecured) return 'secret'
-    const { expectedId } = this.#part
+    const { expectedId, side } = this.#part
+    const edgeUser = user === '' ? undefined : user
+    if (side === 'acceptor') this.key = this.#self.keys.find(keyId, edgeUser) ?? this.key
+    if (keyId !== (this.key?.id ?? '') || edgeUser !== (side === 'acceptor' ? this.key?.edgeUser : undefined))
+      return 'secret'
     if (id === this.#self.id || (expectedId !== '' && id !== expectedId)) return 'identity'
-    this.peer = { id, birth, address, linkSerial, isEdge, isTracing }
+    if (edgeUser !== undefined && (id.length !== 40 || id !== edgeIdOf(id, edgeUser))) return 'identity'
+    // The key makes an edge node, whatever the peer says.
+    const isEdge = saysEdge || edgeUser !== undefined
+    this.peer = { id, birth, address, linkSerial, isEdge, edgeUser, isTracing }
     return this.#admits(this.peer)
-  }
-
-  get #isSecured(): boolean {
-    return this.#self.secret !== ''
   }
 
   #introduction(): Introduction {
     const { cluster, id, birth, address, isEdge, isTracing } = this.#self
-    const { serial, nonce } = this.#part
-    return [PROTOCOL, cluster, id, birth, address, serial, this.#isSecured, isEdge, isTracing, nonce]
+    const { nonce, serial, side } = this.#part
+    const key = [this.key?.id ?? '', (side === 'dialler' && this.key?.edgeUser) || ''] as const
+    return [PROTOCOL, cluster, id, birth, address, serial, ...key, isEdge, isTracing, nonce]
   }
 
   #proof(side: Side): Uint8Array {
-    return this.#isSecured ? proofOf(this.#self.secret, side, this.#hello, this.#challenge) : nothing
+    return this.key === undefined ? nothing : proofOf(this.key, side, this.#hello, this.#challenge)
   }
 }
 
@@ -232,11 +240,11 @@ export class HandshakeDeadline {
 
 type Side = 'dialler' | 'acceptor'
 
-function proofOf(secret: string, side: Side, hello: Uint8Array, challenge: Uint8Array): Buffer {
+function proofOf({ root }: MeshKey, side: Side, hello: Uint8Array, challenge: Uint8Array): Buffer {
   const lengths = Buffer.alloc(8)
   lengths.writeUInt32BE(hello.length, 0)
   lengths.writeUInt32BE(challenge.length, 4)
-  return createHmac('sha256', Buffer.from(secret, 'utf8'))
+  return createHmac('sha256', derive(root, 'proof'))
     .update(`hypercache-mesh link 1 ${side}\0`)
     .update(lengths)
     .update(hello)

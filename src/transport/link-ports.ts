@@ -7,6 +7,7 @@ import { Buffer } from 'node:buffer'
 import type { MeshIdentity } from '../../gossip/index.ts'
 import type { BreakerLimits } from './circuit-breaker.ts'
 import { bodyBytesMax } from './frame.ts'
+import type { MeshKeys } from './mesh-keys.ts'
 import type { DEMANDS, VerbRow } from './verbs.ts'
 import type { Address } from './wires.ts'
 
@@ -22,8 +23,8 @@ export interface NodeIdentity {
   readonly address: Address
   readonly isEdge: boolean
   readonly isTracing: boolean
-  /** Empty: peers need no proof. */
-  readonly secret: string
+  /** Without a key, peers need no proof. */
+  readonly keys: MeshKeys
 }
 
 export interface PeerIdentity {
@@ -36,6 +37,8 @@ export interface PeerIdentity {
   readonly isTracing: boolean
   /** A node without data, whose address may be unreachable or that of another node. */
   readonly isEdge: boolean
+  /** The peer has proved only the edge key of this ACL user, and may do what that user may. Undefined: it is trusted. */
+  readonly edgeUser: string | undefined
 }
 
 export interface PeerMesh extends MeshIdentity {
@@ -56,6 +59,7 @@ export const noPeer: PeerIdentity = {
   linkSerial: 0,
   isTracing: false,
   isEdge: false,
+  edgeUser: undefined,
 }
 
 export const nothing: Buffer = Buffer.alloc(0)

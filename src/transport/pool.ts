@@ -123,6 +123,11 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     return this.#peers.get(id)?.isUp ?? false
   }
 
+  /** The ACL user of the peer's edge key. Undefined: the peer is trusted, or it has no link. */
+  edgeUserOf(id: string): string | undefined {
+    return this.#peers.get(id)?.current?.peer.edgeUser
+  }
+
   /** The id of the peer at this address, if its link is up. */
   idAt(address: Address): string | undefined {
     const link = this.#byAddress.get(address)?.current

@@ -86,7 +86,8 @@ const introduction: readonly FieldCheck[] = [
   isCount, // birth
   isAddress, // address on which it listens
   isCount, // its number of this link
-  isFlag, // whether it has a secret
+  isText(8), // id of the dialler's key; empty: there is no secret
+  isText(64), // user of its edge key; empty: it has none
   isFlag, // whether it is an edge node
   isFlag, // whether it reads trace contexts
   isNonce,

@@ -17,25 +17,26 @@ function configOf(values: Readonly<Record<string, string>>): Config {
   return config
 }
 
-test('a mesh-secret is used unchanged, whatever the password, and allows nodes of other machines', () => {
+test('the key comes from the mesh-secret, whatever the password, and allows nodes of other machines', () => {
   const made = meshSecret(configOf({ 'mesh-secret': SECRET, requirepass: 'x' }))
-  assert.deepEqual([made.secret, made.isForOtherMachines], [SECRET, true])
+  assert.deepEqual(
+    [made.keys.all, made.isForOtherMachines],
+    [meshSecret(configOf({ 'mesh-secret': SECRET })).keys.all, true],
+  )
   assert.equal(passwordNotice(made), undefined)
 })
 
 test('without a mesh-secret a secret is derived from the password, for nodes of this machine only', () => {
   const made = meshSecret(configOf({ requirepass: 'hunter2' }))
   assert.equal(made.isForOtherMachines, false)
-  assert.equal(made.gossipKeys.length, 1)
-  assert.ok(made.secret.length >= 40 && !made.secret.includes('hunter2'))
-  assert.deepEqual(meshSecret(configOf({ requirepass: 'hunter2' })), made)
+  assert.deepEqual(meshSecret(configOf({ requirepass: 'hunter2' })).keys.all, made.keys.all)
   for (const other of [{ requirepass: 'hunter3' }, { requirepass: 'hunter2', 'mesh-name': 'other' }])
-    assert.notEqual(meshSecret(configOf(other)).secret, made.secret)
+    assert.notEqual(meshSecret(configOf(other)).keys.first!.id, made.keys.first!.id)
   assert.match(passwordNotice(made)!, /requirepass was changed for clients only/)
 })
 
 test('without either there is no authentication between nodes, and a password set later gives a warning', () => {
   const made = meshSecret(configOf({}))
-  assert.deepEqual(made, { secret: '', gossipKeys: [], isForOtherMachines: false })
+  assert.deepEqual([made.keys.all, made.isForOtherMachines], [[], false])
   assert.match(passwordNotice(made)!, /not the bus port/)
 })

@@ -490,7 +490,15 @@ export class OwnersWorld {
     const arrive = () => {
       const node = this.nodes.find(({ id }) => id === to)
       if (node === undefined || !this.isThere(node)) return
-      const peer = { id: from.id, birth: 1, address: '', linkSerial: 0, isEdge: false, isTracing: false }
+      const peer = {
+        id: from.id,
+        birth: 1,
+        address: '',
+        linkSerial: 0,
+        isEdge: false,
+        edgeUser: undefined,
+        isTracing: false,
+      }
       const correspondent = {
         peer,
         send: () => false,

@@ -164,9 +164,13 @@ export class DataNode {
     const { birth, limitMs, peers } = this.#plan
     this.#spokenMs = busyMs
     if (busyMs > limitMs) return
-    const { cluster, id, secret } = this.mesh.settings
+    const { cluster, id, keys } = this.mesh.settings
     const notice = { id, birth, wallMs: this.#ports.wallMs() }
-    const bytes = encodeBusyNotice(notice, busyNoticeKey(cluster, secret), createHmac)
+    const bytes = encodeBusyNotice(
+      notice,
+      busyNoticeKey(cluster, keys.first?.root.toString('hex') ?? ''),
+      createHmac,
+    )
     for (const peer of peers) this.#ports.sendDatagram(peer, bytes)
   }
 

@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { checkUp, diagnose } from '../../src/mesh/management/diagnosis.ts'
-import { sealed, unsealed } from '../../src/mesh/secret.ts'
 import { CatalogSync } from '../../src/replication/catalog-sync.ts'
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { Catalog } from '../../src/scripting/catalog.ts'
@@ -248,9 +247,9 @@ test('an empty mesh that joins another one gives up its own values', () => {
     ])
 })
 
-test('a peer can set only valid values of directives of the mesh, and a password only under the seal', () => {
+test('a peer can set only valid values of directives of the mesh', () => {
   const { mesh, primary, replica } = sceneOf()
-  const { pool, settings } = mesh.nodes[replica]!.mesh
+  const { pool } = mesh.nodes[replica]!.mesh
   const ports = { peers: pool, handlers: new Verbs(), verb: verbs.directives, isValid: () => true }
   const sync = new CatalogSync(new Catalog({ onChanged() {} }), ports)
   const isTaken = (name: string, source: string | null): boolean => {
@@ -267,12 +266,9 @@ test('a peer can set only valid values of directives of the mesh, and a password
     timeout: 'x',
     TIMEOUT: '1',
     maxmemory: null,
-    requirepass: 'a'.repeat(40),
   }
   for (const [name, source] of Object.entries(bad)) assert.equal(isTaken(name, source), false, name)
-  assert.equal(isTaken('requirepass', sealed('hunter2', settings)), true)
-  assert.doesNotMatch(sealed('hunter2', settings), /hunter2/)
-  assert.equal(unsealed(sealed('hunter2', settings), { ...settings, secret: 'another' }), undefined)
+  assert.equal(isTaken('requirepass', 'hunter2'), true)
 })
 
 test('a replica looks like one Redis, unless cluster-enabled is set', () => {

@@ -2,6 +2,7 @@
  * Edge nodes: nodes without data beside a simulated mesh, and their faults. Nobody can dial them, and all announce the same
  * address, as behind NAT.
  */
+import { edgeKeyLine } from '../../src/mesh/secret.ts'
 import type { DataMesh } from './data-mesh.ts'
 import { DataNode } from './data-node.ts'
 
@@ -12,8 +13,11 @@ export class EdgeNodes {
   readonly nodes: DataNode[] = []
   readonly #mesh: DataMesh
   readonly #faults: unknown[][] = []
+  readonly #user: string | undefined
 
-  constructor(mesh: DataMesh, count: number) {
+  /** `user`: the nodes get the edge key of this ACL user. The mesh needs a mesh-secret for that. */
+  constructor(mesh: DataMesh, count: number, user?: string) {
+    this.#user = user
     this.#mesh = mesh
     for (let number = 0; number < count; number++) this.start(number)
   }
@@ -32,7 +36,7 @@ export class EdgeNodes {
   }
 
   /** Starts a process with a new id. A former process of this number ends without a goodbye or a reset. */
-  start(number: number, seeds: readonly string[] = this.#mesh.addresses): DataNode {
+  start(number: number, seeds: readonly string[] = this.#mesh.addresses, user = this.#user): DataNode {
     const { options, wires, world } = this.#mesh
     const former = this.nodes[number]
     if (former !== undefined) {
@@ -46,7 +50,14 @@ export class EdgeNodes {
       host: `10.1.0.${number + 1}`,
       // Not that of the mesh: an edge node takes it from the member list.
       replicationFactor: 1,
-      directives: { ...options.directivesOf?.(0), 'virtual-nodes': '0', advertise: '192.168.0.2' },
+      directives: {
+        ...options.directivesOf?.(0),
+        ...(user !== undefined && {
+          'mesh-secret': edgeKeyLine(this.#mesh.up[0]!.mesh.settings.keys.first!, user),
+        }),
+        'virtual-nodes': '0',
+        advertise: '192.168.0.2',
+      },
       seeds,
       onLine: options.onLine && ((line) => options.onLine!(name, line)),
     })

@@ -205,7 +205,7 @@ test('the addresses that a node calls, and the nodes of other meshes that it rem
     const address = `10.9.0.${number}:16379`
     membership.meet(address)
     otherMeshes.admits(
-      { id: address, address, birth: 1, linkSerial: 1, isTracing: false, isEdge: false },
+      { id: address, address, birth: 1, linkSerial: 1, isTracing: false, isEdge: false, edgeUser: undefined },
       younger,
     )
   }

@@ -116,7 +116,19 @@ test('no verb is served before the peer has proven the secret', () => {
     const stranger = dialRaw(world, 'a')
     world.run(1)
     const nonce = Buffer.alloc(16, 7)
-    stranger.say(verbs.hello.number, 0, [PROTOCOL, 'test', 'x', 1, 'x:1', 1, true, false, false, nonce])
+    stranger.say(verbs.hello.number, 0, [
+      PROTOCOL,
+      'test',
+      'x',
+      1,
+      'x:1',
+      1,
+      '00000000',
+      '',
+      false,
+      false,
+      nonce,
+    ])
     world.run(1)
     assert.ok(!stranger.isClosed(), 'it is asked for a proof')
     stranger.say(number, 1, [])

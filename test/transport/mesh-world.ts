@@ -6,6 +6,7 @@
 import { Log } from '../../src/log/log.ts'
 import { Faults } from '../../src/transport/fault-injection.ts'
 import type { LinkLimits, NodeIdentity } from '../../src/transport/link-ports.ts'
+import { MeshKeys } from '../../src/transport/mesh-keys.ts'
 import { Pool } from '../../src/transport/pool.ts'
 import type { PoolLimits } from '../../src/transport/pool-ports.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
@@ -14,6 +15,7 @@ import { type InProcessHooks, InProcessNetwork } from '../support/in-process-wir
 
 export interface NodeOptions {
   secret?: string
+  keys?: MeshKeys
   cluster?: string
   birth?: number
   limits?: Partial<PoolLimits>
@@ -86,8 +88,15 @@ export function identityOf(id: string, options: NodeOptions = {}): NodeIdentity 
     isEdge: false,
     isTracing: false,
     layout: '',
-    secret: options.secret ?? '',
+    keys: options.keys ?? keysOf(options.secret),
   }
+}
+
+/** All these keys have the same id, so only the proof tells them apart. */
+export function keysOf(secret = ''): MeshKeys {
+  return new MeshKeys(
+    secret === '' ? [] : [{ id: '00000000', edgeUser: undefined, root: Buffer.from(secret) }],
+  )
 }
 
 export class MeshNode {

@@ -10,6 +10,7 @@ import { type Listening, TcpWires } from '../../src/transport/tcp.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { RespSocket } from '../support/resp-socket.ts'
+import { keysOf } from './mesh-world.ts'
 
 interface RealNode {
   pool: Pool
@@ -41,7 +42,7 @@ async function startNode(id: string, secret = 'shh'): Promise<RealNode> {
       isEdge: false,
       isTracing: false,
       layout: '',
-      secret,
+      keys: keysOf(secret),
     },
     wires,
     verbs: table,
