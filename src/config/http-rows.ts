@@ -64,6 +64,14 @@ export const httpRows = [
     doc: 'A file that holds the http-admin-token and nothing else: see requirepass-file.',
   },
   {
+    name: 'http-compression',
+    type: 'enum',
+    values: ['single', 'all', 'no'],
+    default: 'single',
+    isMutable: true,
+    doc: 'Which HTTP responses of 4 KiB and more are compressed for a client that accepts br or gzip. single: not those with the replies to several commands, because their length can reveal secrets (see docs/use/http.md).',
+  },
+  {
     name: 'http-items',
     type: 'bool',
     default: 'no',

@@ -11,6 +11,7 @@ import { type AcceptedHandle, acceptFrom, SocketOutlet } from '../../resp/index.
 import type { TimerGroup } from '../scheduling/timers.ts'
 import { ConnectionPlaces } from '../transport/connection-places.ts'
 import { isOwnAddress } from '../transport/own-addresses.ts'
+import { Compression } from './compression.ts'
 import { HttpRouter } from './http-router.ts'
 import { HttpConnection, type HttpConnectionContext } from './protocol/http-connection.ts'
 import type { HttpLimits } from './protocol/limits.ts'
@@ -55,6 +56,7 @@ export class HttpAdapter {
       (connection) => !connection.isServing,
       (connection) => connection.destroy(),
     )
+    const compression = new Compression(context.node.state.config, timers.guard)
     this.connectionContext = {
       limits,
       responses: new Map(),
@@ -64,6 +66,7 @@ export class HttpAdapter {
       unreadBytes: 0,
       onOutputFull: () => this.#dropSlowestReader(),
       onBodiesFull: (bytes) => this.#endLargestWaits(bytes),
+      compress: (answer, head, send) => compression.compress(answer, head, send),
       onError,
       soon: timers.soon,
     }

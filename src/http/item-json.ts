@@ -74,7 +74,12 @@ export function readRemove(query: ReadonlyMap<string, string>): RemoveRequest | 
   return { ...common, stamp } as RemoveRequest
 }
 
-export function outcomeJson(outcome: Stored | Found | Removed | Problem, request: { key: Buffer }): Json {
+/** `hasBytes`: the format has a type for bytes, so they need no encoding. */
+export function outcomeJson(
+  outcome: Stored | Found | Removed | Problem,
+  request: { key: Buffer },
+  hasBytes = false,
+): Json {
   switch (outcome.kind) {
     case 'problem':
       return { error: outcome.error, code: outcome.code }
@@ -86,7 +91,9 @@ export function outcomeJson(outcome: Stored | Found | Removed | Problem, request
       if (outcome.item === undefined) return { found: false }
       const { expiresAtMs, term, value, version } = outcome.item
       const expiry = expiresAtMs === 0 ? {} : { expires_at: expiresAtMs }
-      const bytes = { ...bytesJson('key', request.key), ...bytesJson('value', value) }
+      const bytes = hasBytes
+        ? { key: request.key, value }
+        : { ...bytesJson('key', request.key), ...bytesJson('value', value) }
       return { found: true, item: { ...bytes, ...expiry, version, term } }
     }
   }

@@ -3,6 +3,7 @@
  */
 import { isProblem, outcomeJson, readGet, readRemove, readSet } from './item-json.ts'
 import { type Problem, problem } from './item-port.ts'
+import { messagePackTypeOf } from './protocol/negotiation.ts'
 import {
   answerOf,
   type HttpAnswer,
@@ -33,7 +34,7 @@ function set({ items }: HttpContext, { body, head }: Visit, respond: Respond): v
   if (isProblem(request)) return respond(answerOf(request))
   items
     .portFor(head.remoteAddress, head.headers.get('traceparent'))
-    .set(request, (outcome) => respond(outcomeAnswer(outcome, request)))
+    .set(request, (outcome) => respond(outcomeAnswer(outcome, request, head)))
 }
 
 function get({ items }: HttpContext, { head, query }: Visit, respond: Respond): void {
@@ -41,7 +42,7 @@ function get({ items }: HttpContext, { head, query }: Visit, respond: Respond): 
   if (isProblem(request)) return respond(answerOf(request))
   items
     .portFor(head.remoteAddress, head.headers.get('traceparent'))
-    .get(request, (outcome) => respond(outcomeAnswer(outcome, request)))
+    .get(request, (outcome) => respond(outcomeAnswer(outcome, request, head)))
 }
 
 function remove({ items }: HttpContext, { head, query }: Visit, respond: Respond): void {
@@ -49,13 +50,14 @@ function remove({ items }: HttpContext, { head, query }: Visit, respond: Respond
   if (isProblem(request)) return respond(answerOf(request))
   items
     .portFor(head.remoteAddress, head.headers.get('traceparent'))
-    .remove(request, (outcome) => respond(outcomeAnswer(outcome, request)))
+    .remove(request, (outcome) => respond(outcomeAnswer(outcome, request, head)))
 }
 
 function outcomeAnswer(
   outcome: Parameters<typeof outcomeJson>[0],
   request: Parameters<typeof outcomeJson>[1],
+  head: HttpHead,
 ): HttpAnswer {
   const status = outcome.kind === 'problem' ? outcome.status : 200
-  return { status, json: outcomeJson(outcome, request) }
+  return { status, json: outcomeJson(outcome, request, messagePackTypeOf(head) !== undefined) }
 }

@@ -49,11 +49,14 @@ export interface EventStream {
 /** Has one of `json`, `body` and `events`. */
 export interface HttpAnswer {
   readonly status: number
+  /** Sent as JSON, or as MessagePack if the client asks for that. */
   readonly json?: Json
   /** Sent as it is. The content type is JSON unless `headers` names another. */
   readonly body?: string | Buffer
   /** Begins the stream. The adapter calls the returned function once, when the stream has ended for any reason. */
   readonly events?: (stream: EventStream) => () => void
+  /** The body has the replies to several commands, which may be those of different people. */
+  readonly hasSeveralReplies?: boolean
   /** Names in lower case. */
   readonly headers?: Readonly<Record<string, string>>
 }

@@ -34,6 +34,7 @@ function parse(stream: string, size = stream.length): { bodies: string[]; output
     },
     ...{
       onOutputFull: assert.fail,
+      compress: (answer, _head, send) => send(answer),
       onBodiesFull() {},
       onError: assert.ifError,
       soon: (run) => later.push(run),

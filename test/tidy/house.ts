@@ -67,6 +67,7 @@ export const ADAPTERS: Readonly<Record<string, string>> = {
   'gossip/wire/tcp.ts': 'accepts and opens TCP connections for gossip',
   'gossip/split-brain/etcd-lease.ts': 'the lease that etcd keeps',
   'src/http/http-adapter.ts': 'listens for HTTP: reads requests, writes responses',
+  'src/http/compression.ts': 'compresses responses with node:zlib, long ones in the thread pool',
   'src/http/open-http.ts': 'connects the HTTP routes to a node and opens their port',
   'src/http/page/page-routes.ts': 'reads the files of the web page',
   'src/process/supervise.ts': 'a mesh of processes on one machine: starts, watches and ends them',

@@ -7,6 +7,7 @@ import { closed, count, flag, listOf, number, object, oneOf, text } from '../../
 import { LEVELS } from '../../session/consistency-level.ts'
 import { tokenNameOf } from '../http-admission.ts'
 import type { Json } from '../item-json.ts'
+import { MESSAGE_PACK_TYPE } from '../protocol/negotiation.ts'
 import { ENDPOINTS } from '../rest/endpoints.ts'
 import type { Route } from '../route.ts'
 import type { Description } from './operation.ts'
@@ -55,14 +56,15 @@ function documentOf(routes: readonly Address[]): Json {
       title: 'HyperCache Mesh',
       version: VERSION,
       description:
-        'The fixed routes of a node. Any other path is a Redis command with its arguments, such as /get/key.',
+        'The fixed routes of a node. Any other path is a Redis command with its arguments, such as /get/key. ' +
+        'Responses are MessagePack if Accept names application/msgpack, and long ones are compressed if Accept-Encoding names br or gzip.',
     },
     paths,
     components: {
       responses: {
         Refusal: {
           description: 'The request was refused, or has failed.',
-          content: { [JSON_TYPE]: { schema: refusal } },
+          content: inBothFormats(refusal),
         },
       },
       securitySchemes: {
@@ -73,9 +75,16 @@ function documentOf(routes: readonly Address[]): Json {
   }
 }
 
+function inBothFormats(schema: unknown, packed = schema): Json {
+  return { [JSON_TYPE]: { schema }, [MESSAGE_PACK_TYPE]: { schema: packed } }
+}
+
 function operationOf(route: Described): Json {
-  const { access, mediaType = JSON_TYPE, method, output, path, statuses = [200], summary } = route
-  const response = { description: summary, content: { [mediaType]: { schema: output } } }
+  const { access, mediaType, method, output, packedOutput, path, statuses = [200], summary } = route
+  const response = {
+    description: summary,
+    content: mediaType ? { [mediaType]: { schema: output } } : inBothFormats(output, packedOutput),
+  }
   const words = path.match(/[a-z]+/g) ?? ['root']
   return {
     operationId: method.toLowerCase() + words.map((word) => word[0]!.toUpperCase() + word.slice(1)).join(''),
@@ -132,7 +141,7 @@ export function descriptions(): Descriptions {
       output: object({ status: oneOf(['primary', 'not primary', 'not ready', 'draining']) }),
     },
     'GET /metrics': { summary: 'The metrics for Prometheus', mediaType: 'text/plain', output: text() },
-    'GET /openapi.json': { summary: 'This document', output: { type: 'object' } },
+    'GET /openapi.json': { summary: 'This document', mediaType: JSON_TYPE, output: { type: 'object' } },
     'GET /': { summary: 'The web page', mediaType: 'text/html', output: text() },
     'GET /page/:file': {
       summary: 'A script, style sheet or icon of the web page',
@@ -147,7 +156,9 @@ export function descriptions(): Descriptions {
 
 function restDescriptions(): Descriptions {
   const command = listOf({ anyOf: [text(), number(), flag()] }, 'The name of a command, then its arguments.')
-  const result = object({ result: { description: 'The reply of the command.' } })
+  const result = object({
+    result: { description: 'The reply of the command. In MessagePack, keys and values have the type bin.' },
+  })
   const batch = { input: listOf(command), output: listOf({ anyOf: [result, object({ error: text() })] }) }
   const stream = { mediaType: 'text/event-stream', output: text('One event for each reply.') }
   return {
@@ -175,6 +186,7 @@ function itemDescriptions(): Descriptions {
   const stamp = { version: count(), term: count() }
   const copy = { ...stamp, replicate: flag('false: this node alone applies the given version and term.') }
   const expiry = { expires_at: count('Milliseconds since 1970.') }
+  const bytes = { description: 'Bytes, with the type bin.' }
   const item = object({ key, key_encoding: encoding, value, value_encoding: encoding, ...stamp }, expiry)
   return {
     'POST /internal/set': {
@@ -191,6 +203,10 @@ function itemDescriptions(): Descriptions {
       summary: 'Reads a string with its version; needs http-items',
       input: object({ key }, { ...common, local: flag('The copy of this node is enough.') }),
       output: object({ found: flag() }, { item }),
+      packedOutput: object(
+        { found: flag() },
+        { item: object({ key: bytes, value: bytes, ...stamp }, expiry) },
+      ),
     },
     'DELETE /internal/del': {
       summary: 'Removes a key; needs http-items',

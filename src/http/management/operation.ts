@@ -14,9 +14,11 @@ export interface Description<Input = unknown, Output = unknown> {
   /** The JSON body of a POST; else the query and the parameter in the path. */
   readonly input?: Schema<Input>
   readonly output: Schema<Output>
+  /** The output in MessagePack, if that differs. */
+  readonly packedOutput?: Schema
   /** Those that come with `output`. Default: 200. */
   readonly statuses?: readonly number[]
-  /** Default: JSON. */
+  /** Default: JSON, and MessagePack for a client that asks for it. */
   readonly mediaType?: string
 }
 

@@ -10,8 +10,10 @@ import { Buffer } from 'node:buffer'
 import { InputBuffer, type Outlet } from '../../../resp/index.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { overloaded, type Problem, problem } from '../item-port.ts'
-import { answerOf, type Handler, type HttpAnswer, type HttpHead, INTERNAL } from '../route.ts'
+import { answerOf, type Handler, type HttpAnswer, type HttpHead, INTERNAL, type Respond } from '../route.ts'
 import type { HttpLimits } from './limits.ts'
+import { MessagePackWriter } from './message-pack.ts'
+import { messagePackTypeOf } from './negotiation.ts'
 import { areFieldLines, MALFORMED, type Origin, type RequestHead, readHead } from './request-head.ts'
 
 /** Processes the requests of one connection. */
@@ -38,6 +40,8 @@ export interface HttpConnectionContext {
   onOutputFull(): void
   /** A body lacks this many bytes of room. */
   onBodiesFull(bytes: number): void
+  /** Calls `send` once, with this answer or a compressed one. */
+  compress(answer: HttpAnswer, head: HttpHead, send: Respond): void
   onError(error: unknown): void
   soon(run: () => void): void
 }
@@ -272,9 +276,15 @@ export class HttpConnection {
     this.#upload = undefined
     this.#countBody(body.length)
     this.#enter('serving')
-    handler(body, (answer) => {
-      if (this.isServing && this.#head === head) this.#respond(answer, head.isKeptAlive)
+    handler(body, (given) => {
+      const answer = withBody(given, head)
+      if ((answer.body?.length ?? 0) < this.#context.limits.compressedBytesMin) this.#onAnswer(head, answer)
+      else this.#context.compress(answer, head, (compressed) => this.#onAnswer(head, compressed))
     })
+  }
+
+  #onAnswer(head: RequestHead, answer: HttpAnswer): void {
+    if (this.isServing && this.#head === head) this.#respond(answer, head.isKeptAlive)
   }
 
   /** Closes the connection, because the start of the next request is not known. */
@@ -282,7 +292,8 @@ export class HttpConnection {
     this.#respond(answerOf(refusal), false)
   }
 
-  #respond(answer: HttpAnswer, mayKeepAlive: boolean): void {
+  #respond(given: HttpAnswer, mayKeepAlive: boolean): void {
+    const answer = withBody(given, this.#head)
     const context = this.#context
     const hasBody = this.#head?.method !== 'HEAD'
     const isKeptAlive = mayKeepAlive && answer.events === undefined && !context.isDraining
@@ -425,6 +436,7 @@ const REASONS: Readonly<Record<number, string>> = {
   408: 'Request Timeout',
   409: 'Conflict',
   413: 'Content Too Large',
+  415: 'Unsupported Media Type',
   500: 'Internal Server Error',
   503: 'Service Unavailable',
   504: 'Gateway Timeout',
@@ -432,6 +444,16 @@ const REASONS: Readonly<Record<number, string>> = {
 
 const CONTINUE = 'HTTP/1.1 100 Continue\r\n\r\n'
 const HEARTBEAT = ':\n\n'
+
+/** Writes `json` in the format that the client has asked for. */
+function withBody(answer: HttpAnswer, head: HttpHead | undefined): HttpAnswer {
+  const { headers, json } = answer
+  if (json === undefined || answer.body !== undefined) return answer
+  const type = head && messagePackTypeOf(head)
+  if (type === undefined) return { ...answer, body: `${JSON.stringify(json)}\n` }
+  const { bytes } = new MessagePackWriter().value(json)
+  return { ...answer, body: bytes, headers: { ...headers, 'content-type': type, vary: 'accept' } }
+}
 
 /** An event stream has no length: it ends with its connection. */
 function responseBytes(answer: HttpAnswer, date: string, isKeptAlive: boolean, hasBody: boolean): Buffer {
@@ -443,7 +465,7 @@ function responseBytes(answer: HttpAnswer, date: string, isKeptAlive: boolean, h
   if (events !== undefined)
     return Buffer.from(`${head}content-type: text/event-stream\r\nx-accel-buffering: no\r\n\r\n`)
   if (headers?.['content-type'] === undefined) head += 'content-type: application/json\r\n'
-  const body = answer.body ?? `${JSON.stringify(answer.json)}\n`
+  const body = answer.body!
   head += `content-length: ${Buffer.byteLength(body)}\r\n\r\n`
   if (!hasBody) return Buffer.from(head)
   return typeof body === 'string' ? Buffer.from(head + body) : Buffer.concat([Buffer.from(head), body])

@@ -26,6 +26,8 @@ export interface HttpLimits {
   readonly servingMs: number
   /** Replies of all REST requests that still wait for a further reply. */
   readonly repliesBytesMax: number
+  /** A shorter response is not compressed: that would cost more time than it saves on the way. */
+  readonly compressedBytesMin: number
   /** Unread output of one event stream. */
   readonly streamBytesMax: number
   /** Unread output of all connections together. */
@@ -47,6 +49,7 @@ export function defaultHttpLimits(): HttpLimits {
     smallBodyBytes: 65_536,
     servingMs: 1000,
     repliesBytesMax: 256 * 2 ** 20,
+    compressedBytesMin: 4096,
     streamBytesMax: 32 * 2 ** 20,
     unreadBytesMax: 256 * 2 ** 20,
   }

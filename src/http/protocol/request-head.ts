@@ -18,6 +18,8 @@ const REQUEST_LINE =
 const FIELD_LINES = /(?:[\w!#$%&'*+.^`|~-]+:[\t -~\x80-\xff]*\r\n)*$/y
 export const MALFORMED = badRequest('malformed HTTP request: this port speaks HTTP/1.1 without TLS')
 const UNKNOWN_CODING = problem(501, 'NOT_IMPLEMENTED', 'the only supported Transfer-Encoding is chunked')
+/** A few compressed kilobytes can hold gigabytes. */
+const COMPRESSED = problem(415, 'UNSUPPORTED_MEDIA_TYPE', 'send the body as it is, without Content-Encoding')
 
 /** `text`: all lines of the head with their line ends, without the empty line. */
 export function readHead(text: string, origin: Origin): RequestHead | Problem {
@@ -30,6 +32,8 @@ export function readHead(text: string, origin: Origin): RequestHead | Problem {
     return MALFORMED
   const bodyLength = bodyLengthOf(headers)
   if (typeof bodyLength === 'object') return bodyLength
+  if (bodyLength !== 0 && (headers.get('content-encoding')?.toLowerCase() ?? 'identity') !== 'identity')
+    return COMPRESSED
   const connection = headers.get('connection') ?? ''
   return {
     method: line[1]!,

@@ -34,6 +34,11 @@ export class JsonReplies {
     return this.#bytes[this.#at] === ERROR
   }
 
+  /** The replies that were neither read nor skipped. */
+  get remaining(): Buffer {
+    return this.#bytes.subarray(this.#at)
+  }
+
   get #hasRoom(): boolean {
     return this.#piecesBytes <= JSON_BYTES_MAX
   }

@@ -12,11 +12,13 @@ import { useConfiguredLevels } from '../../session/consistency.ts'
 import { LEVELS, type Level } from '../../session/consistency-level.ts'
 import { parseTraceparent } from '../../tracing/traceparent.ts'
 import type { OwnConnection, ReplyListener } from '../own-client.ts'
+import { messagePackTypeOf } from '../protocol/negotiation.ts'
 import type { Access, Handler, HttpAnswer, HttpContext, HttpHead, Respond } from '../route.ts'
 import type { CommandBatch, Refusal } from './command-batch.ts'
 import { BAD_ESCAPE, COMMAND_IN_PATH, ENDPOINTS, type Endpoint, pathWords } from './endpoints.ts'
 import { openStream, refusesStream, STREAM_PATH } from './event-streams.ts'
 import { JSON_BYTES_MAX, JsonReplies } from './json-replies.ts'
+import { packReplies } from './message-pack-replies.ts'
 import { ReplyCollector } from './reply-collector.ts'
 
 export const REST_METHODS: readonly string[] = ['GET', 'HEAD', 'POST', 'PUT']
@@ -163,14 +165,26 @@ function requestOf(head: HttpHead, access: Access): RestRequest | string {
   return { head, access, endpoint, format, level }
 }
 
-function answerFor({ count, refusals, request: { endpoint, format } }: Running, sent: Buffer): HttpAnswer {
+function answerFor(
+  { count, refusals, request: { endpoint, format, head } }: Running,
+  sent: Buffer,
+): HttpAnswer {
   const bytes = refusals.length === 0 ? sent : withRefusals(sent, refusals)
   const replies = new JsonReplies(bytes, format === 'base64')
   const hasFailed = endpoint.hasFailed(replies, count)
   const status = hasFailed ? 400 : 200
-  if (format === 'resp2') return { status, body: bytes, headers: RESP2_HEADERS }
-  const body = endpoint.isList && !hasFailed ? replies.all() : replies.one()
-  return body === undefined ? failure(JSON_TOO_LARGE) : { status, body, headers: REST_HEADERS }
+  const hasSeveralReplies = count > 1
+  if (format === 'resp2') return { status, body: bytes, headers: RESP2_HEADERS, hasSeveralReplies }
+  const isList = endpoint.isList && !hasFailed
+  const type = messagePackTypeOf(head)
+  if (type !== undefined) {
+    const headers = { ...REST_HEADERS, 'content-type': type, vary: 'accept' }
+    return { status, body: packReplies(replies.remaining, isList), headers, hasSeveralReplies }
+  }
+  const body = isList ? replies.all() : replies.one()
+  return body === undefined
+    ? failure(JSON_TOO_LARGE)
+    : { status, body, headers: REST_HEADERS, hasSeveralReplies }
 }
 
 function withRefusals(replies: Buffer, refusals: readonly Refusal[]): Buffer {

@@ -1,0 +1,67 @@
+/**
+ * Compression [Adapter]: compresses the long responses of one HTTP port with node:zlib, which is loaded at the first of them.
+ *
+ * No response waits for another. A short body is compressed at once, a long one in the thread pool. If that has its share of work
+ * already, the body leaves as it is. So the memory is bounded too, and threads stay free for name lookups.
+ */
+import { Buffer } from 'node:buffer'
+import type { Guard } from '../assertion.ts'
+import type { Config } from '../config/index.ts'
+import { type Coding, codingOf } from './protocol/negotiation.ts'
+import type { HttpAnswer, HttpHead, Respond } from './route.ts'
+
+/** Takes less than a millisecond. */
+export const AT_ONCE_BYTES_MAX = 32_768
+export const IN_THREADS_MAX = 2
+
+interface Compressor {
+  readonly options: object
+  atOnce(plain: Buffer, options: object): Buffer
+  inThread(plain: Buffer, options: object, onDone: (error: Error | null, body: Buffer) => void): void
+}
+
+/** The fastest levels that look for repetitions well: a cache must answer soon. */
+function compressorOf(coding: Coding, length: number): Compressor {
+  const zlib = process.getBuiltinModule('node:zlib')
+  // Each chunk of output is one more trip to the thread pool.
+  const chunkSize = length > AT_ONCE_BYTES_MAX ? 262_144 : 8192
+  const options = { chunkSize, level: 1, params: { [zlib.constants.BROTLI_PARAM_QUALITY]: 1 } }
+  return coding === 'br'
+    ? { options, atOnce: zlib.brotliCompressSync, inThread: zlib.brotliCompress }
+    : { options, atOnce: zlib.gzipSync, inThread: zlib.gzip }
+}
+
+export class Compression {
+  readonly #config: Config
+  readonly #guard: Guard
+  #inThreads = 0
+
+  constructor(config: Config, guard: Guard) {
+    this.#config = config
+    this.#guard = guard
+  }
+
+  /** Calls `send` once, at once or later. The body of `answer` is valid only during the call. */
+  compress(answer: HttpAnswer, head: HttpHead, send: Respond): void {
+    const mode = this.#config.text('http-compression')
+    if (mode === 'no' || (answer.hasSeveralReplies && mode !== 'all')) return send(answer)
+    const headers = { ...answer.headers, vary: 'accept, accept-encoding' }
+    const coding = head.method === 'HEAD' ? undefined : codingOf(head)
+    const isLong = answer.body!.length > AT_ONCE_BYTES_MAX
+    if (coding === undefined || (isLong && this.#inThreads >= IN_THREADS_MAX))
+      return send({ ...answer, headers })
+    const plain = Buffer.from(answer.body!)
+    const sendShorter = (error: Error | null, body: Buffer): void => {
+      if (error !== null || body.length >= plain.length) send({ ...answer, body: plain, headers })
+      else send({ ...answer, body, headers: { ...headers, 'content-encoding': coding } })
+    }
+    const { atOnce, inThread, options } = compressorOf(coding, plain.length)
+    if (!isLong) return sendShorter(null, atOnce(plain, options))
+    const onDone = (error: Error | null, body: Buffer): void => {
+      this.#inThreads--
+      sendShorter(error, body)
+    }
+    inThread(plain, options, this.#guard(onDone))
+    this.#inThreads++
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * MessagePack writer [Machine]: writes the body of a response as MessagePack, value by value. msgpackr is not used: it needs all
+ * values as objects first, and writes whole numbers above 2^32, such as versions and times, as floats.
+ */
+import { Buffer } from 'node:buffer'
+import { ByteWriter } from '../../store/byte-writer.ts'
+
+const [FIXMAP, FIXARRAY, FIXSTR, NIL, FALSE, TRUE] = [0x80, 0x90, 0xa0, 0xc0, 0xc2, 0xc3]
+const [BIN8, BIN16, FLOAT64, UINT16, INT64, STR16, ARRAY16, MAP16] = [
+  0xc4, 0xc5, 0xcb, 0xcd, 0xd3, 0xda, 0xdc, 0xde,
+]
+
+export class MessagePackWriter {
+  readonly #out = new ByteWriter()
+
+  get bytes(): Buffer {
+    return this.#out.bytes.subarray(0, this.#out.length)
+  }
+
+  /** What JSON can hold, and bytes. As in JSON, a field that is undefined is left out. */
+  value(value: unknown): this {
+    if (typeof value === 'string') this.text(value)
+    else if (typeof value === 'number') this.number(value)
+    else if (typeof value === 'boolean') this.#out.u8(value ? TRUE : FALSE)
+    else if (value === null || value === undefined) this.#out.u8(NIL)
+    else if (value instanceof Uint8Array) this.binary(value, 0, value.length)
+    else if (Array.isArray(value)) {
+      this.array(value.length)
+      for (const element of value) this.value(element)
+    } else {
+      const fields = Object.entries(value).filter(([, field]) => field !== undefined)
+      this.map(fields.length)
+      for (const [name, field] of fields) this.value(name).value(field)
+    }
+    return this
+  }
+
+  /** `count` values must follow. */
+  array(count: number): void {
+    if (count < 16) this.#out.u8(FIXARRAY | count)
+    else this.#unsigned(ARRAY16, count)
+  }
+
+  /** `count` names must follow, each with its value. */
+  map(count: number): void {
+    if (count < 16) this.#out.u8(FIXMAP | count)
+    else this.#unsigned(MAP16, count)
+  }
+
+  text(text: string): void {
+    const out = this.#out
+    const length = Buffer.byteLength(text)
+    if (length < 32) out.u8(FIXSTR | length)
+    else this.#unsigned(STR16, length)
+    out.reserve(length)
+    out.length += out.bytes.write(text, out.length)
+  }
+
+  binary(bytes: Uint8Array, start: number, end: number): void {
+    if (end - start < 256) {
+      this.#out.u8(BIN8)
+      this.#out.u8(end - start)
+    } else this.#unsigned(BIN16, end - start)
+    this.#out.raw(bytes, start, end)
+  }
+
+  number(value: number | bigint): void {
+    const out = this.#out
+    const isWhole = typeof value === 'bigint' || Number.isSafeInteger(value)
+    if (isWhole && value >= -32 && value < 128) return out.u8(Number(value) & 0xff)
+    if (isWhole && value >= 0 && value < 2 ** 32) return this.#unsigned(UINT16, Number(value))
+    out.u8(isWhole ? INT64 : FLOAT64)
+    out.reserve(8)
+    out.length = isWhole
+      ? out.bytes.writeBigInt64BE(BigInt(value), out.length)
+      : out.bytes.writeDoubleBE(value, out.length)
+  }
+
+  /** The marker of each form with 32 bits follows that of the form with 16 bits. */
+  #unsigned(marker16: number, value: number): void {
+    const out = this.#out
+    const isShort = value < 2 ** 16
+    out.u8(isShort ? marker16 : marker16 + 1)
+    out.reserve(4)
+    out.length = out.bytes.writeUIntBE(value, out.length, isShort ? 2 : 4)
+  }
+}
