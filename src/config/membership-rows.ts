@@ -3,7 +3,7 @@
  * which nodes continue when the mesh is split.
  *
  * All must be the same on every node (`isMeshWide`): nodes with different rules or times could decide differently
- * in a split. CONFIG SET changes the four times; the rules are fixed at start. Names follow Akka and Pekko where these have one.
+ * in a split. CONFIG SET changes the times of failure detection; the rules are fixed at start. Names follow Akka and Pekko where these have one.
  */
 import type { Directive } from './directive.ts'
 
@@ -20,7 +20,7 @@ export const membershipRows = [
     default: '1000',
     min: 100,
     max: 60_000,
-    doc: 'Time between two heartbeats of this node, and between two probes of other nodes. To other data centres both are sent at most every 3 seconds.',
+    doc: 'Time between two heartbeats of this node, and between two probes of other nodes.',
   },
   {
     ...count,
@@ -55,6 +55,39 @@ export const membershipRows = [
     min: 0,
     max: DAY_MS,
     doc: 'How long after that probe a dead node is removed from the mesh and others take over its copies. Until then its hints are kept, so set it longer than the outages that you expect (600000 for ten minutes); nodes that join or restart meanwhile get their slots only when it is back or removed (CLUSTER FORGET does that at once). The time begins anew when another node fails or comes back. 0: 7 seconds after it is dead in a mesh of 5 nodes, up to 30 in one of 1,000. Akka calls that part stable-after.',
+  },
+  {
+    ...milliseconds,
+    name: 'cross-dc-heartbeat-interval',
+    isMutable: true,
+    default: '3000',
+    min: 100,
+    max: 600_000,
+    doc: 'Time between two heartbeats, and between two probes, to nodes in other data centres (see roles). If heartbeat-interval is longer, that holds.',
+  },
+  {
+    ...milliseconds,
+    name: 'cross-dc-acceptable-pause',
+    isMutable: true,
+    default: '10000',
+    min: 200,
+    max: DAY_MS,
+    doc: 'How long the heartbeats of a node in another data centre may be missing before it is probed out of turn. It is never shorter than three times heartbeat-interval.',
+  },
+  {
+    ...count,
+    name: 'cross-dc-connections',
+    default: '5',
+    min: 1,
+    doc: 'How many of the oldest nodes of each data centre report whether those of the other data centres are reachable.',
+  },
+  {
+    ...count,
+    name: 'cross-dc-gossip-percent',
+    default: '20',
+    min: 1,
+    max: 99,
+    doc: 'The share of the gossip about the agreed members that goes to other data centres.',
   },
   {
     name: 'split-brain-strategy',

@@ -32,6 +32,12 @@ const RELATIONS: readonly Relation[] = [
     why: 'both sides of a split must have the same view of the nodes before they decide',
   },
   {
+    longer: 'cross-dc-acceptable-pause',
+    shorter: 'cross-dc-heartbeat-interval',
+    unit: 'ms',
+    why: 'the time between two heartbeats is no sign of a failure',
+  },
+  {
     longer: 'tombstones-min-age',
     shorter: 'hints-max-age',
     unit: 's',

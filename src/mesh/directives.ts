@@ -25,7 +25,14 @@ export interface DirectivesParts extends MeshParts {
 
 /** A request waits for a majority as long as one for a key does: the node may have just started. */
 const [WAIT_MS, LOOK_MS] = [3000, 100]
-const MEMBERSHIP_TIMES = ['heartbeat-interval', 'suspect-timeout', 'dead-timeout', 'evict-timeout'] as const
+const MEMBERSHIP_TIMES = [
+  'heartbeat-interval',
+  'suspect-timeout',
+  'dead-timeout',
+  'evict-timeout',
+  'cross-dc-heartbeat-interval',
+  'cross-dc-acceptable-pause',
+] as const
 
 export class MeshDirectives implements DirectivePeers {
   readonly #parts: DirectivesParts

@@ -5,6 +5,7 @@
 
 import { createHash } from 'node:crypto'
 import {
+  type AgreementConfig,
   joinAddress,
   type MonitorConfig,
   type SplitBrainSettings,
@@ -43,6 +44,7 @@ export interface ClientAddress extends Announced {
 export interface MembershipSettings {
   readonly swim: Partial<SwimConfig>
   readonly heartbeats: Partial<MonitorConfig>
+  readonly agreement: Partial<AgreementConfig>
   readonly splitBrain: SplitBrainSettings
 }
 
@@ -134,6 +136,7 @@ export function gossipLabel({ cluster, layout }: MeshSettings): string {
 export function membershipSettings(config: Config): MembershipSettings {
   const heartbeatMs = config.number('heartbeat-interval')
   const suspectMs = config.number('suspect-timeout')
+  const crossDcMs = config.number('cross-dc-heartbeat-interval')
   const splitBrain = splitBrainSettings(config)
   if ('errors' in splitBrain) throw new Error(splitBrain.errors.join('; '))
   return {
@@ -142,6 +145,7 @@ export function membershipSettings(config: Config): MembershipSettings {
       pingTimeoutMs: Math.min(PING_TIMEOUT_MS_MAX, Math.floor(Math.min(heartbeatMs, suspectMs) / 2)),
       probeTimeoutMs: suspectMs,
       suspicionMs: config.number('dead-timeout') - suspectMs,
+      crossDcProbeIntervalMs: crossDcMs,
     },
     heartbeats: {
       heartbeatMs,
@@ -149,6 +153,12 @@ export function membershipSettings(config: Config): MembershipSettings {
       suspectMs: heartbeatMs * SILENT_BEATS.suspect,
       deadMs: heartbeatMs * SILENT_BEATS.dead,
       evictMs: heartbeatMs * SILENT_BEATS.evicted,
+      crossDcHeartbeatMs: crossDcMs,
+      crossDcPauseMs: config.number('cross-dc-acceptable-pause'),
+    },
+    agreement: {
+      crossDcMonitoredCount: config.number('cross-dc-connections'),
+      crossDcProbability: config.number('cross-dc-gossip-percent') / 100,
     },
     splitBrain: splitBrain.settings,
   }

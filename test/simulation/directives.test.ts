@@ -183,6 +183,53 @@ test('the times of membership take effect without a restart', () => {
   runUntil(mesh, 'it is removed', () => members.agreed.size === 2, 1000)
 })
 
+/** The last node is alone in its data centre. */
+const inTwoDataCentres = (directives: Directives = {}) =>
+  sceneOf((number) => ({ roles: number < 2 ? 'dc-a' : 'dc-b', ...directives }))
+
+test('the heartbeats, probes and accepted pause between data centres follow CONFIG SET', () => {
+  const { at, mesh } = inTwoDataCentres()
+  const { heartbeats, life } = mesh.nodes[2]!.mesh.membership
+  const inAMinute = (): number[] => {
+    const read = () => [heartbeats!.counters.peersBeaten, life.swim.counters.acks]
+    const before = read()
+    mesh.world.runFor(60_000)
+    return read().map((count, i) => count - before[i]!)
+  }
+  const often = inAMinute()
+  assert.equal(
+    at(0).call('CONFIG SET cross-dc-heartbeat-interval 15000 cross-dc-acceptable-pause 40000'),
+    '+OK',
+  )
+  for (const [i, count] of inAMinute().entries())
+    assert.ok(count > 0 && count * 3 < often[i]!, `${count} of ${often}`)
+  assert.equal(at(0).call('CONFIG SET cross-dc-heartbeat-interval 1000'), '+OK')
+  mesh.world.runFor(3000)
+  mesh.isolate(mesh.addresses[2]!, true)
+  mesh.world.runFor(35_000)
+  assert.equal(heartbeats!.counters.peersSuspected, 0)
+  mesh.world.runFor(10_000)
+  assert.equal(heartbeats!.counters.peersSuspected, 2)
+})
+
+test('cross-dc-connections and cross-dc-gossip-percent say how many nodes watch another data centre, and how much it hears', (t) => {
+  const [few, many] = [1, 90].map((number) => {
+    const { mesh } = inTwoDataCentres({
+      'cross-dc-connections': `${number}`,
+      'cross-dc-gossip-percent': `${number}`,
+    })
+    const [near, , far] = mesh.nodes.map((node) => node!.mesh.membership.life.agreement)
+    const onMessage = t.mock.method(far!, 'onMessage')
+    mesh.world.runFor(60_000)
+    const heard = onMessage.mock.callCount()
+    mesh.crash(2, true)
+    mesh.world.runFor(60_000)
+    return { heard, observers: near!.state.reachability.length }
+  })
+  assert.deepEqual([few!.observers, many!.observers], [1, 2])
+  assert.ok(few!.heard * 2 < many!.heard, `${few!.heard} and ${many!.heard}`)
+})
+
 test('a new password holds at all nodes, and a node joins with its old file or with the rewritten one', () => {
   let files: Record<number, Directives> = {}
   const { at, mesh, other, primary, replica } = sceneOf((number) => files[number] ?? { requirepass: 'old' })
