@@ -2,7 +2,9 @@
  * The membership library alone, without a cache: five members on this machine find each other over UDP and TCP, lose one,
  * take it back, and leave.
  *
- * It needs no running mesh: node --import tsx examples/five-members.ts
+ * It needs no running mesh. In your own program, import from 'hypercache-mesh/gossip'.
+ *
+ *   node --import tsx examples/five-members.ts
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import {

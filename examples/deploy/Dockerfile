@@ -1,7 +1,6 @@
 # One node. Build it in the top folder of the repository:
 #   docker build -f examples/deploy/Dockerfile -t hypercache-mesh:0.1.0 .
 
-# Both stages need the same Node.js: the build saves bytecode with which a node starts faster.
 ARG BASE=node:24-bookworm-slim
 
 FROM $BASE AS build
@@ -16,6 +15,8 @@ RUN npm install --global --ignore-scripts --prefix /installed ./hypercache-mesh-
 
 FROM $BASE
 COPY --from=build /installed /usr/local
+# Saves bytecode for this Node.js, with which a node starts sooner.
+RUN hypercache compile
 # Less memory and faster reads: docs/run/limits.md
 ENV GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.arena_max=1:glibc.malloc.mmap_threshold=4194304:glibc.malloc.trim_threshold=4194304
 # The user "node", by number, so that Kubernetes can see that it is not root.

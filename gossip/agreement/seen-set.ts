@@ -7,7 +7,8 @@
 import { type Members, placeOfId, sortedIds } from './roster.ts'
 import { hashBytes } from './state-digest.ts'
 
-export class SeenSet implements ReadonlySet<string> {
+/** It serves as a ReadonlySet but does not declare that: with the types of ES2025, which a user may have, a set needs more methods. */
+export class SeenSet implements Iterable<string> {
   readonly ids: readonly string[]
   /** Never changed after construction. */
   readonly bits: Uint8Array

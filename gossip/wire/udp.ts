@@ -78,6 +78,7 @@ export class UdpAdapter implements Datagrams {
   #isInTurn: boolean
   #closing: Promise<void> | undefined
 
+  /** @internal The types of the package must not name a package that is compiled into it. */
   constructor(socket: SocketAsPromised, port: number, isIpv6: boolean, options: UdpOptions) {
     this.port = port
     this.counters = {

@@ -4,10 +4,20 @@
 
 export type Consistency = 'one' | 'quorum' | 'all'
 /** How values are stored. `text` and `bytes` store them unchanged. */
-export type Codec = 'json' | 'msgpack' | 'text' | 'bytes'
+export type Codec = 'json' | 'msgpack' | 'text' | 'bytes' | CustomCodec
 /** `not-done`: nothing has changed, and nothing will. `open`: all of the write, a part or nothing has run, or will run. */
 export type Outcome = 'done' | 'not-done' | 'open'
 export type CommandArgument = string | number | bigint | Uint8Array
+
+/** A codec of your own. Both functions are synchronous. What they throw becomes the error `CODEC`. */
+export interface CustomCodec {
+  /** For error messages. */
+  readonly name: string
+  /** A string is stored as UTF-8. */
+  encode(value: unknown): string | Uint8Array
+  /** The bytes are yours to keep. */
+  decode(bytes: Uint8Array): unknown
+}
 
 export interface ClientOptions {
   /** Client addresses of some nodes: `host`, `host:port` or `redis://user:password@host:port/database`. */

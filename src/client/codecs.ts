@@ -4,12 +4,12 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { addExtension, Packr } from 'msgpackr'
-import type { Codec } from './api.ts'
+import type { Codec, CustomCodec } from './api.ts'
 import { CacheError } from './cache-error.ts'
 import { isLeased } from './lease.ts'
 
 export interface CodecRow {
-  readonly name: Codec
+  readonly name: string
   /** Undefined: the codec has no form for this value. */
   encode(value: unknown): string | Uint8Array | undefined
   decode(bytes: Buffer): unknown
@@ -56,11 +56,31 @@ function jsonOrText(bytes: Buffer): unknown {
   }
 }
 
-export function codecOf(name: Codec): CodecRow {
-  const row = CODECS.find((one) => one.name === name)
+export function codecOf(codec: Codec): CodecRow {
+  if (typeof codec === 'object' && codec !== null) return customRow(codec)
+  const row = CODECS.find((one) => one.name === codec)
   if (row === undefined)
-    throw new CacheError(`INVALID codec must be json, msgpack, text or bytes, not ${name}`)
+    throw new CacheError(`INVALID codec must be json, msgpack, text, bytes or an object, not ${codec}`)
   return row
+}
+
+/** Bytes are copied both ways: the codec may use its buffer again, and may keep or change what it gets. */
+function customRow(codec: CustomCodec): CodecRow {
+  if (
+    typeof codec.name !== 'string' ||
+    typeof codec.encode !== 'function' ||
+    typeof codec.decode !== 'function'
+  )
+    throw new CacheError('INVALID a codec of your own needs a name and the functions encode and decode')
+  return {
+    name: codec.name,
+    encode(value) {
+      const encoded = unchanged(codec.encode(value))
+      if (encoded === undefined) throw new Error('encode must return a string or bytes, and no promise')
+      return Buffer.from(encoded)
+    },
+    decode: (bytes) => codec.decode(Buffer.from(bytes)),
+  }
 }
 
 export function encode(codec: CodecRow, value: unknown): string | Uint8Array {

@@ -1,4 +1,5 @@
 /** Handles [Adapter]: what a program can do with the nodes and meshes that it has started in its own process. */
+import type { MembershipMessage } from '../mesh/membership-message.ts'
 import type { NodeOptions } from './options.ts'
 
 export interface EmbeddedNode extends AsyncDisposable {
@@ -17,6 +18,8 @@ export interface EmbeddedNode extends AsyncDisposable {
   readonly closed: Promise<void>
   /** Set when `closed` resolves, if the node has stopped because of a defect of its own. It is also a warning of the process. */
   readonly error: Error | undefined
+  /** Calls `listener` with each change of the members that this node sees from now on. Returns the function that ends this. */
+  onMembership(listener: (message: MembershipMessage) => void): () => void
   /** Ends the node gracefully, like SIGTERM: it hands its keys over and leaves its mesh. */
   close(): Promise<void>
   /** Ends the node at once, like a crash: its peers see a failure. */

@@ -3,6 +3,7 @@
  * lets go of its node when that has ended, so the memory returns even if the program keeps the handle.
  */
 import { joinAddress } from '../../gossip/index.ts'
+import type { MembershipMessage } from '../mesh/membership-message.ts'
 import { hostOf, LOOPBACK, NODES_MAX } from '../process/local-mesh.ts'
 import type { RunningNode } from '../process/running-node.ts'
 import { freshId } from '../process/system.ts'
@@ -74,6 +75,7 @@ class NodeHandle implements EmbeddedNode {
   readonly closed: Promise<void>
   error: Error | undefined
   #running: RunningNode | undefined
+  readonly #listeners = new Set<(message: MembershipMessage) => void>()
 
   constructor(running: RunningNode) {
     const { config, port } = running.node.state
@@ -102,6 +104,21 @@ class NodeHandle implements EmbeddedNode {
   get peers(): string[] {
     const all = this.#running?.mesh?.mesh.peerStatuses.all() ?? []
     return [...all].filter(({ isAlive }) => isAlive).map(({ record }) => record.address)
+  }
+
+  onMembership(listener: (message: MembershipMessage) => void): () => void {
+    if (typeof listener !== 'function') throw new TypeError('the listener must be a function')
+    const listeners = this.#listeners
+    // The listener may throw or close the node: it must not run in the middle of gossip.
+    const later = (message: MembershipMessage) =>
+      queueMicrotask(() => listeners.has(later) && listener(message))
+    listeners.add(later)
+    const channel = this.#running?.mesh?.mesh.pubsub.channel
+    if (channel !== undefined)
+      channel.onEvent ??= (message) => {
+        for (const one of listeners) one(message)
+      }
+    return () => void listeners.delete(later)
   }
 
   close(): Promise<void> {

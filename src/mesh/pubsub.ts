@@ -12,6 +12,7 @@ import { ByteReader } from '../store/byte-writer.ts'
 import { nothing } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
+import type { MembershipMessage } from './membership-message.ts'
 import type { MeshParts } from './parts.ts'
 
 export interface MeshPubsubPorts extends MeshParts {
@@ -113,20 +114,6 @@ export interface MeshChannelParts {
   readonly clock: Clock
 }
 
-/** One message, as JSON. Liveness is what this node believes, status what all have agreed on. */
-export interface MembershipMessage {
-  readonly event: string
-  /** Id of the member, 40 hex characters. */
-  readonly node: string
-  readonly name: string
-  readonly status: string
-  readonly liveness: string
-  /** When the current process of the member started, in wall milliseconds; 0: no longer known. */
-  readonly birth: number
-  /** When this node saw the event, in wall milliseconds. */
-  readonly at: number
-}
-
 /** Minimum time between two published heartbeats of a member. */
 const HEARTBEAT_MS = 1000
 /** Only patterns that begin with this prefix match, because subscribers of `*` want client messages only. */
@@ -140,6 +127,8 @@ const PREFIX = '__system.'
  * different events, on purpose. Without subscribers it costs nothing.
  */
 export class MeshChannel {
+  /** Gets all events but the heartbeats, for the program that embeds this node. */
+  onEvent: ((message: MembershipMessage) => void) | undefined
   readonly #parts: MeshChannelParts
   /** When each member had last been heard at the previous heartbeat message. */
   #heardMs = new Map<string, number>()
@@ -166,7 +155,7 @@ export class MeshChannel {
   }
 
   #onGossip(event: GossipEvent): void {
-    if (!this.#parts.channels.hasListeners) return
+    if (!this.#parts.channels.hasListeners && this.onEvent === undefined) return
     if ('member' in event) {
       const { id, birth, status } = event.member
       this.#publish(event.type, id, { birth, status: event.type === 'member_removed' ? 'removed' : status })
@@ -182,7 +171,7 @@ export class MeshChannel {
     }
   }
 
-  #publish(event: string, node: string, known: Partial<MembershipMessage> = {}): void {
+  #publish(event: MembershipMessage['event'], node: string, known: Partial<MembershipMessage> = {}): void {
     const { channels, cluster, membership } = this.#parts
     const { agreement, swim } = membership.life
     const believed = swim.get(node)
@@ -196,6 +185,7 @@ export class MeshChannel {
       birth: known.birth ?? believed?.record.birth ?? agreed?.birth ?? 0,
       at: Math.floor(this.#parts.clock.wallMs()),
     }
+    if (event !== 'heartbeat') this.onEvent?.(message)
     const bytes = Buffer.from(JSON.stringify(message), 'utf8')
     channels.publish(heartbeatChannel(cluster, node), bytes, 0, bytes.length, PREFIX)
   }

@@ -5,10 +5,10 @@
  * The Lua engine and its worker are CommonJS files: a node loads them in the middle of its first script. The node is a CommonJS
  * file too, because Node.js 20 has no code cache for ES modules. `hypercache start` and the library load the same file.
  */
+import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { build } from 'esbuild'
-import { saveCodeCache } from '../process/code-cache.mjs'
 import { licencesOf } from './licences.mjs'
 
 const COMMON = {
@@ -38,7 +38,7 @@ const COMMON_JS = { ...WITH_REQUIRE, format: 'cjs', outExtension: { '.js': '.cjs
 const NODE = resolve('dist/src/process/run-node.cjs')
 const NODE_ENTRY = `export { runNode } from './process/run-node.ts'
 export { startMesh, startNode } from './embedding/start.ts'`
-const NODE_LOADER = `import { requireWithCodeCache } from './code-cache.mjs'
+const NODE_LOADER = `import { requireWithCodeCache } from './code-cache.ts'
 const node = requireWithCodeCache('./run-node.cjs')
 export const runNode = async (argv) => (await node).runNode(argv)
 export const startNode = async (options) => (await node).startNode(options)
@@ -86,6 +86,7 @@ function library(format, extension) {
   const links = { './embedding/start.ts': `./${loader}`, './client/index.ts': `./client/index.${extension}` }
   return [
     { ...format, ...FOLDERS, ...linkedTo(links), entryPoints: ['src/index.ts', 'src/client/index.ts'] },
+    { ...format, entryPoints: ['gossip/index.ts'], outfile: `dist/src/gossip/index.${extension}` },
     { ...format, stdin: { contents: NODE_LOADER, resolveDir: 'src/process' }, outfile: `dist/src/${loader}` },
   ]
 }
@@ -118,16 +119,7 @@ const BUNDLES = [
   ...[...library({}, 'js'), ...library(COMMON_JS, 'cjs')].map((one) => ({ ...one, sourcemap: false })),
 ]
 
-async function warmUp({ startNode }) {
-  try {
-    await (await startNode({})).kill()
-  } catch (error) {
-    // A build may run where no port can be opened.
-    console.warn(`the code cache is incomplete, so nodes start more slowly: ${error.message}`)
-  }
-}
-
-// Files of earlier builds would be packed, and a code cache of another Node.js version would be stale.
+// Files of earlier builds would be packed.
 rmSync('dist/src', { recursive: true, force: true })
 const results = await Promise.all(BUNDLES.map((bundle) => build({ ...COMMON, ...bundle })))
 writeFileSync(NODE, asCommonJs(readFileSync(NODE, 'utf8')))
@@ -136,4 +128,5 @@ writeFileSync(
   licencesOf(results.flatMap(({ metafile }) => Object.keys(metafile.inputs))),
 )
 if (existsSync(ASSETS)) cpSync(ASSETS, `dist/${ASSETS}`, { recursive: true })
-await saveCodeCache(NODE, warmUp)
+// For nodes that start from this folder. The package leaves the cache out.
+execFileSync(process.execPath, ['dist/src/main.js', 'compile'], { stdio: ['ignore', 'ignore', 'inherit'] })

@@ -1,6 +1,6 @@
 /**
  * Types [Adapter]: writes the type declarations of the package to dist/types. The compiler declares every file of the program;
- * only those are kept that the declarations of index.ts lead to.
+ * only those are kept that the declarations of the two index.ts lead to.
  */
 import { execSync } from 'node:child_process'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -13,7 +13,7 @@ const REFERENCES = '/// <reference types="node" />\n/// <reference lib="esnext.d
 
 for (const folder of [ALL, KEPT]) rmSync(folder, { recursive: true, force: true })
 execSync(`tsc -p tsconfig.build.json --outDir ${ALL}`, { stdio: 'inherit' })
-const reached = new Set([join('src', 'index')])
+const reached = new Set([join('src', 'index'), join('gossip', 'index')])
 for (const name of reached) {
   const text = readFileSync(`${ALL}/${name}.d.ts`, 'utf8')
   for (const [, , path] of text.matchAll(RELATIVE_IMPORT)) reached.add(join(dirname(name), path))

@@ -5,6 +5,7 @@
 import { connect, ReplyError } from '../../resp/index.ts'
 import { containerNotice } from '../config/container-memory.ts'
 import { hideSecrets, readArguments, readFile, reportErrors, say, sayVersion } from './arguments.ts'
+import { saveCodeCache } from './code-cache.ts'
 import {
   COMMANDS,
   type CommandName,
@@ -26,6 +27,7 @@ const RUNNERS: Readonly<
 > = {
   mesh: startMesh,
   ping,
+  compile,
   secret: () => say(freshSecret()),
   version: sayVersion,
   help: () => say(commandsHelp()),
@@ -61,6 +63,23 @@ async function startMesh(argv: readonly string[]): Promise<void> {
   const password = loaded.config.text('requirepass')
   Object.assign(process.env, environment)
   process.exit(await supervise(nodes, password === '' ? {} : { password }, readyText(nodes, loaded.config)))
+}
+
+async function compile(): Promise<void> {
+  type Bundle = { startNode(options: object): Promise<{ kill(): Promise<void> }> }
+  const warmUp = ({ startNode }: Bundle): Promise<void> =>
+    startNode({}).then(
+      (node) => node.kill(),
+      // An image may be built where no port can be opened.
+      ({ message }) =>
+        console.warn(`hypercache: the bytecode is incomplete, so nodes start more slowly: ${message}`),
+    )
+  const path = await saveCodeCache('./run-node.cjs', warmUp).catch(({ message }) => {
+    throw new Error(
+      `cannot save the bytecode: run this as the user who has installed the package (${message})`,
+    )
+  })
+  say(`saved ${path}`)
 }
 
 async function ping(argv: readonly string[]): Promise<void> {

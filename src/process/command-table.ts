@@ -75,6 +75,7 @@ export const COMMANDS = {
       '--config FILE': 'Take the port and the password from the file of a node',
     },
   },
+  compile: { summary: 'Save bytecode in the installation, so that nodes start sooner' },
   secret: { summary: 'Print a random secret or token' },
   version: { summary: 'Print the version', aliases: ['--version', '-v'] },
   help: { summary: 'Print this list', aliases: ['--help', '-h'] },

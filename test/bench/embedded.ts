@@ -22,9 +22,11 @@ export function measureEmbedded(report: Report): void {
       target: 1,
     })
   try {
-    const { removeCodeCache, run } = consumerProject(packed)
+    const { compile, run } = consumerProject(packed)
     const measure = (): { importMs: number; nodesMs: number[] }[] =>
       Array.from({ length: PROCESSES }, () => JSON.parse(run(['start-times.mjs'])))
+    const uncompiled = measure()
+    compile()
     const runs = measure()
     add(
       'first startNode, which loads the node',
@@ -44,10 +46,9 @@ export function measureEmbedded(report: Report): void {
     const startMs = performance.now()
     run([...VITEST, 'meshes'])
     add('vitest: 50 tests with a mesh of three each', [performance.now() - startMs], 30_000)
-    removeCodeCache()
     add(
       'first startNode without a code cache',
-      measure().map(({ nodesMs }) => nodesMs[0]!),
+      uncompiled.map(({ nodesMs }) => nodesMs[0]!),
       100,
     )
   } finally {

@@ -62,6 +62,21 @@ test('MessagePack keeps dates and bytes, and long raw values stay unchanged', as
   assert.ok(long.equals(read!), 'the same bytes')
 })
 
+test('a codec of your own may reuse its buffer, and what it throws or promises is refused', async (t) => {
+  const reused = Buffer.alloc(1)
+  const encode = (value: unknown) => reused.fill(value as number)
+  const codec = { name: 'one byte', encode, decode: (bytes: Uint8Array) => Buffer.from(bytes).readUInt8() }
+  const cache = await clientOf(t, seed, { codec })
+  await cache.mset({ 'own:a': 1, 'own:b': 2 })
+  assert.deepEqual(await cache.mget(['own:a', 'own:b']), [1, 2])
+  assert.equal(await cache.wrap('own:c', () => 3), 3)
+  await cache.set('own:empty', '', { codec: 'text' })
+  await assert.rejects(cache.get('own:empty'), /^CacheError: CODEC the value cannot be read as one byte/)
+  const promising = { ...codec, encode: async () => 'late' } as never
+  await assert.rejects(cache.set('own:a', 9, { codec: promising }), { code: 'CODEC', outcome: 'not-done' })
+  await assert.rejects(cache.get('own:a', { codec: { name: 'half', encode } as never }), { code: 'INVALID' })
+})
+
 test('a value that would come back changed is refused', async (t) => {
   const cache = await clientOf(t, seed, { codec: 'msgpack' })
   const refused = { code: 'CODEC', outcome: 'not-done' }

@@ -11,14 +11,14 @@ import type { Place } from '../support/mesh-processes.ts'
 import { ROOT, readText } from '../tidy/source.ts'
 import { instruction, type NodeSpec, type Probe } from './deployments.ts'
 
-/** Runs the build stage of the Dockerfile in `image`. The steps that download packages use those of the repository instead. */
+/** Runs the steps of the Dockerfile in `image`. The steps that download packages use those of the repository instead. */
 export function buildImage(image: string): void {
   const cwd = join(image, 'build')
   const run = (command: string) => execFileSync('sh', ['-c', command], { cwd, stdio: 'pipe' })
   chmodSync(image, 0o755)
   for (const name of ['build', 'bin', 'node_modules']) mkdirSync(join(image, name))
-  const stage = readText('examples/deploy/Dockerfile').split(/^FROM .*$/m)[1]!
-  for (const [, verb, rest] of stage.matchAll(/^(COPY|RUN) (.*)$/gm)) {
+  const [, stage, lastStage] = readText('examples/deploy/Dockerfile').split(/^FROM .*$/m)
+  for (const [, verb, rest] of stage!.matchAll(/^(COPY|RUN) (.*)$/gm)) {
     const words = rest!.split(' ')
     const last = words.pop()!
     if (verb === 'COPY') {
@@ -30,6 +30,7 @@ export function buildImage(image: string): void {
   const program = join(image, 'package', JSON.parse(readText('package.json')).bin.hypercache)
   chmodSync(program, 0o755)
   symlinkSync(program, join(image, 'bin/hypercache'))
+  run(`PATH=${image}/bin:$PATH ${/^RUN (.*)$/m.exec(lastStage!)![1]}`)
   writeFileSync(join(image, 'bin/node'), '')
   writeFileSync(join(image, 'host.conf'), 'multi on\n')
 }

@@ -1,7 +1,7 @@
 /* Consumer project: a user's project with the package installed and the files of consumer/ in it. For tests and the bench. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { cpSync, rmSync } from 'node:fs'
+import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Packed } from '../support/packed.ts'
 
@@ -22,6 +22,6 @@ export function consumerProject(packed: Packed) {
     return (stdout + stderr).trim()
   }
   const installed = (path: string): string => join(folder, 'node_modules/hypercache-mesh', path)
-  const removeCodeCache = (): void => rmSync(installed(packed.files.find((path) => path.endsWith('.cache'))!))
-  return { folder, installed, removeCodeCache, run }
+  const compile = (): string => run([installed('dist/src/main.js'), 'compile'])
+  return { folder, installed, compile, run }
 }

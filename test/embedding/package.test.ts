@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import test, { after } from 'node:test'
 import { buildSync } from 'esbuild'
 import { blocksOf } from '../namespaces/page-runner.ts'
+import { assertOutput, PART_EXAMPLES } from '../process/example-outputs.ts'
 import { pack, ROOT } from '../support/packed.ts'
 import { sized } from '../support/thorough.ts'
 import { BUNDLED_PACKAGES } from '../tidy/house.ts'
@@ -12,12 +13,15 @@ import { consumerProject, VITEST } from './consumer-project.ts'
 
 const packed = pack()
 after(() => packed.remove())
-const { folder, installed, removeCodeCache, run } = consumerProject(packed)
+const { folder, installed, compile, run } = consumerProject(packed)
 
-test('the package has few files, no sources, no native code and no dependencies', () => {
-  assert.ok(packed.files.length <= 70, packed.files.join(' '))
+test('the package has few files, no sources, no native code, no bytecode and no dependencies', () => {
+  assert.ok(
+    packed.files.filter((path) => !path.startsWith('dist/types/gossip/')).length <= 70,
+    packed.files.join(' '),
+  )
   assert.deepEqual(
-    packed.files.filter((path) => /\.(?:map|node)$|(?<!\.d)\.ts$/.test(path)),
+    packed.files.filter((path) => /\.(?:map|node|cache)$|(?<!\.d)\.ts$/.test(path)),
     [],
   )
   const { packages } = JSON.parse(readFileSync(join(folder, 'package-lock.json'), 'utf8'))
@@ -50,10 +54,29 @@ test('vitest runs many tests with a mesh each, two with fake timers, and the one
   assert.match(run(VITEST), new RegExp(`Tests +${sized(12, 50) + 3} passed`))
 })
 
-test('require starts a node, also without a code cache for this version of Node.js', () => {
-  removeCodeCache()
+test('require starts a node, before and after hypercache compile', () => {
   const code = "require('hypercache-mesh').startNode().then((node) => node.close(console.log(node.url)))"
   assert.match(run(['-e', code]), /^redis:\/\/127\.0\.0\.1:\d+$/)
+  assert.match(compile(), /^saved \S+\.cache$/)
+  assert.match(run(['-e', code]), /^redis:\/\/127\.0\.0\.1:\d+$/)
+})
+
+test('the examples of the replaceable parts fit the types of the package, and run with it', () => {
+  const names = PART_EXAMPLES.map((name) => {
+    const text = readFileSync(join(ROOT, 'examples', name), 'utf8')
+      .replace("'../src/index.ts'", "'hypercache-mesh'")
+      .replace("'../gossip/index.ts'", "'hypercache-mesh/gossip'")
+    writeFileSync(join(folder, name), text)
+    return name
+  })
+  run(['node_modules/typescript/bin/tsc', '--strict', '--module', 'nodenext', '--types', 'node', ...names])
+  for (const name of names) assertOutput(name, run([name.replace(/ts$/, 'js')]))
+})
+
+test('require loads the membership library too', () => {
+  const code = `require('hypercache-mesh/gossip').startMembership({ id: 'a', cluster: 'c', host: '127.0.0.1', port: 0 })
+    .then((member) => member.close(console.log(member.address)))`
+  assert.match(run(['-e', code]), /^127\.0\.0\.1:\d+$/)
 })
 
 test('a program can bundle the client, as CommonJS or as an ES module', () => {
@@ -65,9 +88,10 @@ test('a program can bundle the client, as CommonJS or as an ES module', () => {
   }
 })
 
-test('TypeScript 5 finds the types of the client also where it does not read the field exports', () => {
+test('TypeScript 5 finds the types of the client and of gossip also where it does not read the field exports', () => {
   const { exports, typesVersions } = JSON.parse(readFileSync(installed('package.json'), 'utf8'))
-  assert.deepEqual(typesVersions['*'].client, [exports['./client'].types])
+  for (const name of ['client', 'gossip'])
+    assert.deepEqual(typesVersions['*'][name], [exports[`./${name}`].types])
 })
 
 test('a program that only uses the client does not load the node', (t) => {

@@ -2,31 +2,63 @@
 
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import test from 'node:test'
+import test, { type TestContext } from 'node:test'
+import { buildSync } from 'esbuild'
+import { ROOT } from '../tidy/source.ts'
 
-const LOADER = new URL('../../src/process/code-cache.mjs', import.meta.url)
+function stageOf(t: TestContext, text: string) {
+  const top = mkdtempSync(join(tmpdir(), 'hypercache-cache-'))
+  t.after(() => rmSync(top, { recursive: true }))
+  const [loader, folder] = [join(top, 'loader.mjs'), join(top, 'built')]
+  buildSync({ entryPoints: [join(ROOT, 'src/process/code-cache.ts')], outfile: loader })
+  const bundle = join(folder, 'bundle.cjs')
+  const call = (name: string, path: string, ...flags: string[]): string => {
+    const code = `import('${loader}').then(async (loader) => console.log(await loader.${name}(process.argv[1])))`
+    return execFileSync(process.execPath, [...flags, '-e', code, path], { encoding: 'utf8' }).trim()
+  }
+  mkdirSync(folder)
+  writeFileSync(bundle, text)
+  const load = (...flags: string[]): string => call('requireWithCodeCache', bundle, ...flags)
+  return { bundle, cache: call('saveCodeCache', bundle), call, folder, load, top }
+}
 
 test('the code cache is used unless it is cut short, missing, made with other flags, or source maps are on', (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'hypercache-cache-'))
-  t.after(() => rmSync(directory, { recursive: true }))
-  const bundle = join(directory, 'bundle.cjs')
-  const call = (name: string, ...flags: string[]): string => {
-    const code = `import('${LOADER}').then((loader) => console.log(loader.${name}(process.argv[1])))`
-    return execFileSync(process.execPath, [...flags, '-e', code, bundle], { encoding: 'utf8' }).trim()
-  }
-  const load = (...flags: string[]): string => call('requireWithCodeCache', ...flags)
-  // Two texts of the same length show which of the two files has run.
-  writeFileSync(bundle, "module.exports = 'cached'")
-  writeFileSync(`${bundle}.map`, '{}')
-  call('saveCodeCache')
+  const { bundle, cache, call, load } = stageOf(t, "module.exports = 'cached'")
+  // The cache of another text of the same length shows which of the two files has run.
+  const bytes = readFileSync(cache)
   writeFileSync(bundle, "module.exports = 'source'")
+  writeFileSync(`${bundle}.map`, '{}')
+  const swapped = call('saveCodeCache', bundle)
+  writeFileSync(swapped, bytes)
   assert.deepEqual([load(), load('--no-lazy'), load('--enable-source-maps')], ['cached', 'source', 'source'])
-  const cache = join(directory, readdirSync(directory).find((name) => name.endsWith('.cache'))!)
-  truncateSync(cache, 100)
+  truncateSync(swapped, 100)
   assert.equal(load(), 'source')
-  rmSync(cache)
+  rmSync(swapped)
   assert.equal(load(), 'source')
+})
+
+test('an edit of the source wins over the code cache, also if it keeps the length', (t) => {
+  const { bundle, call, folder, load } = stageOf(t, "module.exports = 'before'")
+  writeFileSync(bundle, "module.exports = 'edited'")
+  assert.equal(load(), 'edited')
+  call('saveCodeCache', bundle)
+  assert.equal(readdirSync(folder).length, 2, 'the new cache replaces the old one')
+})
+
+test('stack traces do not show the folder in which a code cache was made', (t) => {
+  const { call, folder, top } = stageOf(t, 'module.exports = new Error().stack')
+  cpSync(folder, join(top, 'moved'), { recursive: true })
+  assert.doesNotMatch(call('requireWithCodeCache', join(top, 'moved/bundle.cjs')), /built/)
 })

@@ -79,6 +79,7 @@ export const ADAPTERS: Readonly<Record<string, string>> = {
   'src/process/operator/long-work.ts': 'waits for a repair or a drain',
   'src/process/operator/doctor.ts': 'tries to open and to reach ports',
   'src/process/command-line.ts': 'asynchronous commands of the command line',
+  'src/process/code-cache.ts': 'saves and loads the bytecode of the node',
   'src/process/run-node.ts': 'the process of one node: output, signals',
   'src/process/running-node.ts': 'opens and closes the ports of one node',
   'src/index.ts': 'loads the node when a program starts its first one',

@@ -1,6 +1,10 @@
 // Only compiled, as CommonJS: the declarations accept right options and refuse wrong ones.
 import { type CacheClient, type EmbeddedNode, startMesh, startNode } from 'hypercache-mesh'
 import { createClient } from 'hypercache-mesh/client'
+import { startMembership } from 'hypercache-mesh/gossip'
+
+// @ts-expect-error: the name of the mesh is missing
+export const member = () => startMembership({ id: 'a', host: '127.0.0.1', port: 0 })
 
 export const clientOf = ({ url }: EmbeddedNode): Promise<CacheClient> => createClient({ seeds: [url] })
 

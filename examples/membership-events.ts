@@ -1,0 +1,30 @@
+/*
+ * An embedded node reports what it sees of the other members: one joins, one leaves, one fails.
+ * It needs no running mesh. In your own program, import from 'hypercache-mesh'.
+ *
+ *   node --import tsx examples/membership-events.ts
+ */
+import { type MembershipMessage, startMesh } from '../src/index.ts'
+
+// Shorter times than a real network needs, so that the example ends soon.
+const mesh = await startMesh({ heartbeatInterval: 200, suspectTimeout: 300, deadTimeout: 1000 })
+const [first, , third] = mesh.nodes
+
+const stopPrinting = first.onMembership(({ event, name }) => console.log(`${name}: ${event}`))
+
+function next(wanted: MembershipMessage['event']): Promise<void> {
+  return new Promise((resolve) => {
+    const stop = first.onMembership(({ event }) => {
+      if (event !== wanted) return
+      stop()
+      resolve()
+    })
+  })
+}
+
+const [fourth] = await Promise.all([mesh.add(), next('member_up')])
+await Promise.all([next('member_removed'), fourth.close()])
+await Promise.all([next('peer_dead'), third.kill()])
+
+stopPrinting()
+await mesh.close()
