@@ -8,6 +8,7 @@ import type { MembershipMessage } from './mesh/membership-message.ts'
 
 export type * from './client/api.ts'
 export { CacheError, createClient } from './client/index.ts'
+export type * from './transport/custom-transport.ts'
 export type { EmbeddedMesh, EmbeddedNode, MembershipMessage, MeshOptions, NodeOptions }
 
 /** Starts a node in this process, by default on free ports of 127.0.0.1. Resolves when the node serves all keys. */

@@ -32,7 +32,7 @@ export async function launch(request: Launch, attemptsLeft = PORT_ATTEMPTS): Pro
   try {
     for (const [i, plan] of plans.entries()) nodes.push(makeNode(loaded[i]!, plan))
     // No node dials before all listen: a refused link is tried again only after a pause.
-    for (const node of nodes) await node.listen()
+    for (const [i, node] of nodes.entries()) await node.listen(plans[i]!.transport)
     for (const [i, node] of nodes.entries()) await node.join(loaded[i]!.notices)
     await untilReady(nodes, request, plans[0]!.startTimeoutMs ?? START_TIMEOUT_MS)
     return nodes
@@ -44,11 +44,13 @@ export async function launch(request: Launch, attemptsLeft = PORT_ATTEMPTS): Pro
   }
 }
 
-function load({ log, startTimeoutMs = START_TIMEOUT_MS, ...directives }: NodeOptions): Loaded {
+function load({ log, transport, startTimeoutMs = START_TIMEOUT_MS, ...directives }: NodeOptions): Loaded {
   const readFile = (path: string): string => readFileSync(path, 'latin1')
   const loaded = loadConfig({ argv: flagsOf(directives), environment: {}, readFile })
   const errors = loaded.errors.map(aboutOptions)
   if (log !== undefined && typeof log !== 'function') errors.push('log: argument must be a function')
+  if (transport !== undefined && typeof transport?.open !== 'function')
+    errors.push('transport: argument must have the function open')
   if (!(startTimeoutMs > 0)) errors.push('startTimeoutMs: argument must be a number above 0')
   if (errors.length > 0) throw new TypeError(errors.join('; '))
   return loaded

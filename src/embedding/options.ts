@@ -3,6 +3,7 @@
  * follows from its row. So a new directive is an option at once, and has the same checks as its flag.
  */
 import type { Row } from '../config/directives.ts'
+import type { Transport } from '../transport/custom-transport.ts'
 
 type CamelCase<Name> = Name extends `${infer First}-${infer Rest}`
   ? `${First}${Capitalize<CamelCase<Rest>>}`
@@ -27,6 +28,8 @@ export type DirectiveOptions = { readonly [R in Row as CamelCase<R['name']>]?: V
 export interface NodeOptions extends DirectiveOptions {
   /** Gets each line of the log; JSON unless `logFormat` is `pretty`. Default: the node prints nothing. */
   readonly log?: ((line: string) => void) | undefined
+  /** Carries the links and the gossip of the node, which then opens no bus port. Default: TCP and UDP. */
+  readonly transport?: Transport | undefined
   /** The start fails if the node is not ready by then, for example because no seed answers. Default: 30000. */
   readonly startTimeoutMs?: number | undefined
 }

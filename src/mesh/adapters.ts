@@ -23,11 +23,13 @@ import type { Node } from '../node/node.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
 import { busyNoticeKey } from '../transport/busy-notice.ts'
 import { BusyThread } from '../transport/busy-thread.ts'
+import type { Transport } from '../transport/custom-transport.ts'
 import { DatagramFaults, type SendDatagram } from '../transport/datagram-faults.ts'
 import { Faults } from '../transport/fault-injection.ts'
 import { refusalFor } from '../transport/link-log.ts'
 import { isOwnAddress } from '../transport/own-addresses.ts'
 import { SeedNames } from '../transport/seed-names.ts'
+import { type BusListener, StreamWires } from '../transport/stream-wires.ts'
 import { type Listening, TcpWires } from '../transport/tcp.ts'
 import type { AcceptWire } from '../transport/wires.ts'
 import { MeshNode } from './node.ts'
@@ -52,6 +54,8 @@ export interface OpenMeshOptions {
   readonly bindHosts: readonly string[]
   /** `host:port`, or `dns://name[:port]` for all addresses of a name. */
   readonly seeds: readonly string[]
+  /** Replaces TCP and UDP. */
+  readonly transport?: Transport | undefined
   readonly timers: TimerGroup
   readonly onError: OnError
 }
@@ -73,13 +77,16 @@ export async function openMesh(
 ): Promise<RunningMesh> {
   const { guard, soon } = options.timers
   const timing = timingOf(options.timers)
-  const wires = new TcpWires(guard)
+  const { transport } = options
+  const wires = transport ? new StreamWires(transport, guard, options.onError) : new TcpWires(guard)
   let bus: Bus | undefined
   const sendDatagram: SendDatagram = (to, bytes) => bus?.udp.sendDatagram(to, bytes)
   // Fault injection exists only where enable-debug-command allows it, so other nodes pay nothing for it.
   const faults = node.state.config.text('enable-debug-command') === 'no' ? null : new Faults(timing)
   const datagrams = faults === null ? null : new DatagramFaults(faults, sendDatagram)
   const speaker = speakerOf(settings, node.state.log, faults)
+  // The thread has only UDP.
+  if (transport) void speaker.close()
   node.state.pause.onStart = () => speaker.onLongScript()
   const mesh = new MeshNode(node, settings, {
     ...timing,
@@ -96,7 +103,8 @@ export async function openMesh(
   node.state.mesh = new MeshStatus(mesh, faults)
   const { log } = node.state
   logNewPassword(node, settings)
-  if (!settings.isEdge) bus = await openBus(mesh, options, { wires, faults, datagrams })
+  if (wires instanceof StreamWires) bus = await openTransport(mesh, options, { wires, faults, datagrams })
+  else if (!settings.isEdge) bus = await openBus(mesh, options, { wires, faults, datagrams })
   const seeds = seedNames(options, settings.busPort, log)
   addressesHere.add(mesh.busAddress)
   const stop = guard(() => mesh.stop())
@@ -104,7 +112,7 @@ export async function openMesh(
     seeds.stop()
     addressesHere.delete(mesh.busAddress)
     if (!hasFailed) stop()
-    const closed = [bus?.udp.close(), bus?.listener.close(), speaker.close(), wires.destroy()]
+    const closed = [bus?.udp.close(), bus?.listener?.close(), speaker.close(), wires.destroy()]
     if (hasFailed) stop()
     await Promise.all(closed)
   }
@@ -113,8 +121,8 @@ export async function openMesh(
 }
 
 interface Bus {
-  readonly udp: UdpAdapter
-  readonly listener: Listening
+  readonly udp: Pick<UdpAdapter, 'sendDatagram' | 'close'>
+  readonly listener?: Listening
 }
 
 async function openBus(
@@ -145,6 +153,36 @@ async function openBus(
       throw error
     })
   return { udp, listener }
+}
+
+async function openTransport(
+  mesh: MeshNode,
+  { timers }: OpenMeshOptions,
+  {
+    wires,
+    faults,
+    datagrams,
+  }: { wires: StreamWires; faults: Faults | null; datagrams: DatagramFaults | null },
+): Promise<Bus> {
+  const mayEnter = (remote: string): boolean => mesh.settings.isForOtherMachines || isOwnAddress(remote)
+  const accept: AcceptWire = (wire, remote) => mesh.pool.accept(wire, remote)
+  const onDatagram = datagramsFor(mesh, mayEnter, datagrams)
+  let isInTurn = false
+  const listener: BusListener = {
+    accept: faults?.wrapAccept(accept) ?? accept,
+    mayEnter,
+    refusalFor: (remote) => refusalFor(mesh.pool.context, remote),
+    onDatagram(from, bytes) {
+      if (!isInTurn) {
+        isInTurn = true
+        timers.soon(() => (isInTurn = false))
+        mesh.membership.onTurn()
+      }
+      onDatagram(from, bytes)
+    },
+  }
+  await wires.open(mesh.busAddress, mesh.settings.isEdge ? undefined : listener)
+  return { udp: { sendDatagram: (to, bytes) => wires.sendDatagram(to, bytes), close: async () => {} } }
 }
 
 function datagramsFor(

@@ -20,6 +20,7 @@ import type { NodePorts } from '../session/node-state.ts'
 import { refusesStranger } from '../session/protected-mode.ts'
 import { releaseAll } from '../store/reusable.ts'
 import { type Certificates, openCertificates } from '../transport/certificates.ts'
+import type { Transport } from '../transport/custom-transport.ts'
 import { isLoopback, isOwnAddress } from '../transport/own-addresses.ts'
 import { bindHosts } from './bind-hosts.ts'
 import { luaPorts, releaseLuaHost } from './lua.ts'
@@ -60,8 +61,8 @@ export class RunningNode {
     return this.#phase === 'running'
   }
 
-  /** Opens all ports. If that fails, `kill` closes those that are open. */
-  async listen(): Promise<void> {
+  /** Opens all ports. If that fails, `kill` closes those that are open. `transport` replaces the bus port. */
+  async listen(transport?: Transport): Promise<void> {
     const { node } = this
     const { config } = node.state
     const hosts = await Promise.all(bindHosts(config.words('bind')).map(addressOf))
@@ -69,7 +70,7 @@ export class RunningNode {
     this.certificates = await openCertificates(config, node.state.log, this.#timers)
     this.#server = await listen(node, hosts, this.#timers, this.#onError)
     node.state.port = this.#server.port
-    if (config.is('mesh')) this.mesh = await openBus(node, hosts, this.#timers, this.#onError)
+    if (config.is('mesh')) this.mesh = await openBus(node, hosts, this.#timers, this.#onError, transport)
     if (config.is('http')) this.http = await answerHttp(node, this.mesh, hosts, this.#timers, this.#onError)
   }
 
@@ -191,10 +192,11 @@ function openBus(
   hosts: readonly string[],
   timers: TimerGroup,
   onError: OnError,
+  transport: Transport | undefined,
 ): Promise<RunningMesh> {
   const { config, port, runId } = node.state
   const settings = meshSettings(config, runId, port, reachableHost(hosts), hosts)
-  const options = { bindHosts: hosts, seeds: config.words('seeds'), timers, onError }
+  const options = { bindHosts: hosts, seeds: config.words('seeds'), transport, timers, onError }
   return openMesh(node, settings, options).catch(
     advised('for the mesh: choose another --bus-port, or --mesh no'),
   )

@@ -211,7 +211,7 @@ function listening(server: net.Server, host: string, port: number): Promise<numb
   })
 }
 
-function endOf(error: unknown): WireEnd {
+export function endOf(error: unknown): WireEnd {
   switch ((error as NodeJS.ErrnoException).code) {
     case 'ECONNREFUSED':
       return 'refused'

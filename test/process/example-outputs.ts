@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 
 /** test/embedding/package.test.ts runs these with the installed package, examples.test.ts the others from the sources. */
-export const PART_EXAMPLES = ['own-codec.ts', 'membership-events.ts', 'five-members.ts']
+export const PART_EXAMPLES = ['own-codec.ts', 'own-transport.ts', 'membership-events.ts', 'five-members.ts']
 
 /** What the examples print, in this order; other lines may stand in between. */
 export const OUTPUTS: Readonly<Record<string, readonly RegExp[]>> = {
@@ -55,6 +55,11 @@ export const OUTPUTS: Readonly<Record<string, readonly RegExp[]>> = {
     /^7001 bytes are stored as \d\d$/,
     /^cities read: 1000$/,
     /^CODEC the value cannot be read as gzipped JSON: /,
+  ],
+  'own-transport.ts': [
+    /^nodes: 127\.0\.0\.1:1, 127\.0\.0\.1:2, 127\.0\.0\.1:3$/,
+    /^node-2 says: order 1 is paid$/,
+    /^open endpoints: 0$/,
   ],
   'membership-events.ts': [
     /^node-4: peer_joined$/,

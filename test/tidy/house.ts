@@ -59,6 +59,8 @@ export const ADAPTERS: Readonly<Record<string, string>> = {
   'src/transport/certificate-files.ts': 'reads the files of certificates and keys',
   'src/transport/certificates.ts': 'loads node:tls, and looks if these files have changed',
   'src/transport/tcp.ts': 'TCP connections to peers: connects, listens, reads and writes',
+  'src/transport/custom-transport.ts': 'the public types of a transport, with streams and promises',
+  'src/transport/stream-wires.ts': 'links and datagrams over such a transport',
   'src/transport/busy-thread.ts': 'a thread that tells peers that a busy node is alive',
   'src/mesh/adapters.ts': 'opens the bus port of a node and resolves seed names',
   'gossip/clock.ts': 'the monotonic clock of the process',
