@@ -21,8 +21,8 @@ RUN hypercache compile
 ENV GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.arena_max=1:glibc.malloc.mmap_threshold=4194304:glibc.malloc.trim_threshold=4194304
 # The user "node", by number, so that Kubernetes can see that it is not root.
 USER 1000:1000
-# Clients, HTTP, other nodes.
-EXPOSE 6379 8379 16379 16379/udp
+# Clients, HTTP, both with TLS if it is set up, other nodes.
+EXPOSE 6379 8379 6380 8380 16379 16379/udp
 HEALTHCHECK --interval=10s --timeout=5s --start-period=120s \
   CMD ["node", "-e", "http.get('http://127.0.0.1:8379/readyz', (r) => process.exit(r.statusCode === 200 ? 0 : 1))"]
 STOPSIGNAL SIGTERM

@@ -1,4 +1,4 @@
-# A cache of three nodes. Set MESH_SECRET and CACHE_PASSWORD, then: docker compose up --wait
+# A cache of three nodes. Write the four files in ./secrets, then: docker compose up --wait
 # More: docs/run/deploy.md
 
 x-node: &node
@@ -7,10 +7,19 @@ x-node: &node
     dockerfile: examples/deploy/Dockerfile
   environment:
     HYPERCACHE_SEEDS: cache-1:16379,cache-2:16379,cache-3:16379
-    HYPERCACHE_MESH_SECRET: ${MESH_SECRET:?make one with openssl rand -hex 24}
-    HYPERCACHE_REQUIREPASS: ${CACHE_PASSWORD:?choose a password for clients}
+    HYPERCACHE_MESH_SECRET_FILE: /run/secrets/mesh-secret
+    HYPERCACHE_REQUIREPASS_FILE: /run/secrets/requirepass
+    HYPERCACHE_HTTP_TOKEN_FILE: /run/secrets/http-token
+    HYPERCACHE_HTTP_READ_TOKEN_FILE: /run/secrets/http-read-token
+    # For TLS, remove "#tls " from all lines of this file, and publish the ports 6380 and 8380.
+    #tls HYPERCACHE_TLS_PORT: "6380"
+    #tls HYPERCACHE_TLS_CERT_FILE: "/run/tls/tls.crt"
+    #tls HYPERCACHE_TLS_KEY_FILE: "/run/tls/tls.key"
+    #tls HYPERCACHE_TLS_AUTH_CLIENTS: "no"
     # A full cache evicts old keys. Remove this line if the mesh holds queues or locks.
     HYPERCACHE_MAXMEMORY_POLICY: allkeys-lru
+  secrets: [mesh-secret, requirepass, http-token, http-read-token]
+  #tls volumes: ["./secrets/tls:/run/tls:ro"]
   # maxmemory follows this limit.
   mem_limit: 512m
   # A stopping node hands over its keys.
@@ -18,6 +27,15 @@ x-node: &node
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]
+
+secrets:
+  mesh-secret: { file: ./secrets/mesh-secret }
+  # For operators and Redis clients. Over HTTP it allows everything, so give out the two tokens there.
+  requirepass: { file: ./secrets/requirepass }
+  # For applications that use REST.
+  http-token: { file: ./secrets/http-token }
+  # For Prometheus and the status page.
+  http-read-token: { file: ./secrets/http-read-token }
 
 services:
   cache-1:

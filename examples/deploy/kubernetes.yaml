@@ -1,4 +1,5 @@
-# A cache of three nodes. It needs your image, and a secret "hypercache" with the keys mesh-secret and password.
+# A cache of three nodes. It needs your image, and a secret "hypercache" with the four keys that are named below.
+# For TLS, add a secret "hypercache-tls" of the type kubernetes.io/tls, and remove "#tls " from all lines of this file.
 # More: docs/run/deploy.md
 
 # For clients: only nodes that are ready.
@@ -11,6 +12,8 @@ spec:
   ports:
     - { name: redis, port: 6379, targetPort: redis }
     - { name: http, port: 8379, targetPort: http }
+    #tls - { name: rediss, port: 6380, targetPort: rediss }
+    #tls - { name: https, port: 8380, targetPort: https }
 ---
 # For the nodes: a DNS name for each pod.
 apiVersion: v1
@@ -59,6 +62,7 @@ spec:
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true
+        fsGroup: 1000
         seccompProfile: { type: RuntimeDefault }
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
@@ -66,6 +70,10 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: { app.kubernetes.io/name: hypercache }
+      volumes:
+        # 288 is the mode 0440.
+        - { name: secrets, secret: { secretName: hypercache, defaultMode: 288 } }
+        #tls - { name: tls, secret: { secretName: hypercache-tls, defaultMode: 288 } }
       containers:
         - name: hypercache
           image: hypercache-mesh:0.1.0
@@ -78,18 +86,28 @@ spec:
             # These three are enough for any number of replicas.
             - name: HYPERCACHE_SEEDS
               value: hypercache-0.hypercache-peers:16379,hypercache-1.hypercache-peers:16379,hypercache-2.hypercache-peers:16379
-            - name: HYPERCACHE_MESH_SECRET
-              valueFrom: { secretKeyRef: { name: hypercache, key: mesh-secret } }
-            - name: HYPERCACHE_REQUIREPASS
-              valueFrom: { secretKeyRef: { name: hypercache, key: password } }
+            - { name: HYPERCACHE_MESH_SECRET_FILE, value: /run/secrets/hypercache/mesh-secret }
+            - { name: HYPERCACHE_REQUIREPASS_FILE, value: /run/secrets/hypercache/requirepass }
+            # Over HTTP the password allows everything. This token is for applications, the next one for Prometheus.
+            - { name: HYPERCACHE_HTTP_TOKEN_FILE, value: /run/secrets/hypercache/http-token }
+            - { name: HYPERCACHE_HTTP_READ_TOKEN_FILE, value: /run/secrets/hypercache/http-read-token }
+            #tls - { name: HYPERCACHE_TLS_PORT, value: "6380" }
+            #tls - { name: HYPERCACHE_TLS_CERT_FILE, value: "/run/tls/tls.crt" }
+            #tls - { name: HYPERCACHE_TLS_KEY_FILE, value: "/run/tls/tls.key" }
+            #tls - { name: HYPERCACHE_TLS_AUTH_CLIENTS, value: "no" }
             # A full cache evicts old keys. Remove this variable if the mesh holds queues or locks.
             - name: HYPERCACHE_MAXMEMORY_POLICY
               value: allkeys-lru
           ports:
             - { name: redis, containerPort: 6379 }
             - { name: http, containerPort: 8379 }
+            #tls - { name: rediss, containerPort: 6380 }
+            #tls - { name: https, containerPort: 8380 }
             - { name: bus, containerPort: 16379 }
             - { name: gossip, containerPort: 16379, protocol: UDP }
+          volumeMounts:
+            - { name: secrets, mountPath: /run/secrets/hypercache, readOnly: true }
+            #tls - { name: tls, mountPath: /run/tls, readOnly: true }
           resources:
             requests: { cpu: 500m, memory: 1Gi }
             # maxmemory follows this limit. There is no CPU limit: a throttled node delays its quorums.
@@ -109,3 +127,35 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
+---
+# No other pod reaches a node. It needs a network plugin that enforces policies; the probes of the kubelet always pass.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: hypercache
+spec:
+  podSelector:
+    matchLabels: { app.kubernetes.io/name: hypercache }
+  policyTypes: [Ingress]
+  ingress:
+    # The nodes, and applications with an edge node.
+    - from:
+        - podSelector: { matchLabels: { app.kubernetes.io/name: hypercache } }
+        - podSelector: { matchLabels: { hypercache-edge: "true" } }
+      ports:
+        - { port: bus }
+        - { port: gossip, protocol: UDP }
+    # Applications. To make them use TLS, remove the first two ports.
+    - from:
+        - podSelector: { matchLabels: { hypercache-client: "true" } }
+      ports:
+        - { port: redis }
+        - { port: http }
+        #tls - { port: rediss }
+        #tls - { port: https }
+    # Prometheus.
+    - from:
+        - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }
+      ports:
+        - { port: http }
+        #tls - { port: https }

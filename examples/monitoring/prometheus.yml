@@ -1,4 +1,4 @@
-# Prometheus for the three nodes of `npx hypercache-mesh` on this machine: prometheus --config.file prometheus.yml
+# Prometheus for the three nodes of `hypercache mesh` on this machine: prometheus --config.file prometheus.yml
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -5,7 +5,7 @@
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { chmodSync, cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Place } from '../support/mesh-processes.ts'
 import { ROOT, readText } from '../tidy/source.ts'
@@ -53,7 +53,9 @@ export class Container {
   constructor(image: string, hostsFile: string, place: Place, spec: NodeSpec) {
     this.place = place
     this.#spec = spec
-    for (const [name, text] of Object.entries(spec.files ?? {})) writeFileSync(join(image, name), text)
+    // Another container may be reading the same file.
+    for (const [name, text] of Object.entries(spec.files ?? {}))
+      if (!existsSync(join(image, name))) writeFileSync(join(image, name), text)
     const [user, group] = instruction('USER').split(':')
     const variables = Object.entries({ ...spec.environment, PATH: `${image}/bin:/usr/bin:/bin` })
     const [command, argv] = place.launch('unshare', [

@@ -8,6 +8,12 @@ import { parse, parseAllDocuments } from 'yaml'
 import { readText } from '../tidy/source.ts'
 
 export const SECRETS = { MESH_SECRET: '5f0c7a1e94d2b86350ae17cf', CACHE_PASSWORD: 'a-long-password' }
+export const SECRET_FILES: Readonly<Record<string, string>> = {
+  'mesh-secret': SECRETS.MESH_SECRET,
+  requirepass: SECRETS.CACHE_PASSWORD,
+  'http-token': 'the-token-of-applications',
+  'http-read-token': 'the-token-of-prometheus',
+}
 
 export type Probe = { readonly command: readonly string[] } | { readonly port: number; readonly path: string }
 
@@ -24,9 +30,10 @@ export interface NodeSpec {
   readonly files?: Readonly<Record<string, string>>
 }
 
-export type Deployment = (index: number, address: string) => NodeSpec
+export type Deployment = (index: number, address: string, hasTls?: boolean) => NodeSpec
 
-const read = (name: string): string => readText(`examples/deploy/${name}`)
+const read = (name: string, hasTls = false): string =>
+  readText(`examples/deploy/${name}`).replace(hasTls ? /^( *)#tls /gm : /^()/, '$1')
 const bytesOf = (size: string): number => Number.parseInt(size, 10) * 2 ** (/g/i.test(size) ? 30 : 20)
 const variableOf = (text: string): Record<string, string> => Object.fromEntries([text.split(/=(.*)/)])
 
@@ -34,6 +41,17 @@ const variableOf = (text: string): Record<string, string> => Object.fromEntries(
 function after(file: string, word: string): string {
   const found = new RegExp(`^${word}[ =]+(.*)$`, 'm').exec(read(file).replaceAll('\\\n', ''))
   return found?.[1] ?? assert.fail(`${file} has no ${word}`)
+}
+
+/** The platform puts these secrets into `folder`. Here they lie in the working directory. */
+function withSecrets(spec: NodeSpec, folder: string, names: readonly string[]): NodeSpec {
+  const variables = Object.entries(spec.environment).map(([name, value]) => [
+    name,
+    value.replace(`${folder}/`, './'),
+  ])
+  for (const [, value] of variables)
+    if (value!.slice(2) in SECRET_FILES) assert.ok(names.includes(value!.slice(2)), `no file for ${value}`)
+  return { ...spec, environment: Object.fromEntries(variables), files: { ...spec.files, ...SECRET_FILES } }
 }
 
 export const instruction = (name: string): string => after('Dockerfile', name)
@@ -54,41 +72,40 @@ export function dockerRun(
   }
 }
 
-export const compose: Deployment = (index) => {
-  const text = read('compose.yaml').replace(
-    /\$\{(\w+):\?.*\}/g,
-    (_, name: keyof typeof SECRETS) => SECRETS[name],
-  )
-  const { services } = parse(text, { merge: true })
+export const compose: Deployment = (index, _address, hasTls) => {
+  const { services } = parse(read('compose.yaml', hasTls), { merge: true })
   const dnsName = Object.keys(services)[index]!
   const service = services[dnsName]
   return {
-    ...dockerRun(service.environment, service.command),
+    ...withSecrets(dockerRun(service.environment, service.command), '/run/secrets', service.secrets),
     dnsName,
     memoryMax: bytesOf(service.mem_limit),
     graceSeconds: Number.parseInt(service.stop_grace_period, 10),
   }
 }
 
-export const manifests = () => parseAllDocuments(read('kubernetes.yaml')).map((document) => document.toJS())
+export const manifests = (hasTls = false) =>
+  parseAllDocuments(read('kubernetes.yaml', hasTls)).map((document) => document.toJS())
 
-export const kubernetes: Deployment = (index, address) => {
-  const { metadata, spec }: IStatefulSet = manifests().find(({ kind }) => kind === 'StatefulSet')
+export const kubernetes: Deployment = (index, address, hasTls) => {
+  const { metadata, spec }: IStatefulSet = manifests(hasTls).find(({ kind }) => kind === 'StatefulSet')
   const pod = spec!.template.spec!
-  const { args, env, ports, resources, livenessProbe, readinessProbe } = pod.containers[0]!
+  const { args, env, ports, resources, livenessProbe, readinessProbe, volumeMounts } = pod.containers[0]!
   const podName = `${metadata!.name}-${index}`
   const references: Record<string, string> = {
     'metadata.name': podName,
     'status.podIP': address,
-    'mesh-secret': SECRETS.MESH_SECRET,
-    password: SECRETS.CACHE_PASSWORD,
   }
   const variables = env!.map(({ name, value, valueFrom }) => [
     name,
-    value ?? references[valueFrom!.fieldRef?.fieldPath ?? valueFrom!.secretKeyRef!.key] ?? assert.fail(name),
+    value ?? references[valueFrom!.fieldRef!.fieldPath] ?? assert.fail(name),
   ])
   return {
-    ...dockerRun(Object.fromEntries(variables), args),
+    ...withSecrets(
+      dockerRun(Object.fromEntries(variables), args),
+      volumeMounts![0]!.mountPath,
+      Object.keys(SECRET_FILES),
+    ),
     dnsName: `${podName}.${spec!.serviceName}`,
     memoryMax: bytesOf(String(resources!.limits!.memory)),
     probes: [livenessProbe!.httpGet!, readinessProbe!.httpGet!].map(({ path, port }) => ({
@@ -100,23 +117,32 @@ export const kubernetes: Deployment = (index, address) => {
 }
 
 /** The configuration file is the one that the documents show. */
-export const systemd: Deployment = (index) => {
+export const systemd: Deployment = (index, _address, hasTls) => {
   const setting = (name: string): string => after('hypercache.service', name)
   const dnsName = `cache-${index + 1}`
-  const credential = setting('LoadCredential').split(':')[0]!
-  return {
+  const all = (name: string): string[] =>
+    [...read('hypercache.service', hasTls).matchAll(new RegExp(`^${name}=(.*)$`, 'gm'))].map(
+      ([, value]) => value!,
+    )
+  const credentials = all('LoadCredential').map((one) => one.split(':')[0]!)
+  const spec = {
     command: setting('ExecStart')
       .replace(/\$\{CREDENTIALS_DIRECTORY\}/, '.')
       .replace('%H', dnsName)
       .split(' '),
-    environment: variableOf(setting('Environment')),
+    environment: Object.assign({}, ...all('Environment').map(variableOf)),
     dnsName,
     memoryMax: bytesOf(setting('MemoryMax')),
     probes: [{ port: 8379, path: '/readyz' }],
     stopSignal: setting('KillSignal'),
     graceSeconds: Number(setting('TimeoutStopSec')),
-    files: { [credential]: /^# \/etc\/hypercache\.conf[^`]+/m.exec(readText('docs/run/deploy.md'))![0] },
+    files: {
+      [credentials[0]!]: /^# \/etc\/hypercache\/hypercache\.conf[^`]+/m.exec(
+        readText('docs/run/deploy.md'),
+      )![0],
+    },
   }
+  return withSecrets(spec, '%d', credentials)
 }
 
 export const fly: Deployment = (index, address) => {
@@ -127,6 +153,8 @@ export const fly: Deployment = (index, address) => {
       ...Object.fromEntries(variables.map((name) => [name, setting(name)])),
       HYPERCACHE_MESH_SECRET: SECRETS.MESH_SECRET,
       HYPERCACHE_REQUIREPASS: SECRETS.CACHE_PASSWORD,
+      HYPERCACHE_HTTP_TOKEN: SECRET_FILES['http-token']!,
+      HYPERCACHE_HTTP_READ_TOKEN: SECRET_FILES['http-read-token']!,
       FLY_APP_NAME: setting('app'),
       FLY_MACHINE_ID: `148e21ea70918${index}`,
       FLY_PRIVATE_IP: address,
@@ -145,6 +173,7 @@ export const render: Deployment = (index, address) => ({
     ...compose(0, address).environment,
     ...variableOf(/HYPERCACHE_SEEDS=dns:[^`]+/.exec(readText('docs/run/deploy.md'))![0]),
   }),
+  files: SECRET_FILES,
   dnsName: `cache-${(index % 3) + 1}-discovery`,
   graceSeconds: 30,
 })

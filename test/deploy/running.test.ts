@@ -17,6 +17,7 @@ import {
   fly,
   kubernetes,
   render,
+  SECRET_FILES,
   SECRETS,
   systemd,
 } from './deployments.ts'
@@ -99,6 +100,19 @@ async function servesAndStops(nodes: readonly Container[], maxmemoryMb: number):
     )
     assert.doesNotMatch(node.output, /there is no directive/)
   }
+  const isAllowed = async (token: string, path: string): Promise<boolean> => {
+    const headers = { authorization: `Bearer ${SECRET_FILES[token]}` }
+    return (
+      await fetch(`http://${nodes[0]!.place.host}:8379${path}`, {
+        method: path === '/metrics' ? 'GET' : 'POST',
+        headers,
+      })
+    ).ok
+  }
+  const rightsOf = (token: string) =>
+    Promise.all(['/metrics', '/set/a/1', '/config/set/timeout/0'].map((path) => isAllowed(token, path)))
+  assert.deepEqual(await rightsOf('http-read-token'), [true, false, false])
+  assert.deepEqual(await rightsOf('http-token'), [true, true, false])
   for (const key of KEYS) assert.equal(await call(nodes[0]!, 'SET', key, key), 'OK')
   assert.equal(await nodes[0]!.stop(), 0)
   assert.equal(await call(nodes[1]!, 'MGET', ...KEYS), KEYS.join())

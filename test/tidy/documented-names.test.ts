@@ -12,7 +12,7 @@ import { findDirective } from '../../src/config/directives.ts'
 import { ENDPOINTS } from '../../src/http/rest/endpoints.ts'
 import { STREAM_PATH } from '../../src/http/rest/event-streams.ts'
 import { ROUTES } from '../../src/http/routes.ts'
-import { filesBelow } from './source.ts'
+import { filesBelow, readText } from './source.ts'
 
 const PAGES = [
   'README.md',
@@ -27,7 +27,7 @@ const OTHER_FLAGS: Readonly<Record<string, string>> = {
   'hypercache mesh': 'nodes',
   'redis-cli': 'bigkeys latency no-auth-warning raw',
   docker: 'memory name network wait',
-  'kubectl, systemctl and fly': 'from-literal now ha strategy',
+  'kubectl, systemctl and fly': 'from-file now ha strategy',
   'node and npm': 'import global test',
   'our benchmarks': 'only minutes',
 }
@@ -77,6 +77,15 @@ test('each flag, environment variable and CONFIG SET in the documents is a direc
   ]
   assert.deepEqual(
     names.filter((name) => findDirective(name) === undefined),
+    [],
+  )
+})
+
+test('no document or example prints a secret, or fetches the package by a name that is not published', () => {
+  const files = ['README.md', ...filesBelow('docs', '.md'), ...filesBelow('examples', '')]
+  const unsafe = /^(?:mesh-secret|requirepass|http-\S*token) \S+$|\b(?:npx|npm install)(?: -\S+)* hypercache/m
+  assert.deepEqual(
+    files.filter((file) => unsafe.test(readText(file))),
     [],
   )
 })
