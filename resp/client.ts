@@ -26,6 +26,8 @@ export type Argument = string | Buffer | number
 export interface ConnectOptions {
   host: string
   port: number
+  /** A connection to that address that is open already, such as one with TLS. */
+  socket?: net.Socket
   username?: string
   password?: string
   connectTimeoutMs?: number
@@ -47,7 +49,7 @@ interface Waiting {
 const deadlineTickMs = 50
 const waitingMax = 1000000
 
-export async function connect(options: ConnectOptions): Promise<Client> {
+async function open(options: ConnectOptions): Promise<net.Socket> {
   const socket = net.connect({ host: options.host, port: options.port, noDelay: true })
   await new Promise<void>((resolve, reject) => {
     const timeoutMs = options.connectTimeoutMs ?? 5000
@@ -63,7 +65,11 @@ export async function connect(options: ConnectOptions): Promise<Client> {
     socket.once('error', reject)
     socket.once('error', () => clearTimeout(timer))
   })
-  const client = new Client(socket, options.deadlineMs ?? 10000)
+  return socket
+}
+
+export async function connect(options: ConnectOptions): Promise<Client> {
+  const client = new Client(options.socket ?? (await open(options)), options.deadlineMs ?? 10000)
   if (options.password === undefined) return client
   const credentials =
     options.username === undefined ? [options.password] : [options.username, options.password]

@@ -38,6 +38,9 @@ const REQUESTS_PER_GLANCE = 16
 export interface Ends {
   readonly remote: string
   readonly local: string
+  readonly isTls?: boolean | undefined
+  /** The user that the verified certificate of the client names. */
+  readonly certificateName?: string | undefined
 }
 
 /** The output to the socket. */

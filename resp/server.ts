@@ -8,13 +8,14 @@
 
 import { Buffer } from 'node:buffer'
 import net from 'node:net'
-import { type AcceptedHandle, acceptFrom } from './accepting.ts'
+import { acceptFrom } from './accepting.ts'
 import { Args } from './args.ts'
 import { type CloseReason, Connection, type ConnectionContext, type Conversation } from './connection.ts'
 import { type ConnectionLimits, type ConnectionStats, defaultConnectionLimits } from './limits.ts'
 import { RequestScan } from './request-scan.ts'
 import { SlabPool } from './slab-pool.ts'
-import { type SocketEvents, SocketOutlet } from './socket-outlet.ts'
+import { type ClientOutlet, type SocketEvents, SocketOutlet } from './socket-outlet.ts'
+import { isTlsHello, type TlsClient, TlsOutlet } from './tls-outlet.ts'
 import { TurnQueue } from './turn-queue.ts'
 
 export interface ServerLimits extends ConnectionLimits {
@@ -40,6 +41,8 @@ export interface ServerOptions {
   nextId?(): number
   /** The error text for a rejected client ('DENIED ...'), or undefined to accept it. */
   accept?(remoteAddress: string): string | undefined
+  /** A client has begun a TLS handshake on the plain port, and is closed. */
+  onTlsHello?(remoteAddress: string): void
   /** Errors that are not sent to a client as a reply. */
   onError?(what: string, error: unknown): void
   /** Wraps the callbacks of sockets and timers. Without it, an error outside of a request is uncaught. */
@@ -49,6 +52,8 @@ export interface ServerOptions {
 export interface RunningServer {
   readonly port: number
   readonly connections: ReadonlyMap<number, Connection>
+  /** Serves a client of another port, which has done its TLS handshake. */
+  adopt(client: TlsClient): void
   /** Sends output written outside of requests now, instead of at the end of this event loop turn. */
   flush(): void
   /** Stops accepting, sends all pending replies, and disconnects remaining clients after `graceMs`. With 0 nothing is sent. */
@@ -82,10 +87,10 @@ class Listener implements RunningServer {
   readonly #options: ServerOptions
   readonly #context: ConnectionContext
   readonly #turns: TurnQueue<Connection>
-  readonly #outlets: Set<SocketOutlet>
+  readonly #outlets: Set<ClientOutlet>
   /** Clients that had not authenticated when they connected, oldest first. */
   readonly #strangers: Set<Connection>
-  readonly #refused: Map<SocketOutlet, number>
+  readonly #refused: Map<ClientOutlet, number>
   readonly #servers: net.Server[]
   /** All sockets read into this buffer; at the end of its chunk a connection copies the unparsed bytes. */
   readonly #chunk: Buffer
@@ -110,8 +115,13 @@ class Listener implements RunningServer {
     )
     this.#tick = guard(() => this.#onTick())
     this.#events = {
-      onRead: guard(({ connection }, length) => {
-        if (connection !== undefined) this.#onData(connection, this.#chunk.subarray(0, length))
+      onRead: guard((outlet, chunk) => {
+        const { connection } = outlet
+        if (connection === undefined) return
+        if (connection.bytesIn !== 0 || !isTlsHello(chunk)) return this.#onData(connection, chunk)
+        // The parser would wait for the end of an inline request, and the client for the handshake.
+        options.onTlsHello?.(outlet.socket.remoteAddress ?? '')
+        connection.destroy('error')
       }),
       onWritten: guard(({ connection, queuedBytes }) => {
         if (connection?.hasUnsent) connection.onDrain(queuedBytes)
@@ -151,7 +161,7 @@ class Listener implements RunningServer {
           resolve()
         })
       })
-      acceptFrom(server, (handle) => this.#onAccepted(handle))
+      acceptFrom(server, (handle) => this.#onAccepted(new SocketOutlet(handle, this.#chunk, this.#events)))
       server.on('error', (error) => {
         this.#options.stats.acceptErrors++
         this.#options.onError?.('accept', error)
@@ -159,6 +169,10 @@ class Listener implements RunningServer {
       this.#servers.push(server)
       this.port = (server.address() as net.AddressInfo).port
     }
+  }
+
+  adopt(client: TlsClient): void {
+    this.#onAccepted(new TlsOutlet(client, this.#events))
   }
 
   flush(): void {
@@ -183,11 +197,10 @@ class Listener implements RunningServer {
     clearInterval(this.#ticker)
   }
 
-  #onAccepted(handle: AcceptedHandle): void {
+  #onAccepted(outlet: ClientOutlet): void {
     const { limits, stats, accept } = this.#options
     stats.connectionsReceived++
     this.#ticker ??= setInterval(this.#tick, tickMs).unref()
-    const outlet = new SocketOutlet(handle, this.#chunk, this.#events)
     const refusal =
       this.connections.size >= limits.clientsMax && !this.#makeRoom()
         ? 'ERR max number of clients reached'
@@ -196,7 +209,7 @@ class Listener implements RunningServer {
     else this.#meet(outlet)
   }
 
-  #meet(outlet: SocketOutlet): void {
+  #meet(outlet: ClientOutlet): void {
     const { clock, onConnection, onError } = this.#options
     try {
       const id = this.#options.nextId?.() ?? this.#nextId++
@@ -227,7 +240,7 @@ class Listener implements RunningServer {
   }
 
   /** Sends the reason and closes; the socket stays open a moment so that a reset does not lose the text. */
-  #refuse(outlet: SocketOutlet, text: string): void {
+  #refuse(outlet: ClientOutlet, text: string): void {
     this.#options.stats.connectionsRejected++
     if (this.#refused.size >= refusedMax) {
       outlet.destroy()
@@ -257,7 +270,7 @@ class Listener implements RunningServer {
     this.#turns.flush()
   }
 
-  #onClose(outlet: SocketOutlet, connection: Connection, reason: CloseReason): void {
+  #onClose(outlet: ClientOutlet, connection: Connection, reason: CloseReason): void {
     this.connections.delete(connection.id)
     this.#outlets.delete(outlet)
     this.#strangers.delete(connection)

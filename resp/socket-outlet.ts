@@ -15,18 +15,27 @@ const pieceBytes = 4 * 1024 * 1024
 
 type WriteSocket = { _write(bytes: Buffer, encoding: string, done: (error?: Error | null) => void): void }
 
-/** Events of all sockets of a listener. */
-export interface SocketEvents {
-  /** `length` bytes are in the buffer into which all sockets read. */
-  onRead(outlet: SocketOutlet, length: number): void
-  /** The kernel has taken output that had to wait. */
-  onWritten(outlet: SocketOutlet): void
-  /** The client will send no more. */
-  onEnd(outlet: SocketOutlet): void
-  onClosed(outlet: SocketOutlet, hadError: boolean): void
+/** The outlet of an accepted client, with or without TLS, as its listener sees it. */
+export interface ClientOutlet extends Outlet {
+  readonly socket: net.Socket
+  connection: Connection | undefined
+  readonly queuedBytes: number
+  readonly isKeptAlive: boolean
+  keepAlive(seconds: number): void
 }
 
-export class SocketOutlet implements Outlet {
+/** Events of all sockets of a listener. */
+export interface SocketEvents {
+  /** `chunk` is valid only during this call. */
+  onRead(outlet: ClientOutlet, chunk: Buffer): void
+  /** The kernel has taken output that had to wait. */
+  onWritten(outlet: ClientOutlet): void
+  /** The client will send no more. */
+  onEnd(outlet: ClientOutlet): void
+  onClosed(outlet: ClientOutlet, hadError: boolean): void
+}
+
+export class SocketOutlet implements ClientOutlet {
   readonly socket: net.Socket
   connection: Connection | undefined
   /** Bytes that the kernel has not taken yet. */
@@ -47,7 +56,7 @@ export class SocketOutlet implements Outlet {
     const onread = {
       buffer: chunk,
       callback: (length: number): boolean => {
-        events.onRead(this, length)
+        events.onRead(this, chunk.subarray(0, length))
         return true
       },
     }
@@ -142,7 +151,7 @@ export class SocketOutlet implements Outlet {
 function ignore(): void {}
 
 /** Addresses as Redis writes them: IPv6 in brackets, IPv4 as such even if it came over IPv6. */
-function endpoint(address: string | undefined, port: number | undefined): string {
+export function endpoint(address: string | undefined, port: number | undefined): string {
   // A client that has disconnected already has no address any more.
   if (address === undefined) return '?:0'
   const plain = address.startsWith('::ffff:') ? address.slice(7) : address

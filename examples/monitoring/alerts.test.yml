@@ -163,6 +163,28 @@ tests:
       - expr: count(ALERTS{alertname="HyperCacheCopyMissing", alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheCertificateExpires
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_certificate_days_left', values: 8x10 6x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheCertificateExpires"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheCertificateExpires", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheCertificateNotReloaded
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_certificate_reload_failed', values: 0x10 1x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheCertificateNotReloaded"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheCertificateNotReloaded", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
   - name: a cache that evicts may be full
     interval: 1m
     input_series:

@@ -105,3 +105,16 @@ groups:
         annotations:
           summary: A collection is too long to be sent to another owner.
           runbook: docs/run/limits.md
+      - alert: HyperCacheCertificateExpires
+        expr: hypercache_dist_certificate_days_left < 7
+        labels: { severity: warning }
+        annotations:
+          summary: A certificate expires in less than a week.
+          runbook: docs/run/tls.md
+      - alert: HyperCacheCertificateNotReloaded
+        expr: hypercache_dist_certificate_reload_failed == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The new certificate cannot be used, so the old one stays.
+          runbook: docs/run/tls.md

@@ -19,9 +19,23 @@ export interface CustomCodec {
   decode(bytes: Uint8Array): unknown
 }
 
+/** Certificates and keys in PEM format, as for `node:tls`. */
+export interface TlsOptions {
+  /** The authorities that have issued the certificates of the nodes. Default: those that Node.js trusts. */
+  readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined
+  /** The certificate of this client, for nodes with `tls-auth-clients`. */
+  readonly cert?: string | Uint8Array | undefined
+  readonly key?: string | Uint8Array | undefined
+  readonly passphrase?: string | undefined
+  /** A host name that the certificates of all nodes have. Default: each must have the name or address that its node announces. */
+  readonly servername?: string | undefined
+}
+
 export interface ClientOptions {
   /** Client addresses of some nodes: `host`, `host:port` or `redis://user:password@host:port/database`. */
   readonly seeds: readonly string[]
+  /** Default: true if the seeds begin with `rediss://`. */
+  readonly tls?: boolean | TlsOptions | undefined
   readonly username?: string | undefined
   readonly password?: string | undefined
   readonly database?: number | undefined

@@ -4,13 +4,13 @@
  *   connecting -> ready -> retired (sends nothing more, waits for replies) -> closed
  *
  * A request is written only after the handshake, and only while the socket has room. Until then it has certainly not run,
- * and can go to another node.
+ * and can go to another node. The password is written only after the node has named itself: its address may have passed to a stranger.
  */
-import net from 'node:net'
+import type net from 'node:net'
 import { type Failure, failureOf } from './outcomes.ts'
 import { clearInterval, setImmediate, setInterval } from './real-time.ts'
 import { ErrorReply, type ReplyListener, ReplyReader } from './reply-reader.ts'
-import { payloadOf, Request, type Words } from './request.ts'
+import { payloadOf, type Request, type Words } from './request.ts'
 import { addressOf, type Endpoint, type Settings } from './settings.ts'
 
 /** The time that a node gets to answer is counted in ticks, so that a pause of this process does not look like a silent node. */
@@ -20,6 +20,8 @@ const SILENT_TICKS = 100
 const WRITE_CHARACTERS = 64 * 1024
 const KEEP_ALIVE_MS = 10_000
 export const CLOSED = 'CLOSED the client was closed'
+const OTHER_NODE = 'another node answers at this address'
+const NODE_ID = /^[0-9a-f]{40}$/
 const UNBLOCKED = 'UNBLOCKED client unblocked'
 
 export interface RequestListener {
@@ -50,20 +52,20 @@ export class Connection implements ReplyListener {
   #first = 0
   /** The replies so far to the handshake, or to a request of several commands. */
   #replies: unknown[] = []
-  readonly #handshakeLength: number
-  #identity = { clientId: 0, nodeId: '' }
+  readonly #handshake: readonly Words[]
+  #awaitsId: boolean
   #traceparent: string | undefined
   #silentTicks = 0
-  #unblocker: Connection | undefined
+  #isNodeLeaving = false
 
-  constructor(parts: ConnectionParts, wantsNotice = true) {
+  constructor(parts: ConnectionParts) {
     const { endpoint, settings } = parts
     const reader = new ReplyReader(this)
-    const handshake = handshakeOf(parts, wantsNotice)
-    const socket = net.connect({ host: endpoint.host, port: endpoint.port, noDelay: true })
+    const socket = settings.connect(endpoint).setNoDelay(true)
     this.#parts = parts
     this.#socket = socket
-    this.#handshakeLength = handshake.length
+    this.#handshake = handshakeOf(parts)
+    this.#awaitsId = settings.password !== undefined
     let ticksLeft = settings.connectTimeoutMs / TICK_MS
     this.#connectTimer = setInterval(() => {
       if (--ticksLeft <= 0) this.#lose(`no answer within ${settings.connectTimeoutMs} ms`)
@@ -81,7 +83,7 @@ export class Connection implements ReplyListener {
     socket.on('drain', this.#flush)
     socket.on('error', (error: NodeJS.ErrnoException) => this.#lose(error.code ?? error.message))
     socket.on('end', () => this.#lose('the node closed the connection'))
-    socket.write(payloadOf(handshake))
+    socket.write(payloadOf(this.#awaitsId ? [['MESH', 'MYID']] : this.#handshake))
   }
 
   get isUsable(): boolean {
@@ -124,7 +126,6 @@ export class Connection implements ReplyListener {
     this.state = 'closed'
     clearInterval(this.#connectTimer)
     this.#socket.destroy()
-    this.#unblocker?.close()
     this.#parts.onClosed()
     this.#fail(this.#owed(), message, true)
     this.#fail(this.#unsent.splice(0), message, false)
@@ -156,12 +157,12 @@ export class Connection implements ReplyListener {
 
   onPush([kind]: unknown[]): void {
     if (String(kind) !== 'MOVING' || !this.isUsable) return
-    if (this.#isBlocked) this.#unblock()
+    this.#isNodeLeaving = true
     this.#giveUp(this.#describe('the node is leaving'))
   }
 
   #failureOf(request: Request, { message }: ErrorReply): Failure {
-    if (this.#unblocker !== undefined && message.startsWith(UNBLOCKED)) {
+    if (this.#isNodeLeaving && message.startsWith(UNBLOCKED)) {
       // The command begins its wait anew at the next node.
       if (!request.hasOwnTimeout) request.dueMs += request.blockMs
       return { message, mayHaveRun: false, isTransient: true }
@@ -177,13 +178,15 @@ export class Connection implements ReplyListener {
   #onHandshake(reply: unknown): void {
     if (reply instanceof ErrorReply)
       return this.#giveUp(`${reply.message} (${addressOf(this.#parts.endpoint)})`)
-    if (this.#replies.push(reply) < this.#handshakeLength) return
-    const replies = this.#replies.splice(0)
-    const nodeId = String(replies.at(-1))
+    if (!this.#awaitsId && this.#replies.push(reply) < this.#handshake.length) return
+    this.#replies = []
+    const nodeId = typeof reply === 'string' ? reply : ''
     // Behind NAT, an announced address such as 127.0.0.1:6379 may lead to a node of another mesh.
-    if (nodeId !== (this.#parts.endpoint.id ?? nodeId))
-      return this.#lose('another node answers at this address')
-    this.#identity = { clientId: (replies[0] as { id: number }).id, nodeId }
+    if (!NODE_ID.test(nodeId) || nodeId !== (this.#parts.endpoint.id ?? nodeId)) return this.#lose(OTHER_NODE)
+    if (this.#awaitsId) {
+      this.#awaitsId = false
+      return void this.#socket.write(payloadOf(this.#handshake))
+    }
     clearInterval(this.#connectTimer)
     this.state = 'ready'
     this.#parts.onReady(nodeId)
@@ -228,23 +231,6 @@ export class Connection implements ReplyListener {
     this.#fail(reads, message, false)
   }
 
-  /** A leaving node would close the connection under a blocking command, and leave its outcome open. */
-  #unblock(): void {
-    const ignore = (): void => {}
-    const end = (): void => this.#unblocker?.close()
-    const endpoint = { ...this.#parts.endpoint, id: this.#identity.nodeId }
-    const listeners = {
-      requests: { onReply: end, onFailure: end },
-      onReady: ignore,
-      onDown: ignore,
-      onClosed: ignore,
-    }
-    this.#unblocker = new Connection({ ...this.#parts, ...listeners, endpoint }, false)
-    this.#unblocker.send(
-      new Request([['CLIENT', 'UNBLOCK', this.#identity.clientId, 'ERROR']], ignore, ignore),
-    )
-  }
-
   #giveUp(message: string): void {
     this.#parts.onDown(message)
     this.retire(message)
@@ -272,13 +258,14 @@ export class Connection implements ReplyListener {
 }
 
 /** MYID comes last, so the notice of a node that is already leaving arrives before the connection is ready. */
-function handshakeOf({ levels, settings }: ConnectionParts, wantsNotice: boolean): Words[] {
+function handshakeOf({ levels, settings }: ConnectionParts): Words[] {
   const { database, password, username } = settings
   return [
     password === undefined ? ['HELLO', 3] : ['HELLO', 3, 'AUTH', username, password],
     ...(database === 0 ? [] : [['SELECT', database]]),
     ...(levels === '' ? [] : [['MESH', 'CONSISTENCY', ...levels.split(' ')]]),
-    ...(wantsNotice ? [['CLIENT', 'MAINT_NOTIFICATIONS', 'ON', 'MOVING-ENDPOINT-TYPE', 'none']] : []),
-    ['CLUSTER', 'MYID'],
+    // Without UNBLOCK, a leaving node would close the connection under a blocking command, and leave its outcome open.
+    ['CLIENT', 'MAINT_NOTIFICATIONS', 'ON', 'MOVING-ENDPOINT-TYPE', 'none', 'UNBLOCK'],
+    ['MESH', 'MYID'],
   ]
 }

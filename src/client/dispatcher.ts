@@ -18,8 +18,9 @@ import {
   setTimeout,
 } from './real-time.ts'
 import { checkLength, type LengthLimits, NO_SLOT, Request, type Words } from './request.ts'
-import { type NodePool, Ring, type Shard } from './ring.ts'
+import { type NodePool, Ring } from './ring.ts'
 import { levelsOf, positive, type Settings } from './settings.ts'
+import { commandsOf, VIEW_REQUESTS, type View, viewOf } from './view.ts'
 
 const LATE = 'TIMEOUT no reply within the time of the call'
 const BACKOFF_MS_MAX = 500
@@ -53,7 +54,7 @@ export class Dispatcher implements RequestListener {
     }
     this.#settings = settings
     this.ring = new Ring({ settings, requests: this, connections: this.#connections, onDown })
-    this.discovery = new Discovery(this.ring, (pool, words) => this.#request(pool, words), settings.refreshMs)
+    this.discovery = new Discovery(this.ring, (pool, words) => this.#request(pool, words), settings)
   }
 
   /** Resolves with the reply to the last command. */
@@ -205,14 +206,6 @@ const QUERIED_MAX = 3
 
 type Send = (pool: NodePool, words: Words) => Promise<unknown>
 
-interface View {
-  readonly shards: Shard[]
-  readonly keyGroups: string[]
-  readonly limits: LengthLimits
-  /** False: the node is starting, or is cut off from its mesh. */
-  readonly isOk: boolean
-}
-
 /**
  * Reads the ring from the first seed that answers, and then again and again from any known node. So the client outlives all its
  * seeds. Each refresh also probes the nodes that are down.
@@ -223,13 +216,15 @@ class Discovery {
   readonly #ring: Ring
   readonly #send: Send
   readonly #refreshMs: number
+  readonly #isTls: boolean
   #timer: NodeJS.Timeout | undefined
   /** The shortest delay that was asked for since the last refresh began. */
   #delayMs = Number.POSITIVE_INFINITY
   #isReading = false
   #isClosed = false
 
-  constructor(ring: Ring, send: Send, refreshMs: number) {
+  constructor(ring: Ring, send: Send, { isTls, refreshMs }: Settings) {
+    this.#isTls = isTls
     this.#ring = ring
     this.#send = send
     this.#refreshMs = refreshMs
@@ -238,7 +233,7 @@ class Discovery {
   /** Returns the commands of the mesh. */
   async bootstrap(): Promise<CommandInfo[]> {
     const answers = this.#ring.seeds.map((seed) =>
-      Promise.all([this.#viewOf(seed), this.#send(seed, ['COMMAND'])]),
+      Promise.all([this.#viewOf(seed), this.#send(seed, ['COMMAND']).then(commandsOf)]),
     )
     const [view, commands] = await Promise.any(answers).catch(({ errors }: { errors: CacheError[] }) => {
       // A wrong password says more than a seed that is down.
@@ -247,7 +242,7 @@ class Discovery {
     })
     this.#use(view)
     this.refreshIn(view.isOk ? this.#refreshMs : 0)
-    return commands as CommandInfo[]
+    return commands
   }
 
   refreshIn(ms: number): void {
@@ -289,12 +284,6 @@ class Discovery {
   }
 
   async #viewOf(pool: NodePool): Promise<View> {
-    const [keyGroups, shards, info, limits] = await Promise.all([
-      this.#send(pool, ['MESH', 'KEYGROUPS']),
-      this.#send(pool, ['CLUSTER', 'SHARDS']),
-      this.#send(pool, ['CLUSTER', 'INFO']),
-      this.#send(pool, ['CONFIG', 'GET', ...Object.keys(this.limits)]),
-    ])
-    return { shards, keyGroups, limits, isOk: String(info).includes('cluster_state:ok') } as View
+    return viewOf(await Promise.all(VIEW_REQUESTS.map((words) => this.#send(pool, words))), this.#isTls)
   }
 }

@@ -22,6 +22,7 @@ import { valueIn } from './lease.ts'
 import type { Words } from './request.ts'
 import { checkOptions, positive, type Settings, settingsOf } from './settings.ts'
 import { SingleFlight } from './single-flight.ts'
+import { connectPlain, tlsConnector } from './sockets.ts'
 
 export type * from './api.ts'
 export { CacheError }
@@ -30,7 +31,8 @@ const CONDITIONS = { absent: 'NX', present: 'XX' }
 
 /** Resolves when one of the seeds has described its mesh. Rejects if none does. */
 export async function createClient(options: ClientOptions): Promise<CacheClient> {
-  const settings = settingsOf(options)
+  const given = settingsOf(options)
+  const settings = { ...given, connect: given.isTls ? await tlsConnector(given.tls) : connectPlain }
   const dispatcher = new Dispatcher(settings)
   try {
     return new MeshClient(settings, dispatcher, new CommandSpecs(await dispatcher.discovery.bootstrap()))

@@ -47,7 +47,7 @@ export class Request {
   }
 }
 
-/** As CONFIG GET returns them. */
+/** As MESH MAXLENGTHS returns them. */
 export type LengthLimits = Readonly<Record<'client-query-buffer-limit' | 'proto-max-bulk-len', string>>
 
 /** Beyond these limits a node closes the connection, which would leave the outcome of other writes open. */

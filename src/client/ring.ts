@@ -8,12 +8,7 @@ import type { ClientNode, CommandArgument } from './api.ts'
 import { Connection, type RequestListener } from './connection.ts'
 import { NO_SLOT, type Request, textOf } from './request.ts'
 import { addressOf, type Endpoint, type Settings } from './settings.ts'
-
-/** An element of the reply to CLUSTER SHARDS. Its first node is the primary. */
-export interface Shard {
-  readonly slots: readonly number[]
-  readonly nodes: readonly { readonly id: string; readonly endpoint: string; readonly port: number }[]
-}
+import type { Shard } from './view.ts'
 
 const SHORT_KEY_BYTES = 1024
 /** Each third attempt goes through any node: the known primary may be cut off from its mesh. */
@@ -41,10 +36,11 @@ export class Ring {
     this.#groups.use(keyGroups)
     this.#primaries.fill(undefined)
     for (const { nodes, slots } of shards) {
-      const [primary] = nodes.map(({ endpoint: host, id, port }) => {
-        const name = `${id} ${host} ${port}`
+      const [primary] = nodes.map((endpoint) => {
+        if (endpoint === undefined) return undefined
+        const name = `${endpoint.id} ${endpoint.host} ${endpoint.port} ${endpoint.hostname}`
         if (!members.has(name))
-          members.set(name, this.#members.get(name) ?? new NodePool({ host, port, id }, this.#parts))
+          members.set(name, this.#members.get(name) ?? new NodePool(endpoint, this.#parts))
         return members.get(name)
       })
       for (let i = 0; i < slots.length; i += 2) this.#primaries.fill(primary, slots[i], slots[i + 1]! + 1)

@@ -2,9 +2,10 @@
  * Settings [Rule]: checks the options of a client, reads its seeds, and fills in the defaults.
  */
 import { LEVELS } from '../session/consistency-level.ts'
-import type { ClientOptions, CommandOptions, SetOptions, WrapOptions } from './api.ts'
+import type { ClientOptions, CommandOptions, SetOptions, TlsOptions, WrapOptions } from './api.ts'
 import { CacheError } from './cache-error.ts'
 import { codecOf } from './codecs.ts'
+import type { Connect } from './sockets.ts'
 
 const DEFAULT_PORT = 6379
 /** A timer of Node.js with a longer delay fires at once. */
@@ -13,13 +14,14 @@ const DELAY_MS_MAX = 2 ** 31 - 1
 const CLIENT_OPTIONS = new Set<keyof ClientOptions>([
   ...(['seeds', 'username', 'password', 'database', 'codec', 'consistency', 'direct'] as const),
   ...(['timeoutMs', 'connectTimeoutMs', 'refreshMs', 'traceparent', 'onError'] as const),
-  ...(['maxPending', 'maxPendingBytes', 'maxBlocking'] as const),
+  ...(['maxPending', 'maxPendingBytes', 'maxBlocking', 'tls'] as const),
 ])
 /** One list for all methods, so that an application can give the same object to several of them. */
 const CALL_OPTIONS = new Set<keyof (CommandOptions & SetOptions & WrapOptions)>([
   ...(['consistency', 'timeoutMs', 'idempotent', 'bytes', 'codec'] as const),
   ...(['ttlMs', 'onlyIf', 'staleMs', 'leaseMs', 'waitMs'] as const),
 ])
+const TLS_OPTIONS = new Set<keyof TlsOptions>(['ca', 'cert', 'key', 'passphrase', 'servername'])
 const LEVEL_OPTIONS = new Set(['read', 'write'])
 
 export interface Endpoint {
@@ -27,9 +29,11 @@ export interface Endpoint {
   readonly port: number
   /** The node that must answer there. Undefined for a seed. */
   readonly id?: string
+  /** The name that the node has announced. With TLS its certificate must have it, or else `host`. */
+  readonly hostname?: string
 }
 
-export type Settings = Readonly<ReturnType<typeof settingsOf>>
+export type Settings = Readonly<ReturnType<typeof settingsOf> & { connect: Connect }>
 
 export function settingsOf(options: ClientOptions) {
   if (!Array.isArray(options?.seeds) || options.seeds.length === 0)
@@ -41,7 +45,17 @@ export function settingsOf(options: ClientOptions) {
   }
   const seeds = options.seeds.map(seedOf)
   const login = seeds.find(({ password }) => password !== '')
+  const { tls = seeds.some(({ scheme }) => scheme === 'rediss') } = options
+  if (typeof tls !== 'boolean') checkOptions(tls, TLS_OPTIONS)
+  if (typeof tls === 'object' && typeof (tls.servername ?? '') !== 'string')
+    throw new CacheError('INVALID tls.servername must be a host name')
+  if (seeds.some(({ scheme }) => scheme === (tls ? 'redis' : 'rediss')))
+    throw new CacheError(
+      'INVALID either all seeds use TLS or none: redis:// is without TLS, rediss:// with it',
+    )
   return {
+    isTls: tls !== false,
+    tls: typeof tls === 'object' ? tls : {},
     seeds: seeds.map(({ host, port }): Endpoint => ({ host, port })),
     username: options.username ?? (login?.username || 'default'),
     password: options.password ?? login?.password,
@@ -103,9 +117,16 @@ function seedOf(seed: string, index: number) {
   const text = String(seed).includes('://') ? seed : `redis://${seed}`
   const url = typeof seed === 'string' && URL.canParse(text) ? new URL(text) : undefined
   // The message does not repeat the seed, which may contain a password.
-  if (url?.protocol !== 'redis:' || url.hostname === '' || !/^\/?\d*$/.test(url.pathname) || !canDecode(text))
-    throw new CacheError(`INVALID seed ${index + 1} is neither host:port nor a redis:// URL`)
+  if (
+    url === undefined ||
+    !/^rediss?:$/.test(url.protocol) ||
+    url.hostname === '' ||
+    !/^\/?\d*$/.test(url.pathname) ||
+    !canDecode(text)
+  )
+    throw new CacheError(`INVALID seed ${index + 1} is neither host:port nor a redis:// or rediss:// URL`)
   return {
+    scheme: text === seed ? url.protocol.slice(0, -1) : '',
     host: url.hostname.replace(/^\[|\]$/g, ''),
     port: Number(url.port || DEFAULT_PORT),
     username: decodeURIComponent(url.username),

@@ -230,7 +230,6 @@ export const manyProcessRows: readonly Directive[] = [
     atStart(text('cluster-config-file', 'nodes.conf', 'File of Redis Cluster.')),
     int('cluster-node-timeout', 15000, [0, INT64_MAX], 'Milliseconds until a node is failing.'),
     atStart(int('cluster-port', 0, [0, 65535], 'The bus port. Here: bus-port.')),
-    int('cluster-announce-tls-port', 0, [0, 65535], 'TLS port announced to other nodes.'),
     choice(
       'cluster-preferred-endpoint-type',
       ['ip', 'hostname', 'unknown-endpoint'],

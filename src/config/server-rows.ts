@@ -12,7 +12,7 @@ export const serverRows = [
     min: 0,
     max: 65535,
     isMutable: false,
-    doc: 'The TCP port for Redis clients. 0 lets the system choose a free one, which is then logged.',
+    doc: 'The TCP port for Redis clients. 0 lets the system choose a free one, which is then logged; but with a tls-port, 0 closes this port.',
   },
   {
     name: 'bind',

@@ -12,7 +12,12 @@ export const tlsRows = [
   {
     name: 'tls-port',
     ...port,
-    doc: 'The TCP port for Redis clients with TLS. 0: no TLS. With port 0, clients and HTTP have only TLS.',
+    doc: 'The TCP port for Redis clients with TLS (see docs/run/tls.md). 0: no TLS. With port 0, clients and HTTP have only TLS.',
+  },
+  {
+    name: 'cluster-announce-tls-port',
+    ...port,
+    doc: 'The port at which clients with TLS reach this node. 0: tls-port.',
   },
   {
     name: 'https-port',

@@ -10,6 +10,10 @@ export interface EmbeddedNode extends AsyncDisposable {
   readonly port: number
   /** `redis://host:port`, with the password if `requirepass` is set. */
   readonly url: string
+  /** With the option `tlsPort`, where 0 takes a free port; else 0 and empty. With `port: 0` too, `url` and `httpUrl` are these. */
+  readonly tlsPort: number
+  readonly tlsUrl: string
+  readonly httpsUrl: string
   /** `http://host:port`; empty with `http: false`. */
   readonly httpUrl: string
   /** `host:port` for the `seeds` of other nodes; empty with `mesh: false`. */

@@ -13,7 +13,7 @@ import { aboutOptions, flagsOf, type NodeOptions } from './options.ts'
 
 export interface Launch {
   readonly count: number
-  /** The options of each node. `freePort` gives another free port at each call, three for each node at most. */
+  /** The options of each node. `freePort` gives another free port at each call, five for each node at most. */
   plan(freePort: () => number): readonly NodeOptions[]
   /** True if the name of the mesh or its bus port is new. No such mesh can exist, so the nodes need not listen for one before they found it. */
   readonly isNewMesh?: boolean
@@ -25,7 +25,7 @@ const START_TIMEOUT_MS = 30_000
 const LOOK_MS = 2
 
 export async function launch(request: Launch, attemptsLeft = PORT_ATTEMPTS): Promise<RunningNode[]> {
-  const ports = await freePorts(request.count * 3)
+  const ports = await freePorts(request.count * 5)
   const plans = request.plan(() => ports.pop()!)
   const loaded = plans.map(load)
   const nodes: RunningNode[] = []

@@ -56,12 +56,14 @@ function placed({ bind = LOOPBACK, ...options }: NodeOptions, freePort: () => nu
 }
 
 function withPorts(options: NodeOptions, choose: (given: number) => number): NodeOptions {
-  const { busPort, httpPort, port } = options
+  const { busPort, httpPort, httpsPort, port, tlsPort } = options
+  const isTlsOnly = port === 0 && tlsPort !== undefined
   return {
     ...options,
-    port: choose(port ?? 0),
+    port: isTlsOnly ? 0 : choose(port ?? 0) || undefined,
     busPort: choose(busPort ?? 0),
-    httpPort: choose(httpPort ?? 0),
+    httpPort: isTlsOnly && !httpPort ? 0 : choose(httpPort ?? 0),
+    ...(tlsPort !== undefined && { tlsPort: choose(tlsPort), httpsPort: choose(httpsPort ?? 0) }),
   }
 }
 
@@ -70,7 +72,10 @@ class NodeHandle implements EmbeddedNode {
   readonly host: string
   readonly port: number
   readonly url: string
+  readonly tlsPort: number
+  readonly tlsUrl: string
   readonly httpUrl: string
+  readonly httpsUrl: string
   readonly busAddress: string
   readonly closed: Promise<void>
   error: Error | undefined
@@ -82,10 +87,14 @@ class NodeHandle implements EmbeddedNode {
     const password = Buffer.from(config.text('requirepass'), 'latin1').toString()
     this.host = hostOf(config.words('bind'))
     this.port = port
-    const address = joinAddress(this.host, port)
-    this.name = config.text('id') || address
-    this.url = `redis://${password && `:${encodeURIComponent(password)}@`}${address}`
-    this.httpUrl = running.http ? `http://${joinAddress(this.host, running.http.port)}` : ''
+    this.tlsPort = config.number('tls-port')
+    this.name = config.text('id') || joinAddress(this.host, port || this.tlsPort)
+    const login = password && `:${encodeURIComponent(password)}@`
+    const urlOf = (start: string, at = 0): string => (at === 0 ? '' : start + joinAddress(this.host, at))
+    this.tlsUrl = urlOf(`rediss://${login}`, this.tlsPort)
+    this.url = urlOf(`redis://${login}`, port) || this.tlsUrl
+    this.httpsUrl = urlOf('https://', running.httpsPort)
+    this.httpUrl = urlOf('http://', running.http?.port) || this.httpsUrl
     this.busAddress = running.mesh?.mesh.busAddress ?? ''
     this.#running = running
     this.closed = running.closed.then(() => {

@@ -7,7 +7,16 @@
 import { Buffer } from 'node:buffer'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server } from 'node:net'
-import { type AcceptedHandle, acceptFrom, SocketOutlet } from '../../resp/index.ts'
+import {
+  acceptFrom,
+  type ClientOutlet,
+  isTlsHello,
+  type SocketEvents,
+  SocketOutlet,
+  type TlsClient,
+  TlsOutlet,
+} from '../../resp/index.ts'
+import { NO_TLS_HERE, type OnRefused, tlsRefusals } from '../log/tls-refusals.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
 import { ConnectionPlaces } from '../transport/connection-places.ts'
 import { isOwnAddress } from '../transport/own-addresses.ts'
@@ -31,6 +40,7 @@ export class HttpAdapter {
   readonly #timers: TimerGroup
   readonly #batch: CommandBatch
   readonly #held: HeldReplies
+  readonly #onRefused: OnRefused
   readonly #servers: Server[] = []
   readonly #connections = new Set<HttpConnection>()
   /** The connections that have shown a token. */
@@ -49,6 +59,8 @@ export class HttpAdapter {
   ) {
     this.#timers = timers
     this.#context = context
+    const { log, ports } = context.node.state
+    this.#onRefused = tlsRefusals(log, 'http-port', () => ports.wallMs())
     this.#batch = new CommandBatch(context.node.table)
     this.#held = new HeldReplies(limits.repliesBytesMax)
     this.places = new ConnectionPlaces(
@@ -80,13 +92,24 @@ export class HttpAdapter {
         const server = createServer().listen({ host, port: this.port, backlog: this.places.limits.countMax })
         await once(server, 'listening')
         this.#servers.push(server.on('error', this.connectionContext.onError))
-        acceptFrom(server, (handle) => this.#onAccepted(handle))
+        acceptFrom(server, (handle) =>
+          this.#onAccepted((events) => new SocketOutlet(handle, this.#chunk, events)),
+        )
         this.port = (server.address() as AddressInfo).port
       }
     } catch (error) {
       await this.close()
       throw error
     }
+  }
+
+  /** Serves a client of the HTTPS port. */
+  adopt(client: TlsClient): void {
+    const needsCertificate = this.#context.node.state.config.text('tls-auth-clients') === 'yes'
+    this.#onAccepted(
+      (events) => new TlsOutlet(client, events),
+      needsCertificate && client.certificateName === undefined,
+    )
   }
 
   /** Requests under way get their responses, for `graceMs` at most. */
@@ -105,12 +128,17 @@ export class HttpAdapter {
     clearTimeout(timer)
   }
 
-  #onAccepted(handle: AcceptedHandle): void {
+  #onAccepted(open: (events: SocketEvents) => ClientOutlet, lacksCertificate = false): void {
     const { guard } = this.#timers
-    const outlet = new SocketOutlet(handle, this.#chunk, {
-      onRead: guard((_outlet, length) => connection.onChunk(this.#chunk.subarray(0, length))),
+    let isNew = true
+    const outlet = open({
+      onRead: guard((_outlet, chunk) => {
+        if (isNew && isTlsHello(chunk)) this.#onRefused(remoteAddress, NO_TLS_HERE)
+        isNew = false
+        connection.onChunk(chunk)
+      }),
       onWritten: guard(({ queuedBytes }) => connection.onDrain(queuedBytes)),
-      onEnd: guard<SocketOutlet>(() => connection.onEnd()),
+      onEnd: guard<ClientOutlet>(() => connection.onEnd()),
       onClosed: () => this.#onClosed(connection),
     })
     const remoteAddress = outlet.socket.remoteAddress ?? ''
@@ -120,7 +148,7 @@ export class HttpAdapter {
     const connection: HttpConnection = new HttpConnection(
       this.connectionContext,
       outlet,
-      { remoteAddress, isFromThisMachine },
+      { remoteAddress, isFromThisMachine, certificateName: outlet.certificateName ?? '', lacksCertificate },
       router,
     )
     if (this.#connections.size === 0) {
@@ -135,7 +163,7 @@ export class HttpAdapter {
   }
 
   /** The connection has shown a token. False: `maxclients` others have done so. */
-  #admit(connection: HttpConnection, outlet: SocketOutlet): boolean {
+  #admit(connection: HttpConnection, outlet: ClientOutlet): boolean {
     if (this.#clients.has(connection)) return true
     const { clientsMax, tcpKeepAliveSeconds } = this.#context.node.serverLimits
     if (this.#clients.size >= clientsMax) return false

@@ -4,6 +4,8 @@
  */
 
 import { Buffer } from 'node:buffer'
+import { NO_CERTIFICATE } from '../log/tls-refusals.ts'
+import { HEALTH_ROUTES } from './health-routes.ts'
 import { accessOf, allows, refusesPage, TOKEN_PARAMETER, tokenNameOf } from './http-admission.ts'
 import { badRequest, type Problem, problem } from './item-port.ts'
 import { percentDecoded, readQuery } from './json-bytes.ts'
@@ -24,6 +26,9 @@ const FIXED_PATHS = new Set(ROUTES.map(({ path }) => path))
 const PREFIXES = [...FIXED_PATHS]
   .filter((path) => path.includes(':'))
   .map((path) => ({ path, prefix: prefixOf(path) }))
+/** The health checks of Kubernetes and of load balancers cannot show a certificate. */
+const PUBLIC_PATHS = new Set(HEALTH_ROUTES.flatMap(({ access, path }) => (access === 'public' ? path : [])))
+const UNCERTIFIED = problem(403, 'FORBIDDEN', NO_CERTIFICATE)
 const TOO_MANY_CLIENTS = problem(503, 'OVERLOADED', 'ERR max number of clients reached')
 const WRONG_METHOD = problem(405, 'METHOD_NOT_ALLOWED', 'this path does not support that method')
 const MALFORMED = badRequest('the path or the query is malformed')
@@ -42,6 +47,7 @@ export class HttpRouter implements HttpConversation {
   }
 
   route(head: HttpHead): HttpAnswer | Handler {
+    if (head.lacksCertificate && !PUBLIC_PATHS.has(head.path)) return answerOf(UNCERTIFIED)
     const fixed = FIXED_PATHS.has(head.path)
       ? head.path
       : PREFIXES.find(({ prefix }) => head.path.startsWith(prefix))?.path

@@ -2,6 +2,7 @@
  * Open HTTP [Adapter]: connects the HTTP routes to one node, and opens the HTTP port for them.
  */
 import { monotonicMs } from '../../gossip/index.ts'
+import type { TlsClient } from '../../resp/index.ts'
 import { Management } from '../mesh/management/management.ts'
 import { OverviewFeed } from '../mesh/management/overview-feed.ts'
 import type { MeshNode } from '../mesh/node.ts'
@@ -27,9 +28,18 @@ export interface HttpOptions {
 export interface RunningHttp {
   readonly port: number
   readonly context: HttpContext
+  /** Serves a client of the HTTPS port. */
+  adopt(client: TlsClient): void
   /** From now on readiness checks fail, and connections are not kept alive. Everything else goes on. */
   drain(): void
   close(graceMs?: number): Promise<void>
+}
+
+/** The response to a client that the HTTPS port refuses before it has read a request. */
+export function refusalResponse(reason: string): string {
+  const body = `${JSON.stringify({ error: reason, code: 'FORBIDDEN' })}\n`
+  const head = `connection: close\r\ncontent-type: application/json\r\ncontent-length: ${body.length}`
+  return `HTTP/1.1 403 Forbidden\r\n${head}\r\n\r\n${body}`
 }
 
 export async function openHttp(
@@ -71,6 +81,7 @@ export async function openHttp(
   return {
     port: adapter.port,
     context,
+    adopt: (client) => adapter.adopt(client),
     drain: () => {
       context.isDraining = true
       adapter.connectionContext.isDraining = true

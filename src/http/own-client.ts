@@ -95,10 +95,12 @@ export class OwnClient {
       }
       return 0
     }
-    const { local, remote } = ends
+    const { certificateName, isTls, local, remote } = ends
     const outlet: Outlet = {
       remote,
       local,
+      isTls,
+      certificateName,
       write,
       close: onClosed,
       destroy: onClosed,

@@ -23,6 +23,10 @@ export interface HttpHead {
   readonly query: string
   readonly remoteAddress: string
   readonly isFromThisMachine: boolean
+  /** The common name of the client's verified certificate. Empty if it has none, or if tls-auth-clients-user is off. */
+  readonly certificateName: string
+  /** The client has come over HTTPS without the certificate that tls-auth-clients demands. */
+  readonly lacksCertificate: boolean
   /** By name in lower case. */
   readonly headers: ReadonlyMap<string, string>
   readonly bodyLength: number | 'chunked'

@@ -25,7 +25,7 @@ import { planOf } from '../placement/plan.ts'
 import { REPLICATION_MAX } from '../placement/ring.ts'
 import { Decommission } from '../replication/rebalance/decommission.ts'
 import { encodeNodeMeta, type NodeMeta, PeerStatuses } from '../routing/peer-status.ts'
-import { hostOf } from '../session/announced-address.ts'
+import { hostOf, portOf } from '../session/announced-address.ts'
 import { PLACEMENT_MODES, type PlacementMode } from '../session/mesh-interface.ts'
 import type { Session } from '../session/session.ts'
 import { derive } from '../transport/mesh-keys.ts'
@@ -315,9 +315,11 @@ export class MeshMembers {
   /** The address `host:port` at which clients reach the node. */
   clientAddressOf(id: string, session: Session): string | undefined {
     const nodeMeta = this.peerStatuses.get(id)?.nodeMeta
-    if (nodeMeta === undefined || nodeMeta.clientPort === 0) return undefined
-    const { host } = nodeMeta
-    return `${hostOf({ host, listensOnAll: this.listensOnAll(nodeMeta) }, session)}:${nodeMeta.clientPort}`
+    if (nodeMeta === undefined) return undefined
+    const { clientPort, host, tlsPort = 0 } = nodeMeta
+    const port = portOf({ port: clientPort, tlsPort }, session)
+    if (port === 0) return undefined
+    return `${hostOf({ host, listensOnAll: this.listensOnAll(nodeMeta) }, session)}:${port}`
   }
 
   /** 0 for a node on another machine, whose addresses are not those of this machine. */
@@ -345,10 +347,12 @@ export class MeshMembers {
   }
 
   #nodeMeta(): Buffer {
-    const { client, httpPort, marks, name } = this.#settings
+    const { client, httpPort, httpsPort, marks, name } = this.#settings
     return encodeNodeMeta({
       clientPort: client.port || this.#parts.node.state.port,
       httpPort,
+      tlsPort: client.tlsPort,
+      httpsPort,
       isReady: this.isReady,
       isStalled: this.#isStalled,
       isSeedless: this.isReady && !this.membership.hasSeeds,

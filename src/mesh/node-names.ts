@@ -32,7 +32,7 @@ export class NodeNames {
     if (belief === undefined) return this.#names.get(id) ?? address ?? id.slice(0, 8)
     const { record, nodeMeta } = belief
     if (nodeMeta.name !== '') return nodeMeta.name
-    if (nodeMeta.host !== '') return `${nodeMeta.host}:${nodeMeta.clientPort}`
+    if (nodeMeta.host !== '') return `${nodeMeta.host}:${nodeMeta.clientPort || nodeMeta.tlsPort}`
     return splitAddress(record.address).host
   }
 

@@ -3,6 +3,7 @@
  * node tells its own subscribers. A mesh that has spread has no such primary, and publishes nothing.
  */
 import { SERVING } from '../replication/ownership/slot-roles.ts'
+import type { MeshNode } from '../session/mesh-interface.ts'
 import type { MeshParts } from './parts.ts'
 
 const CHANNEL = '+switch-master'
@@ -12,7 +13,7 @@ const PREFIX = '+'
 export class PrimaryAnnouncer {
   readonly #parts: MeshParts
   /** The address is kept, because the mesh may have removed the node by the time that it is needed. */
-  #primary: { readonly id: string; readonly address: string } | undefined
+  #primary: MeshNode | undefined
   #believed: { readonly id: string | undefined; readonly sinceMs: number } = { id: undefined, sinceMs: 0 }
 
   constructor(parts: MeshParts) {
@@ -32,11 +33,14 @@ export class PrimaryAnnouncer {
     const primary = mesh.nodes().find((one) => one.id === id)
     if (primary === undefined) return
     const former = this.#primary
-    this.#primary = { id, address: `${primary.host} ${primary.port}` }
+    this.#primary = primary
     if (former === undefined) return
     for (const name of config.words('sentinel-master-names')) {
-      const message = Buffer.from(`${name} ${former.address} ${this.#primary.address}`, 'latin1')
-      channels.publish(CHANNEL, message, 0, message.length, PREFIX)
+      for (const kind of ['port', 'tlsPort'] as const) {
+        if (primary[kind] === 0) continue
+        const text = `${name} ${former.host} ${former[kind]} ${primary.host} ${primary[kind]}`
+        channels.publishByKind(kind === 'tlsPort', CHANNEL, Buffer.from(text, 'latin1'), PREFIX)
+      }
     }
   }
 }

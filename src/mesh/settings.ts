@@ -13,6 +13,7 @@ import {
 } from '../../gossip/index.ts'
 import { type Config, meshWideMarks } from '../config/index.ts'
 import { groupPatterns } from '../config/key-groups.ts'
+import { portsOf } from '../config/ports.ts'
 import { splitBrainSettings } from '../config/split-brain.ts'
 import { type Announced, hostnameOf, listensOnAllOf } from '../session/announced-address.ts'
 import { hexIdOf } from '../session/hex-id.ts'
@@ -21,8 +22,6 @@ import { edgeIdOf } from '../transport/mesh-keys.ts'
 import { readSeed } from '../transport/seed-names.ts'
 import { type MeshSecret, meshSecret } from './secret.ts'
 
-export const BUS_OFFSET = 10_000
-export const HTTP_OFFSET = 2000
 /** Default of virtual-nodes: weight 1. */
 const ORDINARY_POINTS = 64
 const ORDINARY_PRIORITY = 100
@@ -38,6 +37,8 @@ export interface ClientAddress extends Announced {
   readonly hostname: string
   /** 0: the port that this node listens on. */
   readonly port: number
+  /** 0: the node has none. */
+  readonly tlsPort: number
 }
 
 /** Settings of the failure detector and the split-brain strategy. */
@@ -61,6 +62,7 @@ export interface MeshSettings extends MeshSecret {
   readonly announcedBusPort: number
   readonly client: ClientAddress
   readonly httpPort: number
+  readonly httpsPort: number
   readonly roles: readonly string[]
   /** `virtual-nodes 0`: the node keeps no data and is no member (edge/edge-node.ts). */
   readonly isEdge: boolean
@@ -91,7 +93,8 @@ export function meshSettings(
   bindHosts: readonly string[] = [boundHost],
 ): MeshSettings {
   const name = config.text('id')
-  const busPort = config.number('bus-port') || Math.min(port + BUS_OFFSET, 65535)
+  const ports = portsOf(config, port)
+  const busPort = Math.min(ports.busPort, 65535)
   const points = config.number('virtual-nodes')
   const priority = config.number('replica-priority')
   const weightRole = points === ORDINARY_POINTS ? [] : [`${WEIGHT_ROLE}${points}`]
@@ -109,12 +112,13 @@ export function meshSettings(
     // The instances of a serverless function share one configuration, and so one name. A data node must be the
     // same node after a restart: the other owners wait for its reply before they serve a slot that it may know best.
     id: points === 0 ? edgeId : hexIdOf(name || joinAddress(host, announcedBusPort)),
-    name: name === '' ? joinAddress(client.host, client.port || port) : name,
+    name: name === '' ? joinAddress(client.host, client.port || port || client.tlsPort) : name,
     host,
     busPort,
     announcedBusPort,
     client,
-    httpPort: config.number('http-port') || port + HTTP_OFFSET,
+    httpPort: ports.httpPort,
+    httpsPort: ports.httpsPort,
     roles: [...config.words('roles'), ...weightRole, ...priorityRole],
     ...secret,
     replicationFactor: config.number('replication-factor'),
@@ -172,6 +176,7 @@ function clientAddress(config: Config, boundHost: string, bindHosts: readonly st
     host,
     hostname: config.text('cluster-announce-hostname') || hostnameOf(host),
     port: config.number('cluster-announce-port'),
+    tlsPort: config.number('cluster-announce-tls-port') || config.number('tls-port'),
     listensOnAll: given === '' ? listensOnAllOf(bindHosts) : 0,
   }
 }

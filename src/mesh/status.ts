@@ -3,6 +3,7 @@
  * operator's commands (meet, forget, leave, repair) change anything.
  */
 import { joinAddress, splitAddress } from '../../gossip/index.ts'
+import { BUS_OFFSET, HTTP_OFFSET } from '../config/ports.ts'
 import { RECOVERING, SERVING } from '../replication/ownership/slot-roles.ts'
 import { errorReply, OK } from '../routing/forwarding/merge-replies.ts'
 import { ReplyPlaceholder } from '../routing/forwarding/reply-placeholder.ts'
@@ -30,7 +31,7 @@ import { limitsOf } from './limits.ts'
 import { verdictOf } from './management/verdict.ts'
 import type { MeshNode as MeshNodeMachine } from './node.ts'
 import { handOffOf, slotStateOf } from './rebalance-status.ts'
-import { HTTP_OFFSET, weightOf } from './settings.ts'
+import { weightOf } from './settings.ts'
 
 const ORDINARY_POINTS = 64
 const NO_MEMBER = 'an edge node is no member of the mesh'
@@ -236,6 +237,8 @@ export class MeshStatus implements MeshInterface {
       busHost: settings.host,
       busPort: settings.announcedBusPort,
       httpPort: settings.httpPort,
+      tlsPort: settings.client.tlsPort,
+      httpsPort: settings.httpsPort,
       roles: settings.roles,
       status: member?.status ?? (this.#mesh.members.isUp ? 'up' : 'joining'),
       health: this.#mesh.isReady ? 'online' : 'loading',
@@ -260,7 +263,10 @@ export class MeshStatus implements MeshInterface {
     const belief = this.#mesh.peerStatuses.get(member.id)
     const bus = splitAddress(member.address)
     const host = belief?.nodeMeta.host || bus.host
-    const port = belief?.nodeMeta.clientPort || Math.max(0, bus.port - 10_000)
+    const { clientPort = 0, httpPort = 0, httpsPort = 0, tlsPort = 0 } = belief?.nodeMeta ?? {}
+    // Until a node has announced its ports, they are taken to be the usual ones.
+    const isKnown = clientPort + tlsPort !== 0
+    const port = isKnown ? clientPort : Math.max(0, bus.port - BUS_OFFSET)
     const nowMs = this.#mesh.clock.monotonicMs()
     const heardMs = this.#mesh.peerStatuses.heardMs(member.id)
     const isHeard = Number.isFinite(heardMs)
@@ -274,7 +280,9 @@ export class MeshStatus implements MeshInterface {
       port,
       busHost: bus.host,
       busPort: bus.port,
-      httpPort: belief?.nodeMeta.httpPort || port + HTTP_OFFSET,
+      httpPort: isKnown ? httpPort : port + HTTP_OFFSET,
+      tlsPort,
+      httpsPort,
       roles: member.roles,
       status: member.status,
       health: this.#healthOf(member.id),

@@ -6,6 +6,7 @@ import { ADMIN } from '../commands/command.ts'
 import { VERSION } from '../config/version.ts'
 import { TIMED_COMMANDS } from '../session/answer-times.ts'
 import { boundUs } from '../session/latency-buckets.ts'
+import { DAY_MS } from '../transport/certificate-troubles.ts'
 import { type Metric, one, oneEach, type Sample, type Scene } from './metric.ts'
 
 /** A selection of the steps in the statistics; each is about sixteen times as long as the one before. */
@@ -88,6 +89,16 @@ function memoryKinds({ memory }: Scene): readonly Sample[] {
   return oneEach('kind', Object.entries(kinds))
 }
 
+function certificateDays({ node: { certificates, ports } }: Scene): readonly Sample[] {
+  if (certificates === undefined) return []
+  const { authoritiesExpireMs: ca, expiresMs: node } = certificates.current
+  const ends = Object.entries({ node, ca }).filter(([, ms]) => Number.isFinite(ms))
+  return oneEach(
+    'certificate',
+    ends.map(([name, ms]) => [name, (ms - ports.wallMs()) / DAY_MS]),
+  )
+}
+
 export const nodeMetrics: readonly Metric[] = [
   {
     name: 'info',
@@ -100,6 +111,19 @@ export const nodeMetrics: readonly Metric[] = [
     kind: 'gauge',
     help: 'When the node was started, in seconds since 1970.',
     read: ({ node }) => one(Math.floor(node.startedMs / 1000)),
+  },
+  {
+    name: 'certificate_days_left',
+    kind: 'gauge',
+    help: 'Days until the certificate that is in use expires (node), and until the last CA does (ca). Only with TLS.',
+    read: certificateDays,
+  },
+  {
+    name: 'certificate_reload_failed',
+    kind: 'gauge',
+    help: '1: the files for TLS have changed and cannot be used, so the old certificate is still in use. Only with TLS.',
+    read: ({ node: { certificates } }) =>
+      certificates === undefined ? [] : one(Number(certificates.problem !== '')),
   },
   {
     name: 'command_duration_seconds',

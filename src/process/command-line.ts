@@ -2,7 +2,7 @@
  * Command line [Adapter]: the commands of `hypercache` other than running one node: start a whole mesh on this machine, ask a
  * running mesh, make a secret, print help.
  */
-import { connect, ReplyError } from '../../resp/index.ts'
+import { ReplyError } from '../../resp/index.ts'
 import { containerNotice } from '../config/container-memory.ts'
 import { hideSecrets, readArguments, readFile, reportErrors, say, sayVersion } from './arguments.ts'
 import { saveCodeCache } from './code-cache.ts'
@@ -20,6 +20,7 @@ import { localHostOf } from './operator/invocation.ts'
 import { runOperatorCommand } from './operator/operator-commands.ts'
 import { supervise } from './supervise.ts'
 import { freshSecret } from './system.ts'
+import { connectToNode } from './tls-client.ts'
 
 /** main.ts runs `start`, which is a program of its own. */
 const RUNNERS: Readonly<
@@ -60,9 +61,8 @@ async function startMesh(argv: readonly string[]): Promise<void> {
   if (errors.length > 0) return reportErrors(errors)
   if (loaded.containerBytes !== undefined)
     say(`hypercache: ${containerNotice(loaded.containerBytes, nodes.length)}`)
-  const password = loaded.config.text('requirepass')
   Object.assign(process.env, environment)
-  process.exit(await supervise(nodes, password === '' ? {} : { password }, readyText(nodes, loaded.config)))
+  process.exit(await supervise(nodes, loaded.config, readyText(nodes, loaded.config)))
 }
 
 async function compile(): Promise<void> {
@@ -85,13 +85,9 @@ async function compile(): Promise<void> {
 async function ping(argv: readonly string[]): Promise<void> {
   const loaded = readArguments(argv)
   if (loaded === undefined) return
-  const password = loaded.config.text('requirepass')
-  const client = await connect({
-    host: localHostOf(loaded.config),
-    port: loaded.config.number('port'),
-    deadlineMs: 2000,
-    ...(password === '' ? {} : { password }),
-  })
+  const { config } = loaded
+  const port = config.number('port') || config.number('tls-port')
+  const client = await connectToNode(config, localHostOf(config), port, 2000)
   const reply = await client.call('PING')
   await client.close()
   if (reply instanceof ReplyError) throw reply

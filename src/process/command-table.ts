@@ -48,7 +48,7 @@ const OPERATOR_COMMANDS = {
     flags: { '--force': 'Spread although clients have sent requests that need one primary' },
   },
   doctor: {
-    summary: 'Check keys, memory, ports, UDP, clocks, versions, settings and secrets',
+    summary: 'Check keys, memory, ports, UDP, clocks, versions, settings, secrets, TLS',
     flags: { '--before-start': 'Ask no node: check whether one could start here' },
   },
 } as const satisfies Record<string, CommandRow>
@@ -58,6 +58,8 @@ const OPERATOR_FLAGS = {
   '--host HOST': 'The node to ask [this machine]',
   '--port PORT': 'Its client port [6379]; its HTTP port is 2000 higher',
   '--http-port PORT': 'Its HTTP port, if that is another one',
+  '--tls-port PORT': 'Its port with TLS: use HTTPS, which is 2000 higher',
+  '--tls-ca-cert-file FILE': 'The CA of the nodes; also --tls-cert-file, --tls-key-file',
   '--url URL': 'Talk only to this address, such as a proxy with TLS',
   '--config FILE': 'Take the ports and the token from the file of a node',
   '--http-admin-token TOKEN': 'Safer: the variable HYPERCACHE_HTTP_ADMIN_TOKEN',

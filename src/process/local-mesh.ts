@@ -11,14 +11,24 @@ import { joinAddress } from '../../gossip/index.ts'
 import { maxmemoryWithin } from '../config/container-memory.ts'
 import { upstashVariables } from '../config/http-tokens.ts'
 import { type Config, type Loaded, withoutSecrets } from '../config/index.ts'
-import { BUS_OFFSET, HTTP_OFFSET } from '../mesh/settings.ts'
+import { isTlsOnly, portsOf } from '../config/ports.ts'
 
 /** Flags of `hypercache mesh` that `hypercache start` does not have. */
 export const OWN_FLAGS: readonly string[] = ['nodes']
 /** The message that a node sends to its parent process, over their IPC channel, when it is ready. */
 export const READY = 'ready'
 /** Flags with a different value for each node: the given ones are not passed on. */
-const DIVIDED_FLAGS: readonly string[] = ['nodes', 'id', 'port', 'bus-port', 'http-port', 'seeds', 'mesh']
+const DIVIDED_FLAGS: readonly string[] = [
+  'nodes',
+  'id',
+  'port',
+  'bus-port',
+  'http-port',
+  'tls-port',
+  'https-port',
+  'seeds',
+  'mesh',
+]
 const NODES_DEFAULT = '3'
 export const NODES_MAX = 64
 const PORT_MAX = 65535
@@ -55,11 +65,11 @@ export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTermina
   const errors = [...loaded.errors]
   const count = readCount(loaded.own.get('nodes') ?? NODES_DEFAULT)
   if (count === 0) errors.push(`--nodes: argument must be a number from 1 to ${NODES_MAX}`)
-  const first = firstPorts(config)
-  errors.push(...portErrors(first, count))
+  const first = portsOf(config)
+  errors.push(...portErrors(config, count))
   if (errors.length > 0) return { nodes: [], environment: {}, errors }
   const host = hostOf(config.words('bind'))
-  const buses = Array.from({ length: count }, (_, i) => joinAddress(host, first.bus + i))
+  const buses = Array.from({ length: count }, (_, i) => joinAddress(host, first.busPort + i))
   const outer = config.words('seeds')
   const { words, environment } = withoutSecrets(withoutDivided(argv))
   const shared = [...words, ...defaultFlags(config, isTerminal)]
@@ -71,26 +81,28 @@ export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTermina
   const primaryCount = config.text('placement') === 'spread' ? count : 1
   const nodes = buses.map((bus, i): PlannedNode => {
     const name = `${config.text('id') || 'node'}-${i + 1}`
-    const ports = ['--port', `${first.port + i}`, '--bus-port', `${first.bus + i}`]
-    const own = ['--id', name, ...ports, '--http-port', `${first.http + i}`, '--mesh', 'yes']
+    const ports = firstPorts(config).flatMap(([flag, port]) => [`--${flag}`, `${port + i}`])
+    const own = ['--id', name, ...ports, ...(isTlsOnly(config) ? ['--port', '0'] : []), '--mesh', 'yes']
     const seeds = outer.length === 0 ? buses : [...outer, ...buses.filter((one) => one !== bus)]
     const argv = ['start', ...shared, ...own, '--seeds', seeds.join(',')]
-    const httpUrl = config.is('http') ? `http://${joinAddress(host, first.http + i)}` : undefined
-    return { name, host, port: first.port + i, httpUrl, argv, primaryCount }
+    const [scheme, httpPort] = first.httpPort === 0 ? ['https', first.httpsPort] : ['http', first.httpPort]
+    const httpUrl = config.is('http') ? `${scheme}://${joinAddress(host, httpPort + i)}` : undefined
+    return { name, host, port: (first.port || first.tlsPort) + i, httpUrl, argv, primaryCount }
   })
   return { nodes, environment, errors }
 }
 
-interface Ports {
-  readonly port: number
-  readonly bus: number
-  readonly http: number
-}
-
-function firstPorts(config: Config): Ports {
-  const port = config.number('port')
-  const bus = config.number('bus-port') || port + BUS_OFFSET
-  return { port, bus, http: config.number('http-port') || port + HTTP_OFFSET }
+/** The ports that the first node has, by their flags. */
+function firstPorts(config: Config): [flag: string, port: number][] {
+  const { busPort, httpPort, httpsPort, port, tlsPort } = portsOf(config)
+  const all = {
+    port,
+    'bus-port': busPort,
+    'http-port': httpPort,
+    'tls-port': tlsPort,
+    'https-port': httpsPort,
+  }
+  return Object.entries(all).filter(([, number]) => number !== 0)
 }
 
 function readCount(text: string): number {
@@ -98,13 +110,10 @@ function readCount(text: string): number {
   return count <= NODES_MAX ? count : 0
 }
 
-function portErrors({ port, bus, http }: Ports, count: number): string[] {
-  if (port === 0) return ['--port: argument must be the port of the first node, not 0']
-  const ranges: [string, number][] = [
-    ['port', port],
-    ['bus-port', bus],
-    ['http-port', http],
-  ]
+function portErrors(config: Config, count: number): string[] {
+  if (config.number('port') === 0 && !isTlsOnly(config))
+    return ['--port: argument must be the port of the first node, not 0']
+  const ranges = firstPorts(config)
   const errors: string[] = []
   for (const [i, [name, from]] of ranges.entries()) {
     const last = from + count - 1
@@ -177,7 +186,7 @@ export function isWhole(clusterInfo: string, count: number, primaryCount: number
 export function readyText(nodes: readonly PlannedNode[], config: Config): string {
   const [first, last] = [nodes[0]!, nodes.at(-1)!]
   const where = first === last ? `port ${first.port}` : `ports ${first.port} to ${last.port}`
-  const at = first.host === LOOPBACK ? '' : `-h ${first.host} `
+  const at = (isTlsOnly(config) ? '--tls ' : '') + (first.host === LOOPBACK ? '' : `-h ${first.host} `)
   return [
     `the mesh is ready: ${nodes.length} ${first === last ? 'node' : 'nodes'} on ${where}; any of them serves all keys`,
     `connect with: redis-cli ${at}-p ${first.port}   (cluster-aware clients: redis-cli ${at}-c -p ${last.port})`,
@@ -195,7 +204,7 @@ likewise on the bus port (port + 10000) and the HTTP port (port + 2000). The out
 
   --nodes <int>  [${NODES_DEFAULT}]
       How many nodes, 1 to ${NODES_MAX}.
-  --port, --bus-port, --http-port <int>
+  --port, --bus-port, --http-port, --tls-port, --https-port <int>
       Those of the first node.
   --id <text>  [node]
       What the names of the nodes begin with.

@@ -9,11 +9,13 @@ import { dropIdleLarge, type RunningServer, startServer } from '../../resp/index
 import { AssertionFailure, guardOf, type OnError } from '../assertion.ts'
 import { upstashVariables } from '../config/http-tokens.ts'
 import type { Config } from '../config/index.ts'
+import { isTlsOnly, portsOf } from '../config/ports.ts'
 import { VERSION } from '../config/version.ts'
-import { openHttp, type RunningHttp } from '../http/open-http.ts'
+import { openHttp, type RunningHttp, refusalResponse } from '../http/open-http.ts'
 import type { Log } from '../log/log.ts'
+import { NO_TLS_HERE, tlsRefusals } from '../log/tls-refusals.ts'
 import { addressesOf, openMesh, type RunningMesh, reachableHost } from '../mesh/adapters.ts'
-import { HTTP_OFFSET, meshSettings } from '../mesh/settings.ts'
+import { meshSettings } from '../mesh/settings.ts'
 import { Node } from '../node/node.ts'
 import { TimerGroup } from '../scheduling/timers.ts'
 import type { NodePorts } from '../session/node-state.ts'
@@ -22,6 +24,7 @@ import { releaseAll } from '../store/reusable.ts'
 import { type Certificates, openCertificates } from '../transport/certificates.ts'
 import type { Transport } from '../transport/custom-transport.ts'
 import { isLoopback, isOwnAddress } from '../transport/own-addresses.ts'
+import { TlsListener, type TlsListenerOptions } from '../transport/tls-listener.ts'
 import { bindHosts } from './bind-hosts.ts'
 import { luaPorts, releaseLuaHost } from './lua.ts'
 import { freshId, systemPorts } from './system.ts'
@@ -40,6 +43,9 @@ export class RunningNode {
   mesh: RunningMesh | undefined
   http: RunningHttp | undefined
   certificates: Certificates | undefined
+  /** 0: the node serves no HTTPS. */
+  httpsPort = 0
+  readonly #tlsListeners: TlsListener[] = []
   #server: RunningServer | undefined
   #hosts: readonly string[] = []
   readonly #timers = new TimerGroup(guardOf((error) => this.#fail(error)))
@@ -68,20 +74,67 @@ export class RunningNode {
     const hosts = await Promise.all(bindHosts(config.words('bind')).map(addressOf))
     this.#hosts = hosts
     this.certificates = await openCertificates(config, node.state.log, this.#timers)
+    if (this.certificates !== undefined) node.state.certificates = this.certificates
     this.#server = await listen(node, hosts, this.#timers, this.#onError)
     node.state.port = this.#server.port
     if (config.is('mesh')) this.mesh = await openBus(node, hosts, this.#timers, this.#onError, transport)
     if (config.is('http')) this.http = await answerHttp(node, this.mesh, hosts, this.#timers, this.#onError)
+    const { httpsPort, tlsPort } = portsOf(config)
+    const [server, http] = [this.#server, this.http]
+    if (tlsPort !== 0) {
+      const clients = {
+        errorOf: (reason: string) => `-ERR ${reason}\r\n`,
+        onClient: server.adopt.bind(server),
+      }
+      await this.#listenWithTls('tls-port', tlsPort, clients).catch(
+        advised('for TLS: choose another --tls-port'),
+      )
+    }
+    if (httpsPort === 0 || http === undefined) return
+    const clients = { errorOf: refusalResponse, onClient: http.adopt, admitsProbes: true }
+    this.httpsPort = await this.#listenWithTls('https-port', httpsPort, clients).then(
+      () => httpsPort,
+      (error) => goOnWithout(node, 'https-port', httpsPort, error) ?? 0,
+    )
+  }
+
+  #listenWithTls(
+    directive: string,
+    port: number,
+    clients: Pick<TlsListenerOptions, 'errorOf' | 'onClient' | 'admitsProbes'>,
+  ): Promise<void> {
+    const { config, connectionStats, log } = this.node.state
+    const report = tlsRefusals(log, directive, Date.now)
+    const listener = new TlsListener({
+      ...clients,
+      config,
+      certificates: this.certificates!,
+      timers: this.#timers,
+      onRefused: (host, reason) => {
+        connectionStats.connectionsRejected++
+        report(host, reason)
+      },
+      onError: (error) => this.#onError('accept', error),
+    })
+    this.#tlsListeners.push(listener)
+    return listener.listen(this.#hosts, port)
+  }
+
+  #closeClients(graceMs: number): Promise<unknown> {
+    for (const listener of this.#tlsListeners) listener.close()
+    return Promise.all([this.#server?.close(graceMs), this.http?.close(graceMs)])
   }
 
   /** Joins or founds the mesh. `onReady`: the node would answer a write to any key. */
   async join(notices: readonly string[], onReady?: () => void): Promise<void> {
-    const { log, port } = this.node.state
+    const { config, log, port } = this.node.state
+    const tlsPort = config.number('tls-port') || undefined
     await this.mesh?.start()
     for (const notice of notices) log.notice(notice)
-    if (this.http !== undefined) logHttpAddress(this.node, this.#hosts, this.http.port)
+    logHttpAddress(this.node, this.#hosts, 'http', this.http?.port ?? 0)
+    logHttpAddress(this.node, this.#hosts, 'https', this.httpsPort)
     const reportReady = (): void => {
-      log.notice('ready to accept connections', { port, pid: process.pid, version: VERSION })
+      log.notice('ready to accept connections', { port, tlsPort, pid: process.pid, version: VERSION })
       onReady?.()
     }
     if (this.mesh === undefined) reportReady()
@@ -106,7 +159,7 @@ export class RunningNode {
     this.#phase = 'closing'
     this.#timers.close()
     this.node.state.spans?.close()
-    const parts = [this.#lua.thread.end(), this.#server?.close(0), this.http?.close(0)]
+    const parts: unknown[] = [this.#lua.thread.end(), this.#closeClients(0)]
     parts.push(this.mesh?.close(this.failure !== undefined))
     void Promise.allSettled(parts).then(releaseShared).then(this.#onClosed)
     return this.closed
@@ -139,7 +192,7 @@ export class RunningNode {
     http?.drain()
     if (!(await endLongScript(node, wait))) return
     await sendClientsOn(node, wait)
-    const closeClients = () => Promise.all([this.#server?.close(GRACE_MS), http?.close()])
+    const closeClients = () => this.#closeClients(GRACE_MS)
     await mesh?.leave(closeClients)
     await closeClients()
     if (mesh === undefined) node.state.log.report('notice', 'goodbye', 'goodbye')
@@ -172,9 +225,13 @@ async function endLongScript(
   return false
 }
 
-async function sendClientsOn({ state: { handoff, log } }: Node, wait: () => Promise<void>): Promise<void> {
+async function sendClientsOn({ state }: Node, wait: () => Promise<void>): Promise<void> {
+  const { handoff, log, router, waiters } = state
   const count = handoff.begin()
-  while (handoff.waitingCount() > 0) await wait()
+  while (handoff.waitingCount() > 0) {
+    handoff.endWaits((session) => [waiters, router].some((waits) => waits?.unblock(session, true)))
+    await wait()
+  }
   if (count > 0) log.notice('clients were redirected to other nodes', { clients: count })
 }
 
@@ -202,7 +259,6 @@ function openBus(
   )
 }
 
-/** If the HTTP port is taken and the operator did not choose it, the node runs without HTTP. */
 async function answerHttp(
   node: Node,
   mesh: RunningMesh | undefined,
@@ -210,25 +266,38 @@ async function answerHttp(
   timers: TimerGroup,
   onError: OnError,
 ): Promise<RunningHttp | undefined> {
-  const { config, log } = node.state
-  const isChosen = config.number('http-port') !== 0
-  const port = isChosen ? config.number('http-port') : node.state.port + HTTP_OFFSET
-  try {
-    return await openHttp(node, mesh?.mesh, {
-      hosts,
-      port,
+  const { httpPort: port, httpsPort } = portsOf(node.state.config, node.state.port)
+  const open = (at: number): Promise<RunningHttp> =>
+    openHttp(node, mesh?.mesh, {
+      hosts: at === 0 ? [] : hosts,
+      port: at,
       timers,
       onError: (error) => onError('http', error),
     })
-  } catch (error) {
-    if (isChosen) advised('for HTTP: choose another --http-port, or --http no')(error as PortError)
-    log.warning('HTTP listener disabled', { port, error: (error as Error).message })
-    return undefined
-  }
+  return open(port).catch(
+    (error) => goOnWithout(node, 'http-port', port, error) ?? (httpsPort === 0 ? undefined : open(0)),
+  )
 }
 
-function logHttpAddress({ state: { config, log } }: Node, hosts: readonly string[], port: number): void {
-  const url = `http://${joinAddress(reachableHost(hosts), port)}`
+/** If a port for HTTP is taken and the operator did not choose it, the node runs without it. */
+function goOnWithout(
+  { state }: Node,
+  name: 'http-port' | 'https-port',
+  port: number,
+  error: PortError,
+): undefined {
+  if (state.config.number(name) !== 0) advised(`for HTTP: choose another --${name}, or --http no`)(error)
+  state.log.warning('HTTP listener disabled', { port, error: error.message })
+}
+
+function logHttpAddress(
+  { state: { config, log } }: Node,
+  hosts: readonly string[],
+  scheme: string,
+  port: number,
+): void {
+  if (port === 0) return
+  const url = `${scheme}://${joinAddress(reachableHost(hosts), port)}`
   log.notice('serving HTTP', { page: `${url}/`, rest: upstashVariables(url, config) })
 }
 
@@ -239,8 +308,10 @@ function listen(
   onError: OnError,
 ): Promise<RunningServer> {
   const { config } = node.state
+  const onRefused = tlsRefusals(node.state.log, 'port', Date.now)
   return startServer({
-    hosts,
+    hosts: isTlsOnly(config) ? [] : hosts,
+    onTlsHello: (host) => onRefused(host, NO_TLS_HERE),
     port: config.number('port'),
     limits: node.serverLimits,
     stats: node.state.connectionStats,

@@ -7,11 +7,12 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { performance } from 'node:perf_hooks'
-import { connect } from '../../resp/index.ts'
+import type { Config } from '../config/index.ts'
 import { type LineOutlet, lostLinesText } from '../log/line-outlet.ts'
 import { afterEnd, isShortLife, isWhole, type PlannedNode, READY } from './local-mesh.ts'
 import { MEMORY_ENVIRONMENT } from './memory-environment.ts'
 import { standardOutlet } from './standard-output.ts'
+import { connectToNode } from './tls-client.ts'
 
 const LOOK_MS = 100
 const ANSWER_MS = 1000
@@ -33,22 +34,14 @@ interface Child {
   restart: NodeJS.Timeout | undefined
 }
 
-export interface Credentials {
-  readonly password?: string
-}
-
 /** Runs the nodes until they end or are asked to; resolves with the exit code. */
-export function supervise(
-  nodes: readonly PlannedNode[],
-  credentials: Credentials,
-  readyText: string,
-): Promise<number> {
-  return new Promise((resolve) => new Supervisor(nodes, credentials, readyText, resolve).start())
+export function supervise(nodes: readonly PlannedNode[], config: Config, readyText: string): Promise<number> {
+  return new Promise((resolve) => new Supervisor(nodes, config, readyText, resolve).start())
 }
 
 class Supervisor {
   readonly #children: readonly Child[]
-  readonly #credentials: Credentials
+  readonly #config: Config
   readonly #readyText: string
   readonly #onOver: (code: number) => void
   readonly #out: LineOutlet = standardOutlet('stdout', (count) =>
@@ -61,7 +54,7 @@ class Supervisor {
 
   constructor(
     nodes: readonly PlannedNode[],
-    credentials: Credentials,
+    config: Config,
     readyText: string,
     onOver: (code: number) => void,
   ) {
@@ -72,7 +65,7 @@ class Supervisor {
       shortLives: 0,
       restart: undefined,
     }))
-    this.#credentials = credentials
+    this.#config = config
     this.#readyText = readyText
     this.#onOver = onOver
   }
@@ -192,7 +185,7 @@ class Supervisor {
 
   async #isMeshWhole(): Promise<boolean> {
     if (!this.#children.every(({ isReady }) => isReady)) return false
-    const answers = this.#children.map(({ node }) => clusterInfo(node, this.#credentials))
+    const answers = this.#children.map(({ node }) => clusterInfo(node, this.#config))
     const whole = (await Promise.all(answers)).map((answer, i) =>
       isWhole(answer, this.#children.length, this.#children[i]!.node.primaryCount),
     )
@@ -201,9 +194,9 @@ class Supervisor {
 }
 
 /** Returns the reply to CLUSTER INFO; empty while the node does not reply. */
-async function clusterInfo({ host, port }: PlannedNode, credentials: Credentials): Promise<string> {
+async function clusterInfo({ host, port }: PlannedNode, config: Config): Promise<string> {
   try {
-    const client = await connect({ host, port, deadlineMs: ANSWER_MS, ...credentials })
+    const client = await connectToNode(config, host, port, ANSWER_MS)
     const answer = await client.call('CLUSTER', 'INFO')
     await client.close()
     return Buffer.isBuffer(answer) ? answer.toString('latin1') : ''

@@ -11,6 +11,8 @@ import { areMarks } from '../config/index.ts'
 export interface NodeMeta {
   readonly clientPort: number
   readonly httpPort: number
+  readonly tlsPort?: number
+  readonly httpsPort?: number
   readonly isReady: boolean
   /** The node is the primary of slots that it does not serve. */
   readonly isStalled?: boolean
@@ -35,6 +37,7 @@ export function encodeNodeMeta(nodeMeta: NodeMeta): Buffer {
   const flags =
     (isReady ? READY : 0) | (nodeMeta.isStalled ? STALLED : 0) | (nodeMeta.isSeedless ? SEEDLESS : 0)
   const fields = [1, clientPort, httpPort, flags, host, name, marks ?? '', listensOnAll, hostname]
+  fields.push(nodeMeta.tlsPort ?? 0, nodeMeta.httpsPort ?? 0)
   while (fields.length > 7 && (fields.at(-1) === '' || fields.at(-1) === 0)) fields.pop()
   return Buffer.from(JSON.stringify(fields), 'utf8')
 }
@@ -44,13 +47,16 @@ export function decodeNodeMeta(meta: Uint8Array): NodeMeta {
   try {
     const fields: unknown = JSON.parse(Buffer.from(meta).toString('utf8'))
     if (!Array.isArray(fields) || fields[0] !== 1) return NO_NODE_META
-    const [, clientPort, httpPort, flags, host, name, marks, all, hostname] = fields as unknown[]
+    const [, clientPort, httpPort, flags, host, name, marks, all, hostname, tlsPort, httpsPort] =
+      fields as unknown[]
     const isSound =
       isPort(clientPort) && isPort(httpPort) && typeof host === 'string' && typeof name === 'string'
     if (!isSound) return NO_NODE_META
     return {
       clientPort,
       httpPort,
+      ...(isPort(tlsPort) && { tlsPort }),
+      ...(isPort(httpsPort) && { httpsPort }),
       isReady: (Number(flags) & READY) !== 0,
       isStalled: (Number(flags) & STALLED) !== 0,
       isSeedless: (Number(flags) & SEEDLESS) !== 0,

@@ -23,6 +23,11 @@ export function hostOf({ host, listensOnAll }: Announced, session: Session): str
   return host === '' || isUsable(used, listensOnAll) ? used : host
 }
 
+/** The port for the kind of connection that this client has; 0: the node has none. */
+export function portOf(node: { readonly port: number; readonly tlsPort: number }, session: Session): number {
+  return session.connection.isTls ? node.tlsPort : node.port
+}
+
 /** A link-local address is valid on one machine only. */
 function isUsable(used: string, listensOnAll: number): boolean {
   const family = used.includes(':') ? ALL_IPV6 : ALL_IPV4

@@ -46,7 +46,8 @@ export class Channels {
     pattern: new Map(),
     shard: new Map(),
   }
-  #skipsNodeScope = false
+  /** Set while a message is published that is not for all subscribers. */
+  #isLeftOut: ((session: Session) => boolean) | null = null
 
   get channelCount(): number {
     return this.#listeners.channel.size
@@ -132,9 +133,16 @@ export class Channels {
 
   /** A keyspace event of another node. */
   publishRemoteEvent(channel: string, message: Uint8Array, start: number, end: number): void {
-    this.#skipsNodeScope = true
+    this.#isLeftOut = isNodeScope
     this.publish(channel, message, start, end)
-    this.#skipsNodeScope = false
+    this.#isLeftOut = null
+  }
+
+  /** A message that names ports, for the subscribers with TLS or for those without. */
+  publishByKind(isTls: boolean, channel: string, message: Uint8Array, prefix: string): void {
+    this.#isLeftOut = ({ connection }) => connection.isTls !== isTls
+    this.publish(channel, message, 0, message.length, prefix)
+    this.#isLeftOut = null
   }
 
   publishToShard(channel: string, message: Uint8Array, start: number, end: number): number {
@@ -179,7 +187,7 @@ export class Channels {
       return to.sessions.size
     }
     for (const session of to.sessions) {
-      if (this.#skipsNodeScope && session.isNodeScope) continue
+      if (this.#isLeftOut?.(session)) continue
       if (session.connection.isAnswering) {
         session.connection.sendShared(encoded(session.writer.protocol, words, message.subarray(start, end)))
         continue
@@ -203,12 +211,16 @@ export class Channels {
   ): void {
     const outputs: Partial<Record<2 | 3, Buffer>> = {}
     for (const session of sessions) {
-      if (this.#skipsNodeScope && session.isNodeScope) continue
+      if (this.#isLeftOut?.(session)) continue
       const { protocol } = session.writer
       session.connection.sendShared((outputs[protocol] ??= encoded(protocol, words, message)))
       this.slow.onWritten(session)
     }
   }
+}
+
+function isNodeScope(session: Session): boolean {
+  return session.isNodeScope
 }
 
 function encoded(protocol: 2 | 3, words: readonly (string | Buffer)[], message: Uint8Array): Buffer {

@@ -106,6 +106,12 @@ export class ClientConnection implements SessionConnection {
   get localAddress(): string {
     return this.connection.ends.local
   }
+  get isTls(): boolean {
+    return this.connection.ends.isTls === true
+  }
+  get certificateName(): string {
+    return this.connection.ends.certificateName ?? ''
+  }
   get descriptor(): number {
     return this.connection.id + 7
   }

@@ -7,7 +7,7 @@
  * This node waits only for clients that were notified, and closes no connection itself.
  */
 import type { Clock } from '../scheduling/clock.ts'
-import { hostIn, hostOf, isLoopbackHost } from './announced-address.ts'
+import { hostIn, hostOf, isLoopbackHost, portOf } from './announced-address.ts'
 import type { Clients } from './clients.ts'
 import type { MeshInterface, MeshNode } from './mesh-interface.ts'
 import type { MovingEndpoint, Session } from './session.ts'
@@ -57,6 +57,13 @@ export class ClientHandoff {
     return this.#notified.size
   }
 
+  /** Call this again and again: a blocking command may have been on its way when the notice left. */
+  endWaits(unblock: (session: Session) => boolean): void {
+    for (const session of this.#notified.keys()) {
+      if (session.wantsUnblock && session.isBlocked && unblock(session)) session.wantsUnblock = false
+    }
+  }
+
   /** How many notified clients are still connected and active. */
   waitingCount(): number {
     const nowMs = this.#ports.wallMs()
@@ -89,7 +96,9 @@ export class ClientHandoff {
   /** Distributes the clients over the nodes that stay, preferably those in this node's data centre. */
   #endpointFor(session: Session, wanted: MovingEndpoint): string | undefined {
     const nodes = this.#mesh().nodes()
-    const staying = nodes.filter((node) => isStaying(node) && endpointOf(node, session, wanted) !== undefined)
+    const staying = nodes.filter(
+      (node) => isStaying(node, session) && endpointOf(node, session, wanted) !== undefined,
+    )
     const dataCentre = dataCentreOf(nodes.find(({ isSelf }) => isSelf))
     const near = staying.filter((node) => dataCentreOf(node) === dataCentre)
     const eligible = near.length > 0 ? near : staying
@@ -98,10 +107,11 @@ export class ClientHandoff {
   }
 }
 
-/** Can clients of a leaving node continue on this node? */
-export function isStaying({ circuit, health, isLinkUp, isSelf, port, status }: MeshNode): boolean {
+/** Can this client of a leaving node continue on that node? */
+export function isStaying(node: MeshNode, session: Session): boolean {
+  const { circuit, health, isLinkUp, isSelf, status } = node
   const isWell = health === 'online' && isLinkUp && circuit !== 'open'
-  return !isSelf && status === 'up' && isWell && port !== 0
+  return !isSelf && status === 'up' && isWell && portOf(node, session) !== 0
 }
 
 /** Undefined: the client cannot reach the node, or cannot parse its address. */
@@ -111,7 +121,7 @@ function endpointOf(node: MeshNode, session: Session, wanted: MovingEndpoint): s
   const endpoint = readable.find((one) => one !== '' && !HAS_COLON.test(one))
   if (endpoint === undefined) return undefined
   const isOutOfReach = isLoopbackHost(endpoint) && !isLoopbackHost(hostIn(session.connection.localAddress))
-  return isOutOfReach ? undefined : `${endpoint}:${node.port}`
+  return isOutOfReach ? undefined : `${endpoint}:${portOf(node, session)}`
 }
 
 function dataCentreOf(node: MeshNode | undefined): string {

@@ -3,6 +3,7 @@
  * owns every slot. All values are read from the configuration at each call.
  */
 import type { Config } from '../config/index.ts'
+import { portsOf } from '../config/ports.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { hostnameOf } from './announced-address.ts'
 import { hexIdOf } from './hex-id.ts'
@@ -21,8 +22,6 @@ import type {
 import type { Session } from './session.ts'
 
 const PORT_MAX = 65535
-const BUS_PORT_DISTANCE = 10000
-const HTTP_PORT_DISTANCE = 2000
 const NOTHING: readonly never[] = []
 const EVERY_SLOT: readonly SlotRange[] = [{ first: 0, last: SLOT_COUNT - 1, owners: [0] }]
 const ALONE = 'this node is a single node'
@@ -169,10 +168,9 @@ export class SingleNodeMesh implements MeshInterface {
 
   #self(): MeshNode {
     const config = this.#config
-    const port = this.#listeningPort()
+    const { busPort, httpPort, httpsPort, port, tlsPort } = portsOf(config, this.#listeningPort())
     const given = config.text('cluster-announce-ip') || config.text('advertise')
     const host = given || firstAddress(config.words('bind'))
-    const busPort = config.number('bus-port') || portAbove(port, BUS_PORT_DISTANCE)
     return {
       id: this.selfId,
       name: this.#name,
@@ -180,9 +178,11 @@ export class SingleNodeMesh implements MeshInterface {
       listensOnAll: 0,
       hostname: config.text('cluster-announce-hostname') || hostnameOf(host),
       port: config.number('cluster-announce-port') || port,
+      tlsPort: config.number('cluster-announce-tls-port') || tlsPort,
       busHost: host,
-      busPort: config.number('cluster-announce-bus-port') || busPort,
-      httpPort: config.number('http-port') || portAbove(port, HTTP_PORT_DISTANCE),
+      busPort: config.number('cluster-announce-bus-port') || inRange(busPort),
+      httpPort: inRange(httpPort),
+      httpsPort: inRange(httpsPort),
       roles: config.words('roles'),
       status: 'up',
       health: 'online',
@@ -205,6 +205,6 @@ function firstAddress(words: readonly string[]): string {
 }
 
 /** 0 when the port would be out of range. */
-function portAbove(port: number, distance: number): number {
-  return port + distance > PORT_MAX ? 0 : port + distance
+function inRange(port: number): number {
+  return port > PORT_MAX ? 0 : port
 }

@@ -23,11 +23,14 @@ export interface MeshNode {
   readonly listensOnAll: number
   /** The announced hostname, or `host` if that is a name. */
   readonly hostname: string
+  /** For clients without and with TLS; 0: the node has no such port. */
   readonly port: number
+  readonly tlsPort: number
   /** Address and port for peers. */
   readonly busHost: string
   readonly busPort: number
   readonly httpPort: number
+  readonly httpsPort: number
   readonly roles: readonly string[]
   /** The status on which all members agree: joining, weakly-up, up, leaving, exiting, down. */
   readonly status: string

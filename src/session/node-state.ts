@@ -15,6 +15,7 @@ import type { ExpiryCycle } from '../store/eviction/expiry.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { Defragmentation } from '../store/memory/defragmentation.ts'
 import type { Spans, TracerPort } from '../tracing/spans.ts'
+import type { Certificates } from '../transport/certificates.ts'
 import type { Channels, MessageRelay } from './channels.ts'
 import type { ClientHandoff } from './client-handoff.ts'
 import type { Clients } from './clients.ts'
@@ -136,7 +137,9 @@ export interface NodeState {
   others: OtherNodes | null
   /** 1 for each slot whose keys this node counts when a command covers all keys; null: every slot. */
   servedSlots: Uint8Array | null
-  /** The actual port of the listener. */
+  /** Only on a node with TLS. */
+  certificates?: Certificates
+  /** The actual port of the listener; 0: there is only the port with TLS. */
   port: number
   /** The file that CONFIG REWRITE changes; empty when there is none. */
   configFile: string

@@ -29,6 +29,8 @@ const NOWHERE: SessionConnection = {
   remoteAddress: '',
   localAddress: '',
   descriptor: -1,
+  isTls: false,
+  certificateName: '',
 }
 
 export function ownSession(): Session {

@@ -49,6 +49,9 @@ export interface SessionConnection {
   readonly remoteAddress: string
   readonly localAddress: string
   readonly descriptor: number
+  readonly isTls: boolean
+  /** The common name of the client's verified certificate. Empty if it has none, or if tls-auth-clients-user is off. */
+  readonly certificateName: string
 }
 
 /** Follows the requests of a session while tracing is on. */
@@ -92,6 +95,8 @@ export class Session {
   isMonitor = false
   isNoEvict = false
   isNoTouch = false
+  /** After the notice of a leaving node, a blocking command of this client ends with -UNBLOCKED. */
+  wantsUnblock = false
   /** CLIENT MAINT_NOTIFICATIONS: the endpoint to announce when this node leaves; undefined: no notice. */
   movingEndpoint: MovingEndpoint | undefined = undefined
   /** READONLY: this node may answer reads from its replicas. */

@@ -6,23 +6,26 @@ import { constants, createPrivateKey, X509Certificate } from 'node:crypto'
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import type { SecureContext, SecureContextOptions } from 'node:tls'
 import type { Config } from '../config/index.ts'
-import type { Lifetime } from './certificate-expiry.ts'
+import type { CertificateFacts } from './certificate-troubles.ts'
 
 /** node:tls takes some milliseconds to load, so only a node that uses it loads it. */
 export type Tls = typeof import('node:tls')
 
-export interface Credentials extends Lifetime {
+export interface Credentials extends CertificateFacts {
   /** For `tls.createServer`. `ca` is always a list, so the public authorities of Node.js are never trusted. */
   readonly options: SecureContextOptions
   /** The same, for `tls.connect`. */
   readonly context: SecureContext
-  readonly certificate: X509Certificate
 }
 
 const FILES = ['tls-cert-file', 'tls-key-file', 'tls-ca-cert-file', 'tls-dh-params-file'] as const
 const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*(?:-----END CERTIFICATE-----)?/g
 /** Also keeps the node from reading a device that never ends. */
 const FILE_BYTES_MAX = 4 * 2 ** 20
+
+export function needsCertificates(config: Config): boolean {
+  return config.number('tls-port') !== 0 || config.number('https-port') !== 0
+}
 
 /** The credentials, or a sentence that says what is wrong with them. */
 export function readCredentials(config: Config, tls: Tls): Credentials | string {
@@ -69,6 +72,22 @@ export function readCredentials(config: Config, tls: Tls): Credentials | string 
     }
   } catch (error) {
     return `${directive}: ${(error as Error).message}`
+  }
+}
+
+/** For the command line, which may have only some of the files. Without a CA it trusts those of Node.js. Throws if a file is missing. */
+export function readClientOptions(config: Config): {
+  cert?: string
+  key?: string
+  passphrase?: string
+  ca?: string[]
+} {
+  const [cert, key, ca] = FILES.map((name) => utf8(config.text(name)))
+  const authorities = [...(ca ? [ca] : []), ...authorityFiles(config)].map(readSmallFile)
+  const passphrase = utf8(config.text('tls-key-file-pass'))
+  return {
+    ...(cert && key && { cert: readSmallFile(cert), key: readSmallFile(key), passphrase }),
+    ...(authorities.length > 0 && { ca: authorities }),
   }
 }
 

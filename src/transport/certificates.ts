@@ -6,8 +6,14 @@ import type { Config } from '../config/index.ts'
 import { tlsRows } from '../config/tls-rows.ts'
 import type { Log } from '../log/log.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
-import { DAY_MS, expiryWarning } from './certificate-expiry.ts'
-import { type Credentials, readCredentials, stampOfFiles, type Tls } from './certificate-files.ts'
+import {
+  type Credentials,
+  needsCertificates,
+  readCredentials,
+  stampOfFiles,
+  type Tls,
+} from './certificate-files.ts'
+import { DAY_MS, expiryTroubles } from './certificate-troubles.ts'
 
 /** Polling works on every file system and through every symbolic link. Watching does not. */
 const LOOK_MS = 1000
@@ -18,7 +24,7 @@ export async function openCertificates(
   log: Log,
   timers: Pick<TimerGroup, 'after'>,
 ): Promise<Certificates | undefined> {
-  if (config.number('tls-port') === 0 && config.number('https-port') === 0) return undefined
+  if (!needsCertificates(config)) return undefined
   const certificates = new Certificates(config, log.child('tls'), await import('node:tls'))
   const look = (): void => {
     certificates.look(Date.now())
@@ -69,10 +75,11 @@ export class Certificates {
       this.#log.report('warning', 'certificate-not-reloaded', sentence)
     }
     this.#lastFailure = failure
-    const warning = nowMs - this.#warnedMs < DAY_MS ? undefined : expiryWarning(this.current, nowMs)
-    if (warning === undefined) return
-    this.#warnedMs = nowMs
-    this.#log.report('warning', 'certificate-expires', warning)
+    if (nowMs - this.#warnedMs < DAY_MS) return
+    for (const { advice, text } of expiryTroubles(this.current, nowMs)) {
+      this.#warnedMs = nowMs
+      this.#log.report('warning', 'certificate-expires', `${text} ${advice}`)
+    }
   }
 
   /** Returns why the old credentials stay. */

@@ -30,6 +30,7 @@ import { measureScripts } from './scripts.ts'
 import { measureSdk } from './sdk.ts'
 import { startNode } from './sides.ts'
 import { bytesPerEntry, STREAM_ENTRIES, STREAM_RUNS } from './streams.ts'
+import { measureTls } from './tls.ts'
 import { nameOf, type Run, requestsOf, runsOf } from './workloads.ts'
 
 /** Throughput below this share of redis-server's is a defect, not machine noise. */
@@ -41,6 +42,7 @@ const SUITES: Readonly<Record<string, (report: Report, rounds: number) => unknow
   rest: measureRest,
   scripts: measureScripts,
   sdk: measureSdk,
+  tls: measureTls,
 }
 
 const words = process.argv.slice(2)

@@ -8,7 +8,7 @@
  */
 import { Cluster, Redis } from 'ioredis'
 import { createClient } from '../../src/client/index.ts'
-import { BUS_OFFSET } from '../../src/mesh/settings.ts'
+import { BUS_OFFSET } from '../../src/config/ports.ts'
 import { BROKER_FLAGS } from '../support/mesh-processes.ts'
 import { percentile } from './closed-loop.ts'
 import { type Contestant, pairedContest } from './contest.ts'

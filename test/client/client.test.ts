@@ -262,7 +262,7 @@ test('wrong options are refused with a sentence', async () => {
   const seeds = [
     [],
     'host',
-    ['rediss://host'],
+    ['https://host'],
     ['host:port'],
     ['redis://host/x'],
     ['redis://:1%@host'],
@@ -270,7 +270,7 @@ test('wrong options are refused with a sentence', async () => {
     [6379],
   ]
   const others = [
-    ...[{ timeoutMs: 0 }, { codec: 'xml' }, { tls: true }, { onError: 5 }, { traceparent: 'text' }],
+    ...[{ timeoutMs: 0 }, { codec: 'xml' }, { tls: 'yes' }, { onError: 5 }, { traceparent: 'text' }],
     ...['most', null, { reads: 'all' }].map((consistency) => ({ consistency })),
   ]
   for (const options of [...seeds.map((one) => ({ seeds: one })), ...others])

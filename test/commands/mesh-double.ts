@@ -30,6 +30,8 @@ export function member(letter: string, changes: Partial<MeshNode> = {}): MeshNod
     port: 7000,
     busHost: `10.0.0.${letter.charCodeAt(0) - 96}`,
     busPort: 17000,
+    tlsPort: 0,
+    httpsPort: 0,
     httpPort: 9000,
     roles: [],
     status: 'up',

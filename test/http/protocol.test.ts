@@ -56,7 +56,7 @@ function parse(stream: string, size = stream.length): { bodies: string[]; output
   const connection = new HttpConnection(
     context,
     outlet,
-    { remoteAddress: '', isFromThisMachine: true },
+    { remoteAddress: '', isFromThisMachine: true, certificateName: '', lacksCertificate: false },
     {
       route: () => (body, respond) => {
         result.bodies.push(body.toString('latin1'))

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'node:test'
 import { startMesh } from '../../src/index.ts'
+import { Authority, CertificateFiles } from '../support/certificates.ts'
 import { eventually } from '../support/eventually.ts'
 import { RespSocket } from '../support/resp-socket.ts'
 import { ROOT, readText } from '../tidy/source.ts'
@@ -31,7 +32,9 @@ const series = [`up{${TARGET}}`, ...(await scrapeAfterTrouble())]
 /** An error has a series only after it has happened. */
 async function scrapeAfterTrouble(): Promise<string[]> {
   // The first node must be the primary. A request for a key of the killed node would wait, and then get another error.
-  await using mesh = await startMesh({ nodes: 2, placement: 'together' })
+  const { ca, cert, key } = new CertificateFiles(new Authority())
+  const tls = { tlsPort: 0, tlsCertFile: cert, tlsKeyFile: key, tlsCaCertFile: ca }
+  await using mesh = await startMesh({ nodes: 2, placement: 'together', ...tls })
   const client = await RespSocket.connect(mesh.nodes[0]!.port)
   const provoke = (code: string): Promise<void> =>
     eventually(code, async () => `${(await client.call('SET', 'key', 'v')).value}`.startsWith(code))

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { HTTP_OFFSET } from '../../src/mesh/settings.ts'
+import { HTTP_OFFSET } from '../../src/config/ports.ts'
 import { browserFor, lookUp, openPage, signIn } from '../support/browser.ts'
 import { type MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
 import { DESKTOP, focused, isAccessible, PHONE, picture, rowOf, shows, tabTo } from './checks.ts'

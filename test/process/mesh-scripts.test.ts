@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { HTTP_OFFSET } from '../../src/mesh/settings.ts'
+import { HTTP_OFFSET } from '../../src/config/ports.ts'
 import { shaOf } from '../../src/scripting/script-cache.ts'
 import { type MeshProcesses, until, withMesh } from '../support/mesh-processes.ts'
 import type { RespSocket } from '../support/resp-socket.ts'

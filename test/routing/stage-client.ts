@@ -13,6 +13,8 @@ export class StageClient implements SessionConnection {
   unsentBytes = 0
   readonly pendingBytes = 0
   readonly bufferBytes = 0
+  readonly isTls: boolean = false
+  readonly certificateName: string = ''
   readonly remoteAddress = '127.0.0.1:1'
   readonly localAddress = '127.0.0.1:2'
   readonly descriptor = 8

@@ -41,14 +41,32 @@ function settingsOf(...argv: readonly string[]) {
 test('cluster-announce-ip and its ports take precedence over advertise for clients, and replace a missing advertise for nodes', () => {
   const plain = settingsOf()
   assert.deepEqual([plain.host, plain.announcedBusPort], ['10.0.0.1', 17000])
-  assert.deepEqual(plain.client, { host: '10.0.0.1', hostname: '', port: 0, listensOnAll: ALL_IPV4 })
+  assert.deepEqual(plain.client, {
+    host: '10.0.0.1',
+    hostname: '',
+    port: 0,
+    tlsPort: 0,
+    listensOnAll: ALL_IPV4,
+  })
   const words = ['--cluster-announce-ip', '192.0.2.1', '--cluster-announce-port', '7001']
   const mapped = settingsOf(...words, '--cluster-announce-bus-port', '17001')
   assert.deepEqual([mapped.host, mapped.busPort, mapped.announcedBusPort], ['192.0.2.1', 17000, 17001])
-  assert.deepEqual(mapped.client, { host: '192.0.2.1', hostname: '', port: 7001, listensOnAll: 0 })
+  assert.deepEqual(mapped.client, {
+    host: '192.0.2.1',
+    hostname: '',
+    port: 7001,
+    tlsPort: 0,
+    listensOnAll: 0,
+  })
   const both = settingsOf(...words, '--advertise', 'node-1', '--cluster-announce-hostname', 'a.example')
   assert.equal(both.host, 'node-1')
-  assert.deepEqual(both.client, { host: '192.0.2.1', hostname: 'a.example', port: 7001, listensOnAll: 0 })
+  assert.deepEqual(both.client, {
+    host: '192.0.2.1',
+    hostname: 'a.example',
+    port: 7001,
+    tlsPort: 0,
+    listensOnAll: 0,
+  })
   assert.equal(settingsOf('--advertise', 'a.example').client.hostname, 'a.example')
 })
 

@@ -45,6 +45,8 @@ export class FakeConnection implements SessionConnection {
   pendingBytes = 0
   bufferBytes = 0
   localAddress = '127.0.0.1:6379'
+  readonly isTls: boolean = false
+  readonly certificateName: string = ''
   readonly remoteAddress: string
   readonly descriptor: number
 

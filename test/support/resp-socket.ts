@@ -19,7 +19,7 @@ export class RespSocket {
   private readonly parser = new ReplyParser()
   private waiting: (() => void) | undefined
 
-  private constructor(socket: net.Socket) {
+  constructor(socket: net.Socket) {
     this.socket = socket
     socket.setNoDelay(true)
     socket.on('data', (chunk: Buffer) => this.onData(chunk))

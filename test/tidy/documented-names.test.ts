@@ -25,7 +25,7 @@ const MISSING_COMMANDS: readonly string[] = ['CLIENT TRACKING', 'SCRIPT DEBUG', 
 /** Flags that are no directives, by their program. */
 const OTHER_FLAGS: Readonly<Record<string, string>> = {
   'hypercache mesh': 'nodes',
-  'redis-cli': 'bigkeys latency no-auth-warning raw',
+  'redis-cli': 'bigkeys latency no-auth-warning raw tls cacert cert key',
   docker: 'memory name network wait',
   'kubectl, systemctl and fly': 'from-file now ha strategy',
   'node and npm': 'import global test',

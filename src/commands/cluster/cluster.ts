@@ -5,7 +5,7 @@
  */
 
 import type { ReplyWriter } from '../../../resp/index.ts'
-import { hostOf } from '../../session/announced-address.ts'
+import { hostOf, portOf } from '../../session/announced-address.ts'
 import { hexIdOf } from '../../session/hex-id.ts'
 import type { MeshInterface, MeshNode, NodeHealth } from '../../session/mesh-interface.ts'
 import type { Session } from '../../session/session.ts'
@@ -219,7 +219,7 @@ function nodeLine(parts: readonly Part[], part: Part, replicaOf: number, session
   const hostname = node.hostname === '' ? '' : `,${node.hostname}`
   const words = [
     node.id,
-    `${hostOf(node, session)}:${node.port}@${node.busPort}${hostname}`,
+    `${hostOf(node, session)}:${portOf(node, session)}@${node.busPort}${hostname}`,
     flagsOf(part, replicaOf),
     replicaOf === NOBODY ? '-' : primary.id,
     node.pingSentMs,
@@ -320,7 +320,7 @@ function writeEndpoint(reply: ReplyWriter, node: MeshNode, session: Session): vo
   const hasOtherName = node.hostname !== '' && node.hostname !== host
   reply.array(4)
   reply.bulkText(host)
-  reply.integer(node.port)
+  reply.integer(portOf(node, session))
   reply.bulkText(node.id)
   reply.map(hasOtherName ? 1 : 0)
   if (!hasOtherName) return
@@ -356,9 +356,10 @@ const HEALTH_WORDS: Readonly<Record<NodeHealth, string>> = {
 function writeMember(reply: ReplyWriter, { node }: Part, role: 'master' | 'replica', session: Session): void {
   const host = hostOf(node, session)
   const hasName = node.hostname !== ''
-  reply.map(hasName ? 8 : 7)
+  const ports = Object.entries({ port: node.port, 'tls-port': node.tlsPort }).filter(([, port]) => port !== 0)
+  reply.map(6 + ports.length + Number(hasName))
   writeText(reply, 'id', node.id)
-  writeInteger(reply, 'port', node.port)
+  for (const [name, port] of ports) writeInteger(reply, name, port)
   writeText(reply, 'ip', host)
   writeText(reply, 'endpoint', host)
   if (hasName) writeText(reply, 'hostname', node.hostname)

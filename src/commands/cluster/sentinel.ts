@@ -8,7 +8,7 @@
  * clients expect replicas to refuse writes.
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
-import { hostOf } from '../../session/announced-address.ts'
+import { hostOf, portOf } from '../../session/announced-address.ts'
 import { isStaying } from '../../session/client-handoff.ts'
 import type { MeshNode } from '../../session/mesh-interface.ts'
 import type { Call } from '../call.ts'
@@ -17,13 +17,13 @@ import { type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 /** In Redis, the number of sentinels that must agree on a failure. Here one node is enough. */
 const QUORUM = 1
 
-function primaryOf({ node }: Call): MeshNode {
+function primaryOf({ node, session }: Call): MeshNode {
   const nodes = node.mesh.nodes()
   const self = nodes.find(({ isSelf }) => isSelf)!
   const isTogether = node.mesh.placement().phase === 'together'
   const primary = isTogether ? nodes[node.mesh.ranges()[0]?.owners[0] ?? -1] : undefined
-  if (primary !== undefined && !primary.isSelf && isStaying(primary)) return primary
-  return node.handoff.isLeaving ? (nodes.find(isStaying) ?? self) : self
+  if (primary !== undefined && !primary.isSelf && isStaying(primary, session)) return primary
+  return node.handoff.isLeaving ? (nodes.find((one) => isStaying(one, session)) ?? self) : self
 }
 
 function getMasterAddrByName(call: Call): void {
@@ -31,7 +31,7 @@ function getMasterAddrByName(call: Call): void {
   const primary = primaryOf(call)
   reply.array(2)
   reply.bulkText(hostOf(primary, session))
-  reply.bulkText(String(primary.port))
+  reply.bulkText(String(portOf(primary, session)))
 }
 
 function writeInstance(call: Call, node: MeshNode, name: string, flags: string): void {
@@ -40,7 +40,7 @@ function writeInstance(call: Call, node: MeshNode, name: string, flags: string):
   const fields: readonly (readonly [name: string, value: string])[] = [
     ['name', name],
     ['ip', hostOf(node, session)],
-    ['port', String(node.port)],
+    ['port', String(portOf(node, session))],
     ['runid', node.id],
     ['flags', isDown ? `s_down,${flags},disconnected` : flags],
     ['config-epoch', String(call.node.mesh.epoch)],
@@ -71,7 +71,7 @@ function masters(call: Call): void {
 }
 
 function sentinels(call: Call): void {
-  const others = call.node.mesh.nodes().filter(({ isSelf, port }) => !isSelf && port !== 0)
+  const others = call.node.mesh.nodes().filter((one) => !one.isSelf && portOf(one, call.session) !== 0)
   call.reply.array(others.length)
   for (const node of others) writeInstance(call, node, node.id, 'sentinel')
 }

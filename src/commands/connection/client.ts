@@ -89,17 +89,23 @@ function noTouch(call: Call): void {
   call.reply.ok()
 }
 
-/** CLIENT MAINT_NOTIFICATIONS ON|OFF [moving-endpoint-type type], as in Redis Cloud and Redis Software. */
+/**
+ * CLIENT MAINT_NOTIFICATIONS ON|OFF [moving-endpoint-type type], as in Redis Cloud and Redis Software. UNBLOCK is ours: with it
+ * a client needs no right to CLIENT UNBLOCK to end its own blocking command after the notice.
+ */
 function maintNotifications(call: Call): void {
   const { args, node, reply, session } = call
   const isOn = readSwitch(call)
   if (isOn === undefined) return
-  const hasType = args.count === 5 && args.is(3, 'MOVING-ENDPOINT-TYPE')
+  const wantsUnblock = args.count > 3 && args.is(args.count - 1, 'UNBLOCK')
+  const count = args.count - Number(wantsUnblock)
+  const hasType = count === 5 && args.is(3, 'MOVING-ENDPOINT-TYPE')
   const endpoint = hasType ? MOVING_ENDPOINTS[args.text(4).toLowerCase()] : 'address'
-  if (endpoint === undefined || (args.count !== 3 && !hasType)) reply.error(SYNTAX_ERROR)
+  if (endpoint === undefined || (count !== 3 && !hasType)) reply.error(SYNTAX_ERROR)
   else if (isOn && session.protocol === 2) reply.error(NEEDS_RESP3)
   else {
     reply.ok()
+    session.wantsUnblock = wantsUnblock
     node.handoff.subscribe(session, isOn ? endpoint : undefined)
   }
 }
@@ -195,7 +201,7 @@ function help(call: Call): void {
     '    * LIB-VER: the client lib version.',
     'UNBLOCK <clientid> [TIMEOUT|ERROR]',
     '    Unblock the specified blocked client.',
-    'MAINT_NOTIFICATIONS (ON|OFF) [MOVING-ENDPOINT-TYPE <type>]',
+    'MAINT_NOTIFICATIONS (ON|OFF) [MOVING-ENDPOINT-TYPE <type>] [UNBLOCK]',
     '    Get a notification with another node when this node is about to leave (RESP3).',
     'NO-EVICT (ON|OFF)',
     '    Protect current client connection from eviction.',
@@ -513,7 +519,8 @@ const subcommands: readonly Command[] = [
     summary: 'Turns notifications on or off that name another node when this node is about to leave',
     since: '8.0.0',
     complexity: 'O(1)',
-    syntax: 'ON|OFF [MOVING-ENDPOINT-TYPE internal-ip|external-ip|internal-fqdn|external-fqdn|none]',
+    syntax:
+      'ON|OFF [MOVING-ENDPOINT-TYPE internal-ip|external-ip|internal-fqdn|external-fqdn|none] [UNBLOCK]',
   },
   {
     name: 'reply',

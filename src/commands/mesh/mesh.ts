@@ -5,7 +5,7 @@
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
 import { placementText } from '../../log/placement-sentences.ts'
-import { hostOf } from '../../session/announced-address.ts'
+import { hostOf, portOf } from '../../session/announced-address.ts'
 import { LEVELS, type Level } from '../../session/consistency-level.ts'
 import { PLACEMENT_MODES, type SlotStatus } from '../../session/mesh-interface.ts'
 import { TYPE_NAMES, TYPE_STRING } from '../../store/entry.ts'
@@ -14,7 +14,18 @@ import { parseTraceparent, TRACEPARENT_LENGTH_MAX } from '../../tracing/tracepar
 import { SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { layoutOf } from '../cluster/cluster-layout.ts'
-import { ADMIN, type Command, FAST, LOADING, NO_MULTI, NOSCRIPT, READONLY, STALE } from '../command.ts'
+import {
+  ADMIN,
+  ALLOW_BUSY,
+  type Command,
+  FAST,
+  LOADING,
+  NO_AUTH,
+  NO_MULTI,
+  NOSCRIPT,
+  READONLY,
+  STALE,
+} from '../command.ts'
 import { misusedSubcommand, writeHelp } from '../help-lines.ts'
 import { CHAOS_HELP, CHAOS_SYNTAX, chaos } from './mesh-chaos.ts'
 import { REBALANCE_HELP, rebalanceCommand, SLOTS_HELP, slotsCommand } from './mesh-slots.ts'
@@ -51,8 +62,12 @@ const HELP: readonly string[] = [
   '    Return the patterns of the key groups, with the presets written out.',
   'LIMITS',
   '    Return everything that can grow: its size, its limit, and how often it was refused.',
+  'MAXLENGTHS',
+  '    Return how long a request and one of its arguments may be.',
   'MEMBERS',
   '    Return the nodes of the mesh and their health.',
+  'MYID',
+  '    Return the id of this node, also before AUTH.',
   'OWNERS <key>',
   '    Return the owners of <key> in order of rank.',
   'PLACEMENT [AUTO|TOGETHER|SPREAD [FORCE]]',
@@ -86,9 +101,9 @@ function members(call: Call): void {
     writeValue(reply, 'id', member.id)
     writeValue(reply, 'self', member.isSelf ? 'yes' : 'no')
     writeValue(reply, 'host', hostOf(member, session))
-    writeValue(reply, 'port', member.port)
+    writeValue(reply, 'port', portOf(member, session))
     writeValue(reply, 'bus-port', member.busPort)
-    writeValue(reply, 'http-port', member.httpPort)
+    writeValue(reply, 'http-port', session.connection.isTls ? member.httpsPort : member.httpPort)
     writeWords(reply, 'roles', member.roles)
     writeValue(reply, 'status', member.status)
     writeValue(reply, 'health', member.health)
@@ -146,6 +161,17 @@ function placement({ args, node, reply, session }: Call): void {
 function keyGroups({ reply, space }: Call): void {
   reply.array(space.groups.patterns.length)
   for (const pattern of space.groups.patterns) reply.bulkText(pattern)
+}
+
+/** For clients that may not run CONFIG GET. */
+function maxLengths({ node, reply }: Call): void {
+  const pairs = node.config.get(['client-query-buffer-limit', 'proto-max-bulk-len'])
+  reply.map(pairs.length / 2)
+  for (const word of pairs) reply.bulkText(word)
+}
+
+function myId({ node, reply }: Call): void {
+  reply.bulkText(node.mesh.selfId)
 }
 
 function slotStatusOf(call: Call): SlotStatus {
@@ -414,6 +440,8 @@ const subcommands: readonly Command[] = [
   { ...READS, name: 'ring', arity: 2, serve: ring, complexity: 'O(N) where N is the number of slot ranges', syntax: '', summary: 'Returns which nodes own which slots' },
   { ...READS, name: 'placement', arity: -2, flags: ADMIN | NOSCRIPT | NO_MULTI | LOADING | STALE, serve: placement, complexity: PER_NODE, syntax: '[AUTO|TOGETHER|SPREAD [FORCE]]', summary: 'Returns or switches the placement of the keys' },
   { ...READS, name: 'keygroups', arity: 2, serve: keyGroups, syntax: '', summary: 'Returns the patterns of the key groups, for clients that compute slots' },
+  { ...READS, name: 'maxlengths', arity: 2, serve: maxLengths, syntax: '', summary: 'Returns how long a request and one of its arguments may be' },
+  { ...READS, name: 'myid', arity: 2, flags: NO_AUTH | NOSCRIPT | ALLOW_BUSY | LOADING | STALE, serve: myId, syntax: '', summary: 'Returns the id of the node, so that a client can check it before it sends its password' },
   { ...READS, name: 'owners', arity: 3, serve: owners, syntax: 'key', summary: 'Returns the owners of a key in order of rank' },
   { ...READS, name: 'explain', arity: 3, serve: explain, syntax: 'key|SPLIT', summary: 'Returns which node serves a key and why, or how a split would be decided' },
   { ...READS, name: 'hints', arity: 2, serve: hints, complexity: PER_NODE, syntax: '', summary: 'Returns the hints for unreachable nodes' },

@@ -114,7 +114,7 @@ function server(call: Call): string[] {
     `process_id:${host.pid}`,
     'process_supervised:no',
     `run_id:${node.runId}`,
-    `tcp_port:${node.port}`,
+    `tcp_port:${node.port || node.config.number('tls-port')}`,
     `server_time_usec:${Math.floor(nowMs * 1000)}`,
     `uptime_in_seconds:${uptimeSeconds}`,
     `uptime_in_days:${Math.floor(uptimeSeconds / 86400)}`,

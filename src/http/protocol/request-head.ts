@@ -11,12 +11,15 @@ export interface RequestHead extends HttpHead {
   readonly isKeptAlive: boolean
 }
 
-export type Origin = Pick<HttpHead, 'remoteAddress' | 'isFromThisMachine'>
+export type Origin = Pick<
+  HttpHead,
+  'remoteAddress' | 'isFromThisMachine' | 'certificateName' | 'lacksCertificate'
+>
 
 const REQUEST_LINE =
   /^([A-Z]+) (?:https?:\/\/[\w.:[\]-]+)?(\/[!->@-~\x80-\xff]*)(?:\?([!-~\x80-\xff]*))? HTTP\/1\.([01])\r\n/
 const FIELD_LINES = /(?:[\w!#$%&'*+.^`|~-]+:[\t -~\x80-\xff]*\r\n)*$/y
-export const MALFORMED = badRequest('malformed HTTP request: this port speaks HTTP/1.1 without TLS')
+export const MALFORMED = badRequest('malformed HTTP request: this port speaks HTTP/1.1')
 const UNKNOWN_CODING = problem(501, 'NOT_IMPLEMENTED', 'the only supported Transfer-Encoding is chunked')
 /** A few compressed kilobytes can hold gigabytes. */
 const COMPRESSED = problem(415, 'UNSUPPORTED_MEDIA_TYPE', 'send the body as it is, without Content-Encoding')
@@ -41,6 +44,8 @@ export function readHead(text: string, origin: Origin): RequestHead | Problem {
     query: line[3] ?? '',
     remoteAddress: origin.remoteAddress,
     isFromThisMachine: origin.isFromThisMachine,
+    certificateName: origin.certificateName,
+    lacksCertificate: origin.lacksCertificate,
     headers,
     bodyLength,
     isKeptAlive: isOld ? /^keep-alive$/i.test(connection) : !/\bclose\b/i.test(connection),

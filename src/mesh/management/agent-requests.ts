@@ -5,7 +5,7 @@
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KEY_COPY, NODE_CONDITION, NODE_FIGURES } from './reports.ts'
-import { between, count, flag, listOf, number, object, oneOf, text, type ValueOf } from './schema.ts'
+import { between, count, flag, listOf, number, object, oneOf, orNull, text, type ValueOf } from './schema.ts'
 
 export const DATABASE = between(0, DATABASE_COUNT - 1, 'As in SELECT. Default: 0.')
 const NOTHING = object({})
@@ -60,6 +60,13 @@ export const AGENT_REQUESTS = {
       placement: text('The directive.'),
       unsaved: listOf(text(), 'Directives that CONFIG SET has changed, and that a restart would not give.'),
       weaknesses: listOf(object({ text: text(), advice: text() })),
+      certificate: orNull(
+        object({
+          expiresMs: number(),
+          troubles: listOf(object({ level: oneOf(['warning', 'problem']), text: text(), advice: text() })),
+        }),
+        'null: the node uses none.',
+      ),
       otherSecrets: count('Connections and packets refused since the start.'),
       otherVersions: count(),
       otherMeshes: count(),

@@ -2,6 +2,7 @@
  * Agent [Machine]: answers management requests about this node, whether they come from its own HTTP port or from a peer. No
  * answer takes longer with more keys.
  */
+
 import { Buffer } from 'node:buffer'
 import { meshWideMarks } from '../../config/index.ts'
 import { VERSION } from '../../config/version.ts'
@@ -12,6 +13,7 @@ import type { NodeState } from '../../session/node-state.ts'
 import { TYPE_NAMES } from '../../store/entry.ts'
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
 import { KeyState } from '../../store/key-state.ts'
+import { certificateTroubles } from '../../transport/certificate-troubles.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshEventLog } from '../event-log.ts'
 import type { MeshParts } from '../parts.ts'
@@ -154,11 +156,24 @@ export class Agent implements AgentMethods {
       placement: mesh === undefined ? 'together' : this.#node.config.text('placement'),
       unsaved: this.#node.config.unsaved,
       weaknesses: weaknessesOf(this.#node.config),
+      certificate: this.#certificate(),
       otherSecrets: (refusals?.secret ?? 0) + plain + sealed + stranger,
       otherVersions: refusals?.version ?? 0,
       otherMeshes: (refusals?.cluster ?? 0) + (refusals?.layout ?? 0) + label,
       stalePackets: stale,
       turnedAway,
+    }
+  }
+
+  #certificate(): OutputOf<'facts'>['certificate'] {
+    const { certificates, mesh, ports } = this.#node
+    if (certificates === undefined) return null
+    const { current, problem } = certificates
+    const { host, hostname, tlsPort } = mesh.nodes().find(({ isSelf }) => isSelf)!
+    const announced = tlsPort === 0 ? [] : [hostname, host]
+    return {
+      expiresMs: current.expiresMs,
+      troubles: certificateTroubles(current, problem, announced, ports.wallMs()),
     }
   }
 

@@ -16,6 +16,7 @@ interface Check {
   readonly check: Finding['check']
   /** Beside those of the verdict. */
   readonly troubles: (checkup: Checkup, overview: Overview) => Iterable<Trouble>
+  /** Empty: there was nothing to check. */
   readonly fine: (nodes: readonly Examined[], overview: Overview) => string
 }
 
@@ -69,6 +70,7 @@ const CHECKS: readonly Check[] = [
     troubles: secrets,
     fine: () => 'No secret is short or used twice, and no node is open to strangers.',
   },
+  { check: 'certificates', troubles: certificates, fine: firstExpiry },
 ]
 
 export function diagnose(checkup: Checkup, overview: Overview): Finding[] {
@@ -78,8 +80,9 @@ export function diagnose(checkup: Checkup, overview: Overview): Finding[] {
       ...judged.map(({ advice, level, text }) => [level, text, advice] as const),
       ...troubles(checkup, overview),
     ]
-    if (all.length === 0) return [{ check, level: 'ok', text: fine(checkup.examined, overview), advice: '' }]
-    return all.map(([level, text, advice]) => ({ check, level, text, advice }))
+    if (all.length > 0) return all.map(([level, text, advice]) => ({ check, level, text, advice }))
+    const text = fine(checkup.examined, overview)
+    return text === '' ? [] : [{ check, level: 'ok', text, advice: '' }]
   })
 }
 
@@ -220,6 +223,22 @@ function* secrets({ examined }: Checkup): Iterable<Trouble> {
     'with another mesh-secret, or without one',
     'If a node does not join, give it the same --mesh-secret. The log names its address.',
   )
+}
+
+function* certificates({ examined }: Checkup): Iterable<Trouble> {
+  for (const { facts, name } of examined) {
+    for (const { advice, level, text } of facts.certificate?.troubles ?? [])
+      yield [level, `${name}: ${text}`, advice]
+  }
+  const plain = withData(examined).filter(({ tlsPort }) => tlsPort === 0)
+  if (plain.length > 0 && plain.length < withData(examined).length)
+    yield ['warning', `Clients with TLS cannot reach ${namesOf(plain)}.`, 'Give all nodes a --tls-port.']
+}
+
+function firstExpiry(nodes: readonly Examined[]): string {
+  const ends = nodes.flatMap(({ facts }) => facts.certificate?.expiresMs ?? [])
+  if (ends.length === 0) return ''
+  return `The certificates of ${counted(ends.length, 'node')} are valid; the first expires on ${new Date(Math.min(...ends)).toISOString().slice(0, 10)}.`
 }
 
 function* refusals(

@@ -3,10 +3,10 @@
  * the mesh.
  */
 import { splitAddress } from '../../../gossip/index.ts'
+import { BUS_OFFSET } from '../../config/ports.ts'
 import { placementText } from '../../log/placement-sentences.ts'
 import type { MeshInterface, MeshNode, Situation } from '../../session/mesh-interface.ts'
 import type { NodeState } from '../../session/node-state.ts'
-import { BUS_OFFSET } from '../settings.ts'
 import { outputOf, type Replies, type Reply } from './management.ts'
 import type { Member, NodeOverview, Overview } from './reports.ts'
 import { verdictOf } from './verdict.ts'
@@ -40,13 +40,15 @@ function memberOf({
   port,
   busPort,
   httpPort,
+  tlsPort,
+  httpsPort,
   isSelf,
   status,
   health,
   roles,
   weight,
 }: MeshNode) {
-  const address = { id, name, host, port, busPort, httpPort }
+  const address = { id, name, host, port, busPort, httpPort, tlsPort, httpsPort }
   return {
     ...address,
     isSelf,
@@ -103,7 +105,7 @@ function stateOf({ health, status }: Member, report: Reply<'report'> | undefined
 
 function lostNode({ address, id, name }: Situation['lost'][number]): NodeOverview {
   const { host, port: busPort } = splitAddress(address)
-  const ports = { port: Math.max(0, busPort - BUS_OFFSET), busPort, httpPort: 0 }
+  const ports = { port: Math.max(0, busPort - BUS_OFFSET), busPort, httpPort: 0, tlsPort: 0, httpsPort: 0 }
   const nothing = { roles: [], virtualNodes: 0, slotsServed: 0, slotsOwned: 0, figures: null }
   return {
     id,

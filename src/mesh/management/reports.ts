@@ -65,7 +65,18 @@ export const NODE_CONDITION = object({
 })
 
 const FINDING_FIELDS = {
-  check: oneOf(['keys', 'placement', 'memory', 'ports', 'udp', 'clocks', 'versions', 'settings', 'secrets']),
+  check: oneOf([
+    'keys',
+    'placement',
+    'memory',
+    'ports',
+    'udp',
+    'clocks',
+    'versions',
+    'settings',
+    'secrets',
+    'certificates',
+  ]),
   level: oneOf(['ok', 'warning', 'problem']),
   text: text(),
   advice: text('Empty if the level is ok.'),
@@ -79,6 +90,8 @@ const MEMBER = {
   port: count(),
   busPort: count(),
   httpPort: count(),
+  tlsPort: count('0: the node has no such port.'),
+  httpsPort: count(),
   isSelf: flag('The node that was asked.'),
   status: text('As all members have agreed: joining, weakly-up, up, leaving, exiting or down.'),
   health: HEALTH,

@@ -8,13 +8,15 @@ import { once } from 'node:events'
 import { connect, createServer, isIPv6 } from 'node:net'
 import { joinAddress } from '../../../gossip/index.ts'
 import type { Config } from '../../config/index.ts'
+import { isTlsOnly, portsOf } from '../../config/ports.ts'
 import { weaknessesOf } from '../../config/weaknesses.ts'
 import { DIAGNOSIS, type Finding, MEMBERS, type Member } from '../../mesh/management/reports.ts'
-import { BUS_OFFSET } from '../../mesh/settings.ts'
+import { needsCertificates, readCredentials } from '../../transport/certificate-files.ts'
+import { certificateTroubles } from '../../transport/certificate-troubles.ts'
 import { isOwnAddress } from '../../transport/own-addresses.ts'
 import { readSeed } from '../../transport/seed-names.ts'
 import { bindHosts } from '../bind-hosts.ts'
-import { httpPortOf, type Invocation, type Result } from './invocation.ts'
+import type { Invocation, Result } from './invocation.ts'
 import { Failure, failureOf, type NodeApi } from './node-api.ts'
 import { findingsText } from './views.ts'
 
@@ -45,7 +47,11 @@ async function checkMesh(api: NodeApi): Promise<readonly Finding[]> {
 
 /** Only warnings, because a firewall may keep this machine out on purpose. */
 async function checkAccess(api: NodeApi, member: Member): Promise<Finding[]> {
-  const { httpPort, id, name, port } = member
+  const { id, name } = member
+  const [port, httpPort] = [
+    (api.isTls && member.tlsPort) || member.port || member.tlsPort,
+    api.httpPortOf(member),
+  ]
   const host = api.hostOf(member)
   const [client, http] = await Promise.all([connectError(host, port), connectError(host, httpPort)])
   const found: Finding[] = []
@@ -68,6 +74,15 @@ async function checkAccess(api: NodeApi, member: Member): Promise<Finding[]> {
   const answer =
     http ?? (await api.at(member, CONNECT_MS).request('/cluster/members', MEMBERS).catch(failureOf))
   if (typeof answer === 'string') closed('HTTP', httpPort, answer, 'Check the firewall and --http.')
+  else if (answer instanceof Failure && answer.code === 'UNTRUSTED')
+    found.push(
+      finding(
+        'warning',
+        'certificates',
+        `This machine does not trust ${name}.`,
+        `Because ${answer.message}.`,
+      ),
+    )
   else if (answer instanceof Failure && ['UNAUTHORIZED', 'FORBIDDEN'].includes(answer.code))
     found.push(
       finding(
@@ -90,11 +105,13 @@ async function checkAccess(api: NodeApi, member: Member): Promise<Finding[]> {
 }
 
 async function checkMachine(config: Config): Promise<Finding[]> {
-  const port = config.number('port')
-  const busPort = config.number('bus-port') || port + BUS_OFFSET
+  const { busPort, httpPort, httpsPort, port, tlsPort } = portsOf(config)
   const hosts = bindHosts(config.words('bind'))
-  const ports: [protocol: 'TCP' | 'UDP', port: number, flag: string][] = [['TCP', port, '--port']]
-  if (config.is('http')) ports.push(['TCP', httpPortOf(config), '--http-port'])
+  const ports: [protocol: 'TCP' | 'UDP', port: number, flag: string][] = []
+  if (!isTlsOnly(config)) ports.push(['TCP', port, '--port'])
+  if (tlsPort !== 0) ports.push(['TCP', tlsPort, '--tls-port'])
+  if (config.is('http') && httpPort !== 0) ports.push(['TCP', httpPort, '--http-port'])
+  if (config.is('http') && httpsPort !== 0) ports.push(['TCP', httpsPort, '--https-port'])
   if (config.is('mesh') && config.number('virtual-nodes') > 0)
     ports.push(['TCP', busPort, '--bus-port'], ['UDP', busPort, '--bus-port'])
   const found: Finding[] = []
@@ -116,7 +133,25 @@ async function checkMachine(config: Config): Promise<Finding[]> {
   const weaknesses = weaknessesOf(config).map(({ advice, text }) =>
     finding('warning', 'secrets', text, advice),
   )
-  return [...found, ...seeds.flat(), ...weaknesses]
+  return [...found, ...seeds.flat(), ...weaknesses, ...(await checkCertificates(config))]
+}
+
+async function checkCertificates(config: Config): Promise<Finding[]> {
+  if (!needsCertificates(config)) return []
+  const credentials = readCredentials(config, await import('node:tls'))
+  if (typeof credentials === 'string')
+    return [finding('problem', 'certificates', `${credentials}.`, 'The node does not start like this.')]
+  const names = (['cluster-announce-hostname', 'cluster-announce-ip', 'advertise'] as const).map((name) =>
+    config.text(name),
+  )
+  const troubles = certificateTroubles(credentials, '', [names[0]!, names[1] || names[2]!], Date.now())
+  if (troubles.length === 0)
+    return [
+      finding('ok', 'certificates', `The certificate is valid until ${credentials.certificate.validTo}.`),
+    ]
+  return troubles.map(({ advice, level, text }) =>
+    finding(level, 'certificates', `This node: ${text}`, advice),
+  )
 }
 
 async function checkSeed(config: Config, seed: string, busPort: number): Promise<Finding[]> {

@@ -4,7 +4,7 @@
  */
 import { joinAddress } from '../../../gossip/index.ts'
 import { type Config, loadConfig, type Sources } from '../../config/index.ts'
-import { HTTP_OFFSET } from '../../mesh/settings.ts'
+import { portsOf } from '../../config/ports.ts'
 import { bindHosts } from '../bind-hosts.ts'
 import { COMMANDS, type CommandName, type CommandRow, usageOf } from '../command-table.ts'
 import { EXIT, Failure, NodeApi } from './node-api.ts'
@@ -56,7 +56,7 @@ export function readInvocation(
   if (operands.length !== (row.operand === undefined ? 0 : 1) && !isLeftOut)
     throw new Failure(`usage: ${usageOf(name)} [flags]`, EXIT.usage)
   const token = TOKENS.map((directive) => config.text(directive)).find(Boolean) ?? ''
-  const api = new NodeApi(urlOf(config, own), token, own.has('url'))
+  const api = new NodeApi(urlOf(config, own), token, own.has('url'), config)
   return { api, config, terminal, operand: operands[0] ?? '', flags: new Map([...own, ...switches]) }
 }
 
@@ -77,7 +77,9 @@ function sorted(words: readonly string[], switchNames: readonly string[]) {
 
 function urlOf(config: Config, own: ReadonlyMap<string, string>): string {
   const host = own.get('host') ?? localHostOf(config)
-  const url = own.get('url') ?? `http://${joinAddress(host, httpPortOf(config))}`
+  const { httpPort, httpsPort } = portsOf(config)
+  const [scheme, port] = httpsPort === 0 ? ['http', httpPort] : ['https', httpsPort]
+  const url = own.get('url') ?? `${scheme}://${joinAddress(host, port)}`
   if (/^https?:\/\/[^@?#]+$/.test(url) && URL.canParse(url)) return url
   throw new Failure(
     'name the node as --host 10.0.0.1 --port 6379, or as --url http://10.0.0.1:8379',
@@ -89,8 +91,4 @@ function urlOf(config: Config, own: ReadonlyMap<string, string>): string {
 export function localHostOf(config: Config): string {
   const bound = bindHosts(config.words('bind'))[0] ?? '0.0.0.0'
   return { '0.0.0.0': '127.0.0.1', '::': '::1' }[bound] ?? bound
-}
-
-export function httpPortOf(config: Config): number {
-  return config.number('http-port') || config.number('port') + HTTP_OFFSET
 }

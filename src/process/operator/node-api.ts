@@ -5,8 +5,10 @@
 import { Buffer } from 'node:buffer'
 import { request as httpRequest } from 'node:http'
 import { joinAddress } from '../../../gossip/index.ts'
+import type { Config } from '../../config/index.ts'
 import { type Member, OVERVIEW, type Overview } from '../../mesh/management/reports.ts'
 import { object, readJson, type Schema, text } from '../../mesh/management/schema.ts'
+import { connectTls, UntrustedNode } from '../tls-client.ts'
 
 export const EXIT = { ok: 0, trouble: 1, usage: 2, noAccess: 3 } as const
 
@@ -33,9 +35,12 @@ export class NodeApi {
   /** The operator gave a URL, perhaps of a proxy with TLS. The token must then go to no other address. */
   readonly isOnlyWay: boolean
   readonly #token: string
+  readonly #config: Config
   readonly #deadlineMs: number
 
-  constructor(url: string, token: string, isOnlyWay: boolean, deadlineMs = DEADLINE_MS) {
+  /** `config` names the files for HTTPS. */
+  constructor(url: string, token: string, isOnlyWay: boolean, config: Config, deadlineMs = DEADLINE_MS) {
+    this.#config = config
     this.#deadlineMs = deadlineMs
     this.url = url.replace(/\/+$/, '')
     this.#token = token
@@ -49,8 +54,17 @@ export class NodeApi {
   }
 
   at(member: Member, deadlineMs?: number): NodeApi {
-    const url = `http://${joinAddress(this.hostOf(member), member.httpPort)}`
-    return new NodeApi(url, this.#token, false, deadlineMs)
+    const url = `${this.isTls ? 'https' : 'http'}://${joinAddress(this.hostOf(member), this.httpPortOf(member))}`
+    return new NodeApi(url, this.#token, false, this.#config, deadlineMs)
+  }
+
+  get isTls(): boolean {
+    return this.url.startsWith('https:')
+  }
+
+  /** After HTTPS, the token must not go to another node in the clear. */
+  httpPortOf({ httpPort, httpsPort }: Member): number {
+    return this.isTls ? httpsPort : httpPort
   }
 
   overview(): Promise<Overview> {
@@ -60,7 +74,18 @@ export class NodeApi {
   /** GET, or POST if there is an input. */
   async request<Value>(path: string, schema: Schema<Value>, input?: object): Promise<Value> {
     const { body, status } = await this.#send(path, input).catch((error: NodeJS.ErrnoException) => {
-      const why = error.name === 'AbortError' ? 'timeout' : (error.code ?? error.message)
+      if (error instanceof UntrustedNode)
+        throw new Failure(
+          `${error.message}. Name its CA with --tls-ca-cert-file, and the node by a name in its certificate`,
+          EXIT.noAccess,
+          'UNTRUSTED',
+        )
+      const why =
+        error.name === 'AbortError'
+          ? 'timeout'
+          : error.code === 'ENOENT'
+            ? error.message
+            : (error.code ?? error.message)
       const advice = 'Name a running node with --host and --port, or with --url'
       throw new Failure(`no node answers at ${this.url} (${why}). ${advice}`, EXIT.noAccess, 'NO_ANSWER')
     })
@@ -75,18 +100,25 @@ export class NodeApi {
   }
 
   async #send(path: string, input: object | undefined): Promise<{ status: number; body: string }> {
-    const request = this.url.startsWith('https:') ? (await import('node:https')).request : httpRequest
+    const url = new URL(this.url + path)
+    const signal = AbortSignal.timeout(this.#deadlineMs)
+    const host = url.hostname.replace(/^\[|\]$/g, '')
+    const socket = this.isTls
+      ? await connectTls(this.#config, host, Number(url.port || 443), signal)
+      : undefined
     const options = {
       method: input === undefined ? 'GET' : 'POST',
       headers: {
         'content-type': 'application/json',
         ...(this.#token && { authorization: `Bearer ${this.#token}` }),
       },
-      agent: false,
-      signal: AbortSignal.timeout(this.#deadlineMs),
+      ...(socket === undefined
+        ? { agent: false }
+        : { createConnection: () => socket, protocol: 'http:', defaultPort: 443 }),
+      signal,
     }
     return new Promise((resolve, reject) => {
-      const sent = request(this.url + path, options, (response) => {
+      const sent = httpRequest(url, options, (response) => {
         let body = ''
         response.setEncoding('utf8').on('error', reject)
         response.on('data', (chunk: string) => {

@@ -77,9 +77,9 @@ export function membersText(members: readonly Member[], hostOf: (member: Member)
       NODE: ({ name }) => name,
       STATUS: ({ status }) => status,
       HEALTH: ({ health }) => health,
-      ADDRESS: (member) => joinAddress(hostOf(member), member.port),
+      ADDRESS: (member) => joinAddress(hostOf(member), member.port || member.tlsPort),
       BUS: ({ busPort }) => busPort,
-      HTTP: ({ httpPort }) => httpPort,
+      HTTP: ({ httpPort, httpsPort }) => httpPort || httpsPort,
       ID: ({ id }) => id,
     }),
   )

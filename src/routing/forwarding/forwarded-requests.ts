@@ -109,6 +109,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   readonly localAddress = ''
   readonly descriptor = -1
   readonly isAnswering = false
+  readonly isTls = false
+  readonly certificateName = ''
   readonly remoteAddress: string
   /** Null: the requests did not come in a sequence of frames. */
   refused: RefusedClients | null = null

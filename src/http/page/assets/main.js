@@ -44,14 +44,17 @@ function showSignIn() {
   byId('token').focus()
 }
 
-function linkTo({ name, host, httpPort }) {
-  return make('a', { href: `http://${hostnameOf(host)}:${httpPort}/` }, name)
+function linkTo({ name, host, httpPort, httpsPort }) {
+  const isTls = httpsPort > 0 && (location.protocol === 'https:' || httpPort === 0)
+  const href = isTls ? `https://${hostnameOf(host)}:${httpsPort}/` : `http://${hostnameOf(host)}:${httpPort}/`
+  return make('a', { href }, name)
 }
 
 function showLost(error) {
   showConnection('bad', 'Not connected', 'not connected')
   if (!byId('lost').hidden) return
-  const others = latest?.nodes.filter(({ isSelf, figures, httpPort }) => !isSelf && figures && httpPort) ?? []
+  const others =
+    latest?.nodes.filter((node) => !node.isSelf && node.figures && (node.httpPort || node.httpsPort)) ?? []
   byId('lost').replaceChildren(
     make(
       'b',

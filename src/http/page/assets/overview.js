@@ -136,7 +136,7 @@ function showNode(row, node) {
     ...textsOf(figures),
     name,
     state,
-    address: `${hostnameOf(host)}:${node.port}`,
+    address: `${hostnameOf(host)}:${node.port || node.tlsPort}`,
     slotsServed: `${percent(node.slotsServed, SLOTS)} of slots`,
     slotsOwned: `${percent(node.slotsOwned, SLOTS)} of slots`,
   })

@@ -1,0 +1,98 @@
+/**
+ * TLS outlet [Adapter]: the socket of one client after its TLS handshake, as its connection uses it.
+ *
+ * The shortcuts of socket-outlet.ts do not work here: a TLS socket reads into its own memory, ends no write at once, and aborts
+ * the process at a second `_write`. So this outlet uses the stream.
+ */
+import { Buffer } from 'node:buffer'
+import type { TLSSocket } from 'node:tls'
+import type { Connection } from './connection.ts'
+import { slabBytes } from './slab-pool.ts'
+import { type ClientOutlet, endpoint, type SocketEvents } from './socket-outlet.ts'
+
+/** The stream would encrypt all that it is given at once, into as much memory again, and report no progress until the end. */
+const pieceBytes = 262144
+
+/** A client whose handshake is complete. */
+export interface TlsClient {
+  readonly socket: TLSSocket
+  /** Undefined: it has shown no certificate. Empty: the certificate is valid, but names no user. */
+  readonly certificateName: string | undefined
+}
+
+/** Do these first bytes of a connection begin a TLS handshake (RFC 8446 5.1)? */
+export function isTlsHello(bytes: Buffer): boolean {
+  return bytes[0] === 0x16 && bytes[1] === 3 && bytes[5] === 1
+}
+
+export class TlsOutlet implements ClientOutlet {
+  readonly socket: TLSSocket
+  readonly isTls = true
+  readonly certificateName: string
+  readonly remote: string
+  readonly local: string
+  connection: Connection | undefined = undefined
+  queuedBytes = 0
+  isKeptAlive = false
+  /** The stream has only the first of these pieces. */
+  readonly #pieces: Buffer[] = []
+  readonly #events: SocketEvents
+  #isClosing = false
+
+  constructor({ certificateName = '', socket }: TlsClient, events: SocketEvents) {
+    this.socket = socket
+    this.certificateName = certificateName
+    this.remote = endpoint(socket.remoteAddress, socket.remotePort)
+    this.local = endpoint(socket.localAddress, socket.localPort)
+    this.#events = events
+    socket.on('data', (chunk: Buffer) => socket.destroyed || events.onRead(this, chunk))
+    // After an error of TLS, such as a changed record, node:tls leaves the socket open.
+    socket.on('error', () => socket.destroy())
+    socket.on('end', () => events.onEnd(this))
+    socket.on('close', (hadError) => events.onClosed(this, hadError))
+  }
+
+  write(bytes: Buffer): number {
+    if (this.socket.destroyed) return this.queuedBytes
+    // Short output is copied and counts as sent. Otherwise each reply would cost its connection a new slab.
+    if (this.queuedBytes === 0 && this.socket.writableLength + bytes.length <= slabBytes) {
+      this.socket.write(Buffer.from(bytes))
+      return 0
+    }
+    for (let at = 0; at < bytes.length; at += pieceBytes)
+      this.#pieces.push(bytes.subarray(at, at + pieceBytes))
+    if (this.queuedBytes === 0) this.socket.write(this.#pieces[0]!, this.#onPieceWritten)
+    this.queuedBytes += bytes.length
+    return this.queuedBytes
+  }
+
+  readonly #onPieceWritten = (error?: Error | null): void => {
+    if (error || this.socket.destroyed) return
+    this.queuedBytes -= this.#pieces.shift()!.length
+    if (this.queuedBytes > 0) this.socket.write(this.#pieces[0]!, this.#onPieceWritten)
+    else if (this.#isClosing) this.socket.end()
+    this.#events.onWritten(this)
+  }
+
+  keepAlive(seconds: number): void {
+    this.isKeptAlive = true
+    this.socket.setKeepAlive(true, seconds * 1000)
+  }
+
+  pauseReading(): void {
+    this.socket.pause()
+  }
+
+  resumeReading(): void {
+    this.socket.resume()
+  }
+
+  close(): void {
+    this.#isClosing = true
+    if (this.queuedBytes === 0) this.socket.end()
+  }
+
+  destroy(): void {
+    this.socket.destroy()
+  }
+}

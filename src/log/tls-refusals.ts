@@ -1,0 +1,21 @@
+/**
+ * TLS refusals [Machine]: logs the clients that are refused because of TLS. Such a client tries again and again, so each reason is
+ * logged once in ten minutes for each host.
+ */
+import type { Log } from './log.ts'
+import { RepeatLimit } from './repeat-limit.ts'
+
+export type OnRefused = (host: string, reason: string) => void
+
+export const NO_CERTIFICATE = 'this port needs a client certificate (tls-auth-clients)'
+export const NO_TLS_HERE = 'it began a TLS handshake, but this port has no TLS'
+
+/** `directive`: the name of the port. */
+export function tlsRefusals(log: Log, directive: string, nowMs: () => number): OnRefused {
+  const limit = new RepeatLimit()
+  return (host, reason) => {
+    if (!limit.noteIfDue(`${host} ${reason}`, nowMs())) return
+    const sentence = `a client at ${host} was refused on ${directive}: ${reason}`
+    log.report('warning', 'tls-refused', sentence, { from: host })
+  }
+}

@@ -1,0 +1,169 @@
+/**
+ * TLS listener [Adapter]: a port with TLS for clients or for HTTP. It does the handshakes, checks the certificates of clients,
+ * and hands on those that pass. Handshakes have a deadline, and share a limited number of places.
+ */
+import { Buffer } from 'node:buffer'
+import { once } from 'node:events'
+import { createServer, type Server, type Socket } from 'node:net'
+import type { TLSSocket, Server as TlsServer } from 'node:tls'
+import type { TlsClient } from '../../resp/index.ts'
+import type { Config } from '../config/index.ts'
+import { NO_CERTIFICATE, type OnRefused } from '../log/tls-refusals.ts'
+import type { Timer, TimerGroup } from '../scheduling/timers.ts'
+import type { Certificates } from './certificates.ts'
+import { ConnectionPlaces, type ConnectionPlacesLimits } from './connection-places.ts'
+
+export interface HandshakeLimits extends ConnectionPlacesLimits {
+  readonly handshakeMs: number
+}
+
+/** A handshake holds up to 100 KB. */
+const LIMITS: HandshakeLimits = { countMax: 1024, perHostMax: 768, knownCountMax: 0, handshakeMs: 10_000 }
+const HANDSHAKE_RECORD = 0x16
+
+export interface TlsListenerOptions {
+  readonly certificates: Certificates
+  readonly config: Config
+  readonly timers: TimerGroup
+  readonly limits?: HandshakeLimits
+  /** True: `onClient` also gets clients without a certificate, and must apply tls-auth-clients itself. */
+  readonly admitsProbes?: boolean
+  /** The reason for a refusal, in the protocol of this port. */
+  errorOf(reason: string): string
+  onClient(client: TlsClient): void
+  readonly onRefused: OnRefused
+  onError(error: unknown): void
+}
+
+interface Handshake {
+  readonly host: string
+  readonly deadline: Timer
+  isRefused: boolean
+}
+
+export class TlsListener {
+  readonly #options: TlsListenerOptions
+  readonly #servers: Server[] = []
+  /** By TCP socket. A refused client stays here until it has read why, and closes. */
+  readonly #handshakes = new Map<Socket, Handshake>()
+  readonly #places: ConnectionPlaces<Socket>
+  #tlsServer: TlsServer
+
+  constructor(options: TlsListenerOptions) {
+    this.#options = options
+    this.#places = new ConnectionPlaces(
+      options.limits ?? LIMITS,
+      () => true,
+      (socket) => this.#drop(socket, 'too many handshakes are under way, and this was the oldest'),
+    )
+    this.#tlsServer = this.#newTlsServer()
+    options.certificates.onReload(() => {
+      this.#tlsServer = this.#newTlsServer()
+    })
+  }
+
+  async listen(hosts: readonly string[], port: number): Promise<void> {
+    const { config, onError, timers } = this.#options
+    const onAccepted = timers.guard((socket: Socket) => this.#onAccepted(socket))
+    for (const host of hosts) {
+      const server = createServer({ allowHalfOpen: true, noDelay: true }, onAccepted)
+      await once(server.listen({ host, port, backlog: config.number('tcp-backlog') }), 'listening')
+      this.#servers.push(server.on('error', onError))
+    }
+  }
+
+  /** The clients that were handed on stay. */
+  close(): void {
+    for (const server of this.#servers.splice(0)) server.close()
+    for (const socket of this.#handshakes.keys()) socket.destroy()
+  }
+
+  /** Each has its own key for session tickets, so no ticket outlives a CA that was removed. */
+  #newTlsServer(): TlsServer {
+    const { certificates, config, timers } = this.#options
+    // #onSecure refuses bad certificates. node:tls would close the connection without saying why.
+    const clientAuth = { requestCert: config.text('tls-auth-clients') !== 'no', rejectUnauthorized: false }
+    const onSecure = timers.guard((socket: TLSSocket) => this.#onSecure(socket))
+    const onFailed = timers.guard((error: NodeJS.ErrnoException, socket: TLSSocket) => {
+      this.#drop(tcpSocketOf(socket), `the handshake has failed (${error.code ?? error.message})`)
+      socket.destroy()
+    })
+    return certificates.tls
+      .createServer({ ...certificates.current.options, ...clientAuth }, onSecure)
+      .on('tlsClientError', onFailed)
+  }
+
+  #onAccepted(socket: Socket): void {
+    const { limits = LIMITS, timers } = this.#options
+    const host = socket.remoteAddress ?? ''
+    socket.on('error', () => socket.destroy()).on('close', () => this.#forget(socket))
+    if (!this.#places.makeRoomFor(host, () => false)) return void socket.destroy()
+    this.#places.take(socket, host)
+    const late = (): void => this.#drop(socket, `the handshake took longer than ${limits.handshakeMs} ms`)
+    this.#handshakes.set(socket, { host, deadline: timers.after(limits.handshakeMs, late), isRefused: false })
+    socket.once(
+      'readable',
+      timers.guard(() => this.#onFirstBytes(socket)),
+    )
+  }
+
+  #onFirstBytes(socket: Socket): void {
+    const bytes: Buffer | null = socket.read()
+    // A load balancer only checks that the port is open.
+    if (bytes === null || socket.destroyed) return void socket.destroy()
+    if (bytes[0] !== HANDSHAKE_RECORD) return this.#refuse(socket, socket, 'this port needs TLS')
+    socket.unshift(bytes)
+    this.#tlsServer.emit('connection', socket)
+  }
+
+  #onSecure(socket: TLSSocket): void {
+    const { admitsProbes, config, onClient } = this.#options
+    const tcpSocket = tcpSocketOf(socket)
+    if (!this.#handshakes.has(tcpSocket) || tcpSocket.destroyed) return void socket.destroy()
+    const { raw, subject, valid_to: validTo } = socket.getPeerCertificate()
+    if (raw === undefined) {
+      if (config.text('tls-auth-clients') === 'yes' && !admitsProbes)
+        return this.#refuse(tcpSocket, socket, NO_CERTIFICATE)
+    } else if (!socket.authorized || Date.parse(validTo) < Date.now()) {
+      // OpenSSL does not look at the dates again when a session is resumed.
+      const why = socket.authorizationError ?? 'CERT_HAS_EXPIRED'
+      return this.#refuse(tcpSocket, socket, `the client certificate is not valid at this node (${why})`)
+    }
+    this.#forget(tcpSocket)
+    // A certificate with several common names has a list here, and names nobody.
+    const hasName = config.text('tls-auth-clients-user') === 'CN' && typeof subject?.CN === 'string'
+    const name = hasName ? Buffer.from(subject.CN as string).toString('latin1') : ''
+    onClient({ socket, certificateName: raw === undefined ? undefined : name })
+  }
+
+  /** Discards further input: closing a socket with unread input resets it, and the client could lose the text. */
+  #refuse(tcpSocket: Socket, stream: Socket, reason: string): void {
+    this.#report(tcpSocket, reason)
+    stream.on('error', () => stream.destroy()).resume()
+    stream.end(this.#options.errorOf(reason))
+  }
+
+  #drop(socket: Socket, reason: string): void {
+    this.#report(socket, reason)
+    socket.destroy()
+  }
+
+  #report(socket: Socket, reason: string): void {
+    const handshake = this.#handshakes.get(socket)
+    if (handshake === undefined || handshake.isRefused) return
+    handshake.isRefused = true
+    this.#options.onRefused(handshake.host, reason)
+  }
+
+  #forget(socket: Socket): void {
+    const handshake = this.#handshakes.get(socket)
+    if (handshake !== undefined) this.#options.timers.cancel(handshake.deadline)
+    this.#handshakes.delete(socket)
+    this.#places.leave(socket)
+  }
+}
+
+/** node:tls has no public way back to the socket that it was given. */
+function tcpSocketOf(socket: TLSSocket): Socket {
+  return (socket as unknown as { _parent: Socket })._parent
+}
