@@ -272,8 +272,10 @@ export const manyProcessRows: readonly Directive[] = [
   ...withoutEffect('the clients keep the sessions, as tickets', [
     int('tls-session-cache-size', 20480, [0, INT_MAX], 'Sessions to remember.'),
   ]),
-  refused('TLS is not supported', bool('tls-cluster', 'no', 'TLS between nodes.')),
-  refused('TLS is not supported', bool('tls-replication', 'no', 'TLS to replicas.')),
+  refused(
+    'replication uses the links between nodes: set a mesh-secret or tls-cluster yes',
+    bool('tls-replication', 'no', 'TLS to replicas.'),
+  ),
   refused(
     'local sockets are not supported: use port',
     atStart(text('unixsocket', '', 'A local socket to listen on.')),

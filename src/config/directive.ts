@@ -47,6 +47,8 @@ export interface Directive {
   readonly isProtected?: boolean
   /** Never printed: not by CONFIG GET, not by describe(), not in an error. */
   readonly isSecret?: boolean
+  /** The value may have several lines. Only for a secret that is fixed at start: nothing prints it. */
+  readonly hasLines?: boolean
   /** The value of this directive names a file; the file's content becomes the value of the directive named here. */
   readonly contentOf?: string
   /** Older names that Redis still accepts; CONFIG GET returns them in addition to the name. */

@@ -12,7 +12,7 @@ const TOO_LONG = `argument must be at most ${TEXT_LENGTH_MAX} bytes long`
 
 /** `current` is needed by directives that are changed in part; undefined while defaults are being read. */
 export function parseValue(row: Directive, text: string, current: Value | undefined): Parsed {
-  if (/[\r\n\0]/.test(text)) return refusal('argument must not contain CR, LF or NUL')
+  if ((row.hasLines ? /\0/ : /[\r\n\0]/).test(text)) return refusal('argument must not contain CR, LF or NUL')
   if (text.length > TEXT_LENGTH_MAX) return refusal(TOO_LONG)
   const parsed = parseByType(row, text, current)
   // Other nodes and the file get the text of the value, which may be longer than the argument.

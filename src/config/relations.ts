@@ -3,6 +3,7 @@
  * and whenever CONFIG SET changes a value.
  */
 import type { DirectiveValues, NumberName } from './directives.ts'
+import { secretProblem } from './secret-lines.ts'
 import { splitBrainSettings } from './split-brain.ts'
 
 /** After this time both sides of a split have nearly the same view of the nodes. Neither side may decide earlier. */
@@ -67,6 +68,8 @@ export function relationProblems(config: DirectiveValues): string[] {
       `${longer} (${long} ${unit}) must be longer than ${shorter} (${short} ${unit})${least}: ${why}`,
     )
   }
+  const secret = secretProblem(config.text('mesh-secret'), config.number('virtual-nodes') === 0)
+  if (secret !== undefined) problems.push(`mesh-secret: ${secret}`)
   if (problems.length > 0) return problems
   const splitBrain = splitBrainSettings(config)
   return 'errors' in splitBrain ? [...splitBrain.errors] : []

@@ -3,6 +3,7 @@
  * directives and never their values.
  */
 import type { Config } from './config.ts'
+import { secretLines } from './secret-lines.ts'
 
 export interface Weakness {
   readonly text: string
@@ -11,14 +12,30 @@ export interface Weakness {
 
 const SECRETS = ['mesh-secret', 'requirepass', 'http-admin-token', 'http-token', 'http-read-token'] as const
 const LENGTH_MIN = 12
+/** The values that our documents and examples show, or have shown. Everybody knows them. */
+const PUBLISHED = ['5f0c7a1e94d2b86350ae17cf', 'a-long-password']
 const LOOPBACK = /^-?(?:127\.[\d.]+|::1|localhost)$/
 
+/** A node also warns of these when it starts. */
+export function publishedSecrets(config: Config): Weakness[] {
+  return SECRETS.filter((name) =>
+    secretLines(config.text(name)).some((line) => PUBLISHED.includes(line)),
+  ).map((name) => ({
+    text: `${name} is copied from the documentation, so everybody knows it.`,
+    advice: adviceFor(name),
+  }))
+}
+
+function adviceFor(name: string): string {
+  return `Set a new ${name}: hypercache secret prints a random one.`
+}
+
 export function weaknessesOf(config: Config): Weakness[] {
-  const found: Weakness[] = []
+  const found = publishedSecrets(config)
   for (const name of SECRETS) {
     const value = config.text(name)
     if (value === '') continue
-    const advice = `Set a new ${name}: hypercache secret prints a random one.`
+    const advice = adviceFor(name)
     const first = SECRETS.find((other) => config.text(other) === value)
     if (first !== name) found.push({ text: `${name} is the same as ${first}.`, advice })
     else if (value.length < LENGTH_MIN)

@@ -21,8 +21,8 @@ import { splitSentence } from '../config/split-brain.ts'
 import type { Log } from '../log/log.ts'
 import type { Node } from '../node/node.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
-import { busyNoticeKey } from '../transport/busy-notice.ts'
 import { BusyThread } from '../transport/busy-thread.ts'
+import type { Certificates } from '../transport/certificates.ts'
 import type { Transport } from '../transport/custom-transport.ts'
 import { DatagramFaults, type SendDatagram } from '../transport/datagram-faults.ts'
 import { Faults } from '../transport/fault-injection.ts'
@@ -31,14 +31,17 @@ import { isOwnAddress } from '../transport/own-addresses.ts'
 import { SeedNames } from '../transport/seed-names.ts'
 import { type BusListener, StreamWires } from '../transport/stream-wires.ts'
 import { type Listening, TcpWires } from '../transport/tcp.ts'
+import { TlsEncryption } from '../transport/tls-wires.ts'
 import type { AcceptWire } from '../transport/wires.ts'
 import { MeshNode } from './node.ts'
 import { passwordNotice } from './secret.ts'
+import { hasSecretFile, SecretFile } from './secret-file.ts'
 import type { MeshSettings } from './settings.ts'
 import { MeshStatus } from './status.ts'
 
 export interface RunningMesh {
   readonly mesh: MeshNode
+  readonly secretFile: SecretFile | undefined
   /** Resolves the seeds and begins to look for the mesh. */
   start(): Promise<void>
   /**
@@ -57,6 +60,7 @@ export interface OpenMeshOptions {
   /** Replaces TCP and UDP. */
   readonly transport?: Transport | undefined
   readonly timers: TimerGroup
+  readonly certificates?: Certificates | undefined
   readonly onError: OnError
 }
 
@@ -78,7 +82,10 @@ export async function openMesh(
   const { guard, soon } = options.timers
   const timing = timingOf(options.timers)
   const { transport } = options
-  const wires = transport ? new StreamWires(transport, guard, options.onError) : new TcpWires(guard)
+  const encryption = await encryptionOf(settings, options)
+  const wires = transport
+    ? new StreamWires(transport, guard, options.onError, encryption)
+    : new TcpWires(guard, encryption)
   let bus: Bus | undefined
   const sendDatagram: SendDatagram = (to, bytes) => bus?.udp.sendDatagram(to, bytes)
   // Fault injection exists only where enable-debug-command allows it, so other nodes pay nothing for it.
@@ -96,13 +103,18 @@ export async function openMesh(
     sendDatagram: datagrams === null ? sendDatagram : (to, bytes) => datagrams.send(to, bytes),
     wires: faults?.wrap(wires) ?? wires,
     speaker,
+    zlib: settings.compression === 'no' ? undefined : await import('node:zlib'),
     lease: leaseOf(node.state.config, settings.cluster, guard),
     isThisMachine: isOwnAddress,
     placeOf: (address) => placeOf(address, settings.host),
   })
   node.state.mesh = new MeshStatus(mesh, faults)
-  const { log } = node.state
-  logNewPassword(node, settings)
+  const { config, log } = node.state
+  logNewPassword(node)
+  const secretFile = hasSecretFile(config)
+    ? new SecretFile(config, settings.keys, log, options.timers)
+    : undefined
+  secretFile?.follow()
   if (wires instanceof StreamWires) bus = await openTransport(mesh, options, { wires, faults, datagrams })
   else if (!settings.isEdge) bus = await openBus(mesh, options, { wires, faults, datagrams })
   const seeds = seedNames(options, settings.busPort, log)
@@ -117,7 +129,21 @@ export async function openMesh(
     await Promise.all(closed)
   }
   const start = (): Promise<void> => startWith(mesh, seeds, guard)
-  return { mesh, close, start, leave: (lastWork) => leave(mesh, options.timers, lastWork) }
+  return { mesh, secretFile, close, start, leave: (lastWork) => leave(mesh, options.timers, lastWork) }
+}
+
+/** node:tls takes some milliseconds to load, so only a node that encrypts loads it. */
+async function encryptionOf(
+  { hasCertificates, keys }: MeshSettings,
+  { certificates, timers }: OpenMeshOptions,
+) {
+  if (keys.first === undefined && !hasCertificates) return undefined
+  return new TlsEncryption(
+    await import('node:tls'),
+    keys,
+    hasCertificates ? certificates! : undefined,
+    timers.guard,
+  )
 }
 
 interface Bus {
@@ -207,8 +233,8 @@ function leaseOf(config: Config, cluster: string, guard: Guard): LeasePort | und
   }
 }
 
-function logNewPassword({ state }: Node, settings: MeshSettings): void {
-  const notice = passwordNotice(settings)
+function logNewPassword({ state }: Node): void {
+  const notice = passwordNotice(state.config)
   if (notice !== undefined) state.config.onChange('requirepass', () => state.log.warning(notice))
 }
 
@@ -218,12 +244,11 @@ function placeOf(address: string, ownHost: string): string {
   return host === ownHost || isOwnAddress(host) ? `here:${port}` : address
 }
 
-function speakerOf({ cluster, id, keys }: MeshSettings, log: Log, faults: Faults | null): BusyThread {
+function speakerOf({ id }: MeshSettings, log: Log, faults: Faults | null): BusyThread {
   const onError = (error: unknown): void =>
     log.warning('busy notices are off: peers may take long commands for failures', { error: String(error) })
   return new BusyThread({
     id,
-    key: busyNoticeKey(cluster, keys.first?.root.toString('hex') ?? ''),
     sharesLoop: (address) => addressesHere.has(address),
     isSilent: () => faults?.isOn === true,
     onError,

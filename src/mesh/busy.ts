@@ -8,14 +8,9 @@
  * After `busy-timeout` the notices end, and peers treat the node like any other silent node.
  */
 import { isGone } from '../../gossip/index.ts'
-import {
-  BusyPeers,
-  type BusyPlan,
-  busyNoticeKey,
-  decodeBusyNotice,
-  isBusyNotice,
-} from '../transport/busy-notice.ts'
+import { type BusyNotice, BusyPeers, type BusyPlan, decodeBusyNotice } from '../transport/busy-notice.ts'
 import { PausableClock } from '../transport/pausable-clock.ts'
+import type { MeshDatagrams } from './datagrams.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
 import type { MeshParts } from './parts.ts'
 
@@ -29,13 +24,13 @@ export interface BusyPort {
 }
 
 export interface MeshBusyParts extends MeshParts {
+  readonly datagrams: MeshDatagrams
   readonly edgeLinks: EdgeLinks
 }
 
 export class MeshBusy {
   readonly peers = new BusyPeers()
   readonly clock: PausableClock
-  readonly #key: Uint8Array
   readonly #parts: MeshBusyParts
   readonly #speaker: BusyPort
   readonly #isEdge: boolean
@@ -44,28 +39,34 @@ export class MeshBusy {
   #awakeMs = 0
 
   constructor(parts: MeshBusyParts, speaker: BusyPort) {
-    const { cluster, isEdge, keys } = parts.settings
-    this.#key = busyNoticeKey(cluster, keys.first?.root.toString('hex') ?? '')
+    const { isEdge } = parts.settings
     this.#isEdge = isEdge
     this.#speaker = speaker
     this.#parts = parts
     this.clock = new PausableClock(parts.clock.monotonicMs)
     parts.node.state.config.onChange('busy-timeout', () => this.onMembers())
-    if (isEdge) parts.handlers.bind('busy-notice', (_from, { body }) => this.onDatagram(body))
+    if (!isEdge) return
+    parts.handlers.bind('busy-notice', (_from, { fields }) => {
+      const [id, birth, wallMs] = fields as [string, number, number]
+      this.#onNotice({ id, birth, wallMs })
+    })
   }
 
   /** False: the datagram is no busy notice. */
   onDatagram(bytes: Uint8Array): boolean {
-    if (!isBusyNotice(bytes)) return false
-    const notice = decodeBusyNotice(bytes, this.#key)
-    const { membership } = this.#parts
+    const notice = decodeBusyNotice(bytes)
+    if (notice !== undefined) this.#onNotice(notice)
+    return notice !== undefined
+  }
+
+  #onNotice(notice: BusyNotice): void {
+    const { clock, edgeLinks, membership, pool } = this.#parts
     // A busy notice does not revive a member that is dead or gone: the member has to refute that itself.
-    if (notice === undefined || this.#liveBirthOf(notice.id) !== notice.birth) return true
-    if (!this.peers.onNotice(notice, this.#parts.clock.monotonicMs())) return true
+    if (this.#liveBirthOf(notice.id) !== notice.birth) return
+    if (!this.peers.onNotice(notice, clock.monotonicMs())) return
     membership.onSignOfLife(notice.id)
-    this.#parts.pool.onSignOfLife(notice.id)
-    this.#parts.edgeLinks.relayBusyNotice(bytes)
-    return true
+    pool.onSignOfLife(notice.id)
+    edgeLinks.relayBusyNotice(notice)
   }
 
   #liveBirthOf(id: string): number | undefined {
@@ -95,15 +96,18 @@ export class MeshBusy {
     this.#speaker.beat(dueMs - this.#parts.clock.monotonicMs())
   }
 
-  /** Called when the live peers or `busy-timeout` have changed. */
+  /** Called when the live peers, their keys or `busy-timeout` have changed. */
   onMembers(): void {
     // No node waits for an edge node.
     if (this.#isEdge) return
-    const { peerStatuses, membership } = this.#parts
-    const peers = [...peerStatuses.all()].filter(({ isAlive }) => isAlive).map(({ record }) => record.address)
+    const { datagrams, peerStatuses, membership } = this.#parts
+    const peers = [...peerStatuses.all()]
+      .filter(({ isAlive }) => isAlive)
+      .map(({ id, record }) => ({ address: record.address, key: datagrams.keyFor(id) }))
+      .filter(({ key }) => key !== undefined || !datagrams.areSealed)
     const limitMs = this.#parts.node.state.config.number('busy-timeout') * 1000
     const { birth } = membership.self
-    const key = [birth, limitMs, ...peers].join(' ')
+    const key = JSON.stringify([birth, limitMs, peers])
     if (key === this.#lastKey) return
     this.#lastKey = key
     this.#speaker.configure({ peers, birth, limitMs })

@@ -4,6 +4,7 @@
  */
 import { CatalogSync, type CatalogSyncPorts } from '../replication/catalog-sync.ts'
 import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
+import { wallMsOf } from '../store/hybrid-logical-clock.ts'
 import type { MeshParts } from './parts.ts'
 
 export class MeshCatalogs {
@@ -24,7 +25,10 @@ export class MeshCatalogs {
 
   add(catalog: Catalog, ports: Omit<CatalogSyncPorts, 'peers' | 'handlers'>): void {
     const { handlers, pool: peers } = this.#parts
-    this.#syncs.set(catalog, new CatalogSync(catalog, { ...ports, peers, handlers }))
+    const isTooNew = (version: number): boolean =>
+      wallMsOf(version) >
+      this.#parts.clock.wallMs() + this.#parts.replication.writes.replica.limits.driftMsMax
+    this.#syncs.set(catalog, new CatalogSync(catalog, { ...ports, peers, handlers, isTooNew }))
   }
 
   onLinkUp(peerId: string, isEdge: boolean): void {

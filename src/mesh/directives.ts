@@ -25,6 +25,9 @@ export interface DirectivesParts extends MeshParts {
 
 /** A request waits for a majority as long as one for a key does: the node may have just started. */
 const [WAIT_MS, LOOK_MS] = [3000, 100]
+const ONLY_EDGE_KEY = errorReply(
+  'NOPERM this node has only an edge key, so it changes no setting of the mesh: ask a data node',
+)
 const MEMBERSHIP_TIMES = [
   'heartbeat-interval',
   'suspect-timeout',
@@ -47,6 +50,8 @@ export class MeshDirectives implements DirectivePeers {
     parts.catalogs.add(this.#catalog, {
       verb: verbs.directives,
       isValid: (entry) => this.#read(entry) !== undefined,
+      isHiddenFrom: (peerId, { name }) =>
+        parts.pool.edgeUserOf(peerId) !== undefined && meshRowsOf([name])[0]!.isSecret === true,
       onMerged: () => this.#adopt(),
     })
     for (const name of MEMBERSHIP_TIMES)
@@ -65,7 +70,8 @@ export class MeshDirectives implements DirectivePeers {
       else place.fill(bytes)
     }
     const attempt = (): void => {
-      if (catalogs.hasMajority) this.#change(pairs, isLocal, reply)
+      if (this.#parts.settings.edgeUser !== undefined) reply(ONLY_EDGE_KEY)
+      else if (catalogs.hasMajority) this.#change(pairs, isLocal, reply)
       else if (clock.monotonicMs() >= untilMs) reply(NO_MAJORITY)
       // A client that has gone may have sent a later change since.
       else clock.after(LOOK_MS, () => node.state.clients.get(session.id) === session && attempt())

@@ -2,25 +2,29 @@
  * Mesh links [Rule]: creates the pool of links of a node, and tells the parts of the node when a link comes up or ends.
  */
 import { HEARD_WHILE_IDLE_MS } from '../scheduling/idle-mode.ts'
+import type { Zlib } from '../transport/compression.ts'
 import type { MeshCheck } from '../transport/link-ports.ts'
 import { Pool } from '../transport/pool.ts'
 import type { PoolEvents } from '../transport/pool-ports.ts'
 import type { MeshPorts, Wires } from '../transport/wires.ts'
 import type { MeshBusy } from './busy.ts'
+import type { MeshDatagrams } from './datagrams.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
 import type { EdgeNode, EdgeParts } from './edge/edge-node.ts'
+import { linkCompression } from './link-compression.ts'
 import type { MeshPubsub } from './pubsub.ts'
 
 interface LinkParts extends EdgeParts {
   readonly busAddress: string
   readonly busy: MeshBusy
+  readonly datagrams: MeshDatagrams
   readonly edge: EdgeNode | undefined
   readonly edgeLinks: EdgeLinks
   readonly otherMeshes: MeshCheck
   readonly pubsub: MeshPubsub
 }
 
-export function makePool(mesh: LinkParts, ports: MeshPorts, wires: Wires): Pool {
+export function makePool(mesh: LinkParts, ports: MeshPorts, wires: Wires, zlib: Zlib | undefined): Pool {
   const { cluster, id, isEdge, keys, layout } = mesh.settings
   return new Pool({
     ports,
@@ -38,6 +42,7 @@ export function makePool(mesh: LinkParts, ports: MeshPorts, wires: Wires): Pool 
       isEdge,
       isTracing: mesh.node.state.spans !== null,
       keys,
+      compression: linkCompression(mesh.settings, zlib),
       layout,
     },
     log: mesh.node.state.log,
@@ -61,6 +66,7 @@ function linkEvents(mesh: LinkParts): PoolEvents {
         mesh.edgeLinks.onLinkUp(link)
         return mesh.pubsub.onMembers()
       }
+      mesh.datagrams.onLinkUp(link)
       mesh.routing.requests.inDoubt.onLinkUp(peerId)
       mesh.replication.past.onBirth(peerId, link.peer.birth)
       mesh.peerStatuses.onLinkUp(peerId, mesh.clock.monotonicMs())
@@ -70,6 +76,7 @@ function linkEvents(mesh: LinkParts): PoolEvents {
       mesh.routing.scatterGather.databases.onLinkUp(peerId)
       mesh.routing.waits.onLinkUp(peerId)
     },
+    onLinkReplaced: (_peerId, link) => link.peer.isEdge && mesh.edgeLinks.onLinkReplaced(link),
     onLinkDown: (peerId, isLost) => {
       mesh.observers.onLinkDown(peerId)
       if (mesh.edgeLinks.has(peerId)) {
@@ -79,6 +86,7 @@ function linkEvents(mesh: LinkParts): PoolEvents {
         mesh.routing.waits.served.forget(peerId)
         return mesh.pubsub.onMembers()
       }
+      mesh.datagrams.onLinkDown(peerId)
       mesh.peerStatuses.onLinkDown(peerId, isLost)
       mesh.batches.onPeerGone(peerId)
       mesh.eviction.onPeerGone(peerId)

@@ -28,7 +28,6 @@ import { encodeNodeMeta, type NodeMeta, PeerStatuses } from '../routing/peer-sta
 import { hostOf, portOf } from '../session/announced-address.ts'
 import { PLACEMENT_MODES, type PlacementMode } from '../session/mesh-interface.ts'
 import type { Session } from '../session/session.ts'
-import { derive } from '../transport/mesh-keys.ts'
 import type { Pool } from '../transport/pool.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
 import { verbs } from '../transport/verbs.ts'
@@ -48,6 +47,7 @@ export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
 
 /** The pool and replication are created after the members, and are not read before gossip starts. */
 export interface MembersParts {
+  readonly datagrams: { readonly gossipKeys: Uint8Array[]; readonly send: GossipPorts['sendDatagram'] }
   readonly node: Node
   readonly settings: MeshSettings
   readonly busAddress: Address
@@ -106,12 +106,12 @@ export class MeshMembers {
     this.#parts = parts
     this.#ports = ports
     this.#settings = settings
-    const { id, keys, membership, roles } = settings
+    const { id, membership, roles } = settings
     this.membership = new Membership(
       { id, address, roles, meta: this.#nodeMeta() },
       {
         cluster: gossipLabel(settings),
-        keys: keys.all.map(({ root }) => derive(root, 'gossip')),
+        keys: parts.datagrams.gossipKeys,
         lease: ports.lease,
         expectedCount: settings.expectedCount,
         settings: foundingSettings(settings),
@@ -130,6 +130,7 @@ export class MeshMembers {
       },
       {
         ...ports,
+        sendDatagram: parts.datagrams.send,
         sendStream: (to, bytes) => {
           // Copy the bytes: all packers share one buffer, and the frame header is packed before the body is read.
           parts.pool.sendToAddress(to, verbs.gossip, [], Buffer.from(bytes))

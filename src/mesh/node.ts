@@ -24,11 +24,13 @@ import type { MeshClock } from '../scheduling/clock.ts'
 import { IDLE_INTERVAL_MS } from '../scheduling/idle-mode.ts'
 import { ALL_DATABASES } from '../store/entry.ts'
 import { Tombstones } from '../store/tombstones.ts'
+import type { Zlib } from '../transport/compression.ts'
 import type { Pool } from '../transport/pool.ts'
 import { Verbs } from '../transport/verb-handlers.ts'
 import type { Wires } from '../transport/wires.ts'
 import { type BusyPort, MeshBusy } from './busy.ts'
 import { MeshCatalogs } from './catalogs.ts'
+import { MeshDatagrams } from './datagrams.ts'
 import { MeshDirectives } from './directives.ts'
 import { EdgeLinks } from './edge/edge-links.ts'
 import { EdgeNode } from './edge/edge-node.ts'
@@ -54,6 +56,8 @@ import type { MeshSettings } from './settings.ts'
 export interface MeshNodePorts extends MembersPorts {
   readonly wires: Wires
   readonly speaker: BusyPort
+  /** Needed only with link-compression. */
+  readonly zlib?: Zlib | undefined
   /** Calls `run` when this round of the event loop has ended. */
   soon(run: () => void): void
 }
@@ -66,6 +70,7 @@ const IDLE_AFTER_MS = 1000
 export class MeshNode implements MeshParts {
   readonly node: Node
   readonly settings: MeshSettings
+  readonly datagrams: MeshDatagrams
   readonly members: MeshMembers
   /** Undefined on a data node. */
   readonly edge: EdgeNode | undefined
@@ -113,12 +118,13 @@ export class MeshNode implements MeshParts {
     this.tombstones = new Tombstones(node.space, () => monotonicMs() * 1000)
     this.tombstones.keepsExpired = true
     this.tombstones.limits.ageMsMin = node.state.config.number('tombstones-min-age') * 1000
+    this.datagrams = new MeshDatagrams(this, ports)
     this.members = new MeshMembers(this, ports)
     this.edge = settings.isEdge ? new EdgeNode(this) : undefined
     const belief = this.edge ?? this.peerStatuses
     this.roles = new SlotRoles(settings.id, belief, roleEvents(this), () => PRESENCE_MS, true)
     this.busy = new MeshBusy(this, ports.speaker)
-    this.pool = makePool(this, ports, ports.wires)
+    this.pool = makePool(this, ports, ports.wires, ports.zlib)
     const context: MeshContext = {
       selfId: settings.id,
       isEdge: settings.isEdge,
@@ -143,7 +149,7 @@ export class MeshNode implements MeshParts {
     this.scripts = new MeshScripts(this, context)
     this.replicaWaits = new ReplicaWaits(this)
     this.eventLog = new MeshEventLog(this)
-    this.udpProbes = new UdpProbes(this, ports)
+    this.udpProbes = new UdpProbes(this, { sendDatagram: this.datagrams.send })
     this.management = new Management(node.state, this, ports)
     this.readiness = new MeshReadiness(this)
     this.placing = new MeshPlacement(this)
@@ -217,9 +223,14 @@ export class MeshNode implements MeshParts {
     return joinAddress(this.settings.host, this.settings.announcedBusPort)
   }
 
-  onDatagram(from: Address, bytes: Uint8Array): void {
-    if (this.udpProbes.onDatagram(bytes)) return
+  onDatagram(from: Address, datagram: Uint8Array): void {
+    const bytes = this.datagrams.open(datagram)
+    if (bytes === undefined || this.udpProbes.onDatagram(bytes)) return
     if (!this.busy.onDatagram(bytes)) this.membership.onDatagram(from, bytes)
+  }
+
+  onDatagramKeys(): void {
+    this.busy.onMembers()
   }
 
   start(seeds: readonly Address[]): void {

@@ -5,6 +5,7 @@
  *   requirepass and no secret   a key from the password at start, or from mesh-password; only peers on this machine may connect
  *   neither                     no proof and no encryption; only peers on this machine may connect
  *
+ * With `tls-cluster yes` peers need a certificate too, and may always be on other machines.
  * A password on the client port must not be bypassed through the bus port. One recorded handshake lets an attacker guess without
  * a node, so each guess has to be expensive (scrypt).
  */
@@ -18,6 +19,8 @@ export interface MeshSecret {
   readonly keys: MeshKeys
   /** The ACL user of this node's edge key. Undefined: this node is trusted like a data node. */
   readonly edgeUser: string | undefined
+  /** `tls-cluster yes`: peers prove a certificate, and also a key if there is one. */
+  readonly hasCertificates: boolean
   /** True if peers on other machines may connect. */
   readonly isForOtherMachines: boolean
 }
@@ -32,7 +35,9 @@ export function meshSecret(config: Config): MeshSecret {
   const passwords = [meshPassword(config)].filter((password) => password !== '')
   const all =
     lines.length > 0 ? lines.map((line) => edgeKeyIn(line) ?? stretch(line)) : passwords.map(stretch)
-  return { keys: new MeshKeys(all), edgeUser: all[0]?.edgeUser, isForOtherMachines: lines.length > 0 }
+  const hasCertificates = config.is('tls-cluster')
+  const isForOtherMachines = lines.length > 0 || hasCertificates
+  return { keys: new MeshKeys(all), edgeUser: all[0]?.edgeUser, hasCertificates, isForOtherMachines }
 }
 
 /** The arguments of scrypt. The mesh name is the salt: apart from the secret it is the only value that all nodes share. */
@@ -55,9 +60,9 @@ export function meshPassword(config: Config): string {
 }
 
 /** Warning for an operator who changes requirepass while the node runs; undefined: none is needed. */
-export function passwordNotice({ isForOtherMachines, keys }: MeshSecret): string | undefined {
-  if (isForOtherMachines) return undefined
-  return keys.first === undefined
-    ? 'requirepass now protects the client port, but not the bus port: until all nodes are started with a password or a mesh-secret, any program on this machine can join the mesh. A node that is started with the password needs mesh-password "" to join, which CONFIG REWRITE writes'
-    : 'requirepass was changed for clients only: nodes of this mesh go on proving the password they were started with. A node that is started with the new one needs the former one as mesh-password, which CONFIG REWRITE writes'
+export function passwordNotice(config: Config): string | undefined {
+  if (config.text('mesh-secret') !== '') return undefined
+  return meshPassword(config) === ''
+    ? 'requirepass now protects the client port, but not the bus port: until all nodes are started with a password or a mesh-secret, any program on this machine can join the mesh. A node that is started with the password needs mesh-password "" to join, which CONFIG REWRITE writes if this node has peers'
+    : 'requirepass was changed for clients only: nodes of this mesh go on proving the password they were started with. A node that is started with the new one needs the former one as mesh-password, which CONFIG REWRITE writes if this node has peers'
 }

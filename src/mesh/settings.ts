@@ -76,6 +76,8 @@ export interface MeshSettings extends MeshSecret {
   readonly keyGroups: readonly string[]
   /** What decides where keys lie, as text. Two nodes link only if theirs are equal. */
   readonly layout: string
+  /** The value of `link-compression`. */
+  readonly compression: string
   readonly membership: MembershipSettings
   /** Hashes of the directives that must be equal on all nodes, and are fixed at start. */
   readonly marks: string
@@ -126,6 +128,7 @@ export function meshSettings(
     placement: config.text('placement') as PlacementMode,
     keyGroups,
     layout: `the key groups '${keyGroups.join(' ')}'`,
+    compression: config.text('link-compression'),
     membership: membershipSettings(config),
     marks: meshWideMarks(config, 'fixed'),
   }

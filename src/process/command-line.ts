@@ -4,6 +4,8 @@
  */
 import { ReplyError } from '../../resp/index.ts'
 import { containerNotice } from '../config/container-memory.ts'
+import { EDGE_USER } from '../config/secret-lines.ts'
+import { edgeKeyLine, meshSecret } from '../mesh/secret.ts'
 import { hideSecrets, readArguments, readFile, reportErrors, say, sayVersion } from './arguments.ts'
 import { saveCodeCache } from './code-cache.ts'
 import {
@@ -29,7 +31,7 @@ const RUNNERS: Readonly<
   mesh: startMesh,
   ping,
   compile,
-  secret: () => say(freshSecret()),
+  secret,
   version: sayVersion,
   help: () => say(commandsHelp()),
 }
@@ -80,6 +82,21 @@ async function compile(): Promise<void> {
     )
   })
   say(`saved ${path}`)
+}
+
+function secret(argv: readonly string[]): void {
+  if (argv.length === 0) return say(freshSecret())
+  const loaded = readArguments(argv, undefined, ['edge'])
+  if (loaded === undefined) return
+  const user = loaded.own.get('edge') ?? ''
+  if (!EDGE_USER.test(user))
+    return reportErrors(['--edge: name an ACL user, with 1 to 64 printable characters and no space'])
+  const key = loaded.config.text('mesh-secret') === '' ? undefined : meshSecret(loaded.config).keys.first
+  if (key === undefined || key.edgeUser !== undefined)
+    return reportErrors([
+      'an edge key is derived from the mesh-secret: give --config, --mesh-secret-file or HYPERCACHE_MESH_SECRET',
+    ])
+  say(edgeKeyLine(key, user))
 }
 
 async function ping(argv: readonly string[]): Promise<void> {

@@ -78,7 +78,13 @@ export const COMMANDS = {
     },
   },
   compile: { summary: 'Save bytecode in the installation, so that nodes start sooner' },
-  secret: { summary: 'Print a random secret or token' },
+  secret: {
+    summary: 'Print a random secret or token, or the key of an edge node',
+    flags: {
+      '--edge USER': 'Print the edge key of this ACL user, derived from the first mesh-secret',
+      '--config FILE': 'Take mesh-secret and mesh-name from the file of a data node',
+    },
+  },
   version: { summary: 'Print the version', aliases: ['--version', '-v'] },
   help: { summary: 'Print this list', aliases: ['--help', '-h'] },
 } as const satisfies Record<string, CommandRow>

@@ -4,6 +4,7 @@
  */
 import { lostLinesText } from '../log/line-outlet.ts'
 import { Log, type LogLevel } from '../log/log.ts'
+import { hasSecretFile } from '../mesh/secret-file.ts'
 import { hideSecrets, readArguments } from './arguments.ts'
 import { READY } from './local-mesh.ts'
 import { flushSpans } from './opentelemetry.ts'
@@ -39,6 +40,8 @@ export async function runNode(argv: readonly string[]): Promise<void> {
     process.exit(running.failure === undefined ? 0 : EXIT_DEFECT)
   })
   watchProcess(log, (reason) => void running.stop(reason))
+  // Other nodes still end when their terminal is closed.
+  if (hasSecretFile(config)) process.on('SIGHUP', () => void running.mesh?.secretFile?.look())
   await running.listen()
   await running.join(notices, () => {
     optimiseForWork()

@@ -11,10 +11,17 @@ import { upstashVariables } from '../config/http-tokens.ts'
 import type { Config } from '../config/index.ts'
 import { isTlsOnly, portsOf } from '../config/ports.ts'
 import { VERSION } from '../config/version.ts'
+import { publishedSecrets } from '../config/weaknesses.ts'
 import { openHttp, type RunningHttp, refusalResponse } from '../http/open-http.ts'
 import type { Log } from '../log/log.ts'
 import { NO_TLS_HERE, tlsRefusals } from '../log/tls-refusals.ts'
-import { addressesOf, openMesh, type RunningMesh, reachableHost } from '../mesh/adapters.ts'
+import {
+  addressesOf,
+  type OpenMeshOptions,
+  openMesh,
+  type RunningMesh,
+  reachableHost,
+} from '../mesh/adapters.ts'
 import { meshSettings } from '../mesh/settings.ts'
 import { Node } from '../node/node.ts'
 import { TimerGroup } from '../scheduling/timers.ts'
@@ -77,7 +84,11 @@ export class RunningNode {
     if (this.certificates !== undefined) node.state.certificates = this.certificates
     this.#server = await listen(node, hosts, this.#timers, this.#onError)
     node.state.port = this.#server.port
-    if (config.is('mesh')) this.mesh = await openBus(node, hosts, this.#timers, this.#onError, transport)
+    if (config.is('mesh'))
+      this.mesh = await openBus(node, hosts, this.#timers, this.#onError, {
+        transport,
+        certificates: this.certificates,
+      })
     if (config.is('http')) this.http = await answerHttp(node, this.mesh, hosts, this.#timers, this.#onError)
     const { httpsPort, tlsPort } = portsOf(config)
     const [server, http] = [this.#server, this.http]
@@ -131,6 +142,7 @@ export class RunningNode {
     const tlsPort = config.number('tls-port') || undefined
     await this.mesh?.start()
     for (const notice of notices) log.notice(notice)
+    for (const { advice, text } of publishedSecrets(this.node.state.config)) log.warning(`${text} ${advice}`)
     logHttpAddress(this.node, this.#hosts, 'http', this.http?.port ?? 0)
     logHttpAddress(this.node, this.#hosts, 'https', this.httpsPort)
     const reportReady = (): void => {
@@ -249,11 +261,11 @@ function openBus(
   hosts: readonly string[],
   timers: TimerGroup,
   onError: OnError,
-  transport: Transport | undefined,
+  given: Pick<OpenMeshOptions, 'certificates' | 'transport'>,
 ): Promise<RunningMesh> {
   const { config, port, runId } = node.state
   const settings = meshSettings(config, runId, port, reachableHost(hosts), hosts)
-  const options = { bindHosts: hosts, seeds: config.words('seeds'), transport, timers, onError }
+  const options = { bindHosts: hosts, seeds: config.words('seeds'), ...given, timers, onError }
   return openMesh(node, settings, options).catch(
     advised('for the mesh: choose another --bus-port, or --mesh no'),
   )

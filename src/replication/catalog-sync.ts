@@ -22,6 +22,10 @@ export interface CatalogSyncPorts {
   readonly verb: VerbRow
   /** True if the name belongs to the source. */
   isValid(entry: CatalogEntry): boolean
+  /** True if a version lies too far in the future: no later change could replace it. */
+  isTooNew?(version: number): boolean
+  /** True if the peer must not get the entry. */
+  isHiddenFrom?(peerId: string, entry: CatalogEntry): boolean
   /** Called when all entries of a frame are merged, if they have changed the catalog. */
   onMerged?(): void
 }
@@ -75,8 +79,9 @@ export class CatalogSync {
     entries: readonly CatalogEntry[],
     callback: (digest: number | undefined) => void,
   ): void {
-    const { peers, verb } = this.#ports
-    peers.request(peerId, verb, [this.catalog.flushVersion], encodeEntries(entries), DEADLINE_MS, (outcome) =>
+    const { isHiddenFrom, peers, verb } = this.#ports
+    const body = encodeEntries(entries.filter((entry) => !isHiddenFrom?.(peerId, entry)))
+    peers.request(peerId, verb, [this.catalog.flushVersion], body, DEADLINE_MS, (outcome) =>
       callback(outcome.kind === 'answer' ? (outcome.fields[0] as number) : undefined),
     )
   }
@@ -85,6 +90,8 @@ export class CatalogSync {
     const { catalog } = this
     const entries = decodeEntries(body)
     if (!entries?.every(this.#ports.isValid)) return from.fail(correlation, 'malformed catalog entries')
+    const newest = entries.reduce((most, { version }) => Math.max(most, version), fields[0] as number)
+    if (this.#ports.isTooNew?.(newest)) return from.fail(correlation, 'a version is far ahead of the clock')
     const { changeCount } = catalog
     catalog.mergeFlush(fields[0] as number)
     const refused = entries.filter((entry) => !catalog.merge(entry))

@@ -5,14 +5,13 @@
  * peers, until the node counts as hung. A process that is stopped or gone sends none: its threads stop with it. The thread
  * reads the count five times a second. While the node is idle and turns seldom, the thread reads it once between two turns.
  */
-import type { createHmac } from 'node:crypto'
 import { Worker } from 'node:worker_threads'
 import { splitAddress } from '../../gossip/index.ts'
 import { type BusyPlan, encodeBusyNotice } from './busy-notice.ts'
+import { sealDatagram } from './sealed-datagram.ts'
 
 export interface BusyThreadSettings {
   readonly id: string
-  readonly key: Uint8Array
   /** True for a peer in the same event loop: it is blocked whenever this node is, and needs no notice until `onLongScript`. */
   sharesLoop?(address: string): boolean
   /** The thread does not know injected faults: while any are set, it sends nothing. */
@@ -23,7 +22,7 @@ export interface BusyThreadSettings {
 
 /** `BusyPlan` in the form that is posted to the thread. */
 interface PostedPlan extends Omit<BusyPlan, 'peers'> {
-  readonly peers: readonly ReturnType<typeof splitAddress>[]
+  readonly peers: readonly (BusyPlan['peers'][number] & ReturnType<typeof splitAddress>)[]
 }
 
 const LOOK_MS = 200
@@ -70,11 +69,14 @@ export class BusyThread {
   configure(plan: BusyPlan): void {
     this.#plan = plan
     const peers = plan.peers.filter(
-      (address) => this.#notifiesOwnLoop || !this.#settings.sharesLoop?.(address),
+      ({ address }) => this.#notifiesOwnLoop || !this.#settings.sharesLoop?.(address),
     )
     if (this.#isClosed || (this.#worker === undefined && peers.length === 0)) return
     this.#worker ??= this.#begin()
-    this.#worker.postMessage({ ...plan, peers: peers.map(splitAddress) } satisfies PostedPlan)
+    this.#worker.postMessage({
+      ...plan,
+      peers: peers.map((peer) => ({ ...peer, ...splitAddress(peer.address) })),
+    } satisfies PostedPlan)
   }
 
   /** A long script holds up only this node. The peers in its event loop go on, and their deadlines would pass. */
@@ -91,9 +93,9 @@ export class BusyThread {
 
   #begin(): Worker {
     // Passed as text: the thread loads only Node's own modules, whatever loader started this process.
-    const code = `const __name = (f) => f; (${speak.toString()})(require, ${encodeBusyNotice.toString()})`
-    const { id, key, onError } = this.#settings
-    const workerData = { id, key, beats: this.#beats, lookMs: LOOK_MS }
+    const code = `const __name = (f) => f; (${speak.toString()})(require, ${encodeBusyNotice.toString()}, ${sealDatagram.toString()})`
+    const { id, onError } = this.#settings
+    const workerData = { id, beats: this.#beats, lookMs: LOOK_MS }
     const worker = new Worker(code, { eval: true, execArgv: [], resourceLimits: RESOURCES, workerData })
     worker.on('error', onError)
     worker.unref()
@@ -102,13 +104,13 @@ export class BusyThread {
 }
 
 /** All code that runs in the thread. */
-function speak(load: NodeJS.Require, encode: typeof encodeBusyNotice): void {
+function speak(load: NodeJS.Require, encode: typeof encodeBusyNotice, seal: typeof sealDatagram): void {
   const { parentPort, workerData } = load('node:worker_threads') as typeof import('node:worker_threads')
   const dgram = load('node:dgram') as typeof import('node:dgram')
   const { isIPv6 } = load('node:net') as typeof import('node:net')
-  const crypto = load('node:crypto') as { createHmac: typeof createHmac }
+  const crypto = load('node:crypto') as typeof import('node:crypto')
   const quietMs = 250
-  const { beats, id, key, lookMs } = workerData as BusyThreadSettings & { beats: Int32Array; lookMs: number }
+  const { beats, id, lookMs } = workerData as BusyThreadSettings & { beats: Int32Array; lookMs: number }
   const sockets = new Map<string, import('node:dgram').Socket>()
   let plan: PostedPlan = { peers: [], birth: 0, limitMs: 0 }
   let beat = 0
@@ -147,7 +149,10 @@ function speak(load: NodeJS.Require, encode: typeof encodeBusyNotice): void {
       look(restMs)
     }
     if (!isHeldUp() || lookedMs - sinceMs > plan.limitMs || Atomics.load(beats, 2) === 1) return
-    const notice = encode({ id, birth: plan.birth, wallMs: Date.now() }, key, crypto.createHmac)
-    for (const { host, port } of plan.peers) socketFor(host).send(notice, port, host, () => {})
+    const notice = encode({ id, birth: plan.birth, wallMs: Date.now() })
+    for (const { host, key, port } of plan.peers) {
+      const bytes = key === undefined ? notice : seal(notice, key, crypto.randomBytes(16), crypto)
+      socketFor(host).send(bytes, port, host, () => {})
+    }
   }, lookMs)
 }

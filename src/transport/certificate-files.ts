@@ -24,7 +24,7 @@ const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*(?:-----END CERTIFICATE
 const FILE_BYTES_MAX = 4 * 2 ** 20
 
 export function needsCertificates(config: Config): boolean {
-  return config.number('tls-port') !== 0 || config.number('https-port') !== 0
+  return config.number('tls-port') !== 0 || config.number('https-port') !== 0 || config.is('tls-cluster')
 }
 
 /** The credentials, or a sentence that says what is wrong with them. */

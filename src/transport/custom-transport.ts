@@ -21,7 +21,7 @@ export interface TransportEndpoint {
    * An error with the code `ECONNREFUSED` or `ECONNRESET` says that the other node is gone, which speeds up a failover.
    */
   connect(to: string): Duplex | Promise<Duplex>
-  /** At most 1,400 bytes, which are yours to keep. They may be lost, repeated or late. */
+  /** At most 1,436 bytes, which are yours to keep. They may be lost, repeated or late. */
   sendDatagram(to: string, bytes: Uint8Array): void | Promise<void>
   /** The node has ended, and has destroyed its streams. */
   close(): void | Promise<void>

@@ -209,6 +209,14 @@ class FaultyWire implements Wire, WireEvents {
     this.inner.resume()
   }
 
+  get binding(): Buffer | undefined {
+    return this.inner.binding
+  }
+
+  get holdsOutput(): boolean | undefined {
+    return this.inner.holdsOutput
+  }
+
   onNamed(address: Address): void {
     this.#address = address
     this.inner.onNamed?.(address)
@@ -233,9 +241,9 @@ class FaultyWire implements Wire, WireEvents {
     this.#pump()
   }
 
-  onClosed(end: WireEnd): void {
+  onClosed(end: WireEnd, detail?: string): void {
     this.#isEnded = true
-    const finish = () => this.#finish(this.#isBroken ? 'reset' : end)
+    const finish = () => this.#finish(this.#isBroken ? 'reset' : end, detail)
     if (this.#isClosing) finish()
     else this.#receive(finish)
   }
@@ -261,9 +269,9 @@ class FaultyWire implements Wire, WireEvents {
     else this.#in.push(run)
   }
 
-  #finish(end: WireEnd): void {
+  #finish(end: WireEnd, detail?: string): void {
     this.faults.wires.delete(this)
-    this.events?.onClosed(end)
+    this.events?.onClosed(end, detail)
   }
 
   #writeThrough(bytes: Buffer): boolean {

@@ -5,11 +5,12 @@
 import type { Buffer } from 'node:buffer'
 import { areFields } from '../../gossip/index.ts'
 import type { InputKind } from '../scheduling/pause.ts'
+import { expandFrame } from './compression.ts'
 import { headerLengthBytes } from './frame.ts'
 import type { Exchange } from './frame-exchange.ts'
 import type { LinkClose } from './link-close.ts'
 import { type Correspondent, type FarewellReason, nothing } from './link-ports.ts'
-import { ownNumberMax, verbs } from './verbs.ts'
+import { isOpenToEdgeKeys, ownNumberMax, verbs } from './verbs.ts'
 
 /** The link on which a frame has arrived (link.ts). */
 export interface ReceivingLink extends Correspondent {
@@ -31,6 +32,7 @@ export function dispatchFrame(
   bytes: Buffer,
   start: number,
   end: number,
+  isExpanded = false,
 ): boolean {
   const { counters, headers, pause, verbs: handlers } = exchange.context
   // 1. Decode the header: the number of the verb, the correlation of a request or reply (0: neither), and the fields.
@@ -43,6 +45,13 @@ export function dispatchFrame(
   }
   const number = fields.shift() as number
   const correlation = fields.shift() as number
+  if (number === verbs.compressed.number) {
+    const zlib = isExpanded ? undefined : exchange.compression?.zlib
+    const frame = zlib && expandFrame(bytes.subarray(bodyAt, end), zlib)
+    if (frame !== undefined) return dispatchFrame(link, exchange, frame, 0, frame.length, true)
+    link.refuseBytes('a compressed frame that is damaged, too long or not agreed on')
+    return false
+  }
   // 2. While a long script runs, half of its writes may be in the store. A frame that could see them waits (pause.ts).
   if (pause.isOn) {
     const kind = (link.isUp ? handlers.rowOf(number)?.kind : undefined) ?? 'data'
@@ -86,7 +95,9 @@ function dispatchVerb(
     if (correlation !== 0) exchange.putFailure(correlation, 'refused', 'unknown verb')
     return ''
   }
-  // 6. The fields and the length of the body must match the row of the verb (verbs.ts).
+  // 6. The key of the peer, the fields and the length of the body must match the row of the verb (verbs.ts).
+  if (link.peer.edgeUser !== undefined && !isOpenToEdgeKeys(row))
+    return `an edge key (user ${link.peer.edgeUser}) gives no right to send ${row.name}`
   const isRequest = row.answer !== undefined || number === verbs.failure.number
   if (!areFields(row.fields, fields) || end - bodyAt > row.bodyBytesMax || isRequest !== (correlation !== 0))
     return `malformed ${row.name} frame`
@@ -104,7 +115,7 @@ function dispatchVerb(
   // 8. A request is refused if too many requests of this peer are open, or if the peer does not read its replies.
   if (correlation !== 0) {
     if (exchange.owed.has(correlation)) return 'duplicate number of a request that is still open'
-    if (!exchange.admitRequest(correlation)) return ''
+    if (!exchange.admitRequest(correlation, row)) return ''
   }
   // 9. The part that has bound the verb serves the frame. It checks the body, and takes the trace contexts that came before it.
   arrival.set(correlation, fields, bytes, bodyAt, end)

@@ -10,11 +10,12 @@ import { Buffer } from 'node:buffer'
 import { areFields } from '../../gossip/index.ts'
 import { type SlabPool, slabBytes, takeLarge } from '../../resp/index.ts'
 import { Breaker } from './circuit-breaker.ts'
+import { type Compression, compressFrame, VALUE_BYTES_MIN } from './compression.ts'
 import { hasRoomFor, longBodyBytesMax, prefixBytes, slowestBytesPerMs, writeFrameHead } from './frame.ts'
 import type { FlushableLink, LinkContext } from './link-context.ts'
 import { type Callback, type FailReason, type LinkLimits, nothing } from './link-ports.ts'
 import { type PendingRequest, PendingRequests } from './pending-requests.ts'
-import { detailLengthMax, ownNumberMax, type VerbRow, verbs } from './verbs.ts'
+import { detailLengthMax, isOpenToEdgeKeys, ownNumberMax, type VerbRow, verbs } from './verbs.ts'
 import type { Wire } from './wires.ts'
 
 /** Added to the size of every request, however short, when limits are checked. */
@@ -31,13 +32,17 @@ export class Exchange {
   readonly output: Output
   readonly pending: PendingRequests
   readonly breaker: Breaker
-  /** Requests of the peer that this node has not replied to yet. */
-  readonly owed: Set<number>
+  /** Requests of the peer that this node has not replied to yet, with their verbs. */
+  readonly owed: Map<number, VerbRow>
+  /** Set if both sides have agreed on it. */
+  compression: Compression | undefined
   /** Moving average of the reply time, pings included. */
   answerMs: number
   /** Whether new frames may be queued. */
   isAccepting: boolean
   readonly #link: FlushableLink
+  /** The peer would close the link at a verb that is not for edge keys. */
+  readonly #hasEdgeKey: boolean
   #isAnnounced: boolean
   /** The last placement epoch that the peer was told on this link. */
   #sentEpoch = 0
@@ -50,15 +55,17 @@ export class Exchange {
     this.pending = new PendingRequests()
     const { limits, ports } = context
     this.breaker = new Breaker(limits.breaker, () => ports.random(), ports.monotonicMs())
-    this.owed = new Set()
+    this.owed = new Map()
     this.answerMs = 0
     this.isAccepting = true
     this.#link = link
+    this.#hasEdgeKey = context.identity.keys.first?.edgeUser !== undefined
     this.#isAnnounced = false
   }
 
   send(verb: VerbRow, fields: readonly unknown[], body: Buffer, start: number, end: number): boolean {
     requireShape(verb, fields, false)
+    if (this.#hasEdgeKey && !isOpenToEdgeKeys(verb)) return false
     const bytes = end - start
     const { outputBytesMax } = this.context.limits
     const hasRoom = hasRoomFor(bytes, this.output.queuedBytes, outputBytesMax)
@@ -81,6 +88,8 @@ export class Exchange {
     end: number,
   ): void {
     requireShape(verb, fields, true)
+    if (this.#hasEdgeKey && !isOpenToEdgeKeys(verb))
+      return this.context.fail(callback, 'refused', 'this node has only an edge key')
     this.context.counters.requests++
     if (!this.isAccepting) {
       this.context.fail(callback, 'closed', 'the link is gone')
@@ -104,6 +113,7 @@ export class Exchange {
   }
 
   answer(correlation: number, fields: readonly unknown[], body: Buffer, start: number, end: number): void {
+    const findValues = this.compression?.inReplies.get(this.owed.get(correlation)!)
     this.#markReplied(correlation)
     const bytes = end - start
     if (bytes > longBodyBytesMax) {
@@ -112,7 +122,7 @@ export class Exchange {
       this.context.counters.repliesWithheld++
       this.putFailure(correlation, 'unanswered', 'the peer does not read its replies')
     } else {
-      this.put(verbs.answer, correlation, fields, body, start, end)
+      this.put(verbs.answer, correlation, fields, body, start, end, findValues)
     }
   }
 
@@ -129,12 +139,21 @@ export class Exchange {
     body: Buffer,
     start: number,
     end: number,
+    findValues = this.compression?.inFrames.get(verb),
   ): void {
     const { counters, epoch, headers, takenCount } = this.context
     if (takenCount !== this.#sentTakenCount) this.#sendTaken()
     if (epoch.number !== this.#sentEpoch) this.sendEpoch()
     if (verb.number > ownNumberMax && verb.isRoutine !== true) counters.workFrames++
     const header = headers.encode(verb.number, correlation, fields)
+    const compressed =
+      findValues === undefined || end - start < VALUE_BYTES_MIN
+        ? undefined
+        : compressFrame(header, body.subarray(start, end), findValues, this.compression!.zlib)
+    if (compressed !== undefined) {
+      counters.bytesSaved += header.length + end - start - compressed.length
+      return this.put(verbs.compressed, 0, [], compressed, 0, compressed.length)
+    }
     this.output.append(header, body, start, end)
     counters.framesOut++
     counters.bytesOut += prefixBytes + header.length + end - start
@@ -215,14 +234,14 @@ export class Exchange {
   }
 
   /** True: this node owes the peer a reply from now on. False: the request was refused. */
-  admitRequest(correlation: number): boolean {
+  admitRequest(correlation: number, verb: VerbRow): boolean {
     const { counters, limits } = this.context
     if (this.owed.size >= limits.owedCountMax || this.output.queuedBytes > limits.outputBytesMax) {
       counters.requestsRefused++
       this.putFailure(correlation, 'overload', 'too many requests are waiting')
       return false
     }
-    this.owed.add(correlation)
+    this.owed.set(correlation, verb)
     return true
   }
 

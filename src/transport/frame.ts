@@ -14,6 +14,8 @@ import { giveLarge, takeLarge } from '../../resp/index.ts'
 /** The length of a header is sent in 16 bits. */
 const headerBytesMax = 65535
 
+/** The first byte of TLS. No first frame begins with it. */
+export const TLS_HANDSHAKE = 0x16
 export const lengthBytes = 4
 export const headerLengthBytes = 2
 export const prefixBytes = lengthBytes + headerLengthBytes

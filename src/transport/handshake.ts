@@ -15,6 +15,7 @@
 import { Buffer } from 'node:buffer'
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { areFields } from '../../gossip/index.ts'
+import { isAgreed, offerOf } from './compression.ts'
 import {
   type LinkLimits,
   type MeshCheck,
@@ -54,6 +55,8 @@ type Introduction = readonly [
   edgeUser: string,
   isEdge: boolean,
   isTracing: boolean,
+  isRenewal: boolean,
+  compression: string,
   nonce: Uint8Array,
 ]
 
@@ -66,6 +69,8 @@ export interface HandshakePart {
   readonly serial: number
   readonly nonce: Uint8Array
   readonly meshes: MeshCheck
+  /** See `Wire.binding`. */
+  binding?(): Uint8Array | undefined
 }
 
 const malformed: HandshakeStep = { refusal: 'malformed' }
@@ -74,6 +79,9 @@ export class Handshake {
   peer: PeerIdentity | undefined
   /** The key that both sides prove: the dialler's first one. */
   key: MeshKey | undefined
+  /** The dialler has a link that works, and replaces it for the sake of a new key. */
+  isRenewal = false
+  isCompressed = false
   /** The other side's protocol if it differs from ours; for the log. */
   theirProtocol: number
   readonly #self: NodeIdentity
@@ -162,7 +170,7 @@ export class Handshake {
       return 'version'
     }
     if (!areFields(awaited.fields, fields)) return 'malformed'
-    const [, cluster, id, birth, address, linkSerial, keyId, user, saysEdge, isTracing] =
+    const [, cluster, id, birth, address, linkSerial, keyId, user, saysEdge, isTracing, isRenewal, offer] =
       fields as unknown as Introduction
     if (cluster !== this.#self.cluster) return 'cluster'
     const { expectedId, side } = this.#part
@@ -172,6 +180,8 @@ export class Handshake {
       return 'secret'
     if (id === this.#self.id || (expectedId !== '' && id !== expectedId)) return 'identity'
     if (edgeUser !== undefined && (id.length !== 40 || id !== edgeIdOf(id, edgeUser))) return 'identity'
+    if (side === 'acceptor') this.isRenewal = isRenewal
+    this.isCompressed = isAgreed(offerOf(this.#self.compression), offer)
     // The key makes an edge node, whatever the peer says.
     const isEdge = saysEdge || edgeUser !== undefined
     this.peer = { id, birth, address, linkSerial, isEdge, edgeUser, isTracing }
@@ -182,11 +192,26 @@ export class Handshake {
     const { cluster, id, birth, address, isEdge, isTracing } = this.#self
     const { nonce, serial, side } = this.#part
     const key = [this.key?.id ?? '', (side === 'dialler' && this.key?.edgeUser) || ''] as const
-    return [PROTOCOL, cluster, id, birth, address, serial, ...key, isEdge, isTracing, nonce]
+    return [
+      PROTOCOL,
+      cluster,
+      id,
+      birth,
+      address,
+      serial,
+      ...key,
+      isEdge,
+      isTracing,
+      this.isRenewal,
+      offerOf(this.#self.compression),
+      nonce,
+    ]
   }
 
   #proof(side: Side): Uint8Array {
-    return this.key === undefined ? nothing : proofOf(this.key, side, this.#hello, this.#challenge)
+    return this.key === undefined
+      ? nothing
+      : proofOf(this.key, side, this.#hello, this.#challenge, this.#part.binding?.() ?? nothing)
   }
 }
 
@@ -240,7 +265,13 @@ export class HandshakeDeadline {
 
 type Side = 'dialler' | 'acceptor'
 
-function proofOf({ root }: MeshKey, side: Side, hello: Uint8Array, challenge: Uint8Array): Buffer {
+function proofOf(
+  { root }: MeshKey,
+  side: Side,
+  hello: Uint8Array,
+  challenge: Uint8Array,
+  binding: Uint8Array,
+): Buffer {
   const lengths = Buffer.alloc(8)
   lengths.writeUInt32BE(hello.length, 0)
   lengths.writeUInt32BE(challenge.length, 4)
@@ -249,6 +280,7 @@ function proofOf({ root }: MeshKey, side: Side, hello: Uint8Array, challenge: Ui
     .update(lengths)
     .update(hello)
     .update(challenge)
+    .update(binding)
     .digest()
 }
 

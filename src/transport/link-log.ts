@@ -50,6 +50,16 @@ export class LinkLog {
     )
   }
 
+  damaged(): void {
+    const sentence = `the connection with ${this.#remote} was closed because TLS has found changed bytes: check the network`
+    this.#seldom('bad-frame', 'damaged', sentence)
+  }
+
+  keyRemoved(id: string): void {
+    const sentence = `the link with ${this.#remote} was closed because its key ${id} was removed: give that node the new one`
+    this.#seldom('key-removed', 'secret', sentence)
+  }
+
   closed(reason: CloseReason): void {
     this.#routine('link is closed', reason)
   }
@@ -90,7 +100,10 @@ export function refusalFor(context: LinkContext, remote: string): Buffer | undef
 
 /** What two nodes must have in common to prove the same secret. */
 const SAME_SECRET =
-  'Give all nodes the same --mesh-secret (on one machine, and without one, the same --requirepass).'
+  'Give all nodes the same --mesh-secret (on one machine, and without one, the same --requirepass), --mesh-name and --tls-cluster.'
+
+const SAME_AUTHORITY =
+  'or only one of the two has tls-cluster yes. Give all nodes --tls-cluster yes, and a valid certificate of a CA in their tls-ca-cert-file.'
 
 const OTHER_LAYOUT = 'it puts keys in other places. Give all nodes the same --placement and --key-groups.'
 
@@ -98,6 +111,7 @@ const OF_OTHERS: Readonly<Record<Exclude<Refusal, 'version'>, string>> = {
   cluster: 'it belongs to a mesh with another name. Give all nodes the same --mesh-name.',
   identity: 'it has the same name as this node, or is not the expected node. Give each node its own --id.',
   secret: `its mesh-secret differs from that of this node, or one of them has none. ${SAME_SECRET}`,
+  certificate: `its certificate is not accepted, ${SAME_AUTHORITY}`,
   layout: OTHER_LAYOUT,
   mesh: 'it belongs to a mesh that was founded separately.',
   capacity: 'this node has no room for more nodes.',
@@ -108,6 +122,7 @@ const OF_THIS_NODE: Readonly<Record<string, string>> = {
   version: 'it speaks another version of the protocol between nodes. Run the same release on all nodes.',
   cluster: 'it belongs to a mesh with another name. Give all nodes the same --mesh-name.',
   secret: `its mesh-secret differs from that of this node, or one of them has none. ${SAME_SECRET}`,
+  certificate: `it does not accept the certificate of this node, ${SAME_AUTHORITY}`,
   layout: OTHER_LAYOUT,
   capacity: 'it has no room for more nodes.',
 }

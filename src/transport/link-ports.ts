@@ -6,6 +6,7 @@
 import { Buffer } from 'node:buffer'
 import type { MeshIdentity } from '../../gossip/index.ts'
 import type { BreakerLimits } from './circuit-breaker.ts'
+import type { Compression } from './compression.ts'
 import { bodyBytesMax } from './frame.ts'
 import type { MeshKeys } from './mesh-keys.ts'
 import type { DEMANDS, VerbRow } from './verbs.ts'
@@ -25,6 +26,7 @@ export interface NodeIdentity {
   readonly isTracing: boolean
   /** Without a key, peers need no proof. */
   readonly keys: MeshKeys
+  readonly compression?: Compression | undefined
 }
 
 export interface PeerIdentity {
@@ -137,6 +139,8 @@ export interface Correspondent {
   fail(correlation: number, detail: string, isOpen?: boolean): void
   /** Writes what is queued now, and not at the end of this turn. */
   flush(): void
+  /** True after `flush` if the output leaves only when this round of the event loop ends, as it may with TLS. */
+  readonly holdsOutput?: boolean
 }
 
 /** The object that a link reports to. */
@@ -158,6 +162,7 @@ export type Refusal =
   | 'cluster'
   | 'identity'
   | 'secret'
+  | 'certificate'
   | 'layout'
   | 'mesh'
   | 'capacity'
@@ -184,6 +189,7 @@ export type CloseReason =
   | 'refused'
   | 'reset'
   | 'unreachable'
+  | 'damaged'
 
 export type FarewellReason = 'duplicate' | 'leaving'
 
@@ -218,6 +224,8 @@ export interface LinkLimits {
   silenceMs: number
   /** How long a goodbye may wait for its reply. */
   farewellMs: number
+  /** How long a link may go on with a key that was removed: its dialler may be replacing it just now. */
+  removedKeyMs: number
   /** A tick that comes this late was delayed by a pause of this process; the pause does not count against the peer. */
   tickGapMs: number
 }
@@ -238,6 +246,7 @@ export function defaultLinkLimits(): LinkLimits {
     pingBesideBeatsMs: 10_000,
     silenceMs: 2000,
     farewellMs: 5000,
+    removedKeyMs: 3000,
     tickGapMs: 500,
   }
 }
@@ -250,6 +259,8 @@ export interface LinkCounters {
   workFrames: number
   bytesIn: number
   bytesOut: number
+  /** Bytes that compression has kept from being sent. */
+  bytesSaved: number
   linksReady: number
   linksClosed: number
   /** Peers that were not accepted, by reason. */
@@ -286,6 +297,7 @@ export function newLinkCounters(): LinkCounters {
     workFrames: 0,
     bytesIn: 0,
     bytesOut: 0,
+    bytesSaved: 0,
     linksReady: 0,
     linksClosed: 0,
     refusals: {
@@ -293,6 +305,7 @@ export function newLinkCounters(): LinkCounters {
       cluster: 0,
       identity: 0,
       secret: 0,
+      certificate: 0,
       layout: 0,
       mesh: 0,
       capacity: 0,

@@ -7,7 +7,7 @@
 import { Buffer } from 'node:buffer'
 import type { InputKind } from '../scheduling/pause.ts'
 import type { Circuit } from './circuit-breaker.ts'
-import { FrameReader, frameBytesMax, frameOf, slowestBytesPerMs } from './frame.ts'
+import { FrameReader, frameBytesMax, frameOf, slowestBytesPerMs, TLS_HANDSHAKE } from './frame.ts'
 import { dispatchFrame, type ReceivingLink } from './frame-dispatch.ts'
 import { Exchange } from './frame-exchange.ts'
 import { type Greeting, Handshake, HandshakeDeadline, peerMeshOf } from './handshake.ts'
@@ -53,6 +53,8 @@ export class Link implements ReceivingLink, WireEvents {
   readonly #timeout: LinkTimeout
   #tickedAtMs: number
   #pingCorrelation: number
+  #isFirstChunk = true
+  #keyRemovedMs: number | undefined
 
   constructor(
     context: LinkContext,
@@ -76,7 +78,15 @@ export class Link implements ReceivingLink, WireEvents {
     this.#reader = new FrameReader(context.limits.greetingFrameBytesMax)
     const side = direction === 'to' ? 'dialler' : 'acceptor'
     const { meshes } = context
-    const mine = { side, expectedId, serial: this.serial, nonce: context.nonce(nonceBytes), meshes } as const
+    const binding = () => this.#wire?.binding
+    const mine = {
+      side,
+      expectedId,
+      serial: this.serial,
+      nonce: context.nonce(nonceBytes),
+      meshes,
+      binding,
+    } as const
     this.#handshake = new Handshake(context.identity, mine, (peer) => this.owner.refusalOf(this, peer))
     this.#log = new LinkLog(context, direction, remote)
     this.#wire = undefined
@@ -98,6 +108,24 @@ export class Link implements ReceivingLink, WireEvents {
   /** The id that the peer has named, perhaps without a proof so far. */
   get namedId(): string | undefined {
     return this.#handshake.peer?.id
+  }
+
+  /** True if this node has dialled the link with a key that is no longer its first one. */
+  get isOutdated(): boolean {
+    return this.direction === 'to' && this.#handshake.key?.id !== this.context.identity.keys.first?.id
+  }
+
+  /** The link takes over from an outdated one that still works. */
+  get isRenewal(): boolean {
+    return this.#handshake.isRenewal
+  }
+
+  set isRenewal(isRenewal: boolean) {
+    this.#handshake.isRenewal = isRenewal
+  }
+
+  get holdsOutput(): boolean {
+    return this.#wire?.holdsOutput === true
   }
 
   /** When the last byte of the peer arrived, by the monotonic clock. */
@@ -244,6 +272,7 @@ export class Link implements ReceivingLink, WireEvents {
       this.#exchange.onTick(nowMs, hasPaused || this.context.isBusy(this.peer.id))
     }
     if (this.farewell.isSaid && this.state === 'up') this.#exchange.announce()
+    this.#checkKey(nowMs)
     if (this.state === 'up') {
       if (!this.#isCorked) this.#listen(nowMs)
     } else if (this.state !== 'closed' && this.deadline.isOver(nowMs)) {
@@ -263,6 +292,9 @@ export class Link implements ReceivingLink, WireEvents {
     this.#timeout.heardAtMs = this.context.ports.monotonicMs()
     this.deadline.onBytes()
     this.context.counters.bytesIn += chunk.length
+    if (this.state === 'greeting' && chunk[0] === TLS_HANDSHAKE && this.#isFirstChunk)
+      return this.#refuse('secret', 'It has begun TLS, and this node does not encrypt its links.')
+    if (chunk.length > 0) this.#isFirstChunk = false
     try {
       if (!this.#reader.onBytes(chunk, this)) this.refuseBytes('invalid frame length')
     } catch (error) {
@@ -279,12 +311,28 @@ export class Link implements ReceivingLink, WireEvents {
     this.#write()
   }
 
-  onClosed(end: WireEnd): void {
+  onClosed(end: WireEnd, detail = ''): void {
     if (this.state === 'closed') return
-    if (this.#isEndHeld) return this.context.pause.run('data', () => this.onClosed(end))
+    if (this.#isEndHeld) return this.context.pause.run('data', () => this.onClosed(end, detail))
     this.#wire = undefined
+    this.#reportTls(end, detail)
     const isDrained = this.farewell.isSaid && this.farewell.isHeard && this.waitingCount === 0
     this.#end(end === 'closed' && isDrained ? 'retired' : end)
+  }
+
+  #reportTls(end: WireEnd, detail: string): void {
+    const { counters } = this.context
+    if (end === 'damaged') {
+      counters.badFrames++
+      this.#log.damaged()
+    } else if (end !== 'secret' && end !== 'certificate' && end !== 'malformed') return
+    else if (this.direction === 'to' && detail === '') {
+      counters.turnedAway++
+      this.#log.turnedAway(end)
+    } else {
+      counters.refusals[end]++
+      this.#log.refused(end, this.#handshake.theirProtocol, detail)
+    }
   }
 
   /** One frame, from the reader. */
@@ -333,6 +381,7 @@ export class Link implements ReceivingLink, WireEvents {
     this.peer = this.#handshake.peer!
     this.state = 'up'
     this.#reader.bytesMax = frameBytesMax
+    if (this.#handshake.isCompressed) this.#exchange.compression = this.context.identity.compression
     this.context.counters.linksReady++
     this.#wire!.onNamed?.(this.peer.address)
     this.#log.ready()
@@ -364,6 +413,16 @@ export class Link implements ReceivingLink, WireEvents {
     if (this.state !== 'up' || this.#isCorked) return
     this.#exchange.output.flush(this.#wire!)
     this.#closeIfDone()
+  }
+
+  #checkKey(nowMs: number): void {
+    const { identity, limits } = this.context
+    const { key } = this.#handshake
+    const isRemoved = this.state === 'up' && key !== undefined && !identity.keys.has(key.id)
+    this.#keyRemovedMs = isRemoved ? (this.#keyRemovedMs ?? nowMs) : undefined
+    if (!isRemoved || nowMs - this.#keyRemovedMs! < limits.removedKeyMs) return
+    this.#log.keyRemoved(key.id)
+    this.close('secret')
   }
 
   /** Pings a quiet peer, and closes the link if a peer owes a reply and stays silent. */

@@ -64,6 +64,10 @@ export class MeshKeys {
     return this.#all[0]
   }
 
+  get ids(): string[] {
+    return this.#all.map(({ id }) => id)
+  }
+
   has(id: string): boolean {
     return this.#all.some((key) => key.id === id)
   }

@@ -5,6 +5,8 @@
  * link is corked until the peer has replied to that goodbye. So all frames arrive once and in order
  * across the change, and requests on the old link are answered there. After a failed dial nothing
  * is queued until the peer is reached again: callers learn at once that the peer is unreachable.
+ *
+ * The same change renews a link when its dialler has a new first key.
  */
 import { backoffMs } from './backoff.ts'
 import type { Link } from './link.ts'
@@ -24,10 +26,15 @@ export interface PeerHost {
   /** True if this link to the peer must not come up beside another one. */
   isSurplus(link: Link, id: string): boolean
   onUp(peer: Peer, link: Link): void
+  /** New frames take this link from now on. The peer was up all the time. */
+  onReplaced(peer: Peer, link: Link): void
   onDown(peer: Peer, reason: CloseReason): void
   onUnreachable(peer: Peer, reason: CloseReason): void
   onLinkClosed(link: Link): void
 }
+
+/** Time between two attempts to renew a link. The peer may not have the new key yet. */
+const RENEW_MS = 1000
 
 export class Peer implements LinkOwner<Link> {
   /** Empty until a peer that is known only by its address has identified itself. */
@@ -49,6 +56,7 @@ export class Peer implements LinkOwner<Link> {
   #isWanted: boolean
   #failuresCount: number
   #mayDialAtMs: number
+  #mayRenewAtMs = 0
 
   constructor(host: PeerHost, id: string, address: Address, isMember: boolean) {
     this.id = id
@@ -89,6 +97,11 @@ export class Peer implements LinkOwner<Link> {
 
   onTick(nowMs: number): void {
     if (this.isMember && this.#isWanted && this.current === undefined) this.#dialIfDue(nowMs)
+    const isSettled = this.#isUp && this.#pending === undefined && this.#retiring.size === 0
+    if (!isSettled || !this.current?.isOutdated || nowMs < this.#mayRenewAtMs) return
+    this.#mayRenewAtMs = nowMs + RENEW_MS
+    this.#pending = this.#host.dial(this)
+    this.#pending.isRenewal = true
   }
 
   /** Closes all links at once. */
@@ -110,7 +123,7 @@ export class Peer implements LinkOwner<Link> {
   }
 
   refusalOf(link: Link, peer: PeerIdentity): Refusal | undefined {
-    if (this.#host.isSurplus(link, peer.id)) return 'identity'
+    if (!link.isRenewal && this.#host.isSurplus(link, peer.id)) return 'identity'
     const { current } = this
     return current?.isUp && current.peer.birth > peer.birth ? 'identity' : undefined
   }
@@ -132,8 +145,8 @@ export class Peer implements LinkOwner<Link> {
       this.#retiring.set(link, undefined)
       if (link.peer.birth < current.peer.birth) link.close('replaced')
       else link.retire('duplicate')
-    } else if (link.peer.birth > current.peer.birth || this.isEdge) {
-      // An edge node dials again only when it has given up its link, so no goodbye would be answered there.
+    } else if (link.peer.birth > current.peer.birth || (this.isEdge && !link.isRenewal)) {
+      // Otherwise an edge node dials again only when it has given up its link, so no goodbye would be answered there.
       current.close('replaced')
       this.#pending = this.current
       this.#serve(link)
@@ -142,6 +155,7 @@ export class Peer implements LinkOwner<Link> {
       this.#retiring.set(current, link)
       this.current = link
       current.retire('duplicate')
+      this.#host.onReplaced(this, link)
     }
   }
 
@@ -162,10 +176,14 @@ export class Peer implements LinkOwner<Link> {
 
   onClosed(link: Link, reason: CloseReason): void {
     this.#host.onLinkClosed(link)
+    // If a link is lost in the middle of its renewal, one side would see a change and the other an end. So both see an end.
+    const isLost = this.#retiring.has(link) && !link.farewell.isHeard
     this.#retiring.get(link)?.uncork()
     this.#retiring.delete(link)
     if (link === this.#pending) this.#pending = undefined
+    if (isLost && this.current?.isRenewal) this.current.close('dropped')
     if (link !== this.current) return
+    if (this.#pending?.isRenewal) this.#pending.close('dropped')
     this.current = this.#pending
     this.#pending = undefined
     // After silence, queue nothing until the peer has been heard again.

@@ -16,6 +16,8 @@ export interface MeshMember {
 export interface PoolEvents {
   /** The peer, a member or not, is reachable. `link.peer.birth` tells a restarted peer from its former process. */
   onLinkUp(id: string, link: Link): void
+  /** Another link has taken over without a gap: no frame was lost. */
+  onLinkReplaced?(id: string, link: Link): void
   /** No link to the peer is left. `isLost`: the peer will not reply: it was silent, or its address reports it gone. */
   onLinkDown(id: string, isLost: boolean): void
   /** A dial has failed, and the frames queued for it are lost. The id is empty when only the address was known. */

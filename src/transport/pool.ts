@@ -338,6 +338,10 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     this.#events.onLinkUp(peer.id, link)
   }
 
+  onReplaced(peer: Peer, link: Link): void {
+    this.#events.onLinkReplaced?.(peer.id, link)
+  }
+
   onDown(peer: Peer, reason: CloseReason): void {
     this.#events.onLinkDown(peer.id, isLoss(reason))
   }

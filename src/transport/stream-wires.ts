@@ -9,7 +9,8 @@ import type { Duplex } from 'node:stream'
 import { isAddress, splitAddress } from '../../gossip/index.ts'
 import type { Guard, OnError } from '../assertion.ts'
 import type { Transport, TransportEndpoint } from './custom-transport.ts'
-import { endOf, type ListenOptions } from './tcp.ts'
+import { type Encryption, endOf, type ListenOptions } from './tcp.ts'
+import { WireStream } from './wire-stream.ts'
 import type { Address, Wire, WireEnd, WireEvents, Wires } from './wires.ts'
 
 /** Above this many bytes that the stream has not taken, the link waits. */
@@ -101,11 +102,13 @@ export class StreamWires implements Wires {
   readonly #transport: Transport
   readonly #guard: Guard
   readonly #onError: (error: unknown) => void
+  readonly #encryption: Encryption | undefined
   readonly #open = new Set<StreamWire>()
   /** Undefined before `open` and after `destroy`. */
   #endpoint: TransportEndpoint | undefined
 
-  constructor(transport: Transport, guard: Guard, onError: OnError) {
+  constructor(transport: Transport, guard: Guard, onError: OnError, encryption?: Encryption) {
+    this.#encryption = encryption
     this.#transport = transport
     this.#guard = guard
     this.#onError = (error) => onError('the transport of the program', error)
@@ -132,6 +135,11 @@ export class StreamWires implements Wires {
   }
 
   dial(address: Address, events: WireEvents): Wire {
+    if (this.#encryption === undefined) return this.#dial(address, events)
+    return this.#encryption.dial(new WireStream((raw) => this.#dial(address, raw)), events)
+  }
+
+  #dial(address: Address, events: WireEvents): Wire {
     const wire = new StreamWire(this.#guard, this.#open)
     wire.events = events
     Promise.resolve()
@@ -166,7 +174,12 @@ export class StreamWires implements Wires {
         const refusal = listener.refusalFor?.(from)
         if (refusal !== undefined) wire.write(refusal)
         wire.close()
-      } else wire.events = listener.accept(wire, from)
+      } else if (this.#encryption === undefined) wire.events = listener.accept(wire, from)
+      else {
+        const raw = new WireStream(() => wire)
+        wire.events = raw
+        this.#encryption.accept(raw, (encrypted) => listener.accept(encrypted, from))
+      }
     })()
   }
 }

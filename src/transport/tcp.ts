@@ -7,6 +7,7 @@
  */
 import { Buffer } from 'node:buffer'
 import net from 'node:net'
+import type { Duplex } from 'node:stream'
 import { joinAddress, splitAddress } from '../../gossip/index.ts'
 import { type AcceptedHandle, acceptFrom } from '../../resp/index.ts'
 import { type Guard, unguarded } from '../assertion.ts'
@@ -34,6 +35,12 @@ export interface Listening {
   readonly port: number
   /** Accepts no new connections; open wires stay. */
   close(): void
+}
+
+/** Makes wires of sockets that nothing has read from or written to (tls-wires.ts). */
+export interface Encryption {
+  dial(socket: Duplex, events: WireEvents): Wire
+  accept(socket: Duplex, accept: (wire: Wire) => WireEvents): void
 }
 
 type WriteSocket = { _write(bytes: Buffer, encoding: string, done: (error?: Error | null) => void): void }
@@ -83,13 +90,8 @@ class TcpWire implements Wire {
     const socket = this.#socket
     if (this.#isClosed) return
     this.#isClosed = true
-    if (socket.connecting) {
-      socket.destroy()
-      return
-    }
-    socket.end()
-    const timer = setTimeout(() => socket.destroy(), lingerMs).unref()
-    socket.once('close', () => clearTimeout(timer))
+    if (socket.connecting) socket.destroy()
+    else endSocket(socket)
   }
 
   pause(): void {
@@ -110,21 +112,24 @@ export class TcpWires implements Wires {
   readonly #chunk: Buffer
   readonly #sockets = new Set<net.Socket>()
   readonly #guard: Guard
+  readonly #encryption: Encryption | undefined
 
-  constructor(guard = unguarded) {
+  constructor(guard = unguarded, encryption?: Encryption) {
     this.#guard = guard
-    this.#chunk = Buffer.allocUnsafeSlow(readBytes)
+    this.#encryption = encryption
+    this.#chunk = Buffer.allocUnsafeSlow(encryption === undefined ? readBytes : 0)
   }
 
   dial(address: Address, events: WireEvents): Wire {
     const { host, port } = splitAddress(address)
     let wire: TcpWire | undefined
-    const onread = this.#readInto((chunk) => wire?.onRead(chunk))
-    const options = { noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs, onread }
+    const reading = this.#reading((chunk) => wire?.onRead(chunk))
+    const options = { noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs, ...reading }
     // Node throws at an invalid port; here it becomes a wire that ends like any other.
     const isPort = port >= 1 && port <= 65535
-    const socket = isPort ? net.connect({ ...options, host, port }) : new net.Socket().destroy()
-    wire = this.#wireOf(socket)
+    const socket = this.#track(isPort ? net.connect({ ...options, host, port }) : new net.Socket().destroy())
+    if (this.#encryption !== undefined) return this.#encryption.dial(socket, events)
+    wire = new TcpWire(socket, this.#guard)
     wire.events = events
     socket.on(
       'connect',
@@ -163,42 +168,51 @@ export class TcpWires implements Wires {
     await Promise.all([...this.#sockets].map(closed))
   }
 
-  #wireOf(socket: net.Socket): TcpWire {
-    this.#sockets.add(socket.once('close', () => this.#sockets.delete(socket)))
-    return new TcpWire(socket, this.#guard)
+  #track(socket: net.Socket): net.Socket {
+    this.#sockets.add(socket)
+    return socket.once('close', () => this.#sockets.delete(socket))
   }
 
   #onAccepted(handle: AcceptedHandle, options: ListenOptions): void {
     let wire: TcpWire | undefined
-    const onread = this.#readInto((chunk) => wire?.onRead(chunk))
-    const socket = new net.Socket({ handle, onread } as unknown as net.SocketConstructorOpts)
-    wire = this.#wireOf(socket)
+    const reading = this.#reading((chunk) => wire?.onRead(chunk))
+    const socket = this.#track(new net.Socket({ handle, ...reading } as unknown as net.SocketConstructorOpts))
     const { remoteAddress, remotePort } = socket
     // A peer that has already disconnected has no address any more.
     if (remoteAddress === undefined) return void socket.destroy()
+    const remote = joinAddress(remoteAddress, remotePort!)
     if (options.mayEnter?.(remoteAddress) === false) {
-      const word = options.refusalFor?.(joinAddress(remoteAddress, remotePort!))
+      const word = options.refusalFor?.(remote)
       if (word === undefined) return void socket.destroy()
-      wire.write(word)
-      return wire.close()
+      socket.on('error', () => {}).write(word)
+      return endSocket(socket.resume())
     }
     socket.setNoDelay(true)
     socket.setKeepAlive(true, keepAliveMs)
-    wire.events = options.accept(wire, joinAddress(remoteAddress, remotePort!))
+    if (this.#encryption !== undefined)
+      return this.#encryption.accept(socket, (one) => options.accept(one, remote))
+    wire = new TcpWire(socket, this.#guard)
+    wire.events = options.accept(wire, remote)
     socket.resume()
   }
 
-  #readInto(onRead: (chunk: Buffer) => void): net.OnReadOpts {
+  /** TLS reads its sockets itself. */
+  #reading(onRead: (chunk: Buffer) => void): { onread?: net.OnReadOpts } {
+    if (this.#encryption !== undefined) return {}
     const buffer = this.#chunk
     const guarded = this.#guard(onRead)
-    return {
-      buffer,
-      callback(length) {
-        guarded(buffer.subarray(0, length))
-        return true
-      },
+    const callback = (length: number): boolean => {
+      guarded(buffer.subarray(0, length))
+      return true
     }
+    return { onread: { buffer, callback } }
   }
+}
+
+export function endSocket(socket: Duplex): void {
+  socket.end()
+  const timer = setTimeout(() => socket.destroy(), lingerMs).unref()
+  socket.once('close', () => clearTimeout(timer))
 }
 
 function listening(server: net.Server, host: string, port: number): Promise<number> {

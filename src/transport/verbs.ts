@@ -40,6 +40,8 @@ export interface VerbRow {
   readonly isRoutine?: boolean
   /** Decides whether the frame waits for the end of a long script. Default: `data`, it waits. */
   readonly kind?: InputKind
+  /** A node that has only an edge key may send it. The handler checks the request against the user of that key. */
+  readonly isForEdgeKeys?: boolean
   /** The shape of its reply; undefined: the verb has no reply. */
   readonly answer: AnswerShape | undefined
 }
@@ -90,6 +92,8 @@ const introduction: readonly FieldCheck[] = [
   isText(64), // user of its edge key; empty: it has none
   isFlag, // whether it is an edge node
   isFlag, // whether it reads trace contexts
+  isFlag, // whether this link is to replace one that still works
+  isText(80), // which links it wants to compress (compression.ts)
   isNonce,
 ]
 /** What a mesh wants of a node of another one: nothing, that it stops serving, or that it drops its keys and joins. */
@@ -98,6 +102,10 @@ export const DEMANDS = ['none', 'stop', 'dissolve'] as const
 const mesh: readonly FieldCheck[] = [isCount, isOneOf(...STAGES), isOneOf(...DEMANDS)]
 /** The proof of the secret, which is empty in a mesh without one, the key layout, and the mesh. */
 const proof: readonly FieldCheck[] = [isBytes(proofBytes), isText(layoutLengthMax), ...mesh]
+
+export function isOpenToEdgeKeys({ isForEdgeKeys, number }: VerbRow): boolean {
+  return isForEdgeKeys === true || number <= ownNumberMax
+}
 
 export const verbs = {
   hello: { number: 1, name: 'hello', fields: introduction, bodyBytesMax: 0, answer: undefined },
@@ -123,6 +131,8 @@ export const verbs = {
   ping: { number: 9, name: 'ping', fields: [], bodyBytesMax: 0, answer: empty },
   /** The sender had no mesh at the handshake, and has one now. All frames behind this one belong to that mesh. */
   mesh: { number: 10, name: 'mesh', kind: 'control', fields: mesh, bodyBytesMax: 0, answer: undefined },
+  /** Body: another frame, with its long values compressed (compression.ts). */
+  compressed: { ...long, number: 11, name: 'compressed', fields: [] },
 
   /** Body: one gossip packet. */
   gossip: {
@@ -141,6 +151,7 @@ export const verbs = {
   forward: {
     number: 17,
     name: 'forward',
+    isForEdgeKeys: true,
     kind: 'request',
     isPausable: true,
     fields: [isFingerprint, isU32],
@@ -155,6 +166,7 @@ export const verbs = {
   fetch: {
     number: 56,
     name: 'fetch',
+    isForEdgeKeys: true,
     isPausable: true,
     fields: [isU32, isU32, isU32],
     bodyBytesMax: 0,
@@ -164,6 +176,7 @@ export const verbs = {
   outcome: {
     number: 57,
     name: 'outcome',
+    isForEdgeKeys: true,
     isPausable: true,
     fields: [isCount],
     bodyBytesMax: 0,
@@ -183,6 +196,7 @@ export const verbs = {
   countReplicas: {
     number: 58,
     name: 'count-replicas',
+    isForEdgeKeys: true,
     fields: [isFingerprint, isU32],
     bodyBytesMax: 0,
     answer: { fields: [isU32], bodyBytesMax: 0 },
@@ -201,7 +215,13 @@ export const verbs = {
    */
   effects: { ...long, number: 18, name: 'effects', fields: [isCount, isCount, isCount, isFlag, isU32] },
   /** Trace contexts for the `forward` or `effects` frame that follows (frame-contexts.ts). Each has the kind of that frame. */
-  forwardContexts: { ...contexts, number: 110, name: 'forward-contexts', kind: 'request' },
+  forwardContexts: {
+    ...contexts,
+    number: 110,
+    name: 'forward-contexts',
+    isForEdgeKeys: true,
+    kind: 'request',
+  },
   effectContexts: { ...contexts, number: 111, name: 'effect-contexts' },
   /** To the primary: are the tails of these marks committed? Field: if not, send them. Reply: snapshots. */
   tails: { number: 81, name: 'tails', fields: [isFlag], bodyBytesMax, answer: values },
@@ -210,7 +230,14 @@ export const verbs = {
   /** To the primary: the digest of a slot, or of all slots if they are together. */
   scopeDigest: { number: 83, name: 'scope-digest', fields: [isU32], bodyBytesMax: 0, answer: digest },
   /** The number and the term of the sender's placement epoch. A link sends it before the first frame of that epoch. */
-  epoch: { number: 85, name: 'epoch', fields: [isU32, isU32], bodyBytesMax: 0, answer: undefined },
+  epoch: {
+    number: 85,
+    name: 'epoch',
+    isForEdgeKeys: true,
+    fields: [isU32, isU32],
+    bodyBytesMax: 0,
+    answer: undefined,
+  },
   /** A sealed primary asks the owners to note that its term has served (placement-switch.ts): fingerprint, term. */
   seal: { number: 86, name: 'seal', fields: [isFingerprint, isU32], bodyBytesMax: 0, answer: empty },
   /** All batches up to this number are applied. Body: the exceptions. */
@@ -264,6 +291,7 @@ export const verbs = {
   publish: {
     number: 23,
     name: 'publish',
+    isForEdgeKeys: true,
     fields: [isU32],
     bodyBytesMax: longBodyBytesMax,
     answer: undefined,
@@ -322,13 +350,22 @@ export const verbs = {
   flush: {
     number: 32,
     name: 'flush',
+    isForEdgeKeys: true,
     isPausable: true,
     fields: [isU32, isCount],
     bodyBytesMax: 0,
     answer: { fields: [isCount], bodyBytesMax: 0 },
   },
   /** The physical database of each logical one, a byte each: version of this order. */
-  order: { number: 33, name: 'order', isPausable: true, fields: [isCount], bodyBytesMax: 16, answer: empty },
+  order: {
+    number: 33,
+    name: 'order',
+    isForEdgeKeys: true,
+    isPausable: true,
+    fields: [isCount],
+    bodyBytesMax: 16,
+    answer: empty,
+  },
   /** The sender lacks memory for its replicas of the receiver's keys: bytes to evict. Reply: how many were evicted. */
   evict: {
     number: 54,
@@ -343,6 +380,7 @@ export const verbs = {
   drain: {
     number: 34,
     name: 'drain',
+    isForEdgeKeys: true,
     kind: 'request',
     isPausable: true,
     fields: [],
@@ -350,7 +388,15 @@ export const verbs = {
     answer: empty,
   },
   /** The reply comes when the subscribers of the receiver have received all messages before this frame. */
-  delivered: { number: 40, name: 'delivered', isPausable: true, fields: [], bodyBytesMax: 0, answer: empty },
+  delivered: {
+    number: 40,
+    name: 'delivered',
+    isForEdgeKeys: true,
+    isPausable: true,
+    fields: [],
+    bodyBytesMax: 0,
+    answer: empty,
+  },
   /**
    * Counts of the sender's subscribers (subscriber-counts.ts). Fields: whether they replace all earlier ones, whether the
    * receiver is to send all of its own, and whether it is to add those of its edge nodes.
@@ -359,6 +405,7 @@ export const verbs = {
     ...long,
     number: 64,
     name: 'subscribers',
+    isForEdgeKeys: true,
     kind: 'control',
     fields: [isFlag, isFlag, isFlag],
     answer: empty,
@@ -368,6 +415,7 @@ export const verbs = {
     ...long,
     number: 65,
     name: 'node-command',
+    isForEdgeKeys: true,
     kind: 'control',
     fields: [isFlag, isFlag],
     answer: values,
@@ -377,6 +425,7 @@ export const verbs = {
     ...notice,
     number: 66,
     name: 'client-name',
+    isForEdgeKeys: true,
     fields: [isU32],
     answer: { fields: [isText(256), isText(256)], bodyBytesMax: 0 },
   },
@@ -387,6 +436,7 @@ export const verbs = {
   wait: {
     number: 44,
     name: 'wait',
+    isForEdgeKeys: true,
     kind: 'request',
     isPausable: true,
     fields: [isCount, isU32, isU32],
@@ -397,6 +447,7 @@ export const verbs = {
   unwait: {
     number: 45,
     name: 'unwait',
+    isForEdgeKeys: true,
     isPausable: true,
     fields: [isCount, isCount],
     bodyBytesMax: 0,
@@ -425,12 +476,13 @@ export const verbs = {
     bodyBytesMax: 2 ** 18,
     answer: { fields: [], bodyBytesMax: 2 ** 18 },
   },
-  scripts: { ...catalog, number: 70, name: 'scripts' },
-  libraries: { ...catalog, number: 71, name: 'libraries' },
+  scripts: { ...catalog, number: 70, name: 'scripts', isForEdgeKeys: true },
+  libraries: { ...catalog, number: 71, name: 'libraries', isForEdgeKeys: true },
   /** A KILL or STATS command: its number, whether in RESP3. The reply is that of the command; empty: no script runs there. */
   runningScript: {
     number: 72,
     name: 'running-script',
+    isForEdgeKeys: true,
     kind: 'control',
     fields: [isU32, isFlag],
     bodyBytesMax: 0,
@@ -452,10 +504,19 @@ export const verbs = {
     bodyBytesMax,
     answer: empty,
   },
-  /** To an edge node, which gets no datagrams. Body: the busy notice of another node. */
-  busyNotice: { number: 91, name: 'busy-notice', fields: [], bodyBytesMax: 256, answer: undefined },
+  /** To an edge node, which gets no datagrams: id, birth and time from the busy notice of another node. */
+  busyNotice: {
+    number: 91,
+    name: 'busy-notice',
+    fields: [isId, isCount, isCount],
+    bodyBytesMax: 0,
+    answer: undefined,
+  },
+  /** With tls-cluster (mesh/datagrams.ts): the key for datagrams to the sender, and gossip for a peer whose key is unknown. */
+  datagramKey: { ...notice, number: 101, name: 'datagram-key', isRoutine: true, fields: [isBytes(32)] },
+  datagram: { ...notice, number: 102, name: 'datagram', isRoutine: true, fields: [], bodyBytesMax: 2 ** 16 },
   /** Messages for edge nodes, which a data node only passes on: how many. */
-  edgePublish: { ...long, number: 92, name: 'edge-publish', fields: [isU32] },
+  edgePublish: { ...long, number: 92, name: 'edge-publish', isForEdgeKeys: true, fields: [isU32] },
   /** The values that CONFIG SET has given the mesh (mesh/directives.ts). */
   directives: { ...catalog, number: 93, name: 'directives' },
 } as const satisfies Record<string, VerbRow>

@@ -9,8 +9,19 @@ import type { Clock } from '../scheduling/clock.ts'
 /** Where a peer listens, as `host:port`; an IPv6 host in brackets. */
 export type Address = string
 
-/** How a wire ended. `refused`: no listener there; `reset`: the other process is gone; `unreachable`: no route. */
-export type WireEnd = 'closed' | 'refused' | 'reset' | 'unreachable'
+/**
+ * How a wire ended. `refused`: no listener there; `reset`: the other process is gone; `unreachable`: no route. Only with TLS:
+ * the peer has not proved the `secret` or a `certificate`, it speaks no TLS (`malformed`), or bytes were `damaged` on their way.
+ */
+export type WireEnd =
+  | 'closed'
+  | 'refused'
+  | 'reset'
+  | 'unreachable'
+  | 'secret'
+  | 'certificate'
+  | 'malformed'
+  | 'damaged'
 
 export interface Wire {
   /** Takes all the bytes. True: the caller may reuse the buffer. False: keep the buffer, write nothing until `onDrain`. */
@@ -22,6 +33,10 @@ export interface Wire {
   resume(): void
   /** Called once the peer is identified, for wires that treat peers differently. */
   onNamed?(address: Address): void
+  /** With TLS: bytes that only the two ends of this wire have (RFC 9266). A proof that covers them cannot be relayed. */
+  readonly binding?: Buffer | undefined
+  /** True: bytes that `write` has taken reach the kernel only when this round of the event loop ends. */
+  readonly holdsOutput?: boolean | undefined
 }
 
 export interface WireEvents {
@@ -30,8 +45,8 @@ export interface WireEvents {
   /** The chunk belongs to the wire again after the call. */
   onBytes(chunk: Buffer): void
   onDrain(): void
-  /** Exactly once, also after `close`; no event follows. */
-  onClosed(end: WireEnd): void
+  /** Exactly once, also after `close`; no event follows. `detail`: a sentence for the log. */
+  onClosed(end: WireEnd, detail?: string): void
 }
 
 export interface Wires {

@@ -1,13 +1,14 @@
 /**
- * Mesh bench [Adapter]: npm run bench -- --mesh [--quick] [--only set,wait,get,latency] [--rounds 3] [--json file]: compares three
+ * Mesh bench [Adapter]: npm run bench -- --mesh [--quick] [--only set,wait,get,latency,encrypted,compressed] [--rounds 3] [--json file]: compares three
  * of our nodes (three copies, quorum writes) with redis-server and two replicas, in one run.
  *
  * Each comparison uses the same client program and the same number of connections and keys on both sides. With two cores and four
  * processes the CPU is the bottleneck, so CPU time has its own rows. The targets are constants in this file.
  */
+import { createHash } from 'node:crypto'
 import type { Reply } from '../support/reply.ts'
 import { RespSocket } from '../support/resp-socket.ts'
-import { type Contestant, contest, contestantOfLanes, type Figures } from './contest.ts'
+import { type Contestant, contest, contestantOfLanes, type Figures, pairedContest } from './contest.ts'
 import { type LoadShape, type Manner, type SlotMap, slotMapOf } from './lanes.ts'
 import { CONNECTIONS, KEY_SPACE, redisBenchmark } from './load.ts'
 import type { Report, Row } from './report.ts'
@@ -38,12 +39,16 @@ const CPU_SHARE = 1.1
 const IN_PROCESS_SET_SHARE = 3
 const IN_PROCESS_GET_SHARE = 2
 const DIRECT_SHARE = 0.85
+const ENCRYPTED_SHARE = 0.85
 
 /** For runs of one or two seconds. */
 const SET_REQUESTS: Readonly<Record<number, number>> = { 1: 60_000, 16: 500_000, 64: 700_000 }
 const GET_REQUESTS: Readonly<Record<number, number>> = { 1: 80_000, 16: 800_000 }
 const WAIT_REQUESTS: Readonly<Record<number, number>> = { 1: 40_000, 16: 80_000 }
 const LATENCY_REQUESTS = 10_000
+const COMPRESSED_REQUESTS = 20_000
+const JSON_BYTES = 4096
+const SECRET = ['--mesh-secret', 'the secret of this benchmark']
 
 export async function measureMesh(report: Report, options: MeshBenchOptions): Promise<void> {
   const [mesh, redis] = [await startMesh(), await startRedis()]
@@ -54,6 +59,8 @@ export async function measureMesh(report: Report, options: MeshBenchOptions): Pr
     if (options.isWanted('wait')) await bench.confirmedSets()
     if (options.isWanted('get')) await bench.gets()
     if (options.isWanted('latency')) await bench.latencies()
+    if (options.isWanted('encrypted')) await bench.encryptedLinks()
+    if (options.isWanted('compressed')) await bench.compressedLinks()
   } finally {
     await Promise.all([mesh.kill(), redis.kill()])
   }
@@ -109,6 +116,64 @@ class MeshBench {
       this.#cpu(what, a!, b!, 'SET, WAIT 1 of redis-server')
       if (c !== undefined) this.#rate(what, a!, c, `${pipeline} SETs, one WAIT 1 of redis-server`)
     }
+  }
+
+  /** Both meshes are fresh, so that they hold the same keys. */
+  async #withLinks(
+    flags: readonly string[],
+    otherFlags: readonly string[],
+    run: (one: Side, other: Side) => Promise<void>,
+  ): Promise<void> {
+    const sides = [await startMesh(flags), await startMesh(otherFlags)] as const
+    await run(...sides).finally(() => Promise.all(sides.map((side) => side.kill())))
+  }
+
+  encryptedLinks(): Promise<void> {
+    return this.#withLinks(SECRET, [], async (...sides) => {
+      const { isQuick, rounds } = this.#options
+      for (const [client, words] of [
+        ['', ['--cluster', ...TAGGED_COMMANDS.SET]],
+        [', plain client', ['-t', 'set']],
+      ] as const) {
+        const contestants = sides.map((side) => redisBenchmarkOf(side, { P: 16, r: TAGGED_KEYS }, words))
+        const [encrypted, plain] = await pairedContest(
+          contestants,
+          SET_REQUESTS[16]! * (isQuick ? QUICK_SHARE : 1),
+          rounds,
+        )
+        const what = `SET 3 B, pipeline 16${client}, encrypted links`
+        this.#rate(what, encrypted!, plain!, 'plain links', ENCRYPTED_SHARE)
+        this.#cpu(what, encrypted!, plain!, 'plain links')
+      }
+    })
+  }
+
+  compressedLinks(): Promise<void> {
+    return this.#withLinks([...SECRET, '--link-compression', 'all'], SECRET, async (...sides) => {
+      const value = jsonOf(JSON_BYTES)
+      const contestants = sides.map((side): Contestant => {
+        const { run } = redisBenchmarkOf(side, { P: 4, r: 1000 }, ['SET', 'key:__rand_int__', value])
+        return {
+          side,
+          async run(requests) {
+            const before = side.writtenBytes
+            return { ...(await run(requests)), bytes: (side.writtenBytes - before) / requests }
+          },
+        }
+      })
+      const [compressed, plain] = await this.#contest(contestants, COMPRESSED_REQUESTS)
+      const [what, against] = ['SET of 4 KB of JSON, compressed links', 'links without compression']
+      this.#add({
+        what: `${what}: sent`,
+        against,
+        target: undefined,
+        unit: 'bytes each',
+        isRate: false,
+        ours: compressed!.bytes!,
+        theirs: plain!.bytes!,
+      })
+      this.#cpu(what, compressed!, plain!, against)
+    })
   }
 
   async gets(): Promise<void> {
@@ -229,6 +294,21 @@ class MeshBench {
   #add(row: Row): void {
     this.#report.add(row)
   }
+}
+
+/** Records as an application would cache them: the same names, with numbers and ids that differ. */
+function jsonOf(bytes: number): string {
+  const records = Array.from({ length: bytes / 64 }, (_, id) => {
+    const sku = createHash('sha1').update(String(id)).digest('hex').slice(0, 12)
+    return {
+      id,
+      sku,
+      name: `Article ${id}`,
+      cents: Number.parseInt(sku.slice(0, 4), 16),
+      inStock: id % 3 > 0,
+    }
+  })
+  return JSON.stringify(records).slice(0, bytes)
 }
 
 /** One thread: with more of them the client would take the cores from the servers. */

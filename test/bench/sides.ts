@@ -25,6 +25,8 @@ export interface Side {
   readonly cpuSeconds: number
   /** The RSS of the largest process. */
   readonly residentBytes: number
+  /** What all processes have written to sockets and files. */
+  readonly writtenBytes: number
   /** Resolves when all confirmed writes have reached all replicas. */
   quiet(): Promise<void>
   kill(): Promise<void>
@@ -179,6 +181,11 @@ function sideOf(
     },
     get residentBytes() {
       return Math.max(...servers.map(({ residentBytes }) => residentBytes))
+    },
+    get writtenBytes() {
+      const writtenBy = (pid: unknown) =>
+        Number(/wchar: (\d+)/.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))![1])
+      return servers.reduce((sum, { pid }) => sum + writtenBy(pid), 0)
     },
     quiet,
     async kill() {

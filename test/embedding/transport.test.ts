@@ -15,6 +15,8 @@ class Network implements Transport {
   readonly inboxes = new Map<string, TransportInbox>()
   readonly pipes: PassThrough[] = []
   readonly datagrams: Uint8Array[] = []
+  readonly streams: Duplex[] = []
+  readonly chunks: Buffer[] = []
   isBroken = false
 
   async open(address: string, inbox: TransportInbox) {
@@ -23,9 +25,19 @@ class Network implements Transport {
       connect: async (to: string) => {
         assert.ok(!this.isBroken)
         const [there, back] = [new PassThrough(), new PassThrough()]
-        this.inboxes.get(to)!.onConnection(address, Duplex.from({ readable: there, writable: back }))
+        const [far, near] = [
+          Duplex.from({ readable: there, writable: back }),
+          Duplex.from({ readable: back, writable: there }),
+        ]
+        this.inboxes.get(to)!.onConnection(address, far)
+        this.streams.push(far, near)
         this.pipes.push(there, back)
-        return Duplex.from({ readable: back, writable: there })
+        for (const pipe of [there, back]) {
+          const write = pipe.write.bind(pipe) as (...all: unknown[]) => boolean
+          pipe.write = (bytes: Buffer, ...rest: unknown[]) =>
+            this.chunks.push(bytes) > 0 && write(bytes, ...rest)
+        }
+        return near
       },
       sendDatagram: (to: string, bytes: Uint8Array) => {
         assert.ok(!this.isBroken, 'the network is broken')
@@ -65,6 +77,11 @@ test('a mesh with an edge node runs without a bus port, outlives a transport tha
       transport.datagrams.every((bytes) => !Buffer.from(bytes).includes('node-')),
       'gossip is encrypted',
     )
+    const streamed = Buffer.concat(transport.chunks)
+    assert.ok(
+      streamed.length > value.length && !streamed.includes(value.subarray(0, 16)),
+      'links are encrypted',
+    )
   } finally {
     await mesh.close()
   }
@@ -73,7 +90,7 @@ test('a mesh with an edge node runs without a bus port, outlives a transport tha
     Array(4).fill(undefined),
   )
   assert.equal(transport.inboxes.size, 0)
-  await eventually('all streams are destroyed', () => transport.pipes.every(({ destroyed }) => destroyed))
+  await eventually('all streams are destroyed', () => transport.streams.every(({ destroyed }) => destroyed))
 })
 
 test('without a secret, a node refuses a peer of another machine over a transport too', async () => {

@@ -5,8 +5,10 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { findDirective } from '../../src/config/directives.ts'
-import { Config } from '../../src/config/index.ts'
-import { meshSecret, passwordNotice } from '../../src/mesh/secret.ts'
+import { Config, loadConfig } from '../../src/config/index.ts'
+import { weaknessesOf } from '../../src/config/weaknesses.ts'
+import { edgeKeyLine, meshSecret, passwordNotice } from '../../src/mesh/secret.ts'
+import { filesBelow, readText } from '../tidy/source.ts'
 
 const SECRET = 'of this very test'
 
@@ -23,7 +25,7 @@ test('the key comes from the mesh-secret, whatever the password, and allows node
     [made.keys.all, made.isForOtherMachines],
     [meshSecret(configOf({ 'mesh-secret': SECRET })).keys.all, true],
   )
-  assert.equal(passwordNotice(made), undefined)
+  assert.equal(passwordNotice(configOf({ 'mesh-secret': SECRET })), undefined)
 })
 
 test('without a mesh-secret a secret is derived from the password, for nodes of this machine only', () => {
@@ -32,11 +34,43 @@ test('without a mesh-secret a secret is derived from the password, for nodes of 
   assert.deepEqual(meshSecret(configOf({ requirepass: 'hunter2' })).keys.all, made.keys.all)
   for (const other of [{ requirepass: 'hunter3' }, { requirepass: 'hunter2', 'mesh-name': 'other' }])
     assert.notEqual(meshSecret(configOf(other)).keys.first!.id, made.keys.first!.id)
-  assert.match(passwordNotice(made)!, /requirepass was changed for clients only/)
+  assert.match(
+    passwordNotice(configOf({ requirepass: 'hunter2' }))!,
+    /requirepass was changed for clients only/,
+  )
 })
 
 test('without either there is no authentication between nodes, and a password set later gives a warning', () => {
   const made = meshSecret(configOf({}))
   assert.deepEqual([made.keys.all, made.isForOtherMachines], [[], false])
-  assert.match(passwordNotice(made)!, /not the bus port/)
+  assert.match(passwordNotice(configOf({}))!, /not the bus port/)
+})
+
+test('the lines of a secret file are checked, and an edge key serves only an edge node', () => {
+  const { keys } = meshSecret(configOf({ 'mesh-secret': SECRET }))
+  const [shop, bank] = ['shop', 'a:bank'].map((user) => edgeKeyLine(keys.first!, user))
+  const errorsOf = (text: string, ...argv: string[]): string =>
+    loadConfig({
+      argv: ['--mesh-secret-file', 'f', ...argv],
+      environment: {},
+      readFile: () => text,
+    }).errors.join()
+  const edge = ['--virtual-nodes', '0']
+  assert.equal(errorsOf(`${SECRET}\r\n\r\n${SECRET}!\n`) + errorsOf(bank!, ...edge), '')
+  assert.match(errorsOf(`${SECRET}\nshort`), /each line must have at least 16/)
+  assert.match(errorsOf([1, 2, 3, 4, 5].map((at) => SECRET + at).join('\n')), /more than 4 lines/)
+  assert.match(errorsOf(shop!), /serves only an edge node/)
+  assert.match(errorsOf(shop!.slice(0, 40), ...edge), /edge key is damaged/)
+  for (const other of [bank, SECRET]) assert.match(errorsOf(`${shop}\n${other}`, ...edge), /of one user/)
+  assert.equal(meshSecret(configOf({ 'mesh-secret': bank! })).edgeUser, 'a:bank')
+})
+
+test('each secret and password that a configuration in the documents shows is reported as known to everybody', () => {
+  const text = ['README.md', ...filesBelow('docs', '.md')].map(readText).join('\n')
+  const shown = [...text.matchAll(/^(mesh-secret|requirepass|http-[a-z-]*token) ([\w-]+)$/gm)]
+  for (const [, name, value] of [...shown, ['', 'mesh-secret', `${SECRET}\n5f0c7a1e94d2b86350ae17cf`]])
+    assert.match(
+      weaknessesOf(configOf({ [name!]: value! }))[0]?.text ?? value!,
+      /copied from the documentation/,
+    )
 })

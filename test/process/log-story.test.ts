@@ -12,7 +12,7 @@ import { MeshMember, withMesh } from '../support/mesh-processes.ts'
 
 const LOGGED_MS = 60_000
 const SAME_SECRET =
-  'Give all nodes the same --mesh-secret (on one machine, and without one, the same --requirepass).'
+  'Give all nodes the same --mesh-secret (on one machine, and without one, the same --requirepass), --mesh-name and --tls-cluster.'
 
 /** The sentences of the node's log, without times. */
 function story({ server }: MeshMember): string[] {

@@ -270,6 +270,7 @@ export class StageNode {
       run: (session: Session, args: Args) => this.#resume(session, args),
       reachablePeers: () => [...stage.alive].filter((peer) => peer !== id),
       onDatabasesSwapped: () => {},
+      soon: (run: () => void) => void context.clock.after(0, run),
     }
     this.#internal = new InternalCommands(parts)
     this.scatterGather = new ScatterGather(parts, this.#internal)

@@ -5,7 +5,7 @@
  * An object is one process at one address. A crash drops it with all its data; a restart creates a new one with the
  * same name.
  */
-import { createHmac } from 'node:crypto'
+import zlib from 'node:zlib'
 import type { Address, GossipPorts, LeasePort } from '../../gossip/index.ts'
 import { Args, Connection, type Outlet, RequestScan, SlabPool, TurnQueue } from '../../resp/index.ts'
 import { type Config, loadConfig } from '../../src/config/index.ts'
@@ -18,8 +18,9 @@ import { Node } from '../../src/node/node.ts'
 import { hexIdOf } from '../../src/session/hex-id.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
 import type { TracerPort } from '../../src/tracing/spans.ts'
-import { type BusyPlan, busyNoticeKey, encodeBusyNotice } from '../../src/transport/busy-notice.ts'
+import { type BusyPlan, encodeBusyNotice } from '../../src/transport/busy-notice.ts'
 import { Faults } from '../../src/transport/fault-injection.ts'
+import { CIPHERS, SALT_BYTES, sealDatagram } from '../../src/transport/sealed-datagram.ts'
 import { SeedNames } from '../../src/transport/seed-names.ts'
 import type { Wire, WireEvents } from '../../src/transport/wires.ts'
 import type { SimulatedWires } from '../support/simulated-wires.ts'
@@ -110,6 +111,7 @@ export class DataNode {
       sendDatagram: (to, bytes) => ports.sendDatagram(to, bytes),
       wires: this.chaos.wrap(wires.wiresOf(life, PEERS_PORT)),
       lease: options.lease,
+      zlib,
       speaker: {
         beat: () => {
           this.#spokenMs = 0
@@ -164,14 +166,11 @@ export class DataNode {
     const { birth, limitMs, peers } = this.#plan
     this.#spokenMs = busyMs
     if (busyMs > limitMs) return
-    const { cluster, id, keys } = this.mesh.settings
-    const notice = { id, birth, wallMs: this.#ports.wallMs() }
-    const bytes = encodeBusyNotice(
-      notice,
-      busyNoticeKey(cluster, keys.first?.root.toString('hex') ?? ''),
-      createHmac,
-    )
-    for (const peer of peers) this.#ports.sendDatagram(peer, bytes)
+    const notice = encodeBusyNotice({ id: this.mesh.settings.id, birth, wallMs: this.#ports.wallMs() })
+    for (const { address, key } of peers) {
+      const bytes = key && sealDatagram(notice, key, this.#ports.randomBytes(SALT_BYTES), CIPHERS)
+      this.#ports.sendDatagram(address, bytes ?? notice)
+    }
   }
 
   /** Serves a connection of a client as server.ts does. */

@@ -25,7 +25,7 @@ function found(file: string, pattern: RegExp): string {
 
 const README = {
   seeds: found('README.md', /^seeds (.+)$/m),
-  'mesh-secret': found('README.md', /^mesh-secret (.+)$/m),
+  'mesh-secret': 'as in the file that the README names',
 }
 const SYSTEMD = found('docs/run/deploy.md', /hypercache\.conf\nseeds (.+)$/m)
 const COMPOSE = found('examples/deploy/compose.yaml', /HYPERCACHE_SEEDS: (.+)$/m)

@@ -177,6 +177,7 @@ export const ROWS: readonly Row[] = [
     paths: [
       'test/simulation/edge-nodes.test.ts',
       'test/simulation/flushes.test.ts',
+      'test/simulation/mesh-keys.test.ts',
       'test/simulation/frames.test.ts',
       'test/simulation/first-meshes.test.ts',
       'test/simulation/progress.test.ts',

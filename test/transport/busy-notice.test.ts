@@ -1,43 +1,45 @@
 // Busy notices: what the thread of a blocked node sends, and which notices are believed.
 
 import assert from 'node:assert/strict'
-import { createHmac } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import dgram from 'node:dgram'
 import test from 'node:test'
 import {
   type BusyNotice,
   BusyPeers,
-  busyNoticeKey,
   decodeBusyNotice,
   encodeBusyNotice,
-  isBusyNotice,
   NOTICE_MS,
 } from '../../src/transport/busy-notice.ts'
 import { BusyThread } from '../../src/transport/busy-thread.ts'
+import { CIPHERS, openDatagram, SALT_BYTES, sealDatagram } from '../../src/transport/sealed-datagram.ts'
 
-const KEY = busyNoticeKey('mesh', 'secret')
+const KEY = randomBytes(32)
 const NOTICE: BusyNotice = {
   id: 'a'.repeat(40),
   birth: 1_797_728_263_255,
   wallMs: 1_797_728_299_001,
 }
 
-test('a busy notice is decoded as it was encoded, and only with the same secret and mesh name', () => {
-  const bytes = encodeBusyNotice(NOTICE, KEY, createHmac)
-  assert.deepEqual(decodeBusyNotice(bytes, KEY), NOTICE)
-  assert.equal(decodeBusyNotice(bytes, busyNoticeKey('mesh', 'other')), undefined)
-  assert.equal(decodeBusyNotice(bytes, busyNoticeKey('other', 'secret')), undefined)
+const sealed = (): Uint8Array => sealDatagram(encodeBusyNotice(NOTICE), KEY, randomBytes(SALT_BYTES), CIPHERS)
+
+test('a sealed busy notice is read as it was written, only with its key, and never looks the same twice', () => {
+  const other = Buffer.concat([KEY.subarray(0, 2), randomBytes(30)])
+  assert.deepEqual(decodeBusyNotice(openDatagram(sealed(), [other, KEY])!), NOTICE)
+  assert.equal(openDatagram(sealed(), [other]), undefined)
+  assert.notDeepEqual(sealed().subarray(20), sealed().subarray(20))
+  assert.ok(!Buffer.from(sealed()).includes(NOTICE.id))
 })
 
-test('a busy notice that was changed or truncated anywhere is ignored', () => {
-  const bytes = encodeBusyNotice(NOTICE, KEY, createHmac)
+test('a sealed datagram that was changed or truncated anywhere is ignored', () => {
+  const bytes = sealed()
   for (let at = 0; at < bytes.length; at++) {
     const changed = Uint8Array.from(bytes)
     changed[at]! ^= 1
-    assert.equal(decodeBusyNotice(changed, KEY), undefined, `byte ${at}`)
-    assert.equal(decodeBusyNotice(bytes.subarray(0, at), KEY), undefined, `${at} bytes`)
+    assert.equal(openDatagram(changed, [KEY]), undefined, `byte ${at}`)
+    assert.equal(openDatagram(bytes.subarray(0, at), [KEY]), undefined, `${at} bytes`)
+    assert.equal(decodeBusyNotice(bytes.subarray(0, at)), undefined)
   }
-  assert.equal(isBusyNotice(new Uint8Array(0)), false)
 })
 
 test('a busy notice is valid for a short time, and a replayed one is ignored', () => {
@@ -70,18 +72,21 @@ test('a busy notice is valid for a short time, and a replayed one is ignored', (
 test('while the event loop is blocked, a thread sends busy notices', async () => {
   const socket = dgram.createSocket('udp4')
   const notices: (BusyNotice | undefined)[] = []
-  socket.on('message', (bytes) => notices.push(decodeBusyNotice(bytes, KEY)))
+  socket.on('message', (bytes) => notices.push(decodeBusyNotice(openDatagram(bytes, [KEY])!)))
   await new Promise<void>((resolve) => socket.bind(0, '127.0.0.1', resolve))
   const errors: unknown[] = []
   const thread = new BusyThread({
     id: NOTICE.id,
-    key: KEY,
     isSilent: () => false,
     onError: (error) => errors.push(error),
   })
   const beating = setInterval(() => thread.beat(20), 20)
   const birth = 42
-  thread.configure({ peers: [`127.0.0.1:${socket.address().port}`], birth, limitMs: 60_000 })
+  thread.configure({
+    peers: [{ address: `127.0.0.1:${socket.address().port}`, key: KEY }],
+    birth,
+    limitMs: 60_000,
+  })
   try {
     // The first report shows that the thread runs; before that nothing can be expected of it.
     for (;;) {
@@ -107,9 +112,13 @@ test('while the event loop is blocked, a thread sends busy notices', async () =>
 test('an idle node sends few heartbeats, and the thread waits longer before it sends a notice', async () => {
   const socket = dgram.createSocket('udp4')
   await new Promise<void>((resolve) => socket.bind(0, '127.0.0.1', resolve))
-  const thread = new BusyThread({ id: NOTICE.id, key: KEY, isSilent: () => false, onError: assert.fail })
+  const thread = new BusyThread({ id: NOTICE.id, isSilent: () => false, onError: assert.fail })
   try {
-    thread.configure({ peers: [`127.0.0.1:${socket.address().port}`], birth: 42, limitMs: 60_000 })
+    thread.configure({
+      peers: [{ address: `127.0.0.1:${socket.address().port}`, key: KEY }],
+      birth: 42,
+      limitMs: 60_000,
+    })
     thread.beat(1000)
     await new Promise((resolve) => socket.once('message', resolve))
     assert.ok(thread.awakeMs() >= 1000, `it spoke after ${thread.awakeMs()} ms`)

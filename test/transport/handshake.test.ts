@@ -127,6 +127,8 @@ test('no verb is served before the peer has proven the secret', () => {
       '',
       false,
       false,
+      false,
+      '',
       nonce,
     ])
     world.run(1)

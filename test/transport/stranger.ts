@@ -28,7 +28,7 @@ export class Stranger {
   }
 
   introduction(): unknown[] {
-    return [PROTOCOL, 'test', 'stranger', 1, 'x:1', 1, '', '', false, false, Buffer.alloc(16, 7)]
+    return [PROTOCOL, 'test', 'stranger', 1, 'x:1', 1, '', '', false, false, false, '', Buffer.alloc(16, 7)]
   }
 
   onFrame(bytes: Buffer, start: number, end: number): boolean {

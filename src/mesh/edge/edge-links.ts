@@ -5,6 +5,7 @@
  * Any edge node may be frozen at any time. So nothing here waits for one, and its state ends with its link.
  */
 import { edgesChanged } from '../../log/edge-sentences.ts'
+import type { BusyNotice } from '../../transport/busy-notice.ts'
 import { hasRoomFor } from '../../transport/frame.ts'
 import type { Link } from '../../transport/link.ts'
 import { nothing } from '../../transport/link-ports.ts'
@@ -47,6 +48,12 @@ export class EdgeLinks {
     this.onMembers()
   }
 
+  onLinkReplaced(link: Link): void {
+    this.#behind.delete(this.#links.get(link.peer.id)!)
+    this.#links.set(link.peer.id, link)
+    this.#behind.add(link)
+  }
+
   onLinkDown(id: string): void {
     this.#links.delete(id)
     this.#unlogged.gone++
@@ -74,7 +81,8 @@ export class EdgeLinks {
     this.#agreed = members.agreed
     for (const link of this.#behind) {
       link.request(verbs.members, fields, list, Number.POSITIVE_INFINITY, (outcome) => {
-        if (outcome.kind === 'failed' && outcome.reason !== 'refused' && link.isUp) this.#behind.add(link)
+        if (outcome.kind === 'failed' && outcome.reason !== 'refused' && link.isUp && link.isUsable)
+          this.#behind.add(link)
       })
     }
     this.#behind.clear()
@@ -92,8 +100,8 @@ export class EdgeLinks {
     this.#loggedMs = nowMs
   }
 
-  relayBusyNotice(notice: Uint8Array): void {
-    for (const link of this.#links.values()) link.send(verbs.busyNotice, [], Buffer.from(notice))
+  relayBusyNotice({ birth, id, wallMs }: BusyNotice): void {
+    for (const link of this.#links.values()) link.send(verbs.busyNotice, [id, birth, wallMs])
   }
 
   /** Sends a frame of messages to all edge nodes but its publisher. `onSent` is called for each of them. */

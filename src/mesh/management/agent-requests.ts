@@ -67,6 +67,10 @@ export const AGENT_REQUESTS = {
         }),
         'null: the node uses none.',
       ),
+      keyIds: listOf(
+        text(),
+        'The ids of the keys from mesh-secret. The node uses the first, and accepts all.',
+      ),
       otherSecrets: count('Connections and packets refused since the start.'),
       otherVersions: count(),
       otherMeshes: count(),

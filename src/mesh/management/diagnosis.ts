@@ -68,7 +68,8 @@ const CHECKS: readonly Check[] = [
   {
     check: 'secrets',
     troubles: secrets,
-    fine: () => 'No secret is short or used twice, and no node is open to strangers.',
+    fine: (nodes) =>
+      `No secret is short or used twice, and no node is open to strangers.${nodes[0]!.facts.keyIds.map((id) => ` All use the key ${id}.`).join('')}`,
   },
   { check: 'certificates', troubles: certificates, fine: firstExpiry },
 ]
@@ -211,7 +212,31 @@ function* settings({ examined }: Checkup, { replicationFactor }: Overview): Iter
   )
 }
 
+function* keyIds(examined: readonly Examined[]): Iterable<Trouble> {
+  const idsOf = ({ facts }: Examined): string => facts.keyIds.join(', ') || 'none'
+  const lists = [...new Set(examined.map(idsOf))]
+  if (lists.length === 1 && examined[0]!.facts.keyIds.length <= 1) return
+  const keys = lists
+    .map((ids) => `${namesOf(examined.filter((node) => idsOf(node) === ids))}: ${ids}`)
+    .join('; ')
+  const isAccepted = (id: string | undefined): boolean =>
+    withData(examined).every(({ facts }) => facts.keyIds.includes(id ?? ''))
+  if (examined.every(({ facts }) => isAccepted(facts.keyIds[0])))
+    yield [
+      'warning',
+      `The rotation of the mesh-secret is not finished. Each node uses its first key: ${keys}.`,
+      'Move the new secret to the first line on all nodes, give edge nodes their new keys, and then remove the old line.',
+    ]
+  else
+    yield [
+      'problem',
+      `A node uses a key that another one does not accept. Each node uses its first key: ${keys}.`,
+      'Put both secrets into the mesh-secret-file of every node now.',
+    ]
+}
+
 function* secrets({ examined }: Checkup): Iterable<Trouble> {
+  yield* keyIds(examined)
   const all = examined.flatMap(({ facts, name }) =>
     facts.weaknesses.map((weakness) => ({ ...weakness, name })),
   )

@@ -1,6 +1,6 @@
 /**
  * UDP probes [Machine]: datagrams that show `hypercache doctor` between which nodes UDP works. Gossip cannot show that, because
- * it falls back on TCP and on other nodes. A probe is not authenticated: it gets no reply and changes only the diagnosis.
+ * it falls back on TCP and on other nodes. A probe gets no reply and changes only the diagnosis, so a replay does no harm.
  *
  *   "probe from " | id of the sender
  */

@@ -160,7 +160,7 @@ async function checkSeed(config: Config, seed: string, busPort: number): Promise
   if (address === undefined)
     return [finding('warning', 'ports', `The seed ${seed} is not in DNS.`, 'Check its name.')]
   if (isOwnAddress(address) && port === busPort) return []
-  if (!isOwnAddress(address) && config.text('mesh-secret') === '')
+  if (!isOwnAddress(address) && config.text('mesh-secret') === '' && !config.is('tls-cluster'))
     return [
       finding(
         'problem',

@@ -96,7 +96,7 @@ export class RemoteWaits {
       from.answer(correlation, [])
       // The acknowledgement leaves before the client has the reply: see undelivered-pops.ts.
       if (isOver && this.#byNumber.has(number)) from.flush()
-      this.#onWoken(from.peer.id, number, isOver, Buffer.from(body))
+      this.#onWoken(from.peer.id, number, isOver, Buffer.from(body), from.holdsOutput)
     })
   }
 
@@ -230,7 +230,7 @@ export class RemoteWaits {
     })
   }
 
-  #onWoken(peerId: string, number: number, isOver: boolean, reply: Buffer): void {
+  #onWoken(peerId: string, number: number, isOver: boolean, reply: Buffer, isAckHeld = false): void {
     if (number === EVERY_WAIT) return this.#onForgotten(peerId)
     const wait = this.#byNumber.get(number)
     if (wait === undefined || wait.peerId !== peerId) return
@@ -240,7 +240,7 @@ export class RemoteWaits {
       return
     }
     this.#withdraw(wait)
-    if (!isNothing(reply)) this.#answer(wait, reply)
+    if (!isNothing(reply)) this.#answer(wait, reply, isAckHeld)
     else if (wait.ending !== null) this.#answer(wait, wait.ending)
     else this.#retryLater(wait)
   }
@@ -289,10 +289,11 @@ export class RemoteWaits {
     wait.peerId = ''
   }
 
-  #answer(wait: Wait, reply: Buffer): void {
+  #answer(wait: Wait, reply: Buffer, isAckHeld = false): void {
     if (this.#bySession.get(wait.session) !== wait) return
     this.#bySession.delete(wait.session)
-    wait.place.fill(reply)
+    if (isAckHeld) this.#parts.soon(() => wait.place.fill(reply))
+    else wait.place.fill(reply)
   }
 
   #expect(dueMs: number): void {

@@ -30,6 +30,8 @@ export interface RoutingParts extends MeshContext {
   readonly settings: RouterSettings
   /** Runs a request that has waited, as a turn of its own. */
   run(session: Session, args: Args): void
+  /** Calls `run` when this round of the event loop has ended. */
+  soon(run: () => void): void
   /** All reachable peers that may hold data. */
   reachablePeers(): readonly string[]
   /** SWAPDB has changed which logical database is which physical one. */

@@ -22,6 +22,7 @@ import type { Level } from '../../session/consistency-level.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { refuse, type Session } from '../../session/session.ts'
 import { ALL_DATABASES, DATABASE_COUNT } from '../../store/entry.ts'
+import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
@@ -65,7 +66,8 @@ export class FlushAndSwap {
     })
     parts.handlers.bind('order', (from, arrival) => {
       const version = arrival.fields[0] as number
-      const isTaken = this.order.offer(arrival.body, version)
+      const isTooNew = wallMsOf(version) > parts.clock.wallMs() + parts.replica.limits.driftMsMax
+      const isTaken = !isTooNew && this.order.offer(arrival.body, version)
       if (isTaken) from.answer(arrival.correlation, [])
       else from.fail(arrival.correlation, 'malformed database order')
       this.#parts.space.hlc.observe(isTaken ? version : 0)

@@ -1,0 +1,85 @@
+/**
+ * Link compression [Table + rule]: where the values lie in the frames that carry them (transport/compression.ts). A value is one
+ * argument of a request, one string of a reply, or a whole entry that is a string. Whole collections are not compressed, because
+ * their elements may come from different people. Neither are the pieces of a long reply, which begin anywhere.
+ */
+import type { Buffer } from 'node:buffer'
+import { EARLY_BYTES, earlyOf, rawsAt } from '../routing/forwarding/forward-codec.ts'
+import {
+  argumentCountAt,
+  EFFECT_EDIT,
+  EFFECT_HEADER_BYTES,
+  EFFECT_PUT,
+  EFFECT_RUN,
+} from '../store/effects/effect-header.ts'
+import { TYPE_STRING } from '../store/entry.ts'
+import type { Compression, FindValues, Zlib } from '../transport/compression.ts'
+import { type VerbRow, verbs } from '../transport/verbs.ts'
+import { dcOf, type MeshSettings } from './settings.ts'
+
+type OnValue = Parameters<FindValues>[1]
+
+const [LINE_FEED, BULK_STRING] = [0x0a, 0x24]
+/** Type, expiry, encoding and length stand before the bytes of a string (entry-codec.ts). */
+const STRING_HEAD_BYTES = 1 + 8 + 1 + 4
+const VERBATIM_STRING = 0x3d
+
+/** Undefined: this node compresses nothing. */
+export function linkCompression(
+  { compression, roles }: MeshSettings,
+  zlib: Zlib | undefined,
+): Compression | undefined {
+  if (compression === 'no' || zlib === undefined) return undefined
+  return {
+    zlib,
+    isForAllLinks: compression === 'all',
+    dataCentre: dcOf(roles),
+    inFrames: new Map<VerbRow, FindValues>([
+      [verbs.forward, (body, onValue) => inProtocol(body, rawsAt(body), onValue)],
+      [verbs.effects, inEffects],
+      [verbs.transfer, inEffects],
+      [verbs.confirmed, inEffects],
+    ]),
+    inReplies: new Map<VerbRow, FindValues>([
+      [verbs.forward, inReplies],
+      [verbs.stream, inEffects],
+      [verbs.read, inEffects],
+    ]),
+  }
+}
+
+function inReplies(body: Buffer, onValue: OnValue): void {
+  const at = earlyOf(body, 0, body.length) === undefined ? 0 : EARLY_BYTES
+  inProtocol(body, at + 4 + 4 * body.readUInt32LE(at), onValue)
+}
+
+/** Everything in the Redis protocol is a line, except the strings that follow their length. */
+function inProtocol(body: Buffer, from: number, onValue: OnValue): void {
+  for (let at = from; at >= 0 && at < body.length; ) {
+    const start = body.indexOf(LINE_FEED, at) + 1
+    if (start === 0) return
+    const isString = body[at] === BULK_STRING || body[at] === VERBATIM_STRING
+    const length = isString ? Number(body.toString('latin1', at + 1, start - 2)) : -1
+    if (!Number.isInteger(length) || start + length > body.length) return
+    if (length >= 0 && body[at] === BULK_STRING) onValue(start, start + length)
+    at = length < 0 ? start : start + length + 2
+  }
+}
+
+/** Ends at the first bytes that are no effect, such as the marks and snapshots of tails. */
+function inEffects(body: Buffer, onValue: OnValue): void {
+  for (let at = 0; at + EFFECT_HEADER_BYTES <= body.length; ) {
+    const [verb, count] = [body[at]!, argumentCountAt(body, at)]
+    if (verb < EFFECT_RUN || verb > EFFECT_EDIT) return
+    at += EFFECT_HEADER_BYTES
+    for (let argument = 0; argument < count; argument++) {
+      if (at + 4 > body.length) return
+      const start = at + 4
+      at = start + body.readUInt32LE(at)
+      if (at > body.length) return
+      if (verb === EFFECT_RUN) onValue(start, at)
+      else if (verb === EFFECT_PUT && argument === 1 && body[start] === TYPE_STRING)
+        onValue(start + STRING_HEAD_BYTES, at)
+    }
+  }
+}

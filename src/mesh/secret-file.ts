@@ -1,0 +1,100 @@
+/**
+ * Secret file [Adapter]: follows mesh-secret-file while the node runs. A broken file changes nothing. The file is read and new
+ * secrets are stretched in Node's thread pool, so no request waits for it.
+ */
+import type { Buffer } from 'node:buffer'
+import { scrypt } from 'node:crypto'
+import { readFile, stat } from 'node:fs/promises'
+import { TEXT_LENGTH_MAX } from '../config/directive.ts'
+import { findDirective } from '../config/directives.ts'
+import type { Config } from '../config/index.ts'
+import { secretLines, secretProblem } from '../config/secret-lines.ts'
+import type { Log } from '../log/log.ts'
+import type { TimerGroup } from '../scheduling/timers.ts'
+import { type MeshKey, type MeshKeys, meshKeyOf } from '../transport/mesh-keys.ts'
+import { edgeKeyIn, stretching } from './secret.ts'
+
+/** Polling works on every file system, and through the symbolic links that Kubernetes swaps. */
+const LOOK_MS = 1000
+/** A file that is being written may hold half a line. So a change counts when it is still the same after this time. */
+const SETTLE_MS = 100
+
+export function hasSecretFile(config: Config): boolean {
+  return config.source('mesh-secret') === 'secret-file'
+}
+
+export class SecretFile {
+  readonly #config: Config
+  readonly #keys: MeshKeys
+  readonly #log: Log
+  readonly #timers: Pick<TimerGroup, 'after' | 'guard'>
+  #isLooking = false
+  #loggedProblem = ''
+
+  constructor(config: Config, keys: MeshKeys, log: Log, timers: Pick<TimerGroup, 'after' | 'guard'>) {
+    this.#config = config
+    this.#keys = keys
+    this.#log = log
+    this.#timers = timers
+  }
+
+  follow(): void {
+    this.#timers.after(LOOK_MS, () => void this.look().then(() => this.follow()))
+  }
+
+  /** Never rejects. */
+  async look(): Promise<void> {
+    if (this.#isLooking) return
+    this.#isLooking = true
+    const problem = await this.#load().then(
+      () => '',
+      (error: Error) => error.message,
+    )
+    this.#isLooking = false
+    if (problem !== '' && problem !== this.#loggedProblem)
+      this.#log.report(
+        'warning',
+        'keys-not-reloaded',
+        `mesh-secret-file cannot be used, so the old keys stay in use: ${problem}`,
+      )
+    this.#loggedProblem = problem
+  }
+
+  async #load(): Promise<void> {
+    const config = this.#config
+    const text = await this.#read()
+    if (text === config.text('mesh-secret')) return
+    await new Promise<void>((resolve) => this.#timers.after(SETTLE_MS, resolve))
+    if (text !== (await this.#read())) return
+    const problem = text === '' ? 'it is empty' : secretProblem(text, config.number('virtual-nodes') === 0)
+    if (problem !== undefined) throw new Error(problem)
+    const known = secretLines(config.text('mesh-secret'))
+    const all: MeshKey[] = []
+    for (const line of secretLines(text))
+      all.push(
+        this.#keys.all[known.indexOf(line)] ?? edgeKeyIn(line) ?? meshKeyOf(await stretched(line, config)),
+      )
+    if (all[0]!.edgeUser !== this.#keys.first!.edgeUser)
+      throw new Error('it would give this node the rights of another user, which needs a restart')
+    const refusal = config.assign(findDirective('mesh-secret')!, text, 'secret-file')
+    if (refusal !== undefined) throw new Error(refusal)
+    this.#timers.guard(() => this.#keys.replace(all))()
+    const { ids } = this.#keys
+    const sentence = `mesh-secret-file was read again: this node uses the key ${ids[0]} and accepts ${ids.join(', ')}`
+    this.#log.report('notice', 'keys-reloaded', sentence)
+  }
+
+  async #read(): Promise<string> {
+    const path = this.#config.text('mesh-secret-file')
+    const stats = await stat(path)
+    if (!stats.isFile() || stats.size > TEXT_LENGTH_MAX)
+      throw new Error(`${path} is not a file of at most 64 KB`)
+    return (await readFile(path, 'latin1')).replace(/\r?\n$/, '')
+  }
+}
+
+function stretched(line: string, config: Config): Promise<Buffer> {
+  return new Promise((resolve, reject) =>
+    scrypt(...stretching(line, config), (error, root) => (error === null ? resolve(root) : reject(error))),
+  )
+}

@@ -1,0 +1,111 @@
+/**
+ * Compression [Rule]: a frame whose long values are compressed, for links between data centres.
+ *
+ *   { u32 length | plain bytes | u32 length of a value | u32 length | the value, by deflate }* | u32 length | plain bytes
+ *
+ * The pieces give the whole frame again, without its own length. Encryption does not hide lengths, and the length of compressed
+ * bytes tells how alike they are (CRIME). So each value is compressed alone: with no key, no other value and no dictionary.
+ */
+import { Buffer } from 'node:buffer'
+import { headerLengthBytes } from './frame.ts'
+import type { VerbRow } from './verbs.ts'
+
+/** Calls `onValue` for the values in a body, in their order. It may leave values out, but must never join two. */
+export type FindValues = (body: Buffer, onValue: (start: number, end: number) => void) => void
+
+/** The functions of node:zlib that are needed. */
+export interface Zlib {
+  deflateRawSync(bytes: Uint8Array, options: { level: number }): Buffer
+  inflateRawSync(bytes: Uint8Array, options: { maxOutputLength: number }): Buffer
+}
+
+export interface Compression {
+  readonly zlib: Zlib
+  /** False: only links to nodes of another data centre. */
+  readonly isForAllLinks: boolean
+  readonly dataCentre: string
+  readonly inFrames: ReadonlyMap<VerbRow, FindValues>
+  /** By the verb of the request. */
+  readonly inReplies: ReadonlyMap<VerbRow, FindValues>
+}
+
+/** For shorter values a call of zlib costs more than the network. */
+export const VALUE_BYTES_MIN = 1024
+/** Of all compressed values of one frame. It limits what a bomb can unfold to, and how long one frame holds the node up. */
+export const VALUES_BYTES_MAX = 8 * 2 ** 20
+
+/** What a node says in its introduction. Empty: no compression. */
+export function offerOf(compression: Compression | undefined): string {
+  if (compression === undefined) return ''
+  return `${compression.isForAllLinks ? 'all' : 'dc'} ${compression.dataCentre}`
+}
+
+/** A link compresses if both nodes want that for it. */
+export function isAgreed(offer: string, otherOffer: string): boolean {
+  const [[links, place], [otherLinks, otherPlace]] = [offer.split(' '), otherOffer.split(' ')]
+  if (offer === '' || otherOffer === '') return false
+  return place !== otherPlace || (links === 'all' && otherLinks === 'all')
+}
+
+/** Undefined: no value has become shorter. */
+export function compressFrame(
+  header: Uint8Array,
+  body: Buffer,
+  findValues: FindValues,
+  zlib: Zlib,
+): Buffer | undefined {
+  const pieces: Uint8Array[] = []
+  let plainAt = 0
+  let leftBytes = VALUES_BYTES_MAX
+  const addPlain = (end: number): void => {
+    const isFirst = pieces.length === 0
+    pieces.push(u32(end - plainAt + (isFirst ? headerLengthBytes + header.length : 0)))
+    if (isFirst) pieces.push(u32(header.length).subarray(-headerLengthBytes), header)
+    pieces.push(body.subarray(plainAt, end))
+  }
+  findValues(body, (start, end) => {
+    const length = end - start
+    if (length < VALUE_BYTES_MIN || length > leftBytes) return
+    leftBytes -= length
+    const compressed = zlib.deflateRawSync(body.subarray(start, end), { level: 1 })
+    if (compressed.length > 0.9 * length) return
+    addPlain(start)
+    pieces.push(u32(length), u32(compressed.length), compressed)
+    plainAt = end
+  })
+  if (pieces.length === 0) return undefined
+  addPlain(body.length)
+  return Buffer.concat(pieces)
+}
+
+/** Undefined: the bytes are malformed, or unfold to more than they say or may. */
+export function expandFrame(bytes: Buffer, zlib: Zlib): Buffer | undefined {
+  const pieces: Buffer[] = []
+  let at = 0
+  let leftBytes = VALUES_BYTES_MAX
+  const next = (): Buffer => {
+    const start = at + 4
+    at = start + bytes.readUInt32BE(at)
+    return bytes.subarray(start, at)
+  }
+  try {
+    for (pieces.push(next()); at < bytes.length; pieces.push(next())) {
+      const length = bytes.readUInt32BE(at)
+      at += 4
+      leftBytes -= length
+      if (length < VALUE_BYTES_MIN || leftBytes < 0) return undefined
+      const value = zlib.inflateRawSync(next(), { maxOutputLength: length })
+      if (value.length !== length) return undefined
+      pieces.push(value)
+    }
+  } catch {
+    return undefined
+  }
+  return at === bytes.length && pieces[0]!.length >= headerLengthBytes ? Buffer.concat(pieces) : undefined
+}
+
+function u32(value: number): Buffer {
+  const bytes = Buffer.allocUnsafe(4)
+  bytes.writeUInt32BE(value)
+  return bytes
+}

@@ -1,0 +1,57 @@
+/**
+ * Sealed datagram [Rule]: how datagrams of the bus are encrypted and authenticated, since Node.js has no DTLS. The content is a
+ * gossip packet, a busy notice or a probe, and has its own defence against replays.
+ *
+ *   "HS" | 2 bytes that name the key | salt 16 | content, by AES-256-GCM | tag 16
+ *
+ * Each datagram has a key of its own, derived from a random salt, as in the AES-GCM-HKDF of Tink. Random nonces under one key
+ * would be safe for only 2^32 datagrams of the whole mesh.
+ */
+import { Buffer } from 'node:buffer'
+import { createCipheriv, createDecipheriv, createHmac } from 'node:crypto'
+
+export const SALT_BYTES = 16
+const HEAD_BYTES = 4 + SALT_BYTES
+const TAG_BYTES = 16
+const NONCE = new Uint8Array(12)
+
+export const CIPHERS = { createCipheriv, createHmac }
+
+/** The busy thread gets this function as text, so it may use nothing but its arguments and JavaScript built-ins. */
+export function sealDatagram(
+  content: Uint8Array,
+  key: Uint8Array,
+  salt: Uint8Array,
+  crypto: typeof CIPHERS,
+): Uint8Array {
+  const sealed = new Uint8Array(20 + content.length + 16)
+  sealed.set([0x48, 0x53, key[0]!, key[1]!])
+  sealed.set(salt, 4)
+  const ownKey = crypto.createHmac('sha256', key).update(sealed.subarray(0, 20)).digest()
+  const cipher = crypto.createCipheriv('aes-256-gcm', ownKey, new Uint8Array(12))
+  sealed.set(cipher.update(content), 20)
+  cipher.final()
+  sealed.set(cipher.getAuthTag(), 20 + content.length)
+  return sealed
+}
+
+export function isSealedDatagram(bytes: Uint8Array): boolean {
+  return bytes.length > HEAD_BYTES + TAG_BYTES && bytes[0] === 0x48 && bytes[1] === 0x53
+}
+
+/** Undefined: none of the keys has sealed these bytes. */
+export function openDatagram(bytes: Uint8Array, keys: readonly Uint8Array[]): Buffer | undefined {
+  if (!isSealedDatagram(bytes)) return undefined
+  for (const key of keys) {
+    if (key[0] !== bytes[2] || key[1] !== bytes[3]) continue
+    const ownKey = createHmac('sha256', key).update(bytes.subarray(0, HEAD_BYTES)).digest()
+    const cipher = createDecipheriv('aes-256-gcm', ownKey, NONCE).setAuthTag(bytes.subarray(-TAG_BYTES))
+    const content = cipher.update(bytes.subarray(HEAD_BYTES, -TAG_BYTES))
+    try {
+      return Buffer.concat([content, cipher.final()])
+    } catch {
+      // Another key may have the same name.
+    }
+  }
+  return undefined
+}

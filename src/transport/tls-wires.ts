@@ -1,0 +1,258 @@
+/**
+ * TLS wires [Adapter]: TLS 1.3 over the sockets of tcp.ts. Both sides prove a pre-shared key (PSK), or with `tls-cluster yes` a
+ * certificate. Each handshake makes a new session key, so a secret that leaks later does not open recorded traffic.
+ *
+ * A wire exists from the first moment of its socket, so the limits and deadlines of the pool hold for the handshake of TLS too.
+ * Each accepted socket has a TLS server of its own. That server knows only the keys and certificates of this moment, and no
+ * session of the past: a session ticket is worthless.
+ */
+import { Buffer } from 'node:buffer'
+import { constants } from 'node:crypto'
+import type { Duplex } from 'node:stream'
+import type { SecureContext, TLSSocket, TlsOptions } from 'node:tls'
+import type { Guard } from '../assertion.ts'
+import type { Credentials, Tls } from './certificate-files.ts'
+import { frameOf, HeaderCodec, TLS_HANDSHAKE } from './frame.ts'
+import { nothing } from './link-ports.ts'
+import { derive, type MeshKeys, pskIdentityOf } from './mesh-keys.ts'
+import { type Encryption, endOf, endSocket } from './tcp.ts'
+import { verbs } from './verbs.ts'
+import type { Wire, WireEnd, WireEvents } from './wires.ts'
+
+const COMMON = {
+  minVersion: 'TLSv1.3',
+  maxVersion: 'TLSv1.3',
+  secureOptions: constants.SSL_OP_NO_TICKET,
+  // The wire checks the peer itself, before any data: Node.js would close the socket without a reason.
+  rejectUnauthorized: false,
+} as const
+/** Without `ca`, Node.js trusts the public authorities. A PSK does not work with the suite that has SHA-384. */
+const WITH_PSK = { ...COMMON, ca: [], ciphers: 'TLS_AES_128_GCM_SHA256' }
+/** Up to this much output is copied, so that the caller may reuse its buffer and write on. */
+const COPIED_BYTES_MAX = 256 * 1024
+/** TLS encrypts a whole write at once, into memory of its own. So long writes go in pieces. */
+const PIECE_BYTES = 1024 * 1024
+
+export class TlsEncryption implements Encryption {
+  readonly #tls: Tls
+  readonly #keys: MeshKeys
+  readonly #certificates: { readonly current: Credentials } | undefined
+  readonly #guard: Guard
+  #pskContext: SecureContext | undefined
+
+  /** With `certificates` the keys are not used for TLS. Links still prove them inside it. */
+  constructor(
+    tls: Tls,
+    keys: MeshKeys,
+    certificates: { readonly current: Credentials } | undefined,
+    guard: Guard,
+  ) {
+    this.#tls = tls
+    this.#keys = keys
+    this.#certificates = certificates
+    this.#guard = guard
+  }
+
+  dial(raw: Duplex, events: WireEvents): Wire {
+    const wire = new TlsWire(raw, this.#guard, this.#failure)
+    const key = this.#keys.first
+    wire.isWrapped = true
+    wire.events = events
+    const onConnect = (): void => {
+      if (wire.isClosed) return
+      const secureContext = this.#certificates?.current.context
+      const pskCallback = () => ({ identity: pskIdentityOf(key!), psk: derive(key!.root, 'tls') })
+      const proof =
+        secureContext === undefined
+          ? { secureContext: this.#contextForPsk(), pskCallback }
+          : { secureContext }
+      // Nodes are dialled by addresses that change, so a certificate need not name its host. Redis does the same.
+      const socket = this.#tls.connect({
+        ...COMMON,
+        ...proof,
+        socket: raw,
+        checkServerIdentity: () => undefined,
+      })
+      socket.on('error', wire.onError)
+      socket.once(
+        'secureConnect',
+        this.#guard(() => this.#admit(wire, socket) && events.onOpen()),
+      )
+    }
+    raw.once('connect', this.#guard(onConnect))
+    return wire
+  }
+
+  accept(raw: Duplex, accept: (wire: Wire) => WireEvents): void {
+    const wire = new TlsWire(raw, this.#guard, this.#failure)
+    wire.events = accept(wire)
+    const onFirstBytes = (bytes: Buffer): void => {
+      if (wire.isClosed) return
+      // The length of our first frame begins with 0.
+      if (bytes[0] === 0)
+        return wire.refuse(raw, this.#failure, 'It has sent plain text, and this node encrypts its links.')
+      if (bytes[0] !== TLS_HANDSHAKE) return wire.refuse(raw, 'malformed', '')
+      raw.pause().unshift(bytes)
+      wire.isWrapped = true
+      this.#tls
+        .createServer(
+          this.#serverOptions(wire),
+          this.#guard((socket: TLSSocket) => void this.#admit(wire, socket.on('error', wire.onError))),
+        )
+        .on('tlsClientError', wire.onError)
+        .emit('connection', raw)
+      wire.events!.onBytes(nothing)
+    }
+    raw.once('data', this.#guard(onFirstBytes))
+  }
+
+  get #failure(): 'secret' | 'certificate' {
+    return this.#certificates === undefined ? 'secret' : 'certificate'
+  }
+
+  #contextForPsk(): SecureContext {
+    this.#pskContext ??= this.#tls.createSecureContext(WITH_PSK)
+    return this.#pskContext
+  }
+
+  #serverOptions(wire: TlsWire): TlsOptions {
+    if (this.#certificates !== undefined)
+      return { ...this.#certificates.current.options, ...COMMON, requestCert: true }
+    const pskCallback = (_socket: TLSSocket, identity: string): Buffer | null => {
+      const psk = this.#keys.pskFor(identity)
+      const [id] = /^[0-9a-f]{8}/.exec(identity) ?? []
+      if (psk === undefined && id !== undefined)
+        wire.detail = `It uses the key ${id}; this node accepts ${this.#keys.ids.join(', ')}.`
+      return psk ?? null
+    }
+    return { ...WITH_PSK, pskCallback }
+  }
+
+  /** A server without the PSK can complete the handshake with any certificate. So with a PSK the peer must have shown none. */
+  #admit(wire: TlsWire, socket: TLSSocket): boolean {
+    if (wire.isClosed) return false
+    const hasCertificate = socket.getPeerCertificate()?.raw !== undefined
+    if (this.#certificates === undefined ? !hasCertificate : hasCertificate && socket.authorized) {
+      wire.open(socket)
+      return true
+    }
+    const why = hasCertificate ? `TLS says ${socket.authorizationError}.` : 'It has shown none.'
+    wire.refuse(
+      socket,
+      this.#failure,
+      this.#certificates === undefined ? 'It has shown a certificate instead.' : why,
+    )
+    return false
+  }
+}
+
+class TlsWire implements Wire {
+  events: WireEvents | undefined
+  binding: Buffer = nothing
+  isClosed = false
+  /** The raw socket belongs to TLS. */
+  isWrapped = false
+  /** For the log, if the peer is refused. */
+  detail = ''
+  readonly #raw: Duplex
+  readonly #guard: Guard
+  /** What a failed handshake means. */
+  readonly #failure: WireEnd
+  #socket: TLSSocket | undefined
+  #end: WireEnd | undefined
+  #writesCount = 0
+
+  constructor(raw: Duplex, guard: Guard, failure: WireEnd) {
+    this.#raw = raw
+    this.#guard = guard
+    this.#failure = failure
+    raw.on('error', this.onError)
+    const onClose = (): void => {
+      this.isClosed = true
+      this.events?.onClosed(this.#end ?? 'closed', this.detail)
+    }
+    raw.on('close', guard(onClose))
+  }
+
+  /** TLS hands a write to the kernel at once, but takes the next one only when this round of the event loop ends. */
+  get holdsOutput(): boolean {
+    return this.#writesCount > 1
+  }
+
+  readonly onError = (error: NodeJS.ErrnoException): void => {
+    const isOpen = this.#socket !== undefined
+    const end = endOf(error)
+    if (error.code?.startsWith('ERR_SSL') || 'library' in error)
+      this.#end ??= isOpen ? 'damaged' : this.#failure
+    // Callers conclude from a reset that the process has ended. But a living peer may end a handshake too.
+    else this.#end ??= end === 'reset' && !isOpen ? 'closed' : end
+    this.#raw.destroy()
+  }
+
+  open(socket: TLSSocket): void {
+    this.#socket = socket
+    this.binding = socket.exportKeyingMaterial(32, 'EXPORTER-Channel-Binding', nothing)
+    socket.on(
+      'data',
+      this.#guard((chunk: Buffer) => this.isClosed || this.events!.onBytes(chunk)),
+    )
+  }
+
+  /** Tells a node why, in the first frame that it expects. */
+  refuse(socket: Duplex, end: WireEnd, detail: string): void {
+    this.#end = end
+    this.detail = detail
+    this.isClosed = true
+    if (end !== 'malformed') socket.write(frameOf(new HeaderCodec().encode(verbs.refusal.number, 0, [end])))
+    endSocket(socket.resume())
+    // The link must not count the time until the peer has closed as a late handshake.
+    const { events } = this
+    this.events = undefined
+    events?.onClosed(end, detail)
+  }
+
+  write(bytes: Buffer): boolean {
+    const socket = this.#socket
+    if (this.isClosed || socket?.writable !== true) return false
+    if (socket.writableLength + bytes.length > COPIED_BYTES_MAX) {
+      this.#writeFrom(bytes, 0)
+      return false
+    }
+    this.#writesCount++
+    socket.write(Buffer.from(bytes), this.#onWritten)
+    return true
+  }
+
+  close(): void {
+    if (this.isClosed) return
+    this.isClosed = true
+    const raw = this.#raw
+    if (this.#socket !== undefined) endSocket(this.#socket)
+    else if (this.isWrapped) raw.destroy()
+    else endSocket(raw)
+  }
+
+  pause(): void {
+    this.#socket?.pause()
+  }
+
+  resume(): void {
+    this.#socket?.resume()
+  }
+
+  readonly #onWritten = (): void => {
+    this.#writesCount--
+  }
+
+  #writeFrom(bytes: Buffer, start: number): void {
+    const end = Math.min(bytes.length, start + PIECE_BYTES)
+    const onWritten = (error?: Error | null): void => {
+      this.#writesCount--
+      if (error || this.isClosed) return
+      if (end < bytes.length) this.#writeFrom(bytes, end)
+      else this.events!.onDrain()
+    }
+    this.#writesCount++
+    this.#socket!.write(bytes.subarray(start, end), this.#guard(onWritten))
+  }
+}

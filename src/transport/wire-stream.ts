@@ -1,0 +1,64 @@
+/**
+ * Wire stream [Adapter]: a wire as a stream of Node.js, so that TLS can run over the transport of a program (stream-wires.ts).
+ */
+import { Buffer } from 'node:buffer'
+import { Duplex } from 'node:stream'
+import type { Wire, WireEnd, WireEvents } from './wires.ts'
+
+const CODES: Partial<Record<WireEnd, string>> = {
+  refused: 'ECONNREFUSED',
+  reset: 'ECONNRESET',
+  unreachable: 'EHOSTUNREACH',
+}
+
+export class WireStream extends Duplex implements WireEvents {
+  readonly #wire: Wire
+  #onDrain: (() => void) | undefined
+  #hasEnded = false
+
+  constructor(open: (events: WireEvents) => Wire) {
+    super({ allowHalfOpen: false })
+    this.#wire = open(this)
+  }
+
+  onOpen(): void {
+    this.emit('connect')
+  }
+
+  onBytes(chunk: Buffer): void {
+    if (!this.push(Buffer.from(chunk))) this.#wire.pause()
+  }
+
+  onDrain(): void {
+    const done = this.#onDrain
+    this.#onDrain = undefined
+    done?.()
+  }
+
+  onClosed(end: WireEnd): void {
+    this.#hasEnded = true
+    this.onDrain()
+    // What has arrived is read first: it may be the reason of a refusal.
+    if (end === 'closed' && this.listenerCount('data') > 0) this.push(null)
+    else this.destroy(Object.assign(new Error(end), { code: CODES[end] }))
+  }
+
+  override _read(): void {
+    this.#wire.resume()
+  }
+
+  override _write(bytes: Buffer, _encoding: string, done: () => void): void {
+    if (this.#hasEnded || this.#wire.write(bytes)) done()
+    else this.#onDrain = done
+  }
+
+  override _final(done: () => void): void {
+    this.#wire.close()
+    done()
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.#wire.close()
+    done(error)
+  }
+}

@@ -1,0 +1,153 @@
+/*
+ * Whole nodes with edge keys, with certificates and with compressed links. The simulated wires have no TLS; all else is the same.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import zlib from 'node:zlib'
+import { verbs } from '../../src/transport/verbs.ts'
+import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
+import type { DataMesh } from './data-mesh.ts'
+import { CLIENTS_PORT, type DataNode } from './data-node.ts'
+import { keyAt, runUntil, runUntilCalm, threeNodes } from './data-scenes.ts'
+import { EdgeNodes } from './edge-nodes.ts'
+
+const SECRET = { 'mesh-secret': 'of the simulated mesh' }
+const LIBRARY = "#!lua name=lib\nredis.register_function('seven', function() return 7 end)"
+
+/** Sends one request on a new connection. */
+function call(mesh: DataMesh, { address }: DataNode, ...words: string[]): string {
+  const parser = new ReplyParser()
+  let reply: ReturnType<ReplyParser['next']>
+  const wire = mesh.wires.wiresOf(mesh.world.lifeAt('client'), CLIENTS_PORT, true).dial(address, {
+    ...{ onDrain() {}, onClosed() {} },
+    onOpen: () => wire.write(encodeRequest(words)),
+    onBytes(chunk) {
+      parser.feed(Buffer.from(chunk))
+      reply ??= parser.next()
+    },
+  })
+  runUntil(mesh, `a reply to ${words[0]}`, () => reply !== undefined, 1)
+  wire.close()
+  return reply!.type === 'error' ? show(reply!, 200) : String(reply!.value)
+}
+
+function withEdge() {
+  const mesh = threeNodes(SECRET)
+  const edges = new EdgeNodes(mesh, 1, 'default')
+  runUntil(mesh, 'the edge node is linked', () => edges.areCalm)
+  return { mesh, data: mesh.up[0]!, edge: edges.nodes[0]! }
+}
+
+test('a node with an edge key serves commands, changes no setting, and gets no secret directive', () => {
+  const { data, edge, mesh } = withEdge()
+  for (const words of [
+    'SET k v',
+    'RPUSH l a',
+    'BLPOP l 1',
+    'BLPOP l 1',
+    'WAIT 2 100',
+    'MGET a b c',
+    'KEYS *',
+    'PUBLISH c m',
+    'CLIENT LIST',
+    'SWAPDB 0 1',
+    'FLUSHALL',
+  ])
+    assert.doesNotMatch(call(mesh, edge, ...words.split(' ')), /^-/, words)
+  assert.deepEqual(
+    [call(mesh, edge, 'FUNCTION', 'LOAD', LIBRARY), call(mesh, data, 'FCALL', 'seven', '0')],
+    ['lib', '7'],
+  )
+  assert.match(call(mesh, edge, 'CONFIG', 'SET', 'timeout', '5'), /NOPERM this node has only an edge key/)
+  assert.equal(call(mesh, data, 'CONFIG', 'SET', 'timeout', '700', 'http-token', 'a-token-of-the-mesh'), 'OK')
+  mesh.world.runFor(15_000)
+  const values = [mesh.up[1]!, edge].map(({ node: { state } }) => [
+    state.config.number('timeout'),
+    state.config.text('http-token'),
+  ])
+  assert.deepEqual(values, [
+    [700, 'a-token-of-the-mesh'],
+    [700, ''],
+  ])
+  assert.equal(edge.mesh.pool.context.counters.linksReady, 3)
+})
+
+test('busy notices reach a node with an edge key', () => {
+  const { data, edge, mesh } = withEdge()
+  data.sayBusy(300)
+  mesh.world.runFor(50)
+  assert.ok(edge.mesh.busy.isBusy(data.mesh.settings.id))
+})
+
+test('a version of a catalog or of the order of databases that is far ahead of the clock is refused', () => {
+  const mesh = threeNodes()
+  const [sender, receiver] = [mesh.up[0]!, mesh.up[1]!]
+  const order = Buffer.from([...Array(16).keys()].reverse())
+  const kinds: string[] = []
+  for (const [verb, body] of [
+    [verbs.libraries, Buffer.alloc(0)],
+    [verbs.order, order],
+  ] as const)
+    sender.mesh.pool.request(receiver.mesh.settings.id, verb, [2 ** 53 - 1], body, 1000, ({ kind }) =>
+      kinds.push(kind),
+    )
+  mesh.world.runFor(500)
+  assert.deepEqual(kinds, ['failed', 'failed'])
+  assert.deepEqual(
+    [call(mesh, sender, 'FUNCTION', 'LOAD', LIBRARY), call(mesh, receiver, 'FCALL', 'seven', '0')],
+    ['lib', '7'],
+  )
+})
+
+test('with tls-cluster the keys of datagrams travel over the links, also after a restart, and plain ones are dropped', () => {
+  const mesh = threeNodes({ 'tls-cluster': 'yes' })
+  mesh.crash(2, false)
+  mesh.world.runFor(1000)
+  mesh.start(2)
+  runUntilCalm(mesh)
+  const [first, , restarted] = mesh.up
+  first!.sayBusy(300)
+  mesh.world.runFor(50)
+  assert.ok(restarted!.mesh.busy.isBusy(first!.mesh.settings.id))
+  restarted!.mesh.onDatagram(first!.address, Buffer.from(`probe from ${first!.mesh.settings.id}`))
+  assert.deepEqual(
+    [restarted!.mesh.udpProbes.heardSince(-Infinity), restarted!.mesh.eventLog.dropCounts.plain],
+    [[], 1],
+  )
+})
+
+test('a link compresses each long value alone: in requests, replies, effects and whole entries', (context) => {
+  const units: string[] = []
+  const real = zlib.deflateRawSync
+  context.mock.method(zlib, 'deflateRawSync', (bytes: Buffer) => {
+    units.push(bytes.toString())
+    return real(bytes)
+  })
+  const mesh = threeNodes({ 'link-compression': 'all' })
+  // Values that look like the bytes around them.
+  const values = ['a', 'b'].map((letter) => `${letter}\r\n$1500\r\n`.repeat(400))
+  const [key, coordinator] = [`{${keyAt(mesh, 1)}}`, mesh.up[0]!]
+  const countOf = (run: () => void): number => {
+    const before = units.length
+    run()
+    mesh.world.runFor(500)
+    return units.length - before
+  }
+  assert.equal(
+    countOf(() => call(mesh, coordinator, 'MSET', `${key}a`, values[0]!, `${key}b`, values[1]!)),
+    6,
+  )
+  assert.equal(
+    countOf(() => assert.equal(call(mesh, coordinator, 'GET', `${key}b`), values[1])),
+    1,
+  )
+  call(mesh, coordinator, 'HSET', `${key}h`, 'one', values[0]!, 'other', values[1]!)
+  const restart = (): void => {
+    mesh.crash(2, false)
+    mesh.start(2)
+    runUntilCalm(mesh)
+  }
+  assert.ok(countOf(restart) >= 2)
+  assert.deepEqual([new Set(units), mesh.slotsThatDiffer()], [new Set(values), []])
+  assert.ok(coordinator.mesh.pool.context.counters.bytesSaved > 10_000)
+})

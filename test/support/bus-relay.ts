@@ -1,0 +1,74 @@
+/*
+ * Bus relay: the network between real nodes, in the hands of an attacker. Each node announces the port of its relay, so all TCP
+ * and UDP between the nodes passes here, where it can be recorded and changed.
+ */
+import dgram from 'node:dgram'
+import net from 'node:net'
+import { freePort } from './child-server.ts'
+import type { Place } from './mesh-processes.ts'
+
+const HOST = '127.0.0.1'
+
+/** Gets a chunk of TCP or a datagram, and returns what is passed on in its place. One is made for each direction of a path. */
+export type Meddler = (bytes: Buffer, kind: 'tcp' | 'udp') => readonly Buffer[]
+
+export class BusRelay {
+  readonly #realPorts: readonly number[]
+  readonly #newMeddler: () => Meddler
+  /** By the real port of their node. */
+  readonly #udp = new Map<number, dgram.Socket>()
+  readonly #servers: net.Server[] = []
+  readonly #sockets = new Set<net.Socket>()
+
+  private constructor(realPorts: readonly number[], newMeddler: () => Meddler) {
+    this.#realPorts = realPorts
+    this.#newMeddler = newMeddler
+  }
+
+  static async open(count: number, newMeddler: () => Meddler): Promise<BusRelay> {
+    const ports: number[] = []
+    while (ports.length < count) ports.push((await freePort()) + 10_000)
+    return new BusRelay(ports, newMeddler)
+  }
+
+  /** For `MeshProcesses.start`: the relay takes the usual bus port, and the node listens on another one. */
+  readonly placeOf = (index: number): Place => ({
+    host: HOST,
+    launch: (command, argv) => {
+      const port = Number(argv[argv.indexOf('--port') + 1]) + 10_000
+      const realPort = this.#realPorts[index]!
+      if (!this.#udp.has(realPort)) this.#listen(port, realPort)
+      return [command, [...argv, '--bus-port', String(realPort), '--cluster-announce-bus-port', String(port)]]
+    },
+  })
+
+  close(): void {
+    for (const one of [...this.#udp.values(), ...this.#servers]) one.close()
+    for (const socket of this.#sockets) socket.destroy()
+  }
+
+  #listen(port: number, realPort: number): void {
+    const udp = dgram.createSocket('udp4').bind(port, HOST)
+    const meddle = this.#newMeddler()
+    this.#udp.set(realPort, udp)
+    udp.on('message', (bytes, from) => {
+      for (const one of meddle(bytes, 'udp')) (this.#udp.get(from.port) ?? udp).send(one, realPort, HOST)
+    })
+    const server = net.createServer({ noDelay: true }, (near) => {
+      const far = net.connect({ port: realPort, host: HOST, noDelay: true })
+      this.#pass(near, far)
+      this.#pass(far, near)
+    })
+    this.#servers.push(server.listen(port, HOST))
+  }
+
+  #pass(from: net.Socket, to: net.Socket): void {
+    const meddle = this.#newMeddler()
+    this.#sockets.add(from)
+    from.on('data', (bytes: Buffer) => {
+      for (const one of meddle(bytes, 'tcp')) to.write(one)
+    })
+    from.on('error', () => {})
+    from.on('close', () => this.#sockets.delete(from) && to.end())
+  }
+}

@@ -1,0 +1,57 @@
+/*
+ * Steady load: a fixed number of operations per second on real nodes, while a test changes something. Each connection writes its
+ * own keys and reads them back, so every reply is known in advance.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { show } from './reply.ts'
+import type { RespSocket } from './resp-socket.ts'
+
+const BATCH_MS = 20
+const KEYS_EACH = 500
+
+export class SteadyLoad {
+  doneCount = 0
+  /** Replies that were not the expected ones, and lost connections. */
+  readonly failures: string[] = []
+  readonly #startMs = performance.now()
+  readonly #runs: Promise<void>[]
+  #isStopped = false
+
+  /** The connections are ready for commands: the caller has chosen their transport, and has logged in. */
+  constructor(clients: readonly RespSocket[], perSecond = 5000) {
+    this.#runs = clients.map((client, at) =>
+      this.#run(client, `load:${at}`, perSecond / clients.length).catch(
+        (error) => void this.failures.push(String(error)),
+      ),
+    )
+  }
+
+  /** Waits for the last replies. */
+  async stop(): Promise<{ doneCount: number; perSecond: number; failures: string[] }> {
+    this.#isStopped = true
+    await Promise.all(this.#runs)
+    const { doneCount, failures } = this
+    return {
+      doneCount,
+      failures,
+      perSecond: Math.round((1000 * doneCount) / (performance.now() - this.#startMs)),
+    }
+  }
+
+  async #run(client: RespSocket, prefix: string, perSecond: number): Promise<void> {
+    for (let pairs = 0; !this.#isStopped; await sleep(BATCH_MS)) {
+      // A late batch is longer, so the rate holds.
+      const duePairs = Math.ceil(((performance.now() - this.#startMs) * perSecond) / 2000)
+      const expected: string[] = []
+      for (; pairs < duePairs; pairs++) {
+        client.command('SET', `${prefix}:${pairs % KEYS_EACH}`, `value ${pairs}`)
+        client.command('GET', `${prefix}:${pairs % KEYS_EACH}`)
+        expected.push('OK', `value ${pairs}`)
+      }
+      for (const [at, reply] of (await client.take(expected.length)).entries()) {
+        if (reply.type !== 'error' && String(reply.value) === expected[at]) this.doneCount++
+        else this.failures.push(`${show(reply)} instead of ${expected[at]}`)
+      }
+    }
+  }
+}

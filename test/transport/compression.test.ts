@@ -1,0 +1,71 @@
+/*
+ * Compressed frames: which links have them, and what a peer can do with them.
+ */
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import test from 'node:test'
+import zlib from 'node:zlib'
+import { compressFrame, expandFrame, isAgreed, VALUES_BYTES_MAX } from '../../src/transport/compression.ts'
+import { verbs } from '../../src/transport/verbs.ts'
+import { MeshWorld } from './mesh-world.ts'
+import { Stranger } from './stranger.ts'
+
+const HEADER = Buffer.from('head')
+
+function u32(value: number): Buffer {
+  return Buffer.from(new Uint32Array([value]).buffer).reverse()
+}
+
+test('a link compresses only if both nodes want that for it', () => {
+  const pairs = [
+    ['all a', 'all a'],
+    ['dc a', 'dc b'],
+    ['all a', 'dc b'],
+    ['dc a', 'dc a'],
+    ['all a', 'dc a'],
+    ['all a', ''],
+    ['', ''],
+  ] as const
+  for (const [at, [one, other]] of pairs.entries())
+    assert.deepEqual([isAgreed(one, other), isAgreed(other, one)], [at < 3, at < 3])
+})
+
+test('a frame is whole again after compression, and random bytes are left alone', () => {
+  const body = Buffer.concat([randomBytes(2000), Buffer.alloc(3000, 'a'), randomBytes(7)])
+  const both = (_body: Buffer, onValue: (start: number, end: number) => void): void => {
+    onValue(0, 2000)
+    onValue(2000, 5000)
+  }
+  const compressed = compressFrame(HEADER, body, both, zlib)!
+  assert.ok(compressed.length < 2100 && compressed.includes(body.subarray(0, 2000)))
+  assert.deepEqual(expandFrame(compressed, zlib), Buffer.concat([Buffer.from([0, 4]), HEADER, body]))
+  assert.equal(compressFrame(HEADER, randomBytes(5000), both, zlib), undefined)
+  for (let length = 2011; length < compressed.length; length++)
+    assert.equal(expandFrame(compressed.subarray(0, length), zlib), undefined)
+})
+
+test('a compression bomb is refused, whether it tells its length or not', () => {
+  const half = VALUES_BYTES_MAX / 2
+  const bomb = zlib.deflateRawSync(Buffer.alloc(half), { level: 1 })
+  const frameOf = (...lengths: number[]): Buffer =>
+    Buffer.concat([
+      u32(2),
+      Buffer.alloc(2),
+      ...lengths.flatMap((length) => [u32(length), u32(bomb.length), bomb, u32(0)]),
+    ])
+  assert.equal(expandFrame(frameOf(half, half), zlib)?.length, 2 + VALUES_BYTES_MAX)
+  for (const lengths of [[half, half, half], [2000], [half + 1], [2 ** 32 - 1]])
+    assert.equal(expandFrame(frameOf(...lengths), zlib), undefined)
+})
+
+test('a compressed frame closes a link that has not agreed on it', () => {
+  const world = new MeshWorld()
+  const node = world.node('a')
+  const stranger = new Stranger(world, 'a')
+  world.run(20)
+  const ping = stranger.frameOf(verbs.ping.number, 1, []).subarray(4)
+  stranger.say(verbs.compressed.number, 0, [], Buffer.concat([u32(ping.length), ping]))
+  world.run(20)
+  assert.ok(stranger.isUp && stranger.isClosed)
+  assert.match(node.logLines.join(), /a compressed frame/)
+})

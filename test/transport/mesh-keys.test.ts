@@ -1,0 +1,118 @@
+/*
+ * Keys in the handshake: what an edge key proves, and what becomes of links when keys change.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { nothing } from '../../src/transport/link-ports.ts'
+import {
+  derive,
+  edgeIdOf,
+  edgeKeyOf,
+  type MeshKey,
+  MeshKeys,
+  meshKeyOf,
+  pskIdentityOf,
+} from '../../src/transport/mesh-keys.ts'
+import { isOpenToEdgeKeys, verbs } from '../../src/transport/verbs.ts'
+import { MeshWorld } from './mesh-world.ts'
+
+const [OLD, NEW] = [meshKeyOf(Buffer.from('old')), meshKeyOf(Buffer.from('new'))]
+const SHOP = edgeKeyOf(OLD, 'shop')
+const SHOP_ID = edgeIdOf('1'.repeat(40), 'shop')
+
+/** The dialler does not say that it is an edge node. */
+function meeting(id: string, key: MeshKey) {
+  const world = new MeshWorld()
+  const [keys, ownKeys] = [new MeshKeys([OLD]), new MeshKeys([key])]
+  const data = world.node('data', { keys })
+  const dialler = world.node(id, { keys: ownKeys })
+  dialler.pool.onMembers([{ id: 'data', address: 'data:7000' }])
+  dialler.pool.to('data')
+  world.run(20)
+  return { world, data, dialler, keys, ownKeys }
+}
+
+test('an edge key makes an edge link of its user, whatever the peer says', () => {
+  const { data, keys } = meeting(SHOP_ID, SHOP)
+  assert.deepEqual([data.pool.edgeUserOf(SHOP_ID), data.pool.to(SHOP_ID)?.peer.isEdge], ['shop', true])
+  assert.deepEqual(keys.pskFor(pskIdentityOf(SHOP)), derive(SHOP.root, 'tls'))
+  assert.notDeepEqual(keys.pskFor(pskIdentityOf(SHOP)), keys.pskFor(pskIdentityOf(edgeKeyOf(OLD, 'bank'))))
+})
+
+test('an edge key cannot pose as the secret, as another user, or under the id of another node', () => {
+  const bankId = edgeIdOf(SHOP_ID, 'bank')
+  for (const [id, key, refusal] of [
+    [SHOP_ID, { ...SHOP, edgeUser: undefined }, 'secret'],
+    [bankId, { ...SHOP, edgeUser: 'bank' }, 'secret'],
+    [bankId, edgeKeyOf(SHOP, 'bank'), 'secret'],
+    [bankId, SHOP, 'identity'],
+    ['2'.repeat(40), SHOP, 'identity'],
+  ] as const) {
+    const { data } = meeting(id, key)
+    assert.deepEqual([data.events, data.pool.context.counters.refusals[refusal]], [[], 1])
+  }
+})
+
+test('a link with an edge key is closed at each verb that is not for edge nodes, and the log names its real address', () => {
+  const closed = Object.values(verbs).filter((row) => !isOpenToEdgeKeys(row))
+  for (const row of [
+    verbs.manage,
+    verbs.directives,
+    verbs.gossip,
+    verbs.effects,
+    verbs.transfer,
+    verbs.stream,
+    verbs.read,
+  ])
+    assert.ok(closed.includes(row), row.name)
+  for (const row of closed) {
+    const { data, dialler, world } = meeting(SHOP_ID, SHOP)
+    data.verbs.bind(row.name, () => assert.fail(row.name))
+    // An honest node would not send it.
+    const forged = { ...row, isForEdgeKeys: true, fields: [], answer: undefined }
+    dialler.pool.send('data', forged, [])
+    const { remote } = data.pool.to(SHOP_ID)!
+    world.run(5)
+    assert.deepEqual([data.events, data.faultsSeen], [[`up ${SHOP_ID}`, `down ${SHOP_ID}`], []])
+    assert.match(
+      data.logLines.join(),
+      new RegExp(`${remote} .*user shop\\) gives no right to send ${row.name}`),
+    )
+  }
+})
+
+for (const [name, id, before, after] of [
+  ['a data node', 'peer', OLD, NEW],
+  ['an edge node', SHOP_ID, SHOP, edgeKeyOf(NEW, 'shop')],
+] as const) {
+  test(`${name} with a new key renews its link, and no request fails or overtakes another`, () => {
+    const { data, dialler, keys, ownKeys, world } = meeting(id, before)
+    const [served, outcomes]: [unknown[], string[]] = [[], []]
+    data.verbs.bind('forward', (from, { correlation, fields }) => {
+      served.push(fields[1])
+      world.clock.after(30, () => from.answer(correlation, []))
+    })
+    for (let number = 0; number < 700; number++) {
+      // The dialler is too early: its first attempt is refused.
+      if (number === 10) ownKeys.replace([after])
+      if (number === 50) keys.replace([NEW, OLD])
+      if (number === 200) keys.replace([NEW])
+      dialler.pool.request('data', verbs.forward, [0, number], nothing, 1000, ({ kind }) =>
+        outcomes.push(kind),
+      )
+      world.run(10)
+    }
+    world.run(100)
+    assert.deepEqual(served, [...Array(700).keys()])
+    assert.deepEqual(outcomes, Array(700).fill('answer'))
+    assert.deepEqual([data.events, dialler.events, data.pool.linksCount], [[`up ${id}`], ['up data'], 1])
+  })
+
+  test(`${name} that keeps a removed key loses its link, and gets no new one`, () => {
+    const { data, keys, world } = meeting(id, before)
+    keys.replace([NEW])
+    world.run(8000)
+    assert.deepEqual(data.events, [`up ${id}`, `down ${id}`])
+    assert.match(data.logLines.join(), new RegExp(`its key ${OLD.id} was removed`))
+  })
+}
