@@ -10,6 +10,7 @@ import { Buffer } from 'node:buffer'
 import { constants } from 'node:crypto'
 import type { Duplex } from 'node:stream'
 import type { SecureContext, TLSSocket, TlsOptions } from 'node:tls'
+import { SlabPool, slabBytes } from '../../resp/index.ts'
 import type { Guard } from '../assertion.ts'
 import type { Credentials, Tls } from './certificate-files.ts'
 import { frameOf, HeaderCodec, TLS_HANDSHAKE } from './frame.ts'
@@ -38,6 +39,9 @@ export class TlsEncryption implements Encryption {
   readonly #keys: MeshKeys
   readonly #certificates: { readonly current: Credentials } | undefined
   readonly #guard: Guard
+  readonly #slabs = new SlabPool()
+  /** All dialled sockets read into this buffer. Node.js does not offer that for accepted ones. A record of TLS is never longer. */
+  readonly #chunk = Buffer.allocUnsafeSlow(16384)
   #pskContext: SecureContext | undefined
 
   /** With `certificates` the keys are not used for TLS. Links still prove them inside it. */
@@ -54,7 +58,7 @@ export class TlsEncryption implements Encryption {
   }
 
   dial(raw: Duplex, events: WireEvents): Wire {
-    const wire = new TlsWire(raw, this.#guard, this.#failure)
+    const wire = new TlsWire(raw, this.#guard, this.#failure, this.#slabs)
     const key = this.#keys.first
     wire.isWrapped = true
     wire.events = events
@@ -66,10 +70,16 @@ export class TlsEncryption implements Encryption {
         secureContext === undefined
           ? { secureContext: this.#contextForPsk(), pskCallback }
           : { secureContext }
+      const callback = (length: number): boolean => {
+        wire.onRead(this.#chunk.subarray(0, length))
+        return true
+      }
+      const reading = { onread: { buffer: this.#chunk, callback } }
       // Nodes are dialled by addresses that change, so a certificate need not name its host. Redis does the same.
       const socket = this.#tls.connect({
         ...COMMON,
         ...proof,
+        ...reading,
         socket: raw,
         checkServerIdentity: () => undefined,
       })
@@ -84,7 +94,7 @@ export class TlsEncryption implements Encryption {
   }
 
   accept(raw: Duplex, accept: (wire: Wire) => WireEvents): void {
-    const wire = new TlsWire(raw, this.#guard, this.#failure)
+    const wire = new TlsWire(raw, this.#guard, this.#failure, this.#slabs)
     wire.events = accept(wire)
     const onFirstBytes = (bytes: Buffer): void => {
       if (wire.isClosed) return
@@ -148,6 +158,7 @@ export class TlsEncryption implements Encryption {
 
 class TlsWire implements Wire {
   events: WireEvents | undefined
+  readonly onRead: (chunk: Buffer) => void
   binding: Buffer = nothing
   isClosed = false
   /** The raw socket belongs to TLS. */
@@ -158,14 +169,19 @@ class TlsWire implements Wire {
   readonly #guard: Guard
   /** What a failed handshake means. */
   readonly #failure: WireEnd
+  readonly #slabs: SlabPool
+  /** The copies that TLS has not written yet, oldest first. */
+  readonly #copies: Buffer[] = []
   #socket: TLSSocket | undefined
   #end: WireEnd | undefined
   #writesCount = 0
 
-  constructor(raw: Duplex, guard: Guard, failure: WireEnd) {
+  constructor(raw: Duplex, guard: Guard, failure: WireEnd, slabs: SlabPool) {
+    this.#slabs = slabs
     this.#raw = raw
     this.#guard = guard
     this.#failure = failure
+    this.onRead = guard((chunk: Buffer) => this.isClosed || this.events!.onBytes(chunk))
     raw.on('error', this.onError)
     const onClose = (): void => {
       this.isClosed = true
@@ -192,10 +208,7 @@ class TlsWire implements Wire {
   open(socket: TLSSocket): void {
     this.#socket = socket
     this.binding = socket.exportKeyingMaterial(32, 'EXPORTER-Channel-Binding', nothing)
-    socket.on(
-      'data',
-      this.#guard((chunk: Buffer) => this.isClosed || this.events!.onBytes(chunk)),
-    )
+    socket.on('data', this.onRead)
   }
 
   /** Tells a node why, in the first frame that it expects. */
@@ -219,7 +232,13 @@ class TlsWire implements Wire {
       return false
     }
     this.#writesCount++
-    socket.write(Buffer.from(bytes), this.#onWritten)
+    // Node.js has a pool for short buffers. Only the first write gets a slab, so writes to a slow peer hold little memory.
+    const copy =
+      this.#writesCount === 1 && bytes.length >= Buffer.poolSize / 2 && bytes.length <= slabBytes
+        ? this.#slabs.take()
+        : Buffer.allocUnsafe(bytes.length)
+    this.#copies.push(copy)
+    socket.write(copy.subarray(0, bytes.copy(copy)), this.#onWritten)
     return true
   }
 
@@ -240,8 +259,10 @@ class TlsWire implements Wire {
     this.#socket?.resume()
   }
 
-  readonly #onWritten = (): void => {
+  readonly #onWritten = (error?: Error | null): void => {
+    const copy = this.#copies.shift()!
     this.#writesCount--
+    if (!error && copy.length === slabBytes) this.#slabs.give(copy)
   }
 
   #writeFrom(bytes: Buffer, start: number): void {

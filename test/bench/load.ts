@@ -36,7 +36,8 @@ export async function redisBenchmark(
   const words = Object.entries(all).flatMap(([flag, value]) => [`-${flag}`, String(value)])
   const text = await outputOf('redis-benchmark', ['-h', '127.0.0.1', ...words, '--csv', ...what])
   const line = text.trim().split('\n').at(-1) ?? ''
-  const perSecond = Number(/^"[^"]*","([\d.]+)"/.exec(line)?.[1])
+  // The first column is the command, which may hold quotes. Six latencies follow the rate.
+  const perSecond = Number(line.split('","').at(-7))
   if (!(perSecond > 0)) throw new Error(`redis-benchmark ${what.join(' ')} at port ${port}:\n${text}`)
   return perSecond
 }

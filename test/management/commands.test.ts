@@ -11,6 +11,7 @@ import {
   COMMANDS,
   type CommandName,
   commandsHelp,
+  helpOf,
   isOperatorCommand,
   operatorHelp,
 } from '../../src/process/command-table.ts'
@@ -271,6 +272,6 @@ test('each command in the documents exists, and the page of the command line has
   const flagsIn = (text: string): Set<string> => new Set(text.match(/(?<![\w-])--[a-z][a-z-]*/g))
   assert.deepEqual(
     flagsIn(page),
-    flagsIn(commandsHelp() + names.filter(isOperatorCommand).map(operatorHelp).join()),
+    flagsIn(commandsHelp() + helpOf('secret') + names.filter(isOperatorCommand).map(operatorHelp).join()),
   )
 })

@@ -100,7 +100,11 @@ test('a node that cannot join is explained at both ends', async (context) => {
   const refused = /new has not joined: the handshake with .* fails/
   await join(`--seeds ${seed.busAddress} --mesh-name ours --mesh-secret not-${SECRET}`, refused)
   await finds(`--url ${seed.httpUrl}`, 0, /warning secrets .* seed refused messages with another mesh-secret/)
-  await join(`--seeds ${seed.busAddress} --mesh-name theirs --mesh-secret ${SECRET}`, refused)
+  // The name of the mesh goes into the key, so another name would look like another secret.
+  await join(
+    `--seeds ${seed.busAddress} --mesh-name ours --mesh-secret ${SECRET} --key-groups other:`,
+    refused,
+  )
   await finds(`--url ${seed.httpUrl}`, 0, /warning settings .* seed refused messages of another mesh/)
 })
 

@@ -21,7 +21,11 @@ function story({ server }: MeshMember): string[] {
 }
 
 async function logs(member: MeshMember, sentence: string): Promise<void> {
-  await eventually(`${member.name} tells: ${sentence}`, () => story(member).includes(sentence), LOGGED_MS)
+  await eventually(
+    `${member.name} tells: ${sentence}`,
+    () => story(member).some((line) => line.startsWith(sentence)),
+    LOGGED_MS,
+  )
 }
 
 test('for a killed node, a frozen node and a lost majority the log names nodes and consequences', {
@@ -90,7 +94,7 @@ test('both nodes log why a node with another secret, or of another machine witho
     const mistaken = await start(3, [closed.bus], '--mesh-secret', 'another one, by mistake')
     await logs(
       closed,
-      `${mistaken.host} tried to join and was refused: its mesh-secret differs from that of this node, or one of them has none. ${SAME_SECRET}`,
+      `${mistaken.host} tried to join and was refused: its mesh-secret differs from that of this node, or one of them has none. ${SAME_SECRET} It uses the key `,
     )
     await logs(mistaken, `${closed.bus} has refused this node: ${why}`)
   } finally {

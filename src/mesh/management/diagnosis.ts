@@ -246,7 +246,7 @@ function* secrets({ examined }: Checkup): Iterable<Trouble> {
     examined,
     'otherSecrets',
     'with another mesh-secret, or without one',
-    'If a node does not join, give it the same --mesh-secret. The log names its address.',
+    'If a node does not join, give it the same --mesh-secret and --mesh-name, or a valid certificate. The log names its address.',
   )
 }
 
