@@ -3,13 +3,13 @@
  * that only uses the client does not pay for it.
  */
 import type { EmbeddedMesh, EmbeddedNode } from './embedding/handles.ts'
-import type { MeshOptions, NodeOptions } from './embedding/options.ts'
+import type { Authenticator, MeshOptions, NodeOptions } from './embedding/options.ts'
 import type { MembershipMessage } from './mesh/membership-message.ts'
 
 export type * from './client/api.ts'
 export { CacheError, createClient } from './client/index.ts'
 export type * from './transport/custom-transport.ts'
-export type { EmbeddedMesh, EmbeddedNode, MembershipMessage, MeshOptions, NodeOptions }
+export type { Authenticator, EmbeddedMesh, EmbeddedNode, MembershipMessage, MeshOptions, NodeOptions }
 
 /** Starts a node in this process, by default on free ports of 127.0.0.1. Resolves when the node serves all keys. */
 export async function startNode(options: NodeOptions = {}): Promise<EmbeddedNode> {

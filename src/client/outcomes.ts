@@ -11,7 +11,7 @@ export interface Failure {
   readonly isTransient: boolean
 }
 
-const TRANSIENT = /^(?:TRYAGAIN|CLUSTERDOWN|NOREPLICAS|MOVED|BUSY|TIMEOUT) /
+const TRANSIENT = /^(?:TRYAGAIN|LOADING|CLUSTERDOWN|NOREPLICAS|MOVED|BUSY|TIMEOUT) /
 const OPEN = /^(?:TIMEOUT |ERR internal error)/
 const DISCARDED = 'EXECABORT Transaction discarded because of: '
 

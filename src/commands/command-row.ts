@@ -102,6 +102,25 @@ export class CommandRow {
     return this.arity > 0 ? count === this.arity : count >= -this.arity
   }
 
+  /** Fills `positions` with the numbers of the arguments that are keys. Key finders read the arguments through `call`. */
+  keysOf(call: Call, args: Args, positions: number[]): void {
+    // Setting `length` to 0 would free the array's memory, and each request would allocate it again.
+    while (positions.length > 0) positions.pop()
+    if (this.findKeys !== undefined) {
+      const kept = call.args
+      call.args = args
+      this.findKeys(call, positions)
+      call.args = kept
+      // @upstash/ratelimit 2.0 passes an empty last key for a feature that is off. A script that uses the key is checked then.
+      if (this.script !== undefined && positions.length > 1 && args.length(positions.at(-1)!) === 0)
+        positions.pop()
+    } else if (this.keys.first !== 0) {
+      const { first, last, step } = this.keys
+      const end = last < 0 ? args.count + last : last
+      for (let i = first; i <= end; i += step) positions.push(i)
+    }
+  }
+
   /** True if this request may have changed data. */
   mayWrite(args: Args): boolean {
     return (this.flags & MAY_WRITE) !== 0 && this.onlyReads?.(args) !== true

@@ -53,6 +53,13 @@ export class CommandTable {
     }
   }
 
+  /** The same, but the row of the sub-command if the request names one. */
+  rowOf(args: Args): CommandRow | undefined {
+    const row = this.find(args)
+    if (row === undefined || row.subrows.size === 0 || args.count === 1) return row
+    return row.subrows.get(args.text(1).toLowerCase())
+  }
+
   named(name: string): CommandRow | undefined {
     const lower = name.toLowerCase()
     const row = this.rows.find((candidate) => candidate.name === lower)

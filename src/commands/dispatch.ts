@@ -2,6 +2,7 @@
  * Dispatch [Machine]: the entry point of every request: find the row, check it, then run, queue, park or refuse the
  * request. The checks follow the order of Redis, so that the same error wins.
  */
+
 import type { Args } from '../../resp/index.ts'
 import { AssertionFailure } from '../assertion.ts'
 import { refusesWhileSubscribed } from '../session/channels.ts'
@@ -13,6 +14,8 @@ import type { Session, SessionTracer } from '../session/session.ts'
 import type { Transaction } from '../session/transaction.ts'
 import type { Eviction } from '../store/eviction/eviction.ts'
 import { carriedBytesMax } from '../transport/frame.ts'
+import { mustWait } from './acl/login.ts'
+import { refusalOf } from './acl/permissions.ts'
 import { OUT_OF_MEMORY } from './arguments.ts'
 import { ALLOW_BUSY, DENYOOM, MAY_REPLICATE, NO_AUTH, NO_MULTI, PUBSUB, READONLY, WRITE } from './command.ts'
 import type { CommandRow } from './command-row.ts'
@@ -100,7 +103,7 @@ export class Dispatch {
     session.replyStart = start
     this.#executor.beginTurn(this.#node.ports.wallMs())
     try {
-      this.#executor.execute(session, row, args, false)
+      if (this.#executor.admitsQueued(session, row, args)) this.#executor.execute(session, row, args, false)
     } catch (error) {
       this.onFault(session, start, error)
     }
@@ -152,6 +155,11 @@ export class Dispatch {
     if (node.pausesWritesOnly && !isWrite && !session.transaction?.hasWrites) return false
     node.clients.hold(session, args, resume)
     return true
+  }
+
+  /** Dispatches the held requests again, because a login may be decided now. During a long script its end does that. */
+  readonly releaseLogins = (): void => {
+    if (this.#node.scripting.long === null) this.#releaseHeld(false)
   }
 
   readonly #resume: Resume = (session, args) => this.onRequest(session, args)
@@ -292,7 +300,8 @@ export class Dispatch {
       return this.#reject(session, row, `ERR wrong number of arguments for '${row.fullName}' command`)
     }
     const flags = row.flags
-    if (!session.isAuthenticated && (flags & NO_AUTH) === 0) return this.#reject(session, row, NO_AUTH_ERROR)
+    const isChecked = !session.isAuthenticated || !session.user.isUnrestricted || (flags & NO_AUTH) !== 0
+    if (isChecked && !this.#admitsUser(session, row, args)) return null
     if (session.isProxied && !row.travels) return this.#reject(session, row, NOT_FOR_PEERS)
     if (args.requestEnd - args.requestStart > carriedBytesMax) return this.#reject(session, row, TOO_LONG)
     if ((flags & NO_MULTI) !== 0 && session.transaction !== null) {
@@ -313,6 +322,23 @@ export class Dispatch {
       return this.#reject(session, row, MONITOR_ERROR)
     }
     return row
+  }
+
+  /** False: the request is refused or held. */
+  #admitsUser(session: Session, row: CommandRow, args: Args): boolean {
+    const waits = mustWait(this.#node, session, row, args, this.releaseLogins)
+    if (waits === true) {
+      this.#node.clients.hold(session, args, this.#resume)
+      keepSkip(session)
+      return false
+    }
+    let refusal = waits || undefined
+    if (!session.isAuthenticated && (row.flags & NO_AUTH) === 0) refusal ??= NO_AUTH_ERROR
+    // A forwarded transaction has been queued before, at its coordinator. EXEC checks its commands.
+    if (!session.isProxied || session.transaction === null || row.name === 'exec')
+      refusal ??= refusalOf(this.#executor.call, session, row, args, 'request')
+    if (refusal !== undefined) this.#reject(session, row, refusal)
+    return refusal === undefined
   }
 
   #admitDuringScript(

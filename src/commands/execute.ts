@@ -7,9 +7,11 @@
  *
  * A forwarded request is counted by its coordinator (session/reply-tally.ts). Only the commands of its script count here.
  */
+
 import type { Args } from '../../resp/index.ts'
 import type { NodeState } from '../session/node-state.ts'
 import type { Session } from '../session/session.ts'
+import { refusalOf } from './acl/permissions.ts'
 import type { Call } from './call.ts'
 import { ADMIN, MAY_WRITE, SKIP_MONITOR, SKIP_SLOWLOG } from './command.ts'
 import type { CommandRow } from './command-row.ts'
@@ -127,11 +129,18 @@ export class Executor {
     return !call.isBlocked
   }
 
+  /** The user may have changed since the request was queued. False: the error is replied. */
+  admitsQueued(session: Session, row: CommandRow, args: Args): boolean {
+    const refusal = session.user.isUnrestricted ? undefined : refusalOf(this.call, session, row, args, 'exec')
+    if (refusal !== undefined) session.writer.error(refusal)
+    return refusal === undefined
+  }
+
   /** Runs a queued row inside EXEC, then restores the call's fields for the EXEC itself. */
   executeQueued(session: Session, row: CommandRow, args: Args): void {
     const call = this.call
     const { args: outerArgs, row: outerRow } = call
-    this.serve(session, row, args, false)
+    if (this.admitsQueued(session, row, args)) this.serve(session, row, args, false)
     call.args = outerArgs
     call.row = outerRow
     call.mayBlock = true

@@ -1,4 +1,5 @@
 /** Families [Table]: all command rows of the node, by family. A family that is not listed does not exist. */
+import { aclCommands } from './acl/acl.ts'
 import { bitfieldCommands } from './bitmaps/bitfield.ts'
 import { bitCommands } from './bitmaps/bits.ts'
 import { clusterCommands } from './cluster/cluster.ts'
@@ -44,4 +45,5 @@ export const families: readonly (readonly Command[])[] = [
   meshCommands,
   sentinelCommands,
   serverCommands,
+  aclCommands,
 ]

@@ -256,12 +256,6 @@ export const manyProcessRows: readonly Directive[] = [
     text('bind-source-addr', '', 'Source address of outgoing connections.'),
     atStart(int('socket-mark-id', 0, [0, UINT32_MAX], 'Mark on every socket.')),
     atStart(int('unixsocketperm', 0, [0, 777], 'Permissions of the local socket.')),
-    choice(
-      'acl-pubsub-default',
-      ['allchannels', 'resetchannels'],
-      'Channels of a new user.',
-      'resetchannels',
-    ),
     atStart(choice('enable-module-command', ['no', 'yes', 'local'], 'Which clients may load modules.')),
   ]),
   ...withoutEffect('a node has one certificate, that of tls-cert-file', [
@@ -279,10 +273,6 @@ export const manyProcessRows: readonly Directive[] = [
   refused(
     'local sockets are not supported: use port',
     atStart(text('unixsocket', '', 'A local socket to listen on.')),
-  ),
-  refused(
-    'users from a file are not supported: use requirepass',
-    atStart(text('aclfile', '', 'File with users.')),
   ),
   refused(
     'there is no primary to copy: join a mesh with seeds',

@@ -230,11 +230,15 @@ export class Config {
   }
 
   /** CONFIG REWRITE: returns the text of the file, changed so that a restart with the file gives the present values. */
-  rewrite(text: string): string {
+  rewrite(text: string, userLines: readonly string[] = []): string {
     const kept = [...this.slots.values()].filter(
-      (slot) => !isDerived(slot) && !(slot.row.isSecret && KEPT_ELSEWHERE.includes(slot.source)),
+      (slot) =>
+        slot.row.name !== 'user' &&
+        !isDerived(slot) &&
+        !(slot.row.isSecret && KEPT_ELSEWHERE.includes(slot.source)),
     )
-    return rewriteFile(text, kept)
+    const rest = rewriteFile(text.replace(/^[ \t]*user[ \t].*\n?/gim, ''), kept)
+    return rest + userLines.map((line) => `${line}\n`).join('')
   }
 
   /** Directives that have an effect here or differ from their defaults, for the log. Contains no secrets. */

@@ -45,10 +45,6 @@ export const directives: readonly Directive[] = [
 export const refusedLines: ReadonlyMap<string, string> = new Map([
   ['rename-command', 'commands cannot be renamed: set a password instead'],
   ['loadmodule', 'modules are not supported'],
-  [
-    'user',
-    'users in the file are not supported: the default user is the only one, and its password is requirepass',
-  ],
 ])
 
 const byName = new Map<string, Directive>()

@@ -8,7 +8,6 @@ export const TOKENS = [
   ['http-read-token', 'read'],
   ['http-token', 'write'],
   ['http-admin-token', 'admin'],
-  ['requirepass', 'admin'],
 ] as const
 
 export function hasTokens(config: Config): boolean {
@@ -19,5 +18,5 @@ export function hasTokens(config: Config): boolean {
 export function upstashVariables(url: string, config: Config): string {
   const name =
     config.text('http-token') === '' && config.text('requirepass') !== '' ? 'requirepass' : 'http-token'
-  return `UPSTASH_REDIS_REST_URL=${url} UPSTASH_REDIS_REST_TOKEN=${hasTokens(config) ? `<your ${name}>` : 'local'}`
+  return `UPSTASH_REDIS_REST_URL=${url} UPSTASH_REDIS_REST_TOKEN=${hasTokens(config) || config.text('requirepass') !== '' ? `<your ${name}>` : 'local'}`
 }

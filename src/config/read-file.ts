@@ -3,12 +3,12 @@
  *
  * An included file is read at the place of its `include` line, and later lines may override it. Within
  * one file a directive set twice is an error, because one of the two lines would have no effect. Only
- * `save` and `client-output-buffer-limit` may be repeated. Errors never quote a line: it may contain a password.
+ * `save`, `client-output-buffer-limit` and `user` may be repeated. Errors never quote a line: it may contain a password.
  */
 import { type Assignment, emptyReading, type Reading, takesWords } from './assignment.ts'
 import type { Directive } from './directive.ts'
 import { findSpelling, refusedLines, suggestion } from './directives.ts'
-import { splitWords } from './words.ts'
+import { quoteWord, splitWords } from './words.ts'
 
 const INCLUDE_DEPTH_MAX = 8
 
@@ -84,6 +84,7 @@ function readLine(
     )
     return
   }
+  if (name === 'user') return addUser(into, row, words, here)
   const isCountRight = takesWords(row) ? words.length >= 2 : words.length === 2
   if (!isCountRight) {
     into.errors.push(`${here}: ${name}: wrong number of arguments`)
@@ -98,4 +99,11 @@ function readLine(
   const assignment = { row, text, place: here }
   seen.set(row, assignment)
   into.assignments.push(assignment)
+}
+
+/** The users of all files make one value, with a line for each of them. */
+function addUser({ assignments }: Reading, row: Directive, words: readonly string[], place: string): void {
+  const at = assignments.findIndex((one) => one.row === row)
+  const before = at === -1 ? '' : `${assignments.splice(at, 1)[0]!.text}\n`
+  assignments.push({ row, text: before + words.slice(1).map(quoteWord).join(' '), place })
 }

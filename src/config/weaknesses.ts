@@ -12,6 +12,7 @@ export interface Weakness {
 
 const SECRETS = ['mesh-secret', 'requirepass', 'http-admin-token', 'http-token', 'http-read-token'] as const
 const LENGTH_MIN = 12
+const NAMED_MAX = 5
 /** The values that our documents and examples show, or have shown. Everybody knows them. */
 const PUBLISHED = ['5f0c7a1e94d2b86350ae17cf', 'a-long-password']
 const LOOPBACK = /^-?(?:127\.[\d.]+|::1|localhost)$/
@@ -30,7 +31,15 @@ function adviceFor(name: string): string {
   return `Set a new ${name}: hypercache secret prints a random one.`
 }
 
-export function weaknessesOf(config: Config): Weakness[] {
+/** What a running node knows of its ACL users. */
+export interface UserFacts {
+  /** The users that are on and need no password. */
+  readonly openNames: readonly string[]
+  /** The files of the node have the users as they are now. */
+  readonly areSaved: boolean
+}
+
+export function weaknessesOf(config: Config, users?: UserFacts): Weakness[] {
   const found = publishedSecrets(config)
   for (const name of SECRETS) {
     const value = config.text(name)
@@ -47,11 +56,31 @@ export function weaknessesOf(config: Config): Weakness[] {
       text: 'mesh-password is empty, so any program on this machine can join the mesh.',
       advice: 'Set a mesh-secret, and restart all nodes together.',
     })
+  if (
+    config.is('tls-cluster') &&
+    config.text('mesh-secret') === '' &&
+    config.text('tls-auth-clients') !== 'no'
+  )
+    found.push({
+      text: 'every certificate of the CA can join the mesh, also that of a client.',
+      advice: 'Set a mesh-secret too.',
+    })
   const isLocal = config.is('protected-mode') || config.words('bind').every((host) => LOOPBACK.test(host))
-  if (!isLocal && config.text('requirepass') === '')
+  const isOpen = users?.openNames.includes('default') ?? config.text('requirepass') === ''
+  if (!isLocal && isOpen)
     found.push({
       text: 'other machines can use the client port without a password.',
       advice: 'Set --requirepass.',
+    })
+  for (const name of isOpen ? [] : (users?.openNames.slice(0, NAMED_MAX) ?? []))
+    found.push({
+      text: `the user ${name} needs no password, from any machine.`,
+      advice: 'Give it one with ACL SETUSER.',
+    })
+  if (users?.areSaved === false)
+    found.push({
+      text: 'a restart of all nodes would undo changes of users: the files of this node have other ones.',
+      advice: 'Run CONFIG REWRITE at each node, or ACL SAVE if it has an aclfile.',
     })
   return found
 }

@@ -2,12 +2,14 @@
  * Launch [Adapter]: starts one or several nodes in the process of another program, and waits until they serve all keys. A start
  * that fails leaves nothing open. The environment, the signals and the garbage collector belong to that program.
  */
+
 import { readFileSync } from 'node:fs'
 import { monotonicMs } from '../../gossip/index.ts'
 import { type Loaded, loadConfig } from '../config/index.ts'
 import { Log, type LogLevel } from '../log/log.ts'
 import type { MeshNode } from '../mesh/node.ts'
 import { isPortTaken, RunningNode } from '../process/running-node.ts'
+import { authenticatorOf } from './authenticator.ts'
 import { freePorts } from './free-ports.ts'
 import { aboutOptions, flagsOf, type NodeOptions } from './options.ts'
 
@@ -44,11 +46,19 @@ export async function launch(request: Launch, attemptsLeft = PORT_ATTEMPTS): Pro
   }
 }
 
-function load({ log, transport, startTimeoutMs = START_TIMEOUT_MS, ...directives }: NodeOptions): Loaded {
+function load({
+  authenticate,
+  log,
+  transport,
+  startTimeoutMs = START_TIMEOUT_MS,
+  ...directives
+}: NodeOptions): Loaded {
   const readFile = (path: string): string => readFileSync(path, 'latin1')
   const loaded = loadConfig({ argv: flagsOf(directives), environment: {}, readFile })
   const errors = loaded.errors.map(aboutOptions)
   if (log !== undefined && typeof log !== 'function') errors.push('log: argument must be a function')
+  if (authenticate !== undefined && typeof authenticate !== 'function')
+    errors.push('authenticate: argument must be a function')
   if (transport !== undefined && typeof transport?.open !== 'function')
     errors.push('transport: argument must have the function open')
   if (!(startTimeoutMs > 0)) errors.push('startTimeoutMs: argument must be a number above 0')
@@ -56,7 +66,7 @@ function load({ log, transport, startTimeoutMs = START_TIMEOUT_MS, ...directives
   return loaded
 }
 
-function makeNode({ config }: Loaded, { log }: NodeOptions): RunningNode {
+function makeNode({ config }: Loaded, { authenticate, log }: NodeOptions): RunningNode {
   const output = new Log({
     // The callback may throw or close the node: it must not run in the middle of a command.
     sink: (line) => log && queueMicrotask(() => log(line)),
@@ -65,7 +75,10 @@ function makeNode({ config }: Loaded, { log }: NodeOptions): RunningNode {
     level: config.text('loglevel') as LogLevel,
     format: config.text('log-format') === 'pretty' ? 'pretty' : 'json',
   })
-  return new RunningNode(config, output, { collectGarbage() {} })
+  const running = new RunningNode(config, output, { collectGarbage() {} })
+  if (authenticate !== undefined)
+    running.node.state.authenticator = authenticatorOf(authenticate, running.timers, output)
+  return running
 }
 
 async function untilReady(nodes: readonly RunningNode[], request: Launch, timeoutMs: number): Promise<void> {

@@ -2,6 +2,7 @@
  * Options [Rule]: the options of `startNode` and `startMesh`. Each directive is an option in camel case, with a type that
  * follows from its row. So a new directive is an option at once, and has the same checks as its flag.
  */
+
 import type { Row } from '../config/directives.ts'
 import type { Transport } from '../transport/custom-transport.ts'
 
@@ -25,11 +26,23 @@ type ValueOf<R extends Row> = R extends { type: 'enum'; values: readonly (infer 
 
 export type DirectiveOptions = { readonly [R in Row as CamelCase<R['name']>]?: ValueOf<R> | undefined }
 
+/**
+ * Decides about a password or HTTP token that no user has. `user` is `default` if the client has named none. Returns the name of
+ * the ACL user that the client becomes, or undefined to refuse it. It is asked at each AUTH and at each such HTTP request.
+ */
+export type Authenticator = (credentials: {
+  readonly user: string
+  readonly password: string
+  readonly address: string
+}) => string | undefined | PromiseLike<string | undefined>
+
 export interface NodeOptions extends DirectiveOptions {
   /** Gets each line of the log; JSON unless `logFormat` is `pretty`. Default: the node prints nothing. */
   readonly log?: ((line: string) => void) | undefined
   /** Carries the links and the gossip of the node, which then opens no bus port. Default: TCP and UDP. */
   readonly transport?: Transport | undefined
+  /** Asked when a login does not match any user. Default: the login fails. */
+  readonly authenticate?: Authenticator | undefined
   /** The start fails if the node is not ready by then, for example because no seed answers. Default: 30000. */
   readonly startTimeoutMs?: number | undefined
 }

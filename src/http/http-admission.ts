@@ -1,24 +1,47 @@
 /**
- * HTTP admission [Rule]: decides what an HTTP request may do. A node with tokens or a password goes by the token of the request.
- * A node with neither trusts the programs of its own machine, as its client port does.
+ * HTTP admission [Rule]: decides who has sent an HTTP request. Its token is one of the directives, the password of the default user,
+ * or `user:password`. A node without tokens and passwords trusts the programs of its own machine, as its client port does.
  *
- * A browser sends requests on behalf of any page that its user opens, and `<img src="/flushall">` has no Origin header. So pages
- * of other origins are refused, and a browser without a token may only read.
+ * Many programs fetch a URL for somebody else, and a browser does so for any page that its user opens: `<img src="/flushall">` has
+ * no Origin header. So pages of other origins are refused, and without an Authorization header a GET may only read.
  */
 import { hasTokens, TOKENS } from '../config/http-tokens.ts'
-import type { Config } from '../config/index.ts'
+import { SIGNATURE_MS, type UsedSignatures } from '../mesh/used-signatures.ts'
+import { noteFailedLogin, USERS_UNKNOWN, userWith } from '../session/logins.ts'
+import type { Credentials, NodeState } from '../session/node-state.ts'
+import { DEFAULT_USER, isOpen, trustedUser } from '../users/user.ts'
 import { type Problem, problem } from './item-port.ts'
 import { percentDecoded } from './json-bytes.ts'
-import { ACCESS_LEVELS, type Access, type HttpHead } from './route.ts'
+import { ACCESS_LEVELS, type Access, type HttpHead, type Requester, type Route } from './route.ts'
+import { SIGNED, signatureOf } from './signed-requests.ts'
 
 export const TOKEN_PARAMETER = '_token'
 const TOKEN_IN_QUERY = new RegExp(`(?:^|&)${TOKEN_PARAMETER}=([^&]*)`)
-const UNAUTHORIZED = problem(
-  401,
-  'UNAUTHORIZED',
-  'WRONGPASS invalid or missing token: send Authorization: Bearer with an HTTP token of this node',
+const unauthorized = (why: string): Problem => problem(401, 'UNAUTHORIZED', `WRONGPASS ${why}`)
+const UNAUTHORIZED = unauthorized(
+  'invalid or missing token: send Authorization: Bearer with an HTTP token of this node',
 )
+const BAD_SIGNATURE = unauthorized(
+  'the signature is malformed, or does not match the request and a token of this node',
+)
+const NOT_NEW = {
+  used: unauthorized('this signature has been used: sign each request with a new nonce'),
+  untimely: unauthorized(
+    `the time of the signature is more than ${SIGNATURE_MS / 1000} s from the clock of this node, or before its start: sign the request again`,
+  ),
+  unknown: problem(
+    503,
+    'NOT_DONE',
+    'TRYAGAIN no majority could remember this signature: sign the request again',
+  ),
+}
+const LOADING = problem(503, 'NOT_DONE', USERS_UNKNOWN)
 const FOREIGN_PAGE = problem(403, 'FORBIDDEN', 'web pages of other origins have no access')
+const BLIND_BROWSER = problem(
+  403,
+  'FORBIDDEN',
+  'a browser must send an Authorization header to this address: use localhost',
+)
 const STRANGER = problem(
   403,
   'FORBIDDEN',
@@ -30,20 +53,125 @@ const FOREIGN_NAME = problem(
   'this host name has no access: use localhost or an address, or start the node with --http-token',
 )
 
-export function accessOf(head: HttpHead, config: Config): Access | Problem {
+/** The built-in users of the tokens. Their access decides what they may do. */
+const OF_TOKENS = TOKENS.map(([directive, access]) => ({ directive, access, user: trustedUser(directive) }))
+/** The command that a user needs for a route which names none. */
+const COMMANDS: Readonly<Record<Access, string>> = { read: 'mesh|info', write: 'set', admin: 'config|set' }
+
+export type Outcome = Requester | Problem
+/** The outcome needs the body, other nodes or the authenticator of the program. */
+export type LaterOutcome = (body: Buffer, done: (outcome: Outcome) => void) => void
+
+export function requesterOf(
+  head: HttpHead,
+  node: NodeState,
+  signatures: UsedSignatures,
+): Outcome | LaterOutcome {
   if (isFromForeignPage(head)) return FOREIGN_PAGE
-  const given = tokenOf(head)
-  for (const [directive, access] of TOKENS) if (isSameToken(given, config.text(directive))) return access
-  if (hasTokens(config)) return UNAUTHORIZED
-  return refusesStranger(head, config) ?? (isBrowser(head) ? 'read' : 'admin')
+  const { config, users } = node
+  if (!users.isKnown && !head.isFromThisMachine) return LOADING
+  const authorization = head.headers.get('authorization')
+  const token = tokenOf(head)
+  const ofToken = OF_TOKENS.find(({ directive }) => isSameToken(token, config.text(directive)))
+  if (ofToken !== undefined) return ofToken
+  if (SIGNED.test(authorization ?? '')) return signerOf(head, node, signatures)
+  const candidates = credentialsOf(token, head, node)
+  for (const given of candidates) {
+    const user = userWith(node, given, () => head.isFromThisMachine)
+    if (user !== undefined) return { access: 'admin', user }
+  }
+  const certified = token === '' && users.isKnown ? users.get(head.certificateName || ' ') : undefined
+  if (certified?.isOn) return { access: 'admin', user: certified }
+  if (!isClosed(node) && candidates.length === 0)
+    return refusesStranger(head, node) ?? ofThisMachine(head, node)
+  if (token === '') return UNAUTHORIZED
+  return users.isKnown
+    ? refuse(candidates[0] ?? { user: DEFAULT_USER, password: token, address: head.remoteAddress }, node)
+    : LOADING
 }
 
-export function refusesPage(head: HttpHead, config: Config): Problem | undefined {
-  return hasTokens(config) ? undefined : refusesStranger(head, config)
+/** The ways to read a token as a name and a password. A user that needs no password is not opened to other machines by its name. */
+function credentialsOf(token: string, { remoteAddress: address }: HttpHead, node: NodeState): Credentials[] {
+  const colon = token.indexOf(':')
+  const found = [{ user: DEFAULT_USER, password: token, address }]
+  if (colon !== -1) found.unshift({ user: token.slice(0, colon), password: token.slice(colon + 1), address })
+  const hasPassword = (user: string): boolean => {
+    const known = node.users.get(user)
+    return known === undefined ? node.authenticator !== null : !known.needsNoPassword
+  }
+  return token === '' ? [] : found.filter(({ user }) => hasPassword(user))
+}
+
+function refuse(given: Credentials, node: NodeState): Problem | LaterOutcome {
+  const fail = (): Problem => {
+    noteFailedLogin(node, given.user, given.address, `addr=${given.address} cmd=http`)
+    return UNAUTHORIZED
+  }
+  const { authenticator, users } = node
+  if (authenticator === null) return fail()
+  return (_body, done) =>
+    authenticator(given, (name) => {
+      const user = users.get(name ?? ' ')
+      done(user?.isOn ? { access: 'admin', user } : fail())
+    })
+}
+
+function signerOf(head: HttpHead, node: NodeState, signatures: UsedSignatures): Problem | LaterOutcome {
+  const signature = signatureOf(head)
+  const signer = OF_TOKENS.find(({ directive }) => signature?.isMadeWith(node.config.text(directive)))
+  if (signature === undefined || signer === undefined) {
+    noteFailedLogin(node, DEFAULT_USER, head.remoteAddress, `addr=${head.remoteAddress} cmd=http`)
+    return BAD_SIGNATURE
+  }
+  return (body, done) => {
+    if (!signature.covers(body)) return done(BAD_SIGNATURE)
+    signatures.use(signature.timeMs, signature.bytes, (novelty) =>
+      done(novelty === 'new' ? signer : NOT_NEW[novelty]),
+    )
+  }
+}
+
+function ofThisMachine(head: HttpHead, { users }: NodeState): Outcome {
+  const hasHeader = head.headers.has('authorization')
+  // Browsers send no Sec-Fetch-Site to 0.0.0.0 or an address of the LAN. A page cannot add a header without a preflight.
+  if (isBrowser(head) && !hasHeader && !head.headers.has('sec-fetch-site')) return BLIND_BROWSER
+  const mayBeFetched = !hasHeader && (head.method === 'GET' || head.method === 'HEAD')
+  return { access: isBrowser(head) || mayBeFetched ? 'read' : 'admin', user: users.default, hasNoToken: true }
+}
+
+/** True: every request needs a token. */
+function isClosed({ config, users }: NodeState): boolean {
+  return hasTokens(config) || !isOpen(users.default)
+}
+
+export function refusesPage(head: HttpHead, node: NodeState): Problem | undefined {
+  return isClosed(node) ? undefined : refusesStranger(head, node)
+}
+
+export function refusesRoute(requester: Requester, route: Route, { users }: NodeState): Problem | undefined {
+  const needed = route.access as Access
+  if (!allows(requester.access, needed))
+    return problem(403, 'FORBIDDEN', `this request needs ${whatGives(needed, requester)}`)
+  const { keysCommand } = route
+  const command = keysCommand ?? COMMANDS[needed]
+  if (users.may(requester.user, command, keysCommand !== undefined)) return undefined
+  const keys = keysCommand === undefined ? '' : ' on all keys'
+  return problem(
+    403,
+    'FORBIDDEN',
+    `NOPERM this request needs the permission to run the '${command}' command${keys}`,
+  )
 }
 
 export function allows(access: Access, needed: Access): boolean {
   return ACCESS_LEVELS.indexOf(access) >= ACCESS_LEVELS.indexOf(needed)
+}
+
+/** The cure for a lack of this access. */
+export function whatGives(access: Access, { hasNoToken }: Requester): string {
+  return hasNoToken
+    ? 'a POST or an Authorization header, and no browser: without them a request may only read'
+    : `the token that --${tokenNameOf(access)} sets`
 }
 
 /** The directive whose token gives this access. */
@@ -84,7 +212,10 @@ function isBrowser({ headers }: HttpHead): boolean {
 }
 
 /** Also refuses requests that a proxy on this machine passes on, and names that others may point here (DNS rebinding). */
-function refusesStranger({ headers, isFromThisMachine }: HttpHead, config: Config): Problem | undefined {
+function refusesStranger(
+  { headers, isFromThisMachine }: HttpHead,
+  { config }: NodeState,
+): Problem | undefined {
   if (!isFromThisMachine || headers.has('x-forwarded-for') || headers.has('forwarded')) return STRANGER
   const host = headers.get('host') ?? ''
   if (/^(?:[0-9.]+|\[[0-9a-f:.]+\]|localhost)(?::[0-9]*)?$/i.test(host)) return undefined

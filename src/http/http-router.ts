@@ -6,18 +6,18 @@
 import { Buffer } from 'node:buffer'
 import { NO_CERTIFICATE } from '../log/tls-refusals.ts'
 import { HEALTH_ROUTES } from './health-routes.ts'
-import { accessOf, allows, refusesPage, TOKEN_PARAMETER, tokenNameOf } from './http-admission.ts'
-import { badRequest, type Problem, problem } from './item-port.ts'
+import { type Outcome, refusesPage, refusesRoute, requesterOf, TOKEN_PARAMETER } from './http-admission.ts'
+import { badRequest, problem } from './item-port.ts'
 import { percentDecoded, readQuery } from './json-bytes.ts'
 import type { HttpConversation } from './protocol/http-connection.ts'
 import { REST_HEADERS, REST_METHODS, type RestSession } from './rest/rest-session.ts'
 import {
-  type Access,
   answerOf,
   type Handler,
   type HttpAnswer,
   type HttpContext,
   type HttpHead,
+  type Requester,
   type Route,
 } from './route.ts'
 import { ROUTES } from './routes.ts'
@@ -38,6 +38,7 @@ export class HttpRouter implements HttpConversation {
   readonly #context: HttpContext
   readonly #rest: RestSession
   readonly #admitsClient: () => boolean
+  #isClosed = false
 
   /** `admitsClient` is called for each request with valid credentials. False: the node has no room for this connection. */
   constructor(context: HttpContext, rest: RestSession, admitsClient: () => boolean) {
@@ -64,25 +65,52 @@ export class HttpRouter implements HttpConversation {
   }
 
   onClose(): void {
+    this.#isClosed = true
     this.#rest.close()
   }
 
   #routeRest(head: HttpHead): HttpAnswer | Handler {
     if (!REST_METHODS.includes(head.method)) return withRestHeaders(wrongMethod(REST_METHODS))
-    const access = this.#accessOf(head)
-    return typeof access === 'object' ? withRestHeaders(answerOf(access)) : this.#rest.route(head, access)
+    return this.#asRequester(head, (requester) => this.#rest.route(head, requester), withRestHeaders)
   }
 
-  #accessOf(head: HttpHead): Access | Problem {
-    const access = accessOf(head, this.#context.node.state.config)
-    return typeof access === 'object' || this.#admitsClient() ? access : TOO_MANY_CLIENTS
+  /** Goes on with `next` if the request has valid credentials. `adapt` gets a refusal. */
+  #asRequester(
+    head: HttpHead,
+    next: (requester: Requester) => HttpAnswer | Handler,
+    adapt = (answer: HttpAnswer) => answer,
+  ): HttpAnswer | Handler {
+    const goOn = (outcome: Outcome): HttpAnswer | Handler => {
+      if (!('user' in outcome)) return adapt(answerOf(outcome))
+      return this.#admitsClient() ? next(outcome) : adapt(answerOf(TOO_MANY_CLIENTS))
+    }
+    const outcome = requesterOf(head, this.#context.node.state, this.#context.signatures)
+    if (typeof outcome !== 'function') return goOn(outcome)
+    return (given, respond) => {
+      const body = Buffer.from(given)
+      outcome(body, (later) => {
+        if (this.#isClosed) return
+        const routed = goOn(later)
+        if (typeof routed === 'function') routed(body, respond)
+        else respond(routed)
+      })
+    }
   }
 
   #admit(route: Route, head: HttpHead): HttpAnswer | Handler {
-    const access = this.#accessFor(route, head)
-    if (typeof access === 'object') return answerOf(access)
+    const { state } = this.#context.node
+    if (route.access !== 'public' && route.access !== 'page')
+      return this.#asRequester(head, (requester) => {
+        const refusal = refusesRoute(requester, route, state)
+        return refusal === undefined ? this.#handlerOf(route, head) : answerOf(refusal)
+      })
+    const refusal = route.access === 'page' ? refusesPage(head, state) : undefined
+    if (refusal !== undefined) return answerOf(refusal)
     // All bodies share one limit. Without this check, anybody could use it up with eight health checks.
-    if (access === undefined && head.bodyLength !== 0) return answerOf(NO_BODY)
+    return head.bodyLength === 0 ? this.#handlerOf(route, head) : answerOf(NO_BODY)
+  }
+
+  #handlerOf(route: Route, head: HttpHead): HttpAnswer | Handler {
     const refusal = route.refuses?.(this.#context, head)
     if (refusal !== undefined) return answerOf(refusal)
     const query = readQuery(head.query)
@@ -90,16 +118,7 @@ export class HttpRouter implements HttpConversation {
     if (query === undefined || parameter === undefined) return answerOf(MALFORMED)
     query.delete(TOKEN_PARAMETER)
     return (body, respond) =>
-      route.serve(this.#context, { head, access, query, parameter, body: Buffer.from(body) }, respond)
-  }
-
-  #accessFor({ access: needed }: Route, head: HttpHead): Access | Problem | undefined {
-    const { config } = this.#context.node.state
-    if (needed === 'public') return undefined
-    if (needed === 'page') return refusesPage(head, config)
-    const access = this.#accessOf(head)
-    if (typeof access === 'object' || allows(access, needed)) return access
-    return problem(403, 'FORBIDDEN', `this request needs the token that --${tokenNameOf(needed)} sets`)
+      route.serve(this.#context, { head, query, parameter, body: Buffer.from(body) }, respond)
   }
 }
 

@@ -16,9 +16,9 @@ import {
 } from './route.ts'
 
 export const ITEM_ROUTES: readonly Route[] = [
-  { method: 'POST', path: '/internal/set', access: 'write', refuses, serve: set },
-  { method: 'GET', path: '/internal/get', access: 'read', refuses, serve: get },
-  { method: 'DELETE', path: '/internal/del', access: 'write', refuses, serve: remove },
+  { method: 'POST', path: '/internal/set', access: 'write', keysCommand: 'set', refuses, serve: set },
+  { method: 'GET', path: '/internal/get', access: 'read', keysCommand: 'get', refuses, serve: get },
+  { method: 'DELETE', path: '/internal/del', access: 'write', keysCommand: 'del', refuses, serve: remove },
 ]
 const JSON_TYPE = /^application\/json\s*(?:;.*)?$/i
 const CLOSED = problem(403, 'FORBIDDEN', 'this route is closed: start this node with --http-items yes')

@@ -1,11 +1,13 @@
 /**
  * Open HTTP [Adapter]: connects the HTTP routes to one node, and opens the HTTP port for them.
  */
+
 import { monotonicMs } from '../../gossip/index.ts'
 import type { TlsClient } from '../../resp/index.ts'
 import { Management } from '../mesh/management/management.ts'
 import { OverviewFeed } from '../mesh/management/overview-feed.ts'
 import type { MeshNode } from '../mesh/node.ts'
+import { UsedSignatures } from '../mesh/used-signatures.ts'
 import { scrape } from '../metrics/metrics.ts'
 import type { Node } from '../node/node.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
@@ -62,6 +64,7 @@ export async function openHttp(
     node,
     mesh,
     client,
+    signatures: mesh?.signatures ?? new UsedSignatures(() => ports.wallMs()),
     items: new NodeItems(node, client, copies),
     scrape: (callback) =>
       void scrape(node.state, node.table).then(callback, (error) => {

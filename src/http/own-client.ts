@@ -2,6 +2,7 @@
  * Own client [Machine]: a client of this node inside its own process. Requests enter as the bytes that any client would send,
  * so routing, quorum, parking and limits apply as usual. The caller has checked the token, so the client is authenticated.
  */
+
 import RedisParser from 'redis-parser'
 import {
   Args,
@@ -15,6 +16,7 @@ import {
 import type { Node } from '../node/node.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import type { Session } from '../session/session.ts'
+import { TRUSTED } from '../users/user.ts'
 
 export interface OwnClientPorts extends Pick<Clock, 'wallMs' | 'after'> {
   /** Calls `run` when this round of the event loop has ended. */
@@ -112,6 +114,7 @@ export class OwnClient {
     )
     const session = clients.get(connection.id)!
     session.isAuthenticated = true
+    session.user = TRUSTED
     session.isHttp = true
     return {
       session,

@@ -1,12 +1,15 @@
 /**
  * Route [Data]: one row of the table of HTTP routes, the request that its function gets, and the answer that it gives.
  */
+
 import type { Buffer } from 'node:buffer'
 import type { Management } from '../mesh/management/management.ts'
 import type { OverviewFeed } from '../mesh/management/overview-feed.ts'
 import type { MeshNode } from '../mesh/node.ts'
+import type { UsedSignatures } from '../mesh/used-signatures.ts'
 import type { Exposition } from '../metrics/metrics.ts'
 import type { Node } from '../node/node.ts'
+import type { User } from '../users/user.ts'
 import type { Json } from './item-json.ts'
 import { type Problem, problem } from './item-port.ts'
 import type { NodeItems } from './node-items.ts'
@@ -15,6 +18,14 @@ import type { OwnClient } from './own-client.ts'
 /** What a token allows. Each level includes the levels before it. */
 export const ACCESS_LEVELS = ['read', 'write', 'admin'] as const
 export type Access = (typeof ACCESS_LEVELS)[number]
+
+/** Who has sent a request. It may do what both its access and its user allow. */
+export interface Requester {
+  readonly access: Access
+  readonly user: User
+  /** It is trusted because it runs on this machine. */
+  readonly hasNoToken?: boolean
+}
 
 /** What is known of a request before its body. All texts have one character per byte. */
 export interface HttpHead {
@@ -34,8 +45,6 @@ export interface HttpHead {
 
 export interface Visit {
   readonly head: HttpHead
-  /** Undefined on routes that need no token. */
-  readonly access: Access | undefined
   /** Percent-decoded, and without `_token`. */
   readonly query: ReadonlyMap<string, string>
   /** The percent-decoded rest of the path, if the path of the route ends in `/:name`. */
@@ -77,6 +86,7 @@ export interface HttpContext {
   readonly mesh: MeshNode | undefined
   readonly client: OwnClient
   readonly items: NodeItems
+  readonly signatures: UsedSignatures
   /** Calls `callback` once with all metrics; undefined: they could not be read. */
   readonly scrape: (callback: (exposition: Exposition | undefined) => void) => void
   /** The node is shutting down: load balancers should use other nodes. */
@@ -93,6 +103,8 @@ export interface Route {
   readonly path: string
   /** `page`: a file without data. It is public if the node has tokens, because the page must be able to ask for one. */
   readonly access: Access | 'public' | 'page'
+  /** The route shows or changes keys: a user needs this command, on all keys. */
+  readonly keysCommand?: string
   /** A further check before the body is read. */
   readonly refuses?: (context: HttpContext, head: HttpHead) => Problem | undefined
   /** Calls `respond` once. */

@@ -2,15 +2,37 @@
  * Mesh catalogs [Machine]: keeps all catalogs of this node (scripting/catalog.ts) equal to those of its peers, and tells whether a
  * majority has a change. A part that has a catalog adds it in its constructor, with a verb of its own.
  */
+
 import { CatalogSync, type CatalogSyncPorts } from '../replication/catalog-sync.ts'
+import { errorReply } from '../routing/forwarding/merge-replies.ts'
+import { ReplyPlaceholder } from '../routing/forwarding/reply-placeholder.ts'
 import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
+import type { Session } from '../session/session.ts'
 import { wallMsOf } from '../store/hybrid-logical-clock.ts'
 import type { MeshParts } from './parts.ts'
+
+/** A client's request that changes a catalog. */
+export interface ChangeRequest {
+  readonly session: Session
+  /** The command, for errors. */
+  readonly name: string
+  /** False inside a transaction, where a reply cannot wait for other nodes. */
+  readonly mayWait: boolean
+  /** The change waits for this as it does for a majority. */
+  isReady?(): boolean
+}
+
+/** Changes the catalog of this node. Returns the entries and the reply, or only an error reply. */
+type MakeChange = () => { readonly entries: readonly CatalogEntry[]; readonly reply: Buffer } | Buffer
+
+/** A request waits for a majority as long as one for a key does: the node may have just started. */
+const [WAIT_MS, LOOK_MS] = [3000, 100]
 
 export class MeshCatalogs {
   readonly #parts: MeshParts
   readonly #syncs = new Map<Catalog, CatalogSync>()
-  readonly #linked = new Set<string>()
+  /** The data nodes. */
+  readonly linked = new Set<string>()
   /** Linked edge nodes: they get every change, but no reply waits for them. */
   readonly #edges = new Set<string>()
 
@@ -20,7 +42,7 @@ export class MeshCatalogs {
 
   /** True if a change could reach a majority now. */
   get hasMajority(): boolean {
-    return this.#isMajority(this.#linked)
+    return this.isMajority(this.linked)
   }
 
   add(catalog: Catalog, ports: Omit<CatalogSyncPorts, 'peers' | 'handlers'>): void {
@@ -33,12 +55,12 @@ export class MeshCatalogs {
 
   onLinkUp(peerId: string, isEdge: boolean): void {
     if (isEdge) this.#edges.add(peerId)
-    else this.#linked.add(peerId)
+    else this.linked.add(peerId)
     for (const sync of this.#syncs.values()) sync.onLinkUp(peerId)
   }
 
   onLinkDown(peerId: string): void {
-    this.#linked.delete(peerId)
+    this.linked.delete(peerId)
     this.#edges.delete(peerId)
     for (const sync of this.#syncs.values()) sync.onLinkDown(peerId)
   }
@@ -54,21 +76,62 @@ export class MeshCatalogs {
   share(catalog: Catalog, entries: readonly CatalogEntry[], done: (isConfirmed: boolean) => void): void {
     const sync = this.#syncs.get(catalog)!
     for (const peerId of this.#edges) sync.send(peerId, entries, () => {})
-    if (this.#linked.size === 0) return done(this.hasMajority)
+    if (this.linked.size === 0) return done(this.hasMajority)
     // Earlier requests of a pipeline must reach their primary before the change does.
     this.#parts.forwards.flush()
     const confirmed = new Set<string>()
-    let pendingCount = this.#linked.size
-    for (const peerId of this.#linked) {
+    let pendingCount = this.linked.size
+    for (const peerId of this.linked) {
       sync.send(peerId, entries, (digest) => {
         if (digest !== undefined) confirmed.add(peerId)
-        if (--pendingCount === 0) done(this.#isMajority(confirmed))
+        if (--pendingCount === 0) done(this.isMajority(confirmed))
       })
     }
   }
 
+  /** Makes a change when a majority is in reach, and replies when the other nodes have it. */
+  change({ isReady, mayWait, name, session }: ChangeRequest, catalog: Catalog, make: MakeChange): void {
+    const { clock, node, settings, wake } = this.#parts
+    if (settings.edgeUser !== undefined)
+      return session.writer.error(
+        `NOPERM this node has only an edge key, so it changes no user or setting of the mesh: send ${name} to a data node`,
+      )
+    const untilMs = clock.monotonicMs() + (mayWait ? WAIT_MS : 0)
+    let place: ReplyPlaceholder | undefined
+    let hasReplied = false
+    const reply = (bytes: Buffer): void => {
+      if (hasReplied) return
+      hasReplied = true
+      if (place === undefined) session.writer.raw(bytes, 0, bytes.length)
+      else place.fill(bytes)
+    }
+    const attempt = (): void => {
+      if (this.hasMajority && isReady?.() !== false) {
+        const made = make()
+        if (Buffer.isBuffer(made)) return reply(made)
+        const unconfirmed = `TIMEOUT ${name} has changed this node, but no majority has confirmed it in time: send it again`
+        this.share(catalog, made.entries, (isConfirmed) =>
+          reply(isConfirmed ? made.reply : errorReply(unconfirmed)),
+        )
+        wake()
+        if (!mayWait) reply(made.reply)
+      } else if (clock.monotonicMs() >= untilMs)
+        reply(
+          errorReply(
+            `NOREPLICAS ${name} changes all nodes, and no majority of them is in reach: nothing was changed. Run hypercache status`,
+          ),
+        )
+      // A client that has gone may have sent a later change since.
+      else clock.after(LOOK_MS, () => node.state.clients.get(session.id) === session && attempt())
+    }
+    attempt()
+    if (hasReplied) return
+    place = new ReplyPlaceholder(session)
+    place.hold()
+  }
+
   /** True if this node and these peers are more than half of the nodes that own slots. */
-  #isMajority(peerIds: ReadonlySet<string>): boolean {
+  isMajority(peerIds: ReadonlySet<string>): boolean {
     const { members } = this.#parts.members.placement
     return (
       2 * members.filter((id) => id === this.#parts.settings.id || peerIds.has(id)).length > members.length

@@ -8,6 +8,7 @@
  * Each round of the event loop ends with `flush`, which sends batches, forwards and acknowledgements. The simulator and main
  * build the same mesh node.
  */
+
 import { type Address, joinAddress, type Membership } from '../../gossip/index.ts'
 import type { Node } from '../node/node.ts'
 import type { Placement } from '../placement/placement.ts'
@@ -52,6 +53,8 @@ import { MeshReplication } from './replication.ts'
 import { MeshRouting } from './routing.ts'
 import { MeshScripts } from './scripts.ts'
 import type { MeshSettings } from './settings.ts'
+import { UsedSignatures } from './used-signatures.ts'
+import { MeshUsers } from './users.ts'
 
 export interface MeshNodePorts extends MembersPorts {
   readonly wires: Wires
@@ -86,6 +89,8 @@ export class MeshNode implements MeshParts {
   readonly observers: MeshObservers
   readonly catalogs: MeshCatalogs = new MeshCatalogs(this)
   readonly directives: MeshDirectives
+  readonly users: MeshUsers
+  readonly signatures: UsedSignatures
   readonly scripts: MeshScripts
   readonly replicaWaits: ReplicaWaits
   readonly eventLog: MeshEventLog
@@ -145,7 +150,10 @@ export class MeshNode implements MeshParts {
     this.routing = this.#makeRouting(context)
     this.pubsub = new MeshPubsub(this)
     this.observers = new MeshObservers(this, ports.after)
+    // A link sends the catalogs in this order: who has heard the users also has the requirepass of the mesh.
     this.directives = new MeshDirectives(this)
+    this.users = new MeshUsers(this)
+    this.signatures = new UsedSignatures(wallMs, this)
     this.scripts = new MeshScripts(this, context)
     this.replicaWaits = new ReplicaWaits(this)
     this.eventLog = new MeshEventLog(this)
@@ -169,6 +177,7 @@ export class MeshNode implements MeshParts {
     state.clients.idBase = Number.parseInt(state.runId.slice(0, 12), 16)
     state.slowLog.offsetUs = state.clients.idBase % 1000
     state.directivePeers = this.directives
+    state.userPeers = this.users
     pause.onEnd = () => this.flush()
     if (spans !== null) {
       spans.nodeName = this.settings.name
@@ -299,6 +308,7 @@ export class MeshNode implements MeshParts {
     this.observers.counts.onTick()
     this.scripts.onTick(nowMs)
     this.eventLog.onTick(nowMs)
+    this.users.look()
     this.readiness.onTick(nowMs)
     this.#announcer.onTick(nowMs)
     this.flush()
@@ -363,6 +373,7 @@ export class MeshNode implements MeshParts {
     this.routing.scatterGather.databases.order.forgetMesh()
     for (const { catalog } of [state.scripting.cache, state.scripting.libraries]) catalog.clear(nowMs)
     this.directives.onMeshChanged(nowMs)
+    this.users.onMeshChanged(nowMs)
     this.otherMeshes.onMeshChanged()
     this.placing.onMeshChanged()
     this.readiness.onMeshChanged()
@@ -394,6 +405,7 @@ export class MeshNode implements MeshParts {
     this.pubsub.onMembers()
     this.edgeLinks.onMembers()
     this.eventLog.onNews()
+    this.users.look()
     this.readiness.look()
     if (this.node.state.idleMode.isOn && !this.#isCalm) this.node.state.idleMode.end()
     this.#route()

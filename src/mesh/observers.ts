@@ -3,6 +3,7 @@
  * (subscriber-counts.ts). Commands about clients and slow requests are rare, so each of them is run by all linked nodes. An edge
  * node reaches the other edge nodes through the data node that passes its messages on.
  */
+
 import { Args, defaultParserLimits, READY, RequestParser, replyEnd } from '../../resp/index.ts'
 import { Call } from '../commands/call.ts'
 import { NOTHING } from '../routing/forwarding/merge-replies.ts'
@@ -16,6 +17,7 @@ import type { Session } from '../session/session.ts'
 import type { SlowLogEntry } from '../session/slow-log.ts'
 import type { Arrival, Correspondent } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
+import { mayRun, type User } from '../users/user.ts'
 import type { MeshParts } from './parts.ts'
 
 export interface MeshObserversParts extends MeshParts {
@@ -23,7 +25,7 @@ export interface MeshObserversParts extends MeshParts {
 }
 
 /** The only commands that a peer may run by the verb `node-command`. */
-const NODE_COMMANDS = /^(?:client\|(?:list|kill|pause|unpause|unblock)|slowlog\|(?:get|len|reset))$/
+const NODE_COMMANDS = /^(?:client\|(?:list|kill|pause|unpause|unblock)|slowlog\|(?:get|len|reset)|acl\|log)$/
 /** How long a command waits for a silent node. A node that passes a command on must reply before its sender gives up. */
 const [WAIT_MS, PASSED_ON_MS] = [1000, 500]
 /** A shorter deadline would let these requests open the circuit breaker for those of clients. */
@@ -131,7 +133,7 @@ export class MeshObservers implements OtherNodes {
 
   #onCommand(from: Correspondent, { body, correlation, fields }: Arrival): void {
     const [isResp3, passesOn] = fields as [boolean, boolean]
-    const own = this.#runHere(body, isResp3)
+    const own = this.#runHere(body, isResp3, this.#parts.routing.requests.userOf(from.peer.id))
     if (own === undefined) return from.fail(correlation, 'unknown command')
     // What the clients of this node have sent before a pause is on its way when the pause is confirmed.
     this.#parts.forwards.flush()
@@ -143,7 +145,7 @@ export class MeshObservers implements OtherNodes {
   }
 
   /** Undefined: a peer may not ask for this. It is no request of a client of this node, so no statistics count it. */
-  #runHere(request: Buffer, isResp3: boolean): Buffer | undefined {
+  #runHere(request: Buffer, isResp3: boolean, user: User): Buffer | undefined {
     const { dispatch, effects, space, state, table } = this.#parts.node
     const parser = new RequestParser(defaultParserLimits())
     const args = new Args()
@@ -152,6 +154,7 @@ export class MeshObservers implements OtherNodes {
     const row = table.find(args)?.subrows.get(args.text(1).toLowerCase())
     if (row === undefined || !NODE_COMMANDS.test(row.fullName) || !row.acceptsCount(args.count))
       return undefined
+    if (!mayRun(user, row.number)) return undefined
     const session = ownSession()
     session.isProxied = true
     session.writer.protocol = isResp3 ? 3 : 2

@@ -2,15 +2,17 @@
  * Mesh pubsub [Machine]: publish and subscribe in a mesh. Relays messages between publishers and subscribers at different
  * nodes, and tells the subscribers of the membership channels what this node sees of each member.
  */
+
 import { type GossipEvent, heartbeatChannel, type Membership } from '../../gossip/index.ts'
 import { decodeNodeMeta } from '../routing/peer-status.ts'
 import type { Hearing, MessageCounts, MessageFrame } from '../routing/pubsub/message-queues.ts'
-import { countsOf, PubsubRelay } from '../routing/pubsub/pubsub-relay.ts'
+import { countsOf, filterMessages, PubsubRelay } from '../routing/pubsub/pubsub-relay.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import type { Channels } from '../session/channels.ts'
 import { ByteReader } from '../store/byte-writer.ts'
 import { nothing } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
+import { mayHear } from '../users/user.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
 import type { MembershipMessage } from './membership-message.ts'
 import type { MeshParts } from './parts.ts'
@@ -45,10 +47,15 @@ export class MeshPubsub {
       nameOf: (id) => (id === settings.id ? settings.name : peerStatuses.get(id)?.nodeMeta.name || id),
       clock: ports.clock,
     })
-    ports.handlers.bind('publish', (_from, { bytes, end, fields, start }) => {
-      this.relay.onMessages(fields[0] as number, bytes, start, end)
+    ports.handlers.bind('publish', (from, { body, bytes, end, fields, start }) => {
+      if (from.peer.edgeUser === undefined)
+        return this.relay.onMessages(fields[0] as number, bytes, start, end)
+      const allowed = this.#allowed(from.peer.id, body, true)
+      this.relay.onMessages(fields[0] as number, allowed, 0, allowed.length)
     })
-    ports.handlers.bind('edge-publish', (from, { body, fields }) => {
+    ports.handlers.bind('edge-publish', (from, arrival) => {
+      const { fields } = arrival
+      const body = this.#allowed(from.peer.id, arrival.body, true)
       if (from.peer.isEdge)
         this.#passOn(countsOf(fields[0] as number, new ByteReader(body, 0, body.length)), body, from.peer.id)
       else this.relay.onMessages(fields[0] as number, body, 0, body.length)
@@ -86,9 +93,24 @@ export class MeshPubsub {
   }
 
   #passOn(counts: MessageCounts, body: Buffer, fromId: string): void {
-    this.#ports.edgeLinks.publish([counts.count], body, fromId, (isTaken) =>
+    const bodyFor = (id: string): Buffer => this.#allowed(id, body, false)
+    this.#ports.edgeLinks.publish([counts.count], bodyFor, fromId, (isTaken) =>
       this.relay.onSent(counts, isTaken),
     )
+  }
+
+  /** The messages that the user of an edge key may publish, or may hear. Only data nodes make keyspace events. */
+  #allowed(peerId: string, body: Buffer, isFromPeer: boolean): Buffer {
+    const { node, pool, routing } = this.#ports
+    if (pool.edgeUserOf(peerId) === undefined) return body
+    const user = routing.requests.userOf(peerId)
+    const may = (command: string): boolean => node.state.users.may(user, command)
+    return filterMessages(body, (kind, channel) => {
+      if (kind === 'line') return isFromPeer || may('monitor')
+      if (!mayHear(user, channel, false)) return false
+      if (isFromPeer) return kind !== 'event' && may(kind === 'shard' ? 'spublish' : 'publish')
+      return kind === 'shard' ? may('ssubscribe') : may('subscribe') || may('psubscribe')
+    })
   }
 
   *#peers(): Iterable<string> {

@@ -130,7 +130,7 @@ export class MeshReadiness {
     router.refusal = otherMeshes.refusal
     router.isClosed = !this.#knowsOwners || edge?.isLinking === true || router.refusal !== undefined
     if (wasParking && !router.isClosed) routing.release([NO_OWNERS])
-    if (this.#hasBeenReady || router.isClosed) return
+    if (this.#hasBeenReady || router.isClosed || !this.#parts.node.state.users.isKnown) return
     // While slots still recover here, their clients would have to wait.
     if (!members.isReady || !this.#parts.replication.hasRecovered || !this.hasQuorum) return
     this.#hasBeenReady = true

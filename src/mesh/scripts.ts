@@ -3,8 +3,10 @@
  * and KILL and STATS find the node that runs a long script. The effects of a script are replicated like those of any command. One
  * that does not end is rolled back, and all nodes refuse it.
  */
+
 import { Args } from '../../resp/index.ts'
 import { ScriptRollback } from '../replication/atomic/script-rollback.ts'
+import type { ChangeKind } from '../replication/catalog-sync.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
 import { errorReply, NOTHING } from '../routing/forwarding/merge-replies.ts'
 import { TOO_FEW_OWNERS, UNCONFIRMED } from '../routing/forwarding/refusals.ts'
@@ -44,12 +46,30 @@ export class MeshScripts implements ScriptPeers {
     const { atomic, recovery } = parts.replication
     this.#parts = parts
     const { cache, libraries, refused } = parts.node.state.scripting
-    parts.catalogs.add(libraries.catalog, { verb: verbs.libraries, isValid: isLibrary })
-    parts.catalogs.add(cache.catalog, { verb: verbs.scripts, isValid: isScript })
+    parts.catalogs.add(libraries.catalog, {
+      verb: verbs.libraries,
+      isValid: isLibrary,
+      mayChange: this.#needs('function|load', 'function|delete', 'function|flush'),
+    })
+    parts.catalogs.add(cache.catalog, {
+      verb: verbs.scripts,
+      isValid: isScript,
+      mayChange: this.#needs('evalsha', 'script|flush', 'script|flush'),
+    })
     handlers.bind('running-script', (from, arrival) => this.#onRunningScript(from, arrival))
     handlers.bind('refused-script', (_from, { fields }) => refused.add(...(fields as [string, number])))
     const isUpToDate = (peerId: string): boolean => this.#isUpToDate(peerId)
     this.rollback = new ScriptRollback({ ...context, atomic, batches, isUpToDate, pool: peers, recovery })
+  }
+
+  /** The commands that the user of an edge key needs for each kind of change. */
+  #needs(put: string, remove: string, flush: string): (peerId: string, kind: ChangeKind) => boolean {
+    return (peerId, kind) => this.#allows(peerId, { put, remove, flush }[kind])
+  }
+
+  #allows(peerId: string, command: string): boolean {
+    const { node, routing } = this.#parts
+    return node.state.users.may(routing.requests.userOf(peerId), command)
   }
 
   /** Gossip goes on during a pause, but the statuses of the peers stand still. */
@@ -127,7 +147,8 @@ export class MeshScripts implements ScriptPeers {
   #onRunningScript(from: Correspondent, { correlation, fields }: Arrival): void {
     const { executor, state, table } = this.#parts.node
     const words = RUNNING_SCRIPT_COMMANDS[fields[0] as number]?.split(' ')
-    if (words === undefined) return from.fail(correlation, 'unknown command')
+    if (words === undefined || !this.#allows(from.peer.id, words.join('|').toLowerCase()))
+      return from.fail(correlation, 'unknown command')
     const session = ownSession()
     session.writer.protocol = fields[1] === true ? 3 : 2
     if (state.scripting.long !== null)

@@ -2,6 +2,7 @@
  * Node [Machine]: builds all parts of one node from its configuration and its ports, and connects them in a fixed order. The
  * simulator and main build the same node.
  */
+
 import {
   type Args,
   type Connection,
@@ -11,6 +12,7 @@ import {
   type RequestScan,
   unlimitedOutput,
 } from '../../resp/index.ts'
+import { commandNamesOf } from '../commands/acl/permissions.ts'
 import { Call } from '../commands/call.ts'
 import { BLOCKING } from '../commands/command.ts'
 import type { CommandRow } from '../commands/command-row.ts'
@@ -31,6 +33,7 @@ import { AnswerTimer } from '../session/answer-times.ts'
 import { ClientConnection } from '../session/client-connection.ts'
 import { useConfiguredLevels } from '../session/consistency.ts'
 import { freshState } from '../session/fresh-state.ts'
+import { beginLogin } from '../session/logins.ts'
 import type { NodePorts, NodeState } from '../session/node-state.ts'
 import { ownSession } from '../session/own-session.ts'
 import { ReplyTally } from '../session/reply-tally.ts'
@@ -99,7 +102,7 @@ export class Node {
       runId,
       this.space,
       newConnectionStats(),
-      this.table.byNumber.length,
+      commandNamesOf(this.table),
       this.expiry,
       this.defragmentation,
     )
@@ -144,7 +147,7 @@ export class Node {
     const client = traced ?? new ClientConnection(connection, outputLimits)
     const session = new Session(connection.id, connection.writer, client, state.ports.wallMs())
     session.tracer = traced
-    session.isAuthenticated = state.config.text('requirepass') === ''
+    beginLogin(state, session)
     session.isNodeScope = state.config.text('command-scope') === 'node'
     useConfiguredLevels(session, state.config)
     state.clients.add(session)

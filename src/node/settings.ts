@@ -137,6 +137,12 @@ const SETTINGS: readonly Setting[] = [
     },
   },
   {
+    directives: ['acllog-max-len'],
+    apply: (node, config) => {
+      node.state.users.log.entriesMax = config.number('acllog-max-len')
+    },
+  },
+  {
     directives: ['latency-monitor-threshold'],
     apply: (node, config) => {
       node.state.latency.thresholdMs = config.number('latency-monitor-threshold')

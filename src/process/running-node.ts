@@ -55,14 +55,14 @@ export class RunningNode {
   readonly #tlsListeners: TlsListener[] = []
   #server: RunningServer | undefined
   #hosts: readonly string[] = []
-  readonly #timers = new TimerGroup(guardOf((error) => this.#fail(error)))
-  readonly #lua = luaPorts(this.#timers)
+  readonly timers = new TimerGroup(guardOf((error) => this.#fail(error)))
+  readonly #lua = luaPorts(this.timers)
   #phase: 'running' | 'draining' | 'closing' = 'running'
   #onClosed!: () => void
 
   /** `ports`: replace those of the system. */
   constructor(config: Config, log: Log, ports: Partial<NodePorts> = {}) {
-    const system = systemPorts((reason) => void this.stop(reason), this.#timers, this.#lua)
+    const system = systemPorts((reason) => void this.stop(reason), this.timers, this.#lua)
     this.node = new Node(config, log, { ...system, ...ports }, freshId())
     this.node.state.onError = this.#onError
     this.closed = new Promise((resolve) => {
@@ -78,18 +78,19 @@ export class RunningNode {
   async listen(transport?: Transport): Promise<void> {
     const { node } = this
     const { config } = node.state
+    if (node.state.users.startError !== undefined) throw new Error(node.state.users.startError)
     const hosts = await Promise.all(bindHosts(config.words('bind')).map(addressOf))
     this.#hosts = hosts
-    this.certificates = await openCertificates(config, node.state.log, this.#timers)
+    this.certificates = await openCertificates(config, node.state.log, this.timers)
     if (this.certificates !== undefined) node.state.certificates = this.certificates
-    this.#server = await listen(node, hosts, this.#timers, this.#onError)
+    this.#server = await listen(node, hosts, this.timers, this.#onError)
     node.state.port = this.#server.port
     if (config.is('mesh'))
-      this.mesh = await openBus(node, hosts, this.#timers, this.#onError, {
+      this.mesh = await openBus(node, hosts, this.timers, this.#onError, {
         transport,
         certificates: this.certificates,
       })
-    if (config.is('http')) this.http = await answerHttp(node, this.mesh, hosts, this.#timers, this.#onError)
+    if (config.is('http')) this.http = await answerHttp(node, this.mesh, hosts, this.timers, this.#onError)
     const { httpsPort, tlsPort } = portsOf(config)
     const [server, http] = [this.#server, this.http]
     if (tlsPort !== 0) {
@@ -120,7 +121,7 @@ export class RunningNode {
       ...clients,
       config,
       certificates: this.certificates!,
-      timers: this.#timers,
+      timers: this.timers,
       onRefused: (host, reason) => {
         connectionStats.connectionsRejected++
         report(host, reason)
@@ -169,7 +170,7 @@ export class RunningNode {
   kill(): Promise<void> {
     if (this.#phase === 'closing') return this.closed
     this.#phase = 'closing'
-    this.#timers.close()
+    this.timers.close()
     this.node.state.spans?.close()
     const parts: unknown[] = [this.#lua.thread.end(), this.#closeClients(0)]
     parts.push(this.mesh?.close(this.failure !== undefined))
@@ -200,7 +201,7 @@ export class RunningNode {
   async #drain(): Promise<void> {
     const { http, mesh, node } = this
     const keysSentBefore = mesh?.mesh.eventLog.keysSent ?? 0
-    const wait = (): Promise<void> => new Promise((resolve) => this.#timers.after(HANDOFF_LOOK_MS, resolve))
+    const wait = (): Promise<void> => new Promise((resolve) => this.timers.after(HANDOFF_LOOK_MS, resolve))
     http?.drain()
     if (!(await endLongScript(node, wait))) return
     await sendClientsOn(node, wait)
@@ -333,7 +334,7 @@ function listen(
     // Reading a client's address takes a system call per client. On loopback only this machine can connect, so skip it.
     ...(hosts.every(isLoopback)
       ? {}
-      : { accept: (from) => (isOwnAddress(from) ? undefined : refusesStranger(config)) }),
+      : { accept: (from) => (isOwnAddress(from) ? undefined : refusesStranger(node.state)) }),
     guard,
     onError,
   }).catch(advised('for clients: choose another --port'))

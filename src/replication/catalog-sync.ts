@@ -1,5 +1,5 @@
 /**
- * Catalog sync [Machine]: keeps one catalog (loaded scripts, function libraries, or directives) equal on all nodes.
+ * Catalog sync [Machine]: keeps one catalog (loaded scripts, function libraries, users, or directives) equal on all nodes.
  *
  * A node sends its own changes to all peers at once. For what that misses - a node that joins or was away, a sender that died
  * halfway - each node compares digests with every peer that has not confirmed its latest change. If the digests differ, it sends
@@ -24,11 +24,17 @@ export interface CatalogSyncPorts {
   isValid(entry: CatalogEntry): boolean
   /** True if a version lies too far in the future: no later change could replace it. */
   isTooNew?(version: number): boolean
-  /** True if the peer must not get the entry. */
-  isHiddenFrom?(peerId: string, entry: CatalogEntry): boolean
   /** Called when all entries of a frame are merged, if they have changed the catalog. */
   onMerged?(): void
+  /** Called after each frame that was taken. With it, a new link carries a frame also if the catalog is empty. */
+  onHeard?(peerId: string): void
+  /** The entry as this peer gets it; undefined: it must not get it. */
+  shownTo?(peerId: string, entry: CatalogEntry): CatalogEntry | undefined
+  /** May this peer make such a change? Without this port, a peer with an edge key may make none. */
+  mayChange?(peerId: string, kind: ChangeKind): boolean
 }
+
+export type ChangeKind = 'put' | 'remove' | 'flush'
 
 interface PeerProgress {
   /** The peer has all changes of this node's catalog up to this count. */
@@ -57,7 +63,8 @@ export class CatalogSync {
     const progress = { changeCount: 0, isPending: false, restCount: 0 }
     this.#progress.set(peerId, progress)
     // Without a comparison first: the entries must be there before the first request that this node forwards.
-    if (this.catalog.changeCount > 0) this.#catchUp(peerId, progress, false)
+    if (this.catalog.changeCount > 0 || this.#ports.onHeard !== undefined)
+      this.#catchUp(peerId, progress, false)
   }
 
   onLinkDown(peerId: string): void {
@@ -79,8 +86,8 @@ export class CatalogSync {
     entries: readonly CatalogEntry[],
     callback: (digest: number | undefined) => void,
   ): void {
-    const { isHiddenFrom, peers, verb } = this.#ports
-    const body = encodeEntries(entries.filter((entry) => !isHiddenFrom?.(peerId, entry)))
+    const { peers, shownTo, verb } = this.#ports
+    const body = encodeEntries(shownTo ? entries.flatMap((entry) => shownTo(peerId, entry) ?? []) : entries)
     peers.request(peerId, verb, [this.catalog.flushVersion], body, DEADLINE_MS, (outcome) =>
       callback(outcome.kind === 'answer' ? (outcome.fields[0] as number) : undefined),
     )
@@ -92,12 +99,24 @@ export class CatalogSync {
     if (!entries?.every(this.#ports.isValid)) return from.fail(correlation, 'malformed catalog entries')
     const newest = entries.reduce((most, { version }) => Math.max(most, version), fields[0] as number)
     if (this.#ports.isTooNew?.(newest)) return from.fail(correlation, 'a version is far ahead of the clock')
+    if (from.peer.edgeUser !== undefined && !this.#mayMake(from.peer.id, entries, fields[0] as number))
+      return from.fail(correlation, 'the user of this edge key may not make this change')
     const { changeCount } = catalog
     catalog.mergeFlush(fields[0] as number)
     const refused = entries.filter((entry) => !catalog.merge(entry))
     if (catalog.changeCount !== changeCount) this.#ports.onMerged?.()
+    if (refused.length === 0) this.#ports.onHeard?.(from.peer.id)
     if (refused.length === 0) from.answer(correlation, [catalog.digest])
     else from.fail(correlation, 'script-cache-limit is reached')
+  }
+
+  /** An edge node also sends back what it has got from data nodes. That changes nothing, so it needs no permission. */
+  #mayMake(peerId: string, entries: readonly CatalogEntry[], flushVersion: number): boolean {
+    const may = (kind: ChangeKind): boolean => this.#ports.mayChange?.(peerId, kind) === true
+    if (flushVersion > this.catalog.flushVersion && !may('flush')) return false
+    return entries.every(
+      (entry) => !this.catalog.isNews(entry) || may(entry.source === null ? 'remove' : 'put'),
+    )
   }
 
   #catchUp(peerId: string, progress: PeerProgress, comparesFirst: boolean): void {

@@ -9,6 +9,7 @@
  * Dispatch also reports each request that wrote, or whose reply depends on a quorum (read-index.ts). The router adds that
  * reply to the turn's barrier (turn-barriers.ts).
  */
+
 import type { Args } from '../../resp/index.ts'
 import { assertionFailed } from '../assertion.ts'
 import { ADMIN, ALLOW_BUSY, PUBSUB, READONLY, WRITE } from '../commands/command.ts'
@@ -45,6 +46,7 @@ import {
   readsRelatedKeys,
 } from './forwarding/slot-rule.ts'
 import { itemOf, TurnBarriers, type TurnBarriersParts, UNHEARD } from './forwarding/turn-barriers.ts'
+import { wrapped } from './forwarding/user-wrapper.ts'
 import { isMessage, refusesShardChannels } from './pubsub/shard-channels.ts'
 import type { ScatterGather } from './scatter-gather.ts'
 import { ScriptRouting } from './scripts.ts'
@@ -404,11 +406,14 @@ export class Router implements RequestRouter {
     const isWrite = isMessage(row) || row.mayWrite(args)
     const place = isMuted ? 0 : session.connection.reserveReply()
     const taker = isMuted ? UNHEARD : session.connection
-    forwards.forward(
-      peerId,
-      args,
-      itemOf(session, slot, isWrite, taker, place, isPlain(row) && !isMessage(row)),
-    )
+    const item = itemOf(session, slot, isWrite, taker, place, isPlain(row) && !isMessage(row))
+    if (row.script === undefined || session.user.isUnrestricted) forwards.forward(peerId, args, item)
+    else
+      forwards.forwardRaw(
+        peerId,
+        wrapped(session.user, args.bytes.subarray(args.requestStart, args.requestEnd)),
+        item,
+      )
     return false
   }
 

@@ -1,6 +1,6 @@
 /**
- * Catalog [Machine]: source texts by name, of which every node of a mesh has a copy. A node has three: loaded scripts, function
- * libraries, and the directives of the mesh. It is a last-writer-wins map:
+ * Catalog [Machine]: source texts by name, of which every node of a mesh has a copy. A node has four: loaded scripts, function
+ * libraries, users, and the directives of the mesh. It is a last-writer-wins map:
  * the highest version of a name wins, and a flush removes everything up to its version.
  * So copies agree once they have seen the same changes, in any order.
  */
@@ -40,6 +40,7 @@ export function memoryOf(source: string): number {
 
 export class Catalog {
   bytesMax = Number.POSITIVE_INFINITY
+  tombstonesMax = TOMBSTONES_MAX
   bytes = 0
   /** Sources that were refused for lack of room. */
   refusedCount = 0
@@ -88,11 +89,17 @@ export class Catalog {
   /** A change from another node. False: there is no room. Nodes that load at the same time may pass the limit together. */
   merge(entry: CatalogEntry): boolean {
     const known = this.#entries.get(entry.name)
-    if (entry.version <= this.flushVersion || (known !== undefined && !wins(entry, known))) return true
+    if (!this.isNews(entry)) return true
     if (!this.tryReserve(bytesOf(entry) - bytesOf(known), 2 * this.bytesMax)) return false
     this.#clock.observe(entry.version)
     this.#store(entry)
     return true
+  }
+
+  /** Would this entry of another node change the catalog? */
+  isNews(entry: CatalogEntry): boolean {
+    const known = this.#entries.get(entry.name)
+    return entry.version > this.flushVersion && (known === undefined || wins(entry, known))
   }
 
   mergeFlush(version: number): void {
@@ -116,7 +123,7 @@ export class Catalog {
     this.bytes += bytesOf(entry)
     this.digest = (this.digest ^ hash) >>> 0
     if (source === null) this.#tombstones.add(name)
-    if (this.#tombstones.size > TOMBSTONES_MAX) this.#remove(this.#tombstones.values().next().value!)
+    if (this.#tombstones.size > this.tombstonesMax) this.#remove(this.#tombstones.values().next().value!)
     this.#observer.onChanged(name, source, contents)
   }
 

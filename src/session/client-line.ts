@@ -47,7 +47,7 @@ export function clientLine(session: Session, nowMs: number): string {
     `multi=${transaction === null ? -1 : transaction.count} qbuf=${queryBytes} qbuf-free=${queryFreeBytes}`,
     `argv-mem=0 multi-mem=${transactionBytes} rbs=${writer.bytes.length} rbp=${writer.length}`,
     `obl=${writer.length} oll=${waitingBytes === 0 ? 0 : 1} omem=${waitingBytes} tot-mem=${totalBytes}`,
-    `events=${waitingBytes === 0 ? 'r' : 'rw'} cmd=${session.lastCommand} user=${session.userName}`,
+    `events=${waitingBytes === 0 ? 'r' : 'rw'} cmd=${session.lastCommand} user=${session.user.name}`,
     `redir=-1 resp=${session.protocol}`,
   ].join(' ')
 }

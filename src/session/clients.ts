@@ -134,6 +134,6 @@ function matches(session: Session, filter: ClientFilter): boolean {
     (filter.address === undefined || session.connection.remoteAddress === filter.address) &&
     (filter.localAddress === undefined || session.connection.localAddress === filter.localAddress) &&
     (filter.type === undefined || typeOfSession(session) === filter.type) &&
-    (filter.userName === undefined || session.userName === filter.userName)
+    (filter.userName === undefined || session.user.name === filter.userName)
   )
 }

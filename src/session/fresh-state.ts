@@ -1,6 +1,7 @@
 /**
  * Fresh state [Rule]: creates the objects that all sessions of a new node share, and connects them as NodeState requires.
  */
+
 import type { ConnectionStats } from '../../resp/index.ts'
 import type { Config } from '../config/index.ts'
 import type { Log } from '../log/log.ts'
@@ -14,11 +15,14 @@ import type { ExpiryCycle } from '../store/eviction/expiry.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { Defragmentation } from '../store/memory/defragmentation.ts'
 import { Spans } from '../tracing/spans.ts'
+import type { CommandNames } from '../users/selector.ts'
+import { Users } from '../users/users.ts'
 import { Channels } from './channels.ts'
 import { ClientHandoff } from './client-handoff.ts'
 import { Clients } from './clients.ts'
 import { publishKeyspaceEvent } from './keyspace-events.ts'
 import { LatencyMonitor } from './latency-monitor.ts'
+import { renewLogins } from './logins.ts'
 import { SingleNodeMesh } from './lone-mesh.ts'
 import { Monitors } from './monitors.ts'
 import type { NodePorts, NodeState } from './node-state.ts'
@@ -28,6 +32,18 @@ import { Statistics } from './statistics.ts'
 import { Waiters } from './waiters.ts'
 import { Watches } from './watches.ts'
 
+/** The hooks that a mesh fills (mesh/node.ts). */
+const WITHOUT_MESH = {
+  directivePeers: null,
+  userPeers: null,
+  router: null,
+  guard: null,
+  replicas: null,
+  relay: null,
+  others: null,
+  servedSlots: null,
+}
+
 export function freshState(
   config: Config,
   log: Log,
@@ -35,7 +51,7 @@ export function freshState(
   runId: string,
   space: Keyspace,
   connectionStats: ConnectionStats,
-  commandCount: number,
+  commands: CommandNames,
   expiry: ExpiryCycle,
   defragmentation: Defragmentation,
 ): NodeState {
@@ -58,22 +74,18 @@ export function freshState(
     spans: freshSpans(config, log, ports, runId),
     channels: new Channels(),
     clients,
+    users: new Users(config, commands, (path) => ports.readFile(path)),
+    authenticator: null,
     handoff: new ClientHandoff(clients, () => state.mesh, ports),
     waiters: new Waiters(space),
     watches: new Watches(space),
     monitors: new Monitors((line) => state.relay?.show(line)),
     slowLog: new SlowLog(),
     latency: new LatencyMonitor(),
-    statistics: new Statistics(commandCount),
+    statistics: new Statistics(commands.count),
     startedMs: ports.wallMs(),
     mesh: new SingleNodeMesh(config, runId, () => state.port),
-    directivePeers: null,
-    router: null,
-    guard: null,
-    replicas: null,
-    relay: null,
-    others: null,
-    servedSlots: null,
+    ...WITHOUT_MESH,
     port: config.number('port'),
     configFile: '',
     notifyFlags: 0,
@@ -86,7 +98,19 @@ export function freshState(
     runRow() {},
     notifyKeyspace: (...event) => publishKeyspaceEvent(state, ...event),
   }
+  followUsers(state)
   return state
+}
+
+function followUsers(state: NodeState): void {
+  const { config, users } = state
+  let wasKnown = true
+  users.onChanged = () => {
+    renewLogins(state, wasKnown)
+    wasKnown = users.isKnown
+  }
+  users.restart(state.startedMs, true)
+  config.onChange('requirepass', () => users.refresh())
 }
 
 function freshSpans(config: Config, log: Log, ports: NodePorts, runId: string): Spans | null {

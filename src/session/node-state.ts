@@ -2,6 +2,7 @@
  * Node state [Data + wiring]: the objects that all sessions of a node share, and its ports. `node/node.ts`
  * builds one; command rows reach it as `call.node`. Flags for the hot path are plain fields.
  */
+
 import type { Args, ConnectionStats } from '../../resp/index.ts'
 import type { OnError } from '../assertion.ts'
 import type { Config } from '../config/index.ts'
@@ -16,6 +17,7 @@ import type { Keyspace } from '../store/keyspace.ts'
 import type { Defragmentation } from '../store/memory/defragmentation.ts'
 import type { Spans, TracerPort } from '../tracing/spans.ts'
 import type { Certificates } from '../transport/certificates.ts'
+import type { Users, UsersChange } from '../users/users.ts'
 import type { Channels, MessageRelay } from './channels.ts'
 import type { ClientHandoff } from './client-handoff.ts'
 import type { Clients } from './clients.ts'
@@ -87,6 +89,29 @@ export interface DirectivePeers {
   onRewrite(): void
 }
 
+/** The other nodes, as ACL sees them. */
+export interface UserPeers {
+  /** Calls `make` when a majority is in reach, and replies to the session: later if `mayWait`. */
+  change(
+    session: Session,
+    make: (nowMs: number) => UsersChange,
+    replyOf: (count: number) => string,
+    mayWait: boolean,
+  ): void
+}
+
+/** What a client has sent to log in. Texts have one character for each byte. */
+export interface Credentials {
+  /** `default` if the client has named no user. */
+  readonly user: string
+  readonly password: string
+  /** Of the client. */
+  readonly address: string
+}
+
+/** Decides about credentials that no user has. `done` gets the name of a user or nothing, once, and never within the call. */
+export type AuthenticatorPort = (given: Credentials, done: (name: string | undefined) => void) => void
+
 export interface NodeState {
   readonly config: Config
   readonly log: Log
@@ -94,6 +119,11 @@ export interface NodeState {
   readonly space: Keyspace
   readonly channels: Channels
   readonly clients: Clients
+  readonly users: Users
+  /** Null on a node without a mesh. */
+  userPeers: UserPeers | null
+  /** Of a program that embeds the node. */
+  authenticator: AuthenticatorPort | null
   /** Sends clients to other nodes before this node leaves. */
   readonly handoff: ClientHandoff
   readonly waiters: Waiters

@@ -2,7 +2,8 @@
  * Protected mode [Rule]: without a password and without an explicitly chosen address, only clients
  * on this machine are accepted.
  */
-import type { Config } from '../config/index.ts'
+import { isOpen } from '../users/user.ts'
+import type { NodeState } from './node-state.ts'
 
 const DENIED =
   'DENIED Redis is running in protected mode because protected mode is enabled and no password is set for the ' +
@@ -17,6 +18,6 @@ const DENIED =
   'order for the server to start accepting connections from the outside.'
 
 /** The error for a client on another machine, or undefined if the client is accepted. */
-export function refusesStranger(config: Config): string | undefined {
-  return config.is('protected-mode') && config.text('requirepass') === '' ? DENIED : undefined
+export function refusesStranger({ config, users }: NodeState): string | undefined {
+  return config.is('protected-mode') && isOpen(users.default) ? DENIED : undefined
 }

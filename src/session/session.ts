@@ -2,9 +2,11 @@
  * Session [Data]: the state of one client's conversation. Command rows change it; dispatch reads
  * it. `writer` takes the replies, and `connection` controls the client's socket.
  */
+
 import type { Args, ReplyWriter } from '../../resp/index.ts'
 import type { Span } from '../tracing/spans.ts'
 import type { Traceparent } from '../tracing/traceparent.ts'
+import { TRUSTED, type User } from '../users/user.ts'
 import type { Level } from './consistency-level.ts'
 import type { Transaction } from './transaction.ts'
 
@@ -82,7 +84,7 @@ export class Session {
   /** Logical database (SELECT). */
   database = 0
   isAuthenticated = false
-  userName = 'default'
+  user: User = TRUSTED
   lastActiveMs: number
   /** Full name of the last command, as in `client|list`; 'NULL' before the first. */
   lastCommand = 'NULL'

@@ -43,6 +43,8 @@ export class Peer implements LinkOwner<Link> {
   isMember: boolean
   /** An edge node is never dialled, and is a peer for as long as it has a link. */
   isEdge = false
+  /** It stays when the current link has gone, because a retiring link may still bring requests. */
+  edgeUser: string | undefined = undefined
   /** Since when the peer is, or is not, a member. */
   sinceMs: number
   /** The link for new frames: up, or being dialled and queueing frames. */
@@ -129,6 +131,7 @@ export class Peer implements LinkOwner<Link> {
   }
 
   onReady(link: Link): void {
+    this.edgeUser = link.peer.edgeUser
     const { current } = this
     if (this.id === '' && !this.#host.onIdentified(this, link)) {
       this.current = undefined

@@ -125,7 +125,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
 
   /** The ACL user of the peer's edge key. Undefined: the peer is trusted, or it has no link. */
   edgeUserOf(id: string): string | undefined {
-    return this.#peers.get(id)?.current?.peer.edgeUser
+    return this.#peers.get(id)?.edgeUser
   }
 
   /** The id of the peer at this address, if its link is up. */

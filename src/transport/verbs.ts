@@ -350,7 +350,6 @@ export const verbs = {
   flush: {
     number: 32,
     name: 'flush',
-    isForEdgeKeys: true,
     isPausable: true,
     fields: [isU32, isCount],
     bodyBytesMax: 0,
@@ -360,7 +359,6 @@ export const verbs = {
   order: {
     number: 33,
     name: 'order',
-    isForEdgeKeys: true,
     isPausable: true,
     fields: [isCount],
     bodyBytesMax: 16,
@@ -519,4 +517,15 @@ export const verbs = {
   edgePublish: { ...long, number: 92, name: 'edge-publish', isForEdgeKeys: true, fields: [isU32] },
   /** The values that CONFIG SET has given the mesh (mesh/directives.ts). */
   directives: { ...catalog, number: 93, name: 'directives' },
+  /** The ACL users (mesh/users.ts). */
+  users: { ...catalog, number: 94, name: 'users' },
+  /** The time and the signature of a signed HTTP request (mesh/used-signatures.ts). Reply: whether it is new to the receiver. */
+  signature: {
+    ...notice,
+    number: 95,
+    name: 'signature',
+    isForEdgeKeys: true,
+    fields: [isCount, isBytes(32)],
+    answer: { fields: [isFlag], bodyBytesMax: 0 },
+  },
 } as const satisfies Record<string, VerbRow>

@@ -22,8 +22,12 @@ export class NodeStage {
   sleptMs = 0
   collections = 0
 
-  constructor(settings: Readonly<Record<string, string>> = {}) {
-    const config = new Config()
+  constructor(
+    settings: Readonly<Record<string, string>> = {},
+    config = new Config(),
+    files: Record<string, string> = {},
+  ) {
+    for (const [path, text] of Object.entries(files)) this.files.set(path, text)
     for (const [name, value] of Object.entries(settings)) assert.equal(config.set(name, value), undefined)
     const log = new Log({ sink: () => {}, nowMs: () => this.wallMs })
     this.node = new Node(config, log, this.#ports(), 'a'.repeat(40))

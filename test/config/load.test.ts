@@ -104,20 +104,13 @@ test('all errors of a file are reported together, with their lines', () => {
   ])
 })
 
-test('the error about users names no command that does not exist', () => {
-  const { errors } = loadFile('user default on >hunter2 ~* +@all\n')
-  assert.deepEqual(errors, [
-    'redis.conf:1: user: users in the file are not supported: the default user is the only one, and its password is requirepass',
-  ])
-})
-
 test('no error quotes the value of a directive', () => {
   const { errors } = load({
     argv: ['f', '--requirepass', 'a', 'hunter2', '--hz', 'hunter2'],
     environment: { HYPERCACHE_PORT: 'hunter2' },
-    files: { f: 'mesh-secret hunter2 hunter2\nrequirepass "hunter2\nid hunter2/\nuser hunter2\n' },
+    files: { f: 'mesh-secret hunter2 hunter2\nrequirepass "hunter2\nid hunter2/\n' },
   })
-  assert.equal(errors.length, 7)
+  assert.equal(errors.length, 6)
   assert.ok(!errors.join().includes('hunter2'))
 })
 

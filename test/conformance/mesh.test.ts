@@ -4,12 +4,14 @@
  * transactions and clients blocked on several keys are not refused. All requests that a mesh refuses or answers
  * differently are listed here.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { type Subject, startBrokeredSubject, startDividedSubject } from '../support/mesh-subject.ts'
 import { hasRealRedis, startRealCluster } from '../support/real-redis.ts'
 import { conformance } from './runner.ts'
 import { type Case, inOne } from './script.ts'
+import { cases as acl } from './scripts/acl.ts'
 import { cases as arity } from './scripts/arity.ts'
 import { cases as binary } from './scripts/binary.ts'
 import { cases as bits } from './scripts/bits.ts'
@@ -128,7 +130,7 @@ conformance(
 )
 conformance(
   'through a mesh that passes all keys on',
-  casesOf({ transactions, blocking }).filter(({ name }) => !WITHOUT_COPIES.test(name)),
+  casesOf({ transactions, blocking, acl }).filter(({ name }) => !WITHOUT_COPIES.test(name)),
   { startOurs: startBrokeredSubject },
 )
 

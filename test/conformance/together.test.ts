@@ -1,7 +1,9 @@
 /* The conformance scripts of one node, at a replica of the default mesh: with keys of any slots, the replies are those of one Redis. */
+
 import { startDefaultSubject } from '../support/mesh-subject.ts'
 import { conformance } from './runner.ts'
 import { inOne } from './script.ts'
+import { cases as acl } from './scripts/acl.ts'
 import { cases as arity } from './scripts/arity.ts'
 import { cases as binary } from './scripts/binary.ts'
 import { cases as bits } from './scripts/bits.ts'
@@ -33,6 +35,7 @@ const WITHOUT_REPLICAS = /WAIT (answers at once without|without) replicas/
 const FAMILIES = {
   arity: [inOne('all', arity)],
   commands: [inOne('all', commands)],
+  acl,
   binary,
   bits,
   blocking,

@@ -2,10 +2,22 @@
 import assert from 'node:assert/strict'
 
 /** test/embedding/package.test.ts runs these with the installed package, examples.test.ts the others from the sources. */
-export const PART_EXAMPLES = ['own-codec.ts', 'own-transport.ts', 'membership-events.ts', 'five-members.ts']
+export const PART_EXAMPLES = [
+  'own-authenticator.ts',
+  'own-codec.ts',
+  'own-transport.ts',
+  'membership-events.ts',
+  'five-members.ts',
+]
 
 /** What the examples print, in this order; other lines may stand in between. */
 export const OUTPUTS: Readonly<Record<string, readonly RegExp[]>> = {
+  'own-authenticator.ts': [
+    /^read over RESP: 0$/,
+    /NOPERM/,
+    /^ticket-of-ada over HTTP: 200$/,
+    /^forged over HTTP: 401$/,
+  ],
   'sdk.ts': [
     /^nodes: 3$/,
     /^cities: Lima, Oslo$/,

@@ -8,6 +8,7 @@ import type { Barrier } from '../../src/replication/writes/reply-barrier.ts'
 import { EarlyReplies } from '../../src/routing/forwarding/early-replies.ts'
 import { EARLY_BYTES, earlyOf, rawsAt, requestBody } from '../../src/routing/forwarding/forward-codec.ts'
 import { Forwarded, type ForwardedHost } from '../../src/routing/forwarding/forwarded-requests.ts'
+import { TRUSTED } from '../../src/users/user.ts'
 
 const TRUTH = Buffer.from('the true replies')
 const UNCHANGED = ''
@@ -61,6 +62,7 @@ function serve(batches: readonly number[], { wantsAll = false, isWrite = true } 
   let barrier: Barrier | undefined
   const host: ForwardedHost = {
     slabs: new SlabPool(),
+    userOf: () => TRUSTED,
     onRequest: ({ writer }) => {
       for (const batch of batches) {
         barrier = forwarded.barrierFor(wantsAll, isWrite, batch)

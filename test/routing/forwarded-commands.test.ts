@@ -2,6 +2,7 @@
  * Which commands another node may forward: requests with keys, and no command that administers this node. Anyone who
  * reaches the bus port of a mesh without a secret can send such frames.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SlabPool } from '../../resp/index.ts'
@@ -12,6 +13,7 @@ import { Forwarded } from '../../src/routing/forwarding/forwarded-requests.ts'
 import { RequestWriter } from '../../src/routing/forwarding/request-writer.ts'
 import { STORE, TAKE } from '../../src/routing/internal-commands/conditional-store.ts'
 import { TRANSACTION, VERSIONS } from '../../src/routing/internal-commands/internal-commands.ts'
+import { TRUSTED } from '../../src/users/user.ts'
 import { keyOf, MeshStage, type StageNode } from './mesh-stage.ts'
 
 const NOT_FOR_PEERS = '-ERR this command is only for clients of this node, not for other nodes\r\n'
@@ -22,6 +24,7 @@ function forward(stageNode: StageNode, words: readonly string[]): string {
   const { node, router } = stageNode
   const host = {
     slabs: new SlabPool(),
+    userOf: () => TRUSTED,
     onRequest: stageNode.serve.bind(stageNode),
     onTurnStart: () => {
       node.executor.beginTurn(node.state.ports.wallMs())

@@ -7,11 +7,13 @@ import { Args, SlabPool } from '../../resp/index.ts'
 import { rawsAt, requestBody } from '../../src/routing/forwarding/forward-codec.ts'
 import { Forwarded, type ForwardedHost } from '../../src/routing/forwarding/forwarded-requests.ts'
 import { keepArgs } from '../../src/session/kept-args.ts'
+import { TRUSTED } from '../../src/users/user.ts'
 import { buffersMade } from '../support/made-buffers.ts'
 
 test('a frame reuses the buffers of the previous one', () => {
   const host: ForwardedHost = {
     slabs: new SlabPool(),
+    userOf: () => TRUSTED,
     onRequest: ({ writer }) => writer.ok(),
     onTurnStart: () => {},
     onTurnEnd: () => {},
@@ -36,6 +38,7 @@ test('bytes after the last request of a frame are not mistaken for the start of 
   const names: string[] = []
   const host: ForwardedHost = {
     slabs: new SlabPool(),
+    userOf: () => TRUSTED,
     onRequest: ({ writer }, args) => {
       names.push(args.text(0))
       writer.ok()

@@ -3,6 +3,7 @@
  * which nodes are alive, which own each slot and when frames arrive. Frames are in one queue and delivered in order;
  * time passes only when the queue is empty.
  */
+
 import { type Args, SlabPool } from '../../resp/index.ts'
 import { Config } from '../../src/config/index.ts'
 import { Log } from '../../src/log/log.ts'
@@ -46,6 +47,7 @@ import { Tombstones } from '../../src/store/tombstones.ts'
 import { Answer, Arrival, type Callback, type Correspondent } from '../../src/transport/link-ports.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import type { VerbRow } from '../../src/transport/verbs.ts'
+import { TRUSTED } from '../../src/users/user.ts'
 import { ownersInTurn } from '../support/owners-in-turn.ts'
 import { Prng } from '../support/prng.ts'
 import { StageClient } from './stage-client.ts'
@@ -400,6 +402,7 @@ export class StageNode {
     const { executor, space } = this.node
     return {
       slabs: new SlabPool(),
+      userOf: () => TRUSTED,
       onRequest: (session, args) => this.serve(session, args),
       onTurnStart: () => {
         executor.beginTurn(this.wallMs())

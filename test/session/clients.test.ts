@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { escapeBytes, monitorLine } from '../../src/session/monitors.ts'
-import { isPassword } from '../../src/session/password.ts'
 import { isSecretArgument } from '../../src/session/secret-arguments.ts'
 import { World } from './conversation.ts'
 
@@ -10,7 +9,7 @@ const WRONG_PASSWORD = '-WRONGPASS invalid username-password pair or user is dis
 
 test('HELLO selects the protocol, authenticates and sets the name in one step', () => {
   const world = new World()
-  world.settings.requirepass = 'sesame'
+  world.setPassword('sesame')
   const client = world.client()
   assert.match(
     client.request('HELLO 3'),
@@ -45,18 +44,11 @@ test('AUTH accepts the default user and its password', () => {
   assert.equal(client.request('AUTH default x'), '+OK')
   assert.equal(client.request('AUTH bob x'), WRONG_PASSWORD)
   assert.equal(client.request('AUTH a b c'), '-ERR syntax error')
-  world.settings.requirepass = 'sesame'
+  world.setPassword('sesame')
   assert.equal(client.request('AUTH bad'), WRONG_PASSWORD)
   assert.equal(client.request('AUTH sesame'), '+OK')
   assert.equal(client.request('RESET'), '+RESET')
   assert.equal(client.request('PING'), '-NOAUTH Authentication required.')
-})
-
-test('passwords are compared as bytes', () => {
-  assert.ok(isPassword(Buffer.from('pässword'), 'pässword'))
-  assert.ok(isPassword(Buffer.from('pässword', 'latin1'), 'pässword'))
-  assert.ok(!isPassword(Buffer.from('password'), 'pässword'))
-  assert.ok(!isPassword(Buffer.from(''), 'x'))
 })
 
 test('SELECT accepts existing databases only', () => {

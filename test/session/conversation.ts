@@ -2,7 +2,9 @@
  * Conversation: sessions without sockets whose requests run through the real dispatch and executor, with the commands
  * for connections, transactions, messages and strings. The connection of each session records its output.
  */
+
 import { Args, ReplyWriter, SlabPool } from '../../resp/index.ts'
+import { commandNamesOf } from '../../src/commands/acl/permissions.ts'
 import { Call } from '../../src/commands/call.ts'
 import type { CommandRow } from '../../src/commands/command-row.ts'
 import { CommandTable } from '../../src/commands/command-table.ts'
@@ -14,6 +16,7 @@ import { Executor } from '../../src/commands/execute.ts'
 import { pubSubCommands } from '../../src/commands/pubsub/pub-sub.ts'
 import { stringCommands } from '../../src/commands/strings/strings.ts'
 import { transactionCommands } from '../../src/commands/transactions/transactions.ts'
+import type { Config } from '../../src/config/index.ts'
 import { parseKeyspaceEvents } from '../../src/config/keyspace-events.ts'
 import { Channels } from '../../src/session/channels.ts'
 import { ClientHandoff } from '../../src/session/client-handoff.ts'
@@ -30,6 +33,7 @@ import { EffectLog } from '../../src/store/effects/effect-log.ts'
 import type { Eviction } from '../../src/store/eviction/eviction.ts'
 import { hashSecret } from '../../src/store/index/hash-slot.ts'
 import { Keyspace } from '../../src/store/keyspace.ts'
+import { Users } from '../../src/users/users.ts'
 
 export class FakeConnection implements SessionConnection {
   isBlocked = false
@@ -131,6 +135,8 @@ export class World {
   nowMs = 1_700_000_000_123
   readonly settings: Record<string, string | number> = {
     requirepass: '',
+    user: '',
+    aclfile: '',
     databases: 16,
     'client-query-buffer-limit': 1 << 20,
   }
@@ -165,6 +171,11 @@ export class World {
     }
   }
 
+  setPassword(password: string): void {
+    this.settings.requirepass = password
+    this.node.users.refresh()
+  }
+
   client(): Client {
     const client = new Client(this, this.#nextId++)
     client.session.isAuthenticated = this.settings.requirepass === ''
@@ -195,8 +206,12 @@ export class World {
     const clients = new Clients()
     const read = (name: string): unknown => settings[name]
     const ports = { monotonicUs: () => 0, wallMs: () => this.nowMs, random32: () => 7 }
+    const config = { number: read, text: read, is: read } as Config
     const node = {
-      config: { number: read, text: read, is: read },
+      config,
+      users: new Users(config, commandNamesOf(table), () => ''),
+      authenticator: null,
+      log: { warning() {} },
       ports,
       space,
       channels,

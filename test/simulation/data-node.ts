@@ -51,6 +51,8 @@ export interface DataNodeOptions {
 }
 
 export class DataNode {
+  /** Only clients on its own machine are admitted by a node that has not heard the users of its mesh. */
+  hasLocalClients = false
   readonly name: string
   readonly address: Address
   readonly node: Node
@@ -186,7 +188,7 @@ export class DataNode {
       turns: this.#turns,
       clock: { nowMs },
     }
-    const outlet = outletOf(wire, remote)
+    const outlet = outletOf(wire, this.hasLocalClients ? '127.0.0.1:1' : remote)
     const connection = new Connection(++this.#connectionLast, context, outlet, nowMs(), (fresh) =>
       node.converse(fresh),
     )

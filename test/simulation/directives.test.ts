@@ -2,6 +2,7 @@
  * CONFIG SET in a mesh with the default placement, and what that mesh tells clients that look at the server. Requests go through
  * a replica.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { checkUp, diagnose } from '../../src/mesh/management/diagnosis.ts'
@@ -10,54 +11,11 @@ import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { Catalog } from '../../src/scripting/catalog.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { verbs } from '../../src/transport/verbs.ts'
-import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
+import { connect, type Directives, sceneOf } from './client-scene.ts'
 import { DataMesh } from './data-mesh.ts'
-import { CLIENTS_PORT, type DataNode } from './data-node.ts'
 import { runUntil, runUntilCalm } from './data-scenes.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { status } from './operator.ts'
-
-type Directives = Record<string, string>
-
-function sceneOf(directivesOf: (number: number) => Directives = () => ({}), size = 3) {
-  const mesh = new DataMesh({
-    ...{ seed: Number(process.env.SEED ?? 1), size, replicationFactor: 3, areDatagramsBlocked: false },
-    directivesOf: (number) => ({ placement: 'auto', ...directivesOf(number) }),
-  })
-  runUntilCalm(mesh)
-  const primary = mesh.nodes.findIndex((node) => node!.mesh.roles.roles[0] === SERVING)
-  const [replica, other] = [(primary + 1) % size, (primary + 2) % size]
-  const at = (number: number) => connect(mesh, mesh.nodes[number]!)
-  const valuesOf = (name: string): string[] => mesh.up.map(({ node }) => node.state.config.get([name])[1]!)
-  return { mesh, primary, replica, other, at, valuesOf }
-}
-
-function connect(mesh: DataMesh, { address }: DataNode) {
-  const parser = new ReplyParser()
-  const replies: string[] = []
-  const state = { isClosed: false }
-  const wire = mesh.wires.wiresOf(mesh.world.lifeAt('client'), CLIENTS_PORT, true).dial(address, {
-    ...{ onOpen() {}, onDrain() {} },
-    onClosed: () => void (state.isClosed = true),
-    onBytes(chunk) {
-      parser.feed(Buffer.from(chunk))
-      for (let reply = parser.next(); reply !== undefined; reply = parser.next())
-        replies.push(show(reply, 9000))
-    },
-  })
-  mesh.world.runFor(5)
-  const send = (words: string | string[]): void =>
-    void wire.write(encodeRequest(typeof words === 'string' ? words.split(' ') : words))
-  const take = (): string => {
-    runUntil(mesh, 'a reply', () => replies.length > 0, 1)
-    return replies.shift()!
-  }
-  const call = (words: string | string[]): string => {
-    send(words)
-    return take()
-  }
-  return { replies, state, send, take, call }
-}
 
 function warningsOf(mesh: DataMesh, number: number): string[] {
   const overview = status(mesh, number)
@@ -243,11 +201,10 @@ test('a new password holds at all nodes, and a node joins with its old file or w
   mesh.world.runFor(100)
   mesh.start(other)
   const early = at(other)
-  assert.equal(early.call('AUTH old'), '+OK')
-  early.send('GET a')
+  assert.match(early.call('AUTH old'), /^-LOADING/)
   mesh.isolate(mesh.addresses[other]!, false)
   runUntilCalm(mesh)
-  assert.deepEqual([early.state.isClosed, early.replies.includes('"1"')], [true, false])
+  assert.match(early.call('AUTH old'), /^-WRONGPASS/)
   assert.equal(at(other).call('AUTH new'), '+OK')
 
   files = { [other]: { requirepass: 'new', 'mesh-password': 'old' } }

@@ -57,5 +57,6 @@ test('a node that has found no mesh refuses a pipeline within one wait', () => {
   for (const number of [0, 2]) mesh.crash(number, false)
   // The simulated client gives up before the usual ten seconds.
   mesh.nodes[1]!.mesh.routing.parking.limits.startMs = 2000
+  mesh.nodes[1]!.hasLocalClients = true
   assert.deepEqual(repliesWithin(mesh, 2500, 1, KEYS), ['-CLUSTERDOWN'])
 })

@@ -41,6 +41,7 @@ for (const name of ['readme', 'kubernetes', 'fly', 'render'] as const) {
   test(`${name}: the first seed that restarts out of reach founds no mesh, and says for whom it waits`, () => {
     const mesh = deployed(name)
     const mend = restartCutOff(mesh, 0)
+    mesh.nodes[0]!.hasLocalClients = true
     assert.equal(send(mesh, 0, 'GET k'), 'no reply', 'the request waits')
     assert.equal(stateAt(mesh, 0).isReady, false)
     assert.match(status(mesh, 0).summary, /^No keys are served: this node has found no mesh, and waits for /)

@@ -123,6 +123,7 @@ export const ROWS: readonly Row[] = [
       'test/tidy/',
       'test/tiers/',
       'test/transport/',
+      'test/users/',
       'test/client/reply-reader.test.ts',
       'test/http/item-json.test.ts',
     ],

@@ -6,6 +6,7 @@
 import type { Args, ReplyWriter } from '../../../resp/index.ts'
 import { type ClientType, clientLine, clientTypeOf } from '../../session/client-line.ts'
 import type { ClientFilter } from '../../session/clients.ts'
+import { disconnect } from '../../session/logins.ts'
 import type { MovingEndpoint, Session } from '../../session/session.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
@@ -214,7 +215,6 @@ function help(call: Call): void {
 // registries at once, so that nothing is sent to it while its connection closes.
 
 const BAD_ID = 'ERR client-id should be greater than 0'
-const USER_NAMES: ReadonlySet<string> = new Set(['default'])
 
 function info(call: Call): void {
   call.reply.verbatim('txt', `${clientLine(call.session, call.nowMs)}\n`)
@@ -292,7 +292,7 @@ function kill(call: Call): void {
       return runAtOtherNodes(call, start, keepLast)
     }
     reply.ok()
-    end(call, victim)
+    disconnect(node, victim, victim === session)
     return
   }
   const killing = readKilling(call)
@@ -303,7 +303,7 @@ function kill(call: Call): void {
   const victims = node.clients.matching(killing).filter((victim) => victim !== session || !killing.sparesSelf)
   reply.integer(victims.length)
   if (killing.id === undefined || victims.length === 0) runAtOtherNodes(call, start, addUp)
-  for (const victim of victims) end(call, victim)
+  for (const victim of victims) disconnect(node, victim, victim === session)
 }
 
 /** The OK of a node that has the client, or else the error of this node. */
@@ -338,28 +338,12 @@ function readFilter(call: Call, i: number, killing: Killing): string | undefined
   } else if (args.is(i, 'LADDR')) {
     killing.localAddress = value
   } else if (args.is(i, 'USER')) {
-    if (!USER_NAMES.has(value)) return `ERR No such user '${value}'`
+    if (call.node.users.get(value) === undefined) return `ERR No such user '${value}'`
     killing.userName = value
   } else if (args.is(i, 'SKIPME') && (args.is(i + 1, 'YES') || args.is(i + 1, 'NO'))) {
     killing.sparesSelf = args.is(i + 1, 'YES')
   } else return SYNTAX_ERROR
   return undefined
-}
-
-/** Closes a client's connection. A client that kills itself still gets its reply. */
-function end(call: Call, victim: Session): void {
-  victim.isClosing = true
-  if (victim === call.session) {
-    victim.connection.closeAfterFlush()
-    return
-  }
-  const node = call.node
-  node.clients.remove(victim)
-  node.channels.forget(victim)
-  node.watches.unwatch(victim)
-  node.monitors.remove(victim)
-  node.waiters.forget(victim)
-  victim.connection.destroy('killed')
 }
 
 /** CLIENT UNBLOCK id [TIMEOUT|ERROR] */

@@ -1,8 +1,9 @@
 /** Connection [Table]: the commands about the connection itself: AUTH, HELLO, SELECT, PING, ECHO, RESET and QUIT. */
 import { REDIS_VERSION } from '../../config/version.ts'
 import { useConfiguredLevels } from '../../session/consistency.ts'
-import { isPassword } from '../../session/password.ts'
+import { beginLogin } from '../../session/logins.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
+import { forgetOutcome, logIn } from '../acl/login.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { modeOf } from '../cluster/server-mode.ts'
@@ -10,8 +11,6 @@ import { ALLOW_BUSY, type Command, FAST, LOADING, NO_AUTH, NOSCRIPT, STALE } fro
 import { dropTransaction } from '../transactions/transactions.ts'
 import { BAD_CLIENT_NAME, isName } from './client.ts'
 
-const DEFAULT_USER = 'default'
-const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.'
 const NO_PASSWORD_SET =
   'ERR AUTH <password> called without any password configured for the default user. ' +
   'Are you sure your configuration is correct?'
@@ -20,36 +19,21 @@ const HELLO_NEEDS_AUTH =
   'option can be used to authenticate the client and select the RESP protocol version at the same time'
 const INT32_MAX = 2147483647
 
-/** True if user and password are right, else WRONGPASS is replied. Without `requirepass` the default user needs none. */
-function authenticate(call: Call, userName: string, passwordArgument: number): boolean {
-  const { args, node, reply, session } = call
-  const expected = node.config.text('requirepass')
-  const isRight =
-    userName === DEFAULT_USER && (expected === '' || isPassword(args.copy(passwordArgument), expected))
-  if (!isRight) {
-    reply.error(WRONG_PASSWORD)
-    return false
-  }
-  session.isAuthenticated = true
-  session.userName = userName
-  return true
-}
-
 function auth(call: Call): void {
   const { args, node, reply } = call
-  if (args.count > 3) {
-    reply.error(SYNTAX_ERROR)
-    return
-  }
-  if (args.count === 2 && node.config.text('requirepass') === '') {
+  if (args.count > 3) reply.error(SYNTAX_ERROR)
+  else if (args.count === 2 && node.users.default.needsNoPassword && node.authenticator === null)
     reply.error(NO_PASSWORD_SET)
-    return
-  }
-  const userName = args.count === 2 ? DEFAULT_USER : args.text(1)
-  if (authenticate(call, userName, args.count - 1)) reply.ok()
+  else if (logIn(call)) reply.ok()
+  forgetOutcome(call.session)
 }
 
 function hello(call: Call): void {
+  greet(call)
+  forgetOutcome(call.session)
+}
+
+function greet(call: Call): void {
   const { args, reply, session } = call
   let version = 0
   if (args.count > 1) {
@@ -81,7 +65,7 @@ function hello(call: Call): void {
       return
     }
   }
-  if (authAt !== 0 && !authenticate(call, args.text(authAt + 1), authAt + 2)) return
+  if (authAt !== 0 && !logIn(call)) return
   if (!session.isAuthenticated) {
     reply.error(HELLO_NEEDS_AUTH)
     return
@@ -160,8 +144,7 @@ function reset(call: Call): void {
   node.channels.forget(session)
   session.database = 0
   session.writer.protocol = 2
-  session.isAuthenticated = node.config.text('requirepass') === ''
-  session.userName = DEFAULT_USER
+  beginLogin(node, session)
   session.name = ''
   session.replyMode = 'on'
   session.isReadonly = false

@@ -9,7 +9,7 @@ import { commandTableOf } from '../command-table.ts'
 import { writeHelp } from '../help-lines.ts'
 import { writeCommandDocs } from './command-docs.ts'
 import { ACL_CATEGORIES, categoriesOf, writeCommandInfo, writeWords } from './command-info.ts'
-import { type KeySpec, keySpecsOf } from './key-specs.ts'
+import { type KeySpec, keySpecsOf, usesOfKey } from './key-specs.ts'
 
 const HELP: readonly string[] = [
   '(no subcommand)',
@@ -134,7 +134,7 @@ function inquire(call: Call): UsedKey[] | undefined {
   const inner = new Args()
   inner.bytes = args.bytes
   for (let i = 2; i < args.count; i++) inner.push(args.starts[i]!, args.ends[i]!)
-  const row = rowOf(call, inner)
+  const row = commandTableOf(call).rowOf(inner)
   if (row === undefined) reply.error('ERR Invalid command specified')
   else if (!hasKeys(row)) reply.error('ERR The command has no key arguments')
   else if (!row.acceptsCount(inner.count)) {
@@ -150,12 +150,6 @@ function inquire(call: Call): UsedKey[] | undefined {
   return undefined
 }
 
-function rowOf(call: Call, args: Args): CommandRow | undefined {
-  const row = commandTableOf(call).find(args)
-  if (row === undefined || row.subrows.size === 0) return row
-  return args.count < 2 ? row : row.subrows.get(args.text(1).toLowerCase())
-}
-
 function help(call: Call): void {
   writeHelp(call.reply, 'COMMAND', HELP)
 }
@@ -167,7 +161,6 @@ interface UsedKey {
 }
 
 const NOT_A_KEY = 'not_key'
-const VARIABLE = 'variable_flags'
 
 function hasKeys(row: CommandRow): boolean {
   return keySpecsOf(row).some((spec) => !spec.uses.includes(NOT_A_KEY))
@@ -179,22 +172,20 @@ function hasKeys(row: CommandRow): boolean {
  */
 function keyPositions(call: Call, row: CommandRow): UsedKey[] | undefined {
   const specs = keySpecsOf(row)
-  if (specs.some((spec) => spec.kind === 'unknown')) return foundByReading(call, row, specs)
+  if (specs.some((spec) => spec.kind === 'unknown')) return foundByReading(call, row)
   const found: UsedKey[] = []
   for (const spec of specs) {
     const keys = keysOfSpec(call.args, spec)
     if (keys === undefined) return undefined
-    const uses = spec.uses.includes(VARIABLE) ? usesInCall(call.args, row) : spec.uses
-    for (const at of keys) found.push({ at, uses })
+    for (const at of keys) found.push({ at, uses: usesOfKey(row, call.args, found.length) })
   }
   return found
 }
 
-/** The first key has the first spec, all later keys the last one (SORT's destination). */
-function foundByReading(call: Call, row: CommandRow, specs: readonly KeySpec[]): UsedKey[] {
+function foundByReading(call: Call, row: CommandRow): UsedKey[] {
   const numbers: number[] = []
   row.findKeys?.(call, numbers)
-  return numbers.map((at, i) => ({ at, uses: (i === 0 ? specs[0]! : specs.at(-1)!).uses }))
+  return numbers.map((at, i) => ({ at, uses: usesOfKey(row, call.args, i) }))
 }
 
 function keysOfSpec(args: Args, spec: KeySpec): number[] | undefined {
@@ -213,18 +204,6 @@ function keysOfSpec(args: Args, spec: KeySpec): number[] | undefined {
   }
   for (let at = first; at <= last && at < args.count; at += spec.step) keys.push(at)
   return keys
-}
-
-/** SET also reads if GET is given. BITFIELD writes only with SET or INCRBY. */
-function usesInCall(args: Args, row: CommandRow): readonly string[] {
-  let reads = row.name === 'bitfield'
-  let writes = row.name === 'set'
-  for (let at = row.name === 'set' ? 3 : 2; at < args.count; at++) {
-    if (row.name === 'set') reads ||= args.is(at, 'GET')
-    else writes ||= args.is(at, 'SET') || args.is(at, 'INCRBY')
-  }
-  if (!writes) return ['RO', 'access']
-  return reads ? ['RW', 'access', 'update'] : ['OW', 'update']
 }
 
 const COMMON = { flags: LOADING | STALE, group: 'server', categories: ['connection'] } as const

@@ -7,6 +7,7 @@
  * on, `?` unknown without reading the arguments. A command that is not listed gets its specs from
  * the key range of its row.
  */
+import type { Args } from '../../../resp/index.ts'
 import { READONLY } from '../command.ts'
 import type { CommandRow } from '../command-row.ts'
 
@@ -122,6 +123,24 @@ export function keySpecsOf(row: CommandRow): readonly KeySpec[] {
   }
   if (row.findKeys === undefined) return []
   return [{ kind: 'unknown', index: 0, last: 0, step: 1, uses, notes: undefined }]
+}
+
+/** What a request does to its key number `i`. The first key has the first spec, all later keys have the last one. */
+export function usesOfKey(row: CommandRow, args: Args, i: number): readonly string[] {
+  const { uses } = keySpecsOf(row).at(i === 0 ? 0 : -1)!
+  return uses.includes('variable_flags') ? usesInCall(args, row) : uses
+}
+
+/** SET also reads if GET is given. BITFIELD writes only with SET or INCRBY. */
+function usesInCall(args: Args, row: CommandRow): readonly string[] {
+  let reads = row.name === 'bitfield'
+  let writes = row.name === 'set'
+  for (let at = row.name === 'set' ? 3 : 2; at < args.count; at++) {
+    if (row.name === 'set') reads ||= args.is(at, 'GET')
+    else writes ||= args.is(at, 'SET') || args.is(at, 'INCRBY')
+  }
+  if (!writes) return ['RO', 'access']
+  return reads ? ['RW', 'access', 'update'] : ['OW', 'update']
 }
 
 function readSpec(text: string, notes: string | undefined): KeySpec {

@@ -2,6 +2,7 @@
  * Script calls [Machine]: runs the commands of a script (`redis.call`), as dispatch does for a client. The checks and their order
  * are those of Redis. A command of a script never waits and is never forwarded: it runs here and now, or it is refused.
  */
+
 import type { Args, ReplyWriter } from '../../../resp/index.ts'
 import type { HostCall } from '../../lua/redis/host.ts'
 import { NO_SHEBANG, NO_WRITES } from '../../lua/redis/script-flags.ts'
@@ -11,6 +12,8 @@ import { ownSession } from '../../session/own-session.ts'
 import { requestFields } from '../../session/request-fields.ts'
 import type { ScriptScope } from '../../session/request-router.ts'
 import type { Session } from '../../session/session.ts'
+import { mayRun } from '../../users/user.ts'
+import { denialOf, refusalOf } from '../acl/permissions.ts'
 import { OUT_OF_MEMORY } from '../arguments.ts'
 import { ADMIN, DENYOOM, MAY_REPLICATE, NOSCRIPT, WRITE } from '../command.ts'
 import type { CommandRow } from '../command-row.ts'
@@ -53,8 +56,9 @@ export class ScriptCalls implements ScriptScope {
   /** Adds one reply to `replies`. */
   run(kind: HostCall, args: Args): void {
     if (kind === 'log') return this.#log(args)
-    const row = this.#rowOf(args)
-    if (kind === 'exists') return this.replies.integer(row === undefined ? 0 : 1)
+    const row = this.#table.rowOf(args)
+    if (kind === 'check')
+      return this.replies.integer(row === undefined ? -1 : Number(this.#allows(row, args)))
     if (row === undefined) return this.#refuse('ERR Unknown Redis command called from script')
     const refusal = this.#refusalOf(row, args)
     if (refusal !== undefined) {
@@ -68,10 +72,11 @@ export class ScriptCalls implements ScriptScope {
     if (row.keys.last < 0) this.#node.space.ahead.forget()
   }
 
-  #rowOf(args: Args): CommandRow | undefined {
-    const row = this.#table.find(args)
-    if (row === undefined || row.subrows.size === 0 || args.count === 1) return row
-    return row.subrows.get(args.text(1).toLowerCase())
+  #allows(row: CommandRow, args: Args): boolean {
+    const { user } = this.#session.caller!
+    return row.acceptsCount(args.count)
+      ? denialOf(this.#executor.call, user, row, args) === undefined
+      : mayRun(user, row.number)
   }
 
   #refusalOf(row: CommandRow, args: Args): string | undefined {
@@ -84,6 +89,11 @@ export class ScriptCalls implements ScriptScope {
     ) {
       return 'ERR This Redis command is not allowed from script'
     }
+    const caller = this.#session.caller!
+    const denied = caller.user.isUnrestricted
+      ? undefined
+      : refusalOf(this.#executor.call, caller, row, args, 'script')
+    if (denied !== undefined) return denied
     if ((this.flags & NO_WRITES) !== 0 && (flags & (WRITE | MAY_REPLICATE)) !== 0) {
       return 'ERR Write commands are not allowed from read-only scripts.'
     }

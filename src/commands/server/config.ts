@@ -2,9 +2,12 @@
  * Config [Table]: CONFIG: reads, sets and rewrites directives, and resets statistics. src/config defines the
  * directives.
  */
+
 import { meshRowsOf } from '../../config/directives.ts'
+import { quoteWord } from '../../config/words.ts'
 import { freshKeyspaceStats } from '../../store/keyspace.ts'
 import { freshDefragmentationStats } from '../../store/memory/defragmentation.ts'
+import { userLines } from '../acl/acl.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { writeHelp } from '../help-lines.ts'
@@ -40,8 +43,9 @@ function set(call: Call): void {
   if (node.directivePeers !== null && meshRowsOf(pairs).length > 0)
     return node.directivePeers.set(session, pairs, isLocal, call.mayBlock && !session.isProxied)
   const refusal = node.config.setMany(pairs, isLocal)
-  if (refusal === undefined) call.reply.ok()
-  else call.reply.error(`ERR ${refusal}`)
+  if (refusal !== undefined) return call.reply.error(`ERR ${refusal}`)
+  if (meshRowsOf(pairs).some(({ name }) => name === 'requirepass')) node.users.followRequirepass(call.nowMs)
+  call.reply.ok()
 }
 
 function words(call: Call): string[] {
@@ -69,7 +73,7 @@ function rewrite(call: Call): void {
   }
   call.node.directivePeers?.onRewrite()
   try {
-    ports.writeFile(configFile, config.rewrite(ports.readFile(configFile)))
+    ports.writeFile(configFile, config.rewrite(ports.readFile(configFile), linesOfUsers(call)))
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)
     log.warning('CONFIG REWRITE failed', { reason })
@@ -77,8 +81,15 @@ function rewrite(call: Call): void {
     return
   }
   config.onRewritten()
+  if (config.text('aclfile') === '') call.node.users.onSaved()
   log.notice('configuration file rewritten')
   call.reply.ok()
+}
+
+/** With an ACL file, ACL SAVE writes the users. */
+function linesOfUsers({ node: { config, users } }: Call): string[] {
+  if (config.text('aclfile') !== '') return []
+  return userLines(users.toSave()).map((line) => line.split(' ').map(quoteWord).join(' '))
 }
 
 function help(call: Call): void {

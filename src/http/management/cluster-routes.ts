@@ -97,6 +97,7 @@ const owners = ['/cluster/owners/:key', '/dist/owners'].map((path) =>
     summary: 'The owners of a key, and the version that each of them has',
     input: object({ key: text('Any bytes, percent-encoded.') }, { database: DATABASE }),
     output: KEY_OWNERS,
+    keysCommand: 'exists',
     needsData: true,
     run: ({ management }, input, done) => {
       const bytes = Buffer.from(input.key, 'latin1')

@@ -185,6 +185,7 @@ const merkle = operation('GET', '/internal/merkle', 'read', {
 
 /** The read token may not list the names of keys, here as with SCAN. */
 const keys = operation('GET', '/internal/keys', 'write', {
+  keysCommand: 'scan',
   summary: 'A page of the keys that this node stores, replicas included',
   input: KEY_QUERY,
   output: KEY_PAGE,

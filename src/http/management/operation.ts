@@ -27,6 +27,7 @@ export interface DescribedRoute extends Route, Description {}
 interface Row<Input, Output> extends Description<Input, Output> {
   /** The route reads keys or the replies of peers, which a long script holds back. Always so for a POST. */
   readonly needsData?: boolean
+  readonly keysCommand?: string
   /** Calls `done` once. */
   readonly run: (
     context: HttpContext,

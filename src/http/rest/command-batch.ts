@@ -8,8 +8,8 @@ import { ADMIN, READONLY } from '../../commands/command.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import type { CommandTable } from '../../commands/command-table.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
-import { allows, tokenNameOf } from '../http-admission.ts'
-import type { Access } from '../route.ts'
+import { allows, whatGives } from '../http-admission.ts'
+import type { Access, Requester } from '../route.ts'
 import { ARRAY, BULK } from './reply-collector.ts'
 
 /** The error of a command that is not sent, and the number of commands that are sent before it. */
@@ -48,13 +48,11 @@ export class CommandBatch {
   }
 
   /** Ends a command that has at least one word. An unknown command is sent, so that it gets the error of Redis. */
-  endCommand(access: Access): void {
+  endCommand(requester: Requester): void {
     const args = this.#args
     args.bytes = this.#words.bytes
-    let row = this.#table.find(args)
-    if (row !== undefined && row.subrows.size > 0 && args.count > 1)
-      row = row.subrows.get(args.text(1).toLowerCase())
-    const error = row && refusesCommand(row.fullName, needOf(row), access)
+    const row = this.#table.rowOf(args)
+    const error = row && refusesCommand(row.fullName, needOf(row), requester)
     if (error === undefined) this.#append()
     else this.refusals.push({ position: this.count, error })
     this.#clearWords()
@@ -103,7 +101,7 @@ type Need = Access | 'stream' | 'unavailable'
 
 /** Exceptions to the rule in `needOf`. */
 const EXCEPTIONS: readonly (readonly [Need, string])[] = [
-  ['read', 'ping echo time info client|setinfo cluster|info cluster|keyslot'],
+  ['read', 'ping echo time info client|setinfo acl|whoami cluster|info cluster|keyslot'],
   // As with Upstash, the read-only token reads only keys whose names the client knows. A script could also block the node.
   ['write', 'keys scan randomkey eval_ro evalsha_ro fcall_ro'],
   ['stream', 'subscribe psubscribe monitor'],
@@ -121,11 +119,9 @@ export function needOf({ flags, fullName, group }: CommandRow): Need {
 }
 
 /** The error reply, or undefined if the command may run. */
-export function refusesCommand(name: string, need: Need, access: Access): string | undefined {
+export function refusesCommand(name: string, need: Need, requester: Requester): string | undefined {
   if (need === 'unavailable')
     return `ERR '${name}' is not available over REST: it needs a connection of its own`
   if (need === 'stream') return `ERR '${name}' is an event stream over REST: use the path /${name}`
-  return allows(access, need)
-    ? undefined
-    : `NOPERM '${name}' needs the token that --${tokenNameOf(need)} sets`
+  return allows(requester.access, need) ? undefined : `NOPERM '${name}' needs ${whatGives(need, requester)}`
 }

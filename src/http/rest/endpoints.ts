@@ -5,13 +5,13 @@
 import { Buffer } from 'node:buffer'
 import { TOKEN_PARAMETER } from '../http-admission.ts'
 import { percentDecoded } from '../json-bytes.ts'
-import { type Access, type HttpHead, jsonOf } from '../route.ts'
+import { type HttpHead, jsonOf, type Requester } from '../route.ts'
 import type { CommandBatch } from './command-batch.ts'
 import type { JsonReplies } from './json-replies.ts'
 
 export interface Endpoint {
   /** Fills the batch. Returns an error if no command may run. */
-  read(batch: CommandBatch, access: Access, body: Buffer, head: HttpHead): string | undefined
+  read(batch: CommandBatch, requester: Requester, body: Buffer, head: HttpHead): string | undefined
   /** Moves on to the replies that the client gets. True: the request has failed as a whole, and the next reply says why. */
   hasFailed(replies: JsonReplies, count: number): boolean
   readonly isList: boolean
@@ -37,14 +37,14 @@ const LITERAL = /^(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false)$/
 class JsonCommands {
   readonly #bytes: Buffer
   readonly #batch: CommandBatch
-  readonly #access: Access
+  readonly #requester: Requester
   #at = 0
   #wordCount = 0
 
-  constructor(bytes: Buffer, batch: CommandBatch, access: Access) {
+  constructor(bytes: Buffer, batch: CommandBatch, requester: Requester) {
     this.#bytes = bytes
     this.#batch = batch
-    this.#access = access
+    this.#requester = requester
   }
 
   readOne(): string | undefined {
@@ -71,7 +71,7 @@ class JsonCommands {
       if (error !== undefined) return error
     } while (this.#takes(COMMA))
     if (!this.#takes(CLOSE)) return this.#expected("',' or ']'")
-    this.#batch.endCommand(this.#access)
+    this.#batch.endCommand(this.#requester)
     return undefined
   }
 
@@ -138,13 +138,13 @@ function isSpace(byte: number): boolean {
 }
 
 const COMMAND: Endpoint = {
-  read: (batch, access, body) => new JsonCommands(body, batch, access).readOne(),
+  read: (batch, requester, body) => new JsonCommands(body, batch, requester).readOne(),
   hasFailed: (replies) => replies.isError,
   isList: false,
   hasResp2: true,
 }
 const PIPELINE: Endpoint = {
-  read: (batch, access, body) => new JsonCommands(body, batch, access).readMany(),
+  read: (batch, requester, body) => new JsonCommands(body, batch, requester).readMany(),
   hasFailed: () => false,
   isList: true,
   hasResp2: true,
@@ -158,9 +158,9 @@ export const ENDPOINTS: ReadonlyMap<string, Endpoint> = new Map([
 /** For every other path. */
 export const COMMAND_IN_PATH: Endpoint = { ...COMMAND, read: readPath }
 
-function readTransaction(batch: CommandBatch, access: Access, body: Buffer): string | undefined {
+function readTransaction(batch: CommandBatch, requester: Requester, body: Buffer): string | undefined {
   batch.addOwn('MULTI')
-  const error = new JsonCommands(body, batch, access).readMany() ?? batch.refusals[0]?.error
+  const error = new JsonCommands(body, batch, requester).readMany() ?? batch.refusals[0]?.error
   if (error === undefined) batch.addOwn('EXEC')
   return error
 }
@@ -175,14 +175,19 @@ function isDiscarded(replies: JsonReplies, count: number): boolean {
 }
 
 /** `POST /set/key?EX=100` with a body is `SET key body EX 100`. */
-function readPath(batch: CommandBatch, access: Access, body: Buffer, head: HttpHead): string | undefined {
+function readPath(
+  batch: CommandBatch,
+  requester: Requester,
+  body: Buffer,
+  head: HttpHead,
+): string | undefined {
   const path = pathWords(head.path)
   const query = queryWords(head.query)
   if (path === undefined || query === undefined) return BAD_ESCAPE
   for (const word of path) batch.addWord(Buffer.from(word, 'latin1'))
   if (body.length > 0) batch.addWord(body)
   for (const word of query) batch.addWord(Buffer.from(word, 'latin1'))
-  batch.endCommand(access)
+  batch.endCommand(requester)
   return undefined
 }
 

@@ -2,11 +2,13 @@
  * Event streams [Rule]: SUBSCRIBE, PSUBSCRIBE and MONITOR as server-sent events, in the format of Upstash: one line for each message,
  * with commas between its parts.
  */
+
 import { Buffer } from 'node:buffer'
 import RedisParser from 'redis-parser'
 import { Args, type Ends } from '../../../resp/index.ts'
+import type { User } from '../../users/user.ts'
 import type { OwnClient } from '../own-client.ts'
-import { type Access, type EventStream, jsonOf } from '../route.ts'
+import { type EventStream, jsonOf, type Requester } from '../route.ts'
 import { refusesCommand } from './command-batch.ts'
 
 export const STREAM_PATH = /^\/(?:p?subscribe|monitor)(?:\/|$)/i
@@ -15,17 +17,18 @@ const MESSAGE_BYTES_MAX = 16 * 2 ** 20
 const LINE_BREAK = /[\r\n]/g
 
 /** The error reply, or undefined. A pattern and MONITOR show names that the client does not know, as KEYS does. */
-export function refusesStream(words: readonly string[], access: Access): string | undefined {
+export function refusesStream(words: readonly string[], requester: Requester): string | undefined {
   const name = words[0]!.toLowerCase()
   if ((name === 'monitor') !== (words.length === 1))
     return `ERR wrong number of arguments for '${name}' command`
-  return refusesCommand(name, name === 'subscribe' ? 'read' : 'write', access)
+  return refusesCommand(name, name === 'subscribe' ? 'read' : 'write', requester)
 }
 
 /** Returns the function that ends the subscription. */
 export function openStream(
   client: OwnClient,
   ends: Ends,
+  user: User,
   words: readonly string[],
   stream: EventStream,
 ): () => void {
@@ -49,6 +52,7 @@ export function openStream(
     },
     onClosed: () => stream.end(),
   })
+  connection.session.user = user
   connection.send(Args.fromList(words).bytes)
   return () => connection.close()
 }

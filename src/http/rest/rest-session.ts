@@ -13,7 +13,7 @@ import { LEVELS, type Level } from '../../session/consistency-level.ts'
 import { parseTraceparent } from '../../tracing/traceparent.ts'
 import type { OwnConnection, ReplyListener } from '../own-client.ts'
 import { messagePackTypeOf } from '../protocol/negotiation.ts'
-import type { Access, Handler, HttpAnswer, HttpContext, HttpHead, Respond } from '../route.ts'
+import type { Handler, HttpAnswer, HttpContext, HttpHead, Requester, Respond } from '../route.ts'
 import type { CommandBatch, Refusal } from './command-batch.ts'
 import { BAD_ESCAPE, COMMAND_IN_PATH, ENDPOINTS, type Endpoint, pathWords } from './endpoints.ts'
 import { openStream, refusesStream, STREAM_PATH } from './event-streams.ts'
@@ -34,7 +34,7 @@ const CLOSED = 'TIMEOUT the node closed the session of this request: its command
 
 interface RestRequest {
   readonly head: HttpHead
-  readonly access: Access
+  readonly requester: Requester
   readonly endpoint: Endpoint
   readonly format: 'json' | 'base64' | 'resp2'
   readonly level: Level
@@ -63,10 +63,17 @@ export class RestSession implements ReplyListener, ReplyHolder {
     this.#held = held
   }
 
-  route(head: HttpHead, access: Access): HttpAnswer | Handler {
-    if (STREAM_PATH.test(head.path)) return this.#routeStream(head, access)
-    const request = requestOf(head, access)
+  route(head: HttpHead, requester: Requester): HttpAnswer | Handler {
+    if (STREAM_PATH.test(head.path)) return this.#routeStream(head, requester)
+    const request = requestOf(head, requester)
     if (typeof request === 'string') return failure(request)
+    const { users } = this.#context.node.state
+    // Without MULTI the commands would run one by one.
+    if (
+      head.path === '/multi-exec' &&
+      !(users.may(requester.user, 'multi') && users.may(requester.user, 'exec'))
+    )
+      return failure("NOPERM this user has no permissions to run the 'multi' and 'exec' commands")
     return (body, respond) => {
       try {
         this.#run(request, body, respond)
@@ -116,23 +123,23 @@ export class RestSession implements ReplyListener, ReplyHolder {
   }
 
   /** The body is ignored: the SDK sends `[]`. */
-  #routeStream(head: HttpHead, access: Access): HttpAnswer | Handler {
+  #routeStream(head: HttpHead, requester: Requester): HttpAnswer | Handler {
     const words = pathWords(head.path)
     if (words === undefined) return failure(BAD_ESCAPE)
-    const error = refusesStream(words, access)
+    const error = refusesStream(words, requester)
     if (error !== undefined) return failure(error)
     const { client } = this.#context
     return (_body, respond) =>
       respond({
         status: 200,
         headers: REST_HEADERS,
-        events: (stream) => openStream(client, this.#ends, words, stream),
+        events: (stream) => openStream(client, this.#ends, requester.user, words, stream),
       })
   }
 
   #run(request: RestRequest, body: Buffer, respond: Respond): void {
     const batch = this.#batch
-    const error = request.endpoint.read(batch, request.access, body, request.head)
+    const error = request.endpoint.read(batch, request.requester, body, request.head)
     if (error !== undefined) return respond(failure(error))
     const { bytes, count, refusals } = batch
     const running = { request, count, refusals, collector: new ReplyCollector(count), respond }
@@ -140,6 +147,7 @@ export class RestSession implements ReplyListener, ReplyHolder {
     this.#running = running
     this.#connection ??= this.#context.client.connect(this.#ends, this)
     const { session } = this.#connection
+    session.user = request.requester.user
     if (session.readLevelMin !== request.level) {
       session.readLevelMin = request.level
       useConfiguredLevels(session, this.#context.node.state.config)
@@ -151,18 +159,18 @@ export class RestSession implements ReplyListener, ReplyHolder {
 }
 
 /** Returns an error reply if the headers are wrong. */
-function requestOf(head: HttpHead, access: Access): RestRequest | string {
+function requestOf(head: HttpHead, requester: Requester): RestRequest | string {
   const { headers } = head
   const endpoint = ENDPOINTS.get(head.path) ?? COMMAND_IN_PATH
   const isBase64 = headers.get('upstash-encoding')?.toLowerCase() === 'base64'
   const format = headers.get('upstash-response-format')?.toLowerCase() ?? 'json'
   const level = LEVELS[LEVELS.indexOf((headers.get('read-consistency')?.toLowerCase() ?? 'quorum') as Level)]
   if (level === undefined) return 'ERR Read-Consistency must be one, quorum or all'
-  if (format === 'json') return { head, access, endpoint, format: isBase64 ? 'base64' : 'json', level }
+  if (format === 'json') return { head, requester, endpoint, format: isBase64 ? 'base64' : 'json', level }
   if (format !== 'resp2') return 'ERR Upstash-Response-Format must be json or resp2'
   if (isBase64 || !endpoint.hasResp2)
     return 'ERR the format resp2 is not available with base64 or for /multi-exec'
-  return { head, access, endpoint, format, level }
+  return { head, requester, endpoint, format, level }
 }
 
 function answerFor(

@@ -5,10 +5,10 @@
 import type { Args, ReplyWriter } from '../../../resp/index.ts'
 
 /**
- * What a script asks of its host. `resp2`, `resp3`: run a command and reply in this protocol. `exists`: reply 1 if there is such
- * a command. `log`: the arguments are a level and a message.
+ * What a script asks of its host. `resp2`, `resp3`: run a command and reply in this protocol. `check`: reply 1 if the user may
+ * send this request, 0 if not, -1 if there is no such command. `log`: the arguments are a level and a message.
  */
-export const HOST_CALLS = ['resp2', 'resp3', 'exists', 'log'] as const
+export const HOST_CALLS = ['resp2', 'resp3', 'check', 'log'] as const
 export type HostCall = (typeof HOST_CALLS)[number]
 
 /** Result of `ScriptHost.call`: nothing was run, and `interruption` gives the reason. */

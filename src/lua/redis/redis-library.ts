@@ -131,11 +131,10 @@ function setRepl(...args: Value[]): Results {
   return NONE
 }
 
-/** There is one user, who may run every command. */
 function aclCheckCommand(...args: Value[]): boolean {
-  const reply = callHost('exists', args)
+  const reply = callHost('check', args)
   if (reply instanceof Table) raise(reply)
-  return reply === 1 || raiseError('Invalid command passed to redis.acl_check_cmd()')
+  return reply === -1 ? raiseError('Invalid command passed to redis.acl_check_cmd()') : reply === 1
 }
 
 /** What a library can use while it is loaded. */

@@ -107,7 +107,7 @@ export class EdgeLinks {
   /** Sends a frame of messages to all edge nodes but its publisher. `onSent` is called for each of them. */
   publish(
     fields: readonly unknown[],
-    body: Buffer,
+    bodyFor: (id: string) => Buffer,
     fromId: string,
     onSent: (isTaken: boolean) => void,
   ): void {
@@ -118,6 +118,7 @@ export class EdgeLinks {
     const shareBytes = Math.min(messageBytesEach, messageBytes / this.count)
     for (const [id, link] of this.#links) {
       if (id === fromId) continue
+      const body = bodyFor(id)
       const hasRoom = link.queuedBytes < shareBytes && hasRoomFor(body.length, totalBytes, 2 * messageBytes)
       if (hasRoom) totalBytes += body.length
       onSent(hasRoom && link.send(verbs.edgePublish, fields, body))

@@ -155,7 +155,7 @@ export class Agent implements AgentMethods {
       replicationFactor: this.#node.config.number('replication-factor'),
       placement: mesh === undefined ? 'together' : this.#node.config.text('placement'),
       unsaved: this.#node.config.unsaved,
-      weaknesses: weaknessesOf(this.#node.config),
+      weaknesses: weaknessesOf(this.#node.config, this.#node.users.facts),
       certificate: this.#certificate(),
       keyIds: mesh?.pool.context.identity.keys.ids ?? [],
       otherSecrets: (refusals?.secret ?? 0) + (refusals?.certificate ?? 0) + plain + sealed + stranger,

@@ -6,6 +6,7 @@
  *   `outcome`   the coordinator could not apply the effects of early replies, and requests their outcome
  *   `fetch`     the coordinator requests long replies that the primary has kept back (reply-backlog.ts)
  */
+
 import { Args, SlabPool } from '../../../resp/index.ts'
 import type { Dispatch } from '../../commands/dispatch.ts'
 import type { Executor } from '../../commands/execute.ts'
@@ -19,6 +20,7 @@ import type { Callback, Correspondent } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
+import { powerlessUser, TRUSTED, type User, within } from '../../users/user.ts'
 import { Forwards } from '../forwarding.ts'
 import { RefusedClients } from './client-order.ts'
 import { EarlyReplies } from './early-replies.ts'
@@ -43,7 +45,8 @@ import { FrameOrder } from './frame-order.ts'
 import { InDoubtFrames } from './in-doubt-frames.ts'
 import { ReplyBacklog } from './reply-backlog.ts'
 import type { ForwardOutcome } from './reply-fetcher.ts'
-import { wordsOf } from './sub-request-sender.ts'
+import { requestIn, wordsOf } from './sub-request-sender.ts'
+import { unwrapped } from './user-wrapper.ts'
 
 export interface ProtocolParts extends MeshContext {
   readonly pool: Pool
@@ -125,12 +128,8 @@ export class ForwardProtocol {
     })
     this.host = {
       slabs: new SlabPool(SLABS_MAX, SLAB_BYTES),
-      onRequest: (session, args) => {
-        // Forwarded frames wait for a long script, and get here only once it counts as busy.
-        const { long } = node.scripting
-        if (long === null) this.#dispatch(session, args)
-        else session.writer.error(listeners.internal.refusalOf(args, long.busyError))
-      },
+      userOf: (peerId) => this.userOf(peerId),
+      onRequest: (session, args) => this.#onRequest(session, this.#unwrap(session, args)),
       onTurnStart: () => {
         executor.beginTurn(clock.wallMs())
         listeners.router.onTurnStart()
@@ -147,6 +146,31 @@ export class ForwardProtocol {
       give: (buffer) => this.host.slabs.give(buffer),
     })
     this.#bind(parts.handlers)
+  }
+
+  /** A peer with an edge key may do what the user of that key may. All other peers have checked their clients themselves. */
+  userOf(peerId: string): User {
+    const { node, pool } = this.#parts
+    const name = pool.edgeUserOf(peerId)
+    if (name === undefined) return TRUSTED
+    return node.users.isKnown ? node.users.ofEdgeKey(name) : powerlessUser(name)
+  }
+
+  /** Forwarded frames wait for a long script, and get here only once it counts as busy. */
+  #onRequest(session: Session, args: Args): void {
+    const { long } = this.#parts.node.scripting
+    if (long === null) this.#dispatch(session, args)
+    else session.writer.error(this.#listeners.internal.refusalOf(args, long.busyError))
+  }
+
+  /** The request inside a wrapper, whose user the session then has. A malformed wrapper stays, and is an unknown command. */
+  #unwrap(session: Session, args: Args): Args {
+    const raw = unwrapped(args)
+    const inner = raw && requestIn(raw)
+    const user = inner && this.#parts.node.users.carried(args.text(1), args.text(2))
+    if (user === undefined) return args
+    session.user = within(user, session.user)
+    return inner!
   }
 
   /** Runs a request that has waited. It is a turn of its own: without the end of that turn, a write would get no reply. */
@@ -318,6 +342,11 @@ function relayTo(callback: (outcome: ForwardOutcome) => void): Callback {
 /** The EVAL that does what this raw EVALSHA asks for; undefined: it is no EVALSHA, or the script is not in the cache. */
 export function withScript(cache: ScriptCache, request: Buffer): Buffer | undefined {
   const args = wordsOf(request)
+  const inner = unwrapped(args)
+  if (inner !== undefined) {
+    const raw = withScript(cache, inner)
+    return raw && Args.fromList([args.copy(0), args.copy(1), args.copy(2), raw]).bytes
+  }
   const script = args.is(0, 'EVALSHA') || args.is(0, 'EVALSHA_RO') ? cache.find(args, 1) : undefined
   if (script === undefined) return undefined
   const head = Args.from(args.is(0, 'EVALSHA') ? 'EVAL' : 'EVAL_RO', script.source).bytes

@@ -5,6 +5,7 @@
  * When all have run, the replies go back: at once if nothing was written, otherwise when enough owners have confirmed.
  * Replies that were not confirmed are replaced by errors.
  */
+
 import {
   Args,
   defaultParserLimits,
@@ -17,6 +18,7 @@ import { assertionFailed } from '../../assertion.ts'
 import { Barrier, type BarrierOwner } from '../../replication/writes/reply-barrier.ts'
 import { Session, type SessionConnection } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
+import type { User } from '../../users/user.ts'
 import type { RefusedClients } from './client-order.ts'
 import {
   clientFlagsAt,
@@ -39,6 +41,8 @@ import { isNotPrimary, markSignal, refuseOrSignal } from './signals.ts'
 
 export interface ForwardedHost {
   readonly slabs: SlabPool
+  /** The user against which the requests of this peer are checked. */
+  userOf(peerId: string): User
   onRequest(session: Session, args: Args): void
   onTurnStart(): void
   onTurnEnd(session: Session): void
@@ -118,6 +122,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   readonly #respond: RespondForwarded
   readonly #reader = idleReaders.pop() ?? new Reader()
   readonly #count: number
+  readonly #user: User
   #heads: Buffer
   /** Where each reply ends, which replies report a write, and which depend on what was read. */
   readonly #ends: number[] = []
@@ -145,6 +150,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     this.#host = host
     this.remoteAddress = remoteAddress
     this.#respond = respond
+    this.#user = host.userOf(remoteAddress)
     this.#count = body.readUInt32LE(0)
     this.#heads = headsOf(body, rawsAt)
     this.#flow = flow
@@ -286,6 +292,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     const head = headAt(this.#heads, i)
     session.database = databaseOf(head)
     session.clientNumber = clientOf(clientFlags)
+    if (session.user !== this.#user) session.user = this.#user
     session.isSignalling = false
     session.hasFailedOver = hasFailedOver(head)
     session.writer.protocol = protocolOf(clientFlags)

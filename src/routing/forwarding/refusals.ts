@@ -64,10 +64,3 @@ export const PARTLY = ' (other parts of the request were run)'
 
 /** Between nodes only: the node that got the request is not the primary, and has run nothing. */
 export const NOT_PRIMARY = 'NOTPRIMARY this node is not the primary of the slot'
-
-export const NO_MAJORITY = replyOf(
-  'NOREPLICAS CONFIG SET changes all nodes, and no majority of them is in reach: nothing was changed. Run hypercache status',
-)
-export const DIRECTIVES_UNCONFIRMED = replyOf(
-  'TIMEOUT CONFIG SET has changed this node, but no majority has confirmed it in time: send it again',
-)

@@ -18,23 +18,8 @@ export class RequestKeys {
   }
 
   read(row: CommandRow, args: Args): void {
-    // Setting `length` to 0 would free the arrays' memory, and each request would allocate it again.
-    while (this.positions.length > 0) this.positions.pop()
+    row.keysOf(this.#call, args, this.positions)
     while (this.slots.length > 0) this.slots.pop()
-    if (row.findKeys !== undefined) {
-      const kept = this.#call.args
-      this.#call.args = args
-      row.findKeys(this.#call, this.positions)
-      this.#call.args = kept
-      // @upstash/ratelimit 2.0 passes an empty last key for a feature that is off. A script that uses the key is checked then.
-      const { positions } = this
-      if (row.script !== undefined && positions.length > 1 && args.length(positions.at(-1)!) === 0)
-        positions.pop()
-    } else if (row.keys.first !== 0) {
-      const { first, last, step } = row.keys
-      const end = last < 0 ? args.count + last : last
-      for (let i = first; i <= end; i += step) this.positions.push(i)
-    }
     const { groups } = this.#call.space
     for (const i of this.positions) this.slots.push(groups.slotOf(args.bytes, args.starts[i]!, args.ends[i]!))
     this.count = this.positions.length

@@ -126,9 +126,15 @@ export function sendSubRequest(
 
 /** The arguments of a raw request that this node made. */
 export function wordsOf(raw: Buffer): Args {
+  const args = requestIn(raw)
+  if (args === undefined) throw new Error('a generated request does not parse')
+  return args
+}
+
+/** The arguments of the first request in these bytes; undefined: they are malformed. */
+export function requestIn(raw: Buffer): Args | undefined {
   const parser = new RequestParser(defaultParserLimits())
   const args = new Args()
   parser.feed(raw)
-  if (parser.next(args, true) !== READY) throw new Error('a generated request does not parse')
-  return args
+  return parser.next(args, true) === READY ? args : undefined
 }

@@ -12,11 +12,14 @@
  * They come as requests in forwarded frames, so they are parked, routed again and confirmed like any other. The queue of a
  * transaction goes through dispatch request by request, between a MULTI and an EXEC of its own.
  */
+
 import { Args, defaultParserLimits, READY, RequestParser } from '../../../resp/index.ts'
+import { refusalOf } from '../../commands/acl/permissions.ts'
 import { readInteger } from '../../commands/arguments.ts'
 import type { Call } from '../../commands/call.ts'
 import { MAY_WRITE } from '../../commands/command.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
+import { commandTableOf } from '../../commands/command-table.ts'
 import { RECOVERING, SERVING } from '../../replication/ownership/slot-roles.ts'
 import { writeLiving } from '../../replication/writes/entry-transfer.ts'
 import type { Resume } from '../../session/clients.ts'
@@ -56,6 +59,22 @@ const WORDS_PER_WATCH = 3
 /** The version token of a key without entry and tombstone. */
 const NEVER_HEARD_OF = 'none 0 0'
 
+const READ_ANY_TYPE = ['GET', 'HGETALL', 'LRANGE 0 -1', 'SMEMBERS', 'ZRANGE 0 -1', 'XRANGE - +']
+const REPLACE = ['DEL', 'SET value']
+/** An internal command, the requests that its user needs the right to, and the first and last argument to which they apply. */
+const EQUIVALENTS = (
+  [
+    [VERSIONS, ['WATCH'], 1, Number.POSITIVE_INFINITY],
+    [ENTRIES, READ_ANY_TYPE, 1, Number.POSITIVE_INFINITY],
+    [SOURCES, READ_ANY_TYPE, 1, Number.POSITIVE_INFINITY],
+    [MOVING, READ_ANY_TYPE, 1, Number.POSITIVE_INFINITY],
+    [STORE, REPLACE, 1, 1],
+    [TAKE, REPLACE, 1, 1],
+    [TAKE, [...READ_ANY_TYPE, 'DEL'], 3, 3],
+    [TRANSACTION, ['MULTI', 'EXEC'], 0, 0],
+  ] as const
+).map(([name, requests, first, last]) => [name, requests.map((one) => one.split(' ')), first, last] as const)
+
 export class InternalCommands {
   readonly queued: QueuedKeys
   readonly #writes: ConditionalStore
@@ -74,6 +93,11 @@ export class InternalCommands {
   /** True: the request was an internal command, and has been handled. */
   takes(session: Session, args: Args): boolean {
     if (!session.isProxied) return false
+    const refusal = session.user.isUnrestricted ? undefined : this.#refusesUser(session, args)
+    if (refusal !== undefined) {
+      session.writer.error(refusal)
+      return true
+    }
     const writes = this.#writes
     if (args.is(0, VERSIONS)) this.#answerKeys(session, args, false)
     else if (args.is(0, ENTRIES)) this.#answerRead(session, args)
@@ -85,6 +109,22 @@ export class InternalCommands {
     else if (args.is(0, TRANSACTION)) this.#runTransaction(session, args)
     else return false
     return true
+  }
+
+  /** For the user of an edge key, an internal command counts as the commands of clients that could do the same. */
+  #refusesUser(session: Session, args: Args): string | undefined {
+    const { call } = this.#parts
+    for (const [name, requests, first, last] of EQUIVALENTS) {
+      if (!args.is(0, name)) continue
+      for (let i = first; i < args.count && i <= last; i++) {
+        for (const [command, ...rest] of requests) {
+          const request = Args.fromList(first === 0 ? [command!] : [command!, args.copy(i), ...rest])
+          const refusal = refusalOf(call, session, commandTableOf(call).find(request)!, request, 'request')
+          if (refusal !== undefined) return refusal
+        }
+      }
+    }
+    return undefined
   }
 
   /** The error in the form that the client of this forwarded request expects. */

@@ -156,6 +156,28 @@ export function countsOf(count: number, input: ByteReader): MessageCounts {
   return { count, shardCount: Math.min(count, input.u32()) }
 }
 
+type MessageKind = 'message' | 'shard' | 'event' | 'line'
+
+/** The frame with only the messages that `keeps` wants. */
+export function filterMessages(
+  frame: Buffer,
+  keeps: (kind: MessageKind, channel: string) => boolean,
+): Buffer {
+  const input = new ByteReader(frame, 0, frame.length)
+  input.u32()
+  const kept = [frame.subarray(0, 4)]
+  while (!input.isAtEnd && !input.isBroken) {
+    const start = input.position
+    const mark = input.u32()
+    if (mark < SHARD) input.position = start
+    const channel = readChannel(input)
+    input.sized()
+    const kind = (['shard', 'event', 'line'] as const)[mark - SHARD] ?? 'message'
+    if (!input.isBroken && keeps(kind, channel)) kept.push(frame.subarray(start, input.position))
+  }
+  return Buffer.concat(kept)
+}
+
 function bytesOf(args: Args): number {
   return LENGTHS_BYTES + args.ends[1]! - args.starts[1]! + args.ends[2]! - args.starts[2]!
 }

@@ -11,6 +11,7 @@
  * (Command.travels). Subscriptions and administration stay at the client's node: they run there when the primary has run the rest,
  * and their replies are put in their places.
  */
+
 import { type Args, replyEnd } from '../../../resp/index.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
@@ -28,6 +29,7 @@ import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
 import { isOneSlot, isPlain, isTogether, namesOtherSlots } from '../forwarding/slot-rule.ts'
 import type { SubRequest, SubRequestParts, SubRequestTaker } from '../forwarding/sub-request-sender.ts'
+import { wrapped } from '../forwarding/user-wrapper.ts'
 import { queryKeys } from '../internal-commands/fetch-keys.ts'
 import {
   type InternalCommands,
@@ -217,7 +219,7 @@ class ForwardedTransaction implements SubRequestTaker {
     // The client's next request must find the session as the transaction leaves it.
     if (selected >= 0 || hasStaying) this.#place.hold()
     this.#request = {
-      raw: rawOf(parts.writer, session, transaction),
+      raw: wrapped(session.user, rawOf(parts.writer, session, transaction)),
       slot,
       isWrite: mayWrite(transaction),
       isPlain: (transaction.rows as CommandRow[]).every((row) => isPlain(row) && !isMessage(row)),

@@ -32,7 +32,8 @@ async function* read(path, { body, token, headers, signal }) {
     headers: {
       ...headers,
       ...(body && { 'content-type': 'application/json' }),
-      ...(tokenBytes && { authorization: `Bearer ${tokenBytes}` }),
+      // Also without a token: no page of another origin can send this header.
+      authorization: `Bearer ${tokenBytes}`,
     },
     cache: 'no-store',
     signal,

@@ -1,0 +1,31 @@
+/*
+ * An authenticator of your own: it decides about passwords and tokens that no user has, and names the user that the client becomes.
+ * It needs no running mesh. In your own program, import from 'hypercache-mesh'.
+ *
+ *   node --import tsx examples/own-authenticator.ts
+ */
+import { type Authenticator, createClient, startNode } from '../src/index.ts'
+
+/** In place of your directory, or of a library that verifies JSON web tokens. */
+const sessions = new Map([['ticket-of-ada', 'reader']])
+const authenticate: Authenticator = async ({ password }) => sessions.get(password)
+
+// These users have no password, so only the authenticator lets anybody in.
+const node = await startNode({
+  authenticate,
+  user: 'default off\nreader on ~* +@read +@connection +cluster +mesh',
+})
+
+const cache = await createClient({ seeds: [`redis://:ticket-of-ada@${node.host}:${node.port}`] })
+console.log(`read over RESP: ${await cache.call(['EXISTS', 'greeting'])}`)
+await cache.set('greeting', 'hello').catch((error: Error) => console.log(error.message))
+
+for (const ticket of ['ticket-of-ada', 'forged']) {
+  const response = await fetch(`${node.httpUrl}/get/greeting`, {
+    headers: { authorization: `Bearer ${ticket}` },
+  })
+  console.log(`${ticket} over HTTP: ${response.status}`)
+}
+
+await cache.close()
+await node.close()

@@ -1,0 +1,160 @@
+/**
+ * Permissions [Rule]: decides if a user may send a request: first its command, then its keys, then its channels. Each way in has
+ * its own words for a refusal, as in Redis 7.0.
+ *
+ * The coordinator checks a request, once. Only the commands of a script and of a transaction are checked where they run, so such a
+ * request takes the rules of its user along (routing/forwarding/user-wrapper.ts).
+ */
+import type { Args } from '../../../resp/index.ts'
+import { clientLine } from '../../session/client-line.ts'
+import type { Session } from '../../session/session.ts'
+import type { AclEvent } from '../../users/acl-log.ts'
+import { type CommandNames, READS, type Selector, WRITES } from '../../users/selector.ts'
+import type { User } from '../../users/user.ts'
+import type { Call } from '../call.ts'
+import { NO_AUTH, PUBSUB } from '../command.ts'
+import type { CommandRow } from '../command-row.ts'
+import type { CommandTable } from '../command-table.ts'
+import { ACL_CATEGORIES, categoriesOf } from '../documentation/command-info.ts'
+import { usesOfKey } from '../documentation/key-specs.ts'
+
+export interface Denial {
+  /** `BY`, `GET`: this option of SORT reads keys that the request does not name. */
+  readonly reason: 'command' | 'key' | 'channel' | 'BY' | 'GET'
+  /** The argument that is refused. */
+  readonly at: number
+}
+
+const COMMAND_DENIED: Denial = { reason: 'command', at: 0 }
+/** The last channel among the arguments of these commands; -1: all arguments are channels. Anybody may unsubscribe. */
+const LAST_CHANNEL: ReadonlyMap<string, number> = new Map([
+  ['publish', 1],
+  ['spublish', 1],
+  ['subscribe', -1],
+  ['ssubscribe', -1],
+  ['psubscribe', -1],
+])
+const positions: number[] = []
+
+export function denialOf(call: Call, user: User, row: CommandRow, args: Args): Denial | undefined {
+  if (user.isUnrestricted || (row.flags & NO_AUTH) !== 0) return undefined
+  let denial = COMMAND_DENIED
+  for (const selector of user.selectors) {
+    const found = denialBy(selector, call, row, args)
+    if (found === undefined) return user.bound === null ? undefined : denialOf(call, user.bound, row, args)
+    // The selector that came farthest explains the refusal best.
+    if (found.at > denial.at) denial = found
+  }
+  return denial
+}
+
+function denialBy(selector: Selector, call: Call, row: CommandRow, args: Args): Denial | undefined {
+  if (selector.commands[row.number] === 0) {
+    const allowed = args.count > 1 && selector.firstArguments.get(row.number)?.has(args.text(1).toLowerCase())
+    if (allowed !== true) return COMMAND_DENIED
+  }
+  const { bytes, ends, starts } = args
+  if ((row.flags & PUBSUB) !== 0) {
+    const last = LAST_CHANNEL.get(row.fullName) ?? 0
+    for (let at = 1; at < args.count && (last === -1 || at <= last); at++)
+      if (!selector.allowsChannel(bytes, starts[at]!, ends[at]!, row.name === 'psubscribe'))
+        return { reason: 'channel', at }
+    return undefined
+  }
+  if (selector.hasAllKeys) return undefined
+  row.keysOf(call, args, positions)
+  for (let i = 0; i < positions.length; i++) {
+    const at = positions[i]!
+    if (!selector.allowsKey(bytes, starts[at]!, ends[at]!, rightsFor(usesOfKey(row, args, i))))
+      return { reason: 'key', at }
+  }
+  return row.namedByValues === undefined || selector.readsAllKeys ? undefined : sortDenial(args)
+}
+
+function rightsFor(uses: readonly string[]): number {
+  const writes = uses.includes('update') || uses.includes('insert') || uses.includes('delete')
+  return (uses.includes('access') ? READS : 0) | (writes ? WRITES : 0)
+}
+
+function sortDenial(args: Args): Denial | undefined {
+  for (let at = 2; at + 1 < args.count; at++) {
+    if (args.is(at, 'GET')) return { reason: 'GET', at }
+    if (args.is(at, 'BY') && args.text(at + 1).includes('*')) return { reason: 'BY', at }
+    if (args.is(at, 'BY') || args.is(at, 'STORE')) at++
+  }
+  return undefined
+}
+
+const CHANGED =
+  'NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command is no longer allowed for the following reason: no permission to'
+const IN_SCRIPT = "ERR The user executing the script can't"
+const NO_PERMISSION = 'NOPERM this user has no permissions to'
+
+const ERRORS = {
+  request: {
+    command: `${NO_PERMISSION} run the '%' command`,
+    key: `${NO_PERMISSION} access one of the keys used as arguments`,
+    channel: `${NO_PERMISSION} access one of the channels used as arguments`,
+  },
+  exec: {
+    command: `${CHANGED} execute the command or subcommand`,
+    key: `${CHANGED} touch the specified keys`,
+    channel: `${CHANGED} access one of the channels used as arguments`,
+  },
+  script: {
+    command: `${IN_SCRIPT} run this command or subcommand`,
+    key: `${IN_SCRIPT} access at least one of the keys mentioned in the command arguments`,
+    channel: `${IN_SCRIPT} publish to the channel mentioned in the command`,
+  },
+} as const
+
+export function sortError(option: string): string {
+  return `ERR ${option} option of SORT denied due to insufficient ACL permissions.`
+}
+
+/** The error if the user of the session may not send this request. A refusal is noted for ACL LOG. */
+export function refusalOf(
+  call: Call,
+  session: Session,
+  row: CommandRow,
+  args: Args,
+  way: keyof typeof ERRORS,
+): string | undefined {
+  const { user } = session
+  const denial = denialOf(call, user, row, args)
+  if (denial === undefined) return undefined
+  const { at, reason } = denial
+  if (reason === 'BY' || reason === 'GET') return sortError(reason)
+  const object = reason === 'command' ? row.fullName : args.text(at)
+  const outside: AclEvent['context'] = session.transaction === null ? 'toplevel' : 'multi'
+  const context = way === 'script' ? 'lua' : outside
+  const { node, nowMs } = call
+  const clientInfo = clientLine(session, nowMs)
+  node.users.log.add({ reason, context, object, userName: user.name, clientInfo, atMs: nowMs })
+  return ERRORS[way][reason].replace('%', row.fullName)
+}
+
+/** The table of commands as the rules of users name it. */
+export function commandNamesOf(table: CommandTable): CommandNames {
+  const byName = new Map(table.byNumber.map((row) => [row.fullName, row]))
+  const byCategory = new Map<string, number[]>()
+  return {
+    count: table.byNumber.length,
+    named(name) {
+      const row = byName.get(name)
+      return row && [row.number, ...row.subcommands.map(({ number }) => number)]
+    },
+    inCategory(given) {
+      const category = ACL_CATEGORIES.find((one) => one === given)
+      if (category === undefined) return undefined
+      if (!byCategory.has(category)) {
+        const rows = table.byNumber.filter((row) => categoriesOf(row).includes(category))
+        byCategory.set(
+          category,
+          rows.map(({ number }) => number),
+        )
+      }
+      return byCategory.get(category)
+    },
+  }
+}

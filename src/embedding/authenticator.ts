@@ -1,0 +1,38 @@
+/**
+ * Authenticator [Adapter]: asks a function of the program about credentials that no user has. Whatever that function does, the
+ * node gets one outcome in time.
+ */
+import type { Log } from '../log/log.ts'
+import type { TimerGroup } from '../scheduling/timers.ts'
+import type { AuthenticatorPort } from '../session/node-state.ts'
+import type { Authenticator } from './options.ts'
+
+const DEADLINE_MS = 5000
+/** Anybody who can connect can ask. Beyond this number of open questions a login fails at once. */
+export const QUESTIONS_MAX = 1024
+
+export function authenticatorOf(
+  authenticate: Authenticator,
+  timers: TimerGroup,
+  log: Log,
+): AuthenticatorPort {
+  let openCount = 0
+  const textOf = (bytes: string): string => Buffer.from(bytes, 'latin1').toString()
+  return ({ address, password, user }, done) => {
+    let isDecided = false
+    const decide = (name: unknown, problem?: unknown): void => {
+      if (isDecided) return
+      isDecided = true
+      if (problem !== undefined)
+        log.warning('the authenticator has failed, so a login is refused', { error: String(problem) })
+      timers.soon(() => done(typeof name === 'string' ? Buffer.from(name).toString('latin1') : undefined))
+    }
+    if (openCount === QUESTIONS_MAX) return decide(undefined, 'too many logins wait for it')
+    openCount++
+    timers.after(DEADLINE_MS, () => decide(undefined, `no answer within ${DEADLINE_MS} ms`))
+    Promise.resolve({ user: textOf(user), password: textOf(password), address })
+      .then(authenticate)
+      .then(decide, (error) => decide(undefined, error ?? 'rejected'))
+      .finally(() => openCount--)
+  }
+}

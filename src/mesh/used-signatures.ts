@@ -1,0 +1,83 @@
+/**
+ * Used signatures [Machine]: refuses a signed HTTP request that any node has seen before (http/signed-requests.ts). A signature is
+ * valid for a minute, and is remembered for as long. A node notes it and has all linked data nodes note it. It is new if a majority
+ * has answered, and nobody knew it. A node forgets all at a restart, so it refuses what was signed before its start.
+ */
+import { isCount } from '../../gossip/index.ts'
+import { verbs } from '../transport/verbs.ts'
+import type { MeshCatalogs } from './catalogs.ts'
+import type { MeshParts } from './parts.ts'
+
+/** How far the time of a signature may be from the clock of the node. */
+export const SIGNATURE_MS = 60_000
+const DEADLINE_MS = 1000
+
+export type Novelty = 'new' | 'used' | 'untimely' | 'unknown'
+
+export class UsedSignatures {
+  /** Some 60 bytes each. */
+  countMax = 1_000_000
+  count = 0
+  /** By the second of their time. */
+  readonly #bySecond = new Map<number, Set<string>>()
+  readonly #wallMs: () => number
+  readonly #startedMs: number
+  readonly #mesh: (MeshParts & { readonly catalogs: MeshCatalogs }) | undefined
+
+  constructor(wallMs: () => number, mesh?: MeshParts & { readonly catalogs: MeshCatalogs }) {
+    this.#wallMs = wallMs
+    // The time of a signature has whole seconds.
+    this.#startedMs = Math.floor(wallMs() / 1000) * 1000
+    this.#mesh = mesh
+    mesh?.handlers.bind('signature', (from, { correlation, fields }) => {
+      const novelty = this.#note(fields[0] as number, Buffer.from(fields[1] as Uint8Array))
+      if (novelty === 'new' || novelty === 'used') from.answer(correlation, [novelty === 'new'])
+      else from.fail(correlation, 'the signature cannot be remembered')
+    })
+  }
+
+  /** `done` may be called within the call. */
+  use(timeMs: number, signature: Buffer, done: (novelty: Novelty) => void): void {
+    const mesh = this.#mesh
+    const own = timeMs < this.#startedMs || !isCount(timeMs) ? 'untimely' : this.#note(timeMs, signature)
+    if (mesh === undefined || own !== 'new') return done(own)
+    const { catalogs, pool, wake } = mesh
+    const noted = new Set<string>()
+    let pendingCount = catalogs.linked.size + 1
+    let isUsed = false
+    const onOutcome = (): void => {
+      if (--pendingCount === 0) done(isUsed ? 'used' : catalogs.isMajority(noted) ? 'new' : 'unknown')
+    }
+    for (const id of catalogs.linked) {
+      pool.request(id, verbs.signature, [timeMs, signature], Buffer.alloc(0), DEADLINE_MS, (outcome) => {
+        if (outcome.kind === 'answer') noted.add(id)
+        isUsed ||= outcome.kind === 'answer' && outcome.fields[0] === false
+        onOutcome()
+      })
+    }
+    wake()
+    onOutcome()
+  }
+
+  #note(timeMs: number, signature: Buffer): Novelty {
+    const nowMs = this.#wallMs()
+    if (Math.abs(timeMs - nowMs) > SIGNATURE_MS) return 'untimely'
+    const second = Math.floor(timeMs / 1000)
+    if (!this.#bySecond.has(second) || this.count >= this.countMax) this.#forgetOld(nowMs)
+    const known = this.#bySecond.get(second) ?? new Set()
+    const key = signature.toString('latin1', 0, 16)
+    if (known.has(key)) return 'used'
+    if (this.count >= this.countMax) return 'unknown'
+    this.#bySecond.set(second, known.add(key))
+    this.count++
+    return 'new'
+  }
+
+  #forgetOld(nowMs: number): void {
+    for (const [second, known] of this.#bySecond) {
+      if ((second + 1) * 1000 + SIGNATURE_MS > nowMs) continue
+      this.count -= known.size
+      this.#bySecond.delete(second)
+    }
+  }
+}

@@ -1,0 +1,93 @@
+/**
+ * Mesh users [Machine]: makes the ACL users one set for all nodes (users/users.ts). They are a catalog, so a change needs a
+ * majority, and each node gets them on every new link before any data.
+ *
+ * A node that starts has heard the users when a majority has sent its catalog. A change may have missed some of these nodes, so it
+ * waits a moment longer for the other nodes that are alive.
+ */
+import { errorReply } from '../routing/forwarding/merge-replies.ts'
+import type { CatalogEntry } from '../scripting/catalog.ts'
+import type { UserPeers } from '../session/node-state.ts'
+import type { Session } from '../session/session.ts'
+import { verbs } from '../transport/verbs.ts'
+import type { UsersChange } from '../users/users.ts'
+import type { MeshCatalogs } from './catalogs.ts'
+import type { MeshParts } from './parts.ts'
+
+export interface UsersParts extends MeshParts {
+  readonly catalogs: MeshCatalogs
+}
+
+const STRAGGLERS_MS = 2000
+
+export class MeshUsers implements UserPeers {
+  readonly #parts: UsersParts
+  readonly #heard = new Set<string>()
+  #majorityMs = Number.POSITIVE_INFINITY
+
+  constructor(parts: UsersParts) {
+    const { catalogs, node, pool, settings } = parts
+    const { users } = node.state
+    this.#parts = parts
+    users.isKnown = false
+    users.edgeUser = settings.edgeUser
+    // The instances of an edge node start all the time, each time with the files of their image.
+    users.restart(node.state.startedMs, !settings.isEdge)
+    catalogs.add(users.catalog, {
+      verb: verbs.users,
+      isValid: (entry) => users.isValid(entry),
+      shownTo: (peerId, entry) =>
+        pool.edgeUserOf(peerId) === undefined ? entry : users.withoutAdministrators(entry),
+      onMerged: () => users.refresh(),
+      onHeard: (peerId) => {
+        if (!users.isKnown) this.#heard.add(peerId)
+        this.look()
+      },
+    })
+  }
+
+  /** Called at each tick, and when members or links have changed. */
+  look(): void {
+    const { catalogs, clock, members, node, peerStatuses, settings } = this.#parts
+    const { users } = node.state
+    if (users.isKnown) return
+    const owners = members.placement.members
+    const isMember = settings.isEdge ? owners.length > 0 : members.isUp
+    if (!isMember || !catalogs.isMajority(this.#heard)) return
+    this.#majorityMs = Math.min(this.#majorityMs, clock.monotonicMs())
+    const isAwaited = (id: string): boolean =>
+      id !== settings.id && !this.#heard.has(id) && peerStatuses.mayHold(id)
+    if (owners.some(isAwaited) && clock.monotonicMs() < this.#majorityMs + STRAGGLERS_MS) return
+    this.#heard.clear()
+    users.isKnown = true
+    users.refresh()
+    clock.after(0, () => node.dispatch.releaseLogins())
+  }
+
+  /** The users of the former mesh must not reach the new one. */
+  onMeshChanged(nowMs: number): void {
+    this.#parts.node.state.users.restart(nowMs, false)
+  }
+
+  change(
+    session: Session,
+    make: (nowMs: number) => UsersChange,
+    replyOf: (count: number) => string,
+    mayWait: boolean,
+  ): void {
+    const { catalogs, clock, node } = this.#parts
+    const { users } = node.state
+    const request = { session, name: 'ACL', mayWait, isReady: () => users.isKnown }
+    catalogs.change(request, users.catalog, () => {
+      const entries = make(clock.wallMs())
+      if (typeof entries === 'string') return errorReply(`ERR ${entries.replace(/[\r\n]/g, ' ')}`)
+      return { entries, reply: Buffer.from(replyOf(entries.length)) }
+    })
+  }
+
+  /** Sends entries on their way that no reply waits for. */
+  share(entries: readonly CatalogEntry[]): void {
+    const { catalogs, node } = this.#parts
+    if (entries.length > 0) catalogs.share(node.state.users.catalog, entries, () => {})
+  }
+}

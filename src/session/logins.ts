@@ -1,0 +1,95 @@
+/**
+ * Logins [Rule]: who a session is: at its start, after a password, and when the users of the mesh change.
+ */
+import { isOwnAddress } from '../transport/own-addresses.ts'
+import { admits, DEFAULT_USER, isOpen, mayHear, powerlessUser, type User } from '../users/user.ts'
+import type { Credentials, NodeState } from './node-state.ts'
+import type { Session } from './session.ts'
+
+/** Of a client on another machine, while this node has not heard the users of its mesh. */
+export const UNDECIDED = powerlessUser(DEFAULT_USER)
+export const USERS_UNKNOWN =
+  'LOADING this node has not heard the users of its mesh yet: try again or use another node. Until then it admits only an administrator on its own machine'
+
+export function isFromThisMachine({ connection: { remoteAddress } }: Session): boolean {
+  return isOwnAddress(remoteAddress.slice(0, remoteAddress.lastIndexOf(':')).replace(/^\[|\]$/g, ''))
+}
+
+/** Gives a new or reset session the user of its certificate, or else the default user. */
+export function beginLogin({ users }: NodeState, session: Session): void {
+  const name = session.connection.certificateName
+  const named = name && users.isKnown ? users.get(name) : undefined
+  const isEarly =
+    !users.isKnown && (!!name || !isFromThisMachine(session) || !users.isAdministrator(users.default))
+  session.user = named?.isOn ? named : isEarly ? UNDECIDED : users.default
+  session.isAuthenticated = named?.isOn === true || isOpen(users.default)
+}
+
+/** The user that has this password. `isLocal`: the client is on this machine. */
+export function userWith({ users }: NodeState, given: Credentials, isLocal: () => boolean): User | undefined {
+  const user = users.get(given.user)
+  // An unknown name takes as long as a known one.
+  const isRight = admits(user ?? UNDECIDED, Buffer.from(given.password, 'latin1'))
+  return isRight && (users.isKnown || (isLocal() && users.isAdministrator(user!))) ? user : undefined
+}
+
+/** The log allows ten lines a second. It names only users that exist, because people type passwords in the wrong place. */
+export function noteFailedLogin(
+  node: NodeState,
+  userName: string,
+  address: string,
+  clientInfo: string,
+): void {
+  const { log, ports, users } = node
+  const atMs = ports.wallMs()
+  users.log.add({ reason: 'auth', context: 'toplevel', object: 'AUTH', userName, clientInfo, atMs })
+  const user = users.get(userName) === undefined ? '(unknown)' : userName
+  log.warning('a login has failed: wrong password or token, or the user is off', { address, user })
+}
+
+/**
+ * The users have changed. As in Redis, a session goes on under the new rules, also if its user is off now. It ends with its user,
+ * and with the right to one of its channels. `wasKnown`: the sessions have logged in with the users of the mesh.
+ */
+export function renewLogins(node: NodeState, wasKnown: boolean): void {
+  for (const session of [...node.clients.all()]) {
+    const old = session.user
+    if (old === UNDECIDED) beginLogin(node, session)
+    // The user of an HTTP token has no rules that could change.
+    if (old === UNDECIDED || old.selectors.length === 0) continue
+    const user = node.users.get(old.name)
+    // HTTP shows its password with each request. A password of this node's file may have been changed while the node was away.
+    const needsSameLogin = session.isHttp || (!wasKnown && session.isAuthenticated)
+    const isOver =
+      user === undefined || (needsSameLogin && !keepsLogins(old, user)) || !mayGoOn(node, session, user)
+    session.user = isOver ? powerlessUser(old.name) : user
+    if (isOver) disconnect(node, session, session.connection.isAnswering)
+  }
+}
+
+function keepsLogins(old: User, user: User): boolean {
+  if (!user.isOn || user.needsNoPassword) return user.isOn
+  return !old.needsNoPassword && old.passwords.every((hash) => user.passwords.includes(hash))
+}
+
+function mayGoOn({ users }: NodeState, { isMonitor, subscriptions }: Session, user: User): boolean {
+  if (isMonitor && !users.may(user, 'monitor')) return false
+  if (subscriptions === null) return true
+  const { channel, pattern, shard } = subscriptions
+  return (
+    [...channel, ...shard].every((name) => mayHear(user, name, false)) &&
+    [...pattern].every((name) => mayHear(user, name, true))
+  )
+}
+
+/** Closes a client's connection. `getsReply`: its own request has caused that, and is still answered. */
+export function disconnect(node: NodeState, session: Session, getsReply: boolean): void {
+  session.isClosing = true
+  if (getsReply) return session.connection.closeAfterFlush()
+  node.clients.remove(session)
+  node.channels.forget(session)
+  node.watches.unwatch(session)
+  node.monitors.remove(session)
+  node.waiters.forget(session)
+  session.connection.destroy('killed')
+}

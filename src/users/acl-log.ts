@@ -1,0 +1,46 @@
+/**
+ * ACL log [Machine]: the latest refused requests and failed logins of this node, for ACL LOG. As in Redis, a refusal that repeats
+ * within a minute only counts in its entry.
+ */
+export interface AclEvent {
+  readonly reason: 'command' | 'key' | 'channel' | 'auth'
+  readonly context: 'toplevel' | 'multi' | 'lua'
+  /** The command, key or channel. */
+  readonly object: string
+  readonly userName: string
+  readonly clientInfo: string
+  readonly atMs: number
+}
+
+const SAME_MS = 60_000
+const LOOKED_AT_MAX = 10
+/** Anybody who can connect chooses these texts. */
+const TEXT_LENGTH_MAX = 1024
+
+export class AclLog {
+  entriesMax = 128
+  /** The latest first. */
+  entries: (AclEvent & { readonly count: number })[] = []
+  /** Since the start, by reason. */
+  readonly counts = { auth: 0, command: 0, key: 0, channel: 0 }
+
+  add(given: AclEvent): void {
+    const [object, userName, clientInfo] = [given.object, given.userName, given.clientInfo].map(shortened)
+    const event = { ...given, object: object!, userName: userName!, clientInfo: clientInfo! }
+    const at = this.entries.slice(0, LOOKED_AT_MAX).findIndex((entry) => isRepeated(entry, event))
+    const count = at === -1 ? 1 : this.entries.splice(at, 1)[0]!.count + 1
+    this.counts[event.reason]++
+    this.entries.unshift({ ...event, count })
+    this.entries.length = Math.min(this.entries.length, this.entriesMax)
+  }
+}
+
+/** A copy, because a slice of a string keeps the whole string alive. */
+function shortened(text: string): string {
+  return Buffer.from(text.slice(0, TEXT_LENGTH_MAX), 'latin1').toString('latin1')
+}
+
+function isRepeated(a: AclEvent, b: AclEvent): boolean {
+  const isSame = a.reason === b.reason && a.context === b.context && a.object === b.object
+  return isSame && a.userName === b.userName && b.atMs - a.atMs < SAME_MS
+}

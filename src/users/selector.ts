@@ -1,0 +1,165 @@
+/**
+ * Selector [Data + rules]: one set of commands, keys and channels that a user may use together. A user has one, and one more for
+ * each rule in parentheses. The rules and their errors are those of Redis 7.
+ */
+import { matchesGlob } from '../config/glob.ts'
+
+/** What rules need to know of the table of commands. Commands are given by their numbers. */
+export interface CommandNames {
+  readonly count: number
+  /** The command and then its sub-commands; undefined: there is no such command. */
+  named(name: string): readonly number[] | undefined
+  /** Undefined: there is no such category. */
+  inCategory(category: string): readonly number[] | undefined
+}
+
+export const [READS, WRITES] = [1, 2]
+
+interface KeyPattern {
+  readonly text: string
+  readonly bytes: Buffer
+  uses: number
+}
+
+export const SYNTAX = 'Syntax error'
+const UNKNOWN = 'Unknown command or category name in ACL'
+/** Rules are stored as words with spaces between them. */
+export const SPACE = /[ \t-\r\0]/
+const SYNONYMS: ReadonlyMap<string, string> = new Map([
+  ['allkeys', '~*'],
+  ['allchannels', '&*'],
+  ['allcommands', '+@all'],
+  ['nocommands', '-@all'],
+])
+
+export class Selector {
+  hasAllKeys = false
+  hasAllChannels = false
+  /** 1 for each command that is allowed. */
+  readonly commands: Uint8Array
+  /** For rules such as `+select|0`: the first arguments with which a command is allowed, in lower case. */
+  readonly firstArguments = new Map<number, Set<string>>()
+  readonly #names: CommandNames
+  #keys: KeyPattern[] = []
+  #channels = new Map<string, Buffer>()
+  /** As they were given, which Redis does since 7.2: a category then also covers the commands of later versions. */
+  #commandRules = ['-@all']
+
+  constructor(names: CommandNames) {
+    this.#names = names
+    this.commands = new Uint8Array(names.count)
+  }
+
+  get commandsText(): string {
+    return this.#commandRules.join(' ')
+  }
+
+  get keysText(): string {
+    const prefixes = ['', '%R', '%W', '']
+    return this.hasAllKeys ? '~*' : this.#keys.map(({ text, uses }) => `${prefixes[uses]}~${text}`).join(' ')
+  }
+
+  get channelsText(): string {
+    return this.hasAllChannels ? '&*' : [...this.#channels.keys()].map((text) => `&${text}`).join(' ')
+  }
+
+  /** The rules that make this selector. */
+  get text(): string {
+    const reset = this.hasAllChannels ? '' : 'resetchannels'
+    return [this.keysText, reset, this.channelsText, this.commandsText]
+      .filter((part) => part !== '')
+      .join(' ')
+  }
+
+  /** `uses`: READS, WRITES, both or none. One pattern must give all of them. */
+  allowsKey(bytes: Uint8Array, start: number, end: number, uses: number): boolean {
+    if (this.hasAllKeys) return true
+    for (const pattern of this.#keys) {
+      if ((pattern.uses & uses) !== uses) continue
+      if (matchesGlob(pattern.bytes, 0, pattern.bytes.length, bytes, start, end, false)) return true
+    }
+    return false
+  }
+
+  get readsAllKeys(): boolean {
+    return this.hasAllKeys || this.#keys.some(({ text, uses }) => text === '*' && (uses & READS) !== 0)
+  }
+
+  /** A pattern of PSUBSCRIBE must be one of the user's own, letter by letter. */
+  allowsChannel(bytes: Buffer, start: number, end: number, isPattern: boolean): boolean {
+    if (this.hasAllChannels) return true
+    if (isPattern) return this.#channels.has(bytes.toString('latin1', start, end))
+    for (const pattern of this.#channels.values())
+      if (matchesGlob(pattern, 0, pattern.length, bytes, start, end, false)) return true
+    return false
+  }
+
+  /** Returns the error, if there is one. */
+  apply(given: string): string | undefined {
+    const lower = given.toLowerCase()
+    const rule = SYNONYMS.get(lower) ?? given
+    if (SPACE.test(rule)) return SYNTAX
+    if (rule === '~*' || lower === 'resetkeys') {
+      this.hasAllKeys = rule === '~*'
+      this.#keys = []
+    } else if (rule === '&*' || lower === 'resetchannels') {
+      this.hasAllChannels = rule === '&*'
+      this.#channels.clear()
+    } else if (rule[0] === '~' || rule[0] === '%') return this.#addKeys(rule)
+    else if (rule[0] === '&') {
+      if (this.hasAllChannels) return afterStar('allchannels', 'resetchannels', 'channels')
+      this.#channels.set(rule.slice(1), Buffer.from(rule.slice(1), 'latin1'))
+    } else if (rule[0] === '+' || rule[0] === '-') return this.#changeCommands(rule.toLowerCase())
+    else return SYNTAX
+    return undefined
+  }
+
+  #addKeys(rule: string): string | undefined {
+    if (this.hasAllKeys) return afterStar('allkeys', 'resetkeys', 'patterns')
+    const [, letters = 'rw', text] = /^(?:%([rw]+))?~(.*)$/is.exec(rule) ?? []
+    if (text === undefined) return SYNTAX
+    const uses = (/r/i.test(letters) ? READS : 0) | (/w/i.test(letters) ? WRITES : 0)
+    const known = this.#keys.find((pattern) => pattern.text === text)
+    if (known === undefined) this.#keys.push({ text, bytes: Buffer.from(text, 'latin1'), uses })
+    else known.uses |= uses
+    // Such a pattern is written as `~*`, which no other pattern may follow.
+    return text === '*' && (known?.uses ?? uses) === (READS | WRITES) ? this.apply('~*') : undefined
+  }
+
+  #changeCommands(rule: string): string | undefined {
+    const [isAllowed, name] = [rule[0] === '+', rule.slice(1)]
+    if (name === '@all') {
+      this.commands.fill(Number(isAllowed))
+      this.firstArguments.clear()
+      this.#commandRules = [rule]
+      return undefined
+    }
+    const numbers = name[0] === '@' ? this.#names.inCategory(name.slice(1)) : this.#names.named(name)
+    const error = numbers === undefined ? this.#allowFirstArgument(rule) : undefined
+    if (error !== undefined) return error
+    for (const number of numbers ?? []) {
+      this.commands[number] = Number(isAllowed)
+      this.firstArguments.delete(number)
+    }
+    const isReplaced = (old: string): boolean => old.slice(1) === name || old.startsWith(`${name}|`, 1)
+    this.#commandRules = [...this.#commandRules.filter((old) => !isReplaced(old)), rule]
+    return undefined
+  }
+
+  #allowFirstArgument(rule: string): string | undefined {
+    const bar = rule.lastIndexOf('|')
+    const name = rule.slice(1, bar)
+    const numbers = rule[0] === '+' && bar !== -1 ? this.#names.named(name) : undefined
+    if (numbers === undefined) return UNKNOWN
+    if (name.includes('|')) return 'Allowing first-arg of a subcommand is not supported'
+    if (bar === rule.length - 1) return SYNTAX
+    if (numbers.length > 1) return UNKNOWN
+    const allowed = this.firstArguments.get(numbers[0]!) ?? new Set()
+    this.firstArguments.set(numbers[0]!, allowed.add(rule.slice(bar + 1)))
+    return undefined
+  }
+}
+
+function afterStar(flag: string, reset: string, what: string): string {
+  return `Adding a pattern after the * pattern (or the '${flag}' flag) is not valid and does not have any effect. Try '${reset}' to start with an empty list of ${what}`
+}

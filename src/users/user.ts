@@ -1,0 +1,185 @@
+/**
+ * User [Data + rules]: an ACL user: whether it may log in, the hashes of its passwords, and its selectors. A user never changes:
+ * new rules make a new one. Its text is the form in which it is stored, sent to other nodes and shown by ACL LIST.
+ */
+import { createHash, timingSafeEqual } from 'node:crypto'
+import { type CommandNames, Selector, SYNTAX } from './selector.ts'
+
+export const DEFAULT_USER = 'default'
+
+export interface User {
+  readonly name: string
+  readonly isOn: boolean
+  readonly needsNoPassword: boolean
+  /** SHA-256, in hex. */
+  readonly passwords: readonly string[]
+  /** `sanitize-payload`, `skip-sanitize-payload` or nothing. It has no effect: every payload is checked. */
+  readonly payloadFlag: string
+  /** A request is allowed if one of them allows all of it. */
+  readonly selectors: readonly Selector[]
+  /** A request must be allowed to this user too: the user of an edge key. */
+  readonly bound: User | null
+  /** No request needs a check. */
+  readonly isUnrestricted: boolean
+}
+
+type Draft = { -readonly [Field in keyof User]: User[Field] } & { selectors: Selector[] }
+
+function blank(name: string, isUnrestricted: boolean): Draft {
+  const login = { isOn: false, needsNoPassword: false, passwords: [], payloadFlag: '' }
+  return { name, ...login, selectors: [], bound: null, isUnrestricted }
+}
+
+/** For requests that have been checked already: those of peers, of HTTP tokens, and of the node itself. */
+export function trustedUser(name: string): User {
+  return blank(name, true)
+}
+
+export const TRUSTED = trustedUser(DEFAULT_USER)
+
+/** A user that may do nothing. */
+export function powerlessUser(name: string): User {
+  return blank(name, false)
+}
+
+/** The same user, who may do only what `bound` may do too. */
+export function within(user: User, bound: User): User {
+  return bound.isUnrestricted ? user : { ...user, bound, isUnrestricted: false }
+}
+
+const BAD_HASH =
+  'The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters'
+const NO_SUCH_PASSWORD = 'The password you are trying to remove from the user does not exist'
+/** Every request of the user may be compared with all its rules. */
+export const RULES_MAX = 4096
+
+export interface RuleContext {
+  readonly commands: CommandNames
+  /** The directive acl-pubsub-default. */
+  readonly startsWithAllChannels: boolean
+}
+
+/** The user that these rules make of nothing, or the error of ACL SETUSER. */
+export function userOf(name: string, words: readonly string[], context: RuleContext): User | string {
+  if (words.length > RULES_MAX)
+    return `A user may have at most ${RULES_MAX} rules. Use patterns, or several users`
+  const rules = joinSelectors(words)
+  if (typeof rules === 'string') return rules
+  const user = blank(name, false)
+  user.selectors.push(freshSelector(context))
+  for (const rule of rules) {
+    const error = apply(user, rule, context)
+    if (error !== undefined) return `Error in ACL SETUSER modifier '${rule}': ${error}`
+  }
+  const [{ commands, hasAllChannels, hasAllKeys }] = user.selectors as [Selector]
+  user.isUnrestricted = hasAllKeys && hasAllChannels && !commands.includes(0)
+  return user
+}
+
+function freshSelector({ commands, startsWithAllChannels }: RuleContext): Selector {
+  const selector = new Selector(commands)
+  selector.hasAllChannels = startsWithAllChannels
+  return selector
+}
+
+/** A selector may come as several words. */
+function joinSelectors(words: readonly string[]): string[] | string {
+  const rules: string[] = []
+  let openedBy: string | undefined
+  for (const word of words) {
+    rules.push(openedBy === undefined ? word : `${rules.pop()} ${word}`)
+    if (word.endsWith(')')) openedBy = undefined
+    else if (word.startsWith('(')) openedBy ??= word
+  }
+  return openedBy === undefined ? rules : `Unmatched parenthesis in acl selector starting at '${openedBy}'.`
+}
+
+function apply(user: Draft, rule: string, context: RuleContext): string | undefined {
+  const lower = rule.toLowerCase()
+  if (rule === '') return undefined
+  if ('>#<!'.includes(rule[0]!)) return changePasswords(user, rule)
+  if (rule[0] === '(') return addSelector(user, rule.slice(1, -1), context)
+  if (lower === 'on' || lower === 'off') user.isOn = lower === 'on'
+  else if (lower === 'sanitize-payload' || lower === 'skip-sanitize-payload') user.payloadFlag = lower
+  else if (lower === 'nopass' || lower === 'resetpass') {
+    user.needsNoPassword = lower === 'nopass'
+    user.passwords = []
+  } else if (lower === 'clearselectors') user.selectors.length = 1
+  else if (lower === 'reset') {
+    const selectors = [freshSelector(context)]
+    Object.assign(user, blank(user.name, false), { payloadFlag: 'sanitize-payload', selectors })
+  } else return user.selectors[0]!.apply(rule)
+  return undefined
+}
+
+function changePasswords(user: Draft, rule: string): string | undefined {
+  const isPlain = rule[0] === '>' || rule[0] === '<'
+  const hash = isPlain ? hashOf(Buffer.from(rule.slice(1), 'latin1')).toString('hex') : rule.slice(1)
+  if (!/^[0-9a-f]{64}$/.test(hash)) return BAD_HASH
+  const isKnown = user.passwords.includes(hash)
+  if (rule[0] === '>' || rule[0] === '#') {
+    if (!isKnown) user.passwords = [...user.passwords, hash]
+    user.needsNoPassword = false
+  } else if (isKnown) user.passwords = user.passwords.filter((other) => other !== hash)
+  else return NO_SUCH_PASSWORD
+  return undefined
+}
+
+function addSelector(user: Draft, rules: string, context: RuleContext): string | undefined {
+  const selector = freshSelector(context)
+  const words = rules.split(' ').filter((word) => word !== '')
+  if (words.length > RULES_MAX) return SYNTAX
+  for (const word of words) {
+    // In the text of the user it would end the selector.
+    const error = word.endsWith(')') ? SYNTAX : selector.apply(word)
+    if (error !== undefined) return error
+  }
+  user.selectors.push(selector)
+  return undefined
+}
+
+export function flagsOf({ isOn, needsNoPassword, payloadFlag }: User): string[] {
+  return [isOn ? 'on' : 'off', needsNoPassword ? 'nopass' : '', payloadFlag].filter((flag) => flag !== '')
+}
+
+/** The rules for commands, keys and channels. */
+export function permissionsOf({ selectors }: User): string {
+  return selectors.map(({ text }, i) => (i === 0 ? text : `(${text})`)).join(' ')
+}
+
+/** All rules, with one space between two words. */
+export function textOf(user: User): string {
+  return [...flagsOf(user), ...user.passwords.map((hash) => `#${hash}`), permissionsOf(user)].join(' ')
+}
+
+/** Hashes are compared, so the time reveals neither the number of correct bytes nor the length of a password. */
+export function admits(user: User, password: Uint8Array): boolean {
+  const given = hashOf(password)
+  const isRight = user.passwords.some((hash) => timingSafeEqual(given, Buffer.from(hash, 'hex')))
+  return user.isOn && (user.needsNoPassword || isRight)
+}
+
+/** A client is this user without logging in. */
+export function isOpen({ isOn, needsNoPassword }: User): boolean {
+  return isOn && needsNoPassword
+}
+
+/** May the user run this command with any key? */
+export function mayRun(user: User, command: number, onAllKeys = false): boolean {
+  if (user.isUnrestricted) return true
+  const isAllowed = user.selectors.some(
+    (one) => one.commands[command] === 1 && (one.hasAllKeys || !onAllKeys),
+  )
+  return isAllowed && (user.bound === null || mayRun(user.bound, command, onAllKeys))
+}
+
+export function mayHear(user: User, channel: string, isPattern: boolean): boolean {
+  if (user.isUnrestricted) return true
+  const bytes = Buffer.from(channel, 'latin1')
+  const isAllowed = user.selectors.some((one) => one.allowsChannel(bytes, 0, bytes.length, isPattern))
+  return isAllowed && (user.bound === null || mayHear(user.bound, channel, isPattern))
+}
+
+function hashOf(bytes: Uint8Array): Buffer {
+  return createHash('sha256').update(bytes).digest()
+}

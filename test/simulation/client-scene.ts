@@ -1,0 +1,50 @@
+/*
+ * Client scene: a calm simulated mesh with the default placement, and clients on another machine that send one request at a time.
+ */
+import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
+import { DataMesh } from './data-mesh.ts'
+import { CLIENTS_PORT, type DataNode } from './data-node.ts'
+import { runUntil, runUntilCalm } from './data-scenes.ts'
+
+export type Directives = Record<string, string>
+
+export function sceneOf(directivesOf: (number: number) => Directives = () => ({}), size = 3) {
+  const mesh = new DataMesh({
+    ...{ seed: Number(process.env.SEED ?? 1), size, replicationFactor: 3, areDatagramsBlocked: false },
+    directivesOf: (number) => ({ placement: 'auto', ...directivesOf(number) }),
+  })
+  runUntilCalm(mesh)
+  const primary = mesh.nodes.findIndex((node) => node!.mesh.roles.roles[0] === SERVING)
+  const [replica, other] = [(primary + 1) % size, (primary + 2) % size]
+  const at = (number: number) => connect(mesh, mesh.nodes[number]!)
+  const valuesOf = (name: string): string[] => mesh.up.map(({ node }) => node.state.config.get([name])[1]!)
+  return { mesh, primary, replica, other, at, valuesOf }
+}
+
+export function connect(mesh: DataMesh, { address }: DataNode) {
+  const parser = new ReplyParser()
+  const replies: string[] = []
+  const state = { isClosed: false }
+  const wire = mesh.wires.wiresOf(mesh.world.lifeAt('client'), CLIENTS_PORT, true).dial(address, {
+    ...{ onOpen() {}, onDrain() {} },
+    onClosed: () => void (state.isClosed = true),
+    onBytes(chunk) {
+      parser.feed(Buffer.from(chunk))
+      for (let reply = parser.next(); reply !== undefined; reply = parser.next())
+        replies.push(show(reply, 9000))
+    },
+  })
+  mesh.world.runFor(5)
+  const send = (words: string | string[]): void =>
+    void wire.write(encodeRequest(typeof words === 'string' ? words.split(' ') : words))
+  const take = (): string => {
+    runUntil(mesh, 'a reply', () => replies.length > 0, 1)
+    return replies.shift()!
+  }
+  const call = (words: string | string[]): string => {
+    send(words)
+    return take()
+  }
+  return { replies, state, send, take, call }
+}

@@ -1,0 +1,252 @@
+/*
+ * ACL users in a mesh: one set for all nodes, every way in, nodes that were away, and edge keys.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { Args } from '../../resp/index.ts'
+import { ADMIN, NO_AUTH, NOSCRIPT } from '../../src/commands/command.ts'
+import type { CommandRow } from '../../src/commands/command-row.ts'
+import { CatalogSync } from '../../src/replication/catalog-sync.ts'
+import { headOf, requestBody } from '../../src/routing/forwarding/forward-codec.ts'
+import { Catalog } from '../../src/scripting/catalog.ts'
+import { Verbs } from '../../src/transport/verb-handlers.ts'
+import { isOpenToEdgeKeys, type VerbRow, verbs } from '../../src/transport/verbs.ts'
+import { textOf } from '../../src/users/user.ts'
+import { connect, sceneOf } from './client-scene.ts'
+import type { DataMesh } from './data-mesh.ts'
+import type { DataNode } from './data-node.ts'
+import { runUntil, runUntilCalm } from './data-scenes.ts'
+import { EdgeNodes } from './edge-nodes.ts'
+
+const NO_COMMAND = /no permissions to run the '|can't run this command|no permission to execute/
+
+function wordsOf({ arity, fullName }: CommandRow): string[] {
+  const words = fullName.split('|')
+  while (words.length < Math.abs(arity)) words.push('1')
+  return words
+}
+
+function namesAt({ node }: DataNode): string {
+  return String(node.state.users.all().map(({ name }) => name))
+}
+
+test('a user without the right is refused every command: direct, forwarded, in MULTI and in a script', () => {
+  const { at, mesh, primary, replica } = sceneOf()
+  const admin = at(primary)
+  const rows = mesh.nodes[0]!.node.table.byNumber.filter(
+    (row) => (row.flags & NO_AUTH) === 0 && row.acceptsCount(wordsOf(row).length) && (row.run ?? row.serve),
+  )
+  assert.ok(rows.length > 300)
+  admin.call('ACL SETUSER u on >p ~* &*')
+  const clients = [at(primary), at(replica)]
+  for (const client of clients) client.call('AUTH u p')
+  for (const row of rows) {
+    const words = wordsOf(row)
+    assert.match(admin.call(`ACL SETUSER u +@all -${row.fullName}`), /OK/)
+    for (const { call } of clients) {
+      assert.match(call(words), NO_COMMAND, row.fullName)
+      if ((row.flags & (NOSCRIPT | ADMIN)) === 0)
+        assert.match(
+          call(['EVAL', 'return redis.call(unpack(ARGV))', '0', ...words]),
+          NO_COMMAND,
+          row.fullName,
+        )
+      if (row.group === 'transactions') continue
+      call('MULTI')
+      assert.match(call(words), NO_COMMAND, row.fullName)
+      assert.match(call('EXEC'), /EXECABORT/, row.fullName)
+    }
+  }
+})
+
+test('a request that is split by node is refused as a whole, and a script takes the rules of its user along', () => {
+  const { at, mesh } = sceneOf(() => ({ placement: 'spread' }))
+  const admin = at(0)
+  admin.call('ACL SETUSER u on >p +@all -incr ~a*')
+  const client = at(0)
+  client.call('AUTH u p')
+  const keys = ['a1', 'a2', 'a3', 'a4', 'a5', 'a6', 'a7', 'a8']
+  assert.match(client.call(['MSET', ...keys.flatMap((key) => [key, '1']), 'b', '1']), /NOPERM/)
+  assert.match(admin.call('DBSIZE'), /\b0$/)
+  const script = "return redis.call('incr', KEYS[1])"
+  const sha = /[0-9a-f]{40}/.exec(client.call(['SCRIPT', 'LOAD', script]))![0]
+  // The primaries get the text again after their -NOSCRIPT.
+  for (const { node } of mesh.up.slice(1)) node.state.scripting.cache.catalog.clear(mesh.world.nowMs)
+  for (const key of keys) assert.match(client.call(['EVALSHA', sha, '1', key]), NO_COMMAND)
+  assert.match(client.call('XREADGROUP COUNT 1 GROUP g STREAMS STREAMS b >'), /NOPERM/)
+  assert.match(admin.call('ACL LOG 100'), /lua.*incr/s)
+})
+
+test('a change at any node reaches all nodes, ends the sessions of a deleted user, and needs a majority', () => {
+  const { at, mesh, other, primary, replica } = sceneOf()
+  assert.match(at(replica).call('ACL SETUSER u on >p +@all ~*'), /OK/)
+  assert.deepEqual(mesh.up.map(namesAt), ['default,u', 'default,u', 'default,u'])
+  const [blocked, queuing] = [at(other), at(primary)]
+  for (const client of [blocked, queuing]) assert.match(client.call('AUTH u p'), /OK/)
+  blocked.send('BLPOP jobs 0')
+  queuing.call('MULTI')
+  const admin = at(replica)
+  assert.match(admin.call('ACL DELUSER u'), /1/)
+  runUntil(mesh, 'both are closed', () => blocked.state.isClosed && queuing.state.isClosed)
+  admin.call('RPUSH jobs one')
+  assert.match(admin.call('LLEN jobs'), /1/)
+  assert.match(admin.call('ACL SETUSER default -acl'), /no user who can log in/)
+  for (const number of [primary, other]) mesh.crash(number, false)
+  mesh.world.runFor(3000)
+  assert.match(admin.call('ACL SETUSER v'), /NOREPLICAS ACL changes all nodes/)
+})
+
+test('a node that restarts with an old file admits no deleted user, also before it has heard the mesh', () => {
+  const { at, mesh, other, replica } = sceneOf(() => ({ user: 'old on >p +@all ~*\nkept on >p +ping' }))
+  at(replica).call('ACL DELUSER old')
+  mesh.crash(other, false)
+  mesh.isolate(mesh.addresses[other]!, true)
+  mesh.start(other)
+  mesh.world.runFor(100)
+  assert.match(at(other).call('AUTH old p'), /LOADING this node has not heard the users/)
+  assert.match(at(other).call('PING'), /LOADING/)
+  mesh.isolate(mesh.addresses[other]!, false)
+  runUntilCalm(mesh)
+  assert.match(at(other).call('AUTH old p'), /WRONGPASS/)
+  assert.match(at(other).call('AUTH kept p'), /OK/)
+})
+
+test('the file of the node that has started last gives the users of all nodes', () => {
+  let user = 'a on >p\nb on >p'
+  const { at, mesh, other } = sceneOf(() => ({ user }))
+  at(other).call('ACL SETUSER c')
+  user = 'b on >q'
+  mesh.crash(other, false)
+  mesh.world.runFor(100)
+  mesh.start(other)
+  runUntilCalm(mesh)
+  assert.deepEqual(mesh.up.map(namesAt), ['b,c,default', 'b,c,default', 'b,c,default'])
+})
+
+test('CONFIG SET requirepass replaces the passwords of a default user that has rules of its own', () => {
+  const { at, other, replica } = sceneOf()
+  const admin = at(replica)
+  admin.call('ACL SETUSER default -keys >one')
+  admin.call('CONFIG SET requirepass two')
+  const client = at(other)
+  assert.match(client.call('AUTH one'), /WRONGPASS/)
+  assert.match(client.call('AUTH two'), /OK/)
+  assert.match(client.call('KEYS *'), /NOPERM/)
+})
+
+function edgeScene(rules: string) {
+  const scene = sceneOf(() => ({ 'mesh-secret': 'a secret of the simulated mesh' }))
+  const admin = scene.at(scene.replica)
+  admin.call(`ACL SETUSER lambda on ${rules}`)
+  admin.call('ACL SETUSER boss on >top +@all ~*')
+  const edges = new EdgeNodes(scene.mesh, 1, 'lambda')
+  runUntil(scene.mesh, 'the edge node serves', () => edges.areCalm)
+  return {
+    ...scene,
+    admin,
+    edge: edges.nodes[0]!,
+    primaryId: scene.mesh.nodes[scene.primary]!.mesh.settings.id,
+  }
+}
+
+/** What an attacker sends who has taken over the edge node. Returns the reply or the failure. */
+function forge(
+  mesh: DataMesh,
+  edge: DataNode,
+  to: string,
+  verb: VerbRow,
+  fields: unknown[],
+  body: Buffer,
+): string {
+  let reply: string | undefined
+  edge.mesh.pool.request(to, verb, fields, body, 2000, (outcome) => {
+    reply = outcome.kind === 'answer' ? outcome.body.toString('latin1') : 'failed'
+  })
+  edge.mesh.wake()
+  runUntil(mesh, 'the reply', () => reply !== undefined)
+  return reply!
+}
+
+test('the clients of a node with an edge key may do only what its user may, and it has no hash of an administrator', () => {
+  const { admin, edge, mesh } = edgeScene('+@all -@admin -flushall ~a* &c*')
+  const client = connect(mesh, edge)
+  assert.match(client.call('SET a 1'), /OK/)
+  assert.match(client.call(['EVAL', "return redis.call('get', KEYS[1])", '1', 'a']), /1/)
+  assert.match(client.call(['EVAL', "return redis.call('get', 'b')", '0']), /can't access/)
+  for (const request of ['SET b 1', 'FLUSHALL', 'PUBLISH d m', 'ACL SETUSER x', 'CONFIG SET maxmemory 1'])
+    assert.match(client.call(request), /NOPERM/, request)
+  assert.doesNotMatch(textOf(edge.node.state.users.get('boss')!), /#/)
+  assert.match(client.call('AUTH boss top'), /WRONGPASS/)
+  admin.call('ACL SETUSER lambda off')
+  mesh.world.runFor(50)
+  assert.match(client.call('GET a'), /NOPERM/)
+})
+
+test('data nodes check every request of a link with an edge key against its user', () => {
+  const { admin, at, edge, mesh, primary, primaryId } = edgeScene(
+    '+@all -@admin -flushall -function -script|flush ~a* &c*',
+  )
+  admin.call('SET b secret')
+  const forwarded = (...words: (string | Buffer)[]): string => {
+    const body = requestBody(headOf(0, true, false), 0, Args.fromList(words).bytes)
+    return forge(mesh, edge, primaryId, verbs.forward, [edge.mesh.placement.fingerprint, 0], body)
+  }
+  const bytes = (...words: string[]): Buffer => Args.fromList(words).bytes
+  assert.match(forwarded('SET', 'a', '1'), /\+OK/)
+  for (const words of [
+    ['GET', 'b'],
+    ['FLUSHALL'],
+    ['MESH-ENTRIES', 'b'],
+    ['MESH-STORE', 'b', 'any', ''],
+    ['MESH-TAKE', 'a', 'any', 'b', 'x'],
+    ['MESH-TRANSACTION', bytes('DEL', 'b')],
+    ['MESH-AS', 'default', '~* &* +@all', bytes('GET', 'b')],
+  ])
+    assert.match(forwarded(...words), /NOPERM/, String(words[0]))
+  assert.match(admin.call('GET b'), /secret/)
+  assert.equal(
+    forge(mesh, edge, primaryId, verbs.nodeCommand, [false, false], bytes('CLIENT', 'PAUSE', '9')),
+    'failed',
+  )
+
+  const listener = at(primary)
+  listener.call('PSUBSCRIBE *')
+  for (const channel of ['d', 'c'])
+    edge.mesh.pubsub.relay.publish(edge.node.executor.call.session, Args.from('PUBLISH', channel, 'm'))
+  assert.doesNotMatch(listener.take(), /"d"/)
+  const heard: string[] = []
+  edge.mesh.pubsub.relay.onMessages = (_count, frame, start, end) =>
+    void heard.push(frame.toString('latin1', start, end))
+  for (const channel of ['d', 'c']) admin.call(`PUBLISH ${channel} for-${channel}`)
+  mesh.world.runFor(50)
+  assert.deepEqual(heard.join().match(/for-./g), ['for-c'])
+
+  for (const verb of [verbs.libraries, verbs.scripts]) {
+    const catalog = new Catalog({ onChanged() {} })
+    const sync = new CatalogSync(catalog, {
+      peers: edge.mesh.pool,
+      handlers: new Verbs(),
+      verb,
+      isValid: () => true,
+    })
+    catalog.flush(edge.mesh.clock.wallMs())
+    let isTaken: boolean | undefined
+    sync.send(primaryId, [], (digest) => void (isTaken = digest !== undefined))
+    runUntil(mesh, 'the outcome', () => isTaken !== undefined)
+    assert.equal(isTaken, false, verb.name)
+  }
+  for (const verb of [verbs.users, verbs.flush, verbs.order])
+    assert.equal(isOpenToEdgeKeys(verb), false, verb.name)
+})
+
+test('a signature that one node has taken is refused by the others', () => {
+  const { mesh } = sceneOf()
+  const timeMs = Math.floor(mesh.nodes[0]!.mesh.clock.wallMs())
+  const use = (number: number): string => {
+    let novelty: string | undefined
+    mesh.nodes[number]!.mesh.signatures.use(timeMs, Buffer.alloc(32, 7), (found) => void (novelty = found))
+    runUntil(mesh, 'the verdict', () => novelty !== undefined)
+    return novelty!
+  }
+  assert.deepEqual([0, 1, 2, 0].map(use), ['new', 'used', 'used', 'used'])
+})
