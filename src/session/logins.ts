@@ -63,7 +63,9 @@ export function renewLogins(node: NodeState, wasKnown: boolean): void {
     const isOver =
       user === undefined || (needsSameLogin && !keepsLogins(old, user)) || !mayGoOn(node, session, user)
     session.user = isOver ? powerlessUser(old.name) : user
-    if (isOver) disconnect(node, session, session.connection.isAnswering)
+    // A user may have deleted itself, alone or in a transaction.
+    if (isOver)
+      disconnect(node, session, session.lastCommand.startsWith('acl|') || session.connection.isAnswering)
   }
 }
 

@@ -176,7 +176,6 @@ export const verbs = {
   outcome: {
     number: 57,
     name: 'outcome',
-    isForEdgeKeys: true,
     isPausable: true,
     fields: [isCount],
     bodyBytesMax: 0,
@@ -423,7 +422,6 @@ export const verbs = {
     ...notice,
     number: 66,
     name: 'client-name',
-    isForEdgeKeys: true,
     fields: [isU32],
     answer: { fields: [isText(256), isText(256)], bodyBytesMax: 0 },
   },

@@ -21,15 +21,12 @@ export class AclLog {
   entriesMax = 128
   /** The latest first. */
   entries: (AclEvent & { readonly count: number })[] = []
-  /** Since the start, by reason. */
-  readonly counts = { auth: 0, command: 0, key: 0, channel: 0 }
 
   add(given: AclEvent): void {
     const [object, userName, clientInfo] = [given.object, given.userName, given.clientInfo].map(shortened)
     const event = { ...given, object: object!, userName: userName!, clientInfo: clientInfo! }
     const at = this.entries.slice(0, LOOKED_AT_MAX).findIndex((entry) => isRepeated(entry, event))
     const count = at === -1 ? 1 : this.entries.splice(at, 1)[0]!.count + 1
-    this.counts[event.reason]++
     this.entries.unshift({ ...event, count })
     this.entries.length = Math.min(this.entries.length, this.entriesMax)
   }

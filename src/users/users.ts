@@ -2,7 +2,7 @@
  * Users [Machine]: the one set of ACL users of a mesh, as this node knows it. It is a catalog, so it travels like functions and
  * directives. A user comes from the first of these places that names it:
  *
- *   1. its own entry in the catalog, made by ACL SETUSER, or the tombstone of ACL DELUSER
+ *   1. its own entry in the catalog, made by ACL SETUSER or LOAD, or the tombstone of a deleted user
  *   2. the entry with all users of a file. Each node that has users in its files makes this entry when it starts, so the file of
  *      the node that has started last counts: a rolling restart brings in an edited file, and removes the users that it lacks
  *   3. for the default user: requirepass
@@ -28,7 +28,7 @@ const TEXT_LENGTH_MAX = 65_536
 const CARRIED_MAX = 256
 const LOCKOUT =
   'This change would leave no user who can log in and run ACL SETUSER. Create another administrator first'
-const FULL = 'The mesh has no room for more users. ACL SAVE and ACL LOAD free the room of deleted users'
+const FULL = 'The mesh has no room for more users. Delete some'
 
 /** The entries of a change, or why it is refused. */
 export type UsersChange = readonly CatalogEntry[] | string
@@ -156,13 +156,17 @@ export class Users {
     return this.#locksOut(rest) ? LOCKOUT : this.#put(entries, nowMs)
   }
 
-  /** ACL LOAD: the users of the file replace all others. */
+  /** ACL LOAD: the users of the file replace all others. Each gets an entry, so that no node brings back its older file. */
   load(readFile: (path: string) => string, nowMs: number): UsersChange {
     const users = this.#readFiles(readFile)
     if (typeof users === 'string') return `${users}. WARNING: no ACL changes have been made`
-    if (this.#locksOut(new Map([[DEFAULT_USER, this.#byRequirepass()], ...users]))) return LOCKOUT
-    this.catalog.flush(nowMs)
-    const entries = this.#put([{ name: FILE, source: fileTextOf(users.values()) }], nowMs)
+    const all = new Map([[DEFAULT_USER, this.#byRequirepass()], ...users])
+    if (this.#locksOut(all)) return LOCKOUT
+    const changes = [...new Set([...users.keys(), ...this.toSave().map(({ name }) => name)])].map((name) => {
+      const user = all.get(name)
+      return { name, source: user === undefined ? null : textOf(user) }
+    })
+    const entries = this.#put(changes, nowMs)
     this.onSaved()
     return entries
   }

@@ -1,11 +1,13 @@
 /*
  * ACL users in a mesh: one set for all nodes, every way in, nodes that were away, and edge keys.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { ADMIN, NO_AUTH, NOSCRIPT } from '../../src/commands/command.ts'
 import type { CommandRow } from '../../src/commands/command-row.ts'
+import { findDirective } from '../../src/config/directives.ts'
 import { CatalogSync } from '../../src/replication/catalog-sync.ts'
 import { headOf, requestBody } from '../../src/routing/forwarding/forward-codec.ts'
 import { Catalog } from '../../src/scripting/catalog.ts'
@@ -123,6 +125,28 @@ test('the file of the node that has started last gives the users of all nodes', 
   assert.deepEqual(mesh.up.map(namesAt), ['b,c,default', 'b,c,default', 'b,c,default'])
 })
 
+test('a node that was away during ACL LOAD does not bring back its older file', () => {
+  const { mesh, other, replica } = sceneOf(() => ({ user: 'a on >p\nb on >p' }))
+  mesh.crash(other, false)
+  const { config, users } = mesh.nodes[replica]!.node.state
+  config.assign(findDirective('user')!, 'b on nopass', 'file')
+  users.load(() => '', mesh.nodes[replica]!.mesh.clock.wallMs())
+  mesh.world.runFor(2000)
+  mesh.start(other)
+  runUntilCalm(mesh)
+  assert.deepEqual(mesh.up.map(namesAt), ['b,default', 'b,default', 'b,default'])
+  assert.ok(mesh.up.every(({ node }) => node.state.users.get('b')!.needsNoPassword))
+})
+
+test('a user that deletes itself gets its reply, and is disconnected', () => {
+  const { at, mesh, replica } = sceneOf()
+  const client = at(replica)
+  client.call('ACL SETUSER u on >p +@all')
+  client.call('AUTH u p')
+  assert.match(client.call('ACL DELUSER u'), /1/)
+  runUntil(mesh, 'the connection is closed', () => client.state.isClosed, 1)
+})
+
 test('CONFIG SET requirepass replaces the passwords of a default user that has rules of its own', () => {
   const { at, other, replica } = sceneOf()
   const admin = at(replica)
@@ -235,7 +259,7 @@ test('data nodes check every request of a link with an edge key against its user
     runUntil(mesh, 'the outcome', () => isTaken !== undefined)
     assert.equal(isTaken, false, verb.name)
   }
-  for (const verb of [verbs.users, verbs.flush, verbs.order])
+  for (const verb of [verbs.users, verbs.flush, verbs.order, verbs.outcome, verbs.clientName])
     assert.equal(isOpenToEdgeKeys(verb), false, verb.name)
 })
 
