@@ -110,7 +110,8 @@ export class NodeApi {
       method: input === undefined ? 'GET' : 'POST',
       headers: {
         'content-type': 'application/json',
-        ...(this.#token && { authorization: `Bearer ${this.#token}` }),
+        // Also without a token: a GET without this header may only read.
+        authorization: `Bearer ${this.#token}`,
       },
       ...(socket === undefined
         ? { agent: false }
