@@ -7,7 +7,9 @@ import { pause } from '../soak/workload.ts'
 
 async function request<Body>({ httpUrl }: EmbeddedNode, path: string, body?: unknown): Promise<Body> {
   const post = { method: 'POST', body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }
-  return (await (await fetch(httpUrl + path, body === undefined ? {} : post)).json()) as Body
+  return (await (
+    await fetch(httpUrl + path, body === undefined ? { headers: { authorization: 'Bearer local' } } : post)
+  ).json()) as Body
 }
 
 test('an embedded edge node serves REST, shows its mesh, and passes the checkup', async (context) => {

@@ -29,7 +29,12 @@ const wait: Trigger = async () => {}
 /** The method fails once, at the node that calls it first. With `placement together` the first node is the primary. */
 const ENTRIES: readonly (readonly [where: string, prototype: object, method: string, trigger: Trigger])[] = [
   ['the request of a client', Router.prototype, 'onWritten', write],
-  ['a REST request', Router.prototype, 'onWritten', (node) => fetch(`${node.httpUrl}/set/key/new`)],
+  [
+    'a REST request',
+    Router.prototype,
+    'onWritten',
+    (node) => fetch(`${node.httpUrl}/set/key/new`, { method: 'POST' }),
+  ],
   ['the frame of a peer', Replica.prototype, 'onEffects', write],
   ['the end of a round', Batches.prototype, 'flush', write],
   ['a timer', Batches.prototype, 'onTick', wait],

@@ -79,12 +79,12 @@ test('the replies of all unfinished requests are limited, and the request that h
     await blocked(1)
     const small = hold(2000)
     assert.match(String((await large).json.error), /^ERR too many large responses/)
-    await stage.request('GET', '/rpush/list/a')
+    await stage.request('POST', '/rpush/list/a')
     assert.equal((await small).status, 200)
     // Requests that have ended in any way hold nothing.
     const last = hold(4900)
     await blocked(1)
-    await stage.request('GET', '/rpush/list/a')
+    await stage.request('POST', '/rpush/list/a')
     assert.equal((await last).status, 200)
   }))
 

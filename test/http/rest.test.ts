@@ -27,7 +27,10 @@ async function rest(
   const body = typeof json === 'string' || json instanceof Buffer ? json : JSON.stringify(json)
   const response = await fetch(
     stage.url + path,
-    json === undefined ? { headers } : { method: 'POST', body, headers },
+    // A GET without an Authorization header may only read.
+    json === undefined
+      ? { headers: { ...(path.includes('_token=') ? {} : { authorization: 'Bearer' }), ...headers } }
+      : { method: 'POST', body, headers },
   )
   assert.ok(response.headers.get('upstash-sync-token'), path)
   return `${response.status} ${(await response.text()).trimEnd()}`
@@ -333,7 +336,7 @@ test('a blocking command waits, and takes no element after its client has left',
   withStage({}, {}, async (stage) => {
     const blocked = (count: number) =>
       eventually(`${count} blocked`, () => stage.node.state.clients.figures().blocked === count)
-    const leaver = await stage.connect('GET /blpop/list/0 HTTP/1.1\r\nhost: localhost\r\n\r\n')
+    const leaver = await stage.connect('POST /blpop/list/0 HTTP/1.1\r\nhost: localhost\r\n\r\n')
     await blocked(1)
     const waiting = rest(stage, '/blpop/list/0')
     await blocked(2)

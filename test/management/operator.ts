@@ -48,7 +48,7 @@ export async function callApi(
   const response = await fetch(url, {
     method,
     body: JSON.stringify(json),
-    headers: { 'content-type': 'application/json', ...headers },
+    headers: { 'content-type': 'application/json', authorization: 'Bearer', ...headers },
   })
   const { ok, status } = response
   const type = response.headers.get('content-type')!.split(';')[0]!

@@ -53,6 +53,7 @@ const CHANGES_BY_ITSELF = /\b(?:mesh|cluster|info|dbsize|get|set|readyz|status|e
 
 /** Why a block may stay unrun, as written on the page. */
 export const REASONS: Readonly<Record<string, string>> = {
+  certificates: 'needs the certificates of a CA; test/process/tls.test.ts uses these directives',
   docker: 'containers need a docker daemon',
   collector: 'needs the OpenTelemetry SDK and a collector',
   prometheus: 'the file of another program',

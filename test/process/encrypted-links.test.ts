@@ -31,7 +31,9 @@ async function relayed(context: TestContext, flags: readonly string[], newMeddle
 
 /** The findings of the doctor for one check, a line each. */
 async function doctor({ port }: MeshMember, check: string): Promise<string> {
-  const response = await fetch(`http://127.0.0.1:${port + 2000}/cluster/doctor`)
+  const response = await fetch(`http://127.0.0.1:${port + 2000}/cluster/doctor`, {
+    headers: { authorization: 'Bearer local' },
+  })
   const { findings } = (await response.json()) as {
     findings: { check: string; level: string; text: string }[]
   }

@@ -7,6 +7,9 @@
 import type { Case } from '../script.ts'
 
 export const COMMANDS: readonly string[] = [
+  // acl
+  `acl -2, acl|cat -2, acl|deluser -3, acl|dryrun -4, acl|genpass -2, acl|getuser 3, acl|help 2, acl|list 2, acl|load 2,
+   acl|log -2, acl|save 2, acl|setuser -3, acl|users 2, acl|whoami 2`,
   // bitmap
   `bitcount -2, bitfield -2, bitfield_ro -2, bitop -4, bitpos -3, getbit 3, setbit 4`,
   // scripting
