@@ -30,6 +30,7 @@ const OUR_CHANGES: Readonly<Record<string, string>> = {
   'replica-priority': 'members agree about it when the node joins',
   'cluster-announce-ip': ANNOUNCED_AT_START,
   'cluster-announce-port': ANNOUNCED_AT_START,
+  'cluster-announce-tls-port': ANNOUNCED_AT_START,
   'cluster-announce-bus-port': ANNOUNCED_AT_START,
   'slave-priority': 'members agree about it when the node joins',
   activedefrag: 'the oracle refuses for want of its own allocator',

@@ -10,7 +10,8 @@ import { defaultHttpLimits } from '../../src/http/protocol/limits.ts'
 import { eventually } from '../support/eventually.ts'
 import { withStage } from './http-stage.ts'
 
-const get = (path: string): string => `GET ${path} HTTP/1.1\r\nhost: localhost\r\n\r\n`
+const get = (path: string): string =>
+  `GET ${path} HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer\r\n\r\n`
 const post = (headers: string, body: string): string =>
   `POST /p HTTP/1.1\r\nHost: h\r\n${headers}\r\n\r\n${body}`
 const CHUNKED = 'Transfer-Encoding: chunked'

@@ -131,12 +131,7 @@ test('the page of a node without tokens', { timeout: 600_000 }, async (context) 
       await session.send('Network.enable')
       await tab.goto(`http://${attacker}:${(server.address() as AddressInfo).port}/${victim}:${port}`)
       await eventually('the node has answered all attacks', () => statuses.length >= 8, 60_000)
-      // Without that header <script src> is answered, but the browser does not run JSON.
-      assert.equal(
-        statuses.filter((status) => status < 400).length,
-        victim === 'cache.test' ? 1 : 0,
-        `${statuses}`,
-      )
+      assert.equal(statuses.filter((status) => status < 400).length, 0, `${statuses}`)
       assert.equal(show(await client.call('EXISTS', 'attacked')), ':0')
       assert.equal(await tab.frameLocator('[name=framed]').locator('#mesh').count(), 0)
       await tab.close()
