@@ -20,6 +20,8 @@ import type { CommandRow } from '../command-row.ts'
 const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.'
 /** As long as a starting node parks a request for a key. */
 const WAIT_MS = 10_000
+/** Scripts wait for the PONG of one node before they start the next one, without which the first finds no mesh. */
+const NEED_NO_USERS = new Set(['ping', 'quit'])
 
 /** By session: the user that the authenticator has named, if any; null while it decides. */
 const outcomes = new WeakMap<Session, string | undefined | null>()
@@ -49,7 +51,7 @@ export function mustWait(
   const isWrong = given !== undefined && userWith(node, given, () => isFromThisMachine(session)) === undefined
   if (
     !users.isKnown &&
-    (isWrong || (given === undefined && session.user === UNDECIDED && row.name !== 'quit'))
+    (isWrong || (given === undefined && session.user === UNDECIDED && !NEED_NO_USERS.has(row.name)))
   ) {
     const nowMs = ports.monotonicUs() / 1000
     // The later requests of a pipeline do not wait again.

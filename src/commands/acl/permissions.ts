@@ -5,8 +5,10 @@
  * The coordinator checks a request, once. Only the commands of a script and of a transaction are checked where they run, so such a
  * request takes the rules of its user along (routing/forwarding/user-wrapper.ts).
  */
+
 import type { Args } from '../../../resp/index.ts'
 import { clientLine } from '../../session/client-line.ts'
+import { UNDECIDED } from '../../session/logins.ts'
 import type { Session } from '../../session/session.ts'
 import type { AclEvent } from '../../users/acl-log.ts'
 import { type CommandNames, READS, type Selector, WRITES } from '../../users/selector.ts'
@@ -121,7 +123,7 @@ export function refusalOf(
   way: keyof typeof ERRORS,
 ): string | undefined {
   const { user } = session
-  const denial = denialOf(call, user, row, args)
+  const denial = user === UNDECIDED && row.name === 'ping' ? undefined : denialOf(call, user, row, args)
   if (denial === undefined) return undefined
   const { at, reason } = denial
   if (reason === 'BY' || reason === 'GET') return sortError(reason)
