@@ -8,7 +8,8 @@ import { createRequire } from 'node:module'
 
 const load = createRequire(import.meta.url)
 const { createHash } = process.getBuiltinModule('node:crypto')
-const { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } = process.getBuiltinModule('node:fs')
+const { closeSync, existsSync, fstatSync, openSync, readdirSync, readSync, rmSync, writeFileSync } =
+  process.getBuiltinModule('node:fs')
 const { basename, dirname, join } = process.getBuiltinModule('node:path')
 const { Script } = process.getBuiltinModule('node:vm')
 
@@ -20,10 +21,38 @@ function cachePathOf(path: string, source: Buffer): string {
   return `${path}.${createHash('sha256').update(`${path}\0`).update(source).digest('hex').slice(0, 32)}${ENDING}`
 }
 
-/** The bundle must be ASCII. */
+/** The memory is resizable, so that `free` returns it at once. An idle node would keep these megabytes until its first collection. */
+function read(path: string, before = '', after = ''): Buffer {
+  const file = openSync(path, 'r')
+  try {
+    const { size } = fstatSync(file)
+    const length = before.length + size + after.length
+    const bytes = Buffer.from(new ArrayBuffer(length, { maxByteLength: length }), 0, length)
+    let at = bytes.write(before)
+    for (let count = 1; count > 0 && at < length - after.length; at += count)
+      count = readSync(file, bytes, at, length - after.length - at, null)
+    bytes.write(after, at)
+    return bytes
+  } finally {
+    closeSync(file)
+  }
+}
+
+function free(bytes: Buffer | undefined): void {
+  ;(bytes?.buffer as ArrayBuffer | undefined)?.resize(0)
+}
+
+/** The bundle must be ASCII. It is wrapped here, because joining strings would copy it. */
+function sourceOf(path: string): Buffer {
+  return read(path, '(function(require,module,__filename){', '\n})')
+}
+
+/** Frees both buffers. */
 function run(path: string, source: Buffer, cachedData?: Buffer) {
-  const code = `(function(require,module,__filename){${source.toString('latin1')}\n})`
+  const code = source.toString('latin1')
+  free(source)
   const script = new Script(code, { filename: path, ...(cachedData && { cachedData }) })
+  free(cachedData)
   const module: { exports?: unknown } = {}
   script.runInThisContext()(createRequire(path), module, path)
   return { script, exports: module.exports }
@@ -35,12 +64,12 @@ export async function saveCodeCache<Exports>(
   warmUp?: (exports: Exports) => Promise<void>,
 ): Promise<string> {
   const path = load.resolve(name)
-  const source = readFileSync(path)
+  const source = sourceOf(path)
+  const cachePath = cachePathOf(path, source)
   const { script, exports } = run(path, source)
   await warmUp?.((await exports) as Exports)
   for (const old of readdirSync(dirname(path)))
     if (old.startsWith(`${basename(path)}.`) && old.endsWith(ENDING)) rmSync(join(dirname(path), old))
-  const cachePath = cachePathOf(path, source)
   writeFileSync(cachePath, script.createCachedData())
   return cachePath
 }
@@ -49,12 +78,13 @@ export function requireWithCodeCache(name: string): unknown {
   const path = load.resolve(name)
   // Only the loader of Node.js reads source maps.
   if (process.sourceMapsEnabled && existsSync(`${path}.map`)) return load(path)
-  const source = readFileSync(path)
+  const source = sourceOf(path)
   let cachedData: Buffer
   try {
-    cachedData = readFileSync(cachePathOf(path, source))
+    cachedData = read(cachePathOf(path, source))
   } catch {
     // There is none, or this user may not read it.
+    free(source)
     return load(path)
   }
   return run(path, source, cachedData).exports
