@@ -172,7 +172,7 @@ class Listener implements RunningServer {
   }
 
   adopt(client: TlsClient): void {
-    this.#onAccepted(new TlsOutlet(client, this.#events))
+    this.#onAccepted(new TlsOutlet(client, this.#chunk, this.#events))
   }
 
   flush(): void {

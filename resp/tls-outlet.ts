@@ -1,14 +1,16 @@
 /**
  * TLS outlet [Adapter]: the socket of one client after its TLS handshake, as its connection uses it.
  *
- * The shortcuts of socket-outlet.ts do not work here: a TLS socket reads into its own memory, ends no write at once, and aborts
- * the process at a second `_write`. So this outlet uses the stream.
+ * A TLS socket ends no write at once, and aborts the process at a second `_write`. So this outlet writes through the stream,
+ * which socket-outlet.ts does not.
  */
+
 import { Buffer } from 'node:buffer'
 import type { TLSSocket } from 'node:tls'
 import type { Connection } from './connection.ts'
 import { slabBytes } from './slab-pool.ts'
 import { type ClientOutlet, endpoint, type SocketEvents } from './socket-outlet.ts'
+import { encryptsAtOnce, readInto } from './tls-shortcuts.ts'
 
 /** The stream would encrypt all that it is given at once, into as much memory again, and report no progress until the end. */
 const pieceBytes = 262144
@@ -39,13 +41,13 @@ export class TlsOutlet implements ClientOutlet {
   readonly #events: SocketEvents
   #isClosing = false
 
-  constructor({ certificateName = '', socket }: TlsClient, events: SocketEvents) {
+  constructor({ certificateName = '', socket }: TlsClient, chunk: Buffer, events: SocketEvents) {
     this.socket = socket
     this.certificateName = certificateName
     this.remote = endpoint(socket.remoteAddress, socket.remotePort)
     this.local = endpoint(socket.localAddress, socket.localPort)
     this.#events = events
-    socket.on('data', (chunk: Buffer) => socket.destroyed || events.onRead(this, chunk))
+    readInto(socket, chunk, (bytes) => socket.destroyed || events.onRead(this, bytes))
     // After an error of TLS, such as a changed record, node:tls leaves the socket open.
     socket.on('error', () => socket.destroy())
     socket.on('end', () => events.onEnd(this))
@@ -54,9 +56,9 @@ export class TlsOutlet implements ClientOutlet {
 
   write(bytes: Buffer): number {
     if (this.socket.destroyed) return this.queuedBytes
-    // Short output is copied and counts as sent. Otherwise each reply would cost its connection a new slab.
+    // Short output counts as sent. Otherwise each reply would cost its connection a new slab.
     if (this.queuedBytes === 0 && this.socket.writableLength + bytes.length <= slabBytes) {
-      this.socket.write(Buffer.from(bytes))
+      this.socket.write(encryptsAtOnce(this.socket) ? bytes : Buffer.from(bytes))
       return 0
     }
     for (let at = 0; at < bytes.length; at += pieceBytes)

@@ -107,7 +107,7 @@ export class HttpAdapter {
   adopt(client: TlsClient): void {
     const needsCertificate = this.#context.node.state.config.text('tls-auth-clients') === 'yes'
     this.#onAccepted(
-      (events) => new TlsOutlet(client, events),
+      (events) => new TlsOutlet(client, this.#chunk, events),
       needsCertificate && client.certificateName === undefined,
     )
   }

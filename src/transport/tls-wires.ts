@@ -10,7 +10,7 @@ import { Buffer } from 'node:buffer'
 import { constants } from 'node:crypto'
 import type { Duplex } from 'node:stream'
 import type { SecureContext, TLSSocket, TlsOptions } from 'node:tls'
-import { SlabPool, slabBytes } from '../../resp/index.ts'
+import { encryptsAtOnce, readInto } from '../../resp/index.ts'
 import type { Guard } from '../assertion.ts'
 import type { Credentials, Tls } from './certificate-files.ts'
 import { frameOf, HeaderCodec, TLS_HANDSHAKE } from './frame.ts'
@@ -39,8 +39,7 @@ export class TlsEncryption implements Encryption {
   readonly #keys: MeshKeys
   readonly #certificates: { readonly current: Credentials } | undefined
   readonly #guard: Guard
-  readonly #slabs = new SlabPool()
-  /** All dialled sockets read into this buffer. Node.js does not offer that for accepted ones. A record of TLS is never longer. */
+  /** All sockets read into this buffer. A record of TLS is never longer. */
   readonly #chunk = Buffer.allocUnsafeSlow(16384)
   #pskContext: SecureContext | undefined
 
@@ -58,7 +57,7 @@ export class TlsEncryption implements Encryption {
   }
 
   dial(raw: Duplex, events: WireEvents): Wire {
-    const wire = new TlsWire(raw, this.#guard, this.#failure, this.#slabs)
+    const wire = new TlsWire(raw, this.#guard, this.#failure)
     const key = this.#keys.first
     wire.isWrapped = true
     wire.events = events
@@ -70,16 +69,10 @@ export class TlsEncryption implements Encryption {
         secureContext === undefined
           ? { secureContext: this.#contextForPsk(), pskCallback }
           : { secureContext }
-      const callback = (length: number): boolean => {
-        wire.onRead(this.#chunk.subarray(0, length))
-        return true
-      }
-      const reading = { onread: { buffer: this.#chunk, callback } }
       // Nodes are dialled by addresses that change, so a certificate need not name its host. Redis does the same.
       const socket = this.#tls.connect({
         ...COMMON,
         ...proof,
-        ...reading,
         socket: raw,
         checkServerIdentity: () => undefined,
       })
@@ -94,7 +87,7 @@ export class TlsEncryption implements Encryption {
   }
 
   accept(raw: Duplex, accept: (wire: Wire) => WireEvents): void {
-    const wire = new TlsWire(raw, this.#guard, this.#failure, this.#slabs)
+    const wire = new TlsWire(raw, this.#guard, this.#failure)
     wire.events = accept(wire)
     const onFirstBytes = (bytes: Buffer): void => {
       if (wire.isClosed) return
@@ -143,7 +136,7 @@ export class TlsEncryption implements Encryption {
     if (wire.isClosed) return false
     const hasCertificate = socket.getPeerCertificate()?.raw !== undefined
     if (this.#certificates === undefined ? !hasCertificate : hasCertificate && socket.authorized) {
-      wire.open(socket)
+      wire.open(socket, this.#chunk)
       return true
     }
     const why = hasCertificate ? `TLS says ${socket.authorizationError}.` : 'It has shown none.'
@@ -158,7 +151,6 @@ export class TlsEncryption implements Encryption {
 
 class TlsWire implements Wire {
   events: WireEvents | undefined
-  readonly onRead: (chunk: Buffer) => void
   binding: Buffer = nothing
   isClosed = false
   /** The raw socket belongs to TLS. */
@@ -169,19 +161,14 @@ class TlsWire implements Wire {
   readonly #guard: Guard
   /** What a failed handshake means. */
   readonly #failure: WireEnd
-  readonly #slabs: SlabPool
-  /** The copies that TLS has not written yet, oldest first. */
-  readonly #copies: Buffer[] = []
   #socket: TLSSocket | undefined
   #end: WireEnd | undefined
   #writesCount = 0
 
-  constructor(raw: Duplex, guard: Guard, failure: WireEnd, slabs: SlabPool) {
-    this.#slabs = slabs
+  constructor(raw: Duplex, guard: Guard, failure: WireEnd) {
     this.#raw = raw
     this.#guard = guard
     this.#failure = failure
-    this.onRead = guard((chunk: Buffer) => this.isClosed || this.events!.onBytes(chunk))
     raw.on('error', this.onError)
     const onClose = (): void => {
       this.isClosed = true
@@ -205,10 +192,14 @@ class TlsWire implements Wire {
     this.#raw.destroy()
   }
 
-  open(socket: TLSSocket): void {
+  open(socket: TLSSocket, chunk: Buffer): void {
     this.#socket = socket
     this.binding = socket.exportKeyingMaterial(32, 'EXPORTER-Channel-Binding', nothing)
-    socket.on('data', this.onRead)
+    readInto(
+      socket,
+      chunk,
+      this.#guard((bytes: Buffer) => this.isClosed || this.events!.onBytes(bytes)),
+    )
   }
 
   /** Tells a node why, in the first frame that it expects. */
@@ -232,13 +223,7 @@ class TlsWire implements Wire {
       return false
     }
     this.#writesCount++
-    // Node.js has a pool for short buffers. Only the first write gets a slab, so writes to a slow peer hold little memory.
-    const copy =
-      this.#writesCount === 1 && bytes.length >= Buffer.poolSize / 2 && bytes.length <= slabBytes
-        ? this.#slabs.take()
-        : Buffer.allocUnsafe(bytes.length)
-    this.#copies.push(copy)
-    socket.write(copy.subarray(0, bytes.copy(copy)), this.#onWritten)
+    socket.write(encryptsAtOnce(socket) ? bytes : Buffer.from(bytes), this.#onWritten)
     return true
   }
 
@@ -259,11 +244,7 @@ class TlsWire implements Wire {
     this.#socket?.resume()
   }
 
-  readonly #onWritten = (error?: Error | null): void => {
-    const copy = this.#copies.shift()!
-    this.#writesCount--
-    if (!error && copy.length === slabBytes) this.#slabs.give(copy)
-  }
+  readonly #onWritten = (): void => void this.#writesCount--
 
   #writeFrom(bytes: Buffer, start: number): void {
     const end = Math.min(bytes.length, start + PIECE_BYTES)
