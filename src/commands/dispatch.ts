@@ -14,7 +14,7 @@ import type { Session, SessionTracer } from '../session/session.ts'
 import type { Transaction } from '../session/transaction.ts'
 import type { Eviction } from '../store/eviction/eviction.ts'
 import { carriedBytesMax } from '../transport/frame.ts'
-import { mustWait } from './acl/login.ts'
+import { forgetOutcome, mustWait } from './acl/login.ts'
 import { refusalOf } from './acl/permissions.ts'
 import { OUT_OF_MEMORY } from './arguments.ts'
 import { ALLOW_BUSY, DENYOOM, MAY_REPLICATE, NO_AUTH, NO_MULTI, PUBSUB, READONLY, WRITE } from './command.ts'
@@ -389,6 +389,7 @@ export class Dispatch {
   }
 
   #reject(session: Session, row: CommandRow | null, error: string): null {
+    forgetOutcome(session)
     const statistics = this.#node.statistics
     if (!session.isProxied) statistics.countError(error.slice(0, error.indexOf(' ')))
     if (row !== null && !session.isProxied) statistics.rejectedCalls[row.number]!++

@@ -140,3 +140,20 @@ test('doctor names users without a password, and users that a restart of all nod
   stage.say('CONFIG', 'REWRITE')
   assert.doesNotMatch(texts(), /would undo/)
 })
+
+test('what the authenticator says about a refused AUTH does not count for the next one', () => {
+  const stage = new NodeStage()
+  stage.say('ACL', 'SETUSER', 'app', 'on', '+@all')
+  const decisions: (() => void)[] = []
+  stage.node.state.authenticator = ({ password }, decide) =>
+    void decisions.push(() => decide(password === 'right' ? 'app' : undefined))
+  const logIn = (password: string): string => {
+    const early = stage.say('AUTH', 'anybody', password)
+    decisions.shift()?.()
+    return early + stage.say('PING')
+  }
+  stage.say('SUBSCRIBE', 'news')
+  assert.match(logIn('right'), /^-ERR Can't execute 'auth'/)
+  stage.say('UNSUBSCRIBE')
+  assert.match(logIn('wrong'), /^-WRONGPASS/)
+})

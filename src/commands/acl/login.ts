@@ -84,7 +84,7 @@ export function logIn({ args, node, nowMs, reply, row, session }: Call): boolean
   return true
 }
 
-/** Call when AUTH or HELLO has run, whatever it has replied: an outcome is for one request. */
+/** Call when AUTH or HELLO has run or was refused: an outcome is for one request. */
 export function forgetOutcome(session: Session): void {
   outcomes.delete(session)
 }
