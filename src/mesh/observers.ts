@@ -4,10 +4,11 @@
  * node reaches the other edge nodes through the data node that passes its messages on.
  */
 
-import { Args, defaultParserLimits, READY, RequestParser, replyEnd } from '../../resp/index.ts'
+import { type Args, replyEnd } from '../../resp/index.ts'
 import { Call } from '../commands/call.ts'
 import { NOTHING } from '../routing/forwarding/merge-replies.ts'
 import { RequestWriter } from '../routing/forwarding/request-writer.ts'
+import { requestIn } from '../routing/forwarding/sub-request-sender.ts'
 import { BriefWaits } from '../routing/pubsub/brief-waits.ts'
 import { SubscriberCounts } from '../routing/pubsub/subscriber-counts.ts'
 import type { Clock } from '../scheduling/clock.ts'
@@ -147,10 +148,8 @@ export class MeshObservers implements OtherNodes {
   /** Undefined: a peer may not ask for this. It is no request of a client of this node, so no statistics count it. */
   #runHere(request: Buffer, isResp3: boolean, user: User): Buffer | undefined {
     const { dispatch, effects, space, state, table } = this.#parts.node
-    const parser = new RequestParser(defaultParserLimits())
-    const args = new Args()
-    parser.feed(request)
-    if (parser.next(args, true) !== READY || args.count < 2) return undefined
+    const args = requestIn(request)
+    if (args === undefined || args.count < 2) return undefined
     const row = table.find(args)?.subrows.get(args.text(1).toLowerCase())
     if (row === undefined || !NODE_COMMANDS.test(row.fullName) || !row.acceptsCount(args.count))
       return undefined

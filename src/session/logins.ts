@@ -1,8 +1,10 @@
 /**
  * Logins [Rule]: who a session is: at its start, after a password, and when the users of the mesh change.
  */
+
 import { isOwnAddress } from '../transport/own-addresses.ts'
 import { admits, DEFAULT_USER, isOpen, mayHear, powerlessUser, type User } from '../users/user.ts'
+import { hostIn } from './announced-address.ts'
 import type { Credentials, NodeState } from './node-state.ts'
 import type { Session } from './session.ts'
 
@@ -11,8 +13,8 @@ export const UNDECIDED = powerlessUser(DEFAULT_USER)
 export const USERS_UNKNOWN =
   'LOADING this node has not heard the users of its mesh yet: try again or use another node. Until then it admits only an administrator on its own machine'
 
-export function isFromThisMachine({ connection: { remoteAddress } }: Session): boolean {
-  return isOwnAddress(remoteAddress.slice(0, remoteAddress.lastIndexOf(':')).replace(/^\[|\]$/g, ''))
+export function isFromThisMachine(session: Session): boolean {
+  return isOwnAddress(hostIn(session.connection.remoteAddress))
 }
 
 /** Gives a new or reset session the user of its certificate, or else the default user. */
