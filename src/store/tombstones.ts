@@ -72,6 +72,8 @@ export class Tombstones {
   readonly flushVersion = new Float64Array(DATABASE_COUNT)
   /** Per slot: a running sum over its removals, except expiries and those that a flush covers. */
   readonly sums = new Uint32Array(SLOT_COUNT)
+  /** Per slot: the same over its expiries. */
+  readonly expirySums = new Uint32Array(SLOT_COUNT)
   /** Tombstones up to this version may have been purged. */
   purgedUpTo = 0
   readonly purgeMarks = new PurgeMarks()
@@ -178,7 +180,7 @@ export class Tombstones {
     let ref = this.#find(slot, hash, database, key, start, end)
     if (ref !== 0 && !this.#isNewer(ref, version, term, removedMs)) return
     if (ref !== 0) {
-      this.sums[slot]! -= this.#addendOf(ref)
+      this.#addToSums(slot, ref, -1)
       this.#removeFromList(ref)
     } else {
       ref = this.entries.create(database, TYPE_TOMBSTONE, key, start, end, 0)
@@ -187,7 +189,7 @@ export class Tombstones {
       this.counters.added++
     }
     this.#write(ref, version, term, removedMs)
-    this.sums[slot]! += this.#addendOf(ref)
+    this.#addToSums(slot, ref, 1)
     this.#addToList(ref)
     this.purgeMarks.onTombstone(slot, version, term)
     while (this.count > this.limits.countMax || (this.count > 0 && this.usedBytes() > this.limits.bytesMax)) {
@@ -325,18 +327,20 @@ export class Tombstones {
     this.#remove(ref)
   }
 
-  /** The share of a tombstone in the sum of its slot. */
-  #addendOf(ref: number): number {
-    if (this.isFlushed(ref) || this.hasExpired(ref)) return 0
+  #addToSums(slot: number, ref: number, sign: 1 | -1): void {
+    if (this.isFlushed(ref)) return
     const version = this.entries.versionOf(ref)
     const word = Math.imul((version % 0x100000000) ^ this.entries.termOf(ref), 0x9e3779b1)
-    return (Math.imul(word ^ (word >>> 15), 0x85ebca6b) + Math.floor(version / 0x100000000)) >>> 0
+    const addend = (Math.imul(word ^ (word >>> 15), 0x85ebca6b) + Math.floor(version / 0x100000000)) >>> 0
+    const sums = this.hasExpired(ref) ? this.expirySums : this.sums
+    sums[slot]! += sign * addend
   }
 
   #recomputeSums(): void {
     this.sums.fill(0)
+    this.expirySums.fill(0)
     for (let ref = this.#oldest; ref !== 0; ref = this.#words(ref)[at(ref, NEWER_WORD)]!)
-      this.sums[this.slotOfRef(ref)]! += this.#addendOf(ref)
+      this.#addToSums(this.slotOfRef(ref), ref, 1)
   }
 
   /** True for a newer version, or for the same one when the removal turns out to be an expiry. */
@@ -373,7 +377,7 @@ export class Tombstones {
     const end = start + this.entries.keyLength(ref)
     const key = this.entries.keyBuffer(ref)
     const slot = this.#groups.slotOf(key, start, end)
-    this.sums[slot]! -= this.#addendOf(ref)
+    this.#addToSums(slot, ref, -1)
     this.#removeFromList(ref)
     this.#index.locate(slot, hashOf(this.#secret, key, start, end), ref)
     this.#index.removeFound()
@@ -405,6 +409,7 @@ export class Tombstones {
     this.entries.reset()
     this.#index.reset()
     this.sums.fill(0)
+    this.expirySums.fill(0)
     this.count = 0
     this.#oldest = 0
     this.#newest = 0

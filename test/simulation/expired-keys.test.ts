@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { DataMesh } from './data-mesh.ts'
-import { keyAt, ownerCountAt, runUntil, runUntilCalm, send, threeNodes } from './data-scenes.ts'
+import { keyAt, ownerCountAt, repeat, runUntil, runUntilCalm, send, threeNodes } from './data-scenes.ts'
 
 /** Longer than the tombstone of an expired key lives while no owner is away (src/store/tombstones.ts). */
 const ABSENCE_MS = 60_000
@@ -44,4 +44,39 @@ test('a node that the mesh had removed does not bring back the value before an e
   mesh.world.heal()
   runUntilCalm(mesh)
   assert.equal(send(mesh, 2, `GET ${key}`), 'nil')
+})
+
+function hasTombstone(mesh: DataMesh, number: number, key: string): boolean {
+  return mesh.nodes[number]!.node.space.tombstones!.look(0, Buffer.from(key), 0, key.length)
+}
+
+// Guards src/replication/owner-queries/digest-query-codec.ts, `hasNews`. Without these tombstones, a rolling restart
+// would leave nothing that refutes the older value of a node that is away.
+test('a node that restarts fetches the tombstones of expired keys, also where its entries are equal already', () => {
+  const mesh = threeNodes()
+  const tags = Array.from({ length: 10 }, (_, i) => `{${i}}`)
+  for (const tag of tags) assert.equal(send(mesh, 0, `SET ${tag}expired new PX 50`), 'OK')
+  mesh.world.runFor(500)
+  // These writes reach the new process before its recovery compares their slots.
+  const writers = tags.map((tag) => repeat(mesh, 0, `SET ${tag}hot 1`))
+  mesh.crash(2, false)
+  mesh.start(2)
+  runUntilCalm(mesh)
+  for (const writer of writers) writer.isStopped = true
+  assert.deepEqual(
+    tags.filter((tag) => !hasTombstone(mesh, 2, `${tag}expired`)),
+    [],
+  )
+})
+
+// Guards src/replication/rebalance/slot-stream.ts: an expired entry travels as its tombstone.
+test('a node that restarts learns of an expiry that no owner has acted on yet', () => {
+  const mesh = threeNodes()
+  for (const { node } of mesh.up) node.state.isActiveExpireOn = false
+  assert.equal(send(mesh, 0, 'SET key new PX 50'), 'OK')
+  mesh.world.runFor(100)
+  mesh.crash(2, false)
+  mesh.start(2)
+  runUntilCalm(mesh)
+  assert.equal(hasTombstone(mesh, 2, 'key'), true)
 })

@@ -19,7 +19,7 @@ const HOLDS_ALL = 0x80
 /** Not sent either: the requester has pulled everything that the owner has. */
 const PULLED = 0x40
 const CLAIM = 0x8000
-const WORDS = 3
+const WORDS = 4
 const SUMMARY_BYTES = WORDS * Int32Array.BYTES_PER_ELEMENT
 
 /** Writes the slots at these places of a query, as runs. The slots of a query are distinct. */
@@ -180,17 +180,20 @@ export class DigestReply {
   }
 
   /**
-   * Does this owner, or former owner, have something that this node lacks? Summaries leave out expired keys, but their
-   * tombstones may be news: when this node has nothing, or when it has entries and a complete owner has none.
+   * Does this owner, or former owner, have something that this node lacks? Equal summaries may differ in their expired keys,
+   * whose tombstones may be news: when this node has nothing, when it has entries and a complete owner has none, and when
+   * its copy is incomplete. Without the last rule, a rolling restart would lose them all.
    */
-  hasNews(place: number, own: SlotSummary): boolean {
+  hasNews(place: number, own: SlotSummary, isComplete: boolean): boolean {
     const flags = this.flags[place]!
     if ((flags & (OWNED | HELD)) === 0 || (flags & PULLED) !== 0) return false
     if (own.isEmpty) return (flags & EMPTY) === 0
-    if (this.isEqual(place, own)) return false
-    if ((flags & COMPLETE) !== 0) return true
     const at = place * WORDS
     const sums = this.#sums
+    const expiries = sums === null ? 0 : sums[at + 3]!
+    if (!isComplete && expiries !== 0 && expiries !== (own.expiries | 0)) return true
+    if (this.isEqual(place, own)) return false
+    if ((flags & COMPLETE) !== 0) return true
     return sums !== null && (sums[at] !== 0 || sums[at + 1] !== 0 || sums[at + 2] !== 0)
   }
 

@@ -2,10 +2,10 @@
  * Slot summary [Rule]: what owners compare of their slots before they compare keys. Equal summaries mean the same
  * entries with the same last writes, and the same tombstones. digest-query-codec.ts sends them.
  *
- *   i32 low | i32 high | u32 removals; before the first summary of a frame 16 f64 flush marks
+ *   i32 low | i32 high | u32 removals | u32 expiries; before the first summary of a frame 16 f64 flush marks
  *
- * Tombstones below a flush mark do not count: the mark covers them. Nor do those of expired keys: each owner makes its
- * own. Owners purge tombstones at different times, so summaries may differ although no owner missed anything; that
+ * Tombstones below a flush mark do not count: the mark covers them. Those of expired keys count only for an incomplete
+ * copy: each complete one makes its own. Owners purge tombstones at different times, so summaries may differ although no owner missed anything; that
  * costs a list of versions. A flush leaves a mark instead of tombstones, so marks are sent along.
  */
 import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
@@ -31,15 +31,15 @@ export class SlotSummary {
   low = 0
   high = 0
   removals = 0
-  /** All tombstones: a new owner needs those of expired keys too, or an older value could come back. */
-  tombstones = 0
+  /** The tombstones of expired keys: a new copy needs them too, or an older value could come back. */
+  expiries = 0
 
   /** Summarises this node's own slot. */
   measure(space: Keyspace, slot: number): void {
     this.low = space.digest.sums[slot << 1]!
     this.high = space.digest.sums[(slot << 1) + 1]!
     this.removals = space.tombstones?.sums[slot] ?? 0
-    this.tombstones = space.tombstones?.countIn(slot) ?? 0
+    this.expiries = space.tombstones?.expirySums[slot] ?? 0
   }
 
   /** No entry, and no removal that an owner might have missed. */
@@ -49,7 +49,7 @@ export class SlotSummary {
 
   /** No entry, and no tombstone of any kind. */
   get isEmpty(): boolean {
-    return this.isNothing && this.tombstones === 0
+    return this.isNothing && this.expiries === 0
   }
 
   isEqual(other: SlotSummary): boolean {
@@ -60,12 +60,14 @@ export class SlotSummary {
     out.u32(this.low)
     out.u32(this.high)
     out.u32(this.removals)
+    out.u32(this.expiries)
   }
 
   read(input: ByteReader): void {
     this.low = input.u32() | 0
     this.high = input.u32() | 0
     this.removals = input.u32()
+    this.expiries = input.u32()
   }
 }
 

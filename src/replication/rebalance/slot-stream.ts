@@ -10,7 +10,7 @@ import { carriedBytesMax } from '../../transport/frame.ts'
 import type { Arrival, Correspondent, Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { ExchangeParts, OwnerParts } from '../owner-queries/key-pull.ts'
-import { dropIfOversized, writeLiving, writeRemoval } from '../writes/entry-transfer.ts'
+import { dropIfOversized, writeLiving, writeRemovalOf } from '../writes/entry-transfer.ts'
 
 export interface SlotStreamEvents {
   /** The stream is about to request its next frame. False: it pauses, and `goOn` is called at the end of the pause. */
@@ -189,15 +189,12 @@ export class SlotStreamSource {
   }
 
   #writeEntries(slot: number, cursor: number): number {
-    const { entries, index, nowMs } = this.#parts.space
+    const { entries, index } = this.#parts.space
     const refs = this.#refs
     refs.length = 0
     let next = index.walk(slot, cursor, STEP_KEYS, refs)
-    // First read the expiry of all entries: their cells lie far apart, and so the cache misses overlap.
-    for (let at = 0; at < refs.length; at++) {
-      const expiryMs = entries.expiryOf(refs[at]!)
-      if ((expiryMs !== 0 && expiryMs <= nowMs) || this.#skips(entries.versionOf(refs[at]!))) refs[at] = 0
-    }
+    // First read the version of all entries: their cells lie far apart, and so the cache misses overlap.
+    for (let at = 0; at < refs.length; at++) if (this.#skips(entries.versionOf(refs[at]!))) refs[at] = 0
     for (let at = 0; at < refs.length; at++) {
       if (refs[at] !== 0) this.#writeEntry(refs[at]!)
       if (this.#out.length < this.limits.frameBytes) continue
@@ -211,6 +208,9 @@ export class SlotStreamSource {
 
   #writeEntry(ref: number): void {
     const out = this.#out
+    const { entries, nowMs } = this.#parts.space
+    const expiryMs = entries.expiryOf(ref)
+    if (expiryMs !== 0 && expiryMs <= nowMs) return writeRemovalOf(entries, ref, expiryMs, out)
     const start = out.length
     writeLiving(this.#parts.space, ref, out)
     if (!dropIfOversized(out, start, this.limits, this.counters)) this.counters.entries++
@@ -225,21 +225,7 @@ export class SlotStreamSource {
     const next = tombstones.walk(slot, cursor - REMOVALS, STEP_KEYS, refs)
     for (const ref of refs) {
       if (this.#skips(entries.versionOf(ref))) continue
-      const start = entries.keyStart(ref)
-      const end = start + entries.keyLength(ref)
-      const key = entries.keyBuffer(ref)
-      const database = entries.databaseOf(ref)
-      const expiredMs = tombstones.expiredMsOf(ref)
-      writeRemoval(
-        database,
-        key,
-        start,
-        end,
-        entries.versionOf(ref),
-        entries.termOf(ref),
-        this.#out,
-        expiredMs,
-      )
+      writeRemovalOf(entries, ref, tombstones.expiredMsOf(ref), this.#out)
     }
     return next === 0 ? 0 : next + REMOVALS
   }

@@ -602,7 +602,7 @@ export class SlotRecovery implements DigestQueryEvents {
     // Check all replies again after each pull. It may have brought an old value of a key that expired at another owner.
     // That owner's digest was equal before, because digests leave out the tombstones of expired keys.
     for (let at = 0; at < answers.length; at++)
-      if (answers[at]!.hasNews(place, this.#own)) return this.#pull(slot, answers[at]!)
+      if (answers[at]!.hasNews(place, this.#own, this.isComplete(slot))) return this.#pull(slot, answers[at]!)
     for (let at = 0; at < answers.length; at++)
       if (this.#needsCheck(slot, answers[at]!, place)) return this.#check(slot, answers[at]!, place)
     const behind =

@@ -7,7 +7,7 @@
  *
  *   { u8 1 = entry, 0 = removal | u8 database | f64 version | u32 term | u32 length | key }*
  *
- * Expired entries are neither sent nor listed.
+ * An entry that has expired, but is not removed yet, is sent and listed as its tombstone.
  */
 import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { EFFECT_PUT, EFFECT_REMOVE, EffectHeader } from '../../store/effects/effect-header.ts'
@@ -51,6 +51,14 @@ export function writeLiving(space: Keyspace, ref: number, out: ByteWriter): void
   const mark = out.beginSized()
   writeEntry(space, ref, out)
   out.endSized(mark)
+}
+
+/** Writes the removal of the key of an entry, or of a tombstone, under the version that it has. */
+export function writeRemovalOf(entries: Entries, ref: number, expiredMs: number, out: ByteWriter): void {
+  const start = entries.keyStart(ref)
+  const end = start + entries.keyLength(ref)
+  const [version, term] = [entries.versionOf(ref), entries.termOf(ref)]
+  writeRemoval(entries.databaseOf(ref), entries.keyBuffer(ref), start, end, version, term, out, expiredMs)
 }
 
 /** Takes back the entry written from `start` on, and counts it, if no frame could carry it. True: the entry was dropped. */
@@ -138,7 +146,7 @@ export function listEntries(
   const next = space.index.walk(slot, fromHash, countMax, refs)
   for (const ref of refs) {
     const expiryMs = entries.expiryOf(ref)
-    if (expiryMs === 0 || expiryMs > nowMs) listOne(entries, ref, true, out)
+    listOne(entries, ref, expiryMs === 0 || expiryMs > nowMs, out)
   }
   return next
 }
