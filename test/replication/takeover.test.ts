@@ -127,3 +127,26 @@ test("an empty node that founds a new mesh does not count as an owner of the old
   world.run(3000)
   assert.equal(again.serves(key), false)
 })
+
+for (const isPurged of [false, true]) {
+  const proof = isPurged ? 'a purge mark' : 'a tombstone'
+  test(`former owners that have only ${proof} of an expired key keep it until the new owner has lost the older value`, () => {
+    const { world, nodes, key } = three()
+    const [first, second, third] = nodes
+    write(first, `SET ${key} old`, second, third)
+    write(first, `SET ${key} new PX 10`, second)
+    world.run(100)
+    for (const node of [first, second]) {
+      node.space.tombstones!.keepsExpired = true
+      assert.equal(node.has(key), false)
+      if (isPurged) node.space.tombstones!.collect(node.wallMs(), 0, Number.POSITIVE_INFINITY, () => true)
+      world.unaware.add(node.id)
+    }
+    world.replace(tableOf([third], 1))
+    world.run(5000)
+    world.unaware.clear()
+    world.run(5000)
+    assert.deepEqual([third.serves(key), third.has(key)], [true, false])
+    assert.deepEqual([first.migrating.pendingCount, second.migrating.pendingCount], [0, 0])
+  })
+}

@@ -281,11 +281,17 @@ export class MigratingSlots {
     const slot = query.slots[place]!
     // An owner with an incomplete copy is still fetching the slot.
     if (this.#pending.queries[slot] !== query || !answer.isCompleteOwner(place)) return
-    // A push does not bring an owner this node's tail, nor the committed writes under it: only its own recovery does.
-    const isRecovering = (answer.flags[place]! & NEEDS_PAST) !== 0
-    if (isRecovering && (this.#parts.replica.tails?.stateOf(slot) ?? 0) % 2 === 1) return
     const { agreed, behind, own } = this.#questions.get(slot)!
-    if (own.isNothing || answer.isEqual(place, own)) agreed.add(answer.peerId)
+    // A push brings an owner neither this node's tail, with the committed writes under it, nor its purge mark: only the
+    // recovery of that owner does.
+    if ((answer.flags[place]! & NEEDS_PAST) !== 0) {
+      const { exchange, replica } = this.#parts
+      if ((replica.tails?.stateOf(slot) ?? 0) % 2 === 1) return
+      const hasMark = (exchange.space.tombstones?.purgeMarks.versions[slot] ?? 0) > 0
+      if (hasMark && !answer.hasSameEntries(place, own)) return
+    }
+    // The tombstone of an expired key counts: the owner may have the value before it.
+    if (own.isEmpty || answer.isEqual(place, own)) agreed.add(answer.peerId)
     else behind.push(answer.peerId)
   }
 
