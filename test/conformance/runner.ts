@@ -81,8 +81,8 @@ export function conformance(family: string, cases: readonly Case[], contest: Con
       for (const protocol of one.protocol === undefined ? protocols : [one.protocol]) {
         for (const delivery of deliveriesOf(index, actions, isBrief)) {
           const run = { one, actions, protocol, delivery }
-          const ourTranscript = await transcriptOf(ours, run, contest.meantToDiffer?.error)
           const theirTranscript = await transcriptOf(theirs, run)
+          const ourTranscript = await transcriptOf(ours, run, contest.meantToDiffer?.error, theirTranscript)
           const found = firstDifference(actions, ourTranscript, theirTranscript, contest.meantToDiffer)
           assert.ok(found === undefined, `${one.name} (RESP${protocol}, ${delivery})\n  ${found}`)
         }
@@ -191,13 +191,23 @@ interface Run {
   readonly delivery: Delivery
 }
 
-/** `ending`: an error after which no more commands are sent, because later ones could wait for its effect. */
-async function transcriptOf(server: Subject, run: Run, ending?: RegExp): Promise<Transcript> {
+/**
+ * `ending`: an error after which no more commands are sent, because later ones could wait for its effect. `expected`: the run
+ * waits for as many replies as this transcript has. In a mesh a reply may need any number of hops.
+ */
+async function transcriptOf(
+  server: Subject,
+  run: Run,
+  ending?: RegExp,
+  expected?: Transcript,
+): Promise<Transcript> {
   const { actions, delivery, one, protocol } = run
   const stage = await Stage.open(server, one, actions, protocol)
   try {
     const replies =
       delivery === 'together' ? await stage.runTogether(actions) : await stage.run(actions, delivery, ending)
+    const hasEnded = replies.some((reply) => reply?.type === 'error' && ending?.test(String(reply.value)))
+    if (expected !== undefined && !hasEnded) await stage.awaitRests(expected.rests)
     return { replies, rests: await stage.collectRests() }
   } finally {
     await stage.close()
@@ -347,6 +357,10 @@ class Stage {
   private async settleSubscription(): Promise<void> {
     await this.control.call('UNSUBSCRIBE')
     await this.settle()
+  }
+
+  async awaitRests(expected: Transcript['rests']): Promise<void> {
+    for (const [name, client] of this.clients) await client.holds(expected.get(name)!.replies.length)
   }
 
   /** Output that was not read yet: replies on other connections, messages, pushes, a closed socket. */
