@@ -250,7 +250,12 @@ export class Membership {
   found(): void {
     const { agreement } = this.#life
     if (agreement.state.members.size > 0 || this.#life.isOver) return
-    if (this.#seeking.founding.isRefounding) return void agreement.form(this.#former.settings)
+    const { founding } = this.#seeking
+    if (founding.isRefounding)
+      return void agreement.form(
+        this.#former.settings,
+        founding.removalsAfter(this.#former, this.#ports.wallMs()),
+      )
     const formerMeshId = this.#mesh.meshId
     this.#mesh.enter(newMeshId(this.#ports.wallMs(), this.#ports.random()), this.#ports.monotonicMs())
     this.#mesh.isMember = true

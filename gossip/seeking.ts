@@ -5,6 +5,7 @@
  * A member replies with the state of its mesh, and a node in no mesh says so. So a node soon knows if a mesh exists, and
  * seeds that start together need not wait for a timeout.
  */
+import { expireRemovals, limitRemovals, type Removals } from './agreement/merge.ts'
 import type { MeshState, StateMember } from './agreement/mesh-state.ts'
 import type { Life } from './life.ts'
 import { compareAddresses } from './member.ts'
@@ -201,6 +202,18 @@ export class Founding {
 
   get founders(): StateMember[] {
     return [...(this.#founders?.values() ?? [])]
+  }
+
+  /**
+   * The removal records with which the mesh is founded again: all lives of its former members are over. A member that was frozen
+   * meanwhile would otherwise be up in the new mesh without its admission, and give one side of a split a vote that the other
+   * side does not count.
+   */
+  removalsAfter(former: MeshState, removedWallMs: number): Removals {
+    const removals = new Map(expireRemovals(former.removals, removedWallMs))
+    for (const { address, birth, id, status } of this.founders)
+      removals.set(id, { birth, removedWallMs, address, hasLeft: status === 'exiting' })
+    return limitRemovals(removals)
   }
 
   /** The node will not return. False: it was not waited for. */

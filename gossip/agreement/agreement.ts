@@ -159,11 +159,13 @@ export class Agreement {
   // Commands
 
   /** Founds a mesh of this node and all nodes known to be alive. False if this node knows a mesh already. */
-  form(settings = this.state.settings): boolean {
+  form(settings = this.state.settings, removals = this.state.removals): boolean {
     if (this.state.members.size > 0 || this.#end !== 'none') return false
     const config = { ...this.#config, dc: this.#dc }
     const { byId } = this.#candidates
-    this.#change(firstState({ ...this.state, settings }, this.#self, byId, config, this.#ports.wallMs()))
+    this.#change(
+      firstState({ ...this.state, settings, removals }, this.#self, byId, config, this.#ports.wallMs()),
+    )
     this.#announce()
     return true
   }

@@ -17,7 +17,7 @@
  */
 import { answer, type Message, type Messenger, type Sender, type Way } from '../messages.ts'
 import type { AgreementCounters } from './counters.ts'
-import { EMPTY_STATE, type Touched } from './merge.ts'
+import { EMPTY_STATE, isLifeOver, type Touched } from './merge.ts'
 import type { MeshState, Removal, StateMember, VectorClock } from './mesh-state.ts'
 import {
   AGREEMENT_ROWS,
@@ -37,7 +37,7 @@ import type { MembersPool } from './roster.ts'
 import { SeenSet } from './seen-set.ts'
 import { decodeClock, decodeEnvelope, type Envelope, encodeClock, encodeEnvelope } from './state-codec.ts'
 import { EMPTY_DIGEST, stateDigest } from './state-digest.ts'
-import { type ClockRelation, EMPTY_CLOCK, relation } from './vector-clock.ts'
+import { type ClockRelation, EMPTY_CLOCK, lifeOfKey, relation } from './vector-clock.ts'
 
 const ROW_OF_KIND = new Map(AGREEMENT_ROWS.map((row) => [row.kind, row]))
 
@@ -139,6 +139,7 @@ export class Exchange {
       case 'send-envelope':
         return this.#sendBehind(from, digest, remote)
       case 'request-merge':
+        if (this.#endedIn(remote).length > 0) this.#sendBehind(from, digest, remote)
         return this.#requestMerge(from, history.state.version)
       case 'merge-both':
         this.#sendBehind(from, digest, remote)
@@ -192,8 +193,18 @@ export class Exchange {
 
   #sendBehind(to: string, digest: number, clock: VectorClock): void {
     const lack = clock.size === 0 ? undefined : this.#history.lackBehind(clock)
-    if (lack === undefined) this.#sendWhole(to)
+    if (lack === undefined || this.#endedIn(clock).some((id) => !lack.touched.members.includes(id)))
+      this.#sendWhole(to)
     else this.#sendLack({ address: to, isStream: true }, digest, lack)
+  }
+
+  /**
+   * The members in a peer's clock whose life is over, which the peer does not know. A comparison of clocks does not always show
+   * that: the node that removed them may have been removed too, and its entry has then left the clock.
+   */
+  #endedIn(clock: VectorClock): string[] {
+    const { state } = this.#history
+    return Array.from(clock.keys(), lifeOfKey).flatMap((life) => (isLifeOver(state, life) ? life.id : []))
   }
 
   #sendLack(to: Way, base: number, lack: Lack): void {

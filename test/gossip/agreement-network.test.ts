@@ -62,6 +62,21 @@ test('the loss of a third of all datagrams delays the agreement, but does not pr
   }
 })
 
+test('a member learns of its removal by a node that was removed itself', () => {
+  const mesh = settledMesh(1, idsOf(3))
+  mesh.partition(['a1', 'a2'], ['a3'])
+  mesh.agreementOf('a1').forget('a3')
+  mesh.agreementOf('a3').forget('a1')
+  mesh.run(2000)
+  mesh.partition(['a1'], ['a2', 'a3'])
+  assert.ok(mesh.runUntil(() => !mesh.agreementOf('a2').state.members.has('a1'), 20_000))
+  mesh.crash('a3')
+  // Now a1 holds a version that a2 has never held, and its clock is ahead.
+  mesh.agreementOf('a1').set('name', 'value')
+  mesh.partition()
+  assert.ok(mesh.runUntil(() => mesh.nodes.get('a1')!.isOver, 20_000))
+})
+
 test('the same seed gives the same run', () => {
   const trace = () => {
     const mesh = settledMesh(5, idsOf(6))

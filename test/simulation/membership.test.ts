@@ -4,7 +4,18 @@ import test from 'node:test'
 import type { GossipEvent, Membership } from '../../gossip/index.ts'
 import { seeded } from '../support/seeded.ts'
 import { subjectOf } from '../support/simulated-mesh.ts'
-import { addressOf, awaitThat, awaitWhole, count, formed, idOf, others, SimulatedMesh } from './scenes.ts'
+import {
+  addressOf,
+  awaitThat,
+  awaitWhole,
+  birthsOf,
+  count,
+  formed,
+  idOf,
+  isWholeSide,
+  others,
+  SimulatedMesh,
+} from './scenes.ts'
 
 function livenessAt(one: Membership, id: string): string | undefined {
   return one.life.swim.get(id)?.liveness
@@ -77,6 +88,20 @@ test('a member that was removed while it was frozen does not win a tie against t
     [0, 1, 2].map((index) => mesh.at(index).life.agreement.status === 'up'),
     [false, true, false],
   )
+})
+
+// Guards `removalsAfter` in gossip/seeking.ts.
+test('a member that was frozen while its mesh was founded again has to join as a new member', () => {
+  const mesh = formed(1, 3)
+  const [birth] = birthsOf(mesh, [1])
+  mesh.pause(1)
+  const [first, last] = birthsOf(mesh, [0, 2])
+  for (const index of [0, 2]) mesh.at(index).life.agreement.down([0, 1, 2].map(idOf))
+  const isReborn = (): boolean => mesh.at(0).self.birth > first! && mesh.at(2).self.birth > last!
+  awaitThat(mesh, 'the others have founded the mesh again', () => isReborn() && isWholeSide(mesh, [0, 2]))
+  mesh.resume(1)
+  awaitWhole(mesh, 3)
+  assert.ok(mesh.at(1).self.birth > birth!)
 })
 
 seeded(
