@@ -16,8 +16,8 @@ test('a script whose writes are confirmed keeps its reply when the votes on its 
     fillReply: pending.fill.bind(pending),
   }
   writer.integer(1)
-  const held = new HeldReplies(connection as SessionConnection, 0, false, null)
-  held.hold(0, true)
+  const held = new HeldReplies(connection as SessionConnection, 0, null)
+  held.hold(0, false, true)
   const { barrier } = held
   barrier.expectOneMore()
   barrier.expectOneMore()

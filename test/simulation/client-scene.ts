@@ -46,5 +46,5 @@ export function connect(mesh: DataMesh, { address }: DataNode) {
     send(words)
     return take()
   }
-  return { replies, state, send, take, call }
+  return { replies, state, write: (bytes: Buffer) => void wire.write(bytes), send, take, call }
 }

@@ -4,12 +4,18 @@
  *
  * A turn may write into several groups, so a barrier waits for several batches, and for the votes on what the turn has
  * read (read-index.ts). It reports once, when nothing is left to wait for.
+ *
+ * The writes of a turn may have different levels: a forwarded frame holds those of many clients. So those at level ALL have
+ * a barrier of their own inside the turn's. A quorum never confirms them, and their failure never fails the others.
  */
 import { assertionFailed } from '../../assertion.ts'
 
+const IS_WRITE = 1
+const WANTS_ALL = 2
+
 export interface BarrierOwner {
   onConfirmed(): void
-  /** `hasOpenWrites` and `hasRefusedReads` tell what has failed. */
+  /** `hasFailed` says which replies are wrong. */
   onUnconfirmed(): void
 }
 
@@ -22,6 +28,7 @@ export class Barrier {
   /** False: the barrier's owner only needs to hear of failures, so no peer has to hurry to confirm. */
   isAwaited = true
   readonly #owner: BarrierOwner
+  #forAll: Barrier | null = null
   #waitingFor = 0
   #isSealed = false
 
@@ -29,6 +36,22 @@ export class Barrier {
   constructor(wantsAll: boolean, owner: BarrierOwner) {
     this.wantsAll = wantsAll
     this.#owner = owner
+  }
+
+  /** The barrier that a write joins: this one, or the one inside it for level ALL. */
+  at(wantsAll: boolean): Barrier {
+    if (!wantsAll || this.wantsAll) return this
+    if (this.#forAll !== null) return this.#forAll
+    const ended = (): void => this.onBatchConfirmed()
+    this.expectOneMore()
+    this.#forAll = new Barrier(true, { onConfirmed: ended, onUnconfirmed: ended })
+    return this.#forAll
+  }
+
+  /** Is a reply wrong that has waited for this (`waitOf`)? */
+  hasFailed(wait: number): boolean {
+    const barrier = (wait & WANTS_ALL) === 0 ? this : (this.#forAll ?? this)
+    return isWriteWait(wait) ? barrier.hasOpenWrites : barrier.hasRefusedReads
   }
 
   expectOneMore(): void {
@@ -40,7 +63,8 @@ export class Barrier {
   seal(): void {
     if (this.#isSealed) assertionFailed('A barrier is sealed only once.', { waitingFor: this.#waitingFor })
     this.#isSealed = true
-    if (this.#waitingFor === 0) this.#open()
+    if (this.#forAll !== null) this.#forAll.seal()
+    else if (this.#waitingFor === 0) this.#open()
   }
 
   onBatchConfirmed(): void {
@@ -59,7 +83,21 @@ export class Barrier {
   }
 
   #open(): void {
-    if (this.hasOpenWrites || this.hasRefusedReads) this.#owner.onUnconfirmed()
+    if (this.#hasFailures) this.#owner.onUnconfirmed()
     else this.#owner.onConfirmed()
   }
+
+  get #hasFailures(): boolean {
+    if (this.hasOpenWrites || this.hasRefusedReads) return true
+    return this.#forAll === null ? false : this.#forAll.#hasFailures
+  }
+}
+
+/** What a reply waits for, as one number. */
+export function waitOf(wantsAll: boolean, isWrite: boolean): number {
+  return (wantsAll ? WANTS_ALL : 0) | (isWrite ? IS_WRITE : 0)
+}
+
+export function isWriteWait(wait: number): boolean {
+  return (wait & IS_WRITE) !== 0
 }

@@ -15,7 +15,7 @@ import {
   SlabPool,
 } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
-import { Barrier, type BarrierOwner } from '../../replication/writes/reply-barrier.ts'
+import { Barrier, type BarrierOwner, isWriteWait, waitOf } from '../../replication/writes/reply-barrier.ts'
 import { Session, type SessionConnection } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { User } from '../../users/user.ts'
@@ -124,10 +124,11 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   readonly #count: number
   readonly #user: User
   #heads: Buffer
-  /** Where each reply ends, which replies report a write, and which depend on what was read. */
+  /** Where each reply ends. */
   readonly #ends: number[] = []
-  readonly #writes: number[] = []
-  readonly #reads: number[] = []
+  /** Which replies depend on other owners, and what each of them waits for. */
+  readonly #held: number[] = []
+  readonly #waits: number[] = []
   /** Which replies come later. */
   readonly #deferred: number[] = []
   readonly #flow: ReplyFlowControl | null
@@ -227,13 +228,13 @@ export class Forwarded implements SessionConnection, BarrierOwner {
    */
   barrierFor(wantsAll: boolean, isWrite: boolean, batch = 0): Barrier {
     if (this.#ends.length >= this.#count) assertionFailed('Only a running request joins a barrier.')
-    const held = isWrite ? this.#writes : this.#reads
-    held.push(this.#ends.length)
+    this.#held.push(this.#ends.length)
+    this.#waits.push(waitOf(wantsAll, isWrite))
     const isShared = batch > 0 && (this.#barrier === null || this.#sharedBatch > 0)
     this.#sharedBatch = isShared ? Math.max(this.#sharedBatch, batch) : 0
-    this.#barrier ??= new Barrier(wantsAll, this)
+    this.#barrier ??= new Barrier(false, this)
     this.#barrier.isAwaited = !isShared
-    return this.#barrier
+    return this.#barrier.at(wantsAll)
   }
 
   onConfirmed(): void {
@@ -243,15 +244,17 @@ export class Forwarded implements SessionConnection, BarrierOwner {
 
   onUnconfirmed(): void {
     const { writer } = this.session
-    const { hasOpenWrites, hasRefusedReads } = this.#barrier!
-    const writes = new Set(hasOpenWrites ? this.#writes : [])
-    const reads = new Set(hasRefusedReads ? this.#reads : [])
-    for (const at of this.#deferred) for (const held of [writes, reads]) held.delete(at)
+    const errors = new Map<number, Buffer>()
+    for (const [i, at] of this.#held.entries()) {
+      const wait = this.#waits[i]!
+      if (this.#barrier!.hasFailed(wait) && errors.get(at) !== UNCONFIRMED)
+        errors.set(at, isWriteWait(wait) ? UNCONFIRMED : STALE_SIGNAL)
+    }
+    for (const at of this.#deferred) errors.delete(at)
     const replies: Buffer[] = []
     let start = 0
     for (const [at, end] of this.#ends.entries()) {
-      const error = writes.has(at) ? UNCONFIRMED : reads.has(at) ? STALE_SIGNAL : undefined
-      replies.push(error ?? Buffer.from(writer.bytes.subarray(start, end)))
+      replies.push(errors.get(at) ?? Buffer.from(writer.bytes.subarray(start, end)))
       start = end
     }
     let length = 0

@@ -6,7 +6,7 @@ import type { Args } from '../../../resp/index.ts'
 import { READONLY, SCRIPT_MAY_WRITE } from '../../commands/command.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { needsWriteQuorum } from '../../commands/scripting/script-lookup.ts'
-import { Barrier, type BarrierOwner } from '../../replication/writes/reply-barrier.ts'
+import { Barrier, type BarrierOwner, isWriteWait, waitOf } from '../../replication/writes/reply-barrier.ts'
 import type { Session, SessionConnection } from '../../session/session.ts'
 import { clientFlagsOf } from './forward-codec.ts'
 import { type ForwardItem, NO_TRIES, type ReplyTaker } from './forward-frame.ts'
@@ -83,11 +83,10 @@ export class TurnBarriers {
     }
     let turn = this.#turns.get(session)
     if (turn === undefined) {
-      turn = new HeldReplies(connection, length, wantsAll, isWrite ? null : this.#repeat(session))
+      turn = new HeldReplies(connection, length, isWrite ? null : this.#repeat(session))
       this.#turns.set(session, turn)
     }
-    turn.hold(length, isWrite)
-    return turn.barrier
+    return turn.hold(length, wantsAll, isWrite)
   }
 
   /** Keeps the request that has just run and changed nothing, so that it can run again at the slot's new primary. */
@@ -155,21 +154,23 @@ export class HeldReplies implements BarrierOwner {
   readonly #connection: SessionConnection
   readonly #place: number
   readonly #distances: number[] = []
-  /** Which of these replies report a write. */
-  readonly #areWrites: boolean[] = []
+  /** What each of these replies waits for. */
+  readonly #waits: number[] = []
   readonly #runAgain: RunAgain | null
 
   /** `length`: where the first held reply begins in the output. */
-  constructor(connection: SessionConnection, length: number, wantsAll: boolean, runAgain: RunAgain | null) {
-    this.barrier = new Barrier(wantsAll, this)
+  constructor(connection: SessionConnection, length: number, runAgain: RunAgain | null) {
+    this.barrier = new Barrier(false, this)
     this.#connection = connection
     this.#place = connection.reserveReply(length)
     this.#runAgain = runAgain
   }
 
-  hold(length: number, isWrite: boolean): void {
+  /** Returns the barrier that the writes and reads of this reply join. */
+  hold(length: number, wantsAll: boolean, isWrite: boolean): Barrier {
     this.#distances.push(this.#connection.distanceFrom(this.#place, length))
-    this.#areWrites.push(isWrite)
+    this.#waits.push(waitOf(wantsAll, isWrite))
+    return this.barrier.at(wantsAll)
   }
 
   onConfirmed(): void {
@@ -177,11 +178,10 @@ export class HeldReplies implements BarrierOwner {
   }
 
   onUnconfirmed(): void {
-    const { hasOpenWrites, hasRefusedReads } = this.barrier
-    const isAlone = this.#distances.length === 1 && !hasOpenWrites
-    if (isAlone && this.#runAgain?.(this)) return
-    const failed = this.#areWrites.map((isWrite) => (isWrite ? hasOpenWrites : hasRefusedReads))
-    const errors = this.#areWrites.map((isWrite) => (isWrite ? UNCONFIRMED : STALE))
+    const waits = this.#waits
+    if (waits.length === 1 && this.#runAgain?.(this)) return
+    const failed = waits.map((wait) => this.barrier.hasFailed(wait))
+    const errors = waits.map((wait) => (isWriteWait(wait) ? UNCONFIRMED : STALE))
     this.#replace(
       this.#distances.filter((_, at) => failed[at]),
       errors.filter((_, at) => failed[at]),

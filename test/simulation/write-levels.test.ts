@@ -1,0 +1,22 @@
+/* Whole nodes: writes at different consistency levels that run in one turn, or travel in one forwarded frame. */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { encodeRequest } from '../support/reply.ts'
+import { sceneOf } from './client-scene.ts'
+
+test('each write of a pipeline is confirmed at its own level', () => {
+  for (const entry of ['primary', 'replica'] as const) {
+    for (const keys of [
+      ['free', 'strict'],
+      ['strict', 'free'],
+    ]) {
+      const scene = sceneOf(() => ({ 'consistency-policy': 'strict WRITE all' }))
+      const client = scene.at(scene[entry])
+      assert.equal(client.call('SET strict 0'), '+OK')
+      scene.mesh.world.pause(scene.mesh.addresses[scene.other]!)
+      client.write(Buffer.concat(keys.map((key) => encodeRequest(['SET', key, '1']))))
+      const replies = Object.fromEntries(keys.map((key) => [key, client.take().split(' ')[0]]))
+      assert.deepEqual(replies, { free: '+OK', strict: '-TIMEOUT' }, `${keys} at the ${entry}`)
+    }
+  }
+})
