@@ -139,9 +139,10 @@ export async function changeFactor({ api, operand, terminal }: Invocation): Prom
   return follow(terminal.err, async () => {
     const json = await api.overview()
     const slots = sumOf(json.nodes, ({ figures }) => figures?.slotsImporting)
-    if (json.replicationFactor !== factor || slots > 0)
+    if (json.replicationFactor !== factor || isMoving(json))
       return `the factor is ${json.replicationFactor}, and the nodes have yet to fetch ${counted(slots, 'slot')}`
-    return { json, text: `The replication factor is ${factor}. ${json.summary}`, isOk: json.state !== 'down' }
+    if (isInFlux(json)) return json.summary
+    return { json, text: `The replication factor is ${factor}. ${json.summary}`, isOk: true }
   })
 }
 
@@ -152,9 +153,9 @@ export async function placement({ api, flags, operand: mode, terminal }: Invocat
     const { advice, text } = placementText(json.placement)
     const { phase, requests } = json.placement
     const slots = sumOf(json.nodes, ({ figures }) => figures?.slotsImporting)
-    const isMoving = slots > 0 || json.troubles.some((trouble) => trouble.text === MOVING)
-    if ((mode === 'spread' || mode === 'together') && (phase !== mode || isMoving))
+    if ((mode === 'spread' || mode === 'together') && (phase !== mode || isMoving(json)))
       return `the mesh is ${phase}, and the nodes have yet to fetch ${counted(slots, 'slot')}`
+    if (mode !== '' && isInFlux(json)) return json.summary
     const seen =
       advice === '' && requests.length > 0
         ? `Requests that need one primary: ${requests.join('; ')}.`
@@ -198,7 +199,8 @@ async function observerOf(api: NodeApi, drained: string): Promise<NodeApi | unde
 }
 
 /** Undefined: done. A drained node that serves has been started again by its supervisor. */
-function drainProgress({ nodes, state, summary }: Overview, id: string): string | undefined {
+function drainProgress(overview: Overview, id: string): string | undefined {
+  const { nodes, summary } = overview
   const node = nodes.find((one) => one.id === id)
   const importing = sumOf(nodes, ({ figures }) => figures?.slotsImporting)
   if (node?.figures?.slotsMigrating)
@@ -206,7 +208,16 @@ function drainProgress({ nodes, state, summary }: Overview, id: string): string 
   if (importing > 0) return `the nodes have yet to fetch ${counted(importing, 'slot')}`
   if (node !== undefined && node.state !== 'serving' && node.state !== 'lost')
     return `${node.name} is ${node.state}`
-  return state === 'down' || nodes.some((one) => one.state === 'slow') ? summary : undefined
+  return isInFlux(overview) ? summary : undefined
+}
+
+function isMoving({ nodes, troubles }: Overview): boolean {
+  return nodes.some(({ figures }) => figures?.slotsImporting) || troubles.some(({ text }) => text === MOVING)
+}
+
+/** A slot that changes its primary is not served for a moment, and a slow node has not said what it has yet to fetch. */
+function isInFlux({ nodes, state }: Overview): boolean {
+  return state === 'down' || nodes.some((node) => node.state === 'slow')
 }
 
 /** Text that is no number stays text: the node then refuses it, and says why. */
