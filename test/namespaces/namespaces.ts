@@ -9,6 +9,8 @@ import { execFileSync } from 'node:child_process'
 import type { TestContext } from 'node:test'
 import type { Place } from '../support/mesh-processes.ts'
 
+/** Addresses reserved for network tests (RFC 2544). This machine has them only while such a test runs. */
+export const TEST_NETWORKS = '198.18.'
 const OBSERVER = 254
 const PREFIX_BITS = 24
 /** The network behind each NAT router: all have the same addresses, as the sandboxes of a serverless platform do. */
@@ -38,8 +40,7 @@ export class Namespaces {
   constructor(count: number) {
     this.#count = count
     this.#prefix = `hc${process.pid.toString(36)}`
-    // Addresses reserved for network tests (RFC 2544).
-    this.#subnet = `198.18.${process.pid % 256}`
+    this.#subnet = `${TEST_NETWORKS}${process.pid % 256}`
     try {
       this.#make()
     } catch (error) {

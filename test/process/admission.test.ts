@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { networkInterfaces } from 'node:os'
 import test from 'node:test'
-import { type Namespaces, namespacesFor } from '../namespaces/namespaces.ts'
+import { type Namespaces, namespacesFor, TEST_NETWORKS } from '../namespaces/namespaces.ts'
 import { freePort } from '../support/child-server.ts'
 import { eventually } from '../support/eventually.ts'
 import { startOurNode } from '../support/our-node.ts'
@@ -60,7 +60,8 @@ test('without a password clients on this machine are accepted at any of its addr
   withOpenNode(async (_near, port) => {
     const addresses = Object.values(networkInterfaces()).flatMap((each) => each ?? [])
     for (const { address, family } of addresses) {
-      if (family !== 'IPv4') continue
+      // Another test may remove its network at any moment, and the address then leads to a different machine.
+      if (family !== 'IPv4' || address.startsWith(TEST_NETWORKS)) continue
       const client = await RespSocket.connect(port, address)
       assert.equal(show(await client.call('PING')), '+PONG', address)
       client.destroy()
