@@ -129,16 +129,7 @@ export const ROWS: readonly Row[] = [
     ],
   },
   { tier: 'quick', mode: 'folder', slotCount: FEW_SLOTS, paths: ['test/simulation/'] },
-  // These scenes need all slots. With fewer, one scene of owner-changes would pass without its fix.
-  {
-    tier: 'quick',
-    mode: 'file',
-    paths: [
-      'test/process/three-nodes.test.ts',
-      'test/simulation/owner-changes.test.ts',
-      'test/simulation/switches.test.ts',
-    ],
-  },
+  { tier: 'quick', mode: 'file', paths: ['test/process/three-nodes.test.ts'] },
   {
     tier: 'system',
     mode: 'file',
@@ -165,22 +156,34 @@ export const ROWS: readonly Row[] = [
     ],
   },
   { tier: 'system', mode: 'tsx', paths: ['test/kpi/', 'test/conformance/coverage.test.ts'] },
-  // Simulations that are too slow for `npm test`.
+  // Simulations that are too slow for `npm test`. With fewer slots, one scene of owner-changes would pass without its fix.
   {
     tier: 'system',
     mode: 'file',
-    paths: ['test/log/simulated-meshes.test.ts', 'test/simulation/atomic-writes.test.ts'],
+    paths: [
+      'test/log/simulated-meshes.test.ts',
+      'test/placement/ring.test.ts',
+      'test/replication/hand-off.test.ts',
+      'test/replication/schedule.test.ts',
+      'test/replication/takeover.test.ts',
+      'test/simulation/atomic-writes.test.ts',
+      'test/simulation/owner-changes.test.ts',
+      'test/simulation/switches.test.ts',
+    ],
   },
   {
     tier: 'system',
     mode: 'file',
     slotCount: FEW_SLOTS,
     paths: [
+      'test/simulation/bank.test.ts',
+      'test/simulation/directives.test.ts',
       'test/simulation/edge-nodes.test.ts',
       'test/simulation/flushes.test.ts',
       'test/simulation/mesh-keys.test.ts',
       'test/simulation/frames.test.ts',
       'test/simulation/frame-fuzzer.test.ts',
+      'test/simulation/one-redis.test.ts',
       'test/simulation/placement.test.ts',
       'test/simulation/restarts.test.ts',
       'test/simulation/membership-splits.test.ts',

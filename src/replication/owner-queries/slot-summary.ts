@@ -4,9 +4,9 @@
  *
  *   i32 low | i32 high | u32 removals | u32 expiries; before the first summary of a frame 16 f64 flush marks
  *
- * Tombstones below a flush mark do not count: the mark covers them. Those of expired keys count only for an incomplete
- * copy: each complete one makes its own. Owners purge tombstones at different times, so summaries may differ although no owner missed anything; that
- * costs a list of versions. A flush leaves a mark instead of tombstones, so marks are sent along.
+ * Tombstones below a flush mark do not count: the mark covers them. Those of expired keys count only for an incomplete copy:
+ * each complete one makes its own. Owners purge tombstones at different times, so summaries may differ although no owner
+ * missed anything; that costs a list of versions. A flush leaves a mark instead of tombstones, so marks are sent along.
  */
 import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
