@@ -6,15 +6,13 @@
  * processes of the machine change the second by a fifth. Rows that look slower are measured again with new processes, up to four
  * times, because V8 optimises each process a little differently. Ends with 1 when this checkout is still slower than allowed.
  */
-import { existsSync } from 'node:fs'
-import path from 'node:path'
 import { RespSocket } from '../support/resp-socket.ts'
 import { contest, contestantOfLanes, contestOfNodes, type Figures } from './contest.ts'
 import { type LoadShape, slotMapOf } from './lanes.ts'
 import { CONNECTIONS, KEY_SPACE } from './load.ts'
 import { bytesPerKey, geometricMean, inTurn, median, medianBy, startMs } from './measures.ts'
 import type { Report } from './report.ts'
-import { fill, OUR_PROGRAM, startMesh, startNode, withFreshMesh } from './sides.ts'
+import { fill, OUR_PROGRAM, programIn, startMesh, startNode, withFreshMesh } from './sides.ts'
 import { nameOf, requestsOf, runsOf } from './workloads.ts'
 
 export interface AgainstOptions {
@@ -61,8 +59,7 @@ export async function measureAgainst(
   folder: string,
   { only, rounds }: AgainstOptions,
 ): Promise<boolean> {
-  const theirs = path.resolve(folder, 'dist/src/main.js')
-  if (!existsSync(theirs)) throw new Error(`${theirs} is missing: run "npm run build" in ${folder} first`)
+  const theirs = programIn(folder)
   const found = new Map<string, Finding[]>()
   const measure = async (isWanted: Task['isWanted']): Promise<void> => {
     for await (const finding of findings({ theirs, rounds, isWanted })) {

@@ -13,8 +13,8 @@ export interface Lane {
   readonly greeting?: Buffer | undefined
   /** The lane sends these batches round-robin. */
   readonly batches: readonly Buffer[]
-  /** The length of all replies to one batch. */
-  readonly answerBytes: number
+  /** The length of all replies to one batch, or one such length for each batch. */
+  readonly answerBytes: number | readonly number[]
   /** Text that only an error contains, if the replies are not RESP. */
   readonly errorMark?: string
 }
@@ -32,33 +32,45 @@ const READ_BYTES = 65_536
 
 /** Sends `batchCount` batches in total over all lanes. */
 export async function runLanes(lanes: readonly Lane[], batchCount: number): Promise<Course> {
+  const { close, run } = await openLanes(lanes)
+  return run(batchCount).finally(close)
+}
+
+/** The same in steps, for a measurement that must not include the start and the end of the connections. */
+export async function openLanes(lanes: readonly Lane[]) {
+  const runners = lanes.map((lane) => new Runner(lane))
+  const close = (): void => {
+    for (const runner of runners) runner.end()
+  }
+  await Promise.all(runners.map((runner) => runner.ready)).catch((error) => {
+    close()
+    throw error
+  })
+  return { run: (batchCount: number) => sendBatches(runners, batchCount), close }
+}
+
+async function sendBatches(runners: readonly Runner[], batchCount: number): Promise<Course> {
   const waitsMs = new Float64Array(batchCount)
   let sent = 0
   let replyCount = 0
-  const runners = lanes.map((lane) => new Runner(lane))
-  try {
-    await Promise.all(runners.map((runner) => runner.ready))
-    const startedMs = performance.now()
-    await new Promise<void>((resolve, reject) => {
-      const onReply = (runner: Runner, waitMs: number): void => {
-        waitsMs[replyCount++] = waitMs
-        if (replyCount === batchCount) resolve()
-        else if (sent < batchCount) {
-          sent++
-          runner.send()
-        }
+  const startedMs = performance.now()
+  await new Promise<void>((resolve, reject) => {
+    const onReply = (runner: Runner, waitMs: number): void => {
+      waitsMs[replyCount++] = waitMs
+      if (replyCount === batchCount) resolve()
+      else if (sent < batchCount) {
+        sent++
+        runner.send()
       }
-      for (const runner of runners) {
-        runner.onReply = onReply
-        runner.onFailed = reject
-        if (sent++ < batchCount) runner.send()
-      }
-    })
-    const seconds = (performance.now() - startedMs) / 1000
-    return { seconds, waitsMs: waitsMs.sort() }
-  } finally {
-    for (const runner of runners) runner.end()
-  }
+    }
+    for (const runner of runners) {
+      runner.onReply = onReply
+      runner.onFailed = reject
+      if (sent++ < batchCount) runner.send()
+    }
+  })
+  const seconds = (performance.now() - startedMs) / 1000
+  return { seconds, waitsMs: waitsMs.sort() }
 }
 
 export function percentile(sorted: Float64Array, share: number): number {
@@ -94,7 +106,8 @@ class Runner {
 
   send(): void {
     const { answerBytes, batches } = this.#lane
-    this.#write(batches[this.#next++ % batches.length]!, answerBytes)
+    const at = this.#next++ % batches.length
+    this.#write(batches[at]!, typeof answerBytes === 'number' ? answerBytes : answerBytes[at]!)
   }
 
   end(): void {

@@ -4,6 +4,7 @@
 import { spawn } from 'node:child_process'
 import net from 'node:net'
 import type { ChildServer } from '../support/child-server.ts'
+import { encodeRequest } from '../support/reply.ts'
 import type { Run } from './workloads.ts'
 
 export const KEY_SPACE = 100_000
@@ -25,21 +26,30 @@ export async function prepare(server: ChildServer, run: Run): Promise<void> {
   socket.destroy()
 }
 
-/** `flags` are one-letter options of redis-benchmark, `what` its last arguments. Returns requests per second. */
-export async function redisBenchmark(
+/** Returns requests per second. */
+export async function redisBenchmark(...words: Parameters<typeof runRedisBenchmark>): Promise<number> {
+  return (await runRedisBenchmark(...words)).perSecond
+}
+
+/**
+ * `flags` are one-letter options of redis-benchmark, `what` its last arguments. An error reply ends redis-benchmark, and this
+ * function throws. The rate does not include the start of the program. With --threads the program notices its end only every 250 ms.
+ */
+export async function runRedisBenchmark(
   port: number,
   requests: number,
   flags: Readonly<Record<string, number>>,
   what: readonly string[],
-): Promise<number> {
+): Promise<{ perSecond: number; p99Ms: number }> {
   const all = { p: port, c: CONNECTIONS, n: requests, ...flags }
   const words = Object.entries(all).flatMap(([flag, value]) => [`-${flag}`, String(value)])
   const text = await outputOf('redis-benchmark', ['-h', '127.0.0.1', ...words, '--csv', ...what])
   const line = text.trim().split('\n').at(-1) ?? ''
-  // The first column is the command, which may hold quotes. Six latencies follow the rate.
-  const perSecond = Number(line.split('","').at(-7))
+  // The first column is the command, which may hold quotes. Six latencies follow the rate, and p99 is the last but one.
+  const columns = line.split('","')
+  const perSecond = Number(columns.at(-7))
   if (!(perSecond > 0)) throw new Error(`redis-benchmark ${what.join(' ')} at port ${port}:\n${text}`)
-  return perSecond
+  return { perSecond, p99Ms: Number(columns.at(-2)) }
 }
 
 function outputOf(command: string, words: readonly string[]): Promise<string> {
@@ -49,7 +59,7 @@ function outputOf(command: string, words: readonly string[]): Promise<string> {
     child.stdout.on('data', (chunk: Buffer) => (text += chunk.toString('latin1')))
     child.stderr.on('data', (chunk: Buffer) => (text += chunk.toString('latin1')))
     child.once('error', reject)
-    child.once('exit', (code) =>
+    child.once('close', (code) =>
       code === 0 ? resolve(text) : reject(new Error(`${command}: ${code}\n${text}`)),
     )
   })
@@ -59,14 +69,18 @@ const BATCH = 100
 const BATCHES_IN_FLIGHT = 10
 const OK_BYTES = '+OK\r\n'.length
 
-/** SETs keys 0 to count - 1, twelve digits after the prefix, with values of `valueBytes`; returns the seconds taken. */
-export function loadKeys(port: number, count: number, valueBytes: number, prefix = 'key:'): Promise<number> {
+/** SETs keys 0 to count - 1, twelve digits after the prefix, with values of `valueBytes` and these `options`; returns the seconds taken. */
+export function loadKeys(
+  port: number,
+  count: number,
+  valueBytes: number,
+  prefix = 'key:',
+  options: readonly string[] = [],
+): Promise<number> {
   const { promise, resolve, reject } = withResolvers<number>()
   const started = performance.now()
   const socket = net.connect({ port, host: '127.0.0.1' })
-  const one = Buffer.from(
-    `*3\r\n$3\r\nSET\r\n$${prefix.length + 12}\r\n${prefix}000000000000\r\n$${valueBytes}\r\n${'v'.repeat(valueBytes)}\r\n`,
-  )
+  const one = encodeRequest(['SET', `${prefix}000000000000`, 'v'.repeat(valueBytes), ...options])
   const numberEnd = one.indexOf(prefix) + prefix.length + 12
   let sent = 0
   let repliedBytes = 0
@@ -87,7 +101,7 @@ export function loadKeys(port: number, count: number, valueBytes: number, prefix
   socket.once('connect', send)
   socket.once('error', reject)
   socket.on('data', (chunk: Buffer) => {
-    if (chunk[0] === 45) reject(new Error(chunk.toString('latin1', 0, 200)))
+    if (chunk.includes('-')) reject(new Error(chunk.toString('latin1', 0, 200)))
     repliedBytes += chunk.length
     if (repliedBytes < count * OK_BYTES) return send()
     socket.destroy()

@@ -12,7 +12,7 @@ import { type Contestant, contest, contestantOfLanes, type Figures, pairedContes
 import { type LoadShape, type Manner, type SlotMap, slotMapOf } from './lanes.ts'
 import { CONNECTIONS, KEY_SPACE, redisBenchmark } from './load.ts'
 import type { Report, Row } from './report.ts'
-import { fill, type Side, startInProcess, startMesh, startRedis } from './sides.ts'
+import { fill, SECRET, type Side, startInProcess, startMesh, startRedis } from './sides.ts'
 
 export interface MeshBenchOptions {
   readonly isQuick: boolean
@@ -48,7 +48,6 @@ const WAIT_REQUESTS: Readonly<Record<number, number>> = { 1: 40_000, 16: 80_000 
 const LATENCY_REQUESTS = 10_000
 const COMPRESSED_REQUESTS = 20_000
 const JSON_BYTES = 4096
-const SECRET = ['--mesh-secret', 'the secret of this benchmark']
 
 export async function measureMesh(report: Report, options: MeshBenchOptions): Promise<void> {
   const [mesh, redis] = [await startMesh(), await startRedis()]

@@ -6,12 +6,13 @@
  * work of one run is not counted in the next run.
  */
 import { spawn } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { buildSync } from 'esbuild'
 import { MEMORY_ENVIRONMENT } from '../../src/process/memory-environment.ts'
 import { ChildServer, freePort, freePorts } from '../support/child-server.ts'
-import { MeshProcesses, type Place } from '../support/mesh-processes.ts'
+import { figuresOf, MeshProcesses, type Place } from '../support/mesh-processes.ts'
 import { nodeCommand } from '../support/our-node.ts'
 import { startRealRedis } from '../support/real-redis.ts'
 import { RespSocket } from '../support/resp-socket.ts'
@@ -23,6 +24,7 @@ export interface Side {
   /** The client ports. For redis-server, only the port of the primary. */
   readonly ports: readonly number[]
   readonly cpuSeconds: number
+  readonly cpuSecondsByProcess: readonly number[]
   /** The RSS of the largest process. */
   readonly residentBytes: number
   /** What all processes have written to sockets and files. */
@@ -35,7 +37,10 @@ export interface Side {
 /** The compiled program of this checkout. */
 export const OUR_PROGRAM = nodeCommand(true)[0]!
 
+export const SECRET = ['--mesh-secret', 'the secret of this benchmark']
+
 const COPIES = 3
+const SLOT_COUNT = 16_384
 const DEADLINE_MS = 30_000
 const READY_MS = 60_000
 const LOOK_MS = 50
@@ -43,6 +48,13 @@ const LOOK_MS = 50
 const PROBES = 64
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
+
+/** The compiled program of another checkout. */
+export function programIn(folder: string): string {
+  const program = path.resolve(folder, 'dist/src/main.js')
+  if (!existsSync(program)) throw new Error(`${program} is missing: run "npm run build" in ${folder} first`)
+  return program
+}
 
 /** One node alone, compiled. */
 export function startNode(program = OUR_PROGRAM, flags: readonly string[] = []): Promise<ChildServer> {
@@ -77,6 +89,24 @@ export async function startMesh(
   return sideOf('mesh', servers, ports, () => quietMesh(ports))
 }
 
+/** With the default placement, where startMesh has `spread`. One node is the primary of all keys, so one probe is enough. */
+export async function startDefaultMesh(flags: readonly string[] = [], program = OUR_PROGRAM): Promise<Side> {
+  const side = await startMesh(['--placement', 'auto', ...flags], [], program)
+  return Object.assign(side, { quiet: () => quietMesh(side.ports.slice(0, 1), 1) })
+}
+
+/** The port of the server that is the primary of all keys at this moment. */
+export async function primaryOf({ ports }: Side): Promise<number> {
+  if (ports.length === 1) return ports[0]!
+  for (const port of ports) {
+    const client = await RespSocket.connect(port)
+    const figures = figuresOf(await client.call('MESH', 'INFO'))
+    client.destroy()
+    if (Number(figures.get('mesh_slots_acting')) === SLOT_COUNT) return port
+  }
+  throw new Error('no node is the primary of all slots')
+}
+
 /** Starts `hypercache mesh` and calls `run` as soon as the program reports that the mesh is ready. */
 export async function withFreshMesh<T>(
   run: (ports: readonly number[]) => Promise<T>,
@@ -107,12 +137,14 @@ export async function withFreshMesh<T>(
   }
 }
 
-/** redis-server with two replicas. Replication is diskless on the primary and on the replicas. */
-export async function startRedis(flags: readonly string[] = []): Promise<Side> {
+/** redis-server, or Valkey as `program`, with two replicas. Replication is diskless on the primary and on the replicas. */
+export async function startRedis(flags: readonly string[] = [], program?: string): Promise<Side> {
   const diskless = ['--repl-diskless-sync', 'yes', '--repl-diskless-sync-delay', '0']
-  const primary = await startRealRedis([...diskless, ...flags])
+  const primary = await startRealRedis([...diskless, ...flags], program)
   const follow = ['--replicaof', '127.0.0.1', String(primary.port), '--repl-diskless-load', 'swapdb']
-  const replicas = await Promise.all(Array.from({ length: COPIES - 1 }, () => startRealRedis(follow)))
+  const replicas = await Promise.all(
+    Array.from({ length: COPIES - 1 }, () => startRealRedis(follow, program)),
+  )
   const servers = [primary, ...replicas]
   await until(async () => {
     const client = await primary.connect()
@@ -179,6 +211,9 @@ function sideOf(
     get cpuSeconds() {
       return servers.reduce((sum, { pid }) => sum + cpuSecondsOf(pid), 0)
     },
+    get cpuSecondsByProcess() {
+      return servers.map(({ pid }) => cpuSecondsOf(pid))
+    },
     get residentBytes() {
       return Math.max(...servers.map(({ residentBytes }) => residentBytes))
     },
@@ -204,13 +239,13 @@ function cpuSecondsOf(pid: number): number {
 }
 
 /** Replication keeps the order of writes: when writes at ALL are confirmed, all owners have the earlier writes too. */
-async function quietMesh(ports: readonly number[]): Promise<void> {
+async function quietMesh(ports: readonly number[], probes = PROBES): Promise<void> {
   for (const port of ports) {
     const client = await RespSocket.connect(port)
     await client.call('MESH', 'CONSISTENCY', 'WRITE', 'ALL')
     await until(async () => {
-      for (let i = 0; i < PROBES; i++) client.command('SET', `quiet:${i}`, 'x')
-      const refusal = (await client.take(PROBES)).find(({ type }) => type !== 'status')
+      for (let i = 0; i < probes; i++) client.command('SET', `quiet:${i}`, 'x')
+      const refusal = (await client.take(probes)).find(({ type }) => type !== 'status')
       if (refusal !== undefined) throw new Error(String(refusal.value))
       return true
     }, `the mesh never confirms all writes at port ${port}:`)

@@ -46,7 +46,11 @@ async function play(scene: Scene, side: Side, share: number): Promise<Outcome> {
   return { errors, longestMs: waitsMs.at(-1) ?? 0, tookMs, notes }
 }
 
-async function playOn(start: typeof startMesh, scene: Scene, share: number): Promise<Outcome> {
+async function playOn(
+  start: (flags?: readonly string[]) => Promise<Side>,
+  scene: Scene,
+  share: number,
+): Promise<Outcome> {
   const side = await start(scene.flags)
   try {
     return await play(scene, side, share)

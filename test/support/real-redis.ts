@@ -27,8 +27,12 @@ export function hasRealRedis(): boolean {
   return false
 }
 
-export function startRealRedis(flags: readonly string[] = []): Promise<ChildServer> {
-  return ChildServer.start('redis-server', 'redis-server', (port) => [
+/** `program` may be any server that takes the flags of redis-server. */
+export function startRealRedis(
+  flags: readonly string[] = [],
+  program = 'redis-server',
+): Promise<ChildServer> {
+  return ChildServer.start(program, program, (port) => [
     '--port',
     String(port),
     '--bind',
