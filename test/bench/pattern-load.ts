@@ -1,120 +1,75 @@
 /**
- * Pattern load [Adapter]: runs patterns for some seconds in a hundred loops over a few ioredis connections, and returns throughput,
- * p99 latency and errors.
+ * Pattern load [Adapter]: the clients that are libraries: a pattern in a hundred loops over a few ioredis connections, and the
+ * queues and workers of BullMQ.
  *
- * A failure does not end the run. Errors are counted by their text, and a timeout counts as an error. Both sides get the same
- * loops and the same number of connections.
+ * An operation is a command, a transaction, or a job from `add` to its completion. The first error ends the run.
  */
+import { Queue, Worker } from 'bullmq5'
 import { Redis } from 'ioredis'
 import { percentile } from './closed-loop.ts'
-import { countError, type Errors } from './errors.ts'
 import type { Client, Command, Pattern } from './patterns.ts'
-
-export interface Outcome {
-  /** Commands that were answered without an error. */
-  readonly perSecond: number
-  readonly p99Ms: number
-  readonly errors: Errors
-}
+import type { Clients, Work } from './sample.ts'
 
 const LOOPS = 100
+const JOB_LOOPS = 30
 /** Longer than the mesh takes to answer TIMEOUT. */
 const ANSWER_MS = 6000
-const CONNECT_MS = 5000
-const BREATH_MS = 1
+const HOST = '127.0.0.1'
 
-/** Runs the patterns side by side, with an equal share of the loops each. Connects to each of `ports` once a pattern. */
-export function load(
-  patterns: readonly Pattern[],
-  ports: readonly number[],
-  seconds: number,
-  isMesh: boolean,
-) {
-  const loops = Math.ceil(LOOPS / patterns.length)
-  return Promise.all(patterns.map((pattern) => new PatternLoad(pattern, isMesh).run(ports, loops, seconds)))
+class Loops {
+  #waitsMs: number[] = []
+
+  /** Runs `count` loops until they have made `turns` in all, or until `seconds` have passed. */
+  async run(
+    count: number,
+    turn: (loop: number, n: number) => Promise<unknown>,
+    turns: number,
+    seconds = Infinity,
+  ): Promise<Work> {
+    this.#waitsMs = []
+    const startMs = performance.now()
+    const passed = (): number => (performance.now() - startMs) / 1000
+    let n = 0
+    const runLoop = async (_: unknown, loop: number): Promise<void> => {
+      while (n < turns && passed() < seconds) await turn(loop, n++)
+    }
+    await Promise.all(Array.from({ length: count }, runLoop))
+    const work = { operations: this.#waitsMs.length, seconds: passed() }
+    return { ...work, p99Ms: percentile(Float64Array.from(this.#waitsMs).sort(), 0.99) }
+  }
+
+  /** Counts one operation. */
+  async measure(send: () => Promise<unknown>): Promise<unknown> {
+    const sentMs = performance.now()
+    const reply = await send()
+    this.#waitsMs.push(performance.now() - sentMs)
+    return reply
+  }
 }
 
-class PatternLoad {
-  readonly #pattern: Pattern
-  readonly #isMesh: boolean
-  readonly #errors: Errors = new Map()
-  #waitsMs: number[] = []
-  #replyCount = 0
-  #turns = 0
-  #endMs = Number.POSITIVE_INFINITY
-
-  constructor(pattern: Pattern, isMesh: boolean) {
-    this.#pattern = pattern
-    this.#isMesh = isMesh
+/** Connects once to each of `ports`, and writes the data that the pattern begins with. */
+export async function openPattern(pattern: Pattern, ports: readonly number[], isMesh: boolean) {
+  const loops = new Loops()
+  // Without a retry strategy a lost connection fails its commands. By default ioredis would send them again and say nothing.
+  const options = { host: HOST, commandTimeout: ANSWER_MS, retryStrategy: null, lazyConnect: true }
+  const connections = ports.map((port) => new Redis({ ...options, port }))
+  for (const connection of connections) {
+    await connection.connect()
+    if (isMesh && pattern.readLevel) await connection.call('MESH', 'CONSISTENCY', 'READ', pattern.readLevel)
   }
-
-  async run(ports: readonly number[], loops: number, seconds: number): Promise<Outcome> {
-    const connections = ports.map((port) => this.#connect(port))
-    try {
-      const clients = connections.map((connection) => this.#clientOf(connection))
-      await Promise.all(connections.map((connection) => this.#greet(connection)))
-      for (const command of this.#pattern.prepare) await clients[0]!.request(...command)
-      this.#replyCount = 0
-      this.#waitsMs = []
-      this.#endMs = performance.now() + seconds * 1000
-      await Promise.all(Array.from({ length: loops }, (_, i) => this.#loop(clients[i % clients.length]!)))
-      const waits = Float64Array.from(this.#waitsMs).sort()
-      const p99Ms = waits.length === 0 ? ANSWER_MS : percentile(waits, 0.99)
-      return { perSecond: this.#replyCount / seconds, p99Ms, errors: this.#errors }
-    } finally {
+  const clients = connections.map(
+    (connection): Client => ({
+      request: (name, ...words) => loops.measure(() => connection.call(name, ...words)),
+      transaction: (...commands) => loops.measure(() => execute(connection, commands)),
+    }),
+  )
+  for (const command of pattern.prepare) await clients[0]!.request(...command)
+  return {
+    run: (turns: number, seconds?: number) =>
+      loops.run(LOOPS, (loop, n) => pattern.turn(clients[loop % clients.length]!, n), turns, seconds),
+    close(): void {
       for (const connection of connections) connection.disconnect()
-    }
-  }
-
-  async #loop(client: Client): Promise<void> {
-    while (performance.now() < this.#endMs) await this.#pattern.turn(client, this.#turns++)
-  }
-
-  #connect(port: number): Redis {
-    const connection = new Redis({
-      port,
-      host: '127.0.0.1',
-      commandTimeout: ANSWER_MS,
-      connectTimeout: CONNECT_MS,
-      // A command that was cut off is an error here; ioredis would send it once more and say nothing.
-      autoResendUnfulfilledCommands: false,
-      maxRetriesPerRequest: 0,
-    })
-    connection.on('error', (error) => this.#fail(error))
-    return connection
-  }
-
-  async #greet(connection: Redis): Promise<void> {
-    const level = this.#pattern.readLevel ?? 'ONE'
-    const words = this.#isMesh ? ['MESH', 'CONSISTENCY', 'READ', level, 'WRITE', 'QUORUM'] : ['PING']
-    await connection.call(words[0]!, ...words.slice(1)).catch((error) => this.#fail(error))
-  }
-
-  #clientOf(connection: Redis): Client {
-    return {
-      request: (name, ...words) => this.#measure(() => connection.call(name, ...words)),
-      transaction: (...commands) => this.#measure(() => execute(connection, commands)),
-    }
-  }
-
-  async #measure(send: () => Promise<unknown>): Promise<unknown> {
-    const sentMs = performance.now()
-    try {
-      const answer = await send()
-      if (performance.now() < this.#endMs) this.#replyCount++
-      return answer
-    } catch (error) {
-      this.#fail(error as Error)
-      // Without this pause, commands that fail immediately would starve the event loop.
-      await new Promise((resolve) => setTimeout(resolve, BREATH_MS))
-      return undefined
-    } finally {
-      this.#waitsMs.push(performance.now() - sentMs)
-    }
-  }
-
-  #fail({ message }: Error): void {
-    countError(this.#errors, message)
+    },
   }
 }
 
@@ -122,4 +77,30 @@ async function execute(connection: Redis, commands: readonly Command[]): Promise
   const answers = await connection.multi(commands.map((command) => ['call', ...command])).exec()
   for (const [error] of answers ?? []) if (error !== null) throw error
   return answers
+}
+
+/** One producer and one worker at each of `ports`, all for one queue whose prefix has no hash tag. */
+export async function openBullmq(ports: readonly number[]): Promise<Clients> {
+  const loops = new Loops()
+  const options = ports.map((port) => ({ prefix: 'shop', connection: { host: HOST, port } }))
+  const queues = options.map((one) => new Queue('mail', one))
+  const concurrency = JOB_LOOPS / ports.length
+  const workers = options.map((one) => new Worker('mail', async () => {}, { ...one, concurrency }))
+  const onCompleted: (() => void)[] = []
+  for (const worker of workers) worker.on('completed', ({ data }) => onCompleted[data.loop]!())
+  const failure = new Promise<never>((_, reject) => {
+    for (const queue of queues) queue.on('error', reject)
+    for (const worker of workers) worker.on('error', reject).on('failed', (_job, error) => reject(error))
+  })
+  const runJob = (loop: number): Promise<void> =>
+    new Promise((resolve, reject) => {
+      onCompleted[loop] = resolve
+      const queue = queues[loop % queues.length]!
+      queue.add('send', { loop, to: 'ada@example.com' }, { removeOnComplete: true }).catch(reject)
+    })
+  const run = (turns: number): Promise<Work> =>
+    Promise.race([failure, loops.run(JOB_LOOPS, (loop) => loops.measure(() => runJob(loop)), turns)])
+  // A new connection sends the whole text of each script once. These first jobs keep that out of the sample.
+  await run(JOB_LOOPS)
+  return { run, close: () => Promise.all([...workers, ...queues].map((one) => one.close())) }
 }

@@ -1,5 +1,6 @@
 /**
  * Patterns [Table]: twenty patterns of real applications on hot keys: locks, counters, feeds, queues, sessions, rate limiters ...
+ * A second table has the transactions of two libraries.
  *
  * Each row is a pattern. `prepare` runs before each measurement, so that every measurement begins with the same data. Each client
  * calls `turn` in a loop. No two patterns share a key.
@@ -8,7 +9,6 @@ export type Word = string | number
 export type Command = readonly [name: string, ...args: Word[]]
 
 export interface Client {
-  /** Returns undefined when the command has failed: the failure is counted, and the pattern goes on. */
   request(...command: Command): Promise<unknown>
   /** MULTI, the commands, EXEC. */
   transaction(...commands: readonly Command[]): Promise<unknown>
@@ -17,7 +17,7 @@ export interface Client {
 export interface Pattern {
   readonly name: string
   /** READ level of the mesh for all clients of the pattern; ONE by default. */
-  readonly readLevel?: 'ONE' | 'QUORUM'
+  readonly readLevel?: 'QUORUM'
   readonly prepare: readonly Command[]
   /** `n` counts the turns of all clients of the pattern. */
   turn(client: Client, n: number): Promise<unknown>
@@ -28,6 +28,9 @@ const HASH_FIELDS = 10_000
 const KNOWN_TAGS = 1000
 const KEY_SPACE = 10_000
 const FILL_BATCH = 1000
+const PAGE = 'v'.repeat(100)
+const SIDEKIQ_JOB =
+  '{"retry":true,"queue":"default","class":"WelcomeJob","args":[42],"jid":"b4a577edbccf1d805744efa9","created_at":1760000000.1}'
 
 /** Splits the elements into commands of a thousand each, so that no request is huge. */
 function filled(command: Command, count: number, wordsOf: (i: number) => readonly Word[]): Command[] {
@@ -205,6 +208,25 @@ export const PATTERNS: readonly Pattern[] = [
       await request('SETEX', 'presence', 30, 'online')
       await request('EXISTS', 'presence')
       await request('TTL', 'presence')
+    },
+  },
+]
+
+export const TRANSACTIONS: readonly Pattern[] = [
+  {
+    name: 'sidekiq',
+    prepare: [['DEL', 'queue:default']],
+    turn: ({ transaction }) =>
+      transaction(['SADD', 'sidekiq:queues', 'default'], ['LPUSH', 'queue:default', SIDEKIQ_JOB]),
+  },
+  {
+    // This is what the cache of Django sends for set_many.
+    name: 'set-many',
+    prepare: [],
+    turn({ transaction }, n) {
+      const keys = Array.from({ length: 100 }, (_, i) => `:1:${spread(n, i)}`)
+      const expiries = keys.map((key): Command => ['EXPIRE', key, 300])
+      return transaction(['MSET', ...keys.flatMap((key) => [key, PAGE])], ...expiries)
     },
   },
 ]

@@ -65,7 +65,7 @@ function holds({ isRate, ours, target, theirs }: Row): boolean | undefined {
   return isRate ? ours / theirs >= target : ours / theirs <= target
 }
 
-function format(number: number): string {
+export function format(number: number): string {
   if (number >= 1000) return Math.round(number).toLocaleString('en-US')
   return number >= 100 ? number.toFixed(0) : number.toPrecision(3)
 }

@@ -1,7 +1,7 @@
 /**
  * Bench [Adapter]: npm run bench [-- --quick] [--only set,get,memory] [--json file]: compares one node with redis-server on this
- * machine, and prints Markdown. --mesh measures three nodes (mesh.ts), --patterns measures application patterns
- * (pattern-bench.ts), and --against compares this checkout with another one (against.ts). --only also takes the names in SUITES.
+ * machine, and prints Markdown. --mesh measures three nodes (mesh.ts), --peers measures them beside Redis and Valkey
+ * (peers.ts), and --against compares this checkout with another one (against.ts). --only also takes the names in SUITES.
  *
  * A figure is useful only next to the figure of redis-server from the same minute. Both servers are running, but only one is
  * under load at a time. The order changes every round, and the round with the median ratio counts. Exits with 1 after an error,
@@ -23,7 +23,7 @@ import {
   startMs,
 } from './measures.ts'
 import { measureMesh } from './mesh.ts'
-import { measurePatterns } from './pattern-bench.ts'
+import { measurePeers } from './peers.ts'
 import { Report } from './report.ts'
 import { measureRest } from './rest.ts'
 import { measureScripts } from './scripts.ts'
@@ -48,12 +48,14 @@ const SUITES: Readonly<Record<string, (report: Report, rounds: number) => unknow
 const words = process.argv.slice(2)
 const isQuick = words.includes('--quick')
 const isMesh = words.includes('--mesh')
+const isPeers = words.includes('--peers')
 const wordAfter = (flag: string): string | undefined =>
   words.includes(flag) ? words[words.indexOf(flag) + 1] : undefined
 const only = (wordAfter('--only') ?? '').split(',').filter((name) => name !== '')
 const suites = only.filter((name) => name in SUITES)
 const other = wordAfter('--against')
-const rounds = Number(wordAfter('--rounds') ?? (other === undefined ? 3 : 9))
+const json = wordAfter('--json')
+const rounds = Number(wordAfter('--rounds') ?? (isPeers ? 5 : other === undefined ? 3 : 9))
 const isWanted = (name: string): boolean => only.length === 0 || only.includes(name)
 const hasStreams = isQuick ? only.includes('streams') : isWanted('streams')
 
@@ -136,15 +138,16 @@ const version = process.version
 console.log(
   `${cpus().length} cores, ${Math.round(totalmem() / 1e9)} GB, Node ${version}, ${rounds} rounds, medians\n`,
 )
-if (words.includes('--patterns')) {
-  const isGood = await measurePatterns({
-    rounds,
-    seconds: Number(wordAfter('--seconds') ?? 2),
-    isOursOnly: wordAfter('--side') === 'ours',
-    isEarly: words.includes('--early'),
-    only,
+if (isPeers) {
+  await measurePeers({
+    ...{ rounds, isQuick, only, other, json },
+    seconds: Number(wordAfter('--seconds')) || undefined,
+    sides: wordAfter('--sides')?.split(','),
+    clients: wordAfter('--clients')?.split(','),
+    valkey: wordAfter('--valkey'),
+    idleSeconds: Number(wordAfter('--idle') ?? 0),
   })
-  process.exit(isGood ? 0 : 1)
+  process.exit(0)
 }
 const report = new Report(
   other !== undefined
@@ -172,5 +175,4 @@ else {
     report.rows.push(...withTargets.rows)
   }
 }
-const json = wordAfter('--json')
 if (json !== undefined) report.write(json, { node: version, rounds, isQuick })

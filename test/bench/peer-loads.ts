@@ -1,0 +1,168 @@
+/**
+ * Peer loads [Table]: the loads of `npm run bench -- --peers`, in groups that share their servers.
+ *
+ * Each load gets three ports, and has a third of its connections at each. The three are the same port when the clients are at the
+ * primary. So every side has the same client processes and connections, wherever the clients are.
+ */
+import { encodeRequest } from '../support/reply.ts'
+import { RespSocket } from '../support/resp-socket.ts'
+import { type Lane, openLanes, percentile } from './closed-loop.ts'
+import { KEY_SPACE, loadKeys, runRedisBenchmark } from './load.ts'
+import { openBullmq, openPattern } from './pattern-load.ts'
+import { PATTERNS, type Pattern, TRANSACTIONS } from './patterns.ts'
+import type { Clients, Work } from './sample.ts'
+
+export interface Load {
+  readonly name: string
+  /** The length of the cold sample. Later samples are sized by the time that the one before has taken. */
+  readonly turns: number
+  /** Writes the keys of the load. Loads with the same function share their keys. */
+  readonly fill?: (port: number) => Promise<unknown>
+  open(ports: readonly number[], isMesh: boolean): Promise<Clients>
+}
+
+export interface Group {
+  readonly name: string
+  /** Each side is one server without replicas. */
+  readonly isAlone?: true
+  /** The mean length of a sample. */
+  readonly seconds: number
+  readonly loads: readonly Load[]
+}
+
+const CONNECTIONS_EACH = 17
+const VALUE = 'v'.repeat(100)
+const EXPIRY = ['EX', '3600']
+const EXPIRING = 'page:'
+const WRITE_SHARE = 0.1
+/** With 51 lanes, these commands reach most of the keys. */
+const LANE_COMMANDS = 2048
+const REPLY_BYTES = { SET: '+OK\r\n'.length, GET: `$${VALUE.length}\r\n${VALUE}\r\n`.length }
+
+const fillPlain = (port: number) => loadKeys(port, KEY_SPACE, VALUE.length)
+const fillExpiring = (port: number) => loadKeys(port, KEY_SPACE, VALUE.length, EXPIRING, EXPIRY)
+
+export const GROUPS: readonly Group[] = [
+  {
+    name: 'strings',
+    seconds: 0.7,
+    loads: [
+      { name: 'get-1', turns: 12_000, fill: fillPlain, open: benchmark('get', 1) },
+      { name: 'get-16', turns: 100_000, fill: fillPlain, open: benchmark('get', 16) },
+      { name: 'get-64', turns: 150_000, fill: fillPlain, open: benchmark('get', 64) },
+      { name: 'set-1', turns: 10_000, fill: fillPlain, open: benchmark('set', 1) },
+      { name: 'set-16', turns: 60_000, fill: fillPlain, open: benchmark('set', 16) },
+      { name: 'set-64', turns: 80_000, fill: fillPlain, open: benchmark('set', 64) },
+      { name: 'mixed-1', turns: 10_000, fill: fillExpiring, open: mixed(1) },
+      { name: 'mixed-16', turns: 60_000, fill: fillExpiring, open: mixed(16) },
+      { name: 'mset', turns: 4000, fill: fillPlain, open: benchmark('mset', 1) },
+    ],
+  },
+  {
+    name: 'patterns',
+    seconds: 0.35,
+    loads: PATTERNS.map((pattern) => loadOf(pattern, pattern.name === 'large-values' ? 200 : 1500)),
+  },
+  {
+    name: 'libraries',
+    seconds: 0.6,
+    loads: [
+      loadOf(TRANSACTIONS[0]!, 3000),
+      loadOf(TRANSACTIONS[1]!, 200),
+      { name: 'bullmq', turns: 300, open: openBullmq },
+    ],
+  },
+  {
+    name: 'one-node',
+    isAlone: true,
+    seconds: 0.5,
+    loads: [
+      { name: 'one-get', turns: 150_000, fill: fillPlain, open: benchmark('get', 16) },
+      { name: 'one-incr', turns: 150_000, open: benchmark('incr', 16) },
+      { name: 'one-lpush', turns: 150_000, open: benchmark('lpush', 16, 'mylist') },
+      { name: 'one-sadd', turns: 150_000, open: benchmark('sadd', 16, 'myset') },
+      { name: 'one-zadd', turns: 80_000, open: benchmark('zadd', 16, 'myzset') },
+    ],
+  },
+]
+
+function loadOf(pattern: Pattern, turns: number): Load {
+  return { name: pattern.name, turns, open: (ports, isMesh) => openPattern(pattern, ports, isMesh) }
+}
+
+/**
+ * A test of redis-benchmark, in one process for each port. The test fills `key`, which is deleted before each sample. This client
+ * connects within the sample. That costs our nodes some tens of milliseconds, so longer samples (--seconds) are more exact.
+ */
+function benchmark(test: string, pipeline: number, key?: string): Load['open'] {
+  const flags = { c: CONNECTIONS_EACH, P: pipeline, d: VALUE.length, r: KEY_SPACE }
+  return async (ports) => {
+    if (key !== undefined) {
+      const client = await RespSocket.connect(ports[0]!)
+      await client.call('DEL', key)
+      client.destroy()
+    }
+    const run = inEqualParts(ports, pipeline, async (part, requests) => {
+      const { p99Ms, perSecond } = await runRedisBenchmark(ports[part]!, requests, flags, ['-t', test])
+      return { seconds: requests / perSecond, p99Ms }
+    })
+    return { run, close() {} }
+  }
+}
+
+/** Nine GETs to one SET, on keys with an expiry. */
+function mixed(pipeline: number): Load['open'] {
+  let parts: Omit<Lane, 'port'>[][] | undefined
+  return async (ports) => {
+    parts ??= ports.map(() => Array.from({ length: CONNECTIONS_EACH }, () => mixedLane(pipeline)))
+    const opened = await Promise.all(
+      parts.map((lanes, part) => openLanes(lanes.map((lane) => ({ ...lane, port: ports[part]! })))),
+    )
+    const run = inEqualParts(ports, pipeline, async (part, requests) => {
+      const { seconds, waitsMs } = await opened[part]!.run(requests / pipeline)
+      return { seconds, p99Ms: percentile(waitsMs, 0.99) }
+    })
+    return { run, close: () => opened.map(({ close }) => close()) }
+  }
+}
+
+function mixedLane(pipeline: number): Omit<Lane, 'port'> {
+  const draw = (): { request: Buffer; replyBytes: number } => {
+    const key = EXPIRING + String(Math.floor(Math.random() * KEY_SPACE)).padStart(12, '0')
+    return Math.random() < WRITE_SHARE
+      ? { request: encodeRequest(['SET', key, VALUE, ...EXPIRY]), replyBytes: REPLY_BYTES.SET }
+      : { request: encodeRequest(['GET', key]), replyBytes: REPLY_BYTES.GET }
+  }
+  const batches = Array.from({ length: LANE_COMMANDS / pipeline }, () =>
+    Array.from({ length: pipeline }, draw),
+  )
+  return {
+    // The reply shows that the server has accepted the connection.
+    greeting: encodeRequest(['SELECT', '0']),
+    batches: batches.map((batch) => Buffer.concat(batch.map(({ request }) => request))),
+    answerBytes: batches.map((batch) => batch.reduce((sum, { replyBytes }) => sum + replyBytes, 0)),
+  }
+}
+
+/**
+ * Each port gets the same number of requests, so that the fastest node cannot take the work of the others. The time runs from the
+ * first request of any part to the last reply, and the p99 is that of the slowest part.
+ */
+function inEqualParts(
+  ports: readonly number[],
+  pipeline: number,
+  runPart: (part: number, requests: number) => Promise<Omit<Work, 'operations'>>,
+): Clients['run'] {
+  return async (turns) => {
+    const requests = Math.ceil(turns / ports.length / pipeline) * pipeline
+    const parts = await Promise.all(
+      ports.map(async (_, part) => ({ ...(await runPart(part, requests)), end: performance.now() / 1000 })),
+    )
+    const start = Math.min(...parts.map(({ end, seconds }) => end - seconds))
+    return {
+      operations: requests * ports.length,
+      seconds: Math.max(...parts.map(({ end }) => end)) - start,
+      p99Ms: Math.max(...parts.map(({ p99Ms }) => p99Ms)),
+    }
+  }
+}

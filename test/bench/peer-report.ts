@@ -1,0 +1,104 @@
+/**
+ * Peer report [Adapter]: prints the samples of `npm run bench -- --peers`, and their targets, as Markdown tables.
+ *
+ * A warm figure is the median of the rounds. A ratio is the median of the ratios of the rounds, because the two samples of one
+ * round have had about the same machine.
+ */
+import { geometricMean, median } from './measures.ts'
+import { FIGURES, type Figure, NO_LEASES, REDIS, TARGETS, type Target, VALKEY } from './peer-targets.ts'
+import { format } from './report.ts'
+import type { Series, SeriesName } from './sample.ts'
+
+/** The cells of a row by the heads of their columns. */
+type Cells = Readonly<Record<string, string | undefined>>
+
+const COLUMNS = [
+  ['operations/s', 'perSecond'],
+  ['p99 ms', 'p99Ms'],
+  ['us of all', 'allUs'],
+  ['us of busiest', 'busiestUs'],
+] as const
+const BASELINES = [REDIS, VALKEY, NO_LEASES, { side: 'other' }]
+
+export function printSeries(title: string, all: readonly Series[]): void {
+  console.log(`## ${title}\n\nFigures are warm (cold). Ratios are: ${Object.values(FIGURES).join(' / ')}.\n`)
+  printTable(
+    all.map((series) => {
+      const { clients, cold, load, rounds, side } = series
+      const figures = COLUMNS.map(([head, figure]) => {
+        const warm = format(median(rounds.map((sample) => sample[figure])))
+        return [head, cold === undefined ? warm : `${warm} (${format(cold[figure])})`]
+      })
+      const ratios = BASELINES.map((against) => {
+        const found = (Object.keys(FIGURES) as Figure[]).flatMap(
+          (figure) => ratioOf(all, series, against, figure)?.toFixed(2) ?? [],
+        )
+        return [`against ${against.side}`, found.join(' / ')]
+      })
+      return { load, side, clients, ...Object.fromEntries([...figures, ...ratios]) }
+    }),
+  )
+}
+
+/** Prints the targets of which something was measured, and returns these rows. */
+export function printTargets(all: readonly Series[]): Cells[] {
+  const rows = TARGETS.flatMap((target): Cells[] => {
+    const [what, , clients, figure, against, bound] = target
+    const [mesh, encrypted, other] = ['mesh', 'encrypted', 'other'].map((side) =>
+      // Only plain links are measured without leases.
+      side !== 'mesh' && against === NO_LEASES ? undefined : outcomeOf(all, target, side),
+    )
+    if ((mesh ?? encrypted ?? other) === undefined) return []
+    return [
+      {
+        ...{ what, clients, figure: FIGURES[figure], against: against.side ?? against.load },
+        ...{ mesh: mesh?.text, encrypted: encrypted?.text, other: other?.text },
+        ...{ target: `${figure === 'perSecond' ? '>=' : '<='} ${bound}`, holds: mesh?.holds },
+      },
+    ]
+  })
+  if (rows.length > 0) console.log('## Targets\n')
+  printTable(rows)
+  return rows
+}
+
+function outcomeOf(
+  all: readonly Series[],
+  target: Target,
+  side: string,
+): { text: string; holds: string } | undefined {
+  const [, [combine, ...loads], clients, figure, against, bound] = target
+  const sign = figure === 'perSecond' ? 1 : -1
+  const found = loads.flatMap((load) => {
+    const ratio = ratioOf(all, { load, side, clients }, against, figure)
+    return ratio === undefined ? [] : [{ load, ratio }]
+  })
+  const [worst] = found.sort((a, b) => sign * (a.ratio - b.ratio))
+  if (worst === undefined) return undefined
+  const ratio = combine === 'mean' ? geometricMean(found.map((one) => one.ratio)) : worst.ratio
+  const text = ratio.toFixed(2) + (combine === 'worst' && loads.length > 1 ? ` (${worst.load})` : '')
+  if (found.length < loads.length) return { text, holds: `only ${found.length} of ${loads.length} loads ran` }
+  return { text, holds: sign * (ratio - bound) >= 0 ? 'yes' : '**no**' }
+}
+
+/** Undefined if one of the two series was not measured, or if they are the same. */
+function ratioOf(
+  all: readonly Series[],
+  name: SeriesName,
+  against: Partial<SeriesName>,
+  figure: Figure,
+): number | undefined {
+  const [ours, theirs] = [name, { ...name, ...against }].map(({ clients, load, side }) =>
+    all.find((one) => one.load === load && one.side === side && one.clients === clients),
+  )
+  if (ours === undefined || theirs === undefined || ours === theirs) return undefined
+  return median(ours.rounds.map((sample, round) => sample[figure] / theirs.rounds[round]![figure]))
+}
+
+/** Columns without any content are left out. */
+function printTable(rows: readonly Cells[]): void {
+  if (rows.length === 0) return
+  const heads = Object.keys(rows[0]!).filter((head) => rows.some((row) => row[head]))
+  const lines = [heads, heads.map(() => '---'), ...rows.map((row) => heads.map((head) => row[head] ?? ''))]
+  console.log(`${lines.map((cells) => `| ${cells.join(' | ')} |`).join('\n')}\n`)
+}

@@ -1,0 +1,59 @@
+/**
+ * Sample [Adapter]: one short run of a load on one side: its throughput, its p99, and the processor time of the servers.
+ *
+ * The processor time is read when all replicas have all writes, so a side that replies before it replicates still pays for that.
+ */
+import type { Side } from './sides.ts'
+
+export interface Work {
+  readonly operations: number
+  readonly seconds: number
+  readonly p99Ms: number
+}
+
+/** The clients of a load, ready to start. */
+export interface Clients {
+  /** Rejects after the first error reply. */
+  run(turns: number): Promise<Work>
+  close(): unknown
+}
+
+export interface Sample {
+  readonly seconds: number
+  readonly perSecond: number
+  readonly p99Ms: number
+  /** Microseconds of processor time for one operation, of all servers together and of the busiest one. */
+  readonly allUs: number
+  readonly busiestUs: number
+}
+
+/** The clients are all at the primary, or a third of them is at each node. */
+export const PLACES = ['primary', 'all'] as const
+export type Place = (typeof PLACES)[number]
+
+export interface SeriesName {
+  readonly load: string
+  readonly side: string
+  readonly clients: Place
+}
+
+/** The samples with the same index in two series were taken within a few seconds. */
+export interface Series extends SeriesName {
+  readonly cold?: Sample
+  readonly rounds: Sample[]
+}
+
+const DEADLINE_MS = 60_000
+
+export async function sampleOf(side: Side, run: () => Promise<Work>): Promise<Sample> {
+  await side.quiet()
+  const before = side.cpuSecondsByProcess
+  const { operations, p99Ms, seconds } = await new Promise<Work>((resolve, reject) => {
+    setTimeout(reject, DEADLINE_MS, new Error(`the load has not ended after ${DEADLINE_MS / 1000} s`)).unref()
+    run().then(resolve, reject)
+  })
+  await side.quiet()
+  const costs = side.cpuSecondsByProcess.map((after, i) => ((after - before[i]!) / operations) * 1e6)
+  const allUs = costs.reduce((sum, cost) => sum + cost, 0)
+  return { seconds, perSecond: operations / seconds, p99Ms, allUs, busiestUs: Math.max(...costs) }
+}

@@ -1,0 +1,42 @@
+/**
+ * Warm-up [Adapter]: npm run bench -- --peers --only warm-up [--idle SECONDS]: the second second of a load against the sixtieth.
+ *
+ * The speed of a shared machine changes within a minute, so the two seconds are not taken from one mesh. One mesh runs the load
+ * for 59 seconds. Then, in each round, a fresh mesh runs it for two seconds, and the warm mesh for one more right after that.
+ * With --idle all these meshes rest first.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { openPattern } from './pattern-load.ts'
+import { PATTERNS } from './patterns.ts'
+import { type Sample, sampleOf } from './sample.ts'
+import type { Side } from './sides.ts'
+
+/** This pattern needs no keys, whose loading would warm a mesh up. Its clients are at all three nodes. */
+const PATTERN = PATTERNS.find(({ name }) => name === 'sessions')!
+const WARM_SECONDS = 59
+const QUICK_WARM_SECONDS = 5
+
+export async function measureWarmUp(
+  start: () => Promise<Side>,
+  { idleSeconds, isQuick, rounds }: { idleSeconds: number; isQuick: boolean; rounds: number },
+): Promise<{ second: Sample[]; sixtieth: Sample[] }> {
+  const warm = await start()
+  const rested: Side[] = []
+  while (idleSeconds > 0 && rested.length < rounds) rested.push(await start())
+  await sleep(idleSeconds * 1000)
+  const warmClients = await openPattern(PATTERN, warm.ports, true)
+  await warmClients.run(Infinity, isQuick ? QUICK_WARM_SECONDS : WARM_SECONDS)
+  const found = { second: [] as Sample[], sixtieth: [] as Sample[] }
+  for (let round = 0; round < rounds; round++) {
+    const fresh = rested.pop() ?? (await start())
+    const clients = await openPattern(PATTERN, fresh.ports, true)
+    await clients.run(Infinity, 1)
+    found.second.push(await sampleOf(fresh, () => clients.run(Infinity, 1)))
+    clients.close()
+    await fresh.kill()
+    found.sixtieth.push(await sampleOf(warm, () => warmClients.run(Infinity, 1)))
+  }
+  warmClients.close()
+  await warm.kill()
+  return found
+}
