@@ -5,7 +5,7 @@
  * A member replies with the state of its mesh, and a node in no mesh says so. So a node soon knows if a mesh exists, and
  * seeds that start together need not wait for a timeout.
  */
-import { expireRemovals, limitRemovals, type Removals } from './agreement/merge.ts'
+import { expireRemovals, limitRemovals, type Removals, removalOf } from './agreement/merge.ts'
 import type { MeshState, StateMember } from './agreement/mesh-state.ts'
 import type { Life } from './life.ts'
 import { compareAddresses } from './member.ts'
@@ -211,8 +211,7 @@ export class Founding {
    */
   removalsAfter(former: MeshState, removedWallMs: number): Removals {
     const removals = new Map(expireRemovals(former.removals, removedWallMs))
-    for (const { address, birth, id, status } of this.founders)
-      removals.set(id, { birth, removedWallMs, address, hasLeft: status === 'exiting' })
+    for (const founder of this.founders) removals.set(founder.id, removalOf(founder, removedWallMs))
     return limitRemovals(removals)
   }
 

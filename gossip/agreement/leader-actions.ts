@@ -12,7 +12,7 @@ import { compareAges } from './ages.ts'
 import { isConvergedBy, silentInDc } from './convergence.ts'
 import { firstToLead, leaderBy, leaderOfAll, leaderOfDc } from './leader.ts'
 import { canMove, nextStatus, type RuleBook } from './lifecycle.ts'
-import { limitRemovals, type Merged, withMembers } from './merge.ts'
+import { limitRemovals, type Merged, removalOf, withMembers } from './merge.ts'
 import type { MeshState, ReachabilityStatus, Removal, StateMember } from './mesh-state.ts'
 import { membersByDc, membersOfDc } from './roster.ts'
 
@@ -109,10 +109,7 @@ function removeMembers(
   const { state: moved, touched } = withMembers(state, put, drop)
   if (drop.length === 0) return { state: moved, touched }
   const records = new Map<string, Removal>(moved.removals)
-  for (const id of drop) {
-    const { address, birth, status } = state.members.get(id)!
-    records.set(id, { birth, removedWallMs, address, hasLeft: status === 'exiting' })
-  }
+  for (const id of drop) records.set(id, removalOf(state.members.get(id)!, removedWallMs))
   return {
     state: { ...moved, removals: limitRemovals(records) },
     touched: { ...touched, removals: [...drop] },

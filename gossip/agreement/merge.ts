@@ -115,6 +115,10 @@ function compareRemovals(a: Removal, b: Removal): number {
   return a.birth - b.birth || isForgotten(a) - isForgotten(b) || a.removedWallMs - b.removedWallMs
 }
 
+export function removalOf({ address, birth, status }: StateMember, removedWallMs: number): Removal {
+  return { birth, removedWallMs, address, hasLeft: status === 'exiting' }
+}
+
 /** Beyond the limit the oldest removal records are dropped first. */
 export function limitRemovals(removals: Removals, countMax = REMOVALS_COUNT_MAX): Removals {
   if (removals.size <= countMax) return removals
