@@ -138,7 +138,7 @@ export async function changeFactor({ api, operand, terminal }: Invocation): Prom
   await api.request('/cluster/replication-factor', MESSAGE, { factor })
   return follow(terminal.err, async () => {
     const json = await api.overview()
-    const slots = sumOf(json.nodes, ({ figures }) => figures?.slotsImporting)
+    const slots = importingCountOf(json.nodes)
     if (json.replicationFactor !== factor || isMoving(json))
       return `the factor is ${json.replicationFactor}, and the nodes have yet to fetch ${counted(slots, 'slot')}`
     if (isInFlux(json)) return json.summary
@@ -152,7 +152,7 @@ export async function placement({ api, flags, operand: mode, terminal }: Invocat
     const json = await api.overview()
     const { advice, text } = placementText(json.placement)
     const { phase, requests } = json.placement
-    const slots = sumOf(json.nodes, ({ figures }) => figures?.slotsImporting)
+    const slots = importingCountOf(json.nodes)
     if ((mode === 'spread' || mode === 'together') && (phase !== mode || isMoving(json)))
       return `the mesh is ${phase}, and the nodes have yet to fetch ${counted(slots, 'slot')}`
     if (mode !== '' && isInFlux(json)) return json.summary
@@ -182,7 +182,7 @@ function handoverEndOf(before: HandoverEnd, { nodes }: Overview, id: string, isL
   const { figures, health, state } = nodes.find((node) => node.id === id) ?? {}
   if (figures && state === 'draining')
     return isLate ? { what: 'ran out of time', slots: figures.slotsMigrating } : COMPLETE
-  const slots = sumOf(nodes, (node) => node.figures?.slotsImporting)
+  const slots = importingCountOf(nodes)
   const isLost = figures === null && (health === 'suspect' || health === 'failed')
   return isLost && !isLate && slots > before.slots ? { what: 'failed', slots } : before
 }
@@ -202,7 +202,7 @@ async function observerOf(api: NodeApi, drained: string): Promise<NodeApi | unde
 function drainProgress(overview: Overview, id: string): string | undefined {
   const { nodes, summary } = overview
   const node = nodes.find((one) => one.id === id)
-  const importing = sumOf(nodes, ({ figures }) => figures?.slotsImporting)
+  const importing = importingCountOf(nodes)
   if (node?.figures?.slotsMigrating)
     return `${node.name} has yet to hand over ${counted(node.figures.slotsMigrating, 'slot')}`
   if (importing > 0) return `the nodes have yet to fetch ${counted(importing, 'slot')}`
@@ -211,8 +211,12 @@ function drainProgress(overview: Overview, id: string): string | undefined {
   return isInFlux(overview) ? summary : undefined
 }
 
+function importingCountOf(nodes: Overview['nodes']): number {
+  return sumOf(nodes, ({ figures }) => figures?.slotsImporting)
+}
+
 function isMoving({ nodes, troubles }: Overview): boolean {
-  return nodes.some(({ figures }) => figures?.slotsImporting) || troubles.some(({ text }) => text === MOVING)
+  return importingCountOf(nodes) > 0 || troubles.some(({ text }) => text === MOVING)
 }
 
 /** A slot that changes its primary is not served for a moment, and a slow node has not said what it has yet to fetch. */
