@@ -156,19 +156,24 @@ export const ROWS: readonly Row[] = [
     ],
   },
   { tier: 'system', mode: 'tsx', paths: ['test/kpi/', 'test/conformance/coverage.test.ts'] },
-  // Simulations that are too slow for `npm test`. With fewer slots, one scene of owner-changes would pass without its fix.
+  // Tests that are too slow for `npm test`. With fewer slots, one scene of owner-changes would pass without its fix.
   {
     tier: 'system',
     mode: 'file',
     paths: [
+      'test/commands/keys.test.ts',
+      'test/gossip/swim-network.test.ts',
       'test/log/simulated-meshes.test.ts',
       'test/placement/ring.test.ts',
       'test/replication/hand-off.test.ts',
       'test/replication/schedule.test.ts',
+      'test/replication/slot-recovery.test.ts',
       'test/replication/takeover.test.ts',
       'test/simulation/atomic-writes.test.ts',
       'test/simulation/owner-changes.test.ts',
       'test/simulation/switches.test.ts',
+      'test/store/defragmentation.test.ts',
+      'test/store/hash-slot.test.ts',
     ],
   },
   {
@@ -186,6 +191,7 @@ export const ROWS: readonly Row[] = [
       'test/simulation/one-redis.test.ts',
       'test/simulation/placement.test.ts',
       'test/simulation/restarts.test.ts',
+      'test/simulation/membership.test.ts',
       'test/simulation/membership-splits.test.ts',
       'test/simulation/first-meshes.test.ts',
       'test/simulation/progress.test.ts',
