@@ -5,6 +5,7 @@
  * BullMQ are recorded from the real library.
  */
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { Queue, Worker } from 'bullmq5'
 import { type Command, Redis } from 'ioredis5'
 import { shaOf } from '../../src/scripting/script-cache.ts'
@@ -43,6 +44,7 @@ const SORT =
 const PATTERNS = `local n = 0 for i = 1, 2000 do
   local s = 'user:' .. i .. ':session:abcdef'
   local kind, id = s:match('^(%a+):(%d+):') n = n + #kind + #id + #s:gsub(':', '/') end return n`
+const INCRS = "for i = 1, tonumber(ARGV[1]) do redis.call('incr', KEYS[1]) end"
 const TOKEN = 'f'.repeat(32)
 
 function rowsOf(add: ScriptCall, take: ScriptCall): ScriptRow[] {
@@ -87,13 +89,38 @@ export async function measureScripts(report: Report, rounds: number): Promise<vo
     })
   }
   await Promise.all(servers.map((server) => server.kill()))
+  await measureOneCore(report)
   await measureFirstScripts(report, add[0])
   await measureNetwork(report, rounds)
 }
 
+/** As in most containers, no second core is free for the thread of long scripts. */
+async function measureOneCore(report: Report): Promise<void> {
+  const servers = [await startNode(), await startRealRedis()]
+  for (const { pid } of servers)
+    execFileSync('taskset', ['--all-tasks', '--pid', '--cpu-list', '0', String(pid)])
+  for (const count of [100_000, 1_000_000]) {
+    const contestants = servers.map((server) => ({
+      side: sideOfOne(server),
+      run: (calls: number) => timeCalls(server, { call: [INCRS, '1', 'count', String(count)] }, calls),
+    }))
+    const [ours, theirs] = await pairedContest(contestants, 1, 5)
+    report.add({
+      what: `${count.toLocaleString('en-US')} INCRs in one script, on one core`,
+      unit: 'ms',
+      ours: ours!.us! / 1000,
+      theirs: theirs!.us! / 1000,
+      isRate: false,
+      against: 'redis-server',
+      target: 3,
+    })
+  }
+  await Promise.all(servers.map((server) => server.kill()))
+}
+
 async function timeCalls(
   server: ChildServer,
-  { before, call: [source, ...rest] }: ScriptRow,
+  { before, call: [source, ...rest] }: Pick<ScriptRow, 'before' | 'call'>,
   calls: number,
 ): Promise<{ us: number }> {
   const client = await server.connect()

@@ -269,6 +269,17 @@ test('a script whose effects fill the memory is rolled back before busy-timeout'
   scene.assertRolledBack(1)
 })
 
+test('a script that keeps writing moves to the thread after 0.8 s, and is rolled back', () => {
+  const scene = new Scene()
+  scene.stepUs = 40
+  const script = WRITER.replace(LOOP, "while\ttrue\tdo\tredis.call('incr',KEYS[1]..'new')end")
+  const client = scene.begin(0, `EVAL ${script} 1 ${scene.key}`)
+  runUntil(scene.mesh, 'the script has moved', () => scene.isScriptRunning, 10)
+  assert.equal(Math.floor(scene.aheadUs / 100_000), 8)
+  assert.match(scene.repliesOf(client)[0]!, ROLLED_BACK)
+  scene.assertRolledBack(1)
+})
+
 test('with too many keys to ask for, the script is rolled back if all owners are up to date', () => {
   const scene = new Scene()
   scene.mesh.nodes[0]!.mesh.scripts.rollback.limits.keysMax = 2

@@ -3,6 +3,7 @@
  *
  * A script that takes long would block the event loop. So the runner gives up the run and starts it again in a thread
  * (long-script.ts). The replies so far are the journal: the thread answers the first calls from it, and no command runs twice.
+ * There each call costs two hand-overs between threads, so a script that makes many calls stays here for longer.
  */
 import { type Args, type ReplyWriter, slabBytes } from '../../../resp/index.ts'
 import {
@@ -23,7 +24,13 @@ import { ROLLED_BACK, rollBack, timeoutMsOf } from './endless-script.ts'
 import { LongScript } from './long-script.ts'
 import { ScriptCalls } from './script-calls.ts'
 
-const MAIN_THREAD_MS = 100
+const MAIN_THREAD_US = 100_000
+/** Each call extends that time by about what it would cost in the thread on a busy machine. */
+const US_PER_CALL = 100
+/** Below the default `suspect-timeout`, `PRESENCE_MS` and the shortest `busy-timeout`: some peers may get no busy notices. */
+const IN_MESH_US_MAX = 800_000
+/** Below the 5 s that the health checks in examples/deploy wait before they count towards a restart. */
+const ALONE_US_MAX = 3_000_000
 /** An overdue script gets this much more time, several times: a short script may only have waited for a processor. */
 const GRACE_US = 2000
 const GRACES_MAX = 5
@@ -42,6 +49,7 @@ export class ScriptRunner implements ScriptHost {
   #canMove = false
   #startUs = 0
   #deadlineUs = 0
+  #callCount = 0
   #graceCount = 0
   #hasTicked = false
   #interruption: string | undefined
@@ -69,7 +77,8 @@ export class ScriptRunner implements ScriptHost {
     this.#startUs = startUs
     this.#deadlineUs =
       startUs +
-      1000 * Math.min(this.#canMove ? MAIN_THREAD_MS : timeoutMsOf(this.#node), scripting.busyAfterMs)
+      Math.min(this.#canMove ? MAIN_THREAD_US : 1000 * timeoutMsOf(this.#node), 1000 * scripting.busyAfterMs)
+    this.#callCount = 0
     this.#graceCount = 0
     this.#hasTicked = false
     this.#interruption = undefined
@@ -101,6 +110,7 @@ export class ScriptRunner implements ScriptHost {
     else if (this.#executor.lastUs >= this.#deadlineUs) this.#checkTime(this.#executor.lastUs)
     if (this.#interruption !== undefined) return INTERRUPTED
     this.#fingerprint = fingerprint
+    this.#callCount++
     this.#calls.run(kind, args)
     return start
   }
@@ -113,13 +123,23 @@ export class ScriptRunner implements ScriptHost {
 
   #checkTime(nowUs: number): void {
     if (nowUs < this.#deadlineUs) return
-    if (this.#graceCount < GRACES_MAX) {
+    if (this.#canMove && this.#mayStay(nowUs)) this.#deadlineUs = nowUs + GRACE_US
+    else if (this.#graceCount < GRACES_MAX) {
       this.#graceCount++
       this.#deadlineUs = nowUs + GRACE_US
     } else if (this.#canMove) this.#interruption = ABANDONED
     else if (!this.#calls.hasWritten) this.#interruption = TOO_SLOW
     else if (this.#mayRollBack(nowUs)) this.#interruption = ROLLED_BACK
     else this.#deadlineUs = nowUs + ROLLBACK_INTERVAL_US
+  }
+
+  /** Only a script in the thread lets the node reply -BUSY, or query the other owners for a rollback. */
+  #mayStay(nowUs: number): boolean {
+    const { router, scripting } = this.#node
+    const { busyAfterMs, peers } = scripting
+    const earnedUs = MAIN_THREAD_US + this.#callCount * US_PER_CALL
+    const limitUs = Math.min(earnedUs, router === null ? ALONE_US_MAX : IN_MESH_US_MAX, 1000 * busyAfterMs)
+    return nowUs - this.#startUs < limitUs && !peers?.rollback.hasTooManyEffects
   }
 
   /** The main thread hears no reply of another owner. */

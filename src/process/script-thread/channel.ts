@@ -2,7 +2,7 @@
  * Script channel [Adapter]: shared memory through which the main thread and the worker take turns: a call, its reply, the next
  * call. A message through the event loop would cost some 40 microseconds for each command of a script.
  *
- *   i32 whose turn | i32 tag | i32 length | i32 1 = interrupted | bytes (longer ones go through a message port)
+ *   i32 whose turn | i32 tag | i32 length | i32 1 = interrupted | i32 sleeps | bytes (longer ones go through a message port)
  */
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
 import { Args } from '../../../resp/index.ts'
@@ -20,11 +20,17 @@ export const WHY_INTERRUPTED = -3
 export const REPLY = 0
 export const INTERRUPTION = 1
 
-const [TURN, TAG, LENGTH, IS_INTERRUPTED] = [0, 1, 2, 3]
-const HEAD_BYTES = 16
+const [TURN, TAG, LENGTH, IS_INTERRUPTED, SLEEPS] = [0, 1, 2, 3, 4]
+const HEAD_BYTES = 20
 export const CHANNEL_BYTES = 256 * 1024
 /** About 20 microseconds. Most replies come sooner, and waking a thread that sleeps takes longer. */
 const SPINS = 2000
+/**
+ * Without a free core, a side that spins only keeps the other one from running. So after this many sleeps in a row both sides
+ * stop spinning. They try again together, because a spin seldom outlasts the waking of the other side.
+ */
+const VAIN_SPINS_MAX = 8
+const SLEEPS_PER_TRY = 1024
 
 export class ScriptChannel {
   readonly #side: Side
@@ -79,8 +85,16 @@ export class ScriptChannel {
 
   /** Blocks the thread. False: the turn has not come. */
   waitForTurn(timeoutMs: number): boolean {
-    for (let spin = 0; spin < SPINS; spin++) if (this.#hasTurn()) return true
-    Atomics.wait(this.#head, TURN, 1 - this.#side, timeoutMs)
+    // The other side may have run in place of this one, so this says nothing about a free core.
+    if (this.#hasTurn()) return true
+    const head = this.#head
+    for (let spins = head[SLEEPS]! < VAIN_SPINS_MAX ? SPINS : 0; spins > 0; spins--) {
+      if (!this.#hasTurn()) continue
+      head[SLEEPS] = 0
+      return true
+    }
+    head[SLEEPS] = (head[SLEEPS]! + 1) % SLEEPS_PER_TRY
+    Atomics.wait(head, TURN, 1 - this.#side, timeoutMs)
     return this.#hasTurn()
   }
 

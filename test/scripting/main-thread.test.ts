@@ -1,0 +1,58 @@
+/* When a script moves to the thread, by a clock that only the script advances, and what a hand-over costs there. */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { MessageChannel } from 'node:worker_threads'
+import { CHANNEL_BYTES, MAIN, ScriptChannel, WORKER } from '../../src/process/script-thread/channel.ts'
+import { NodeStage } from '../commands/node-stage.ts'
+
+const CALLS = "while true do redis.call('incr', 'n') end"
+const US_PER_CALL = 20
+const US_PER_READING = 20
+
+/** Rounded down to 50 ms. */
+function msUntilMove(script: string, settings = {}, hasTooManyEffects = false): number {
+  const stage = new NodeStage(settings)
+  const { ports, scripting, statistics } = stage.node.state
+  let readings = 0
+  const monotonicUs = (): number => US_PER_CALL * statistics.commandsProcessed + US_PER_READING * ++readings
+  Object.assign(ports, { monotonicUs })
+  Object.assign(ports.lua, { thread: { start() {} } })
+  Object.assign(scripting, { peers: { rollback: { hasTooManyEffects } } })
+  stage.session.maySuspend = true
+  stage.say('EVAL', script, '0')
+  return Math.floor(scripting.long!.elapsedMs / 50) * 50
+}
+
+test('a script that keeps calling stays for 3 s in the main thread of a node that is alone', () => {
+  assert.equal(msUntilMove(CALLS), 3000)
+})
+
+test('a script that stops calling stays only as long as its calls have earned', () => {
+  assert.equal(msUntilMove("redis.call('incr', 'n') while true do end"), 100)
+  assert.equal(msUntilMove("for i = 1, 2000 do redis.call('incr', 'n') end while true do end"), 300)
+})
+
+test('calls put off neither -BUSY nor the rollback of a script that has written too much', () => {
+  assert.equal(msUntilMove(CALLS, { 'busy-reply-threshold': '200' }), 200)
+  assert.equal(msUntilMove(CALLS, {}, true), 100)
+})
+
+test('a side of the channel seldom spins while the other side cannot run', (t) => {
+  const channel = new ScriptChannel(MAIN, new SharedArrayBuffer(CHANNEL_BYTES), new MessageChannel().port1)
+  const { load } = Atomics
+  let looks = 0
+  t.after(() => Object.assign(Atomics, { load }))
+  Object.assign(Atomics, {
+    load: () => {
+      looks++
+      return WORKER
+    },
+  })
+  const looksOf = (waits: number): number => {
+    looks = 0
+    for (let i = 0; i < waits; i++) channel.waitForTurn(0)
+    return looks
+  }
+  assert.ok(looksOf(1024) < 20_000)
+  assert.ok(looksOf(1) > 1000, 'it tries again, because a core may be free by now')
+})
