@@ -48,6 +48,8 @@ export interface ClientOptions {
     | undefined
   /** False: connect only to the seeds, which forward the requests. Default: true. */
   readonly direct?: boolean | undefined
+  /** True: reads at level `one` go to the owners of their key in turn, not only to its primary. Default: false. */
+  readonly useReplicas?: boolean | undefined
   /** The time for a call with all its retries. Default: 10,000. */
   readonly timeoutMs?: number | undefined
   /** Default: 3,000. */

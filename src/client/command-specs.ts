@@ -28,11 +28,18 @@ export interface Nature {
   readonly access: Access
   readonly key: CommandArgument | undefined
   readonly blockMs?: number
+  /** True: the command uses no key but `key`. */
+  readonly isOneKey?: boolean
+  /** True for a read that any owner of its keys can answer. */
+  readonly suitsReplica?: boolean
 }
 
 /** All calls share the connections, so no call may change their state. */
 const STATEFUL =
   /^(?:multi|exec|discard|(?:un)?watch|[ps]?(?:un)?subscribe|monitor|select|hello|auth|reset|quit|readonly|readwrite|client\|(?:reply|tracking|maint_notifications)|mesh\|(?:consistency|scope|trace))$/
+
+/** Reads that depend on their node: cursors, scripts, the access times of keys, and subcommands such as those of OBJECT. */
+const BOUND_TO_PRIMARY = /scan$|^eval|^fcall|^touch$|\|/
 
 export class CommandSpecs {
   readonly #infos = new Map<string, CommandInfo>()
@@ -53,11 +60,13 @@ export class CommandSpecs {
       )
     const info = this.#infos.get(name)
     if (info === undefined) return { access: 'write', key: undefined }
-    const flags = info[2]
+    const [, , flags, firstKey, lastKey] = info
     return {
       access: flags.includes('readonly') ? 'read' : /^(?:eval|fcall)/.test(name) ? 'script' : 'write',
-      key: info[3] > 0 ? words[info[3]] : movableKey(info[8][0], words),
+      key: firstKey > 0 ? words[firstKey] : movableKey(info[8][0], words),
       blockMs: flags.includes('blocking') ? blockMsOf(name, words) : 0,
+      isOneKey: firstKey > 0 && firstKey === lastKey && !flags.includes('movablekeys'),
+      suitsReplica: flags.includes('readonly') && !BOUND_TO_PRIMARY.test(name),
     }
   }
 }

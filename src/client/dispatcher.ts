@@ -17,6 +17,7 @@ import {
   setInterval,
   setTimeout,
 } from './real-time.ts'
+import { ReplicaReads } from './replica-reads.ts'
 import { checkLength, type LengthLimits, NO_SLOT, Request, type Words } from './request.ts'
 import { type NodePool, Ring } from './ring.ts'
 import { levelsOf, positive, type Settings } from './settings.ts'
@@ -26,6 +27,9 @@ const LATE = 'TIMEOUT no reply within the time of the call'
 const BACKOFF_MS_MAX = 500
 const REFRESH_AFTER_FAILURE_MS = 100
 const REFRESH_WHILE_FORWARDED_MS = 1000
+/** A read goes to the primary after this time, or half of its own: a frozen replica counts as down only much later. */
+const REPLICA_WAIT_MS = 200
+const ABOVE_ONE = /READ (?:quorum|all)/
 
 export class Dispatcher implements RequestListener {
   readonly ring: Ring
@@ -33,6 +37,7 @@ export class Dispatcher implements RequestListener {
   readonly #settings: Settings
   readonly #connections = new Set<Connection>()
   readonly #pending = new Set<Request>()
+  readonly #replicaReads: ReplicaReads | undefined
   /** The requests of discovery: each is for one node, and no limit counts it. */
   readonly #own = new Set<Request>()
   /** The clock of those requests. It stands still when this process does. */
@@ -53,6 +58,7 @@ export class Dispatcher implements RequestListener {
       queueMicrotask(() => settings.onError(new CacheError(message)))
     }
     this.#settings = settings
+    this.#replicaReads = settings.usesReplicas ? new ReplicaReads((read) => this.#recall(read)) : undefined
     this.ring = new Ring({ settings, requests: this, connections: this.#connections, onDown })
     this.discovery = new Discovery(this.ring, (pool, words) => this.#request(pool, words), settings)
   }
@@ -71,6 +77,7 @@ export class Dispatcher implements RequestListener {
       request.access = nature.access
       request.blockMs = nature.blockMs ?? 0
       request.slot = this.ring.slotOf(nature.key)
+      request.isOneKey = nature.isOneKey === true
       request.levels = consistency === undefined ? settings.levels : levelsOf(consistency)
       request.traceparent = settings.traceparent?.()
       request.wantsBytes = wantsBytes
@@ -81,7 +88,8 @@ export class Dispatcher implements RequestListener {
       request.hasOwnTimeout = timeoutMs !== undefined
       checkLength(commands, request.bytes, this.discovery.limits)
       this.#admit(request)
-      this.#send(request)
+      this.#replicaReads?.onSubmit(request)
+      if (!nature.suitsReplica || !this.#tryReplica(request)) this.#send(request)
     })
   }
 
@@ -91,6 +99,7 @@ export class Dispatcher implements RequestListener {
 
   onFailure(request: Request, { isTransient, mayHaveRun, message }: Failure): void {
     if (request.isSettled) return
+    if (this.#replicaReads?.has(request)) return this.#recall(request)
     request.isSent = false
     request.isOpen ||= mayHaveRun && request.access !== 'read'
     if (!isTransient || this.#own.has(request)) return this.#reject(request, message)
@@ -155,6 +164,28 @@ export class Dispatcher implements RequestListener {
     pool.send(request)
   }
 
+  #tryReplica(read: Request): boolean {
+    const { blockMs, dueMs, levels, slot } = read
+    if (!this.#replicaReads?.allows(read) || slot === NO_SLOT || blockMs > 0 || ABOVE_ONE.test(levels))
+      return false
+    const replica = this.ring.nextReplicaOf(slot)
+    if (replica === undefined) return false
+    const nowMs = performance.now()
+    read.retryMs = nowMs + Math.min(REPLICA_WAIT_MS, (dueMs - nowMs) / 2)
+    this.#replicaReads.add(read)
+    replica.send(read)
+    return true
+  }
+
+  /** A copy of the read takes the usual route. The reply of the replica no longer counts: it may show a later write. */
+  #recall(read: Request): void {
+    const copy = Object.assign(new Request([], read.resolve, read.reject), read, { isSent: false })
+    this.#pending.add(copy)
+    this.#pendingBytes += copy.bytes
+    this.#settle(read)
+    this.#send(copy)
+  }
+
   #startTicking(): void {
     // Sockets are read between the two, so replies that came while this process stood still are in time. The time is taken
     // before that: a call that is made in between has not been sent yet.
@@ -165,7 +196,9 @@ export class Dispatcher implements RequestListener {
     this.#tickedMs += TICK_MS
     for (const request of this.#pending) {
       if (nowMs >= request.dueMs) this.#reject(request, LATE)
-      else if (nowMs >= request.retryMs) this.#send(request)
+      else if (nowMs < request.retryMs) continue
+      else if (this.#replicaReads?.has(request)) this.#recall(request)
+      else this.#send(request)
     }
     for (const request of this.#own) if (this.#tickedMs >= request.dueMs) this.#reject(request, LATE)
     let isIdle = this.#pending.size + this.#own.size === 0
@@ -190,6 +223,7 @@ export class Dispatcher implements RequestListener {
     // A connection keeps the request until its late reply has come.
     request.payload = ''
     if (!this.#pending.delete(request)) return this.#own.delete(request)
+    this.#replicaReads?.onSettled(request)
     this.#pendingBytes -= request.bytes
     if (request.blockMs > 0) this.#blockingCount--
     if (this.#pending.size === 0) this.#onEmpty?.()

@@ -15,6 +15,7 @@ interface Part {
 
 interface Split {
   readonly access: Access
+  readonly suitsReplica?: true
   readonly wordsPerKey: number
   join(replies: readonly unknown[], parts: readonly Part[]): unknown
 }
@@ -30,8 +31,8 @@ const inKeyOrder: Split['join'] = (replies, parts) => {
 }
 
 const SPLITS: Readonly<Record<string, Split>> = {
-  MGET: { access: 'read', wordsPerKey: 1, join: inKeyOrder },
-  EXISTS: { access: 'read', wordsPerKey: 1, join: sum },
+  MGET: { access: 'read', suitsReplica: true, wordsPerKey: 1, join: inKeyOrder },
+  EXISTS: { access: 'read', suitsReplica: true, wordsPerKey: 1, join: sum },
   TOUCH: { access: 'read', wordsPerKey: 1, join: sum },
   DEL: { access: 'write', wordsPerKey: 1, join: sum },
   UNLINK: { access: 'write', wordsPerKey: 1, join: sum },
@@ -53,7 +54,7 @@ export async function fanOut<T>(
   wantsBytes = false,
 ): Promise<T> {
   const { ring } = dispatcher
-  const { access, join, wordsPerKey } = splitOf(words)!
+  const { access, join, suitsReplica = false, wordsPerKey } = splitOf(words)!
   const byNode = new Map<unknown, Part>()
   for (let at = 1; at < words.length; at += wordsPerKey) {
     // Without a primary too, each key takes its usual route. Otherwise it could overtake an earlier call.
@@ -64,9 +65,10 @@ export async function fanOut<T>(
     part.places.push((at - 1) / wordsPerKey)
   }
   const parts = [...byNode.values()]
-  const replies = parts.map((part) =>
-    dispatcher.submit([part.words], { access, key: part.words[1] }, options, wantsBytes),
-  )
+  const replies = parts.map((part) => {
+    const nature = { access, key: part.words[1], isOneKey: part.places.length === 1, suitsReplica }
+    return dispatcher.submit([part.words], nature, options, wantsBytes)
+  })
   const keysOf = (i: number): string[] =>
     parts[i]!.places.map((place) => String(words[1 + place * wordsPerKey]))
   return join(await (access === 'read' ? Promise.all(replies) : allWrites(replies, keysOf)), parts) as T

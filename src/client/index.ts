@@ -58,10 +58,8 @@ class MeshClient implements CacheClient {
 
   async get<T>(key: string, options?: ValueOptions): Promise<T | null> {
     const codec = this.#codecOf(options)
-    return decoded(
-      codec,
-      await this.#dispatcher.submit([['GET', key]], { access: 'read', key }, options, true),
-    )
+    const nature = { access: 'read', key, isOneKey: true, suitsReplica: true } as const
+    return decoded(codec, await this.#dispatcher.submit([['GET', key]], nature, options, true))
   }
 
   async set(key: string, value: unknown, options?: SetOptions): Promise<boolean> {
@@ -72,7 +70,9 @@ class MeshClient implements CacheClient {
         throw new CacheError('INVALID onlyIf must be absent or present')
       words.push(CONDITIONS[options.onlyIf])
     }
-    return (await this.#dispatcher.submit([words], { access: 'write', key }, options)) !== null
+    return (
+      (await this.#dispatcher.submit([words], { access: 'write', key, isOneKey: true }, options)) !== null
+    )
   }
 
   async del(keys: string | readonly string[], options?: RequestOptions): Promise<number> {
@@ -82,7 +82,7 @@ class MeshClient implements CacheClient {
 
   async incr(key: string, by = 1, options?: RequestOptions): Promise<number> {
     checkOptions(options)
-    return this.#dispatcher.submit([['INCRBY', key, by]], { access: 'write', key }, options)
+    return this.#dispatcher.submit([['INCRBY', key, by]], { access: 'write', key, isOneKey: true }, options)
   }
 
   async mget<T>(keys: readonly string[], options?: ValueOptions): Promise<(T | null)[]> {

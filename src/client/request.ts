@@ -19,6 +19,8 @@ export class Request {
   readonly reject: (error: CacheError) => void
   access: Access = 'read'
   slot = NO_SLOT
+  /** False: it may use keys of other slots too. */
+  isOneKey = false
   levels = ''
   traceparent: string | undefined
   wantsBytes = false
@@ -27,7 +29,7 @@ export class Request {
   blockMs = 0
   dueMs = 0
   hasOwnTimeout = false
-  /** Infinity while a connection has the request. */
+  /** Infinity while a connection has the request, except for a read at a replica. */
   retryMs = Number.POSITIVE_INFINITY
   failures = 0
   /** How often a read may still go to a further node because its node is silent. The read itself may be what is slow. */

@@ -1,5 +1,5 @@
 /**
- * Ring [Machine]: the client's view of the mesh: its nodes, the primary of each slot, and the node to send a request to.
+ * Ring [Machine]: the client's view of the mesh: its nodes, the owners of each slot, and the node to send a request to.
  * Any node forwards any request, so an outdated view costs time, but never gives a wrong answer.
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
@@ -21,9 +21,11 @@ export class Ring {
   readonly #parts: PoolParts
   readonly #groups = new KeyGroups()
   readonly #keyBytes = Buffer.alloc(SHORT_KEY_BYTES)
-  readonly #primaries = new Array<NodePool | undefined>(SLOT_COUNT).fill(undefined)
+  /** By slot; the primary comes first. */
+  readonly #owners = new Array<readonly (NodePool | undefined)[]>(SLOT_COUNT).fill([])
   #members = new Map<string, NodePool>()
   #turn = 0
+  #readTurn = 0
 
   constructor(parts: PoolParts) {
     this.#parts = parts
@@ -34,16 +36,16 @@ export class Ring {
   update(shards: readonly Shard[], keyGroups: readonly string[]): void {
     const members = new Map<string, NodePool>()
     this.#groups.use(keyGroups)
-    this.#primaries.fill(undefined)
+    this.#owners.fill([])
     for (const { nodes, slots } of shards) {
-      const [primary] = nodes.map((endpoint) => {
+      const owners = nodes.map((endpoint) => {
         if (endpoint === undefined) return undefined
         const name = `${endpoint.id} ${endpoint.host} ${endpoint.port} ${endpoint.hostname}`
         if (!members.has(name))
           members.set(name, this.#members.get(name) ?? new NodePool(endpoint, this.#parts))
         return members.get(name)
       })
-      for (let i = 0; i < slots.length; i += 2) this.#primaries.fill(primary, slots[i], slots[i + 1]! + 1)
+      for (let i = 0; i < slots.length; i += 2) this.#owners.fill(owners, slots[i], slots[i + 1]! + 1)
     }
     const former = this.#members
     this.#members = members
@@ -66,8 +68,17 @@ export class Ring {
 
   /** Undefined: the client knows no primary that it can reach. */
   primaryOf(slot: number): NodePool | undefined {
-    const primary = slot !== NO_SLOT && this.#parts.settings.isDirect ? this.#primaries[slot] : undefined
+    const primary = slot !== NO_SLOT && this.#parts.settings.isDirect ? this.#owners[slot]![0] : undefined
     return primary?.state === 'down' ? undefined : primary
+  }
+
+  /** The owners of a slot take turns. Undefined: it is the turn of the primary, or of a replica that is not known to be up. */
+  nextReplicaOf(slot: number): NodePool | undefined {
+    const owners = this.#owners[slot]!
+    const rank = this.#readTurn++ % owners.length
+    const replica = rank > 0 ? owners[rank] : undefined
+    if (replica?.state === 'untried') replica.probe()
+    return replica?.state === 'up' ? replica : undefined
   }
 
   /** Undefined: all nodes are down. */
@@ -90,7 +101,7 @@ export class Ring {
     return [...this.#members.values()].map((pool) => ({
       id: pool.endpoint.id!,
       address: addressOf(pool.endpoint),
-      slots: this.#primaries.filter((primary) => primary === pool).length,
+      slots: this.#owners.filter(([primary]) => primary === pool).length,
       isDown: pool.state === 'down',
     }))
   }
@@ -152,7 +163,7 @@ export class NodePool {
     connection.send(request)
   }
 
-  /** Finds out whether a node that is down has come back. */
+  /** Finds out whether a node that is down or untried answers. */
   probe(): void {
     const { levels } = this.#parts.settings
     const connection = this.#shared.get(levels)

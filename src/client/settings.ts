@@ -14,7 +14,7 @@ const DELAY_MS_MAX = 2 ** 31 - 1
 const CLIENT_OPTIONS = new Set<keyof ClientOptions>([
   ...(['seeds', 'username', 'password', 'database', 'codec', 'consistency', 'direct'] as const),
   ...(['timeoutMs', 'connectTimeoutMs', 'refreshMs', 'traceparent', 'onError'] as const),
-  ...(['maxPending', 'maxPendingBytes', 'maxBlocking', 'tls'] as const),
+  ...(['maxPending', 'maxPendingBytes', 'maxBlocking', 'tls', 'useReplicas'] as const),
 ])
 /** One list for all methods, so that an application can give the same object to several of them. */
 const CALL_OPTIONS = new Set<keyof (CommandOptions & SetOptions & WrapOptions)>([
@@ -63,6 +63,7 @@ export function settingsOf(options: ClientOptions) {
     codec: codecOf(options.codec ?? 'json'),
     levels: levelsOf(options.consistency),
     isDirect: options.direct ?? true,
+    usesReplicas: options.useReplicas === true && options.direct !== false,
     timeoutMs: delay('timeoutMs', options.timeoutMs ?? 10_000),
     connectTimeoutMs: delay('connectTimeoutMs', options.connectTimeoutMs ?? 3000),
     refreshMs: delay('refreshMs', options.refreshMs ?? 5000),

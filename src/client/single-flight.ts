@@ -257,7 +257,7 @@ class Flight {
     const { key, request } = this.#plan
     this.#token ??= randomBytes(TOKEN_BYTES / 2).toString('hex')
     const words = ['EVAL', LEASE_SCRIPT, 1, key, step, this.#token, ...rest]
-    return this.#dispatcher.submit([words], { access: 'script', key }, request)
+    return this.#dispatcher.submit([words], { access: 'script', key, isOneKey: true }, request)
   }
 
   /** For steps whose failure must not hide the result of `compute`. */
