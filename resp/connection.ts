@@ -204,13 +204,13 @@ export class Connection {
     return this.#outletBytes > 0
   }
 
-  onChunk(chunk: Buffer, nowMs: number): void {
+  onChunk(chunk: Buffer, nowMs: number, length = chunk.length): void {
     this.#nowMs = nowMs
     this.lastActiveMs = nowMs
-    this.bytesIn += chunk.length
-    this.#context.stats.bytesIn += chunk.length
+    this.bytesIn += length
+    this.#context.stats.bytesIn += length
     if (this.isClosed || (this.#halts & CLOSING) !== 0) return
-    this.#parser.feed(chunk)
+    this.#parser.feed(chunk, 0, length)
     if (this.#halts === 0) this.#run()
     else {
       this.#parser.endOfChunk()
@@ -313,6 +313,13 @@ export class Connection {
     this.markDirty()
   }
 
+  /** The same for bytes that are valid during the call only, if `pending.mayPass`. */
+  sendReply(place: number, reply: Buffer, start: number, end: number): void {
+    if (this.isClosed) return
+    this.#pending.pass(place, reply, start, end)
+    this.markDirty()
+  }
+
   /** For checking pending replies, and for replacing replies that wait behind an open place. */
   get pending(): PendingReplies {
     return this.#pending
@@ -360,8 +367,7 @@ export class Connection {
   flush(): void {
     if (this.isClosed) return
     const isOrdered = this.#pending.isInUse
-    if (isOrdered) this.#pending.release()
-    const output = isOrdered ? this.#pending.output : this.writer
+    const output = isOrdered ? this.#pending.release() : this.writer
     if (this.#outletBytes === 0 || output.length >= slabBytes || this.isClosing) this.#send(output)
     if (this.#outletBytes > 0 || isOrdered || this.#halts !== 0) this.#afterFlush()
   }

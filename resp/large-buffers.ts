@@ -7,6 +7,7 @@
  */
 
 import { Buffer } from 'node:buffer'
+import { withView } from './bytes.ts'
 
 const leastBytes = 256 * 1024
 /** Up to this size buffers are powers of two; above it there are four steps per doubling. */
@@ -27,14 +28,14 @@ let keptBytes = 0
 
 /** A buffer of at least `bytes` bytes, with undefined content. */
 export function takeLarge(bytes: number): Buffer {
-  if (bytes < leastBytes / 2) return Buffer.allocUnsafeSlow(bytes)
+  if (bytes < leastBytes / 2) return withView(Buffer.allocUnsafeSlow(bytes))
   let best = -1
   for (let at = 0; at < kept.length; at++) {
     const { length } = kept[at]!.buffer
     const isFit = length >= bytes && length * shareMin <= bytes
     if (isFit && (best < 0 || length < kept[best]!.buffer.length)) best = at
   }
-  if (best < 0) return Buffer.allocUnsafeSlow(sizeFor(bytes))
+  if (best < 0) return withView(Buffer.allocUnsafeSlow(sizeFor(bytes)))
   const [{ buffer }] = kept.splice(best, 1) as [Kept]
   keptBytes -= buffer.length
   return buffer

@@ -125,6 +125,23 @@ export class PendingReplies {
     this.waitingBytes += end - start
   }
 
+  /** Is this the first place, and may a reply of this length be copied? */
+  mayPass(place: number, length: number): boolean {
+    if (place !== this.#first || this.count === 0 || length === 0) return false
+    return this.#positionOf(place) - this.#left + length < longReplyBytesMin
+  }
+
+  /** Copies the reply to `output` at once, if `mayPass`. */
+  pass(place: number, reply: Buffer, start: number, end: number): void {
+    if (this.#replies[place & (this.#positions.length - 1)] !== null)
+      throw new Error(`pending reply ${place} is not open`)
+    this.#releaseUpTo(this.#positionOf(place))
+    this.output.raw(reply, start, end)
+    this.openCount--
+    this.count--
+    if (++this.#first === this.#awaited) this.#listener!.onReply()
+  }
+
   /** The same for a long reply in several pieces, which are not copied. */
   fillPieces(place: number, pieces: readonly Buffer[]): void {
     const bytes = pieces.reduce((sum, { length }) => sum + length, 0)
@@ -177,8 +194,8 @@ export class PendingReplies {
     return this.#positions[place & (this.#positions.length - 1)]!
   }
 
-  /** Moves everything that may be sent to `output`. */
-  release(): void {
+  /** Moves everything that may be sent to `output`, and returns that. Or it returns the writer, if that has just these bytes. */
+  release(): ReplyWriter {
     const writer = this.#writer
     const mask = this.#positions.length - 1
     while (this.count > 0) {
@@ -198,18 +215,21 @@ export class PendingReplies {
       if (this.#first === this.#awaited) this.#listener!.onReply()
     }
     if (this.count === 0) {
+      if (this.output.length === 0 && this.#left === this.#base) return writer
       this.#releaseUpTo(this.#base + writer.length)
       writer.reset(true)
       this.#base = this.#left
-      return
+      return this.output
     }
     const gone = this.#left - this.#base
-    if (gone < compactBytesMin || gone * 2 < writer.length) return
+    if (gone < compactBytesMin || gone * 2 < writer.length) return this.output
     writer.dropFront(gone)
     this.#base = this.#left
+    return this.output
   }
 
   #leave(reply: Buffer, start: number, end: number): void {
+    if (start === end) return
     const isCopied = this.#longReplies === null || end - start < longReplyBytesMin
     if (isCopied) this.output.raw(reply, start, end)
     else this.#longReplies.sendLong(reply.subarray(start, end))

@@ -4,7 +4,9 @@
  * The buffer is a slab, taken from the pool for the first byte and returned when the kernel has taken the output. A reply
  * that is too long moves to a larger buffer. Writing allocates nothing else.
  */
+
 import { Buffer } from 'node:buffer'
+import { copyBytes } from './bytes.ts'
 import { takeLarge } from './large-buffers.ts'
 import type { SlabPool } from './slab-pool.ts'
 
@@ -331,16 +333,6 @@ function writeInteger(bytes: Buffer, at: number, n: number): number {
   const end = at + decimalWidth(n)
   writeDecimal(bytes, end, n)
   return end
-}
-
-/** Up to about 128 bytes a loop is faster than creating a view for the native copy. */
-function copyBytes(from: Uint8Array, start: number, end: number, to: Buffer, at: number): void {
-  const count = end - start
-  if (count <= loopCopyMax) {
-    for (let k = 0; k < count; k++) to[at + k] = from[start + k]!
-    return
-  }
-  to.set(new Uint8Array(from.buffer, from.byteOffset + start, count), at)
 }
 
 function writeLatin1(bytes: Buffer, at: number, text: string): void {

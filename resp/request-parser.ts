@@ -87,11 +87,11 @@ export class RequestParser {
     return this.#input.ownBytes
   }
 
-  feed(chunk: Buffer): void {
+  feed(chunk: Buffer, start = 0, end = chunk.length): void {
     // The total length is known only during the last argument; before that the buffer doubles.
     const wanted =
       this.#remaining === 1 && this.#bulkLength >= 0 ? this.#at - this.#input.start + this.#bulkLength + 2 : 0
-    this.#shift(this.#input.append(chunk, wanted))
+    this.#shift(this.#input.append(chunk, wanted, start, end))
   }
 
   /** Call this after the last `next` of a chunk: it releases the chunk's memory. */
@@ -525,17 +525,17 @@ export class InputBuffer {
    * Adds a chunk and returns how far the unread bytes moved towards the front. `wantedBytes` is the known minimum length
    * that the unread bytes will reach, else 0.
    */
-  append(chunk: Buffer, wantedBytes: number): number {
+  append(chunk: Buffer, wantedBytes: number, start = 0, end = chunk.length): number {
     if (this.start === this.end) {
-      const moved = this.start
+      const moved = this.start - start
       this.bytes = chunk
-      this.start = 0
-      this.end = chunk.length
+      this.start = start
+      this.end = end
       return moved
     }
-    const moved = this.#makeRoom(chunk.length, wantedBytes)
-    chunk.copy(this.bytes, this.end)
-    this.end += chunk.length
+    const moved = this.#makeRoom(end - start, wantedBytes)
+    chunk.copy(this.bytes, this.end, start, end)
+    this.end += end - start
     return moved
   }
 

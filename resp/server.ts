@@ -10,6 +10,7 @@ import { Buffer } from 'node:buffer'
 import net from 'node:net'
 import { acceptFrom } from './accepting.ts'
 import { Args } from './args.ts'
+import { withView } from './bytes.ts'
 import { type CloseReason, Connection, type ConnectionContext, type Conversation } from './connection.ts'
 import { type ConnectionLimits, type ConnectionStats, defaultConnectionLimits } from './limits.ts'
 import { RequestScan } from './request-scan.ts'
@@ -46,7 +47,7 @@ export interface ServerOptions {
   /** Errors that are not sent to a client as a reply. */
   onError?(what: string, error: unknown): void
   /** Wraps the callbacks of sockets and timers. Without it, an error outside of a request is uncaught. */
-  guard?<A = void, B = void>(run: (a: A, b: B) => void): (a: A, b: B) => void
+  guard?<A = void, B = void, C = void>(run: (a: A, b: B, c: C) => void): (a: A, b: B, c: C) => void
 }
 
 export interface RunningServer {
@@ -115,10 +116,11 @@ class Listener implements RunningServer {
     )
     this.#tick = guard(() => this.#onTick())
     this.#events = {
-      onRead: guard((outlet, chunk) => {
+      onRead: guard((outlet, chunk, length) => {
         const { connection } = outlet
         if (connection === undefined) return
-        if (connection.bytesIn !== 0 || !isTlsHello(chunk)) return this.#onData(connection, chunk)
+        if (connection.bytesIn !== 0 || !isTlsHello(chunk.subarray(0, length)))
+          return this.#onData(connection, chunk, length)
         // The parser would wait for the end of an inline request, and the client for the handshake.
         options.onTlsHello?.(outlet.socket.remoteAddress ?? '')
         connection.destroy('error')
@@ -145,7 +147,7 @@ class Listener implements RunningServer {
     this.#strangers = new Set()
     this.#refused = new Map()
     this.#servers = []
-    this.#chunk = Buffer.allocUnsafeSlow(readBytes)
+    this.#chunk = withView(Buffer.allocUnsafeSlow(readBytes))
     this.#ticker = undefined
     this.#nextId = 1
     this.#onEmpty = []
@@ -250,9 +252,9 @@ class Listener implements RunningServer {
     outlet.socket.end(`-${text}\r\n`, 'latin1')
   }
 
-  #onData(connection: Connection, chunk: Buffer): void {
+  #onData(connection: Connection, chunk: Buffer, length: number): void {
     try {
-      connection.onChunk(chunk, this.#options.clock.nowMs())
+      connection.onChunk(chunk, this.#options.clock.nowMs(), length)
     } catch (error) {
       this.#onFault(connection, error)
     }

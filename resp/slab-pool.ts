@@ -8,6 +8,7 @@
  */
 
 import { Buffer } from 'node:buffer'
+import { withView } from './bytes.ts'
 import { giveLarge } from './large-buffers.ts'
 
 export const slabBytes = 131072
@@ -39,7 +40,7 @@ export class SlabPool {
     if (++this.#takesCount >= takesPerLook) this.#look()
     const slab = this.#free.pop()
     if (this.#free.length < this.#idleCount) this.#idleCount = this.#free.length
-    return slab ?? Buffer.allocUnsafeSlow(this.#bytes)
+    return slab ?? withView(Buffer.allocUnsafeSlow(this.#bytes))
   }
 
   /** Returns a slab or a larger buffer to its pool; slabs beyond the limit are left to the garbage collector. */

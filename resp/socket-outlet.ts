@@ -26,8 +26,8 @@ export interface ClientOutlet extends Outlet {
 
 /** Events of all sockets of a listener. */
 export interface SocketEvents {
-  /** `chunk` is valid only during this call. */
-  onRead(outlet: ClientOutlet, chunk: Buffer): void
+  /** The first `length` bytes of `chunk` are valid only during this call. */
+  onRead(outlet: ClientOutlet, chunk: Buffer, length: number): void
   /** The kernel has taken output that had to wait. */
   onWritten(outlet: ClientOutlet): void
   /** The client will send no more. */
@@ -56,7 +56,7 @@ export class SocketOutlet implements ClientOutlet {
     const onread = {
       buffer: chunk,
       callback: (length: number): boolean => {
-        events.onRead(this, chunk.subarray(0, length))
+        events.onRead(this, chunk, length)
         return true
       },
     }

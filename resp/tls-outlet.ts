@@ -47,7 +47,7 @@ export class TlsOutlet implements ClientOutlet {
     this.remote = endpoint(socket.remoteAddress, socket.remotePort)
     this.local = endpoint(socket.localAddress, socket.localPort)
     this.#events = events
-    readInto(socket, chunk, (bytes) => socket.destroyed || events.onRead(this, bytes))
+    readInto(socket, chunk, (bytes, length) => socket.destroyed || events.onRead(this, bytes, length))
     // After an error of TLS, such as a changed record, node:tls leaves the socket open.
     socket.on('error', () => socket.destroy())
     socket.on('end', () => events.onEnd(this))

@@ -12,8 +12,12 @@ type Internals = Record<symbol, unknown> & { _handle?: { useUserBuffer?(buffer: 
  * Does what the option `onread` does, which Node.js offers only for sockets that it dials. If that is not possible, the stream
  * gives a new Buffer for each read. The bytes are valid only during `onRead`. Records that are read already still come after `pause`.
  */
-export function readInto(socket: TLSSocket, chunk: Buffer, onRead: (bytes: Buffer) => void): void {
-  socket.on('data', onRead)
+export function readInto(
+  socket: TLSSocket,
+  chunk: Buffer,
+  onRead: (bytes: Buffer, length: number) => void,
+): void {
+  socket.on('data', (bytes: Buffer) => onRead(bytes, bytes.length))
   const internals = socket as unknown as Internals
   const symbols = Object.getOwnPropertySymbols(socket)
   const [buffer, callback] = ['kBuffer', 'kBufferCb'].map((name) =>
@@ -22,7 +26,7 @@ export function readInto(socket: TLSSocket, chunk: Buffer, onRead: (bytes: Buffe
   // Bytes that wait in the stream must come first.
   if (!buffer || !callback || !internals._handle?.useUserBuffer || socket.readableLength > 0) return
   internals[buffer] = chunk
-  internals[callback] = (length: number): void => onRead(chunk.subarray(0, length))
+  internals[callback] = (length: number): void => onRead(chunk, length)
   internals._handle.useUserBuffer(chunk)
 }
 

@@ -28,12 +28,14 @@ export function assertionFailed(rule: string, state: AssertionState = {}): never
 export type OnError = (what: string, error: unknown) => void
 
 /** Wraps a callback that the event loop calls: what it throws ends one node, and not the process that hosts the node. */
-export type Guard = <A = void, B = void>(run: (a: A, b: B) => void) => (a: A, b: B) => void
+export type Guard = <A = void, B = void, C = void>(
+  run: (a: A, b: B, c: C) => void,
+) => (a: A, b: B, c: C) => void
 
 export function guardOf(onFailure: (error: unknown) => void): Guard {
-  return (run) => (a, b) => {
+  return (run) => (a, b, c) => {
     try {
-      run(a, b)
+      run(a, b, c)
     } catch (error) {
       onFailure(error)
     }

@@ -25,7 +25,7 @@ import {
   EffectHeader,
   keyArgumentOf,
 } from '../store/effects/effect-header.ts'
-import { EffectLog } from '../store/effects/effect-log.ts'
+import { EffectLog, STRING_HEAD_BYTES } from '../store/effects/effect-log.ts'
 import { DATABASE_COUNT, TYPE_STRING } from '../store/entry.ts'
 import { copyEntry, readEntry } from '../store/entry-codec.ts'
 import { wallMsOf } from '../store/hybrid-logical-clock.ts'
@@ -45,13 +45,16 @@ export type ReplayOutcome = 'applied' | 'base-mismatch' | 'broken'
 /** gap: the base version is missing, only the whole entry helps. ahead: a newer version is here. */
 export type ReplayRefusal = 'gap' | 'ahead'
 
-/** Fixed bytes at the start of an entry's body: type and expiry; for a string also flags and length. */
+/** Fixed bytes at the start of an entry's body: type and expiry. */
 const HEAD_BYTES = 9
-const STRING_HEAD_BYTES = 14
 /** Bytes of an Origin (effect-log.ts): the key that a TAKE effect reads its value from. */
 const ORIGIN_BYTES = 14
+/** The buffer of a longer reply goes back to its pool. */
+const KEPT_REPLY_BYTES = 4096
 /** Suffix of a temporary key: holds a new value until all its bytes have proved valid. */
 const STAGING_MARK = Buffer.from('\0staging', 'latin1')
+
+const NO_VIEW: DataView = new DataView(new ArrayBuffer(0))
 
 /** The kind of change for conflict-rule.ts, by verb. */
 const INCOMING: Incoming[] = []
@@ -72,6 +75,8 @@ export class Replay {
   term = 0
   keyStart = 0
   keyEnd = 0
+  /** Of a plain string. */
+  expiryMs = 0
   readonly #node: NodeState
   readonly #space: Keyspace
   readonly #table: CommandTable
@@ -83,6 +88,8 @@ export class Replay {
   #base = 0
   #baseTerm = 0
   #keyArgument = 0
+  /** Of the bytes of the effect. */
+  #view = NO_VIEW
 
   constructor(node: NodeState, table: CommandTable) {
     this.#node = node
@@ -147,24 +154,31 @@ export class Replay {
       space.stats.hits = hits
       space.stats.misses = misses
       this.#node.notifyFlags = notifyFlags
-      this.#args.clear()
     }
   }
 
-  /** The most frequent effect: a plain string that replaces one of the same length, or gets a new key. */
+  /** No more effects follow in these bytes: they are not kept alive. */
+  release(): void {
+    this.#args.clear()
+    this.#view = NO_VIEW
+  }
+
+  /** The most frequent effect: a plain string that replaces another one, or gets a new key. */
   #takesPlain(): boolean {
     const args = this.#args
     const { bytes } = args
     const start = args.starts[1]!
     const length = args.length(1) - STRING_HEAD_BYTES
     if (length < 0 || bytes[start] !== TYPE_STRING || bytes[start + 9] !== 0) return false
-    if (bytes.readUInt32LE(start + 10) !== length || this.#expiryAt(1) !== 0) return false
+    this.expiryMs = this.#view.getFloat64(start + 1, true)
+    const isSound = this.expiryMs >= 0 && this.expiryMs < Number.POSITIVE_INFINITY
+    if (!isSound || this.#view.getUint32(start + 10, true) !== length) return false
     const space = this.#space
     const valueStart = start + STRING_HEAD_BYTES
-    const isThere = applyPlain(space, this, bytes, valueStart, args.ends[1]!)
-    if (!isThere && !createPlain(space, this, bytes, valueStart, args.ends[1]!)) return false
-    args.clear()
-    return true
+    return (
+      applyPlain(space, this, bytes, valueStart, args.ends[1]!) ||
+      createPlain(space, this, bytes, valueStart, args.ends[1]!)
+    )
   }
 
   /** Reads header and arguments. Returns the verb, or 0 if the bytes are no valid effect. */
@@ -172,9 +186,9 @@ export class Replay {
     const head = this.#head
     const at = input.position
     const args = this.#args
-    args.clear()
+    args.reuse()
     if (!input.skip(EFFECT_HEADER_BYTES)) return 0
-    head.read(input.bytes, at)
+    head.read(input.view, at)
     const verb = head.verb
     const count = head.argumentCount
     this.database = head.database
@@ -182,7 +196,10 @@ export class Replay {
     this.#baseTerm = head.baseTerm
     this.version = head.version
     this.term = head.term
-    args.bytes = input.bytes
+    if (args.bytes !== input.bytes) {
+      args.bytes = input.bytes
+      this.#view = input.view
+    }
     for (let i = 0; i < count && !input.isBroken; i++) {
       input.sized()
       args.push(input.start, input.stop)
@@ -212,10 +229,18 @@ export class Replay {
     const keyState = this.#keyState
     keyState.take(ref, this.database, this.#args.bytes, this.keyStart, this.keyEnd)
     const { here, version, term } = keyState
-    const [base, baseTerm] = [this.#base, this.#baseTerm]
     if (this.version <= keyState.flushed) return this.#refuse('ahead')
     const incoming = INCOMING[verb]!
-    const decision = decide(incoming, base, baseTerm, this.version, this.term, here, version, term)
+    const decision = decide(
+      incoming,
+      this.#base,
+      this.#baseTerm,
+      this.version,
+      this.term,
+      here,
+      version,
+      term,
+    )
     if (decision === 'done') return 'applied'
     if (decision !== 'apply') return this.#refuse(decision)
     if (verb === EFFECT_PUT) return this.#put(ref)
@@ -310,7 +335,8 @@ export class Replay {
     call.nowMs = this.#space.nowMs
     call.mayBlock = false
     call.row.handler(call)
-    call.reply.reset(true)
+    if (call.reply.length > KEPT_REPLY_BYTES) call.reply.reset(true)
+    else call.reply.truncate(0)
     return this.#space.changes === changes ? this.#refuse('gap') : 'applied'
   }
 
@@ -377,6 +403,6 @@ export class Replay {
 
   /** The time at an offset of the second argument. */
   #expiryAt(offset: number): number {
-    return this.#args.bytes.readDoubleLE(this.#args.starts[1]! + offset)
+    return this.#view.getFloat64(this.#args.starts[1]! + offset, true)
   }
 }

@@ -132,7 +132,8 @@ export class HttpAdapter {
     const { guard } = this.#timers
     let isNew = true
     const outlet = open({
-      onRead: guard((_outlet, chunk) => {
+      onRead: guard((_outlet, bytes, length) => {
+        const chunk = bytes.subarray(0, length)
         if (isNew && isTlsHello(chunk)) this.#onRefused(remoteAddress, NO_TLS_HERE)
         isNew = false
         connection.onChunk(chunk)

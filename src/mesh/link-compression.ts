@@ -3,7 +3,9 @@
  * argument of a request, one string of a reply, or a whole entry that is a string. Whole collections are not compressed, because
  * their elements may come from different people. Neither are the pieces of a long reply, which begin anywhere.
  */
+
 import type { Buffer } from 'node:buffer'
+import { viewOf } from '../../resp/index.ts'
 import { EARLY_BYTES, earlyOf, rawsAt } from '../routing/forwarding/forward-codec.ts'
 import {
   argumentCountAt,
@@ -69,7 +71,7 @@ function inProtocol(body: Buffer, from: number, onValue: OnValue): void {
 /** Ends at the first bytes that are no effect, such as the marks and snapshots of tails. */
 function inEffects(body: Buffer, onValue: OnValue): void {
   for (let at = 0; at + EFFECT_HEADER_BYTES <= body.length; ) {
-    const [verb, count] = [body[at]!, argumentCountAt(body, at)]
+    const [verb, count] = [body[at]!, argumentCountAt(viewOf(body), at)]
     if (verb < EFFECT_RUN || verb > EFFECT_EDIT) return
     at += EFFECT_HEADER_BYTES
     for (let argument = 0; argument < count; argument++) {

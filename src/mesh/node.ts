@@ -346,8 +346,10 @@ export class MeshNode implements MeshParts {
   readonly wake = (): void => {
     if (this.#isFlushDue) return
     this.#isFlushDue = true
-    this.soon(() => this.flush())
+    this.soon(this.#flush)
   }
+
+  readonly #flush = (): void => this.flush()
 
   onGone(id: string): void {
     this.replica.forget(id)

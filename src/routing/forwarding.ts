@@ -11,12 +11,15 @@
  * prepared for that, whereas an unknown error ends a worker of Celery. But first it asks whether the write has left any trace
  * (in-doubt-frames.ts). Like a read, a write without a trace goes to one other node at most, and only if it is plain and short.
  */
+
 import type { Args } from '../../resp/index.ts'
 import { assertionFailed } from '../assertion.ts'
 import { NO_SCRIPT } from '../commands/scripting/script-lookup.ts'
+import { Spares } from '../scheduling/spares.ts'
 import type { SessionConnection } from '../session/session.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { errorOf } from '../tracing/spans.ts'
+import { Numbered } from '../transport/numbered.ts'
 import { Correlations, isAfter } from '../transport/pending-requests.ts'
 import { ClientOrder } from './forwarding/client-order.ts'
 import {
@@ -30,7 +33,14 @@ import {
   writeHead,
   writeRequests,
 } from './forwarding/forward-codec.ts'
-import { type ForwardItem, type ForwardTracer, Frame, isFailover } from './forwarding/forward-frame.ts'
+import {
+  clearItem,
+  type ForwardItem,
+  type ForwardTracer,
+  Frame,
+  isFailover,
+  newItem,
+} from './forwarding/forward-frame.ts'
 import type { InDoubtFrames } from './forwarding/in-doubt-frames.ts'
 import {
   NOT_REPEATED_REPLY,
@@ -45,7 +55,7 @@ import {
   type ForwardOutcome,
   ReplyFetcher,
 } from './forwarding/reply-fetcher.ts'
-import { isNotPrimary, takeSignal } from './forwarding/signals.ts'
+import { isNotPrimary, isSignal, takeSignal } from './forwarding/signals.ts'
 
 const NO_SCRIPT_REPLY = Buffer.from(`-${NO_SCRIPT}\r\n`, 'latin1')
 
@@ -97,6 +107,7 @@ const DISCONNECTED_MS = 10_000
 const OVERLOADED_TRIES_MAX = 2
 /** Frames kept for reuse: allocating new buffers outside the JavaScript heap makes the garbage collector run often. */
 const SPARES_MAX = 64
+const SPARE_ITEMS_MAX = 4096
 const RESENDS_MAX = 64
 /** A longer write may have taken the last memory of its primary. */
 const REPEATED_BYTES_MAX = 2 ** 20
@@ -104,6 +115,13 @@ const REPEATED_BYTES_MAX = 2 ** 20
 const CLIENT_COUNTERS = 4096
 /** Nothing was run. */
 const NOT_RUN: ForwardOutcome = { kind: 'failed', hasRunMaybe: false, isOverloaded: false }
+
+/** One sending of a frame. */
+interface Attempt {
+  frame: Frame | null
+  number: number
+  readonly callback: (outcome: ForwardOutcome) => void
+}
 
 export class Forwards {
   limits: ForwardLimits = { countMax: 262_144, bytesMax: 256 * 2 ** 20, frameBytes: 16 * 2 ** 20 }
@@ -128,11 +146,23 @@ export class Forwards {
   readonly flow: FlowControl
   readonly order: ClientOrder
   #isRoomWanted = false
-  readonly #open = new Map<string, Frame>()
-  readonly #sent = new Map<number, Frame>()
+  /** The items that `forward` takes come back here. */
+  readonly items = new Spares(SPARE_ITEMS_MAX, () => newItem())
+  /** One for each peer. */
+  readonly #open: Frame[] = []
+  readonly #sent = new Numbered<Frame>()
   /** By peer: the number of the last frame sent, which the peer must take before the next one. */
   readonly #lastTo = new Map<string, number>()
-  readonly #spares: Frame[] = []
+  readonly #spares = new Spares(SPARES_MAX, () => new Frame())
+  readonly #attempts = new Spares(SPARES_MAX, () => {
+    const attempt: Attempt = {
+      frame: null,
+      number: 0,
+      callback: (outcome) => this.#onAttempt(attempt, outcome),
+    }
+    return attempt
+  })
+  readonly #ends = new Spares<number[]>(1, () => [])
   readonly #body = new ByteWriter()
   readonly #numbers = new Correlations()
   readonly #openCounts = new Uint32Array(CLIENT_COUNTERS)
@@ -181,7 +211,7 @@ export class Forwards {
     return this.#openCounts[client % CLIENT_COUNTERS]! > 0 || this.order.holds(client)
   }
 
-  /** Sends the request to `peerId` at the end of this round; the reply fills the item's place. The item is kept, not copied. */
+  /** Sends the request to `peerId` at the end of this round; the reply fills the item's place. The item belongs to this object from now on. */
   forward(peerId: string, args: Args, item: ForwardItem): void {
     this.counters.forwarded++
     this.#add(peerId, item, args.bytes, args.requestStart, args.requestEnd)
@@ -194,19 +224,25 @@ export class Forwards {
   }
 
   flush(): void {
-    for (const [peerId, frame] of this.#open) this.#leave(peerId, frame)
+    while (this.#open.length > 0) this.#leave(this.#open[0]!)
   }
 
-  #leave(peerId: string, frame: Frame): void {
-    this.#close(peerId, frame)
+  #openTo(peerId: string): Frame | undefined {
+    const open = this.#open
+    for (let at = 0; at < open.length; at++) if (open[at]!.peerId === peerId) return open[at]
+    return undefined
+  }
+
+  #leave(frame: Frame): void {
+    this.#close(frame)
     this.#send(frame)
   }
 
-  #close(peerId: string, frame: Frame): void {
-    this.#open.delete(peerId)
+  #close(frame: Frame): void {
+    if (this.#open[0] === frame) this.#open.shift()
+    else this.#open.splice(this.#open.indexOf(frame), 1)
     if (frame.hasReply || frame.openCount !== 0) assertionFailed('A frame in flight is not reused.')
     this.counters.frames++
-    frame.peerId = peerId
     frame.openCount = frame.items.length
   }
 
@@ -218,23 +254,33 @@ export class Forwards {
     if (this.#ports.inDoubt?.isDeciding(peerId)) return this.#onOutcome(peerId, frame, NOT_RUN)
     frame.previous = this.#lastTo.get(peerId) ?? 0
     this.#lastTo.set(peerId, number)
-    this.#sent.set(number, frame)
+    this.#sent.add(number, frame)
     const body = this.#body
     body.clear()
     writeRequests(frame.items.length, number, frame.heads, frame.raws, body)
     this.#ports.tracer?.beforeSend(frame)
-    this.#ports.request(peerId, frame.previous, body.bytes, body.length, (outcome) => {
-      // If the frame was sent again under another number, only the outcome of that attempt counts.
-      if (frame.number !== number || this.#sent.get(number) !== frame) return
-      // The peer did not take this frame, so the next frame must not name it as its predecessor. But one that was begun
-      // already has to come back too: its requests would overtake these.
-      const isUntaken = outcome.kind === 'failed' && !outcome.hasRunMaybe
-      if (isUntaken && this.#lastTo.get(peerId) === number && !this.#open.has(peerId))
-        this.#lastTo.set(peerId, frame.previous)
-      if (outcome.kind === 'out-of-order') this.#resend(frame, outcome.lastTaken)
-      else if (outcome.kind === 'failed' && outcome.hasRunMaybe) this.#onInDoubt(frame, outcome)
-      else this.#onOutcome(peerId, frame, outcome)
-    })
+    const attempt = this.#attempts.take()
+    attempt.frame = frame
+    attempt.number = number
+    this.#ports.request(peerId, frame.previous, body.bytes, body.length, attempt.callback)
+  }
+
+  #onAttempt(attempt: Attempt, outcome: ForwardOutcome): void {
+    const { frame, number } = attempt
+    if (frame === null) assertionFailed('A frame that was sent has one outcome.', { number })
+    attempt.frame = null
+    this.#attempts.give(attempt)
+    // If the frame was sent again under another number, only the outcome of that attempt counts.
+    if (frame.number !== number || this.#sent.get(number) !== frame) return
+    const { peerId } = frame
+    // The peer did not take this frame, so the next frame must not name it as its predecessor. But one that was begun
+    // already has to come back too: its requests would overtake these.
+    const isUntaken = outcome.kind === 'failed' && !outcome.hasRunMaybe
+    if (isUntaken && this.#lastTo.get(peerId) === number && this.#openTo(peerId) === undefined)
+      this.#lastTo.set(peerId, frame.previous)
+    if (outcome.kind === 'out-of-order') this.#resend(frame, outcome.lastTaken)
+    else if (outcome.kind === 'failed' && outcome.hasRunMaybe) this.#onInDoubt(frame, outcome)
+    else this.#onOutcome(peerId, frame, outcome)
   }
 
   #onInDoubt(frame: Frame, outcome: ForwardOutcome): void {
@@ -264,9 +310,9 @@ export class Forwards {
     const { peerId } = refused
     // Requests of the missing frame may wait for their next attempt. Then all that follow them have to wait too.
     const mayOvertake = this.order.hasHeld
-    const open = this.#open.get(peerId)
+    const open = this.#openTo(peerId)
     if (mayOvertake && open !== undefined) {
-      this.#close(peerId, open)
+      this.#close(open)
       behind.push(open)
     }
     this.#lastTo.set(peerId, lastTaken)
@@ -274,7 +320,7 @@ export class Forwards {
     for (const frame of behind) {
       if (mayOvertake && !frame.hasReply) this.#onOutcome(peerId, frame, NOT_RUN)
       else {
-        this.#sent.delete(frame.number)
+        this.#sent.take(frame.number)
         this.#send(frame)
       }
     }
@@ -282,14 +328,15 @@ export class Forwards {
   }
 
   #add(peerId: string, item: ForwardItem, bytes: Uint8Array, start: number, end: number): void {
-    let frame = this.#open.get(peerId)
+    let frame = this.#openTo(peerId)
     if (frame !== undefined && frame.raws.length + end - start > this.limits.frameBytes) {
-      this.#leave(peerId, frame)
+      this.#leave(frame)
       frame = undefined
     }
     if (frame === undefined) {
-      frame = this.#spares.pop() ?? new Frame()
-      this.#open.set(peerId, frame)
+      frame = this.#spares.take()
+      frame.peerId = peerId
+      this.#open.push(frame)
       this.#ports.wake()
     }
     item.start = frame.raws.length
@@ -313,9 +360,10 @@ export class Forwards {
 
   #onOutcome(peerId: string, frame: Frame, outcome: ForwardOutcome): void {
     const { items } = frame
+    const spareEnds = this.#ends.take()
     const ends =
       outcome.kind === 'answer'
-        ? replyEndsOf(outcome.bytes, outcome.start, outcome.end, items.length)
+        ? replyEndsOf(outcome.bytes, outcome.start, outcome.end, items.length, spareEnds)
         : undefined
     frame.hasReply = true
     if (ends === undefined) {
@@ -326,9 +374,8 @@ export class Forwards {
       }
       return this.#finish(frame)
     }
-    // Copy all replies at once: a reply may have to wait in its client's connection for earlier replies.
     const { bytes, start } = outcome as ForwardAnswer
-    const own = Buffer.from(bytes.subarray(ends[0]!, ends[items.length]!))
+    let own: Buffer | undefined
     for (let at = 0; at < items.length; at++) {
       const item = items[at]!
       // A fetch has brought the reply already. If the peer sends a second one, it is dropped.
@@ -337,11 +384,22 @@ export class Forwards {
         this.fetcher.add(peerId, clientOf(item.clientFlags), frame, item)
         continue
       }
-      this.#fill(frame, item, own, ends[at]! - ends[0]!, ends[at + 1]! - ends[0]!)
+      if (!this.#pass(item, bytes, ends[at]!, ends[at + 1]!)) {
+        // This reply has to wait for earlier ones of its client. Others may too, so all are copied at once.
+        own ??= Buffer.from(bytes.subarray(ends[0]!, ends[items.length]!))
+        this.#fill(frame, item, own, ends[at]! - ends[0]!, ends[at + 1]! - ends[0]!)
+      }
       this.#complete(item, frame)
     }
+    this.#ends.give(spareEnds)
     this.#finish(frame)
     this.fetcher.go()
+  }
+
+  /** True: the reply has gone straight into the output of its client. */
+  #pass(item: ForwardItem, replies: Buffer, start: number, end: number): boolean {
+    if (item.trace !== undefined || isSignal(replies, start)) return false
+    return item.taker.sendSpan?.(item.place, replies, start, end) === true
   }
 
   /** The item has its reply, or was sent again. */
@@ -369,18 +427,22 @@ export class Forwards {
 
   #finish(frame: Frame): void {
     if (frame.openCount > 0 || !frame.hasReply) return
-    this.#sent.delete(frame.number)
+    this.#sent.take(frame.number)
+    for (const item of frame.items) {
+      clearItem(item)
+      this.items.give(item)
+    }
     frame.clear()
-    if (this.#spares.length < SPARES_MAX) this.#spares.push(frame)
+    this.#spares.give(frame)
   }
 
   #fill(frame: Frame, item: ForwardItem, replies: Buffer, start: number, end: number): void {
     const { taker, place } = item
-    const isSignal = takeSignal(replies, start)
+    const wasSignal = takeSignal(replies, start)
     item.trace?.span?.end(errorOf(replies, start, end))
     if (replies[start] === PLUS && isOk(replies, start, end)) taker.fillReply(place, OK)
-    else if (isSignal && this.#runsAgain(item, replies.subarray(start, end))) this.#again(frame, item)
-    else if (isSignal && this.#sendsScript(frame, item, replies.subarray(start, end))) return
+    else if (wasSignal && this.#runsAgain(item, replies.subarray(start, end))) this.#again(frame, item)
+    else if (wasSignal && this.#sendsScript(frame, item, replies.subarray(start, end))) return
     else if (taker.fillSpan !== undefined) taker.fillSpan(place, replies, start, end)
     else taker.fillReply(place, replies.subarray(start, end))
   }
@@ -389,7 +451,7 @@ export class Forwards {
   #sendsScript(frame: Frame, item: ForwardItem, reply: Buffer): boolean {
     if (!reply.equals(NO_SCRIPT_REPLY)) return false
     const raw = this.#ports.withScript(frame.raws.bytes.subarray(item.start, item.end))
-    if (raw !== undefined) this.#add(frame.peerId, { ...item, isDone: false }, raw, 0, raw.length)
+    if (raw !== undefined) this.#add(frame.peerId, newItem({ ...item, isDone: false }), raw, 0, raw.length)
     return raw !== undefined
   }
 
@@ -437,7 +499,11 @@ export class Forwards {
     // The first delay is cut short if another node seems to be the primary, so the second one is no longer.
     const delayMs = RETRY_DELAY_MS * 2 ** Math.min(Math.max(0, item.tries.count - 1), 4)
     const order = orderOf(item) || ++this.#lastOrder
-    const next = { ...item, tries: { ...item.tries, count: item.tries.count + 1, order }, isDone: false }
+    const next = newItem({
+      ...item,
+      tries: { ...item.tries, count: item.tries.count + 1, order },
+      isDone: false,
+    })
     const raw = Buffer.from(request)
     this.count++
     this.bytes += raw.length
@@ -459,7 +525,7 @@ export class Forwards {
 
   #firstOpen(): Map<number, number> {
     const first = new Map<number, number>()
-    for (const { items } of [...this.#sent.values(), ...this.#open.values()]) {
+    for (const { items } of [...this.#sent.values(), ...this.#open]) {
       for (const item of items) {
         const client = clientOf(item.clientFlags)
         if (!item.isDone && orderOf(item) < (first.get(client) ?? Number.POSITIVE_INFINITY))

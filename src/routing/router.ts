@@ -45,7 +45,7 @@ import {
   needsOneSlot,
   readsRelatedKeys,
 } from './forwarding/slot-rule.ts'
-import { itemOf, TurnBarriers, type TurnBarriersParts, UNHEARD } from './forwarding/turn-barriers.ts'
+import { describe, TurnBarriers, type TurnBarriersParts } from './forwarding/turn-barriers.ts'
 import { wrapped } from './forwarding/user-wrapper.ts'
 import { isMessage, refusesShardChannels } from './pubsub/shard-channels.ts'
 import type { ScatterGather } from './scatter-gather.ts'
@@ -114,16 +114,24 @@ export class Router implements RequestRouter {
     if (this.settings.policy !== null) this.#obey(this.settings.policy, session, row, args)
     const { first, last } = row.keys
     if (first !== 0 && first === last && row.findKeys === undefined) {
-      const { ahead } = this.#parts.space
-      ahead.place(args.bytes, args.starts[first]!, args.ends[first]!)
-      const { slot } = ahead
-      const { roles } = this.#parts
-      const needsAll = session.readLevel === 'all' || session.writeLevel === 'all'
-      if (!needsAll && roles.roles[slot] === SERVING && !roles.hasLapses) return true
-      return this.#admitSlot(session, row, args, slot)
+      if (this.#servesAll(session)) return true
+      const slot = this.#parts.space.ahead.slotOf(args.bytes, args.starts[first]!, args.ends[first]!)
+      return this.#isServed(session, slot) || this.#admitSlot(session, row, args, slot)
     }
     if (first === 0 && row.findKeys === undefined) return this.#admitKeyless(session, row, args)
     return this.#admitKeys(session, row, args)
+  }
+
+  /** Can a request for the slot run here now, whatever its command is? */
+  #isServed({ readLevel, writeLevel }: Session, slot: number): boolean {
+    const { roles } = this.#parts
+    return roles.roles[slot] === SERVING && !roles.hasLapses && readLevel !== 'all' && writeLevel !== 'all'
+  }
+
+  /** The same for any slots. */
+  #servesAll(session: Session): boolean {
+    const { roles } = this.#parts
+    return roles.isTogether && this.#isServed(session, 0) && roles.recoveringSlot === -1
   }
 
   hasTakenOver(session: Session, replyPlace: number): boolean {
@@ -231,7 +239,8 @@ export class Router implements RequestRouter {
 
   #admitKeyless(session: Session, row: CommandRow, args: Args): boolean {
     if (row.name === 'exec') {
-      if (!this.#parts.scatterGather.transactions.routeExec(session, args)) return false
+      const isLocal = session.watches === null && this.#servesAll(session)
+      if (!isLocal && !this.#parts.scatterGather.transactions.routeExec(session, args)) return false
       return session.transaction?.slot !== -1 || !this.#waitsForEarlier(session, args)
     }
     if (isMessage(row)) return this.#admitMessage(session, row, args)
@@ -276,11 +285,16 @@ export class Router implements RequestRouter {
   #admitKeys(session: Session, row: CommandRow, args: Args): boolean {
     if (row.name === 'watch') return this.#parts.scatterGather.transactions.routeWatch(session, row, args)
     if ((row.flags & PUBSUB) !== 0) return this.#admitChannels(session, row, args)
+    if (this.#servesAll(session)) return true
+    const { call, roles, scatterGather, space } = this.#parts
+    if (row.spread === 'by-slot' && roles.isTogether && roles.roles[0] === ELSEWHERE && !session.isReadonly) {
+      const slot = space.ahead.slotOf(args.bytes, args.starts[1]!, args.ends[1]!)
+      return this.#admitSlot(session, row, args, slot)
+    }
     const keys = this.#keys
     keys.read(row, args)
     if (row.script !== undefined) return this.#admitScript(session, row, args)
     if (keys.count === 0) return true
-    const { call, roles, scatterGather } = this.#parts
     const first = keys.slots[0]!
     const namesOthers = namesOtherSlots(row, call, args, first)
     const isRelated = session.isReadonly && readsRelatedKeys(row, keys, this.#parts.roles)
@@ -401,12 +415,13 @@ export class Router implements RequestRouter {
         return false
     }
     if (row.script !== undefined) this.#scripts.prepare(row, args)
-    const isMuted = session.replyMode !== 'on'
     // A message arrives at most once.
-    const isWrite = isMessage(row) || row.mayWrite(args)
-    const place = isMuted ? 0 : session.connection.reserveReply()
-    const taker = isMuted ? UNHEARD : session.connection
-    const item = itemOf(session, slot, isWrite, taker, place, isPlain(row) && !isMessage(row))
+    const item = describe(forwards.items.take(), session, slot, isMessage(row) || row.mayWrite(args))
+    item.isPlain = isPlain(row) && !isMessage(row)
+    if (session.replyMode === 'on') {
+      item.place = session.connection.reserveReply()
+      item.taker = session.connection
+    }
     if (row.script === undefined || session.user.isUnrestricted) forwards.forward(peerId, args, item)
     else
       forwards.forwardRaw(

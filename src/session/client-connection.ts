@@ -63,6 +63,12 @@ export class ClientConnection implements SessionConnection {
     this.tally?.onFilled(place, bytes, start, end)
     this.connection.fillReply(place, bytes, start, end)
   }
+  sendSpan(place: number, bytes: Buffer, start: number, end: number): boolean {
+    if (!this.connection.pending.mayPass(place, end - start)) return false
+    this.tally?.onFilled(place, bytes, start, end)
+    this.connection.sendReply(place, bytes, start, end)
+    return true
+  }
   fillPieces(place: number, pieces: readonly Buffer[]): void {
     if (pieces[0] !== undefined) this.tally?.onFilled(place, pieces[0], 0, pieces[0].length)
     if (this.connection.isClosed) return

@@ -39,7 +39,7 @@ export class ReplyTally {
     const command = isForReply ? routedCommand : -1
     this.#commands[place & (this.#commands.length - 1)] = command
     if (command === -1) return
-    if (transaction !== null) (this.#queues ??= new Map()).set(place, transaction.rows)
+    if (transaction !== null) (this.#queues ??= new Map()).set(place, transaction.rows.slice())
     if (this.#timedPlace !== -1 || this.#node.statistics.mayBlock[command] === 1) return
     this.#timedPlace = place
     this.#startUs = this.#node.ports.monotonicUs()

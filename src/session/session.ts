@@ -30,6 +30,8 @@ export interface SessionConnection {
   fillReply(place: number, reply: Buffer): void
   /** The same for a reply that is bytes[start, end). */
   fillSpan(place: number, bytes: Buffer, start: number, end: number): void
+  /** The same for bytes that are valid during the call only. False: nothing was done, and the reply needs bytes of its own. */
+  sendSpan?(place: number, bytes: Buffer, start: number, end: number): boolean
   /** The same for a long reply in several pieces. */
   fillPieces(place: number, pieces: readonly Buffer[]): void
   /** A reply to this client's own request is half written. Send messages by `sendShared`, or they would split the reply. */

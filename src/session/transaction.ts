@@ -2,11 +2,15 @@
  * Transaction [Machine]: the requests between MULTI and EXEC, copied into one growing buffer. EXEC takes the requests
  * out one by one and runs them. Of their rows only the flags are read, to know whether the transaction writes.
  */
-import { Args } from '../../resp/index.ts'
+
+import { Args, copyBytes, withView } from '../../resp/index.ts'
+import { empty } from '../scheduling/spares.ts'
 import type { Level } from './consistency-level.ts'
 import { firstByteOf, lastByteOf } from './kept-args.ts'
 
 const FIRST_BYTES = 512
+/** A transaction with a larger buffer is not used again. */
+const REUSED_BYTES_MAX = 65_536
 /** Memory of a queued request besides its bytes: its row and the head of its offsets. */
 const REQUEST_BYTES = 64
 const ARGUMENT_BYTES = 16
@@ -17,6 +21,8 @@ export interface QueuedRow {
   readonly number: number
   readonly travels: boolean
 }
+
+const NO_ROW: QueuedRow = { flags: 0, number: 0, travels: false }
 
 export class Transaction {
   /** A request could not be queued: EXEC will refuse the transaction. */
@@ -33,11 +39,11 @@ export class Transaction {
   /** In a mesh: the slot of the first queued key; -1: none yet. */
   slot = -1
   readonly rows: QueuedRow[] = []
-  readonly #bytesMax: number
+  bytesMax: number
   readonly #writeFlags: number
   /** The request that `next` returned last. */
-  readonly #args = new Args()
-  #bytes: Buffer = Buffer.allocUnsafe(FIRST_BYTES)
+  readonly #next = { row: NO_ROW, args: new Args() }
+  #bytes: Buffer = withView(Buffer.allocUnsafe(FIRST_BYTES))
   #used = 0
   /** For each request: its start and end, the number of arguments, then start and end of each argument. */
   readonly #offsets: number[] = []
@@ -45,8 +51,12 @@ export class Transaction {
   #offsetsTaken = 0
 
   constructor(bytesMax: number, writeFlags: number) {
-    this.#bytesMax = bytesMax
+    this.bytesMax = bytesMax
     this.#writeFlags = writeFlags
+  }
+
+  get bytes(): Buffer {
+    return this.#bytes
   }
 
   get count(): number {
@@ -67,9 +77,9 @@ export class Transaction {
     const first = firstByteOf(args)
     const length = lastByteOf(args) - first
     const more = length + REQUEST_BYTES + args.count * ARGUMENT_BYTES
-    if (this.queuedBytes + more > this.#bytesMax) return TOO_LARGE
+    if (this.queuedBytes + more > this.bytesMax) return TOO_LARGE
     const at = this.#room(length)
-    args.bytes.copy(this.#bytes, at, first, first + length)
+    copyBytes(args.bytes, first, first + length, this.#bytes, at)
     const shift = at - first
     const offsets = this.#offsets
     offsets.push(args.requestStart + shift, args.requestEnd + shift, args.count)
@@ -79,19 +89,21 @@ export class Transaction {
     return undefined
   }
 
-  /** The next queued request, or undefined after the last. Its arguments are valid as long as the transaction exists. */
+  /** The next queued request, or undefined after the last. It is valid until the next call. */
   next(): { readonly row: QueuedRow; readonly args: Args } | undefined {
     if (this.#taken === this.rows.length) return undefined
     const offsets = this.#offsets
-    const args = this.#args
+    const next = this.#next
+    const { args } = next
     let at = this.#offsetsTaken
-    args.clear()
-    args.bytes = this.#bytes
+    args.reuse()
+    if (args.bytes !== this.#bytes) args.bytes = this.#bytes
     args.requestStart = offsets[at++]!
     args.requestEnd = offsets[at++]!
     for (let left = offsets[at++]!; left > 0; left--) args.push(offsets[at++]!, offsets[at++]!)
     this.#offsetsTaken = at
-    return { row: this.rows[this.#taken++]!, args }
+    next.row = this.rows[this.#taken++]!
+    return next
   }
 
   /** Makes `next` start again with the first request. */
@@ -100,11 +112,25 @@ export class Transaction {
     this.#offsetsTaken = 0
   }
 
+  /** Empties the queue for the next MULTI of any client. False: it has grown too large for that. */
+  clear(): boolean {
+    if (this.#bytes.length > REUSED_BYTES_MAX) return false
+    this.hasError = this.isRolledBack = false
+    this.refusal = undefined
+    this.readLevel = this.writeLevel = null
+    this.flags = this.#used = 0
+    this.slot = -1
+    empty(this.rows)
+    empty(this.#offsets)
+    this.rewind()
+    return true
+  }
+
   #room(length: number): number {
     const at = this.#used
     this.#used = at + length
     if (this.#used <= this.#bytes.length) return at
-    const bigger = Buffer.allocUnsafeSlow(Math.max(this.#used, this.#bytes.length * 2))
+    const bigger = withView(Buffer.allocUnsafeSlow(Math.max(this.#used, this.#bytes.length * 2)))
     this.#bytes.copy(bigger, 0, 0, at)
     this.#bytes = bigger
     return at

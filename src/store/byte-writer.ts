@@ -3,16 +3,14 @@
  * endian numbers, length-prefixed byte strings). The reader never throws on short input: it returns zeros and sets
  * `isBroken`, which the caller checks once at the end.
  */
-import { giveLarge, takeLarge } from '../../resp/index.ts'
+import { copyBytes, giveLarge, takeLarge, viewOf, withView } from '../../resp/index.ts'
 
-/** One number and its bytes: every supported machine is little endian. */
-const double = new Float64Array(1)
-const bytesOfDouble = new Uint8Array(double.buffer)
-/** Up to here a loop is faster than a view and a call. */
-const LOOP_BYTES_MAX = 64
+const FIRST_BYTES = 4096
 
 export class ByteWriter {
-  bytes: Buffer = Buffer.allocUnsafeSlow(4096)
+  bytes: Buffer = withView(Buffer.allocUnsafeSlow(FIRST_BYTES))
+  /** Of `bytes`. The methods of Buffer check their arguments, and take several times as long. */
+  view = viewOf(this.bytes)
   length = 0
 
   u8(value: number): void {
@@ -21,22 +19,18 @@ export class ByteWriter {
   }
   u16(value: number): void {
     this.#room(2)
-    this.length = this.bytes.writeUInt16LE(value & 0xffff, this.length)
+    this.view.setUint16(this.length, value, true)
+    this.length += 2
   }
   u32(value: number): void {
     this.#room(4)
-    // The methods of Buffer check their arguments, which takes most of the time in code that is not optimised.
-    const { bytes, length } = this
-    bytes[length] = value
-    bytes[length + 1] = value >>> 8
-    bytes[length + 2] = value >>> 16
-    bytes[length + 3] = value >>> 24
-    this.length = length + 4
+    this.view.setUint32(this.length, value, true)
+    this.length += 4
   }
   f64(value: number): void {
     this.#room(8)
-    double[0] = value
-    for (let i = 0; i < 8; i++) this.bytes[this.length++] = bytesOfDouble[i]!
+    this.view.setFloat64(this.length, value, true)
+    this.length += 8
   }
   /** Makes room for `count` bytes at `length`; the caller writes them and advances `length`. */
   reserve(count: number): void {
@@ -45,8 +39,7 @@ export class ByteWriter {
   raw(bytes: Uint8Array, start: number, end: number): void {
     const length = end - start
     this.#room(length)
-    if (length > LOOP_BYTES_MAX) this.bytes.set(bytes.subarray(start, end), this.length)
-    else for (let i = 0; i < length; i++) this.bytes[this.length + i] = bytes[start + i]!
+    copyBytes(bytes, start, end, this.bytes, this.length)
     this.length += length
   }
   sized(bytes: Uint8Array, start: number, end: number): void {
@@ -64,32 +57,35 @@ export class ByteWriter {
     return this.length
   }
   endSized(mark: number): void {
-    this.bytes.writeUInt32LE(this.length - mark, mark - 4)
+    this.view.setUint32(mark - 4, this.length - mark, true)
   }
   clear(): void {
     this.length = 0
     if (this.bytes.length <= 1 << 20) return
-    giveLarge(this.bytes)
-    this.bytes = Buffer.allocUnsafeSlow(4096)
+    this.#use(takeLarge(FIRST_BYTES))
   }
   copy(): Buffer {
     return Buffer.from(this.bytes.subarray(0, this.length))
   }
 
   #room(count: number): void {
-    if (this.length + count <= this.bytes.length) return
-    const old = this.bytes
-    const grown = takeLarge(Math.max(old.length * 2, this.length + count))
-    old.copy(grown, 0, 0, this.length)
-    giveLarge(old)
-    this.bytes = grown
+    if (this.length + count > this.bytes.length)
+      this.#use(takeLarge(Math.max(this.bytes.length * 2, this.length + count)))
+  }
+
+  #use(bytes: Buffer): void {
+    this.bytes.copy(bytes, 0, 0, this.length)
+    giveLarge(this.bytes)
+    this.bytes = bytes
+    this.view = viewOf(bytes)
   }
 }
 
 export class ByteReader {
-  readonly bytes: Buffer
+  bytes: Buffer
+  view: DataView
   position: number
-  readonly end: number
+  end: number
   isBroken = false
   /** Bounds of the byte string that `sized` read last. */
   start = 0
@@ -97,6 +93,7 @@ export class ByteReader {
 
   constructor(bytes: Buffer, start: number, end: number) {
     this.bytes = bytes
+    this.view = viewOf(bytes)
     this.position = start
     this.end = end
   }
@@ -110,18 +107,17 @@ export class ByteReader {
   u16(): number {
     if (!this.#has(2)) return 0
     this.position += 2
-    return this.bytes.readUInt16LE(this.position - 2)
+    return this.view.getUint16(this.position - 2, true)
   }
   u32(): number {
     if (!this.#has(4)) return 0
-    const { bytes, position: at } = this
-    this.position = at + 4
-    return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0
+    this.position += 4
+    return this.view.getUint32(this.position - 4, true)
   }
   f64(): number {
     if (!this.#has(8)) return 0
-    for (let i = 0; i < 8; i++) bytesOfDouble[i] = this.bytes[this.position++]!
-    return double[0]!
+    this.position += 8
+    return this.view.getFloat64(this.position - 8, true)
   }
   /** Skips `count` bytes; false if there are fewer. */
   skip(count: number): boolean {

@@ -3,6 +3,7 @@
  * collections lie in the cell; longer strings have buffers of their own (reused in place while the value fits); large
  * collections are objects behind a handle. Tables, key counts and expiry rules are the keyspace's.
  */
+import { copyBytes } from '../../resp/index.ts'
 import type { LargeValue } from './collections/large-value.ts'
 import * as E from './entry.ts'
 import { APART_OVERHEAD_BYTES, ApartValues } from './memory/apart-values.ts'
@@ -57,11 +58,7 @@ export class Entries {
       const own = Buffer.from(key.subarray(keyStart, keyEnd))
       this.#longKeys.set(ref, own)
       this.outsideBytes += own.length + APART_OVERHEAD_BYTES
-    } else {
-      const bytes = this.arena.bytes[segment]!
-      let to = (units << 4) + E.HEADER_BYTES
-      for (let at = keyStart; at < keyEnd; at++) bytes[to++] = key[at]!
-    }
+    } else copyBytes(key, keyStart, keyEnd, this.arena.bytes[segment]!, (units << 4) + E.HEADER_BYTES)
     return ref
   }
 
@@ -178,11 +175,7 @@ export class Entries {
     const meta = this.metaOf(ref)
     const keyRoom = (meta & 0xffff) === E.KEY_APART ? 0 : meta & 0xffff
     const needed = E.HEADER_BYTES + keyRoom + length
-    const capacity = this.arena.capacityOf(ref)
-    if (needed <= capacity && ((needed + slack) * 2 >= capacity || capacity <= 64)) {
-      this.#setLengthWord(ref, length)
-      return ref
-    }
+    if (this.resizeInPlace(ref, keyRoom, length, slack)) return ref
     if (length > INLINE_VALUE_MAX) return this.#moveApart(ref, length, slack, keyRoom)
     const room = Math.min(needed + slack, CELL_BYTES_MAX)
     const moved = this.arena.allocate(room)
@@ -192,6 +185,15 @@ export class Entries {
     this.#moveLongKey(ref, moved)
     this.arena.free(ref)
     return moved
+  }
+
+  /** For a value in the cell. False: the cell is too small for this length, or too large. */
+  resizeInPlace(ref: number, keyRoom: number, length: number, slack: number): boolean {
+    const needed = E.HEADER_BYTES + keyRoom + length
+    const capacity = this.arena.capacityOf(ref)
+    if (needed > capacity || ((needed + slack) * 2 < capacity && capacity > 64)) return false
+    this.#setLengthWord(ref, length)
+    return true
   }
 
   /** True if the cell may be an entry. Cells inside large collections may look like one: only the index can tell. */

@@ -8,6 +8,7 @@
  * `observer`.
  */
 
+import { copyBytes } from '../../resp/index.ts'
 import { defaultEncodingLimits, type EncodingLimits } from './collections/encoding-limits.ts'
 import type { LargeValue } from './collections/large-value.ts'
 import { Entries } from './entries.ts'
@@ -150,16 +151,15 @@ export class Keyspace {
     valueEnd: number,
     keepsExpiry: boolean,
   ): number {
-    const plain = overwritePlain(this, database, key, start, end, value, valueStart, valueEnd)
+    const plain = keepsExpiry
+      ? 0
+      : overwritePlain(this, database, key, start, end, value, valueStart, valueEnd, 0)
     if (plain !== 0) return plain
     let ref = this.lookupWrite(database, key, start, end)
     const length = valueEnd - valueStart
     if (ref === 0) ref = this.create(database, E.TYPE_STRING, key, start, end, length)
     else ref = this.makeString(ref, length, keepsExpiry)
-    const target = this.entries.valueBuffer(ref)
-    let to = this.entries.valueStart(ref)
-    if (length <= 96) for (let at = valueStart; at < valueEnd; at++) target[to++] = value[at]!
-    else target.set(value.subarray(valueStart, valueEnd), to)
+    copyBytes(value, valueStart, valueEnd, this.entries.valueBuffer(ref), this.entries.valueStart(ref))
     this.changed(ref)
     return ref
   }

@@ -1,11 +1,10 @@
 /**
- * Plain string [Rule]: fast paths for the two most common commands: reading a plain string (inline, without flags), and
- * replacing one by another of the same length. `Keyspace` and `Entries` need a dozen small steps for that. Here the steps
- * run on views loaded once, in two thirds of the time (npm run bench -- --only set,get). Writes replicated from other
- * nodes have the same fast path. Functions return false or 0, without having changed anything, if the general path is
- * needed.
+ * Plain string [Rule]: fast paths for the two most common commands: reading a plain string (inline, without flags, with or without
+ * an expiry), and replacing it by one that fits its cell. `Keyspace` and `Entries` need a dozen small steps for that. Here the
+ * steps run on views loaded once, in two thirds of the time (npm run bench -- --only set,get). Writes replicated from other nodes
+ * have the same fast path. Functions return false or 0, without having changed anything, if the general path is needed.
  */
-import type { ReplyWriter } from '../../resp/index.ts'
+import { copyBytes, type ReplyWriter } from '../../resp/index.ts'
 import { supersedes } from './conflict-rule.ts'
 import type { Entries } from './entries.ts'
 import { HEADER_BYTES, KEY_INLINE_MAX, META_DATABASE_SHIFT, TYPE_STRING } from './entry.ts'
@@ -23,6 +22,7 @@ export interface PlainStrings {
   readonly entries: Entries
   readonly index: HashIndex
   readonly digest: SlotDigest
+  readonly expiries: { onChanged(slot: number, database: number, before: number, after: number): void }
   readonly hlc: Hlc
   readonly stats: { hits: number }
   readonly keyCount: Float64Array
@@ -42,14 +42,10 @@ export interface PlainStrings {
   newVersion: number
 }
 
-const VALUE_BYTES_MAX = 4096
-const LOOP_BYTES_MAX = 96
-/** For a new cell: up to this length a loop is faster than a view and a call. */
-const BORN_LOOP_BYTES_MAX = 256
 const HEADER_WORDS = HEADER_BYTES >>> 2
 
 /**
- * The ref of a key's plain string without an expiry, or 0. Leaves slot and hash in `space.ahead`. Callers load the arena
+ * The ref of a key's plain string, expired or not, or 0. Leaves slot and hash in `space.ahead`. Callers load the arena
  * views again, which are in the CPU caches by then.
  */
 function findPlain(
@@ -70,7 +66,6 @@ function findPlain(
   // Type string, storage inline and no flags are all zero bits, so the expected word is known.
   const words = arena.u32[segment]!
   if (words[(units << 2) + 7] !== end - start + (database << META_DATABASE_SHIFT)) return 0
-  if (arena.f64[segment]![(units << 1) + 1] !== 0) return 0
   let word = (units << 2) + HEADER_WORDS
   let from = start
   if (ahead.keys.shows(key)) {
@@ -80,6 +75,41 @@ function findPlain(
   const bytes = arena.bytes[segment]!
   for (let at = word << 2; from < end; from++) if (bytes[at++] !== key[from]) return 0
   return ref
+}
+
+function isExpired(space: PlainStrings, ref: number): boolean {
+  const expiryMs = space.arena.f64[ref >>> SEGMENT_SHIFT]![((ref & SEGMENT_MASK) << 1) + 1]!
+  return expiryMs !== 0 && expiryMs <= space.nowMs
+}
+
+/** Writes the value of an entry found by `findPlain`. False: its cell does not fit. */
+function replaceValue(
+  space: PlainStrings,
+  ref: number,
+  keyLength: number,
+  value: Uint8Array,
+  start: number,
+  end: number,
+): boolean {
+  const word = (ref & SEGMENT_MASK) << 2
+  const isSameLength = space.arena.u32[ref >>> SEGMENT_SHIFT]![word + 6] === end - start
+  if (!isSameLength && !space.entries.resizeInPlace(ref, keyLength, end - start, 0)) return false
+  copyBytes(
+    value,
+    start,
+    end,
+    space.arena.bytes[ref >>> SEGMENT_SHIFT]!,
+    (word << 2) + HEADER_BYTES + keyLength,
+  )
+  return true
+}
+
+function replaceExpiry(space: PlainStrings, ref: number, database: number, expiryMs: number): void {
+  const doubles = space.arena.f64[ref >>> SEGMENT_SHIFT]!
+  const at = ((ref & SEGMENT_MASK) << 1) + 1
+  if (doubles[at] === expiryMs) return
+  space.expiries.onChanged(space.ahead.slot, database, doubles[at]!, expiryMs)
+  doubles[at] = expiryMs
 }
 
 /** Gives an entry found by `findPlain` a new version; updates the digest and the record of the last change. */
@@ -100,7 +130,7 @@ function restamp(space: PlainStrings, ref: number, version: number, term: number
   space.changes++
 }
 
-/** Replies the value and counts the hit; false if the key has no plain string, or one with an expiry. */
+/** Replies the value and counts the hit; false if the key has no plain string, or one that has expired. */
 export function replyPlain(
   space: PlainStrings,
   reply: ReplyWriter,
@@ -111,7 +141,7 @@ export function replyPlain(
 ): boolean {
   if (space.accessRule !== null) return false
   const ref = findPlain(space, database, key, start, end)
-  if (ref === 0) return false
+  if (ref === 0 || isExpired(space, ref)) return false
   const words = space.arena.u32[ref >>> SEGMENT_SHIFT]!
   const word = (ref & SEGMENT_MASK) << 2
   // Most reads fall into the same second as the last one: do not dirty the cache line then.
@@ -122,7 +152,7 @@ export function replyPlain(
   return true
 }
 
-/** Overwrites the value and stamps the change; returns the ref, or 0. */
+/** Overwrites the value and the expiry (0: none), and stamps the change; returns the ref, or 0. */
 export function overwritePlain(
   space: PlainStrings,
   database: number,
@@ -132,20 +162,19 @@ export function overwritePlain(
   value: Uint8Array,
   valueStart: number,
   valueEnd: number,
+  expiryMs: number,
 ): number {
-  const length = valueEnd - valueStart
-  if (length > VALUE_BYTES_MAX || space.forcedVersion !== 0) return 0
-  if (space.attention !== 0 || space.accessRule !== null) return 0
+  if (space.forcedVersion !== 0 || space.attention !== 0 || space.accessRule !== null) return 0
   const ref = findPlain(space, database, key, start, end)
-  if (ref === 0) return 0
-  const words = space.arena.u32[ref >>> SEGMENT_SHIFT]!
+  if (
+    ref === 0 ||
+    isExpired(space, ref) ||
+    !replaceValue(space, ref, end - start, value, valueStart, valueEnd)
+  )
+    return 0
+  replaceExpiry(space, ref, database, expiryMs)
   const word = (ref & SEGMENT_MASK) << 2
-  if (words[word + 6] !== length) return 0
-  const bytes = space.arena.bytes[ref >>> SEGMENT_SHIFT]!
-  let at = (word << 2) + HEADER_BYTES + end - start
-  if (length <= LOOP_BYTES_MAX) for (let i = valueStart; i < valueEnd; i++) bytes[at++] = value[i]!
-  else bytes.set(value.subarray(valueStart, valueEnd), at)
-  if (space.touchesAccess) words[word + 5] = space.accessClock
+  if (space.touchesAccess) space.arena.u32[ref >>> SEGMENT_SHIFT]![word + 5] = space.accessClock
   const version = space.hlc.next(space.nowMs, space.arena.f64[ref >>> SEGMENT_SHIFT]![word >> 1]!)
   restamp(space, ref, version, space.terms[space.ahead.slot]!)
   return ref
@@ -156,13 +185,14 @@ export interface PlainPut {
   readonly database: number
   readonly version: number
   readonly term: number
+  readonly expiryMs: number
   readonly keyStart: number
   readonly keyEnd: number
 }
 
 /**
- * Applies a write of another node: the string at bytes[valueStart, valueEnd) replaces a plain one of the same length if
- * it is newer. Returns whether it did; `space.baseVersion` and `baseTerm` then name the replaced version.
+ * Applies a write of another node: the string at bytes[valueStart, valueEnd) replaces a plain one if it is newer and fits
+ * the cell. Returns whether it did; `space.baseVersion` and `baseTerm` then name the replaced version.
  */
 export function applyPlain(
   space: PlainStrings,
@@ -172,8 +202,7 @@ export function applyPlain(
   valueEnd: number,
 ): boolean {
   const { database, keyEnd, keyStart, term, version } = put
-  const length = valueEnd - valueStart
-  if (length > LOOP_BYTES_MAX || space.attention !== 0) return false
+  if (space.attention !== 0) return false
   const ref = findPlain(space, database, bytes, keyStart, keyEnd)
   if (ref === 0) return false
   const words = space.arena.u32[ref >>> SEGMENT_SHIFT]!
@@ -181,10 +210,8 @@ export function applyPlain(
   const hereVersion = space.arena.f64[ref >>> SEGMENT_SHIFT]![word >> 1]!
   const flushed = space.tombstones === null ? 0 : space.tombstones.flushVersion[database]!
   const isNewer = version > flushed && supersedes(version, term, hereVersion, words[word + 4]!)
-  if (!isNewer || words[word + 6] !== length) return false
-  const target = space.arena.bytes[ref >>> SEGMENT_SHIFT]!
-  let at = (word << 2) + HEADER_BYTES + keyEnd - keyStart
-  for (let i = valueStart; i < valueEnd; i++) target[at++] = bytes[i]!
+  if (!isNewer || !replaceValue(space, ref, keyEnd - keyStart, bytes, valueStart, valueEnd)) return false
+  replaceExpiry(space, ref, database, put.expiryMs)
   restamp(space, ref, version, term)
   return true
 }
@@ -203,7 +230,7 @@ export function createPlain(
   const { database, keyEnd, keyStart, term, version } = put
   const { ahead, entries, tombstones } = space
   const length = valueEnd - valueStart
-  if (keyEnd - keyStart > KEY_INLINE_MAX || length > VALUE_BYTES_MAX || space.attention !== 0) return false
+  if (keyEnd - keyStart > KEY_INLINE_MAX || space.attention !== 0) return false
   ahead.place(bytes, keyStart, keyEnd)
   const { hash, slot } = ahead
   if (space.index.seek(slot, hash) !== 0) return false
@@ -213,10 +240,8 @@ export function createPlain(
   const segment = ref >>> SEGMENT_SHIFT
   const words = entries.arena.u32[segment]!
   const word = (ref & SEGMENT_MASK) << 2
-  const target = entries.arena.bytes[segment]!
-  let at = (word << 2) + HEADER_BYTES + keyEnd - keyStart
-  if (length <= BORN_LOOP_BYTES_MAX) for (let i = valueStart; i < valueEnd; i++) target[at++] = bytes[i]!
-  else target.set(bytes.subarray(valueStart, valueEnd), at)
+  copyBytes(bytes, valueStart, valueEnd, entries.valueBuffer(ref), entries.valueStart(ref))
+  replaceExpiry(space, ref, database, put.expiryMs)
   entries.arena.f64[segment]![word >> 1] = version
   words[word + 4] = term
   words[word + 5] = space.accessRule === null ? space.accessClock : space.accessRule(-1)

@@ -226,11 +226,11 @@ class FaultyWire implements Wire, WireEvents {
     this.#receive(() => this.events?.onOpen())
   }
 
-  onBytes(chunk: Buffer): void {
+  onBytes(chunk: Buffer, length = chunk.length): void {
     if (this.#isHearing()) {
-      this.events?.onBytes(chunk)
+      this.events?.onBytes(chunk, length)
     } else if (!this.#isClosing) {
-      const copy = Buffer.from(chunk)
+      const copy = Buffer.from(chunk.subarray(0, length))
       this.#in.push(() => this.events?.onBytes(copy))
       this.inner.pause()
     }

@@ -2,8 +2,10 @@
  * Frame dispatch [Rule]: the entry point of every frame of a peer, as commands/dispatch.ts is for the request of a client. The
  * steps below are in the sequence in which a frame passes them. Nothing reaches a part of the node before its shape is checked.
  */
+
 import type { Buffer } from 'node:buffer'
 import { areFields } from '../../gossip/index.ts'
+import { viewOf } from '../../resp/index.ts'
 import type { InputKind } from '../scheduling/pause.ts'
 import { expandFrame } from './compression.ts'
 import { headerLengthBytes } from './frame.ts'
@@ -37,14 +39,14 @@ export function dispatchFrame(
   const { counters, headers, pause, verbs: handlers } = exchange.context
   // 1. Decode the header: the number of the verb, the correlation of a request or reply (0: neither), and the fields.
   const headerAt = start + headerLengthBytes
-  const bodyAt = headerAt + bytes.readUInt16BE(start)
-  const fields = bodyAt <= end ? headers.decode(bytes, headerAt, bodyAt) : undefined
+  const view = viewOf(bytes)
+  const bodyAt = headerAt + view.getUint16(start)
+  const fields = bodyAt <= end ? headers.decode(bytes, view, headerAt, bodyAt) : undefined
   if (fields === undefined) {
     link.refuseBytes('unreadable header')
     return false
   }
-  const number = fields.shift() as number
-  const correlation = fields.shift() as number
+  const { correlation, verb: number } = headers
   if (number === verbs.compressed.number) {
     const zlib = isExpanded ? undefined : exchange.compression?.zlib
     const frame = zlib && expandFrame(bytes.subarray(bodyAt, end), zlib)

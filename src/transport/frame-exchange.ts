@@ -6,14 +6,25 @@
  * requests are refused, and replies that the peer does not read are replaced by failures. This
  * side never stops reading, so two full sides cannot deadlock.
  */
-import { Buffer } from 'node:buffer'
+
+import type { Buffer } from 'node:buffer'
 import { areFields } from '../../gossip/index.ts'
-import { type SlabPool, slabBytes, takeLarge } from '../../resp/index.ts'
+import { copyBytes, type SlabPool, slabBytes, takeLarge, viewOf } from '../../resp/index.ts'
+import { dropFirst } from '../scheduling/spares.ts'
 import { Breaker } from './circuit-breaker.ts'
 import { type Compression, compressFrame, VALUE_BYTES_MIN } from './compression.ts'
-import { hasRoomFor, longBodyBytesMax, prefixBytes, slowestBytesPerMs, writeFrameHead } from './frame.ts'
+import {
+  fixedBytesOf,
+  hasRoomFor,
+  longBodyBytesMax,
+  prefixBytes,
+  slowestBytesPerMs,
+  writeFixed,
+  writeLengths,
+} from './frame.ts'
 import type { FlushableLink, LinkContext } from './link-context.ts'
 import { type Callback, type FailReason, type LinkLimits, nothing } from './link-ports.ts'
+import { Numbered } from './numbered.ts'
 import { type PendingRequest, PendingRequests } from './pending-requests.ts'
 import { detailLengthMax, isOpenToEdgeKeys, ownNumberMax, type VerbRow, verbs } from './verbs.ts'
 import type { Wire } from './wires.ts'
@@ -33,7 +44,7 @@ export class Exchange {
   readonly pending: PendingRequests
   readonly breaker: Breaker
   /** Requests of the peer that this node has not replied to yet, with their verbs. */
-  readonly owed: Map<number, VerbRow>
+  readonly owed: Numbered<VerbRow>
   /** Set if both sides have agreed on it. */
   compression: Compression | undefined
   /** Moving average of the reply time, pings included. */
@@ -55,7 +66,7 @@ export class Exchange {
     this.pending = new PendingRequests()
     const { limits, ports } = context
     this.breaker = new Breaker(limits.breaker, () => ports.random(), ports.monotonicMs())
-    this.owed = new Map()
+    this.owed = new Numbered()
     this.answerMs = 0
     this.isAccepting = true
     this.#link = link
@@ -145,18 +156,23 @@ export class Exchange {
     if (takenCount !== this.#sentTakenCount) this.#sendTaken()
     if (epoch.number !== this.#sentEpoch) this.sendEpoch()
     if (verb.number > ownNumberMax && verb.isRoutine !== true) counters.workFrames++
-    const header = headers.encode(verb.number, correlation, fields)
-    const compressed =
-      findValues === undefined || end - start < VALUE_BYTES_MIN
-        ? undefined
-        : compressFrame(header, body.subarray(start, end), findValues, this.compression!.zlib)
+    const mayCompress = findValues !== undefined && end - start >= VALUE_BYTES_MIN
+    const fixedBytes = mayCompress ? 0 : fixedBytesOf(fields)
+    const header = fixedBytes === 0 ? headers.encode(verb.number, correlation, fields) : undefined
+    const headerBytes = header?.length ?? fixedBytes
+    const compressed = mayCompress
+      ? compressFrame(header!, body.subarray(start, end), findValues, this.compression!.zlib)
+      : undefined
     if (compressed !== undefined) {
-      counters.bytesSaved += header.length + end - start - compressed.length
+      counters.bytesSaved += headerBytes + end - start - compressed.length
       return this.put(verbs.compressed, 0, [], compressed, 0, compressed.length)
     }
-    this.output.append(header, body, start, end)
+    const parcel = this.output.append(headerBytes, body, start, end)
+    const headerAt = parcel.length - (end - start) - headerBytes
+    if (header === undefined) writeFixed(parcel.view, headerAt, verb.number, correlation, fields)
+    else parcel.bytes.set(header, headerAt)
     counters.framesOut++
-    counters.bytesOut += prefixBytes + header.length + end - start
+    counters.bytesOut += prefixBytes + headerBytes + end - start
     this.announce()
   }
 
@@ -169,8 +185,8 @@ export class Exchange {
   #sendTaken(): void {
     const sentCount = this.#sentTakenCount
     this.#sentTakenCount = this.context.takenCount
-    for (const { count, fields } of this.context.taken.values())
-      if (count > sentCount) this.put(verbs.taken, 0, fields, nothing, 0, 0)
+    for (const { count, fields, id } of this.context.taken.values())
+      if (count > sentCount) this.put(verbs.taken, 0, fields, id, 0, id.length)
   }
 
   /** Registers the link for the flush of this turn, unless its output may wait for more frames. */
@@ -241,7 +257,7 @@ export class Exchange {
       this.putFailure(correlation, 'overload', 'too many requests are waiting')
       return false
     }
-    this.owed.set(correlation, verb)
+    this.owed.add(correlation, verb)
     return true
   }
 
@@ -292,7 +308,8 @@ export class Exchange {
   }
 
   #markReplied(correlation: number): void {
-    if (!this.owed.delete(correlation)) throw new Error(`no open request has the number ${correlation}`)
+    if (this.owed.take(correlation) === undefined)
+      throw new Error(`no open request has the number ${correlation}`)
   }
 }
 
@@ -303,6 +320,7 @@ function requireShape(verb: VerbRow, fields: readonly unknown[], isRequest: bool
 
 interface Parcel {
   bytes: Buffer
+  view: DataView
   length: number
   framesCount: number
 }
@@ -351,21 +369,22 @@ class Output {
     return total
   }
 
-  /** Copies the frame into the queue; nothing is written yet. */
-  append(header: Uint8Array, body: Uint8Array, start: number, end: number): void {
-    const bytes = prefixBytes + header.length + end - start
+  /** Copies the frame into the queue, as the last one of the returned parcel. The caller fills in the header. */
+  append(headerBytes: number, body: Uint8Array, start: number, end: number): Parcel {
+    const bytes = prefixBytes + headerBytes + end - start
     const parcel = this.#parcelFor(bytes)
-    const bodyAt = writeFrameHead(parcel.bytes, parcel.length, header, end - start)
-    if (end > start) copyBytes(body, start, end, parcel.bytes, bodyAt)
+    const bodyAt = writeLengths(parcel.view, parcel.length, headerBytes, end - start) + headerBytes
+    copyBytes(body, start, end, parcel.bytes, bodyAt)
     parcel.length += bytes
     parcel.framesCount++
     this.queuedBytes += bytes
+    return parcel
   }
 
   /** Writes ahead of everything queued: for the handshake, when nothing else may leave. The wire owns `frame` afterwards. */
   writeFirst(wire: Wire, frame: Buffer): void {
     this.queuedBytes += frame.length
-    this.#parcels.unshift({ bytes: frame, length: frame.length, framesCount: 0 })
+    this.#parcels.unshift({ bytes: frame, view: viewOf(frame), length: frame.length, framesCount: 0 })
     if (wire.write(frame)) this.#finish(this.#parcels.shift()!)
     else this.#isBlocked = true
   }
@@ -383,7 +402,7 @@ class Output {
         this.#isBlocked = true
       }
     }
-    this.#parcels.splice(0, taken)
+    dropFirst(this.#parcels, taken)
   }
 
   /** The wire has released the first parcel. Returns its length in bytes. */
@@ -415,11 +434,11 @@ class Output {
   }
 
   #parcelFor(bytes: number): Parcel {
-    const last = this.#parcels[this.#parcels.length - 1]
+    const last = this.#parcels.length === 0 ? undefined : this.#parcels[this.#parcels.length - 1]
     const isWithWire = this.#isBlocked && this.#parcels.length === 1
     if (last !== undefined && !isWithWire && last.bytes.length - last.length >= bytes) return last
     const fresh = bytes <= slabBytes ? this.#slabs.take() : takeLarge(bytes)
-    const parcel: Parcel = { bytes: fresh, length: 0, framesCount: 0 }
+    const parcel: Parcel = { bytes: fresh, view: viewOf(fresh), length: 0, framesCount: 0 }
     this.#parcels.push(parcel)
     return parcel
   }
@@ -428,9 +447,4 @@ class Output {
     this.queuedBytes -= parcel.length
     this.#slabs.give(parcel.bytes)
   }
-}
-
-function copyBytes(from: Uint8Array, start: number, end: number, into: Buffer, at: number): void {
-  if (Buffer.isBuffer(from)) from.copy(into, at, start, end)
-  else into.set(from.subarray(start, end), at)
 }

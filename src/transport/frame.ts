@@ -9,7 +9,7 @@
 import { Buffer } from 'node:buffer'
 import { Packr, Unpackr } from 'msgpackr'
 import { isWellFormed } from '../../gossip/index.ts'
-import { giveLarge, takeLarge } from '../../resp/index.ts'
+import { giveLarge, takeLarge, viewOf } from '../../resp/index.ts'
 
 /** The length of a header is sent in 16 bits. */
 const headerBytesMax = 65535
@@ -33,26 +33,26 @@ export const frameBytesMax = headerLengthBytes + headerBytesMax + longBodyBytesM
 export function hasRoomFor(bytes: number, waitingBytes: number, limitBytes: number): boolean {
   return waitingBytes + bytes <= limitBytes || (bytes > limitBytes && waitingBytes <= limitBytes)
 }
-/** A header is at least an array of two numbers. */
-const frameBytesMin = headerLengthBytes + 3
+/** Verb, correlation, count and flags (`HeaderCodec`). */
+const fixedBytes = 7
+const frameBytesMin = headerLengthBytes + fixedBytes
 
 /** Up to this length, the buffer of a frame is allocated at once. */
 const trustedBytes = 1024 * 1024
 /** A buffer up to this size is kept for the next frame that spans chunks. */
 const keptBytesMax = 256 * 1024
 
-/** Writes the two lengths and the header. Returns the position of the body. */
-export function writeFrameHead(into: Buffer, at: number, header: Uint8Array, bodyBytes: number): number {
-  into.writeUInt32BE(headerLengthBytes + header.length + bodyBytes, at)
-  into.writeUInt16BE(header.length, at + lengthBytes)
-  into.set(header, at + prefixBytes)
-  return at + prefixBytes + header.length
+/** Writes the two lengths. Returns the position of the header. */
+export function writeLengths(into: DataView, at: number, headerBytes: number, bodyBytes: number): number {
+  into.setUint32(at, headerLengthBytes + headerBytes + bodyBytes)
+  into.setUint16(at + lengthBytes, headerBytes)
+  return at + prefixBytes
 }
 
 /** A frame without a body, in its own buffer. */
 export function frameOf(header: Uint8Array): Buffer {
   const frame = Buffer.allocUnsafeSlow(prefixBytes + header.length)
-  writeFrameHead(frame, 0, header, 0)
+  frame.set(header, writeLengths(viewOf(frame), 0, header.length, 0))
   return frame
 }
 
@@ -79,10 +79,10 @@ export class FrameReader {
   }
 
   /** False when a length is impossible: the start of the next frame is unknown, so the stream is lost. */
-  onBytes(chunk: Buffer, sink: FrameSink): boolean {
+  onBytes(chunk: Buffer, sink: FrameSink, end = chunk.length): boolean {
     let at = 0
     if (this.#filledBytes > 0) {
-      at = this.#gather(chunk, 0)
+      at = this.#gather(chunk.subarray(0, end), 0)
       if (at < 0) return false
       const endsAt = this.#wholeEnd()
       if (endsAt === 0) return true
@@ -94,15 +94,16 @@ export class FrameReader {
       if (isLarge) giveLarge(whole)
       if (!isOfInterest) return true
     }
-    while (chunk.length - at >= lengthBytes) {
-      const length = chunk.readUInt32BE(at)
+    const view = viewOf(chunk)
+    while (end - at >= lengthBytes) {
+      const length = view.getUint32(at)
       if (length < frameBytesMin || length > this.bytesMax) return false
       const endsAt = at + lengthBytes + length
-      if (endsAt > chunk.length) break
+      if (endsAt > end) break
       if (!sink.onFrame(chunk, at + lengthBytes, endsAt)) return true
       at = endsAt
     }
-    return at === chunk.length || this.#gather(chunk, at) >= 0
+    return at === end || this.#gather(chunk.subarray(0, end), at) >= 0
   }
 
   /** The end of the gathered frame if it is complete, else 0. */
@@ -145,56 +146,95 @@ export class FrameReader {
 
 /** How deep arrays may lie in each other. */
 const depthMax = 8
+/** One bit of the flags for each field. */
+const fixedFieldsMax = 8
+/** In place of the count: the fields are one MessagePack array. */
+const PACKED = 255
+/** By their length: lists to copy, which hold any kind of value. */
+const BLANKS = Array.from({ length: fixedFieldsMax + 1 }, (_, length): unknown[] => Array.from({ length }))
+
+/** The length of a header with these fields, if they are numbers and flags, as in all frequent frames. Else 0. */
+export function fixedBytesOf(fields: readonly unknown[]): number {
+  if (fields.length > fixedFieldsMax) return 0
+  for (let at = 0; at < fields.length; at++)
+    if (typeof fields[at] !== 'number' && typeof fields[at] !== 'boolean') return 0
+  return fixedBytes + 8 * fields.length
+}
+
+/** For fields with a result of `fixedBytesOf`. */
+export function writeFixed(
+  into: DataView,
+  at: number,
+  verb: number,
+  correlation: number,
+  fields: readonly unknown[],
+): void {
+  let flags = 0
+  for (let i = 0; i < fields.length; i++) {
+    const field = fields[i]
+    if (typeof field !== 'number') flags |= 1 << i
+    into.setFloat64(at + fixedBytes + 8 * i, typeof field === 'number' ? field : field ? 1 : 0)
+  }
+  into.setUint8(at, verb)
+  into.setUint32(at + 1, correlation)
+  into.setUint8(at + 5, fields.length)
+  into.setUint8(at + 6, flags)
+}
 
 /**
- * The header of a frame, one MessagePack array `[verb, correlation, ...fields]`. Correlation 0 marks a frame without a reply. The
- * state of the codec is the buffers of msgpackr.
+ * The header of a frame. Correlation 0 marks a frame without a reply.
  *
- * Decoding never throws: before msgpackr runs, gossip's check of MessagePack bytes (`isWellFormed`) has followed all
- * lengths.
+ *   u8 verb | u32 correlation | u8 count  | u8 which fields are flags | f64 for each field
+ *   u8 verb | u32 correlation | u8 PACKED | u8 0                      | the fields as one MessagePack array
+ *
+ * Decoding never throws: before msgpackr runs, gossip's check of MessagePack bytes (`isWellFormed`) has followed all lengths.
  */
 export class HeaderCodec {
-  readonly #packr: Packr
-  readonly #unpackr: Unpackr
-  readonly #scratch: unknown[]
-  readonly #range: { start: number; end: number }
+  /** Of the header that was decoded last. */
+  verb = 0
+  correlation = 0
+  readonly #packr = new Packr({ useRecords: false })
+  readonly #unpackr = new Unpackr({ useRecords: false, int64AsType: 'number', copyBuffers: true })
 
-  constructor() {
-    this.#packr = new Packr({ useRecords: false })
-    this.#unpackr = new Unpackr({ useRecords: false, int64AsType: 'number', copyBuffers: true })
-    this.#scratch = []
-    this.#range = { start: 0, end: 0 }
-  }
-
-  /** Returns a view of a buffer that the next encoding overwrites. */
-  encode(verb: number, correlation: number, fields: readonly unknown[]): Uint8Array {
-    const scratch = this.#scratch
-    // Most frames have as many fields as the last one, so the array is reused.
-    if (scratch.length !== fields.length + 2) scratch.length = fields.length + 2
-    scratch[0] = verb
-    scratch[1] = correlation
-    for (let at = 0; at < fields.length; at++) scratch[at + 2] = fields[at]
-    const header = this.#packr.pack(scratch)
+  /** In a buffer of its own. */
+  encode(verb: number, correlation: number, fields: readonly unknown[]): Buffer {
+    const length = fixedBytesOf(fields)
+    const packed = length === 0 ? this.#packr.pack(fields) : undefined
+    const header = Buffer.allocUnsafe(length || fixedBytes + packed!.length)
     if (header.length > headerBytesMax)
       throw new Error(`verb ${verb} has a header of ${header.length} bytes: move long fields into the body`)
+    writeFixed(viewOf(header), 0, verb, correlation, packed === undefined ? fields : [])
+    if (packed === undefined) return header
+    header[5] = PACKED
+    header.set(packed, fixedBytes)
     return header
   }
 
-  /** The array, with copies of all its bytes; undefined unless it is `[verb, correlation, ...]`. Never throws. */
-  decode(bytes: Uint8Array, start: number, end: number): unknown[] | undefined {
+  /** The fields, with copies of all their bytes; undefined: this is no header. `view` shows `bytes`. */
+  decode(bytes: Uint8Array, view: DataView, start: number, end: number): unknown[] | undefined {
+    if (end - start < fixedBytes) return undefined
+    this.verb = view.getUint8(start)
+    this.correlation = view.getUint32(start + 1)
+    const count = view.getUint8(start + 5)
+    if (count === PACKED) return this.#unpack(bytes, start + fixedBytes, end)
+    if (count > fixedFieldsMax || end - start !== fixedBytes + 8 * count) return undefined
+    const flags = view.getUint8(start + 6)
+    const fields = BLANKS[count]!.slice()
+    for (let i = 0; i < count; i++) {
+      const number = view.getFloat64(start + fixedBytes + 8 * i)
+      // V8 keeps a small integer in its place, and any other number in an object.
+      fields[i] = (flags & (1 << i)) !== 0 ? number !== 0 : (number | 0) === number ? number | 0 : number
+    }
+    return fields
+  }
+
+  #unpack(bytes: Uint8Array, start: number, end: number): unknown[] | undefined {
     if (!isWellFormed(bytes, start, end, depthMax)) return undefined
-    this.#range.start = start
-    this.#range.end = end
-    let value: unknown
     try {
-      value = this.#unpackr.unpack(bytes, this.#range)
+      const fields: unknown = this.#unpackr.unpack(bytes, { start, end })
+      return Array.isArray(fields) ? fields : undefined
     } catch {
       return undefined
     }
-    return Array.isArray(value) && isHead(value[0]) && isHead(value[1]) ? value : undefined
   }
-}
-
-function isHead(value: unknown): boolean {
-  return typeof value === 'number' && value >>> 0 === value
 }

@@ -62,7 +62,8 @@ interface Failure {
 
 interface TakenFrame {
   /** Those of the verb `taken`. */
-  readonly fields: [id: string, birth: number, number: number]
+  readonly fields: [birth: number, number: number]
+  readonly id: Buffer
   /** The value of `takenCount` with this frame. */
   count: number
 }
@@ -104,7 +105,7 @@ export class LinkContext {
   readonly pause: Pause
   readonly #options: LinkContextOptions
   #linksCount: number
-  #dirty: FlushableLink[]
+  readonly #dirty: FlushableLink[]
   #failures: Failure[]
   #isAwake: boolean
 
@@ -145,9 +146,10 @@ export class LinkContext {
   /** Call it before the requests of the frame run. */
   noteTaken(id: string, birth: number, number: number): void {
     let last = this.taken.get(id)
-    if (last === undefined) this.taken.set(id, (last = { fields: [id, birth, number], count: 0 }))
-    last.fields[1] = birth
-    last.fields[2] = number
+    if (last === undefined)
+      this.taken.set(id, (last = { fields: [birth, number], id: Buffer.from(id, 'latin1'), count: 0 }))
+    last.fields[0] = birth
+    last.fields[1] = number
     last.count = ++this.takenCount
   }
 
@@ -194,11 +196,8 @@ export class LinkContext {
       this.#failures = []
       for (const { callback, reason, detail } of failures) this.#deliver(callback, reason, detail)
     }
-    const dirty = this.#dirty
-    if (dirty.length > 0) {
-      this.#dirty = []
-      for (const link of dirty) link.flush()
-    }
+    // A link may get more output within its flush: that leaves in the next one.
+    for (let left = this.#dirty.length; left > 0; left--) this.#dirty.shift()?.flush()
     this.#isAwake = false
     if ((this.#failures.length > 0 && !isPaused) || this.#dirty.length > 0) this.#wake()
   }

@@ -65,6 +65,7 @@ export const noPeer: PeerIdentity = {
 }
 
 export const nothing: Buffer = Buffer.alloc(0)
+export const noFields: readonly unknown[] = []
 
 /** One frame as its handler sees it; valid during the call. */
 export class Arrival {
@@ -96,7 +97,7 @@ export class Arrival {
   }
 
   clear(): void {
-    this.set(0, [], nothing, 0, 0)
+    this.set(0, noFields, nothing, 0, 0)
   }
 }
 

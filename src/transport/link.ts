@@ -287,16 +287,16 @@ export class Link implements ReceivingLink, WireEvents {
     this.#greet(this.#handshake.onOpen())
   }
 
-  onBytes(chunk: Buffer): void {
+  onBytes(chunk: Buffer, length = chunk.length): void {
     if (this.state === 'closed') return
     this.#timeout.heardAtMs = this.context.ports.monotonicMs()
     this.deadline.onBytes()
-    this.context.counters.bytesIn += chunk.length
+    this.context.counters.bytesIn += length
     if (this.state === 'greeting' && chunk[0] === TLS_HANDSHAKE && this.#isFirstChunk)
       return this.#refuse('secret', 'It has begun TLS, and this node does not encrypt its links.')
-    if (chunk.length > 0) this.#isFirstChunk = false
+    if (length > 0) this.#isFirstChunk = false
     try {
-      if (!this.#reader.onBytes(chunk, this)) this.refuseBytes('invalid frame length')
+      if (!this.#reader.onBytes(chunk, this, length)) this.refuseBytes('invalid frame length')
     } catch (error) {
       // First the owner: if it stops the node, nothing more may leave.
       this.context.onFault(error)
@@ -401,7 +401,7 @@ export class Link implements ReceivingLink, WireEvents {
   #greet(greeting: Greeting): void {
     const { verb, fields } = greeting
     const { counters, headers } = this.context
-    const header = Buffer.from(headers.encode(verb.number, 0, fields))
+    const header = headers.encode(verb.number, 0, fields)
     const frame = frameOf(header)
     this.#handshake.onSent(verb, header)
     counters.framesOut++

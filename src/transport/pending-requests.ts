@@ -4,7 +4,9 @@
  * The number of a request is unique among all links of a node, so it can move to another link together with its frame.
  * Deadlines are checked on ticks, and only when the earliest one may have passed. So no request needs a timer of its own.
  */
+
 import type { Callback } from './link-ports.ts'
+import { Numbered } from './numbered.ts'
 import type { VerbRow } from './verbs.ts'
 
 export interface PendingRequest {
@@ -38,13 +40,13 @@ export function isAfter(number: number, other: number): boolean {
 
 export class PendingRequests {
   bytes: number
-  readonly #waiting: Map<number, PendingRequest>
+  readonly #waiting: Numbered<PendingRequest>
   /** No deadline is earlier than this. */
   #earliestAtMs: number
 
   constructor() {
     this.bytes = 0
-    this.#waiting = new Map()
+    this.#waiting = new Numbered()
     this.#earliestAtMs = Number.POSITIVE_INFINITY
   }
 
@@ -57,15 +59,14 @@ export class PendingRequests {
   }
 
   add(request: PendingRequest): void {
-    this.#waiting.set(request.correlation, request)
+    this.#waiting.add(request.correlation, request)
     this.bytes += request.bytes
     if (request.deadlineAtMs < this.#earliestAtMs) this.#earliestAtMs = request.deadlineAtMs
   }
 
   take(correlation: number): PendingRequest | undefined {
-    const request = this.#waiting.get(correlation)
+    const request = this.#waiting.take(correlation)
     if (request === undefined) return undefined
-    this.#waiting.delete(correlation)
     this.bytes -= request.bytes
     return request
   }

@@ -9,7 +9,7 @@ import { Buffer } from 'node:buffer'
 import net from 'node:net'
 import type { Duplex } from 'node:stream'
 import { joinAddress, splitAddress } from '../../gossip/index.ts'
-import { type AcceptedHandle, acceptFrom } from '../../resp/index.ts'
+import { type AcceptedHandle, acceptFrom, withView } from '../../resp/index.ts'
 import { type Guard, unguarded } from '../assertion.ts'
 import type { AcceptWire, Address, Wire, WireEnd, WireEvents, Wires } from './wires.ts'
 
@@ -102,8 +102,8 @@ class TcpWire implements Wire {
     this.#socket.resume()
   }
 
-  onRead(chunk: Buffer): void {
-    if (!this.#isClosed) this.events?.onBytes(chunk)
+  onRead(chunk: Buffer, length: number): void {
+    if (!this.#isClosed) this.events?.onBytes(chunk, length)
   }
 }
 
@@ -117,13 +117,13 @@ export class TcpWires implements Wires {
   constructor(guard = unguarded, encryption?: Encryption) {
     this.#guard = guard
     this.#encryption = encryption
-    this.#chunk = Buffer.allocUnsafeSlow(encryption === undefined ? readBytes : 0)
+    this.#chunk = withView(Buffer.allocUnsafeSlow(encryption === undefined ? readBytes : 0))
   }
 
   dial(address: Address, events: WireEvents): Wire {
     const { host, port } = splitAddress(address)
     let wire: TcpWire | undefined
-    const reading = this.#reading((chunk) => wire?.onRead(chunk))
+    const reading = this.#reading((chunk, length) => wire?.onRead(chunk, length))
     const options = { noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs, ...reading }
     // Node throws at an invalid port; here it becomes a wire that ends like any other.
     const isPort = port >= 1 && port <= 65535
@@ -175,7 +175,7 @@ export class TcpWires implements Wires {
 
   #onAccepted(handle: AcceptedHandle, options: ListenOptions): void {
     let wire: TcpWire | undefined
-    const reading = this.#reading((chunk) => wire?.onRead(chunk))
+    const reading = this.#reading((chunk, length) => wire?.onRead(chunk, length))
     const socket = this.#track(new net.Socket({ handle, ...reading } as unknown as net.SocketConstructorOpts))
     const { remoteAddress, remotePort } = socket
     // A peer that has already disconnected has no address any more.
@@ -197,12 +197,12 @@ export class TcpWires implements Wires {
   }
 
   /** TLS reads its sockets itself. */
-  #reading(onRead: (chunk: Buffer) => void): { onread?: net.OnReadOpts } {
+  #reading(onRead: (chunk: Buffer, length: number) => void): { onread?: net.OnReadOpts } {
     if (this.#encryption !== undefined) return {}
     const buffer = this.#chunk
     const guarded = this.#guard(onRead)
     const callback = (length: number): boolean => {
-      guarded(buffer.subarray(0, length))
+      guarded(buffer, length)
       return true
     }
     return { onread: { buffer, callback } }

@@ -10,7 +10,7 @@ import { Buffer } from 'node:buffer'
 import { constants } from 'node:crypto'
 import type { Duplex } from 'node:stream'
 import type { SecureContext, TLSSocket, TlsOptions } from 'node:tls'
-import { encryptsAtOnce, readInto } from '../../resp/index.ts'
+import { encryptsAtOnce, readInto, withView } from '../../resp/index.ts'
 import type { Guard } from '../assertion.ts'
 import type { Credentials, Tls } from './certificate-files.ts'
 import { frameOf, HeaderCodec, TLS_HANDSHAKE } from './frame.ts'
@@ -40,7 +40,7 @@ export class TlsEncryption implements Encryption {
   readonly #certificates: { readonly current: Credentials } | undefined
   readonly #guard: Guard
   /** All sockets read into this buffer. A record of TLS is never longer. */
-  readonly #chunk = Buffer.allocUnsafeSlow(16384)
+  readonly #chunk = withView(Buffer.allocUnsafeSlow(16384))
   #pskContext: SecureContext | undefined
 
   /** With `certificates` the keys are not used for TLS. Links still prove them inside it. */
@@ -198,7 +198,7 @@ class TlsWire implements Wire {
     readInto(
       socket,
       chunk,
-      this.#guard((bytes: Buffer) => this.isClosed || this.events!.onBytes(bytes)),
+      this.#guard((bytes: Buffer, length: number) => this.isClosed || this.events!.onBytes(bytes, length)),
     )
   }
 

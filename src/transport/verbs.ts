@@ -181,8 +181,15 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: values,
   },
-  /** The last frame with repeatable writes that the sender has taken (in-doubt-frames.ts): id and birth of its coordinator, number. */
-  taken: { ...notice, number: 60, name: 'taken', isRoutine: true, fields: [isId, isCount, isU32] },
+  /** The last frame with repeatable writes that the sender has taken (in-doubt-frames.ts): birth of its coordinator, number. Body: the id. */
+  taken: {
+    ...notice,
+    number: 60,
+    name: 'taken',
+    isRoutine: true,
+    fields: [isCount, isU32],
+    bodyBytesMax: 256,
+  },
   /** Which frame of the sender has a primary taken last before it ended? Its id and birth. Reply: the number; 0: unknown. */
   lastTaken: {
     number: 61,

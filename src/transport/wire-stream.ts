@@ -25,8 +25,8 @@ export class WireStream extends Duplex implements WireEvents {
     this.emit('connect')
   }
 
-  onBytes(chunk: Buffer): void {
-    if (!this.push(Buffer.from(chunk))) this.#wire.pause()
+  onBytes(chunk: Buffer, length = chunk.length): void {
+    if (!this.push(Buffer.from(chunk.subarray(0, length)))) this.#wire.pause()
   }
 
   onDrain(): void {

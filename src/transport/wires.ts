@@ -42,8 +42,8 @@ export interface Wire {
 export interface WireEvents {
   /** Only for dialled wires; accepted wires are open from the start. */
   onOpen(): void
-  /** The chunk belongs to the wire again after the call. */
-  onBytes(chunk: Buffer): void
+  /** The first `length` bytes have arrived; default: all. The chunk belongs to the wire again after the call. */
+  onBytes(chunk: Buffer, length?: number): void
   onDrain(): void
   /** Exactly once, also after `close`; no event follows. `detail`: a sentence for the log. */
   onClosed(end: WireEnd, detail?: string): void

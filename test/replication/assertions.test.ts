@@ -239,11 +239,19 @@ test('a batch is not applied if its mark names a single slot while all slots are
     const apply = (): void => {
       isApplied = true
     }
-    const parts = { claims, clock: world.clock, replica, roles, space, tails, writes: { apply } }
+    const parts = {
+      claims,
+      clock: world.clock,
+      replica,
+      roles,
+      space,
+      tails,
+      writes: { apply, admittedTermOf: () => 0 },
+    }
     const incoming = new ReplicaTails(parts as unknown as TailParts, {} as TailSnapshots)
     const marks = [{ slot, term: 9, committed: 1, previous: 0, last: 1 }]
     const batch = { sender: 'a', number: 1, previous: 0, floor: 0, bytes: NOTHING }
-    incoming.onBatch({ ...batch, marks, isAwaited: true })
+    incoming.onBatch({ ...batch, start: 0, end: 0, isAwaited: true }, marks)
     return isApplied
   })
   assert.deepEqual(applied, [true, false])

@@ -20,7 +20,7 @@ function writeEverywhere(world: OwnersWorld, by: WorldNode, key: string): void {
   for (const node of world.nodes) {
     if (node === by || node.roles.rankOf(slot, node.id) < 0) continue
     node.replica.onEffects(
-      { sender: by.id, number: 1, previous: 0, floor: 0, bytes },
+      { sender: by.id, number: 1, previous: 0, floor: 0, bytes, start: 0, end: bytes.length },
       () => true,
       node.wallMs(),
     )

@@ -310,7 +310,11 @@ export class WorldNode implements PeerPort {
       return isAccepted
     }
     const number = ++this.world.batches
-    return this.replica.onEffects({ sender, number, previous: 0, floor: 0, bytes }, admit, this.wallMs())
+    return this.replica.onEffects(
+      { sender, number, previous: 0, floor: 0, bytes, start: 0, end: bytes.length },
+      admit,
+      this.wallMs(),
+    )
   }
 
   /** Runs a quorum read of the key; returns its result. */

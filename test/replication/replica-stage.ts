@@ -106,7 +106,7 @@ export class Owner {
 
   take(batch: Partial<EffectBatch> & { bytes: Buffer }, mayBePrimary = ANYWHERE): ApplyResult {
     return this.replica.onEffects(
-      { sender: 'owner-0', number: 1, previous: 0, floor: 0, ...batch },
+      { sender: 'owner-0', number: 1, previous: 0, floor: 0, start: 0, end: batch.bytes.length, ...batch },
       mayBePrimary,
       this.nowMs,
     )

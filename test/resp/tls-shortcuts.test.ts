@@ -23,7 +23,9 @@ test('an accepted TLS socket reads into the given buffer, in pieces of its size,
   const [accepted, dialled] = await connected(context)
   const chunk = Buffer.allocUnsafeSlow(4)
   const pieces: [string, boolean][] = []
-  readInto(accepted, chunk, (bytes) => pieces.push([`${bytes}`, bytes.buffer === chunk.buffer]))
+  readInto(accepted, chunk, (bytes, length) =>
+    pieces.push([bytes.toString('utf8', 0, length), bytes.buffer === chunk.buffer]),
+  )
   dialled.end('abcdef')
   await once(accepted, 'end')
   assert.deepEqual(pieces, [
@@ -37,7 +39,11 @@ test('bytes that wait in the stream come before the later ones', async (context)
   dialled.write('first ')
   await once(accepted, 'readable')
   let text = ''
-  readInto(accepted, Buffer.allocUnsafeSlow(64), (bytes) => (text += bytes))
+  readInto(
+    accepted,
+    Buffer.allocUnsafeSlow(64),
+    (bytes, length) => (text += bytes.toString('utf8', 0, length)),
+  )
   accepted.pause()
   dialled.end('second')
   while (accepted.bytesRead < 'first second'.length) await new Promise(setImmediate)

@@ -6,7 +6,7 @@ import test from 'node:test'
 import { SlabPool } from '../../resp/index.ts'
 import type { Barrier } from '../../src/replication/writes/reply-barrier.ts'
 import { EarlyReplies } from '../../src/routing/forwarding/early-replies.ts'
-import { EARLY_BYTES, earlyOf, rawsAt, requestBody } from '../../src/routing/forwarding/forward-codec.ts'
+import { EARLY_BYTES, earlyOf, requestBody } from '../../src/routing/forwarding/forward-codec.ts'
 import { Forwarded, type ForwardedHost } from '../../src/routing/forwarding/forwarded-requests.ts'
 import { TRUSTED } from '../../src/users/user.ts'
 
@@ -74,9 +74,9 @@ function serve(batches: readonly number[], { wantsAll = false, isWrite = true } 
     onTurnEnd: () => {},
   }
   const body = requestBody(0, 0, Buffer.from('*1\r\n$4\r\nPING\r\n'))
-  const forwarded = new Forwarded(host, 'p', body, rawsAt(body), 0, (bytes, length) => {
+  const forwarded = new Forwarded(host, 0, (bytes, length) => {
     answers.push(bytes?.toString('latin1', 0, length))
-  })
+  }).begin('p', body)
   forwarded.run()
   if (forwarded.sharedBatch > 0)
     forwarded.replyEarly(4, (bytes, length) => {

@@ -8,7 +8,7 @@ import test from 'node:test'
 import { SlabPool } from '../../resp/index.ts'
 import { ADMIN, NO_AUTH } from '../../src/commands/command.ts'
 import type { CommandRow } from '../../src/commands/command-row.ts'
-import { rawsAt, requestBody } from '../../src/routing/forwarding/forward-codec.ts'
+import { requestBody } from '../../src/routing/forwarding/forward-codec.ts'
 import { Forwarded } from '../../src/routing/forwarding/forwarded-requests.ts'
 import { RequestWriter } from '../../src/routing/forwarding/request-writer.ts'
 import { STORE, TAKE } from '../../src/routing/internal-commands/conditional-store.ts'
@@ -34,9 +34,11 @@ function forward(stageNode: StageNode, words: readonly string[]): string {
   }
   const body = requestBody(0, 0, rawOf(words))
   let reply = ''
-  new Forwarded(host, 'stranger', body, rawsAt(body), 0, (bytes, length) => {
+  new Forwarded(host, 0, (bytes, length) => {
     reply = bytes!.toString('latin1', 8, length)
-  }).run()
+  })
+    .begin('stranger', body)
+    .run()
   return reply
 }
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args, SlabPool } from '../../resp/index.ts'
-import { rawsAt, requestBody } from '../../src/routing/forwarding/forward-codec.ts'
+import { requestBody } from '../../src/routing/forwarding/forward-codec.ts'
 import { Forwarded, type ForwardedHost } from '../../src/routing/forwarding/forwarded-requests.ts'
 import { keepArgs } from '../../src/session/kept-args.ts'
 import { TRUSTED } from '../../src/users/user.ts'
@@ -24,7 +24,7 @@ test('a frame reuses the buffers of the previous one', () => {
     const respond = (bytes: Buffer | undefined, length: number): void => {
       answers.push(bytes!.toString('latin1', 8, length))
     }
-    new Forwarded(host, 'p', body, rawsAt(body), 0, respond).run()
+    new Forwarded(host, 0, respond).begin('p', body).run()
   }
   serve()
   const made = buffersMade(() => {
@@ -48,7 +48,7 @@ test('bytes after the last request of a frame are not mistaken for the start of 
   }
   for (const raw of ['*1\r\n$4\r\nPING\r\n*1\r\n$5\r\nWRO', '*1\r\n$4\r\nECHO\r\n']) {
     const body = requestBody(0, 0, Buffer.from(raw))
-    new Forwarded(host, 'p', body, rawsAt(body), 0, () => {}).run()
+    new Forwarded(host, 0, () => {}).begin('p', body).run()
   }
   assert.deepEqual(names, ['PING', 'ECHO'])
 })

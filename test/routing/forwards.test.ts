@@ -5,7 +5,7 @@ import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import type { SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
 import { RefusedClients } from '../../src/routing/forwarding/client-order.ts'
-import { NO_TRIES } from '../../src/routing/forwarding/forward-frame.ts'
+import { newItem } from '../../src/routing/forwarding/forward-frame.ts'
 import type { ForwardOutcome } from '../../src/routing/forwarding/reply-fetcher.ts'
 import { type ForwardPorts, Forwards } from '../../src/routing/forwarding.ts'
 import { buffersMade } from '../support/made-buffers.ts'
@@ -47,22 +47,7 @@ function stage(ports: Partial<ForwardPorts> = {}) {
   const taker = { fillReply: (_place: number, reply: Buffer) => void replies.push(reply.toString('latin1')) }
   const send = (words: string, isWrite = true): void => {
     const args = Args.from(...words.split(' '))
-    forwards.forward('p', args, {
-      taker,
-      place: 0,
-      slot: 1,
-      isPlain: true,
-      isWrite,
-      database: 0,
-      clientFlags: 1 << 7,
-      tries: NO_TRIES,
-      origin: null,
-      request: 0,
-      order: 0,
-      isDone: false,
-      start: 0,
-      end: 0,
-    })
+    forwards.forward('p', args, newItem({ taker, slot: 1, isPlain: true, isWrite, clientFlags: 1 << 7 }))
   }
   const wait = (): number => {
     let longestMs = 0

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { frameNumberOf, rawsAt } from '../../src/routing/forwarding/forward-codec.ts'
-import { NO_TRIES } from '../../src/routing/forwarding/forward-frame.ts'
+import { NO_TRIES, newItem } from '../../src/routing/forwarding/forward-frame.ts'
 import { FrameOrder } from '../../src/routing/forwarding/frame-order.ts'
 import { Forwards } from '../../src/routing/forwarding.ts'
 import { Clock, rngOf } from '../transport/mesh-world.ts'
@@ -64,7 +64,7 @@ function lossyPair(lossShare: number, seed: number) {
       origin: null,
       request: 0,
     }
-    const item = { taker, place: 0, ...fields, isPlain: false, order: 0, isDone: false, start: 0, end: 0 }
+    const item = newItem({ taker, ...fields })
     forwards.forward('b', Args.from('SET', 'k', String(number)), item)
   }
   const breakNext = (): void => void (isBreaking = true)

@@ -16,7 +16,8 @@ test('a script whose writes are confirmed keeps its reply when the votes on its 
     fillReply: pending.fill.bind(pending),
   }
   writer.integer(1)
-  const held = new HeldReplies(connection as SessionConnection, 0, null)
+  const held = new HeldReplies()
+  held.begin(connection as SessionConnection, 0, null)
   held.hold(0, false, true)
   const { barrier } = held
   barrier.expectOneMore()
@@ -25,6 +26,5 @@ test('a script whose writes are confirmed keeps its reply when the votes on its 
   writer.integer(2)
   barrier.onBatchConfirmed()
   barrier.onReadRefused()
-  pending.release()
-  assert.equal(pending.output.detach().toString(), ':1\r\n:2\r\n')
+  assert.equal(pending.release().detach().toString(), ':1\r\n:2\r\n')
 })

@@ -12,17 +12,18 @@ function stage() {
   const handlers = new Verbs()
   const links: { id: string }[] = []
   const frames = new InDoubtFrames({ handlers, pool: { describe: () => links } } as unknown as InDoubtParts)
-  const receive = (peer: object, { number }: VerbRow, fields: unknown[]): unknown => {
+  const receive = (peer: object, { number }: VerbRow, fields: unknown[], body = ''): unknown => {
     let reply: unknown
     const answer = (_correlation: number, [last]: unknown[]): void => void (reply = last)
-    handlers.handlerOf(number)!({ peer, answer, fail: () => (reply = 'later') } as never, { fields } as never)
+    const arrival = { fields, bytes: Buffer.from(body), start: 0, end: body.length }
+    handlers.handlerOf(number)!({ peer, answer, fail: () => (reply = 'later') } as never, arrival as never)
     return reply
   }
   return {
     frames,
     links,
     taken: (id: string, number: number, peer: object = PRIMARY) =>
-      receive(peer, verbs.taken, [id, 1, number]),
+      receive(peer, verbs.taken, [1, number], id),
     lastTaken: (id: string, birth = 1, primary = PRIMARY) =>
       receive({ id, birth }, verbs.lastTaken, [primary.id, primary.birth]),
   }

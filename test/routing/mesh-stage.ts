@@ -21,7 +21,7 @@ import { writeLiving } from '../../src/replication/writes/entry-transfer.ts'
 import { Replica } from '../../src/replication/writes/replica.ts'
 import { UnconfirmedWrites } from '../../src/replication/writes/unconfirmed-writes.ts'
 import { BlockingRequests } from '../../src/routing/blocking/blocking-requests.ts'
-import { frameNumberOf, rawsAt } from '../../src/routing/forwarding/forward-codec.ts'
+import { frameNumberOf } from '../../src/routing/forwarding/forward-codec.ts'
 import { withScript } from '../../src/routing/forwarding/forward-protocol.ts'
 import {
   Forwarded,
@@ -251,7 +251,7 @@ export class StageNode {
       clock,
       queuedBytesTo: (peer) => (stage.alive.has(peer) ? 0 : undefined),
       run: (peer, body, flow, done) => {
-        new Forwarded(this.#host, peer, body, rawsAt(body), this.wallMs(), done, flow).run()
+        new Forwarded(this.#host, this.wallMs(), done).begin(peer, body, 0, body.length, flow).run()
       },
       give: (buffer) => this.#host.slabs.give(buffer),
     })
@@ -475,7 +475,11 @@ export class StageNode {
   ): void {
     if (!this.isAlive) return
     const mayBePrimary = (slot: number): boolean => this.roles.acceptsFrom(slot, from.id)
-    this.replica.onEffects({ sender: from.id, ...batch }, mayBePrimary, this.#stage.nowMs + this.skewMs)
+    this.replica.onEffects(
+      { sender: from.id, ...batch, start: 0, end: batch.bytes.length },
+      mayBePrimary,
+      this.#stage.nowMs + this.skewMs,
+    )
     this.#acknowledge(from)
   }
 
@@ -497,7 +501,7 @@ export class StageNode {
     const nowMs = this.#stage.nowMs + this.skewMs
     const flow = this.backlog.flowOf(from, frameNumberOf(body))
     const respond: RespondForwarded = (reply, length) => this.#answer(callback, reply, length)
-    new Forwarded(this.#host, from, body, rawsAt(body), nowMs, respond, flow).run()
+    new Forwarded(this.#host, nowMs, respond).begin(from, body, 0, body.length, flow).run()
     // A link reads its next frames into the same buffer.
     body.fill(0xff)
   }

@@ -65,8 +65,7 @@ export class StageClient implements SessionConnection {
   }
 
   read(): string {
-    this.#pending.release()
-    const { output } = this.#pending
+    const output = this.#pending.release()
     const text = output.bytes.toString('latin1', 0, output.length)
     output.reset(true)
     return text

@@ -2,9 +2,11 @@
  * Frame fuzzer: whole nodes under load get frames of their peers with changed fields and bytes. Such a peer can spoil data, so
  * no history is judged. But no node may throw: one bad frame reaches all copies, and must not stop them (src/assertion.ts).
  */
+
 import assert from 'node:assert/strict'
 import { HeaderCodec, headerLengthBytes } from '../../src/transport/frame.ts'
 import { Link } from '../../src/transport/link.ts'
+import { headerIn } from '../support/frame-header.ts'
 import { Prng } from '../support/prng.ts'
 import { firstSeeds, seeded } from '../support/seeded.ts'
 import { sized } from '../support/thorough.ts'
@@ -45,7 +47,7 @@ function changedBody(body: Buffer, random: Prng): Buffer {
 /** The frame keeps its verb and its correlation, so that it gets past the checks of the link. */
 function changedFrame(frame: Buffer, random: Prng): Buffer {
   const bodyAt = headerLengthBytes + frame.readUInt16BE(0)
-  const [verb, correlation, ...fields] = codec.decode(frame, headerLengthBytes, bodyAt)!
+  const [verb, correlation, ...fields] = headerIn(frame, headerLengthBytes, bodyAt)!
   let body: Buffer = Buffer.from(frame.subarray(bodyAt))
   const at = random.below(fields.length + 3)
   const field = fields[at]

@@ -22,7 +22,7 @@ function freshSpace(): Keyspace {
 
 function bear(space: Keyspace, name: string, value: Buffer, version = VERSION): boolean {
   const bytes = Buffer.concat([Buffer.from(name), value])
-  const put = { database: 3, version, term: 5, keyStart: 0, keyEnd: name.length }
+  const put = { database: 3, version, term: 5, expiryMs: 0, keyStart: 0, keyEnd: name.length }
   return createPlain(space, put, bytes, name.length, bytes.length)
 }
 
@@ -73,6 +73,5 @@ test('the fast path does nothing if the key or its slot needs the normal path', 
     assert.equal(bear(space, 'name', value), false)
     assert.deepEqual([space.changes, space.keyCount[3], ...space.digest.sums], before)
   }
-  assert.equal(bear(freshSpace(), 'name', Buffer.alloc(4097)), false)
   assert.equal(bear(freshSpace(), 'n'.repeat(70_000), value), false)
 })

@@ -1,15 +1,18 @@
 /* Frames are read correctly, however the stream is cut; garbage never throws, and a false length never costs memory. */
+
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import test from 'node:test'
 import { Packr } from 'msgpackr'
+import { viewOf } from '../../resp/index.ts'
 import {
   FrameReader,
   frameBytesMax,
   HeaderCodec,
   prefixBytes,
-  writeFrameHead,
+  writeLengths,
 } from '../../src/transport/frame.ts'
+import { headerIn } from '../support/frame-header.ts'
 import { rngOf } from './mesh-world.ts'
 
 const codec = new HeaderCodec()
@@ -17,7 +20,7 @@ const codec = new HeaderCodec()
 function frameOf(verb: number, correlation: number, fields: unknown[], body: Buffer): Buffer {
   const header = codec.encode(verb, correlation, fields)
   const frame = Buffer.alloc(prefixBytes + header.length + body.length)
-  body.copy(frame, writeFrameHead(frame, 0, header, body.length))
+  frame.set(Buffer.concat([header, body]), writeLengths(viewOf(frame), 0, header.length, body.length))
   return frame
 }
 
@@ -80,15 +83,22 @@ test('headers are decoded as they were encoded, whatever their fields', () => {
     ...['', 'name', 'x'.repeat(300), true, false, null, [1, ['a', [2]]], []],
   ]
   const header = Buffer.from(codec.encode(17, 4000000000, fields))
-  assert.deepEqual(codec.decode(header, 0, header.length), [17, 4000000000, ...fields])
+  assert.deepEqual(headerIn(header, 0, header.length), [17, 4000000000, ...fields])
   const padded = Buffer.concat([Buffer.from('abc'), header, Buffer.from('xyz')])
-  assert.deepEqual(codec.decode(padded, 3, 3 + header.length), [17, 4000000000, ...fields])
+  assert.deepEqual(headerIn(padded, 3, 3 + header.length), [17, 4000000000, ...fields])
   for (const bytes of [Buffer.from([1, 2, 3]), Uint8Array.of(4, 5), Buffer.alloc(60000, 9)]) {
     const encoded = Buffer.from(codec.encode(1, 0, [bytes]))
-    const decoded = codec.decode(encoded, 0, encoded.length)!
+    const decoded = headerIn(encoded, 0, encoded.length)!
     encoded.fill(0)
     assert.ok(Buffer.from(decoded[2] as Uint8Array).equals(Buffer.from(bytes)), 'bytes outlive the frame')
   }
+})
+
+test('numbers and flags have fixed places in a header', () => {
+  const fields = [0, 2 ** 53 - 1, true, false, 1, -1.5]
+  const header = codec.encode(18, 7, fields)
+  assert.equal(header.length, 7 + 8 * fields.length)
+  assert.deepEqual(headerIn(header, 0, header.length), [18, 7, ...fields])
 })
 
 test('only a flat array of plain values is a header', () => {
@@ -102,11 +112,6 @@ test('only a flat array of plain values is a header', () => {
     plain.pack([1, 0, new Map([[1, 2]])]),
     plain.pack([1, 0, new Date(0)]),
     plain.pack([1, 0, deep]),
-    plain.pack([1]),
-    plain.pack(['1', 0]),
-    plain.pack([1, -1]),
-    plain.pack([1.5, 0]),
-    plain.pack([]),
     plain.pack(7),
     Buffer.concat([plain.pack([1, 0]), Buffer.from([0])]),
     plain.pack([1, 0, 'abc']).subarray(0, -1),
@@ -116,8 +121,11 @@ test('only a flat array of plain values is a header', () => {
     Buffer.alloc(100000, 0x91),
     Buffer.alloc(0),
   ]
-  for (const [at, bytes] of bad.entries())
-    assert.equal(codec.decode(bytes, 0, bytes.length), undefined, `case ${at}`)
+  const head = codec.encode(1, 0, ['packed']).subarray(0, 7)
+  const fixed = codec.encode(1, 0, [5, true])
+  const cut = [head.subarray(0, 6), fixed.subarray(0, -1), Buffer.concat([fixed, Buffer.of(0)])]
+  for (const [at, bytes] of [...bad.map((fields) => Buffer.concat([head, fields])), ...cut].entries())
+    assert.equal(headerIn(bytes, 0, bytes.length), undefined, `case ${at}`)
 })
 
 test('the decoder never throws on garbage', () => {
@@ -128,7 +136,7 @@ test('the decoder never throws on garbage', () => {
     const changes = round % 2 === 0 ? 1 + Math.floor(random() * 4) : bytes.length
     for (let change = 0; change < changes; change++)
       bytes[Math.floor(random() * bytes.length)] = Math.floor(random() * 256)
-    const decoded = codec.decode(bytes, 0, bytes.length)
+    const decoded = headerIn(bytes, 0, bytes.length)
     if (decoded !== undefined) assert.ok(Array.isArray(decoded) && decoded.length >= 2)
   }
 })

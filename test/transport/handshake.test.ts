@@ -2,6 +2,7 @@
  * The handshake accepts a node of the same mesh with the same protocol and secret and the expected name; all others
  * are refused and counted.
  */
+
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import test from 'node:test'
@@ -10,6 +11,7 @@ import { Handshake, type HandshakeStep } from '../../src/transport/handshake.ts'
 import { ANY_MESH } from '../../src/transport/link-context.ts'
 import type { NodeIdentity, Refusal } from '../../src/transport/link-ports.ts'
 import { ownNumberMax, PROTOCOL, type VerbRow, verbs } from '../../src/transport/verbs.ts'
+import { headerIn } from '../support/frame-header.ts'
 import { identityOf, MeshWorld, type NodeOptions, rngOf } from './mesh-world.ts'
 
 const codec = new HeaderCodec()
@@ -33,7 +35,7 @@ function say(by: Handshake, verb: VerbRow, fields: readonly unknown[]): Said {
 }
 
 function hear(by: Handshake, said: Said): HandshakeStep {
-  const fields = codec.decode(said.header, 0, said.header.length)!
+  const fields = headerIn(said.header, 0, said.header.length)!
   return by.onGreeting(fields[0] as number, fields.slice(2), () => said.header)
 }
 
@@ -144,7 +146,7 @@ test('a changed field of an introduction invalidates the proof', () => {
   const secret = 'open sesame'
   const meddle = (said: Said): Said => {
     if (said.verb !== verbs.challenge) return said
-    const fields = codec.decode(said.header, 0, said.header.length)!.slice(2)
+    const fields = headerIn(said.header, 0, said.header.length)!.slice(2)
     fields[4] = 'evil:1'
     return { verb: said.verb, header: Buffer.from(codec.encode(said.verb.number, 0, fields)) }
   }

@@ -2,10 +2,12 @@
  * Stranger: a peer whose frames are made by the test, so that it can send what no node would. It completes the
  * handshake and then sends what the test says.
  */
+
 import { Buffer } from 'node:buffer'
 import { FrameReader, frameBytesMax, HeaderCodec } from '../../src/transport/frame.ts'
 import { PROTOCOL, verbs } from '../../src/transport/verbs.ts'
 import type { Wire } from '../../src/transport/wires.ts'
+import { headerIn } from '../support/frame-header.ts'
 import type { MeshWorld } from './mesh-world.ts'
 
 export class Stranger {
@@ -33,7 +35,7 @@ export class Stranger {
 
   onFrame(bytes: Buffer, start: number, end: number): boolean {
     const bodyAt = start + 2 + bytes.readUInt16BE(start)
-    const header = this.#codec.decode(bytes, start + 2, bodyAt)!
+    const header = headerIn(bytes, start + 2, bodyAt)!
     this.heard.push([...header, Buffer.from(bytes.subarray(bodyAt, end))])
     if (header[0] === verbs.challenge.number)
       this.say(verbs.proof.number, 0, [Buffer.alloc(0), '', 0, 'joining', 'none'])

@@ -6,7 +6,7 @@
 
 import type { Args } from '../../../resp/index.ts'
 import { TYPE_STRING } from '../../store/entry.ts'
-import { replyPlain } from '../../store/plain-string.ts'
+import { overwritePlain, replyPlain } from '../../store/plain-string.ts'
 import { writeString } from '../../store/strings/string.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_GENERIC, NOTIFY_STRING, WRONG_TYPE_REF } from '../call.ts'
@@ -61,8 +61,31 @@ function storeAt(call: Call, ref: number, value: number, expiryMs: number, keeps
   writeString(space, ref, 0, args.bytes, args.starts[value]!, args.ends[value]!)
   if (expiryMs !== 0) space.setExpiryUnstamped(ref, expiryMs)
   space.changed(ref)
+  onStored(call, ref, expiryMs !== 0)
+}
+
+/** The same, whatever the key holds. */
+function overwrite(call: Call, value: number, expiryMs: number): void {
+  const { bytes, ends, starts } = call.args
+  const ref = overwritePlain(
+    call.space,
+    call.database,
+    bytes,
+    starts[1]!,
+    ends[1]!,
+    bytes,
+    starts[value]!,
+    ends[value]!,
+    expiryMs,
+  )
+  if (ref === 0) storeAt(call, call.findForWrite(1), value, expiryMs, false)
+  else onStored(call, ref, expiryMs !== 0)
+  call.reply.ok()
+}
+
+function onStored(call: Call, ref: number, hasExpiry: boolean): void {
   call.notify(NOTIFY_STRING, 'set', 1)
-  if (expiryMs !== 0) call.notify(NOTIFY_GENERIC, 'expire', 1)
+  if (hasExpiry) call.notify(NOTIFY_GENERIC, 'expire', 1)
   call.effects.put(ref)
 }
 
@@ -84,6 +107,7 @@ function setWithOptions(call: Call): void {
   const word = expiryOf(options)
   const expiryMs = word === 0 ? 0 : readExpiry(call, expiryArgumentOf(options), word, false)
   if (Number.isNaN(expiryMs)) return
+  if ((options & OPTIONS_MASK) === 0) return overwrite(call, 2, expiryMs)
   const isGet = (options & OPTION_GET) !== 0
   if (isGet && replyCurrent(call) === WRONG_TYPE_REF) return
   const ref = call.findForWrite(1)
@@ -155,9 +179,7 @@ function psetex(call: Call): void {
 
 function setExpiring(call: Call, word: number): void {
   const expiryMs = readExpiry(call, 2, word, false)
-  if (Number.isNaN(expiryMs)) return
-  storeAt(call, call.findForWrite(1), 3, expiryMs, false)
-  call.reply.ok()
+  if (!Number.isNaN(expiryMs)) overwrite(call, 3, expiryMs)
 }
 
 function mget(call: Call): void {
@@ -214,12 +236,13 @@ const OPTION_XX = 2
 const OPTION_GET = 4
 const OPTION_KEEPTTL = 8
 const OPTION_PERSIST = 16
+const OPTIONS_MASK = 31
 const OPTIONS_BROKEN = -1
 
 const EXPIRY_SHIFT = 5
 const EXPIRY_MASK = 7 << EXPIRY_SHIFT
 const ARGUMENT_SHIFT = 8
-const WORDS_MASK = EXPIRY_MASK | 31
+const WORDS_MASK = EXPIRY_MASK | OPTIONS_MASK
 
 /** The expiry option (expiry-arguments.ts), or 0 if none was given. */
 function expiryOf(options: number): number {

@@ -3,6 +3,7 @@
  * if a watched key was changed. No other command runs in between, because a turn is never interrupted. EXEC runs each
  * queued row through the node's `runRow` (execute.ts).
  */
+import { Spares } from '../../scheduling/spares.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import type { Session } from '../../session/session.ts'
 import { Transaction } from '../../session/transaction.ts'
@@ -24,16 +25,21 @@ const EXECABORT = 'EXECABORT Transaction discarded because of previous errors.'
 const ROLLED_BACK =
   'EXECABORT Transaction discarded because one of its scripts wrote and did not end. Nothing was written. Correct the script.'
 
+const spares = new Spares(64, () => new Transaction(0, WRITE | MAY_REPLICATE))
+
+/** For a transaction that has ended, and to which nothing refers any more. */
+export function recycleTransaction(transaction: Transaction): void {
+  if (transaction.clear()) spares.give(transaction)
+}
+
 function multi(call: Call): void {
   const { node, reply, session } = call
   if (session.transaction !== null) {
     reply.error('ERR MULTI calls can not be nested')
     return
   }
-  session.transaction = new Transaction(
-    node.config.number('client-query-buffer-limit'),
-    WRITE | MAY_REPLICATE,
-  )
+  session.transaction = spares.take()
+  session.transaction.bytesMax = node.config.number('client-query-buffer-limit')
   reply.ok()
 }
 
@@ -74,7 +80,9 @@ export function runQueue(node: NodeState, session: Session, transaction: Transac
     if (node.scripting.long !== null) return
   }
   session.transaction = null
-  if (!transaction.isRolledBack) return
+  // The next transaction has other keys at the same places.
+  node.space.ahead.forgetKeysIn(transaction.bytes)
+  if (!transaction.isRolledBack) return recycleTransaction(transaction)
   reply.truncate(start)
   reply.error(ROLLED_BACK)
 }

@@ -65,11 +65,14 @@ export class AtomicWrites implements TailHooks, BatchHooks {
     return this.incoming.isWaiting(sender)
   }
 
-  onBatch({ bytes, floor, isAwaited, number, previous, sender }: ArrivedBatch, markBytes: Buffer): void {
-    const marks = readMarks(markBytes, this.tails)
+  onBatch(batch: ArrivedBatch, marksEnd: number): void {
+    const marks = readMarks(batch.bytes, this.tails, batch.end, marksEnd)
     // A malformed batch is left out: the next one reveals it as lost.
-    if (marks !== undefined)
-      this.incoming.onBatch({ sender, number, previous, floor, isAwaited, bytes, marks })
+    if (marks !== undefined) this.incoming.onBatch(batch, marks)
+  }
+
+  hasServed(term: number): boolean {
+    return term <= this.tails.servedTerms[0]!
   }
 
   onEffect(slot: number, term: number): void {

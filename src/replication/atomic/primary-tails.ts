@@ -5,7 +5,9 @@
  * A replica confirms a marked batch only if it has the whole tail before it. So one confirmed batch commits all earlier ones.
  * Batches are read only while a tail is open, or after a command with several effects: other writes pay nothing.
  */
+
 import { assertionFailed } from '../../assertion.ts'
+import { empty } from '../../scheduling/spares.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
 import { keyNameOf } from '../peer-port.ts'
@@ -39,7 +41,10 @@ export class PrimaryTails implements BatchMarker {
   onCommand(before: number): void {
     const commands = this.#commands
     // A transaction or script includes its inner commands.
-    while (commands.length > 0 && commands.at(-2)! >= before) commands.length -= 2
+    while (commands.length > 0 && commands[commands.length - 2]! >= before) {
+      commands.pop()
+      commands.pop()
+    }
     commands.push(before, this.#parts.space.hlc.last)
   }
 
@@ -52,12 +57,12 @@ export class PrimaryTails implements BatchMarker {
       if (this.#own.size > 0) this.#addKeys(batch)
       batch.readBytes = batch.writer.length
     }
-    this.#commands.length = 0
+    empty(this.#commands)
     if (this.#writers.size > 0) this.#writers.clear()
   }
 
   mark(batch: Batch): void {
-    const continued = this.#continued.get(batch)
+    const continued = this.#continued.size === 0 ? undefined : this.#continued.get(batch)
     if (continued === undefined) return
     this.#continued.delete(batch)
     const marked = [...continued].filter((tail) => tail.lastAtomic > tail.committed)
@@ -134,6 +139,8 @@ export class PrimaryTails implements BatchMarker {
     let at = 0
     let isFirst = true
     let hasSeveralKeys = false
+    /** While all slots are together: the one tail, once it is open. */
+    let joint: Tail | undefined
     while (effects.next()) {
       for (; at < commands.length && effects.version > commands[at + 1]!; at += 2) isFirst = true
       if (at === commands.length) return
@@ -145,39 +152,48 @@ export class PrimaryTails implements BatchMarker {
       }
       // Many scripts write one key twice, as INCR and PEXPIRE do. They need no tail.
       if (!hasSeveralKeys && effects.hasKeyOf(first)) continue
-      if (!hasSeveralKeys) {
-        hasSeveralKeys = true
+      if (!hasSeveralKeys && !tails.isTogether)
         this.#writers.set(tails.scopeOfKey(writer.bytes, first.keyStart, first.keyEnd), commands[at]!)
-      }
-      this.#noteKey(effects, tails.scopeOfKey(writer.bytes, effects.keyStart, effects.keyEnd), commands[at]!)
+      hasSeveralKeys = true
+      const scope = tails.scopeOfKey(writer.bytes, effects.keyStart, effects.keyEnd)
+      if (effects.term !== tails.servedTerms[scope]) continue
+      const tail = joint ?? this.#tailOf(scope, effects.term, commands[at]!)
+      if (tail !== undefined && effects.version > tail.lastAtomic) tail.lastAtomic = effects.version
+      if (tails.isTogether) joint = tail
     }
   }
 
   /** Opens a tail at the second write of a command in one scope. `before`: the last version before the command. */
-  #noteKey(effect: EffectReader, scope: number, before: number): void {
+  #tailOf(scope: number, term: number, before: number): Tail | undefined {
     const { tails } = this.#parts
-    if (effect.term !== tails.servedTerms[scope]) return
-    if (this.#writers.get(scope) !== before) return void this.#writers.set(scope, before)
-    const tail = tails.open(scope, effect.term, before)
-    tail.lastAtomic = Math.max(tail.lastAtomic, effect.version)
+    if (!tails.isTogether && this.#writers.get(scope) !== before) return void this.#writers.set(scope, before)
+    const tail = tails.open(scope, term, before)
     this.#own.add(tail)
+    return tail
   }
 
   #addKeys(batch: Batch): void {
     const { tails } = this.#parts
-    const bytes = batch.writer.bytes.subarray(batch.readBytes, batch.writer.length)
-    const effects = new EffectReader(bytes, bytes.length)
+    const { readBytes, writer } = batch
+    const effects = new EffectReader(writer.bytes, writer.length, readBytes)
     const startsOf = new Map<Tail, number[]>()
+    let scope = -1
+    let tail: Tail | undefined
+    let starts: number[] | undefined
     while (effects.next()) {
-      const tail = tails.byScope.get(tails.scopeOfKey(bytes, effects.keyStart, effects.keyEnd))
+      const next = tails.scopeOfKey(writer.bytes, effects.keyStart, effects.keyEnd)
+      if (next !== scope) {
+        scope = next
+        tail = tails.byScope.get(scope)
+        starts = tail && startsOf.get(tail)
+      }
       if (tail?.term !== effects.term) continue
-      tail.last = Math.max(tail.last, effects.version)
-      const starts = startsOf.get(tail)
-      if (starts === undefined) startsOf.set(tail, [effects.start])
-      else starts.push(effects.start)
+      if (effects.version > tail.last) tail.last = effects.version
+      if (starts === undefined) startsOf.set(tail, (starts = []))
+      starts.push(effects.start - readBytes)
     }
     if (startsOf.size === 0) return
-    const kept = keepable(bytes)
+    const kept = keepable(writer.bytes.subarray(readBytes, writer.length))
     const continued = this.#continued.get(batch) ?? new Set()
     this.#continued.set(batch, continued)
     for (const [tail, starts] of startsOf) {

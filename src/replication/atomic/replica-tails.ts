@@ -25,7 +25,8 @@ import type { TailSnapshots } from './tail-snapshots.ts'
 /** By then other replicas have mostly committed the tail, and the primary need not send its values. */
 const QUERY_AFTER_MS = 10
 
-export interface MarkedBatch extends ArrivedBatch {
+interface MarkedBatch {
+  readonly batch: ArrivedBatch
   readonly marks: readonly Mark[]
 }
 
@@ -38,6 +39,7 @@ interface Queue {
 interface Addition {
   readonly mark: Mark
   readonly effects: EffectFit
+  isRefused: boolean
 }
 
 export class ReplicaTails {
@@ -65,22 +67,23 @@ export class ReplicaTails {
   }
 
   /** Uses the bytes during the call only. */
-  onBatch(batch: MarkedBatch): void {
-    const { bytes, sender } = batch
+  onBatch(batch: ArrivedBatch, marks: readonly Mark[]): void {
+    const { end, sender, start } = batch
     let queue = this.#queues.get(sender)
     if (
       queue !== undefined &&
-      (batch.previous === 0 || !hasRoomFor(bytes.length, queue.bytes, this.limits.waitingBytesMax))
+      (batch.previous === 0 || !hasRoomFor(end - start, queue.bytes, this.limits.waitingBytesMax))
     ) {
       this.#lose(sender, queue)
       queue = undefined
     }
     if (queue === undefined) {
-      if (this.#apply(batch)) return
+      if (this.#apply({ batch, marks })) return
       this.#queues.set(sender, (queue = { batches: [], bytes: 0 }))
       this.#querySoon(sender, queue)
     }
-    queue.batches.push({ ...batch, bytes: Buffer.from(bytes) })
+    const bytes = Buffer.from(batch.bytes.subarray(start, end))
+    queue.batches.push({ batch: { ...batch, bytes, start: 0, end: bytes.length }, marks })
     queue.bytes += bytes.length
   }
 
@@ -112,8 +115,7 @@ export class ReplicaTails {
       if (news?.term === mark.term) mark.committed = Math.max(mark.committed, news.committed)
     }
     let count = 0
-    while (count < batches.length && this.#apply(batches[count]!))
-      queue.bytes -= batches[count++]!.bytes.length
+    while (count < batches.length && this.#apply(batches[count]!)) queue.bytes -= batches[count++]!.batch.end
     batches.splice(0, count)
     if (batches.length === 0 && queue.bytes !== 0) assertionFailed('An empty queue has no bytes.', { sender })
     if (count === 0) this.#lose(sender, queue)
@@ -124,51 +126,60 @@ export class ReplicaTails {
   #lose(sender: string, { batches }: Queue): void {
     this.#queues.delete(sender)
     this.counters.lost += batches.length
-    for (const batch of batches) this.#parts.writes.lose(batch)
+    for (const { batch } of batches) this.#parts.writes.lose(batch)
   }
 
   /** False: the batch has to wait, and nothing has changed. */
-  #apply(batch: MarkedBatch): boolean {
-    if (batch.marks.length === 0) {
-      this.#parts.writes.apply(batch, null)
+  #apply({ batch, marks }: MarkedBatch): boolean {
+    const { tails, writes } = this.#parts
+    if (marks.length === 0) {
+      writes.apply(batch, null)
       return true
     }
-    const { tails } = this.#parts
-    const refused = new Set<number>()
-    const additions = this.#additionsOf(batch, refused)
-    if (additions === undefined || !additions.every((addition) => this.#mayAdd(addition))) return false
-    const bytes = keepable(batch.bytes)
+    const refused: number[] = []
+    const additions = this.#additionsOf(batch, marks, refused)
+    if (additions === undefined) return false
+    for (const addition of additions) if (!this.#mayAdd(addition)) return false
+    const bytes = keepable(batch.bytes.subarray(batch.start, batch.end))
     for (const { effects, mark } of additions) {
       const tail = tails.open(mark.slot, mark.term, 0)
       tails.add(tail, { bytes, starts: effects.starts, last: mark.last })
       tails.commit(tail, mark.committed)
     }
-    this.#parts.writes.apply(batch, refused.size === 0 ? null : (slot) => refused.has(tails.scopeOf(slot)))
+    const scopes = refused.length === 0 ? null : new Set(refused)
+    writes.apply(batch, scopes && ((slot) => scopes.has(tails.scopeOf(slot))))
     return true
   }
 
   /** Adds the outranked scopes to `refused`, and leaves them out. Undefined: the batch is malformed. */
-  #additionsOf({ bytes, marks }: MarkedBatch, refused: Set<number>): Addition[] | undefined {
-    const { space, tails } = this.#parts
-    const additions = new Map<number, Addition>()
-    for (const mark of marks) {
+  #additionsOf(batch: ArrivedBatch, marks: readonly Mark[], refused: number[]): Addition[] | undefined {
+    const { space, tails, writes } = this.#parts
+    const { bytes, end, sender, start } = batch
+    const additions: Addition[] = []
+    for (const mark of marks.length === 1 ? marks : bySlot(marks).values()) {
       if (mark.slot !== tails.scopeOf(mark.slot)) return undefined
-      if (this.#isOutranked(mark.slot, mark.term)) refused.add(mark.slot)
-      else additions.set(mark.slot, { mark, effects: new EffectFit(space, this.#keyState) })
+      if (this.#isOutranked(mark.slot, mark.term)) refused.push(mark.slot)
+      else additions.push({ mark, effects: new EffectFit(space, this.#keyState, start), isRefused: false })
     }
-    const effects = new EffectReader(bytes, bytes.length)
+    const byScope = tails.isTogether ? null : new Map(additions.map((one) => [one.mark.slot, one]))
+    const admittedTerm = writes.admittedTermOf(sender)
+    const effects = new EffectReader(bytes, end, start)
     space.ignoresExpiry = true
     while (effects.read()) {
-      const slot = space.groups.slotOf(bytes, effects.keyStart, effects.keyEnd)
-      const addition = additions.get(tails.scopeOf(slot))
+      const isAdmitted = effects.term === admittedTerm && effects.term === tails.servedTerms[0]
+      const slot =
+        isAdmitted && byScope === null ? 0 : space.groups.slotOf(bytes, effects.keyStart, effects.keyEnd)
+      const addition = byScope === null ? additions[0] : byScope.get(slot)
       if (addition === undefined) continue
-      if (this.#isOutranked(slot, effects.term)) refused.add(addition.mark.slot)
+      if (!addition.isRefused && this.#isOutranked(slot, effects.term)) {
+        addition.isRefused = true
+        refused.push(addition.mark.slot)
+      }
       addition.effects.add(effects)
     }
     space.ignoresExpiry = false
-    return effects.isBroken
-      ? undefined
-      : [...additions.values()].filter(({ mark }) => !refused.has(mark.slot))
+    if (effects.isBroken) return undefined
+    return refused.length === 0 ? additions : additions.filter(({ isRefused }) => !isRefused)
   }
 
   #isOutranked(slot: number, term: number): boolean {
@@ -197,17 +208,19 @@ function bySlot(marks: readonly Mark[]): Map<number, Mark> {
  * applies a write of several keys only if all of its effects fit.
  */
 class EffectFit {
-  /** Where each effect so far begins. */
+  /** Where each effect so far begins, counted from the start of the batch. */
   readonly starts: number[] = []
   isFitting = true
   readonly #space: Keyspace
   readonly #keyState: KeyState
+  readonly #batchStart: number
   #firstVersion = Number.POSITIVE_INFINITY
   /** The keys of the first `#namedCount` effects; made on demand. */
   #names: Set<string> | null = null
   #namedCount = 0
 
-  constructor(space: Keyspace, keyState: KeyState) {
+  constructor(space: Keyspace, keyState: KeyState, batchStart: number) {
+    this.#batchStart = batchStart
     this.#space = space
     this.#keyState = keyState
   }
@@ -215,7 +228,7 @@ class EffectFit {
   /** Set `space.ignoresExpiry` meanwhile, as replay does. */
   add(effect: EffectReader): void {
     this.isFitting &&= this.#fits(effect)
-    this.starts.push(effect.start)
+    this.starts.push(effect.start - this.#batchStart)
     this.#firstVersion = Math.min(this.#firstVersion, effect.version)
   }
 
@@ -260,7 +273,7 @@ class EffectFit {
     const earlier = new EffectReader(bytes, bytes.length)
     this.#names ??= new Set()
     while (this.#namedCount < this.starts.length) {
-      earlier.readAt(this.starts[this.#namedCount++]!)
+      earlier.readAt(this.#batchStart + this.starts[this.#namedCount++]!)
       this.#names.add(earlier.name)
     }
     return this.#names.has(name)

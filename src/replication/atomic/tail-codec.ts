@@ -60,8 +60,8 @@ function readMark(input: ByteReader, scopes: Scopes): Mark {
 }
 
 /** Undefined: the bytes are malformed. */
-export function readMarks(bytes: Buffer, scopes: Scopes): Mark[] | undefined {
-  const input = new ByteReader(bytes, 0, bytes.length)
+export function readMarks(bytes: Buffer, scopes: Scopes, start = 0, end = bytes.length): Mark[] | undefined {
+  const input = new ByteReader(bytes, start, end)
   const marks: Mark[] = []
   while (!input.isAtEnd && marks.length <= SLOT_COUNT) marks.push(readMark(input, scopes))
   return input.isBroken || marks.length > SLOT_COUNT ? undefined : marks

@@ -85,6 +85,8 @@ export class Tail {
     this.committed = upTo
     const unread = this.#unread
     while (unread.length > 0 && unread[0]!.last <= upTo) this.#unreadCount -= unread.shift()!.starts.length
-    for (const [name, version] of this.#keys ?? []) if (version <= upTo) this.#keys!.delete(name)
+    const keys = this.#keys
+    if (keys !== null && keys.size > 0)
+      for (const [name, version] of keys) if (version <= upTo) keys.delete(name)
   }
 }

@@ -35,6 +35,8 @@ export class Claims {
   #numbers = new Map<string, number>()
   #lastId = ''
   #lastNumber = NONE
+  /** All slots have one term and one holder, and this owner is informed of all. Undefined: they have changed since the last look. */
+  #isJoint: boolean | undefined = undefined
   /** How often this owner has raised a term without a claim. */
   learntCount = 0
 
@@ -55,16 +57,24 @@ export class Claims {
     return isUniform(this.#holders)
   }
 
+  /** The term under which this owner knows that it has promised all slots to this node; 0: it has not. */
+  jointTermOf(id: string): number {
+    this.#isJoint ??= this.haveOneTerm && this.haveOneHolder && !this.#isInformed.includes(0)
+    return this.#isJoint && this.holderOf(0) === id ? this.#terms[0]! : 0
+  }
+
   /** Only while `isBlank`: then no acknowledgement waits for `onInformed`. */
   informAll(): void {
     if (!this.isBlank) assertionFailed('Only a node without promises skips their recovery.')
     this.#isInformed.fill(1)
+    this.#isJoint = undefined
   }
 
   promiseAll(id: string, term: number): void {
     if (!this.haveOneTerm || !(term > this.#terms[0]! && term <= TERM_MAX))
       assertionFailed('A promise of all slots raises their common term.', { id, term })
     this.#terms.fill(term)
+    this.#isJoint = undefined
     this.#holders.fill(this.#numberOfLast(id))
   }
 
@@ -74,6 +84,7 @@ export class Claims {
     if (term > TERM_MAX) assertionFailed('A term fits into 31 bits.', { slot, id, term })
     this.#terms[slot] = term
     this.#holders[slot] = this.#numberOfLast(id)
+    this.#isJoint = undefined
   }
 
   /** The highest term promised: a new claim needs a higher one. */
@@ -90,11 +101,13 @@ export class Claims {
     this.#terms[slot] = term
     this.#holders[slot] = NONE
     this.learntCount++
+    this.#isJoint = undefined
     return true
   }
 
   /** Raises all slots to the highest promised term, so that one term can claim them all. */
   levelTerms(): void {
+    this.#isJoint = undefined
     if (!this.haveOneTerm) this.#terms.fill(this.#terms.reduce((highest, term) => Math.max(highest, term)))
   }
 
@@ -107,6 +120,7 @@ export class Claims {
   inform(slot: number): void {
     if (this.#isInformed[slot] === 1) return
     this.#isInformed[slot] = 1
+    this.#isJoint = undefined
     this.#onInformed(slot, this.#terms[slot]!)
   }
 
@@ -134,8 +148,11 @@ export class Claims {
   promiseIfCurrent(slot: number, senderId: string, term: number): boolean {
     const promised = this.#terms[slot]!
     if (term < promised || !this.isPossible(slot, term)) return false
+    const holder = this.#numberOfLast(senderId)
+    if (term === promised && holder === this.#holders[slot]) return true
     this.#terms[slot] = term
-    this.#holders[slot] = this.#numberOfLast(senderId)
+    this.#holders[slot] = holder
+    this.#isJoint = undefined
     return true
   }
 
@@ -144,10 +161,12 @@ export class Claims {
     for (const bySlot of [this.#holders, this.#terms, this.#isInformed]) bySlot.fill(0)
     this.#lastId = ''
     this.learntCount = 0
+    this.#isJoint = undefined
   }
 
   /** This node no longer owns the slot. */
   release(slot: number): void {
+    this.#isJoint = undefined
     this.#holders[slot] = NONE
     // A former owner confirms nothing: batches whose acknowledgement was withheld for this slot count as lost.
     if (this.#isInformed[slot] === 0) this.#onInformed(slot, Number.POSITIVE_INFINITY)

@@ -11,7 +11,9 @@
  * No bytes per key are sent. One request to the same owners is under way at a time; commands that run meanwhile share
  * the next one. Votes count for the owners and the term at the moment the command ran, never for later ones.
  */
+
 import { assertionFailed } from '../../assertion.ts'
+import { empty } from '../../scheduling/spares.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
@@ -147,20 +149,21 @@ export class ReadIndex {
   }
 
   forget(): void {
-    this.#slots.length = 0
+    empty(this.#slots)
     this.#wantsAll = false
     if (this.#late.length > 0) this.#late = []
   }
 
   /** Called at the end of a round of the event loop, after the effects of that round have left. */
   flush(): void {
+    if (this.#next.size + this.#nextOfAll.size === 0) return
     for (const [group, readings] of this.#next) {
       if (this.#inFlight.has(group)) continue
       this.#next.delete(group)
       this.#query(group, false, readings)
     }
     for (const [group, readings] of this.#nextOfAll) this.#query(group, true, readings)
-    this.#nextOfAll.clear()
+    if (this.#nextOfAll.size > 0) this.#nextOfAll.clear()
   }
 
   /** Is this node still the primary of these slots? */

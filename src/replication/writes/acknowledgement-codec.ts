@@ -8,7 +8,7 @@
 import { ByteReader, type ByteWriter } from '../../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import type { Acknowledgement, Refusal, RefusalReason } from './received-batches.ts'
+import { type Acknowledgement, type Refusal, type RefusalReason, wholeUpTo } from './received-batches.ts'
 
 const REASONS: readonly RefusalReason[] = [
   ...(['gap', 'ahead', 'outranked', 'skewed', 'broken', 'full', 'late', 'flushed'] as const),
@@ -43,10 +43,11 @@ export function decodeAcknowledgement(
   start: number,
   end: number,
 ): Acknowledgement | undefined {
-  const acknowledgement: Acknowledgement = { upTo, waiting: [], refusals: [], lost: [] }
-  if (start === end) return acknowledgement
+  if (start === end) return wholeUpTo(upTo)
   const input = new ByteReader(bytes, start, end)
-  const { waiting, refusals, lost } = acknowledgement
+  const waiting: number[] = []
+  const refusals: Refusal[] = []
+  const lost: { after: number; upTo: number }[] = []
   for (let left = countOf(input); left > 0 && !input.isBroken; left--) waiting.push(input.f64())
   for (let left = countOf(input); left > 0 && !input.isBroken; left--) refusals.push(readRefusal(input))
   for (let left = countOf(input); left > 0 && !input.isBroken; left--) {
@@ -54,7 +55,7 @@ export function decodeAcknowledgement(
   }
   if (refusals.some(({ database, slot }) => slot >= SLOT_COUNT || database >= DATABASE_COUNT))
     return undefined
-  return input.isBroken || !input.isAtEnd ? undefined : acknowledgement
+  return input.isBroken || !input.isAtEnd ? undefined : { upTo, waiting, refusals, lost }
 }
 
 function countOf(input: ByteReader): number {

@@ -69,7 +69,7 @@ export class Batch {
   join(barrier: Barrier): void {
     if (this.#acks >= (barrier.wantsAll ? this.group.peerIds.length : this.group.acksForQuorum)) return
     const barriers = barrier.wantsAll ? this.#allBarriers : this.#quorumBarriers
-    if (barriers.at(-1) === barrier) return
+    if (barriers.length > 0 && barriers[barriers.length - 1] === barrier) return
     barrier.expectOneMore()
     // A peer has missed the batch, so all owners will never confirm it.
     if (barrier.wantsAll && this.#nays > 0) barrier.onBatchFailed()
@@ -151,7 +151,7 @@ export interface Lane {
 /** The lowest number for which the lane still awaits an acknowledgement. */
 export function floorOf(lane: Lane, batch: Batch): number {
   let floor = lane.next < lane.batches.length ? lane.batches[lane.next]!.number : batch.number
-  for (const number of lane.late.keys()) floor = Math.min(floor, number)
+  if (lane.late.size > 0) for (const number of lane.late.keys()) floor = Math.min(floor, number)
   return floor
 }
 

@@ -12,8 +12,10 @@
  * names 0. Where no acknowledgement comes, an empty frame follows: it reveals lost batches, and is acknowledged.
  * Effects that a peer did not get, or did not confirm before its link ended, go to `onMissed`: a hint will follow.
  */
+
 import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
+import { dropFirst, empty, Spares } from '../../scheduling/spares.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { hasRoomFor, slowestBytesPerMs } from '../../transport/frame.ts'
 import type { Group } from '../ownership/owners-table.ts'
@@ -96,7 +98,7 @@ export class Batches {
   readonly #waiting: Batch[] = []
   /** Batches that no quorum had confirmed at the last check, in the order they left. */
   readonly #unconfirmed: Batch[] = []
-  readonly #spares: ByteWriter[] = []
+  readonly #spares = new Spares(SPARE_WRITERS_MAX, () => new ByteWriter())
   #groups: readonly Group[] = []
   #groupOf: Uint16Array = new Uint16Array(16384)
   /** The open batch of each group, in this round. */
@@ -171,7 +173,8 @@ export class Batches {
   writerFor(slot: number): ByteWriter {
     const batch = this.openFor(slot)
     this.lastSlot = slot
-    if (this.#touched.at(-1) !== batch) this.#touched.push(batch)
+    const touched = this.#touched
+    if (touched.length === 0 || touched[touched.length - 1] !== batch) touched.push(batch)
     return batch.writer
   }
 
@@ -271,7 +274,7 @@ export class Batches {
       this.#answer(peerId, batch, acknowledgement)
     }
     if (lane.next === lane.batches.length || lane.next >= 1024) {
-      lane.batches.splice(0, lane.next)
+      dropFirst(lane.batches, lane.next)
       lane.next = 0
     }
     if (lane.batches.length + lane.late.size === 0 ? lane.bytes !== 0 : lane.bytes < 0)
@@ -320,7 +323,7 @@ export class Batches {
   }
 
   #begin(group: number): Batch {
-    const writer = this.#spares.pop() ?? new ByteWriter()
+    const writer = this.#spares.take()
     if (writer.length !== 0) assertionFailed('A batch begins without effects.', { bytes: writer.length })
     const batch = new Batch(++this.#last, writer, this.#groups[group]!)
     this.#open[group] = batch
@@ -366,6 +369,8 @@ export class Batches {
     }
     if (batch.hasAllReplies) return this.#recycle(batch)
     this.#waiting.push(batch)
+    // Mostly the batch before is confirmed by now. Kept here, it would outlive collections of young objects.
+    while (this.#unconfirmed.at(-1)?.isInQuestion === false) this.#unconfirmed.pop()
     this.#unconfirmed.push(batch)
     if (this.#unconfirmed.length % CONFIRMED_KEPT === 0) this.#dropConfirmed()
   }
@@ -449,17 +454,11 @@ export class Batches {
     let done = 0
     while (done < this.#waiting.length && this.#waiting[done]!.hasAllReplies)
       this.#recycle(this.#waiting[done++]!)
-    if (done > 0) this.#waiting.splice(0, done)
+    dropFirst(this.#waiting, done)
   }
 
   #recycle(batch: Batch): void {
-    if (this.#spares.length >= SPARE_WRITERS_MAX) return
     batch.writer.clear()
-    this.#spares.push(batch.writer)
+    this.#spares.give(batch.writer)
   }
-}
-
-/** Keeps the capacity of the list: setting its length to 0 costs a call of the runtime, and growing again another. */
-function empty(list: unknown[]): void {
-  while (list.length > 0) list.pop()
 }

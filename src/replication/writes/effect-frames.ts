@@ -6,7 +6,9 @@
  *
  * Only a batch with marks, or one behind a batch that waits, takes the longer way through atomic/replica-tails.ts.
  */
+
 import type { Replay } from '../../commands/replay.ts'
+import { empty } from '../../scheduling/spares.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Eviction } from '../../store/eviction/eviction.ts'
 import type { Span } from '../../tracing/spans.ts'
@@ -14,6 +16,7 @@ import type { Arrival, Callback } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { OwnerContext } from '../ownership/context.ts'
+import { ELSEWHERE } from '../ownership/slot-roles.ts'
 import { READ_AUTHORITATIVE, READ_ENTRIES, writeKeyName } from '../peer-port.ts'
 import { decodeAcknowledgement, encodeExceptions } from './acknowledgement-codec.ts'
 import { Batches, type BatchMarker, type EffectFrame } from './batches.ts'
@@ -51,10 +54,12 @@ export interface BatchHooks {
   readonly marker: BatchMarker
   /** Does an earlier batch of this primary wait for its tail? */
   isWaiting(sender: string): boolean
-  /** Calls `apply` or `lose`, now or later. The bytes are used during the call only. */
-  onBatch(batch: ArrivedBatch, marks: Buffer): void
+  /** Calls `apply` or `lose`, now or later. The marks lie behind the effects. The bytes are used during the call only. */
+  onBatch(batch: ArrivedBatch, marksEnd: number): void
   /** An effect is about to be applied. */
   onEffect(slot: number, term: number): void
+  /** Has `onEffect` seen this term, while all slots are together? */
+  hasServed(term: number): boolean
   /** A batch is lost, or was not applied in full. */
   onGap(): void
 }
@@ -70,11 +75,15 @@ export class EffectFrames {
   readonly #listeners: WriteListeners
   readonly #names = new ByteWriter()
   readonly #exceptions = new ByteWriter()
-  readonly #owed = new Set<string>()
+  /** Lists, because a Set allocates its table again when it is emptied. */
+  readonly #owed: string[] = []
   /** Peers with delayed output: acknowledgements not yet written, and (`#unsent`) effects queued on their links. */
-  readonly #owedLater = new Set<string>()
-  readonly #unsent = new Set<string>()
+  readonly #owedLater: string[] = []
+  readonly #unsent: string[] = []
   #hasTimer = false
+  /** Of the batch that is being applied. */
+  #sender = ''
+  #isRefused: ((slot: number) => boolean) | null = null
 
   constructor(parts: EffectFramesParts, listeners: WriteListeners) {
     const { claims, clock, completeSlots, eviction, handlers, noteTerm, replay, space, wake } = parts
@@ -108,29 +117,55 @@ export class EffectFrames {
     })
   }
 
-  #onEffects(sender: string, { bytes: frame, end, fields, start }: Arrival): void {
-    const [number, previous, floor, isAwaited, length] = fields as [number, number, number, boolean, number]
+  #onEffects(sender: string, { bytes, end: marksEnd, fields, start }: Arrival): void {
+    const end = start + (fields[4] as number)
     // A malformed batch is left out: the next one reveals it as lost.
-    if (length > end - start) return
-    const batch = { sender, number, previous, floor, isAwaited, bytes: frame.subarray(start, start + length) }
+    if (end > marksEnd) return
+    const batch = {
+      sender,
+      number: fields[0] as number,
+      previous: fields[1] as number,
+      floor: fields[2] as number,
+      isAwaited: fields[3] as boolean,
+      bytes,
+      start,
+      end,
+    }
     const { atomic } = this.#listeners
-    if (start + length === end && !atomic.isWaiting(sender)) this.apply(batch, null)
-    else atomic.onBatch(batch, frame.subarray(start + length, end))
+    if (end === marksEnd && !atomic.isWaiting(sender)) this.apply(batch, null)
+    else atomic.onBatch(batch, marksEnd)
+  }
+
+  readonly #admit = (slot: number, term: number): boolean => {
+    const { admitEffects, roles } = this.#parts
+    if (this.#isRefused?.(slot) || !roles.owns(slot) || !admitEffects(slot, this.#sender, term)) return false
+    this.#listeners.atomic.onEffect(slot, term)
+    return true
+  }
+
+  /** The term under which `#admit` would admit the sender to any slot and change nothing; 0: there is none. */
+  admittedTermOf(sender: string): number {
+    const { claims, roles } = this.#parts
+    if (!roles.isTogether || !roles.ownsAll || roles.roles[0] !== ELSEWHERE) return 0
+    const term = claims.jointTermOf(sender)
+    return this.#listeners.atomic.hasServed(term) ? term : 0
   }
 
   /** Applies and acknowledges the batch. Its effects in the slots for which `isRefused` holds are outranked. */
   apply(batch: ArrivedBatch, isRefused: ((slot: number) => boolean) | null): void {
-    const { admitEffects, clock, roles } = this.#parts
     const { atomic, tracer } = this.#listeners
-    const admit = (slot: number, term: number): boolean => {
-      if (isRefused?.(slot) || !roles.owns(slot) || !admitEffects(slot, batch.sender, term)) return false
-      atomic.onEffect(slot, term)
-      return true
-    }
+    this.#sender = batch.sender
+    this.#isRefused = isRefused
+    const admittedTerm = isRefused === null ? this.admittedTermOf(batch.sender) : 0
     const { counters } = this.replica
     const { lostBatches } = counters
     const spans = tracer?.beforeApply(batch.sender, batch.number)
-    const { refusals, waiting } = this.replica.onEffects(batch, admit, clock.wallMs())
+    const { refusals, waiting } = this.replica.onEffects(
+      batch,
+      this.#admit,
+      this.#parts.clock.wallMs(),
+      admittedTerm,
+    )
     if (spans !== undefined) for (const span of spans) span.end(refusals[0]?.reason)
     const isInOrder = batch.previous !== 0 && counters.lostBatches === lostBatches
     if (!isInOrder || waiting > 0 || refusals.length > 0) atomic.onGap()
@@ -170,9 +205,9 @@ export class EffectFrames {
   /** Called at the end of each round of the event loop. */
   flush(): void {
     this.batches.flush()
-    for (const sender of this.#owedLater) if (this.#isWritingTo(sender)) this.#owed.add(sender)
+    for (const sender of this.#owedLater) if (this.#isWritingTo(sender)) addOnce(this.#owed, sender)
     for (const sender of this.#owed) this.acknowledge(sender)
-    this.#owed.clear()
+    empty(this.#owed)
   }
 
   #send(peerId: string, frame: EffectFrame): boolean {
@@ -185,19 +220,19 @@ export class EffectFrames {
     const isSent = link?.send(verbs.effects, fields, bytes, 0, length + marksLength) ?? false
     context.isFlushDelayed = false
     if (isSent && !isUrgent) {
-      this.#unsent.add(peerId)
+      addOnce(this.#unsent, peerId)
       this.#scheduleFlush()
     }
     return isSent
   }
 
   #owe(sender: string): void {
-    this.#owed.add(sender)
+    addOnce(this.#owed, sender)
     this.#parts.wake()
   }
 
   #oweLater(sender: string): void {
-    this.#owedLater.add(sender)
+    addOnce(this.#owedLater, sender)
     this.#scheduleFlush()
   }
 
@@ -217,19 +252,31 @@ export class EffectFrames {
       const link = this.#parts.pool.to(peerId)
       if (link !== undefined && link.queuedBytes > 0) this.#parts.pool.context.onOutput(link)
     }
-    this.#unsent.clear()
+    empty(this.#unsent)
   }
 
   /** True if this round sends something to the peer. Delayed effects on its link do not count. */
   #isWritingTo(peerId: string): boolean {
-    return !this.#unsent.has(peerId) && (this.#parts.pool.to(peerId)?.queuedBytes ?? 0) > 0
+    return !this.#unsent.includes(peerId) && (this.#parts.pool.to(peerId)?.queuedBytes ?? 0) > 0
   }
 
   acknowledge(sender: string): void {
-    this.#owedLater.delete(sender)
+    removeFrom(this.#owedLater, sender)
     const acknowledgement = this.replica.acknowledgementFor(sender)
     encodeExceptions(acknowledgement, this.#exceptions)
     const { bytes, length } = this.#exceptions
     this.#parts.pool.send(sender, verbs.acknowledge, [acknowledgement.upTo], bytes, 0, length)
   }
+}
+
+function addOnce(ids: string[], id: string): void {
+  if (!ids.includes(id)) ids.push(id)
+}
+
+/** The last id takes its place. */
+function removeFrom(ids: string[], id: string): void {
+  const at = ids.indexOf(id)
+  if (at === -1) return
+  const last = ids.pop()!
+  if (at < ids.length) ids[at] = last
 }

@@ -80,7 +80,7 @@ export class EffectReader {
     if (input.isAtEnd) return false
     this.start = input.position
     this.#name = ''
-    if (input.skip(EFFECT_HEADER_BYTES)) this.head.read(input.bytes, this.start)
+    if (input.skip(EFFECT_HEADER_BYTES)) this.head.read(input.view, this.start)
     const { argumentCount, database, term, verb, version } = this.head
     this.database = database
     this.version = version

@@ -27,10 +27,17 @@ export interface Acknowledgement {
   /** All batches up to this one are received and applied, except those listed below. 0: none. */
   upTo: number
   /** Batches with effects that wait for a whole entry; a later acknowledgement reports their outcome. */
-  waiting: number[]
-  refusals: Refusal[]
+  waiting: readonly number[]
+  refusals: readonly Refusal[]
   /** Batches in (after, upTo] that were sent to this replica have not arrived, or count as lost. */
-  lost: { after: number; upTo: number }[]
+  lost: readonly { after: number; upTo: number }[]
+}
+
+const NONE: readonly never[] = []
+
+/** An acknowledgement without exceptions. */
+export function wholeUpTo(upTo: number): Acknowledgement {
+  return { upTo, waiting: NONE, refusals: NONE, lost: NONE }
 }
 
 export class ReceivedBatches {
@@ -89,13 +96,18 @@ export class ReceivedBatches {
 
   /** Would an acknowledgement up to this batch name no exception? */
   isWholeUpTo(batch: number): boolean {
-    const exceptionsCount = this.#waiting.size + this.#refusals.length + this.#lost.length
-    return exceptionsCount === 0 && batch <= this.upTo && batch < this.#withheldFrom
+    return !this.#hasExceptions && batch <= this.upTo && batch < this.#withheldFrom
+  }
+
+  get #hasExceptions(): boolean {
+    return this.#waiting.size + this.#refusals.length + this.#lost.length > 0
   }
 
   acknowledgement(): Acknowledgement {
+    const upTo = this.upTo < this.#withheldFrom ? this.upTo : this.#withheldFrom - 1
+    if (!this.#hasExceptions) return wholeUpTo(upTo)
     return {
-      upTo: Math.min(this.upTo, this.#withheldFrom - 1),
+      upTo,
       waiting: [...this.#waiting.keys()],
       refusals: this.#refusals.slice(),
       lost: this.#lost.slice(),

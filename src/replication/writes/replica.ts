@@ -26,6 +26,7 @@ import {
   ReceivedBatches,
   type Refusal,
   type RefusalReason,
+  wholeUpTo,
 } from './received-batches.ts'
 import type { TailHooks } from './tail-hooks.ts'
 import { isDeleted, isPossiblyDeleted } from './zombie-rule.ts'
@@ -65,7 +66,10 @@ export interface EffectBatch {
   readonly previous: number
   /** The sender awaits nothing about batches below this one. */
   readonly floor: number
+  /** The effects are `bytes` from `start` to `end`. */
   readonly bytes: Buffer
+  readonly start: number
+  readonly end: number
 }
 
 export interface ApplyResult {
@@ -117,26 +121,29 @@ export class Replica {
     return this.#ports.tails?.()
   }
 
-  /** Uses the bytes during the call only. Send `acknowledgementFor(batch.sender)` afterwards. */
-  onEffects(batch: EffectBatch, admit: AdmitSender, nowMs: number): ApplyResult {
+  /**
+   * Uses the bytes during the call only. Send `acknowledgementFor(batch.sender)` afterwards. `admittedTerm`: this owner knows that
+   * it has promised all slots to the sender under this term, so effects of that term need no look at their slot.
+   */
+  onEffects(batch: EffectBatch, admit: AdmitSender, nowMs: number, admittedTerm = 0): ApplyResult {
     if (this.#space.forcedVersion !== 0) assertionFailed('A batch is not applied inside another change.')
     const received = this.#receivedFrom(batch)
     received.forgetBefore(batch.floor)
     if (!received.onBatch(batch.number, batch.previous)) this.counters.lostBatches++
     const result: ApplyResult = { applied: 0, waiting: 0, refusals: [] }
-    const input = new ByteReader(batch.bytes, 0, batch.bytes.length)
+    const input = new ByteReader(batch.bytes, batch.start, batch.end)
     const scan = this.#scan
     const { ahead } = this.#space
     scan.until = 0
     for (let index = 0; !input.isAtEnd; index++) {
       if (input.position >= scan.until) {
-        scan.scan(batch.bytes, input.position)
+        scan.scan(input)
         ahead.expect(scan)
       }
-      const reason = this.#takeEffect(input, admit, nowMs)
+      const reason = this.#takeEffect(input, admit, admittedTerm, nowMs)
       if (reason === null) {
         result.applied++
-        if (this.#ports.isInformed?.(this.#slot) === false)
+        if (admittedTerm === 0 && this.#ports.isInformed?.(this.#slot) === false)
           this.#withheld.add(this.#slot, batch.sender, received, batch.number, this.#replay.term)
       } else if (reason === 'gap' && this.#letWait(batch, received, index)) result.waiting++
       else {
@@ -147,6 +154,7 @@ export class Replica {
       }
     }
     ahead.forget()
+    this.#replay.release()
     this.#sendDueAcks(batch.sender)
     return result
   }
@@ -176,7 +184,7 @@ export class Replica {
 
   acknowledgementFor(sender: string): Acknowledgement {
     const received = this.#bySender.get(sender)
-    return received?.acknowledgement() ?? { upTo: 0, waiting: [], refusals: [], lost: [] }
+    return received?.acknowledgement() ?? wholeUpTo(0)
   }
 
   /**
@@ -252,23 +260,28 @@ export class Replica {
   }
 
   /** Applies the effect at the reader's position; returns the reason of a refusal, or null. */
-  #takeEffect(input: ByteReader, admit: AdmitSender, nowMs: number): RefusalReason | null {
+  #takeEffect(
+    input: ByteReader,
+    admit: AdmitSender,
+    admittedTerm: number,
+    nowMs: number,
+  ): RefusalReason | null {
     const replay = this.#replay
     if (!replay.read(input)) {
       replay.keyEnd = -1
       return 'broken'
     }
-    const { ahead } = this.#space
-    ahead.place(input.bytes, replay.keyStart, replay.keyEnd)
-    this.#slot = ahead.slot
-    // Read first: a primary that `admit` deposes may claim a higher term within the call.
-    const promised = this.#ports.promisedTerm?.(ahead.slot) ?? 0
-    if (!admit(ahead.slot, replay.term)) return 'outranked'
+    const { term } = replay
+    const slot = this.#space.ahead.slotOf(input.bytes, replay.keyStart, replay.keyEnd)
+    this.#slot = slot
+    if (term !== admittedTerm || term === 0) {
+      // Read first: a primary that `admit` deposes may claim a higher term within the call.
+      const promised = this.#ports.promisedTerm?.(slot) ?? 0
+      if (!admit(slot, term)) return 'outranked'
+      if (term < promised) assertionFailed('No effect below a promise is applied.', { slot, term, promised })
+    }
     // Refuses only effects that need memory: removals and earlier expiries free some. Whole entries do not pass here.
     if (this.#ports.isFull?.() === true && replay.isGrowth) return 'full'
-    const { term } = replay
-    if (term < promised)
-      assertionFailed('No effect below a promise is applied.', { slot: this.#slot, term, promised })
     const reason = this.#applyRead(input.bytes, nowMs)
     if (reason !== 'ahead') return reason
     if (replay.version <= (this.#space.tombstones?.flushVersion[replay.database] ?? 0)) return 'flushed'
@@ -348,13 +361,13 @@ export class Replica {
     const replay = this.#replay
     const result: ApplyResult = { applied: 0, waiting: 0, refusals: [] }
     const input = new ByteReader(bytes, 0, bytes.length)
-    const batch = { sender: '', number: 0, previous: 0, floor: 0, bytes }
+    const batch = { sender: '', number: 0, previous: 0, floor: 0, bytes, start: 0, end: bytes.length }
     const scan = this.#scan
     const { ahead } = this.#space
     scan.until = 0
     for (let index = 0; !input.isAtEnd; index++) {
       if (input.position >= scan.until) {
-        scan.scan(bytes, input.position)
+        scan.scan(input)
         ahead.expect(scan)
       }
       const isComplete = replay.read(input) && (replay.verb === EFFECT_PUT || replay.verb === EFFECT_REMOVE)
@@ -365,6 +378,7 @@ export class Replica {
       if (reason === 'broken') break
     }
     ahead.forget()
+    this.#replay.release()
     this.tails?.onApplied()
     return result
   }

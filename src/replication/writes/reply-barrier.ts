@@ -27,6 +27,8 @@ export class Barrier {
   hasRefusedReads = false
   /** False: the barrier's owner only needs to hear of failures, so no peer has to hurry to confirm. */
   isAwaited = true
+  /** Until when it waits for writes that are made again (unconfirmed-writes.ts). */
+  deadlineMs: number | undefined = undefined
   readonly #owner: BarrierOwner
   #forAll: Barrier | null = null
   #waitingFor = 0
@@ -38,9 +40,19 @@ export class Barrier {
     this.#owner = owner
   }
 
+  /** Makes a barrier that was confirmed ready for the next turn. */
+  reset(): void {
+    if (this.#waitingFor !== 0 || this.#hasFailures)
+      assertionFailed('Only a confirmed barrier is used again.')
+    this.isAwaited = true
+    this.deadlineMs = undefined
+    this.#forAll = null
+    this.#isSealed = false
+  }
+
   /** The barrier that a write joins: this one, or the one inside it for level ALL. */
   at(wantsAll: boolean): Barrier {
-    if (!wantsAll || this.wantsAll) return this
+    if (!wantsAll) return this
     if (this.#forAll !== null) return this.#forAll
     const ended = (): void => this.onBatchConfirmed()
     this.expectOneMore()

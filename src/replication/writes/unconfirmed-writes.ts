@@ -45,7 +45,6 @@ export class UnconfirmedWrites {
   readonly #parts: UnconfirmedWritesParts
   readonly #keyState: KeyState
   readonly #unconfirmed = new Set<Unconfirmed>()
-  readonly #deadlinesMs = new WeakMap<Barrier, number>()
 
   constructor(parts: UnconfirmedWritesParts) {
     this.#parts = parts
@@ -57,9 +56,9 @@ export class UnconfirmedWrites {
     this.counters.opened++
     const writes = writesIn(this.#parts.space, bytes, length)
     // A barrier that has waited for another unconfirmed write does not wait longer for this one.
-    const deadlinesMs = barriers.map((barrier) => this.#deadlinesMs.get(barrier) ?? deadlineMs)
+    const deadlinesMs = barriers.map((barrier) => barrier.deadlineMs ?? deadlineMs)
     const pending = { writes, barriers, deadlineMs: Math.min(deadlineMs, ...deadlinesMs) }
-    for (const barrier of barriers) this.#deadlinesMs.set(barrier, pending.deadlineMs)
+    for (const barrier of barriers) barrier.deadlineMs = pending.deadlineMs
     this.#unconfirmed.add(pending)
     this.size += writes.length
     if (this.size > this.limits.keysMax) this.#fail(pending, 'dropped')

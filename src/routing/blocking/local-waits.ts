@@ -115,25 +115,18 @@ export class LocalWaits {
       return false
     }
     const body = requestBody(head, clientFlags, raw)
-    const wait: ServedWait = new ServedWait(
-      this.#host,
-      peerId,
-      body,
-      rawsAt(body),
-      this.#parts.clock.wallMs(),
-      (bytes, length) => {
-        const reply = bytes === undefined ? undefined : replyOf(bytes, length)
-        const onClosed = (): void => {
-          if (reply === undefined || wait.isDelivered) return
-          const caller = { database: databaseOf(head), clientFlags: withoutClient(clientFlags) }
-          this.#undelivered.keep(peerId, { caller, request: body.subarray(rawsAt(body)), reply })
-        }
-        if (!waits.delete(number)) return onClosed()
-        // No script waits, so here the text of an error can be trusted.
-        if (reply !== undefined) takeSignal(reply)
-        this.#sendReply(peerId, number, reply ?? errorReply(NOT_PRIMARY), 0, onClosed)
-      },
-    )
+    const wait: ServedWait = new ServedWait(this.#host, this.#parts.clock.wallMs(), (bytes, length) => {
+      const reply = bytes === undefined ? undefined : replyOf(bytes, length)
+      const onClosed = (): void => {
+        if (reply === undefined || wait.isDelivered) return
+        const caller = { database: databaseOf(head), clientFlags: withoutClient(clientFlags) }
+        this.#undelivered.keep(peerId, { caller, request: body.subarray(rawsAt(body)), reply })
+      }
+      if (!waits.delete(number)) return onClosed()
+      // No script waits, so here the text of an error can be trusted.
+      if (reply !== undefined) takeSignal(reply)
+      this.#sendReply(peerId, number, reply ?? errorReply(NOT_PRIMARY), 0, onClosed)
+    })
     wait.onServing = () => {
       this.#served.push([wait, number])
       this.#sendServing(peerId, number)
@@ -141,7 +134,7 @@ export class LocalWaits {
     wait.onBlocked = () =>
       this.#sendRewritten(peerId, number, this.#parts.node.waiters.rewrittenOf(wait.session), 0)
     waits.set(number, wait)
-    wait.run()
+    wait.begin(peerId, body).run()
     return true
   }
 

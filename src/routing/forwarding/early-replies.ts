@@ -7,7 +7,9 @@
  * last, and need not wait until the primary has its acknowledgement. A coordinator that could not apply the batch asks for
  * the outcome. Confirmed replies are forgotten here; unconfirmed ones are kept for that question.
  */
+
 import { assertionFailed } from '../../assertion.ts'
+import { Numbered } from '../../transport/numbered.ts'
 import type { RespondForwarded } from './forwarded-requests.ts'
 
 const NOTHING = Buffer.alloc(0)
@@ -17,7 +19,7 @@ const PER_MS = 1000
 export class EarlyReplies {
   readonly limits = { unconfirmedMax: 1024 }
   /** Sent early, outcome still open; the value is the coordinator's question, if it has asked meanwhile. */
-  readonly #open = new Map<number, RespondForwarded | null>()
+  readonly #open = new Numbered<RespondForwarded | null>()
   /** The correct replies where writes were not confirmed, oldest first. */
   readonly #unconfirmed = new Map<number, Buffer>()
   #last: number
@@ -31,14 +33,14 @@ export class EarlyReplies {
 
   /** Returns the number under which the coordinator may ask for the outcome. */
   open(): number {
-    this.#open.set(++this.#last, null)
+    this.#open.add(++this.#last, null)
     return this.#last
   }
 
   /** An empty body: the early replies were right. Undefined: the outcome is unknown. */
   complete(number: number, body: Buffer | undefined, length: number): void {
-    const respond = this.#open.get(number)
-    if (!this.#open.delete(number)) assertionFailed('Early replies get one outcome.', { number })
+    const respond = this.#open.take(number)
+    if (respond === undefined) assertionFailed('Early replies get one outcome.', { number })
     if (respond) return respond(body, length)
     if (body !== undefined && length === 0) return
     this.#unconfirmed.set(number, body === undefined ? NOTHING : Buffer.from(body.subarray(0, length)))
@@ -50,10 +52,7 @@ export class EarlyReplies {
 
   /** Responds once the outcome is decided: empty body if the early replies were right, `undefined` if it is no longer known. */
   awaitOutcome(number: number, respond: RespondForwarded): void {
-    if (this.#open.has(number)) {
-      this.#open.set(number, respond)
-      return
-    }
+    if (this.#open.take(number) !== undefined) return this.#open.add(number, respond)
     const replies = this.#unconfirmed.get(number)
     if (replies !== undefined) respond(replies.length === 0 ? undefined : replies, replies.length)
     else if (number <= this.#purgedUpTo || number > this.#last) respond(undefined, 0)

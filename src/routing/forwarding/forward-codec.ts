@@ -10,6 +10,8 @@
  * tells it from other clients. A reply of length DEFERRED comes later (reply-backlog.ts). Early replies are valid once the
  * coordinator has applied a batch; else it asks for their outcome by number (early-replies.ts).
  */
+import { copyBytes } from '../../../resp/index.ts'
+import { empty } from '../../scheduling/spares.ts'
 import type { Level } from '../../session/consistency-level.ts'
 import type { ByteWriter } from '../../store/byte-writer.ts'
 
@@ -52,9 +54,19 @@ export function clientFlagsOf(session: Readonly<ClientFlags>): number {
     (session.protocol === 3 ? PROTOCOL_3 : 0) |
     (session.isNoTouch ? NO_TOUCH : 0) |
     (session.isHttp ? IS_HTTP : 0) |
-    (LEVELS.indexOf(session.writeLevel) << WRITE_LEVEL_SHIFT) |
-    (LEVELS.indexOf(session.readLevel) << READ_LEVEL_SHIFT)
+    (numberOf(session.writeLevel) << WRITE_LEVEL_SHIFT) |
+    (numberOf(session.readLevel) << READ_LEVEL_SHIFT)
   )
+}
+
+/** The place in LEVELS. */
+function numberOf(level: Level): number {
+  return level === 'one' ? 0 : level === 'quorum' ? 1 : 2
+}
+
+/** Several times as fast as the method of Buffer. */
+function u32At(bytes: Buffer, at: number): number {
+  return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0
 }
 
 /** The same flags for a request that the node itself makes. */
@@ -95,7 +107,7 @@ export function headAt(heads: Buffer, i: number): number {
 }
 
 export function clientFlagsAt(heads: Buffer, i: number): number {
-  return heads.readUInt32LE(i * HEAD_BYTES + 1)
+  return u32At(heads, i * HEAD_BYTES + 1)
 }
 
 export function databaseOf(head: number): number {
@@ -111,8 +123,8 @@ export function isRepeatable(head: number): boolean {
 }
 
 /** Is any request of this well-formed frame repeatable? */
-export function hasRepeatable(body: Buffer): boolean {
-  for (let at = rawsAt(body) - HEAD_BYTES; at >= PREFIX_BYTES; at -= HEAD_BYTES)
+export function hasRepeatable(body: Buffer, start: number, end: number): boolean {
+  for (let at = rawsAt(body, start, end) - HEAD_BYTES; at >= start + PREFIX_BYTES; at -= HEAD_BYTES)
     if (isRepeatable(body[at]!)) return true
   return false
 }
@@ -171,18 +183,26 @@ export function requestBody(head: number, clientFlags: number, raw: Buffer): Buf
 }
 
 /** Where the raw requests begin; -1: the body is malformed. */
-export function rawsAt(body: Buffer): number {
-  if (body.length < PREFIX_BYTES) return -1
-  const at = PREFIX_BYTES + body.readUInt32LE(0) * HEAD_BYTES
-  return at <= body.length ? at : -1
+export function rawsAt(body: Buffer, start = 0, end = body.length): number {
+  if (end - start < PREFIX_BYTES) return -1
+  const at = start + PREFIX_BYTES + countOf(body, start) * HEAD_BYTES
+  return at <= end ? at : -1
 }
 
-export function frameNumberOf(body: Buffer): number {
-  return body.readUInt32LE(4)
+export function countOf(body: Buffer, start: number): number {
+  return u32At(body, start)
 }
 
-export function headsOf(body: Buffer, rawsAt: number): Buffer {
-  return body.subarray(PREFIX_BYTES, rawsAt)
+export function frameNumberOf(body: Buffer, start = 0): number {
+  return u32At(body, start + 4)
+}
+
+/** Copies the heads of a well-formed frame: into `spare`, if they fit. */
+export function copyHeads(body: Buffer, start: number, spare: Buffer): Buffer {
+  const length = countOf(body, start) * HEAD_BYTES
+  const heads = length <= spare.length ? spare : Buffer.allocUnsafe(2 * length)
+  copyBytes(body, start + PREFIX_BYTES, start + PREFIX_BYTES + length, heads, 0)
+  return heads
 }
 
 /** `deferred`: indexes of the replies to leave out, ascending. They are fetched later. */
@@ -196,7 +216,7 @@ export function writeReplies(
   let start = 0
   let next = 0
   for (let at = 0; at < ends.length; at++) {
-    const isDeferred = deferred[next] === at
+    const isDeferred = next < deferred.length && deferred[next] === at
     if (isDeferred) next++
     body.u32(isDeferred ? DEFERRED : ends[at]! - start)
     start = ends[at]!
@@ -220,8 +240,8 @@ export function writeOutOfOrder(lastTaken: number, body: ByteWriter): void {
 
 /** Number of the last frame that the peer has taken; undefined: no frame is missing. */
 export function lastTakenOf(bytes: Buffer, start: number, end: number): number | undefined {
-  if (end - start !== OUT_OF_ORDER_BYTES || bytes.readUInt32LE(start) !== OUT_OF_ORDER) return undefined
-  return bytes.readUInt32LE(start + 4)
+  if (end - start !== OUT_OF_ORDER_BYTES || u32At(bytes, start) !== OUT_OF_ORDER) return undefined
+  return u32At(bytes, start + 4)
 }
 
 /** In place of the count: early replies follow. */
@@ -240,7 +260,7 @@ export function earlyOf(
   start: number,
   end: number,
 ): { readonly batch: number; readonly number: number } | undefined {
-  if (end - start < EARLY_BYTES || bytes.readUInt32LE(start) !== EARLY) return undefined
+  if (end - start < EARLY_BYTES || u32At(bytes, start) !== EARLY) return undefined
   return { batch: bytes.readDoubleLE(start + 4), number: bytes.readDoubleLE(start + 12) }
 }
 
@@ -250,16 +270,17 @@ export function replyEndsOf(
   start: number,
   end: number,
   count: number,
+  ends: number[] = [],
 ): readonly number[] | undefined {
   let at = start + 4 + count * 4
-  if (at > end || bytes.readUInt32LE(start) !== count) return undefined
-  const ends = new Array<number>(count + 1)
-  ends[0] = at
+  if (at > end || u32At(bytes, start) !== count) return undefined
+  empty(ends)
+  ends.push(at)
   for (let i = 0; i < count; i++) {
-    const length = bytes.readUInt32LE(start + 4 + i * 4)
+    const length = u32At(bytes, start + 4 + i * 4)
     if (length !== DEFERRED) at += length
     if (at > end) return undefined
-    ends[i + 1] = at
+    ends.push(at)
   }
   return at === end ? ends : undefined
 }
@@ -272,5 +293,5 @@ export function replyOf(bytes: Buffer, end: number): Buffer | undefined {
 
 /** Is reply `i` of the reply frame that begins at `start` deferred? */
 export function isDeferred(bytes: Buffer, start: number, i: number): boolean {
-  return bytes.readUInt32LE(start + 4 + i * 4) === DEFERRED
+  return u32At(bytes, start + 4 + i * 4) === DEFERRED
 }

@@ -1,6 +1,7 @@
 /**
  * Forward frame [Data]: the requests of one round that travel to one node, kept until each of them has its reply.
  */
+import { empty } from '../../scheduling/spares.ts'
 import type { Session, SessionConnection, SessionTracer } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Span } from '../../tracing/spans.ts'
@@ -28,23 +29,28 @@ export function isFailover({ silentId }: Tries, nodeId: string): boolean {
 export interface ReplyTaker extends Pick<SessionConnection, 'fillReply'> {
   /** The same for the reply in replies[start, end), without the cost of a Buffer view for each short reply. */
   fillSpan?(place: number, replies: Buffer, start: number, end: number): void
+  /** The same for bytes that are valid during the call only. False: nothing was done, and the reply needs bytes of its own. */
+  sendSpan?(place: number, replies: Buffer, start: number, end: number): boolean
   /** Takes back a request that was not run. Without this method, the request is sent to the slot's current primary. */
   reroute?(place: number, tries: Tries, raw: Buffer): void
 }
 
+/** For clients that turned their replies off (CLIENT REPLY). */
+export const UNHEARD: ReplyTaker = { fillReply() {} }
+
 export interface ForwardItem {
-  readonly taker: ReplyTaker
-  readonly place: number
-  readonly slot: number
-  readonly isWrite: boolean
+  taker: ReplyTaker
+  place: number
+  slot: number
+  isWrite: boolean
   /** It is unlikely to end a process (`isPlain` in slot-rule.ts), and it publishes no message. */
-  readonly isPlain: boolean
-  readonly database: number
-  readonly clientFlags: number
-  readonly tries: Tries
+  isPlain: boolean
+  database: number
+  clientFlags: number
+  tries: Tries
   /** The client, and this request's number in its session; null: it is unknown whether the client has sent more requests since. */
-  readonly origin: Session | null
-  readonly request: number
+  origin: Session | null
+  request: number
   /** Its number among all forwarded requests, and whether it has its reply. */
   order: number
   isDone: boolean
@@ -52,7 +58,39 @@ export interface ForwardItem {
   start: number
   end: number
   /** Only for a sampled request: its context, and the span of this attempt. */
-  trace?: { readonly parent: Traceparent; readonly span: Span | null }
+  trace: { readonly parent: Traceparent; readonly span: Span | null } | undefined
+}
+
+/** Items are made only here, so that they have one shape. */
+export function newItem(fields?: Partial<ForwardItem>): ForwardItem {
+  const item: ForwardItem = {
+    taker: UNHEARD,
+    place: 0,
+    slot: 0,
+    isWrite: false,
+    isPlain: false,
+    database: 0,
+    clientFlags: 0,
+    tries: NO_TRIES,
+    origin: null,
+    request: 0,
+    order: 0,
+    isDone: false,
+    start: 0,
+    end: 0,
+    trace: undefined,
+  }
+  return fields === undefined ? item : Object.assign(item, fields)
+}
+
+/** Makes an item that has its reply ready for another request. It keeps no client alive. */
+export function clearItem(item: ForwardItem): void {
+  item.taker = UNHEARD
+  item.origin = null
+  item.tries = NO_TRIES
+  item.trace = undefined
+  item.isPlain = item.isDone = false
+  item.place = item.request = item.order = 0
 }
 
 export interface ForwardTracer {
@@ -87,7 +125,7 @@ export class Frame {
   clear(): void {
     this.hasReply = false
     this.resendCount = 0
-    this.items.length = 0
+    empty(this.items)
     this.heads.clear()
     this.raws.clear()
   }

@@ -12,11 +12,12 @@ import type { Dispatch } from '../../commands/dispatch.ts'
 import type { Executor } from '../../commands/execute.ts'
 import type { MeshContext } from '../../replication/ownership/context.ts'
 import type { Replica } from '../../replication/writes/replica.ts'
+import { dropFirst, Spares } from '../../scheduling/spares.ts'
 import type { ScriptCache } from '../../scripting/script-cache.ts'
 import type { RequestRouter } from '../../session/request-router.ts'
-import type { Session, SessionTracer } from '../../session/session.ts'
+import type { Session } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
-import type { Callback, Correspondent } from '../../transport/link-ports.ts'
+import type { Arrival, Callback, Correspondent, Outcome } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
@@ -45,6 +46,7 @@ import { FrameOrder } from './frame-order.ts'
 import { InDoubtFrames } from './in-doubt-frames.ts'
 import { ReplyBacklog } from './reply-backlog.ts'
 import type { ForwardOutcome } from './reply-fetcher.ts'
+import { MALFORMED_FRAME, ServedFrame } from './served-frame.ts'
 import { requestIn, wordsOf } from './sub-request-sender.ts'
 import { unwrapped } from './user-wrapper.ts'
 
@@ -69,6 +71,14 @@ export interface RequestListeners {
   }
 }
 
+/** A frame that waits for its reply. */
+interface FrameCall {
+  peerId: string
+  callback: ((outcome: ForwardOutcome) => void) | null
+  readonly onOutcome: Callback
+}
+
+const SPARES_MAX = 64
 const DEADLINE_MS = 4000
 const NOTHING = Buffer.alloc(0)
 /**
@@ -89,7 +99,26 @@ export class ForwardProtocol {
   readonly #order: FrameOrder
   readonly #outOfOrder = new ByteWriter()
   /** Early replies, to be sent once the effects of their writes are on their way. */
-  readonly #toSend: (() => void)[] = []
+  readonly #toSend: ServedFrame[] = []
+  readonly #frames: Spares<ServedFrame> = new Spares(SPARES_MAX, () => {
+    const { backlog, host, refused } = this
+    return new ServedFrame({
+      ...this.#parts,
+      backlog,
+      host,
+      refused,
+      early: this.#early,
+      spares: this.#frames,
+    })
+  })
+  readonly #calls = new Spares(SPARES_MAX, () => {
+    const call: FrameCall = {
+      peerId: '',
+      callback: null,
+      onOutcome: (outcome) => this.#onOutcome(call, outcome),
+    }
+    return call
+  })
 
   constructor(parts: ProtocolParts, listeners: RequestListeners) {
     const { clock, executor, node, pool, roles, selfId, space } = parts
@@ -130,6 +159,7 @@ export class ForwardProtocol {
       slabs: new SlabPool(SLABS_MAX, SLAB_BYTES),
       userOf: (peerId) => this.userOf(peerId),
       onRequest: (session, args) => this.#onRequest(session, this.#unwrap(session, args)),
+      onAhead: (scan) => space.ahead.expect(scan),
       onTurnStart: () => {
         executor.beginTurn(clock.wallMs())
         listeners.router.onTurnStart()
@@ -193,13 +223,15 @@ export class ForwardProtocol {
   }
 
   #bind(table: Verbs): void {
-    table.bind('forward', (from, { body, correlation, fields }) => {
+    table.bind('forward', (from, arrival) => {
+      const { bytes, correlation, end, fields, start } = arrival
       const { birth, id } = from.peer
-      const isSound = rawsAt(body) >= 0
-      if (!isSound || this.#order.takes(id, birth, fields[1] as number, frameNumberOf(body))) {
-        if (isSound && !from.peer.isEdge && hasRepeatable(body))
-          this.#parts.pool.context.noteTaken(id, birth, frameNumberOf(body))
-        return this.#onForward(from, correlation, body)
+      if (rawsAt(bytes, start, end) < 0) return from.fail(correlation, MALFORMED_FRAME, true)
+      const number = frameNumberOf(bytes, start)
+      if (this.#order.takes(id, birth, fields[1] as number, number)) {
+        if (!from.peer.isEdge && hasRepeatable(bytes, start, end))
+          this.#parts.pool.context.noteTaken(id, birth, number)
+        return this.#onForward(from, arrival)
       }
       this.#outOfOrder.clear()
       writeOutOfOrder(this.#order.lastOf(id, birth), this.#outOfOrder)
@@ -225,33 +257,14 @@ export class ForwardProtocol {
 
   /** Called after the effects of this round were sent: the requesting node applies them before it reads the early replies. */
   flush(): void {
-    while (this.#toSend.length > 0) this.#toSend.pop()!()
+    const count = this.#toSend.length
+    for (let at = 0; at < count; at++) this.#toSend[at]!.replyEarly()
+    dropFirst(this.#toSend, count)
   }
 
-  #onForward(from: Correspondent, correlation: number, body: Buffer): void {
-    const { id } = from.peer
-    let number = 0
-    const isSound = rawsAt(body) >= 0
-    const traced = isSound ? this.#parts.tracer?.onFrame(id, body) : null
-    const respond: RespondForwarded = (replies, length) => {
-      if (number !== 0) return this.#early.complete(number, replies, length)
-      traced?.onReplies(replies, length)
-      if (replies === undefined) from.fail(correlation, 'malformed forward frame', true)
-      else from.answer(correlation, [], replies, 0, length)
-      this.#parts.wake()
-    }
-    if (!isSound) return respond(undefined, 0)
-    const flow = this.backlog.flowOf(id, frameNumberOf(body))
-    const forwarded = this.#serve(id, body, respond, flow, true, traced)
-    if (forwarded.sharedBatch === 0) return
-    this.#toSend.push(() => {
-      if (forwarded.sharedBatch === 0) return
-      number = this.#early.open()
-      forwarded.replyEarly(number, (replies, length) => {
-        traced?.onReplies(replies, length)
-        from.answer(correlation, [], replies, 0, length)
-      })
-    })
+  #onForward(from: Correspondent, arrival: Arrival): void {
+    const frame = this.#frames.take()
+    if (frame.run(from, arrival)) this.#toSend.push(frame)
   }
 
   #request(
@@ -261,19 +274,27 @@ export class ForwardProtocol {
     length: number,
     callback: (outcome: ForwardOutcome) => void,
   ): void {
-    const onOutcome = relayTo((outcome) => {
-      const lastTaken =
-        outcome.kind === 'answer' ? lastTakenOf(outcome.bytes, outcome.start, outcome.end) : undefined
-      if (lastTaken !== undefined) return callback({ kind: 'out-of-order', lastTaken })
-      const early = outcome.kind === 'answer' ? earlyOf(outcome.bytes, outcome.start, outcome.end) : undefined
-      if (outcome.kind !== 'answer' || early === undefined) return callback(outcome)
-      const { bytes, end } = outcome
-      const start = outcome.start + EARLY_BYTES
-      if (this.#parts.replica.hasApplied(peerId, early.batch)) callback({ kind: 'answer', bytes, start, end })
-      else this.#awaitOutcome(peerId, early.number, Buffer.from(bytes.subarray(start, end)), callback)
-    })
+    const call = this.#calls.take()
+    call.peerId = peerId
+    call.callback = callback
     const fields = [this.#parts.fingerprint(), previous]
-    this.#parts.pool.request(peerId, verbs.forward, fields, body, DEADLINE_MS, onOutcome, 0, length)
+    this.#parts.pool.request(peerId, verbs.forward, fields, body, DEADLINE_MS, call.onOutcome, 0, length)
+  }
+
+  #onOutcome(call: FrameCall, outcome: Outcome): void {
+    const { peerId } = call
+    const callback = call.callback!
+    call.callback = null
+    this.#calls.give(call)
+    if (outcome.kind === 'failed') return relayTo(callback)(outcome)
+    const { bytes, end } = outcome
+    const lastTaken = lastTakenOf(bytes, outcome.start, end)
+    if (lastTaken !== undefined) return callback({ kind: 'out-of-order', lastTaken })
+    const early = earlyOf(bytes, outcome.start, end)
+    const start = early === undefined ? outcome.start : outcome.start + EARLY_BYTES
+    if (early === undefined || this.#parts.replica.hasApplied(peerId, early.batch))
+      callback({ kind: 'answer', bytes, start, end })
+    else this.#awaitOutcome(peerId, early.number, Buffer.from(bytes.subarray(start, end)), callback)
   }
 
   /** The session of this node that other nodes know by this number. */
@@ -308,22 +329,10 @@ export class ForwardProtocol {
     this.#parts.soon(() => this.#serve(this.#parts.selfId, own, respond))
   }
 
-  #serve(
-    from: string,
-    body: Buffer,
-    respond: RespondForwarded,
-    flow: ReplyFlowControl | null = null,
-    maySuspend = false,
-    tracer: SessionTracer | null = null,
-  ): Forwarded {
-    const at = rawsAt(body)
-    const forwarded = new Forwarded(this.host, from, body, at, this.#parts.clock.wallMs(), respond, flow)
-    forwarded.session.maySuspend = maySuspend
-    forwarded.session.tracer = tracer
+  #serve(from: string, body: Buffer, respond: RespondForwarded, flow: ReplyFlowControl | null = null): void {
+    const forwarded = new Forwarded(this.host, this.#parts.clock.wallMs(), respond)
     forwarded.refused = this.refused
-    forwarded.run()
-    forwarded.session.maySuspend = false
-    return forwarded
+    forwarded.begin(from, body, 0, body.length, flow).run()
   }
 }
 

@@ -12,10 +12,12 @@ import {
   READY,
   ReplyWriter,
   RequestParser,
+  RequestScan,
   SlabPool,
 } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
 import { Barrier, type BarrierOwner, isWriteWait, waitOf } from '../../replication/writes/reply-barrier.ts'
+import { empty, Spares } from '../../scheduling/spares.ts'
 import { Session, type SessionConnection } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { User } from '../../users/user.ts'
@@ -23,14 +25,16 @@ import type { RefusedClients } from './client-order.ts'
 import {
   clientFlagsAt,
   clientOf,
+  copyHeads,
+  countOf,
   databaseOf,
   hasFailedOver,
   headAt,
-  headsOf,
   isHttp,
   isNoTouch,
   isRetry,
   protocolOf,
+  rawsAt,
   readLevelOf,
   writeEarly,
   writeLevelOf,
@@ -44,6 +48,8 @@ export interface ForwardedHost {
   /** The user against which the requests of this peer are checked. */
   userOf(peerId: string): User
   onRequest(session: Session, args: Args): void
+  /** These requests follow. Only a hint. */
+  onAhead?(scan: RequestScan): void
   onTurnStart(): void
   onTurnEnd(session: Session): void
 }
@@ -67,6 +73,8 @@ export function withSmallBuffers(host: ForwardedHost): ForwardedHost {
 export type RespondForwarded = (body: Buffer | undefined, length: number) => void
 
 const NOTHING = Buffer.alloc(0)
+/** After more requests the lists of a frame are too long to be kept. */
+const REUSED_COUNT_MAX = 4096
 const STALE_SIGNAL = markSignal(Buffer.from(STALE), 0)
 
 /**
@@ -76,8 +84,6 @@ const STALE_SIGNAL = markSignal(Buffer.from(STALE), 0)
 export interface ReplyFlowControl {
   /** Replies of a frame up to this length need no decision. */
   readonly replyBytes: number
-  /** `holds` reads the heads only for a reply above this length. */
-  readonly longBytes: number
   /** Requests of this peer's clients are waiting, so `defers` has to check each new one. */
   readonly isBehind: boolean
   /** So many bytes are queued for this peer that long replies leave later. */
@@ -99,10 +105,10 @@ const answer = new ByteWriter()
 class Reader {
   readonly parser = new RequestParser(defaultParserLimits())
   readonly args = new Args()
+  readonly scan = new RequestScan()
 }
 
-const idleReaders: Reader[] = []
-const IDLE_READERS_MAX = 64
+const readers = new Spares(64, () => new Reader())
 
 export class Forwarded implements SessionConnection, BarrierOwner {
   readonly session: Session
@@ -115,15 +121,16 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   readonly isAnswering = false
   readonly isTls = false
   readonly certificateName = ''
-  readonly remoteAddress: string
+  remoteAddress = ''
   /** Null: the requests did not come in a sequence of frames. */
   refused: RefusedClients | null = null
   readonly #host: ForwardedHost
   readonly #respond: RespondForwarded
-  readonly #reader = idleReaders.pop() ?? new Reader()
-  readonly #count: number
-  readonly #user: User
-  #heads: Buffer
+  /** Null once all requests have been read. */
+  #reader: Reader | null = null
+  #count = 0
+  #user: User
+  #heads: Buffer = NOTHING
   /** Where each reply ends. */
   readonly #ends: number[] = []
   /** Which replies depend on other owners, and what each of them waits for. */
@@ -131,34 +138,60 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   readonly #waits: number[] = []
   /** Which replies come later. */
   readonly #deferred: number[] = []
-  readonly #flow: ReplyFlowControl | null
-  #barrier: Barrier | null = null
+  #flow: ReplyFlowControl | null = null
+  readonly #barrier = new Barrier(false, this)
+  #isHeld = false
+  /** Other parts may refer to this frame or its session. */
+  #isKnownOutside = false
   #sharedBatch = 0
   #isSentEarly = false
   #isWaiting = false
   #isRunning = false
   #isOver = false
 
-  constructor(
-    host: ForwardedHost,
-    remoteAddress: string,
-    body: Buffer,
-    rawsAt: number,
-    nowMs: number,
-    respond: RespondForwarded,
-    flow: ReplyFlowControl | null = null,
-  ) {
+  constructor(host: ForwardedHost, nowMs: number, respond: RespondForwarded) {
     this.#host = host
-    this.remoteAddress = remoteAddress
     this.#respond = respond
-    this.#user = host.userOf(remoteAddress)
-    this.#count = body.readUInt32LE(0)
-    this.#heads = headsOf(body, rawsAt)
-    this.#flow = flow
     this.session = new Session(0, new ReplyWriter(host.slabs), this, nowMs)
     this.session.isAuthenticated = true
     this.session.isProxied = true
-    this.#reader.parser.feed(body.subarray(rawsAt))
+    this.#user = this.session.user
+  }
+
+  /** Takes a well-formed frame. Call `run` before its bytes change. */
+  begin(
+    remoteAddress: string,
+    body: Buffer,
+    start = 0,
+    end = body.length,
+    flow: ReplyFlowControl | null = null,
+  ): this {
+    if (this.#isOver) this.#reset()
+    this.remoteAddress = remoteAddress
+    this.#user = this.#host.userOf(remoteAddress)
+    this.#count = countOf(body, start)
+    this.#heads = copyHeads(body, start, this.#heads)
+    this.#flow = flow
+    this.#reader = readers.take()
+    this.#reader.parser.feed(body, rawsAt(body, start, end), end)
+    return this
+  }
+
+  /** The replies have left, and nothing unusual has happened: `begin` may take another frame. */
+  get isReusable(): boolean {
+    const isUsual = !this.#isKnownOutside && this.#reader === null && this.#count <= REUSED_COUNT_MAX
+    return this.#isOver && isUsual && this.session.transaction === null
+  }
+
+  #reset(): void {
+    if (!this.isReusable) assertionFailed('A frame is over before the next one takes its place.')
+    if (this.#isHeld) this.#barrier.reset()
+    this.#isOver = this.#isHeld = this.#isSentEarly = false
+    this.#sharedBatch = 0
+    empty(this.#ends)
+    empty(this.#held)
+    empty(this.#waits)
+    empty(this.#deferred)
   }
 
   /** Of the request that runs or waits. */
@@ -196,19 +229,17 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     while (!this.#isWaiting && this.#ends.length < this.#count) if (!this.#runNext()) break
     this.#host.onTurnEnd(this.session)
     this.#isRunning = false
+    this.#reader?.scan.forget()
     if (this.#isOver) return
     if (this.#isWaiting) return this.#keepRest()
     if (this.#ends.length < this.#count) return this.#end(undefined)
     this.#giveReader()
-    if (this.#barrier === null) return this.#answer()
-    // A long reply is kept for its client once it is confirmed. By then other frames have overwritten this one.
-    if (this.#flow !== null && this.session.writer.length > this.#flow.longBytes)
-      this.#heads = Buffer.from(this.#heads)
-    this.#barrier.seal()
+    if (this.#isHeld) this.#barrier.seal()
+    else this.#answer()
   }
 
   block(): void {
-    this.#isWaiting = true
+    this.#isWaiting = this.#isKnownOutside = true
   }
 
   /** The waiting request gets its reply before the caller returns, and the caller then calls `markDirty`. */
@@ -230,9 +261,9 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     if (this.#ends.length >= this.#count) assertionFailed('Only a running request joins a barrier.')
     this.#held.push(this.#ends.length)
     this.#waits.push(waitOf(wantsAll, isWrite))
-    const isShared = batch > 0 && (this.#barrier === null || this.#sharedBatch > 0)
+    const isShared = batch > 0 && (!this.#isHeld || this.#sharedBatch > 0)
     this.#sharedBatch = isShared ? Math.max(this.#sharedBatch, batch) : 0
-    this.#barrier ??= new Barrier(false, this)
+    this.#isHeld = true
     this.#barrier.isAwaited = !isShared
     return this.#barrier.at(wantsAll)
   }
@@ -243,11 +274,12 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   }
 
   onUnconfirmed(): void {
+    this.#isKnownOutside = true
     const { writer } = this.session
     const errors = new Map<number, Buffer>()
     for (const [i, at] of this.#held.entries()) {
       const wait = this.#waits[i]!
-      if (this.#barrier!.hasFailed(wait) && errors.get(at) !== UNCONFIRMED)
+      if (this.#barrier.hasFailed(wait) && errors.get(at) !== UNCONFIRMED)
         errors.set(at, isWriteWait(wait) ? UNCONFIRMED : STALE_SIGNAL)
     }
     for (const at of this.#deferred) errors.delete(at)
@@ -284,7 +316,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   /** False: the frame holds fewer requests than it announced. */
   #runNext(): boolean {
     const { session } = this
-    const { args, parser } = this.#reader
+    const { args, parser, scan } = this.#reader!
+    if (parser.position >= scan.until && parser.lookAhead(scan)) this.#host.onAhead?.(scan)
     if (parser.next(args, true) !== READY) return false
     const i = this.#ends.length
     const start = session.writer.length
@@ -328,6 +361,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
 
   #signal(replies: Buffer, start: number): void {
     markSignal(replies, start)
+    this.#isKnownOutside = true
     if (!isNotPrimary(replies, start)) return
     this.refused?.add(this.remoteAddress, clientOf(clientFlagsAt(this.#heads, this.#ends.length)), this)
   }
@@ -340,18 +374,18 @@ export class Forwarded implements SessionConnection, BarrierOwner {
 
   /** The requests that are left outlive the bytes of the frame: copy them. */
   #keepRest(): void {
-    this.#heads = Buffer.from(this.#heads)
-    this.#reader.args.clear()
-    this.#reader.parser.endOfChunk()
+    this.#reader!.args.clear()
+    this.#reader!.parser.endOfChunk()
   }
 
   /** All requests have been read: the reader can be reused. */
   #giveReader(): void {
-    const { args, parser } = this.#reader
-    args.clear()
-    if (parser.pendingBytes > 0 || idleReaders.length >= IDLE_READERS_MAX) return
-    parser.endOfChunk()
-    idleReaders.push(this.#reader)
+    const reader = this.#reader!
+    this.#reader = null
+    reader.args.clear()
+    if (reader.parser.pendingBytes > 0) return
+    reader.parser.endOfChunk()
+    readers.give(reader)
   }
 
   #answer(): void {
@@ -392,7 +426,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     if (this.#isOver) return
     this.#isOver = true
     this.#flow?.count(0)
-    this.#respond(body, length)
     this.session.writer.reset(!isKept)
+    this.#respond(body, length)
   }
 }

@@ -64,8 +64,9 @@ export class InDoubtFrames {
 
   constructor(parts: InDoubtParts) {
     this.#parts = parts
-    parts.handlers.bind('taken', ({ peer }, { fields }) => {
-      if (!peer.isEdge) this.#onTaken(peer.id, peer.birth, ...(fields as [string, number, number]))
+    parts.handlers.bind('taken', ({ peer }, { bytes, end, fields, start }) => {
+      const id = bytes.toString('latin1', start, end)
+      if (!peer.isEdge) this.#onTaken(peer.id, peer.birth, id, fields[0] as number, fields[1] as number)
     })
     parts.handlers.bind('last-taken', (from, { correlation, fields }) => {
       const [primaryId, birth] = fields as [string, number]

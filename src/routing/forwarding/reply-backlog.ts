@@ -69,12 +69,12 @@ export class ReplyBacklog {
   }
 
   /** Decides what of a frame of this peer is deferred. */
-  flowOf(peerId: string, frame: number): ReplyFlowControl {
-    return new FrameFlowControl(this, peerId, frame)
+  flowOf(peerId: string, frame: number, spare = new FrameFlowControl(this)): FrameFlowControl {
+    return spare.begin(peerId, frame)
   }
 
   isBehind(peerId: string): boolean {
-    return this.#byPeer.has(peerId)
+    return this.#byPeer.size > 0 && this.#byPeer.has(peerId)
   }
 
   isFull(peerId: string): boolean {
@@ -376,12 +376,18 @@ interface DeferredReplies {
 class Turn {
   isEnded = false
   readonly #backlog: DeferredReplies
-  readonly #startMs: number
+  #startMs = 0
   #requestsCount = 0
 
   constructor(backlog: DeferredReplies) {
     this.#backlog = backlog
-    this.#startMs = backlog.clock.monotonicMs()
+    this.begin()
+  }
+
+  begin(): void {
+    this.isEnded = false
+    this.#startMs = this.#backlog.clock.monotonicMs()
+    this.#requestsCount = 0
   }
 
   /** Called before each request. */
@@ -394,12 +400,11 @@ class Turn {
 }
 
 /** For a frame of a peer: each client gets a limited number of reply bytes, and a client with a backlog stays in the backlog. */
-class FrameFlowControl implements ReplyFlowControl {
-  readonly replyBytes: number
-  readonly longBytes: number
+export class FrameFlowControl implements ReplyFlowControl {
+  replyBytes = 0
   readonly #backlog: DeferredReplies
-  readonly #peerId: string
-  readonly #frame: number
+  #peerId = ''
+  #frame = 0
   /** The client whose requests are being checked, and where its replies begin. */
   #client = -1
   #from = 0
@@ -409,13 +414,21 @@ class FrameFlowControl implements ReplyFlowControl {
   readonly #turn: Turn
   #source: Source | null = null
 
-  constructor(backlog: DeferredReplies, peerId: string, frame: number) {
-    this.replyBytes = backlog.limits.replyBytes
-    this.longBytes = backlog.limits.longBytes
+  constructor(backlog: DeferredReplies) {
     this.#backlog = backlog
+    this.#turn = new Turn(backlog)
+  }
+
+  /** The frame before this one has its reply. */
+  begin(peerId: string, frame: number): this {
+    this.replyBytes = this.#backlog.limits.replyBytes
     this.#peerId = peerId
     this.#frame = frame
-    this.#turn = new Turn(backlog)
+    this.#client = -1
+    this.#from = this.#longBytes = 0
+    this.#source = null
+    this.#turn.begin()
+    return this
   }
 
   get isBehind(): boolean {

@@ -28,9 +28,13 @@ export function markSignal(replies: Buffer, start: number): Buffer {
   return replies
 }
 
+export function isSignal(replies: Buffer, start: number): boolean {
+  return replies[start] === SIGNAL
+}
+
 /** Is the reply at `start` a signal? It is an ordinary error afterwards. */
 export function takeSignal(replies: Buffer, start = 0): boolean {
-  if (replies[start] !== SIGNAL) return false
+  if (!isSignal(replies, start)) return false
   replies[start] = MINUS
   return true
 }

@@ -60,36 +60,36 @@ export class SubRequestSender {
     // The earlier requests of a client that is held may still wait in a frame for this node.
     if (nodeId === selfId && !forwards.order.holds(clientOf(request.clientFlags)))
       return this.#runHere(request, taker, place, tries)
-    forwards.forwardRaw(nodeId, request.raw, itemOf(request, taker, place, tries))
+    forwards.forwardRaw(nodeId, request.raw, this.#itemOf(request, taker, place, tries))
     return true
+  }
+
+  #itemOf(request: SubRequest, taker: ReplyTaker, place: number, tries: Tries): ForwardItem {
+    const item = this.#parts.forwards.items.take()
+    item.taker = taker
+    item.place = place
+    item.slot = request.slot
+    item.isWrite = request.isWrite
+    item.isPlain = request.isPlain === true
+    item.database = request.database
+    item.clientFlags = request.clientFlags
+    item.tries = tries
+    return item
   }
 
   #runHere(request: SubRequest, taker: SubRequestTaker, place: number, tries: Tries): boolean {
     const { clock, forwards, selfId } = this.#parts
     const head = headOf(request.database, request.isWrite, isFailover(tries, this.#parts.selfId))
     const body = requestBody(head, request.clientFlags, request.raw)
-    const forwarded = new Forwarded(
-      this.#host,
-      this.#parts.selfId,
-      body,
-      rawsAt(body),
-      clock.wallMs(),
-      (answer, length) => {
-        const reply = answer === undefined ? undefined : replyOf(answer, length)
-        if (reply === undefined) taker.fillReply(place, request.isWrite ? OUTCOME_OPEN : UNREACHABLE)
-        else if (!takeSignal(reply) || !isNotPrimary(reply)) taker.fillReply(place, reply)
-        else forwards.retry(itemOf(request, taker, place, tries), selfId, body.subarray(rawsAt(body)))
-      },
-    )
-    forwarded.run()
+    const forwarded = new Forwarded(this.#host, clock.wallMs(), (answer, length) => {
+      const reply = answer === undefined ? undefined : replyOf(answer, length)
+      if (reply === undefined) taker.fillReply(place, request.isWrite ? OUTCOME_OPEN : UNREACHABLE)
+      else if (!takeSignal(reply) || !isNotPrimary(reply)) taker.fillReply(place, reply)
+      else forwards.retry(this.#itemOf(request, taker, place, tries), selfId, body.subarray(rawsAt(body)))
+    })
+    forwarded.begin(selfId, body).run()
     return forwarded.hasRun
   }
-}
-
-function itemOf(request: SubRequest, taker: ReplyTaker, place: number, tries: Tries): ForwardItem {
-  const { database, isPlain = false, isWrite, clientFlags, slot } = request
-  const fields = { slot, isWrite, isPlain, database, clientFlags, tries, origin: null, request: 0 }
-  return { taker, place, ...fields, order: 0, isDone: false, start: 0, end: 0 }
 }
 
 /**

@@ -2,14 +2,16 @@
  * Turn barriers [Machine]: holds back the replies of requests that ran on this node until a quorum has confirmed their
  * writes, or has voted for their reads (read-index.ts). All such replies of one turn of a client share one barrier.
  */
+
 import type { Args } from '../../../resp/index.ts'
 import { READONLY, SCRIPT_MAY_WRITE } from '../../commands/command.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { needsWriteQuorum } from '../../commands/scripting/script-lookup.ts'
 import { Barrier, type BarrierOwner, isWriteWait, waitOf } from '../../replication/writes/reply-barrier.ts'
+import { empty, Spares } from '../../scheduling/spares.ts'
 import type { Session, SessionConnection } from '../../session/session.ts'
 import { clientFlagsOf } from './forward-codec.ts'
-import { type ForwardItem, NO_TRIES, type ReplyTaker } from './forward-frame.ts'
+import { type ForwardItem, newItem } from './forward-frame.ts'
 import { Forwarded } from './forwarded-requests.ts'
 import { STALE, UNCONFIRMED } from './refusals.ts'
 import { RequestKeys } from './request-keys.ts'
@@ -18,8 +20,7 @@ import type { RoutingParts } from './routing-parts.ts'
 /** Longer requests that changed nothing are not kept for a second run, which is rarely needed. */
 const REPEATED_BYTES_MAX = 16_384
 
-/** For clients that turned their replies off (CLIENT REPLY). */
-export const UNHEARD: ReplyTaker = { fillReply() {} }
+const SPARES_MAX = 1024
 
 export interface TurnBarriersParts extends RoutingParts {
   /** `isOver`: even reads at level ONE need votes of other owners. `look` checks that before each turn. */
@@ -29,7 +30,9 @@ export interface TurnBarriersParts extends RoutingParts {
 export class TurnBarriers {
   readonly #parts: TurnBarriersParts
   readonly #keys: RequestKeys
-  readonly #turns = new Map<Session, HeldReplies>()
+  /** Of the turns that run. There are several when a request serves clients that have waited. */
+  readonly #turns: HeldReplies[] = []
+  readonly #spares: Spares<HeldReplies> = new Spares(SPARES_MAX, () => new HeldReplies(this.#spares))
   /** The last request that changed nothing. */
   #unchanged: Args | null = null
 
@@ -57,10 +60,17 @@ export class TurnBarriers {
 
   /** All writes of the turn are known: seal the barrier, so that it can be confirmed. */
   onTurnEnd(session: Session): void {
-    const turn = this.#turns.get(session)
+    const turn = this.#turnOf(session)
     if (turn === undefined) return
-    this.#turns.delete(session)
+    const last = this.#turns.pop()!
+    if (last !== turn) this.#turns[this.#turns.indexOf(turn)] = last
     turn.barrier.seal()
+  }
+
+  #turnOf({ connection }: Session): HeldReplies | undefined {
+    const turns = this.#turns
+    for (let at = turns.length - 1; at >= 0; at--) if (turns[at]!.connection === connection) return turns[at]
+    return undefined
   }
 
   onWritten(session: Session, length: number): void {
@@ -81,10 +91,11 @@ export class TurnBarriers {
       const batch = wantsAll || readIndex.hasNoted ? 0 : batches.lastSharedWith(connection.remoteAddress)
       return connection.barrierFor(wantsAll, isWrite, batch)
     }
-    let turn = this.#turns.get(session)
+    let turn = this.#turnOf(session)
     if (turn === undefined) {
-      turn = new HeldReplies(connection, length, isWrite ? null : this.#repeat(session))
-      this.#turns.set(session, turn)
+      turn = this.#spares.take()
+      turn.begin(connection, length, isWrite ? null : this.#repeat(session))
+      this.#turns.push(turn)
     }
     return turn.hold(length, wantsAll, isWrite)
   }
@@ -99,7 +110,7 @@ export class TurnBarriers {
     // A forwarded request that blocks would hold up all others in its frame.
     if (call.row.mayWait(args)) return null
     const raw = Buffer.from(args.bytes.subarray(args.requestStart, args.requestEnd))
-    const item = itemOf(session, this.#keys.slots[0]!, call.row.mayWrite(args), UNHEARD, 0)
+    const item = describe(newItem(), session, this.#keys.slots[0]!, call.row.mayWrite(args))
     return (turn) => {
       if (session.requestCount !== item.request) return false
       forwards.retry({ ...item, taker: turn }, this.#parts.selfId, raw)
@@ -108,30 +119,15 @@ export class TurnBarriers {
   }
 }
 
-export function itemOf(
-  session: Session,
-  slot: number,
-  isWrite: boolean,
-  taker: ReplyTaker,
-  place: number,
-  isPlain = false,
-): ForwardItem {
-  return {
-    taker,
-    place,
-    slot,
-    isWrite,
-    isPlain,
-    database: session.database,
-    clientFlags: clientFlagsOf(session),
-    tries: NO_TRIES,
-    origin: session,
-    request: session.requestCount,
-    order: 0,
-    isDone: false,
-    start: 0,
-    end: 0,
-  }
+/** Fills an item for the present request of a client. The caller says where the reply goes. */
+export function describe(item: ForwardItem, session: Session, slot: number, isWrite: boolean): ForwardItem {
+  item.slot = slot
+  item.isWrite = isWrite
+  item.database = session.database
+  item.clientFlags = clientFlagsOf(session)
+  item.origin = session
+  item.request = session.requestCount
+  return item
 }
 
 const NOTHING = Buffer.alloc(0)
@@ -150,31 +146,43 @@ type RunAgain = (turn: HeldReplies) => boolean
  * first: a write gets -TIMEOUT; a command that changed nothing runs again, if its client has sent no request since.
  */
 export class HeldReplies implements BarrierOwner {
-  readonly barrier: Barrier
-  readonly #connection: SessionConnection
-  readonly #place: number
+  readonly barrier = new Barrier(false, this)
+  /** Null while this object is a spare. */
+  connection: SessionConnection | null = null
+  #place = 0
   readonly #distances: number[] = []
   /** What each of these replies waits for. */
   readonly #waits: number[] = []
-  readonly #runAgain: RunAgain | null
+  #runAgain: RunAgain | null = null
+  readonly #spares: Spares<HeldReplies> | null
+
+  /** It joins the spares when its replies are confirmed. */
+  constructor(spares: Spares<HeldReplies> | null = null) {
+    this.#spares = spares
+  }
 
   /** `length`: where the first held reply begins in the output. */
-  constructor(connection: SessionConnection, length: number, runAgain: RunAgain | null) {
-    this.barrier = new Barrier(false, this)
-    this.#connection = connection
+  begin(connection: SessionConnection, length: number, runAgain: RunAgain | null): void {
+    this.connection = connection
     this.#place = connection.reserveReply(length)
     this.#runAgain = runAgain
   }
 
   /** Returns the barrier that the writes and reads of this reply join. */
   hold(length: number, wantsAll: boolean, isWrite: boolean): Barrier {
-    this.#distances.push(this.#connection.distanceFrom(this.#place, length))
+    this.#distances.push(this.connection!.distanceFrom(this.#place, length))
     this.#waits.push(waitOf(wantsAll, isWrite))
     return this.barrier.at(wantsAll)
   }
 
   onConfirmed(): void {
-    this.#connection.fillReply(this.#place, NOTHING)
+    this.connection!.fillReply(this.#place, NOTHING)
+    this.connection = null
+    this.#runAgain = null
+    empty(this.#distances)
+    empty(this.#waits)
+    this.barrier.reset()
+    this.#spares?.give(this)
   }
 
   onUnconfirmed(): void {
@@ -194,7 +202,7 @@ export class HeldReplies implements BarrierOwner {
   }
 
   #replace(distances: readonly number[], replies: readonly Buffer[]): void {
-    this.#connection.replaceReplies(this.#place, distances, replies)
-    this.#connection.fillReply(this.#place, NOTHING)
+    this.connection!.replaceReplies(this.#place, distances, replies)
+    this.connection!.fillReply(this.#place, NOTHING)
   }
 }

@@ -22,6 +22,7 @@ import type { CommandRow } from '../../commands/command-row.ts'
 import { commandTableOf } from '../../commands/command-table.ts'
 import { RECOVERING, SERVING } from '../../replication/ownership/slot-roles.ts'
 import { writeLiving } from '../../replication/writes/entry-transfer.ts'
+import { empty } from '../../scheduling/spares.ts'
 import type { Resume } from '../../session/clients.ts'
 import type { Session } from '../../session/session.ts'
 import type { Transaction } from '../../session/transaction.ts'
@@ -53,6 +54,8 @@ export const SOURCES = 'MESH-SOURCES'
 export const MOVING = 'MESH-MOVING'
 export const TRANSACTION = 'MESH-TRANSACTION'
 
+const PREFIX = 'MESH-'
+const DASH = 45
 const MULTI = Args.from('MULTI')
 const EXEC = Args.from('EXEC')
 const WORDS_PER_WATCH = 3
@@ -81,6 +84,9 @@ export class InternalCommands {
   readonly #parts: RoutingParts
   readonly #keyState: KeyState
   readonly #entry = new ByteWriter()
+  /** For the queue of a transaction. A parser that has met a malformed request is replaced. */
+  #parser = new RequestParser(defaultParserLimits())
+  readonly #words = new Args()
   readonly #resume: Resume = (session, args) => void this.takes(session, args)
 
   constructor(parts: RoutingParts) {
@@ -92,7 +98,8 @@ export class InternalCommands {
 
   /** True: the request was an internal command, and has been handled. */
   takes(session: Session, args: Args): boolean {
-    if (!session.isProxied) return false
+    // No command of a client has the dash that the names of all internal commands have.
+    if (!session.isProxied || args.bytes[args.starts[0]! + PREFIX.length - 1] !== DASH) return false
     const refusal = session.user.isUnrestricted ? undefined : this.#refusesUser(session, args)
     if (refusal !== undefined) {
       session.writer.error(refusal)
@@ -154,24 +161,25 @@ export class InternalCommands {
   }
 
   /** The slot rule for the transaction that `queued` has read; `slots` includes those of the `watched` keys. */
-  refusesSlots(session: Session, slots: ReadonlySet<number>, watched: () => Buffer[]): string | undefined {
+  refusesSlots(session: Session, slots: readonly number[], watched: () => Buffer[]): string | undefined {
     const { roles, space } = this.#parts
     if (isTogether(roles)) return undefined
     if (this.queued.overAllNodes !== undefined) return allNodes(this.queued.overAllNodes)
     const queued =
-      slots.size > 1 || this.queued.hasUnnamedKeys ? this.queued.strayKeys(session.transaction!) : []
-    if (slots.size <= 1 && queued.length < 2) return undefined
+      slots.length > 1 || this.queued.hasUnnamedKeys ? this.queued.strayKeys(session.transaction!) : []
+    if (slots.length <= 1 && queued.length < 2) return undefined
     const bySlot = new Map(watched().map((key) => [space.groups.slotOf(key, 0, key.length), key]))
-    if (queued.length === 1) bySlot.delete([...this.queued.slots][0]!)
+    if (queued.length === 1) bySlot.delete(this.queued.slots[0]!)
     return crossSlot([...queued, ...bySlot.values()].slice(0, 2))
   }
 
   /** `obstacle` for the same transaction. If it may touch keys that it does not name, it waits for all slots. */
-  obstacleOfExec(session: Session, args: Args, slots: ReadonlySet<number>): string | 'parked' | undefined {
+  obstacleOfExec(session: Session, args: Args, slots: readonly number[]): string | 'parked' | undefined {
     const { roles } = this.#parts
     const { followsWrites, hasUnnamedKeys } = this.queued
     const mayOvertake = followsWrites && session.isProxied && roles.roles[0] !== SERVING
-    const needsAll = (hasUnnamedKeys || mayOvertake) && isTogether(roles)
+    const needsAll =
+      (hasUnnamedKeys || mayOvertake || (roles.isTogether && slots.length > 0)) && isTogether(roles)
     const needed = needsAll ? [Math.max(0, roles.recoveringSlot)] : slots
     return this.obstacle(session, args, needed, (session.transaction!.flags & MAY_WRITE) !== 0)
   }
@@ -288,22 +296,24 @@ export class InternalCommands {
     const before = writer.length
     const requestsAt = args.count - 1
     dispatch.onRequest(session, MULTI)
-    const requests = args.bytes.subarray(args.starts[requestsAt]!, args.ends[requestsAt]!)
-    const parser = new RequestParser(defaultParserLimits())
-    const words = new Args()
-    parser.feed(requests)
+    const words = this.#words
+    if (this.#parser.pendingBytes > 0) this.#parser = new RequestParser(defaultParserLimits())
+    const parser = this.#parser
+    parser.feed(args.bytes, args.starts[requestsAt]!, args.ends[requestsAt]!)
     while (parser.next(words, true) === READY) {
       // These would run at once. No coordinator sends them, so the transaction is refused.
       if (words.is(0, 'EXEC') || words.is(0, 'DISCARD') || words.is(0, 'WATCH'))
         session.transaction!.hasError = true
       else dispatch.onRequest(session, words)
     }
+    words.clear()
+    if (parser.pendingBytes === 0) parser.endOfChunk()
     writer.truncate(before)
     const transaction = session.transaction!
-    this.queued.read(transaction)
-    const slots = new Set(this.queued.slots)
+    this.queued.read(transaction, this.#parts.roles.isTogether)
+    const { slots } = this.queued
     for (let i = 1; i < requestsAt; i += WORDS_PER_WATCH) {
-      slots.add(this.#parts.space.groups.slotOf(args.bytes, args.starts[i + 1]!, args.ends[i + 1]!))
+      this.queued.addSlot(this.#parts.space.groups.slotOf(args.bytes, args.starts[i + 1]!, args.ends[i + 1]!))
     }
     const obstacle =
       this.refusesSlots(session, slots, () => watchedKeysOf(args, requestsAt)) ??
@@ -337,7 +347,10 @@ export function refusalOfExec(error: string): string {
 
 /** The slots of all keys of a transaction that waits for its EXEC. Refilled for each transaction. */
 export class QueuedKeys {
-  readonly slots = new Set<number>()
+  /** Each slot once. Where all slots are together, the first one stands for all. */
+  readonly slots: number[] = []
+  readonly #known = new Set<number>()
+  #isTogether = false
   /** The name of a request that concerns the keys of all nodes, if there is one. */
   overAllNodes: string | undefined = undefined
   /** Some request may touch keys that are not among its arguments. */
@@ -356,8 +369,10 @@ export class QueuedKeys {
     this.#keys = new RequestKeys(call)
   }
 
-  read(transaction: Transaction): void {
-    this.slots.clear()
+  read(transaction: Transaction, isTogether: boolean): void {
+    empty(this.slots)
+    if (this.#known.size > 0) this.#known.clear()
+    this.#isTogether = isTogether
     this.overAllNodes = undefined
     this.hasUnnamedKeys = false
     this.hasStaying = false
@@ -375,11 +390,18 @@ export class QueuedKeys {
       if (!row.travels) this.hasStaying = true
       if (row.name === 'publish' || row.name === 'wait') this.followsWrites = true
       // Their arguments are channels, not keys.
-      if (isSubscribing(row)) continue
+      if (isSubscribing(row) || (isTogether && this.slots.length > 0)) continue
       keys.read(row, args)
-      for (const slot of keys.slots) this.slots.add(slot)
+      for (const slot of keys.slots) this.addSlot(slot)
     }
     transaction.rewind()
+  }
+
+  addSlot(slot: number): void {
+    const { slots } = this
+    if (slots.length > 0 && (this.#isTogether || slot === slots[0] || this.#known.has(slot))) return
+    if (slots.length > 0) this.#known.add(slot)
+    slots.push(slot)
   }
 
   /** The first key of the queue and of `next`, and the first key or pattern that may lie in another slot. */

@@ -11,6 +11,7 @@
  * node has done its part, and gets OK if these are enough owners of every slot. Nodes that were unreachable learn of flushes
  * during slot recovery, and of the order of the databases when their link is up.
  */
+
 import type { Args } from '../../../resp/index.ts'
 import { readInteger } from '../../commands/arguments.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
@@ -25,13 +26,13 @@ import { ALL_DATABASES, DATABASE_COUNT } from '../../store/entry.ts'
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { clientFlagsOf } from '../forwarding/forward-codec.ts'
-import { NO_TRIES } from '../forwarding/forward-frame.ts'
+import { newItem } from '../forwarding/forward-frame.ts'
 import { errorReply } from '../forwarding/merge-replies.ts'
 import { FLUSH_LATE, NOT_PRIMARY, TOO_FEW_OWNERS } from '../forwarding/refusals.ts'
 import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RoutingParts } from '../forwarding/routing-parts.ts'
 import { refuseOrSignal } from '../forwarding/signals.ts'
+import { describe } from '../forwarding/turn-barriers.ts'
 
 const DEADLINE_MS = 4000
 /** How long a node expects the flush after a drain. Less than DEADLINE_MS, after which the flush may go on without this node. */
@@ -272,22 +273,10 @@ export class FlushAndSwap {
   }
 
   #forward(session: Session, raw: Buffer, decider: string, place: ReplyPlaceholder): void {
-    this.#parts.forwards.forwardRaw(decider, raw, {
-      taker: { fillReply: (_place, reply) => place.fill(reply) },
-      place: 0,
-      slot: DECIDING_SLOT,
-      isWrite: true,
-      isPlain: false,
-      database: session.database,
-      clientFlags: clientFlagsOf(session),
-      tries: NO_TRIES,
-      origin: null,
-      request: 0,
-      order: 0,
-      isDone: false,
-      start: 0,
-      end: 0,
-    })
+    const item = describe(newItem(), session, DECIDING_SLOT, true)
+    item.taker = { fillReply: (_place, reply) => place.fill(reply) }
+    item.origin = null
+    this.#parts.forwards.forwardRaw(decider, raw, item)
     // The request waits at the other node. Requests behind it in its frame would be overtaken by the next frame.
     this.#parts.forwards.flush()
   }

@@ -14,6 +14,7 @@
 
 import { type Args, replyEnd } from '../../../resp/index.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
+import { recycleTransaction } from '../../commands/transactions/transactions.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
 import { ELSEWHERE, SERVING } from '../../replication/ownership/slot-roles.ts'
 import { refuse, type Session } from '../../session/session.ts'
@@ -61,6 +62,7 @@ export class Transactions {
     const transaction = session.transaction!
     if (row.spread === 'all-nodes')
       return isSpread ? remembered(transaction, allNodes(row.upperName)) : undefined
+    if (!isSpread && transaction.slot !== -1 && !settings.redirects) return undefined
     keys.read(row, args)
     if (keys.count === 0) return undefined
     const first = transaction.slot === -1 ? keys.slots[0]! : transaction.slot
@@ -78,20 +80,20 @@ export class Transactions {
     const { transaction } = session
     if (transaction === null || transaction.hasError || session.isProxied) return true
     if (node.watches.isTouched(session)) return true
-    queued.read(transaction)
-    const slots = new Set(queued.slots)
-    for (const [, key] of node.watches.keysOf(session)) slots.add(groups.slotOf(key, 0, key.length))
+    queued.read(transaction, roles.isTogether)
+    const { slots } = queued
+    for (const [, key] of node.watches.keysOf(session)) queued.addSlot(groups.slotOf(key, 0, key.length))
     const watched = session.watches?.remote ?? []
-    for (const { key } of watched) slots.add(groups.slotOf(key, 0, key.length))
+    for (const { key } of watched) queued.addSlot(groups.slotOf(key, 0, key.length))
     // Such a command runs only where all slots have one primary, so any slot leads to it.
-    if (queued.overAllNodes !== undefined || (queued.hasUnnamedKeys && isTogether(roles))) slots.add(0)
-    if (queued.followsWrites && roles.isTogether && roles.roles[0] === ELSEWHERE) slots.add(0)
+    if (queued.overAllNodes !== undefined || (queued.hasUnnamedKeys && isTogether(roles))) queued.addSlot(0)
+    if (queued.followsWrites && roles.isTogether && roles.roles[0] === ELSEWHERE) queued.addSlot(0)
     const refusal = remote.refusesSlots(session, slots, () => [
       ...node.watches.keysOf(session).map(([, key]) => key),
       ...watched.map(({ key }) => key),
     ])
     if (refusal !== undefined) return this.#discard(session, refusal)
-    const [first] = slots
+    const first = slots[0]
     if (first === undefined) return true
     if (roles.primaries[first] === NO_MEMBER)
       return (
@@ -134,8 +136,11 @@ export class Transactions {
     const { node, queued } = this.#parts
     // These keys were watched here until their slots moved: it is unknown whether they have changed since.
     if (node.watches.keysOf(session).length > 0) return this.#abort(session)
+    const { hasStaying } = queued
     new ForwardedTransaction(this.#parts, session, transaction, slot, queued)
     this.#drop(session)
+    // Dispatch shows the queue to monitors when the router has taken it.
+    if (!hasStaying && !node.monitors.isWatched) recycleTransaction(transaction)
     return false
   }
 
@@ -283,9 +288,10 @@ function mayWrite(transaction: Transaction): boolean {
   return false
 }
 
+const requests = new ByteWriter()
+
 function rawOf(writer: RequestWriter, session: Session, transaction: Transaction): Buffer {
   const watched = session.watches?.remote ?? []
-  const requests = new ByteWriter()
   transaction.rewind()
   for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
     const { bytes, requestEnd, requestStart } = queued.args
@@ -295,5 +301,7 @@ function rawOf(writer: RequestWriter, session: Session, transaction: Transaction
   for (const { database, key, token } of watched) {
     writer.text(String(database)).bytes(key, 0, key.length).text(token)
   }
-  return writer.bytes(requests.bytes, 0, requests.length).end()
+  const raw = writer.bytes(requests.bytes, 0, requests.length).end()
+  requests.clear()
+  return raw
 }

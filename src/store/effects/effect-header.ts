@@ -3,8 +3,6 @@
  * the offsets.
  *
  *   u8 verb | u8 database | u32 argument count | f64 base | u32 base term | f64 version | u32 term
- *
- * Numbers go through the two scratch views below: passing a float64 to a function may allocate an object.
  */
 import type { ByteWriter } from '../byte-writer.ts'
 
@@ -22,19 +20,14 @@ const BASE_TERM_AT = 14
 const VERSION_AT = 18
 const TERM_AT = 26
 
-const doubles = new Float64Array(2)
-const bytesOfDoubles = new Uint8Array(doubles.buffer)
-const words = new Uint32Array(3)
-const bytesOfWords = new Uint8Array(words.buffer)
-
 /** Number of the argument that is the key: the first word of a request is the command's name. */
 export function keyArgumentOf(verb: number): number {
   return verb === EFFECT_RUN ? 1 : 0
 }
 
 /** The argument count of the effect whose header lies at `at`. */
-export function argumentCountAt(bytes: Buffer, at: number): number {
-  return bytes.readUInt32LE(at + COUNT_AT)
+export function argumentCountAt(view: DataView, at: number): number {
+  return view.getUint32(at + COUNT_AT, true)
 }
 
 export class EffectHeader {
@@ -48,45 +41,26 @@ export class EffectHeader {
   term = 0
 
   /** The caller ensures that EFFECT_HEADER_BYTES lie at `at`. */
-  read(bytes: Uint8Array, at: number): void {
-    this.verb = bytes[at]!
-    this.database = bytes[at + 1]!
-    for (let i = 0; i < 4; i++) {
-      bytesOfWords[i] = bytes[at + COUNT_AT + i]!
-      bytesOfWords[4 + i] = bytes[at + BASE_TERM_AT + i]!
-      bytesOfWords[8 + i] = bytes[at + TERM_AT + i]!
-    }
-    for (let i = 0; i < 8; i++) {
-      bytesOfDoubles[i] = bytes[at + BASE_AT + i]!
-      bytesOfDoubles[8 + i] = bytes[at + VERSION_AT + i]!
-    }
-    this.argumentCount = words[0]!
-    this.baseTerm = words[1]!
-    this.term = words[2]!
-    this.base = doubles[0]!
-    this.version = doubles[1]!
+  read(view: DataView, at: number): void {
+    this.verb = view.getUint8(at)
+    this.database = view.getUint8(at + 1)
+    this.argumentCount = view.getUint32(at + COUNT_AT, true)
+    this.base = view.getFloat64(at + BASE_AT, true)
+    this.baseTerm = view.getUint32(at + BASE_TERM_AT, true)
+    this.version = view.getFloat64(at + VERSION_AT, true)
+    this.term = view.getUint32(at + TERM_AT, true)
   }
 
   write(out: ByteWriter): void {
     out.reserve(EFFECT_HEADER_BYTES)
-    const to = out.bytes
-    const at = out.length
-    to[at] = this.verb
-    to[at + 1] = this.database
-    words[0] = this.argumentCount
-    words[1] = this.baseTerm
-    words[2] = this.term
-    doubles[0] = this.base
-    doubles[1] = this.version
-    for (let i = 0; i < 4; i++) {
-      to[at + COUNT_AT + i] = bytesOfWords[i]!
-      to[at + BASE_TERM_AT + i] = bytesOfWords[4 + i]!
-      to[at + TERM_AT + i] = bytesOfWords[8 + i]!
-    }
-    for (let i = 0; i < 8; i++) {
-      to[at + BASE_AT + i] = bytesOfDoubles[i]!
-      to[at + VERSION_AT + i] = bytesOfDoubles[8 + i]!
-    }
+    const { length: at, view } = out
+    view.setUint8(at, this.verb)
+    view.setUint8(at + 1, this.database)
+    view.setUint32(at + COUNT_AT, this.argumentCount, true)
+    view.setFloat64(at + BASE_AT, this.base, true)
+    view.setUint32(at + BASE_TERM_AT, this.baseTerm, true)
+    view.setFloat64(at + VERSION_AT, this.version, true)
+    view.setUint32(at + TERM_AT, this.term, true)
     out.length = at + EFFECT_HEADER_BYTES
   }
 }

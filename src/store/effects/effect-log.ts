@@ -14,9 +14,9 @@
  * While the log is off (no replicas, no subscribers) every call returns at once. With a route, each effect goes to the
  * writer of its key's slot.
  */
-import type { Args } from '../../../resp/index.ts'
+import { type Args, copyBytes } from '../../../resp/index.ts'
 import { ByteWriter } from '../byte-writer.ts'
-import { HEADER_BYTES, KEY_INLINE_MAX, META_DATABASE_SHIFT } from '../entry.ts'
+import { HEADER_BYTES, KEY_INLINE_MAX, META_DATABASE_SHIFT, TYPE_STRING } from '../entry.ts'
 import { writeEntry } from '../entry-codec.ts'
 import type { Keyspace } from '../keyspace.ts'
 import { type Arena, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
@@ -192,10 +192,7 @@ export class EffectLog {
   }
 
   #aim(key: Uint8Array, start: number, end: number): void {
-    if (this.route === null) return
-    const { ahead } = this.#space
-    ahead.place(key, start, end)
-    this.out = this.route.writerFor(ahead.slot)
+    if (this.route !== null) this.out = this.route.writerFor(this.#space.ahead.slotOf(key, start, end))
   }
 
   #headerAndKey(verb: number, ref: number, argumentCount: number): void {
@@ -228,15 +225,11 @@ export class EffectLog {
 
 /** The bits that a plain string's entry may set in its meta word: key length and database. */
 const PLAIN_META = 0xffff | (15 << META_DATABASE_SHIFT)
-/** Type, expiry, flags and length, all zero but the last (entry-codec.ts, string.ts). */
-const PLAIN_HEAD_BYTES = 14
-/** PLAIN_HEAD_BYTES and the lengths of key and value. */
-const PLAIN_HEADS_BYTES = PLAIN_HEAD_BYTES + 8
-/** Up to here a loop is faster than a view and a call. */
-const PLAIN_BYTES_MAX = 256
+/** The head of a string's body: u8 type | f64 expiry | u8 flags | u32 length (entry-codec.ts, string.ts). */
+export const STRING_HEAD_BYTES = 14
 
 /**
- * Writes the PUT effect of a plain string (inline, without flags or expiry) directly from the arena. Most effects, and most
+ * Writes the PUT effect of a plain string (inline, without flags) directly from the arena. Most effects, and most
  * entries that move between nodes, are of this kind. For any other entry it writes nothing and returns false; entry-codec.ts then
  * writes the effect. The caller provides the versions in the header. `head` holds base, version and their terms. False if the
  * entry is no plain string.
@@ -249,22 +242,22 @@ export function writePlainPut(arena: Arena, ref: number, head: EffectHeader, out
   const keyLength = meta & 0xffff
   const length = words[word + 6]!
   // Type string, storage inline and flags are all zero bits.
-  if ((meta & ~PLAIN_META) !== 0 || keyLength > KEY_INLINE_MAX || length > PLAIN_BYTES_MAX) return false
-  if (arena.f64[segment]![(word >> 1) + 1] !== 0) return false
-  out.reserve(EFFECT_HEADER_BYTES + PLAIN_HEADS_BYTES + keyLength + length)
+  if ((meta & ~PLAIN_META) !== 0 || keyLength > KEY_INLINE_MAX) return false
+  out.reserve(EFFECT_HEADER_BYTES + 8 + keyLength + STRING_HEAD_BYTES + length)
   head.verb = EFFECT_PUT
   head.database = meta >>> META_DATABASE_SHIFT
   head.argumentCount = 2
   head.write(out)
   const from = arena.bytes[segment]!
-  const to = out.bytes
-  let read = ((ref & SEGMENT_MASK) << 4) + HEADER_BYTES
-  let at = to.writeUInt32LE(keyLength, out.length)
-  for (let i = 0; i < keyLength; i++) to[at++] = from[read++]!
-  at = to.writeUInt32LE(PLAIN_HEAD_BYTES + length, at)
-  for (let i = 4; i < PLAIN_HEAD_BYTES; i++) to[at++] = 0
-  at = to.writeUInt32LE(length, at)
-  for (let i = 0; i < length; i++) to[at++] = from[read++]!
-  out.length = at
+  const keyAt = (word << 2) + HEADER_BYTES
+  out.sized(from, keyAt, keyAt + keyLength)
+  const { length: at, view } = out
+  view.setUint32(at, STRING_HEAD_BYTES + length, true)
+  view.setUint8(at + 4, TYPE_STRING)
+  view.setFloat64(at + 5, arena.f64[segment]![(word >> 1) + 1]!, true)
+  view.setUint8(at + 13, 0)
+  view.setUint32(at + 14, length, true)
+  out.length = at + 4 + STRING_HEAD_BYTES + length
+  copyBytes(from, keyAt + keyLength, keyAt + keyLength + length, out.bytes, out.length - length)
   return true
 }

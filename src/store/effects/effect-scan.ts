@@ -3,6 +3,7 @@
  * is applied, so that their memory can be prefetched together (look-ahead.ts). The scan ends at malformed bytes.
  */
 import type { Buffer } from 'node:buffer'
+import type { ByteReader } from '../byte-writer.ts'
 import type { ExpectedRequests } from '../index/look-ahead.ts'
 import { argumentCountAt, EFFECT_HEADER_BYTES, keyArgumentOf } from './effect-header.ts'
 
@@ -20,32 +21,30 @@ export class EffectScan implements ExpectedRequests {
   /** The scan has covered the effects that begin before this offset. */
   until = 0
 
-  /** Scans the effects from `from` on, which must be the start of one. */
-  scan(bytes: Buffer, from: number): void {
+  /** Scans the effects from the position of the reader on, which must be the start of one. */
+  scan({ bytes, end, position, view }: ByteReader): void {
     this.bytes = bytes
     this.count = 0
-    let at = from
-    while (this.count < EFFECTS_MAX && at >= 0 && at < bytes.length) {
-      at = this.#effect(bytes, at)
-    }
-    this.until = at < 0 ? bytes.length : at
+    let at = position
+    while (this.count < EFFECTS_MAX && at >= 0 && at < end) at = this.#effect(view, at, end)
+    this.until = at < 0 ? end : at
   }
 
   /** Offset of the effect after the one at `at`, or -1 if the scan ends here. */
-  #effect(bytes: Buffer, at: number): number {
-    if (at + EFFECT_HEADER_BYTES > bytes.length) return -1
-    const argumentCount = argumentCountAt(bytes, at)
-    const keyArgument = keyArgumentOf(bytes[at]!)
+  #effect(view: DataView, at: number, end: number): number {
+    if (at + EFFECT_HEADER_BYTES > end) return -1
+    const argumentCount = argumentCountAt(view, at)
+    const keyArgument = keyArgumentOf(view.getUint8(at))
     if (argumentCount <= keyArgument || argumentCount > ARGUMENTS_MAX) return -1
     at += EFFECT_HEADER_BYTES
     const effect = this.count
     this.nextStarts[effect] = 0
     this.nextEnds[effect] = 0
     for (let argument = 0; argument < argumentCount; argument++) {
-      if (at + LENGTH_BYTES > bytes.length) return -1
+      if (at + LENGTH_BYTES > end) return -1
       const start = at + LENGTH_BYTES
-      at = start + bytes.readUInt32LE(at)
-      if (at > bytes.length) return -1
+      at = start + view.getUint32(at, true)
+      if (at > end) return -1
       if (argument === keyArgument) {
         this.starts[effect] = start
         this.ends[effect] = at

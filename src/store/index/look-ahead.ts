@@ -7,6 +7,7 @@
  * consecutive requests on one large collection, its elements are prefetched likewise. The computed slots and hashes are
  * kept for the lookups that follow. Results are hints only: entries that moved meanwhile are looked up as usual.
  */
+import { viewOf } from '../../../resp/index.ts'
 import type { ElementTable } from '../collections/element-table.ts'
 import type { Entries } from '../entries.ts'
 import { SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
@@ -89,6 +90,11 @@ export class LookAhead {
     this.#elements.forget()
   }
 
+  /** The same, if the results are for keys in these bytes. */
+  forgetKeysIn(bytes: Uint8Array): void {
+    if (this.keys.shows(bytes)) this.forget()
+  }
+
   /** Sets `slot` and `hash` of a key. */
   place(key: Uint8Array, start: number, end: number): void {
     const { keys } = this
@@ -100,6 +106,12 @@ export class LookAhead {
     }
     this.slot = this.#groups.slotOf(key, start, end)
     this.hash = hashOf(this.#secret, key, start, end)
+  }
+
+  /** For a caller that needs no hash. */
+  slotOf(key: Uint8Array, start: number, end: number): number {
+    const at = this.keys.indexOf(key, start, end)
+    return at === -1 ? this.#groups.slotOf(key, start, end) : this.keys.slots[at]!
   }
 
   /** The hash of an element's name. */
@@ -178,7 +190,7 @@ class ExpectedSpans {
     this.#bytes = bytes
     if (bytes !== this.#viewed) {
       this.#viewed = bytes
-      this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+      this.view = viewOf(bytes)
     }
     this.count = count
     this.#cursor = 0

@@ -11,6 +11,7 @@
  * Sparse segments are closed in order to empty them: pages freed there are not taken again, and the segment is released
  * with its last page. Released memory returns to the system only when V8 has collected the segment's ArrayBuffer.
  */
+import { withView } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
 import { widened } from './wide-row.ts'
 
@@ -226,7 +227,7 @@ export class Pages {
   #add(segment: number, wholeBytes: number): void {
     const length = Math.max(0, wholeBytes - this.pageBytes)
     const memory = new ArrayBuffer(length === 0 ? ALIGNING_BYTES : wholeBytes - LIBRARY_BYTES)
-    this.bytes[segment] = Buffer.from(memory, ALIGNING_BYTES, length)
+    this.bytes[segment] = withView(Buffer.from(memory, ALIGNING_BYTES, length))
     this.u32[segment] = new Uint32Array(memory, ALIGNING_BYTES, length / 4)
     this.f64[segment] = new Float64Array(memory, ALIGNING_BYTES, length / 8)
     this.reservedBytes += length

@@ -3,6 +3,7 @@
  * decimal digits in place, growing, and Redis' names of the encodings. The bytes lie after the key in the cell, or in a
  * buffer of their own when long. Integers are stored as their digits, so GET of a counter needs no conversion.
  */
+import { copyBytes } from '../../../resp/index.ts'
 import type { ByteWriter } from '../byte-writer.ts'
 import type { ValueType } from '../collections/value-type.ts'
 import { FLAG_RAW, TYPE_STRING } from '../entry.ts'
@@ -20,7 +21,6 @@ const EMBEDDED_BYTES_MAX = 44
 const INTEGER_BYTES_MAX = 20
 const INT64_MAX_DIGITS = '9223372036854775807'
 const INT64_MIN_DIGITS = '9223372036854775808'
-const LOOP_COPY_MAX = 96
 const MIB = 1 << 20
 
 /** Copies bytes to `offset` of the value; the caller has made room. */
@@ -32,10 +32,7 @@ export function writeString(
   start: number,
   end: number,
 ): void {
-  const target = space.entries.valueBuffer(ref)
-  let to = space.entries.valueStart(ref) + offset
-  if (end - start <= LOOP_COPY_MAX) for (let at = start; at < end; at++) target[to++] = bytes[at]!
-  else target.set(bytes.subarray(start, end), to)
+  copyBytes(bytes, start, end, space.entries.valueBuffer(ref), space.entries.valueStart(ref) + offset)
 }
 
 /**

@@ -1,0 +1,89 @@
+/**
+ * Served frame [Machine]: one frame of requests that has come over a link, until its replies have left. The object then serves the
+ * next frame, with its session and its lists.
+ */
+import type { MeshContext } from '../../replication/ownership/context.ts'
+import type { Spares } from '../../scheduling/spares.ts'
+import { type Arrival, type Correspondent, noFields } from '../../transport/link-ports.ts'
+import type { RefusedClients } from './client-order.ts'
+import type { EarlyReplies } from './early-replies.ts'
+import { frameNumberOf } from './forward-codec.ts'
+import type { ForwardTracer, FrameTracer } from './forward-frame.ts'
+import { Forwarded, type ForwardedHost } from './forwarded-requests.ts'
+import type { FrameFlowControl, ReplyBacklog } from './reply-backlog.ts'
+
+export const MALFORMED_FRAME = 'malformed forward frame'
+
+interface ServedFrameParts extends Pick<MeshContext, 'clock'> {
+  readonly host: ForwardedHost
+  readonly backlog: ReplyBacklog
+  readonly refused: RefusedClients
+  readonly early: EarlyReplies
+  readonly tracer: ForwardTracer | null
+  readonly spares: Spares<ServedFrame>
+}
+
+export class ServedFrame {
+  readonly #parts: ServedFrameParts
+  readonly #forwarded: Forwarded
+  #flow: FrameFlowControl | undefined
+  #from: Correspondent | null = null
+  #correlation = 0
+  #traced: FrameTracer | null = null
+  /** Under which the coordinator may request the outcome of early replies; 0: none were sent. */
+  #earlyNumber = 0
+  /** The requests run, or `replyEarly` will be called. */
+  #isInUse = false
+
+  constructor(parts: ServedFrameParts) {
+    this.#parts = parts
+    this.#forwarded = new Forwarded(parts.host, parts.clock.wallMs(), (replies, length) => {
+      if (this.#earlyNumber === 0) this.#answer(replies, length)
+      else parts.early.complete(this.#earlyNumber, replies, length)
+      this.#recycle()
+    })
+    this.#forwarded.refused = parts.refused
+  }
+
+  /** The frame is well-formed. True: call `replyEarly` when the effects of this round are on their way. */
+  run(from: Correspondent, arrival: Arrival): boolean {
+    const { bytes, end, start } = arrival
+    const { id } = from.peer
+    const forwarded = this.#forwarded
+    const { session } = forwarded
+    this.#from = from
+    this.#correlation = arrival.correlation
+    this.#earlyNumber = 0
+    this.#traced = this.#parts.tracer?.onFrame(id, arrival.body) ?? null
+    this.#flow = this.#parts.backlog.flowOf(id, frameNumberOf(bytes, start), this.#flow)
+    this.#isInUse = session.maySuspend = true
+    session.tracer = this.#traced
+    forwarded.begin(id, bytes, start, end, this.#flow).run()
+    session.maySuspend = false
+    if (forwarded.sharedBatch !== 0) return true
+    this.#isInUse = false
+    this.#recycle()
+    return false
+  }
+
+  replyEarly(): void {
+    if (this.#forwarded.sharedBatch !== 0) {
+      this.#earlyNumber = this.#parts.early.open()
+      this.#forwarded.replyEarly(this.#earlyNumber, this.#answer)
+    }
+    this.#isInUse = false
+    this.#recycle()
+  }
+
+  readonly #answer = (replies: Buffer | undefined, length: number): void => {
+    this.#traced?.onReplies(replies, length)
+    if (replies === undefined) this.#from!.fail(this.#correlation, MALFORMED_FRAME, true)
+    else this.#from!.answer(this.#correlation, noFields, replies, 0, length)
+  }
+
+  #recycle(): void {
+    if (this.#isInUse || !this.#forwarded.isReusable) return
+    this.#from = this.#traced = null
+    this.#parts.spares.give(this)
+  }
+}

@@ -1,0 +1,63 @@
+/**
+ * Numbered [Data]: values by a number that counts up, such as that of a request. A Map allocates its table again and again while
+ * entries come and go. Here a value has the place that the last bits of its number name, and only values that outlive many later
+ * ones need a Map.
+ */
+const PLACES = 32
+
+export class Numbered<Value> {
+  size = 0
+  readonly #numbers = new Float64Array(PLACES)
+  readonly #values = new Array<Value | undefined>(PLACES).fill(undefined)
+  /** When each value was added. */
+  readonly #orders = new Float64Array(PLACES)
+  readonly #displaced = new Map<number, { value: Value; order: number }>()
+  #lastOrder = 0
+
+  get(number: number): Value | undefined {
+    const at = number & (PLACES - 1)
+    if (this.#numbers[at] === number && this.#values[at] !== undefined) return this.#values[at]
+    return this.#displaced.size === 0 ? undefined : this.#displaced.get(number)?.value
+  }
+
+  has(number: number): boolean {
+    return this.get(number) !== undefined
+  }
+
+  /** The number must have no value yet. */
+  add(number: number, value: Value): void {
+    const at = number & (PLACES - 1)
+    const other = this.#values[at]
+    if (other !== undefined)
+      this.#displaced.set(this.#numbers[at]!, { value: other, order: this.#orders[at]! })
+    this.#numbers[at] = number
+    this.#values[at] = value
+    this.#orders[at] = ++this.#lastOrder
+    this.size++
+  }
+
+  /** Removes the value, and returns it. */
+  take(number: number): Value | undefined {
+    const value = this.get(number)
+    if (value === undefined) return undefined
+    const at = number & (PLACES - 1)
+    if (this.#numbers[at] === number && this.#values[at] !== undefined) this.#values[at] = undefined
+    else this.#displaced.delete(number)
+    this.size--
+    return value
+  }
+
+  /** A new list, in the order in which the values were added. */
+  values(): Value[] {
+    const all = [...this.#displaced.values()]
+    for (const [at, value] of this.#values.entries())
+      if (value !== undefined) all.push({ value, order: this.#orders[at]! })
+    return all.sort((a, b) => a.order - b.order).map(({ value }) => value)
+  }
+
+  clear(): void {
+    this.#values.fill(undefined)
+    this.#displaced.clear()
+    this.size = 0
+  }
+}
