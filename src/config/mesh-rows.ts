@@ -152,6 +152,14 @@ export const meshRows = [
     doc: 'Answer reads although too few owners of the key can be reached to be sure that the value is current.',
   },
   {
+    name: 'replica-leases',
+    type: 'enum',
+    values: ['auto', 'yes', 'no'],
+    default: 'auto',
+    isMutable: true,
+    doc: 'Let replicas answer reads at level ONE, never with an older value than the primary. auto does so while all slots are together, yes also when they are spread.',
+  },
+  {
     name: 'replication-factor',
     type: 'int',
     default: '3',

@@ -131,13 +131,21 @@ function rebalanceFigures({ replication }: MeshNode): Figure[] {
   ]
 }
 
-function requestFigures({ eviction, forwards, pool, pubsub, routing }: MeshNode): Figure[] {
+function requestFigures({ eviction, forwards, pool, pubsub, replication, routing }: MeshNode): Figure[] {
+  const { held, leases } = replication
   const { counters: messages } = pubsub.relay
   const { circuitsOpened, silentLinks } = pool.context.counters
   return [
     ['mesh_requests_forwarded', forwards.counters.forwarded, metrics.requests_forwarded_total, 'forwarded'],
     ['mesh_requests_rerouted', forwards.counters.rerouted, metrics.requests_forwarded_total, 'rerouted'],
     ['mesh_requests_failed', forwards.counters.failed, metrics.requests_forwarded_total, 'failed'],
+    ['mesh_lease_reads', routing.router.leaseReads.count, metrics.lease_reads_total],
+    ['mesh_leases_held', held.count, metrics.leases, 'held'],
+    ['mesh_leases_granted', leases.count, metrics.leases, 'granted'],
+    ['mesh_lease_grants', leases.counters.granted, metrics.lease_events_total, 'granted'],
+    ['mesh_lease_refusals', leases.counters.refused, metrics.lease_events_total, 'refused'],
+    ['mesh_lease_revocations', leases.counters.revoked, metrics.lease_events_total, 'revoked'],
+    ['mesh_lease_penalties', leases.counters.late, metrics.lease_events_total, 'late'],
     ['mesh_requests_parked', routing.parking.count, metrics.requests_parked],
     ['mesh_waits_elsewhere', routing.waits.remote.count, metrics.waits, 'elsewhere'],
     ['mesh_waits_served', routing.waits.served.count, metrics.waits, 'here'],

@@ -88,6 +88,8 @@ function linkEvents(mesh: LinkParts): PoolEvents {
       }
       mesh.datagrams.onLinkDown(peerId)
       mesh.peerStatuses.onLinkDown(peerId, isLost)
+      mesh.replication.leases.onLinkDown(peerId)
+      mesh.replication.held.end(peerId)
       mesh.batches.onPeerGone(peerId)
       mesh.eviction.onPeerGone(peerId)
       mesh.replication.atomic.incoming.onPeerGone(peerId)

@@ -270,10 +270,12 @@ export class MeshNode implements MeshParts {
     this.forwards.flush()
     this.eviction.flush()
     this.replication.writes.flush()
+    this.replication.leases.flush()
     this.routing.requests.flush()
     this.routing.waits.served.flush()
     this.replication.flush()
-    this.pubsub.relay.flush()
+    this.pubsub.flush()
+    this.replication.leases.flushDeferred()
     this.pool.flush()
     if (!this.#isIdle || !this.#hasWorked) return
     this.#isIdle = false
@@ -435,10 +437,15 @@ export class MeshNode implements MeshParts {
       isWritten: () => this.membership.identity.stage === 'written',
       onReady: (peerId) => this.peerStatuses.onReady(peerId) && this.onMembers(false),
       waitingSlots: () => this.routing.parking.slots,
+      mayBeReplaced: () => {
+        this.routing.lease.look()
+        return this.routing.lease.isOver
+      },
       onEpoch: () => this.members.onAgreed(),
       onRecovered: (slots) => {
         const { placementSwitch } = this.replication
         if (placementSwitch.isSealed) return placementSwitch.onRecovered()
+        this.replication.leases.onRecovered()
         slots.forEach(this.roles.noteRecovered, this.roles)
         this.replication.unconfirmed.onTick(this.clock.pausableMs())
         this.routing.release(slots)
@@ -465,6 +472,9 @@ export class MeshNode implements MeshParts {
       claims: this.replication.claims,
       readIndex: this.replication.readIndex,
       copies: this.atomic.copies,
+      leases: this.replication.leases,
+      held: this.replication.held,
+      evictionSettings: this.node.eviction.settings,
       soon: (run) => this.soon(() => state.pause.run('data', run)),
       wasSpokenFor: (pauseMs) => this.busy.wasSpokenFor(pauseMs),
       onDatabasesSwapped: () => this.edgeLinks.onMembers(),

@@ -5,6 +5,7 @@
 
 import { type GossipEvent, heartbeatChannel, type Membership } from '../../gossip/index.ts'
 import { decodeNodeMeta } from '../routing/peer-status.ts'
+import { HeldMessages } from '../routing/pubsub/held-messages.ts'
 import type { Hearing, MessageCounts, MessageFrame } from '../routing/pubsub/message-queues.ts'
 import { countsOf, filterMessages, PubsubRelay } from '../routing/pubsub/pubsub-relay.ts'
 import type { Clock } from '../scheduling/clock.ts'
@@ -25,13 +26,17 @@ export interface MeshPubsubPorts extends MeshParts {
 export class MeshPubsub {
   readonly relay: PubsubRelay
   readonly channel: MeshChannel
+  readonly #held: HeldMessages
   readonly #ports: MeshPubsubPorts
 
   constructor(ports: MeshPubsubPorts) {
     this.#ports = ports
     const { peerStatuses, membership, pool, settings } = ports
     const { channels } = ports.node.state
+    const { leases } = ports.replication
+    channels.gate = this.#held = new HeldMessages(leases)
     this.relay = new PubsubRelay(ports.node.state, {
+      leases,
       peers: () => this.#peers(),
       send: (peerId, { bytes, count, length }) =>
         pool.to(peerId)?.send(verbs.publish, [count], bytes, 0, length) ?? false,
@@ -69,6 +74,12 @@ export class MeshPubsub {
   onMembers(): void {
     const isAlone = this.#ports.peerStatuses.all().next().done === true && this.#ports.edgeLinks.count === 0
     this.#ports.node.state.relay = isAlone ? null : this.relay
+  }
+
+  /** Called at the end of each round, after the batches were sent. */
+  flush(): void {
+    this.relay.flush()
+    this.#held.flush()
   }
 
   onTick(nowMs: number): void {

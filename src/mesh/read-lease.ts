@@ -25,13 +25,13 @@ export interface LeaseParts {
 export class ReadLease {
   /** True: plain reads need votes. */
   isOver = false
+  lookedMs: number
   readonly #parts: LeaseParts
-  #lookedMs: number
   #pauses = 0
 
   constructor(parts: LeaseParts) {
     this.#parts = parts
-    this.#lookedMs = parts.clock.monotonicMs()
+    this.lookedMs = parts.clock.monotonicMs()
   }
 
   /** Called before each turn and at each tick: detects pauses of this process and checks if enough owners are heard. */
@@ -39,8 +39,8 @@ export class ReadLease {
     this.#parts.edge?.onTurn()
     const { roles } = this.#parts
     const nowMs = this.#parts.clock.monotonicMs()
-    const pauseMs = nowMs - this.#lookedMs
-    this.#lookedMs = nowMs
+    const pauseMs = nowMs - this.lookedMs
+    this.lookedMs = nowMs
     if (pauseMs > PAUSE_MS) {
       this.#pauses++
       if (this.#parts.wasSpokenFor(pauseMs)) this.#renew(nowMs)

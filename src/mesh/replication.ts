@@ -2,9 +2,12 @@
  * Mesh replication [Machine]: connects the parts that keep the copies of a slot equal: writes, claims and slot recovery of new
  * primaries, hinted handoff, quorum reads, read repair, rebalancing, anti-entropy, and the replies to other owners.
  */
+
 import type { Config, DirectiveName } from '../config/index.ts'
 import { AtomicWrites } from '../replication/atomic/atomic-writes.ts'
 import { PlacementSwitch, type SwitchParts } from '../replication/atomic/placement-switch.ts'
+import { GrantedLeases, type GrantedLeasesParts } from '../replication/leases/granted-leases.ts'
+import { HeldLeases } from '../replication/leases/held-leases.ts'
 import type { ExchangeParts, OwnerParts } from '../replication/owner-queries/key-pull.ts'
 import { OwnerReplies } from '../replication/owner-queries/owner-replies.ts'
 import { Claims } from '../replication/ownership/claims.ts'
@@ -36,6 +39,7 @@ export interface ReplicationParts
   extends MeshContext,
     Pick<EffectFramesParts, 'pool' | 'replay' | 'eviction'>,
     Pick<SwitchParts, 'onEpoch'>,
+    Pick<GrantedLeasesParts, 'mayBeReplaced'>,
     Pick<RecoveryParts, 'isMember' | 'isWritten' | 'waitingSlots' | 'onRecovered' | 'onAllComplete'> {
   /** True if some peer is out of reach or has not caught up. */
   isAnyAway(): boolean
@@ -69,6 +73,8 @@ export class MeshReplication {
   readonly placementSwitch: PlacementSwitch
   readonly hints: Hints
   readonly readIndex: ReadIndex
+  readonly leases: GrantedLeases
+  readonly held: HeldLeases
   readonly readRepair: ReadRepair
   readonly transfer: LeadershipTransfer
   readonly unconfirmed: UnconfirmedWrites
@@ -96,10 +102,10 @@ export class MeshReplication {
       node.spans &&
       new FanoutSpans(node.spans, new FrameContexts(pool, handlers, verbs.effectContexts), batches)
     this.transfers = new Transfers(context, replica)
-    const deadlineMs = (): number => DEADLINE_MS
     const counters = this.exchangeCounters
-    this.exchange = { space, replica, peers, wallMs: clock.wallMs, deadlineMs, counters }
-    const parts = { ...context, batches, replica, transfers: this.transfers, exchange: this.exchange }
+    this.exchange = { space, replica, peers, wallMs: clock.wallMs, deadlineMs: () => DEADLINE_MS, counters }
+    const leases = (this.leases = new GrantedLeases({ ...context, batches }))
+    const parts = { ...context, batches, replica, leases, transfers: this.transfers, exchange: this.exchange }
     this.stalePrimaries = new StalePrimaryNotices(parts)
     this.repairs = new PushQueue(parts, given.waitingSlots)
     this.contents = new SlotStreamSource(parts)
@@ -120,6 +126,8 @@ export class MeshReplication {
       hasPulls: () => replica.pulls.size > 0,
     })
     this.atomic = this.#makeAtomicWrites(parts)
+    this.held = new HeldLeases({ ...parts, copies: this.atomic.copies })
+    space.onUnreplicated = (slot) => this.#onUnreplicated(slot)
     this.recovery = this.#makeRecovery(parts)
     this.placementSwitch = new PlacementSwitch({ ...parts, atomic: this.atomic, recovery: this.recovery })
     this.repair = this.#makeRepair(parts)
@@ -176,6 +184,13 @@ export class MeshReplication {
     })
   }
 
+  /** This copy has changed apart from the batches of its primary. Without a slot: whole databases have. */
+  #onUnreplicated(slot: number | undefined): void {
+    this.atomic.copies.forget(slot)
+    if (slot === undefined) this.held.end()
+    if (slot === undefined || this.#parts.roles.roles[slot] === SERVING) this.leases.revokeAll()
+  }
+
   #repairPeer(peerId: string, done: (isDone: boolean) => void): void {
     if (this.#parts.node.config.is('repair')) this.repair.antiEntropy.repairPeer(peerId, done)
     else done(false)
@@ -217,6 +232,8 @@ export class MeshReplication {
   /** Called after the slot owners and the slot roles have changed. */
   onOwners(): void {
     this.atomic.copies.forget()
+    this.leases.onOwners()
+    this.held.end()
     this.past.follow(this.#parts.roles.table)
     this.migrating.onOwners()
     this.recovery.onOwners()
@@ -241,6 +258,7 @@ export class MeshReplication {
   /** The peer was evicted for good. */
   onGone(id: string): void {
     this.hints.forget(id)
+    this.leases.forget(id)
     this.past.forgetMember(id)
     this.repair.repaired.forget(id)
   }
@@ -263,6 +281,7 @@ export class MeshReplication {
     this.unconfirmed.onTick(this.#parts.clock.pausableMs())
     this.repair.onTick(nowMs)
     this.atomic.onTick()
+    this.held.onTick()
   }
 
   /** If this node was the primary of the slot, it recovers the slot again. */

@@ -4,7 +4,6 @@
  */
 import type { Args } from '../../resp/index.ts'
 import { policyRules, shareOf } from '../config/index.ts'
-import type { Claims } from '../replication/ownership/claims.ts'
 import { RECOVERING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
 import { BlockingRequests } from '../routing/blocking/blocking-requests.ts'
 import { ForwardProtocol, type ProtocolParts } from '../routing/forwarding/forward-protocol.ts'
@@ -12,7 +11,7 @@ import { expiryOf, Parking } from '../routing/forwarding/parking.ts'
 import type { RouterSettings } from '../routing/forwarding/router-settings.ts'
 import type { RoutingParts } from '../routing/forwarding/routing-parts.ts'
 import { InternalCommands } from '../routing/internal-commands/internal-commands.ts'
-import { type FullOwners, Router } from '../routing/router.ts'
+import { type FullOwners, Router, type RouterParts } from '../routing/router.ts'
 import { ScatterGather } from '../routing/scatter-gather.ts'
 import { useConfiguredLevels } from '../session/consistency.ts'
 import type { Level } from '../session/consistency-level.ts'
@@ -28,8 +27,8 @@ import { FrameContexts } from './tracing/frame-contexts.ts'
 export interface MeshRoutingParts
   extends Omit<ProtocolParts, 'tracer'>,
     Pick<LeaseParts, 'edge' | 'wasSpokenFor'>,
+    Pick<RouterParts, 'evictionSettings'>,
     Pick<RoutingParts, 'batches' | 'readIndex' | 'copies' | 'onDatabasesSwapped'> {
-  readonly claims: Claims
   readonly members: MeshMembers
   readonly eviction: FullOwners
 }

@@ -58,6 +58,15 @@ export const metrics = {
     label: 'result',
     help: 'Requests of clients forwarded to the primary of their key.',
   },
+  lease_reads_total: { help: 'Reads that this node has answered as a replica, under a lease.' },
+  leases: {
+    label: 'role',
+    help: 'Leases that this node holds as a replica, and that it has granted as a primary.',
+  },
+  lease_events_total: {
+    label: 'event',
+    help: 'Requests for a lease that this primary has granted or refused, leases that it has revoked, and holders that made writes wait too long.',
+  },
   requests_parked: { help: 'Requests that wait until their key has a primary.' },
   waits: {
     label: 'where',

@@ -18,12 +18,14 @@ import { NO_SCRIPT } from '../commands/scripting/script-lookup.ts'
 import { Spares } from '../scheduling/spares.ts'
 import type { SessionConnection } from '../session/session.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
+import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { errorOf } from '../tracing/spans.ts'
 import { Numbered } from '../transport/numbered.ts'
 import { Correlations, isAfter } from '../transport/pending-requests.ts'
 import { ClientOrder } from './forwarding/client-order.ts'
 import {
   clientOf,
+  HAS_VOTE,
   headAt,
   headOf,
   IS_REPEATABLE,
@@ -72,6 +74,8 @@ export interface ForwardPorts extends Pick<FetcherPorts, 'fetchReplies' | 'clock
   readonly inDoubt?: Pick<InDoubtFrames, 'decide' | 'isDeciding'>
   /** May a write that is forwarded now be repeated at the next primary? */
   mayRepeat?(): boolean
+  /** Does this node know, as an owner, that it has promised the slot to this peer? */
+  votesFor?(peerId: string, slot: number): boolean
   /**
    * Sends a frame of requests, copied within the call. `callback` is called once, never within the call. `previous`: the
    * number of the frame that the peer must take before this one, or 0.
@@ -166,6 +170,8 @@ export class Forwards {
   readonly #body = new ByteWriter()
   readonly #numbers = new Correlations()
   readonly #openCounts = new Uint32Array(CLIENT_COUNTERS)
+  /** Writes without a reply: by slot, and at the end those that may use any slot. */
+  readonly #writeCounts = new Uint32Array(SLOT_COUNT + 1)
   #lastOrder = 0
 
   constructor(ports: ForwardPorts) {
@@ -209,6 +215,11 @@ export class Forwards {
   /** False: all forwarded requests of the client have their replies. */
   mayHaveOpen(client: number): boolean {
     return this.#openCounts[client % CLIENT_COUNTERS]! > 0 || this.order.holds(client)
+  }
+
+  /** Is a write under way that may change the slot? */
+  isWriting(slot: number): boolean {
+    return this.#writeCounts[slot] !== 0 || this.#writeCounts[SLOT_COUNT] !== 0
   }
 
   /** Sends the request to `peerId` at the end of this round; the reply fills the item's place. The item belongs to this object from now on. */
@@ -343,13 +354,15 @@ export class Forwards {
     frame.raws.raw(bytes, start, end)
     item.end = frame.raws.length
     const head = headOf(item.database, item.isWrite, isFailover(item.tries, peerId), item.tries.count > 0)
-    writeHead(this.#mayRepeat(item) ? head | IS_REPEATABLE : head, item.clientFlags, frame.heads)
+    const vote = this.#ports.votesFor?.(peerId, item.slot) === true ? HAS_VOTE : 0
+    writeHead(head | vote | (this.#mayRepeat(item) ? IS_REPEATABLE : 0), item.clientFlags, frame.heads)
     item.order = ++this.#lastOrder
     frame.items.push(item)
     this.#ports.tracer?.onAttempt(peerId, item)
     this.count++
     this.bytes += end - start
     this.#openCounts[clientOf(item.clientFlags) % CLIENT_COUNTERS]!++
+    if (item.isWrite) this.#writeCounts[item.isOneKey ? item.slot : SLOT_COUNT]!++
     this.flow.add(clientOf(item.clientFlags), end - start)
   }
 
@@ -409,6 +422,7 @@ export class Forwards {
     item.trace?.span?.end('no_reply')
     const bytes = item.end - item.start
     this.#openCounts[clientOf(item.clientFlags) % CLIENT_COUNTERS]!--
+    if (item.isWrite) this.#writeCounts[item.isOneKey ? item.slot : SLOT_COUNT]!--
     this.flow.remove(clientOf(item.clientFlags), bytes)
     if (--frame.openCount < 0) assertionFailed('A frame gets no more replies than it has requests.')
     this.order.lookSoon()

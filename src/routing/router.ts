@@ -4,6 +4,7 @@
  *   this node is the primary, slot recovered        -> here
  *   this node is the primary, slot recovering       -> parked until the slot is recovered
  *   another node is the primary                     -> forwarded (or -MOVED, for clients that want redirections)
+ *   the same, a read, and this replica has a lease  -> here (lease-reads.ts)
  *   no primary, or the primary reaches no quorum    -> refused before anything is touched
  *
  * Dispatch also reports each request that wrote, or whose reply depends on a quorum (read-index.ts). The router adds that
@@ -23,6 +24,7 @@ import type { RequestRouter, ScriptScope } from '../session/request-router.ts'
 import type { Session } from '../session/session.ts'
 import type { BlockingRequests } from './blocking/blocking-requests.ts'
 import { clientFlagsOf, clientOf } from './forwarding/forward-codec.ts'
+import { LeaseReads, type LeaseReadsParts } from './forwarding/lease-reads.ts'
 import { awaitsPrimary, EARLIER, NO_OWNERS, NO_ROOM } from './forwarding/parking.ts'
 import {
   crossSlot,
@@ -60,7 +62,7 @@ export interface FullOwners {
   isFullAt(slot: number): boolean
 }
 
-export interface RouterParts extends TurnBarriersParts {
+export interface RouterParts extends TurnBarriersParts, Pick<LeaseReadsParts, 'held' | 'evictionSettings'> {
   readonly claims: Pick<Claims, 'termOf'>
   readonly eviction: FullOwners
   readonly scatterGather: ScatterGather
@@ -73,6 +75,7 @@ export class Router implements RequestRouter {
   isClosed = false
   /** While the router is closed, such requests get this error instead. */
   refusal: string | undefined
+  readonly leaseReads: LeaseReads
   readonly #parts: RouterParts
   readonly #keys: RequestKeys
   readonly #barriers: TurnBarriers
@@ -85,11 +88,13 @@ export class Router implements RequestRouter {
     this.#keys = new RequestKeys(parts.call)
     this.#barriers = new TurnBarriers(parts)
     this.#scripts = new ScriptRouting(parts)
+    this.leaseReads = new LeaseReads(parts)
     this.settings = parts.settings
   }
 
   get hasWritten(): boolean {
-    return this.#parts.batches.hasTouched || this.#parts.readIndex.hasNoted
+    const { batches, leases, readIndex } = this.#parts
+    return batches.hasTouched || readIndex.hasNoted || leases.count > 0
   }
 
   /** One node is the primary of all slots, and that does not depend on chance (slot-rule.ts). */
@@ -114,9 +119,13 @@ export class Router implements RequestRouter {
     if (this.settings.policy !== null) this.#obey(this.settings.policy, session, row, args)
     const { first, last } = row.keys
     if (first !== 0 && first === last && row.findKeys === undefined) {
-      if (this.#servesAll(session)) return true
-      const slot = this.#parts.space.ahead.slotOf(args.bytes, args.starts[first]!, args.ends[first]!)
-      return this.#isServed(session, slot) || this.#admitSlot(session, row, args, slot)
+      const { leases, space } = this.#parts
+      if (leases.count === 0 && this.#servesAll(session)) return true
+      const slot = space.ahead.slotOf(args.bytes, args.starts[first]!, args.ends[first]!)
+      if (!this.#isServed(session, slot)) return this.#admitSlot(session, row, args, slot)
+      if (leases.count > 0 && (row.flags & READONLY) !== 0 && !session.isProxied)
+        this.#barriers.readSlot = slot
+      return true
     }
     if (first === 0 && row.findKeys === undefined) return this.#admitKeyless(session, row, args)
     return this.#admitKeys(session, row, args)
@@ -178,7 +187,10 @@ export class Router implements RequestRouter {
   onTurnStart(): void {
     // The roles, and the record of what a long script has written, must stay as they are until it ends.
     if (this.#parts.call.node.scripting.long !== null) return
-    this.#parts.lease.look()
+    const { call, lease, leases } = this.#parts
+    lease.look()
+    if (leases.count > 0) leases.look(lease.lookedMs, call.nowMs)
+    this.#barriers.readSlot = -1
     this.forgetWritten()
   }
 
@@ -271,7 +283,9 @@ export class Router implements RequestRouter {
   #admitMessage(session: Session, row: CommandRow, args: Args): boolean {
     const { node, parking, roles } = this.#parts
     const role = roles.roles[0]
-    if (!roles.isTogether || role === SERVING || role === NOBODY) return true
+    // A subscriber may read at the holder of a lease what this client has written before.
+    if (!roles.isTogether) return !this.#parts.held.isOn || !this.#waitsForEarlier(session, args)
+    if (role === SERVING || role === NOBODY) return true
     if (role === ELSEWHERE) {
       if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)
       node.relay?.onForwarded(session, args, roles.primaryId(0)!)
@@ -311,6 +325,8 @@ export class Router implements RequestRouter {
       const slot = keys.slots[i]!
       if (i > 0 && slot === keys.slots[i - 1]) continue
       if (!this.#admitSlot(session, row, args, slot, isRelated)) return false
+      // A lease has admitted all keys.
+      if (roles.roles[slot] === ELSEWHERE && !session.isReadonly) break
     }
     // The keys that values name may lie in any slot.
     return !namesOthers || roles.recoveringSlot === -1 || this.#park(session, args, roles.recoveringSlot)
@@ -407,6 +423,7 @@ export class Router implements RequestRouter {
       const address = this.settings.clientAddressOf(peerId, session)
       if (address !== undefined) return this.#refuse(session, `MOVED ${slot} ${address}`)
     }
+    if (!session.isReadonly && this.leaseReads.admits(session, row, args)) return true
     if (!forwards.hasRoom(args.requestEnd - args.requestStart)) {
       return parking.park(session, args, NO_ROOM) ? false : this.#refuse(session, OVERLOADED)
     }
@@ -417,6 +434,7 @@ export class Router implements RequestRouter {
     if (row.script !== undefined) this.#scripts.prepare(row, args)
     // A message arrives at most once.
     const item = describe(forwards.items.take(), session, slot, isMessage(row) || row.mayWrite(args))
+    item.isOneKey = row.keys.first !== 0 && row.keys.first === row.keys.last && row.findKeys === undefined
     item.isPlain = isPlain(row) && !isMessage(row)
     if (session.replyMode === 'on') {
       item.place = session.connection.reserveReply()

@@ -41,6 +41,8 @@ export class Channels {
   readonly remote = new RemoteSubscribers()
   /** The number of subscribers of this name has changed. */
   onChange: (kind: Kind, name: string) => void = () => {}
+  /** Is told of each subscriber before it gets a message. */
+  gate: { hold(session: Session): void } | null = null
   readonly #listeners: Readonly<Record<Kind, Map<string, Listeners>>> = {
     channel: new Map(),
     pattern: new Map(),
@@ -188,6 +190,7 @@ export class Channels {
     }
     for (const session of to.sessions) {
       if (this.#isLeftOut?.(session)) continue
+      this.gate?.hold(session)
       if (session.connection.isAnswering) {
         session.connection.sendShared(encoded(session.writer.protocol, words, message.subarray(start, end)))
         continue
@@ -212,6 +215,7 @@ export class Channels {
     const outputs: Partial<Record<2 | 3, Buffer>> = {}
     for (const session of sessions) {
       if (this.#isLeftOut?.(session)) continue
+      this.gate?.hold(session)
       const { protocol } = session.writer
       session.connection.sendShared((outputs[protocol] ??= encoded(protocol, words, message)))
       this.slow.onWritten(session)

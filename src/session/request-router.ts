@@ -67,7 +67,7 @@ export interface RequestRouter {
   readonly confirmsReads: boolean
   /** A command has run on this node and changed nothing. */
   onUnchanged(session: Session, row: RoutedRow, args: Args): void
-  /** Are there new effects, or replies that other owners may have to confirm, since the last call of `onWritten`? */
+  /** Are there new effects, or replies that may have to wait for other owners, since the last call of `onWritten`? */
   readonly hasWritten: boolean
   /** Writes outside a client's request (expiry, eviction, a woken client that has disconnected): no reply waits for them. */
   forgetWritten(): void

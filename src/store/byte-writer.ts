@@ -82,10 +82,10 @@ export class ByteWriter {
 }
 
 export class ByteReader {
-  bytes: Buffer
-  view: DataView
+  readonly bytes: Buffer
+  readonly view: DataView
   position: number
-  end: number
+  readonly end: number
   isBroken = false
   /** Bounds of the byte string that `sized` read last. */
   start = 0

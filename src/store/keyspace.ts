@@ -44,6 +44,8 @@ export class Keyspace {
   readonly databaseMap = Uint8Array.from({ length: DATABASE_COUNT }, (_, database) => database)
   readonly limits: EncodingLimits = defaultEncodingLimits()
   observer: KeyspaceObserver | null = null
+  /** Is told of a change that no effect describes: of one slot, or of whole databases. */
+  onUnreplicated: ((slot?: number) => void) | null = null
   /** The removed keys; null outside a mesh. */
   tombstones: Tombstones | null = null
   /** Number of watched keys and blocked clients. While it is 0, the observer is not told of changes. */
@@ -236,6 +238,8 @@ export class Keyspace {
     this.#find(ref)
     this.index.locate(this.#foundSlot, this.#foundHash, ref)
     this.index.removeFound()
+    if (reason === 'expired') this.expiries.endedMs[this.#foundSlot] = this.nowMs
+    else if (reason === 'moved') this.onUnreplicated?.(this.#foundSlot)
     this.#discard(this.#foundSlot, ref, reason)
   }
 
@@ -268,6 +272,7 @@ export class Keyspace {
   clear(database: number): void {
     const others = this.keyCount.reduce((sum, count, other) => (other === database ? sum : sum + count), 0)
     this.tombstones?.onFlush(database, this.forcedVersion || this.hlc.next(this.nowMs, 0))
+    this.onUnreplicated?.()
     if (database === -1 || others === 0) this.#reset()
     else for (let slot = 0; slot < SLOT_COUNT; slot++) this.clearSlot(slot, database)
     this.changes++
@@ -288,6 +293,7 @@ export class Keyspace {
   }
 
   swapDatabases(a: number, b: number): void {
+    this.onUnreplicated?.()
     const map = this.databaseMap
     ;[map[a], map[b]] = [map[b]!, map[a]!]
     this.changes++
@@ -417,6 +423,8 @@ class SlotExpiries {
   readonly perDatabase: Float64Array
   readonly perSlot = new Uint32Array(SLOT_COUNT)
   readonly nextMs = new Float64Array(SLOT_COUNT).fill(Number.POSITIVE_INFINITY)
+  /** When an entry of the slot was last removed because it had expired. */
+  readonly endedMs = new Float64Array(SLOT_COUNT)
 
   /** A lower bound of `nextMs` over all slots. */
   earliestMs = Number.POSITIVE_INFINITY

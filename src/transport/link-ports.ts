@@ -65,7 +65,7 @@ export const noPeer: PeerIdentity = {
 }
 
 export const nothing: Buffer = Buffer.alloc(0)
-export const noFields: readonly unknown[] = []
+const noFields: readonly unknown[] = []
 
 /** One frame as its handler sees it; valid during the call. */
 export class Arrival {

@@ -146,7 +146,8 @@ export const verbs = {
   },
   /**
    * Raw requests for the primary of their slots: fingerprint of the placement, number of the frame sent before this one (0:
-   * none). Reply: raw replies. If that frame has not arrived, nothing runs, and the reply names the last frame that has.
+   * none). Reply: raw replies. If that frame has not arrived, nothing runs, and the reply names the last frame that has. Its
+   * fields are for the holder of a lease: the last batch that it must have, and the last stable one.
    */
   forward: {
     number: 17,
@@ -156,7 +157,7 @@ export const verbs = {
     isPausable: true,
     fields: [isFingerprint, isU32],
     bodyBytesMax: longBodyBytesMax,
-    answer: values,
+    answer: { ...values, fields: [isCount, isCount] },
   },
   /**
    * The next part of the replies that `forward` has deferred: number of the client, how many bytes (0:
@@ -217,9 +218,14 @@ export const verbs = {
   },
   /**
    * Effects of commands, and behind them marks (tail-codec.ts). Fields: the number of this batch, of the one before it on this
-   * link, and of the oldest awaited one; whether a reply waits; the length of the effects.
+   * link, and of the oldest awaited one; whether a reply waits; the length of the effects; the last stable batch.
    */
-  effects: { ...long, number: 18, name: 'effects', fields: [isCount, isCount, isCount, isFlag, isU32] },
+  effects: {
+    ...long,
+    number: 18,
+    name: 'effects',
+    fields: [isCount, isCount, isCount, isFlag, isU32, isCount],
+  },
   /** Trace contexts for the `forward` or `effects` frame that follows (frame-contexts.ts). Each has the kind of that frame. */
   forwardContexts: {
     ...contexts,
@@ -235,6 +241,26 @@ export const verbs = {
   collectTails: { ...long, number: 82, name: 'collect-tails', fields: [], answer: values },
   /** To the primary: the digest of a slot, or of all slots if they are together. */
   scopeDigest: { number: 83, name: 'scope-digest', fields: [isU32], bodyBytesMax: 0, answer: digest },
+  /** To the primary: the digests of the slots in the body. Reply: its wall time, and for each slot its term and its digest. */
+  slotDigests: {
+    number: 87,
+    name: 'slot-digests',
+    fields: [],
+    bodyBytesMax,
+    answer: { fields: [isCount], bodyBytesMax },
+  },
+  /** A replica requests a lease, or renews it (lease-terms.ts). */
+  lease: {
+    number: 88,
+    name: 'lease',
+    fields: [isCount, isCount, isU32],
+    bodyBytesMax: 0,
+    answer: { fields: [isCount, isCount, isCount, isCount], bodyBytesMax: 0 },
+  },
+  /** The reply confirms that the receiver no longer uses the sender's lease. */
+  revoke: { number: 89, name: 'revoke', fields: [], bodyBytesMax: 0, answer: empty },
+  /** Body: keys that the holder of a lease has read. */
+  touched: { ...long, number: 96, name: 'touched', fields: [] },
   /** The number and the term of the sender's placement epoch. A link sends it before the first frame of that epoch. */
   epoch: {
     number: 85,

@@ -202,7 +202,7 @@ export class WorldNode implements PeerPort {
     this.readIndex = new ReadIndex({
       ...parts,
       // The test delivers effects, so none are in flight.
-      batches: { hasTouched: false, forgetTouched() {}, joinWaiting() {} },
+      batches: { hasTouched: false, forgetTouched() {}, joinWaiting() {}, touchUnconfirmed() {} },
       readRepair: { compare() {} },
       resolvePossiblyDeleted: (key, done) => this.repair.zombieCheck.resolve([key], done),
     })

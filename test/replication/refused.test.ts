@@ -22,6 +22,7 @@ function healingOf(): MeshReplication {
     onRecovered: () => {},
     onAllComplete: () => true,
     isMember: () => true,
+    mayBeReplaced: () => false,
   })
 }
 

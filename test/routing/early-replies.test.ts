@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SlabPool } from '../../resp/index.ts'
 import type { Barrier } from '../../src/replication/writes/reply-barrier.ts'
+import { waitOf } from '../../src/replication/writes/reply-barrier.ts'
 import { EarlyReplies } from '../../src/routing/forwarding/early-replies.ts'
 import { EARLY_BYTES, earlyOf, requestBody } from '../../src/routing/forwarding/forward-codec.ts'
 import { Forwarded, type ForwardedHost } from '../../src/routing/forwarding/forwarded-requests.ts'
@@ -65,7 +66,7 @@ function serve(batches: readonly number[], { wantsAll = false, isWrite = true } 
     userOf: () => TRUSTED,
     onRequest: ({ writer }) => {
       for (const batch of batches) {
-        barrier = forwarded.barrierFor(wantsAll, isWrite, batch)
+        barrier = forwarded.barrierFor(waitOf(wantsAll, isWrite), batch)
         barrier.expectOneMore()
       }
       writer.ok()

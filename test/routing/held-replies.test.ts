@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ReplyWriter, SlabPool } from '../../resp/index.ts'
 import { PendingReplies } from '../../resp/pending-replies.ts'
+import { waitOf } from '../../src/replication/writes/reply-barrier.ts'
 import { HeldReplies } from '../../src/routing/forwarding/turn-barriers.ts'
 import type { SessionConnection } from '../../src/session/session.ts'
 
@@ -18,7 +19,7 @@ test('a script whose writes are confirmed keeps its reply when the votes on its 
   writer.integer(1)
   const held = new HeldReplies()
   held.begin(connection as SessionConnection, 0, null)
-  held.hold(0, false, true)
+  held.hold(0, waitOf(false, true))
   const { barrier } = held
   barrier.expectOneMore()
   barrier.expectOneMore()

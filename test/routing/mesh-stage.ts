@@ -11,6 +11,7 @@ import { MeshEviction } from '../../src/mesh/eviction.ts'
 import { ReadLease } from '../../src/mesh/read-lease.ts'
 import { Node } from '../../src/node/node.ts'
 import { loadEngine } from '../../src/process/lua.ts'
+import { GrantedLeases } from '../../src/replication/leases/granted-leases.ts'
 import type { MeshContext } from '../../src/replication/ownership/context.ts'
 import type { OwnersTable } from '../../src/replication/ownership/owners-table.ts'
 import { SERVING, SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
@@ -268,6 +269,7 @@ export class StageNode {
       call: executor.call,
       dispatch: this.node.dispatch,
       copies: { admitRead: () => true },
+      leases: new GrantedLeases({ ...context, batches, mayBeReplaced: () => false }),
       host: this.#host,
       run: (session: Session, args: Args) => this.#resume(session, args),
       reachablePeers: () => [...stage.alive].filter((peer) => peer !== id),
@@ -283,6 +285,8 @@ export class StageNode {
       ...parts,
       claims: { termOf: (slot) => space.terms[slot]! },
       eviction,
+      evictionSettings: this.node.eviction.settings,
+      held: { isOn: false, admit: () => undefined, touch() {} },
       lease,
       scatterGather,
       waits,

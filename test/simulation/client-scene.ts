@@ -9,9 +9,13 @@ import { runUntil, runUntilCalm } from './data-scenes.ts'
 
 export type Directives = Record<string, string>
 
-export function sceneOf(directivesOf: (number: number) => Directives = () => ({}), size = 3) {
+export function sceneOf(
+  directivesOf: (number: number) => Directives = () => ({}),
+  size = 3,
+  replicationFactor = 3,
+) {
   const mesh = new DataMesh({
-    ...{ seed: Number(process.env.SEED ?? 1), size, replicationFactor: 3, areDatagramsBlocked: false },
+    ...{ seed: Number(process.env.SEED ?? 1), size, replicationFactor, areDatagramsBlocked: false },
     directivesOf: (number) => ({ placement: 'auto', ...directivesOf(number) }),
   })
   runUntilCalm(mesh)

@@ -37,6 +37,7 @@ export interface DataMeshOptions {
   /** The directives of each node. Unless they name another one, the placement is `spread`. */
   readonly directivesOf?: ((number: number) => Readonly<Record<string, string>>) | undefined
   readonly tracer?: TracerPort
+  readonly clockRateSpread?: number | undefined
 }
 
 export class DataMesh {
@@ -62,8 +63,8 @@ export class DataMesh {
 
   constructor(options: DataMeshOptions) {
     this.options = options
-    const { areDatagramsBlocked, seed } = options
-    this.world = new SimulatedWorld({ seed, links: { areDatagramsBlocked } })
+    const { areDatagramsBlocked, clockRateSpread, seed } = options
+    this.world = new SimulatedWorld({ seed, clockRateSpread, links: { areDatagramsBlocked } })
     this.wires = new SimulatedWires(this.world)
     const { world } = this
     this.#lease = new MemoryLease({

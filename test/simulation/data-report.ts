@@ -46,6 +46,7 @@ export interface Summary {
   readonly openShare: number
   readonly failedShare: number
   readonly undecided: number
+  readonly leaseReads: number
   readonly millisecondsEach: number
 }
 
@@ -59,6 +60,7 @@ export function summaryOf(runs: readonly RunReport[], elapsedMs: number): Summar
     openShare: sum(({ open }) => open) / operations,
     failedShare: sum(({ failed }) => failed) / operations,
     undecided: sum(({ undecided }) => undecided.length),
+    leaseReads: sum(({ leaseReads }) => leaseReads),
     millisecondsEach: elapsedMs / runs.length,
   }
 }
@@ -75,6 +77,7 @@ export function mergedSummary(parts: readonly Summary[]): Summary {
     openShare: sum((part) => part.openShare * part.operations) / operations,
     failedShare: sum((part) => part.failedShare * part.operations) / operations,
     undecided: sum(({ undecided }) => undecided),
+    leaseReads: sum(({ leaseReads }) => leaseReads),
     millisecondsEach: sum((part) => part.millisecondsEach * part.runs) / runs,
   }
 }

@@ -37,6 +37,8 @@ export interface RunOptions {
   readonly edgeCount?: number
   /** An operator restarts the nodes of this deployment, instead of faults drawn from the seed. */
   readonly deployment?: Deployment
+  /** See simulated-world.ts. */
+  readonly clockRateSpread?: number
   readonly onLine?: (node: string, line: string) => void
 }
 
@@ -54,6 +56,8 @@ export interface RunReport {
   readonly happenings: number
   /** How often a node has learnt that another one was removed from the mesh. */
   readonly removals: number
+  /** Reads that the nodes which run at the end have answered as replicas. */
+  readonly leaseReads: number
   readonly undecided: readonly string[]
   readonly trace: number
   /** Broken promises, one sentence each. */
@@ -103,7 +107,7 @@ class DataRun {
       placement: options.isTogether ? 'together' : 'spread',
       ...workload.directives,
     })
-    const shape = { seed, size, replicationFactor }
+    const shape = { seed, size, replicationFactor, clockRateSpread: options.clockRateSpread }
     this.mesh = new DataMesh({ ...shape, areDatagramsBlocked, deployment, onLine, directivesOf })
     this.#edges = new EdgeNodes(this.mesh, options.edgeCount ?? 0)
   }
@@ -268,6 +272,7 @@ class DataRun {
       virtualMs: this.#world.nowMs,
       happenings: this.#world.happeningsCount,
       removals: this.mesh.up.reduce((sum, { mesh }) => sum + mesh.members.counters.removed, 0),
+      leaseReads: this.mesh.up.reduce((sum, { mesh }) => sum + mesh.routing.router.leaseReads.count, 0),
       undecided: this.#undecided,
       trace: this.#world.traceHash,
       violations: this.#violations,

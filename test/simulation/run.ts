@@ -5,12 +5,13 @@
  *   npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]
  *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--together] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]
  *   npm run sim -- data --operator --chaos 40 [the options of data]
- *   npm run sim -- bank|switches|forgetting [the options of data]
+ *   npm run sim -- bank|switches|forgetting|leases [the options of data]
  *   npm run sim -- progress [--from 1] [--seeds 1]
  *
  * Each measurement runs in a separate process, so that it does not pay for the garbage of others and a mesh of
  * thousands gets enough memory. Every table names its seed.
  */
+
 import { execFileSync } from 'node:child_process'
 import { parseArgs } from 'node:util'
 import { runBank, runSwitchingBank } from './bank.ts'
@@ -19,6 +20,7 @@ import { HEAD, lineOfRun, recordOf, sentenceOf, story, summaryOf } from './data-
 import { deploymentOf } from './deployments.ts'
 import { hotAndEndingKeys, runForgetting } from './forgetting.ts'
 import { HOT_LOADS } from './hot-loads.ts'
+import { runLeases } from './leases.ts'
 import {
   measureLoss,
   measurePause,
@@ -252,6 +254,7 @@ else if (what === 'data')
 else if (what === 'bank') runDataMany(args, runBank)
 else if (what === 'switches') runDataMany(args, runSwitchingBank)
 else if (what === 'forgetting') runDataMany(args, runForgetting)
+else if (what === 'leases') runDataMany(args, runLeases)
 else if (what === 'progress') runProgressMany(args)
 else if (what === 'measure') {
   const [name, ...figures] = args
@@ -262,7 +265,7 @@ else if (what === 'measure') {
     'npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]\n' +
       'npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]\n' +
       '                      [--scenario swizzle-clog] [--together] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
-      'npm run sim -- bank|switches|forgetting [the options of data]\n' +
+      'npm run sim -- bank|switches|forgetting|leases [the options of data]\n' +
       'npm run sim -- progress [--from 1] [--seeds 1]',
   )
   process.exitCode = 1

@@ -42,6 +42,8 @@ export interface WorldOptions {
   readonly links?: Partial<LinkHabits>
   readonly limits?: Partial<TrafficLimits>
   readonly wallStartMs?: number
+  /** The monotonic clock of each process, and with it its timers, runs too fast or too slow by this share. */
+  readonly clockRateSpread?: number | undefined
 }
 
 const WALL_START_MS = 1_750_000_000_000
@@ -64,6 +66,7 @@ export class SimulatedWorld implements Stage {
   /** Called after every event. */
   afterStep: (() => void) | undefined
   private readonly wallStartMs: number
+  private readonly clockRateSpread: number
   private readonly hosts = new Map<Address, SimulatedHost>()
   /** The process that owns the timers of the script: it never ends. */
   private readonly script: SimulatedLife
@@ -77,6 +80,7 @@ export class SimulatedWorld implements Stage {
     this.network = new SimulatedNetwork(new SimulatedRandom(options.seed, NETWORK_SALT), options.links ?? {})
     this.limits = { ...TRAFFIC_LIMITS, ...options.limits }
     this.wallStartMs = options.wallStartMs ?? WALL_START_MS
+    this.clockRateSpread = options.clockRateSpread ?? 0
     this.rng = new SimulatedRandom(options.seed, SCRIPT_SALT)
     this.script = new SimulatedLife(new SimulatedHost('script', SCRIPT_SALT), this.rng)
   }
@@ -94,10 +98,11 @@ export class SimulatedWorld implements Stage {
     const host = this.hostOf(address)
     if (options.skew !== undefined) host.setSkew(this.nowMs, options.skew)
     const life = this.lifeOf(host)
+    const rate = 1 + (life.monotonicZeroMs % 2 === 0 ? 1 : -1) * this.clockRateSpread
     return {
-      monotonicMs: () => this.nowMs + life.monotonicZeroMs,
+      monotonicMs: () => this.nowMs * rate + life.monotonicZeroMs,
       wallMs: () => Math.floor(this.wallStartMs + this.nowMs + host.skewMs(this.nowMs)),
-      after: (delayMs, run) => setTimer(this, life, delayMs, run),
+      after: (delayMs, run) => setTimer(this, life, delayMs / rate, run),
       random: () => life.rng.random(),
       randomBytes: (count) => life.rng.randomBytes(count),
       sendDatagram: (to, bytes) => sendDatagram(this, life, this.hosts.get(to), bytes),

@@ -23,6 +23,7 @@ export const LAYERS: readonly (readonly string[])[] = [
   ['src/replication/reads/', 'src/replication/rebalance/'],
   ['src/replication/recovery/', 'src/replication/anti-entropy/'],
   ['src/replication/atomic/'],
+  ['src/replication/leases/'],
   ['src/routing/forwarding.ts src/routing/forwarding/', 'src/routing/slot-ranges.ts'],
   ['src/routing/pubsub/', 'src/routing/blocking/'],
   ['src/routing/internal-commands/'],

@@ -47,6 +47,7 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['busy', `data --kinds ${HELD_UP}`, 6, 100],
   ['operator', 'data --operator --chaos 40', 7, 140],
   ['forgetting', 'forgetting', 2, 60],
+  ['leases', 'leases', 20, 400],
   ['edges', 'data --edges 4', 4, 60],
 ]
 

@@ -117,6 +117,7 @@ export class ZombieCheck {
     this.counters.removed++
     space.forcedVersion = version
     space.forcedTerm = term
+    space.onUnreplicated?.(space.slotOfRef(this.#keyState.ref))
     space.remove(this.#keyState.ref)
     space.forcedVersion = 0
     space.forcedTerm = 0

@@ -49,7 +49,7 @@ export class AtomicWrites implements TailHooks, BatchHooks {
     this.tails = new Tails(given.space, given.roles.isTogether, {
       onNewTerm: (scope) => {
         this.marker.update()
-        this.copies.forget(scope)
+        this.copies.forget(this.tails.isTogether ? undefined : scope)
       },
       onRolledBack: (scope, keys) => this.#onRolledBack(scope, keys),
     })
@@ -92,7 +92,6 @@ export class AtomicWrites implements TailHooks, BatchHooks {
   }
 
   onEntry(slot: number, term: number): void {
-    this.copies.forget(this.tails.scopeOf(slot))
     this.onEffect(slot, term)
   }
 

@@ -6,12 +6,14 @@
  * reply includes everything that they will ever have confirmed with this owner's help. Effects that still wait for a
  * whole entry could yet be confirmed: a claim of their slot is granted only after that entry has arrived.
  */
+
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { carriedBytesMax } from '../../transport/frame.ts'
 import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
+import type { StableWrites } from '../ownership/context.ts'
 import { KeyNames, READ_AUTHORITATIVE, READ_VERSIONS } from '../peer-port.ts'
 import {
   dropIfOversized,
@@ -52,6 +54,7 @@ export interface AnswerLimits {
 }
 
 export interface AnswerParts extends OwnerParts {
+  readonly leases?: StableWrites
   /** The slots that this node no longer owns (rebalance/migrating-slots.ts). */
   readonly migrating: { isHeld(slot: number): boolean; neededPastOwners(slot: number): boolean }
   /** Do effects on this slot wait for a whole entry here? */
@@ -91,11 +94,13 @@ export class OwnerReplies {
     this.#out.f64(this.#meanSlotBytes())
     this.#owners = null
     const outclaimed: number[] = []
+    let isClaim = false
     const question = new QueryReader(input)
     const answer = new AnswerWriter(this.#out)
     const marks = space.tombstones?.purgeMarks
     while (question.next()) {
       const { claimTerm, slot } = question
+      isClaim ||= claimTerm !== 0
       let flags = this.#ownershipOf(slot)
       if (flags === 0) flags = this.#formerOwnershipOf(slot)
       else if (claimTerm !== 0) flags |= this.#grant(slot, from.peer.id, claimTerm, outclaimed)
@@ -115,7 +120,11 @@ export class OwnerReplies {
     }
     answer.end()
     if (question.isBroken) from.fail(correlation, 'not a list of slots')
-    else from.answer(correlation, [], this.#out.bytes, 0, this.#out.length)
+    else if (isClaim && this.#parts.leases?.isHolding) {
+      // The claimant must not write while a lease of this node is valid (rule 5 of granted-leases.ts).
+      const reply = this.#out.copy()
+      this.#parts.leases.whenStable(() => from.answer(correlation, [], reply))
+    } else from.answer(correlation, [], this.#out.bytes, 0, this.#out.length)
     if (outclaimed.length === 0) return
     this.counters.outclaimed += outclaimed.length
     this.#parts.onOutclaimed(outclaimed)

@@ -13,6 +13,14 @@ import type { CompleteSlots } from './complete-slots.ts'
 import type { PastOwners } from './past-owners.ts'
 import type { SlotRoles } from './slot-roles.ts'
 
+/** While replicas hold leases, nothing may show a write before they have it (leases/granted-leases.ts). */
+export interface StableWrites {
+  /** False: nothing has to wait. */
+  readonly isHolding: boolean
+  /** Calls `run` when all writes until the end of this round are stable, in the order of the calls. Perhaps within the call. */
+  whenStable(run: () => void): void
+}
+
 /** Its functions may be called without their object. */
 export interface MeshContext {
   readonly selfId: string

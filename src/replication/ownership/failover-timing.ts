@@ -18,5 +18,8 @@ export const FLUX_MS = 3000
 /** A node whose process stood still for this long may have been replaced. Above any stall of a healthy node. */
 export const PAUSE_MS = 1500
 
+/** How long a replica may answer reads (leases/granted-leases.ts). A write waits so long for one that freezes. */
+export const LEASE_MS = 90
+
 /** All requests wait for a joint claim, so other digest queries are put off for this long after a change of owners. */
 export const JOINT_CLAIM_MS = 300

@@ -138,12 +138,7 @@ export class SlotRoles {
     const recovered = new Set<number>()
     let hasLapses = false
     for (let group = 0; group < this.groups.length; group++) {
-      const { peerIds, acksForQuorum } = this.groups[group]!
-      let heard = 0
-      for (const id of peerIds) {
-        if (this.#belief.mayHold(id) && this.#belief.heardMs(id) >= oldestMs) heard++
-      }
-      const isLapsed = heard < acksForQuorum
+      const isLapsed = !this.#hasHeardQuorum(this.groups[group]!, oldestMs)
       if (isLapsed && this.#lapsed[group] === 0) {
         this.counters.lapses++
         this.onNews(nowMs)
@@ -156,6 +151,17 @@ export class SlotRoles {
     this.isInFlux = nowMs - this.#newsMs < FLUX_MS
     // The owners that were out of reach may have followed another primary meanwhile.
     if (recovered.size > 0) this.#recoverWhere((slot) => recovered.has(this.groupOf[slot]!))
+  }
+
+  /** Has this node heard a quorum of the owners of each of its slots since then? */
+  hasHeardQuorums(oldestMs: number): boolean {
+    return !this.hasLapses && this.groups.every((group) => this.#hasHeardQuorum(group, oldestMs))
+  }
+
+  #hasHeardQuorum({ acksForQuorum, peerIds }: Group, oldestMs: number): boolean {
+    let heard = 0
+    for (const id of peerIds) if (this.#belief.mayHold(id) && this.#belief.heardMs(id) >= oldestMs) heard++
+    return heard >= acksForQuorum
   }
 
   /** A node came, went or fell silent. */

@@ -8,6 +8,10 @@
  *
  *   commands -> end of the event-loop round -> { u16 slot | u32 term }* to each owner -> refused slots -> replies leave
  *
+ * Two kinds of replies need no request (`joinWithoutRound`), because their votes come anyway. A coordinator that is an owner votes
+ * with the request that it forwards. And while all slots are together, the owners that confirm a write vote for what the same
+ * request has read.
+ *
  * No bytes per key are sent. One request to the same owners is under way at a time; commands that run meanwhile share
  * the next one. Votes count for the owners and the term at the moment the command ran, never for later ones.
  */
@@ -34,7 +38,7 @@ import { isForgettable } from '../writes/zombie-rule.ts'
 import type { ReadRepair } from './read-repair.ts'
 
 export interface ReadIndexParts extends VoteParts {
-  readonly batches: Pick<Batches, 'hasTouched' | 'forgetTouched' | 'joinWaiting'>
+  readonly batches: Pick<Batches, 'hasTouched' | 'forgetTouched' | 'joinWaiting' | 'touchUnconfirmed'>
   readonly completeSlots: Pick<CompleteSlots, 'isShared'>
   readonly readRepair: Pick<ReadRepair, 'compare'>
   /** An owner has promised the slot under this term. */
@@ -146,6 +150,43 @@ export class ReadIndex {
     for (const { name, slot } of this.#late) this.#resolve(name, slot, barrier, this.#wantsAll)
     this.forget()
     this.#parts.wake()
+  }
+
+  /**
+   * True: the votes on the noted reads come without a request, and the batches that a quorum must hold are touched. `voterId`: the
+   * coordinator, if it had promised the request's slot to this node when it had the request. Any later primary needs a promise of
+   * that node or of this one, so it had confirmed nothing by then.
+   */
+  joinWithoutRound(isWrite: boolean, voterId: string | undefined): boolean {
+    const { batches, claims, roles, space } = this.#parts
+    const slots = this.#slots
+    const slot = slots[0]!
+    const isServed = roles.roles[slot] === SERVING && claims.termOf(slot) === space.terms[slot]
+    if (!isServed || this.#wantsAll || this.#late.length > 0 || (!roles.isTogether && slots.length > 1))
+      return false
+    const { acksForQuorum, peerIds } = roles.groups[roles.groupOf[slot]!]!
+    const hasVote = voterId !== undefined && acksForQuorum === 1 && peerIds.includes(voterId)
+    if (!hasVote && !(isWrite && roles.isTogether)) return false
+    for (const peerId of peerIds)
+      if (this.#lacksMarks(peerId) && (!hasVote || peerId === voterId)) return false
+    batches.touchUnconfirmed(slot)
+    this.counters.replies++
+    this.forget()
+    return true
+  }
+
+  /** A flush leaves no effects: an owner that missed it learns of it from marks in a request for votes. */
+  #lacksMarks(peerId: string): boolean {
+    const mark = this.#latestMark
+    return mark !== 0 && mark > (this.#marksSent.get(peerId) ?? 0)
+  }
+
+  get #latestMark(): number {
+    const versions = this.#parts.space.tombstones?.flushVersion
+    let mark = 0
+    if (versions !== undefined)
+      for (let at = 0; at < versions.length; at++) if (versions[at]! > mark) mark = versions[at]!
+    return mark
   }
 
   forget(): void {
@@ -292,7 +333,8 @@ export class ReadIndex {
     const { peerIds } = group
     const first = peerIds.includes(this.#quickest) ? [this.#quickest] : []
     const owners = [...first, ...peerIds.filter((id) => id !== this.#quickest)]
-    const spare = owners.splice(wantsAll ? owners.length : group.acksForQuorum)
+    const needsAll = wantsAll || peerIds.some((id) => this.#lacksMarks(id) && this.#parts.mayAnswer(id))
+    const spare = owners.splice(needsAll ? owners.length : group.acksForQuorum)
     const sinceMs = this.#parts.clock.monotonicMs()
     const round: Round = { group, wantsAll, readings, sinceMs, spare, answers: 0, failures: 0, isHeld: false }
     this.#rounds.add(round)
@@ -319,12 +361,10 @@ export class ReadIndex {
   }
 
   #send(peerId: string, round: Round): void {
-    const { tombstones } = this.#parts.space
     const body = this.#body
     body.clear()
-    // A flush leaves no effects: an owner that missed it learns of it from these marks.
-    const mark = tombstones === null ? 0 : Math.max(...tombstones.flushVersion)
-    const hasMarks = mark > (this.#marksSent.get(peerId) ?? 0)
+    const mark = this.#latestMark
+    const hasMarks = this.#lacksMarks(peerId)
     if (hasMarks) writeMarks(this.#parts.space, body)
     for (const { slot, term } of round.readings) {
       body.u16(slot)

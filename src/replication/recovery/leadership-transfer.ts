@@ -10,15 +10,17 @@
  * Without this, owners would promise the slots to the new primary while effects and votes of the old primary are on their
  * way, and then reject them. If the old primary does not reply in time, the claim alone deposes it (claims.ts).
  */
+
 import { assertionFailed } from '../../assertion.ts'
 import { verbs } from '../../transport/verbs.ts'
-import type { OwnerContext } from '../ownership/context.ts'
+import type { OwnerContext, StableWrites } from '../ownership/context.ts'
 import { RECOVERING, SERVING } from '../ownership/slot-roles.ts'
 import type { ReadIndex } from '../reads/read-index.ts'
 import type { Batches } from '../writes/batches.ts'
 import { Barrier } from '../writes/reply-barrier.ts'
 
 export interface TransferOfLeadershipParts extends OwnerContext {
+  readonly leases?: StableWrites
   readonly batches: Batches
   readonly readIndex: ReadIndex
   /** This peer has complete copies of all its slots, and may become a primary. */
@@ -48,7 +50,8 @@ export class LeadershipTransfer {
       if (fields[1] === true) this.#parts.onReady(id)
       if (fields[0] !== this.#parts.fingerprint()) return from.fail(correlation, 'placement differs')
       if (fields[1] === true) this.#yieldTo(id)
-      this.#finish(() => from.answer(correlation, []))
+      const answer = (): void => from.answer(correlation, [])
+      this.#finish(() => (parts.leases === undefined ? answer() : parts.leases.whenStable(answer)))
     })
   }
 

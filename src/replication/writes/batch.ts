@@ -42,6 +42,11 @@ export class Batch {
     return this.#acks + this.#nays >= this.group.peerIds.length
   }
 
+  /** A peer has refused or missed the batch. */
+  get isMissed(): boolean {
+    return this.#nays > 0
+  }
+
   /** Can a quorum still confirm this batch, or has it already? */
   get mayBeConfirmed(): boolean {
     return this.group.peerIds.length - this.#nays >= this.group.acksForQuorum

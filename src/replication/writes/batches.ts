@@ -41,6 +41,8 @@ export interface EffectFrame {
   length: number
   /** Bytes of marks behind the effects (atomic/tail-codec.ts). */
   marksLength: number
+  /** All holders of leases, except this peer, have the batches up to this one. */
+  stable: number
 }
 
 /** Marks the batches that replicas must apply as a whole (atomic/primary-tails.ts). */
@@ -49,6 +51,18 @@ export interface BatchMarker {
   update(): void
   /** The batch is about to leave: writes its marks behind the effects. */
   mark(batch: Batch): void
+}
+
+/** The replicas that answer reads (leases/granted-leases.ts). */
+export interface LeaseHolders {
+  /** By slot: its last batch. */
+  readonly batchOf: Float64Array
+  /** This frame is about to leave. True: the peer holds a lease, and a reply waits for its acknowledgement. */
+  awaits(peerId: string, number: number): boolean
+  /** `sending`: the batch that is leaving now. */
+  stableFor(peerId: string, sending?: number): number
+  onAcknowledged(peerId: string, upTo: number): void
+  revoke(peerId: string): void
 }
 
 /** What the batches send and report. */
@@ -93,6 +107,8 @@ export class Batches {
   limits: BatchLimits
   /** The slot of the latest effect. */
   lastSlot = 0
+  /** Null while no replica holds a lease. */
+  holders: LeaseHolders | null = null
   readonly #ports: BatchPorts
   readonly #lanes = new Map<string, Lane>()
   readonly #waiting: Batch[] = []
@@ -118,6 +134,7 @@ export class Batches {
     bytes: Buffer.alloc(0),
     length: 0,
     marksLength: 0,
+    stable: 0,
   }
 
   constructor(ports: BatchPorts, limits: BatchLimits = { ...BATCH_LIMITS }) {
@@ -132,6 +149,16 @@ export class Batches {
 
   get lastSent(): number {
     return this.#lastSent
+  }
+
+  /** Of the latest batch, which may still be open. */
+  get lastNumber(): number {
+    return this.#last
+  }
+
+  /** The last frame that was meant for this peer on its present link; 0: none. */
+  lastTo(peerId: string): number {
+    return this.#lanes.get(peerId)?.last ?? 0
   }
 
   /** Has the peer yet to reply to a batch up to this one? */
@@ -173,9 +200,23 @@ export class Batches {
   writerFor(slot: number): ByteWriter {
     const batch = this.openFor(slot)
     this.lastSlot = slot
+    if (this.holders !== null) this.holders.batchOf[slot] = batch.number
+    this.#touch(batch)
+    return batch.writer
+  }
+
+  #touch(batch: Batch): void {
     const touched = this.#touched
     if (touched.length === 0 || touched[touched.length - 1] !== batch) touched.push(batch)
-    return batch.writer
+  }
+
+  /** A reply may show any write to the owners of this slot: all batches that no quorum has confirmed yet count as touched. */
+  touchUnconfirmed(slot: number): void {
+    const number = this.#groupOf[slot]!
+    this.#dropConfirmed()
+    for (const batch of this.#unconfirmed) if (batch.group === this.#groups[number]) this.#touch(batch)
+    const open = this.#open[number]
+    if (open) this.#touch(open)
   }
 
   haveSameOwners(slot: number, other: number): boolean {
@@ -190,8 +231,8 @@ export class Batches {
   /** The last touched batch, if this peer's copy of all touched batches and this node's own are a quorum; else 0. */
   lastSharedWith(peerId: string): number {
     let last = 0
-    for (const { group, number } of this.#touched) {
-      if (group.acksForQuorum > 1 || !group.peerIds.includes(peerId)) return 0
+    for (const { group, isMissed, number } of this.#touched) {
+      if (isMissed || group.acksForQuorum > 1 || !group.peerIds.includes(peerId)) return 0
       last = Math.max(last, number)
     }
     return last
@@ -279,6 +320,7 @@ export class Batches {
     }
     if (lane.batches.length + lane.late.size === 0 ? lane.bytes !== 0 : lane.bytes < 0)
       assertionFailed('The unconfirmed bytes are those of the batches in flight.', { bytes: lane.bytes })
+    this.holders?.onAcknowledged(peerId, upTo)
     this.#dropFinished()
   }
 
@@ -294,7 +336,6 @@ export class Batches {
 
   /** Fails barriers that have waited too long. The batches stay: their peers may still acknowledge, or leave. */
   onTick(nowMs: number): void {
-    // A reminder has a higher number than an open batch. Its acknowledgement would confirm that batch before it has arrived.
     if (this.#openGroups.length === 0)
       for (const [peerId, lane] of this.#lanes) this.#remind(peerId, lane, nowMs)
     for (const batch of this.#waiting) {
@@ -310,6 +351,16 @@ export class Batches {
   #remind(peerId: string, lane: Lane, nowMs: number): void {
     const oldest = lane.batches[lane.next]
     if (oldest === undefined || !lane.reminder.remindIfDue(oldest.sentMs, nowMs)) return
+    this.remindNow(peerId)
+    this.counters.reminders++
+  }
+
+  /** Sends an empty frame, which the peer acknowledges at once. */
+  remindNow(peerId: string): void {
+    const lane = this.#laneOf(peerId)
+    const oldest = lane.batches[lane.next]
+    // A reminder has a higher number than an open batch. Its acknowledgement would confirm that batch before it has arrived.
+    if (oldest === undefined || this.#openGroups.length > 0) return
     const frame = this.#frame
     frame.number = this.#lastSent = ++this.#last
     frame.previous = lane.last
@@ -318,8 +369,9 @@ export class Batches {
     frame.isUrgent = true
     frame.length = 0
     frame.marksLength = 0
+    frame.stable = this.holders?.stableFor(peerId) ?? 0
+    this.holders?.awaits(peerId, frame.number)
     if (this.#ports.sendEffects(peerId, frame)) lane.last = frame.number
-    this.counters.reminders++
   }
 
   #begin(group: number): Batch {
@@ -352,8 +404,10 @@ export class Batches {
       frame.number = batch.number
       frame.previous = lane.last
       frame.floor = floorOf(lane, batch)
-      frame.isAwaited = isAwaited
-      frame.isUrgent = isAwaited && (batch.wantsAll || this.#isQuick(peerId, group))
+      const isHolder = this.holders?.awaits(peerId, batch.number) === true
+      frame.isAwaited = isAwaited || isHolder
+      frame.isUrgent = isHolder || (isAwaited && (batch.wantsAll || this.#isQuick(peerId, group)))
+      frame.stable = this.holders?.stableFor(peerId, batch.number) ?? 0
       frame.bytes = writer.bytes
       frame.marksLength = marksLength
       frame.length = length
@@ -364,6 +418,7 @@ export class Batches {
       } else {
         // The next frame names this batch, so the peer learns that its copy has a hole.
         if (lane.last !== 0) lane.last = batch.number
+        this.holders?.revoke(peerId)
         this.#miss(peerId, batch)
       }
     }
@@ -397,7 +452,7 @@ export class Batches {
     const batches = this.#unconfirmed
     let kept = 0
     for (const batch of batches) if (batch.isInQuestion) batches[kept++] = batch
-    batches.length = kept
+    while (batches.length > kept) batches.pop()
   }
 
   #answer(peerId: string, batch: Batch, { refusals, lost }: Acknowledgement): void {

@@ -43,6 +43,7 @@ export interface WriteListeners {
   readonly unconfirmed: UnconfirmedWrites
   readonly readIndex: { onLost(bytes: Buffer, length: number): void }
   readonly atomic: TailHooks & BatchHooks
+  readonly held: { onNews(primaryId: string, stable: number): void }
   readonly tracer: {
     beforeSend(peerId: string, batch: number): void
     beforeApply(peerId: string, batch: number): readonly Span[] | undefined
@@ -131,7 +132,8 @@ export class EffectFrames {
       start,
       end,
     }
-    const { atomic } = this.#listeners
+    const { atomic, held } = this.#listeners
+    held.onNews(sender, fields[5] as number)
     if (end === marksEnd && !atomic.isWaiting(sender)) this.apply(batch, null)
     else atomic.onBatch(batch, marksEnd)
   }
@@ -216,7 +218,7 @@ export class EffectFrames {
     const link = this.#parts.pool.to(peerId)
     context.isFlushDelayed = !isUrgent
     this.#listeners.tracer?.beforeSend(peerId, number)
-    const fields = [number, previous, floor, isAwaited, length]
+    const fields = [number, previous, floor, isAwaited, length, frame.stable]
     const isSent = link?.send(verbs.effects, fields, bytes, 0, length + marksLength) ?? false
     context.isFlushDelayed = false
     if (isSent && !isUrgent) {

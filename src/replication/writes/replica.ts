@@ -89,6 +89,8 @@ type Origin = 'pulled' | 'sent' | 'confirmed'
 export class Replica {
   readonly limits: ReplicaLimits = { driftMsMax: 120_000, exceptionsMax: 1024 }
   readonly pulls = new MissingEntries()
+  /** By slot: the last batch of its primary that has changed it (leases/held-leases.ts). */
+  readonly batchOf = new Float64Array(SLOT_COUNT)
   readonly counters = {
     applied: 0,
     gaps: 0,
@@ -143,6 +145,7 @@ export class Replica {
       const reason = this.#takeEffect(input, admit, admittedTerm, nowMs)
       if (reason === null) {
         result.applied++
+        this.batchOf[this.#slot] = batch.number
         if (admittedTerm === 0 && this.#ports.isInformed?.(this.#slot) === false)
           this.#withheld.add(this.#slot, batch.sender, received, batch.number, this.#replay.term)
       } else if (reason === 'gap' && this.#letWait(batch, received, index)) result.waiting++
@@ -180,6 +183,11 @@ export class Replica {
   /** Has this replica applied all that the sender sent up to this batch, and may it confirm that? */
   hasApplied(sender: string, batch: number): boolean {
     return this.#bySender.get(sender)?.isWholeUpTo(batch) ?? false
+  }
+
+  /** The last batch that has come from the sender, whatever has become of it. */
+  receivedUpTo(sender: string): number {
+    return this.#bySender.get(sender)?.upTo ?? 0
   }
 
   acknowledgementFor(sender: string): Acknowledgement {
@@ -240,6 +248,7 @@ export class Replica {
   #clearUpTo(database: number, version: number): void {
     const { entries, index, tombstones } = this.#space
     tombstones?.onFlush(database, version)
+    this.#space.onUnreplicated?.()
     const doomed: number[] = []
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       doomed.length = 0
@@ -392,6 +401,7 @@ export class Replica {
     if (refusal !== null) return refusal
     if (!this.#ports.noteTerm(slot, term)) return 'skewed'
     this.tails?.onEntry(slot, term)
+    this.#space.onUnreplicated?.(slot)
     return this.#applyRead(bytes, nowMs)
   }
 

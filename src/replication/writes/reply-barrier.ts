@@ -12,6 +12,8 @@ import { assertionFailed } from '../../assertion.ts'
 
 const IS_WRITE = 1
 const WANTS_ALL = 2
+/** A read that waits for batches in place of votes. */
+const JOINS_BATCHES = 4
 
 export interface BarrierOwner {
   onConfirmed(): void
@@ -50,9 +52,9 @@ export class Barrier {
     this.#isSealed = false
   }
 
-  /** The barrier that a write joins: this one, or the one inside it for level ALL. */
-  at(wantsAll: boolean): Barrier {
-    if (!wantsAll) return this
+  /** The barrier that a reply joins (`waitOf`): this one, or the one inside it for level ALL. */
+  at(wait: number): Barrier {
+    if ((wait & WANTS_ALL) === 0) return this
     if (this.#forAll !== null) return this.#forAll
     const ended = (): void => this.onBatchConfirmed()
     this.expectOneMore()
@@ -63,7 +65,7 @@ export class Barrier {
   /** Is a reply wrong that has waited for this (`waitOf`)? */
   hasFailed(wait: number): boolean {
     const barrier = (wait & WANTS_ALL) === 0 ? this : (this.#forAll ?? this)
-    return isWriteWait(wait) ? barrier.hasOpenWrites : barrier.hasRefusedReads
+    return (wait & (IS_WRITE | JOINS_BATCHES)) === 0 ? barrier.hasRefusedReads : barrier.hasOpenWrites
   }
 
   expectOneMore(): void {
@@ -106,8 +108,8 @@ export class Barrier {
 }
 
 /** What a reply waits for, as one number. */
-export function waitOf(wantsAll: boolean, isWrite: boolean): number {
-  return (wantsAll ? WANTS_ALL : 0) | (isWrite ? IS_WRITE : 0)
+export function waitOf(wantsAll: boolean, isWrite: boolean, joinsBatches = false): number {
+  return (wantsAll ? WANTS_ALL : 0) | (isWrite ? IS_WRITE : 0) | (joinsBatches ? JOINS_BATCHES : 0)
 }
 
 export function isWriteWait(wait: number): boolean {

@@ -50,9 +50,9 @@ class ServedWait extends Forwarded {
     this.onBlocked()
   }
 
-  override barrierFor(wantsAll: boolean, isWrite: boolean, batch: number): Barrier {
+  override barrierFor(wait: number, batch: number): Barrier {
     this.onServing()
-    const barrier = super.barrierFor(wantsAll, isWrite, batch)
+    const barrier = super.barrierFor(wait, batch)
     // The client's node may fail to apply the batch, and then waits for the confirmed reply.
     barrier.isAwaited = true
     return barrier

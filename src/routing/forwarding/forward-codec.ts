@@ -1,11 +1,11 @@
 /**
  * Forward codec [Rule]: requests on their way to the primary of their keys, and the replies on their way back.
  *
- *   requests   u32 count | u32 frame | { u8 database | u32 client flags }* | raw requests, one behind the other
+ *   requests   u32 count | u32 frame | { u16 head | u32 client flags }*    | raw requests, one behind the other
  *   replies    u32 count | { u32 length }*                                 | raw replies, one behind the other
  *   early      u32 2^32 - 1 | f64 batch | f64 number                       | replies
  *
- * Requests and replies travel as protocol bytes and are not encoded anew. The client flags tell the primary what it must
+ * A head is the database and some flags. Requests and replies travel as protocol bytes and are not encoded anew. The client flags tell the primary what it must
  * know of the client: its protocol, whether its reads refresh the access clock, its consistency levels, and a number that
  * tells it from other clients. A reply of length DEFERRED comes later (reply-backlog.ts). Early replies are valid once the
  * coordinator has applied a batch; else it asks for their outcome by number (early-replies.ts).
@@ -17,15 +17,17 @@ import type { ByteWriter } from '../../store/byte-writer.ts'
 
 /** Count of requests, and number of the frame. */
 const PREFIX_BYTES = 8
-const HEAD_BYTES = 5
-/** Flag in the database byte: the request changes nothing, so it may run again or not at all. */
+const HEAD_BYTES = 6
+/** Flag in the head: the request changes nothing, so it may run again or not at all. */
 const IS_READ = 128
-/** Flag in the database byte: another primary fell silent while it may have run this request. */
+/** Flag in the head: another primary fell silent while it may have run this request. */
 const IS_FAILOVER = 64
-/** Flag in the database byte: the request has come back before, so its coordinator holds the client (client-order.ts). */
+/** Flag in the head: the request has come back before, so its coordinator holds the client (client-order.ts). */
 const IS_RETRY = 32
-/** Flag in the database byte: the write goes to the next primary if it leaves no trace (in-doubt-frames.ts). */
+/** Flag in the head: the write goes to the next primary if it leaves no trace (in-doubt-frames.ts). */
 export const IS_REPEATABLE = 16
+/** Flag in the head: the coordinator has promised the slot of the request to the receiver (read-index.ts). */
+export const HAS_VOTE = 256
 const DEFERRED = 0xffffffff
 
 const PROTOCOL_3 = 1
@@ -97,17 +99,17 @@ export function headOf(database: number, isWrite: boolean, isFailover: boolean, 
 }
 
 export function writeHead(head: number, clientFlags: number, heads: ByteWriter): void {
-  heads.u8(head)
+  heads.u16(head)
   heads.u32(clientFlags)
 }
 
-/** The database byte of request `i` of a frame. */
+/** The head of request `i` of a frame. */
 export function headAt(heads: Buffer, i: number): number {
-  return heads[i * HEAD_BYTES]!
+  return heads[i * HEAD_BYTES]! | (heads[i * HEAD_BYTES + 1]! << 8)
 }
 
 export function clientFlagsAt(heads: Buffer, i: number): number {
-  return u32At(heads, i * HEAD_BYTES + 1)
+  return u32At(heads, i * HEAD_BYTES + 2)
 }
 
 export function databaseOf(head: number): number {
@@ -176,8 +178,8 @@ export function requestBody(head: number, clientFlags: number, raw: Buffer): Buf
   const body = Buffer.allocUnsafe(PREFIX_BYTES + HEAD_BYTES + raw.length)
   body.writeUInt32LE(1, 0)
   body.writeUInt32LE(0, 4)
-  body[PREFIX_BYTES] = head
-  body.writeUInt32LE(clientFlags, PREFIX_BYTES + 1)
+  body.writeUInt16LE(head & 0xffff, PREFIX_BYTES)
+  body.writeUInt32LE(clientFlags, PREFIX_BYTES + 2)
   raw.copy(body, PREFIX_BYTES + HEAD_BYTES)
   return body
 }

@@ -43,6 +43,8 @@ export interface ForwardItem {
   place: number
   slot: number
   isWrite: boolean
+  /** False: it may use keys of other slots too. */
+  isOneKey: boolean
   /** It is unlikely to end a process (`isPlain` in slot-rule.ts), and it publishes no message. */
   isPlain: boolean
   database: number
@@ -68,6 +70,7 @@ export function newItem(fields?: Partial<ForwardItem>): ForwardItem {
     place: 0,
     slot: 0,
     isWrite: false,
+    isOneKey: false,
     isPlain: false,
     database: 0,
     clientFlags: 0,
@@ -89,7 +92,7 @@ export function clearItem(item: ForwardItem): void {
   item.origin = null
   item.tries = NO_TRIES
   item.trace = undefined
-  item.isPlain = item.isDone = false
+  item.isPlain = item.isOneKey = item.isDone = false
   item.place = item.request = item.order = 0
 }
 

@@ -10,6 +10,9 @@
 import { Args, SlabPool } from '../../../resp/index.ts'
 import type { Dispatch } from '../../commands/dispatch.ts'
 import type { Executor } from '../../commands/execute.ts'
+import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
+import type { HeldLeases } from '../../replication/leases/held-leases.ts'
+import type { Claims } from '../../replication/ownership/claims.ts'
 import type { MeshContext } from '../../replication/ownership/context.ts'
 import type { Replica } from '../../replication/writes/replica.ts'
 import { dropFirst, Spares } from '../../scheduling/spares.ts'
@@ -46,7 +49,7 @@ import { FrameOrder } from './frame-order.ts'
 import { InDoubtFrames } from './in-doubt-frames.ts'
 import { ReplyBacklog } from './reply-backlog.ts'
 import type { ForwardOutcome } from './reply-fetcher.ts'
-import { MALFORMED_FRAME, ServedFrame } from './served-frame.ts'
+import { MALFORMED_FRAME, NO_LEASE, ServedFrame } from './served-frame.ts'
 import { requestIn, wordsOf } from './sub-request-sender.ts'
 import { unwrapped } from './user-wrapper.ts'
 
@@ -55,6 +58,9 @@ export interface ProtocolParts extends MeshContext {
   readonly executor: Executor
   readonly dispatch: Dispatch
   readonly replica: Replica
+  readonly claims: Claims
+  readonly leases: GrantedLeases
+  readonly held: HeldLeases
   readonly tracer: ForwardTracer | null
   memberIds(): Iterable<string>
   /** Calls `run` when this round of the event loop has ended, and no long script runs. */
@@ -121,42 +127,17 @@ export class ForwardProtocol {
   })
 
   constructor(parts: ProtocolParts, listeners: RequestListeners) {
-    const { clock, executor, node, pool, roles, selfId, space } = parts
+    const { clock, executor, leases, pool, roles, space } = parts
     this.#parts = parts
     this.#listeners = listeners
     this.#early = new EarlyReplies(clock.wallMs())
     this.#order = new FrameOrder((peerId) => pool.isUp(peerId))
     this.refused = new RefusedClients(roles, clock.pausableMs)
     this.inDoubt = new InDoubtFrames(parts)
-    this.forwards = new Forwards({
-      ...parts,
-      inDoubt: this.inDoubt,
-      // In a spread mesh every node would have to tell all others of the frames of all others.
-      mayRepeat: () => roles.isTogether && !pool.context.identity.isEdge,
-      request: (peerId, previous, body, length, callback) => {
-        if (peerId === selfId) this.#runLocally(body, length, callback)
-        else this.#request(peerId, previous, body, length, callback)
-      },
-      fetchReplies: (peerId, client, bytes, lengthMax, callback) => {
-        pool.request(peerId, verbs.fetch, [client, bytes, lengthMax], NOTHING, DEADLINE_MS, relayTo(callback))
-        parts.wake()
-      },
-      connectionOf: (client) => this.sessionOf(client)?.connection,
-      primaryId: (slot) => roles.primaryId(slot),
-      withScript: (request) => withScript(node.scripting.cache, request),
-      divide: (item, request) => listeners.scatterGather.divide(item, request),
-      disconnect: (client) => {
-        const session = roles.isTogether ? this.sessionOf(client) : undefined
-        if (session === undefined || session.isHttp) return false
-        // The first call sends the replies that are ready.
-        session.connection.closeAfterFlush()
-        session.connection.destroy('error')
-        return true
-      },
-      onRoom: () => listeners.router.onRoom(),
-    })
+    this.forwards = this.#makeForwards()
     this.host = {
       slabs: new SlabPool(SLABS_MAX, SLAB_BYTES),
+      leases,
       userOf: (peerId) => this.userOf(peerId),
       onRequest: (session, args) => this.#onRequest(session, this.#unwrap(session, args)),
       onAhead: (scan) => space.ahead.expect(scan),
@@ -176,6 +157,42 @@ export class ForwardProtocol {
       give: (buffer) => this.host.slabs.give(buffer),
     })
     this.#bind(parts.handlers)
+  }
+
+  #makeForwards(): Forwards {
+    const parts = this.#parts
+    const { claims, node, pool, roles, selfId } = parts
+    return new Forwards({
+      ...parts,
+      inDoubt: this.inDoubt,
+      // In a spread mesh every node would have to tell all others of the frames of all others.
+      mayRepeat: () => roles.isTogether && !pool.context.identity.isEdge,
+      votesFor: (peerId, slot) =>
+        roles.isTogether && roles.ownsAll
+          ? claims.jointTermOf(peerId) !== 0
+          : roles.owns(slot) && claims.isInformed(slot) && claims.holderOf(slot) === peerId,
+      request: (peerId, previous, body, length, callback) => {
+        if (peerId === selfId) this.#runLocally(body, length, callback)
+        else this.#request(peerId, previous, body, length, callback)
+      },
+      fetchReplies: (peerId, client, bytes, lengthMax, callback) => {
+        pool.request(peerId, verbs.fetch, [client, bytes, lengthMax], NOTHING, DEADLINE_MS, relayTo(callback))
+        parts.wake()
+      },
+      connectionOf: (client) => this.sessionOf(client)?.connection,
+      primaryId: (slot) => roles.primaryId(slot),
+      withScript: (request) => withScript(node.scripting.cache, request),
+      divide: (item, request) => this.#listeners.scatterGather.divide(item, request),
+      disconnect: (client) => {
+        const session = roles.isTogether ? this.sessionOf(client) : undefined
+        if (session === undefined || session.isHttp) return false
+        // The first call sends the replies that are ready.
+        session.connection.closeAfterFlush()
+        session.connection.destroy('error')
+        return true
+      },
+      onRoom: () => this.#listeners.router.onRoom(),
+    })
   }
 
   /** A peer with an edge key may do what the user of that key may. All other peers have checked their clients themselves. */
@@ -235,7 +252,7 @@ export class ForwardProtocol {
       }
       this.#outOfOrder.clear()
       writeOutOfOrder(this.#order.lastOf(id, birth), this.#outOfOrder)
-      from.answer(correlation, [], this.#outOfOrder.bytes, 0, this.#outOfOrder.length)
+      from.answer(correlation, NO_LEASE, this.#outOfOrder.bytes, 0, this.#outOfOrder.length)
       this.#parts.wake()
     })
     table.bind('outcome', (from, { correlation, fields }) => {
@@ -287,7 +304,8 @@ export class ForwardProtocol {
     call.callback = null
     this.#calls.give(call)
     if (outcome.kind === 'failed') return relayTo(callback)(outcome)
-    const { bytes, end } = outcome
+    const { bytes, end, fields } = outcome
+    if (fields[0] !== 0) this.#parts.held.onNews(peerId, fields[1] as number, fields[0] as number)
     const lastTaken = lastTakenOf(bytes, outcome.start, end)
     if (lastTaken !== undefined) return callback({ kind: 'out-of-order', lastTaken })
     const early = earlyOf(bytes, outcome.start, end)

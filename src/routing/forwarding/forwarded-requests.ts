@@ -16,7 +16,8 @@ import {
   SlabPool,
 } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
-import { Barrier, type BarrierOwner, isWriteWait, waitOf } from '../../replication/writes/reply-barrier.ts'
+import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
+import { Barrier, type BarrierOwner, isWriteWait } from '../../replication/writes/reply-barrier.ts'
 import { empty, Spares } from '../../scheduling/spares.ts'
 import { Session, type SessionConnection } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
@@ -28,6 +29,7 @@ import {
   copyHeads,
   countOf,
   databaseOf,
+  HAS_VOTE,
   hasFailedOver,
   headAt,
   isHttp,
@@ -45,6 +47,10 @@ import { isNotPrimary, markSignal, refuseOrSignal } from './signals.ts'
 
 export interface ForwardedHost {
   readonly slabs: SlabPool
+  readonly leases?: Pick<
+    GrantedLeases,
+    'count' | 'lastNumber' | 'isStable' | 'join' | 'hasOtherHolders' | 'onForwardedWrites'
+  >
   /** The user against which the requests of this peer are checked. */
   userOf(peerId: string): User
   onRequest(session: Session, args: Args): void
@@ -124,6 +130,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   remoteAddress = ''
   /** Null: the requests did not come in a sequence of frames. */
   refused: RefusedClients | null = null
+  /** The replies will name the last batch that the coordinator must have (rule 1 of granted-leases.ts). */
+  namesLastBatch = false
   readonly #host: ForwardedHost
   readonly #respond: RespondForwarded
   /** Null once all requests have been read. */
@@ -144,6 +152,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   /** Other parts may refer to this frame or its session. */
   #isKnownOutside = false
   #sharedBatch = 0
+  #writeCount = 0
   #isSentEarly = false
   #isWaiting = false
   #isRunning = false
@@ -187,7 +196,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     if (!this.isReusable) assertionFailed('A frame is over before the next one takes its place.')
     if (this.#isHeld) this.#barrier.reset()
     this.#isOver = this.#isHeld = this.#isSentEarly = false
-    this.#sharedBatch = 0
+    this.#sharedBatch = this.#writeCount = 0
     empty(this.#ends)
     empty(this.#held)
     empty(this.#waits)
@@ -197,6 +206,11 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   /** Of the request that runs or waits. */
   get requestIndex(): number {
     return this.#ends.length
+  }
+
+  /** The coordinator, if the request that runs has its vote. */
+  get voterId(): string | undefined {
+    return (headAt(this.#heads, this.#ends.length) & HAS_VOTE) === 0 ? undefined : this.remoteAddress
   }
 
   /** Have all requests run? Their writes may still be unconfirmed. */
@@ -234,8 +248,22 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     if (this.#isWaiting) return this.#keepRest()
     if (this.#ends.length < this.#count) return this.#end(undefined)
     this.#giveReader()
+    this.#awaitHolders()
     if (this.#isHeld) this.#barrier.seal()
     else this.#answer()
+  }
+
+  /** Any reply of the frame may show any write, or tell its client that an earlier one is done. */
+  #awaitHolders(): void {
+    const { leases } = this.#host
+    if (this.#writeCount > 0) leases?.onForwardedWrites(this.remoteAddress, this.#writeCount)
+    const exceptId = this.namesLastBatch ? this.remoteAddress : ''
+    if (leases === undefined || leases.count === 0 || leases.isStable(leases.lastNumber, exceptId)) return
+    this.#isHeld = true
+    leases.join(this.#barrier, leases.lastNumber, exceptId)
+    if (!leases.hasOtherHolders(exceptId)) return
+    this.#sharedBatch = 0
+    this.#barrier.isAwaited = true
   }
 
   block(): void {
@@ -254,18 +282,19 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   }
 
   /**
-   * The router calls this for each reply that depends on other owners. `batch`: the reply is confirmed once the coordinator
+   * The router calls this for each reply that depends on other owners (`waitOf`). `batch`: the reply is confirmed once the coordinator
    * has applied all batches up to this one; 0: that is not enough.
    */
-  barrierFor(wantsAll: boolean, isWrite: boolean, batch = 0): Barrier {
+  barrierFor(wait: number, batch = 0): Barrier {
     if (this.#ends.length >= this.#count) assertionFailed('Only a running request joins a barrier.')
     this.#held.push(this.#ends.length)
-    this.#waits.push(waitOf(wantsAll, isWrite))
+    this.#waits.push(wait)
+    if (isWriteWait(wait)) this.#writeCount++
     const isShared = batch > 0 && (!this.#isHeld || this.#sharedBatch > 0)
     this.#sharedBatch = isShared ? Math.max(this.#sharedBatch, batch) : 0
     this.#isHeld = true
     this.#barrier.isAwaited = !isShared
-    return this.#barrier.at(wantsAll)
+    return this.#barrier.at(wait)
   }
 
   onConfirmed(): void {

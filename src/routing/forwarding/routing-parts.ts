@@ -1,9 +1,11 @@
 /**
  * Routing parts [Data]: what the router and the strategies behind it share, besides the context of the node.
  */
+
 import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
 import type { Dispatch } from '../../commands/dispatch.ts'
+import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import type { MeshContext } from '../../replication/ownership/context.ts'
 import type { ReadIndex } from '../../replication/reads/read-index.ts'
 import type { Batches } from '../../replication/writes/batches.ts'
@@ -22,6 +24,7 @@ export interface RoutingParts extends MeshContext {
   readonly batches: Batches
   readonly replica: Replica
   readonly readIndex: ReadIndex
+  readonly leases: GrantedLeases
   readonly copies: ReplicaCopies
   readonly forwards: Forwards
   readonly parking: Parking

@@ -2,9 +2,10 @@
  * Served frame [Machine]: one frame of requests that has come over a link, until its replies have left. The object then serves the
  * next frame, with its session and its lists.
  */
+import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import type { MeshContext } from '../../replication/ownership/context.ts'
 import type { Spares } from '../../scheduling/spares.ts'
-import { type Arrival, type Correspondent, noFields } from '../../transport/link-ports.ts'
+import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
 import type { RefusedClients } from './client-order.ts'
 import type { EarlyReplies } from './early-replies.ts'
 import { frameNumberOf } from './forward-codec.ts'
@@ -13,12 +14,15 @@ import { Forwarded, type ForwardedHost } from './forwarded-requests.ts'
 import type { FrameFlowControl, ReplyBacklog } from './reply-backlog.ts'
 
 export const MALFORMED_FRAME = 'malformed forward frame'
+/** The fields of a reply while no replica holds a lease. */
+export const NO_LEASE = [0, 0]
 
 interface ServedFrameParts extends Pick<MeshContext, 'clock'> {
   readonly host: ForwardedHost
   readonly backlog: ReplyBacklog
   readonly refused: RefusedClients
   readonly early: EarlyReplies
+  readonly leases: GrantedLeases
   readonly tracer: ForwardTracer | null
   readonly spares: Spares<ServedFrame>
 }
@@ -43,6 +47,7 @@ export class ServedFrame {
       this.#recycle()
     })
     this.#forwarded.refused = parts.refused
+    this.#forwarded.namesLastBatch = true
   }
 
   /** The frame is well-formed. True: call `replyEarly` when the effects of this round are on their way. */
@@ -77,8 +82,12 @@ export class ServedFrame {
 
   readonly #answer = (replies: Buffer | undefined, length: number): void => {
     this.#traced?.onReplies(replies, length)
-    if (replies === undefined) this.#from!.fail(this.#correlation, MALFORMED_FRAME, true)
-    else this.#from!.answer(this.#correlation, noFields, replies, 0, length)
+    const from = this.#from!
+    if (replies === undefined) return from.fail(this.#correlation, MALFORMED_FRAME, true)
+    const { leases } = this.#parts
+    const { id } = from.peer
+    const fields = leases.count === 0 ? NO_LEASE : [leases.lastBatchFor(id), leases.stableFor(id)]
+    from.answer(this.#correlation, fields, replies, 0, length)
   }
 
   #recycle(): void {

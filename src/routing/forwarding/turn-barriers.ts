@@ -24,10 +24,12 @@ const SPARES_MAX = 1024
 
 export interface TurnBarriersParts extends RoutingParts {
   /** `isOver`: even reads at level ONE need votes of other owners. `look` checks that before each turn. */
-  readonly lease: { readonly isOver: boolean; look(): void }
+  readonly lease: { readonly isOver: boolean; readonly lookedMs: number; look(): void }
 }
 
 export class TurnBarriers {
+  /** The request that runs only reads one key of this slot; -1: its reply may show any write. */
+  readSlot = -1
   readonly #parts: TurnBarriersParts
   readonly #keys: RequestKeys
   /** Of the turns that run. There are several when a request serves clients that have waited. */
@@ -74,30 +76,46 @@ export class TurnBarriers {
   }
 
   onWritten(session: Session, length: number): void {
-    const { batches, readIndex } = this.#parts
+    const { batches, leases, readIndex } = this.#parts
+    const { connection } = session
+    const forwarded = connection instanceof Forwarded ? connection : undefined
+    const wantsAll = session.writeLevel === 'all'
     if (session.writeLevel === 'one') batches.forgetTouched()
     const isWrite = batches.hasTouched
-    if (!isWrite && !readIndex.hasNoted) return
-    const barrier = this.#barrierOf(session, length, isWrite)
-    if (isWrite) batches.joinTouched(barrier)
-    if (readIndex.hasNoted) readIndex.join(barrier)
+    const isVoted = readIndex.hasNoted && !wantsAll && readIndex.joinWithoutRound(isWrite, forwarded?.voterId)
+    if (batches.hasTouched || readIndex.hasNoted) {
+      const wait = waitOf(wantsAll, isWrite, isVoted)
+      const barrier =
+        forwarded === undefined
+          ? this.#turnFor(session, length, !isWrite).hold(length, wait)
+          : forwarded.barrierFor(
+              wait,
+              wantsAll || readIndex.hasNoted ? 0 : batches.lastSharedWith(forwarded.remoteAddress),
+            )
+      batches.joinTouched(barrier)
+      if (readIndex.hasNoted) readIndex.join(barrier)
+    }
+    if (forwarded !== undefined) return
+    if (isWrite) leases.ownWriteCount++
+    if (leases.count > 0) this.#awaitHolders(session, length)
   }
 
-  #barrierOf(session: Session, length: number, isWrite: boolean): Barrier {
-    const { connection } = session
-    const wantsAll = session.writeLevel === 'all'
-    if (connection instanceof Forwarded) {
-      const { batches, readIndex } = this.#parts
-      const batch = wantsAll || readIndex.hasNoted ? 0 : batches.lastSharedWith(connection.remoteAddress)
-      return connection.barrierFor(wantsAll, isWrite, batch)
-    }
+  /** Rule 1 of granted-leases.ts. A forwarded frame waits as a whole. */
+  #awaitHolders(session: Session, length: number): void {
+    const { leases } = this.#parts
+    const number = this.readSlot === -1 ? leases.lastNumber : leases.batchOf[this.readSlot]!
+    this.readSlot = -1
+    if (!leases.isStable(number)) leases.join(this.#turnFor(session, length, false).barrier, number)
+  }
+
+  /** `length`: where the reply begins. */
+  #turnFor(session: Session, length: number, mayRepeat: boolean): HeldReplies {
     let turn = this.#turnOf(session)
-    if (turn === undefined) {
-      turn = this.#spares.take()
-      turn.begin(connection, length, isWrite ? null : this.#repeat(session))
-      this.#turns.push(turn)
-    }
-    return turn.hold(length, wantsAll, isWrite)
+    if (turn !== undefined) return turn
+    turn = this.#spares.take()
+    turn.begin(session.connection, length, mayRepeat ? this.#repeat(session) : null)
+    this.#turns.push(turn)
+    return turn
   }
 
   /** Keeps the request that has just run and changed nothing, so that it can run again at the slot's new primary. */
@@ -169,10 +187,10 @@ export class HeldReplies implements BarrierOwner {
   }
 
   /** Returns the barrier that the writes and reads of this reply join. */
-  hold(length: number, wantsAll: boolean, isWrite: boolean): Barrier {
+  hold(length: number, wait: number): Barrier {
     this.#distances.push(this.connection!.distanceFrom(this.#place, length))
-    this.#waits.push(waitOf(wantsAll, isWrite))
-    return this.barrier.at(wantsAll)
+    this.#waits.push(wait)
+    return this.barrier.at(wait)
   }
 
   onConfirmed(): void {

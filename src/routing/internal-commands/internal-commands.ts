@@ -22,6 +22,7 @@ import type { CommandRow } from '../../commands/command-row.ts'
 import { commandTableOf } from '../../commands/command-table.ts'
 import { RECOVERING, SERVING } from '../../replication/ownership/slot-roles.ts'
 import { writeLiving } from '../../replication/writes/entry-transfer.ts'
+import { waitOf } from '../../replication/writes/reply-barrier.ts'
 import { empty } from '../../scheduling/spares.ts'
 import type { Resume } from '../../session/clients.ts'
 import type { Session } from '../../session/session.ts'
@@ -227,7 +228,7 @@ export class InternalCommands {
     if (!this.#answerKeys(session, args, true, isMoving ? SENT_BYTES_MAX : undefined)) return
     if (isMoving) batches.hurry()
     batches.flush()
-    if (connection instanceof Forwarded) batches.joinWaiting(connection.barrierFor(false, true))
+    if (connection instanceof Forwarded) batches.joinWaiting(connection.barrierFor(waitOf(false, true)))
   }
 
   #write(session: Session, args: Args, write: () => void): void {

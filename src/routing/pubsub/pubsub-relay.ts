@@ -9,7 +9,9 @@
  * once: if a node does not reply and has no room, its messages are counted as dropped. For the other nodes, publishers wait
  * (message-queues.ts).
  */
+
 import type { Args } from '../../../resp/index.ts'
+import type { StableWrites } from '../../replication/ownership/context.ts'
 import type { MessageRelay } from '../../session/channels.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import type { Session } from '../../session/session.ts'
@@ -21,6 +23,7 @@ export interface RelayPorts extends MessageQueuePorts {
   peers(): Iterable<string>
   /** Sends the frame to edge nodes as well, without flow control. */
   toEdges?(frame: MessageFrame): void
+  readonly leases?: StableWrites
   wake(): void
 }
 
@@ -138,9 +141,18 @@ export class PubsubRelay implements MessageRelay {
     out.bytes.writeUInt32LE(shardCount, 0)
     const frame = new MessageFrame(count, out.bytes, out.length, shardCount)
     outbox.count = outbox.shardCount = 0
+    const { leases } = this.#ports
+    // Messages wait as they do for the subscribers of this node (held-messages.ts).
+    if (outbox === this.#messages && leases?.isHolding) {
+      frame.keep()
+      leases.whenStable(() => this.#offer(frame))
+    } else this.#offer(frame)
+    out.clear()
+  }
+
+  #offer(frame: MessageFrame): void {
     this.queues.offer(this.#ports.peers(), frame)
     this.#ports.toEdges?.(frame)
-    out.clear()
   }
 }
 

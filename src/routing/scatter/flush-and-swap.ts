@@ -58,7 +58,9 @@ export class FlushAndSwap {
     parts.handlers.bind('flush', (from, arrival) => {
       const [number, version] = arrival.fields as [number, number]
       if (number > DATABASE_COUNT) return from.fail(arrival.correlation, 'no such database')
-      from.answer(arrival.correlation, [this.#flushHere(number - 1, version)])
+      const { correlation } = arrival
+      const mark = this.#flushHere(number - 1, version)
+      parts.leases.whenStable(() => from.answer(correlation, [mark]))
     })
     parts.handlers.bind('drain', (from, { correlation }) => {
       const { long } = parts.node.scripting
@@ -69,8 +71,9 @@ export class FlushAndSwap {
       const version = arrival.fields[0] as number
       const isTooNew = wallMsOf(version) > parts.clock.wallMs() + parts.replica.limits.driftMsMax
       const isTaken = !isTooNew && this.order.offer(arrival.body, version)
-      if (isTaken) from.answer(arrival.correlation, [])
-      else from.fail(arrival.correlation, 'malformed database order')
+      const { correlation } = arrival
+      if (isTaken) parts.leases.whenStable(() => from.answer(correlation, []))
+      else from.fail(correlation, 'malformed database order')
       this.#parts.space.hlc.observe(isTaken ? version : 0)
     })
   }
@@ -196,7 +199,11 @@ export class FlushAndSwap {
   }
 
   #end(session: Session, reached: ReadonlySet<string>): void {
-    this.#reply(session, isEnough(this.#parts.roles.table, reached, session.writeLevel) ? undefined : OPEN)
+    const { leases, roles } = this.#parts
+    // The holder of a lease may be among the nodes that were not reached.
+    leases.whenStable(() =>
+      this.#reply(session, isEnough(roles.table, reached, session.writeLevel) ? undefined : OPEN),
+    )
   }
 
   #reply(session: Session, error: string | undefined): void {

@@ -1,0 +1,117 @@
+/**
+ * Lease reads [Machine]: decides if a replica answers a read from its own copy (replication/leases/). The reply must be the one that
+ * the primary would give, so a read is forwarded all the same if
+ *
+ *   it could overtake a request of its client, or a write to its slot that this node has forwarded
+ *   its reply depends on the copy that gives it
+ *   one of its keys is about to expire, or may just have
+ */
+import type { Args } from '../../../resp/index.ts'
+import type { Call } from '../../commands/call.ts'
+import { READONLY } from '../../commands/command.ts'
+import type { CommandRow } from '../../commands/command-row.ts'
+import { commandTableOf } from '../../commands/command-table.ts'
+import type { HeldLeases } from '../../replication/leases/held-leases.ts'
+import { ELSEWHERE, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
+import type { Session } from '../../session/session.ts'
+import type { Eviction } from '../../store/eviction/eviction.ts'
+import type { Forwards } from '../forwarding.ts'
+import { clientFlagsOf, clientOf } from './forward-codec.ts'
+
+const AT_PRIMARY = 0
+const TOUCHES = 1
+/** As in Redis, the command leaves the access word of its keys alone. */
+const PEEKS = 2
+
+/** Reads that are not of the kind TOUCHES. */
+const KINDS: readonly (readonly [kind: number, names: RegExp])[] = [
+  // Each node has its own hash secret: a cursor, and the order in which HVALS matches HKEYS, belong to one copy.
+  [AT_PRIMARY, /^(?:[hsz]scan|hkeys|hvals)$/],
+  // These read the clock, the access word or the encoding.
+  [AT_PRIMARY, /^(?:p?ttl|xpending|xinfo\|.*|object\|.*|memory\|.*|touch)$/],
+  [PEEKS, /^(?:exists|type|p?expiretime)$/],
+]
+
+/** Without a reason to evict by it, OBJECT IDLETIME may be behind by 2 to the power of this many seconds. */
+const IDLE_SHIFT = 3
+
+export interface LeaseReadsParts {
+  readonly call: Call
+  readonly roles: SlotRoles
+  readonly forwards: Pick<Forwards, 'mayHaveOpen' | 'isWriting'>
+  readonly held: Pick<HeldLeases, 'isOn' | 'admit' | 'touch'>
+  readonly evictionSettings: Eviction['settings']
+  /** The monotonic time at the start of the turn, and whether this process has just stood still. */
+  readonly lease: { readonly lookedMs: number; readonly isOver: boolean }
+}
+
+export class LeaseReads {
+  /** Reads that were answered here. */
+  count = 0
+  readonly #parts: LeaseReadsParts
+  /** By the number of the row. */
+  readonly #kinds: Uint8Array
+  readonly #positions: number[] = []
+
+  constructor(parts: LeaseReadsParts) {
+    this.#parts = parts
+    this.#kinds = Uint8Array.from(commandTableOf(parts.call).byNumber, kindOf)
+  }
+
+  /** True: the request runs here and now. Another node is the primary of all its keys. */
+  admits(session: Session, row: CommandRow, args: Args): boolean {
+    const { call, forwards, held, lease } = this.#parts
+    const kind = this.#kinds[row.number]
+    if (kind === AT_PRIMARY || !held.isOn || session.readLevel !== 'one' || lease.isOver) return false
+    if (row.mayWait(args) || forwards.mayHaveOpen(clientOf(clientFlagsOf(session)))) return false
+    const touches = kind === TOUCHES && !session.isNoTouch
+    const positions = this.#positions
+    row.keysOf(call, args, positions)
+    const database = call.space.databaseMap[session.database]!
+    for (let i = 0; i < positions.length; i++)
+      if (!this.#admitsKey(database, args, positions[i]!, touches, i === 0)) return false
+    this.count++
+    return true
+  }
+
+  #admitsKey(
+    database: number,
+    { bytes, ends, starts }: Args,
+    at: number,
+    touches: boolean,
+    isFirst: boolean,
+  ): boolean {
+    const { call, forwards, held, lease, roles } = this.#parts
+    const { nowMs, space } = call
+    const start = starts[at]!
+    const end = ends[at]!
+    const slot = space.ahead.slotOf(bytes, start, end)
+    if (roles.roles[slot] !== ELSEWHERE || !roles.owns(slot) || forwards.isWriting(slot)) return false
+    const granted = held.admit(slot, lease.lookedMs, nowMs, isFirst)
+    if (granted === undefined) return false
+    space.ignoresExpiry = true
+    const ref = space.peek(database, bytes, start, end)
+    space.ignoresExpiry = false
+    const endMs = ref === 0 ? space.expiries.endedMs[slot]! : space.entries.expiryOf(ref)
+    if (Math.abs(endMs - nowMs) <= granted.expiryMarginMs) return false
+    if (touches && ref !== 0 && this.#isNews(ref)) held.touch(granted, database, bytes, start, end)
+    return true
+  }
+
+  /** Does the primary have to know that this entry is read now? */
+  #isNews(ref: number): boolean {
+    const { call, evictionSettings } = this.#parts
+    const { accessClock, accessRule, entries } = call.space
+    if (accessRule !== null) return true
+    const changed = entries.accessOf(ref) ^ accessClock
+    if (changed === 0 || changed >>> IDLE_SHIFT !== 0) return changed !== 0
+    return evictionSettings.maxmemoryBytes > 0 && evictionSettings.policy.endsWith('lru')
+  }
+}
+
+function kindOf({ findKeys, flags, fullName, keys, namedByValues, script }: CommandRow): number {
+  const namesItsKeys =
+    (keys.first !== 0 || findKeys !== undefined) && namedByValues === undefined && script === undefined
+  if ((flags & READONLY) === 0 || !namesItsKeys) return AT_PRIMARY
+  return KINDS.find(([, names]) => names.test(fullName))?.[0] ?? TOUCHES
+}
