@@ -2,15 +2,17 @@
  * Run node [Adapter]: runs one node as a process: opens its ports, and ends it gracefully on signals. Only a process that
  * becomes a node loads this file, because reading the whole program takes longer than everything else that `hypercache` does.
  */
+
 import { lostLinesText } from '../log/line-outlet.ts'
 import { Log, type LogLevel } from '../log/log.ts'
 import { hasSecretFile } from '../mesh/secret-file.ts'
 import { hideSecrets, readArguments } from './arguments.ts'
 import { READY } from './local-mesh.ts'
 import { flushSpans } from './opentelemetry.ts'
+import { Optimiser } from './optimiser.ts'
 import { RunningNode } from './running-node.ts'
 import { standardOutlet } from './standard-output.ts'
-import { boundGarbage, keepCode, optimiseForWork, optimiseRarely } from './system.ts'
+import { boundGarbage, keepCode } from './system.ts'
 
 /** EX_SOFTWARE of sysexits.h. */
 const EXIT_DEFECT = 70
@@ -32,7 +34,7 @@ export async function runNode(argv: readonly string[]): Promise<void> {
   })
   boundGarbage()
   keepCode()
-  optimiseRarely()
+  const optimiser = new Optimiser()
   const running = new RunningNode(config, log)
   running.node.state.configFile = configFile
   void running.closed.then(async () => {
@@ -44,7 +46,7 @@ export async function runNode(argv: readonly string[]): Promise<void> {
   if (hasSecretFile(config)) process.on('SIGHUP', () => void running.mesh?.secretFile?.look())
   await running.listen()
   await running.join(notices, () => {
-    optimiseForWork()
+    optimiser.follow(running.node.state)
     // Tell the parent process, if it holds an IPC channel to this node, as hypercache mesh does.
     process.send?.(READY)
   })

@@ -47,45 +47,6 @@ export function keepCode(): void {
   setFlagsFromString('--no-flush-bytecode')
 }
 
-/**
- * When V8 optimises a function. The function gets a tick each time it has run a budget of bytecode, and needs some ticks: more if
- * it is long, only one if it is very short. `starting` and `warm` ask for sixteen times the work; `working` has V8's defaults.
- * `starting` must not raise the budget: a function keeps its budget until its next tick, and the first 100,000 requests of a
- * mesh would cost 15 % more.
- */
-const OPTIMISER_FLAGS = {
-  starting:
-    '--ticks-before-optimization=48 --bytecode-size-allowance-per-tick=10 --max-bytecode-size-for-early-opt=0',
-  working:
-    '--ticks-before-optimization=3 --bytecode-size-allowance-per-tick=150 --max-bytecode-size-for-early-opt=81',
-  warm: `--interrupt-budget=${16 * 67_584}`,
-} as const
-/** By then a node has run all its usual functions, and the busy ones are optimised. */
-const WARM_MS = 600_000
-
-function tuneOptimiser(phase: keyof typeof OPTIMISER_FLAGS): void {
-  // Only the V8 of Node.js 20 has these flags. Later versions print an error for each.
-  if (process.versions.v8.startsWith('11.3.')) setFlagsFromString(OPTIMISER_FLAGS[phase])
-}
-
-/**
- * A starting node runs code that it never needs again. V8 would optimise that code on other threads, while three nodes that
- * start together already share few cores. Without that, a mesh is ready 0.3 s sooner.
- */
-export function optimiseRarely(): void {
-  tuneOptimiser('starting')
-}
-
-/**
- * For a node that serves clients. V8 counts how often a function runs and never forgets: in the end it would optimise
- * functions that run once a minute, and the process would grow by that code. So after ten minutes a function has to be
- * sixteen times as busy again.
- */
-export function optimiseForWork(): void {
-  tuneOptimiser('working')
-  setTimeout(() => tuneOptimiser('warm'), WARM_MS).unref()
-}
-
 export function systemPorts(
   stop: (reason: string) => void,
   timers = new TimerGroup(),

@@ -1,0 +1,75 @@
+/**
+ * Optimiser [Adapter]: says when V8 optimises a function: late while the node starts or rests, and early while it has work.
+ *
+ * V8 counts how often a function runs, and never forgets. In a resting node it would in the end optimise functions that run once a
+ * minute, and the process would grow by that code. In a starting node it would optimise code that is never needed again, on cores
+ * that other starting nodes need: a mesh is ready 0.3 s sooner without that. But under load, code that is not yet optimised costs
+ * five times as much. So the flags follow the load, and a load after hours of rest meets the same flags as one after the start.
+ */
+
+import { setFlagsFromString } from 'node:v8'
+import type { NodeState } from '../session/node-state.ts'
+
+/**
+ * A function gets a tick each time it has run a budget of bytecode, and needs some ticks: more if it is long, only one if it is
+ * very short. `resting` asks for sixteen times the work of V8's defaults, and `working` for a third. `resting` must not raise the
+ * budget: a function keeps its budget until its next tick, and the first 100,000 requests of a load would cost 15 % more.
+ */
+const FLAGS = {
+  resting:
+    '--interrupt-budget=67584 --ticks-before-optimization=48 --bytecode-size-allowance-per-tick=10 --max-bytecode-size-for-early-opt=0',
+  working:
+    '--interrupt-budget=22528 --ticks-before-optimization=3 --bytecode-size-allowance-per-tick=150 --max-bytecode-size-for-early-opt=81',
+} as const
+
+export type Phase = keyof typeof FLAGS
+
+/** A node has work if its event loop is busy for this share of the time, at two ticks in a row. One may be a garbage collection. */
+const BUSY_SHARE = 0.05
+const TICK_MS = 100
+const REST_AFTER_MS = 10_000
+
+export class Optimiser {
+  readonly #tune: (phase: Phase) => void
+  #phase: Phase = 'resting'
+  #lookedMs = 0
+  #idleMs = 0
+  #wasBusy = false
+  #workedMs = 0
+
+  constructor(tune = setFlags) {
+    this.#tune = tune
+    tune('resting')
+  }
+
+  /** Called when the node is ready. */
+  follow({ idleMode, ports }: NodeState): void {
+    const hasten = ports.every(
+      () => (idleMode.isOn ? REST_AFTER_MS : TICK_MS),
+      () => this.onTick(performance.now(), performance.nodeTiming.idleTime),
+    )
+    idleMode.onEnd(hasten)
+  }
+
+  /** `idleMs`: how long the event loop has waited since the start. */
+  onTick(nowMs: number, idleMs: number): void {
+    const isBusy = idleMs - this.#idleMs < (1 - BUSY_SHARE) * (nowMs - this.#lookedMs)
+    if (isBusy && this.#wasBusy) {
+      this.#workedMs = nowMs
+      this.#enter('working')
+    } else if (nowMs - this.#workedMs > REST_AFTER_MS) this.#enter('resting')
+    this.#lookedMs = nowMs
+    this.#idleMs = idleMs
+    this.#wasBusy = isBusy
+  }
+
+  #enter(phase: Phase): void {
+    if (phase !== this.#phase) this.#tune(phase)
+    this.#phase = phase
+  }
+}
+
+function setFlags(phase: Phase): void {
+  // Only the V8 of Node.js 20 has these flags. Later versions print an error for each.
+  if (process.versions.v8.startsWith('11.3.')) setFlagsFromString(FLAGS[phase])
+}

@@ -1,0 +1,21 @@
+// The phases of the optimiser. What they save is measured by npm run bench -- --peers --only warm-up.
+
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { Optimiser, type Phase } from '../../src/process/optimiser.ts'
+
+test('the optimiser works while the event loop is busy, also after hours of rest, and not for one busy tick', () => {
+  const phases: Phase[] = []
+  const optimiser = new Optimiser((phase) => phases.push(phase))
+  let [nowMs, idleMs] = [0, 0]
+  const run = (ticks: number, busyShare: number): Phase | undefined => {
+    for (let tick = 0; tick < ticks; tick++)
+      optimiser.onTick((nowMs += 100), (idleMs += 100 * (1 - busyShare)))
+    return phases.at(-1)
+  }
+  for (const restTicks of [10, 100_000]) {
+    assert.deepEqual([run(restTicks, 0.01), run(1, 1), run(1, 0)], ['resting', 'resting', 'resting'])
+    assert.deepEqual([run(2, 0.2), run(90, 0), run(20, 0)], ['working', 'working', 'resting'])
+  }
+  assert.equal(phases.length, 5)
+})
