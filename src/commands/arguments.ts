@@ -58,7 +58,7 @@ const POWERS_OF_TEN: readonly number[] = Array.from({ length: DECIMAL_DIGITS_EXA
 export function readFloat(bytes: Uint8Array, start: number, end: number): number {
   const length = end - start
   if (length === 0 || length > 512) return Number.NaN
-  const plain = length <= DECIMAL_DIGITS_EXACT ? readDecimal(bytes, start, end) : Number.NaN
+  const plain = readPlainFloat(bytes, start, end)
   if (plain === plain) return plain
   const text = latin1(bytes, start, end)
   if (/^[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?$/i.test(text)) {
@@ -70,6 +70,15 @@ export function readFloat(bytes: Uint8Array, start: number, end: number): number
   if (/^[+-]?inf(inity)?$/i.test(text))
     return text[0] === '-' ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY
   return readHexFloat(text)
+}
+
+/** Reads what clients usually send, without making a string: short decimals, `-inf` and `+inf`. NaN for everything else. */
+export function readPlainFloat(bytes: Uint8Array, start: number, end: number): number {
+  const isInf =
+    end - start === 4 && bytes[start + 1] === 105 && bytes[start + 2] === 110 && bytes[start + 3] === 102
+  if (isInf && bytes[start] === 45) return Number.NEGATIVE_INFINITY
+  if (isInf && bytes[start] === 43) return Number.POSITIVE_INFINITY
+  return end - start <= DECIMAL_DIGITS_EXACT ? readDecimal(bytes, start, end) : Number.NaN
 }
 
 /**

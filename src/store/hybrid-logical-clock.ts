@@ -11,12 +11,14 @@ export class Hlc {
 
   /** A version above every one returned or observed before, and above `floor`. */
   next(wallMs: number, floor: number): number {
-    const fromWall = (wallMs - EPOCH_MS) * COUNTER_RANGE
-    let version = this.last + 1
-    if (fromWall > version) version = fromWall
-    if (floor >= version) version = floor + 1
-    this.last = version
-    return version
+    this.last = Math.max(this.last + 1, floor + 1, (wallMs - EPOCH_MS) * COUNTER_RANGE)
+    return this.last
+  }
+
+  /** The same for the path of a command: no number is passed, which V8 would allocate if it does not inline the call. */
+  stamp(change: { readonly nowMs: number; readonly baseVersion: number; newVersion: number }): void {
+    this.last = Math.max(this.last + 1, change.baseVersion + 1, (change.nowMs - EPOCH_MS) * COUNTER_RANGE)
+    change.newVersion = this.last
   }
 
   observe(version: number): void {

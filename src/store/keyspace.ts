@@ -21,7 +21,7 @@ import { KeyGroups } from './index/key-groups.ts'
 import { LookAhead } from './index/look-ahead.ts'
 import type { KeyspaceObserver, RemoveReason } from './keyspace-observer.ts'
 import { Arena, SEGMENT_MASK, SEGMENT_SHIFT } from './memory/arena.ts'
-import { overwritePlain } from './plain-string.ts'
+import { NO_EXPIRY, overwritePlain } from './plain-string.ts'
 import { SlotDigest } from './slot-digest.ts'
 import type { Tombstones } from './tombstones.ts'
 
@@ -155,7 +155,7 @@ export class Keyspace {
   ): number {
     const plain = keepsExpiry
       ? 0
-      : overwritePlain(this, database, key, start, end, value, valueStart, valueEnd, 0)
+      : overwritePlain(this, database, key, start, end, value, valueStart, valueEnd, NO_EXPIRY)
     if (plain !== 0) return plain
     let ref = this.lookupWrite(database, key, start, end)
     const length = valueEnd - valueStart

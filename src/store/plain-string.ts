@@ -42,6 +42,13 @@ export interface PlainStrings {
   newVersion: number
 }
 
+/** 0: the key gets no expiry. */
+export interface Expiring {
+  readonly expiryMs: number
+}
+
+export const NO_EXPIRY: Expiring = { expiryMs: 0 }
+
 const HEADER_WORDS = HEADER_BYTES >>> 2
 
 /**
@@ -104,28 +111,30 @@ function replaceValue(
   return true
 }
 
-function replaceExpiry(space: PlainStrings, ref: number, database: number, expiryMs: number): void {
+function replaceExpiry(space: PlainStrings, ref: number, database: number, { expiryMs }: Expiring): void {
+  const { ahead, expiries } = space
   const doubles = space.arena.f64[ref >>> SEGMENT_SHIFT]!
   const at = ((ref & SEGMENT_MASK) << 1) + 1
-  if (doubles[at] === expiryMs) return
-  space.expiries.onChanged(space.ahead.slot, database, doubles[at]!, expiryMs)
+  const before = doubles[at]!
   doubles[at] = expiryMs
+  // A later end needs no new lower bound. Most keys of a cache get one with each write.
+  const isCounted = before !== 0 ? expiryMs >= before : expiryMs === 0
+  if (!isCounted) expiries.onChanged(ahead.slot, database, before, expiryMs)
 }
 
-/** Gives an entry found by `findPlain` a new version; updates the digest and the record of the last change. */
-function restamp(space: PlainStrings, ref: number, version: number, term: number): void {
+/**
+ * Gives an entry found by `findPlain` the version and term in `space`; updates the digest and the record of the last change.
+ * Versions and times travel in fields: as an argument, V8 allocates each number that is no small integer.
+ */
+function restamp(space: PlainStrings, ref: number): void {
   const slot = space.ahead.slot
   const words = space.arena.u32[ref >>> SEGMENT_SHIFT]!
-  const doubles = space.arena.f64[ref >>> SEGMENT_SHIFT]!
   const word = (ref & SEGMENT_MASK) << 2
-  space.baseVersion = doubles[word >> 1]!
   space.baseTerm = words[word + 4]!
   space.digest.subtract(slot, words, word)
-  doubles[word >> 1] = version
-  words[word + 4] = term
+  space.arena.f64[ref >>> SEGMENT_SHIFT]![word >> 1] = space.newVersion
+  words[word + 4] = space.newTerm
   space.digest.add(slot, words, word)
-  space.newVersion = version
-  space.newTerm = term
   space.newSlot = slot
   space.changes++
 }
@@ -152,7 +161,7 @@ export function replyPlain(
   return true
 }
 
-/** Overwrites the value and the expiry (0: none), and stamps the change; returns the ref, or 0. */
+/** Overwrites the value and the expiry, and stamps the change; returns the ref, or 0. */
 export function overwritePlain(
   space: PlainStrings,
   database: number,
@@ -162,7 +171,7 @@ export function overwritePlain(
   value: Uint8Array,
   valueStart: number,
   valueEnd: number,
-  expiryMs: number,
+  expiring: Expiring,
 ): number {
   if (space.forcedVersion !== 0 || space.attention !== 0 || space.accessRule !== null) return 0
   const ref = findPlain(space, database, key, start, end)
@@ -172,11 +181,13 @@ export function overwritePlain(
     !replaceValue(space, ref, end - start, value, valueStart, valueEnd)
   )
     return 0
-  replaceExpiry(space, ref, database, expiryMs)
+  replaceExpiry(space, ref, database, expiring)
   const word = (ref & SEGMENT_MASK) << 2
   if (space.touchesAccess) space.arena.u32[ref >>> SEGMENT_SHIFT]![word + 5] = space.accessClock
-  const version = space.hlc.next(space.nowMs, space.arena.f64[ref >>> SEGMENT_SHIFT]![word >> 1]!)
-  restamp(space, ref, version, space.terms[space.ahead.slot]!)
+  space.baseVersion = space.arena.f64[ref >>> SEGMENT_SHIFT]![word >> 1]!
+  space.hlc.stamp(space)
+  space.newTerm = space.terms[space.ahead.slot]!
+  restamp(space, ref)
   return ref
 }
 
@@ -211,8 +222,11 @@ export function applyPlain(
   const flushed = space.tombstones === null ? 0 : space.tombstones.flushVersion[database]!
   const isNewer = version > flushed && supersedes(version, term, hereVersion, words[word + 4]!)
   if (!isNewer || !replaceValue(space, ref, keyEnd - keyStart, bytes, valueStart, valueEnd)) return false
-  replaceExpiry(space, ref, database, put.expiryMs)
-  restamp(space, ref, version, term)
+  replaceExpiry(space, ref, database, put)
+  space.baseVersion = hereVersion
+  space.newVersion = version
+  space.newTerm = term
+  restamp(space, ref)
   return true
 }
 
@@ -241,7 +255,7 @@ export function createPlain(
   const words = entries.arena.u32[segment]!
   const word = (ref & SEGMENT_MASK) << 2
   copyBytes(bytes, valueStart, valueEnd, entries.valueBuffer(ref), entries.valueStart(ref))
-  replaceExpiry(space, ref, database, put.expiryMs)
+  replaceExpiry(space, ref, database, put)
   entries.arena.f64[segment]![word >> 1] = version
   words[word + 4] = term
   words[word + 5] = space.accessRule === null ? space.accessClock : space.accessRule(-1)

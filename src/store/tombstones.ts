@@ -157,7 +157,7 @@ export class Tombstones {
     const hasExpired = this.hasExpired(ref)
     space.baseVersion = this.entries.versionOf(ref)
     space.baseTerm = this.entries.termOf(ref)
-    space.newVersion = space.hlc.next(space.nowMs, space.baseVersion)
+    space.hlc.stamp(space)
     space.newTerm = space.terms[this.#groups.slotOf(key, start, end)]!
     const expiredMs = hasExpired ? wallMsOf(space.newVersion) + REPLICATED_MS : 0
     this.addTombstone(database, key, start, end, space.newVersion, space.newTerm, expiredMs || space.nowMs)

@@ -7,8 +7,11 @@ import xxhash from 'xxhash-wasm'
 
 const { h32, h32Raw, create32 } = await xxhash()
 
-/** The module's memory grows to the largest input and never shrinks; longer inputs are hashed in chunks. */
-const CHUNK_BYTES = 65536
+/**
+ * Longer inputs are hashed in chunks, so that the module's memory never grows. That would detach its buffer, and after one detached
+ * buffer V8 checks every access to a typed array in the whole process.
+ */
+const CHUNK_BYTES = 32768
 const LOW_SEED = 0x9e3779b1
 const HIGH_SEED = 0x85ebca77
 const HIGH_BITS = 0x1fffff

@@ -2,8 +2,10 @@
  * Bitmap commands without a server: growth, a destination that is also a source, overflow rules. test/conformance
  * compares replies with Redis.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { Prng } from '../support/prng.ts'
 import { StringRows } from './string-rows.ts'
 
 test('SETBIT changes the entry only when a bit or the length changes', () => {
@@ -84,4 +86,16 @@ test('BITFIELD checks every operation before the first one runs, and counts one 
     '-ERR BITFIELD_RO only supports the GET subcommand\r\n',
   )
   assert.equal(rows.run('BITFIELD_RO', 'k', 'GET', 'u16', 0), '*1\r\n:257\r\n')
+})
+
+test('BITCOUNT of a long range is the sum of its bytes', () => {
+  const rows = new StringRows()
+  const bytes = Buffer.from(new Prng(1).bytes(700)).fill(0xff, 300, 500)
+  rows.run('SET', 'k', bytes.toString('latin1'))
+  for (let start = 0; start < 700; start += 13) {
+    const ones = [...bytes.subarray(start)].flatMap((byte) =>
+      [...byte.toString(2)].filter((bit) => bit === '1'),
+    )
+    assert.equal(rows.run('BITCOUNT', 'k', start, -1), `:${ones.length}\r\n`)
+  }
 })

@@ -2,6 +2,7 @@
  * Placement [Adapter]: what the clients of a large cache notice on a mesh with default settings: when it grows and shrinks, when
  * its only primary changes, and when it is full. A wait is the time between two successes of one client.
  */
+import { LEASE_MS } from '../../src/replication/ownership/failover-timing.ts'
 import { loadKeys } from '../bench/load.ts'
 import { pause } from '../soak/workload.ts'
 import { eventually } from '../support/eventually.ts'
@@ -14,7 +15,8 @@ const CLIENTS_EACH = 2
 const WARM_UP_MS = 1000
 const MOVE_MS = 300_000
 const LOOK_MS = 500
-const [FAILOVER_MS, LAGGING_MS, GROWTH_MS] = [300, 1500, 1000]
+const [FAILOVER_MS, LAGGING_MS, GROWTH_MS, HOLDER_MS] = [300, 1500, 1000, 110]
+const FROZEN_MS = 1000
 
 class Cache {
   failed = 0
@@ -197,6 +199,46 @@ async function full(cache: Cache): Promise<Finding> {
   }
 }
 
+/** Clients read at both replicas, and one writes at the primary. Each replica is frozen in turn, for less than makes it dead. */
+async function frozenHolder(task: Task): Promise<Finding> {
+  const mesh = await MeshProcesses.start(3, ['--placement', 'auto'])
+  const [primary, ...replicas] = (await mesh.byRank()) as [MeshMember, ...MeshMember[]]
+  const writer = await primary.connect()
+  const readers = await Promise.all(replicas.map((replica) => replica.connect()))
+  const reading = readers.map(async (reader) => {
+    for (;;) await reader.call('GET', 'read')
+  })
+  const ended = Promise.allSettled(reading)
+  const hasLeases = async (): Promise<boolean> =>
+    (await figures(primary, 'INFO')).get('mesh_leases_granted') === '2'
+  const [longestMs, delayed]: [number[], number[]] = [[], []]
+  try {
+    await pause(WARM_UP_MS)
+    for (let round = 0; round < (task.isQuick ? 2 : 5); round++) {
+      await eventually('both replicas hold a lease', hasLeases, MOVE_MS)
+      const waitsMs: number[] = []
+      replicas[round % 2]!.freeze()
+      for (const endMs = performance.now() + FROZEN_MS; performance.now() < endMs; await pause(10)) {
+        const startMs = performance.now()
+        await writer.call('INCR', 'written')
+        waitsMs.push(performance.now() - startMs)
+      }
+      replicas[round % 2]!.thaw()
+      longestMs.push(Math.max(...waitsMs))
+      delayed.push(waitsMs.filter((waitMs) => waitMs > LEASE_MS / 3).length)
+    }
+  } finally {
+    await mesh.kill()
+    await ended
+  }
+  const [waitMs, count] = [Math.max(...longestMs), Math.max(...delayed)]
+  return {
+    values: { 'wait, ms': waitMs, 'writes that waited': count },
+    unit: '',
+    holds: waitMs <= HOLDER_MS && count === 1,
+  }
+}
+
 export const rows: readonly Row[] = [
   {
     name: 'growth',
@@ -216,6 +258,12 @@ export const rows: readonly Row[] = [
     question: 'The longest wait when one node with 1 M keys under load gets a second one',
     target: '< 300 ms, 0 failed',
     measure: (task) => withCache(task, 1, [], secondNode),
+  },
+  {
+    name: 'frozen-holder',
+    question: 'The longest wait of a write when a replica with a lease freezes, and how many writes wait',
+    target: '<= 110 ms, once',
+    measure: frozenHolder,
   },
   {
     name: 'full-mesh',

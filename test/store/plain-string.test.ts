@@ -20,9 +20,9 @@ function freshSpace(): Keyspace {
   return space
 }
 
-function bear(space: Keyspace, name: string, value: Buffer, version = VERSION): boolean {
+function bear(space: Keyspace, name: string, value: Buffer, expiryMs = 0): boolean {
   const bytes = Buffer.concat([Buffer.from(name), value])
-  const put = { database: 3, version, term: 5, expiryMs: 0, keyStart: 0, keyEnd: name.length }
+  const put = { database: 3, version: VERSION, term: 5, expiryMs, keyStart: 0, keyEnd: name.length }
   return createPlain(space, put, bytes, name.length, bytes.length)
 }
 
@@ -55,6 +55,13 @@ test('the fast path for SET creates the same entry as the normal path, byte for 
       [long.changes, long.baseVersion, long.newVersion, long.newTerm, long.newSlot],
     )
   }
+})
+
+test('the fast path keeps the expiry of a key, and its slot knows of it', () => {
+  const space = freshSpace()
+  assert.equal(bear(space, 'name', Buffer.from('v'), NOW_MS + 50), true)
+  assert.equal(space.entries.expiryOf(peek(space, 'name')), NOW_MS + 50)
+  assert.equal(space.expiries.nextMs[slotOf(Buffer.from('name'), 0, 4)], NOW_MS + 50)
 })
 
 test('the fast path does nothing if the key or its slot needs the normal path', () => {

@@ -9,7 +9,7 @@ import { Cut } from '../../store/sorted-sets/cut.ts'
 import { LargeSortedSet } from '../../store/sorted-sets/large-sorted-set.ts'
 import { countBelow, countMembers, removeRange } from '../../store/sorted-sets/sorted-set.ts'
 import { SortedSetWalk } from '../../store/sorted-sets/sorted-set-walk.ts'
-import { NOT_AN_INTEGER, readFloat, readInteger, SYNTAX_ERROR } from '../arguments.ts'
+import { NOT_AN_INTEGER, readFloat, readInteger, readPlainFloat, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_GENERIC, NOTIFY_SORTED_SET, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, TWO_KEYS, WRITE } from '../command.ts'
 import { storeSortedSet } from './sorted-set-store.ts'
@@ -171,6 +171,8 @@ function readLexCut(call: Call, i: number, isLower: boolean, into: Cut): boolean
 function readBound(bytes: Buffer, start: number, end: number): number {
   const integer = readInteger(bytes, start, end)
   if (integer === integer) return integer
+  const plain = readPlainFloat(bytes, start, end)
+  if (plain === plain) return plain
   let text = bytes.toString('latin1', start, end)
   const zero = text.indexOf('\0')
   if (zero >= 0) text = text.slice(0, zero)

@@ -64,9 +64,12 @@ function storeAt(call: Call, ref: number, value: number, expiryMs: number, keeps
   onStored(call, ref, expiryMs !== 0)
 }
 
+const expiring = { expiryMs: 0 }
+
 /** The same, whatever the key holds. */
 function overwrite(call: Call, value: number, expiryMs: number): void {
   const { bytes, ends, starts } = call.args
+  expiring.expiryMs = expiryMs
   const ref = overwritePlain(
     call.space,
     call.database,
@@ -76,7 +79,7 @@ function overwrite(call: Call, value: number, expiryMs: number): void {
     bytes,
     starts[value]!,
     ends[value]!,
-    expiryMs,
+    expiring,
   )
   if (ref === 0) storeAt(call, call.findForWrite(1), value, expiryMs, false)
   else onStored(call, ref, expiryMs !== 0)

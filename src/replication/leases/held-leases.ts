@@ -32,6 +32,8 @@ const VALID_MS = LEASE_MS * 0.96
 const RENEW_MS = LEASE_MS / 3
 /** So many reads within the time of a lease are worth a request. */
 const READS_MIN = 4
+/** A lease that was not renewed is not requested again for so long. */
+const REFUSED_MS = 1000
 const COMPARE_MS = 250
 const DEADLINE_MS = 1500
 /** Before the first request. */
@@ -51,6 +53,7 @@ export class HeldLease {
   unknownUpTo = 0
   /** The last batch that was found missing. */
   missing = 0
+  /** What the lease has saved since the last request, or might have. */
   reads = 0
   readsSinceMs = 0
   isRequested = false
@@ -91,16 +94,17 @@ export class HeldLeases {
     const { claims, copies, replica, roles } = this.#parts
     const primaryId = roles.primaryId(slot)!
     const lease = this.#find(primaryId) ?? this.#open(primaryId)
-    if (isFirstKey) lease.reads++
+    const isValid = nowMs < lease.untilMs && wallMs < lease.untilWallMs
+    const isStable = replica.batchOf[slot]! <= lease.stable && lease.unknownUpTo <= lease.stable
+    if (isFirstKey && (isStable || !isValid)) lease.reads++
     if (nowMs >= lease.renewAtMs && !lease.isRequested) this.#request(lease, nowMs)
-    if (nowMs >= lease.untilMs || wallMs >= lease.untilWallMs) return undefined
-    if (!copies.hasSlot(slot) || claims.holderOf(slot) !== primaryId) {
-      if (nowMs < lease.compareAtMs) return undefined
+    if (!isValid) return undefined
+    if (copies.hasSlot(slot) && claims.holderOf(slot) === primaryId) return isStable ? lease : undefined
+    if (nowMs >= lease.compareAtMs) {
       lease.compareAtMs = nowMs + COMPARE_MS
       copies.compareEach(primaryId)
-      return undefined
     }
-    return replica.batchOf[slot]! <= lease.stable && lease.unknownUpTo <= lease.stable ? lease : undefined
+    return undefined
   }
 
   /** A client has read this key here. */
@@ -169,6 +173,8 @@ export class HeldLeases {
     const { clock } = this.#parts
     const [epoch, last, stable, theirWallMs] = outcome.fields as LeaseReply
     lease.roundTripMs = Math.min(lease.roundTripMs, clock.monotonicMs() - sentMs)
+    // Without a lease all reads are counted, also those of slots that are written all the time. Only a lease shows what it saves.
+    if (epoch === 0 && sentMs < lease.untilMs) lease.renewAtMs = sentMs + REFUSED_MS
     if (epoch === 0) return
     if (epoch !== lease.epoch) this.#beginEpoch(lease, epoch, last)
     this.onNews(lease.primaryId, stable, last)

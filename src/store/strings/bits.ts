@@ -82,11 +82,38 @@ function countBytes(bytes: Buffer, start: number, end: number): number {
     const words = wordsIn(bytes, start, end)
     const wordsStart = words.byteOffset - bytes.byteOffset
     for (; at < wordsStart; at++) count += countWord(bytes[at]!)
-    for (let i = 0; i < words.length; i++) count += countWord(words[i]!)
+    count += countWords(words)
     at += words.length * 4
   }
   for (; at < end; at++) count += countWord(bytes[at]!)
   return count
+}
+
+/** Harley and Seal: eight words are added bit by bit, and only the carries into the eights are counted. */
+function countWords(words: Int32Array): number {
+  let [ones, twos, fours, eights, at] = [0, 0, 0, 0, 0]
+  for (; at + 8 <= words.length; at += 8) {
+    const a = carryOf(ones, words[at]!, words[at + 1]!)
+    ones ^= words[at]! ^ words[at + 1]!
+    const b = carryOf(ones, words[at + 2]!, words[at + 3]!)
+    ones ^= words[at + 2]! ^ words[at + 3]!
+    const c = carryOf(ones, words[at + 4]!, words[at + 5]!)
+    ones ^= words[at + 4]! ^ words[at + 5]!
+    const d = carryOf(ones, words[at + 6]!, words[at + 7]!)
+    ones ^= words[at + 6]! ^ words[at + 7]!
+    const low = carryOf(twos, a, b)
+    const high = carryOf(twos ^ a ^ b, c, d)
+    twos ^= a ^ b ^ c ^ d
+    eights += countWord(carryOf(fours, low, high))
+    fours ^= low ^ high
+  }
+  let count = 8 * eights + 4 * countWord(fours) + 2 * countWord(twos) + countWord(ones)
+  for (; at < words.length; at++) count += countWord(words[at]!)
+  return count
+}
+
+function carryOf(a: number, b: number, c: number): number {
+  return (a & b) | ((a ^ b) & c)
 }
 
 /** Offset of the first byte from `start` on that differs from `skipped`; `last` if there is none before it. */
@@ -97,7 +124,7 @@ function skipBytes(bytes: Buffer, start: number, last: number, skipped: number):
     const wordsStart = words.byteOffset - bytes.byteOffset
     while (at < wordsStart && bytes[at] === skipped) at++
     if (at === wordsStart) {
-      const skippedWord = skipped === 0 ? 0 : 0xffffffff
+      const skippedWord = skipped === 0 ? 0 : -1
       let i = 0
       while (i < words.length && words[i] === skippedWord) i++
       at += i * 4
@@ -108,14 +135,14 @@ function skipBytes(bytes: Buffer, start: number, last: number, skipped: number):
 }
 
 /** The aligned 32-bit words that lie completely between two offsets. */
-function wordsIn(bytes: Buffer, start: number, end: number): Uint32Array {
+function wordsIn(bytes: Buffer, start: number, end: number): Int32Array {
   const from = Math.ceil((bytes.byteOffset + start) / 4) * 4
   const count = Math.floor((bytes.byteOffset + end - from) / 4)
-  return new Uint32Array(bytes.buffer, from, count)
+  return new Int32Array(bytes.buffer, from, count)
 }
 
 function countWord(word: number): number {
-  word -= (word >>> 1) & 0x55555555
+  word = (word - ((word >>> 1) & 0x55555555)) | 0
   word = (word & 0x33333333) + ((word >>> 2) & 0x33333333)
   word = (word + (word >>> 4)) & 0x0f0f0f0f
   return Math.imul(word, 0x01010101) >>> 24

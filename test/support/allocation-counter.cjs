@@ -1,0 +1,15 @@
+// Loaded into a node by --require. At SIGUSR2 it prints how many bytes of the V8 heap were allocated since the signal before.
+const { GCProfiler, getHeapStatistics } = require('node:v8')
+
+let profiler
+let usedBytes = 0
+
+process.on('SIGUSR2', () => {
+  let bytes = getHeapStatistics().used_heap_size - usedBytes
+  for (const { afterGC, beforeGC } of profiler?.stop().statistics ?? [])
+    bytes += beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize
+  process.stdout.write(`allocated ${bytes} bytes\n`)
+  profiler = new GCProfiler()
+  profiler.start()
+  usedBytes = getHeapStatistics().used_heap_size
+})
