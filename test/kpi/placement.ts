@@ -206,9 +206,8 @@ async function frozenHolder(task: Task): Promise<Finding> {
   const writer = await primary.connect()
   const readers = await Promise.all(replicas.map((replica) => replica.connect()))
   const reading = readers.map(async (reader) => {
-    for (;;) await reader.call('GET', 'read')
+    while (!reader.isClosed) await reader.call('GET', 'read')
   })
-  const ended = Promise.allSettled(reading)
   const hasLeases = async (): Promise<boolean> =>
     (await figures(primary, 'INFO')).get('mesh_leases_granted') === '2'
   const [longestMs, delayed]: [number[], number[]] = [[], []]
@@ -229,7 +228,7 @@ async function frozenHolder(task: Task): Promise<Finding> {
     }
   } finally {
     await mesh.kill()
-    await ended
+    await Promise.all(reading)
   }
   const [waitMs, count] = [Math.max(...longestMs), Math.max(...delayed)]
   return {

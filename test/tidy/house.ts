@@ -101,6 +101,7 @@ export const ADAPTERS: Readonly<Record<string, string>> = {
   'src/embedding/launch.ts': 'starts nodes in the process of another program and waits for them',
   'src/embedding/start.ts': 'the asynchronous functions and methods that such a program calls',
   'src/process/standard-output.ts': 'lines to standard output and standard error, without waiting',
+  'src/process/optimiser.ts': 'flags of V8, and the idle time of the event loop',
   'src/process/system.ts': 'clock, random numbers and statistics of the process',
   'src/lua/runtime/v8.ts': 'compiles generated code, measures the heap and reads the call stack',
   'src/process/opentelemetry.ts': 'loads the OpenTelemetry API, and gives spans their times',

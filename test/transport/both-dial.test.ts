@@ -32,7 +32,7 @@ class Side {
     node.verbs.bind('publish', (_from, { fields }) => this.got.push(fields[0] as number))
     node.verbs.bind('forward', (from, { correlation, body }) => {
       const text = Buffer.from(body)
-      clock.after(0, () => from.answer(correlation, [], text))
+      clock.after(0, () => from.answer(correlation, [0, 0], text))
     })
   }
 

@@ -84,7 +84,7 @@ test('a peer that replies only to pings gets single requests, and all requests o
   let [isDeaf, heard] = [true, 0]
   b.verbs.bind('forward', (from, { correlation }) => {
     heard++
-    if (!isDeaf) from.answer(correlation, [])
+    if (!isDeaf) from.answer(correlation, [0, 0])
   })
   const outcomes: string[] = []
   const note = (outcome: Outcome) =>
@@ -131,7 +131,7 @@ test('a peer that replied too late for a long time gets all requests within a se
   let [step, delaySteps] = [0, 0]
   let owed: { readonly step: number; readonly reply: () => void }[] = []
   b.verbs.bind('forward', (from, { correlation }) => {
-    owed.push({ step, reply: () => from.answer(correlation, []) })
+    owed.push({ step, reply: () => from.answer(correlation, [0, 0]) })
   })
   const circuitAfter = (steps: number) => {
     for (const end = step + steps; step < end; step++) {
@@ -152,7 +152,7 @@ test('a peer that replied too late for a long time gets all requests within a se
 
 test('deadlines that pass while this process stands still do not open the circuit of a healthy peer', () => {
   const { a, b, world } = linkedPair()
-  b.verbs.bind('forward', (from, { correlation }) => from.answer(correlation, []))
+  b.verbs.bind('forward', (from, { correlation }) => from.answer(correlation, [0, 0]))
   for (let i = 0; i < 10; i++) a.pool.request('b', verbs.forward, [1, 0], Buffer.alloc(1), 500, () => {})
   world.clock.nowMs += 3000
   a.pool.onTick(world.clock.nowMs)

@@ -49,8 +49,8 @@ test('requests are answered in any order, at any time, and each exactly once', (
     const { correlation } = arrival
     const text = arrival.body.toString()
     const delayMs = Number(text)
-    if (delayMs === 0) from.answer(correlation, [], Buffer.from('at once'))
-    else world.clock.after(delayMs, () => from.answer(correlation, [], Buffer.from(`after ${text}`)))
+    if (delayMs === 0) from.answer(correlation, [0, 0], Buffer.from('at once'))
+    else world.clock.after(delayMs, () => from.answer(correlation, [0, 0], Buffer.from(`after ${text}`)))
   })
   for (const delayMs of ['30', '10', '0', '20']) request(delayMs)
   assert.deepEqual(outcomes, [])
@@ -94,7 +94,7 @@ test('a refusal, an unknown verb and an unbound verb fail the request and keep t
 test('a request fails at its deadline, and a later reply is only counted', () => {
   const { world, a, b, outcomes, request } = pairOf()
   b.verbs.bind('forward', (from, { correlation }) =>
-    world.clock.after(300, () => from.answer(correlation, [], body)),
+    world.clock.after(300, () => from.answer(correlation, [0, 0], body)),
   )
   request('short', 100)
   request('long', 1000)
@@ -147,7 +147,7 @@ test('when the link closes, every open request fails once', () => {
 test('the number and the bytes of open requests are limited', () => {
   const { world, a, b, outcomes, request } = pairOf({ pendingCountMax: 3, pendingBytesMax: 1000 })
   b.verbs.bind('forward', (from, { correlation }) =>
-    world.clock.after(5, () => from.answer(correlation, [], body)),
+    world.clock.after(5, () => from.answer(correlation, [0, 0], body)),
   )
   for (const text of ['1', '2', '3', '4']) request(text)
   world.run(10)
@@ -171,7 +171,7 @@ test('the number and the bytes of open requests are limited', () => {
 test('a request longer than the limit is sent if those before it are within the limit, with a deadline by its length', () => {
   const { world, b, outcomes, request } = pairOf({ pendingBytesMax: 1000 })
   b.verbs.bind('forward', (from, { correlation }) =>
-    world.clock.after(150, () => from.answer(correlation, [], body)),
+    world.clock.after(150, () => from.answer(correlation, [0, 0], body)),
   )
   request('1', 1000)
   request('x'.repeat(1_000_000), 100)
@@ -210,7 +210,7 @@ test('requests above the limit of open replies fail, and so do replies that the 
   const { world, a, b, outcomes, request } = pairOf({ owedCountMax: 2, answersBytesMax: 2500000 })
   const owed: (() => void)[] = []
   b.verbs.bind('forward', (from, { correlation }) =>
-    owed.push(() => from.answer(correlation, [], Buffer.alloc(2000000))),
+    owed.push(() => from.answer(correlation, [0, 0], Buffer.alloc(2000000))),
   )
   for (const text of ['1', '2', '3']) request(text)
   world.run(5)
@@ -266,7 +266,7 @@ test('an idle link pings every ten seconds while heartbeats arrive, and a later 
 
 test('after its own pause a node does not treat its peers as silent', () => {
   const { world, a, request, b, outcomes } = pairOf()
-  b.verbs.bind('forward', (from, { correlation }) => from.answer(correlation, [], body))
+  b.verbs.bind('forward', (from, { correlation }) => from.answer(correlation, [0, 0], body))
   request('x', 100000)
   const link = a.pool.to('b')!
   world.clock.nowMs += 60000
@@ -334,7 +334,7 @@ test('garbage after the handshake only closes the link', () => {
     const world = new MeshWorld(undefined, seed)
     const node = world.node('a')
     for (const name of ['publish', 'effects', 'gossip']) node.verbs.bind(name, () => {})
-    node.verbs.bind('forward', (from, { correlation }) => from.answer(correlation, []))
+    node.verbs.bind('forward', (from, { correlation }) => from.answer(correlation, [0, 0]))
     const stranger = new Stranger(world, 'a')
     world.run(5)
     assert.ok(stranger.isUp)

@@ -90,7 +90,7 @@ for (const [name, id, before, after] of [
     const [served, outcomes]: [unknown[], string[]] = [[], []]
     data.verbs.bind('forward', (from, { correlation, fields }) => {
       served.push(fields[1])
-      world.clock.after(30, () => from.answer(correlation, []))
+      world.clock.after(30, () => from.answer(correlation, [0, 0]))
     })
     for (let number = 0; number < 700; number++) {
       // The dialler is too early: its first attempt is refused.

@@ -214,7 +214,7 @@ test('a leaving node answers open requests, sends no new ones, and is not dialle
   const a = world.node('a')
   const b = world.node('b')
   b.verbs.bind('forward', (from, { correlation }) =>
-    world.clock.after(300, () => from.answer(correlation, [], body)),
+    world.clock.after(300, () => from.answer(correlation, [0, 0], body)),
   )
   world.meet()
   const outcomes: string[] = []

@@ -101,7 +101,7 @@ test('requests of every size are answered over TCP, with both sides dialling', a
   await withPair(async (a, b) => {
     for (const node of [a, b])
       node.verbs.bind('forward', (from, arrival) => {
-        from.answer(arrival.correlation, [], arrival.bytes, arrival.start, arrival.end)
+        from.answer(arrival.correlation, [0, 0], arrival.bytes, arrival.start, arrival.end)
       })
     const sizes = [0, 1, 1000, 100000, 131072, 3000000, 20000000]
     let doneCount = 0
@@ -155,7 +155,7 @@ test("the end of a peer's process is noticed", async () => {
 test('leaving over TCP loses no reply', async () => {
   await withPair(async (a, b) => {
     b.verbs.bind('forward', (from, { correlation }) => {
-      setTimeout(() => from.answer(correlation, [], Buffer.alloc(5000000, 1)), 50)
+      setTimeout(() => from.answer(correlation, [0, 0], Buffer.alloc(5000000, 1)), 50)
     })
     let bytes = 0
     a.pool.request('b', verbs.forward, [1, 0], Buffer.from('x'), 10000, (outcome) => {

@@ -50,7 +50,7 @@ async function startNode(context: TestContext, id: string, proofs: Proofs) {
   const [lines, events]: [string[], string[]] = [[], []]
   const handlers = new Verbs()
   let nowMs = 1
-  handlers.bind('forward', (from, { body, correlation }) => from.answer(correlation, [], body))
+  handlers.bind('forward', (from, { body, correlation }) => from.answer(correlation, [0, 0], body))
   const pool: Pool = new Pool({
     identity: { ...identityOf(id, { keys }), address },
     wires,

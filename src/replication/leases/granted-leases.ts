@@ -11,7 +11,7 @@
  *      missed nothing since (held-leases.ts). So an acknowledgement counts even if it names exceptions: that holder has stopped.
  *   3. The holder counts its time from before its request, the primary from the arrival. A closed link ends no lease.
  *   4. If the primary changes keys without effects, or loses a slot, it revokes all leases. Nothing is stable until each holder
- *      has replied or its time is over. The next grant has a new epoch, and its holder compares the digests again.
+ *      has replied or its time is over. The next grant has a new generation, and its holder compares the digests again.
  *   5. A new primary must not write beside the leases of the old one. A holder stops when it promises the slot to another node, and
  *      an old primary replies to a claim only when its leases are over. That leaves a lease between two nodes that both are silent.
  *      Where there can be two such nodes, the new primary waits until such a lease is over (`onRecovered`).
@@ -96,7 +96,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
   readonly #exceptIds: string[] = []
   readonly #opened: Barrier[] = []
   readonly #deferred: (() => void)[] = []
-  #epoch = 1
+  #generation = 1
   #clockOffsetMs = 0
   #linkLostMs: number
   #ownersChangedMs = Number.NEGATIVE_INFINITY
@@ -168,7 +168,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
 
   /** Rule 4. */
   revokeAll(): void {
-    this.#epoch++
+    this.#generation++
     for (const holder of this.#holders) this.revoke(holder.id)
   }
 
@@ -345,7 +345,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     this.counters.granted++
     this.#clockOffsetMs = clock.wallMs() - nowMs
     this.#extend(grant, nowMs + LEASE_MS)
-    const reply: LeaseReply = [this.#epoch, batches.lastTo(id), this.stableFor(id), clock.wallMs()]
+    const reply: LeaseReply = [this.#generation, batches.lastTo(id), this.stableFor(id), clock.wallMs()]
     from.answer(correlation, reply)
   }
 

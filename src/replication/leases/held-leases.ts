@@ -47,7 +47,7 @@ export class HeldLease {
   untilWallMs = 0
   /** A key whose end is nearer than this, before or after, may be there at the primary and not here, or the reverse. */
   expiryMarginMs = 0
-  epoch = 0
+  generation = 0
   stable = 0
   /** Which slots the batches up to this one have changed is not known. */
   unknownUpTo = 0
@@ -171,12 +171,12 @@ export class HeldLeases {
   #onReply(lease: HeldLease, outcome: Outcome, sentMs: number, sentWallMs: number): void {
     if (outcome.kind === 'failed') return
     const { clock } = this.#parts
-    const [epoch, last, stable, theirWallMs] = outcome.fields as LeaseReply
+    const [generation, last, stable, theirWallMs] = outcome.fields as LeaseReply
     lease.roundTripMs = Math.min(lease.roundTripMs, clock.monotonicMs() - sentMs)
     // Without a lease all reads are counted, also those of slots that are written all the time. Only a lease shows what it saves.
-    if (epoch === 0 && sentMs < lease.untilMs) lease.renewAtMs = sentMs + REFUSED_MS
-    if (epoch === 0) return
-    if (epoch !== lease.epoch) this.#beginEpoch(lease, epoch, last)
+    if (generation === 0 && sentMs < lease.untilMs) lease.renewAtMs = sentMs + REFUSED_MS
+    if (generation === 0) return
+    if (generation !== lease.generation) this.#beginGeneration(lease, generation, last)
     this.onNews(lease.primaryId, stable, last)
     lease.untilMs = sentMs + VALID_MS
     lease.untilWallMs = sentWallMs + VALID_MS
@@ -186,9 +186,9 @@ export class HeldLeases {
   }
 
   /** The numbers of batches in `batchOf` may be those of another primary. */
-  #beginEpoch(lease: HeldLease, epoch: number, last: number): void {
+  #beginGeneration(lease: HeldLease, generation: number, last: number): void {
     const { copies, replica, roles } = this.#parts
-    lease.epoch = epoch
+    lease.generation = generation
     lease.stable = lease.compareAtMs = 0
     lease.unknownUpTo = Math.max(last, replica.receivedUpTo(lease.primaryId))
     for (let slot = 0; slot < SLOT_COUNT; slot++) {

@@ -8,9 +8,9 @@ import type { Keyspace } from '../../store/keyspace.ts'
 export type LeaseRequest = readonly [reads: number, roundTripMs: number, databaseOrder: number]
 
 /** `last`: the last batch that the primary has sent to the replica. */
-export type LeaseReply = readonly [epoch: number, last: number, stable: number, wallMs: number]
+export type LeaseReply = readonly [generation: number, last: number, stable: number, wallMs: number]
 
-/** No grant has the epoch 0. */
+/** No grant has the generation 0. */
 export const REFUSED: LeaseReply = [0, 0, 0, 0]
 
 /** With several primaries a lease can show the writes of one pipeline in another order, so there it must be asked for. */
