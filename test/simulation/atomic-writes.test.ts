@@ -266,7 +266,7 @@ test('malformed frames about tails change nothing', (t) => {
   const outcomes = new Set<string>()
   for (let length = 1; length < 100; length++) {
     const body = Buffer.alloc(length, length % 2 === 0 ? 0x80 : 0xff)
-    pool.send(id, verbs.effects, [1, 1, 0, false, 0], body)
+    pool.send(id, verbs.effects, [1, 1, 0, false, 0, 0], body)
     pool.request(id, verbs.transfer, [], body, 1000, () => {})
     pool.request(id, verbs.tails, [true], body, 1000, ({ kind }) => outcomes.add(kind))
     pool.request(id, verbs.collectTails, [], body, 1000, ({ kind }) => outcomes.add(kind))

@@ -20,7 +20,7 @@ import type { Call } from '../../commands/call.ts'
 import { MAY_WRITE } from '../../commands/command.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { commandTableOf } from '../../commands/command-table.ts'
-import { RECOVERING, SERVING } from '../../replication/ownership/slot-roles.ts'
+import { RECOVERING, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import { writeLiving } from '../../replication/writes/entry-transfer.ts'
 import { waitOf } from '../../replication/writes/reply-barrier.ts'
 import { empty } from '../../scheduling/spares.ts'
@@ -180,7 +180,7 @@ export class InternalCommands {
     const { followsWrites, hasUnnamedKeys } = this.queued
     const mayOvertake = followsWrites && session.isProxied && roles.roles[0] !== SERVING
     const needsAll =
-      (hasUnnamedKeys || mayOvertake || (roles.isTogether && slots.length > 0)) && isTogether(roles)
+      (hasUnnamedKeys || mayOvertake) && isTogether(roles)
     const needed = needsAll ? [Math.max(0, roles.recoveringSlot)] : slots
     return this.obstacle(session, args, needed, (session.transaction!.flags & MAY_WRITE) !== 0)
   }
@@ -311,7 +311,7 @@ export class InternalCommands {
     if (parser.pendingBytes === 0) parser.endOfChunk()
     writer.truncate(before)
     const transaction = session.transaction!
-    this.queued.read(transaction, this.#parts.roles.isTogether)
+    this.queued.read(transaction, this.#parts.roles)
     const { slots } = this.queued
     for (let i = 1; i < requestsAt; i += WORDS_PER_WATCH) {
       this.queued.addSlot(this.#parts.space.groups.slotOf(args.bytes, args.starts[i + 1]!, args.ends[i + 1]!))
@@ -348,10 +348,10 @@ export function refusalOfExec(error: string): string {
 
 /** The slots of all keys of a transaction that waits for its EXEC. Refilled for each transaction. */
 export class QueuedKeys {
-  /** Each slot once. Where all slots are together, the first one stands for all. */
+  /** Each slot once. Where all slots are together and none is recovering, the first one stands for all. */
   readonly slots: number[] = []
   readonly #known = new Set<number>()
-  #isTogether = false
+  #areAlike = false
   /** The name of a request that concerns the keys of all nodes, if there is one. */
   overAllNodes: string | undefined = undefined
   /** Some request may touch keys that are not among its arguments. */
@@ -370,10 +370,11 @@ export class QueuedKeys {
     this.#keys = new RequestKeys(call)
   }
 
-  read(transaction: Transaction, isTogether: boolean): void {
+  read(transaction: Transaction, roles: Pick<SlotRoles, 'isTogether' | 'recoveringSlot'>): void {
+    const areAlike = roles.isTogether && roles.recoveringSlot === -1
     empty(this.slots)
     if (this.#known.size > 0) this.#known.clear()
-    this.#isTogether = isTogether
+    this.#areAlike = areAlike
     this.overAllNodes = undefined
     this.hasUnnamedKeys = false
     this.hasStaying = false
@@ -391,7 +392,7 @@ export class QueuedKeys {
       if (!row.travels) this.hasStaying = true
       if (row.name === 'publish' || row.name === 'wait') this.followsWrites = true
       // Their arguments are channels, not keys.
-      if (isSubscribing(row) || (isTogether && this.slots.length > 0)) continue
+      if (isSubscribing(row) || (areAlike && this.slots.length > 0)) continue
       keys.read(row, args)
       for (const slot of keys.slots) this.addSlot(slot)
     }
@@ -400,7 +401,7 @@ export class QueuedKeys {
 
   addSlot(slot: number): void {
     const { slots } = this
-    if (slots.length > 0 && (this.#isTogether || slot === slots[0] || this.#known.has(slot))) return
+    if (slots.length > 0 && (this.#areAlike || slot === slots[0] || this.#known.has(slot))) return
     if (slots.length > 0) this.#known.add(slot)
     slots.push(slot)
   }

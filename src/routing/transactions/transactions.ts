@@ -80,7 +80,7 @@ export class Transactions {
     const { transaction } = session
     if (transaction === null || transaction.hasError || session.isProxied) return true
     if (node.watches.isTouched(session)) return true
-    queued.read(transaction, roles.isTogether)
+    queued.read(transaction, roles)
     const { slots } = queued
     for (const [, key] of node.watches.keysOf(session)) queued.addSlot(groups.slotOf(key, 0, key.length))
     const watched = session.watches?.remote ?? []
