@@ -353,7 +353,8 @@ export class Forwards {
     item.start = frame.raws.length
     frame.raws.raw(bytes, start, end)
     item.end = frame.raws.length
-    const head = headOf(item.database, item.isWrite, isFailover(item.tries, peerId), item.tries.count > 0)
+    const isFirstRetry = item.tries.count > 0 && this.order.isFirstRetryTo(peerId)
+    const head = headOf(item.database, item.isWrite, isFailover(item.tries, peerId), isFirstRetry)
     const vote = this.#ports.votesFor?.(peerId, item.slot) === true ? HAS_VOTE : 0
     writeHead(head | vote | (this.#mayRepeat(item) ? IS_REPEATABLE : 0), item.clientFlags, frame.heads)
     item.order = ++this.#lastOrder

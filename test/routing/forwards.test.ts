@@ -182,21 +182,20 @@ test('a node that has refused a request refuses the next ones of its client, unt
   const roles = { isTogether: false, counters: { primariesGained: 0 } }
   let nowMs = 0
   const refused = new RefusedClients(roles as SlotRoles, () => nowMs)
-  const [first, second] = [{}, {}]
   refused.limits.countMax = 2
-  for (const client of [1, 2, 3]) refused.add('p', client, first)
-  assert.equal(refused.refuses('p', 1, second, false), false, 'the slot is still elsewhere')
+  for (const client of [1, 2, 3]) refused.add('p', client)
+  assert.equal(refused.refuses('p', 1, false), false, 'the slot is still elsewhere')
   roles.counters.primariesGained++
   assert.deepEqual(
-    [1, 2, 3].map((client) => refused.refuses('p', client, second, false)),
+    [1, 2, 3].map((client) => refused.refuses('p', client, false)),
     [true, true, false],
   )
-  assert.equal(refused.refuses('q', 1, second, false), false)
+  assert.equal(refused.refuses('q', 1, false), false)
   assert.deepEqual(
-    [first, second].map((frame) => refused.refuses('p', 1, frame, true)),
+    [false, true].map((isFirstRetry) => refused.refuses('p', 1, isFirstRetry)),
     [true, false],
   )
-  assert.equal(refused.refuses('p', 1, second, false), false)
+  assert.equal(refused.refuses('p', 1, false), false)
   nowMs = refused.limits.keptMs
   refused.onTick()
   assert.equal(refused.count, 0)

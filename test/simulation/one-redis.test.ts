@@ -61,9 +61,9 @@ class Client {
   }
 }
 
-function fourNodes() {
+function fourNodes(seed = Number(process.env.SEED ?? 1)) {
   const mesh = new DataMesh({
-    ...{ seed: Number(process.env.SEED ?? 1), size: 4, replicationFactor: 3, areDatagramsBlocked: false },
+    ...{ seed, size: 4, replicationFactor: 3, areDatagramsBlocked: false },
     directivesOf: () => ({ placement: 'auto', 'spread-after': '3600' }),
   })
   runUntilCalm(mesh)
@@ -248,8 +248,14 @@ test('pipelines keep their order when the primary hands over and leaves', () => 
 })
 
 test('pipelines keep their order when the mesh spreads, and when it comes together again', () => {
-  for (const phases of [['spread'], ['spread', 'together']]) {
-    const scene = fourNodes()
+  // With the seeds 3 and 8, requests are deferred while others of their client are parked, or are sent again.
+  const cases = [
+    [undefined, 'spread'],
+    ...[undefined, 3, 8].map((seed) => [seed, 'spread', 'together'] as const),
+  ] as const
+  for (const [seed, ...named] of cases) {
+    const scene = fourNodes(seed)
+    const phases = [...named]
     const { mesh } = scene
     const operator = new Client(mesh, scene.replica)
     const phase = phases.pop()!

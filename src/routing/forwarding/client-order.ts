@@ -6,7 +6,7 @@
  *   all have their replies                          the client goes on
  *
  * That leaves the requests that were under way already. A node may refuse one, become the primary, and get the next. So it
- * refuses the next ones too, until it sees a request that was sent again (`RefusedClients`).
+ * refuses the next ones too, until it sees the first one of those that were sent again together (`RefusedClients`).
  *
  * Nothing is counted for a client that is not held: the open requests are read when they matter, once for all clients.
  */
@@ -45,6 +45,8 @@ export class ClientOrder {
   readonly #ports: ClientOrderPorts
   readonly #held = new Map<number, HeldClient>()
   #isLookDue = false
+  /** While the requests of one client leave again: the nodes that have got one. */
+  #resentTo: Set<string> | null = null
 
   constructor(ports: ClientOrderPorts) {
     this.#ports = ports
@@ -73,6 +75,13 @@ export class ClientOrder {
       held.isDelayed = false
       this.lookSoon()
     })
+  }
+
+  /** A request leaves again. False: it follows another one to this node, which may be refused there. */
+  isFirstRetryTo(peerId: string): boolean {
+    if (this.#resentTo?.has(peerId)) return false
+    this.#resentTo?.add(peerId)
+    return true
   }
 
   /** Calls `done` when all forwarded requests of the client have their replies. */
@@ -115,15 +124,15 @@ export class ClientOrder {
     const { slot, triedId } = retries.sort((a, b) => a.order - b.order)[0]!
     if (isDelayed && (this.#ports.primaryId(slot) ?? triedId) === triedId) return
     const count = retries.findLastIndex(({ order }) => order < firstOpen) + 1
+    this.#resentTo = new Set()
     for (const retry of retries.splice(0, count)) retry.send()
+    this.#resentTo = null
     // They may all have failed at once.
     if (count > 0) this.lookSoon()
   }
 }
 
 interface Refusal {
-  /** The frame of the request. */
-  readonly frame: WeakRef<object>
   readonly gainedCount: number
   readonly untilMs: number
 }
@@ -145,24 +154,23 @@ export class RefusedClients {
     return this.#refusals.size
   }
 
-  add(peerId: string, client: number, frame: object): void {
+  add(peerId: string, client: number): void {
     const key = `${client} ${peerId}`
     const gainedCount = this.#refusals.get(key)?.gainedCount ?? this.#roles.counters.primariesGained
     this.#refusals.delete(key)
     if (this.count >= this.limits.countMax) return
     this.#refusals.set(key, {
-      frame: new WeakRef(frame),
       gainedCount,
       untilMs: this.#nowMs() + this.limits.keptMs,
     })
   }
 
   /** Could this request overtake one that was refused? In a spread mesh only if that one's slot may have come here since. */
-  refuses(peerId: string, client: number, frame: object, isRetry: boolean): boolean {
+  refuses(peerId: string, client: number, isFirstRetry: boolean): boolean {
     const key = `${client} ${peerId}`
     const refusal = this.#refusals.get(key)
     if (refusal === undefined) return false
-    if (isRetry && refusal.frame.deref() !== frame) return !this.#refusals.delete(key)
+    if (isFirstRetry) return !this.#refusals.delete(key)
     return this.#roles.isTogether || refusal.gainedCount !== this.#roles.counters.primariesGained
   }
 

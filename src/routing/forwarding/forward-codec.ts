@@ -22,8 +22,8 @@ const HEAD_BYTES = 6
 const IS_READ = 128
 /** Flag in the head: another primary fell silent while it may have run this request. */
 const IS_FAILOVER = 64
-/** Flag in the head: the request has come back before, so its coordinator holds the client (client-order.ts). */
-const IS_RETRY = 32
+/** Flag in the head: the first of the requests of one client that have come back, and leave again for this node (client-order.ts). */
+const IS_FIRST_RETRY = 32
 /** Flag in the head: the write goes to the next primary if it leaves no trace (in-doubt-frames.ts). */
 export const IS_REPEATABLE = 16
 /** Flag in the head: the coordinator has promised the slot of the request to the receiver (read-index.ts). */
@@ -94,8 +94,15 @@ export function idOfClient(
   return undefined
 }
 
-export function headOf(database: number, isWrite: boolean, isFailover: boolean, isRetry = false): number {
-  return database | (isWrite ? 0 : IS_READ) | (isFailover ? IS_FAILOVER : 0) | (isRetry ? IS_RETRY : 0)
+export function headOf(
+  database: number,
+  isWrite: boolean,
+  isFailover: boolean,
+  isFirstRetry = false,
+): number {
+  return (
+    database | (isWrite ? 0 : IS_READ) | (isFailover ? IS_FAILOVER : 0) | (isFirstRetry ? IS_FIRST_RETRY : 0)
+  )
 }
 
 export function writeHead(head: number, clientFlags: number, heads: ByteWriter): void {
@@ -135,8 +142,8 @@ export function hasFailedOver(head: number): boolean {
   return (head & IS_FAILOVER) !== 0
 }
 
-export function isRetry(head: number): boolean {
-  return (head & IS_RETRY) !== 0
+export function isFirstRetry(head: number): boolean {
+  return (head & IS_FIRST_RETRY) !== 0
 }
 
 export function protocolOf(clientFlags: number): 2 | 3 {

@@ -222,6 +222,7 @@ export class ForwardProtocol {
 
   /** Runs a request that has waited. It is a turn of its own: without the end of that turn, a write would get no reply. */
   resume(session: Session, args: Args): void {
+    if (session.connection instanceof Forwarded && session.connection.defersResumed(args)) return
     this.host.onTurnStart()
     this.#dispatch(session, args)
     this.host.onTurnEnd(session)

@@ -32,9 +32,9 @@ import {
   HAS_VOTE,
   hasFailedOver,
   headAt,
+  isFirstRetry,
   isHttp,
   isNoTouch,
-  isRetry,
   protocolOf,
   rawsAt,
   readLevelOf,
@@ -96,6 +96,8 @@ export interface ReplyFlowControl {
   readonly isFull: boolean
   /** Called before a request runs. True: the request is kept, and runs later. */
   defers(at: number, heads: Buffer, ends: readonly number[], args: Args): boolean
+  /** The same for a request that was parked. Earlier ones of its client may have been deferred meanwhile. */
+  defersResumed(at: number, heads: Buffer, args: Args): boolean
   /** Called after a request, once the replies are long. `bytes`: its own reply. True: the request runs again later. */
   takesBack(at: number, heads: Buffer, args: Args, bytes: number): boolean
   /** The replies of the frame are so long now, and may have to wait for other owners; 0: they have left, or are kept. */
@@ -275,6 +277,13 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     this.#isWaiting = false
   }
 
+  /** The waiting request may go on. True: it is deferred, and must not run now. */
+  defersResumed(args: Args): boolean {
+    if (!this.#flow?.defersResumed(this.#ends.length, this.#heads, args)) return false
+    this.#deferred.push(this.#ends.length)
+    return true
+  }
+
   markDirty(): void {
     if (this.#isRunning || this.hasRun || this.#isWaiting) return
     this.#endReply()
@@ -366,7 +375,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     session.writeLevel = writeLevelOf(clientFlags)
     session.readLevel = readLevelOf(clientFlags)
     const { refused } = this
-    if (refused?.count && refused.refuses(this.remoteAddress, clientOf(clientFlags), this, isRetry(head)))
+    if (refused?.count && refused.refuses(this.remoteAddress, clientOf(clientFlags), isFirstRetry(head)))
       refuseOrSignal(session, NOT_PRIMARY)
     else this.#host.onRequest(session, args)
     if (this.#isWaiting) return true
@@ -392,7 +401,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     markSignal(replies, start)
     this.#isKnownOutside = true
     if (!isNotPrimary(replies, start)) return
-    this.refused?.add(this.remoteAddress, clientOf(clientFlagsAt(this.#heads, this.#ends.length)), this)
+    this.refused?.add(this.remoteAddress, clientOf(clientFlagsAt(this.#heads, this.#ends.length)))
   }
 
   #defer(length: number): true {

@@ -17,6 +17,7 @@ import type { Args } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
+import { isAfter } from '../../transport/pending-requests.ts'
 import { clientFlagsAt, clientOf, headAt, isRead, writeHead, writeRequests } from './forward-codec.ts'
 import type { ReplyFlowControl } from './forwarded-requests.ts'
 
@@ -99,7 +100,9 @@ export class ReplyBacklog {
   }
 
   keepRequest(peerId: string, request: DeferredRequest): void {
-    this.#open(peerId, clientOf(request.clientFlags)).requests.push(request)
+    const { requests } = this.#open(peerId, clientOf(request.clientFlags))
+    // A frame that was parked defers its requests after later frames have.
+    requests.splice(requests.findLastIndex(({ frame }) => !isAfter(frame, request.frame)) + 1, 0, request)
     this.count++
     this.counters.deferred++
   }
@@ -195,9 +198,11 @@ export class ReplyBacklog {
     this.count -= batch.length
     if (this.count < 0) assertionFailed('Each deferred request is counted.', { count: this.count })
     backlog.isRunning = true
+    backlog.runningFrame = batch[0]?.frame
     const flow = new BatchFlowControl(this, backlog, batch, bytes, lengthMax)
     this.#ports.run(peerId, writeBatch(batch), flow, () => {
       backlog.isRunning = false
+      backlog.runningFrame = undefined
       if (backlog.isForgotten) return this.#dropReplies(backlog)
       const left = batch.slice(flow.runCount)
       backlog.requests = [...left, ...backlog.requests]
@@ -342,6 +347,8 @@ class Backlog {
   requests: DeferredRequest[] = []
   replies: DeferredReply[] = []
   isRunning = false
+  /** The frame of the first request that runs. */
+  runningFrame: number | undefined
   /** The client has left: its writes still run, its reads do not. */
   isGone = false
   /** The link to the client's node is down, so nothing will be fetched. */
@@ -456,6 +463,16 @@ export class FrameFlowControl implements ReplyFlowControl {
     return true
   }
 
+  defersResumed(at: number, frameHeads: Buffer, args: Args): boolean {
+    // The time in which the frame was parked has delayed no other frame.
+    this.#turn.begin()
+    const backlog = this.#backlog.of(this.#peerId, clientAt(frameHeads, at))
+    const first = backlog?.runningFrame ?? backlog?.requests[0]?.frame
+    if (first === undefined || isAfter(first, this.#frame)) return false
+    this.#keep(at, frameHeads, args, 0)
+    return true
+  }
+
   takesBack(at: number, frameHeads: Buffer, args: Args, bytes: number): boolean {
     const backlog = this.#backlog
     if (!isDroppable(backlog, headAt(frameHeads, at), bytes) || !backlog.isReachable(this.#peerId))
@@ -532,6 +549,10 @@ class BatchFlowControl implements ReplyFlowControl {
     const isEnough = at > 0 && (ends[at - 1]! >= this.#bytes || this.#turn.isOver())
     if (!isEnough) this.runCount = at + 1
     return isEnough
+  }
+
+  defersResumed(): boolean {
+    return false
   }
 
   takesBack(at: number, _heads: Buffer, _args: Args, bytes: number): boolean {

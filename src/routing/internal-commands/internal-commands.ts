@@ -179,8 +179,7 @@ export class InternalCommands {
     const { roles } = this.#parts
     const { followsWrites, hasUnnamedKeys } = this.queued
     const mayOvertake = followsWrites && session.isProxied && roles.roles[0] !== SERVING
-    const needsAll =
-      (hasUnnamedKeys || mayOvertake) && isTogether(roles)
+    const needsAll = (hasUnnamedKeys || mayOvertake) && isTogether(roles)
     const needed = needsAll ? [Math.max(0, roles.recoveringSlot)] : slots
     return this.obstacle(session, args, needed, (session.transaction!.flags & MAY_WRITE) !== 0)
   }
