@@ -166,6 +166,7 @@ export class Forwards {
     }
     return attempt
   })
+  /** A reply may resume its client, whose request may end another frame within the call: that one gets a list of its own. */
   readonly #ends = new Spares<number[]>(1, () => [])
   readonly #body = new ByteWriter()
   readonly #numbers = new Correlations()

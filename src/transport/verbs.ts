@@ -67,7 +67,6 @@ const isNonce: FieldCheck = (value) => value instanceof Uint8Array && value.leng
 const isFingerprint = isCount
 const empty: AnswerShape = { fields: [], bodyBytesMax: 0 }
 const bytesOnly: AnswerShape = { fields: [], bodyBytesMax }
-const digest: AnswerShape = { fields: [isU32, isU32], bodyBytesMax: 0 }
 const long = { bodyBytesMax: longBodyBytesMax, answer: undefined }
 const contexts = { fields: [isCount], bodyBytesMax, answer: undefined }
 const notice = { kind: 'control', bodyBytesMax: 0, answer: undefined } as const
@@ -239,8 +238,6 @@ export const verbs = {
   tails: { number: 81, name: 'tails', fields: [isFlag], bodyBytesMax, answer: values },
   /** A new primary collects the tails of the slots that it has claimed (tail-recovery.ts). */
   collectTails: { ...long, number: 82, name: 'collect-tails', fields: [], answer: values },
-  /** To the primary: the digest of a slot, or of all slots if they are together. */
-  scopeDigest: { number: 83, name: 'scope-digest', fields: [isU32], bodyBytesMax: 0, answer: digest },
   /** To the primary: the digests of the slots in the body. Reply: its wall time, and for each slot its term and its digest. */
   slotDigests: {
     number: 87,

@@ -3,6 +3,7 @@
  * delays, loses, cuts and kills as the test says. Time is virtual and random numbers come from a seed, so one seed
  * gives one run. The test itself delivers effects, to the nodes it chooses.
  */
+
 import { areFields } from '../../gossip/index.ts'
 import { Args } from '../../resp/index.ts'
 import { Config } from '../../src/config/index.ts'
@@ -43,6 +44,7 @@ import { Tombstones } from '../../src/store/tombstones.ts'
 import { Answer, Arrival, type Callback, type Correspondent } from '../../src/transport/link-ports.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { type VerbRow, verbs } from '../../src/transport/verbs.ts'
+import { NO_LEASES } from '../support/no-leases.ts'
 import { ownersInTurn } from '../support/owners-in-turn.ts'
 import { Prng } from '../support/prng.ts'
 import { Clock } from '../transport/mesh-world.ts'
@@ -208,6 +210,7 @@ export class WorldNode implements PeerPort {
     })
     this.answers = new OwnerReplies({
       ...parts,
+      leases: NO_LEASES,
       migrating: this.migrating,
       hasPulls: (slot) => this.pulling.has(slot),
     })

@@ -10,6 +10,7 @@ import { EarlyReplies } from '../../src/routing/forwarding/early-replies.ts'
 import { EARLY_BYTES, earlyOf, requestBody } from '../../src/routing/forwarding/forward-codec.ts'
 import { Forwarded, type ForwardedHost } from '../../src/routing/forwarding/forwarded-requests.ts'
 import { TRUSTED } from '../../src/users/user.ts'
+import { NO_LEASES } from '../support/no-leases.ts'
 
 const TRUTH = Buffer.from('the true replies')
 const UNCHANGED = ''
@@ -63,6 +64,7 @@ function serve(batches: readonly number[], { wantsAll = false, isWrite = true } 
   let barrier: Barrier | undefined
   const host: ForwardedHost = {
     slabs: new SlabPool(),
+    leases: NO_LEASES,
     userOf: () => TRUSTED,
     onRequest: ({ writer }) => {
       for (const batch of batches) {

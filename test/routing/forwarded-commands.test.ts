@@ -14,6 +14,7 @@ import { RequestWriter } from '../../src/routing/forwarding/request-writer.ts'
 import { STORE, TAKE } from '../../src/routing/internal-commands/conditional-store.ts'
 import { TRANSACTION, VERSIONS } from '../../src/routing/internal-commands/internal-commands.ts'
 import { TRUSTED } from '../../src/users/user.ts'
+import { NO_LEASES } from '../support/no-leases.ts'
 import { keyOf, MeshStage, type StageNode } from './mesh-stage.ts'
 
 const NOT_FOR_PEERS = '-ERR this command is only for clients of this node, not for other nodes\r\n'
@@ -24,6 +25,7 @@ function forward(stageNode: StageNode, words: readonly string[]): string {
   const { node, router } = stageNode
   const host = {
     slabs: new SlabPool(),
+    leases: NO_LEASES,
     userOf: () => TRUSTED,
     onRequest: stageNode.serve.bind(stageNode),
     onTurnStart: () => {

@@ -9,10 +9,12 @@ import { Forwarded, type ForwardedHost } from '../../src/routing/forwarding/forw
 import { keepArgs } from '../../src/session/kept-args.ts'
 import { TRUSTED } from '../../src/users/user.ts'
 import { buffersMade } from '../support/made-buffers.ts'
+import { NO_LEASES } from '../support/no-leases.ts'
 
 test('a frame reuses the buffers of the previous one', () => {
   const host: ForwardedHost = {
     slabs: new SlabPool(),
+    leases: NO_LEASES,
     userOf: () => TRUSTED,
     onRequest: ({ writer }) => writer.ok(),
     onTurnStart: () => {},
@@ -38,6 +40,7 @@ test('bytes after the last request of a frame are not mistaken for the start of 
   const names: string[] = []
   const host: ForwardedHost = {
     slabs: new SlabPool(),
+    leases: NO_LEASES,
     userOf: () => TRUSTED,
     onRequest: ({ writer }, args) => {
       names.push(args.text(0))

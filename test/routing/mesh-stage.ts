@@ -49,6 +49,7 @@ import { Answer, Arrival, type Callback, type Correspondent } from '../../src/tr
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import type { VerbRow } from '../../src/transport/verbs.ts'
 import { TRUSTED } from '../../src/users/user.ts'
+import { NO_LEASES } from '../support/no-leases.ts'
 import { ownersInTurn } from '../support/owners-in-turn.ts'
 import { Prng } from '../support/prng.ts'
 import { StageClient } from './stage-client.ts'
@@ -406,6 +407,7 @@ export class StageNode {
     const { executor, space } = this.node
     return {
       slabs: new SlabPool(),
+      leases: NO_LEASES,
       userOf: () => TRUSTED,
       onRequest: (session, args) => this.serve(session, args),
       onTurnStart: () => {
@@ -434,6 +436,7 @@ export class StageNode {
   #makeRelay(): PubsubRelay {
     const stage = this.#stage
     return new PubsubRelay(this.node.state, {
+      leases: NO_LEASES,
       hear: (peer, callback) => {
         if (!this.deafTo.has(peer)) stage.deliver(() => callback('heard'))
       },

@@ -1,4 +1,5 @@
 /* Clients that publish much wait for nodes that still have to receive messages, and not for nodes that do not reply. */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
@@ -8,6 +9,7 @@ import { Channels } from '../../src/session/channels.ts'
 import { Monitors } from '../../src/session/monitors.ts'
 import { ownSession } from '../../src/session/own-session.ts'
 import type { Session } from '../../src/session/session.ts'
+import { NO_LEASES } from '../support/no-leases.ts'
 
 const MESSAGE = Buffer.alloc(100_000)
 const WINDOW = 10
@@ -37,6 +39,7 @@ class Stage {
         send: take,
         hear: (peerId, callback) => void this.#questions.push({ peerId, callback }),
         wake() {},
+        leases: NO_LEASES,
       },
     )
     this.relay.queues.limits.windowBytes = WINDOW * MESSAGE.length

@@ -1,4 +1,5 @@
 /* PUBLISH and SPUBLISH at one node, subscribers at others. */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
@@ -6,6 +7,7 @@ import { FRAME_BYTES, PubsubRelay } from '../../src/routing/pubsub/pubsub-relay.
 import { Channels } from '../../src/session/channels.ts'
 import { Monitors } from '../../src/session/monitors.ts'
 import { ownSession } from '../../src/session/own-session.ts'
+import { NO_LEASES } from '../support/no-leases.ts'
 import { keyOf, MeshStage } from './mesh-stage.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'shard')) as [string, string, string]
@@ -186,6 +188,7 @@ function relayInto(sizes: number[]): PubsubRelay {
       send: (_peer, { count, length }) => sizes.push(count, length) > 0,
       hear() {},
       wake() {},
+      leases: NO_LEASES,
     },
   )
 }
@@ -221,6 +224,7 @@ test('a malformed frame delivers the messages before the defect', () => {
       send: () => true,
       hear() {},
       wake() {},
+      leases: NO_LEASES,
     },
   )
   const sound = Buffer.from([0, 0, 0, 0, 1, 0, 0, 0, 97, 1, 0, 0, 0, 120])

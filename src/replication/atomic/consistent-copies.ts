@@ -15,23 +15,19 @@ import { verbs } from '../../transport/verbs.ts'
 import { ELSEWHERE, SERVING } from '../ownership/slot-roles.ts'
 import { DEADLINE_MS, type TailParts } from './tail-parts.ts'
 
-/** Digests that are asked for between two ticks. */
+/** Comparisons that clients may cause between two ticks. */
 const PENDING_MAX = 64
 const EXPIRE_US = 2000
-const NOTHING = Buffer.alloc(0)
 
 export class ConsistentCopies {
   readonly #parts: TailParts
   readonly #isConsistent = new Uint8Array(SLOT_COUNT)
   #count = 0
   readonly #pending = new Set<number>()
-  /** Counts the calls of `forget`: a reply from before one proves nothing. */
-  #generation = 0
 
   constructor(parts: TailParts) {
     this.#parts = parts
-    parts.handlers.bind('scope-digest', (from, arrival) => this.#onRequest(from, arrival))
-    parts.handlers.bind('slot-digests', (from, arrival) => this.#onSlotsRequest(from, arrival))
+    parts.handlers.bind('slot-digests', (from, arrival) => this.#onRequest(from, arrival))
   }
 
   /** The whole scope of the slot. */
@@ -46,13 +42,18 @@ export class ConsistentCopies {
   /** The same, for a client that wants to read: if not, the copy is compared for the next one. */
   admitRead(slot: number): boolean {
     if (this.has(slot)) return true
-    this.#compare(this.#parts.tails.scopeOf(slot))
+    const { roles, tails } = this.#parts
+    const scope = tails.scopeOf(slot)
+    if (roles.roles[scope] !== ELSEWHERE || this.#pending.has(scope) || this.#pending.size >= PENDING_MAX)
+      return false
+    this.#pending.add(scope)
+    if (tails.isTogether) this.compareEach(roles.primaryId(scope)!)
+    else this.#compare(roles.primaryId(scope)!, [scope])
     return false
   }
 
   /** Without a slot: all of them. */
   forget(slot?: number): void {
-    this.#generation++
     if (this.#count === 0) return
     if (slot !== undefined) return this.#set(slot, false)
     this.#isConsistent.fill(0)
@@ -61,15 +62,19 @@ export class ConsistentCopies {
 
   /** Compares those slots of this primary that are not known to be consistent, or are not promised to it. */
   compareEach(primaryId: string): void {
-    const { admitEffects, claims, peers, roles, space } = this.#parts
+    const { claims, roles } = this.#parts
     const slots: number[] = []
-    const body = new ByteWriter()
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (!roles.owns(slot) || roles.primaryId(slot) !== primaryId) continue
-      if (this.hasSlot(slot) && claims.holderOf(slot) === primaryId) continue
-      slots.push(slot)
-      body.u16(slot)
+      if (!this.hasSlot(slot) || claims.holderOf(slot) !== primaryId) slots.push(slot)
     }
+    this.#compare(primaryId, slots)
+  }
+
+  #compare(primaryId: string, slots: readonly number[]): void {
+    const { admitEffects, claims, peers, roles, space } = this.#parts
+    const body = new ByteWriter()
+    for (const slot of slots) body.u16(slot)
     const { table } = roles
     const onOutcome: Callback = (outcome) => {
       if (outcome.kind === 'failed' || table !== roles.table) return
@@ -87,7 +92,7 @@ export class ConsistentCopies {
     peers.request(primaryId, verbs.slotDigests, [], body.bytes, DEADLINE_MS, onOutcome, 0, body.length)
   }
 
-  #onSlotsRequest(from: Correspondent, { bytes, correlation, end, start }: Arrival): void {
+  #onRequest(from: Correspondent, { bytes, correlation, end, start }: Arrival): void {
     const { batches, clock, roles, space } = this.#parts
     if (end - start > 2 * SLOT_COUNT) return from.fail(correlation, 'not a list of slots')
     const nowMs = clock.wallMs()
@@ -117,41 +122,5 @@ export class ConsistentCopies {
 
   onTick(): void {
     if (this.#pending.size > 0) this.#pending.clear()
-  }
-
-  #onRequest(from: Correspondent, { correlation, fields }: Arrival): void {
-    const { batches, roles } = this.#parts
-    const scope = fields[0] as number
-    if (roles.roles[scope] !== SERVING) return from.fail(correlation, 'not the primary')
-    batches.flush()
-    from.answer(correlation, this.#digestOf(scope))
-  }
-
-  #compare(scope: number): void {
-    const { peers, roles } = this.#parts
-    if (roles.roles[scope] !== ELSEWHERE || this.#pending.has(scope) || this.#pending.size >= PENDING_MAX)
-      return
-    const primaryId = roles.primaryId(scope)!
-    this.#pending.add(scope)
-    const generation = this.#generation
-    peers.request(primaryId, verbs.scopeDigest, [scope], NOTHING, DEADLINE_MS, (outcome) => {
-      if (outcome.kind === 'failed' || generation !== this.#generation) return
-      if (this.#digestOf(scope).some((sum, at) => sum !== outcome.fields[at])) return
-      if (!this.#parts.tails.isTogether) return this.#set(scope, true)
-      this.#isConsistent.fill(1)
-      this.#count = SLOT_COUNT
-    })
-  }
-
-  #digestOf(scope: number): number[] {
-    const { space, tails } = this.#parts
-    const [first, end] = tails.isTogether ? [0, SLOT_COUNT] : [scope, scope + 1]
-    let low = 0
-    let high = 0
-    for (let slot = first; slot < end; slot++) {
-      low = (low + space.digest.sums[2 * slot]!) | 0
-      high = (high + space.digest.sums[2 * slot + 1]!) | 0
-    }
-    return [low >>> 0, high >>> 0]
   }
 }

@@ -54,7 +54,7 @@ export interface AnswerLimits {
 }
 
 export interface AnswerParts extends OwnerParts {
-  readonly leases?: StableWrites
+  readonly leases: StableWrites
   /** The slots that this node no longer owns (rebalance/migrating-slots.ts). */
   readonly migrating: { isHeld(slot: number): boolean; neededPastOwners(slot: number): boolean }
   /** Do effects on this slot wait for a whole entry here? */
@@ -120,7 +120,7 @@ export class OwnerReplies {
     }
     answer.end()
     if (question.isBroken) from.fail(correlation, 'not a list of slots')
-    else if (isClaim && this.#parts.leases?.isHolding) {
+    else if (isClaim && this.#parts.leases.isHolding) {
       // The claimant must not write while a lease of this node is valid (rule 5 of granted-leases.ts).
       const reply = this.#out.copy()
       this.#parts.leases.whenStable(() => from.answer(correlation, [], reply))

@@ -20,7 +20,7 @@ import type { Batches } from '../writes/batches.ts'
 import { Barrier } from '../writes/reply-barrier.ts'
 
 export interface TransferOfLeadershipParts extends OwnerContext {
-  readonly leases?: StableWrites
+  readonly leases: StableWrites
   readonly batches: Batches
   readonly readIndex: ReadIndex
   /** This peer has complete copies of all its slots, and may become a primary. */
@@ -51,7 +51,7 @@ export class LeadershipTransfer {
       if (fields[0] !== this.#parts.fingerprint()) return from.fail(correlation, 'placement differs')
       if (fields[1] === true) this.#yieldTo(id)
       const answer = (): void => from.answer(correlation, [])
-      this.#finish(() => (parts.leases === undefined ? answer() : parts.leases.whenStable(answer)))
+      this.#finish(() => parts.leases.whenStable(answer))
     })
   }
 

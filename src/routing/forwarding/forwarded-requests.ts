@@ -47,7 +47,7 @@ import { isNotPrimary, markSignal, refuseOrSignal } from './signals.ts'
 
 export interface ForwardedHost {
   readonly slabs: SlabPool
-  readonly leases?: Pick<
+  readonly leases: Pick<
     GrantedLeases,
     'count' | 'lastNumber' | 'isStable' | 'join' | 'hasOtherHolders' | 'onForwardedWrites'
   >
@@ -258,9 +258,9 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   /** Any reply of the frame may show any write, or tell its client that an earlier one is done. */
   #awaitHolders(): void {
     const { leases } = this.#host
-    if (this.#writeCount > 0) leases?.onForwardedWrites(this.remoteAddress, this.#writeCount)
+    if (this.#writeCount > 0) leases.onForwardedWrites(this.remoteAddress, this.#writeCount)
     const exceptId = this.namesLastBatch ? this.remoteAddress : ''
-    if (leases === undefined || leases.count === 0 || leases.isStable(leases.lastNumber, exceptId)) return
+    if (leases.count === 0 || leases.isStable(leases.lastNumber, exceptId)) return
     this.#isHeld = true
     leases.join(this.#barrier, leases.lastNumber, exceptId)
     if (!leases.hasOtherHolders(exceptId)) return

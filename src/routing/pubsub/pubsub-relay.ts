@@ -23,7 +23,7 @@ export interface RelayPorts extends MessageQueuePorts {
   peers(): Iterable<string>
   /** Sends the frame to edge nodes as well, without flow control. */
   toEdges?(frame: MessageFrame): void
-  readonly leases?: StableWrites
+  readonly leases: StableWrites
   wake(): void
 }
 
@@ -143,7 +143,7 @@ export class PubsubRelay implements MessageRelay {
     outbox.count = outbox.shardCount = 0
     const { leases } = this.#ports
     // Messages wait as they do for the subscribers of this node (held-messages.ts).
-    if (outbox === this.#messages && leases?.isHolding) {
+    if (outbox === this.#messages && leases.isHolding) {
       frame.keep()
       leases.whenStable(() => this.#offer(frame))
     } else this.#offer(frame)

@@ -1,0 +1,16 @@
+/**
+ * No leases [Adapter]: a primary that has granted no lease, for the tests of parts that must ask before they show a write.
+ */
+import type { StableWrites } from '../../src/replication/ownership/context.ts'
+import type { ForwardedHost } from '../../src/routing/forwarding/forwarded-requests.ts'
+
+export const NO_LEASES: StableWrites & ForwardedHost['leases'] = {
+  count: 0,
+  lastNumber: 0,
+  isHolding: false,
+  isStable: () => true,
+  whenStable: (run) => run(),
+  hasOtherHolders: () => false,
+  join() {},
+  onForwardedWrites() {},
+}
