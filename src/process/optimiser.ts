@@ -10,16 +10,22 @@
 import { setFlagsFromString } from 'node:v8'
 import type { NodeState } from '../session/node-state.ts'
 
+const DEFAULT_TICKS =
+  '--ticks-before-optimization=3 --bytecode-size-allowance-per-tick=150 --max-bytecode-size-for-early-opt=81'
+
 /**
  * A function gets a tick each time it has run a budget of bytecode, and needs some ticks: more if it is long, only one if it is
- * very short. `resting` asks for sixteen times the work of V8's defaults, and `working` for a third. `resting` must not raise the
- * budget: a function keeps its budget until its next tick, and the first 100,000 requests of a load would cost 15 % more.
+ * very short. `resting` asks for sixteen times the work of V8's defaults. It must not raise the budget: a function keeps its budget
+ * until its next tick, and the first 100,000 requests of a load would cost 15 % more.
+ *
+ * `warming` has the defaults, so that the busiest functions are compiled first. `working` asks for a third of that work. That saves a
+ * tenth of the processor time of a lasting load, but its first seconds would cost a fifth more.
  */
 const FLAGS = {
   resting:
     '--interrupt-budget=67584 --ticks-before-optimization=48 --bytecode-size-allowance-per-tick=10 --max-bytecode-size-for-early-opt=0',
-  working:
-    '--interrupt-budget=22528 --ticks-before-optimization=3 --bytecode-size-allowance-per-tick=150 --max-bytecode-size-for-early-opt=81',
+  warming: `--interrupt-budget=67584 ${DEFAULT_TICKS}`,
+  working: `--interrupt-budget=22528 ${DEFAULT_TICKS}`,
 } as const
 
 export type Phase = keyof typeof FLAGS
@@ -27,6 +33,7 @@ export type Phase = keyof typeof FLAGS
 /** A node has work if its event loop is busy for this share of the time, at two ticks in a row. One may be a garbage collection. */
 const BUSY_SHARE = 0.05
 const TICK_MS = 100
+const WARMING_MS = 4000
 const REST_AFTER_MS = 10_000
 
 export class Optimiser {
@@ -35,6 +42,7 @@ export class Optimiser {
   #lookedMs = 0
   #idleMs = 0
   #wasBusy = false
+  #workBeganMs = 0
   #workedMs = 0
 
   constructor(tune = setFlags) {
@@ -56,7 +64,8 @@ export class Optimiser {
     const isBusy = idleMs - this.#idleMs < (1 - BUSY_SHARE) * (nowMs - this.#lookedMs)
     if (isBusy && this.#wasBusy) {
       this.#workedMs = nowMs
-      this.#enter('working')
+      if (this.#phase === 'resting') this.#workBeganMs = nowMs
+      this.#enter(nowMs - this.#workBeganMs < WARMING_MS ? 'warming' : 'working')
     } else if (nowMs - this.#workedMs > REST_AFTER_MS) this.#enter('resting')
     this.#lookedMs = nowMs
     this.#idleMs = idleMs

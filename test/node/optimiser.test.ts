@@ -15,7 +15,8 @@ test('the optimiser works while the event loop is busy, also after hours of rest
   }
   for (const restTicks of [10, 100_000]) {
     assert.deepEqual([run(restTicks, 0.01), run(1, 1), run(1, 0)], ['resting', 'resting', 'resting'])
-    assert.deepEqual([run(2, 0.2), run(90, 0), run(20, 0)], ['working', 'working', 'resting'])
+    assert.deepEqual([run(2, 0.2), run(39, 0.2), run(1, 0.2)], ['warming', 'warming', 'working'])
+    assert.deepEqual([run(90, 0), run(20, 0)], ['working', 'resting'])
   }
-  assert.equal(phases.length, 5)
+  assert.equal(phases.length, 7)
 })
