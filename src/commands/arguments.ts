@@ -49,7 +49,8 @@ export function readBigInteger(bytes: Uint8Array, start: number, end: number): b
   return value < INT64_MIN || value > INT64_MAX ? undefined : value
 }
 
-const DECIMAL_DIGITS_EXACT = 15
+/** Powers of ten up to this one are exact doubles. */
+const DECIMAL_DIGITS_EXACT = 22
 const POWERS_OF_TEN: readonly number[] = Array.from({ length: DECIMAL_DIGITS_EXACT + 1 }, (_, i) =>
   Number(`1e${i}`),
 )
@@ -82,7 +83,7 @@ export function readPlainFloat(bytes: Uint8Array, start: number, end: number): n
 }
 
 /**
- * Reads decimals like `-12.50`. With so few digits, the digits and the power of ten are both exact doubles, so that one
+ * Reads decimals like `-12.50`, or a time in microseconds. If the digits and the power of ten are both exact doubles, one
  * division rounds as strtod does. NaN for everything else.
  */
 function readDecimal(bytes: Uint8Array, start: number, end: number): number {
@@ -99,7 +100,7 @@ function readDecimal(bytes: Uint8Array, start: number, end: number): number {
     } else if (byte === 46 && point === -1) point = at
     else return Number.NaN
   }
-  if (digits === 0) return Number.NaN
+  if (digits === 0 || mantissa > Number.MAX_SAFE_INTEGER) return Number.NaN
   const value = point === -1 ? mantissa : mantissa / POWERS_OF_TEN[end - point - 1]!
   return isNegative ? -value : value
 }

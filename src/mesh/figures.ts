@@ -208,9 +208,12 @@ function figuresByReason(
 /** For how many slots this node has promised each primary to take its effects: `name=slots`. */
 function promisesOf({ eventLog, replication }: MeshNode): string {
   const counts = new Map<string, number>()
-  for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    const holder = replication.claims.holderOf(slot)
-    if (holder !== '') counts.set(holder, (counts.get(holder) ?? 0) + 1)
+  const { claims } = replication
+  // Clients call INFO when they connect, and a loop over all slots takes milliseconds before it is optimised.
+  const step = claims.haveOneHolder ? SLOT_COUNT : 1
+  for (let slot = 0; slot < SLOT_COUNT; slot += step) {
+    const holder = claims.holderOf(slot)
+    if (holder !== '') counts.set(holder, (counts.get(holder) ?? 0) + step)
   }
   return [...counts].map(([id, slots]) => `${eventLog.names.of(id)}=${slots}`).join(',')
 }

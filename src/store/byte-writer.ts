@@ -6,6 +6,7 @@
 import { copyBytes, giveLarge, takeLarge, viewOf, withView } from '../../resp/index.ts'
 
 const FIRST_BYTES = 4096
+const SHORT_TEXT_MAX = 32
 
 export class ByteWriter {
   bytes: Buffer = withView(Buffer.allocUnsafeSlow(FIRST_BYTES))
@@ -49,7 +50,9 @@ export class ByteWriter {
   sizedText(text: string): void {
     this.u32(text.length)
     this.#room(text.length)
-    this.length += this.bytes.write(text, this.length, 'latin1')
+    // A call of `write` costs as much as this loop does for a short text, such as the name of a command.
+    if (text.length > SHORT_TEXT_MAX) this.length += this.bytes.write(text, this.length, 'latin1')
+    else for (let at = 0; at < text.length; at++) this.bytes[this.length++] = text.charCodeAt(at)
   }
   /** Begins a byte string of unknown length; pass the returned mark to `endSized`. */
   beginSized(): number {

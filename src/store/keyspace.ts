@@ -342,7 +342,8 @@ export class Keyspace {
   #takeOut(ref: number, reason: RemoveReason): void {
     this.baseVersion = this.entries.versionOf(ref)
     this.baseTerm = this.entries.termOf(ref)
-    this.newVersion = this.forcedVersion || this.hlc.next(this.nowMs, this.baseVersion)
+    if (this.forcedVersion !== 0) this.newVersion = this.forcedVersion
+    else this.hlc.stamp(this)
     this.#find(ref)
     this.newTerm = this.forcedVersion !== 0 ? this.forcedTerm : this.terms[this.#foundSlot]!
     this.vanish(ref, reason)

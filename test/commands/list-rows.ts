@@ -45,8 +45,8 @@ export class ListRows {
       put: () => this.effects.push('put'),
       remove: (_db: number, key: Buffer, start: number, end: number) =>
         this.effects.push(`remove ${key.toString('latin1', start, end)}`),
-      run: (_db: number, ...words: (string | Buffer)[]) =>
-        this.effects.push(words.map((word) => word.toString('latin1')).join(' ')),
+      run: (_db: number, name: string, args: Args, key: number, ...words: (string | Buffer)[]) =>
+        this.effects.push([name, args.copy(key), ...words].map((word) => word.toString('latin1')).join(' ')),
     }
     const row = listCommands[0] as unknown as Call['row']
     this.#call = new Call(

@@ -238,7 +238,7 @@ function hincrbyfloat(call: Call): void {
   }
   const text = Buffer.from(formatLongDouble(total), 'latin1')
   putField(call, ref, text, text.length, 'hincrbyfloat')
-  if (call.effects.isOn) call.effects.run(call.database, 'HSET', args.copy(1), args.copy(2), text)
+  if (call.effects.isOn) call.effects.run(call.database, 'HSET', args, 1, args.copy(2), text)
   reply.bulkBuffer(text)
 }
 

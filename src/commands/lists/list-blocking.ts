@@ -3,6 +3,7 @@
  * two lists. The blocking variants of both block the client while there is nothing to take (session/waiters.ts).
  */
 
+import { copyBytes } from '../../../resp/index.ts'
 import { TYPE_LIST } from '../../store/entry.ts'
 import { ListCursor, listCreate, listDrop, listLength, listPush } from '../../store/lists/list.ts'
 import { reusable } from '../../store/reusable.ts'
@@ -71,7 +72,7 @@ function move(call: Call, fromHead: boolean, toHead: boolean, timeoutMs: number)
   cursor.seek(call.space, source, fromHead ? 0 : listLength(call.space, source) - 1)
   const length = cursor.end - cursor.start
   const element = length <= CARRIER_BYTES ? carrier : Buffer.allocUnsafeSlow(length)
-  cursor.buffer.copy(element, 0, cursor.start, cursor.end)
+  copyBytes(cursor.buffer, cursor.start, cursor.end, element, 0)
   cursor.release()
   if (!isSameKey && refusesGrowth(call, target, length)) return
   if (isSameKey) rotate(call, source, fromHead, toHead, element, length)
@@ -90,7 +91,7 @@ function pushMoved(call: Call, target: number, toHead: boolean, element: Buffer,
       : listPush(space, target, toHead, element, 0, length)
   space.changed(ref)
   if (effects.isOn) {
-    effects.run(database, toHead ? 'LPUSH' : 'RPUSH', args.copy(2), element.subarray(0, length))
+    effects.run(database, toHead ? 'LPUSH' : 'RPUSH', args, 2, element.subarray(0, length))
   }
   call.notify(NOTIFY_LIST, toHead ? 'lpush' : 'rpush', 2)
 }
@@ -108,8 +109,16 @@ function rotate(
   const grown = listPush(space, ref, toHead, element, 0, length)
   space.changed(listDrop(space, grown, fromHead, 1))
   if (effects.isOn) {
-    const key = call.args.copy(1)
-    effects.run(call.database, 'LMOVE', key, key, fromHead ? 'LEFT' : 'RIGHT', toHead ? 'LEFT' : 'RIGHT')
+    const { args } = call
+    effects.run(
+      call.database,
+      'LMOVE',
+      args,
+      1,
+      args.copy(1),
+      fromHead ? 'LEFT' : 'RIGHT',
+      toHead ? 'LEFT' : 'RIGHT',
+    )
   }
   call.notify(NOTIFY_LIST, toHead ? 'lpush' : 'rpush', 2)
   call.notify(NOTIFY_LIST, fromHead ? 'lpop' : 'rpop', 1)

@@ -30,8 +30,8 @@ export function dropFromEnd(call: Call, ref: number, i: number, atHead: boolean,
     space.changed(listDrop(space, ref, atHead, count))
     if (!isDeclared || !call.effects.isOn) return
     const word = atHead ? 'LPOP' : 'RPOP'
-    if (count === 1) call.effects.run(call.database, word, call.args.copy(i))
-    else call.effects.run(call.database, word, call.args.copy(i), String(count))
+    if (count === 1) call.effects.run(call.database, word, call.args, i)
+    else call.effects.run(call.database, word, call.args, i, String(count))
   } else if (isDeclared) call.removeEntry(ref, i)
   else {
     space.remove(ref)

@@ -82,7 +82,7 @@ function moveOut(call: Call, source: number): void {
   const isEmpty = hasNoElements(space, source)
   if (!isEmpty) {
     space.changed(source)
-    if (effects.isOn) effects.run(call.database, 'SREM', args.copy(1), args.copy(3))
+    if (effects.isOn) effects.run(call.database, 'SREM', args, 1, args.copy(3))
   }
   call.notify(NOTIFY_SET, 'srem', 1)
   if (isEmpty) call.removeEntry(source, 1)
@@ -94,7 +94,7 @@ function moveIn(call: Call, target: number): void {
   const after = setAdd(space, target, args.bytes, args.starts[3]!, args.ends[3]!)
   if (after === 0) return
   space.changed(after)
-  if (effects.isOn) effects.run(call.database, 'SADD', args.copy(2), args.copy(3))
+  if (effects.isOn) effects.run(call.database, 'SADD', args, 2, args.copy(3))
   call.notify(NOTIFY_SET, 'sadd', 2)
 }
 
@@ -166,12 +166,12 @@ function popOne(call: Call, ref: number): void {
   const { space, effects, args } = call
   pick(call, ref)
   call.reply.bulk(member.bytes, member.start, member.end)
-  const words = effects.isOn ? [args.copy(1), member.copy()] : []
+  const words = effects.isOn ? [member.copy()] : []
   ref = removeElement(space, ref, member.bytes, member.start, member.end)
   const isEmpty = hasNoElements(space, ref)
   if (!isEmpty) {
     space.changed(ref)
-    effects.run(call.database, 'SREM', ...words)
+    effects.run(call.database, 'SREM', args, 1, ...words)
   }
   call.notify(NOTIFY_SET, 'spop', 1)
   if (isEmpty) call.removeEntry(ref, 1)
@@ -197,7 +197,7 @@ function popSome(call: Call, ref: number, count: number): void {
   }
   space.changed(ref)
   if (count > EFFECT_MEMBERS_MAX) effects.put(ref)
-  else if (effects.isOn) effects.run(call.database, 'SREM', call.args.copy(1), ...popped)
+  else if (effects.isOn) effects.run(call.database, 'SREM', call.args, 1, ...popped)
   call.notify(NOTIFY_SET, 'spop', 1)
 }
 

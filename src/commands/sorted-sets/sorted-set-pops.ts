@@ -114,7 +114,7 @@ function popFound(
   }
   space.changed(removeRange(space, ref, isMax ? length - count : 0, count))
   if (effects.isOn) {
-    effects.run(call.database, isMax ? 'ZPOPMAX' : 'ZPOPMIN', args.copy(i), String(count))
+    effects.run(call.database, isMax ? 'ZPOPMAX' : 'ZPOPMIN', args, i, String(count))
   }
 }
 

@@ -322,7 +322,7 @@ function zremrangebylex(call: Call): void {
     space.changed(removeRange(space, ref, range.firstRank, range.takenCount))
     if (effects.isOn) {
       const last = String(range.firstRank + range.takenCount - 1)
-      effects.run(call.database, 'ZREMRANGEBYRANK', call.args.copy(1), String(range.firstRank), last)
+      effects.run(call.database, 'ZREMRANGEBYRANK', call.args, 1, String(range.firstRank), last)
     }
   }
   reply.integer(range.takenCount)

@@ -80,14 +80,16 @@ export class EffectLog {
     for (let i = 0; i < args.count; i++) this.out.sized(args.bytes, args.starts[i]!, args.ends[i]!)
   }
 
-  /** Records another request as the effect: `SREM key member`, `LPOP key`. Words are latin1 text or bytes. */
-  run(database: number, ...words: (string | Uint8Array)[]): void {
+  /** Records another request on the key at argument `key`: `SREM key member`, `LPOP key`. Words are latin1 text or bytes. */
+  run(database: number, name: string, args: Args, key: number, ...words: (string | Uint8Array)[]): void {
     if (!this.isOn) return
-    const key = words[1]!
-    const bytes = typeof key === 'string' ? Buffer.from(key, 'latin1') : key
-    this.#aim(bytes, 0, bytes.length)
-    this.#header(EFFECT_RUN, database, words.length)
-    for (const word of words) {
+    const { bytes, ends, starts } = args
+    this.#aim(bytes, starts[key]!, ends[key]!)
+    this.#header(EFFECT_RUN, database, 2 + words.length)
+    this.out.sizedText(name)
+    this.out.sized(bytes, starts[key]!, ends[key]!)
+    for (let at = 0; at < words.length; at++) {
+      const word = words[at]!
       if (typeof word === 'string') this.out.sizedText(word)
       else this.out.sized(word, 0, word.length)
     }
