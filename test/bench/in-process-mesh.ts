@@ -35,7 +35,7 @@ function carry(from: string, to: string, bytes: Uint8Array): void {
 }
 
 function makeNode(port: number, name: string): MeshNode {
-  const argv = ['--port', String(port), '--id', name, '--mesh', 'yes']
+  const argv = ['--port', String(port), '--id', name, '--mesh', 'yes', '--placement', 'spread']
   const { config } = loadConfig({ argv, environment: {}, readFile: () => '' })
   const log = new Log({
     sink: (line) => process.stdout.write(`${line}\n`),
