@@ -36,7 +36,7 @@ export {
 export { RequestScan } from './request-scan.ts'
 export type { RunningServer, ServerLimits, ServerOptions } from './server.ts'
 export { defaultServerLimits, startServer } from './server.ts'
-export { SlabPool, slabBytes } from './slab-pool.ts'
+export { SlabPool, slabBytes, slabsForClients } from './slab-pool.ts'
 export { type ClientOutlet, type SocketEvents, SocketOutlet } from './socket-outlet.ts'
 export { isTlsHello, type TlsClient, TlsOutlet } from './tls-outlet.ts'
 export { encryptsAtOnce, readInto } from './tls-shortcuts.ts'

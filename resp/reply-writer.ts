@@ -245,21 +245,19 @@ export class ReplyWriter {
 
   #grow(needed: number): void {
     const old = this.bytes
-    if (old.length === 0) {
-      const slab = this.#slabs.take()
-      if (slab.length >= needed) {
-        this.bytes = slab
-        return
-      }
-      this.#slabs.give(slab)
-    }
+    const bigger = needed <= this.#slabs.bytes ? this.#slabs.take(needed) : this.#takeLarge(needed)
+    this.bytes = bigger
+    if (old.length === 0) return
+    old.copy(bigger, 0, 0, this.length)
+    this.#slabs.give(old)
+  }
+
+  #takeLarge(needed: number): Buffer {
+    const old = this.bytes
     const lengthMax = this.#lengthMax()
     if (needed > lengthMax) this.limit!.onExcess()
     const ample = needed > lengthMax ? old.length * 2 : Math.min(old.length * 2, lengthMax)
-    const bigger = takeLarge(Math.max(needed, ample))
-    old.copy(bigger, 0, 0, this.length)
-    this.#slabs.give(old)
-    this.bytes = bigger
+    return takeLarge(Math.max(needed, ample))
   }
 
   #lengthMax(): number {

@@ -14,7 +14,7 @@ import { withView } from './bytes.ts'
 import { type CloseReason, Connection, type ConnectionContext, type Conversation } from './connection.ts'
 import { type ConnectionLimits, type ConnectionStats, defaultConnectionLimits } from './limits.ts'
 import { RequestScan } from './request-scan.ts'
-import { SlabPool } from './slab-pool.ts'
+import { slabsForClients } from './slab-pool.ts'
 import { type ClientOutlet, type SocketEvents, SocketOutlet } from './socket-outlet.ts'
 import { isTlsHello, type TlsClient, TlsOutlet } from './tls-outlet.ts'
 import { TurnQueue } from './turn-queue.ts'
@@ -137,7 +137,7 @@ class Listener implements RunningServer {
     this.#context = {
       args: new Args(),
       scan: new RequestScan(),
-      slabs: new SlabPool(),
+      slabs: slabsForClients(),
       limits: options.limits,
       stats: options.stats,
       turns: this.#turns,

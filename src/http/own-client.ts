@@ -10,7 +10,7 @@ import {
   type Ends,
   type Outlet,
   RequestScan,
-  SlabPool,
+  slabsForClients,
   TurnQueue,
 } from '../../resp/index.ts'
 import type { Node } from '../node/node.ts'
@@ -65,7 +65,7 @@ export class OwnClient {
     this.#context = {
       args: new Args(),
       scan: new RequestScan(),
-      slabs: new SlabPool(),
+      slabs: slabsForClients(),
       limits: node.serverLimits,
       stats: node.state.connectionStats,
       turns: this.#turns,

@@ -31,12 +31,14 @@ export interface Group {
 }
 
 const CONNECTIONS_EACH = 17
+/** More connections wait for replies at once than a node has buffers of full size. */
+const CROWD_EACH = 200
 const VALUE = 'v'.repeat(100)
 const EXPIRY = ['EX', '3600']
 const EXPIRING = 'page:'
 const WRITE_SHARE = 0.1
-/** With 51 lanes, these commands reach most of the keys. */
-const LANE_COMMANDS = 2048
+/** Of all lanes at one port. With three ports, these commands reach most of the keys. */
+const PORT_COMMANDS = 2048 * CONNECTIONS_EACH
 const REPLY_BYTES = { SET: '+OK\r\n'.length, GET: `$${VALUE.length}\r\n${VALUE}\r\n`.length }
 
 const fillPlain = (port: number) => loadKeys(port, KEY_SPACE, VALUE.length)
@@ -55,6 +57,7 @@ export const GROUPS: readonly Group[] = [
       { name: 'set-64', turns: 80_000, fill: fillPlain, open: benchmark('set', 64) },
       { name: 'mixed-1', turns: 10_000, fill: fillExpiring, open: mixed(1) },
       { name: 'mixed-16', turns: 60_000, fill: fillExpiring, open: mixed(16) },
+      { name: 'mixed-crowd', turns: 10_000, fill: fillExpiring, open: mixed(1, CROWD_EACH) },
       { name: 'mset', turns: 4000, fill: fillPlain, open: benchmark('mset', 1) },
     ],
   },
@@ -111,10 +114,10 @@ function benchmark(test: string, pipeline: number, key?: string): Load['open'] {
 }
 
 /** Nine GETs to one SET, on keys with an expiry. */
-function mixed(pipeline: number): Load['open'] {
+function mixed(pipeline: number, connections = CONNECTIONS_EACH): Load['open'] {
   let parts: Omit<Lane, 'port'>[][] | undefined
   return async (ports) => {
-    parts ??= ports.map(() => Array.from({ length: CONNECTIONS_EACH }, () => mixedLane(pipeline)))
+    parts ??= ports.map(() => Array.from({ length: connections }, () => mixedLane(pipeline, connections)))
     const opened = await Promise.all(
       parts.map((lanes, part) => openLanes(lanes.map((lane) => ({ ...lane, port: ports[part]! })))),
     )
@@ -126,14 +129,14 @@ function mixed(pipeline: number): Load['open'] {
   }
 }
 
-function mixedLane(pipeline: number): Omit<Lane, 'port'> {
+function mixedLane(pipeline: number, connections: number): Omit<Lane, 'port'> {
   const draw = (): { request: Buffer; replyBytes: number } => {
     const key = EXPIRING + String(Math.floor(Math.random() * KEY_SPACE)).padStart(12, '0')
     return Math.random() < WRITE_SHARE
       ? { request: encodeRequest(['SET', key, VALUE, ...EXPIRY]), replyBytes: REPLY_BYTES.SET }
       : { request: encodeRequest(['GET', key]), replyBytes: REPLY_BYTES.GET }
   }
-  const batches = Array.from({ length: LANE_COMMANDS / pipeline }, () =>
+  const batches = Array.from({ length: Math.floor(PORT_COMMANDS / connections / pipeline) }, () =>
     Array.from({ length: pipeline }, draw),
   )
   return {

@@ -1,9 +1,11 @@
 /*
  * Slabs, the buffers that all connections share: as many as needed, and freed when they are not.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SlabPool, takesPerLook } from '../../resp/slab-pool.ts'
+import { ReplyWriter } from '../../resp/reply-writer.ts'
+import { SlabPool, slabsForClients, takesPerLook } from '../../resp/slab-pool.ts'
 
 const CROWD = 40
 
@@ -35,4 +37,29 @@ test('slabs for frequent peaks are kept', () => {
     assert.equal(pool.freeCount, CROWD)
     crowd(pool, CROWD)
   }
+})
+
+test('two thousand connections whose replies wait at once need no new buffers the next time', () => {
+  const slabs = slabsForClients()
+  const writers = Array.from({ length: 2000 }, () => new ReplyWriter(slabs))
+  const round = (): Buffer[] => {
+    for (const [at, writer] of writers.entries()) writer.bulkBuffer(Buffer.alloc(at < 500 ? 5000 : 100))
+    const held = writers.map(({ bytes }) => bytes)
+    for (const writer of writers) writer.reset(true)
+    return held
+  }
+  assert.equal(new Set([...round(), ...round()]).size, writers.length)
+})
+
+test('output keeps its bytes while it grows through all sizes of slabs', () => {
+  const writer = new ReplyWriter(slabsForClients())
+  const sizes = new Set<number>()
+  let expected = ''
+  for (let n = 0; n < 20_000; n++) {
+    writer.integer(n)
+    expected += `:${n}\r\n`
+    sizes.add(writer.bytes.length)
+  }
+  assert.equal(writer.bytes.toString('latin1', 0, writer.length), expected)
+  assert.deepEqual([...sizes].slice(0, -1), [4096, 16_384, 131_072])
 })

@@ -61,15 +61,8 @@ export interface ForwardedHost {
 }
 
 /** Replies of single requests are usually short, and many wait for confirmation: their buffers begin small. */
-class SmallBuffers extends SlabPool {
-  override take(): Buffer {
-    return Buffer.allocUnsafe(512)
-  }
-  override give(): void {}
-}
-
 export function withSmallBuffers(host: ForwardedHost): ForwardedHost {
-  return { ...host, slabs: new SmallBuffers() }
+  return { ...host, slabs: new SlabPool(1024, 512) }
 }
 
 /**
