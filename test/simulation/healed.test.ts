@@ -13,9 +13,12 @@ const KEYS = 50
 const WATCHED_MS = 12_000
 /**
  * An evicted node dials the others about once a second. Until then it cannot know that it is reachable again, and
- * refuses requests.
+ * refuses requests. How many those are depends on the moment of the next dial, so the share is that of several runs together.
  */
 const FAILED_SHARE_MAX = 0.05
+const RUNS = 4
+/** One wait for the next dial, and the join. */
+const FAILING_MS_MAX = 2000
 
 function failedAfterSplit(seed: number, splitMs: number): { failed: Operation[]; count: number } {
   const mesh = new DataMesh({ seed, size: SIZE, replicationFactor: 3, areDatagramsBlocked: false })
@@ -48,7 +51,13 @@ function failedAfterSplit(seed: number, splitMs: number): { failed: Operation[];
   for (const client of clients) client.isStopped = true
   world.runFor(WATCHED_MS)
   const after = history.filter(({ invokedMs }) => invokedMs >= healedMs)
-  return { failed: after.filter(({ outcome }) => outcome !== 'done'), count: after.length }
+  const failed = after.filter(({ outcome }) => outcome !== 'done')
+  assert.equal(
+    failed.find(({ invokedMs }) => invokedMs > healedMs + FAILING_MS_MAX),
+    undefined,
+  )
+  assert.ok(after.length > 5000, `${after.length} operations`)
+  return { failed, count: after.length }
 }
 
 for (const [name, splitMs] of [
@@ -56,8 +65,9 @@ for (const [name, splitMs] of [
   ['a split after which the smaller side was given up', 30_000],
 ] as const) {
   seeded(`after ${name} of five nodes has healed, clients of all of them are served`, [1], (seed) => {
-    const { count, failed } = failedAfterSplit(seed, splitMs)
-    assert.ok(count > 5000, `${count} operations`)
+    const runs = Array.from({ length: RUNS }, (_, run) => failedAfterSplit(seed + run, splitMs))
+    const failed = runs.flatMap((run) => run.failed)
+    const count = runs.reduce((sum, run) => sum + run.count, 0)
     const share = failed.length / count
     assert.ok(share <= FAILED_SHARE_MAX, `${failed.length} of ${count}: ${JSON.stringify(failed[0]?.reply)}`)
   })
