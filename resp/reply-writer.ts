@@ -142,7 +142,11 @@ export class ReplyWriter {
   }
 
   double(x: number): void {
-    const text = formatDouble(x)
+    this.doubleText(formatDouble(x))
+  }
+
+  /** A double in other digits than those of `formatDouble`. */
+  doubleText(text: string): void {
     if (this.protocol === 2) this.bulkText(text)
     else this.#textLine(44, text)
   }

@@ -97,6 +97,9 @@ export type Group =
   | 'cluster'
   | 'scripting'
   | 'bitmap'
+  | 'hyperloglog'
+  | 'geo'
+  | 'json'
 
 /**
  * How a command runs over keys of several nodes, or over all nodes. by-slot, all-nodes: split, and the replies are

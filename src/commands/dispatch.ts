@@ -21,6 +21,8 @@ import { ALLOW_BUSY, DENYOOM, MAY_REPLICATE, NO_AUTH, NO_MULTI, PUBSUB, READONLY
 import type { CommandRow } from './command-row.ts'
 import type { CommandTable } from './command-table.ts'
 import type { Executor } from './execute.ts'
+import { lacksReplicas, NO_REPLICAS } from './min-replicas.ts'
+import { needsWriteQuorum } from './scripting/script-lookup.ts'
 import { runQueue } from './transactions/transactions.ts'
 
 export const INTERNAL_ERROR = 'ERR internal error'
@@ -152,7 +154,7 @@ export class Dispatch {
     const node = this.#node
     const { nowMs } = this.#executor.call
     if (node.pausedUntilMs <= nowMs || nowMs < node.pausesPeersFromMs) return false
-    if (node.pausesWritesOnly && !isWrite && !session.transaction?.hasWrites) return false
+    if (node.pausesWritesOnly && !isWrite && !this.#mayReplicateAny(session.transaction)) return false
     node.clients.hold(session, args, resume)
     return true
   }
@@ -188,7 +190,7 @@ export class Dispatch {
     if (session.lastCommand !== row.fullName) session.lastCommand = row.fullName
     // Only rows that touch no data get here while a script runs.
     if (node.scripting.long !== null) return this.#executor.serve(session, row, args, true)
-    if (node.pausedUntilMs !== 0 && this.#isHeldByPause(session, row)) {
+    if (node.pausedUntilMs !== 0 && this.#isHeldByPause(session, row, args)) {
       node.clients.hold(session, args, this.#resume)
       return keepSkip(session)
     }
@@ -197,9 +199,19 @@ export class Dispatch {
     const { router } = node
     const { length } = session.writer
     if (router !== null && !this.#route(router, session, row, args)) return
+    if (node.replicasMin !== 0 && this.#isRefusedWrite(session, row, args))
+      return void this.#reject(session, row, NO_REPLICAS)
+    space.keepsExpired = node.pausedUntilMs !== 0 && (row.flags & READONLY) !== 0
     this.#executor.serve(session, row, args, true)
+    space.keepsExpired = false
     this.#finish(session, length, session.replyMode === 'on')
     if (row.fullName === 'client|unpause') this.endPause()
+  }
+
+  /** min-replicas-to-write. A script is refused at its first write. */
+  #isRefusedWrite(session: Session, row: CommandRow, args: Args): boolean {
+    const flags = row.name === 'exec' ? (session.transaction?.flags ?? 0) : row.flags
+    return (flags & WRITE) !== 0 && row.onlyReads?.(args) !== true && lacksReplicas(this.#node)
   }
 
   /** A request has run, and its reply starts at `length`. `isHeard`: the client gets that reply. */
@@ -314,6 +326,14 @@ export class Dispatch {
     if (isGrowth && this.#lacksRoom(scripting.isMemoryFull, row, args)) {
       return this.#reject(session, row, OUT_OF_MEMORY)
     }
+    if (row.name === 'exec' && this.#isTooLateToGrow(session.transaction))
+      return this.#reject(session, row, OUT_OF_MEMORY)
+    if (
+      this.#node.replicasMin !== 0 &&
+      this.#node.router === null &&
+      this.#isRefusedWrite(session, row, args)
+    )
+      return this.#reject(session, row, NO_REPLICAS)
     if (session.subscriptions !== null) {
       const refusal = refusesWhileSubscribed(session, row.fullName)
       if (refusal !== undefined) return this.#reject(session, row, refusal)
@@ -322,6 +342,12 @@ export class Dispatch {
       return this.#reject(session, row, MONITOR_ERROR)
     }
     return row
+  }
+
+  /** Memory has become full since the transaction has queued a command that needs some. */
+  #isTooLateToGrow(transaction: Transaction | null): boolean {
+    if (transaction === null || (transaction.flags & DENYOOM) === 0) return false
+    return this.refusesMemory(Math.max(0, transaction.slot)) !== undefined
   }
 
   /** False: the request is refused or held. */
@@ -412,7 +438,7 @@ export class Dispatch {
     else this.#reject(session, row, refusal)
   }
 
-  #isHeldByPause(session: Session, row: CommandRow): boolean {
+  #isHeldByPause(session: Session, row: CommandRow, args: Args): boolean {
     const node = this.#node
     if (node.pausedUntilMs <= this.#executor.call.nowMs) {
       this.endPause()
@@ -423,8 +449,22 @@ export class Dispatch {
     if (session.isProxied && this.#executor.call.nowMs < node.pausesPeersFromMs) return false
     // A forwarded transaction is held as a whole (`holds`).
     if (!node.pausesWritesOnly) return !session.isProxied || row.name !== 'multi'
-    if (row.name === 'exec') return session.transaction?.hasWrites ?? false
-    return (row.flags & (WRITE | MAY_REPLICATE)) !== 0
+    return row.name === 'exec' ? this.#mayReplicateAny(session.transaction) : this.#mayReplicate(row, args)
+  }
+
+  /** A script with the flag `no-writes` does not. */
+  #mayReplicate(row: CommandRow, args: Args): boolean {
+    if ((row.flags & (WRITE | MAY_REPLICATE)) === 0) return false
+    return row.script === undefined || needsWriteQuorum(this.#node.scripting, row, args)
+  }
+
+  #mayReplicateAny(transaction: Transaction | null): boolean {
+    if (transaction === null || !transaction.hasWrites) return false
+    let queued = transaction.next()
+    while (queued !== undefined && !this.#mayReplicate(queued.row as CommandRow, queued.args))
+      queued = transaction.next()
+    transaction.rewind()
+    return queued !== undefined
   }
 
   /** CLIENT REPLY OFF and SKIP: removes the reply to this request from the buffer. */

@@ -5,7 +5,9 @@
  * A cursor is the hash to continue from, 0 at the start and at the end. Small collections are returned complete. The
  * pattern is not copied out of the request's bytes.
  */
+
 import { matchesAll, matchesGlob } from '../config/glob.ts'
+import { TYPE_HASH } from '../store/entry.ts'
 import { NOT_AN_INTEGER, readInteger, SYNTAX_ERROR } from './arguments.ts'
 import { type Call, WRONG_TYPE_REF } from './call.ts'
 
@@ -20,6 +22,8 @@ export class ElementScan {
   patternArgument = 0
   /** Argument number of TYPE's value, 0 without TYPE (SCAN only). */
   typeArgument = 0
+  /** NOVALUES of HSCAN, or WITHTYPE of SCAN, which only Upstash has. */
+  hasFlag = false
   #mark = 0
   #taken = 0
 
@@ -33,7 +37,8 @@ export class ElementScan {
     if (!this.readCursor(call, 2)) return 0
     const ref = call.findTyped(1, type)
     if (ref === WRONG_TYPE_REF) return 0
-    if (ref !== 0) return this.readOptions(call, 3, false) ? ref : 0
+    if (ref !== 0)
+      return this.readOptions(call, 3, false, type === TYPE_HASH ? 'NOVALUES' : undefined) ? ref : 0
     call.reply.array(2)
     call.reply.bulkText('0')
     call.reply.array(0)
@@ -49,14 +54,18 @@ export class ElementScan {
   }
 
   /** Reads the options from argument i on. False: invalid, and the error is replied. */
-  readOptions(call: Call, i: number, takesType: boolean): boolean {
+  readOptions(call: Call, i: number, takesType: boolean, flag?: string): boolean {
     const args = call.args
     this.count = COUNT_DEFAULT
     this.patternArgument = 0
     this.typeArgument = 0
+    this.hasFlag = false
     for (; i < args.count; i += 2) {
       const hasMore = i + 1 < args.count
-      if (hasMore && args.is(i, 'COUNT')) {
+      if (flag !== undefined && args.is(i, flag)) {
+        this.hasFlag = true
+        i--
+      } else if (hasMore && args.is(i, 'COUNT')) {
         this.count = call.integer(i + 1)
         if (this.count !== this.count) return refuse(call, NOT_AN_INTEGER)
         if (this.count < 1) return refuse(call, SYNTAX_ERROR)

@@ -47,7 +47,7 @@ export function scanElements(call: Call, type: number): void {
   const { space, reply } = call
   const ref = scan.open(call, type)
   if (ref === 0) return
-  const withValues = type === TYPE_HASH
+  const withValues = type === TYPE_HASH && !scan.hasFlag
   const visit: ElementVisitor = (bytes, start, end, valueStart, valueEnd) => {
     if (!scan.admits(call, bytes, start, end)) return
     reply.bulk(bytes, start, end)

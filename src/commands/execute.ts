@@ -15,6 +15,7 @@ import { refusalOf } from './acl/permissions.ts'
 import type { Call } from './call.ts'
 import { ADMIN, MAY_WRITE, SKIP_MONITOR, SKIP_SLOWLOG } from './command.ts'
 import type { CommandRow } from './command-row.ts'
+import { removeExpiredFieldsOf } from './hashes/expired-fields.ts'
 import { ReplyLimit } from './reply-limit.ts'
 
 const RUN_CALLS_MAX = 256
@@ -112,6 +113,7 @@ export class Executor {
     call.mayBlock = mayBlock
     call.isBlocked = false
     const isInner = this.#depth > 0 || session.caller !== null
+    if (call.space.fieldExpiries !== null) this.#expireFields(row, args, isInner)
     if (row.mayJoinSlots || isInner) this.#node.guard?.onCommand(session, row, args, isInner)
     try {
       if (row.isTimedInRuns && this.#depth === 0 && this.#isSmall(args)) this.#executeInRun(call, row, args)
@@ -127,6 +129,14 @@ export class Executor {
     }
     if (writer.length > before && writer.bytes[before] === ERROR_MARK) this.#countError(row, session, before)
     return !call.isBlocked
+  }
+
+  /** As with keys that expire, the reply to a request does not wait until other owners have heard of it. */
+  #expireFields(row: CommandRow, args: Args, isInner: boolean): void {
+    const { call } = this
+    if (call.space.fieldExpiries!.earliestMs > call.nowMs) return
+    removeExpiredFieldsOf(call, row, args)
+    if (!isInner) this.#node.router?.forgetWritten()
   }
 
   /** The user may have changed since the request was queued. False: the error is replied. */

@@ -1,4 +1,5 @@
 /** Families [Table]: all command rows of the node, by family. A family that is not listed does not exist. */
+
 import { aclCommands } from './acl/acl.ts'
 import { bitfieldCommands } from './bitmaps/bitfield.ts'
 import { bitCommands } from './bitmaps/bits.ts'
@@ -8,7 +9,10 @@ import type { Command } from './command.ts'
 import { clientCommands } from './connection/client.ts'
 import { connectionCommands } from './connection/connection.ts'
 import { monitorCommands } from './connection/monitor.ts'
+import { geoCommands } from './geo/geo.ts'
 import { hashCommands } from './hashes/hashes.ts'
+import { hyperLogLogCommands } from './hyperloglogs/hyperloglogs.ts'
+import { jsonCommands } from './json/json.ts'
 import { keyCommands } from './keys/keys.ts'
 import { listCommands } from './lists/lists.ts'
 import { meshCommands } from './mesh/mesh.ts'
@@ -33,6 +37,9 @@ export const families: readonly (readonly Command[])[] = [
   setCommands,
   sortedSetCommands,
   streamCommands,
+  hyperLogLogCommands,
+  geoCommands,
+  jsonCommands,
   pubSubCommands,
   transactionCommands,
   evalCommands,

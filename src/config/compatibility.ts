@@ -212,14 +212,6 @@ export const manyProcessRows: readonly Directive[] = [
     bool('repl-disable-tcp-nodelay', 'no', 'Fewer, later packets.'),
     bytes('repl-backlog-size', 1048576, [1, INT64_MAX], 'Size of the backlog for replicas that reconnect.'),
     int('repl-backlog-ttl', 3600, [0, INT64_MAX], 'Seconds the backlog is kept.'),
-    formerly(
-      'min-slaves-to-write',
-      int('min-replicas-to-write', 0, [0, INT_MAX], 'Replicas a write needs. Here: write-consistency.'),
-    ),
-    formerly(
-      'min-slaves-max-lag',
-      int('min-replicas-max-lag', 10, [0, INT_MAX], 'How far behind these replicas may be, in seconds.'),
-    ),
     choice(
       'propagation-error-behavior',
       ['ignore', 'panic', 'panic-on-replicas'],

@@ -14,7 +14,7 @@ export const EVENT_EXPIRED = 1 << 8
 export const EVENT_EVICTED = 1 << 9
 export const EVENT_STREAM = 1 << 10
 export const EVENT_KEY_MISS = 1 << 11
-const EVENT_MODULE = 1 << 13
+export const EVENT_MODULE = 1 << 13
 export const EVENT_NEW = 1 << 14
 
 const CLASSES: readonly (readonly [letter: string, bit: number])[] = [

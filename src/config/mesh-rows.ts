@@ -2,6 +2,7 @@
  * Mesh rows [Table]: identity of this node, addresses of its peers, replication, consistency
  * levels and rebalancing. Redis does not have most of these directives. Most are fixed at start.
  */
+import { INT_MAX } from './directive.ts'
 import type { Directive } from './directive.ts'
 import { GROUP_PATTERN, PATTERNS_MAX, PRESETS, PRESETS_WORD } from './key-groups.ts'
 
@@ -201,6 +202,28 @@ export const meshRows = [
     name: 'write-consistency',
     default: 'quorum',
     doc: 'How many owners must have a write before the client gets the reply.',
+  },
+  {
+    name: 'min-replicas-to-write',
+    aliases: ['min-slaves-to-write'],
+    type: 'int',
+    default: '0',
+    min: 0,
+    max: INT_MAX,
+    isMutable: true,
+    isMeshWide: true,
+    doc: 'A primary refuses writes while fewer of its replicas are alive and caught up. 0: only write-consistency counts.',
+  },
+  {
+    name: 'min-replicas-max-lag',
+    aliases: ['min-slaves-max-lag'],
+    type: 'int',
+    default: '10',
+    min: 0,
+    max: INT_MAX,
+    isMutable: true,
+    isMeshWide: true,
+    doc: 'Seconds within which such a replica must have been heard. 0 turns min-replicas-to-write off.',
   },
   {
     ...level,

@@ -42,6 +42,8 @@ export class ReplicaWaits implements ReplicaCounter {
   readonly #waitedMs = new WeakMap<Session, number>()
   #changedMs = 0
   #isTicking = false
+  /** Every write asks for it, and a count walks all slot ranges. */
+  #inStep = { countedMs: -NEVER, count: 0 }
 
   constructor(parts: MeshParts) {
     const { handlers, replication, roles } = parts
@@ -74,6 +76,17 @@ export class ReplicaWaits implements ReplicaCounter {
     const isOnlyPrimary = this.#primaries.all().every(({ id }) => id === settings.id)
     const { lastSent } = batches
     return isOnlyPrimary ? this.#fewest((id) => roles.mayBePrimary(id) && this.#holds(id, lastSent)) : 0
+  }
+
+  countInStep(lagMs: number): number {
+    const { clock, peerStatuses, roles } = this.#parts
+    const nowMs = clock.monotonicMs()
+    if (nowMs - this.#inStep.countedMs >= TICK_MS)
+      this.#inStep = {
+        countedMs: nowMs,
+        count: this.#fewest((id) => roles.mayBePrimary(id) && nowMs - peerStatuses.heardMs(id) <= lagMs),
+      }
+    return this.#inStep.count
   }
 
   wait(session: Session, wanted: number, timeoutMs: number): void {

@@ -20,6 +20,7 @@ import { CommandTable } from '../commands/command-table.ts'
 import { Dispatch } from '../commands/dispatch.ts'
 import { Executor } from '../commands/execute.ts'
 import { families } from '../commands/families.ts'
+import { FIELDS_AT_ONCE, removeExpiredFields } from '../commands/hashes/expired-fields.ts'
 import { isServed } from '../commands/keys/served-slots.ts'
 import { Replay } from '../commands/replay.ts'
 import { ScriptRunner } from '../commands/scripting/script-runner.ts'
@@ -75,6 +76,7 @@ export class Node {
   readonly replay: Replay
   readonly eviction: Eviction
   readonly expiry: ExpiryCycle
+  readonly #fieldExpiry: ExpiryCycle
   readonly defragmentation: Defragmentation
   readonly idleMemory: IdleMemory
   readonly serverLimits = defaultServerLimits()
@@ -94,6 +96,10 @@ export class Node {
     this.table = commandTable
     this.eviction = new Eviction(this.space, this.effects, ports.random32, () => this.state.servedSlots)
     this.expiry = new ExpiryCycle(this.space, ports.monotonicUs)
+    this.#fieldExpiry = new ExpiryCycle(this.space, ports.monotonicUs, {
+      bounds: () => this.space.fieldExpiries,
+      expire: (ref) => removeExpiredFields(this.executor.call, ref, FIELDS_AT_ONCE),
+    })
     this.defragmentation = new Defragmentation(this.space, ports.monotonicUs)
     this.state = freshState(
       config,
@@ -192,9 +198,12 @@ export class Node {
     const nowMs = state.ports.wallMs()
     this.executor.beginTurn(nowMs)
     this.eviction.refresh(nowMs)
-    if (state.isActiveExpireOn) {
+    // As in Redis, the data stays as it is during CLIENT PAUSE.
+    if (state.isActiveExpireOn && state.pausedUntilMs <= nowMs) {
       const startUs = state.ports.monotonicUs()
-      this.expiry.run(nowMs, pressure.of(this.cycleMs * 1000 * EXPIRE_SHARE))
+      const budgetUs = pressure.of(this.cycleMs * 1000 * EXPIRE_SHARE)
+      this.expiry.run(nowMs, budgetUs)
+      if (this.#fieldExpiry.run(nowMs, budgetUs) > 0) state.router?.forgetWritten()
       state.latency.sample('expire-cycle', (state.ports.monotonicUs() - startUs) / 1000, nowMs)
     }
     state.statistics.sample(nowMs, state.connectionStats.bytesIn, state.connectionStats.bytesOut)
@@ -227,7 +236,9 @@ export class Node {
     const { clients, pausedUntilMs, ports, idleMode, statistics, waiters } = this.state
     const hasWork = statistics.commandsProcessed !== this.#commandsSeen || waiters.count !== 0
     const isPaused = pausedUntilMs !== 0 || clients.heldCount !== 0
-    const calmMs = hasWork || isPaused ? 0 : this.space.expiries.earliestMs - nowMs
+    const { expiries, fieldExpiries } = this.space
+    const expiryMs = Math.min(expiries.earliestMs, (fieldExpiries ?? expiries).earliestMs)
+    const calmMs = hasWork || isPaused ? 0 : expiryMs - nowMs
     idleMode.look(calmMs > IDLE_CYCLE_MS, ports.monotonicUs() / 1000)
     if (idleMode.isOn) return Math.max(IDLE_CYCLE_MS, this.cycleMs)
     return calmMs > this.cycleMs * 2 ? this.cycleMs * 2 : this.cycleMs

@@ -43,6 +43,13 @@ const SETTINGS: readonly Setting[] = [
     },
   },
   {
+    directives: ['min-replicas-to-write', 'min-replicas-max-lag'],
+    apply: ({ state }, config) => {
+      state.replicasMin =
+        config.number('min-replicas-max-lag') === 0 ? 0 : config.number('min-replicas-to-write')
+    },
+  },
+  {
     directives: ['tracing-sample-every'],
     apply: ({ state: { spans } }, config) => {
       if (spans !== null) spans.sampleEvery = config.number('tracing-sample-every')
@@ -77,6 +84,7 @@ const SETTINGS: readonly Setting[] = [
       'zset-max-listpack-value',
       'stream-node-max-bytes',
       'stream-node-max-entries',
+      'hll-sparse-max-bytes',
     ],
     apply: (node, config) => {
       const limits = node.space.limits
@@ -88,6 +96,7 @@ const SETTINGS: readonly Setting[] = [
       limits.sortedSetListpackValueBytes = config.number('zset-max-listpack-value')
       limits.streamNodeBytes = config.number('stream-node-max-bytes')
       limits.streamNodeEntries = config.number('stream-node-max-entries')
+      limits.sparseHyperLogLogBytes = config.number('hll-sparse-max-bytes')
     },
   },
   {

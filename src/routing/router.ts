@@ -15,6 +15,7 @@ import type { Args } from '../../resp/index.ts'
 import { assertionFailed } from '../assertion.ts'
 import { ADMIN, ALLOW_BUSY, PUBSUB, READONLY, WRITE } from '../commands/command.ts'
 import type { CommandRow } from '../commands/command-row.ts'
+import { hasExpiredFields } from '../commands/hashes/expired-fields.ts'
 import { needsWriteQuorum } from '../commands/scripting/script-lookup.ts'
 import type { Claims } from '../replication/ownership/claims.ts'
 import { ELSEWHERE, NOBODY, SERVING } from '../replication/ownership/slot-roles.ts'
@@ -362,8 +363,12 @@ export class Router implements RequestRouter {
     if (role === SERVING) return this.#admitServed(session, row, args, slot)
     if (session.isReadonly && (row.flags & READONLY) !== 0 && !session.isProxied) {
       // Effects wake no client, so a read that may wait goes to the primary.
-      if (roles.owns(slot) && !row.mayWait(args) && (!isRelated || this.#parts.copies.admitRead(slot)))
-        return true
+      const { call, copies, space } = this.#parts
+      const isHere =
+        roles.owns(slot) &&
+        !row.mayWait(args) &&
+        !hasExpiredFields(call, space.databaseMap[session.database]!, row, args)
+      if (isHere && (!isRelated || copies.admitRead(slot))) return true
     }
     if (role === ELSEWHERE) {
       if (session.isProxied) return this.#refuse(session, NOT_PRIMARY)

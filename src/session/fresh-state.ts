@@ -93,6 +93,7 @@ export function freshState(
     pausesWritesOnly: false,
     pausesPeersFromMs: 0,
     isActiveExpireOn: true,
+    replicasMin: 0,
     isShuttingDown: false,
     onError: throwAgain,
     runRow() {},

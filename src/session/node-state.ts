@@ -161,6 +161,8 @@ export interface NodeState {
   guard: RequestGuard | null
   /** Null: the node is not part of a mesh. */
   replicas: ReplicaCounter | null
+  /** min-replicas-to-write; 0: off. */
+  replicasMin: number
   /** Passes published messages to subscribers on other nodes; null while there are no other nodes. */
   relay: MessageRelay | null
   /** Null while no other node is linked. */

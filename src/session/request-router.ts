@@ -28,6 +28,8 @@ export interface RequestGuard {
 export interface ReplicaCounter {
   /** What this node knows without asking. */
   countNow(): number
+  /** The replicas of this primary that have caught up, and were heard within this time. */
+  countInStep(lagMs: number): number
   /** Blocks the client, and replies when there are so many, or the time is over; 0: it never is. */
   wait(session: Session, wanted: number, timeoutMs: number): void
   /** CLIENT UNBLOCK; false: the session does not wait. */

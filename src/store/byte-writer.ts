@@ -3,7 +3,15 @@
  * endian numbers, length-prefixed byte strings). The reader never throws on short input: it returns zeros and sets
  * `isBroken`, which the caller checks once at the end.
  */
-import { copyBytes, giveLarge, takeLarge, viewOf, withView } from '../../resp/index.ts'
+import {
+  copyBytes,
+  decimalWidth,
+  giveLarge,
+  takeLarge,
+  viewOf,
+  withView,
+  writeDecimal,
+} from '../../resp/index.ts'
 
 const FIRST_BYTES = 4096
 const SHORT_TEXT_MAX = 32
@@ -53,6 +61,16 @@ export class ByteWriter {
     // A call of `write` costs as much as this loop does for a short text, such as the name of a command.
     if (text.length > SHORT_TEXT_MAX) this.length += this.bytes.write(text, this.length, 'latin1')
     else for (let at = 0; at < text.length; at++) this.bytes[this.length++] = text.charCodeAt(at)
+  }
+  /** The digits of an integer that is not negative, up to the highest int64. */
+  sizedInteger(value: number): void {
+    if (value > Number.MAX_SAFE_INTEGER)
+      return this.sizedText(String(value < 2 ** 63 ? BigInt(value) : 2n ** 63n - 1n))
+    const width = decimalWidth(value)
+    this.u32(width)
+    this.#room(width)
+    this.length += width
+    writeDecimal(this.bytes, this.length, value)
   }
   /** Begins a byte string of unknown length; pass the returned mark to `endSized`. */
   beginSized(): number {

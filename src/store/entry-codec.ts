@@ -4,9 +4,11 @@
  *
  *   u8 type | f64 expiry | value as written by its type's `write`
  */
+
 import { ByteReader, ByteWriter } from './byte-writer.ts'
 import type { ValueType } from './collections/value-type.ts'
 import { hashValueType } from './hashes/hash.ts'
+import { jsonValueType } from './json/document.ts'
 import type { Keyspace } from './keyspace.ts'
 import { listValueType } from './lists/list.ts'
 import { setValueType } from './sets/set.ts'
@@ -21,6 +23,7 @@ const ALL: readonly ValueType[] = [
   sortedSetValueType,
   hashValueType,
   streamValueType,
+  jsonValueType,
 ]
 
 const byNumber: (ValueType | undefined)[] = []

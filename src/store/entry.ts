@@ -19,10 +19,12 @@ export const TYPE_LIST = 1
 export const TYPE_SET = 2
 export const TYPE_SORTED_SET = 3
 export const TYPE_HASH = 4
+/** In Redis the type of all modules. */
+export const TYPE_JSON = 5
 export const TYPE_STREAM = 6
 export const TYPE_TOMBSTONE = 15
 
-export const TYPE_NAMES: readonly string[] = ['string', 'list', 'set', 'zset', 'hash', 'none', 'stream']
+export const TYPE_NAMES: readonly string[] = ['string', 'list', 'set', 'zset', 'hash', 'ReJSON-RL', 'stream']
 
 export const STORAGE_INLINE = 0
 export const STORAGE_APART = 1
@@ -32,6 +34,8 @@ export const STORAGE_OBJECT = 2
 export const FLAG_RAW = 1
 /** Set on inline collections whose bytes are integers only (an intset in Redis' words). */
 export const FLAG_INTEGERS = 2
+/** Set on hashes whose fields may have an expiry (hashes/field-expiry.ts). */
+export const FLAG_FIELD_EXPIRY = 4
 
 export const KEY_INLINE_MAX = 8192
 export const KEY_APART = 0xffff

@@ -39,6 +39,8 @@ export class Keyspace {
   readonly stats = freshKeyspaceStats()
   readonly keyCount = new Float64Array(DATABASE_COUNT)
   readonly expiries = new SlotExpiries(DATABASE_COUNT)
+  /** The same bounds for the fields of hashes; null until a field gets an expiry. */
+  fieldExpiries: ExpiryBounds | null = null
   readonly ahead: LookAhead
   /** Logical database (SELECT) -> physical database (stored in entries). SWAPDB changes only this. */
   readonly databaseMap = Uint8Array.from({ length: DATABASE_COUNT }, (_, database) => database)
@@ -73,6 +75,10 @@ export class Keyspace {
   forcedTerm = 0
   /** True while expired entries must stay readable: only for replay of effects, never for clients. */
   ignoresExpiry = false
+  /** True during an import: the source says when a key ends. */
+  isExpirySuspended = false
+  /** True while a read runs during CLIENT PAUSE: it does not see expired entries, but leaves them in place. */
+  keepsExpired = false
   #foundRef = 0
   #foundSlot = 0
   #foundHash = 0
@@ -97,11 +103,14 @@ export class Keyspace {
     this.#foundRef = ref
     if (ref === 0) return 0
     const expiry = this.arena.f64[ref >>> SEGMENT_SHIFT]![((ref & SEGMENT_MASK) << 1) + 1]!
-    if (expiry !== 0 && expiry <= this.nowMs && !this.ignoresExpiry) {
-      this.vanish(ref, 'expired')
-      return 0
-    }
-    return ref
+    if (expiry === 0 || expiry > this.nowMs || !this.isPast(expiry)) return ref
+    if (!this.keepsExpired) this.vanish(ref, 'expired')
+    return 0
+  }
+
+  /** True if a key or field with this expiry (0: none) has ended. */
+  isPast(expiryMs: number): boolean {
+    return expiryMs !== 0 && expiryMs <= this.nowMs && !this.ignoresExpiry && !this.isExpirySuspended
   }
 
   /** For reading commands: counts a hit or a miss and stamps the access clock. */
@@ -213,8 +222,8 @@ export class Keyspace {
   /** Stamps the change just made to the entry. Once per key and command, after its last change. */
   changed(ref: number): void {
     const entries = this.entries
-    if (entries.isLarge(ref)) entries.account(ref)
     this.restamp(ref)
+    if (entries.isLarge(ref)) this.#onLargeChanged(ref)
     this.changes++
     if (this.attention !== 0) this.observer!.onChanged(entries.databaseOf(ref), ref)
   }
@@ -309,7 +318,16 @@ export class Keyspace {
     return this.groups.slotOf(this.entries.keyBuffer(ref), start, start + this.entries.keyLength(ref))
   }
 
+  #onLargeChanged(ref: number): void {
+    this.entries.account(ref)
+    if ((this.entries.flagsOf(ref) & E.FLAG_FIELD_EXPIRY) === 0) return
+    const firstMs = this.entries.objectOf(ref).firstExpiryMs!
+    this.fieldExpiries ??= new ExpiryBounds()
+    if (firstMs !== 0) this.fieldExpiries.noteExpiry(this.newSlot, firstMs)
+  }
+
   #reset(): void {
+    this.fieldExpiries = null
     this.entries.reset()
     this.index.reset()
     this.digest.reset()
@@ -409,48 +427,19 @@ interface KeyspaceStats {
   hits: number
   misses: number
   expired: number
+  expiredFields: number
   evicted: number
 }
 
 export function freshKeyspaceStats(): KeyspaceStats {
-  return { hits: 0, misses: 0, expired: 0, evicted: 0 }
+  return { hits: 0, misses: 0, expired: 0, expiredFields: 0, evicted: 0 }
 }
 
-/**
- * Counts the entries with an expiry, per database and per slot, and keeps a lower bound of each slot's next expiry, so that the
- * expiry cycle visits only slots where an entry may be due.
- */
-class SlotExpiries {
-  readonly perDatabase: Float64Array
-  readonly perSlot = new Uint32Array(SLOT_COUNT)
+/** A lower bound of each slot's next expiry, so that the expiry cycle visits only slots where something may be due. */
+export class ExpiryBounds {
   readonly nextMs = new Float64Array(SLOT_COUNT).fill(Number.POSITIVE_INFINITY)
-  /** When an entry of the slot was last removed because it had expired. */
-  readonly endedMs = new Float64Array(SLOT_COUNT)
-
   /** A lower bound of `nextMs` over all slots. */
   earliestMs = Number.POSITIVE_INFINITY
-
-  constructor(databaseCount: number) {
-    this.perDatabase = new Float64Array(databaseCount)
-  }
-
-  /** The expiry of an entry changed; 0 = no expiry. */
-  onChanged(slot: number, database: number, before: number, after: number): void {
-    if (before !== 0 && after === 0) {
-      this.perSlot[slot]!--
-      this.perDatabase[database]!--
-    } else if (before === 0 && after !== 0) {
-      this.perSlot[slot]!++
-      this.perDatabase[database]!++
-    }
-    if (after !== 0) this.noteExpiry(slot, after)
-  }
-
-  /** An entry with an expiry was removed. */
-  onGone(slot: number, database: number): void {
-    this.perDatabase[database]!--
-    if (--this.perSlot[slot]! === 0) this.nextMs[slot] = Number.POSITIVE_INFINITY
-  }
 
   noteExpiry(slot: number, expiryMs: number): void {
     if (expiryMs < this.nextMs[slot]!) this.nextMs[slot] = expiryMs
@@ -470,6 +459,37 @@ class SlotExpiries {
     for (let slot = 0; slot < nextMs.length; slot++)
       if (nextMs[slot]! < earliestMs) earliestMs = nextMs[slot]!
     this.earliestMs = earliestMs
+  }
+}
+
+/** Also counts the entries with an expiry, per database and per slot. */
+class SlotExpiries extends ExpiryBounds {
+  readonly perDatabase: Float64Array
+  readonly perSlot = new Uint32Array(SLOT_COUNT)
+  /** When an entry of the slot was last removed because it had expired. */
+  readonly endedMs = new Float64Array(SLOT_COUNT)
+
+  constructor(databaseCount: number) {
+    super()
+    this.perDatabase = new Float64Array(databaseCount)
+  }
+
+  /** The expiry of an entry changed; 0 = no expiry. */
+  onChanged(slot: number, database: number, before: number, after: number): void {
+    if (before !== 0 && after === 0) {
+      this.perSlot[slot]!--
+      this.perDatabase[database]!--
+    } else if (before === 0 && after !== 0) {
+      this.perSlot[slot]!++
+      this.perDatabase[database]!++
+    }
+    if (after !== 0) this.noteExpiry(slot, after)
+  }
+
+  /** An entry with an expiry was removed. */
+  onGone(slot: number, database: number): void {
+    this.perDatabase[database]!--
+    if (--this.perSlot[slot]! === 0) this.nextMs[slot] = Number.POSITIVE_INFINITY
   }
 
   reset(): void {

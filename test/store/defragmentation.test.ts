@@ -19,7 +19,7 @@ import { Prng, seedOfRun } from '../support/prng.ts'
 const START_MS = 1_800_000_000_000
 const EVER_US = 1e9
 const span = new Span()
-const outcome = { isNew: false }
+const outcome = { isNew: false, element: 0 }
 
 class World {
   readonly prng: Prng

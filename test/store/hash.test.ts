@@ -20,7 +20,7 @@ import { Prng } from '../support/prng.ts'
 
 const KEY = Buffer.from('key')
 const span = new Span()
-const outcome = { isNew: false }
+const outcome = { isNew: false, element: 0 }
 
 class Harness {
   readonly space = new Keyspace(hashSecret(() => 12345))

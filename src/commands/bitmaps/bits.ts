@@ -161,27 +161,23 @@ function searchRange(
   return position === -1 && bit === 0 && !hasEnd ? bitCount : position
 }
 
-type Operation = 'and' | 'or' | 'xor' | 'not'
+/** DIFF: in the first source and in no other. DIFF1: in another, but not in the first. ANDOR: in both. ONE: in exactly one. */
+const OPERATIONS = ['AND', 'OR', 'XOR', 'NOT', 'DIFF', 'DIFF1', 'ANDOR', 'ONE'] as const
+type Operation = (typeof OPERATIONS)[number]
 
-function readOperation(call: Call): Operation | undefined {
-  const args = call.args
-  if (args.is(1, 'AND')) return 'and'
-  if (args.is(1, 'OR')) return 'or'
-  if (args.is(1, 'XOR')) return 'xor'
-  return args.is(1, 'NOT') ? 'not' : undefined
+function comparesWithFirst(operation: Operation): boolean {
+  return operation === 'DIFF' || operation === 'DIFF1' || operation === 'ANDOR'
 }
 
 function bitop(call: Call): void {
-  const operation = readOperation(call)
-  const count = call.args.count
-  if (operation === undefined) {
-    call.reply.error(SYNTAX_ERROR)
-    return
-  }
-  if (operation === 'not' && count !== 4) {
-    call.reply.error('ERR BITOP NOT must be called with a single source key.')
-    return
-  }
+  const { args, reply } = call
+  const { count } = args
+  const operation = OPERATIONS.find((word) => args.is(1, word))
+  if (operation === undefined) return reply.error(SYNTAX_ERROR)
+  if (operation === 'NOT' && count !== 4)
+    return reply.error('ERR BITOP NOT must be called with a single source key.')
+  if (comparesWithFirst(operation) && count < 5)
+    return reply.error(`ERR BITOP ${operation} must be called with at least two source keys.`)
   let length = 0
   for (let i = 3; i < count; i++) {
     const ref = call.findTyped(i, TYPE_STRING)
@@ -194,24 +190,39 @@ function bitop(call: Call): void {
 
 /** Shorter strings and missing keys count as padded with zeros. */
 function combine(call: Call, operation: Operation, length: number): Buffer {
-  const entries = call.space.entries
   const result = Buffer.alloc(length)
-  for (let i = 3; i < call.args.count; i++) {
-    const ref = call.peek(i)
-    const sourceLength = ref === 0 ? 0 : entries.valueLength(ref)
-    const source = ref === 0 ? result : entries.valueBuffer(ref)
-    const start = ref === 0 ? 0 : entries.valueStart(ref)
-    if (i === 3) {
-      source.copy(result, 0, start, start + sourceLength)
-      if (operation === 'not') for (let at = 0; at < length; at++) result[at] = ~result[at]!
-    } else if (operation === 'and') {
-      for (let at = 0; at < sourceLength; at++) result[at] = result[at]! & source[start + at]!
-      result.fill(0, sourceLength)
-    } else if (operation === 'or') {
-      for (let at = 0; at < sourceLength; at++) result[at] = result[at]! | source[start + at]!
-    } else for (let at = 0; at < sourceLength; at++) result[at] = result[at]! ^ source[start + at]!
+  const first = sourceAt(call, 3)
+  /** The bits that several sources have. */
+  const repeated = Buffer.alloc(operation === 'ONE' ? length : 0)
+  if (!comparesWithFirst(operation)) first.copy(result)
+  for (let i = 4; i < call.args.count; i++) {
+    const source = sourceAt(call, i)
+    if (operation === 'ONE')
+      for (let at = 0; at < source.length; at++) repeated[at]! |= result[at]! & source[at]!
+    if (operation === 'AND') {
+      for (let at = 0; at < source.length; at++) result[at]! &= source[at]!
+      result.fill(0, source.length)
+    } else if (operation === 'XOR') for (let at = 0; at < source.length; at++) result[at]! ^= source[at]!
+    else for (let at = 0; at < source.length; at++) result[at]! |= source[at]!
+  }
+  if (operation === 'NOT') for (let at = 0; at < length; at++) result[at] = ~result[at]!
+  else if (operation === 'ONE') for (let at = 0; at < length; at++) result[at]! &= ~repeated[at]!
+  else if (comparesWithFirst(operation)) {
+    const flipsFirst = operation === 'DIFF1' ? 255 : 0
+    const flipsOthers = operation === 'DIFF' ? 255 : 0
+    for (let at = 0; at < first.length; at++)
+      result[at] = (first[at]! ^ flipsFirst) & (result[at]! ^ flipsOthers)
+    if (operation !== 'DIFF1') result.fill(0, first.length)
   }
   return result
+}
+
+function sourceAt(call: Call, i: number): Buffer {
+  const { entries } = call.space
+  const ref = call.peek(i)
+  if (ref === 0) return Buffer.alloc(0)
+  const start = entries.valueStart(ref)
+  return entries.valueBuffer(ref).subarray(start, start + entries.valueLength(ref))
 }
 
 /** An empty result removes the target key. */
@@ -293,6 +304,6 @@ export const bitCommands: readonly Command[] = [
     summary: 'Combines strings bit by bit and stores the result',
     since: '2.6.0',
     complexity: 'O(N)',
-    syntax: 'operation destkey key [key ...]',
+    syntax: 'AND|OR|XOR|NOT|DIFF|DIFF1|ANDOR|ONE destkey key [key ...]',
   },
 ]

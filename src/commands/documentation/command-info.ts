@@ -81,7 +81,7 @@ function writeKeySpec(reply: ReplyWriter, spec: KeySpec): void {
     writeStep(reply, 'range', [
       ['lastkey', spec.last],
       ['keystep', spec.step],
-      ['limit', spec.keyword === undefined ? 0 : 2],
+      ['limit', spec.keyword === 'STREAMS' ? 2 : 0],
     ])
 }
 
@@ -125,6 +125,7 @@ export const ACL_CATEGORIES: readonly string[] = [
   'connection',
   'transaction',
   'scripting',
+  'json',
 ]
 
 const OF_GROUP: Readonly<Partial<Record<Group, string>>> = {
@@ -135,6 +136,9 @@ const OF_GROUP: Readonly<Partial<Record<Group, string>>> = {
   hash: 'hash',
   stream: 'stream',
   bitmap: 'bitmap',
+  hyperloglog: 'hyperloglog',
+  geo: 'geo',
+  json: 'json',
   connection: 'connection',
   transactions: 'transaction',
   scripting: 'scripting',

@@ -5,7 +5,7 @@
 const LINES: readonly (readonly [tip: string, names: string])[] = [
   [
     'nondeterministic_output',
-    'client|info client|list cluster|bumpepoch cluster|count-failure-reports cluster|info cluster|links cluster|nodes cluster|replicas cluster|shards ' +
+    'dump migrate client|info client|list cluster|bumpepoch cluster|count-failure-reports cluster|info cluster|links cluster|nodes cluster|replicas cluster|shards ' +
       'cluster|slaves cluster|slots cluster|getkeysinslot hrandfield hscan info latency|doctor latency|graph ' +
       'latency|histogram latency|history latency|latest memory|doctor memory|malloc-stats memory|stats ' +
       'object|encoding object|freq object|idletime object|refcount pttl randomkey scan slowlog|get slowlog|len spop ' +
@@ -25,11 +25,11 @@ const LINES: readonly (readonly [tip: string, names: string])[] = [
     'dbsize flushall flushdb info keys memory|doctor memory|malloc-stats memory|purge memory|stats ping randomkey wait ' +
       'function|delete function|flush function|kill function|load function|restore function|stats script|exists script|kill',
   ],
-  ['request_policy:multi_shard', 'del exists mget mset msetnx touch unlink'],
+  ['request_policy:multi_shard', 'del exists mget mset msetex msetnx touch unlink'],
   ['request_policy:special', 'scan'],
   [
     'response_policy:all_succeeded',
-    'config|set flushall flushdb latency|reset memory|purge mset ping slowlog|reset ' +
+    'config|set flushall flushdb latency|reset memory|purge mset msetex ping slowlog|reset ' +
       'function|delete function|flush function|load function|restore script|flush script|load',
   ],
   ['response_policy:agg_sum', 'dbsize del exists slowlog|len touch unlink'],
@@ -53,6 +53,16 @@ const DEPRECATED: Readonly<Record<string, Deprecation>> = {
   hmset: { since: '4.0.0', replacedBy: '`HSET` with multiple field-value pairs' },
   'cluster|slaves': { since: '5.0.0', replacedBy: '`CLUSTER REPLICAS`' },
   'cluster|slots': { since: '7.0.0', replacedBy: '`CLUSTER SHARDS`' },
+  georadius: { since: '6.2.0', replacedBy: '`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument' },
+  georadius_ro: { since: '6.2.0', replacedBy: '`GEOSEARCH` with the `BYRADIUS` argument' },
+  georadiusbymember: {
+    since: '6.2.0',
+    replacedBy: '`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and `FROMMEMBER` arguments',
+  },
+  georadiusbymember_ro: {
+    since: '6.2.0',
+    replacedBy: '`GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments',
+  },
   getset: { since: '6.2.0', replacedBy: '`SET` with the `!GET` argument' },
   rpoplpush: { since: '6.2.0', replacedBy: '`LMOVE` with the `RIGHT` and `LEFT` arguments' },
   brpoplpush: { since: '6.2.0', replacedBy: '`BLMOVE` with the `RIGHT` and `LEFT` arguments' },

@@ -3,7 +3,7 @@
  *
  * A line has a list of specs, `place use use ...`, and the commands they apply to. Places: `1` argument 1, `1..-2` up
  * to the last but one, `1..1` argument 1 and one more, `1..-1/2` every second one, `2#` the keys after argument 2,
- * which is their number, `4>STREAMS` the first half of the arguments after that keyword, which is searched from argument 4
+ * which is their number, `4>STREAMS` the keys after that keyword, which is searched from argument 4
  * on, `?` unknown without reading the arguments. A command that is not listed gets its specs from
  * the key range of its row.
  */
@@ -18,7 +18,7 @@ export interface KeySpec {
   /** The last key, as Redis counts it: relative to the first key, or negative from the end. */
   readonly last: number
   readonly step: number
-  /** The keys are the first half of the arguments after this word; `index` is where the search for it begins. */
+  /** The keys follow this word; `index` is where the search for it begins. */
   readonly keyword?: string
   readonly uses: readonly string[]
   readonly notes: string | undefined
@@ -78,6 +78,22 @@ const LINES: readonly (readonly [specs: string, names: string])[] = [
   ['2 RW insert', 'xgroup|create xgroup|createconsumer'],
   ['2 RW delete', 'xgroup|delconsumer xgroup|destroy'],
   ['2 RW update', 'xgroup|setid'],
+  ['1 RW delete', 'xdelex'],
+  ['1 RW update delete', 'xackdel'],
+  ['1 RW update', 'geoadd hexpire hexpireat hpersist hpexpire hpexpireat'],
+  ['1 RW insert', 'hsetex pfadd'],
+  ['1 RW access delete', 'hgetdel'],
+  ['1 RM delete', 'delifeq'],
+  ['1 RW delete', 'delex'],
+  ['1#/2 OW update', 'msetex'],
+  ['1..-1 RW access', 'pfcount'],
+  ['1 RW access insert, 2..-1 RO access', 'pfmerge'],
+  ['2 RW access', 'pfdebug'],
+  ['1 RO access, 6>STORE OW update, 6>STOREDIST OW update', 'georadius'],
+  ['1 RO access, 5>STORE OW update, 5>STOREDIST OW update', 'georadiusbymember'],
+  ['1 OW update, 2 RO access', 'geosearchstore'],
+  ['1 OW update', 'restore restore-asking'],
+  ['3 RW access delete, -2>KEYS RW access delete incomplete', 'migrate'],
 ]
 
 const SORT_READS =
@@ -91,6 +107,7 @@ const NOTES: Readonly<Record<string, readonly (string | undefined)[]>> = {
   fcall: [`${WORST_CASE}, RW and UPDATE`],
   fcall_ro: [`${WORST_CASE}, RO and ACCESS`],
   getex: ['RW and UPDATE because it changes the TTL'],
+  pfcount: ['RW because it may change the internal representation of the key, and propagate to replicas'],
   set: ['RW and ACCESS due to the optional `GET` argument'],
   sort: [
     undefined,
@@ -148,7 +165,15 @@ function readSpec(text: string, notes: string | undefined): KeySpec {
   if (place === '?') return { kind: 'unknown', index: 0, last: 0, step: 1, uses, notes }
   const [from, keyword] = place!.split('>')
   if (keyword !== undefined)
-    return { kind: 'range', index: Number(from), last: -1, step: 1, keyword, uses, notes }
+    return {
+      kind: 'range',
+      index: Number(from),
+      last: keyword.startsWith('STORE') ? 0 : -1,
+      step: 1,
+      keyword,
+      uses,
+      notes,
+    }
   const parts = /^(\d+)(#)?(?:\.\.(-?\d+))?(?:\/(\d+))?$/.exec(place!)
   if (parts === null) throw new Error(`key spec '${text}' is not understood`)
   const [, index, counted, last, step] = parts

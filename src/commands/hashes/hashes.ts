@@ -1,13 +1,14 @@
 /**
  * Hashes [Table]: the H commands. store/hashes/ defines how fields are stored in memory.
  */
+
 import {
   countElements,
   type ElementVisitor,
   eachElement,
   visitElement,
 } from '../../store/collections/elements.ts'
-import { tableOf } from '../../store/collections/large-table.ts'
+import { largeTableOf, tableOf } from '../../store/collections/large-table.ts'
 import { packedSize } from '../../store/collections/packed.ts'
 import { randomIndex } from '../../store/collections/random-choice.ts'
 import { TYPE_HASH } from '../../store/entry.ts'
@@ -27,11 +28,12 @@ import { type Call, NOTIFY_HASH, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
 import { eachRandomElement, removeElements, scanElements } from '../elements.ts'
 import { readCountAndOption, replyDraws } from '../random-count.ts'
+import { fieldExpiryCommands } from './field-expiry.ts'
 
 const ROOM_BYTES_MAX = 512
 
 const value = reusable(new Span())
-const outcome = { isNew: false }
+const outcome = { isNew: false, element: 0 }
 
 function hset(call: Call): void {
   const created = setFields(call)
@@ -58,6 +60,7 @@ function setFields(call: Call): number {
     spareBytes -= packedSize(args.length(i)) + packedSize(args.length(i + 1))
     ref = putPair(call, ref, i, spareBytes)
     if (outcome.isNew) created++
+    else if (outcome.element !== 0) largeTableOf(call.space, ref).setExpiry(outcome.element, 0)
   }
   call.space.changed(ref)
   call.notify(NOTIFY_HASH, 'hset', 1)
@@ -238,7 +241,8 @@ function hincrbyfloat(call: Call): void {
   }
   const text = Buffer.from(formatLongDouble(total), 'latin1')
   putField(call, ref, text, text.length, 'hincrbyfloat')
-  if (call.effects.isOn) call.effects.run(call.database, 'HSET', args, 1, args.copy(2), text)
+  if (call.effects.isOn)
+    call.effects.run(call.database, 'HSETEX', args, 1, 'KEEPTTL', 'FIELDS', '1', args.copy(2), text)
   reply.bulkBuffer(text)
 }
 
@@ -518,8 +522,9 @@ export const hashCommands: readonly Command[] = [
     summary: 'Iterates over the fields of a hash in portions',
     since: '2.8.0',
     complexity: 'O(1) for every call, O(N) for a complete iteration',
-    syntax: 'key cursor [MATCH pattern] [COUNT count]',
+    syntax: 'key cursor [MATCH pattern] [COUNT count] [NOVALUES]',
   },
   ...hashCounterCommands,
   ...hashRandomCommands,
+  ...fieldExpiryCommands,
 ]

@@ -24,10 +24,10 @@ export function expiryWord(args: Args, i: number): number {
 }
 
 /**
- * The absolute time of argument i under `word`, or NaN; then the error is replied. Times that are not positive are
- * refused unless `mayBePast` (EXPIRE and its variants: the result may then be zero or negative).
+ * The absolute time of argument i under `word`, or NaN; then the error is replied. Amounts below `amountMin`
+ * are refused: SET needs a positive one, HEXPIRE takes 0, and EXPIRE takes any.
  */
-export function readExpiry(call: Call, i: number, word: number, mayBePast: boolean): number {
+export function readExpiry(call: Call, i: number, word: number, amountMin = 1): number {
   const amount = call.integer(i)
   if (Number.isNaN(amount)) {
     call.reply.error(NOT_AN_INTEGER)
@@ -38,7 +38,7 @@ export function readExpiry(call: Call, i: number, word: number, mayBePast: boole
   let expiryMs: number
   if (amount <= PLAIN_MAX && amount >= -PLAIN_MAX) expiryMs = (isInSeconds ? amount * 1000 : amount) + baseMs
   else expiryMs = exactly(call.bigInteger(i)!, isInSeconds ? 1000n : 1n, BigInt(baseMs))
-  const isRefused = Number.isNaN(expiryMs) || (!mayBePast && (amount <= 0 || expiryMs <= 0))
+  const isRefused = Number.isNaN(expiryMs) || amount < amountMin
   if (!isRefused) return expiryMs
   call.reply.error(`ERR invalid expire time in '${call.row.name}' command`)
   return Number.NaN

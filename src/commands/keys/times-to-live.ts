@@ -12,15 +12,15 @@ const CONDITION_NX = 1
 const CONDITION_XX = 2
 const CONDITION_GT = 4
 const CONDITION_LT = 8
-const CONDITIONS_BROKEN = -1
+export const CONDITIONS_BROKEN = -1
 
 const NO_KEY = -2
 const NO_EXPIRY = -1
 
 function expire(call: Call, word: number): void {
-  const conditions = readConditions(call)
+  const conditions = readConditions(call, call.args.count)
   if (conditions === CONDITIONS_BROKEN) return
-  const expiryMs = readExpiry(call, 2, word, true)
+  const expiryMs = readExpiry(call, 2, word, Number.NEGATIVE_INFINITY)
   if (expiryMs !== expiryMs) return
   const { space, effects } = call
   const ref = call.findForWrite(1)
@@ -28,7 +28,7 @@ function expire(call: Call, word: number): void {
     call.reply.integer(0)
     return
   }
-  if (expiryMs <= call.nowMs) call.removeEntry(ref, 1)
+  if (expiryMs <= 0 || space.isPast(expiryMs)) call.removeEntry(ref, 1)
   else {
     space.setExpiry(ref, expiryMs)
     effects.expire(ref)
@@ -37,10 +37,11 @@ function expire(call: Call, word: number): void {
   call.reply.integer(1)
 }
 
-function readConditions(call: Call): number {
+/** NX, XX, GT and LT, from argument 3 up to `end`. */
+export function readConditions(call: Call, end: number): number {
   const args = call.args
   let conditions = 0
-  for (let i = 3; i < args.count; i++) {
+  for (let i = 3; i < end; i++) {
     if (args.is(i, 'NX')) conditions |= CONDITION_NX
     else if (args.is(i, 'XX')) conditions |= CONDITION_XX
     else if (args.is(i, 'GT')) conditions |= CONDITION_GT
@@ -62,7 +63,7 @@ function readConditions(call: Call): number {
 }
 
 /** A key without expiry (0) counts as expiring later than any other. */
-function isAllowed(conditions: number, currentMs: number, wantedMs: number): boolean {
+export function isAllowed(conditions: number, currentMs: number, wantedMs: number): boolean {
   if (conditions === 0) return true
   if ((conditions & CONDITION_NX) !== 0) return currentMs === 0
   if ((conditions & CONDITION_XX) !== 0 && currentMs === 0) return false
@@ -84,18 +85,15 @@ function persist(call: Call): void {
   call.reply.integer(1)
 }
 
-/** Replies the time to live or the absolute expiry, in the wanted unit; seconds are rounded to the nearest. */
 function timeToLive(call: Call, isInSeconds: boolean, isAbsolute: boolean): void {
   const ref = findUntouched(call, 1)
-  if (ref === 0) {
-    call.reply.integer(NO_KEY)
-    return
-  }
-  const expiryMs = call.space.entries.expiryOf(ref)
-  if (expiryMs === 0) {
-    call.reply.integer(NO_EXPIRY)
-    return
-  }
+  if (ref === 0) call.reply.integer(NO_KEY)
+  else replyExpiry(call, call.space.entries.expiryOf(ref), isInSeconds, isAbsolute)
+}
+
+/** Replies the time to live or the absolute expiry, in the wanted unit; seconds are rounded to the nearest. */
+export function replyExpiry(call: Call, expiryMs: number, isInSeconds: boolean, isAbsolute: boolean): void {
+  if (expiryMs === 0) return call.reply.integer(NO_EXPIRY)
   const ms = isAbsolute ? expiryMs : Math.max(expiryMs - call.nowMs, 0)
   if (ms > Number.MAX_SAFE_INTEGER) replyBeyondExact(call, ms, isInSeconds)
   else call.reply.integer(isInSeconds ? Math.floor((ms + 500) / 1000) : ms)

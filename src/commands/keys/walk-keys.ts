@@ -31,7 +31,7 @@ const portion: number[] = []
 const piece: number[] = []
 
 function scan(call: Call): void {
-  if (!options.readCursor(call, 1) || !options.readOptions(call, 2, true)) return
+  if (!options.readCursor(call, 1) || !options.readOptions(call, 2, true, 'WITHTYPE')) return
   const type = options.typeArgument === 0 ? ANY_TYPE : typeNamed(call, options.typeArgument)
   const next = gather(call, options.cursor, options.count)
   const { space, reply } = call
@@ -43,11 +43,11 @@ function scan(call: Call): void {
     const end = start + entries.keyLength(ref)
     if (!options.admits(call, buffer, start, end)) continue
     if (type !== ANY_TYPE && entries.typeOf(ref) !== type) continue
-    if (isOver(call, ref)) space.vanish(ref, 'expired')
-    else {
+    if (!isOver(call, ref)) {
       reply.bulk(buffer, start, end)
-      options.took(1)
-    }
+      if (options.hasFlag) reply.bulkText(TYPE_NAMES[entries.typeOf(ref)]!)
+      options.took(options.hasFlag ? 2 : 1)
+    } else if (!space.keepsExpired) space.vanish(ref, 'expired')
   }
   options.end(call)
 }
@@ -94,8 +94,7 @@ function gather(call: Call, cursor: number, count: number): number {
 }
 
 function isOver(call: Call, ref: number): boolean {
-  const expiryMs = call.space.entries.expiryOf(ref)
-  return expiryMs !== 0 && expiryMs <= call.nowMs
+  return call.space.isPast(call.space.entries.expiryOf(ref))
 }
 
 function keys(call: Call): void {
@@ -189,7 +188,7 @@ export const walkKeysCommands: readonly Command[] = [
     categories: ['keyspace'],
     summary: 'Iterates over the keys of the database in portions',
     complexity: 'O(1) for every call, O(N) for a complete iteration over N keys',
-    syntax: 'cursor [MATCH pattern] [COUNT count] [TYPE type]',
+    syntax: 'cursor [MATCH pattern] [COUNT count] [TYPE type] [WITHTYPE]',
   },
   {
     ...COMMON,

@@ -19,6 +19,7 @@ import { ADMIN, DENYOOM, MAY_REPLICATE, NOSCRIPT, WRITE } from '../command.ts'
 import type { CommandRow } from '../command-row.ts'
 import { type CommandTable, commandTableOf } from '../command-table.ts'
 import type { Executor } from '../execute.ts'
+import { lacksReplicas, NO_REPLICAS } from '../min-replicas.ts'
 
 export class ScriptCalls implements ScriptScope {
   /** The replies of this run, one after the other. */
@@ -98,6 +99,7 @@ export class ScriptCalls implements ScriptScope {
       return 'ERR Write commands are not allowed from read-only scripts.'
     }
     const { router, scripting } = this.#node
+    if ((flags & WRITE) !== 0 && !this.hasWritten && lacksReplicas(this.#node)) return NO_REPLICAS
     // After the first write, a refusal would leave the work of the script half done.
     const needsMemory = (flags & DENYOOM) !== 0 && !this.hasWritten && (this.flags & NO_SHEBANG) !== 0
     if (needsMemory && (scripting.isMemoryFull || router?.growsFullOwner(row, args))) return OUT_OF_MEMORY

@@ -277,6 +277,7 @@ function keyFigures({ node, space }: Call): string[] {
   const { moved, stuck, totalUs } = defragmentation.stats
   return [
     `expired_keys:${space.stats.expired}`,
+    `expired_subkeys:${space.stats.expiredFields}`,
     `expired_stale_perc:${expiry.stalePercent.toFixed(2)}`,
     `expired_time_cap_reached_count:${expiry.timeLimitReached}`,
     'expire_cycle_cpu_milliseconds:0',

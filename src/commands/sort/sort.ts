@@ -2,9 +2,11 @@
  * Sort [Table]: SORT and SORT_RO: copies the elements out of the store (sort-elements.ts), looks up weights, sorts an array of
  * indexes, and replies the requested range or stores it as a list.
  */
+
 import type { Args } from '../../../resp/index.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, TYPE_STRING } from '../../store/entry.ts'
+import { hasEnded } from '../../store/hashes/field-expiry.ts'
 import { hashGet } from '../../store/hashes/hash.ts'
 import { listCreate, listPush } from '../../store/lists/list.ts'
 import { reusable } from '../../store/reusable.ts'
@@ -62,8 +64,8 @@ function sort(call: Call, mayStore: boolean): void {
     return
   }
   let isUnsorted = options.byArgument !== 0 && isConstantPattern(call, options.byArgument)
-  if (isUnsorted && type === TYPE_SET && options.storeArgument !== 0) {
-    // A set has no order. Sort it, so that the stored list does not depend on the set's hash table.
+  if (isUnsorted && type === TYPE_SET && (options.storeArgument !== 0 || call.session.caller !== null)) {
+    // A set has no order. Sort it, so that a stored list, or what a script does, does not depend on the set's hash table.
     isUnsorted = false
     options.isAlphabetic = true
     options.byArgument = 0
@@ -260,7 +262,11 @@ function lookUpByPattern(
   const end = args.ends[i]!
   const arrow = arrowAfter(args.bytes, starOf(call, i) + 1, end)
   if (arrow !== -1)
-    return entries.typeOf(ref) === TYPE_HASH && hashGet(space, ref, args.bytes, arrow + 2, end, into)
+    return (
+      entries.typeOf(ref) === TYPE_HASH &&
+      !hasEnded(space, ref, args.bytes, arrow + 2, end) &&
+      hashGet(space, ref, args.bytes, arrow + 2, end, into)
+    )
   if (entries.typeOf(ref) !== TYPE_STRING) return false
   if (entries.isLarge(ref)) throw new Error('sort: a string in a collection object')
   const from = entries.valueStart(ref)

@@ -29,11 +29,11 @@ import { sortedSetAlgebraCommands } from './sorted-set-algebra.ts'
 import { sortedSetPopCommands } from './sorted-set-pops.ts'
 import { sortedSetRangeCommands } from './sorted-set-ranges.ts'
 
-const NX = 1
-const XX = 2
+export const NX = 1
+export const XX = 2
 const GT = 4
 const LT = 8
-const CHANGED = 16
+export const CHANGED = 16
 const INCREMENT = 32
 
 const NOT_A_NUMBER = 'ERR resulting score is not a number (NaN)'
@@ -56,19 +56,24 @@ function zincrby(call: Call): void {
 }
 
 function addScores(call: Call, given: number): void {
-  const { args, space, reply } = call
   const first = readOptions(call, given)
-  if (first === 0 || !readScores(call, first)) return
+  if (first !== 0 && readScores(call, first)) addMembers(call, options, first + 1, 2)
+}
+
+/** Adds every `step`-th argument from `first` on, with the scores in `roomForScores`, and replies. */
+export function addMembers(call: Call, given: number, first: number, step: number): void {
+  const { args, space, reply } = call
+  options = given
   let ref = call.findToGrow(1, TYPE_SORTED_SET)
   if (ref === WRONG_TYPE_REF) return
   addedCount = updatedCount = 0
   isRefusedByOption = true
   if (ref === 0 && (options & XX) === 0) {
-    ref = makeEmpty(space, call.create(1, TYPE_SORTED_SET, EMPTY_BYTES), args.length(first + 1))
+    ref = makeEmpty(space, call.create(1, TYPE_SORTED_SET, EMPTY_BYTES), args.length(first))
   }
   if (ref !== 0) {
-    for (let i = first, nth = 0; i < args.count; i += 2, nth++) {
-      ref = applyScore(call, ref, i + 1, scores[nth]!)
+    for (let i = first, nth = 0; i < args.count; i += step, nth++) {
+      ref = applyScore(call, ref, i, scores[nth]!)
       if (result !== result) {
         reply.error(NOT_A_NUMBER)
         return
@@ -107,7 +112,7 @@ function readOptions(call: Call, given: number): number {
   return 0
 }
 
-function optionAt(call: Call, i: number): number {
+export function optionAt(call: Call, i: number): number {
   const args = call.args
   const length = args.length(i)
   if (length === 2) {
@@ -124,12 +129,16 @@ function isPowerOfTwo(bits: number): boolean {
   return (bits & (bits - 1)) === 0
 }
 
+export function roomForScores(count: number): Float64Array {
+  if (count > scores.length || (scores.length > SCORES_KEPT_MAX && count <= SCORES_KEPT_MAX))
+    scores = new Float64Array(Math.max(64, count))
+  return scores
+}
+
 /** Reads all scores before anything is changed. False: invalid, and the error is replied. */
 function readScores(call: Call, first: number): boolean {
   const count = (call.args.count - first) / 2
-  if (count > scores.length || (scores.length > SCORES_KEPT_MAX && count <= SCORES_KEPT_MAX)) {
-    scores = new Float64Array(Math.max(64, count))
-  }
+  roomForScores(count)
   for (let nth = 0; nth < count; nth++) {
     const score = call.float(first + nth * 2)
     if (score !== score) {
@@ -229,15 +238,17 @@ function zrevrank(call: Call): void {
 
 function replyRank(call: Call, isReverse: boolean): void {
   const { args, space, reply } = call
+  const withScore = args.count === 4
+  if (args.count > 4) return reply.error(`ERR wrong number of arguments for '${call.row.name}' command`)
+  if (withScore && !args.is(3, 'WITHSCORE')) return reply.error(SYNTAX_ERROR)
   const ref = call.findTyped(1, TYPE_SORTED_SET)
   if (ref === WRONG_TYPE_REF) return
   const element = ref === 0 ? 0 : findMember(space, ref, args.bytes, args.starts[2]!, args.ends[2]!)
-  if (element === 0) {
-    reply.nil()
-    return
-  }
+  if (element === 0) return withScore ? reply.nilArray() : reply.nil()
   const rank = rankOf(space, ref, element)
+  if (withScore) reply.array(2)
   reply.integer(isReverse ? countMembers(space, ref) - 1 - rank : rank)
+  if (withScore) reply.double(scoreOf(space, ref, element))
 }
 
 // ZRANDMEMBER: one random member, several different ones, or several draws with repeats.
@@ -443,7 +454,7 @@ export const sortedSetCommands: readonly Command[] = [
   },
   {
     name: 'zrank',
-    arity: 3,
+    arity: -3,
     flags: READONLY | FAST,
     keys: FIRST_KEY,
     group: 'sorted-set',
@@ -451,11 +462,11 @@ export const sortedSetCommands: readonly Command[] = [
     summary: "Returns a member's rank, counted from the lowest score",
     since: '2.0.0',
     complexity: 'O(log(N))',
-    syntax: 'key member',
+    syntax: 'key member [WITHSCORE]',
   },
   {
     name: 'zrevrank',
-    arity: 3,
+    arity: -3,
     flags: READONLY | FAST,
     keys: FIRST_KEY,
     group: 'sorted-set',
@@ -463,7 +474,7 @@ export const sortedSetCommands: readonly Command[] = [
     summary: "Returns a member's rank, counted from the highest score",
     since: '2.0.0',
     complexity: 'O(log(N))',
-    syntax: 'key member',
+    syntax: 'key member [WITHSCORE]',
   },
   ...sortedSetScanCommands,
   ...sortedSetRangeCommands,

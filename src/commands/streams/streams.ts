@@ -1,4 +1,5 @@
-/** Streams [Table]: the commands that count, list and delete the entries of a stream, and the table of the whole family. */
+/** Streams [Table]: the commands that count and list the entries of a stream, and the table of the whole family. */
+
 import { TYPE_STREAM } from '../../store/entry.ts'
 import { streamOf } from '../../store/streams/stream.ts'
 import { StreamId } from '../../store/streams/stream-id.ts'
@@ -6,9 +7,10 @@ import { NO_SUCH_KEY, NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_STREAM, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
 import { streamAddCommands } from './stream-add.ts'
-import { checkIds, counterAt, parseId, readBound, readId } from './stream-arguments.ts'
-import { commit, commitQuietly, editsOf } from './stream-changes.ts'
+import { counterAt, readBound, readId } from './stream-arguments.ts'
+import { commitQuietly, editsOf } from './stream-changes.ts'
 import { streamClaimCommands } from './stream-claims.ts'
+import { streamDeleteCommands } from './stream-deletes.ts'
 import { streamGroupCommands } from './stream-groups.ts'
 import { streamInfoCommands } from './stream-info.ts'
 import { streamPendingCommands } from './stream-pending.ts'
@@ -39,23 +41,6 @@ function range(call: Call, direction: 1 | -1): void {
   if (ref === 0) reply.array(0)
   else if (count <= 0) reply.nilArray()
   else writeRange(reply, streamOf(call.space, ref), isUp ? start : end, isUp ? end : start, direction, count)
-}
-
-function xdel(call: Call): void {
-  const ref = call.findTypedForWrite(1, TYPE_STREAM)
-  if (ref === 0) return call.reply.integer(0)
-  if (ref === WRONG_TYPE_REF || !checkIds(call, 2, id)) return
-  const stream = streamOf(call.space, ref)
-  const { length } = stream
-  for (let i = 2; i < call.args.count; i++) {
-    parseId(call.args, i, id)
-    if (stream.delete(id)) editsOf(call)?.delete(id)
-  }
-  if (stream.length < length) {
-    commit(call, ref)
-    call.notify(NOTIFY_STREAM, 'xdel', 1)
-  }
-  call.reply.integer(length - stream.length)
 }
 
 function xsetid(call: Call): void {
@@ -127,19 +112,7 @@ export const streamCommands: readonly Command[] = [
     complexity: 'O(log N + M) for M entries returned',
     syntax: 'key end start [COUNT count]',
   },
-  {
-    name: 'xdel',
-    arity: -3,
-    flags: WRITE | FAST,
-    keys: FIRST_KEY,
-    group: 'stream',
-    effect: 'declared',
-    run: xdel,
-    summary: 'Removes entries from a stream',
-    since: '5.0.0',
-    complexity: 'O(log N) for each id',
-    syntax: 'key id [id ...]',
-  },
+  ...streamDeleteCommands,
   {
     name: 'xsetid',
     arity: -3,

@@ -10,7 +10,17 @@ import { overwritePlain, replyPlain } from '../../store/plain-string.ts'
 import { writeString } from '../../store/strings/string.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_GENERIC, NOTIFY_STRING, WRONG_TYPE_REF } from '../call.ts'
-import { ALL_KEYS, type Command, DENYOOM, FAST, FIRST_KEY, PAIRS, READONLY, WRITE } from '../command.ts'
+import {
+  ALL_KEYS,
+  type Command,
+  DENYOOM,
+  FAST,
+  FIRST_KEY,
+  MOVABLE_KEYS,
+  PAIRS,
+  READONLY,
+  WRITE,
+} from '../command.ts'
 import { EXPIRY_EX, EXPIRY_PX, expiryWord, readExpiry } from '../keys/expiry-arguments.ts'
 import { counterCommands } from './counters.ts'
 import { lcsCommands } from './lcs.ts'
@@ -51,17 +61,24 @@ function store(call: Call, key: number): void {
   call.effects.put(ref)
 }
 
-/** Sets the key at argument 1, whose entry is `ref` (0: none), to argument `value`. An `expiryMs` of 0 means none. */
-function storeAt(call: Call, ref: number, value: number, expiryMs: number, keepsExpiry: boolean): void {
+/** Sets the key, whose entry is `ref` (0: none), to argument `value`. An `expiryMs` of 0 means none. */
+function storeAt(
+  call: Call,
+  ref: number,
+  value: number,
+  expiryMs: number,
+  keepsExpiry: boolean,
+  key = 1,
+): void {
   const args = call.args
   const space = call.space
   const length = args.length(value)
-  if (ref === 0) ref = call.create(1, TYPE_STRING, length)
+  if (ref === 0) ref = call.create(key, TYPE_STRING, length)
   else ref = space.makeString(ref, length, keepsExpiry)
   writeString(space, ref, 0, args.bytes, args.starts[value]!, args.ends[value]!)
   if (expiryMs !== 0) space.setExpiryUnstamped(ref, expiryMs)
   space.changed(ref)
-  onStored(call, ref, expiryMs !== 0)
+  onStored(call, ref, expiryMs !== 0, key)
 }
 
 const expiring = { expiryMs: 0 }
@@ -86,9 +103,9 @@ function overwrite(call: Call, value: number, expiryMs: number): void {
   call.reply.ok()
 }
 
-function onStored(call: Call, ref: number, hasExpiry: boolean): void {
-  call.notify(NOTIFY_STRING, 'set', 1)
-  if (hasExpiry) call.notify(NOTIFY_GENERIC, 'expire', 1)
+function onStored(call: Call, ref: number, hasExpiry: boolean, key = 1): void {
+  call.notify(NOTIFY_STRING, 'set', key)
+  if (hasExpiry) call.notify(NOTIFY_GENERIC, 'expire', key)
   call.effects.put(ref)
 }
 
@@ -102,23 +119,61 @@ function set(call: Call): void {
 }
 
 function setWithOptions(call: Call): void {
-  const options = readSetOptions(call.args)
+  const options = readSetOptions(call.args, 3, true)
   if (options === OPTIONS_BROKEN) {
     call.reply.error(SYNTAX_ERROR)
     return
   }
   const word = expiryOf(options)
-  const expiryMs = word === 0 ? 0 : readExpiry(call, expiryArgumentOf(options), word, false)
+  const expiryMs = word === 0 ? 0 : readExpiry(call, expiryAt, word)
   if (Number.isNaN(expiryMs)) return
   if ((options & OPTIONS_MASK) === 0) return overwrite(call, 2, expiryMs)
   const isGet = (options & OPTION_GET) !== 0
   if (isGet && replyCurrent(call) === WRONG_TYPE_REF) return
-  const ref = call.findForWrite(1)
-  const isRefused = ref === 0 ? (options & OPTION_XX) !== 0 : (options & OPTION_NX) !== 0
+  const ref = comparedAt === 0 ? call.findForWrite(1) : call.findTypedForWrite(1, TYPE_STRING)
+  if (ref === WRONG_TYPE_REF) return
+  const isRefused = comparedAt === 0 ? refusesKey(options, ref) : !meetsComparison(call, ref, comparedAt)
   if (!isRefused) storeAt(call, ref, 2, expiryMs, (options & OPTION_KEEPTTL) !== 0)
   if (isGet) return
   if (isRefused) call.reply.nil()
   else call.reply.ok()
+}
+
+function refusesKey(options: number, ref: number): boolean {
+  return (options & (ref === 0 ? OPTION_XX : OPTION_NX)) !== 0
+}
+
+/** IFEQ or IFNE at argument i, against the string of the entry (0: none). */
+function meetsComparison(call: Call, ref: number, i: number): boolean {
+  return holds(call, ref, i + 1) === call.args.is(i, 'IFEQ')
+}
+
+function holds({ args, space: { entries } }: Call, ref: number, i: number): boolean {
+  if (ref === 0) return false
+  const start = entries.valueStart(ref)
+  return args.equals(i, entries.valueBuffer(ref), start, start + entries.valueLength(ref))
+}
+
+function delifeq(call: Call): void {
+  const ref = call.findTypedForWrite(1, TYPE_STRING)
+  if (ref !== WRONG_TYPE_REF) removeIf(call, ref, holds(call, ref, 2))
+}
+
+function delex(call: Call): void {
+  const { args, reply } = call
+  if (args.count !== 2 && args.count !== 4)
+    return reply.error("ERR wrong number of arguments for 'delex' command")
+  const ref = call.findForWrite(1)
+  if (ref === 0 || args.count === 2) removeIf(call, ref, ref !== 0)
+  else if (call.space.entries.typeOf(ref) !== TYPE_STRING)
+    reply.error('ERR Key should be of string type if conditions are specified')
+  else if (isComparison(args, 2)) removeIf(call, ref, meetsComparison(call, ref, 2))
+  else reply.error('ERR Invalid condition. Use IFEQ or IFNE')
+}
+
+function removeIf(call: Call, ref: number, isRemoved: boolean): void {
+  if (isRemoved) call.removeEntry(ref, 1)
+  call.reply.integer(isRemoved ? 1 : 0)
 }
 
 function get(call: Call): void {
@@ -149,11 +204,11 @@ function getex(call: Call): void {
     return
   }
   const word = expiryOf(options)
-  const expiryMs = word === 0 ? 0 : readExpiry(call, expiryArgumentOf(options), word, false)
+  const expiryMs = word === 0 ? 0 : readExpiry(call, expiryAt, word)
   if (Number.isNaN(expiryMs)) return
   replyValue(call, ref)
   if (word !== 0) {
-    if (expiryMs <= call.nowMs) call.removeEntry(ref, 1)
+    if (call.space.isPast(expiryMs)) call.removeEntry(ref, 1)
     else changeExpiry(call, ref, expiryMs, 'expire')
   } else if ((options & OPTION_PERSIST) !== 0 && call.space.entries.expiryOf(ref) !== 0) {
     changeExpiry(call, ref, 0, 'persist')
@@ -181,7 +236,7 @@ function psetex(call: Call): void {
 }
 
 function setExpiring(call: Call, word: number): void {
-  const expiryMs = readExpiry(call, 2, word, false)
+  const expiryMs = readExpiry(call, 2, word)
   if (!Number.isNaN(expiryMs)) overwrite(call, 3, expiryMs)
 }
 
@@ -229,40 +284,67 @@ function msetnx(call: Call): void {
   call.reply.integer(1)
 }
 
-// Packs the options of SET and GETEX into one number, so that nothing is allocated: a bit per option, which of EX, PX, EXAT, PXAT
-// was given, and the argument number of its amount.
-//
-//   bits 0..4 options | bits 5..7 expiry option | from bit 8 argument number
+function msetex(call: Call): void {
+  const { args, reply } = call
+  const end = 2 + 2 * call.integer(1)
+  if (!(end > 2 && end <= 2 ** 32)) return reply.error('ERR invalid numkeys value or out of range')
+  const options = end > args.count ? OPTIONS_BROKEN : readSetOptions(args, end, false)
+  if (options === OPTIONS_BROKEN) return reply.error(SYNTAX_ERROR)
+  const word = expiryOf(options)
+  const expiryMs = word === 0 ? 0 : readExpiry(call, expiryAt, word)
+  if (Number.isNaN(expiryMs)) return
+  for (let i = 2; i < end && (options & (OPTION_NX | OPTION_XX)) !== 0; i += 2)
+    if (refusesKey(options, call.findForWrite(i))) return reply.integer(0)
+  for (let i = 2; i < end; i += 2)
+    storeAt(call, call.findForWrite(i), i + 1, expiryMs, (options & OPTION_KEEPTTL) !== 0, i)
+  reply.integer(1)
+}
+
+function keysOfMsetex(call: Call, into: number[]): void {
+  const end = 2 + 2 * call.integer(1)
+  if (end <= call.args.count) for (let i = 2; i < end; i += 2) into.push(i)
+}
+
+// The options of SET and GETEX are one number, so that nothing is allocated: a bit for each, and which of EX, PX, EXAT and PXAT was given.
 
 const OPTION_NX = 1
 const OPTION_XX = 2
 const OPTION_GET = 4
 const OPTION_KEEPTTL = 8
 const OPTION_PERSIST = 16
-const OPTIONS_MASK = 31
+const OPTION_COMPARISON = 32
+const OPTIONS_MASK = 63
 const OPTIONS_BROKEN = -1
 
-const EXPIRY_SHIFT = 5
+const EXPIRY_SHIFT = 6
 const EXPIRY_MASK = 7 << EXPIRY_SHIFT
-const ARGUMENT_SHIFT = 8
-const WORDS_MASK = EXPIRY_MASK | OPTIONS_MASK
 
 /** The expiry option (expiry-arguments.ts), or 0 if none was given. */
 function expiryOf(options: number): number {
   return (options & EXPIRY_MASK) >>> EXPIRY_SHIFT
 }
 
-function expiryArgumentOf(options: number): number {
-  return options >>> ARGUMENT_SHIFT
+/** The argument with the amount of the expiry in the options that were read last. */
+let expiryAt = 0
+/** The argument with IFEQ or IFNE in the options that were read last; 0: there is none. */
+let comparedAt = 0
+
+function isComparison(args: Args, i: number): boolean {
+  return args.is(i, 'IFEQ') || args.is(i, 'IFNE')
 }
 
-/** Options of SET: `[NX|XX] [GET] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL]` in any order. OPTIONS_BROKEN if they conflict. */
-function readSetOptions(args: Args): number {
+/** The options of SET or MSETEX from argument `from` on, in any order. OPTIONS_BROKEN if they conflict. */
+function readSetOptions(args: Args, from: number, isOneKey: boolean): number {
   let options = 0
-  for (let i = 3; i < args.count; i++) {
-    if (args.is(i, 'NX') && (options & OPTION_XX) === 0) options |= OPTION_NX
-    else if (args.is(i, 'XX') && (options & OPTION_NX) === 0) options |= OPTION_XX
-    else if (args.is(i, 'GET')) options |= OPTION_GET
+  comparedAt = 0
+  for (let i = from; i < args.count; i++) {
+    const conditions = options & (OPTION_NX | OPTION_XX | OPTION_COMPARISON)
+    if (args.is(i, 'NX') && (conditions & ~OPTION_NX) === 0) options |= OPTION_NX
+    else if (args.is(i, 'XX') && (conditions & ~OPTION_XX) === 0) options |= OPTION_XX
+    else if (isOneKey && conditions === 0 && i + 1 < args.count && isComparison(args, i)) {
+      options |= OPTION_COMPARISON
+      comparedAt = i++
+    } else if (isOneKey && args.is(i, 'GET')) options |= OPTION_GET
     else if (args.is(i, 'KEEPTTL') && (options & EXPIRY_MASK) === 0) options |= OPTION_KEEPTTL
     else {
       options = withExpiry(args, i, options)
@@ -294,7 +376,8 @@ function withExpiry(args: Args, i: number, options: number): number {
   if ((options & (OPTION_KEEPTTL | OPTION_PERSIST)) !== 0) return OPTIONS_BROKEN
   const before = expiryOf(options)
   if (before !== 0 && before !== word) return OPTIONS_BROKEN
-  return (options & WORDS_MASK) | (word << EXPIRY_SHIFT) | ((i + 1) << ARGUMENT_SHIFT)
+  expiryAt = i + 1
+  return options | (word << EXPIRY_SHIFT)
 }
 
 const wholeValueCommands: readonly Command[] = [
@@ -310,7 +393,7 @@ const wholeValueCommands: readonly Command[] = [
     since: '1.0.0',
     complexity: 'O(1)',
     syntax:
-      'key value [NX|XX] [GET] [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL]',
+      'key value [NX|XX|IFEQ comparison-value|IFNE comparison-value] [GET] [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL]',
   },
   {
     name: 'get',
@@ -445,6 +528,47 @@ const wholeValueCommands: readonly Command[] = [
     since: '1.0.1',
     complexity: 'O(N) where N is the number of keys to set.',
     syntax: 'key value [key value ...]',
+  },
+  {
+    name: 'msetex',
+    arity: -4,
+    flags: WRITE | DENYOOM | MOVABLE_KEYS,
+    findKeys: keysOfMsetex,
+    group: 'string',
+    effect: 'declared',
+    spread: 'one-slot',
+    run: msetex,
+    summary: 'Sets several keys to strings with one expiry',
+    since: '8.4.0',
+    complexity: 'O(N) where N is the number of keys to set.',
+    syntax:
+      'numkeys key value [key value ...] [NX|XX] [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL]',
+  },
+  {
+    name: 'delifeq',
+    arity: 3,
+    flags: WRITE | FAST,
+    keys: FIRST_KEY,
+    group: 'string',
+    effect: 'declared',
+    run: delifeq,
+    summary: 'Removes a key if it holds this string',
+    since: '9.0.0',
+    complexity: 'O(1)',
+    syntax: 'key value',
+  },
+  {
+    name: 'delex',
+    arity: -2,
+    flags: WRITE | FAST,
+    keys: FIRST_KEY,
+    group: 'string',
+    effect: 'declared',
+    run: delex,
+    summary: 'Removes a key if it holds this string, or another one',
+    since: '8.4.0',
+    complexity: 'O(1)',
+    syntax: 'key [IFEQ value|IFNE value]',
   },
 ]
 

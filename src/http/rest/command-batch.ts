@@ -24,6 +24,7 @@ export class CommandBatch {
   /** The number of commands in `bytes`. */
   count = 0
   refusals: Refusal[] = []
+  mayWrite = false
   readonly #table: CommandTable
   readonly #output = new ByteWriter()
   /** The words of the current command. */
@@ -53,6 +54,7 @@ export class CommandBatch {
     args.bytes = this.#words.bytes
     const row = this.#table.rowOf(args)
     const error = row && refusesCommand(row.fullName, needOf(row), requester)
+    this.mayWrite ||= error === undefined && row?.mayWrite(args) === true
     if (error === undefined) this.#append()
     else this.refusals.push({ position: this.count, error })
     this.#clearWords()
@@ -68,6 +70,7 @@ export class CommandBatch {
   clear(): void {
     this.count = 0
     this.refusals = []
+    this.mayWrite = false
     this.#output.clear()
     this.#clearWords()
   }
@@ -104,6 +107,7 @@ const EXCEPTIONS: readonly (readonly [Need, string])[] = [
   ['read', 'ping echo time info client|setinfo acl|whoami cluster|info cluster|keyslot'],
   // As with Upstash, the read-only token reads only keys whose names the client knows. A script could also block the node.
   ['write', 'keys scan randomkey eval_ro evalsha_ro fcall_ro'],
+  ['admin', 'migrate'],
   ['stream', 'subscribe psubscribe monitor'],
   ['unavailable', 'ssubscribe unsubscribe punsubscribe sunsubscribe readonly readwrite asking'],
   ['unavailable', 'client|no-evict mesh|consistency mesh|scope mesh|trace'],

@@ -22,11 +22,11 @@ import { packReplies } from './message-pack-replies.ts'
 import { ReplyCollector } from './reply-collector.ts'
 
 export const REST_METHODS: readonly string[] = ['GET', 'HEAD', 'POST', 'PUT']
+const SYNC_TOKEN = 'upstash-sync-token'
 /** On every response: the SDK forgets its token when a response has none. */
-export const REST_HEADERS = { 'upstash-sync-token': 'quorum' }
+export const REST_HEADERS = { [SYNC_TOKEN]: '0' }
 export const REPLIES_BYTES_MAX = SHORT_REPLY_BYTES_MAX
 
-const RESP2_HEADERS = { ...REST_HEADERS, 'content-type': 'application/octet-stream' }
 const TOO_LARGE = `ERR max response size exceeded (${REPLIES_BYTES_MAX} bytes): commands of this request may have run`
 const JSON_TOO_LARGE = `ERR max response size exceeded (${JSON_BYTES_MAX} bytes of JSON): the commands have run. Send Upstash-Encoding: base64 for binary values`
 const TOO_MUCH_HELD = 'ERR too many large responses at a time: commands of this request may have run'
@@ -44,6 +44,7 @@ interface Running {
   readonly request: RestRequest
   readonly count: number
   readonly refusals: readonly Refusal[]
+  readonly syncToken: string
   readonly collector: ReplyCollector
   readonly respond: Respond
 }
@@ -142,7 +143,8 @@ export class RestSession implements ReplyListener, ReplyHolder {
     const error = request.endpoint.read(batch, request.requester, body, request.head)
     if (error !== undefined) return respond(failure(error))
     const { bytes, count, refusals } = batch
-    const running = { request, count, refusals, collector: new ReplyCollector(count), respond }
+    const syncToken = syncTokenOf(request.head, batch.mayWrite, this.#context.node.state.ports.wallMs())
+    const running = { request, count, refusals, syncToken, collector: new ReplyCollector(count), respond }
     if (count === 0) return respond(answerFor(running, bytes))
     this.#running = running
     this.#connection ??= this.#context.client.connect(this.#ends, this)
@@ -173,8 +175,18 @@ function requestOf(head: HttpHead, requester: Requester): RestRequest | string {
   return { head, requester, endpoint, format, level }
 }
 
+/**
+ * Programs pass the token from one client to another, and see by it that a write has happened. So it rises with each write, and a read
+ * returns the one it was given. No read has to wait for it: at QUORUM it sees every confirmed write.
+ */
+function syncTokenOf({ headers }: HttpHead, mayWrite: boolean, nowMs: number): string {
+  const given = headers.get(SYNC_TOKEN) ?? ''
+  const known = /^\d{1,15}$/.test(given) ? Number(given) : 0
+  return String(mayWrite ? Math.max(known + 1, Math.floor(nowMs)) : known)
+}
+
 function answerFor(
-  { count, refusals, request: { endpoint, format, head } }: Running,
+  { count, refusals, request: { endpoint, format, head }, syncToken }: Running,
   sent: Buffer,
 ): HttpAnswer {
   const bytes = refusals.length === 0 ? sent : withRefusals(sent, refusals)
@@ -182,17 +194,22 @@ function answerFor(
   const hasFailed = endpoint.hasFailed(replies, count)
   const status = hasFailed ? 400 : 200
   const hasSeveralReplies = count > 1
-  if (format === 'resp2') return { status, body: bytes, headers: RESP2_HEADERS, hasSeveralReplies }
+  const headers = syncToken === '0' ? REST_HEADERS : { [SYNC_TOKEN]: syncToken }
+  if (format === 'resp2')
+    return {
+      status,
+      body: bytes,
+      headers: { ...headers, 'content-type': 'application/octet-stream' },
+      hasSeveralReplies,
+    }
   const isList = endpoint.isList && !hasFailed
   const type = messagePackTypeOf(head)
   if (type !== undefined) {
-    const headers = { ...REST_HEADERS, 'content-type': type, vary: 'accept' }
-    return { status, body: packReplies(replies.remaining, isList), headers, hasSeveralReplies }
+    const body = packReplies(replies.remaining, isList)
+    return { status, body, headers: { ...headers, 'content-type': type, vary: 'accept' }, hasSeveralReplies }
   }
   const body = isList ? replies.all() : replies.one()
-  return body === undefined
-    ? failure(JSON_TOO_LARGE)
-    : { status, body, headers: REST_HEADERS, hasSeveralReplies }
+  return body === undefined ? failure(JSON_TOO_LARGE) : { status, body, headers, hasSeveralReplies }
 }
 
 function withRefusals(replies: Buffer, refusals: readonly Refusal[]): Buffer {

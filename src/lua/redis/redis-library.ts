@@ -144,8 +144,8 @@ export const loadingMembers: Members = {
   LOG_VERBOSE: 1,
   LOG_NOTICE: 2,
   LOG_WARNING: 3,
-  REDIS_VERSION: '7.0.15',
-  REDIS_VERSION_NUM: 0x07000f,
+  REDIS_VERSION: '7.4.0',
+  REDIS_VERSION_NUM: 0x070400,
 }
 
 export const functionMembers: Members = {

@@ -208,9 +208,9 @@ export class SlotStreamSource {
 
   #writeEntry(ref: number): void {
     const out = this.#out
-    const { entries, nowMs } = this.#parts.space
+    const { entries } = this.#parts.space
     const expiryMs = entries.expiryOf(ref)
-    if (expiryMs !== 0 && expiryMs <= nowMs) return writeRemovalOf(entries, ref, expiryMs, out)
+    if (this.#parts.space.isPast(expiryMs)) return writeRemovalOf(entries, ref, expiryMs, out)
     const start = out.length
     writeLiving(this.#parts.space, ref, out)
     if (!dropIfOversized(out, start, this.limits, this.counters)) this.counters.entries++

@@ -146,7 +146,7 @@ export function listEntries(
   const next = space.index.walk(slot, fromHash, countMax, refs)
   for (const ref of refs) {
     const expiryMs = entries.expiryOf(ref)
-    listOne(entries, ref, expiryMs === 0 || expiryMs > nowMs, out)
+    listOne(entries, ref, expiryMs === 0 || expiryMs > nowMs || space.isExpirySuspended, out)
   }
   return next
 }

@@ -12,7 +12,7 @@ import type { CommandRow } from '../../commands/command-row.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { errorReply, isError, isNil } from '../forwarding/merge-replies.ts'
 import { sendSubRequest } from '../forwarding/sub-request-sender.ts'
-import { ABSENT, ANY, STORE } from '../internal-commands/conditional-store.ts'
+import { ABSENT, ANY, MERGE, STORE } from '../internal-commands/conditional-store.ts'
 import { BROUGHT_BYTES_MAX, TOO_LARGE } from '../internal-commands/fetch-keys.ts'
 import type { GatherParts } from '../scatter/gather-and-run.ts'
 import type { ScratchKey } from '../scatter/scratch-store.ts'
@@ -47,7 +47,7 @@ export function storeResult(parts: GatherParts, request: MultiStepRequest): void
 
 /** COPY keeps an existing destination, unless REPLACE is given. */
 function conditionOf(row: CommandRow, args: Args): string {
-  if (row.name !== 'copy') return ANY
+  if (row.name !== 'copy') return row.name === 'pfmerge' ? MERGE : ANY
   for (let i = 3; i < args.count; i++) if (args.is(i, 'REPLACE')) return ANY
   return ABSENT
 }

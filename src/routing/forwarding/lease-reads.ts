@@ -4,8 +4,9 @@
  *
  *   it could overtake a request of its client, or a write to its slot that this node has forwarded
  *   its reply depends on the copy that gives it
- *   one of its keys is about to expire, or may just have
+ *   one of its keys, or a field of it, is about to expire, or may just have
  */
+
 import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
 import { READONLY } from '../../commands/command.ts'
@@ -15,6 +16,7 @@ import type { HeldLeases } from '../../replication/leases/held-leases.ts'
 import { ELSEWHERE, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import type { Session } from '../../session/session.ts'
 import type { Eviction } from '../../store/eviction/eviction.ts'
+import { firstFieldExpiry } from '../../store/hashes/field-expiry.ts'
 import type { Forwards } from '../forwarding.ts'
 import { clientFlagsOf, clientOf } from './forward-codec.ts'
 
@@ -28,7 +30,7 @@ const KINDS: readonly (readonly [kind: number, names: RegExp])[] = [
   // Each node has its own hash secret: a cursor, and the order in which HVALS matches HKEYS, belong to one copy.
   [AT_PRIMARY, /^(?:[hsz]scan|hkeys|hvals)$/],
   // These read the clock, the access word or the encoding.
-  [AT_PRIMARY, /^(?:p?ttl|xpending|xinfo\|.*|object\|.*|memory\|.*|touch)$/],
+  [AT_PRIMARY, /^(?:h?p?ttl|xpending|xinfo\|.*|object\|.*|memory\|.*|touch)$/],
   [PEEKS, /^(?:exists|type|p?expiretime)$/],
 ]
 
@@ -94,6 +96,8 @@ export class LeaseReads {
     space.ignoresExpiry = false
     const endMs = ref === 0 ? space.expiries.endedMs[slot]! : space.entries.expiryOf(ref)
     if (Math.abs(endMs - nowMs) <= granted.expiryMarginMs) return false
+    const fieldEndMs = ref === 0 ? 0 : firstFieldExpiry(space, ref)
+    if (fieldEndMs !== 0 && fieldEndMs - nowMs <= granted.expiryMarginMs) return false
     if (touches && ref !== 0 && this.#isNews(ref)) held.touch(granted, database, bytes, start, end)
     return true
   }

@@ -63,7 +63,9 @@ export function strayPatternOf(row: CommandRow, call: Call, args: Args, slot: nu
 /** The slot of all keys that KEYS or SCAN can find; -1: they may be anywhere, or it is another command. */
 export function slotOfScan(call: Call, row: CommandRow, args: Args): number {
   let at = row.name === 'keys' ? 1 : 0
-  if (row.name === 'scan') for (let i = 2; i + 1 < args.count; i += 2) if (args.is(i, 'MATCH')) at = i + 1
+  if (row.name === 'scan')
+    for (let i = 2; i + 1 < args.count; i += args.is(i, 'WITHTYPE') ? 1 : 2)
+      if (args.is(i, 'MATCH')) at = i + 1
   if (at === 0) return -1
   const { groups } = call.space
   const pattern = args.text(at)

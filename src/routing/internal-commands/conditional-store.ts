@@ -9,11 +9,14 @@
  * The condition is `any`, `absent`, or the version token that the key must have (`KeyState.token`). The write itself is
  * like any other: owners confirm it, keyspace events announce it, and it wakes clients that are blocked on the key.
  */
+
 import type { Args } from '../../../resp/index.ts'
 import { type Call, NOTIFY_GENERIC } from '../../commands/call.ts'
 import type { Dispatch } from '../../commands/dispatch.ts'
+import { mergeInto } from '../../commands/hyperloglogs/hyperloglogs.ts'
 import type { Session } from '../../session/session.ts'
 import { ByteReader } from '../../store/byte-writer.ts'
+import { STRING_HEAD_BYTES } from '../../store/effects/effect-log.ts'
 import { readEntry } from '../../store/entry-codec.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { buildTakenTombstone } from '../../store/taken-entry.ts'
@@ -22,6 +25,8 @@ export const STORE = 'MESH-STORE'
 export const TAKE = 'MESH-TAKE'
 export const ANY = 'any'
 export const ABSENT = 'absent'
+/** Not a condition: the entry is a HyperLogLog, and is merged into that of the key. */
+export const MERGE = 'merge'
 
 const KEY = 1
 const CONDITION = 2
@@ -53,6 +58,7 @@ export class ConditionalStore {
     if (refusal !== undefined) return writer.error(refusal)
     const database = this.#call.space.databaseMap[session.database]!
     this.#look(database, args)
+    if (args.text(CONDITION) === MERGE) return this.#merge(session, database, args)
     if (!this.#holds(args.text(CONDITION), isRemoval)) return writer.nil()
     const { length } = writer
     const isDone = isRemoval ? this.#remove(database, args) : this.#put(database, args)
@@ -84,6 +90,16 @@ export class ConditionalStore {
     this.#notifyEach(database, args, EVENTS_OF_TAKE)
     this.#look(database, args)
     writer.bulkText(this.#keyState.token)
+    this.#dispatch.onWritten(session, length)
+  }
+
+  #merge(session: Session, database: number, args: Args): void {
+    const { length } = session.writer
+    const source = args.copy(ENTRY).subarray(STRING_HEAD_BYTES)
+    const error = mergeInto(this.#call, database, this.#keyState.ref, args, source)
+    if (error !== undefined) return session.writer.error(error)
+    this.#notifyEach(database, args, EVENTS)
+    session.writer.ok()
     this.#dispatch.onWritten(session, length)
   }
 

@@ -12,7 +12,7 @@ import { FLAG_INTEGERS, TYPE_HASH } from '../entry.ts'
 import type { Keyspace } from '../keyspace.ts'
 import { integerAt, integerCount, integerRemove, integerSearch } from '../sets/integer-set.ts'
 import { Integer64 } from '../strings/integer64.ts'
-import { LargeTable, tableOf } from './large-table.ts'
+import { LargeTable, largeTableOf, tableOf } from './large-table.ts'
 import { packedBody, packedCount, packedFind, packedLength, packedNext, packedShift } from './packed.ts'
 
 /**
@@ -62,10 +62,10 @@ export function removeElement(
 ): number {
   const entries = space.entries
   if (entries.isLarge(ref)) {
-    const table = tableOf(space, ref)
-    const element = table.find(name, start, end)
+    const large = largeTableOf(space, ref)
+    const element = large.table.find(name, start, end)
     if (element === 0) return 0
-    table.remove(element)
+    large.remove(element)
     return ref
   }
   const buffer = entries.valueBuffer(ref)

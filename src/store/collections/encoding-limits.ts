@@ -14,6 +14,7 @@ export interface EncodingLimits {
   /** The size of a stream node; 0: no limit. */
   streamNodeBytes: number
   streamNodeEntries: number
+  sparseHyperLogLogBytes: number
 }
 
 export function defaultEncodingLimits(): EncodingLimits {
@@ -26,5 +27,6 @@ export function defaultEncodingLimits(): EncodingLimits {
     listListpackSize: -2,
     streamNodeBytes: 4096,
     streamNodeEntries: 100,
+    sparseHyperLogLogBytes: 3000,
   }
 }

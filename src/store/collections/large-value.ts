@@ -8,6 +8,8 @@ export interface LargeValue {
   readonly elements: ElementTable | null
   /** Bytes of its cells in the arena, which accounts for them itself (MEMORY USAGE adds both). */
   readonly arenaBytes: number
+  /** Of hashes: when the first field ends; 0: never. */
+  readonly firstExpiryMs?: number
   /** Frees every cell and table, or about `countMax` cells; true if none is left. */
   release(countMax?: number): boolean
   /**

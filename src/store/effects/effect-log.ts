@@ -80,6 +80,24 @@ export class EffectLog {
     for (let i = 0; i < args.count; i++) this.out.sized(args.bytes, args.starts[i]!, args.ends[i]!)
   }
 
+  /** The same with an absolute time in milliseconds at argument `timeAt`, and the word that says so at `wordAt`. */
+  selfAt(database: number, args: Args, wordAt: number, word: string, timeAt: number, timeMs: number): void {
+    if (!this.isOn) return
+    this.#aim(args.bytes, args.starts[1]!, args.ends[1]!)
+    this.#header(EFFECT_RUN, database, args.count)
+    const { out } = this
+    for (let i = 0; i < args.count; i++) {
+      if (i === timeAt) out.sizedInteger(timeMs)
+      // An option that is given twice must have the same word in both places.
+      else if (
+        i === wordAt ||
+        (i > 1 && i < wordAt && args.equals(i, args.bytes, args.starts[wordAt]!, args.ends[wordAt]!))
+      )
+        out.sizedText(word)
+      else out.sized(args.bytes, args.starts[i]!, args.ends[i]!)
+    }
+  }
+
   /** Records another request on the key at argument `key`: `SREM key member`, `LPOP key`. Words are latin1 text or bytes. */
   run(database: number, name: string, args: Args, key: number, ...words: (string | Uint8Array)[]): void {
     if (!this.isOn) return

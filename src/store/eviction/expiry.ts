@@ -1,12 +1,32 @@
 /**
- * Expiry cycle [Machine]: removes expired entries even if no client accesses them. Each slot has a lower bound of its
+ * Expiry cycle [Machine]: removes expired entries, or fields, even if no client accesses them. Each slot has a lower bound of its
  * next expiry, so a cycle visits only slots where an entry may be due, and stops when its time is used up; large slots
- * are walked in pieces. The rest waits for the next cycle (lookups never return expired entries anyway).
+ * are walked in pieces. The rest waits for the next cycle (commands never see what has expired anyway).
  */
 import { SLOT_COUNT } from '../index/hash-slot.ts'
-import type { Keyspace } from '../keyspace.ts'
+import type { ExpiryBounds, Keyspace } from '../keyspace.ts'
 
 const WALK_COUNT = 1024
+
+/** What expires: keys, or the fields of hashes. */
+export interface Expiring {
+  /** Null while nothing has an expiry. */
+  bounds(): ExpiryBounds | null
+  /** Removes what has expired of this entry, or a part of it. Returns the next expiry of the entry; 0: there is none. */
+  expire(ref: number): number
+}
+
+export function expiringKeys(space: Keyspace): Expiring {
+  return {
+    bounds: () => space.expiries,
+    expire(ref) {
+      const expiryMs = space.entries.expiryOf(ref)
+      if (!space.isPast(expiryMs)) return expiryMs
+      space.vanish(ref, 'expired')
+      return 0
+    },
+  }
+}
 
 export class ExpiryCycle {
   /** Cycles that ran out of time with expired entries left. */
@@ -15,60 +35,61 @@ export class ExpiryCycle {
   stalePercent = 0
   readonly #space: Keyspace
   readonly #monotonicUs: () => number
+  readonly #expiring: Expiring
   #slot = 0
   #hash = 0
-  #nextMs = Number.POSITIVE_INFINITY
   readonly #refs: number[] = []
 
-  constructor(space: Keyspace, monotonicUs: () => number) {
+  constructor(space: Keyspace, monotonicUs: () => number, expiring = expiringKeys(space)) {
     this.#space = space
     this.#monotonicUs = monotonicUs
+    this.#expiring = expiring
   }
 
-  /** Removes expired entries for at most `budgetUs`; returns their number. */
+  /** Works for at most `budgetUs`; returns the number of keys and fields that it has removed. */
   run(nowMs: number, budgetUs: number): number {
-    const space = this.#space
-    space.nowMs = nowMs
-    if (this.#hash === 0 && nowMs < space.expiries.earliestMs) return 0
+    const bounds = this.#expiring.bounds()
+    this.#space.nowMs = nowMs
+    if (bounds === null || this.#space.isExpirySuspended || (this.#hash === 0 && nowMs < bounds.earliestMs))
+      return 0
     const startUs = this.#monotonicUs()
     let removed = 0
     for (let visited = 0; visited <= SLOT_COUNT; visited++) {
-      if (this.#hash !== 0 || space.expiries.nextMs[this.#slot]! <= nowMs) {
-        removed += this.#visit(nowMs)
-        if (this.#monotonicUs() - startUs > budgetUs) {
-          this.timeLimitReached++
-          return removed
-        }
-        if (this.#hash !== 0) continue
+      if (this.#hash !== 0 || bounds.nextMs[this.#slot]! <= nowMs) {
+        const count = this.#visit(bounds)
+        removed += count
+        const isLate = this.#monotonicUs() - startUs > budgetUs
+        // The slot keeps its turn while it has more to remove.
+        if (this.#hash === 0 && (isLate || count === 0 || bounds.nextMs[this.#slot]! > nowMs)) this.#advance()
+        if (!isLate) continue
+        this.timeLimitReached++
+        return removed
       }
-      this.#slot = (this.#slot + 1) & (SLOT_COUNT - 1)
+      this.#advance()
     }
-    space.expiries.raiseEarliest()
+    bounds.raiseEarliest()
     return removed
   }
 
+  #advance(): void {
+    this.#slot = (this.#slot + 1) & (SLOT_COUNT - 1)
+  }
+
   /** Visits one piece of the current slot. */
-  #visit(nowMs: number): number {
-    const space = this.#space
+  #visit(bounds: ExpiryBounds): number {
+    const { index, stats } = this.#space
     const slot = this.#slot
-    if (this.#hash === 0) {
-      this.#nextMs = Number.POSITIVE_INFINITY
-      space.expiries.beginVisit(slot)
-    }
+    if (this.#hash === 0) bounds.beginVisit(slot)
     const refs = this.#refs
     refs.length = 0
-    this.#hash = space.index.walk(slot, this.#hash, WALK_COUNT, refs)
-    let removed = 0
+    this.#hash = index.walk(slot, this.#hash, WALK_COUNT, refs)
+    const before = stats.expired + stats.expiredFields
     for (const ref of refs) {
-      const expiryMs = space.entries.expiryOf(ref)
-      if (expiryMs === 0) continue
-      if (expiryMs <= nowMs) {
-        space.vanish(ref, 'expired')
-        removed++
-      } else if (expiryMs < this.#nextMs) this.#nextMs = expiryMs
+      const nextMs = this.#expiring.expire(ref)
+      if (nextMs !== 0) bounds.noteExpiry(slot, nextMs)
     }
+    const removed = stats.expired + stats.expiredFields - before
     if (refs.length > 0) this.stalePercent += ((removed * 100) / refs.length - this.stalePercent) * 0.05
-    space.expiries.noteExpiry(slot, this.#nextMs)
     return removed
   }
 }

@@ -6,9 +6,16 @@
  * Functions take (space, ref) and return the ref that is valid afterwards; the caller stamps changes and removes empty
  * hashes.
  */
-import type { ByteWriter } from '../byte-writer.ts'
-import { becomeTable, countElements, eachElement } from '../collections/elements.ts'
-import { tableOf } from '../collections/large-table.ts'
+
+import type { ByteReader, ByteWriter } from '../byte-writer.ts'
+import {
+  becomeTable,
+  countElements,
+  type ElementVisitor,
+  eachElement,
+  visitElement,
+} from '../collections/elements.ts'
+import { largeTableOf, tableOf } from '../collections/large-table.ts'
 import {
   packedBody,
   packedFind,
@@ -22,11 +29,12 @@ import type { ValueType } from '../collections/value-type.ts'
 import { TYPE_HASH } from '../entry.ts'
 import type { Keyspace } from '../keyspace.ts'
 import type { Span } from '../span.ts'
+import { allowFieldExpiry, hasFieldExpiry } from './field-expiry.ts'
 
 /** Above this size a table is faster, whatever the configured limits allow. */
 const PACKED_BYTES_MAX = 1 << 20
-const FORM_PACKED = 0
-const FORM_TABLE = 1
+/** The first byte of a written hash. In the last form each field has its expiry (f64) in front. */
+export const HASH_FORM = { packed: 0, table: 1, expiring: 2 } as const
 
 /** Points `into` at the field's value; false if there is no such field. */
 export function hashGet(
@@ -58,9 +66,11 @@ export function hashGet(
 /** Second result of `hashPut`, beside the ref. */
 export interface PutOutcome {
   isNew: boolean
+  /** The field in the element table; 0: it was put into a packed hash, so it has no expiry. */
+  element: number
 }
 
-/** Sets a field. Field and value must not lie in this entry. `spareBytes`: room to keep for the fields that follow. */
+/** Sets a field, which keeps its expiry. Field and value must not lie in this entry. `spareBytes`: room to keep for the fields that follow. */
 export function hashPut(
   space: Keyspace,
   ref: number,
@@ -74,6 +84,7 @@ export function hashPut(
   spareBytes = 0,
 ): number {
   const entries = space.entries
+  outcome.element = 0
   if (!space.entries.isLarge(ref)) {
     const bytesMax = space.limits.hashListpackValueBytes
     const fieldLength = fieldEnd - fieldStart
@@ -96,11 +107,13 @@ export function hashPut(
     }
     ref = becomeTable(space, ref)
   }
-  const table = tableOf(space, ref)
-  const element = table.find(field, fieldStart, fieldEnd)
+  const large = largeTableOf(space, ref)
+  const element = large.table.find(field, fieldStart, fieldEnd)
   outcome.isNew = element === 0
-  if (element !== 0) table.setValue(element, value, valueStart, valueEnd)
-  else table.insert(field, fieldStart, fieldEnd, value, valueStart, valueEnd, 0)
+  outcome.element =
+    element === 0
+      ? large.table.insert(field, fieldStart, fieldEnd, value, valueStart, valueEnd, 0)
+      : large.setValue(element, value, valueStart, valueEnd)
   return ref
 }
 
@@ -149,37 +162,52 @@ function isTooMany(space: Keyspace, ref: number): boolean {
 }
 
 function write(space: Keyspace, ref: number, out: ByteWriter): void {
-  out.u8(space.entries.isLarge(ref) ? FORM_TABLE : FORM_PACKED)
+  const isExpiring = hasFieldExpiry(space, ref)
+  out.u8(isExpiring ? HASH_FORM.expiring : space.entries.isLarge(ref) ? HASH_FORM.table : HASH_FORM.packed)
   out.u32(countElements(space, ref))
-  eachElement(space, ref, (bytes, fieldStart, fieldEnd, valueStart, valueEnd) => {
+  const writePair: ElementVisitor = (bytes, fieldStart, fieldEnd, valueStart, valueEnd) => {
     out.sized(bytes, fieldStart, fieldEnd)
     out.sized(bytes, valueStart, valueEnd)
+  }
+  if (!isExpiring) return eachElement(space, ref, writePair)
+  const table = tableOf(space, ref)
+  table.each((element) => {
+    out.f64(table.scoreOf(element))
+    visitElement(space, ref, element, writePair)
   })
+}
+
+/** True if so many fields follow; they stay unread. */
+function hasFields(input: ByteReader, count: number, isExpiring: boolean): boolean {
+  if (!isExpiring) return input.hasSized(count * 2)
+  const { position } = input
+  for (let i = 0; i < count; i++) {
+    const expiryMs = input.f64()
+    input.sized()
+    input.sized()
+    if (input.isBroken || !(expiryMs >= 0 && expiryMs <= 2 ** 63)) return false
+  }
+  input.position = position
+  return true
 }
 
 const read: ValueType['read'] = (space, database, key, start, end, input) => {
   const form = input.u8()
   const count = input.u32()
-  if (!input.hasSized(count * 2) || count === 0 || form > FORM_TABLE) return 0
+  const isExpiring = form === HASH_FORM.expiring
+  if (count === 0 || form > HASH_FORM.expiring || !hasFields(input, count, isExpiring)) return 0
   let ref = space.create(database, TYPE_HASH, key, start, end, 0)
-  if (form === FORM_TABLE) ref = becomeTable(space, ref)
-  const outcome: PutOutcome = { isNew: false }
+  if (form !== HASH_FORM.packed) ref = isExpiring ? allowFieldExpiry(space, ref) : becomeTable(space, ref)
+  const outcome: PutOutcome = { isNew: false, element: 0 }
+  const { bytes } = input
   for (let i = 0; i < count; i++) {
+    const expiryMs = isExpiring ? input.f64() : 0
     input.sized()
     const fieldStart = input.start
     const fieldEnd = input.stop
     input.sized()
-    ref = hashPut(
-      space,
-      ref,
-      input.bytes,
-      fieldStart,
-      fieldEnd,
-      input.bytes,
-      input.start,
-      input.stop,
-      outcome,
-    )
+    ref = hashPut(space, ref, bytes, fieldStart, fieldEnd, bytes, input.start, input.stop, outcome)
+    if (isExpiring) largeTableOf(space, ref).setExpiry(outcome.element, expiryMs)
   }
   return ref
 }

@@ -1,0 +1,70 @@
+/** Geo arguments [Rule]: reads coordinates and units, and writes coordinates and distances, in the forms of Redis 7.0. */
+import { decimalWidth, type ReplyWriter, writeDecimal } from '../../../resp/index.ts'
+import { findMember, scoreOf } from '../../store/sorted-sets/sorted-set.ts'
+import { NOT_A_FLOAT } from '../arguments.ts'
+import type { Call } from '../call.ts'
+import { LATITUDE_MAX, LONGITUDE_MAX, type Place } from './geohash.ts'
+
+const digits = Buffer.alloc(32)
+const POINT = 46
+
+/** Reads the longitude at argument i, and the latitude behind it. False: the error is replied. */
+export function readPlace(call: Call, i: number, into: Place): boolean {
+  const longitude = call.float(i)
+  const latitude = call.float(i + 1)
+  into.longitude = longitude
+  into.latitude = latitude
+  if (Math.abs(longitude) <= LONGITUDE_MAX && Math.abs(latitude) <= LATITUDE_MAX) return true
+  const isNumber = longitude === longitude && latitude === latitude
+  call.reply.error(
+    isNumber
+      ? `ERR invalid longitude,latitude pair ${sixPlaces(longitude)},${sixPlaces(latitude)}`
+      : NOT_A_FLOAT,
+  )
+  return false
+}
+
+/** As printf's %f. */
+function sixPlaces(value: number): string {
+  if (!Number.isFinite(value)) return value < 0 ? '-inf' : 'inf'
+  return Math.abs(value) >= 1e21
+    ? `${BigInt(value)}.000000`
+    : (Object.is(value, -0) ? '-' : '') + value.toFixed(6)
+}
+
+/** The place of the member at argument i. False: there is no such member, or no key (0). */
+export function findPlace({ args, space }: Call, ref: number, i: number, into: Place): boolean {
+  const element = ref === 0 ? 0 : findMember(space, ref, args.bytes, args.starts[i]!, args.ends[i]!)
+  if (element !== 0) into.setScore(scoreOf(space, ref, element))
+  return element !== 0
+}
+
+/** The metres of the unit at argument i; 0: the error is replied. */
+export function readUnit({ args, reply }: Call, i: number): number {
+  if (args.is(i, 'M')) return 1
+  if (args.is(i, 'KM')) return 1000
+  if (args.is(i, 'FT')) return 0.3048
+  if (args.is(i, 'MI')) return 1609.34
+  reply.error('ERR unsupported unit provided. please use M, KM, FT, MI')
+  return 0
+}
+
+export function writePlace(reply: ReplyWriter, { latitude, longitude }: Place): void {
+  reply.array(2)
+  reply.doubleText(longitude.toFixed(17).replace(/\.?0+$/, ''))
+  reply.doubleText(latitude.toFixed(17).replace(/\.?0+$/, ''))
+}
+
+/** With four decimal places. */
+export function writeDistance(reply: ReplyWriter, distance: number): void {
+  const scaled = distance * 10_000
+  // Near a half, the product may have been rounded to the wrong side.
+  if (!(Math.abs((scaled % 1) - 0.5) > 0.001)) return reply.bulkText(distance.toFixed(4))
+  const rounded = Math.round(scaled)
+  const whole = Math.floor(rounded / 10_000)
+  const width = decimalWidth(whole)
+  writeDecimal(digits, width, whole)
+  writeDecimal(digits, width + 5, 10_000 + (rounded - whole * 10_000))
+  digits[width] = POINT
+  reply.bulk(digits, 0, width + 5)
+}

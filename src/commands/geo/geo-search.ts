@@ -1,0 +1,305 @@
+/** Geo search [Table]: finds the places in a circle or box: GEOSEARCH, GEOSEARCHSTORE, and the four older GEORADIUS commands. */
+import type { Args } from '../../../resp/index.ts'
+import { TYPE_SORTED_SET } from '../../store/entry.ts'
+import { reusable } from '../../store/reusable.ts'
+import { Cut } from '../../store/sorted-sets/cut.ts'
+import { LargeSortedSet } from '../../store/sorted-sets/large-sorted-set.ts'
+import { countBelow, countMembers } from '../../store/sorted-sets/sorted-set.ts'
+import { SortedSetWalk } from '../../store/sorted-sets/sorted-set-walk.ts'
+import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
+import { type Call, WRONG_TYPE_REF } from '../call.ts'
+import { type Command, DENYOOM, FIRST_KEY, MOVABLE_KEYS, READONLY, TWO_KEYS, WRITE } from '../command.ts'
+import { storeSortedSet } from '../sorted-sets/sorted-set-store.ts'
+import { findPlace, readPlace, readUnit, writeDistance, writePlace } from './geo-arguments.ts'
+import { Area, Place } from './geohash.ts'
+
+/** How a command names its area: by options, or by the arguments after the key. */
+type Form = 'search' | 'search-store' | 'coordinates' | 'member'
+const OPTIONS_AT: Readonly<Record<Form, number>> = { search: 2, 'search-store': 3, coordinates: 6, member: 5 }
+
+const WITH_DISTANCE = 1
+const WITH_HASH = 2
+const WITH_COORDINATES = 4
+const WITH_ANYTHING = 7
+const ANY = 8
+const STORES_DISTANCE = 16
+const FROM_MEMBER = 32
+const FROM_COORDINATES = 64
+const BY_RADIUS = 128
+const BY_BOX = 256
+const NO_MEMBER = 'ERR could not decode requested zset member'
+/** The arrays of a larger result are not kept for the next search. */
+const KEPT_MAX = 4096
+
+/** The running request. `order`: 1 nearest first, -1 farthest first. `count` and `storeAt`: 0 if not given. */
+const request = { options: 0, order: 0, count: 0, storeAt: 0, unit: 1 }
+const area = new Area()
+const place = new Place()
+const cut = new Cut()
+const walk = reusable(new SortedSetWalk())
+
+/** The places that were found: the ranks in the set, and the distances in metres. */
+let ranks: number[] = []
+let distances: number[] = []
+let order: number[] = []
+const byDistance = (a: number, b: number): number => request.order * (distances[a]! - distances[b]!)
+
+function search(call: Call, form: Form, mayStore: boolean): void {
+  const ref = call.findTyped(form === 'search-store' ? 2 : 1, TYPE_SORTED_SET)
+  if (ref === WRONG_TYPE_REF || !readRequest(call, ref, form, mayStore)) return
+  const foundCount = ref === 0 ? 0 : collect(call, ref)
+  order.length = foundCount
+  for (let i = 0; i < foundCount; i++) order[i] = i
+  if (request.order !== 0) order.sort(byDistance)
+  const count = Math.min(foundCount, request.count || foundCount)
+  if (request.storeAt === 0) replyPlaces(call, ref, count)
+  else storePlaces(call, ref, count, form === 'search-store' ? 'geosearchstore' : 'georadiusstore')
+  if (ranks.length > KEPT_MAX) [ranks, distances, order] = [[], [], []]
+}
+
+function collect({ space }: Call, ref: number): number {
+  const countMax = (request.options & ANY) !== 0 ? request.count : Number.POSITIVE_INFINITY
+  const length = countMembers(space, ref)
+  let count = 0
+  area.cover()
+  for (let cell = 0; cell < area.cellCount; cell++) {
+    const end = area.cells[cell]! + area.cellSize
+    cut.atScore(area.cells[cell]!, false)
+    let rank = countBelow(space, ref, cut)
+    walk.open(space, ref, rank, length - rank, false)
+    for (; count < countMax && walk.next() && walk.score < end; rank++) {
+      const distance = area.distanceIfInside(place.setScore(walk.score))
+      if (distance < 0) continue
+      ranks[count] = rank
+      distances[count++] = distance
+    }
+  }
+  return count
+}
+
+/** Moves the walk to the nth result, and returns its distance in the unit of the request. */
+function openResult({ space }: Call, ref: number, nth: number): number {
+  walk.open(space, ref, ranks[order[nth]!]!, 1, false)
+  walk.next()
+  return distances[order[nth]!]! / request.unit
+}
+
+function replyPlaces(call: Call, ref: number, count: number): void {
+  const { reply } = call
+  const { options } = request
+  const extraCount = (options & 1) + ((options >>> 1) & 1) + ((options >>> 2) & 1)
+  reply.array(count)
+  for (let nth = 0; nth < count; nth++) {
+    const distance = openResult(call, ref, nth)
+    if (extraCount > 0) reply.array(1 + extraCount)
+    reply.bulk(walk.buffer, walk.start, walk.end)
+    if ((options & WITH_DISTANCE) !== 0) writeDistance(reply, distance)
+    if ((options & WITH_HASH) !== 0) reply.integerBig(BigInt(Math.floor(walk.score)))
+    if ((options & WITH_COORDINATES) !== 0) writePlace(reply, place.setScore(walk.score))
+  }
+}
+
+function storePlaces(call: Call, ref: number, count: number, event: string): void {
+  const result = new LargeSortedSet(call.space)
+  for (let nth = 0; nth < count; nth++) {
+    const distance = openResult(call, ref, nth)
+    result.add(
+      (request.options & STORES_DISTANCE) !== 0 ? distance || 0 : walk.score,
+      walk.buffer,
+      walk.start,
+      walk.end,
+    )
+  }
+  storeSortedSet(call, request.storeAt, result, event)
+}
+
+/** False: the error is replied. As in Redis, a member and its radius are not read if there is no key. */
+function readRequest(call: Call, ref: number, form: Form, mayStore: boolean): boolean {
+  const isSearch = form === 'search' || form === 'search-store'
+  request.options = request.order = request.count = 0
+  request.storeAt = form === 'search-store' ? 1 : 0
+  if (form === 'coordinates' && !(readPlace(call, 2, area.centre) && readRadius(call, 4))) return false
+  if (form === 'member' && ref !== 0 && !(readMember(call, ref, 2) && readRadius(call, 3))) return false
+  for (let i = OPTIONS_AT[form]; i < call.args.count; ) {
+    const taken =
+      readOption(call, i) || (isSearch ? readArea(call, ref, i, mayStore) : readStore(call.args, i, mayStore))
+    if (taken <= 0) return taken === 0 && refuse(call, SYNTAX_ERROR)
+    i += taken
+  }
+  const { options } = request
+  if (request.storeAt !== 0 && (options & WITH_ANYTHING) !== 0) {
+    const what = isSearch ? 'GEOSEARCHSTORE' : 'STORE option in GEORADIUS'
+    return refuse(call, `ERR ${what} is not compatible with WITHDIST, WITHHASH and WITHCOORD options`)
+  }
+  if (isSearch && (options & (FROM_MEMBER | FROM_COORDINATES)) === 0)
+    return refuse(
+      call,
+      `ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for ${call.args.text(0)}`,
+    )
+  if (isSearch && (options & (BY_RADIUS | BY_BOX)) === 0)
+    return refuse(call, `ERR exactly one of BYRADIUS and BYBOX can be specified for ${call.args.text(0)}`)
+  if ((options & ANY) !== 0 && request.count === 0)
+    return refuse(call, 'ERR the ANY argument requires COUNT argument')
+  if (request.count !== 0 && (options & ANY) === 0) request.order ||= 1
+  return true
+}
+
+// Each of these three returns how many arguments it has taken from i on; 0: the option is not one of its own; -1: an error is replied.
+
+function readOption(call: Call, i: number): number {
+  const { args } = call
+  if (args.is(i, 'WITHDIST')) request.options |= WITH_DISTANCE
+  else if (args.is(i, 'WITHHASH')) request.options |= WITH_HASH
+  else if (args.is(i, 'WITHCOORD')) request.options |= WITH_COORDINATES
+  else if (args.is(i, 'ANY')) request.options |= ANY
+  else if (args.is(i, 'ASC')) request.order = 1
+  else if (args.is(i, 'DESC')) request.order = -1
+  else if (args.is(i, 'COUNT') && i + 1 < args.count) {
+    request.count = call.integer(i + 1)
+    return request.count > 0 || refuse(call, request.count <= 0 ? 'ERR COUNT must be > 0' : NOT_AN_INTEGER)
+      ? 2
+      : -1
+  } else return 0
+  return 1
+}
+
+function readStore(args: Args, i: number, mayStore: boolean): number {
+  if (!mayStore || !namesDestination(args, i)) return 0
+  request.storeAt = i + 1
+  request.options = (request.options & ~STORES_DISTANCE) | (args.is(i, 'STOREDIST') ? STORES_DISTANCE : 0)
+  return 2
+}
+
+function readArea(call: Call, ref: number, i: number, mayStore: boolean): number {
+  if (mayStore && takes(call.args, i, 'STOREDIST', 0, STORES_DISTANCE, 0)) return 1
+  if (takes(call.args, i, 'FROMMEMBER', 1, FROM_MEMBER, FROM_COORDINATES))
+    return ref === 0 || readMember(call, ref, i + 1) ? 2 : -1
+  if (takes(call.args, i, 'FROMLONLAT', 2, FROM_COORDINATES, FROM_MEMBER))
+    return readPlace(call, i + 1, area.centre) ? 3 : -1
+  if (takes(call.args, i, 'BYRADIUS', 2, BY_RADIUS, BY_BOX)) return readRadius(call, i + 1) ? 3 : -1
+  if (takes(call.args, i, 'BYBOX', 3, BY_BOX, BY_RADIUS)) return readBox(call, i + 1) ? 4 : -1
+  return 0
+}
+
+function takes(
+  args: Args,
+  i: number,
+  word: string,
+  valueCount: number,
+  option: number,
+  conflict: number,
+): boolean {
+  const isTaken = args.is(i, word) && i + valueCount < args.count && (request.options & conflict) === 0
+  if (isTaken) request.options |= option
+  return isTaken
+}
+
+function readMember(call: Call, ref: number, i: number): boolean {
+  return findPlace(call, ref, i, area.centre) || refuse(call, NO_MEMBER)
+}
+
+function readRadius(call: Call, i: number): boolean {
+  const radius = call.float(i)
+  if (!(radius >= 0))
+    return refuse(call, radius < 0 ? 'ERR radius cannot be negative' : 'ERR need numeric radius')
+  request.unit = readUnit(call, i + 1)
+  area.isBox = false
+  area.halfWidth = area.halfHeight = radius * request.unit
+  return request.unit !== 0
+}
+
+function readBox(call: Call, i: number): boolean {
+  const width = call.float(i)
+  const height = call.float(i + 1)
+  if (width !== width || height !== height)
+    return refuse(call, `ERR need numeric ${width !== width ? 'width' : 'height'}`)
+  if (width < 0 || height < 0) return refuse(call, 'ERR height or width cannot be negative')
+  request.unit = readUnit(call, i + 2)
+  area.isBox = true
+  area.halfWidth = (width * request.unit) / 2
+  area.halfHeight = (height * request.unit) / 2
+  return request.unit !== 0
+}
+
+function refuse(call: Call, error: string): false {
+  call.reply.error(error)
+  return false
+}
+
+function namesDestination(args: Args, i: number): boolean {
+  return i + 1 < args.count && (args.is(i, 'STORE') || args.is(i, 'STOREDIST'))
+}
+
+/** The argument with the key that GEORADIUS stores in; 0: it only reads. The last one counts. */
+function destinationOf(args: Args): number {
+  let at = 0
+  for (let i = OPTIONS_AT.member; i < args.count; i++) if (namesDestination(args, i)) at = ++i
+  return at
+}
+
+const UNIT = 'M|KM|FT|MI'
+const ORDER = '[ASC|DESC] [COUNT count [ANY]]'
+const WITH = '[WITHCOORD] [WITHDIST] [WITHHASH]'
+const AREA = `FROMMEMBER member|FROMLONLAT longitude latitude <BYRADIUS radius ${UNIT}|BYBOX width height ${UNIT}>`
+const COMMON = {
+  group: 'geo',
+  keys: FIRST_KEY,
+  complexity: 'O(N+log(M)) for N places around the area, and M in the set',
+} as const
+
+function radiusCommands(name: string, form: Form, centre: string): Command[] {
+  const row = { ...COMMON, arity: -OPTIONS_AT[form], syntax: `key ${centre} radius ${UNIT} ${WITH} ${ORDER}` }
+  const around = `the places in a circle around ${form === 'member' ? 'one of them' : 'a point'}`
+  return [
+    {
+      ...row,
+      name: `${name}_ro`,
+      flags: READONLY,
+      run: (call) => search(call, form, false),
+      since: '3.2.10',
+      summary: `Returns ${around}`,
+    },
+    {
+      ...row,
+      name,
+      flags: WRITE | DENYOOM | MOVABLE_KEYS,
+      findKeys: ({ args }, into) =>
+        void (destinationOf(args) === 0 ? into.push(1) : into.push(1, destinationOf(args))),
+      effect: 'declared',
+      onlyReads: (args) => destinationOf(args) === 0,
+      spread: 'to-last',
+      run: (call) => search(call, form, true),
+      since: '3.2.0',
+      summary: `Returns or stores ${around}`,
+      syntax: `${row.syntax} [STORE key|STOREDIST key]`,
+    },
+  ]
+}
+
+export const geoSearchCommands: readonly Command[] = [
+  {
+    ...COMMON,
+    name: 'geosearch',
+    arity: -7,
+    flags: READONLY,
+    run: (call) => search(call, 'search', false),
+    since: '6.2.0',
+    summary: 'Returns the places in a circle or box',
+    syntax: `key ${AREA} ${ORDER} ${WITH}`,
+  },
+  {
+    ...COMMON,
+    name: 'geosearchstore',
+    arity: -8,
+    flags: WRITE | DENYOOM,
+    keys: TWO_KEYS,
+    effect: 'declared',
+    spread: 'to-first',
+    run: (call) => search(call, 'search-store', true),
+    since: '6.2.0',
+    summary: 'Stores the places in a circle or box',
+    syntax: `destination source ${AREA} ${ORDER} [STOREDIST]`,
+  },
+  ...radiusCommands('georadius', 'coordinates', 'longitude latitude'),
+  ...radiusCommands('georadiusbymember', 'member', 'member'),
+]

@@ -1,0 +1,184 @@
+/**
+ * Geohash [Rule]: places on earth as scores of a sorted set. At step n the map has 2^n rows and columns. The score of a place is its
+ * row and its column at step 26 with their bits interleaved, so each cell of any step is one range of scores.
+ *
+ * The constants and the order of the arithmetic are those of Redis: scores must be equal in both servers.
+ */
+export const LATITUDE_MAX = 85.05112878
+export const LONGITUDE_MAX = 180
+const STEP_MAX = 26
+const EARTH_RADIUS_M = 6372797.560856
+const MERCATOR_MAX_M = 20037726.37
+const RADIANS = Math.PI / 180
+const ALPHABET = '0123456789bcdefghjkmnpqrstuvwxyz'
+
+export class Place {
+  longitude = 0
+  latitude = 0
+
+  get score(): number {
+    return scoreOfCell(
+      indexOf(this.latitude, LATITUDE_MAX, STEP_MAX),
+      indexOf(this.longitude, LONGITUDE_MAX, STEP_MAX),
+    )
+  }
+
+  /** Moves to the centre of the score's cell. ZADD may have given any score. */
+  setScore(score: number): this {
+    const bits =
+      score >= 0 && score < 2 ** 64
+        ? score
+        : Number.isFinite(score)
+          ? Number(BigInt.asUintN(64, BigInt(Math.trunc(score))))
+          : 0
+    const high = Math.floor(bits / 2 ** 32)
+    const low = bits - high * 2 ** 32
+    this.latitude = centreOf(evenBits(high) * 65536 + evenBits(low), LATITUDE_MAX)
+    this.longitude = centreOf(evenBits(high >>> 1) * 65536 + evenBits(low >>> 1), LONGITUDE_MAX)
+    return this
+  }
+
+  /** The standard geohash, whose map reaches the poles. Its last character is always 0. */
+  get text(): string {
+    const bits = scoreOfCell(
+      indexOf(this.latitude, 90, STEP_MAX),
+      indexOf(this.longitude, LONGITUDE_MAX, STEP_MAX),
+    )
+    let text = ''
+    for (let shift = 2 * STEP_MAX - 5; shift > 0; shift -= 5)
+      text += ALPHABET[Math.floor(bits / 2 ** shift) % 32]
+    return `${text}0`
+  }
+
+  /** In metres, on a sphere, to the place at these coordinates. */
+  distanceTo(longitude: number, latitude: number): number {
+    const v = Math.sin((longitude * RADIANS - this.longitude * RADIANS) / 2)
+    if (v === 0) return EARTH_RADIUS_M * Math.abs(latitude * RADIANS - this.latitude * RADIANS)
+    const u = Math.sin((latitude * RADIANS - this.latitude * RADIANS) / 2)
+    const a = u * u + Math.cos(this.latitude * RADIANS) * Math.cos(latitude * RADIANS) * v * v
+    return 2 * EARTH_RADIUS_M * Math.asin(Math.sqrt(a))
+  }
+}
+
+/** Rows and columns from the cell of the centre to the cells that are searched, in the order of the results. */
+const ROWS = [0, 1, -1, 0, 0, 1, 1, -1, -1]
+const COLUMNS = [0, 0, 0, 1, -1, 1, -1, 1, -1]
+
+/** A circle or a box around a place. */
+export class Area {
+  readonly centre = new Place()
+  isBox = false
+  /** In metres. Of a circle both are its radius. */
+  halfWidth = 0
+  halfHeight = 0
+  /** Set by `cover`: the first scores of up to nine cells, and how many scores a cell has. */
+  readonly cells = new Float64Array(ROWS.length)
+  cellCount = 0
+  cellSize = 0
+
+  /** The distance of the place from the centre; -1: it is outside. */
+  distanceIfInside(place: Place): number {
+    const { centre, halfHeight, halfWidth, isBox } = this
+    if (
+      EARTH_RADIUS_M * Math.abs(centre.latitude * RADIANS - place.latitude * RADIANS) >
+      halfHeight + (isBox ? 0 : 1)
+    )
+      return -1
+    if (isBox && place.distanceTo(centre.longitude, place.latitude) > halfWidth) return -1
+    const distance = centre.distanceTo(place.longitude, place.latitude)
+    return !isBox && distance > halfWidth ? -1 : distance
+  }
+
+  /** Chooses the cells that cover the area: that of the centre, and those of its neighbours that the area reaches. */
+  cover(): void {
+    const { latitude, longitude } = this.centre
+    const latitudeReach = this.halfHeight / EARTH_RADIUS_M / RADIANS
+    const poleward = latitude < 0 ? latitude - latitudeReach : latitude + latitudeReach
+    const longitudeReach = this.halfWidth / EARTH_RADIUS_M / Math.cos(poleward * RADIANS) / RADIANS
+    let step = this.#estimateStep()
+    const isTooFine =
+      overhangs(latitude, latitudeReach, LATITUDE_MAX, step) ||
+      overhangs(longitude, longitudeReach, LONGITUDE_MAX, step)
+    if (isTooFine && step > 1) step--
+    const row = indexOf(latitude, LATITUDE_MAX, step)
+    const column = indexOf(longitude, LONGITUDE_MAX, step)
+    this.cellSize = 4 ** (STEP_MAX - step)
+    this.cellCount = 0
+    for (let i = 0; i < ROWS.length; i++) {
+      const up = ROWS[i]!
+      const right = COLUMNS[i]!
+      const isNeeded =
+        reaches(latitude + up * latitudeReach, row, up, LATITUDE_MAX, step) &&
+        reaches(longitude + right * longitudeReach, column, right, LONGITUDE_MAX, step)
+      if (!isNeeded) continue
+      const first = scoreOfCell(beside(row, up, step), beside(column, right, step)) * this.cellSize
+      // On a map of four cells, some neighbours are the same.
+      if (this.cellCount === 0 || this.cells.lastIndexOf(first, this.cellCount - 1) === -1)
+        this.cells[this.cellCount++] = first
+    }
+  }
+
+  #estimateStep(): number {
+    const { halfHeight, halfWidth } = this
+    let reach = this.isBox ? Math.sqrt(halfWidth * halfWidth + halfHeight * halfHeight) : halfWidth
+    if (reach === 0) return STEP_MAX
+    let step = -1
+    for (; reach < MERCATOR_MAX_M; reach *= 2) step++
+    // Cells are narrower near the poles.
+    const latitude = Math.abs(this.centre.latitude)
+    return Math.max(1, Math.min(STEP_MAX, step - (latitude > 80 ? 2 : latitude > 66 ? 1 : 0)))
+  }
+}
+
+function indexOf(degrees: number, max: number, step: number): number {
+  return Math.floor(((degrees + max) / (2 * max)) * (1 << step))
+}
+
+/** Where the row or column begins. */
+function edgeOf(index: number, max: number, step: number): number {
+  return -max + (index / (1 << step)) * (2 * max)
+}
+
+function centreOf(index: number, max: number): number {
+  return Math.min(max, (edgeOf(index, max, STEP_MAX) + edgeOf(index + 1, max, STEP_MAX)) / 2)
+}
+
+/** The map wraps around at its edges. */
+function beside(index: number, by: number, step: number): number {
+  return by === 0 ? index : (index + by) & ((1 << step) - 1)
+}
+
+/** True if the reach goes beyond the neighbouring rows or columns. */
+function overhangs(degrees: number, reach: number, max: number, step: number): boolean {
+  const index = indexOf(degrees, max, step)
+  return (
+    edgeOf(beside(index, 1, step) + 1, max, step) < degrees + reach ||
+    edgeOf(beside(index, -1, step), max, step) > degrees - reach
+  )
+}
+
+/** False if the bound on this side lies within the row or column of the centre. */
+function reaches(bound: number, index: number, side: number, max: number, step: number): boolean {
+  if (side === 0 || step < 2) return true
+  return !(side < 0 ? edgeOf(index, max, step) < bound : edgeOf(index + 1, max, step) > bound)
+}
+
+function scoreOfCell(row: number, column: number): number {
+  const high = spreadBits(row >>> 15) + 2 * spreadBits(column >>> 15)
+  return high * 2 ** 30 + (spreadBits(row & 0x7fff) + 2 * spreadBits(column & 0x7fff))
+}
+
+function spreadBits(bits: number): number {
+  bits = (bits | (bits << 8)) & 0x00ff00ff
+  bits = (bits | (bits << 4)) & 0x0f0f0f0f
+  bits = (bits | (bits << 2)) & 0x33333333
+  return (bits | (bits << 1)) & 0x55555555
+}
+
+function evenBits(bits: number): number {
+  bits &= 0x55555555
+  bits = (bits | (bits >>> 1)) & 0x33333333
+  bits = (bits | (bits >>> 2)) & 0x0f0f0f0f
+  bits = (bits | (bits >>> 4)) & 0x00ff00ff
+  return (bits | (bits >>> 8)) & 0xffff
+}

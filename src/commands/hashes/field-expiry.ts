@@ -1,0 +1,373 @@
+/**
+ * Field expiry [Table]: the commands that set, read and remove the expiry of hash fields, and HGETEX, HSETEX and HGETDEL.
+ * Replies, and the order of checks, are those of Valkey 9.1. expired-fields.ts removes a field when its time has come.
+ *
+ * Replicas repeat these requests with an absolute time. A time in the past removes the field at once, and travels as 0: a replica
+ * must not decide by its own clock what is past.
+ */
+import type { Args } from '../../../resp/index.ts'
+import { hasNoElements, removeElement } from '../../store/collections/elements.ts'
+import { largeTableOf, tableOf } from '../../store/collections/large-table.ts'
+import { TYPE_HASH } from '../../store/entry.ts'
+import { allowFieldExpiry, hasFieldExpiry } from '../../store/hashes/field-expiry.ts'
+import { hashGet, hashPut } from '../../store/hashes/hash.ts'
+import { reusable } from '../../store/reusable.ts'
+import { Span } from '../../store/span.ts'
+import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
+import { type Call, NOTIFY_GENERIC, NOTIFY_HASH, WRONG_TYPE_REF } from '../call.ts'
+import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
+import {
+  EXPIRY_EX,
+  EXPIRY_EXAT,
+  EXPIRY_PX,
+  EXPIRY_PXAT,
+  expiryWord,
+  readExpiry,
+} from '../keys/expiry-arguments.ts'
+import { CONDITIONS_BROKEN, isAllowed, readConditions, replyExpiry } from '../keys/times-to-live.ts'
+
+const WRONG_COUNT = 'ERR numfields should be greater than 0 and match the provided number of fields'
+
+// The replies for one field.
+const NO_FIELD = -2
+const NO_EXPIRY = -1
+const REFUSED = 0
+const DONE = 1
+const REMOVED = 2
+
+// The options of HGETEX and HSETEX.
+const NX = 1
+const XX = 2
+const FNX = 4
+const FXX = 8
+const KEEPTTL = 16
+const PERSIST = 32
+const OPTIONS: readonly (readonly [word: string, option: number, conflicts: number])[] = [
+  ['NX', NX, XX],
+  ['XX', XX, NX],
+  ['FNX', FNX, FXX],
+  ['FXX', FXX, FNX],
+  ['KEEPTTL', KEEPTTL, 0],
+  ['PERSIST', PERSIST, 0],
+]
+
+/** The running request. `word`: EX, PX ... or 0. `timeAt`, `first`: the arguments with its amount, and with the first field. */
+const request = { options: 0, word: 0, timeAt: 0, first: 0, expiryMs: 0, isPast: false }
+const value = reusable(new Span())
+const outcome = { isNew: false, element: 0 }
+
+function hexpire(call: Call, word: number): void {
+  const { args, reply, space } = call
+  const fieldsAt = findFields(args, 3)
+  const conditions = readConditions(call, fieldsAt === 0 ? 3 : fieldsAt)
+  if (conditions === CONDITIONS_BROKEN || !readCount(call, fieldsAt, 1, WRONG_COUNT)) return
+  request.word = word
+  request.timeAt = 2
+  if (!readTime(call)) return
+  let ref = call.findTypedForWrite(1, TYPE_HASH)
+  if (ref === WRONG_TYPE_REF) return
+  reply.array(args.count - request.first)
+  let changedCount = 0
+  for (let i = request.first; i < args.count; i++) {
+    const beforeMs = expiryOf(call, ref, i)
+    if (beforeMs === NO_FIELD) reply.integer(NO_FIELD)
+    else if (!isAllowed(conditions, beforeMs, request.expiryMs)) reply.integer(REFUSED)
+    else {
+      ref = applyTime(call, ref, i)
+      changedCount++
+      reply.integer(request.isPast ? REMOVED : DONE)
+    }
+  }
+  if (changedCount === 0) return
+  if (request.isPast) space.stats.expiredFields += changedCount
+  finish(call, ref, request.isPast ? 'hexpired' : 'hexpire')
+  call.effects.selfAt(call.database, args, 0, 'HPEXPIREAT', 2, request.expiryMs)
+}
+
+function hpersist(call: Call): void {
+  const { args, reply } = call
+  const ref = openFields(call, WRONG_COUNT, true)
+  if (ref === WRONG_TYPE_REF) return
+  let isChanged = false
+  for (let i = request.first; i < args.count; i++) {
+    const beforeMs = expiryOf(call, ref, i)
+    if (beforeMs > 0) largeTableOf(call.space, ref).setExpiry(outcome.element, 0)
+    isChanged ||= beforeMs > 0
+    reply.integer(beforeMs > 0 ? DONE : beforeMs === 0 ? NO_EXPIRY : NO_FIELD)
+  }
+  if (isChanged) finish(call, ref, 'hpersist')
+}
+
+function httl(call: Call, isInSeconds: boolean, isAbsolute: boolean): void {
+  const ref = openFields(call, SYNTAX_ERROR, false)
+  if (ref === WRONG_TYPE_REF) return
+  for (let i = request.first; i < call.args.count; i++) {
+    const expiryMs = expiryOf(call, ref, i)
+    if (expiryMs === NO_FIELD) call.reply.integer(NO_FIELD)
+    else replyExpiry(call, expiryMs, isInSeconds, isAbsolute)
+  }
+}
+
+function hgetdel(call: Call): void {
+  const { args, space } = call
+  let ref = openFields(call, WRONG_COUNT, true)
+  if (ref === WRONG_TYPE_REF) return
+  let isChanged = false
+  for (let i = request.first; i < args.count; i++) {
+    if (!replyField(call, ref, i)) continue
+    ref = removeElement(space, ref, args.bytes, args.starts[i]!, args.ends[i]!)
+    isChanged = true
+  }
+  if (isChanged) finish(call, ref, 'hdel')
+}
+
+function hgetex(call: Call): void {
+  const { args, reply, space } = call
+  if (!readOptions(call, PERSIST, 1)) return
+  let ref = call.findTyped(1, TYPE_HASH)
+  if (ref === WRONG_TYPE_REF || !readTime(call)) return
+  reply.array(args.count - request.first)
+  let changedCount = 0
+  for (let i = request.first; i < args.count; i++) {
+    if (!replyField(call, ref, i) || (request.word === 0 && request.options === 0)) continue
+    if (expiryOf(call, ref, i) === 0 && request.word === 0) continue
+    ref = applyTime(call, ref, i)
+    changedCount++
+  }
+  if (changedCount === 0) return
+  if (request.isPast) space.stats.expiredFields += changedCount
+  finish(call, ref, request.isPast ? 'hexpired' : request.word === 0 ? 'hpersist' : 'hexpire')
+  recordEffect(call)
+}
+
+function hsetex(call: Call): void {
+  const { args, reply, space } = call
+  if (!readOptions(call, NX | XX | FNX | FXX | KEEPTTL, 2)) return
+  let ref = call.findToGrow(1, TYPE_HASH)
+  if (ref === WRONG_TYPE_REF || !readTime(call)) return
+  if (!meetsConditions(call, ref)) return reply.integer(0)
+  if (ref === 0) ref = call.create(1, TYPE_HASH, 0)
+  const { bytes, ends, starts } = args
+  const { expiryMs, first, isPast, options } = request
+  if (expiryMs !== 0) ref = allowFieldExpiry(space, ref)
+  for (let i = first; i < args.count; i += 2) {
+    ref = hashPut(space, ref, bytes, starts[i]!, ends[i]!, bytes, starts[i + 1]!, ends[i + 1]!, outcome)
+    if (isPast) ref = removeElement(space, ref, bytes, starts[i]!, ends[i]!)
+    else if (outcome.element !== 0 && (options & KEEPTTL) === 0)
+      largeTableOf(space, ref).setExpiry(outcome.element, expiryMs)
+  }
+  if (isPast) space.stats.expiredFields += (args.count - first) / 2
+  if (request.word !== 0) call.notify(NOTIFY_HASH, 'hset', 1)
+  if (isPast) call.notify(NOTIFY_HASH, 'hexpire', 1)
+  finish(call, ref, isPast ? 'hexpired' : request.word === 0 ? 'hset' : 'hexpire')
+  recordEffect(call)
+  reply.integer(1)
+}
+
+/** NX and XX are about the key, FNX and FXX about all fields. */
+function meetsConditions(call: Call, ref: number): boolean {
+  const { options } = request
+  if ((options & (ref === 0 ? XX | FXX : NX)) !== 0) return false
+  if ((options & (FNX | FXX)) === 0) return true
+  for (let i = request.first; i < call.args.count; i += 2)
+    if ((options & (expiryOf(call, ref, i) === NO_FIELD ? FXX : FNX)) !== 0) return false
+  return true
+}
+
+/** Of the field at argument i: 0 if it never ends, or NO_FIELD. In a table, `outcome.element` is the field then. */
+function expiryOf({ args: { bytes, ends, starts }, space }: Call, ref: number, i: number): number {
+  if (ref === 0) return NO_FIELD
+  outcome.element = 0
+  if (!space.entries.isLarge(ref))
+    return hashGet(space, ref, bytes, starts[i]!, ends[i]!, value) ? 0 : NO_FIELD
+  const table = tableOf(space, ref)
+  outcome.element = table.find(bytes, starts[i]!, ends[i]!)
+  return outcome.element === 0 ? NO_FIELD : table.scoreOf(outcome.element)
+}
+
+/** Gives the time of the request to the field that `expiryOf` has just found. */
+function applyTime(call: Call, ref: number, i: number): number {
+  const { args, space } = call
+  if (request.isPast) return removeElement(space, ref, args.bytes, args.starts[i]!, args.ends[i]!)
+  if (!hasFieldExpiry(space, ref)) {
+    ref = allowFieldExpiry(space, ref)
+    expiryOf(call, ref, i)
+  }
+  largeTableOf(space, ref).setExpiry(outcome.element, request.expiryMs)
+  return ref
+}
+
+/** False: there is no such field. */
+function replyField({ args, reply, space }: Call, ref: number, i: number): boolean {
+  const isThere = ref !== 0 && hashGet(space, ref, args.bytes, args.starts[i]!, args.ends[i]!, value)
+  if (isThere) reply.bulk(value.bytes, value.start, value.end)
+  else reply.nil()
+  return isThere
+}
+
+/** Stamps the change, and removes the key with its last field. */
+function finish(call: Call, ref: number, event: string): void {
+  const isEmpty = hasNoElements(call.space, ref)
+  if (isEmpty) call.space.remove(ref)
+  else call.space.changed(ref)
+  call.notify(NOTIFY_HASH, event, 1)
+  if (isEmpty) call.notify(NOTIFY_GENERIC, 'del', 1)
+}
+
+function recordEffect({ args, database, effects }: Call): void {
+  if (request.word === 0) effects.self(database, args)
+  else effects.selfAt(database, args, request.timeAt - 1, 'PXAT', request.timeAt, request.expiryMs)
+}
+
+/** For `key FIELDS count field ...`: begins the reply, and returns the entry, 0, or WRONG_TYPE_REF after any error. */
+function openFields(call: Call, countError: string, isWrite: boolean): number {
+  if (!call.args.is(2, 'FIELDS')) call.reply.error(SYNTAX_ERROR)
+  else if (readCount(call, 2, 1, countError)) {
+    const ref = isWrite ? call.findTypedForWrite(1, TYPE_HASH) : call.findTyped(1, TYPE_HASH)
+    if (ref !== WRONG_TYPE_REF) call.reply.array(call.args.count - request.first)
+    return ref
+  }
+  return WRONG_TYPE_REF
+}
+
+/** The argument with the word FIELDS and something behind it; 0: there is none. */
+function findFields(args: Args, from: number): number {
+  for (let i = from; i < args.count - 1; i++) if (args.is(i, 'FIELDS')) return i
+  return 0
+}
+
+function readCount(call: Call, fieldsAt: number, wordsEach: number, error: string): boolean {
+  const count = fieldsAt === 0 ? 0 : call.integer(fieldsAt + 1)
+  request.first = fieldsAt + 2
+  if (count > 0 && count * wordsEach === call.args.count - request.first) return true
+  call.reply.error(count === count ? error : NOT_AN_INTEGER)
+  return false
+}
+
+/** An option may be repeated. Of a repeated time the last one counts. */
+function readOptions(call: Call, allowed: number, wordsEach: number): boolean {
+  const { args } = call
+  const fieldsAt = findFields(args, 2)
+  request.options = request.word = 0
+  for (let i = 2; i < fieldsAt; i++) {
+    const word = i + 1 < fieldsAt ? expiryWord(args, i) : 0
+    const isValid = word === 0 ? takeOption(args, i, allowed) : request.word === 0 || request.word === word
+    if (word !== 0) {
+      request.word = word
+      request.timeAt = ++i
+    }
+    if (isValid && (request.word === 0 || (request.options & (KEEPTTL | PERSIST)) === 0)) continue
+    call.reply.error(SYNTAX_ERROR)
+    return false
+  }
+  return readCount(call, fieldsAt, wordsEach, WRONG_COUNT)
+}
+
+function takeOption(args: Args, i: number, allowed: number): boolean {
+  for (const row of OPTIONS) {
+    if (!args.is(i, row[0])) continue
+    request.options |= row[1]
+    return (row[1] & allowed) !== 0 && (request.options & row[2]) === 0
+  }
+  return false
+}
+
+function readTime(call: Call): boolean {
+  const { timeAt, word } = request
+  const expiryMs = word === 0 ? 0 : readExpiry(call, timeAt, word, 0)
+  request.isPast = word !== 0 && (expiryMs === 0 || call.space.isPast(expiryMs))
+  request.expiryMs = request.isPast ? 0 : expiryMs
+  return expiryMs === expiryMs
+}
+
+const COMMON = {
+  group: 'hash',
+  keys: FIRST_KEY,
+  since: '7.4.0',
+  complexity: 'O(N*log(M)) for N fields out of M',
+} as const
+const FIELDS = 'FIELDS numfields field [field ...]'
+const TIMES = 'EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds'
+
+function setter(name: string, word: number, amount: string, when: string): Command {
+  const syntax = `key ${amount} [NX|XX|GT|LT] ${FIELDS}`
+  const summary = `Makes fields expire ${when}`
+  return {
+    ...COMMON,
+    name,
+    arity: -6,
+    flags: WRITE | FAST,
+    effect: 'declared',
+    run: (call) => hexpire(call, word),
+    summary,
+    syntax,
+  }
+}
+
+function getter(name: string, isInSeconds: boolean, isAbsolute: boolean, what: string): Command {
+  const run = (call: Call): void => httl(call, isInSeconds, isAbsolute)
+  return {
+    ...COMMON,
+    name,
+    arity: -5,
+    flags: READONLY | FAST,
+    run,
+    summary: `Returns ${what} fields expire`,
+    syntax: `key ${FIELDS}`,
+  }
+}
+
+export const fieldExpiryCommands: readonly Command[] = [
+  setter('hexpire', EXPIRY_EX, 'seconds', 'after a number of seconds'),
+  setter('hpexpire', EXPIRY_PX, 'milliseconds', 'after a number of milliseconds'),
+  setter('hexpireat', EXPIRY_EXAT, 'unix-time-seconds', 'at a Unix time in seconds'),
+  setter('hpexpireat', EXPIRY_PXAT, 'unix-time-milliseconds', 'at a Unix time in milliseconds'),
+  getter('httl', true, false, 'in how many seconds'),
+  getter('hpttl', false, false, 'in how many milliseconds'),
+  getter('hexpiretime', true, true, 'the Unix time in seconds at which'),
+  getter('hpexpiretime', false, true, 'the Unix time in milliseconds at which'),
+  {
+    ...COMMON,
+    name: 'hpersist',
+    arity: -5,
+    flags: WRITE | FAST,
+    effect: 'self',
+    run: hpersist,
+    summary: 'Removes the expiry of fields',
+    syntax: `key ${FIELDS}`,
+  },
+  {
+    ...COMMON,
+    name: 'hgetdel',
+    arity: -5,
+    flags: WRITE | FAST,
+    effect: 'self',
+    run: hgetdel,
+    since: '8.0.0',
+    summary: 'Returns the values of fields and removes the fields',
+    syntax: `key ${FIELDS}`,
+  },
+  {
+    ...COMMON,
+    name: 'hgetex',
+    arity: -5,
+    flags: WRITE | FAST,
+    effect: 'declared',
+    onlyReads: (args) => args.is(2, 'FIELDS'),
+    run: hgetex,
+    since: '8.0.0',
+    summary: 'Returns the values of fields and may change their expiry',
+    syntax: `key [${TIMES}|PERSIST] ${FIELDS}`,
+  },
+  {
+    ...COMMON,
+    name: 'hsetex',
+    arity: -6,
+    flags: WRITE | DENYOOM | FAST,
+    effect: 'declared',
+    run: hsetex,
+    since: '8.0.0',
+    summary: 'Sets fields with an expiry',
+    syntax: `key [NX|XX] [FNX|FXX] [${TIMES}|KEEPTTL] FIELDS numfields field value [field value ...]`,
+  },
+]

@@ -1,0 +1,292 @@
+/** HyperLogLogs [Table]: the PF commands. store/strings/hyperloglog.ts defines the bytes. */
+import { FLAG_RAW, TYPE_STRING } from '../../store/entry.ts'
+import { Keyspace } from '../../store/keyspace.ts'
+import { reusable } from '../../store/reusable.ts'
+import { Span } from '../../store/span.ts'
+import {
+  addElement,
+  CACHE_AT,
+  CORRUPT,
+  cachedCount,
+  createHyperLogLog,
+  describeRuns,
+  estimate,
+  HEAD_BYTES,
+  isDense,
+  isHyperLogLog,
+  makeDense,
+  markStale,
+  mergeRegisters,
+  REGISTER_COUNT,
+  raiseRegister,
+  UNCHANGED,
+} from '../../store/strings/hyperloglog.ts'
+import { WRONG_TYPE } from '../arguments.ts'
+import { type Call, NOTIFY_STRING, WRONG_TYPE_REF } from '../call.ts'
+import {
+  ADMIN,
+  ALL_KEYS,
+  type Command,
+  DENYOOM,
+  FAST,
+  FIRST_KEY,
+  MAY_REPLICATE,
+  READONLY,
+  SECOND_KEY,
+  WRITE,
+} from '../command.ts'
+import { isServed } from '../keys/served-slots.ts'
+
+const NOT_VALID = 'WRONGTYPE Key is not a valid HyperLogLog string value.'
+const CORRUPTED = 'INVALIDOBJ Corrupted HLL object detected'
+
+const registers = new Uint8Array(REGISTER_COUNT)
+/** The string that `open` has checked last. */
+const value = reusable(new Span())
+
+/** Returns the error if the entry is no HyperLogLog. */
+function open({ entries }: Keyspace, ref: number): string | undefined {
+  if (entries.typeOf(ref) !== TYPE_STRING) return WRONG_TYPE
+  const start = entries.valueStart(ref)
+  value.set(entries.valueBuffer(ref), start, start + entries.valueLength(ref))
+  return isHyperLogLog(value.bytes, start, value.length) ? undefined : NOT_VALID
+}
+
+/** The ref again, or WRONG_TYPE_REF; then the error is replied. */
+function checked(call: Call, ref: number): number {
+  const error = ref === 0 ? undefined : open(call.space, ref)
+  if (error !== undefined) call.reply.error(error)
+  return error === undefined ? ref : WRONG_TYPE_REF
+}
+
+function pfadd(call: Call): void {
+  const { args, reply, space } = call
+  const { bytes, ends, starts } = args
+  let ref = checked(call, call.findForWrite(1))
+  if (ref === WRONG_TYPE_REF) return
+  let isChanged = ref === 0
+  let added = UNCHANGED
+  if (ref === 0) ref = createHyperLogLog(space, call.database, bytes, starts[1]!, ends[1]!)
+  for (let i = 2; i < args.count && added !== CORRUPT; i++) {
+    added = addElement(space, ref, bytes, starts[i]!, ends[i]!)
+    if (added === UNCHANGED || added === CORRUPT) continue
+    ref = added
+    isChanged = true
+  }
+  // What was added before a broken run was met stays, here and at the replicas.
+  if (isChanged) {
+    stamp(space, ref)
+    call.notify(NOTIFY_STRING, 'pfadd', 1)
+  }
+  if (added === CORRUPT) reply.error(CORRUPTED)
+  else reply.integer(isChanged ? 1 : 0)
+}
+
+function stamp(space: Keyspace, ref: number): void {
+  markStale(space, ref)
+  space.entries.setFlags(ref, FLAG_RAW)
+  space.changed(ref)
+}
+
+function pfcount(call: Call): void {
+  const { args, reply, space } = call
+  if (args.count > 2) {
+    if (mergeKeys(call) !== undefined) replyCount(call, estimate(registers))
+    return
+  }
+  const ref = checked(call, call.find(1))
+  if (ref === WRONG_TYPE_REF) return
+  const cached = ref === 0 ? 0n : cachedCount(value.bytes, value.start)
+  if (cached !== undefined) return reply.integerBig(cached)
+  if (!mergeRegisters(registers.fill(0), value.bytes, value.start, value.length))
+    return reply.error(CORRUPTED)
+  const count = estimate(registers)
+  replyCount(call, count)
+  // The cached count is a part of the value, so only the primary writes it.
+  if (count > Number.MAX_SAFE_INTEGER || !isServed(call.node.servedSlots, space.slotOfRef(ref))) return
+  const cache = value.bytes.subarray(value.start + CACHE_AT, value.start + HEAD_BYTES)
+  cache.writeBigInt64LE(BigInt(count))
+  space.entries.setFlags(ref, FLAG_RAW)
+  space.changed(ref)
+  call.effects.run(call.database, 'SETRANGE', args, 1, String(CACHE_AT), cache)
+}
+
+/** Only made-up registers give an estimate beyond int64. Redis then replies the lowest one. */
+function replyCount({ reply }: Call, count: number): void {
+  reply.integerBig(count < 2 ** 63 ? BigInt(count) : -(2n ** 63n))
+}
+
+/** Fills `registers` from all keys, and returns whether one of them is dense. Undefined: an error is replied. */
+function mergeKeys(call: Call): boolean | undefined {
+  let hasDense = false
+  registers.fill(0)
+  for (let i = 1; i < call.args.count; i++) {
+    const ref = checked(call, call.find(i))
+    if (ref === WRONG_TYPE_REF) return undefined
+    if (ref === 0) continue
+    hasDense ||= isDense(value.bytes, value.start)
+    if (!mergeRegisters(registers, value.bytes, value.start, value.length))
+      return void call.reply.error(CORRUPTED)
+  }
+  return hasDense
+}
+
+function pfmerge(call: Call): void {
+  const hasDense = mergeKeys(call)
+  if (hasDense === undefined) return
+  storeRegisters(call, call.database, call.findForWrite(1), hasDense, call.args)
+  call.notify(NOTIFY_STRING, 'pfadd', 1)
+  call.reply.ok()
+}
+
+/**
+ * The last step of a PFMERGE over keys of several nodes: merges a HyperLogLog into the key at argument 1, whose entry is `ref`. To
+ * replace the key would lose what was added to it meanwhile. Returns an error, or nothing.
+ */
+export function mergeInto(
+  call: Call,
+  database: number,
+  ref: number,
+  args: Call['args'],
+  source: Buffer,
+): string | undefined {
+  const error = ref === 0 ? undefined : open(call.space, ref)
+  if (error !== undefined || !isHyperLogLog(source, 0, source.length)) return error ?? NOT_VALID
+  const isSound =
+    mergeRegisters(registers.fill(0), source, 0, source.length) &&
+    (ref === 0 || mergeRegisters(registers, value.bytes, value.start, value.length))
+  if (!isSound) return CORRUPTED
+  storeRegisters(call, database, ref, isDense(source, 0), args)
+  return undefined
+}
+
+/** The entry has been merged into `registers`, so its runs are sound. */
+function storeRegisters(
+  { effects, space }: Call,
+  database: number,
+  ref: number,
+  isToBeDense: boolean,
+  args: Call['args'],
+): void {
+  if (ref === 0) ref = createHyperLogLog(space, database, args.bytes, args.starts[1]!, args.ends[1]!)
+  if (isToBeDense) ref = makeDense(space, ref)
+  for (let index = 0; index < REGISTER_COUNT; index++)
+    if (registers[index] !== 0) ref = raiseRegister(space, ref, index, registers[index]!) || ref
+  stamp(space, ref)
+  effects.put(ref)
+}
+
+function pfdebug(call: Call): void {
+  const { args, reply, space } = call
+  const ref = checked(call, call.findForWrite(2))
+  if (ref === WRONG_TYPE_REF) return
+  if (ref === 0) return reply.error('ERR The specified key does not exist')
+  const wasDense = isDense(value.bytes, value.start)
+  if (args.is(1, 'ENCODING')) return reply.status(wasDense ? 'dense' : 'sparse')
+  if (args.is(1, 'DECODE'))
+    return wasDense
+      ? reply.error('ERR HLL encoding is not sparse')
+      : reply.bulkText(describeRuns(value.bytes, value.start, value.length))
+  if (!args.is(1, 'GETREG') && !args.is(1, 'TODENSE'))
+    return reply.error(`ERR Unknown PFDEBUG subcommand '${args.text(1)}'`)
+  if (!mergeRegisters(registers.fill(0), value.bytes, value.start, value.length))
+    return reply.error(CORRUPTED)
+  if (!wasDense) {
+    const dense = makeDense(space, ref)
+    space.changed(dense)
+    call.effects.put(dense)
+  }
+  if (args.is(1, 'TODENSE')) return reply.integer(wasDense ? 0 : 1)
+  reply.array(REGISTER_COUNT)
+  for (const register of registers) reply.integer(register)
+}
+
+const TESTED_COUNT = 100_000
+
+/** Both encodings must give the same estimate, and that within six standard errors. */
+function pfselftest({ node, reply }: Call): void {
+  const space = new Keyspace(node.space.secret)
+  const element = Buffer.alloc(8)
+  const create = (length: number): number => createHyperLogLog(space, 0, element, 0, length)
+  const refs = [create(0), makeDense(space, create(1))]
+  element.writeInt32LE(node.ports.random32() | 0, 4)
+  for (let count = 1, checkpoint = 10; count <= TESTED_COUNT; count++) {
+    element.writeInt32LE(count)
+    for (const [at, ref] of refs.entries())
+      refs[at] = addElement(space, ref, element, 0, element.length) || ref
+    if (count < checkpoint) continue
+    checkpoint *= 10
+    const [one, other] = refs.map((ref) => {
+      open(space, ref)
+      return mergeRegisters(registers.fill(0), value.bytes, value.start, value.length)
+        ? estimate(registers)
+        : 0
+    })
+    if (one !== other || Math.abs(one! - count) > 2 + (count * 6 * 1.04) / Math.sqrt(REGISTER_COUNT))
+      return reply.error(`ERR TESTFAILED ${count} elements were counted as ${one} and as ${other}`)
+  }
+  reply.ok()
+}
+
+const COMMON = { group: 'hyperloglog', since: '2.8.9' } as const
+
+export const hyperLogLogCommands: readonly Command[] = [
+  {
+    ...COMMON,
+    name: 'pfadd',
+    arity: -2,
+    flags: WRITE | DENYOOM | FAST,
+    keys: FIRST_KEY,
+    effect: 'self',
+    run: pfadd,
+    summary: 'Adds elements to a HyperLogLog',
+    complexity: 'O(1) for each element',
+    syntax: 'key [element [element ...]]',
+  },
+  {
+    ...COMMON,
+    name: 'pfcount',
+    arity: -2,
+    flags: READONLY | MAY_REPLICATE,
+    keys: ALL_KEYS,
+    run: pfcount,
+    summary: 'Estimates how many different elements were added to HyperLogLogs',
+    complexity: 'O(N) where N is the number of keys',
+    syntax: 'key [key ...]',
+  },
+  {
+    ...COMMON,
+    name: 'pfmerge',
+    arity: -2,
+    flags: WRITE | DENYOOM,
+    keys: ALL_KEYS,
+    effect: 'declared',
+    spread: 'to-first',
+    run: pfmerge,
+    summary: 'Adds the elements of HyperLogLogs to another one',
+    complexity: 'O(N) where N is the number of keys',
+    syntax: 'destkey [sourcekey [sourcekey ...]]',
+  },
+  {
+    ...COMMON,
+    name: 'pfdebug',
+    arity: 3,
+    flags: WRITE | DENYOOM | ADMIN,
+    keys: SECOND_KEY,
+    effect: 'declared',
+    run: pfdebug,
+    summary: 'Shows the registers or the encoding of a HyperLogLog',
+    complexity: 'O(1)',
+    syntax: 'subcommand key',
+  },
+  {
+    ...COMMON,
+    name: 'pfselftest',
+    arity: 1,
+    flags: ADMIN,
+    serve: pfselftest,
+    summary: 'Checks the estimates of both encodings',
+    complexity: 'O(1)',
+    syntax: '',
+  },
+]

@@ -1,0 +1,244 @@
+/** JSON edits [Table]: the JSON commands for arrays, objects, strings, numbers and booleans. json.ts says where the replies come from. */
+import { type JsonType, typeOfJson } from '../../store/json/json-text.ts'
+import { type Command, DENYOOM, READONLY, WRITE } from '../command.ts'
+import { type JsonDocument, type Match, unquoted } from './json-document.ts'
+import { JsonError } from './json-path.ts'
+import { type JsonRequest, jsonRow, type Result } from './json-request.ts'
+
+const COMMA = Buffer.from(',')
+const NULL = Buffer.from('null')
+const NUMBERS: readonly JsonType[] = ['number', 'integer']
+const CLEARED: Readonly<Partial<Record<JsonType, string>>> = {
+  array: '[]',
+  object: '{}',
+  integer: '0',
+  number: '0',
+}
+
+export function joined(open: string, parts: readonly Buffer[], close: string): Buffer {
+  return Buffer.concat([
+    Buffer.from(open),
+    ...parts.flatMap((part, i) => (i === 0 ? part : [COMMA, part])),
+    Buffer.from(close),
+  ])
+}
+
+/** An integer stays exact. */
+export function numberOf(bytes: Buffer): bigint | { readonly double: number } {
+  return typeOfJson(bytes, 0, bytes.length) === 'integer'
+    ? BigInt(String(bytes))
+    : { double: Number(String(bytes)) }
+}
+
+/** A command that only reads. With a legacy path, a key that does not exist is nil, and no error. */
+function reading(
+  type: JsonType,
+  read: (document: JsonDocument, match: Match) => Result,
+): (request: JsonRequest) => Result {
+  return (request) => {
+    const [path, document] = [request.path(2), request.document()]
+    const isMissing = document === undefined || (type === 'object' && document.find(path.steps).length === 0)
+    return path.isLegacy && isMissing ? null : request.each(document, path, [type], read)
+  }
+}
+
+function countOf(document: JsonDocument, match: Match): number {
+  return document.childrenOf(match).length
+}
+
+function lengthOf(document: JsonDocument, match: Match): number {
+  return unquoted(document.bytesOf(match)).length
+}
+
+function namesOf(document: JsonDocument, match: Match): Result {
+  return document.childrenOf(match).map((child) => unquoted(document.nameOf(child)))
+}
+
+/** ARRAPPEND has no index. */
+function insert(request: JsonRequest, hasIndex: boolean): Result {
+  const first = hasIndex ? 4 : 3
+  const values = Array.from({ length: request.call.args.count - first }, (_, i) => request.json(first + i))
+  const depth = values.reduce((deepest, one) => Math.max(deepest, one.depth), 0)
+  const list = joined(
+    '',
+    values.map(({ bytes }) => bytes),
+    '',
+  )
+  const given = hasIndex ? request.integer(3) : undefined
+  return request.each(request.document(), request.path(2), ['array'], (document, array) => {
+    const children = document.childrenOf(array)
+    const index = given === undefined ? children.length : given < 0 ? given + children.length : given
+    if (index < 0 || index > children.length) throw new JsonError('ERR index out of bounds')
+    // Behind the element before, so that no change to the next element begins at the same byte.
+    const at = index === 0 ? array.start + 1 : children[index - 1]!.end
+    const parts = index > 0 ? [COMMA, list] : children.length > 0 ? [list, COMMA] : [list]
+    document.splice(at, at, Buffer.concat(parts), array.depth + 1 + depth)
+    return children.length + values.length
+  })
+}
+
+function arrindex(request: JsonRequest): Result {
+  const { bytes } = request.json(3)
+  const [from, to] = [request.integer(4), request.integer(5)]
+  return request.each(request.document(), request.path(2), ['array'], (document, array) => {
+    const children = document.childrenOf(array)
+    const found = children
+      .slice(from, to || undefined)
+      .find((child) => document.compares(document.bytesOf(child), '==', bytes))
+    return found === undefined ? -1 : children.indexOf(found)
+  })
+}
+
+/** An index outside of the array stands for the nearest end. */
+function arrpop(request: JsonRequest): Result {
+  const given = request.integer(3, -1)
+  return request.each(request.document(), request.path(2), ['array'], (document, array) => {
+    const children = document.childrenOf(array)
+    const popped = children.at(Math.max(-children.length, Math.min(given, children.length - 1)))
+    if (popped === undefined) return null
+    document.remove(popped)
+    return Buffer.from(document.bytesOf(popped))
+  })
+}
+
+function arrtrim(request: JsonRequest): Result {
+  const [from, last] = [request.integer(3), request.integer(4)]
+  return request.each(request.document(), request.path(2), ['array'], (document, array) => {
+    const children = document.childrenOf(array)
+    const kept = new Set(children.slice(from, last === -1 ? undefined : last + 1))
+    for (const child of children) if (!kept.has(child)) document.remove(child)
+    return kept.size
+  })
+}
+
+function strappend(request: JsonRequest): Result {
+  const { count } = request.call.args
+  const { bytes } = request.json(count - 1)
+  if (typeOfJson(bytes, 0, bytes.length) !== 'string')
+    throw new JsonError('ERR the value to append must be a JSON string, in quotes')
+  const { length } = unquoted(bytes)
+  return request.each(
+    request.document(),
+    request.path(count > 3 ? 2 : count),
+    ['string'],
+    (document, string) => {
+      document.splice(string.end - 1, string.end - 1, bytes.subarray(1, -1))
+      return lengthOf(document, string) + length
+    },
+  )
+}
+
+/** Two integers give an integer while it fits 64 bits. RESP2 has the results as JSON, and RESP3 as a list of numbers. */
+function calculate(request: JsonRequest, isProduct: boolean): Result {
+  const { bytes } = request.json(3)
+  if (!NUMBERS.includes(typeOfJson(bytes, 0, bytes.length)))
+    throw new JsonError('ERR the value must be a number')
+  const [operand, path] = [numberOf(bytes), request.path(2)]
+  const results = request.each(request.document(), path, NUMBERS, (document, match) => {
+    const before = document.bytesOf(match)
+    const value = numberOf(before)
+    const exact =
+      typeof value === 'bigint' && typeof operand === 'bigint'
+        ? isProduct
+          ? value * operand
+          : value + operand
+        : undefined
+    const near = isProduct
+      ? Number(String(before)) * Number(String(bytes))
+      : Number(String(before)) + Number(String(bytes))
+    if (!Number.isFinite(near)) throw new JsonError('ERR result is not a number')
+    const isExact = exact !== undefined && BigInt.asIntN(64, exact) === exact
+    const text = Buffer.from(isExact ? String(exact) : String(near).replace(/^-?\d+$/, '$&.0'))
+    document.splice(match.start, match.end, text)
+    return text
+  })
+  const texts = [results].flat() as (Buffer | null)[]
+  if (request.call.reply.protocol === 3) return texts.map((text) => text && numberOf(text))
+  return path.isLegacy
+    ? results
+    : joined(
+        '[',
+        texts.map((text) => text ?? NULL),
+        ']',
+      )
+}
+
+function toggle(request: JsonRequest): Result {
+  const path = request.path(2)
+  return request.each(request.document(), path, ['boolean'], (document, match) => {
+    const isTrue = String(document.bytesOf(match)) === 'false'
+    const text = Buffer.from(String(isTrue))
+    document.splice(match.start, match.end, text)
+    return path.isLegacy ? text : Number(isTrue)
+  })
+}
+
+function clear(request: JsonRequest): Result {
+  let count = 0
+  request.each(request.document(), { ...request.path(2), isLegacy: false }, [], (document, match) => {
+    const empty = CLEARED[document.typeOf(match)]
+    if (
+      empty === undefined ||
+      (match.end - match.start === empty.length && String(document.bytesOf(match)) === empty)
+    )
+      return null
+    document.splice(match.start, match.end, Buffer.from(empty))
+    return ++count
+  })
+  return count
+}
+
+const GROWS = WRITE | DENYOOM
+const PATH = 'key [path]'
+
+export const jsonEditCommands: readonly Command[] = [
+  jsonRow(
+    'arrappend',
+    -4,
+    GROWS,
+    (request) => insert(request, false),
+    'key path value [value ...]',
+    'Appends values to arrays',
+  ),
+  jsonRow(
+    'arrinsert',
+    -5,
+    GROWS,
+    (request) => insert(request, true),
+    'key path index value [value ...]',
+    'Inserts values into arrays',
+  ),
+  jsonRow('arrindex', -4, READONLY, arrindex, 'key path value [start [stop]]', 'Finds a value in arrays'),
+  jsonRow('arrlen', -2, READONLY, reading('array', countOf), PATH, 'Returns the lengths of arrays'),
+  jsonRow('arrpop', -2, WRITE, arrpop, 'key [path [index]]', 'Removes an element from arrays and returns it'),
+  jsonRow('arrtrim', 5, WRITE, arrtrim, 'key path start stop', 'Keeps only a range of arrays'),
+  jsonRow('objkeys', -2, READONLY, reading('object', namesOf), PATH, 'Returns the names in objects'),
+  jsonRow(
+    'objlen',
+    -2,
+    READONLY,
+    reading('object', countOf),
+    PATH,
+    'Returns the numbers of members of objects',
+  ),
+  jsonRow('strappend', -3, GROWS, strappend, 'key [path] value', 'Appends to strings'),
+  jsonRow(
+    'strlen',
+    -2,
+    READONLY,
+    reading('string', lengthOf),
+    PATH,
+    'Returns the lengths of strings in bytes',
+  ),
+  jsonRow('numincrby', 4, WRITE, (request) => calculate(request, false), 'key path value', 'Adds to numbers'),
+  jsonRow(
+    'nummultby',
+    4,
+    WRITE,
+    (request) => calculate(request, true),
+    'key path value',
+    'Multiplies numbers',
+  ),
+  jsonRow('toggle', -2, WRITE, toggle, PATH, 'Turns true into false, and false into true'),
+  jsonRow('clear', -2, WRITE, clear, PATH, 'Empties arrays and objects, and sets numbers to 0'),
+]

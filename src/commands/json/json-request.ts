@@ -1,0 +1,159 @@
+/**
+ * JSON request [Machine]: what all JSON commands share: they read a path and values from their arguments, find the document, do
+ * something with each match, store the result, and reply in the form of the path.
+ */
+import type { ReplyWriter } from '../../../resp/index.ts'
+import { EVENT_MODULE } from '../../config/keyspace-events.ts'
+import { TYPE_JSON } from '../../store/entry.ts'
+import { documentOf } from '../../store/json/document.ts'
+import { compact, type Json, type JsonType } from '../../store/json/json-text.ts'
+import { writeString } from '../../store/strings/string.ts'
+import { NOT_AN_INTEGER, WRONG_TYPE } from '../arguments.ts'
+import type { Call } from '../call.ts'
+import { type Command, FIRST_KEY, WRITE } from '../command.ts'
+import { JsonDocument, type Match, Work } from './json-document.ts'
+import { JsonError, type JsonPath, PATH_BYTES_MAX, parsePath } from './json-path.ts'
+
+export const NO_KEY = "ERR could not perform this operation on a key that doesn't exist"
+
+/** The reply for one match. A string is a status. */
+export type Result =
+  | number
+  | bigint
+  | string
+  | Buffer
+  | { readonly double: number }
+  | null
+  | readonly Result[]
+
+export class JsonRequest {
+  readonly call: Call
+  readonly work = new Work()
+
+  constructor(call: Call) {
+    this.call = call
+  }
+
+  /** The root in legacy form, if the request ends before argument i. */
+  path(i: number): JsonPath {
+    const { args } = this.call
+    if (i < args.count && args.length(i) > PATH_BYTES_MAX)
+      throw new JsonError(`ERR a JSON path may have ${PATH_BYTES_MAX} bytes`)
+    return parsePath(i < args.count ? args.text(i) : '.')
+  }
+
+  json(i: number): Json {
+    const { bytes, ends, starts } = this.call.args
+    const json = compact(bytes.subarray(starts[i], ends[i]))
+    if (typeof json === 'string') throw new JsonError(json)
+    return json
+  }
+
+  integer(i: number, otherwise = 0): number {
+    const value = i < this.call.args.count ? this.call.integer(i) : otherwise
+    if (Number.isNaN(value)) throw new JsonError(NOT_AN_INTEGER)
+    return value
+  }
+
+  /** Undefined: there is no such key. */
+  document(i = 1): JsonDocument | undefined {
+    const { call } = this
+    const ref = (call.row.flags & WRITE) !== 0 ? call.findForWrite(i) : call.find(i)
+    if (ref === 0) return undefined
+    if (call.space.entries.typeOf(ref) !== TYPE_JSON) throw new JsonError(WRONG_TYPE)
+    return new JsonDocument(documentOf(call.space, ref), this.work)
+  }
+
+  /** Sets the key at argument i, which keeps its expiry. Returns its entry. */
+  store(text: Buffer, i = 1): number {
+    const { call } = this
+    const found = call.peek(i)
+    const ref =
+      found === 0 ? call.create(i, TYPE_JSON, text.length) : call.space.resizeValue(found, text.length, 0)
+    writeString(call.space, ref, 0, text, 0, text.length)
+    call.space.changed(ref)
+    call.notify(EVENT_MODULE, call.row.name, i)
+    return ref
+  }
+
+  /**
+   * Calls `visit` for each match of these types (all, if there are none), and stores what it has changed. Other matches have the result
+   * null. A legacy path has one result: that of its first match, or in a write that of its last. Without any, it is an error.
+   */
+  each(
+    document: JsonDocument | undefined,
+    path: JsonPath,
+    types: readonly JsonType[],
+    visit: (document: JsonDocument, match: Match) => Result,
+  ): Result {
+    if (document === undefined) throw new JsonError(NO_KEY)
+    const matches = document.find(path.steps)
+    const fits = (match: Match): boolean => types.length === 0 || types.includes(document.typeOf(match))
+    if (path.isLegacy && matches.length === 0) throw new JsonError(noSuchPath(path))
+    if (path.isLegacy && !matches.some(fits))
+      throw new JsonError(
+        `WRONGTYPE wrong type of path value - expected ${types[0]} but found ${document.typeOf(matches[0]!)}`,
+      )
+    // `$[0,0]` names one value twice, which changes once.
+    const known = new Map<number, Result>()
+    const results = (path.isLegacy ? matches.filter(fits) : matches).map((match) => {
+      if (!known.has(match.start)) known.set(match.start, fits(match) ? visit(document, match) : null)
+      return known.get(match.start)!
+    })
+    if (document.isChanged) this.store(document.result())
+    return path.isLegacy ? results.at((this.call.row.flags & WRITE) !== 0 ? -1 : 0)! : results
+  }
+}
+
+export function noSuchPath({ text }: JsonPath): string {
+  return `ERR Path '${text.startsWith('.') || text.startsWith('[') ? '$' : '$.'}${text.slice(0, 256)}' does not exist`
+}
+
+/** The function of a row, from one that returns its reply and throws its errors. */
+export function replying(run: (request: JsonRequest) => Result): (call: Call) => void {
+  return (call) => {
+    try {
+      writeResult(call.reply, run(new JsonRequest(call)))
+    } catch (error) {
+      if (!(error instanceof JsonError)) throw error
+      call.reply.error(error.message)
+    }
+  }
+}
+
+function writeResult(reply: ReplyWriter, result: Result): void {
+  if (result === null) reply.nil()
+  else if (typeof result === 'number') reply.integer(result)
+  else if (typeof result === 'bigint') reply.integerBig(result)
+  else if (typeof result === 'string') reply.status(result)
+  else if (Buffer.isBuffer(result)) reply.bulkBuffer(result)
+  else if ('double' in result) reply.doubleText(String(result.double))
+  else {
+    reply.array(result.length)
+    for (const one of result) writeResult(reply, one)
+  }
+}
+
+/** Replicas repeat a write, so it travels with the size of the request, not with that of the document. */
+export function jsonRow(
+  name: string,
+  arity: number,
+  flags: number,
+  run: (request: JsonRequest) => Result,
+  syntax: string,
+  summary: string,
+): Command {
+  const row = {
+    name: `json.${name}`,
+    arity,
+    flags,
+    keys: FIRST_KEY,
+    group: 'json',
+    run: replying(run),
+    syntax,
+    summary,
+    since: '8.0.0',
+    complexity: 'O(N) where N is the size of the document',
+  } as const
+  return (flags & WRITE) === 0 ? row : { ...row, effect: 'self' }
+}

@@ -1,0 +1,321 @@
+/**
+ * JSON [Table]: the JSON commands that set, read and remove values. json-edits.ts has those for one type of value.
+ *
+ * No server with JSON can be installed as an oracle. The replies follow the public documents of RedisJSON and valkey-json, and what
+ * node-redis and @upstash/redis expect. The texts of errors are ours.
+ */
+import { EVENT_MODULE } from '../../config/keyspace-events.ts'
+import { TYPE_JSON } from '../../store/entry.ts'
+import { documentOf } from '../../store/json/document.ts'
+import { type Json, type JsonLayout, layOut } from '../../store/json/json-text.ts'
+import { SYNTAX_ERROR } from '../arguments.ts'
+import { type Command, DENYOOM, KEYS_BUT_LAST, READONLY, SECOND_KEY, WRITE } from '../command.ts'
+import { writeHelp } from '../help-lines.ts'
+import { replyBytesMax, stopReply } from '../reply-limit.ts'
+import { JsonDocument, type Match, unquoted } from './json-document.ts'
+import { joined, jsonEditCommands, numberOf } from './json-edits.ts'
+import { JsonError, type JsonPath } from './json-path.ts'
+import { type JsonRequest, jsonRow, noSuchPath, type Result } from './json-request.ts'
+
+const NOT_AT_ROOT = 'ERR new objects must be created at the root'
+const NULL = Buffer.from('null')
+const COLON = Buffer.from(':')
+const NOTHING = Buffer.alloc(0)
+
+function set(request: JsonRequest): Result {
+  const { args } = request.call
+  const condition = args.count === 5 ? ['NX', 'XX'].find((word) => args.is(4, word)) : undefined
+  if (args.count > 4 && condition === undefined) throw new JsonError(SYNTAX_ERROR)
+  const text = withValue(request.document(), request.path(2), request.json(3), condition)
+  if (text !== undefined) request.store(text)
+  return text === undefined ? null : 'OK'
+}
+
+/** The text of the document with this value at the path. Undefined: the condition does not hold, or the path has no place. */
+function withValue(
+  document: JsonDocument | undefined,
+  path: JsonPath,
+  json: Json,
+  condition?: string,
+): Buffer | undefined {
+  if (document === undefined) {
+    if (path.steps.length > 0) throw new JsonError(NOT_AT_ROOT)
+    return condition === 'XX' ? undefined : json.bytes
+  }
+  const matches = document.find(path.steps)
+  if (condition === (matches.length > 0 ? 'NX' : 'XX')) return undefined
+  for (const match of matches) document.replace(match, json)
+  if (matches.length === 0) addMember(document, path, json)
+  return document.isChanged ? document.result() : undefined
+}
+
+/** A path that ends with a name may add that member to the objects before it. */
+function addMember(document: JsonDocument, { steps }: JsonPath, { bytes, depth }: Json): void {
+  const { isDeep, selectors } = steps.at(-1)!
+  const last = selectors[0]!
+  if (
+    last.kind === 'index' &&
+    document.find(steps.slice(0, -1)).some((one) => document.typeOf(one) === 'array')
+  )
+    throw new JsonError('ERR array index out of range')
+  if (last.kind !== 'name' || isDeep || selectors.length > 1) return
+  for (const parent of new Map(document.find(steps.slice(0, -1)).map((one) => [one.start, one])).values()) {
+    if (document.typeOf(parent) !== 'object') continue
+    const comma = Buffer.from(parent.end - parent.start > 2 ? ',' : '')
+    document.splice(
+      parent.end - 1,
+      parent.end - 1,
+      Buffer.concat([comma, last.name, COLON, bytes]),
+      parent.depth + 1 + depth,
+    )
+  }
+}
+
+/** All or nothing: every new text is made before the first is stored. */
+function mset(request: JsonRequest): Result {
+  const { args, database, effects } = request.call
+  if (args.count % 3 !== 1) throw new JsonError("ERR wrong number of arguments for 'json.mset' command")
+  const made = new Map<string, { readonly at: number; readonly text: Buffer; readonly isRepeated: boolean }>()
+  for (let at = 1; at < args.count; at += 3) {
+    const earlier = made.get(args.text(at))
+    const path = request.path(at + 1)
+    const text = withValue(
+      earlier ? new JsonDocument(earlier.text, request.work) : request.document(at),
+      path,
+      request.json(at + 2),
+    )
+    if (text === undefined)
+      throw new JsonError(
+        `ERR the path '${path.text.slice(0, 256)}' has no place in its document: nothing was set`,
+      )
+    made.set(args.text(at), { at, text, isRepeated: earlier !== undefined })
+  }
+  for (const { at, isRepeated, text } of made.values()) {
+    const ref = request.store(text, at)
+    if (isRepeated) effects.put(ref)
+    else if (effects.isOn) effects.run(database, 'JSON.SET', args, at, args.copy(at + 1), args.copy(at + 2))
+  }
+  return 'OK'
+}
+
+function merge(request: JsonRequest): Result {
+  const [document, path, json] = [request.document(), request.path(2), request.json(3)]
+  const patch = new JsonDocument(json.bytes, request.work)
+  const matches = document?.find(path.steps) ?? []
+  const isRemoval = json.bytes.equals(NULL) && path.steps.length > 0
+  if (document === undefined || matches.length === 0) {
+    const text =
+      isRemoval && document
+        ? undefined
+        : withValue(document, path, { ...json, bytes: merged(patch, patch.root) })
+    if (text !== undefined) request.store(text)
+    return text === undefined && !isRemoval ? null : 'OK'
+  }
+  for (const match of matches) {
+    if (isRemoval) document.remove(match)
+    else document.replace(match, { ...json, bytes: merged(patch, patch.root, document, match) })
+  }
+  request.store(document.result())
+  return 'OK'
+}
+
+/** JSON Merge Patch, RFC 7396: objects are merged by name, null removes a member, and any other value replaces. */
+function merged(patch: JsonDocument, change: Match, document?: JsonDocument, target?: Match): Buffer {
+  if (patch.typeOf(change) !== 'object') return patch.bytesOf(change)
+  const before = document && target && document.typeOf(target) === 'object' ? document.childrenOf(target) : []
+  const targets = new Map(before.map((one) => [document!.nameOf(one).toString('latin1'), one]))
+  const members = new Map(
+    [...targets].map(([name, one]) => [name, document!.bytes.subarray(one.nameStart, one.end)]),
+  )
+  for (const one of patch.childrenOf(change)) {
+    const name = patch.nameOf(one).toString('latin1')
+    if (patch.typeOf(one) === 'null') members.delete(name)
+    else
+      members.set(
+        name,
+        Buffer.concat([patch.nameOf(one), COLON, merged(patch, one, document, targets.get(name))]),
+      )
+  }
+  return joined('{', [...members.values()], '}')
+}
+
+function get(request: JsonRequest): Result {
+  const { call } = request
+  const { args } = call
+  const layout: Record<string, Buffer> = { indent: NOTHING, newline: NOTHING, space: NOTHING }
+  const paths: JsonPath[] = []
+  for (let i = 2; i < args.count; i++) {
+    const option = Object.keys(layout).find((word) => args.is(i, word.toUpperCase()))
+    if (option !== undefined && i + 1 < args.count) layout[option] = args.copy(++i)
+    else if (!args.is(i, 'NOESCAPE')) paths.push(request.path(i))
+  }
+  const document = request.document()
+  if (document === undefined) return null
+  const isLegacy = paths.every((path) => path.isLegacy)
+  const valueAt = (path: JsonPath): Buffer => {
+    const text = textAt(document, { ...path, isLegacy })
+    if (text === null) throw new JsonError(noSuchPath(path))
+    return text
+  }
+  const named = (path: JsonPath): Buffer =>
+    Buffer.concat([Buffer.from(JSON.stringify(path.text), 'latin1'), COLON, valueAt(path)])
+  const text =
+    paths.length > 1 ? joined('{', paths.map(named), '}') : valueAt(paths[0] ?? request.path(args.count))
+  if (Object.values(layout).every(({ length }) => length === 0)) return text
+  return (
+    layOut(text, layout as unknown as JsonLayout, Math.min(replyBytesMax(call), LAID_OUT_BYTES_MAX)) ??
+    stopReply(call)
+  )
+}
+
+const LAID_OUT_BYTES_MAX = 128 * 2 ** 20
+
+/** Null: a legacy path has no match. */
+function textAt(document: JsonDocument, { isLegacy, steps }: JsonPath): Buffer | null {
+  const matches = document.find(steps)
+  if (isLegacy) return matches.length === 0 ? null : document.bytesOf(matches[0]!)
+  return joined(
+    '[',
+    matches.map((match) => document.bytesOf(match)),
+    ']',
+  )
+}
+
+function mget(request: JsonRequest): Result {
+  const { call } = request
+  const path = request.path(call.args.count - 1)
+  return Array.from({ length: call.args.count - 2 }, (_, i) => {
+    const ref = call.find(i + 1)
+    const isJson = ref !== 0 && call.space.entries.typeOf(ref) === TYPE_JSON
+    return isJson ? textAt(new JsonDocument(documentOf(call.space, ref), request.work), path) : null
+  })
+}
+
+function del(request: JsonRequest): Result {
+  const { call } = request
+  const [path, document] = [request.path(2), request.document()]
+  if (document === undefined) return 0
+  if (path.steps.length === 0) {
+    call.space.remove(call.peek(1))
+    call.notify(EVENT_MODULE, 'json.del', 1)
+    return 1
+  }
+  let [count, removedUpTo] = [0, 0]
+  for (const match of document.find(path.steps).sort((a, b) => a.start - b.start)) {
+    if (match.start < removedUpTo) continue
+    document.remove(match)
+    removedUpTo = match.end
+    count++
+  }
+  if (count > 0) request.store(document.result())
+  return count
+}
+
+function type(request: JsonRequest): Result {
+  const [path, document] = [request.path(2), request.document()]
+  const types = document?.find(path.steps).map((match) => Buffer.from(document.typeOf(match)))
+  const result = (path.isLegacy ? types?.[0] : types) ?? null
+  // RedisJSON has one list more in RESP3, and node-redis takes it off.
+  return request.call.reply.protocol === 3 ? [result] : result
+}
+
+function resp(request: JsonRequest): Result {
+  const [path, document] = [request.path(2), request.document()]
+  return document === undefined ? null : request.each(document, path, [], asReply)
+}
+
+function asReply(document: JsonDocument, match: Match): Result {
+  const kind = document.typeOf(match)
+  const children = document.childrenOf(match)
+  if (kind === 'array') return ['[', ...children.map((child) => asReply(document, child))]
+  if (kind === 'object')
+    return ['{', ...children.flatMap((child) => [unquoted(document.nameOf(child)), asReply(document, child)])]
+  const bytes = document.bytesOf(match)
+  if (kind === 'string') return unquoted(bytes)
+  return kind === 'null' ? null : kind === 'boolean' ? String(bytes) : numberOf(bytes)
+}
+
+function memory(request: JsonRequest): Result {
+  const [path, document] = [request.path(3), request.document(2)]
+  if (document === undefined) return path.isLegacy ? 0 : []
+  return request.each(document, path, [], (_, { end, start }) => end - start)
+}
+
+const GROWS = WRITE | DENYOOM
+const PATH = 'key [path]'
+const MEMORY = jsonRow('memory', -3, READONLY, memory, PATH, 'Returns the bytes that values take')
+const { since, complexity, group } = MEMORY
+
+export const jsonCommands: readonly Command[] = [
+  jsonRow('set', -4, GROWS, set, 'key path value [NX|XX]', 'Sets a JSON document, or values in it'),
+  {
+    ...jsonRow(
+      'mset',
+      -4,
+      GROWS,
+      mset,
+      'key path value [key path value ...]',
+      'Sets values in several documents, all or none',
+    ),
+    keys: { first: 1, last: -1, step: 3 },
+    effect: 'declared',
+    spread: 'one-slot',
+  },
+  jsonRow(
+    'merge',
+    4,
+    GROWS,
+    merge,
+    'key path value',
+    'Merges a value into a document, by the rules of RFC 7396',
+  ),
+  jsonRow(
+    'get',
+    -2,
+    READONLY,
+    get,
+    'key [INDENT indent] [NEWLINE newline] [SPACE space] [path [path ...]]',
+    'Returns values as JSON',
+  ),
+  {
+    ...jsonRow(
+      'mget',
+      -3,
+      READONLY,
+      mget,
+      'key [key ...] path',
+      'Returns the values at one path of several documents',
+    ),
+    keys: KEYS_BUT_LAST,
+  },
+  jsonRow('del', -2, WRITE, del, PATH, 'Removes values, or the key'),
+  jsonRow('forget', -2, WRITE, del, PATH, 'Another name for JSON.DEL'),
+  jsonRow('type', -2, READONLY, type, PATH, 'Returns the types of values'),
+  jsonRow('resp', -2, READONLY, resp, PATH, 'Returns values as nested replies'),
+  {
+    name: 'json.debug',
+    arity: -2,
+    flags: 0,
+    group,
+    since,
+    complexity,
+    syntax: '',
+    summary: 'Looks into JSON documents',
+    subcommands: [
+      { ...MEMORY, name: 'memory', keys: SECOND_KEY },
+      {
+        name: 'help',
+        arity: 2,
+        flags: 0,
+        group,
+        since,
+        complexity: 'O(1)',
+        syntax: '',
+        summary: 'Lists the subcommands',
+        serve: ({ reply }) =>
+          writeHelp(reply, 'JSON.DEBUG', ['MEMORY <key> [<path>]', '    Return the bytes that values take.']),
+      },
+    ],
+  },
+  ...jsonEditCommands,
+]

@@ -1,0 +1,287 @@
+/**
+ * HyperLogLog [Rule]: the string in which Redis keeps 16384 registers, byte for byte, so that it can move between the servers.
+ *
+ *   "HYLL" | u8 encoding | 3 unused | u64 cached count, stale if its top bit is set | registers
+ *
+ *   dense    6 bits for each register, lowest bit first
+ *   sparse   runs:  00xxxxxx  1..64 zeros    01xxxxxx xxxxxxxx  1..16384 zeros    1vvvvvxx  1..4 times the value 1..32
+ *
+ * Any client can SET such a string, so the runs are never trusted. The estimate is that of Otmar Ertl, arXiv 1702.01284.
+ */
+import { FLAG_RAW, TYPE_STRING } from '../entry.ts'
+import type { Keyspace } from '../keyspace.ts'
+import { murmur64 } from './murmur64.ts'
+
+const INDEX_BITS = 14
+export const REGISTER_COUNT = 1 << INDEX_BITS
+const RANK_MAX = 64 - INDEX_BITS + 1
+export const CACHE_AT = 8
+export const HEAD_BYTES = 16
+const DENSE_BYTES = HEAD_BYTES + (REGISTER_COUNT * 6) / 8
+const MAGIC = 0x48594c4c
+const [DENSE, SPARSE] = [0, 1]
+const STALE = 0x80
+const SEED = 0xadc83b19
+const [SHORT_ZEROS_MAX, SPARSE_VALUE_MAX, VALUE_RUN_MAX] = [64, 32, 4]
+/** After a change, so many runs around it are joined where they can be. */
+const JOINED_RUNS = 5
+
+/** In place of a ref: nothing has changed, or the runs are broken. */
+export const UNCHANGED = 0
+export const CORRUPT = -1
+
+const hash = new Int32Array(2)
+const runs = new Uint8Array(5)
+const histogram = new Int32Array(64)
+const unpacked = new Uint8Array(REGISTER_COUNT)
+
+export function isHyperLogLog(bytes: Buffer, start: number, length: number): boolean {
+  if (length < HEAD_BYTES || bytes.readUInt32BE(start) !== MAGIC) return false
+  return bytes[start + 4] === SPARSE || (bytes[start + 4] === DENSE && length === DENSE_BYTES)
+}
+
+export function isDense(bytes: Buffer, start: number): boolean {
+  return bytes[start + 4] === DENSE
+}
+
+/** Creates the entry of a key that has none. The caller calls `changed`. */
+export function createHyperLogLog(
+  space: Keyspace,
+  database: number,
+  key: Uint8Array,
+  start: number,
+  end: number,
+): number {
+  const ref = space.create(database, TYPE_STRING, key, start, end, HEAD_BYTES + 2)
+  const bytes = space.entries.valueBuffer(ref)
+  const at = space.entries.valueStart(ref)
+  bytes.fill(0, at, at + HEAD_BYTES).writeUInt32BE(MAGIC, at)
+  bytes[at + 4] = SPARSE
+  putZeros(bytes, at + HEAD_BYTES, REGISTER_COUNT)
+  space.entries.setFlags(ref, FLAG_RAW)
+  return ref
+}
+
+export function markStale({ entries }: Keyspace, ref: number): void {
+  entries.valueBuffer(ref)[entries.valueStart(ref) + HEAD_BYTES - 1]! |= STALE
+}
+
+/** Undefined: it is stale. */
+export function cachedCount(bytes: Buffer, start: number): bigint | undefined {
+  return (bytes[start + HEAD_BYTES - 1]! & STALE) !== 0 ? undefined : bytes.readBigInt64LE(start + CACHE_AT)
+}
+
+/** The low bits of the element's hash choose a register, which keeps the longest run of zeros seen above them. */
+export function addElement(
+  space: Keyspace,
+  ref: number,
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+): number {
+  murmur64(bytes, start, end, SEED, hash)
+  const low = (hash[0]! >>> INDEX_BITS) | (hash[1]! << (32 - INDEX_BITS))
+  const high = (hash[1]! >>> INDEX_BITS) | (1 << (32 - INDEX_BITS))
+  const rank = low !== 0 ? 32 - Math.clz32(low & -low) : 64 - Math.clz32(high & -high)
+  return raiseRegister(space, ref, hash[0]! & (REGISTER_COUNT - 1), rank)
+}
+
+/** Returns the ref that is valid afterwards, UNCHANGED or CORRUPT. */
+export function raiseRegister(space: Keyspace, ref: number, index: number, rank: number): number {
+  const bytes = space.entries.valueBuffer(ref)
+  const start = space.entries.valueStart(ref)
+  if (!isDense(bytes, start)) return raiseSparse(space, ref, index, rank)
+  if (readRegister(bytes, start, index) >= rank) return UNCHANGED
+  writeRegister(bytes, start, index, rank)
+  return ref
+}
+
+/** Raises `registers` to those of this HyperLogLog. False: it is corrupt. */
+export function mergeRegisters(registers: Uint8Array, bytes: Buffer, start: number, length: number): boolean {
+  if (isDense(bytes, start)) {
+    for (let index = 0; index < REGISTER_COUNT; index++)
+      registers[index] = Math.max(registers[index]!, readRegister(bytes, start, index))
+    return true
+  }
+  const end = start + length
+  let index = 0
+  let at = start + HEAD_BYTES
+  for (; at < end && index <= REGISTER_COUNT; at += sizeOfRun(bytes[at]!)) {
+    const next = index + lengthOfRun(bytes, at)
+    const value = valueOfRun(bytes[at]!)
+    if (value !== 0)
+      for (; index < next && index < REGISTER_COUNT; index++)
+        if (registers[index]! < value) registers[index] = value
+    index = next
+  }
+  return index === REGISTER_COUNT && at === end
+}
+
+/** Returns the ref that is valid afterwards, or CORRUPT. */
+export function makeDense(space: Keyspace, ref: number): number {
+  const { entries } = space
+  if (isDense(entries.valueBuffer(ref), entries.valueStart(ref))) return ref
+  if (
+    !mergeRegisters(
+      unpacked.fill(0),
+      entries.valueBuffer(ref),
+      entries.valueStart(ref),
+      entries.valueLength(ref),
+    )
+  )
+    return CORRUPT
+  ref = space.resizeValue(ref, DENSE_BYTES, 0)
+  const bytes = entries.valueBuffer(ref)
+  const start = entries.valueStart(ref)
+  bytes.fill(0, start + HEAD_BYTES, start + DENSE_BYTES)[start + 4] = DENSE
+  for (let index = 0; index < REGISTER_COUNT; index++)
+    if (unpacked[index] !== 0) writeRegister(bytes, start, index, unpacked[index]!)
+  return ref
+}
+
+export function estimate(registers: Uint8Array): number {
+  const m = REGISTER_COUNT
+  histogram.fill(0)
+  for (let index = 0; index < m; index++) histogram[registers[index]!]!++
+  let z = m * tau((m - histogram[RANK_MAX]!) / m)
+  for (let rank = RANK_MAX - 1; rank >= 1; rank--) z = (z + histogram[rank]!) * 0.5
+  z += m * sigma(histogram[0]! / m)
+  return Math.round(((0.5 / Math.LN2) * m * m) / z)
+}
+
+/** The runs of a sparse HyperLogLog in the notation of PFDEBUG DECODE. */
+export function describeRuns(bytes: Buffer, start: number, length: number): string {
+  const words: string[] = []
+  for (
+    let at = start + HEAD_BYTES;
+    at < start + length && words.length <= REGISTER_COUNT;
+    at += sizeOfRun(bytes[at]!)
+  ) {
+    const [value, count] = [valueOfRun(bytes[at]!), lengthOfRun(bytes, at)]
+    words.push(value !== 0 ? `v:${value},${count}` : `${sizeOfRun(bytes[at]!) === 1 ? 'z' : 'Z'}:${count}`)
+  }
+  return words.join(' ')
+}
+
+function sigma(x: number): number {
+  if (x === 1) return Number.POSITIVE_INFINITY
+  let sum = x
+  for (let weight = 1, before = -1; sum !== before; weight += weight) {
+    x *= x
+    before = sum
+    sum += x * weight
+  }
+  return sum
+}
+
+function tau(x: number): number {
+  if (x === 0 || x === 1) return 0
+  let sum = 1 - x
+  for (let weight = 0.5, before = -1; sum !== before; weight *= 0.5) {
+    x = Math.sqrt(x)
+    before = sum
+    sum -= (1 - x) ** 2 * weight
+  }
+  return sum / 3
+}
+
+function readRegister(bytes: Buffer, start: number, index: number): number {
+  const at = start + HEAD_BYTES + ((index * 6) >>> 3)
+  const shift = (index * 6) & 7
+  return ((shift <= 2 ? bytes[at]! : bytes[at]! | (bytes[at + 1]! << 8)) >>> shift) & 63
+}
+
+function writeRegister(bytes: Buffer, start: number, index: number, value: number): void {
+  const at = start + HEAD_BYTES + ((index * 6) >>> 3)
+  const shift = (index * 6) & 7
+  bytes[at] = (bytes[at]! & ~(63 << shift)) | (value << shift)
+  if (shift > 2) bytes[at + 1] = (bytes[at + 1]! & ~(63 >>> (8 - shift))) | (value >>> (8 - shift))
+}
+
+function sizeOfRun(first: number): number {
+  return first >>> 6 === 1 ? 2 : 1
+}
+
+function valueOfRun(first: number): number {
+  return first < 128 ? 0 : ((first >>> 2) & 31) + 1
+}
+
+function lengthOfRun(bytes: Uint8Array, at: number): number {
+  const first = bytes[at]!
+  if (first >= 128) return (first & 3) + 1
+  return first < 64 ? first + 1 : (((first & 63) << 8) | bytes[at + 1]!) + 1
+}
+
+function putZeros(bytes: Uint8Array, at: number, count: number): number {
+  if (count > SHORT_ZEROS_MAX) bytes[at++] = 64 | ((count - 1) >>> 8)
+  bytes[at] = count - 1
+  return at + 1
+}
+
+/** Returns where the next run begins. */
+function putRun(bytes: Uint8Array, at: number, value: number, count: number): number {
+  if (count === 0) return at
+  if (value === 0) return putZeros(bytes, at, count)
+  bytes[at] = 128 | ((value - 1) << 2) | (count - 1)
+  return at + 1
+}
+
+/** Splits the run of the register into up to three. */
+function raiseSparse(space: Keyspace, ref: number, index: number, rank: number): number {
+  if (rank > SPARSE_VALUE_MAX) return raiseAsDense(space, ref, index, rank)
+  const { entries } = space
+  let bytes = entries.valueBuffer(ref)
+  let start = entries.valueStart(ref)
+  const length = entries.valueLength(ref)
+  let at = HEAD_BYTES
+  let previous = HEAD_BYTES
+  let first = 0
+  let count = 0
+  for (; at < length; at += sizeOfRun(bytes[start + at]!)) {
+    count = lengthOfRun(bytes, start + at)
+    if (index < first + count) break
+    previous = at
+    first += count
+  }
+  if (at >= length || at + sizeOfRun(bytes[start + at]!) > length) return CORRUPT
+  const value = valueOfRun(bytes[start + at]!)
+  if (value >= rank) return UNCHANGED
+  const oldSize = sizeOfRun(bytes[start + at]!)
+  const size = putRun(
+    runs,
+    putRun(runs, putRun(runs, 0, value, index - first), rank, 1),
+    value,
+    first + count - 1 - index,
+  )
+  const grown = length + size - oldSize
+  if (grown > length) {
+    if (grown > space.limits.sparseHyperLogLogBytes) return raiseAsDense(space, ref, index, rank)
+    ref = space.resizeValue(ref, grown, grown >>> 2)
+    bytes = entries.valueBuffer(ref)
+    start = entries.valueStart(ref)
+  }
+  if (size !== oldSize) bytes.copyWithin(start + at + size, start + at + oldSize, start + length)
+  for (let i = 0; i < size; i++) bytes[start + at + i] = runs[i]!
+  const joined = joinRuns(bytes, start + previous, start + grown) - start
+  return joined === entries.valueLength(ref) ? ref : space.resizeValue(ref, joined, joined >>> 2)
+}
+
+/** Returns the new end. */
+function joinRuns(bytes: Buffer, at: number, end: number): number {
+  for (let left = JOINED_RUNS; left > 0 && at + 1 < end; left--) {
+    const value = valueOfRun(bytes[at]!)
+    const count =
+      value !== 0 && value === valueOfRun(bytes[at + 1]!)
+        ? lengthOfRun(bytes, at) + lengthOfRun(bytes, at + 1)
+        : 0
+    if (count === 0 || count > VALUE_RUN_MAX) at += sizeOfRun(bytes[at]!)
+    else bytes.copyWithin(putRun(bytes, at, value, count), at + 2, end--)
+  }
+  return end
+}
+
+function raiseAsDense(space: Keyspace, ref: number, index: number, rank: number): number {
+  const dense = makeDense(space, ref)
+  if (dense !== CORRUPT) raiseRegister(space, dense, index, rank)
+  return dense
+}

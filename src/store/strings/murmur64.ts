@@ -1,0 +1,52 @@
+/** MurmurHash64A [Rule], with which Redis chooses the register of a HyperLogLog. In halves of 32 bits, because a BigInt is allocated. */
+const M_HIGH = 0xc6a4a793 | 0
+const M_LOW = 0x5bd1e995
+/** A shift by 47 bits leaves only bits of the high half. */
+const SHIFT = 47 - 32
+
+/** Writes the low and the high half to `into`. */
+export function murmur64(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  seed: number,
+  into: Int32Array,
+): void {
+  let high = highOfProduct(0, end - start)
+  let low = Math.imul(end - start, M_LOW) ^ seed
+  let at = start
+  for (; at + 8 <= end; at += 8) {
+    let wordLow = wordAt(bytes, at, at + 4)
+    let wordHigh = highOfProduct(wordAt(bytes, at + 4, at + 8), wordLow)
+    wordLow = Math.imul(wordLow, M_LOW) ^ (wordHigh >>> SHIFT)
+    wordHigh = highOfProduct(wordHigh, wordLow)
+    low ^= Math.imul(wordLow, M_LOW)
+    high = highOfProduct(high ^ wordHigh, low)
+    low = Math.imul(low, M_LOW)
+  }
+  if (at < end) {
+    low ^= wordAt(bytes, at, Math.min(at + 4, end))
+    high = highOfProduct(high ^ wordAt(bytes, at + 4, end), low)
+    low = Math.imul(low, M_LOW)
+  }
+  low ^= high >>> SHIFT
+  high = highOfProduct(high, low)
+  into[0] = Math.imul(low, M_LOW) ^ (high >>> SHIFT)
+  into[1] = high
+}
+
+function wordAt(bytes: Uint8Array, start: number, end: number): number {
+  let word = 0
+  for (let at = end - 1; at >= start; at--) word = (word << 8) | bytes[at]!
+  return word
+}
+
+/** The high half of the number times M, modulo 2^64. */
+function highOfProduct(high: number, low: number): number {
+  const bottom = low & 0xffff
+  const top = low >>> 16
+  const middle = (Math.imul(top, M_LOW & 0xffff) + (Math.imul(bottom, M_LOW & 0xffff) >>> 16)) | 0
+  const other = (Math.imul(bottom, M_LOW >>> 16) + (middle & 0xffff)) | 0
+  const carry = Math.imul(top, M_LOW >>> 16) + (middle >>> 16) + (other >>> 16)
+  return (carry + Math.imul(high, M_LOW) + Math.imul(low, M_HIGH)) | 0
+}
