@@ -29,7 +29,7 @@ export const LIST_ELEMENT_BYTES = 4
 const PACKED_ELEMENT_BYTES = 24
 const ARGUMENT_BYTES = 8
 
-const TOO_LARGE =
+export const TOO_LARGE =
   'ERR the collection would be larger than 600 MiB, too large to be copied to other nodes: nothing was changed. Remove elements, or split it over several keys.'
 
 /** True if the entry (0: none) cannot take these bytes and the arguments of the request; then the error is replied. */

@@ -76,6 +76,7 @@ export function freshState(
     clients,
     users: new Users(config, commands, (path) => ports.readFile(path)),
     authenticator: null,
+    transfers: null,
     handoff: new ClientHandoff(clients, () => state.mesh, ports),
     waiters: new Waiters(space),
     watches: new Watches(space),

@@ -3,6 +3,7 @@
  * builds one; command rows reach it as `call.node`. Flags for the hot path are plain fields.
  */
 
+import type { KeyTransfers } from './key-transfers.ts'
 import type { Args, ConnectionStats } from '../../resp/index.ts'
 import type { OnError } from '../assertion.ts'
 import type { Config } from '../config/index.ts'
@@ -124,6 +125,8 @@ export interface NodeState {
   userPeers: UserPeers | null
   /** Of a program that embeds the node. */
   authenticator: AuthenticatorPort | null
+  /** Null where the node cannot open connections, as in the simulator. */
+  transfers: KeyTransfers | null
   /** Sends clients to other nodes before this node leaves. */
   readonly handoff: ClientHandoff
   readonly waiters: Waiters

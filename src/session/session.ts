@@ -103,6 +103,8 @@ export class Session {
   wantsUnblock = false
   /** CLIENT MAINT_NOTIFICATIONS: the endpoint to announce when this node leaves; undefined: no notice. */
   movingEndpoint: MovingEndpoint | undefined = undefined
+  /** REPLCONF RDB-ONLY: after SYNC the client expects the file, and no writes behind it. */
+  wantsSnapshot = false
   /** READONLY: this node may answer reads from its replicas. */
   isReadonly = false
   /** Requests forwarded by another node for its client: run here or refused, never forwarded again. */

@@ -12,6 +12,7 @@ export const LAYERS: readonly (readonly string[])[] = [
   ['resp/', 'gossip/', 'src/assertion.ts'],
   ['src/config/', 'src/log/', 'src/scheduling/', 'src/lua/', 'src/tracing/'],
   ['src/store/', 'src/transport/'],
+  ['src/rdb/'],
   ['src/placement/', 'src/scripting/'],
   ['src/users/'],
   ['src/session/'],

@@ -2,6 +2,7 @@
  * Keys [Table]: commands on keys of any type: remove, count, touch, TYPE. Expiry, RENAME, SCAN, SORT, OBJECT and whole
  * databases have their own files and join the table here.
  */
+import { dumpCommands } from './dump.ts'
 import { TYPE_NAMES } from '../../store/entry.ts'
 import type { Call } from '../call.ts'
 import { ALL_KEYS, type Command, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
@@ -109,6 +110,7 @@ export const keyCommands: readonly Command[] = [
   ...plainCommands,
   ...timeToLiveCommands,
   ...renameCommands,
+  ...dumpCommands,
   ...walkKeysCommands,
   ...sortCommands,
   objectCommand,

@@ -26,6 +26,10 @@ export function lfuCounter(access: number, nowMs: number, decayMinutes: number):
   return steps > counter ? 0 : counter - steps
 }
 
+export function lfuWord(counter: number, nowMs: number): number {
+  return (minutesOf(nowMs) << 8) | counter
+}
+
 /** The access word after one more access; `access` -1 = a new entry. `random` is 32 uniform bits (Morris counter). */
 export function lfuTouched(
   access: number,
@@ -34,11 +38,11 @@ export function lfuTouched(
   logFactor: number,
   random: number,
 ): number {
-  if (access === -1) return (minutesOf(nowMs) << 8) | LFU_INITIAL
+  if (access === -1) return lfuWord(LFU_INITIAL, nowMs)
   let counter = lfuCounter(access, nowMs, decayMinutes)
   if (counter < 255) {
     const base = Math.max(counter - LFU_INITIAL, 0)
     if ((random >>> 0) / 4294967296 < 1 / (base * logFactor + 1)) counter++
   }
-  return (minutesOf(nowMs) << 8) | counter
+  return lfuWord(counter, nowMs)
 }

@@ -57,14 +57,14 @@ export class EditWriter {
     this.out.u32(entryCount)
   }
 
-  counters({ entriesAdded, lastId, maxDeletedId }: Stream): void {
+  counters({ entriesAdded, lastId, maxDeletedId }: Pick<Stream, 'entriesAdded' | 'lastId' | 'maxDeletedId'>): void {
     this.#begin(EDIT.counters, lastId)
     this.#id(maxDeletedId)
     this.out.f64(entriesAdded)
   }
 
   /** The group exists and has read so far. The edits that follow concern this group. */
-  group({ entriesRead, lastId, name }: ConsumerGroup): void {
+  group({ entriesRead, lastId, name }: Pick<ConsumerGroup, 'entriesRead' | 'lastId' | 'name'>): void {
     this.#begin(EDIT.group, lastId)
     this.out.f64(entriesRead)
     this.out.sizedText(name)
@@ -76,7 +76,7 @@ export class EditWriter {
   }
 
   /** The consumer exists and was seen then. The edits that follow concern this consumer. */
-  consumer({ name, seenMs }: Consumer): void {
+  consumer({ name, seenMs }: Pick<Consumer, 'name' | 'seenMs'>): void {
     this.out.u8(EDIT.consumer)
     this.out.f64(seenMs)
     this.out.sizedText(name)

@@ -1,0 +1,250 @@
+/**
+ * Dump [Table]: DUMP and RESTORE, which move a value between servers in the RDB format (src/rdb/), and the commands that move keys
+ * over a connection of their own: MIGRATE, and SYNC for `redis-cli --rdb`.
+ */
+import { attempt, FOOTER_BYTES, RdbError, RdbReader, versionOfPayload } from '../../rdb/rdb-bytes.ts'
+import { readValue } from '../../rdb/read-value.ts'
+import { writePayload } from '../../rdb/write-value.ts'
+import { WRONG_FOOTER } from '../../scripting/function-dump.ts'
+import type { Migration } from '../../session/key-transfers.ts'
+import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
+import { readEntry } from '../../store/entry-codec.ts'
+import { lfuWord, lruClock } from '../../store/eviction/access.ts'
+import { NOT_AN_INTEGER, OUT_OF_MEMORY, SYNTAX_ERROR } from '../arguments.ts'
+import { type Call, NOTIFY_GENERIC } from '../call.ts'
+import { COLLECTION_BYTES_MAX, TOO_LARGE } from '../collection-limit.ts'
+import {
+  ADMIN,
+  ALLOW_BUSY,
+  ASKING,
+  type Command,
+  DENYOOM,
+  FIRST_KEY,
+  LOADING,
+  MOVABLE_KEYS,
+  NO_ASYNC_LOADING,
+  NO_MULTI,
+  NOSCRIPT,
+  READONLY,
+  STALE,
+  WRITE,
+} from '../command.ts'
+
+const BAD_DATA = 'ERR Bad data format'
+const NO_REPLICATION =
+  'ERR a mesh does not take part in the replication of Redis: use hypercache import redis://HOST:PORT to follow a server, and hypercache export FILE or redis-cli --rdb FILE to leave'
+const NO_CONNECTIONS = 'ERR this command needs a connection of its own, over RESP'
+const FIRST_OPTION_OF_MIGRATE = 6
+
+const scratch = new ByteWriter()
+/** The options of the running RESTORE; -1: not given. */
+const request = { replaces: false, isAbsolute: false, idleSeconds: -1, frequency: -1 }
+
+function dump(call: Call): void {
+  const ref = call.find(1)
+  if (ref === 0) return call.reply.nil()
+  scratch.clear()
+  writePayload(call.space, ref, scratch)
+  call.reply.bulk(scratch.bytes, 0, scratch.length)
+  scratch.clear()
+}
+
+function restore(call: Call): void {
+  const { args, reply, space } = call
+  const error = readRestoreOptions(call)
+  if (error !== undefined) return reply.error(error)
+  const old = call.findForWrite(1)
+  if (old !== 0 && !request.replaces) return reply.error('BUSYKEY Target key name already exists.')
+  const timeMs = call.integer(2)
+  if (!(timeMs >= 0)) return reply.error(timeMs < 0 ? 'ERR Invalid TTL value, must be >= 0' : NOT_AN_INTEGER)
+  const expiryMs = timeMs === 0 || request.isAbsolute ? timeMs : Math.min(call.nowMs + timeMs, 2 ** 63)
+  const refusal = readPayload(call)
+  const input = new ByteReader(scratch.bytes, 0, scratch.length)
+  const isStored = refusal === undefined && !space.isPast(expiryMs)
+  // The new entry is made beside the old one: only that shows if the value is sound.
+  const made = isStored ? readEntry(space, call.database, args.bytes, args.starts[1]!, args.ends[1]!, input) : 0
+  scratch.clear()
+  if (refusal !== undefined || (isStored && made === 0)) return reply.error(refusal ?? BAD_DATA)
+  if (isStored) store(call, old, made, expiryMs)
+  else if (old !== 0) call.removeEntry(old, 1)
+  reply.ok()
+}
+
+function store(call: Call, old: number, made: number, expiryMs: number): void {
+  const { nowMs, space } = call
+  const { frequency, idleSeconds } = request
+  if (old !== 0) space.remove(old)
+  if (space.accessRule !== null && frequency >= 0) space.entries.setAccess(made, lfuWord(frequency, nowMs))
+  if (space.accessRule === null && idleSeconds >= 0)
+    space.entries.setAccess(made, lruClock(nowMs - 1000 * idleSeconds))
+  space.setExpiry(made, expiryMs)
+  call.effects.put(made)
+  call.notify(NOTIFY_GENERIC, 'restore', 1)
+}
+
+function readRestoreOptions(call: Call): string | undefined {
+  const { args } = call
+  request.replaces = request.isAbsolute = false
+  request.idleSeconds = request.frequency = -1
+  for (let i = 4; i < args.count; i++) {
+    const hasNext = i + 1 < args.count
+    if (args.is(i, 'REPLACE')) request.replaces = true
+    else if (args.is(i, 'ABSTTL')) request.isAbsolute = true
+    else if (args.is(i, 'IDLETIME') && hasNext && request.frequency === -1) {
+      request.idleSeconds = call.integer(++i)
+      if (request.idleSeconds < 0) return 'ERR Invalid IDLETIME value, must be >= 0'
+    } else if (args.is(i, 'FREQ') && hasNext && request.idleSeconds === -1) {
+      request.frequency = call.integer(++i)
+      if (request.frequency < 0 || request.frequency > 255)
+        return 'ERR Invalid FREQ value, must be >= 0 and <= 255'
+    } else return SYNTAX_ERROR
+    if (Number.isNaN(request.idleSeconds + request.frequency)) return NOT_AN_INTEGER
+  }
+  return undefined
+}
+
+/** Leaves the entry in `scratch`, or returns the error. A compressed value cannot take more than all memory of the node. */
+function readPayload({ args: { bytes, ends, starts }, node }: Call): string | undefined {
+  const version = versionOfPayload(bytes, starts[3]!, ends[3]!)
+  if (version === -1) return WRONG_FOOTER
+  const bytesMax = Math.min(COLLECTION_BYTES_MAX, node.config.number('maxmemory') || COLLECTION_BYTES_MAX)
+  const input = new RdbReader(bytes, starts[3]!, ends[3]! - FOOTER_BYTES, bytesMax)
+  const result = attempt(() => readValue(input, input.u8(), version, scratch))
+  if (!(result instanceof RdbError)) return result && `${BAD_DATA}: the mesh cannot hold a value ${result}`
+  if (result.fault !== 'too-large') return BAD_DATA
+  return bytesMax === COLLECTION_BYTES_MAX ? TOO_LARGE : OUT_OF_MEMORY
+}
+
+/** The argument with the word KEYS; 0: there is none. */
+function findKeysWord({ args }: Call): number {
+  for (let i = FIRST_OPTION_OF_MIGRATE; i < args.count; i++) {
+    if (args.is(i, 'KEYS')) return i
+    i += args.is(i, 'AUTH') ? 1 : args.is(i, 'AUTH2') ? 2 : 0
+  }
+  return 0
+}
+
+function findMigrated(call: Call, into: number[]): void {
+  const keysAt = findKeysWord(call)
+  if (keysAt === 0) into.push(3)
+  else if (call.args.length(3) === 0) for (let i = keysAt + 1; i < call.args.count; i++) into.push(i)
+}
+
+function readMigration(call: Call): Migration | string {
+  const { args } = call
+  const copyOf = (i: number): Buffer => Buffer.from(args.bytes.subarray(args.starts[i], args.ends[i]))
+  const keysAt = findKeysWord(call)
+  const options = { copies: false, replaces: false, credentials: [] as Buffer[] }
+  for (let i = FIRST_OPTION_OF_MIGRATE; i < (keysAt || args.count); i++) {
+    const count = args.is(i, 'AUTH') ? 1 : args.is(i, 'AUTH2') ? 2 : 0
+    if (args.is(i, 'COPY')) options.copies = true
+    else if (args.is(i, 'REPLACE')) options.replaces = true
+    else if (count === 0 || i + count >= args.count) return SYNTAX_ERROR
+    else options.credentials = Array.from({ length: count }, () => copyOf(++i))
+  }
+  if (keysAt !== 0 && args.length(3) !== 0)
+    return 'ERR When using MIGRATE KEYS option, the key argument must be set to the empty string'
+  const [port, database, timeoutMs] = [call.integer(2), call.integer(4), call.integer(5)]
+  if (Number.isNaN(database + timeoutMs)) return NOT_AN_INTEGER
+  const positions: number[] = []
+  findMigrated(call, positions)
+  const keys = positions.map(copyOf)
+  return { ...options, host: args.text(1), port, database, timeoutMs: timeoutMs > 0 ? timeoutMs : 1000, keys }
+}
+
+function migrate(call: Call): void {
+  const { node, reply, session } = call
+  const migration = readMigration(call)
+  if (typeof migration === 'string') reply.error(migration)
+  else if (node.transfers === null) reply.error(NO_CONNECTIONS)
+  else node.transfers.migrate(session, migration)
+}
+
+/** A real replica would wait for the writes that follow the snapshot. It is known by asking for more than the file. */
+function configureReplication({ args, reply, session }: Call): void {
+  if (args.count % 2 === 0) return reply.error(SYNTAX_ERROR)
+  for (let i = 1; i < args.count; i += 2) {
+    if (args.is(i, 'RDB-ONLY')) session.wantsSnapshot = args.is(i + 1, '1')
+    else if (!args.is(i, 'CAPA')) return reply.error(NO_REPLICATION)
+  }
+  reply.ok()
+}
+
+function sync({ node, reply, session }: Call): void {
+  if (!session.wantsSnapshot) reply.error(NO_REPLICATION)
+  else if (node.transfers === null || session.isHttp) reply.error(NO_CONNECTIONS)
+  else node.transfers.sendSnapshot(session)
+}
+
+const OF_KEYS = { group: 'generic', keys: FIRST_KEY, since: '2.6.0', complexity: 'O(N) for N bytes' } as const
+const DANGEROUS = { ...OF_KEYS, categories: ['keyspace', 'dangerous'], effect: 'declared' } as const
+const RESTORES = {
+  ...DANGEROUS,
+  arity: -4,
+  run: restore,
+  syntax: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
+} as const
+const OF_SERVER = { group: 'server', complexity: 'O(1)', syntax: '' } as const
+
+export const dumpCommands: readonly Command[] = [
+  {
+    ...OF_KEYS,
+    name: 'dump',
+    arity: 2,
+    flags: READONLY,
+    categories: ['keyspace'],
+    run: dump,
+    summary: 'Returns a value in the RDB format',
+    syntax: 'key',
+  },
+  { ...RESTORES, name: 'restore', flags: WRITE | DENYOOM, summary: 'Creates a key from the reply to DUMP' },
+  {
+    ...RESTORES,
+    name: 'restore-asking',
+    flags: WRITE | DENYOOM | ASKING,
+    group: 'server',
+    since: '3.0.0',
+    summary: 'The form of RESTORE that MIGRATE of a Redis Cluster sends',
+  },
+  {
+    ...DANGEROUS,
+    name: 'migrate',
+    arity: -6,
+    flags: WRITE | MOVABLE_KEYS | NOSCRIPT | NO_MULTI,
+    keys: { first: 3, last: 3, step: 1 },
+    findKeys: findMigrated,
+    serve: migrate,
+    summary: 'Moves keys to another server',
+    syntax:
+      'host port key destination-db timeout [COPY] [REPLACE] [AUTH password|AUTH2 username password] [KEYS key [key ...]]',
+  },
+  {
+    ...OF_SERVER,
+    name: 'replconf',
+    arity: -1,
+    flags: ADMIN | NOSCRIPT | LOADING | STALE | ALLOW_BUSY,
+    serve: configureReplication,
+    since: '3.0.0',
+    summary: 'Prepares SYNC, for redis-cli --rdb',
+  },
+  {
+    ...OF_SERVER,
+    name: 'sync',
+    arity: 1,
+    flags: ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI,
+    serve: sync,
+    since: '1.0.0',
+    complexity: 'O(N) for N keys in the mesh',
+    summary: 'Sends all keys of the mesh as an RDB file, for redis-cli --rdb',
+  },
+  {
+    ...OF_SERVER,
+    name: 'replicaof',
+    arity: 3,
+    flags: ADMIN | NOSCRIPT | STALE | NO_ASYNC_LOADING,
+    serve: ({ reply }) => reply.error(NO_REPLICATION),
+    since: '5.0.0',
+    summary: 'Refused: names the command that follows a Redis server',
+    syntax: 'host port',
+  },
+]

@@ -1,0 +1,50 @@
+/**
+ * Entry elements [Machine]: walks over the bytes of an entry (store/entry-codec.ts) that this process has made. A string, a stream
+ * and a JSON document count as one element.
+ */
+import { ByteReader, type ByteWriter } from '../store/byte-writer.ts'
+import { TYPE_HASH, TYPE_JSON, TYPE_LIST, TYPE_SORTED_SET, TYPE_STREAM, TYPE_STRING } from '../store/entry.ts'
+import { HASH_FORM } from '../store/hashes/hash.ts'
+
+export class EntryElements {
+  readonly type: number
+  readonly count: number
+  /** A hash whose fields may have an expiry. */
+  readonly isExpiring: boolean
+  readonly bytes: Buffer
+  /** The score of the present element, or the expiry of the field. */
+  number = 0
+  start = 0
+  stop = 0
+  /** Only fields have a value. */
+  valueStart = 0
+  valueStop = 0
+  readonly #input: ByteReader
+
+  constructor(entry: ByteWriter) {
+    const input = new ByteReader(entry.bytes, 0, entry.length)
+    const type = input.u8()
+    input.f64()
+    const isWhole = type === TYPE_STREAM || type === TYPE_JSON
+    const form = isWhole || type === TYPE_LIST ? 0 : input.u8()
+    this.type = type
+    this.count = isWhole || type === TYPE_STRING ? 1 : input.u32()
+    this.isExpiring = type === TYPE_HASH && form === HASH_FORM.expiring
+    this.bytes = entry.bytes
+    this.#input = input
+  }
+
+  next(): boolean {
+    const input = this.#input
+    if (input.isAtEnd) return false
+    if (this.isExpiring || this.type === TYPE_SORTED_SET) this.number = input.f64()
+    input.sized()
+    this.start = input.start
+    this.stop = input.stop
+    if (this.type !== TYPE_HASH) return true
+    input.sized()
+    this.valueStart = input.start
+    this.valueStop = input.stop
+    return true
+  }
+}

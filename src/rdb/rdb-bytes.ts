@@ -1,0 +1,251 @@
+/**
+ * RDB bytes [Machine]: the numbers, strings and the checksum of which Redis builds its files and the payloads of DUMP. The packages
+ * for LZF and CRC-64 are native add-ons, or have no limit on their output.
+ *
+ *   length   00xxxxxx | 01xxxxxx u8 | 0x80 u32 | 0x81 u64                     big endian
+ *   string   length bytes | 0xc0 i8 | 0xc1 i16 | 0xc2 i32 | 0xc3 length length LZF
+ *   payload  body | u16 version | u64 CRC-64 of all before                    little endian
+ */
+import type { ByteWriter } from '../store/byte-writer.ts'
+
+/** `short`: the bytes end too early. `foreign`: a value that the mesh cannot hold. */
+export type RdbFault = 'short' | 'corrupt' | 'foreign' | 'too-large'
+
+/** Ends the reading of a value at any depth. `attempt` makes a result of it. */
+export class RdbError extends Error {
+  readonly fault: RdbFault
+
+  constructor(fault: RdbFault, message: string) {
+    super(message)
+    this.fault = fault
+  }
+}
+
+export function attempt<Result>(read: () => Result): Result | RdbError {
+  try {
+    return read()
+  } catch (error) {
+    if (error instanceof RdbError) return error
+    throw error
+  }
+}
+
+export function corrupt(what: string): never {
+  throw new RdbError('corrupt', `${what} is damaged`)
+}
+
+/** What Redis 5 has written. All later servers read it. */
+export const OLDEST_VERSION = 9
+/** Valkey counts from here, and gives its own meaning to the types above 21. */
+export const VALKEY_VERSION = 80
+
+const LENGTH_14_BITS = 0x40
+const LENGTH_32_BITS = 0x80
+const LENGTH_64_BITS = 0x81
+const INTEGER_STRING = 0xc0
+const LZF_STRING = 0xc3
+/** Three bytes of LZF give at most 264. */
+const LZF_RATIO_MAX = 88
+export const CHECKSUM_BYTES = 8
+export const FOOTER_BYTES = 2 + CHECKSUM_BYTES
+
+export class RdbReader {
+  readonly bytes: Buffer
+  position: number
+  readonly end: number
+  /** No string, and no value, may become longer than this. */
+  readonly bytesMax: number
+  /** The string that was read last is text[start, stop). It stays valid. */
+  text: Buffer
+  start = 0
+  stop = 0
+
+  constructor(bytes: Buffer, start: number, end: number, bytesMax: number) {
+    this.bytes = this.text = bytes
+    this.position = start
+    this.end = end
+    this.bytesMax = bytesMax
+  }
+
+  /** Moves over so many bytes, and returns where they begin. */
+  take(count: number): number {
+    if (count > this.end - this.position) throw new RdbError('short', 'the data ends too early')
+    this.position += count
+    return this.position - count
+  }
+
+  u8(): number {
+    return this.bytes[this.take(1)]!
+  }
+
+  /** Exact up to 2^53. */
+  length(): number {
+    const first = this.u8()
+    if (first < LENGTH_14_BITS) return first
+    if (first < LENGTH_32_BITS) return ((first - LENGTH_14_BITS) << 8) | this.u8()
+    if (first === LENGTH_32_BITS) return this.bytes.readUInt32BE(this.take(4))
+    return first === LENGTH_64_BITS ? Number(this.bytes.readBigUInt64BE(this.take(8))) : corrupt('a length')
+  }
+
+  bigLength(): bigint {
+    const isWide = this.bytes[this.position] === LENGTH_64_BITS
+    return isWide ? this.bytes.readBigUInt64BE(this.take(9) + 1) : BigInt(this.length())
+  }
+
+  timeMs(): number {
+    const at = this.take(8)
+    return this.bytes.readInt32LE(at + 4) * 2 ** 32 + this.bytes.readUInt32LE(at)
+  }
+
+  string(): void {
+    const first = this.bytes[this.take(1)]!
+    if (first < INTEGER_STRING) {
+      this.position--
+      const length = this.length()
+      this.assertFits(length)
+      this.text = this.bytes
+      this.start = this.take(length)
+      this.stop = this.position
+      return
+    }
+    if (first > LZF_STRING) corrupt('a string')
+    const width = 1 << (first - INTEGER_STRING)
+    this.text =
+      first === LZF_STRING ? this.#expand() : Buffer.from(String(this.bytes.readIntLE(this.take(width), width)))
+    this.start = 0
+    this.stop = this.text.length
+  }
+
+  /** The next string, which may share memory with the input. */
+  buffer(): Buffer {
+    this.string()
+    return this.text.subarray(this.start, this.stop)
+  }
+
+  assertFits(byteCount: number): void {
+    if (byteCount > this.bytesMax)
+      throw new RdbError('too-large', `a value is larger than ${this.bytesMax} bytes`)
+  }
+
+  /** LZF has two kinds of items: up to 32 literal bytes, and a copy of earlier output. */
+  #expand(): Buffer {
+    const { bytes } = this
+    const storedLength = this.length()
+    const length = this.length()
+    if (length > storedLength * LZF_RATIO_MAX) corrupt('a compressed string')
+    this.assertFits(length)
+    let from = this.take(storedLength)
+    const out = Buffer.allocUnsafe(length)
+    let at = 0
+    while (from < this.position && at < length) {
+      const control = bytes[from++]!
+      if (control < 32) {
+        for (let left = control + 1; left > 0; left--) out[at++] = bytes[from++]!
+        continue
+      }
+      const count = 2 + (control >> 5) + (control >> 5 === 7 ? bytes[from++]! : 0)
+      let earlier = at - 1 - (((control & 31) << 8) | bytes[from++]!)
+      if (earlier < 0) corrupt('a compressed string')
+      for (let left = count; left > 0; left--) out[at++] = out[earlier++]!
+    }
+    return at === length && from === this.position ? out : corrupt('a compressed string')
+  }
+}
+
+export function writeLength(out: ByteWriter, length: number | bigint): void {
+  out.reserve(9)
+  const { view } = out
+  if (length < 1 << 6) return out.u8(Number(length))
+  if (length < 1 << 14) {
+    view.setUint16(out.length, (LENGTH_14_BITS << 8) | Number(length))
+    out.length += 2
+  } else if (length < 2 ** 32) {
+    out.u8(LENGTH_32_BITS)
+    view.setUint32(out.length, Number(length))
+    out.length += 4
+  } else {
+    out.u8(LENGTH_64_BITS)
+    view.setBigUint64(out.length, BigInt(length))
+    out.length += 8
+  }
+}
+
+export function writeString(out: ByteWriter, bytes: Uint8Array, start = 0, end = bytes.length): void {
+  writeLength(out, end - start)
+  out.raw(bytes, start, end)
+}
+
+export function writeTime(out: ByteWriter, timeMs: number): void {
+  // The latest expiry is kept as 2^63, which is one too many.
+  const high = Math.min(Math.floor(timeMs / 2 ** 32), 2 ** 31 - 1)
+  out.u32(Math.min(timeMs - high * 2 ** 32, 2 ** 32 - 1))
+  out.u32(high >>> 0)
+}
+
+/** Ends the payload that begins at `start`. */
+export function writeFooter(out: ByteWriter, version: number, start = 0): void {
+  out.u16(version)
+  new Checksum().add(out.bytes, start, out.length).write(out)
+}
+
+/** The version of a payload; -1 if its checksum is wrong. */
+export function versionOfPayload(bytes: Buffer, start: number, end: number): number {
+  if (end - start < FOOTER_BYTES) return -1
+  const sumAt = end - CHECKSUM_BYTES
+  return new Checksum().add(bytes, start, sumAt).isAt(bytes, sumAt) ? bytes.readUInt16LE(sumAt - 2) : -1
+}
+
+/** Made at the first use. For each of four bytes, and each of its values: the low and the high half. */
+let table: Int32Array | undefined
+
+/** CRC-64/Jones, reflected, in two halves of 32 bits. It takes four bytes in a step. */
+export class Checksum {
+  #low = 0
+  #high = 0
+
+  add(bytes: Buffer, start: number, end: number): this {
+    const t = (table ??= makeTable())
+    let low = this.#low
+    let high = this.#high
+    let at = start
+    for (; at + 4 <= end; at += 4) {
+      const a = 1536 + (((low ^ bytes[at]!) & 255) << 1)
+      const b = 1024 + ((((low >>> 8) ^ bytes[at + 1]!) & 255) << 1)
+      const c = 512 + ((((low >>> 16) ^ bytes[at + 2]!) & 255) << 1)
+      const d = ((low >>> 24) ^ bytes[at + 3]!) << 1
+      low = high ^ t[a]! ^ t[b]! ^ t[c]! ^ t[d]!
+      high = t[a + 1]! ^ t[b + 1]! ^ t[c + 1]! ^ t[d + 1]!
+    }
+    for (; at < end; at++) {
+      const row = ((low ^ bytes[at]!) & 255) << 1
+      low = ((low >>> 8) | (high << 24)) ^ t[row]!
+      high = (high >>> 8) ^ t[row + 1]!
+    }
+    this.#low = low
+    this.#high = high
+    return this
+  }
+
+  isAt(bytes: Buffer, at: number): boolean {
+    return bytes.readInt32LE(at) === this.#low && bytes.readInt32LE(at + 4) === this.#high
+  }
+
+  write(out: ByteWriter): void {
+    out.u32(this.#low >>> 0)
+    out.u32(this.#high >>> 0)
+  }
+}
+
+function makeTable(): Int32Array {
+  const made = new Int32Array(2048)
+  for (let row = 0; row < 1024; row++) {
+    let [low, high] = [row & 255, 0]
+    for (let bit = 8 + 8 * (row >> 8); bit > 0; bit--) {
+      const mask = -(low & 1)
+      low = ((low >>> 1) | (high << 31)) ^ (0xac4bc9b5 & mask)
+      high = (high >>> 1) ^ (0x95ac9329 & mask)
+    }
+    made.set([low, high], 2 * row)
+  }
+  return made
+}

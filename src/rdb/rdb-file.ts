@@ -1,0 +1,191 @@
+/**
+ * RDB file [Machine]: reads and writes the records of a file, as the bytes come. Neither side holds more than one value.
+ *
+ *   file   REDIS0009 or VALKEY080 | records | 255 | u64 CRC-64 of all before, or 0
+ *   key    { expiry, idle time, frequency, metadata }* | type | name | value
+ */
+import { ByteWriter } from '../store/byte-writer.ts'
+import {
+  attempt,
+  CHECKSUM_BYTES,
+  Checksum,
+  corrupt,
+  FOOTER_BYTES,
+  OLDEST_VERSION,
+  RdbError,
+  type RdbReader,
+  VALKEY_VERSION,
+  writeFooter,
+  writeLength,
+  writeString,
+  writeTime,
+} from './rdb-bytes.ts'
+import { OPCODE } from './rdb-types.ts'
+import { readValue, skipModuleItems } from './read-value.ts'
+
+const HEADER_BYTES = 9
+const FIRST_VERSION_WITH_CHECKSUM = 5
+
+/** A key with its value, as DUMP gives it. */
+export interface DumpedKey {
+  readonly database: number
+  readonly name: Buffer
+  /** 0: none. */
+  readonly expiryMs: number
+  readonly payload: Buffer
+}
+
+export type RdbRecord =
+  | ({ readonly kind: 'key' } & DumpedKey)
+  /** A value that only a module can hold. */
+  | { readonly kind: 'foreign'; readonly name: Buffer; readonly what: string }
+  | { readonly kind: 'library'; readonly source: Buffer }
+  | { readonly kind: 'auxiliary'; readonly name: string; readonly value: Buffer }
+  | { readonly kind: 'other' | 'end' }
+
+const OTHER: RdbRecord = { kind: 'other' }
+
+export class RdbFileReader {
+  #version = 0
+  #database = 0
+  #expiryMs = 0
+  /** Of the key that is being read. */
+  #name: Buffer | undefined
+  readonly #checksum = new Checksum()
+  readonly #entry = new ByteWriter()
+
+  /** After the fault `short` the input is where it was: call again with more bytes. A record shares memory with the input. */
+  next(input: RdbReader): RdbRecord | RdbError {
+    const start = input.position
+    this.#name = undefined
+    const record = attempt(() => (this.#version === 0 ? this.#readHeader(input) : this.#readRecord(input)))
+    if (!(record instanceof RdbError)) {
+      this.#checksum.add(input.bytes, start, input.position)
+      return record
+    }
+    input.position = start
+    if (this.#name !== undefined) record.message += ` (key ${shown(this.#name)})`
+    return record
+  }
+
+  #readHeader(input: RdbReader): RdbRecord {
+    const header = input.bytes.toString('latin1', input.take(HEADER_BYTES), input.position)
+    this.#version = Number(/^(?:REDIS\d|VALKEY)(\d{3})$/.exec(header)?.[1] ?? 0)
+    if (this.#version === 0) throw new RdbError('corrupt', 'this is no RDB file: it does not begin with REDIS or VALKEY')
+    return OTHER
+  }
+
+  #readRecord(input: RdbReader): RdbRecord {
+    const type = input.u8()
+    if (type === OPCODE.function) return { kind: 'library', source: input.buffer() }
+    if (type === OPCODE.auxiliary)
+      return { kind: 'auxiliary', name: input.buffer().toString('latin1', 0, 64), value: input.buffer() }
+    if (type === OPCODE.end) return this.#readEnd(input)
+    if (type === OPCODE.database) this.#database = input.length()
+    else if (type === OPCODE.expiryMs) this.#expiryMs = Math.max(1, input.timeMs())
+    else if (type === OPCODE.expirySeconds)
+      this.#expiryMs = Math.max(1, 1000 * input.bytes.readInt32LE(input.take(4)))
+    else if (!this.#skips(input, type)) return this.#readKey(input, type)
+    return OTHER
+  }
+
+  /** False: this is no opcode that may be skipped. */
+  #skips(input: RdbReader, opcode: number): boolean {
+    const skipLengths = (count: number): void => {
+      for (let left = count; left > 0; left--) input.length()
+    }
+    if (opcode === OPCODE.frequency) input.u8()
+    else if (opcode === OPCODE.idleTime) skipLengths(1)
+    else if (opcode === OPCODE.databaseSizes) skipLengths(2)
+    else if (opcode === OPCODE.slotSizes) skipLengths(3)
+    else if (opcode === OPCODE.moduleData) {
+      skipLengths(1)
+      skipModuleItems(input)
+    } else if (opcode === OPCODE.keyMetadata && this.#version < VALKEY_VERSION) {
+      for (let left = input.length(); left > 0; left--) {
+        input.take(4)
+        skipModuleItems(input)
+      }
+    } else if (opcode === OPCODE.keyMetadata)
+      throw new RdbError('foreign', 'the server was importing slots: save the file again when it has finished')
+    else return false
+    return true
+  }
+
+  #readKey(input: RdbReader, type: number): RdbRecord {
+    const name = (this.#name = input.buffer())
+    const start = input.position
+    const out = this.#entry
+    // A value has no length: only reading it shows where it ends.
+    out.clear()
+    const what = readValue(input, type, this.#version, out)
+    const expiryMs = this.#expiryMs
+    this.#expiryMs = 0
+    if (what !== undefined) return { kind: 'foreign', name, what }
+    out.clear()
+    out.u8(type)
+    out.raw(input.bytes, start, input.position)
+    writeFooter(out, this.#version)
+    return { kind: 'key', database: this.#database, name, expiryMs, payload: out.copy() }
+  }
+
+  #readEnd(input: RdbReader): RdbRecord {
+    if (this.#version < FIRST_VERSION_WITH_CHECKSUM) return { kind: 'end' }
+    const at = input.take(CHECKSUM_BYTES)
+    const isLeftOut = input.bytes.readBigUInt64LE(at) === 0n
+    if (isLeftOut || this.#checksum.add(input.bytes, at - 1, at).isAt(input.bytes, at)) return { kind: 'end' }
+    return corrupt('the checksum is wrong, so the data')
+  }
+}
+
+/** A name for people, with a limited length. */
+export function shown(name: Buffer): string {
+  return JSON.stringify(name.toString('utf8', 0, 100)) + (name.length > 100 ? '...' : '')
+}
+
+/**
+ * The header comes before any key is known, so it names the oldest version. Servers read each value by its own type, and refuse the
+ * file if they do not know one.
+ */
+export class RdbFileWriter {
+  readonly #out = new ByteWriter()
+  readonly #checksum = new Checksum()
+  #database = -1
+
+  constructor(isForValkey: boolean) {
+    const header = Buffer.from(isForValkey ? `VALKEY0${VALKEY_VERSION}` : `REDIS000${OLDEST_VERSION}`)
+    this.#out.raw(header, 0, header.length)
+  }
+
+  /** The reply to FUNCTION DUMP. */
+  addLibraries(payload: Buffer): void {
+    this.#out.raw(payload, 0, payload.length - FOOTER_BYTES)
+  }
+
+  add({ database, expiryMs, name, payload }: DumpedKey): void {
+    const out = this.#out
+    if (database !== this.#database) {
+      out.u8(OPCODE.database)
+      writeLength(out, database)
+      this.#database = database
+    }
+    if (expiryMs !== 0) {
+      out.u8(OPCODE.expiryMs)
+      writeTime(out, expiryMs)
+    }
+    out.u8(payload[0]!)
+    writeString(out, name)
+    out.raw(payload, 1, payload.length - FOOTER_BYTES)
+  }
+
+  /** The bytes since the last call. */
+  take(isLast = false): Buffer {
+    const out = this.#out
+    if (isLast) out.u8(OPCODE.end)
+    this.#checksum.add(out.bytes, 0, out.length)
+    if (isLast) this.#checksum.write(out)
+    const bytes = out.copy()
+    out.clear()
+    return bytes
+  }
+}

@@ -1,0 +1,265 @@
+/**
+ * RDB streams [Rule]: reads the five RDB forms of a stream as the edits that build it (store/streams/stream-edits.ts), and writes
+ * the two oldest forms.
+ *
+ *   stream   nodes | length | last id | first id, highest deleted id, entries added | groups | producers
+ *   node     id | listpack: live, deleted, number of fields, fields, 0, entries
+ *   entry    flags, id as a distance from that of the node, values or { number of pairs, pairs }, number of these items
+ *   group    name | last id | entries read | pending: id, time, count | consumers: name, times, ids | ids given back
+ */
+import { Args } from '../../resp/index.ts'
+import { ByteWriter } from '../store/byte-writer.ts'
+import { TYPE_STREAM } from '../store/entry.ts'
+import {
+  byName,
+  type ConsumerGroup,
+  DELIVERED_MS,
+  DELIVERY_COUNT,
+  NAME_BYTES_MAX,
+  UNKNOWN_COUNT,
+} from '../store/streams/consumer-group.ts'
+import type { Stream } from '../store/streams/stream.ts'
+import { EditWriter } from '../store/streams/stream-edits.ts'
+import { LOW_DIGITS, LOWEST_ID, StreamId } from '../store/streams/stream-id.ts'
+import { EntryReader, type StreamNode } from '../store/streams/stream-node.ts'
+import { ListpackWriter, PackedRun } from './packed-runs.ts'
+import { corrupt, type RdbReader, writeLength, writeString, writeTime } from './rdb-bytes.ts'
+import { RDB } from './rdb-types.ts'
+
+const DELETED = 1
+const SAME_FIELDS = 2
+const ID_BYTES = 16
+/** What a pending entry takes while it is read. */
+const PENDING_BYTES = 128
+const LOW_LIMIT = 10n ** BigInt(LOW_DIGITS)
+
+type Id = readonly [ms: bigint, sequence: bigint]
+
+interface Consumer {
+  readonly name: string
+  readonly seenMs: number
+  /** Where the ids of its pending entries lie in the input. */
+  readonly ids: readonly number[]
+}
+
+/** The fields and values of one entry, or one listpack. */
+const scratch = new ByteWriter()
+
+/** `isForDigest`: without the ends of nodes, times and counters. A replica of Redis does not have the same ones either. */
+export function readStream(input: RdbReader, type: number, out: ByteWriter, isForDigest: boolean): void {
+  out.u8(TYPE_STREAM)
+  out.f64(0)
+  const mark = out.beginSized()
+  const edits = new EditWriter(out)
+  for (let left = input.length(); left > 0; left--) readNode(input, edits, isForDigest)
+  const counters = { entriesAdded: input.length(), lastId: readId(input), maxDeletedId: LOWEST_ID }
+  if (type >= RDB.streamWithCounters) {
+    readId(input)
+    counters.maxDeletedId = readId(input)
+    counters.entriesAdded = Math.min(input.length(), Number.MAX_SAFE_INTEGER)
+  }
+  edits.counters(isForDigest ? { ...counters, entriesAdded: 0, maxDeletedId: LOWEST_ID } : counters)
+  for (let left = input.length(); left > 0; left--) readGroup(input, type, edits, isForDigest)
+  if (type >= RDB.streamWithProducers) skipProducers(input)
+  out.endSized(mark)
+}
+
+function readNode(input: RdbReader, edits: EditWriter, isForDigest: boolean): void {
+  const first = input.buffer()
+  if (first.length !== ID_BYTES) corrupt('a stream')
+  const [ms, sequence] = idAt(first, 0)
+  input.string()
+  const run = new PackedRun('listpack', input.text, input.start, input.stop).expect().expect().expect()
+  const words = new Args()
+  scratch.clear()
+  const fieldEnds = [0]
+  for (let left = run.number; left > 0; left--) {
+    run.expect().writeSized(scratch)
+    input.assertFits(PENDING_BYTES * fieldEnds.push(scratch.length))
+  }
+  run.expect()
+  for (let opensNode = !isForDigest; run.next(); run.expect()) {
+    const flags = run.number
+    const id = streamIdOf([ms + nextDistance(run), sequence + nextDistance(run)])
+    const sharesFields = (flags & SAME_FIELDS) !== 0
+    const count = sharesFields ? fieldEnds.length - 1 : 2 * run.expect().number
+    words.reuse()
+    scratch.length = fieldEnds.at(-1)!
+    for (let i = 0; i < count; i++) {
+      if (sharesFields) words.push(fieldEnds[i]! + 4, fieldEnds[i + 1]!)
+      const start = scratch.length + 4
+      run.expect().writeSized(scratch)
+      words.push(start, scratch.length)
+    }
+    if ((flags & DELETED) !== 0) continue
+    input.assertFits(edits.out.length + scratch.length)
+    words.bytes = scratch.bytes
+    edits.append(id, words, 0, opensNode)
+    opensNode = false
+  }
+}
+
+function nextDistance(run: PackedRun): bigint {
+  return BigInt(run.expect().integer ?? corrupt('a stream'))
+}
+
+function readGroup(input: RdbReader, type: number, edits: EditWriter, isForDigest: boolean): void {
+  const { bytes } = input
+  const [name, lastId] = [readName(input), readId(input)]
+  const read = type >= RDB.streamWithCounters ? input.length() : UNKNOWN_COUNT
+  edits.group({ name, lastId, entriesRead: isForDigest || read > Number.MAX_SAFE_INTEGER ? UNKNOWN_COUNT : read })
+  const pending = new Map<string, readonly [at: number, deliveredMs: number, count: number]>()
+  const nameAt = (at: number): string => bytes.toString('latin1', at, at + ID_BYTES)
+  for (let left = input.length(); left > 0; left--) {
+    const at = input.take(ID_BYTES)
+    pending.set(nameAt(at), [at, input.timeMs(), input.length()])
+    input.assertFits(edits.out.length + pending.size * PENDING_BYTES)
+  }
+  for (const consumer of readConsumers(input, type)) {
+    edits.consumer(isForDigest ? { ...consumer, seenMs: 0 } : consumer)
+    for (const at of consumer.ids) {
+      const [, deliveredMs, count] = pending.get(nameAt(at)) ?? corrupt('a consumer group')
+      edits.assign(streamIdOf(idAt(bytes, at)), isForDigest ? 0 : deliveredMs, count)
+    }
+    input.assertFits(edits.out.length)
+  }
+}
+
+/** An entry that was given back has no consumer. XPENDING of Redis shows an empty name for it, so that consumer gets it. */
+function readConsumers(input: RdbReader, type: number): Consumer[] {
+  const consumers: Consumer[] = []
+  for (let left = input.length(); left > 0; left--) {
+    const [name, seenMs] = [readName(input), input.timeMs()]
+    if (type >= RDB.streamWithActiveTimes) input.timeMs()
+    input.assertFits(PENDING_BYTES * consumers.push({ name, seenMs, ids: readIds(input) }))
+  }
+  const ids = type >= RDB.streamWithNacks ? readIds(input) : []
+  if (ids.length === 0) return consumers
+  const own = consumers[0]?.name === '' ? consumers.shift() : undefined
+  const byId = (a: number, b: number): number => input.bytes.compare(input.bytes, b, b + ID_BYTES, a, a + ID_BYTES)
+  return [{ name: '', seenMs: own?.seenMs ?? 0, ids: ids.concat(own?.ids ?? []).sort(byId) }, ...consumers]
+}
+
+function readIds(input: RdbReader): number[] {
+  const count = input.length()
+  const first = input.take(count * ID_BYTES)
+  return Array.from({ length: count }, (_, index) => first + index * ID_BYTES)
+}
+
+function readName(input: RdbReader): string {
+  const name = input.buffer()
+  return name.length <= NAME_BYTES_MAX ? name.toString('latin1') : corrupt('a consumer group')
+}
+
+/** The mesh has no XADD IDMP, so no producer can repeat such a request here. */
+function skipProducers(input: RdbReader): void {
+  readId(input)
+  for (let producers = input.length(); producers > 0; producers--) {
+    input.string()
+    for (let requests = input.length(); requests > 0; requests--) {
+      input.string()
+      readId(input)
+    }
+  }
+  readId(input)
+}
+
+/** Two lengths. */
+function readId(input: RdbReader): StreamId {
+  return streamIdOf([input.bigLength(), input.bigLength()])
+}
+
+function idAt(bytes: Buffer, at: number): Id {
+  return [bytes.readBigUInt64BE(at), bytes.readBigUInt64BE(at + 8)]
+}
+
+function streamIdOf(id: Id): StreamId {
+  const [ms, sequence] = [BigInt.asUintN(64, id[0]), BigInt.asUintN(64, id[1])]
+  const [msHigh, sequenceHigh] = [Number(ms / LOW_LIMIT), Number(sequence / LOW_LIMIT)]
+  return new StreamId().set(msHigh, Number(ms % LOW_LIMIT), sequenceHigh, Number(sequence % LOW_LIMIT))
+}
+
+function idOf({ msHigh, msLow, sequenceHigh, sequenceLow }: StreamId): Id {
+  return [BigInt(msHigh) * LOW_LIMIT + BigInt(msLow), BigInt(sequenceHigh) * LOW_LIMIT + BigInt(sequenceLow)]
+}
+
+/** Writes the type and the value. The form of Redis 5 has no counters, so it serves only a stream whose counters say nothing. */
+export function writeStream(stream: Stream, out: ByteWriter): void {
+  const { entriesAdded, groups, lastId, length, maxDeletedId, nodes } = stream
+  const hasCounters = entriesAdded !== length || !maxDeletedId.isZero || groups.size > 0
+  out.u8(hasCounters ? RDB.streamWithCounters : RDB.stream)
+  const live = Array.from({ length: nodes.count }, (_, at) => nodes.at(at)).filter((node) => node.liveCount > 0)
+  writeLength(out, live.length)
+  for (const node of live) writeNode(node, out)
+  writeLength(out, length)
+  writeId(out, lastId)
+  if (hasCounters) {
+    writeId(out, stream.readFirstId(new StreamId()))
+    writeId(out, maxDeletedId)
+    writeLength(out, entriesAdded)
+  }
+  writeLength(out, groups.size)
+  for (const group of byName(groups)) writeGroup(group, out)
+}
+
+function writeNode(node: StreamNode, out: ByteWriter): void {
+  const reader = new EntryReader()
+  scratch.clear()
+  const listpack = new ListpackWriter(scratch)
+  let first: { readonly id: Id; readonly words: readonly Buffer[] } | undefined
+  for (let at = node.liveAt; at < node.length; at = reader.nextAt) {
+    reader.read(node, at)
+    if (reader.isDeleted) continue
+    const id = idOf(reader.id)
+    const words = Array.from({ length: 2 * reader.openPairs() }, (_, index) => reader.wordAt(index).word())
+    const pairCount = words.length / 2
+    if (first === undefined) {
+      first = { id, words }
+      writeLength(out, ID_BYTES)
+      writeRawId(out, reader.id)
+      for (const count of [node.liveCount, 0, pairCount]) listpack.integer(count)
+      for (let i = 0; i < words.length; i += 2) listpack.text(words[i]!)
+      listpack.integer(0)
+    }
+    const shared = first.words
+    const sharesFields =
+      shared.length === words.length && words.every((word, i) => i % 2 === 1 || word.equals(shared[i]!))
+    for (const number of [sharesFields ? SAME_FIELDS : 0, id[0] - first.id[0], id[1] - first.id[1]])
+      listpack.integer(number)
+    if (!sharesFields) listpack.integer(pairCount)
+    for (const [i, word] of words.entries()) if (!sharesFields || i % 2 === 1) listpack.text(word)
+    listpack.integer(sharesFields ? pairCount + 3 : words.length + 4)
+  }
+  listpack.end()
+  writeString(out, scratch.bytes, 0, scratch.length)
+}
+
+function writeGroup({ consumers, entriesRead, lastId, name, pending }: ConsumerGroup, out: ByteWriter): void {
+  const id = new StreamId()
+  writeString(out, Buffer.from(name, 'latin1'))
+  writeId(out, lastId)
+  writeLength(out, BigInt.asUintN(64, BigInt(entriesRead)))
+  writeLength(out, pending.size)
+  for (let has = pending.seek(LOWEST_ID); has; has = pending.next()) {
+    writeRawId(out, pending.readId(id))
+    writeTime(out, pending.get(DELIVERED_MS))
+    writeLength(out, pending.get(DELIVERY_COUNT))
+  }
+  writeLength(out, consumers.size)
+  for (const consumer of byName(consumers)) {
+    writeString(out, Buffer.from(consumer.name, 'latin1'))
+    writeTime(out, consumer.seenMs)
+    const own = consumer.pending
+    writeLength(out, own.size)
+    for (let has = own.seek(LOWEST_ID); has; has = own.next()) writeRawId(out, own.readId(id))
+  }
+}
+
+function writeId(out: ByteWriter, id: StreamId): void {
+  for (const part of idOf(id)) writeLength(out, part)
+}
+
+function writeRawId(out: ByteWriter, id: StreamId): void {
+  out.reserve(ID_BYTES)
+  for (const part of idOf(id)) out.length = out.bytes.writeBigUInt64BE(part, out.length)
+}

@@ -1,0 +1,72 @@
+/**
+ * Write value [Rule]: turns an entry into the oldest RDB type that holds all of it, without compression. Redis 5 to 8 and Valkey
+ * read these types. They have no common type for fields with an expiry, so that one depends on who is to read it.
+ */
+import { ByteWriter } from '../store/byte-writer.ts'
+import {
+  TYPE_HASH,
+  TYPE_JSON,
+  TYPE_LIST,
+  TYPE_SET,
+  TYPE_SORTED_SET,
+  TYPE_STREAM,
+  TYPE_STRING,
+} from '../store/entry.ts'
+import { writeEntry } from '../store/entry-codec.ts'
+import type { Keyspace } from '../store/keyspace.ts'
+import { streamOf } from '../store/streams/stream.ts'
+import { EntryElements } from './entry-elements.ts'
+import { OLDEST_VERSION, writeFooter, writeLength, writeString, writeTime } from './rdb-bytes.ts'
+import { writeStream } from './rdb-streams.ts'
+import { JSON_MODULE_ID, MODULE_ITEM, RDB, VERSION_OF_TYPE } from './rdb-types.ts'
+
+const TYPES: Readonly<Record<number, number>> = {
+  [TYPE_STRING]: RDB.string,
+  [TYPE_LIST]: RDB.list,
+  [TYPE_SET]: RDB.set,
+  [TYPE_SORTED_SET]: RDB.sortedSet,
+  [TYPE_HASH]: RDB.hash,
+  [TYPE_JSON]: RDB.module,
+}
+
+const entry = new ByteWriter()
+
+/** The reply to DUMP. `out` must be empty. */
+export function writePayload(space: Keyspace, ref: number, out: ByteWriter): void {
+  if (space.entries.typeOf(ref) === TYPE_STREAM) writeStream(streamOf(space, ref), out)
+  else {
+    writeEntry(space, ref, entry)
+    writeValue(entry, out, false)
+    entry.clear()
+  }
+  writeFooter(out, VERSION_OF_TYPE[out.bytes[0]!] ?? OLDEST_VERSION)
+}
+
+/** Writes the type and the value of an entry that is no stream. */
+export function writeValue(from: ByteWriter, out: ByteWriter, isForValkey: boolean): void {
+  const elements = new EntryElements(from)
+  const firstMs = elements.isExpiring ? firstExpiryOf(new EntryElements(from)) : 0
+  const expiringType = isForValkey ? RDB.valkeyExpiringHash : RDB.expiringHash
+  const type = firstMs === 0 ? TYPES[elements.type]! : expiringType
+  out.u8(type)
+  if (type === RDB.expiringHash) writeTime(out, firstMs)
+  if (type === RDB.module) {
+    writeLength(out, JSON_MODULE_ID)
+    writeLength(out, MODULE_ITEM.string)
+  } else if (type !== RDB.string) writeLength(out, elements.count)
+  while (elements.next()) {
+    const { bytes, number } = elements
+    if (type === RDB.expiringHash) writeLength(out, number === 0 ? 0 : number - firstMs + 1)
+    writeString(out, bytes, elements.start, elements.stop)
+    if (elements.type === TYPE_HASH) writeString(out, bytes, elements.valueStart, elements.valueStop)
+    if (type === RDB.sortedSet) out.f64(number)
+    else if (type === RDB.valkeyExpiringHash) writeTime(out, number || -1)
+  }
+  if (type === RDB.module) writeLength(out, MODULE_ITEM.end)
+}
+
+function firstExpiryOf(fields: EntryElements): number {
+  let firstMs = 0
+  while (fields.next()) if (fields.number !== 0 && (firstMs === 0 || fields.number < firstMs)) firstMs = fields.number
+  return firstMs
+}
