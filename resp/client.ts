@@ -8,7 +8,10 @@
 
 import { Buffer } from 'node:buffer'
 import net from 'node:net'
+import type { Duplex } from 'node:stream'
 import RedisParser from 'redis-parser'
+import { copyBytes } from './bytes.ts'
+import { decimalWidth, writeDecimal } from './reply-writer.ts'
 
 export class ReplyError extends Error {
   override readonly name = 'ReplyError'
@@ -39,11 +42,13 @@ export interface CallOptions {
   deadlineMs?: number
 }
 
+/** The requests of one call. */
 interface Waiting {
-  readonly resolve: (reply: Reply) => void
+  readonly resolve: (replies: Reply[]) => void
   readonly reject: (error: Error) => void
+  readonly count: number
+  readonly replies: Reply[]
   readonly dueMs: number
-  isAbandoned: boolean
 }
 
 const deadlineTickMs = 50
@@ -80,7 +85,7 @@ export async function connect(options: ConnectOptions): Promise<Client> {
 }
 
 export class Client {
-  readonly #socket: net.Socket
+  readonly #socket: Duplex
   readonly #parser: RedisParser
   readonly #deadlineMs: number
   #waiting: Waiting[]
@@ -88,7 +93,7 @@ export class Client {
   #lost: Error | undefined
   #timer: NodeJS.Timeout | undefined
 
-  constructor(socket: net.Socket, deadlineMs: number) {
+  constructor(socket: Duplex, deadlineMs: number) {
     this.#socket = socket
     this.#deadlineMs = deadlineMs
     this.#waiting = []
@@ -111,14 +116,23 @@ export class Client {
     return this.#lost === undefined
   }
 
-  call(...request: Argument[]): Promise<Reply> {
-    return this.#send(encodeRequest(request), 1, this.#deadlineMs)[0]!
+  async call(...request: Argument[]): Promise<Reply> {
+    return (await this.pipeline([request]))[0]!
   }
 
   /** Sends all requests in one write; an error reply to one does not stop the others. */
   pipeline(requests: readonly (readonly Argument[])[], options: CallOptions = {}): Promise<Reply[]> {
-    const bytes = Buffer.concat(requests.map(encodeRequest))
-    return Promise.all(this.#send(bytes, requests.length, options.deadlineMs ?? this.#deadlineMs))
+    const { deadlineMs = this.#deadlineMs } = options
+    const dueMs = deadlineMs > 0 ? Date.now() + deadlineMs : Infinity
+    return new Promise((resolve, reject) => {
+      if (this.#lost !== undefined) return reject(this.#lost)
+      if (this.#waiting.length - this.#first >= waitingMax)
+        return reject(new Error('too many requests in flight'))
+      if (requests.length === 0) return resolve([])
+      this.#waiting.push({ resolve, reject, count: requests.length, replies: [], dueMs })
+      if (deadlineMs > 0) this.#timer ??= setInterval(() => this.#onTick(), deadlineTickMs)
+      this.#socket.write(encodeRequests(requests))
+    })
   }
 
   /** Sends nothing more, waits for pending replies, then closes the connection. */
@@ -140,28 +154,6 @@ export class Client {
     for (const entry of waiting) entry.reject(reason)
   }
 
-  #send(bytes: Buffer, count: number, deadlineMs: number): Promise<Reply>[] {
-    const refusal =
-      this.#lost ??
-      (this.#waiting.length - this.#first + count > waitingMax
-        ? new Error('too many requests in flight')
-        : undefined)
-    const replies: Promise<Reply>[] = []
-    const dueMs = deadlineMs > 0 ? Date.now() + deadlineMs : Infinity
-    for (let i = 0; i < count; i++) {
-      replies.push(
-        new Promise((resolve, reject) => {
-          if (refusal !== undefined) reject(refusal)
-          else this.#waiting.push({ resolve, reject, dueMs, isAbandoned: false })
-        }),
-      )
-    }
-    if (refusal !== undefined || count === 0) return replies
-    this.#socket.write(bytes)
-    if (deadlineMs > 0) this.#timer ??= setInterval(() => this.#onTick(), deadlineTickMs)
-    return replies
-  }
-
   #onData(chunk: Buffer): void {
     try {
       this.#parser.execute(chunk)
@@ -172,7 +164,7 @@ export class Client {
 
   #settle(reply: unknown): void {
     const entry = this.#waiting[this.#first]
-    if (entry === undefined) return
+    if (entry === undefined || entry.replies.push(toReply(reply)) < entry.count) return
     this.#first++
     if (this.#first === this.#waiting.length) {
       this.#waiting = []
@@ -183,7 +175,7 @@ export class Client {
       this.#waiting = this.#waiting.slice(this.#first)
       this.#first = 0
     }
-    if (!entry.isAbandoned) entry.resolve(toReply(reply))
+    entry.resolve(entry.replies)
   }
 
   /** A late reply still needs its place in the queue: the request is rejected, but its entry stays. */
@@ -191,9 +183,7 @@ export class Client {
     const nowMs = Date.now()
     for (let i = this.#first; i < this.#waiting.length; i++) {
       const entry = this.#waiting[i]!
-      if (entry.isAbandoned || entry.dueMs > nowMs) continue
-      entry.isAbandoned = true
-      entry.reject(new Error('no reply within the deadline'))
+      if (entry.dueMs <= nowMs) entry.reject(new Error('no reply within the deadline'))
     }
   }
 }
@@ -206,13 +196,49 @@ function toReply(reply: unknown): Reply {
   return reply as Reply
 }
 
-function encodeRequest(request: readonly Argument[]): Buffer {
-  const pieces: Buffer[] = [Buffer.from(`*${request.length}\r\n`)]
-  for (const argument of request) {
-    const body = typeof argument === 'object' ? argument : Buffer.from(String(argument), 'utf8')
-    pieces.push(Buffer.from(`$${body.length}\r\n`), body, lineEnd)
+/** Texts are sent as UTF-8. */
+export function encodeRequests(requests: readonly (readonly Argument[])[]): Buffer {
+  let size = 0
+  for (const request of requests) {
+    size += headBytesMax
+    for (const word of request)
+      size +=
+        headBytesMax + (typeof word === 'number' ? 32 : word.length * (typeof word === 'string' ? 3 : 1))
   }
-  return Buffer.concat(pieces)
+  const bytes = Buffer.allocUnsafe(size)
+  let at = 0
+  for (const request of requests) {
+    at = writeHead(bytes, at, 42, request.length)
+    for (const word of request) {
+      const body = typeof word === 'object' ? word : (bodies.get(word) ?? bodyOf(word))
+      at = writeHead(bytes, at, 36, body.length)
+      copyBytes(body, 0, body.length, bytes, at)
+      at = endLine(bytes, at + body.length)
+    }
+  }
+  return bytes.subarray(0, at)
 }
 
-const lineEnd = Buffer.from('\r\n')
+/** With the line end behind the word. */
+const headBytesMax = 16
+/** The names of commands and options come again and again. */
+const bodies = new Map<string | number, Buffer>()
+
+function bodyOf(word: string | number): Buffer {
+  const body = Buffer.from(String(word))
+  if (bodies.size < 256 && (word === 0 || /^[A-Z]{1,16}$/.test(String(word)))) bodies.set(word, body)
+  return body
+}
+
+function writeHead(bytes: Buffer, at: number, mark: number, count: number): number {
+  bytes[at] = mark
+  const end = at + 1 + decimalWidth(count)
+  writeDecimal(bytes, end, count)
+  return endLine(bytes, end)
+}
+
+function endLine(bytes: Buffer, at: number): number {
+  bytes[at] = 13
+  bytes[at + 1] = 10
+  return at + 2
+}

@@ -205,6 +205,15 @@ export const meshRows = [
     doc: 'How many owners must have a write before the client gets the reply.',
   },
   {
+    name: 'import-until',
+    type: 'int',
+    default: '0',
+    min: 0,
+    max: Number.MAX_SAFE_INTEGER,
+    isMutable: true,
+    doc: 'Until this Unix time in milliseconds no key or field expires, and none is evicted. hypercache import renews it while it runs.',
+  },
+  {
     name: 'min-replicas-to-write',
     aliases: ['min-slaves-to-write'],
     type: 'int',

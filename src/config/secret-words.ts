@@ -41,8 +41,9 @@ export function withoutSecrets(argv: readonly string[]): Parted {
 /** The same words with their secrets hidden; undefined when they contain none. */
 export function hiddenWords(argv: readonly string[]): readonly string[] | undefined {
   const secrets = flagsIn(argv).filter(isSecret)
-  if (secrets.length === 0) return undefined
-  const words = [...argv]
+  // The source of an import may have a password in its URL.
+  const words = argv.map((word) => word.replace(/^((?:redis|valkey)s?:\/\/).*@/s, `$1${HIDDEN}@`))
+  if (secrets.length === 0 && words.every((word, at) => word === argv[at])) return undefined
   for (const { at, count, row } of secrets) {
     if (count === 2) words[at + 1] = HIDDEN
     else words[at] = `--${row.name}=${HIDDEN}`

@@ -90,7 +90,8 @@ export class MeshDirectives implements DirectivePeers {
     const texts = new Map(entries.map((entry) => this.#read(entry)!))
     const names = [...texts].filter(([row, text]) => config.requested(row) !== text).map(([{ name }]) => name)
     const problem = config.adopt(texts)
-    if (names.length === 0) return
+    // An import renews its directive every few seconds, and has log lines of its own.
+    if (names.every((name) => name === 'import-until')) return
     log.notice('CONFIG SET at another node has changed directives', { directives: names.join(' ') })
     if (problem !== undefined)
       log.warning('this node cannot follow the mesh: set both directives with one CONFIG SET', { problem })

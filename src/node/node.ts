@@ -198,6 +198,7 @@ export class Node {
     const nowMs = state.ports.wallMs()
     this.executor.beginTurn(nowMs)
     this.eviction.refresh(nowMs)
+    if (space.isExpirySuspended) this.lookAtImport(nowMs)
     // As in Redis, the data stays as it is during CLIENT PAUSE.
     if (state.isActiveExpireOn && state.pausedUntilMs <= nowMs) {
       const startUs = state.ports.monotonicUs()
@@ -218,6 +219,19 @@ export class Node {
     this.#cycleGapMs = this.#gapAfter(nowMs)
     this.#commandsSeen = state.statistics.commandsProcessed
     pressure.expectCycle(this.#nextCycleMs())
+  }
+
+  /** Applies the directive import-until. */
+  lookAtImport(nowMs: number): void {
+    const { space, state } = this
+    const isImporting = nowMs < state.config.number('import-until')
+    if (isImporting === space.isExpirySuspended) return
+    space.isExpirySuspended = isImporting
+    state.log.notice(
+      isImporting
+        ? 'an import has suspended expiry and eviction'
+        : 'expiry and eviction go on after an import',
+    )
   }
 
   /** Expiry, eviction and blocked clients wait for the end of a long script. That delay is no lag of the event loop. */

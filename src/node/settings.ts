@@ -20,6 +20,7 @@ export interface AdjustedNode {
   readonly outputLimits: Readonly<Record<'normal' | 'pubsub', OutputLimits>>
   cycleMs: number
   setEventFlags(flags: number): void
+  lookAtImport(nowMs: number): void
 }
 
 type Apply = (node: AdjustedNode, config: Config) => void
@@ -49,6 +50,7 @@ const SETTINGS: readonly Setting[] = [
         config.number('min-replicas-max-lag') === 0 ? 0 : config.number('min-replicas-to-write')
     },
   },
+  { directives: ['import-until'], apply: (node) => node.lookAtImport(node.state.ports.wallMs()) },
   {
     directives: ['tracing-sample-every'],
     apply: ({ state: { spans } }, config) => {

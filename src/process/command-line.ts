@@ -2,6 +2,7 @@
  * Command line [Adapter]: the commands of `hypercache` other than running one node: start a whole mesh on this machine, ask a
  * running mesh, make a secret, print help.
  */
+
 import { ReplyError } from '../../resp/index.ts'
 import { containerNotice } from '../config/container-memory.ts'
 import { EDGE_USER } from '../config/secret-lines.ts'
@@ -23,12 +24,15 @@ import { runOperatorCommand } from './operator/operator-commands.ts'
 import { supervise } from './supervise.ts'
 import { freshSecret } from './system.ts'
 import { connectToNode } from './tls-client.ts'
+import { runTransfer } from './transfer/transfer-commands.ts'
 
 /** main.ts runs `start`, which is a program of its own. */
 const RUNNERS: Readonly<
   Record<Exclude<CommandName, 'start' | OperatorCommand>, (argv: readonly string[]) => unknown>
 > = {
   mesh: startMesh,
+  import: (argv) => transfer('import', argv),
+  export: (argv) => transfer('export', argv),
   ping,
   compile,
   secret,
@@ -53,6 +57,13 @@ async function runOnMesh(name: OperatorCommand, argv: readonly string[]): Promis
   // The reader of a pipe has seen enough, as in `hypercache status --watch | head`.
   out.on('error', ({ code }: NodeJS.ErrnoException) => process.exit(code === 'EPIPE' ? 0 : 1))
   process.exitCode = await runOperatorCommand(name, argv, { environment, readFile, out, err })
+}
+
+/** The process ends here, because a live import may still listen to its input. */
+async function transfer(name: 'import' | 'export', argv: readonly string[]): Promise<void> {
+  const { env: environment, stderr: err, stdout: out } = process
+  const exitCode = await runTransfer(name, argv, { environment, readFile, out, err })
+  out.write('', () => process.exit(exitCode))
 }
 
 /** `hypercache mesh`: several nodes on this machine, each a process of its own. */

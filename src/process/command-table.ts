@@ -66,10 +66,37 @@ const OPERATOR_FLAGS = {
   '--http-read-token TOKEN': 'Enough for status, members and explain',
 }
 
+const TRANSFER_FLAGS = {
+  '--host HOST': 'A node of the mesh [this machine]',
+  '--port PORT': 'Its client port [6379]',
+  '--tls-port PORT': 'Its port with TLS; also --tls-ca-cert-file, --tls-cert-file, --tls-key-file',
+  '--config FILE': 'Take the port and the password from the file of a node',
+  '--as USER': 'An ACL user. The variable REDISCLI_AUTH has the password',
+}
+
 export const COMMANDS = {
   mesh: { summary: 'Start a mesh of several nodes on this machine (the default command)' },
   start: { operand: '[FILE]', summary: 'Start one node' },
   ...OPERATOR_COMMANDS,
+  import: {
+    operand: 'FILE|URL',
+    summary: 'Copy an RDB file, or follow a running Redis (redis://HOST:PORT) until the switch',
+    flags: {
+      '--switch': 'Switch as soon as the mesh is in step, and do not wait for Enter',
+      '--scan': 'Read the source with SCAN, and not as its replica',
+      '--skip': 'Leave out the keys that the mesh cannot hold',
+      '--force': 'Copy a file into a mesh that has keys',
+      ...TRANSFER_FLAGS,
+    },
+  },
+  export: {
+    operand: 'FILE',
+    summary: 'Write all keys and functions to an RDB file',
+    flags: {
+      '--valkey': 'Write the expiry of fields for Valkey 9, and not for Redis 7.4',
+      ...TRANSFER_FLAGS,
+    },
+  },
   ping: {
     summary: 'Send PING to a node on this machine',
     flags: {

@@ -35,6 +35,7 @@ import { TlsListener, type TlsListenerOptions } from '../transport/tls-listener.
 import { bindHosts } from './bind-hosts.ts'
 import { luaPorts, releaseLuaHost } from './lua.ts'
 import { freshId, systemPorts } from './system.ts'
+import { NodeTransfers } from './transfer/node-transfers.ts'
 
 const GRACE_MS = 5000
 /** How often a leaving node checks if its clients have gone. */
@@ -57,6 +58,7 @@ export class RunningNode {
   #hosts: readonly string[] = []
   readonly timers = new TimerGroup(guardOf((error) => this.#fail(error)))
   readonly #lua = luaPorts(this.timers)
+  readonly #transfers: NodeTransfers
   #phase: 'running' | 'draining' | 'closing' = 'running'
   #onClosed!: () => void
 
@@ -65,6 +67,8 @@ export class RunningNode {
     const system = systemPorts((reason) => void this.stop(reason), this.timers, this.#lua)
     this.node = new Node(config, log, { ...system, ...ports }, freshId())
     this.node.state.onError = this.#onError
+    this.#transfers = new NodeTransfers(this.node, this.timers, (error) => this.#onError('request', error))
+    this.node.state.transfers = this.#transfers
     this.closed = new Promise((resolve) => {
       this.#onClosed = resolve
     })
@@ -171,6 +175,7 @@ export class RunningNode {
     if (this.#phase === 'closing') return this.closed
     this.#phase = 'closing'
     this.timers.close()
+    this.#transfers.close()
     this.node.state.spans?.close()
     const parts: unknown[] = [this.#lua.thread.end(), this.#closeClients(0)]
     parts.push(this.mesh?.close(this.failure !== undefined))

@@ -177,7 +177,8 @@ export class ListpackWriter {
   #endElement(from: number): void {
     const size = this.#out.length - from
     const width = backLengthBytes(size)
-    for (let at = width - 1; at >= 0; at--) this.#out.u8(((size >>> (7 * at)) & 127) | (at < width - 1 ? 128 : 0))
+    for (let at = width - 1; at >= 0; at--)
+      this.#out.u8(((size >>> (7 * at)) & 127) | (at < width - 1 ? 128 : 0))
     this.#count++
   }
 }

@@ -111,7 +111,9 @@ export class RdbReader {
     if (first > LZF_STRING) corrupt('a string')
     const width = 1 << (first - INTEGER_STRING)
     this.text =
-      first === LZF_STRING ? this.#expand() : Buffer.from(String(this.bytes.readIntLE(this.take(width), width)))
+      first === LZF_STRING
+        ? this.#expand()
+        : Buffer.from(String(this.bytes.readIntLE(this.take(width), width)))
     this.start = 0
     this.stop = this.text.length
   }

@@ -71,7 +71,8 @@ export class RdbFileReader {
   #readHeader(input: RdbReader): RdbRecord {
     const header = input.bytes.toString('latin1', input.take(HEADER_BYTES), input.position)
     this.#version = Number(/^(?:REDIS\d|VALKEY)(\d{3})$/.exec(header)?.[1] ?? 0)
-    if (this.#version === 0) throw new RdbError('corrupt', 'this is no RDB file: it does not begin with REDIS or VALKEY')
+    if (this.#version === 0)
+      throw new RdbError('corrupt', 'this is no RDB file: it does not begin with REDIS or VALKEY')
     return OTHER
   }
 
@@ -107,7 +108,10 @@ export class RdbFileReader {
         skipModuleItems(input)
       }
     } else if (opcode === OPCODE.keyMetadata)
-      throw new RdbError('foreign', 'the server was importing slots: save the file again when it has finished')
+      throw new RdbError(
+        'foreign',
+        'the server was importing slots: save the file again when it has finished',
+      )
     else return false
     return true
   }

@@ -107,7 +107,11 @@ function readGroup(input: RdbReader, type: number, edits: EditWriter, isForDiges
   const { bytes } = input
   const [name, lastId] = [readName(input), readId(input)]
   const read = type >= RDB.streamWithCounters ? input.length() : UNKNOWN_COUNT
-  edits.group({ name, lastId, entriesRead: isForDigest || read > Number.MAX_SAFE_INTEGER ? UNKNOWN_COUNT : read })
+  edits.group({
+    name,
+    lastId,
+    entriesRead: isForDigest || read > Number.MAX_SAFE_INTEGER ? UNKNOWN_COUNT : read,
+  })
   const pending = new Map<string, readonly [at: number, deliveredMs: number, count: number]>()
   const nameAt = (at: number): string => bytes.toString('latin1', at, at + ID_BYTES)
   for (let left = input.length(); left > 0; left--) {
@@ -136,7 +140,8 @@ function readConsumers(input: RdbReader, type: number): Consumer[] {
   const ids = type >= RDB.streamWithNacks ? readIds(input) : []
   if (ids.length === 0) return consumers
   const own = consumers[0]?.name === '' ? consumers.shift() : undefined
-  const byId = (a: number, b: number): number => input.bytes.compare(input.bytes, b, b + ID_BYTES, a, a + ID_BYTES)
+  const byId = (a: number, b: number): number =>
+    input.bytes.compare(input.bytes, b, b + ID_BYTES, a, a + ID_BYTES)
   return [{ name: '', seenMs: own?.seenMs ?? 0, ids: ids.concat(own?.ids ?? []).sort(byId) }, ...consumers]
 }
 
@@ -188,7 +193,9 @@ export function writeStream(stream: Stream, out: ByteWriter): void {
   const { entriesAdded, groups, lastId, length, maxDeletedId, nodes } = stream
   const hasCounters = entriesAdded !== length || !maxDeletedId.isZero || groups.size > 0
   out.u8(hasCounters ? RDB.streamWithCounters : RDB.stream)
-  const live = Array.from({ length: nodes.count }, (_, at) => nodes.at(at)).filter((node) => node.liveCount > 0)
+  const live = Array.from({ length: nodes.count }, (_, at) => nodes.at(at)).filter(
+    (node) => node.liveCount > 0,
+  )
   writeLength(out, live.length)
   for (const node of live) writeNode(node, out)
   writeLength(out, length)

@@ -64,7 +64,9 @@ const MODULE_LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123
 
 /** The id of a module's type has six bits for each of nine letters, and ten for the version of its encoding. */
 export function moduleNameOf(id: bigint): string {
-  return Array.from({ length: 9 }, (_, at) => MODULE_LETTERS[Number((id >> BigInt(58 - 6 * at)) & 63n)]).join('')
+  return Array.from({ length: 9 }, (_, at) => MODULE_LETTERS[Number((id >> BigInt(58 - 6 * at)) & 63n)]).join(
+    '',
+  )
 }
 
 /** `ReJSON-RL` in encoding 3: one string with the text. RedisJSON 2 and valkey-json write that. */

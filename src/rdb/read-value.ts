@@ -59,7 +59,8 @@ export function readValue(
   out: ByteWriter,
   isForDigest = false,
 ): string | undefined {
-  const isKnown = type < RDB.valkeyExpiringHash || version >= VALKEY_VERSION === (type === RDB.valkeyExpiringHash)
+  const isKnown =
+    type < RDB.valkeyExpiringHash || version >= VALKEY_VERSION === (type === RDB.valkeyExpiringHash)
   const row = COLLECTIONS[type]
   if (isKnown && row !== undefined) readCollection(input, row, out)
   else if (isKnown && STREAMS.includes(type)) readStream(input, type, out, isForDigest)

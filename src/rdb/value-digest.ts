@@ -12,12 +12,12 @@ import { readValue } from './read-value.ts'
 /** Of a value that the mesh can hold, as an entry. */
 export const VALUE_BYTES_MAX = 600 * 2 ** 20
 
-const entry = new ByteWriter()
+const shared = new ByteWriter()
 const lanes = new Int32Array(2)
 const number = Buffer.alloc(8)
 
-/** The entry of a payload, valid until the next call; or what it is, if the mesh cannot hold it. */
-export function entryOfPayload(payload: Buffer, isForDigest = false): ByteWriter | string {
+/** The entry of a payload, by default valid until the next call; or what it is, if the mesh cannot hold it. */
+export function entryOfPayload(payload: Buffer, isForDigest = false, entry = shared): ByteWriter | string {
   const end = payload.length - FOOTER_BYTES
   if (end < 1) return 'that cannot be read'
   entry.clear()

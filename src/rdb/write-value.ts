@@ -67,6 +67,7 @@ export function writeValue(from: ByteWriter, out: ByteWriter, isForValkey: boole
 
 function firstExpiryOf(fields: EntryElements): number {
   let firstMs = 0
-  while (fields.next()) if (fields.number !== 0 && (firstMs === 0 || fields.number < firstMs)) firstMs = fields.number
+  while (fields.next())
+    if (fields.number !== 0 && (firstMs === 0 || fields.number < firstMs)) firstMs = fields.number
   return firstMs
 }

@@ -3,7 +3,6 @@
  * builds one; command rows reach it as `call.node`. Flags for the hot path are plain fields.
  */
 
-import type { KeyTransfers } from './key-transfers.ts'
 import type { Args, ConnectionStats } from '../../resp/index.ts'
 import type { OnError } from '../assertion.ts'
 import type { Config } from '../config/index.ts'
@@ -22,6 +21,7 @@ import type { Users, UsersChange } from '../users/users.ts'
 import type { Channels, MessageRelay } from './channels.ts'
 import type { ClientHandoff } from './client-handoff.ts'
 import type { Clients } from './clients.ts'
+import type { KeyTransfers } from './key-transfers.ts'
 import type { LatencyMonitor } from './latency-monitor.ts'
 import type { MeshInterface } from './mesh-interface.ts'
 import type { Monitors } from './monitors.ts'

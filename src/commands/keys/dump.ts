@@ -62,7 +62,9 @@ function restore(call: Call): void {
   const input = new ByteReader(scratch.bytes, 0, scratch.length)
   const isStored = refusal === undefined && !space.isPast(expiryMs)
   // The new entry is made beside the old one: only that shows if the value is sound.
-  const made = isStored ? readEntry(space, call.database, args.bytes, args.starts[1]!, args.ends[1]!, input) : 0
+  const made = isStored
+    ? readEntry(space, call.database, args.bytes, args.starts[1]!, args.ends[1]!, input)
+    : 0
   scratch.clear()
   if (refusal !== undefined || (isStored && made === 0)) return reply.error(refusal ?? BAD_DATA)
   if (isStored) store(call, old, made, expiryMs)

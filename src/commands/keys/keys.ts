@@ -2,12 +2,13 @@
  * Keys [Table]: commands on keys of any type: remove, count, touch, TYPE. Expiry, RENAME, SCAN, SORT, OBJECT and whole
  * databases have their own files and join the table here.
  */
-import { dumpCommands } from './dump.ts'
+
 import { TYPE_NAMES } from '../../store/entry.ts'
 import type { Call } from '../call.ts'
 import { ALL_KEYS, type Command, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
 import { sortCommands } from '../sort/sort.ts'
 import { databaseCommands } from './databases.ts'
+import { dumpCommands } from './dump.ts'
 import { objectCommand } from './object.ts'
 import { renameCommands } from './rename.ts'
 import { timeToLiveCommands } from './times-to-live.ts'

@@ -72,6 +72,7 @@ export class Agent implements AgentMethods {
       isStalled: mesh?.readiness.isStalled === true,
       awaited: mesh?.readiness.awaited ?? [],
       isFull: mesh?.eviction.isFull === true,
+      isImporting: this.#node.space.isExpirySuspended,
       missingBytes: mesh?.replication.importing.missingBytes ?? 0,
       hasSeeds: mesh?.membership.hasSeeds !== false,
       marks: meshWideMarks(this.#node.config),

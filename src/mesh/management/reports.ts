@@ -58,6 +58,7 @@ export const NODE_CONDITION = object({
   isStalled: flag('It is the primary of slots that it does not serve.'),
   awaited: listOf(object(NODE_NAME)),
   isFull: flag(),
+  isImporting: flag('hypercache import has suspended expiry and eviction.'),
   missingBytes: count('By about so much its maxmemory is too small for its share of the keys.'),
   hasSeeds: flag(),
   marks: text('The mesh-wide directives.'),

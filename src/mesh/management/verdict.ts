@@ -43,6 +43,7 @@ const RULES: readonly Rule[] = [
   { state: 'degraded', check: 'memory', level: 'problem', find: unequalLimits },
   { state: 'degraded', check: 'settings', level: 'problem', find: unequalSettings },
   { state: 'degraded', check: 'settings', level: 'warning', find: withoutSeeds },
+  { state: 'degraded', check: 'settings', level: 'warning', find: importing },
 ]
 
 export const MOVING = 'Slots are changing their owners.'
@@ -214,6 +215,14 @@ function withoutSeeds({ nodes }: Mesh): Text | undefined {
   return {
     text: `${namesOf(those)} ${those.length === 1 ? 'has' : 'have'} no seeds, and would found a second mesh after a restart out of reach of the others.`,
     advice: 'Give all nodes the same list of seeds.',
+  }
+}
+
+function importing({ nodes }: Mesh): Text | undefined {
+  if (!nodes.some(({ condition }) => condition?.isImporting)) return undefined
+  return {
+    text: 'An import is running: no key expires, and none is evicted.',
+    advice: 'Send clients here after its switch. If the import has died, this ends within 15 s.',
   }
 }
 

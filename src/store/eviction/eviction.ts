@@ -122,8 +122,7 @@ export class Eviction {
 
   /** Another owner of some of this node's slots has no room for its effects: evict a few entries if the policy allows. */
   relieve(): void {
-    if (this.settings.policy !== this.#policy) this.#adopt(this.settings.policy)
-    if (this.#policy === 'noeviction') return
+    if (!this.#mayEvict()) return
     for (let done = 0; done < RELIEF_EVICTIONS && this.#evictOne(); done++);
   }
 
@@ -132,8 +131,7 @@ export class Eviction {
    * Returns the bytes freed; 0: there is nothing to evict.
    */
   evictFor(slots: Uint8Array | null, bytes: number): number {
-    if (this.settings.policy !== this.#policy) this.#adopt(this.settings.policy)
-    if (this.#policy === 'noeviction') return 0
+    if (!this.#mayEvict()) return 0
     this.#stayWithin(slots)
     const usedBefore = this.#space.usedBytes()
     let freed = 0
@@ -150,8 +148,7 @@ export class Eviction {
    * nothing can be evicted, memory is full.
    */
   makeRoom(evictionsMax = EVICTIONS_PER_CALL_MAX): boolean {
-    if (this.settings.policy !== this.#policy) this.#adopt(this.settings.policy)
-    if (this.#policy === 'noeviction') return false
+    if (!this.#mayEvict()) return false
     if (this.elsewhere !== null && this.#isOver(URGENT_SHARE)) this.relieve()
     for (let done = 0; done < evictionsMax; done++) {
       const shortBytes = this.#shortBytes()
@@ -161,6 +158,12 @@ export class Eviction {
       if (!this.#evictAnywhere(shortBytes)) return false
     }
     return true
+  }
+
+  /** An import must stop when the mesh is full, and not lose keys. */
+  #mayEvict(): boolean {
+    if (this.settings.policy !== this.#policy) this.#adopt(this.settings.policy)
+    return this.#policy !== 'noeviction' && !this.#space.isExpirySuspended
   }
 
   #isOver(share: number): boolean {

@@ -54,18 +54,21 @@ export class ExpiryCycle {
       return 0
     const startUs = this.#monotonicUs()
     let removed = 0
-    for (let visited = 0; visited <= SLOT_COUNT; visited++) {
+    for (let visited = 0; visited <= SLOT_COUNT; ) {
+      const slot = this.#slot
       if (this.#hash !== 0 || bounds.nextMs[this.#slot]! <= nowMs) {
         const count = this.#visit(bounds)
         removed += count
         const isLate = this.#monotonicUs() - startUs > budgetUs
         // The slot keeps its turn while it has more to remove.
         if (this.#hash === 0 && (isLate || count === 0 || bounds.nextMs[this.#slot]! > nowMs)) this.#advance()
+        if (this.#slot !== slot) visited++
         if (!isLate) continue
         this.timeLimitReached++
         return removed
       }
       this.#advance()
+      visited++
     }
     bounds.raiseEarliest()
     return removed

@@ -57,7 +57,11 @@ export class EditWriter {
     this.out.u32(entryCount)
   }
 
-  counters({ entriesAdded, lastId, maxDeletedId }: Pick<Stream, 'entriesAdded' | 'lastId' | 'maxDeletedId'>): void {
+  counters({
+    entriesAdded,
+    lastId,
+    maxDeletedId,
+  }: Pick<Stream, 'entriesAdded' | 'lastId' | 'maxDeletedId'>): void {
     this.#begin(EDIT.counters, lastId)
     this.#id(maxDeletedId)
     this.out.f64(entriesAdded)

@@ -1,0 +1,364 @@
+/**
+ * Follower [Adapter]: follows one primary of Redis or Valkey as its replica: first its snapshot, then its writes.
+ *
+ * WHY NOT SEND THE WRITES ON UNCHANGED. A transaction may have keys of several nodes, so MULTI and EXEC are dropped: nobody reads
+ * the mesh before the switch. A write that fails, or that the mesh does not know, is never repeated, because INCR would count twice.
+ *
+ * THE RULE. The keys of such a write are dirty. So are all keys of a write that has one dirty key, since RENAME or SUNIONSTORE
+ * passes the wrong value on. The switch copies the dirty keys while the source is paused. All other keys have had each write once.
+ *
+ * EXAMPLE. `INCR a` gets -TIMEOUT: `a` is dirty. `RENAME a b` succeeds: `b` is dirty. The switch finds no `a` at the source and
+ * removes it, and copies `b`.
+ */
+import type { Socket } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { encodeRequests, type Reply, ReplyError } from '../../../resp/index.ts'
+import type { RdbRecord } from '../../rdb/rdb-file.ts'
+import { DATABASE_COUNT } from '../../store/entry.ts'
+import { CHUNK_BYTES, CutShort, Input, keysOf } from './rdb-input.ts'
+import {
+  type Address,
+  eachAtOnce,
+  fieldsOf,
+  mayPass,
+  nameOf,
+  openClient,
+  openSocket,
+  RETRY_MS,
+  type Request,
+  type Server,
+  TransferError,
+} from './server.ts'
+import { Spool } from './spool.ts'
+import { IN_HIGH_DATABASE, NAMES_MAX, type Target } from './target.ts'
+
+/** The mesh must be emptied, and the import must begin again. The source still has all data. */
+export class BeginAgain extends TransferError {}
+/** As managed services do. */
+export class RefusesReplicas extends TransferError {}
+
+const ACKNOWLEDGE_MS = 1000
+/** Redis sends PING every ten seconds, but not while it is paused. So silence only makes us ask. */
+const SILENCE_MS = 15_000
+const MARK_BYTES = 40
+const BATCH_COMMANDS = 2000
+/** These change no key. */
+const DROPPED = new Set(['multi', 'exec', 'ping', 'replconf', 'publish', 'spublish'])
+/** The source sends these for what expires, also while no client writes. */
+const REMOVALS = new Set(['del', 'unlink', 'hdel'])
+
+interface Write {
+  readonly name: string
+  readonly words: readonly Buffer[]
+}
+
+/** Where the keys of a command are; undefined: only the server can tell. */
+type KeyRange = readonly [first: number, last: number, step: number] | undefined
+
+export class Follower {
+  readonly dirty = new Set<string>()
+  /** Commands of clients that have come after the snapshot. */
+  writeCount = 0
+  isLoaded = false
+  readonly #source: Server
+  readonly #target: Target
+  readonly #isShard: boolean
+  readonly #say: (text: string) => void
+  #address: Address
+  /** One of them becomes the primary at a failover. */
+  #replicas: Address[] = []
+  #runId = ''
+  #ranges = new Map<string, KeyRange>()
+  /** The history of the source, and how much of it the mesh has. */
+  #id = '?'
+  #offset = -2
+  #database = 0
+  #socket: Socket | undefined
+  #isStopped = false
+
+  /** `isShard`: one of several primaries of a Redis Cluster. */
+  constructor(
+    source: Server,
+    address: Address,
+    target: Target,
+    isShard: boolean,
+    say: (text: string) => void,
+  ) {
+    this.#source = source
+    this.#address = address
+    this.#target = target
+    this.#isShard = isShard
+    this.#say = say
+  }
+
+  /** Ends only with an error, or after `stop`. */
+  async run(): Promise<void> {
+    this.#runId = (await this.#source.info('server')).get('run_id') ?? ''
+    for (;;) {
+      const socket = await openSocket(this.#address).catch(() => undefined)
+      if (socket !== undefined) await this.#follow(socket)
+      if (this.#isStopped) return
+      this.#say(`The connection to ${this.#source.name} has broken.`)
+      await sleep(RETRY_MS)
+      await this.#source.repeat(() => this.#findPrimary())
+      if (this.#id !== '?' && !this.isLoaded) throw new BeginAgain('the snapshot of the source was cut short')
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#socket?.destroy()
+  }
+
+  /** By how many bytes the mesh is behind the source. */
+  async lag(): Promise<number> {
+    return Math.max(0, (await this.#offsetOfSource()) - this.#offset)
+  }
+
+  /** Ends when the mesh has all that the source had at the call. */
+  async catchUp(): Promise<void> {
+    const offset = await this.#offsetOfSource()
+    while (!this.#isStopped && (!this.isLoaded || this.#offset < offset)) await sleep(this.isLoaded ? 1 : 20)
+  }
+
+  markDirty(name: Buffer): void {
+    if (this.dirty.size === NAMES_MAX) throw new BeginAgain(`more than ${NAMES_MAX} keys have missed a write`)
+    this.dirty.add(name.toString('latin1'))
+  }
+
+  async #offsetOfSource(): Promise<number> {
+    const fields = await this.#source.info('replication')
+    this.#noteReplicas(fields)
+    return Number(fields.get('master_repl_offset'))
+  }
+
+  #noteReplicas(fields: ReadonlyMap<string, string>): void {
+    const found = [...fields.values()].flatMap((text) => [...text.matchAll(/^ip=(.*?),port=([1-9]\d*)/g)])
+    if (found.length > 0)
+      this.#replicas = found.map(([, host, port]) => ({ ...this.#address, host: host!, port: Number(port) }))
+  }
+
+  async #follow(socket: Socket): Promise<void> {
+    this.#socket = socket
+    const spool = new Spool(socket)
+    const input = new Input(spool.read)
+    let timer: NodeJS.Timeout | undefined
+    try {
+      const answer = this.#isStopped ? undefined : await this.#shakeHands(socket, input)
+      if (answer === undefined) return
+      timer = setInterval(() => this.#acknowledge(), ACKNOWLEDGE_MS)
+      if (answer === 'FULLRESYNC' && !(await this.#load(input))) return
+      this.#acknowledge()
+      await this.#applyStream(input)
+    } finally {
+      clearInterval(timer)
+      socket.destroy()
+      spool.close()
+    }
+  }
+
+  #acknowledge(): void {
+    this.#socket!.write(encodeRequests([['REPLCONF', 'ACK', this.#offset]]))
+  }
+
+  /** Undefined: the connection has broken, or the source is not ready. */
+  async #shakeHands(socket: Socket, input: Input): Promise<string | undefined> {
+    const { credentials } = this.#address
+    const login = credentials.length === 0 ? ['PING'] : ['AUTH', ...credentials]
+    const requests: Request[] = [
+      login,
+      ['REPLCONF', 'capa', 'eof', 'capa', 'psync2'],
+      ['PSYNC', this.#id, this.#offset + 1],
+    ]
+    let line: string | undefined
+    for (const request of requests) {
+      socket.write(encodeRequests([request]))
+      line = await lineOf(input)
+      if (line === undefined || mayPass(new ReplyError(line.slice(1)))) return undefined
+    }
+    const [answer, id, offset] = line!.slice(1).split(' ')
+    if (!line!.startsWith('+'))
+      throw new RefusesReplicas(`${this.#source.name} refuses a replica (${line!.slice(1, 100)})`)
+    if (answer === 'FULLRESYNC' && this.#id !== '?')
+      throw new BeginAgain('the source no longer has the writes since the break')
+    if (answer === 'FULLRESYNC') this.#offset = Number(offset)
+    else this.#say(`The import goes on where it was, at ${this.#source.name}.`)
+    this.#id = id ?? this.#id
+    if (this.#ranges.size === 0) this.#ranges = rangesOf((await this.#source.send([['COMMAND']]))[0]!)
+    await this.#offsetOfSource()
+    return answer
+  }
+
+  /** False: the connection has broken. */
+  async #load(input: Input): Promise<boolean> {
+    const head = await lineOf(input)
+    if (head === undefined) return false
+    const onOther = (record: RdbRecord): Promise<unknown> | undefined => {
+      if (record.kind === 'auxiliary' && record.name === 'repl-stream-db')
+        this.#database = Number(record.value)
+      return this.#target.writeOther(record)
+    }
+    try {
+      await eachAtOnce(keysOf(input, onOther), (keys) => this.#target.write(keys))
+    } catch (error) {
+      if (error instanceof CutShort) return false
+      throw error
+    }
+    const markBytes = head.startsWith('$EOF:') ? MARK_BYTES : 0
+    this.isLoaded = await input.has(markBytes)
+    input.position += markBytes
+    return this.isLoaded
+  }
+
+  async #applyStream(input: Input): Promise<void> {
+    for (;;) {
+      const start = input.position
+      const commands: Buffer[][] = []
+      while (commands.length < BATCH_COMMANDS && input.position - start < CHUNK_BYTES) {
+        const words = readCommand(input)
+        if (words === undefined) break
+        commands.push(words)
+      }
+      const byteCount = input.position - start
+      if (byteCount > 0) await this.#apply(commands)
+      else if (!(await input.more(SILENCE_MS)) && (this.#socket!.destroyed || (await this.#isCutOff())))
+        return
+      this.#offset += byteCount
+      if (commands.some(([name]) => name!.toString('latin1', 0, 9) === 'REPLCONF')) this.#acknowledge()
+    }
+  }
+
+  /** A connection can die without a word, as when a machine loses its power. */
+  async #isCutOff(): Promise<boolean> {
+    const [reply] = await this.#source.sendOnce([['INFO', 'replication']])
+    return Number(fieldsOf(reply!).get('master_repl_offset')) !== this.#offset
+  }
+
+  async #apply(commands: readonly Buffer[][]): Promise<void> {
+    const writes: Write[] = []
+    const first = ['SELECT', this.#database < DATABASE_COUNT ? this.#database : 0]
+    const skipped: Write[] = []
+    for (const words of commands) {
+      const name = words[0]!.toString('latin1', 0, 64).toLowerCase()
+      if (name === 'select') this.#database = Number(words[1])
+      else if (DROPPED.has(name)) continue
+      else if (!REMOVALS.has(name)) this.writeCount++
+      if (this.#isShard && name.startsWith('flush'))
+        throw new BeginAgain('a primary of the cluster was flushed')
+      ;(this.#database < DATABASE_COUNT || name === 'flushall' ? writes : skipped).push({ name, words })
+    }
+    for (const write of skipped)
+      for (const key of await this.#keysOf(write)) this.#target.skipped.add(key, IN_HIGH_DATABASE)
+    if (writes.length === 0) return
+    const replies = await this.#target.mesh.sendOnce([first, ...writes.map(({ words }) => words)])
+    for (const [at, write] of writes.entries()) {
+      const reply = replies[at + 1]!
+      if (reply instanceof ReplyError || this.#passesDirtOn(write)) await this.#markKeys(write, reply)
+    }
+    // Else all writes of an outage would be dirty.
+    if (replies.some(mayPass)) await this.#target.mesh.call('DBSIZE')
+  }
+
+  /** The pattern of SORT may name any key. */
+  #passesDirtOn({ name, words }: Write): boolean {
+    if (this.dirty.size === 0) return false
+    const range = this.#ranges.get(name)
+    if (range !== undefined && range[0] === range[1]) return false
+    return (
+      name === 'sort' ||
+      words.some((word) => word.length < CHUNK_BYTES && this.dirty.has(word.toString('latin1')))
+    )
+  }
+
+  async #markKeys(write: Write, reply: Reply): Promise<void> {
+    if (write.name === 'select') return
+    this.#target.assertRoom(reply)
+    const keys = await this.#keysOf(write)
+    if (keys.length === 0 && reply instanceof ReplyError)
+      throw new BeginAgain(`the mesh has not run ${write.name.toUpperCase()} (${reply.message})`)
+    for (const key of keys) this.markDirty(key)
+  }
+
+  /** The source knows its commands, also those of modules and of later versions. */
+  async #keysOf({ name, words }: Write): Promise<Buffer[]> {
+    const range = this.#ranges.get(name)
+    if (range === undefined) {
+      const [keys] = await this.#source.send([['COMMAND', 'GETKEYS', ...words]])
+      return Array.isArray(keys) ? (keys as Buffer[]) : []
+    }
+    const [first, last, step] = range
+    const end = last < 0 ? words.length + last : last
+    return words.filter((_, at) => first > 0 && at >= first && at <= end && (at - first) % step === 0)
+  }
+
+  /** The same server, or the replica that has taken its place. */
+  async #findPrimary(): Promise<Error | undefined> {
+    let hasRestarted = false
+    for (const address of [this.#address, ...this.#replicas]) {
+      const fields = this.#isStopped ? undefined : await infoOf(address)
+      if (fields?.get('role') !== 'master') continue
+      const runId = fields.get('run_id')!
+      // It may be empty, and then the mesh has the only copy of the data.
+      const hasOurHistory = [fields.get('master_replid'), fields.get('master_replid2')].includes(this.#id)
+      hasRestarted ||= runId !== this.#runId && !hasOurHistory && this.#id !== '?'
+      if (hasRestarted) continue
+      if (nameOf(address) !== this.#source.name) this.#source.moveTo(address)
+      this.#replicas = [...this.#replicas.filter((other) => other !== address), this.#address]
+      this.#address = address
+      this.#runId = runId
+      return undefined
+    }
+    if (hasRestarted)
+      throw new TransferError(`${this.#source.name} has restarted, and may have lost data that the mesh has`)
+    return this.#isStopped ? undefined : new Error('neither it nor one of its replicas answers as a primary')
+  }
+}
+
+async function infoOf(address: Address): Promise<Map<string, string> | undefined> {
+  const client = await openClient(address).catch(() => undefined)
+  const replies = await client?.pipeline([['INFO']], { deadlineMs: SILENCE_MS / 3 }).catch(() => undefined)
+  client?.destroy(new Error('done'))
+  return replies && fieldsOf(replies[0]!)
+}
+
+/** Of the reply to COMMAND. Commands with subcommands, such as XGROUP, show no keys there. */
+function rangesOf(reply: Reply): Map<string, KeyRange> {
+  const rows = (Array.isArray(reply) ? reply : []) as [Buffer, number, Buffer[], number, number, number][]
+  const fixed = rows.filter(([, , flags, first]) => first !== 0 && !flags.map(String).includes('movablekeys'))
+  return new Map(
+    fixed.map(([name, , , first, last, step]) => [String(name).toLowerCase(), [first, last, step]]),
+  )
+}
+
+/** The source sends empty lines while it prepares its snapshot. Undefined: the connection has broken. */
+async function lineOf(input: Input): Promise<string | undefined> {
+  for (;;) {
+    const length = input.bytes.subarray(input.position, input.end).indexOf('\n') + 1
+    input.position += length
+    if (length > 2) return input.bytes.toString('latin1', input.position - length, input.position - 2)
+    if (length === 0 && !(await input.more(4 * SILENCE_MS))) return undefined
+  }
+}
+
+/** Undefined: it has not arrived completely. */
+function readCommand(input: Input): Buffer[] | undefined {
+  const { bytes, end } = input
+  let at = input.position
+  const readCount = (mark: string): number => {
+    if (at < end && bytes[at] !== mark.charCodeAt(0))
+      throw new TransferError('the replication stream is damaged')
+    let count = 0
+    while (++at < end && bytes[at] !== 13) count = count * 10 + ((bytes[at]! - 48) & 15)
+    at += 2
+    return count
+  }
+  const words: Buffer[] = []
+  for (let left = Math.max(1, readCount('*')); left > 0 && at <= end; left--) {
+    const length = readCount('$')
+    words.push(bytes.subarray(at, at + length))
+    at += length + 2
+  }
+  if (at > end) return undefined
+  input.position = at
+  return words
+}

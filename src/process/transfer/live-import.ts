@@ -1,0 +1,323 @@
+/**
+ * Live import [Adapter]: `hypercache import redis://...`: copies a running Redis, Valkey or Redis Cluster, and keeps the mesh in
+ * step with it until the switch.
+ *
+ *   copy      each primary sends its snapshot, and then its writes (follower.ts)
+ *   compare   all keys, while the source works. A key that differs twice is dirty
+ *   switch    pause the writers of the source, catch up, copy the dirty keys, compare the numbers of keys
+ *
+ * So the writers wait only for the dirty keys. A source that refuses replicas is read with SCAN. Nothing tells then what has changed:
+ * keyspace events get lost. So its writers wait at the switch until all keys are compared.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type Reply, ReplyError } from '../../../resp/index.ts'
+import { counted, lasted } from '../../log/operator-log.ts'
+import { type DumpedKey, shown } from '../../rdb/rdb-file.ts'
+import { DATABASE_COUNT } from '../../store/entry.ts'
+import { Follower } from './follower.ts'
+import {
+  ABSENT,
+  dumpKeys,
+  expiryErrorMs,
+  PAGE_KEYS,
+  type Page,
+  pagesOf,
+  sizesOfMesh,
+  sizesOfRedis,
+  sum,
+} from './key-pages.ts'
+import type { Progress } from './progress.ts'
+import { type Address, eachAtOnce, Server, TransferError } from './server.ts'
+import type { Target } from './target.ts'
+
+export interface LiveOptions {
+  readonly source: Address
+  readonly skips: boolean
+  readonly scans: boolean
+  /** Ends when the user wants the switch. Undefined: as soon as the mesh is in step. */
+  readonly switchWanted: (() => Promise<void>) | undefined
+}
+
+interface Primary {
+  readonly server: Server
+  readonly follower: Follower | undefined
+}
+
+const LOOK_MS = 1000
+/** Renewed during the switch. If the importer dies there, the source goes on after this time. */
+const SWITCH_PAUSE_MS = 10_000
+/** A write that the source took after the switch would be lost. */
+const FINAL_PAUSE_MS = 7 * 24 * 3600 * 1000
+const STILL_WRITTEN =
+  'the source cannot be paused, and clients still write to it: stop them before the switch'
+
+export class LiveImport {
+  readonly #target: Target
+  readonly #options: LiveOptions
+  readonly #progress: Progress
+  #primaries: Primary[] = []
+  /** The slots of a Redis Cluster. */
+  #layout: string | undefined
+  #lagBytes = 0
+  #isPaused = false
+  #isClosed = false
+
+  constructor(target: Target, options: LiveOptions, progress: Progress) {
+    this.#target = target
+    this.#options = options
+    this.#progress = progress
+  }
+
+  async run(): Promise<string> {
+    await this.#findPrimaries()
+    const following = this.#followers.map((follower) => follower.run())
+    return (await Promise.race([this.#copyAndSwitch(), this.#watch(), ...following])) as string
+  }
+
+  /** After a failure the writers of the source go on. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    for (const follower of this.#followers) follower.stop()
+    if (this.#isPaused) await this.#toAll('CLIENT', 'UNPAUSE').catch(() => {})
+    for (const { server } of this.#primaries) server.close()
+  }
+
+  get #followers(): Follower[] {
+    return this.#primaries.flatMap(({ follower }) => follower ?? [])
+  }
+
+  async #findPrimaries(): Promise<void> {
+    const { scans, source } = this.#options
+    const seed = Server.at(source)
+    let addresses = [source]
+    try {
+      const replication = await seed.info('replication')
+      const isCluster = (await seed.info('cluster')).get('cluster_enabled') === '1'
+      if (isCluster && !(await seed.info('server')).has('hypercache_version')) {
+        const slots = (await seed.call('CLUSTER', 'SLOTS')) as [number, number, [Buffer, number]][]
+        const found = slots.map(([, , [host, port]]) => ({
+          ...source,
+          host: String(host ?? '') || source.host,
+          port,
+        }))
+        addresses = [
+          ...new Map(found.map((address) => [`${address.host} ${address.port}`, address])).values(),
+        ]
+        this.#layout = layoutOf(await seed.call('CLUSTER', 'NODES'))
+      } else if (replication.get('role') === 'slave') {
+        const primary = `${replication.get('master_host')}:${replication.get('master_port')}`
+        throw new TransferError(
+          `${seed.name} is a replica, where the switch cannot pause writers: name its primary, ${primary}`,
+        )
+      }
+    } finally {
+      seed.close()
+    }
+    this.#primaries = addresses.map((address) => {
+      const server = Server.at(address)
+      const follower = new Follower(server, address, this.#target, addresses.length > 1, this.#progress.say)
+      return { server, follower: scans ? undefined : follower }
+    })
+  }
+
+  async #watch(): Promise<void> {
+    while (!this.#isClosed) {
+      await sleep(LOOK_MS, undefined, { ref: false })
+      if (this.#isPaused) await this.#toAll('CLIENT', 'PAUSE', SWITCH_PAUSE_MS, 'WRITE')
+      await this.#assertLayout()
+      this.#lagBytes = sum(await Promise.all(this.#followers.map((follower) => follower.lag())))
+    }
+  }
+
+  /** A key that moves is removed in one stream and added in another, and nothing orders these two. */
+  async #assertLayout(): Promise<void> {
+    if (this.#layout === undefined) return
+    for (const { server } of this.#primaries) {
+      const layout = layoutOf(await server.call('CLUSTER', 'NODES'))
+      if (layout !== this.#layout || layout.includes('['))
+        throw new TransferError('slots of the cluster are moving: import when the resharding has ended')
+    }
+  }
+
+  async #copyAndSwitch(): Promise<string> {
+    const [progress, target, { scans, skips, switchWanted }] = [this.#progress, this.#target, this.#options]
+    const total = sum((await this.#sizes()).values())
+    const copy = (): Promise<unknown> =>
+      scans ? this.#eachPage((_, keys) => target.write(keys)) : this.#catchUp()
+    await progress.step('Copied', total, () => target.keyCount, copy)
+    target.skipped.assertAgreed(skips)
+    await this.#compareAll()
+    if (switchWanted !== undefined) {
+      progress.say(
+        `The mesh ${scans ? 'has a copy of' : 'follows'} the source. Press Enter, or send SIGUSR2, to switch.`,
+      )
+      if (!scans) progress.show(() => this.#state())
+      await switchWanted()
+      progress.stop()
+    }
+    await this.#catchUp()
+    return this.#switch()
+  }
+
+  #state(): string {
+    const writeCount = sum(this.#followers.map((follower) => follower.writeCount))
+    const dirtyCount = sum(this.#followers.map(({ dirty }) => dirty.size))
+    const behind = counted(this.#lagBytes, 'byte')
+    return `Followed ${counted(writeCount, 'write')}, ${behind} behind, ${counted(dirtyCount, 'key')} to copy at the switch.`
+  }
+
+  async #switch(): Promise<string> {
+    const { scans, skips } = this.#options
+    const writeCount = (): number => sum(this.#followers.map((follower) => follower.writeCount))
+    const startMs = performance.now()
+    this.#isPaused = true
+    const isPaused = await this.#toAll('CLIENT', 'PAUSE', SWITCH_PAUSE_MS, 'WRITE')
+    await this.#catchUp()
+    const writesBefore = writeCount()
+    if (scans || !(await this.#copyDirty())) {
+      const changeCount = (await this.#compareAll()) + (await this.#removeExtra())
+      if (
+        scans &&
+        !isPaused &&
+        changeCount > 0 &&
+        (await this.#compareAll()) + (await this.#removeExtra()) > 0
+      )
+        throw new TransferError(STILL_WRITTEN)
+      await this.#copyDirty()
+    }
+    if (scans) await this.#copyLibraries()
+    await this.#assertLayout()
+    this.#target.skipped.assertAgreed(skips)
+    await this.#toAll('CLIENT', 'PAUSE', SWITCH_PAUSE_MS, 'WRITE')
+    await this.#catchUp()
+    if (writeCount() !== writesBefore) throw new TransferError(STILL_WRITTEN)
+    this.#isPaused = false
+    await this.#toAll('CLIENT', 'PAUSE', FINAL_PAUSE_MS, 'WRITE')
+    const source = isPaused
+      ? 'The source takes no writes for seven days, or until CLIENT UNPAUSE.'
+      : 'The source cannot be paused: what is written to it from now on does not reach the mesh.'
+    return `The mesh has the keys of the source: move the clients now. The switch took ${lasted(performance.now() - startMs)}.\n${source}`
+  }
+
+  /** True if all primaries have taken the request. */
+  async #toAll(...request: (string | number)[]): Promise<boolean> {
+    const replies = await Promise.all(this.#primaries.map(({ server }) => server.sendOnce([request])))
+    return !replies.flat().some((reply) => reply instanceof ReplyError)
+  }
+
+  #catchUp(): Promise<unknown> {
+    return Promise.all(this.#followers.map((follower) => follower.catchUp()))
+  }
+
+  /** By database. */
+  async #sizes(): Promise<Map<number, number>> {
+    const sizes = new Map<number, number>()
+    for (const { server } of this.#primaries)
+      for (const [database, count] of await sizesOfRedis(server))
+        sizes.set(database, (sizes.get(database) ?? 0) + count)
+    return sizes
+  }
+
+  async #eachPage(run: (primary: Primary, keys: DumpedKey[]) => Promise<unknown>): Promise<void> {
+    for (const primary of this.#primaries) {
+      const pages = pagesOf(primary.server, (await sizesOfRedis(primary.server)).keys(), false)
+      await eachAtOnce(pages, async (page) => run(primary, await dumpKeys(primary.server, page)))
+    }
+  }
+
+  /** Returns the number of keys that differ. With a follower they become dirty, and without one they are copied at once. */
+  async #compareAll(): Promise<number> {
+    const target = this.#target
+    let [count, differingCount] = [0, 0]
+    const compare = async ({ follower, server }: Primary, keys: DumpedKey[]): Promise<void> => {
+      let differing = await target.differing(keys, expiryErrorMs(server))
+      if (follower === undefined) await target.write(differing)
+      else if (differing.length > 0) {
+        // Most of them only have a write under way.
+        const again = await dumpKeys(server, {
+          database: keys[0]!.database,
+          names: differing.map(({ name }) => name),
+        })
+        await follower.catchUp()
+        differing = await target.differing(again, expiryErrorMs(server))
+        for (const { name } of differing) follower.markDirty(name)
+      }
+      count += keys.length
+      differingCount += differing.length
+    }
+    const total = sum((await this.#sizes()).values())
+    await this.#progress.step(
+      'Compared',
+      total,
+      () => count,
+      () => this.#eachPage(compare),
+    )
+    return differingCount
+  }
+
+  /** Removes the keys that only the mesh has. Returns the number of those that had not expired. */
+  async #removeExtra(): Promise<number> {
+    const { mesh } = this.#target
+    let count = 0
+    await eachAtOnce(pagesOf(mesh, (await sizesOfMesh(mesh)).keys(), true), async ({ database, names }) => {
+      // All primaries of a cluster but one answer MOVED.
+      for (const { server } of this.#primaries) {
+        const replies = await server.send([['SELECT', database], ...names.map((name) => ['EXISTS', name])])
+        names = names.filter((_, at) => replies[at + 1] !== 1)
+        const refusal = replies.find((reply) => reply instanceof ReplyError && reply.code !== 'MOVED')
+        server.expect(refusal ?? null, 'EXISTS')
+      }
+      const removals = names.map((name) => ({ database, name, expiryMs: 0, payload: ABSENT }))
+      const liveCount = (await this.#target.differing(removals)).length
+      count += liveCount
+      await this.#target.write(removals)
+    })
+    return count
+  }
+
+  /** MOVE and SWAPDB carry dirt to other databases, so a name is dirty in all. True if the numbers of keys agree afterwards. */
+  async #copyDirty(): Promise<boolean> {
+    const target = this.#target
+    const sizes = await this.#sizes()
+    const databases = new Set([...sizes.keys(), ...(await sizesOfMesh(target.mesh)).keys()])
+    // The source still counts an expired key that it no longer dumps.
+    let uncertainCount = target.skipped.names.size
+    for (const { follower, server } of this.#primaries) {
+      await eachAtOnce(dirtyPages(follower?.dirty ?? [], databases), async (page) => {
+        const keys = await dumpKeys(server, page)
+        const differing = await target.differing(keys, expiryErrorMs(server))
+        await target.write(differing)
+        const [wrong] = await target.differing(differing, expiryErrorMs(server))
+        if (wrong !== undefined)
+          throw new TransferError(`the key ${shown(wrong.name)} still differs after a new copy`)
+        uncertainCount += keys.filter(({ payload }) => payload === ABSENT).length
+      })
+    }
+    const ours = await sizesOfMesh(target.mesh)
+    return [...databases].every((database) => {
+      const missingCount = (sizes.get(database) ?? 0) - (ours.get(database) ?? 0)
+      return missingCount >= 0 && missingCount <= uncertainCount
+    })
+  }
+
+  /** Servers before Redis 7 have none. */
+  async #copyLibraries(): Promise<void> {
+    const [payload] = await this.#primaries[0]!.server.send([['FUNCTION', 'DUMP']])
+    if (Buffer.isBuffer(payload)) await this.#target.mesh.call('FUNCTION', 'RESTORE', payload, 'REPLACE')
+  }
+}
+
+function* dirtyPages(dirty: Iterable<string>, databases: Iterable<number>): Iterable<Page> {
+  const names = [...dirty].map((name) => Buffer.from(name, 'latin1'))
+  for (const database of databases)
+    for (let at = 0; at < names.length && database < DATABASE_COUNT; at += PAGE_KEYS)
+      yield { database, names: names.slice(at, at + PAGE_KEYS) }
+}
+
+/** Which slots lie together, and which are moving, whichever node is their primary. */
+function layoutOf(nodes: Reply): string {
+  const slots = String(nodes)
+    .split('\n')
+    .map((line) => line.split(' ').slice(8).join(' '))
+  return slots.filter(Boolean).sort().join()
+}

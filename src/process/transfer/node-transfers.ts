@@ -1,0 +1,211 @@
+/**
+ * Node transfers [Adapter]: MIGRATE, and the snapshot for `redis-cli --rdb`. Both are clients of their own node, so they find each
+ * key at its primary, and no other client waits for them.
+ *
+ * MIGRATE of Redis stops the whole server, so no write falls between the copy and the removal. Here WATCH does that: a key that has
+ * changed is not removed, but copied again.
+ */
+import { randomBytes } from 'node:crypto'
+import { Duplex } from 'node:stream'
+import { Client, connect, type Reply, ReplyError } from '../../../resp/index.ts'
+import { OwnClient } from '../../http/own-client.ts'
+import type { Node } from '../../node/node.ts'
+import { RdbFileWriter } from '../../rdb/rdb-file.ts'
+import { errorReply, OK } from '../../routing/forwarding/merge-replies.ts'
+import { ReplyPlaceholder } from '../../routing/forwarding/reply-placeholder.ts'
+import type { TimerGroup } from '../../scheduling/timers.ts'
+import type { KeyTransfers, Migration } from '../../session/key-transfers.ts'
+import type { Session } from '../../session/session.ts'
+import { ABSENT, dumpKeys, type Page, pagesOf, sizesOfMesh } from './key-pages.ts'
+import { openSocket, type Request, Server } from './server.ts'
+
+const COPIES_MAX = 16
+const IO_ERROR = 'IOERR error or timeout writing to target instance'
+const TOO_BUSY = `ERR a key has changed during ${COPIES_MAX} copies, so it stays here, and the target has an older value: stop its writers`
+const NO_KEY = Buffer.from('+NOKEY\r\n')
+/** A snapshot holds about so much of the data at a time, or one value. */
+const SNAPSHOT_BYTES = 4 * 2 ** 20
+const DRAIN_LOOK_MS = 5
+
+export class NodeTransfers implements KeyTransfers {
+  readonly #node: Node
+  readonly #timers: TimerGroup
+  readonly #onError: (error: unknown) => void
+  readonly #clients = new Set<Client>()
+  #own: OwnClient | undefined
+
+  constructor(node: Node, timers: TimerGroup, onError: (error: unknown) => void) {
+    this.#node = node
+    this.#timers = timers
+    this.#onError = onError
+  }
+
+  migrate(session: Session, migration: Migration): void {
+    const place = new ReplyPlaceholder(session)
+    place.hold()
+    this.#run(
+      session,
+      async (own, clients) => place.fill(await this.#migrate(own, clients, session.database, migration)),
+      (error) => place.fill(errorReply(error instanceof ReplyError ? error.message : IO_ERROR)),
+    )
+  }
+
+  /** `$EOF:` and a mark, the file, and the mark again: the length is not known before. */
+  sendSnapshot(session: Session): void {
+    const { connection } = session
+    const { clients, log } = this.#node.state
+    const mark = randomBytes(20).toString('hex')
+    const send = async (bytes: Buffer): Promise<void> => {
+      if (clients.get(session.id) !== session) throw new Error('the client has closed the connection')
+      connection.sendShared(bytes)
+      while (connection.queuedBytes > SNAPSHOT_BYTES && clients.get(session.id) === session)
+        await new Promise<void>((resolve) => this.#timers.after(DRAIN_LOOK_MS, resolve))
+    }
+    session.isBlocked = true
+    connection.block()
+    const work = async (own: Client): Promise<void> => {
+      await send(Buffer.from(`$EOF:${mark}\r\n`))
+      await writeSnapshot(new Server('this node', async () => own), send)
+      await send(Buffer.from(mark))
+      connection.closeAfterFlush()
+    }
+    this.#run(session, work, ({ message }) => {
+      log.warning('a snapshot for a client was not completed', {
+        address: connection.remoteAddress,
+        reason: message,
+      })
+      connection.destroy('error')
+    })
+  }
+
+  close(): void {
+    for (const client of this.#clients) client.destroy(new Error('the node stops'))
+  }
+
+  /** Begins after the running command. The clients that `work` adds are closed with its own. */
+  #run(
+    { connection }: Session,
+    work: (own: Client, clients: Client[]) => Promise<void>,
+    onFailure: (error: Error) => void,
+  ): void {
+    this.#timers.soon(() => {
+      const clients = [this.#kept(this.#connectHere(connection.remoteAddress))]
+      void work(clients[0]!, clients)
+        .catch(onFailure)
+        .catch(this.#onError)
+        .finally(() => {
+          for (const client of clients) if (this.#clients.delete(client)) client.destroy(new Error('done'))
+        })
+    })
+  }
+
+  #kept(client: Client): Client {
+    this.#clients.add(client)
+    return client
+  }
+
+  #connectHere(remote: string): Client {
+    const { after, soon } = this.#timers
+    const wallMs = (): number => this.#node.state.ports.wallMs()
+    this.#own ??= new OwnClient(this.#node, { after, soon, wallMs, onError: this.#onError })
+    const stream: Duplex = new Duplex({
+      read() {},
+      write: (bytes, _encoding, done) => done(void connection.send(bytes)),
+      destroy: (_error, done) => done(connection.close() ?? null),
+    })
+    const connection = this.#own.connect(
+      { remote, local: '' },
+      { onBytes: (bytes) => stream.push(Buffer.from(bytes)), onClosed: () => stream.destroy() },
+    )
+    return new Client(stream, 0)
+  }
+
+  async #migrate(own: Client, clients: Client[], database: number, migration: Migration): Promise<Buffer> {
+    const { copies, credentials, host, keys, port, timeoutMs } = migration
+    const { config } = this.#node.state
+    let target: Client | undefined
+    const send = async (...requests: Request[]): Promise<void> => {
+      if (target === undefined) {
+        const tls = config.is('tls-cluster') ? config : undefined
+        const socket = await openSocket({ host, port, credentials, tls }, Math.min(timeoutMs, 2 ** 31 - 1))
+        clients.push((target = this.#kept(await connect({ host, port, socket, deadlineMs: timeoutMs }))))
+        // Not in one pipeline with RESTORE, which would put the key into database 0 if SELECT fails.
+        await send(...(credentials.length === 0 ? [] : [['AUTH', ...credentials]]), [
+          'SELECT',
+          migration.database,
+        ])
+      }
+      const refusal = (await target.pipeline(requests)).find((reply) => reply instanceof ReplyError)
+      if (refusal !== undefined)
+        throw new ReplyError(`ERR Target instance replied with error: ${refusal.message}`)
+    }
+    await own.call('SELECT', database)
+    let busyKey: ReplyError | undefined
+    for (const key of keys) {
+      // As in Redis, the other keys go on.
+      await moveKey(own, send, key, copies, migration.replaces).catch((error) => {
+        if (!/^ERR Target .*: BUSYKEY/.test(error.message)) throw error
+        busyKey ??= error
+      })
+    }
+    if (busyKey !== undefined) throw busyKey
+    return target === undefined ? NO_KEY : OK
+  }
+}
+
+async function moveKey(
+  own: Client,
+  send: (request: Request) => Promise<void>,
+  key: Buffer,
+  copies: boolean,
+  replaces: boolean,
+): Promise<void> {
+  for (let copyCount = 0; copyCount < COPIES_MAX; copyCount++) {
+    const reads = [['UNWATCH'], ['WATCH', key], ['PTTL', key], ['DUMP', key]]
+    const [, , leftMs, payload] = withoutErrors(await own.pipeline(reads)) as [
+      Reply,
+      Reply,
+      number,
+      Buffer | null,
+    ]
+    if (payload === null) return copyCount === 0 ? undefined : send(['DEL', key])
+    const options = replaces || copyCount > 0 ? ['REPLACE'] : []
+    await send(['RESTORE', key, leftMs < 0 ? 0 : Math.max(1, leftMs), payload, ...options])
+    if (copies || withoutErrors(await own.pipeline([['MULTI'], ['DEL', key], ['EXEC']]))[2] !== null) return
+  }
+  throw new ReplyError(TOO_BUSY)
+}
+
+function withoutErrors(replies: Reply[]): Reply[] {
+  for (const reply of replies) if (reply instanceof ReplyError) throw reply
+  return replies
+}
+
+async function writeSnapshot(mesh: Server, send: (bytes: Buffer) => Promise<void>): Promise<void> {
+  const file = new RdbFileWriter(false)
+  await mesh.call('CLIENT', 'NO-TOUCH', 'ON')
+  file.addLibraries((await mesh.call('FUNCTION', 'DUMP')) as Buffer)
+  for await (const page of pagesOf(mesh, (await sizesOfMesh(mesh)).keys(), true)) {
+    for (const part of await partsOf(mesh, page)) {
+      for (const key of await dumpKeys(mesh, part)) if (key.payload !== ABSENT) file.add(key)
+      await send(file.take())
+    }
+  }
+  await send(file.take(true))
+}
+
+/** A page of large values would not fit into the memory of the node. */
+async function partsOf(mesh: Server, { database, names }: Page): Promise<Page[]> {
+  const sizes = await mesh.send([['SELECT', database], ...names.map((name) => ['MEMORY', 'USAGE', name])])
+  const parts: Buffer[][] = []
+  let byteCount = SNAPSHOT_BYTES
+  for (const [at, name] of names.entries()) {
+    if (byteCount >= SNAPSHOT_BYTES) {
+      parts.push([])
+      byteCount = 0
+    }
+    parts.at(-1)!.push(name)
+    byteCount += Number(mesh.expect(sizes[at + 1]!, 'MEMORY USAGE'))
+  }
+  return parts.map((part) => ({ database, names: part }))
+}

@@ -1,0 +1,53 @@
+/** Progress [Adapter]: shows how far a step of a transfer is, how fast it goes, and how long it will take. */
+import { counted, lasted } from '../../log/operator-log.ts'
+import type { Output } from '../operator/invocation.ts'
+import { printable } from '../operator/views.ts'
+
+const ERASE_LINE = '\r\x1b[K'
+/** A terminal shows one line again and again. A log gets fewer lines. */
+const [TERMINAL_MS, LOG_MS] = [500, 5000]
+
+export class Progress {
+  readonly #output: Output
+  #timer: NodeJS.Timeout | undefined
+
+  constructor(output: Output) {
+    this.#output = output
+  }
+
+  readonly say = (text: string): void => {
+    this.#output.write(`${this.#output.isTTY ? ERASE_LINE : ''}${printable(text)}\n`)
+  }
+
+  /** Shows `line` until the next call, or until `stop`. */
+  show(line: () => string): void {
+    const { isTTY } = this.#output
+    this.stop()
+    const write = (): unknown => (isTTY ? this.#output.write(ERASE_LINE + line()) : this.say(line()))
+    this.#timer = setInterval(write, isTTY ? TERMINAL_MS : LOG_MS)
+  }
+
+  stop(): void {
+    clearInterval(this.#timer)
+  }
+
+  /** Runs a step over about `total` keys, of which `count` are done. `verb` is in the past, as Copied. */
+  async step(verb: string, total: number, count: () => number, run: () => Promise<unknown>): Promise<void> {
+    let startMs = performance.now()
+    const rate = (): number => Math.round((1000 * count()) / (performance.now() - startMs))
+    // Redis waits some seconds for other replicas before it sends its snapshot.
+    const waiting = setInterval(() => {
+      if (count() === 0) startMs = performance.now() - 20
+    }, 20)
+    this.show(() => {
+      if (count() === 0) return 'Waiting for the first keys.'
+      const share = Math.min(99, Math.floor((100 * count()) / total))
+      const leftMs = (1000 * Math.max(0, total - count())) / Math.max(1, rate())
+      return `${verb} ${counted(count(), 'key')} (${share} %), ${counted(rate(), 'key')} a second, ${lasted(leftMs)} left.`
+    })
+    await run().finally(() => clearInterval(waiting))
+    this.stop()
+    const time = lasted(performance.now() - startMs)
+    this.say(`${verb} ${counted(count(), 'key')} in ${time}, ${counted(rate(), 'key')} a second.`)
+  }
+}

@@ -1,0 +1,210 @@
+/**
+ * Target [Adapter]: the mesh as an import writes it: stores and compares keys, and counts those that the mesh cannot hold. All
+ * writes here may be repeated.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type Argument, type Reply, ReplyError } from '../../../resp/index.ts'
+import { counted } from '../../log/operator-log.ts'
+import { EntryElements } from '../../rdb/entry-elements.ts'
+import { FOOTER_BYTES } from '../../rdb/rdb-bytes.ts'
+import { type DumpedKey, type RdbRecord, shown } from '../../rdb/rdb-file.ts'
+import { digestOf, entryOfPayload } from '../../rdb/value-digest.ts'
+import { ByteWriter } from '../../store/byte-writer.ts'
+import { DATABASE_COUNT, TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } from '../../store/entry.ts'
+import { ABSENT, dumpKeys, millisecondsOf } from './key-pages.ts'
+import { CHUNK_BYTES } from './rdb-input.ts'
+import { mayPass, type Request, type Server, TransferError } from './server.ts'
+
+/** The most names that an import keeps of dirty keys, and of skipped ones. */
+export const NAMES_MAX = 1_000_000
+export const IN_HIGH_DATABASE = `in a database above ${DATABASE_COUNT - 1}`
+/** The lease of the import. If the importer dies, keys expire again after this time. */
+const SUSPENSION_MS = 15_000
+const RENEWAL_MS = 3000
+/** A node does nothing else while it restores a value, so a longer collection is added in pieces. */
+const WHOLE_BYTES_MAX = 4 * CHUNK_BYTES
+const PIECE_ELEMENTS = 8192
+const ADDERS: Readonly<Record<number, string>> = {
+  [TYPE_LIST]: 'RPUSH',
+  [TYPE_SET]: 'SADD',
+  [TYPE_SORTED_SET]: 'ZADD',
+  [TYPE_HASH]: 'HSET',
+}
+
+/** The keys that the mesh cannot hold. */
+export class Skipped {
+  readonly names = new Set<string>()
+  readonly #kinds = new Map<string, { count: number; readonly example: string }>()
+
+  /** `what` follows the word keys. */
+  add(name: Buffer, what: string): void {
+    const text = name.toString('latin1')
+    if (this.names.has(text)) return
+    if (this.names.size === NAMES_MAX)
+      throw new TransferError(`the mesh cannot hold ${this}. That is too many to skip`)
+    this.names.add(text)
+    const kind = this.#kinds.get(what) ?? { count: 0, example: shown(name) }
+    this.#kinds.set(what, kind)
+    kind.count++
+  }
+
+  toString(): string {
+    const kinds = [...this.#kinds].slice(0, 10)
+    return kinds
+      .map(([what, { count, example }]) => `${counted(count, 'key')} ${what}, such as ${example}`)
+      .join('; ')
+  }
+
+  /** Throws unless the user has agreed to leave them out. */
+  assertAgreed(isAgreed: boolean): void {
+    if (this.names.size > 0 && !isAgreed)
+      throw new TransferError(`the mesh cannot hold ${this}. With --skip the import leaves them out`)
+  }
+}
+
+export class Target {
+  readonly mesh: Server
+  readonly skipped = new Skipped()
+  /** Keys that were written. */
+  keyCount = 0
+
+  constructor(mesh: Server) {
+    this.mesh = mesh
+  }
+
+  /** Stores keys of one database, or removes those without a payload. */
+  async write(keys: readonly DumpedKey[]): Promise<void> {
+    const database = keys[0]?.database ?? 0
+    if (database >= DATABASE_COUNT) {
+      for (const { name } of keys) this.skipped.add(name, IN_HIGH_DATABASE)
+      return
+    }
+    const whole: DumpedKey[] = []
+    for (const key of keys)
+      if (key.payload.length <= WHOLE_BYTES_MAX || !(await this.#writePieces(key))) whole.push(key)
+    const requests = whole.map(({ expiryMs, name, payload }) =>
+      payload === ABSENT ? ['DEL', name] : ['RESTORE', name, timeOf(expiryMs), payload, 'REPLACE', 'ABSTTL'],
+    )
+    const replies = await this.mesh.send([['SELECT', database], ...requests])
+    for (let at = 0; at < whole.length; at++) this.#judge(replies[at + 1]!, whole[at]!)
+    this.keyCount += keys.length
+  }
+
+  /** The records of a file that are no keys. Redis 6 sends its scripts too. */
+  readonly writeOther = (record: RdbRecord): Promise<unknown> | undefined => {
+    if (record.kind === 'foreign') this.skipped.add(record.name, record.what)
+    if (record.kind === 'library') return this.mesh.call('FUNCTION', 'LOAD', 'REPLACE', record.source)
+    const isScript = record.kind === 'auxiliary' && record.name === 'lua'
+    return isScript ? this.mesh.call('SCRIPT', 'LOAD', record.value) : undefined
+  }
+
+  /** Those of these keys of one database that the mesh does not have like that. What has expired counts as absent. */
+  async differing(keys: readonly DumpedKey[], errorMs = 0): Promise<DumpedKey[]> {
+    const database = keys[0]?.database ?? DATABASE_COUNT
+    if (database >= DATABASE_COUNT) return []
+    const ours = await dumpKeys(this.mesh, { database, names: keys.map(({ name }) => name) })
+    const nowMs = Date.now()
+    return keys.filter(
+      (key, at) =>
+        !isEqual(key, ours[at]!, nowMs, errorMs) && !this.skipped.names.has(key.name.toString('latin1')),
+    )
+  }
+
+  assertRoom(reply: Reply): void {
+    if (reply instanceof ReplyError && reply.code === 'OOM')
+      throw new TransferError('the mesh is full: raise its maxmemory, or add nodes')
+  }
+
+  #judge(reply: Reply, { name, payload }: DumpedKey): void {
+    if (!(reply instanceof ReplyError)) return
+    this.assertRoom(reply)
+    if (/^ERR .*(?:larger than|too long)/.test(reply.message))
+      return this.skipped.add(name, 'that are too large')
+    if (!reply.message.startsWith('ERR Bad data')) this.mesh.expect(reply, 'RESTORE')
+    const entry = entryOfPayload(payload)
+    this.skipped.add(
+      name,
+      typeof entry === 'string' ? entry : 'whose value is damaged, or beyond a limit of the mesh',
+    )
+  }
+
+  /** False: the value cannot be divided. RPUSH must not run twice, so after a failure the key begins again. */
+  async #writePieces(key: DumpedKey): Promise<boolean> {
+    const entry = entryOfPayload(key.payload, false, new ByteWriter())
+    if (typeof entry === 'string' || ADDERS[entry.bytes[0]!] === undefined) return false
+    await this.mesh.repeat(async () => {
+      for (const requests of piecesOf(key, entry)) {
+        const replies = await this.mesh.sendOnce([['SELECT', key.database], ...requests])
+        const error = replies.find((reply) => reply instanceof ReplyError)
+        if (error === undefined) continue
+        if (mayPass(error)) return error
+        this.#judge(error, key)
+        return void (await this.write([{ ...key, payload: ABSENT }]))
+      }
+      return undefined
+    })
+    return true
+  }
+}
+
+/** The latest expiry is kept as 2^63, which is one too many. */
+function timeOf(expiryMs: number): Argument {
+  return expiryMs < 2 ** 53 ? expiryMs : String(BigInt(expiryMs) - (expiryMs < 2 ** 63 ? 0n : 1n))
+}
+
+function* piecesOf({ expiryMs, name }: DumpedKey, entry: ByteWriter): Iterable<Request[]> {
+  const elements = new EntryElements(entry)
+  const { bytes, isExpiring, type } = elements
+  yield [['DEL', name]]
+  for (let hasMore = elements.next(); hasMore; ) {
+    const words: Argument[] = [ADDERS[type]!, name]
+    const requests = [words]
+    const { start: first } = elements
+    for (let left = PIECE_ELEMENTS; hasMore && left > 0 && elements.start - first < CHUNK_BYTES; left--) {
+      const [element, { number }] = [bytes.subarray(elements.start, elements.stop), elements]
+      if (type === TYPE_SORTED_SET) words.push(String(number).replace('Infinity', 'inf'))
+      words.push(element)
+      if (type === TYPE_HASH) words.push(bytes.subarray(elements.valueStart, elements.valueStop))
+      if (isExpiring && number !== 0)
+        requests.push(['HPEXPIREAT', name, timeOf(number), 'FIELDS', 1, element])
+      hasMore = elements.next()
+    }
+    yield requests
+  }
+  if (expiryMs !== 0) yield [['PEXPIREAT', name, timeOf(expiryMs)]]
+}
+
+function isEqual(one: DumpedKey, other: DumpedKey, nowMs: number, errorMs: number): boolean {
+  const [a, b] = [one.payload, other.payload]
+  const isSameTime = Math.abs(one.expiryMs - other.expiryMs) <= errorMs
+  const end = a.length - FOOTER_BYTES
+  if (isSameTime && a.length === b.length && (a === ABSENT || a.compare(b, 0, end, 0, end) === 0)) return true
+  const [digest, otherDigest] = [one, other].map(({ expiryMs, payload }) =>
+    payload === ABSENT || (expiryMs !== 0 && expiryMs <= nowMs) ? '' : digestOf(payload, nowMs),
+  )
+  return digest === otherDigest && (isSameTime || digest === '')
+}
+
+/**
+ * Keeps expiry and eviction of the mesh suspended until `signal` aborts. A key that ended here by its own clock would be wrong as
+ * soon as the source extends it, so the import cannot go on after the lease has run out. `onBegun` is called once.
+ */
+export async function suspendExpiry(mesh: Server, signal: AbortSignal, onBegun: () => void): Promise<void> {
+  let endMs = Number.POSITIVE_INFINITY
+  try {
+    while (!signal.aborted) {
+      const startMs = performance.now()
+      const untilMs = millisecondsOf(await mesh.call('TIME')) + SUSPENSION_MS
+      await mesh.call('CONFIG', 'SET', 'import-until', untilMs)
+      if (performance.now() > endMs)
+        throw new TransferError(
+          `the mesh has not heard the import for ${SUSPENSION_MS / 1000} s, and may have let keys expire`,
+        )
+      if (endMs === Number.POSITIVE_INFINITY) onBegun()
+      endMs = startMs + SUSPENSION_MS
+      await sleep(RENEWAL_MS, undefined, { signal }).catch(() => {})
+    }
+  } finally {
+    await mesh.sendOnce([['CONFIG', 'SET', 'import-until', 0]])
+  }
+}

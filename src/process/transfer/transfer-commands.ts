@@ -1,0 +1,211 @@
+/**
+ * Transfer commands [Adapter]: `hypercache import` and `hypercache export`. They are programs beside the mesh, and write and read
+ * it as any client does. So no node has to own all slots, any node may die meanwhile, and the keys get their copies as all keys do.
+ */
+import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { counted } from '../../log/operator-log.ts'
+import { helpOf } from '../command-table.ts'
+import { type Invocation, localHostOf, readInvocation, type Terminal } from '../operator/invocation.ts'
+import { EXIT, Failure } from '../operator/node-api.ts'
+import { printable } from '../operator/views.ts'
+import { checkFile, exportFile, importFile } from './files.ts'
+import { BeginAgain, RefusesReplicas } from './follower.ts'
+import { millisecondsOf, sizesOfMesh, sum } from './key-pages.ts'
+import { LiveImport, type LiveOptions } from './live-import.ts'
+import { Progress } from './progress.ts'
+import { type Address, Server, TransferError } from './server.ts'
+import { suspendExpiry, Target } from './target.ts'
+
+const BEGINNINGS_MAX = 3
+/** The writes of the closed connection end within this time. */
+const SETTLE_MS = 1000
+const INCOMPLETE = 'The mesh may hold a part of the data. Empty it with FLUSHALL before the next import.'
+
+/** Returns the exit code. */
+export async function runTransfer(
+  name: 'import' | 'export',
+  words: readonly string[],
+  terminal: Terminal,
+): Promise<number> {
+  const progress = new Progress(terminal.err)
+  try {
+    const invocation = readInvocation(name, words, terminal)
+    const run = name === 'import' ? runImport : runExport
+    terminal.out.write(
+      `${printable(invocation === 'help' ? helpOf(name) : await run(invocation, progress))}\n`,
+    )
+    return EXIT.ok
+  } catch (error) {
+    const isExpected =
+      error instanceof TransferError || error instanceof Failure || 'syscall' in (error as Error)
+    if (!isExpected) throw error
+    progress.say(`hypercache: ${(error as Error).message}`)
+    return error instanceof Failure ? error.exitCode : EXIT.trouble
+  } finally {
+    progress.stop()
+  }
+}
+
+function addressOfMesh({ config, flags, terminal }: Invocation): Address {
+  const tlsPort = config.number('tls-port')
+  const password = terminal.environment.REDISCLI_AUTH ?? Buffer.from(config.text('requirepass'), 'latin1')
+  const credentials = password.length === 0 ? [] : [flags.get('as') ?? [], password].flat()
+  const host = flags.get('host') ?? localHostOf(config)
+  return {
+    host,
+    port: tlsPort || config.number('port'),
+    credentials,
+    tls: tlsPort === 0 ? undefined : config,
+  }
+}
+
+/** Undefined: the operand names a file. */
+function addressOfSource({ config, operand, terminal }: Invocation): Address | undefined {
+  if (!/^\w+:\/\//.test(operand)) return undefined
+  const usage = new Failure(
+    'name the source as redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT; rediss:// is with TLS. All databases are imported',
+    EXIT.usage,
+  )
+  if (!/^(?:redis|valkey)s?:\/\/[^/?#]+(?:\/0?)?$/.test(operand) || !URL.canParse(operand)) throw usage
+  const { hostname, password, port, protocol, username } = new URL(operand)
+  const decoded = (text: string): Buffer =>
+    Buffer.from(
+      text.replace(/%([\da-f]{2})/gi, (_, hex) => String.fromCharCode(Number.parseInt(hex, 16))),
+      'latin1',
+    )
+  const secret = password === '' ? terminal.environment.SOURCE_PASSWORD : decoded(password)
+  const credentials = secret === undefined ? [] : username === '' ? [secret] : [decoded(username), secret]
+  const tls = protocol === 'rediss:' || protocol === 'valkeys:' ? config : undefined
+  return { host: hostname.replace(/^\[|\]$/g, ''), port: Number(port || 6379), credentials, tls }
+}
+
+/** Never ends, unless the user stops the program. Call `end` afterwards. */
+function interruption(): { readonly signalled: Promise<never>; end(): void } {
+  let onSignal!: () => void
+  const signalled = new Promise<never>((_, reject) => {
+    onSignal = () => reject(new TransferError('the transfer was stopped'))
+  })
+  process.once('SIGINT', onSignal).once('SIGTERM', onSignal)
+  return { signalled, end: () => void process.off('SIGINT', onSignal).off('SIGTERM', onSignal) }
+}
+
+async function runExport(invocation: Invocation, progress: Progress): Promise<string> {
+  const mesh = Server.at(addressOfMesh(invocation))
+  const { end, signalled } = interruption()
+  // The export then fails, and removes its file.
+  signalled.catch(() => mesh.close())
+  try {
+    return await exportFile(invocation.operand, mesh, invocation.flags.has('valkey'), progress)
+  } finally {
+    end()
+    mesh.close()
+  }
+}
+
+async function runImport(invocation: Invocation, progress: Progress): Promise<string> {
+  const { flags, operand } = invocation
+  const [address, source, skips] = [addressOfMesh(invocation), addressOfSource(invocation), flags.has('skip')]
+  const [control, target] = [Server.at(address), new Target(Server.at(address))]
+  const stopping = new AbortController()
+  try {
+    await assertFree(control, source === undefined && flags.has('force'))
+    const total = source === undefined ? await checkFile(operand, target.skipped) : 0
+    target.skipped.assertAgreed(skips)
+    const options = {
+      skips,
+      scans: flags.has('scan'),
+      switchWanted: flags.has('switch') ? undefined : switchWanted,
+    }
+    return await whileSuspended(control, stopping, async () => {
+      if (source !== undefined) return follow(address, { ...options, source }, progress, stopping.signal)
+      const result = await importFile(operand, total, target, progress)
+      target.skipped.assertAgreed(skips)
+      return withSkipped(result, target)
+    })
+  } finally {
+    target.mesh.close()
+    control.close()
+  }
+}
+
+async function assertFree(mesh: Server, mayHaveKeys: boolean): Promise<void> {
+  const [, untilMs] = (await mesh.call('CONFIG', 'GET', 'import-until')) as Buffer[]
+  if (untilMs === undefined)
+    throw new TransferError(`${mesh.name} is no node of a mesh: name one with --host and --port`)
+  if (Number(untilMs) > millisecondsOf(await mesh.call('TIME')))
+    throw new TransferError('another import is running, or has died less than 15 s ago')
+  const count = sum((await sizesOfMesh(mesh)).values())
+  if (count > 0 && !mayHaveKeys)
+    throw new TransferError(
+      `the mesh has ${counted(count, 'key')}: empty it with FLUSHALL. With --force, the keys of a file replace those of the same name`,
+    )
+}
+
+/** `stopping` is aborted when the work has ended, or must end. */
+async function whileSuspended(
+  mesh: Server,
+  stopping: AbortController,
+  work: () => Promise<string>,
+): Promise<string> {
+  const { end, signalled } = interruption()
+  let suspension!: Promise<void>
+  const begun = new Promise<void>((resolve) => {
+    suspension = suspendExpiry(mesh, stopping.signal, resolve)
+  })
+  const working = begun.then(work)
+  try {
+    return (await Promise.race([working, suspension, signalled])) as string
+  } catch (error) {
+    if (error instanceof TransferError) error.message += `. ${INCOMPLETE}`
+    throw error
+  } finally {
+    end()
+    stopping.abort()
+    // A live import lets the writers of its source go on.
+    await Promise.allSettled([
+      suspension,
+      Promise.race([working, sleep(SETTLE_MS, undefined, { ref: false })]),
+    ])
+  }
+}
+
+async function follow(
+  address: Address,
+  options: LiveOptions,
+  progress: Progress,
+  signal: AbortSignal,
+): Promise<string> {
+  const aborted = new Promise<string>((resolve) => signal.addEventListener('abort', () => resolve('')))
+  for (let beginnings = 1; ; beginnings++) {
+    const target = new Target(Server.at(address))
+    const live = new LiveImport(target, options, progress)
+    try {
+      if (beginnings > 1) await target.mesh.call('FLUSHALL')
+      return withSkipped(await Promise.race([live.run(), aborted]), target)
+    } catch (error) {
+      if (error instanceof RefusesReplicas) options = { ...options, scans: true }
+      else if (!(error instanceof BeginAgain) || beginnings === BEGINNINGS_MAX) throw error
+      const next = options.scans ? 'reads it with SCAN, and the switch will take longer' : 'begins again'
+      progress.say(`Because ${error.message}, the import ${next}.`)
+    } finally {
+      progress.stop()
+      target.mesh.close()
+      await live.close()
+    }
+    await sleep(SETTLE_MS, undefined, { signal })
+  }
+}
+
+function withSkipped(result: string, { skipped }: Target): string {
+  return skipped.names.size === 0 ? result : `${result}\nLeft out: ${skipped}.`
+}
+
+/** The end of the input is no wish: a service has none. */
+function switchWanted(): Promise<void> {
+  const lines = createInterface({ input: process.stdin })
+  return new Promise<void>((resolve) => {
+    lines.once('line', () => resolve())
+    process.once('SIGUSR2', () => resolve())
+  }).finally(() => lines.close())
+}
