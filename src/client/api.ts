@@ -31,6 +31,15 @@ export interface TlsOptions {
   readonly servername?: string | undefined
 }
 
+export interface NearCacheOptions {
+  /** Default: 10,000. */
+  readonly maxKeys?: number | undefined
+  /** Of keys and values. Default: 64 MiB. */
+  readonly maxBytes?: number | undefined
+  /** No value is kept longer. Default: 60,000. */
+  readonly maxAgeMs?: number | undefined
+}
+
 export interface ClientOptions {
   /** Client addresses of some nodes: `host`, `host:port` or `redis://user:password@host:port/database`. */
   readonly seeds: readonly string[]
@@ -50,6 +59,8 @@ export interface ClientOptions {
   readonly direct?: boolean | undefined
   /** True: reads at level `one` go to the owners of their key in turn, not only to its primary. Default: false. */
   readonly useReplicas?: boolean | undefined
+  /** True, or its limits: `get` keeps values in this process, until a node says that they have changed. Default: false. */
+  readonly nearCache?: boolean | NearCacheOptions | undefined
   /** The time for a call with all its retries. Default: 10,000. */
   readonly timeoutMs?: number | undefined
   /** Default: 3,000. */

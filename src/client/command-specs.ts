@@ -32,11 +32,13 @@ export interface Nature {
   readonly isOneKey?: boolean
   /** True for a read that any owner of its keys can answer. */
   readonly suitsReplica?: boolean
+  /** True if the near cache keeps the reply. */
+  readonly isCached?: boolean
 }
 
 /** All calls share the connections, so no call may change their state. */
 const STATEFUL =
-  /^(?:multi|exec|discard|(?:un)?watch|[ps]?(?:un)?subscribe|monitor|select|hello|auth|reset|quit|readonly|readwrite|client\|(?:reply|tracking|maint_notifications)|mesh\|(?:consistency|scope|trace))$/
+  /^(?:multi|exec|discard|(?:un)?watch|[ps]?(?:un)?subscribe|monitor|select|hello|auth|reset|quit|readonly|readwrite|client\|(?:reply|tracking|caching|maint_notifications)|mesh\|(?:consistency|scope|trace))$/
 
 /** Reads that depend on their node: cursors, scripts, the access times of keys, and subcommands such as those of OBJECT. */
 const BOUND_TO_PRIMARY = /scan$|^eval|^fcall|^touch$|\|/

@@ -57,6 +57,8 @@ export class Connection implements ReplyListener {
   #traceparent: string | undefined
   #silentTicks = 0
   #isNodeLeaving = false
+  /** The near cache may have values that only this connection would invalidate. */
+  #hasCached = false
 
   constructor(parts: ConnectionParts) {
     const { endpoint, settings } = parts
@@ -117,6 +119,7 @@ export class Connection implements ReplyListener {
   retire(message = this.#describe('the connection was replaced')): void {
     if (!this.isUsable) return
     this.state = 'retired'
+    this.#endTracking()
     this.#fail(this.#unsent.splice(0), message, false)
     if (this.isIdle) this.close()
   }
@@ -124,6 +127,7 @@ export class Connection implements ReplyListener {
   close(message = CLOSED): void {
     if (this.state === 'closed') return
     this.state = 'closed'
+    this.#endTracking()
     clearInterval(this.#connectTimer)
     this.#socket.destroy()
     this.#parts.onClosed()
@@ -155,10 +159,15 @@ export class Connection implements ReplyListener {
     if (this.state === 'retired' && this.isIdle) this.close()
   }
 
-  onPush([kind]: unknown[]): void {
+  onPush([kind, names]: unknown[]): void {
+    if (String(kind) === 'invalidate' && this.#hasCached) this.#parts.settings.nearCache!.invalidate(names)
     if (String(kind) !== 'MOVING' || !this.isUsable) return
     this.#isNodeLeaving = true
     this.#giveUp(this.#describe('the node is leaving'))
+  }
+
+  #endTracking(): void {
+    if (this.#hasCached) this.#parts.settings.nearCache!.invalidate(null)
   }
 
   #failureOf(request: Request, { message }: ErrorReply): Failure {
@@ -209,6 +218,7 @@ export class Connection implements ReplyListener {
         this.#sent.push(null)
       }
       request.isSent = true
+      this.#hasCached ||= request.isCached
       this.#sent.push(request)
       if (typeof payload === 'string' && text.length + payload.length < WRITE_CHARACTERS) text += payload
       else {
@@ -264,6 +274,7 @@ function handshakeOf({ levels, settings }: ConnectionParts): Words[] {
     password === undefined ? ['HELLO', 3] : ['HELLO', 3, 'AUTH', username, password],
     ...(database === 0 ? [] : [['SELECT', database]]),
     ...(levels === '' ? [] : [['MESH', 'CONSISTENCY', ...levels.split(' ')]]),
+    ...(settings.nearCache === undefined ? [] : [['CLIENT', 'TRACKING', 'ON', 'OPTIN']]),
     // Without UNBLOCK, a leaving node would close the connection under a blocking command, and leave its outcome open.
     ['CLIENT', 'MAINT_NOTIFICATIONS', 'ON', 'MOVING-ENDPOINT-TYPE', 'none', 'UNBLOCK'],
     ['MESH', 'MYID'],

@@ -70,6 +70,19 @@ export class Dispatcher implements RequestListener {
     options: RequestOptions = {},
     wantsBytes = false,
   ): Promise<T> {
+    const { nearCache } = this.#settings
+    const result = this.#submit<T>(commands, nature, options, wantsBytes)
+    if (nearCache === undefined || nature.access === 'read') return result
+    nearCache.onWrite(commands)
+    return result.finally(() => nearCache.onWrite(commands))
+  }
+
+  #submit<T>(
+    commands: readonly Words[],
+    nature: Nature,
+    options: RequestOptions,
+    wantsBytes: boolean,
+  ): Promise<T> {
     return new Promise<T>((resolve, reject) => {
       const settings = this.#settings
       const { consistency, idempotent, timeoutMs } = options
@@ -78,6 +91,7 @@ export class Dispatcher implements RequestListener {
       request.blockMs = nature.blockMs ?? 0
       request.slot = this.ring.slotOf(nature.key)
       request.isOneKey = nature.isOneKey === true
+      request.isCached = nature.isCached === true
       request.levels = consistency === undefined ? settings.levels : levelsOf(consistency)
       request.traceparent = settings.traceparent?.()
       request.wantsBytes = wantsBytes

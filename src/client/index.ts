@@ -2,6 +2,7 @@
  * Client [Adapter]: `createClient`, the SDK for Node.js. Its methods turn values into commands. The dispatcher sends each
  * command to the primary of its key (docs/use/sdk.md).
  */
+
 import type {
   CacheClient,
   ClientNode,
@@ -19,6 +20,8 @@ import { CommandSpecs } from './command-specs.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { allWrites, canFanOut, fanOut } from './fan-out.ts'
 import { valueIn } from './lease.ts'
+import type { NearCache } from './near-cache.ts'
+import { performance } from './real-time.ts'
 import type { Words } from './request.ts'
 import { checkOptions, positive, type Settings, settingsOf } from './settings.ts'
 import { SingleFlight } from './single-flight.ts'
@@ -47,17 +50,21 @@ class MeshClient implements CacheClient {
   readonly #dispatcher: Dispatcher
   readonly #specs: CommandSpecs
   readonly #singleFlight: SingleFlight
+  readonly #nearCache: NearCache | undefined
   #closed: Promise<void> | undefined
 
   constructor(settings: Settings, dispatcher: Dispatcher, specs: CommandSpecs) {
     this.#codec = settings.codec
     this.#dispatcher = dispatcher
     this.#specs = specs
+    this.#nearCache = settings.nearCache
     this.#singleFlight = new SingleFlight(dispatcher, settings)
   }
 
   async get<T>(key: string, options?: ValueOptions): Promise<T | null> {
     const codec = this.#codecOf(options)
+    if (this.#nearCache !== undefined && options?.consistency === undefined && typeof key === 'string')
+      return decoded(codec, await this.#getNear(this.#nearCache, key, options))
     const nature = { access: 'read', key, isOneKey: true, suitsReplica: true } as const
     return decoded(codec, await this.#dispatcher.submit([['GET', key]], nature, options, true))
   }
@@ -141,6 +148,21 @@ class MeshClient implements CacheClient {
   close(): Promise<void> {
     this.#closed ??= this.#singleFlight.close().then(() => this.#dispatcher.close())
     return this.#closed
+  }
+
+  async #getNear(cache: NearCache, key: string, options: ValueOptions | undefined): Promise<Buffer | null> {
+    const known = this.#closed === undefined ? cache.get(key, performance.now()) : undefined
+    if (known !== undefined) return known && Buffer.from(known)
+    const entry = cache.expect(key, performance.now())
+    const nature = { access: 'read', key, isOneKey: true, isCached: true } as const
+    const commands = [
+      ['CLIENT', 'CACHING', 'YES'],
+      ['GET', key],
+    ]
+    const value = await this.#dispatcher.submit<Buffer | null>(commands, nature, options, true)
+    // An invalidation names the bytes of a key, and half of a surrogate pair has none of its own.
+    if (Buffer.from(key).toString() === key) cache.fill(key, entry, value)
+    return value
   }
 
   /** Also checks the options. */

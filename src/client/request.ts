@@ -25,6 +25,8 @@ export class Request {
   traceparent: string | undefined
   wantsBytes = false
   isIdempotent = false
+  /** The near cache keeps its reply. */
+  isCached = false
   /** How long the command may block at the node. Above 0 it needs a connection of its own. */
   blockMs = 0
   dueMs = 0

@@ -1,10 +1,19 @@
 /**
  * Settings [Rule]: checks the options of a client, reads its seeds, and fills in the defaults.
  */
+
 import { LEVELS } from '../session/consistency-level.ts'
-import type { ClientOptions, CommandOptions, SetOptions, TlsOptions, WrapOptions } from './api.ts'
+import type {
+  ClientOptions,
+  CommandOptions,
+  NearCacheOptions,
+  SetOptions,
+  TlsOptions,
+  WrapOptions,
+} from './api.ts'
 import { CacheError } from './cache-error.ts'
 import { codecOf } from './codecs.ts'
+import { NearCache } from './near-cache.ts'
 import type { Connect } from './sockets.ts'
 
 const DEFAULT_PORT = 6379
@@ -14,7 +23,7 @@ const DELAY_MS_MAX = 2 ** 31 - 1
 const CLIENT_OPTIONS = new Set<keyof ClientOptions>([
   ...(['seeds', 'username', 'password', 'database', 'codec', 'consistency', 'direct'] as const),
   ...(['timeoutMs', 'connectTimeoutMs', 'refreshMs', 'traceparent', 'onError'] as const),
-  ...(['maxPending', 'maxPendingBytes', 'maxBlocking', 'tls', 'useReplicas'] as const),
+  ...(['maxPending', 'maxPendingBytes', 'maxBlocking', 'tls', 'useReplicas', 'nearCache'] as const),
 ])
 /** One list for all methods, so that an application can give the same object to several of them. */
 const CALL_OPTIONS = new Set<keyof (CommandOptions & SetOptions & WrapOptions)>([
@@ -22,6 +31,7 @@ const CALL_OPTIONS = new Set<keyof (CommandOptions & SetOptions & WrapOptions)>(
   ...(['ttlMs', 'onlyIf', 'staleMs', 'leaseMs', 'waitMs'] as const),
 ])
 const TLS_OPTIONS = new Set<keyof TlsOptions>(['ca', 'cert', 'key', 'passphrase', 'servername'])
+const NEAR_CACHE_OPTIONS = new Set<keyof NearCacheOptions>(['maxKeys', 'maxBytes', 'maxAgeMs'])
 const LEVEL_OPTIONS = new Set(['read', 'write'])
 
 export interface Endpoint {
@@ -64,6 +74,7 @@ export function settingsOf(options: ClientOptions) {
     levels: levelsOf(options.consistency),
     isDirect: options.direct ?? true,
     usesReplicas: options.useReplicas === true && options.direct !== false,
+    nearCache: nearCacheOf(options.nearCache ?? false),
     timeoutMs: delay('timeoutMs', options.timeoutMs ?? 10_000),
     connectTimeoutMs: delay('connectTimeoutMs', options.connectTimeoutMs ?? 3000),
     refreshMs: delay('refreshMs', options.refreshMs ?? 5000),
@@ -73,6 +84,17 @@ export function settingsOf(options: ClientOptions) {
     traceparent: options.traceparent,
     onError: options.onError ?? (() => {}),
   }
+}
+
+function nearCacheOf(given: boolean | NearCacheOptions): NearCache | undefined {
+  if (given === false) return undefined
+  const options = given === true ? {} : given
+  checkOptions(options, NEAR_CACHE_OPTIONS)
+  return new NearCache({
+    maxKeys: positive('maxKeys', options.maxKeys ?? 10_000),
+    maxBytes: positive('maxBytes', options.maxBytes ?? 64 * 2 ** 20),
+    maxAgeMs: positive('maxAgeMs', options.maxAgeMs ?? 60_000),
+  })
 }
 
 /** Other libraries take `set(key, value, 60)` or `{ ttl: 60 }`. If that were ignored, the value would never expire. */

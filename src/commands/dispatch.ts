@@ -20,6 +20,7 @@ import { OUT_OF_MEMORY } from './arguments.ts'
 import { ALLOW_BUSY, DENYOOM, MAY_REPLICATE, NO_AUTH, NO_MULTI, PUBSUB, READONLY, WRITE } from './command.ts'
 import type { CommandRow } from './command-row.ts'
 import type { CommandTable } from './command-table.ts'
+import { endCaching, trackForwarded } from './connection/client-tracking.ts'
 import type { Executor } from './execute.ts'
 import { lacksReplicas, NO_REPLICAS } from './min-replicas.ts'
 import { needsWriteQuorum } from './scripting/script-lookup.ts'
@@ -84,6 +85,7 @@ export class Dispatch {
       else this.#run(session, row, args)
     }
     if (session.replyMode !== 'on') this.#mute(session, row, before)
+    if (session.tracker !== null) endCaching(session, row)
   }
 
   /**
@@ -280,6 +282,7 @@ export class Dispatch {
     const { monitors, statistics } = this.#node
     if (router.hasTakenOver(session, length)) {
       statistics.calls[row.number]!++
+      if (session.tracker !== null) trackForwarded(this.#executor.call, session, row, args, transaction)
       if (monitors.isWatched) this.#show(session, row, args, transaction)
     } else if (writer.length > length && writer.bytes[length] === ERROR_MARK) {
       statistics.rejectedCalls[row.number]!++

@@ -15,6 +15,7 @@ import { refusalOf } from './acl/permissions.ts'
 import type { Call } from './call.ts'
 import { ADMIN, MAY_WRITE, SKIP_MONITOR, SKIP_SLOWLOG } from './command.ts'
 import type { CommandRow } from './command-row.ts'
+import { trackRead } from './connection/client-tracking.ts'
 import { removeExpiredFieldsOf } from './hashes/expired-fields.ts'
 import { ReplyLimit } from './reply-limit.ts'
 
@@ -114,6 +115,8 @@ export class Executor {
     call.isBlocked = false
     const isInner = this.#depth > 0 || session.caller !== null
     if (call.space.fieldExpiries !== null) this.#expireFields(row, args, isInner)
+    const { tracking } = this.#node
+    if (tracking.isOn) tracking.writer = session.caller ?? session
     if (row.mayJoinSlots || isInner) this.#node.guard?.onCommand(session, row, args, isInner)
     try {
       if (row.isTimedInRuns && this.#depth === 0 && this.#isSmall(args)) this.#executeInRun(call, row, args)
@@ -128,7 +131,13 @@ export class Executor {
       if (!this.replyLimit.takes(error, before)) throw error
     }
     if (writer.length > before && writer.bytes[before] === ERROR_MARK) this.#countError(row, session, before)
+    if (tracking.isOn) this.#track(session.caller ?? session, row, args)
     return !call.isBlocked
+  }
+
+  #track(client: Session, row: CommandRow, args: Args): void {
+    this.#node.tracking.writer = null
+    if (client.tracker !== null) trackRead(this.call, client, row, args)
   }
 
   /** As with keys that expire, the reply to a request does not wait until other owners have heard of it. */

@@ -9,6 +9,7 @@
  * A replayed effect sends no reply and no keyspace event, changes no statistics and wakes no blocked client. Only
  * clients that WATCH the key are told.
  */
+
 import { Args } from '../../resp/index.ts'
 import type { NodeState } from '../session/node-state.ts'
 import { ownSession } from '../session/own-session.ts'
@@ -39,6 +40,7 @@ import { buildTakenTombstone } from '../store/taken-entry.ts'
 import { Call } from './call.ts'
 import { DENYOOM, WRITE } from './command.ts'
 import type { CommandTable } from './command-table.ts'
+import { isServed } from './keys/served-slots.ts'
 
 export type ReplayOutcome = 'applied' | 'base-mismatch' | 'broken'
 
@@ -102,6 +104,9 @@ export class Replay {
     this.#call.collectionBytesMax = Number.POSITIVE_INFINITY
     const touch = (database: number, ref: number): void => {
       if (node.watches.keyCount !== 0) node.watches.onEntryTouched(database, ref)
+      // Repair may change a key at its primary.
+      if (node.tracking.isOn && isServed(node.servedSlots, node.space.slotOfRef(ref)))
+        node.tracking.onEntryChanged(ref, false)
     }
     this.#watchObserver = { onCreated: null, onChanged: touch, onRemoved: touch }
   }

@@ -31,6 +31,7 @@ import { Verbs } from '../transport/verb-handlers.ts'
 import type { Wires } from '../transport/wires.ts'
 import { type BusyPort, MeshBusy } from './busy.ts'
 import { MeshCatalogs } from './catalogs.ts'
+import { ChangedKeys } from './changed-keys.ts'
 import { MeshDatagrams } from './datagrams.ts'
 import { MeshDirectives } from './directives.ts'
 import { EdgeLinks } from './edge/edge-links.ts'
@@ -93,6 +94,7 @@ export class MeshNode implements MeshParts {
   readonly signatures: UsedSignatures
   readonly scripts: MeshScripts
   readonly replicaWaits: ReplicaWaits
+  readonly changedKeys: ChangedKeys
   readonly eventLog: MeshEventLog
   readonly management: Management
   readonly udpProbes: UdpProbes
@@ -156,6 +158,7 @@ export class MeshNode implements MeshParts {
     this.signatures = new UsedSignatures(wallMs, this)
     this.scripts = new MeshScripts(this, context)
     this.replicaWaits = new ReplicaWaits(this)
+    this.changedKeys = new ChangedKeys(this)
     this.eventLog = new MeshEventLog(this)
     this.udpProbes = new UdpProbes(this, { sendDatagram: this.datagrams.send })
     this.management = new Management(node.state, this, ports)
@@ -174,6 +177,7 @@ export class MeshNode implements MeshParts {
     eviction.elsewhere = this.eviction
     scripting.peers = this.scripts
     state.replicas = this.replicaWaits
+    state.tracking.peers = this.changedKeys
     state.clients.idBase = Number.parseInt(state.runId.slice(0, 12), 16)
     state.slowLog.offsetUs = state.clients.idBase % 1000
     state.directivePeers = this.directives
@@ -274,6 +278,7 @@ export class MeshNode implements MeshParts {
     this.routing.requests.flush()
     this.routing.waits.served.flush()
     this.replication.flush()
+    this.changedKeys.flush()
     this.pubsub.flush()
     this.replication.leases.flushDeferred()
     this.pool.flush()
@@ -307,6 +312,7 @@ export class MeshNode implements MeshParts {
     this.placing.onTick(nowMs)
     this.otherMeshes.onTick(nowMs)
     this.pubsub.onTick(nowMs)
+    this.changedKeys.onTick(nowMs)
     this.observers.counts.onTick()
     this.scripts.onTick(nowMs)
     this.eventLog.onTick(nowMs)
@@ -372,6 +378,7 @@ export class MeshNode implements MeshParts {
     this.replication.forgetMesh()
     state.watches.onClearing(ALL_DATABASES)
     state.waiters.onClearing()
+    state.tracking.onGap()
     space.clear(ALL_DATABASES)
     this.tombstones.clear()
     this.routing.scatterGather.databases.order.forgetMesh()
@@ -398,6 +405,7 @@ export class MeshNode implements MeshParts {
     if (this.roles.counters.changes !== changes) {
       this.forwards.order.onPrimariesChanged()
       this.replicaWaits.onPrimariesChanged()
+      this.changedKeys.onPrimariesChanged()
     }
     if (isAdopted) {
       this.batches.onGroups(this.roles.groups, this.roles.groupOf)

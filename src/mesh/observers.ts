@@ -57,6 +57,10 @@ export class MeshObservers implements OtherNodes {
     })
   }
 
+  get linkedIds(): string[] {
+    return [...this.#linked.keys()]
+  }
+
   onLinkUp(peerId: string, isEdge: boolean): void {
     this.#linked.set(peerId, isEdge)
     this.counts.onLinkUp(peerId, isEdge)
@@ -79,7 +83,7 @@ export class MeshObservers implements OtherNodes {
     // Earlier requests of a pipeline must reach their primary before this one does.
     this.counts.flush()
     this.#parts.forwards.flush()
-    this.#request([...this.#linked.keys()], writer.end(), protocol === 3, WAIT_MS, done)
+    this.#request(this.linkedIds, writer.end(), protocol === 3, WAIT_MS, done)
   }
 
   nameClient({ clientNumber, connection }: Session, entry: SlowLogEntry): void {

@@ -67,11 +67,13 @@ export function isAwaited({ batches, forwards, routing }: MeshParts): boolean {
 export function roleEvents(mesh: MeshParts): RoleEvents {
   return {
     onRecovering: (slots) => {
+      mesh.node.state.tracking.onGap()
       mesh.replication.leases.revokeAll()
       mesh.replication.recovery.onRecovering(slots)
       mesh.routing.waits.onSlots(slots)
     },
     onLost: (slots) => {
+      mesh.node.state.tracking.onGap()
       mesh.replication.leases.revokeAll()
       mesh.replication.recovery.onLost(slots)
       mesh.routing.release(slots)

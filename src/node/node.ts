@@ -213,6 +213,7 @@ export class Node {
     else if (state.pausedUntilMs === 0 && state.clients.heldCount !== 0) this.dispatch.endPause()
     state.waiters.onTick(nowMs)
     if (state.waiters.readyCount !== 0) this.dispatch.serveWaiters()
+    if (state.tracking.isOn) state.tracking.flush()
     state.log.onTick()
     state.channels.slow.onTick(state.ports.monotonicUs() / 1000)
     this.idleMemory.onCycle(state.ports.monotonicUs() / 1000)
@@ -276,15 +277,18 @@ export class Node {
 
   #observeKeys(): void {
     const { space, state } = this
-    const { watches, waiters } = state
+    const { tracking, watches, waiters } = state
     space.observer = {
       onCreated: null,
       onChanged(database, ref) {
         if (watches.keyCount !== 0) watches.onEntryTouched(database, ref)
+        if (tracking.isOn) tracking.onEntryChanged(ref, true)
         if (waiters.count !== 0) waiters.onKeyChanged(database, ref, space.entries.typeOf(ref))
       },
       onRemoved: (database, ref, reason) => {
         if (watches.keyCount !== 0) watches.onEntryTouched(database, ref)
+        if (tracking.isOn && isServed(state.servedSlots, space.slotOfRef(ref)))
+          tracking.onEntryChanged(ref, reason === 'command')
         if (reason !== 'moved') waiters.onKeyRemoved(database, ref)
         if (reason === 'command' || reason === 'moved' || state.notifyFlags === 0) return
         // If a key expires or is evicted, only its primary publishes the event, not every owner of a copy.
@@ -345,6 +349,8 @@ class ClientConversation implements Conversation {
     this.#ahead.forget()
     this.#state.router?.onTurnEnd(this.#session)
     this.#timer.onTurnEnd(this.#executor.firstUs, this.#executor.lastUs)
+    const { scripting, tracking } = this.#state
+    if (tracking.isOn && scripting.long === null) tracking.flush()
   }
 
   onAhead(scan: RequestScan): void {
@@ -368,6 +374,7 @@ class ClientConversation implements Conversation {
     state.watches.unwatch(session)
     state.waiters.forget(session)
     state.monitors.remove(session)
+    state.tracking.end(session)
     state.router?.forget(session)
   }
 }

@@ -50,6 +50,12 @@ const SETTINGS: readonly Setting[] = [
         config.number('min-replicas-max-lag') === 0 ? 0 : config.number('min-replicas-to-write')
     },
   },
+  {
+    directives: ['tracking-table-max-keys'],
+    apply: ({ state }, config) => {
+      state.tracking.keysMax = config.number('tracking-table-max-keys')
+    },
+  },
   { directives: ['import-until'], apply: (node) => node.lookAtImport(node.state.ports.wallMs()) },
   {
     directives: ['tracing-sample-every'],

@@ -363,10 +363,11 @@ export class Router implements RequestRouter {
     if ((row.flags & PUBSUB) !== 0) return this.#admitChannels(session, row, args)
     if (role === SERVING) return this.#admitServed(session, row, args, slot)
     if (session.isReadonly && (row.flags & READONLY) !== 0 && !session.isProxied) {
-      // Effects wake no client, so a read that may wait goes to the primary.
+      // Effects wake no client, so a read that may wait goes to the primary. So does one that the client caches.
       const { call, copies, space } = this.#parts
       const isHere =
         roles.owns(slot) &&
+        session.tracker === null &&
         !row.mayWait(args) &&
         !hasExpiredFields(call, space.databaseMap[session.database]!, row, args)
       if (isHere && (!isRelated || copies.admitRead(slot))) return true

@@ -48,7 +48,7 @@ export function clientLine(session: Session, nowMs: number): string {
     `argv-mem=0 multi-mem=${transactionBytes} rbs=${writer.bytes.length} rbp=${writer.length}`,
     `obl=${writer.length} oll=${waitingBytes === 0 ? 0 : 1} omem=${waitingBytes} tot-mem=${totalBytes}`,
     `events=${waitingBytes === 0 ? 'r' : 'rw'} cmd=${session.lastCommand} user=${session.user.name}`,
-    `redir=-1 resp=${session.protocol}`,
+    `redir=${session.tracker?.redirectId ?? -1} resp=${session.protocol}`,
   ].join(' ')
 }
 
@@ -63,6 +63,9 @@ function flagsOf(session: Session): string {
   if (session.subscriptions !== null) flags += 'P'
   if (session.transaction !== null) flags += 'x'
   if (session.isBlocked) flags += 'b'
+  if (session.tracker !== null) flags += 't'
+  if (session.tracker?.isRedirectBroken) flags += 'R'
+  if (session.tracker?.prefixes.size) flags += 'B'
   if (session.watches?.isTouched === true) flags += 'd'
   if (session.isClosing) flags += 'c'
   if (session.isReadonly) flags += 'r'

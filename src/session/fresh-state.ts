@@ -29,6 +29,7 @@ import type { NodePorts, NodeState } from './node-state.ts'
 import type { Scripting } from './scripting.ts'
 import { SlowLog } from './slow-log.ts'
 import { Statistics } from './statistics.ts'
+import { Tracking } from './tracking.ts'
 import { Waiters } from './waiters.ts'
 import { Watches } from './watches.ts'
 
@@ -55,7 +56,7 @@ export function freshState(
   expiry: ExpiryCycle,
   defragmentation: Defragmentation,
 ): NodeState {
-  const clients = new Clients()
+  const [clients, channels] = [new Clients(), new Channels()]
   const state: NodeState = {
     config,
     log,
@@ -72,7 +73,7 @@ export function freshState(
     scripting: freshScripting(ports, log),
     pause: new Pause(),
     spans: freshSpans(config, log, ports, runId),
-    channels: new Channels(),
+    channels,
     clients,
     users: new Users(config, commands, (path) => ports.readFile(path)),
     authenticator: null,
@@ -80,6 +81,7 @@ export function freshState(
     handoff: new ClientHandoff(clients, () => state.mesh, ports),
     waiters: new Waiters(space),
     watches: new Watches(space),
+    tracking: new Tracking(space, clients, channels),
     monitors: new Monitors((line) => state.relay?.show(line)),
     slowLog: new SlowLog(),
     latency: new LatencyMonitor(),

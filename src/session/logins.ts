@@ -95,5 +95,6 @@ export function disconnect(node: NodeState, session: Session, getsReply: boolean
   node.watches.unwatch(session)
   node.monitors.remove(session)
   node.waiters.forget(session)
+  node.tracking.end(session)
   session.connection.destroy('killed')
 }

@@ -31,6 +31,7 @@ import type { Scripting } from './scripting.ts'
 import type { Session } from './session.ts'
 import type { SlowLog } from './slow-log.ts'
 import type { Statistics } from './statistics.ts'
+import type { Tracking } from './tracking.ts'
 import type { Waiters } from './waiters.ts'
 import type { Watches } from './watches.ts'
 
@@ -131,6 +132,7 @@ export interface NodeState {
   readonly handoff: ClientHandoff
   readonly waiters: Waiters
   readonly watches: Watches
+  readonly tracking: Tracking
   readonly monitors: Monitors
   readonly slowLog: SlowLog
   readonly latency: LatencyMonitor

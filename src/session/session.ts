@@ -140,6 +140,10 @@ export class Session {
   transaction: Transaction | null = null
   watches: WatchList | null = null
   subscriptions: Subscriptions | null = null
+  /** CLIENT TRACKING; null: it is off. */
+  tracker: Tracker | null = null
+  /** The invalidation messages among its unread output take at most so many bytes. */
+  invalidationBytes = 0
   /** MESH TRACE: the parent of the spans of the following requests. */
   traceparent: Traceparent | null = null
   tracer: SessionTracer | null = null
@@ -172,6 +176,25 @@ export class Subscriptions {
 
   get count(): number {
     return this.channel.size + this.pattern.size + this.shard.size
+  }
+}
+
+/** What a client has chosen with CLIENT TRACKING. tracking.ts holds its keys. */
+export class Tracker {
+  mode: 'all' | 'optin' | 'optout' = 'all'
+  /** CLIENT CACHING has made an exception of the next request. */
+  isOpted = false
+  /** NOLOOP. */
+  skipsOwn = false
+  /** Not empty with BCAST. */
+  readonly prefixes = new Set<string>()
+  /** The public id of the client that gets the messages (0: this one), and its node if that is another one. */
+  redirectId = 0
+  redirectPeerId: string | undefined
+  isRedirectBroken = false
+
+  get notesReads(): boolean {
+    return this.prefixes.size === 0 && (this.mode === 'all' || this.isOpted === (this.mode === 'optin'))
   }
 }
 

@@ -208,6 +208,26 @@ export const verbs = {
     answer: { fields: [isU32], bodyBytesMax: 0 },
   },
   /** From there to a replica: fingerprint. The reply follows an acknowledgement, and says whether all its copies are complete. */
+  /** The number of a subscription, and whether it begins. The reply says whether there was a gap (mesh/changed-keys.ts). */
+  changedKeys: {
+    number: 62,
+    name: 'changed-keys',
+    isForEdgeKeys: true,
+    isPausable: true,
+    isRoutine: true,
+    fields: [isCount, isFlag],
+    bodyBytesMax: 0,
+    answer: { fields: [isFlag], bodyBytesMax },
+  },
+  /** Messages for the client with this public id. The reply says whether the node has that client. */
+  invalidate: {
+    number: 63,
+    name: 'invalidate',
+    isPausable: true,
+    fields: [isCount],
+    bodyBytesMax,
+    answer: { fields: [isFlag], bodyBytesMax: 0 },
+  },
   isComplete: {
     number: 59,
     name: 'is-complete',

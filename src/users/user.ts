@@ -3,7 +3,7 @@
  * new rules make a new one. Its text is the form in which it is stored, sent to other nodes and shown by ACL LIST.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
-import { type CommandNames, Selector, SYNTAX } from './selector.ts'
+import { type CommandNames, READS, Selector, SYNTAX } from './selector.ts'
 
 export const DEFAULT_USER = 'default'
 
@@ -178,6 +178,12 @@ export function mayHear(user: User, channel: string, isPattern: boolean): boolea
   const bytes = Buffer.from(channel, 'latin1')
   const isAllowed = user.selectors.some((one) => one.allowsChannel(bytes, 0, bytes.length, isPattern))
   return isAllowed && (user.bound === null || mayHear(user.bound, channel, isPattern))
+}
+
+export function mayReadKey(user: User, key: Uint8Array): boolean {
+  if (user.isUnrestricted) return true
+  const isAllowed = user.selectors.some((one) => one.allowsKey(key, 0, key.length, READS))
+  return isAllowed && (user.bound === null || mayReadKey(user.bound, key))
 }
 
 function hashOf(bytes: Uint8Array): Buffer {

@@ -138,7 +138,10 @@ class DataRun {
 
   #chaos(): void {
     this.#requestAt(this.mesh.up.slice(0, 1), 'writer', this.#workload.firstRequests)
-    this.#workload.watch?.(this.mesh)
+    this.#workload.watch?.(
+      this.mesh,
+      this.#edges.nodes.map(({ address }) => address),
+    )
     this.#addClients()
     const troubles = this.#makeTroubles()
     this.#troubles = troubles

@@ -5,7 +5,7 @@
  *   npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]
  *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--together] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]
  *   npm run sim -- data --operator --chaos 40 [the options of data]
- *   npm run sim -- bank|switches|forgetting|leases [the options of data]
+ *   npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]
  *   npm run sim -- progress [--from 1] [--seeds 1]
  *
  * Each measurement runs in a separate process, so that it does not pay for the garbage of others and a mesh of
@@ -31,6 +31,7 @@ import {
 import { type ProgressReport, runHotKey, runJoin } from './progress.ts'
 import { isScenario, scenarioOf, staged } from './scenarios.ts'
 import { isSimulatedStrategy } from './strategies.ts'
+import { runTracking } from './tracking.ts'
 import { isTroubleKind, LASTING } from './troubles.ts'
 
 /** Memory for 5,000 members that each keep a list of 5,000. */
@@ -255,6 +256,7 @@ else if (what === 'bank') runDataMany(args, runBank)
 else if (what === 'switches') runDataMany(args, runSwitchingBank)
 else if (what === 'forgetting') runDataMany(args, runForgetting)
 else if (what === 'leases') runDataMany(args, runLeases)
+else if (what === 'tracking') runDataMany(args, runTracking)
 else if (what === 'progress') runProgressMany(args)
 else if (what === 'measure') {
   const [name, ...figures] = args
@@ -265,7 +267,7 @@ else if (what === 'measure') {
     'npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]\n' +
       'npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]\n' +
       '                      [--scenario swizzle-clog] [--together] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
-      'npm run sim -- bank|switches|forgetting|leases [the options of data]\n' +
+      'npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]\n' +
       'npm run sim -- progress [--from 1] [--seeds 1]',
   )
   process.exitCode = 1

@@ -23,7 +23,7 @@ export interface Workload {
   /** Each owner purges tombstones in its own time, so only their entries must become equal. */
   readonly purgesTombstones?: boolean
   /** Called when the troubles begin. */
-  watch?(mesh: DataMesh): void
+  watch?(mesh: DataMesh, edgeAddresses: readonly string[]): void
   onTroublesOver?(mesh: DataMesh): void
   judge(history: readonly Operation[]): { violations: readonly string[]; undecided: readonly string[] }
 }

@@ -48,6 +48,7 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['operator', 'data --operator --chaos 40', 7, 140],
   ['forgetting', 'forgetting', 2, 60],
   ['leases', 'leases', 20, 400],
+  ['tracking', 'tracking', 10, 200],
   ['edges', 'data --edges 4', 4, 60],
 ]
 

@@ -13,6 +13,7 @@ import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { misusedSubcommand, writeHelp } from '../help-lines.ts'
 import { addUp, isAtAllNodes, runAtOtherNodes } from '../mesh-scope.ts'
+import { trackingSubcommands } from './client-tracking.ts'
 
 /** As in Redis, a pause whose end overflows int64 milliseconds ends at once. */
 const LAST_MS = 2 ** 63
@@ -164,6 +165,10 @@ function unpause(call: Call): void {
 
 function help(call: Call): void {
   writeHelp(call.reply, 'CLIENT', [
+    'CACHING (YES|NO)',
+    '    Enable/disable tracking of the keys for next command in OPTIN/OPTOUT modes.',
+    'GETREDIR',
+    '    Return the client ID we are redirecting to when tracking is enabled.',
     'GETNAME',
     '    Return the name of the current connection.',
     'ID',
@@ -202,6 +207,11 @@ function help(call: Call): void {
     '    * LIB-VER: the client lib version.',
     'UNBLOCK <clientid> [TIMEOUT|ERROR]',
     '    Unblock the specified blocked client.',
+    'TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [...]]',
+    '         [OPTIN] [OPTOUT] [NOLOOP]',
+    '    Control server assisted client side caching.',
+    'TRACKINGINFO',
+    '    Report tracking status for the current connection.',
     'MAINT_NOTIFICATIONS (ON|OFF) [MOVING-ENDPOINT-TYPE <type>] [UNBLOCK]',
     '    Get a notification with another node when this node is about to leave (RESP3).',
     'NO-EVICT (ON|OFF)',
@@ -393,6 +403,7 @@ const OTHERS = ADMIN | OWN
 const PER_CLIENT = 'O(N) where N is the number of client connections'
 
 const subcommands: readonly Command[] = [
+  ...trackingSubcommands,
   {
     name: 'id',
     arity: 2,

@@ -142,6 +142,7 @@ function reset(call: Call): void {
   node.monitors.remove(session)
   dropTransaction(call)
   node.channels.forget(session)
+  node.tracking.end(session)
   session.database = 0
   session.writer.protocol = 2
   beginLogin(node, session)

@@ -46,6 +46,7 @@ function flush(call: Call, logical: number, physical: number): void {
   if (node.router !== null && call.effects.isOn) return removeEach(call, physical)
   node.watches.onClearing(logical)
   node.waiters.onClearing()
+  node.tracking.onGap()
   space.clear(physical)
   call.reply.ok()
 }
@@ -131,6 +132,7 @@ function swap(call: Call): void {
     if (node.router !== null) return swapEach(call, space.databaseMap[first]!, space.databaseMap[second]!)
     space.swapDatabases(first, second)
     node.watches.onSwapped(first, second)
+    node.tracking.onGap()
     node.waiters.onDatabasesSwapped(space.databaseMap[first]!, space.databaseMap[second]!)
   }
   call.reply.ok()

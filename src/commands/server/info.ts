@@ -137,7 +137,7 @@ function clients({ node }: Call): string[] {
     `client_recent_max_output_buffer:${figures.outputBytesMax}`,
     `blocked_clients:${figures.blocked}`,
     `pubsub_clients:${figures.subscribed}`,
-    'tracking_clients:0',
+    `tracking_clients:${node.tracking.sessions.size}`,
     'clients_in_timeout_table:0',
   ]
 }
@@ -301,9 +301,9 @@ function keyFigures({ node, space }: Call): string[] {
     'active_defrag_key_misses:0',
     `total_active_defrag_time:${Math.floor((totalUs + defragmentation.currentUs) / 1000)}`,
     `current_active_defrag_time:${Math.floor(defragmentation.currentUs / 1000)}`,
-    'tracking_total_keys:0',
-    'tracking_total_items:0',
-    'tracking_total_prefixes:0',
+    `tracking_total_keys:${node.tracking.keys.size}`,
+    `tracking_total_items:${node.tracking.readerCount}`,
+    `tracking_total_prefixes:${node.tracking.prefixes.size}`,
   ]
 }
 

@@ -37,7 +37,7 @@ const READ_LEVEL_SHIFT = 4
 const IS_HTTP = 64
 const CLIENT_SHIFT = 7
 /** Two clients may get the same number: their requests then run in one common order, which is harmless. */
-const CLIENTS = 2 ** 24
+export const CLIENTS = 2 ** 24
 
 const LEVELS: readonly Level[] = ['one', 'quorum', 'all']
 

@@ -222,6 +222,7 @@ export class FlushAndSwap {
     const nowMs = this.#parts.clock.wallMs()
     if (version === 0 || version > this.#markOf(database)) {
       node.waiters.onClearing()
+      node.tracking.onGap()
       node.watches.onClearing(database === ALL_DATABASES ? ALL_DATABASES : space.logicalDatabase(database))
       space.nowMs = nowMs
       batches.flush()
@@ -401,8 +402,9 @@ class DatabaseOrder {
   }
 
   #swapHere(first: number, second: number): void {
-    const { space, waiters, watches } = this.#node
+    const { space, tracking, waiters, watches } = this.#node
     space.swapDatabases(first, second)
+    tracking.onGap()
     this.#known.set(space.databaseMap)
     watches.onSwapped(first, second)
     waiters.onDatabasesSwapped(space.databaseMap[first]!, space.databaseMap[second]!)

@@ -139,8 +139,8 @@ export class Transactions {
     const { hasStaying } = queued
     new ForwardedTransaction(this.#parts, session, transaction, slot, queued)
     this.#drop(session)
-    // Dispatch shows the queue to monitors when the router has taken it.
-    if (!hasStaying && !node.monitors.isWatched) recycleTransaction(transaction)
+    // Dispatch shows the queue to monitors, and tracks its keys, when the router has taken it.
+    if (!hasStaying && !node.monitors.isWatched && session.tracker === null) recycleTransaction(transaction)
     return false
   }
 

@@ -1,0 +1,230 @@
+/** Client tracking [Table]: the sub-commands of CLIENT for caches in clients, and which keys of a request count (session/tracking.ts). */
+import type { Args } from '../../../resp/index.ts'
+import type { Session, Tracker } from '../../session/session.ts'
+import type { Transaction } from '../../session/transaction.ts'
+import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
+import type { Call } from '../call.ts'
+import { type Command, LOADING, NOSCRIPT, READONLY, STALE } from '../command.ts'
+import type { CommandRow } from '../command-row.ts'
+
+/** Each change of a key is looked up once for each length that some prefix has. */
+export const PREFIXES_MAX = 1024
+export const PREFIX_BYTES_MAX = 1024
+const TOO_MANY = `ERR a client can have ${PREFIXES_MAX} prefixes of ${PREFIX_BYTES_MAX} bytes at most`
+const NO_TARGET = 'ERR The client ID you want redirect to does not exist'
+const REENABLE = 'before disabling tracking for this client, and then re-enabling it with a different mode.'
+const SWITCHES = ['BCAST', 'OPTIN', 'OPTOUT', 'NOLOOP'] as const
+
+interface Options {
+  readonly switches: Set<(typeof SWITCHES)[number]>
+  readonly prefixes: string[]
+  redirectId: number | undefined
+}
+
+const positions: number[] = []
+
+/** The request has run here, for a client that tracks keys. */
+export function trackRead(call: Call, session: Session, row: CommandRow, args: Args): void {
+  if ((row.flags & READONLY) === 0 || row.script !== undefined || !session.tracker!.notesReads) return
+  row.keysOf(call, args, positions)
+  for (const at of positions) call.node.tracking.onRead(session, args.text(at))
+}
+
+/** The request runs at another node. It is not known here which keys a script reads or writes, so all that it names count. */
+export function trackForwarded(
+  call: Call,
+  session: Session,
+  row: CommandRow,
+  args: Args,
+  transaction: Transaction | null,
+): void {
+  if (row.name === 'exec' && transaction !== null) {
+    transaction.rewind()
+    for (let queued = transaction.next(); queued !== undefined; queued = transaction.next())
+      trackForwarded(call, session, queued.row as CommandRow, queued.args, null)
+    return transaction.rewind()
+  }
+  const { tracking } = call.node
+  const isRead = ((row.flags & READONLY) !== 0 || row.script !== undefined) && session.tracker!.notesReads
+  row.keysOf(call, args, positions)
+  for (const at of positions) {
+    if (row.mayWrite(args)) tracking.onForwardedWrite(session, args.text(at))
+    if (isRead) tracking.onRead(session, args.text(at))
+  }
+}
+
+/** CLIENT CACHING holds for the next request or transaction. If that has to wait, its keys are rather noted than not. */
+export function endCaching({ isBlocked, tracker, transaction }: Session, row: CommandRow | null): void {
+  if (transaction === null && row?.fullName !== 'client|caching')
+    tracker!.isOpted &&= isBlocked && tracker!.mode === 'optin'
+}
+
+function tracking(call: Call): void {
+  const { args, node, reply, session } = call
+  const options = readOptions(call)
+  if (typeof options === 'string') return reply.error(options)
+  const { redirectId } = options
+  const { peers } = node.tracking
+  const mayWait = peers !== null && call.mayBlock && session.replyMode === 'on'
+  const isElsewhere = redirectId !== undefined && node.clients.withPublicId(redirectId) === undefined
+  const isOn = args.is(2, 'ON')
+  if (isElsewhere && !(mayWait && isOn && node.others !== null && redirectId > 0 && redirectId < 2 ** 53))
+    return reply.error(NO_TARGET)
+  const refusal = isOn ? refusalOf(session.tracker, options) : args.is(2, 'OFF') ? undefined : SYNTAX_ERROR
+  if (refusal !== undefined) return reply.error(refusal)
+  if (isOn && mayWait) return beginInMesh(call, options, isElsewhere)
+  if (isOn) begin(call, session, options, undefined)
+  else node.tracking.end(session)
+  if (isOn) peers?.subscribe(() => {})
+  reply.ok()
+}
+
+/** The reply promises that each later write is noticed. Without the wait, the first message would invalidate all keys. */
+function beginInMesh(call: Call, options: Options, isElsewhere: boolean): void {
+  const { node, session } = call
+  const { connection } = session
+  const peers = node.tracking.peers!
+  const place = connection.reserveReply()
+  const finish = (peerId?: string): void => {
+    const isFound = !isElsewhere || peerId !== undefined
+    if (isFound && node.clients.get(session.id) === session) begin(call, session, options, peerId)
+    connection.fillReply(place, Buffer.from(isFound ? '+OK\r\n' : `-${NO_TARGET}\r\n`))
+    connection.release()
+  }
+  connection.hold()
+  if (isElsewhere) peers.findClient(options.redirectId!, (peerId) => peers.subscribe(() => finish(peerId)))
+  else peers.subscribe(finish)
+}
+
+function begin({ node }: Call, session: Session, options: Options, peerId: string | undefined): void {
+  const { prefixes, redirectId, switches } = options
+  const tracker = node.tracking.begin(
+    session,
+    switches.has('BCAST') && prefixes.length === 0 ? [''] : prefixes,
+  )
+  tracker.mode = switches.has('OPTIN') ? 'optin' : switches.has('OPTOUT') ? 'optout' : 'all'
+  tracker.skipsOwn = switches.has('NOLOOP')
+  tracker.redirectId = redirectId ?? 0
+  tracker.redirectPeerId = peerId
+  tracker.isRedirectBroken = false
+}
+
+function readOptions(call: Call): Options | string {
+  const { args } = call
+  const options: Options = { switches: new Set(), prefixes: [], redirectId: undefined }
+  for (let i = 3; i < args.count; i++) {
+    const word = SWITCHES.find((one) => args.is(i, one))
+    if (word !== undefined) options.switches.add(word)
+    else if (i + 1 === args.count) return SYNTAX_ERROR
+    else if (args.is(i, 'PREFIX')) {
+      if (args.length(++i) > PREFIX_BYTES_MAX || options.prefixes.push(args.text(i)) > PREFIXES_MAX)
+        return TOO_MANY
+    } else if (!args.is(i, 'REDIRECT')) return SYNTAX_ERROR
+    else if (options.redirectId !== undefined)
+      return 'ERR A client can only redirect to a single other client'
+    else if (Number.isNaN((options.redirectId = call.integer(++i)))) return NOT_AN_INTEGER
+  }
+  return options
+}
+
+function refusalOf(tracker: Tracker | null, { prefixes, switches }: Options): string | undefined {
+  const [isBroadcast, isOptIn, isOptOut] = SWITCHES.map((word) => switches.has(word))
+  if (!isBroadcast && prefixes.length > 0) return 'ERR PREFIX option requires BCAST mode to be enabled'
+  if (tracker !== null && tracker.prefixes.size > 0 !== isBroadcast)
+    return `ERR You can't switch BCAST mode on/off ${REENABLE}`
+  if (isBroadcast && (isOptIn || isOptOut)) return 'ERR OPTIN and OPTOUT are not compatible with BCAST'
+  if (isOptIn && isOptOut) return "ERR You can't use both OPTIN and OPTOUT"
+  if ((isOptIn && tracker?.mode === 'optout') || (isOptOut && tracker?.mode === 'optin'))
+    return `ERR You can't switch OPTIN/OPTOUT mode ${REENABLE}`
+  const existing = [...(tracker?.prefixes ?? [])].sort()
+  if (existing.length + prefixes.length > PREFIXES_MAX) return TOO_MANY
+  for (const [at, prefix] of prefixes.entries()) {
+    const overlaps = (other: string): boolean => other.startsWith(prefix) || prefix.startsWith(other)
+    const [old, next] = [existing.find(overlaps), prefixes.slice(at + 1).find(overlaps)]
+    const other = old === undefined ? `another provided prefix '${next}'` : `an existing prefix '${old}'`
+    if ((old ?? next) !== undefined)
+      return `ERR Prefix '${prefix}' overlaps with ${other}. Prefixes for a single client must not overlap.`
+  }
+  return undefined
+}
+
+function caching({ args, reply, session: { tracker } }: Call): void {
+  const word = args.is(2, 'YES') ? 'YES' : args.is(2, 'NO') ? 'NO' : undefined
+  const mode = word === 'YES' ? 'optin' : 'optout'
+  if (tracker === null)
+    reply.error(
+      'ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled',
+    )
+  else if (word === undefined) reply.error(SYNTAX_ERROR)
+  else if (tracker.mode !== mode)
+    reply.error(
+      `ERR CLIENT CACHING ${word} is only valid when tracking is enabled in ${mode.toUpperCase()} mode.`,
+    )
+  else {
+    tracker.isOpted = true
+    reply.ok()
+  }
+}
+
+function trackingInfo({ reply, session: { tracker } }: Call): void {
+  const prefixes = [...(tracker?.prefixes ?? [])].sort()
+  const flags = [tracker === null ? 'off' : 'on']
+  if (prefixes.length > 0) flags.push('bcast')
+  if (tracker !== null && tracker.mode !== 'all') flags.push(tracker.mode)
+  if (tracker?.isOpted && tracker.mode !== 'all')
+    flags.push(tracker.mode === 'optin' ? 'caching-yes' : 'caching-no')
+  if (tracker?.skipsOwn) flags.push('noloop')
+  if (tracker?.isRedirectBroken) flags.push('broken_redirect')
+  reply.map(3)
+  reply.bulkText('flags')
+  reply.set(flags.length)
+  for (const flag of flags) reply.bulkText(flag)
+  reply.bulkText('redirect')
+  reply.integer(tracker?.redirectId ?? -1)
+  reply.bulkText('prefixes')
+  reply.array(prefixes.length)
+  for (const prefix of prefixes) reply.bulkText(prefix)
+}
+
+const COMMON = {
+  flags: NOSCRIPT | LOADING | STALE,
+  group: 'connection',
+  since: '6.0.0',
+  complexity: 'O(1)',
+  syntax: '',
+} as const
+
+export const trackingSubcommands: readonly Command[] = [
+  {
+    ...COMMON,
+    name: 'tracking',
+    arity: -3,
+    serve: tracking,
+    summary: 'Turns messages on or off that invalidate the keys which this client has cached',
+    syntax:
+      'ON|OFF [REDIRECT client-id] [PREFIX prefix [PREFIX prefix ...]] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]',
+  },
+  {
+    ...COMMON,
+    name: 'caching',
+    arity: 3,
+    serve: caching,
+    summary: 'Says whether the keys of the next request are tracked',
+    syntax: 'YES|NO',
+  },
+  {
+    ...COMMON,
+    name: 'getredir',
+    arity: 2,
+    serve: ({ reply, session }) => reply.integer(session.tracker?.redirectId ?? -1),
+    summary: 'Returns the client that gets the invalidations of this one',
+  },
+  {
+    ...COMMON,
+    name: 'trackinginfo',
+    arity: 2,
+    serve: trackingInfo,
+    since: '6.2.0',
+    summary: 'Describes the tracking of this connection',
+  },
+]

@@ -1,0 +1,254 @@
+/**
+ * Changed keys [Machine]: CLIENT TRACKING in a mesh. A node with tracking clients subscribes to every primary, and gets the names of
+ * all keys that change there. Which client has read which key is known only at the node of that client (session/tracking.ts).
+ *
+ * THE RULE. A subscriber always has one request open, and the primary answers it when it has names. So no answer is lost unnoticed:
+ * the request fails then. All of these are a gap, for which the subscriber invalidates all keys of all its clients:
+ *   a request has failed; the next one begins a new subscription
+ *   the first answer to a subscription: reads may have run before it
+ *   the names did not fit, because the subscriber was slow
+ *   a flush, or a slot has got another primary or has lost its quorum, as either side sees it
+ *
+ *   answer   { u32 number of the subscriber's client that wrote, or 0 | u32 length | name }*
+ */
+import { CLIENTS } from '../routing/forwarding/forward-codec.ts'
+import { BriefWaits } from '../routing/pubsub/brief-waits.ts'
+import { Primaries } from '../routing/scatter/all-nodes.ts'
+import { disconnect } from '../session/logins.ts'
+import type { Session } from '../session/session.ts'
+import type { Invalidation, Tracking, TrackingPeers } from '../session/tracking.ts'
+import { ByteReader, ByteWriter } from '../store/byte-writer.ts'
+import { type Arrival, type Correspondent, nothing, type Outcome } from '../transport/link-ports.ts'
+import { verbs } from '../transport/verbs.ts'
+import { mayReadKey } from '../users/user.ts'
+import type { MeshParts } from './parts.ts'
+
+export interface ChangedKeysParts extends MeshParts {
+  readonly observers: { readonly linkedIds: readonly string[] }
+}
+
+/** What a primary keeps for one subscriber. */
+interface Feed {
+  readonly number: number
+  readonly names: ByteWriter
+  hasGap: boolean
+  /** The open request. */
+  request: { readonly from: Correspondent; readonly correlation: number } | undefined
+  /** When that request came, or was answered. */
+  sinceMs: number
+}
+
+interface Subscription {
+  readonly number: number
+  hasAnswer: boolean
+}
+
+export const FEED_BYTES_MAX = 2 ** 20
+/** A request without names is answered after this time, so that its deadline shows a silent primary. */
+const HOLD_MS = 3000
+const DEADLINE_MS = 3 * HOLD_MS
+/** How long CLIENT TRACKING waits for a silent node. */
+const WAIT_MS = 1000
+
+export class ChangedKeys implements TrackingPeers {
+  readonly #parts: ChangedKeysParts
+  readonly #tracking: Tracking
+  readonly #primaries: Primaries
+  readonly #waits: BriefWaits
+  readonly #feeds = new Map<string, Feed>()
+  readonly #subscriptions = new Map<string, Subscription>()
+  /** Those who wait for first answers. */
+  readonly #waiting = new Set<(peerId: string) => void>()
+  #lastNumber = 0
+  #lapseCount = 0
+
+  constructor(parts: ChangedKeysParts) {
+    const { clock, handlers, node, roles } = parts
+    this.#parts = parts
+    this.#tracking = node.state.tracking
+    this.#primaries = new Primaries(roles)
+    this.#waits = new BriefWaits(clock.after)
+    handlers.bind('changed-keys', (from, arrival) => this.#onRequest(from, arrival))
+    handlers.bind('invalidate', (from, { body, correlation, fields }) => {
+      const messages = messagesIn(new ByteReader(body, 0, body.length))
+      from.answer(correlation, [this.#tracking.sendRedirected(fields[0] as number, messages)])
+    })
+  }
+
+  onChanged(key: Buffer, start: number, end: number, writer: Session | null): void {
+    const { pool, routing, wake } = this.#parts
+    for (const [peerId, feed] of this.#feeds) {
+      feed.hasGap ||= feed.names.length + end - start > FEED_BYTES_MAX - 8
+      if (feed.hasGap) continue
+      const isRestricted = pool.edgeUserOf(peerId) !== undefined
+      if (isRestricted && !mayReadKey(routing.requests.userOf(peerId), key.subarray(start, end))) continue
+      feed.names.u32(
+        writer?.isProxied && writer.connection.remoteAddress === peerId ? writer.clientNumber : 0,
+      )
+      feed.names.sized(key, start, end)
+    }
+    wake()
+  }
+
+  onGap(): void {
+    for (const feed of this.#feeds.values()) feed.hasGap = true
+    if (this.#tracking.isOn) this.#parts.wake()
+  }
+
+  subscribe(done: () => void): void {
+    const awaited = this.#subscribeToAll().filter((id) => !this.#subscriptions.get(id)!.hasAnswer)
+    if (awaited.length === 0) return done()
+    const onEnded = this.#waits.begin(awaited, WAIT_MS, () => {
+      this.#waiting.delete(onEnded)
+      done()
+    })
+    this.#waiting.add(onEnded)
+  }
+
+  findClient(publicId: number, done: (peerId: string | undefined) => void): void {
+    const { observers, pool } = this.#parts
+    const peerIds = observers.linkedIds
+    let found: string | undefined
+    const onEnded = this.#waits.begin(peerIds, WAIT_MS, () => done(found))
+    for (const id of peerIds) {
+      pool.request(id, verbs.invalidate, [publicId], nothing, DEADLINE_MS, (outcome) => {
+        if (outcome.kind === 'answer' && outcome.fields[0] === true) found = id
+        onEnded(id)
+      })
+    }
+  }
+
+  /** If the messages may be lost, the client is disconnected: that is the only way left to make it drop its cache. */
+  redirect(session: Session, messages: readonly Invalidation[]): void {
+    const { node, pool, replication } = this.#parts
+    const { redirectId, redirectPeerId } = session.tracker!
+    const body = bytesOf(messages)
+    const onOutcome = (outcome: Outcome): void => {
+      if (node.state.clients.get(session.id) !== session) return
+      if (outcome.kind !== 'answer') disconnect(node.state, session, false)
+      else if (outcome.fields[0] !== true) this.#tracking.onRedirectBroken(session)
+    }
+    replication.leases.whenStable(() =>
+      pool.request(redirectPeerId!, verbs.invalidate, [redirectId], body, DEADLINE_MS, onOutcome),
+    )
+  }
+
+  onPrimariesChanged(): void {
+    this.#tracking.onGap()
+    if (this.#tracking.sessions.size > 0) this.#subscribeToAll()
+  }
+
+  onTick(nowMs: number): void {
+    const { lapses } = this.#parts.roles.counters
+    if (lapses !== this.#lapseCount) this.#tracking.onGap()
+    this.#lapseCount = lapses
+    if (this.#tracking.sessions.size > 0) this.#subscribeToAll()
+    for (const [peerId, feed] of this.#feeds) {
+      if (feed.request !== undefined && nowMs - feed.sinceMs >= HOLD_MS) this.#answer(feed)
+      else if (nowMs - feed.sinceMs >= DEADLINE_MS) this.#feeds.delete(peerId)
+    }
+    this.#tracking.setSubscribed(this.#feeds.size > 0)
+  }
+
+  /** Called at the end of each round, after the batches were sent. */
+  flush(): void {
+    if (!this.#tracking.isOn) return
+    this.#tracking.flush()
+    for (const feed of this.#feeds.values())
+      if (feed.request !== undefined && (feed.hasGap || feed.names.length > 0)) this.#answer(feed)
+  }
+
+  #onRequest(from: Correspondent, { correlation, fields }: Arrival): void {
+    const [number, isFirst] = fields as [number, boolean]
+    let feed = this.#feeds.get(from.peer.id)
+    if (feed?.request !== undefined)
+      feed.request.from.fail(feed.request.correlation, 'a later request has come')
+    if (feed?.number !== number || isFirst) {
+      feed = { number, names: new ByteWriter(), hasGap: true, request: undefined, sinceMs: 0 }
+      this.#feeds.set(from.peer.id, feed)
+      this.#tracking.setSubscribed(true)
+    }
+    feed.request = { from, correlation }
+    feed.sinceMs = this.#parts.clock.monotonicMs()
+    this.#parts.wake()
+  }
+
+  /** A client that gets the message may read the key again at a replica, which must have the write by then. */
+  #answer(feed: Feed): void {
+    const { hasGap, names } = feed
+    const { correlation, from } = feed.request!
+    const body = hasGap ? nothing : names.copy()
+    names.clear()
+    feed.hasGap = false
+    feed.request = undefined
+    feed.sinceMs = this.#parts.clock.monotonicMs()
+    this.#parts.replication.leases.whenStable(() => from.answer(correlation, [hasGap], body))
+  }
+
+  /** Returns the other primaries. */
+  #subscribeToAll(): string[] {
+    const ids = this.#primaries.all().flatMap(({ id }) => (id === this.#parts.settings.id ? [] : id))
+    for (const id of ids) {
+      if (this.#subscriptions.has(id)) continue
+      const subscription = { number: ++this.#lastNumber, hasAnswer: false }
+      this.#subscriptions.set(id, subscription)
+      this.#request(id, subscription)
+    }
+    return ids
+  }
+
+  #request(peerId: string, subscription: Subscription): void {
+    const { pool, wake } = this.#parts
+    const { hasAnswer, number } = subscription
+    pool.request(peerId, verbs.changedKeys, [number, !hasAnswer], nothing, DEADLINE_MS, (outcome) => {
+      const isAnswer = outcome.kind === 'answer'
+      if (isAnswer ? outcome.fields[0] === true : hasAnswer) this.#tracking.invalidateAll()
+      else if (isAnswer) this.#onNames(new ByteReader(outcome.body, 0, outcome.body.length))
+      this.#tracking.flush()
+      subscription.hasAnswer = isAnswer
+      const isAwaited = this.#waiting.size > 0
+      for (const onEnded of [...this.#waiting]) onEnded(peerId)
+      const isWanted =
+        (isAwaited || this.#tracking.sessions.size > 0) &&
+        this.#primaries.all().some(({ id }) => id === peerId)
+      if (isAnswer && isWanted) this.#request(peerId, subscription)
+      else this.#subscriptions.delete(peerId)
+    })
+    wake()
+  }
+
+  #onNames(input: ByteReader): void {
+    const { clients } = this.#parts.node.state
+    while (!input.isAtEnd) {
+      const number = input.u32()
+      input.sized()
+      // The newest client with that number: an older one must not miss a write because of NOLOOP.
+      const id = clients.latestId - ((((clients.latestId - number) % CLIENTS) + CLIENTS) % CLIENTS)
+      const writer = (number !== 0 && clients.get(id)) || null
+      this.#tracking.onChanged(input.bytes.toString('latin1', input.start, input.stop), writer, true)
+    }
+  }
+}
+
+/** { u32 number of names, 0: all keys | { u32 length | name }* }* */
+function bytesOf(messages: readonly Invalidation[]): Buffer {
+  const out = new ByteWriter()
+  for (const names of messages) {
+    out.u32(names?.length ?? 0)
+    for (const name of names ?? []) out.sizedText(name)
+  }
+  return out.length > FEED_BYTES_MAX ? bytesOf([null]) : out.copy()
+}
+
+function messagesIn(input: ByteReader): Invalidation[] {
+  const messages: Invalidation[] = []
+  while (!input.isAtEnd) {
+    const names: string[] = []
+    for (let left = input.u32(); left > 0 && !input.isBroken; left--) {
+      input.sized()
+      names.push(input.bytes.toString('latin1', input.start, input.stop))
+    }
+    messages.push(names.length === 0 ? null : names)
+  }
+  return messages
+}

@@ -1,0 +1,4 @@
+import { conformance } from './runner.ts'
+import { cases } from './scripts/tracking.ts'
+
+conformance('tracking', cases)

@@ -1,0 +1,146 @@
+/* CLIENT TRACKING in a simulated mesh: each way in which a change reaches a client, and each gap. */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { FEED_BYTES_MAX } from '../../src/mesh/changed-keys.ts'
+import { connect, type Directives, sceneOf } from './client-scene.ts'
+import { runUntil, runUntilCalm } from './data-scenes.ts'
+import { EdgeNodes } from './edge-nodes.ts'
+import { runTracking } from './tracking.ts'
+
+type Client = ReturnType<typeof connect>
+
+const ALL = /invalidate.*null/
+
+function tracking(client: Client, options = ''): Client {
+  client.call('HELLO 3')
+  assert.match(client.call(`CLIENT TRACKING ON ${options}`.trim()), /OK/)
+  return client
+}
+
+/** A client of a replica has read k. */
+function cachedScene(options = '', directives: Directives = {}) {
+  const scene = sceneOf(() => directives)
+  const writer = scene.at(scene.other)
+  writer.call('SET k old')
+  const client = tracking(scene.at(scene.replica), options)
+  assert.match(client.call('GET k'), /old/)
+  return { ...scene, client, writer }
+}
+
+test('a write at any node invalidates the key once at every node that has handed it out', () => {
+  const { at, client, mesh, primary, writer } = cachedScene()
+  const edges = new EdgeNodes(mesh, 1)
+  runUntil(mesh, 'the edge node is linked', () => edges.areCalm)
+  const clients = [tracking(at(primary)), tracking(connect(mesh, edges.nodes[0]!))]
+  for (const one of clients) one.call('GET k')
+  writer.call('MSET k new unread 1')
+  writer.call('SET k newer')
+  mesh.world.runFor(20_000)
+  for (const { replies } of [client, ...clients])
+    assert.match(replies.join('\n'), /^[^\n]*invalidate[^\n]*"k"[^\n]*$/)
+})
+
+test('a client gets the message for its own write with the reply, and none with NOLOOP', () => {
+  const { at, client, mesh, replica, writer } = cachedScene()
+  assert.match(client.call('SET k own'), /OK/)
+  assert.match(client.replies.shift()!, /invalidate/)
+  const quiet = tracking(at(replica), 'NOLOOP')
+  for (const words of ['GET k', 'SET k own', 'GET k']) quiet.send(words)
+  mesh.world.runFor(1000)
+  assert.doesNotMatch(quiet.replies.splice(0).join(), /invalidate/)
+  writer.call('SET k other')
+  assert.match(quiet.take(), /invalidate.*"k"/)
+})
+
+test('keys that a forwarded transaction or script has read are tracked, and so is their expiry', () => {
+  const { client, writer } = cachedScene()
+  writer.call('SET t 1 PX 5000')
+  for (const words of ['MULTI', 'GET t', 'EXEC']) client.call(words)
+  client.call(['EVAL_RO', "return redis.call('GET', KEYS[1])", '1', 's'])
+  writer.call('SET s 1')
+  assert.match(client.take(), /invalidate.*"s"/)
+  assert.match(client.take(), /invalidate.*"t"/)
+})
+
+test('a READONLY client that tracks keys does not cache the old copy of a replica', () => {
+  const { client, mesh, primary, replica, writer } = cachedScene()
+  client.call('READONLY')
+  mesh.world.cut(mesh.addresses[primary]!, mesh.addresses[replica]!)
+  writer.call('SET k new')
+  client.send('GET k')
+  mesh.world.runFor(100)
+  assert.deepEqual(client.replies, [])
+})
+
+for (const [gap, cause] of Object.entries({
+  'a failover': ({ mesh, primary }) => mesh.crash(primary, true),
+  'a lost link': ({ mesh, primary, replica }) =>
+    mesh.world.cut(mesh.addresses[primary]!, mesh.addresses[replica]!),
+  FLUSHALL: ({ writer }) => writer.call('FLUSHALL'),
+  SWAPDB: ({ writer }) => writer.call('SWAPDB 0 1'),
+  'more names than a feed holds': ({ writer }) => writer.call(['SET', 'x'.repeat(FEED_BYTES_MAX), '1']),
+} satisfies Record<string, (scene: ReturnType<typeof cachedScene>) => unknown>)) {
+  test(`${gap} invalidates all keys`, () => {
+    const scene = cachedScene()
+    cause(scene)
+    assert.match(scene.client.take(), ALL)
+  })
+}
+
+test('a primary that is cut off invalidates all keys of its own clients', () => {
+  const { at, mesh, primary } = sceneOf()
+  const client = tracking(at(primary))
+  client.call('GET k')
+  mesh.isolate(mesh.addresses[primary]!, true)
+  assert.match(client.take(), ALL)
+})
+
+test('a full table invalidates its oldest key', () => {
+  const { client, mesh, replica } = cachedScene('', { 'tracking-table-max-keys': '2' })
+  for (const key of ['a', 'b']) client.call(`GET ${key}`)
+  assert.match(client.take(), /invalidate.*"k"/)
+  mesh.nodes[replica]!.node.state.tracking.bytesMax = 1000
+  client.call(`GET ${'x'.repeat(1000)}`)
+  assert.deepEqual(
+    [client.take(), client.take(), client.take()].map((text) => /"(.)[^"]*"\W*$/.exec(text)![1]),
+    ['a', 'b', 'x'],
+  )
+})
+
+test('REDIRECT reaches a client of another node, and a lost link to it disconnects the tracking client', () => {
+  const { at, mesh, other, primary, replica } = sceneOf()
+  const [listener, client, writer] = [at(other), at(replica), at(primary)]
+  const id = /\d+/.exec(listener.call('CLIENT ID'))![0]
+  listener.call('SUBSCRIBE __redis__:invalidate')
+  assert.match(client.call('CLIENT TRACKING ON REDIRECT 77'), /does not exist/)
+  assert.match(client.call(`CLIENT TRACKING ON REDIRECT ${id} BCAST PREFIX k`), /OK/)
+  writer.call('MSET other 1 k1 1')
+  assert.match(listener.take(), /__redis__:invalidate\W+k1\W*$/)
+  mesh.world.cut(mesh.addresses[replica]!, mesh.addresses[other]!)
+  writer.call('SET k2 1')
+  runUntil(mesh, 'the client is disconnected', () => client.state.isClosed)
+})
+
+test('BCAST names only the keys that the user may read', () => {
+  const { at, other, replica } = sceneOf()
+  const [client, writer] = [at(replica), at(other)]
+  writer.call('ACL SETUSER ann on nopass +@all ~own:*')
+  client.call('AUTH ann x')
+  tracking(client, 'BCAST')
+  writer.call('MSET secret 1 own:1 1')
+  assert.match(client.take(), /invalidate\W+own:1\W*$/)
+})
+
+test('the primary stops collecting names when the last client has gone, and a mesh with tracking clients becomes idle', () => {
+  const { client, mesh, primary } = cachedScene()
+  runUntil(mesh, 'all nodes are idle', () => mesh.up.every(({ node }) => node.state.idleMode.isOn))
+  mesh.world.runFor(30_000)
+  assert.deepEqual(client.replies, [])
+  client.call('RESET')
+  runUntil(mesh, 'the feed has ended', () => mesh.nodes[primary]!.node.space.attention === 0)
+  runUntilCalm(mesh)
+})
+
+test('no cache keeps a stale value after troubles', () => {
+  for (const seed of [1, 2]) assert.deepEqual(runTracking({ seed }).violations, [])
+})

@@ -1,0 +1,259 @@
+/*
+ * Tracking: runs of the data simulator with clients that cache what they read: with the near cache of our SDK, and with the cache of
+ * node-redis. Only their sockets and promises are replaced. When the mesh is at rest, no cache may hold a value that the primary
+ * does not have. Keys are many and the writers stop with the troubles, so that no later write mends a missed invalidation.
+ */
+import { BasicClientSideCache } from 'redis'
+import { NearCache } from '../../src/client/near-cache.ts'
+import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { slotOf } from '../../src/store/index/hash-slot.ts'
+import type { Wire } from '../../src/transport/wires.ts'
+import { encodeRequest, type Reply, ReplyParser } from '../support/reply.ts'
+import { SimulatedRandom } from '../support/simulated-random.ts'
+import { type RunOptions, type RunReport, runData } from './data.ts'
+import type { DataMesh } from './data-mesh.ts'
+import { CLIENTS_PORT } from './data-node.ts'
+import { grantEagerly } from './leases.ts'
+import { CHANGES, type Pacing, type TroubleKind } from './troubles.ts'
+import type { Request, Workload } from './workload.ts'
+
+const SETUP_SALT = -14
+const CHAOS_MS = 6000
+const BRIEF: Pacing = { gapMsMax: 1500, lastMsMin: 20, lastMsMax: 6000, pauseMsMax: 5000 }
+const KINDS: readonly TroubleKind[] = [...CHANGES, 'busy', 'frames', 'switch']
+const KEYS = Array.from({ length: 24 }, (_, i) => `k${i}`)
+/** The deadline of a request for changed keys, and that of a client for its reply. */
+const SILENCE_MS = 10_000
+const LOOK_MS = 40
+const PENDING_MAX = 8
+
+interface Cache {
+  /** The options of CLIENT TRACKING ON, and what precedes a read. */
+  readonly options: readonly string[]
+  readonly beforeRead: readonly Request[]
+  /** Undefined: it is not cached. */
+  get(key: string): string | null | undefined
+  /** Returns what takes the reply. */
+  expect(key: string): (value: string | null) => void
+  invalidate(key: string | null): void
+}
+
+function nearCache(options: readonly string[]): Cache {
+  const cache = new NearCache({ maxKeys: 1000, maxBytes: 2 ** 20, maxAgeMs: 1 })
+  return {
+    options,
+    beforeRead: options.includes('OPTIN') ? [['CLIENT', 'CACHING', 'YES']] : [],
+    get(key) {
+      const value = cache.get(key, 0)
+      return value && String(value)
+    },
+    expect(key) {
+      const entry = cache.expect(key, 0)
+      return (value) => cache.fill(key, entry, value === null ? null : Buffer.from(value))
+    },
+    invalidate: (key) => cache.invalidate(key === null ? null : [key]),
+  }
+}
+
+/** The steps are those of its method handleCache. */
+function cacheOfNodeRedis(): Cache {
+  const cache = new BasicClientSideCache()
+  return {
+    options: cache.trackingOn().slice(3),
+    beforeRead: [],
+    get: (key) => (cache.get(key) as { value?: string | null } | undefined)?.value,
+    expect(key) {
+      const entry = cache.createPromiseEntry(undefined as never, undefined as never)
+      cache.set(key, entry, [key])
+      return (value) =>
+        entry.validate() && cache.set(key, cache.createValueEntry(undefined as never, value), [key])
+    },
+    invalidate: (key) => cache.invalidate(key),
+  }
+}
+
+export function runTracking(options: RunOptions): RunReport {
+  const rng = new SimulatedRandom(options.seed, SETUP_SALT)
+  const kinds = KINDS.filter(() => rng.chance(0.5))
+  const shape = { isTogether: rng.chance(0.6), chaosMs: CHAOS_MS, edgeCount: Number(rng.chance(0.25)) }
+  const troubles = { pace: BRIEF, kinds: kinds.length === 0 ? KINDS : kinds }
+  return runData({ ...shape, ...troubles, ...options }, new CachedKeys(rng.chance(0.2)))
+}
+
+class CachedKeys implements Workload {
+  readonly directives: Workload['directives']
+  readonly clients = [0, 1].map(() => ({
+    readLevel: 'one' as const,
+    next: (draw: () => number) => this.#next(draw),
+  }))
+  readonly firstRequests = []
+  readonly lastRequests = []
+  #cachers: CachingClient[] = []
+  #mesh!: DataMesh
+  #isWriting = true
+  #values = 0
+
+  constructor(isTableSmall: boolean) {
+    this.directives = { 'replica-leases': 'yes', ...(isTableSmall && { 'tracking-table-max-keys': '20' }) }
+  }
+
+  watch(mesh: DataMesh, edgeAddresses: readonly string[]): void {
+    this.#mesh = mesh
+    mesh.onStart = grantEagerly
+    mesh.up.forEach(grantEagerly)
+    const caches = [
+      cacheOfNodeRedis(),
+      cacheOfNodeRedis(),
+      ...['OPTIN', 'OPTIN', 'BCAST', 'NOLOOP'].map((word) => nearCache([word])),
+    ]
+    const addresses = (): string[] => [...mesh.addresses, ...edgeAddresses]
+    const ownValue = (): string | undefined => (this.#isWriting ? `v${++this.#values}` : undefined)
+    this.#cachers = caches.map(
+      (cache, number) => new CachingClient(mesh, `cache${number}`, cache, addresses, ownValue),
+    )
+  }
+
+  onTroublesOver(): void {
+    this.#isWriting = false
+  }
+
+  judge(): ReturnType<Workload['judge']> {
+    this.#mesh.world.runUntil(() => this.#findStale().length === 0, SILENCE_MS, 250)
+    const cachedCount = this.#cachers.flatMap(({ cache }) =>
+      KEYS.filter((key) => cache.get(key) !== undefined),
+    ).length
+    return { violations: cachedCount === 0 ? ['nothing is cached'] : this.#findStale(), undecided: [] }
+  }
+
+  #findStale(): string[] {
+    return KEYS.flatMap((key) => {
+      const name = Buffer.from(key)
+      const primary = this.#mesh.up.find(
+        ({ mesh }) => mesh.roles.roles[slotOf(name, 0, name.length)] === SERVING,
+      )
+      if (primary === undefined) return `${key} has no primary`
+      const { space } = primary.node
+      const ref = space.peek(space.databaseMap[0]!, name, 0, name.length)
+      const start = ref && space.entries.valueStart(ref)
+      const value =
+        ref === 0
+          ? null
+          : space.entries.valueBuffer(ref).toString('latin1', start, start + space.entries.valueLength(ref))
+      const stale = this.#cachers.filter(({ cache }) => ![undefined, value].includes(cache.get(key)))
+      return stale.map(
+        ({ cache, name }) => `${name} keeps ${key} = ${cache.get(key)}, but the primary has ${value}`,
+      )
+    })
+  }
+
+  #next(draw: () => number): Request {
+    const [key, kind] = [KEYS[Math.floor(draw() * KEYS.length)]!, draw()]
+    if (!this.#isWriting) return ['GET', key]
+    const write = ['SET', key, `v${++this.#values}`]
+    return kind < 0.1
+      ? ['DEL', key]
+      : kind < 0.25
+        ? [...write, 'PX', String(20 + Math.floor(draw() * 2000))]
+        : write
+  }
+}
+
+/** Reads what it has not cached, and sometimes writes. It drops its cache with its connection, as all libraries do. */
+class CachingClient {
+  readonly name: string
+  readonly cache: Cache
+  readonly #mesh: DataMesh
+  readonly #addresses: () => readonly string[]
+  readonly #ownValue: () => string | undefined
+  #wire: Wire | undefined
+  #takers: ((reply: Reply) => void)[] = []
+  #heardMs = 0
+
+  constructor(
+    mesh: DataMesh,
+    name: string,
+    cache: Cache,
+    addresses: () => readonly string[],
+    ownValue: () => string | undefined,
+  ) {
+    this.name = name
+    this.cache = cache
+    this.#mesh = mesh
+    this.#addresses = addresses
+    this.#ownValue = ownValue
+    this.#look()
+  }
+
+  #look(): void {
+    const { world } = this.#mesh
+    const { rng } = world.lifeAt(this.name)
+    world.at(world.nowMs + rng.between(1, 2 * LOOK_MS), () => this.#look())
+    if (this.#wire === undefined) return this.#connect()
+    if (this.#takers.length === 0) this.#heardMs = world.nowMs
+    if (world.nowMs - this.#heardMs > SILENCE_MS / 2) return this.#disconnect()
+    if (this.#takers.length >= PENDING_MAX) return
+    const key = KEYS[rng.below(KEYS.length)]!
+    const value = rng.chance(0.02) ? this.#ownValue() : undefined
+    if (value !== undefined) {
+      this.cache.invalidate(key)
+      // With NOLOOP nobody else tells it, and a write with an open outcome may still run.
+      this.#send(['SET', key, value], ({ type }) => type === 'error' && this.#disconnect())
+    }
+    // The ping finds a node that has lost its power.
+    if (this.cache.get(key) !== undefined) return void (rng.chance(0.1) && this.#send(['PING']))
+    const fill = this.cache.expect(key)
+    for (const words of this.cache.beforeRead) this.#send(words)
+    this.#send(
+      ['GET', key],
+      ({ type, value }) => type !== 'error' && fill(type === 'bulk' ? String(value) : null),
+    )
+  }
+
+  #connect(): void {
+    const { wires, world } = this.#mesh
+    const [life, addresses, parser] = [world.lifeAt(this.name), this.#addresses(), new ReplyParser()]
+    const wire = wires.wiresOf(life, CLIENTS_PORT, true).dial(addresses[life.rng.below(addresses.length)]!, {
+      onOpen: () => this.#wire === wire && this.#greet(),
+onDrain() {},
+      onClosed: () => this.#wire === wire && this.#disconnect(),
+      onBytes: (chunk) => {
+        parser.feed(Buffer.from(chunk))
+        for (let reply = parser.next(); reply !== undefined && this.#wire === wire; reply = parser.next())
+          this.#onReply(reply)
+      },
+    })
+    this.#wire = wire
+    this.#heardMs = world.nowMs
+    // Nothing is sent before the connection is open.
+    this.#takers = Array.from({ length: PENDING_MAX }, () => () => {})
+  }
+
+  #greet(): void {
+    this.#takers = []
+    this.#send(['HELLO', '3'])
+    this.#send(
+      ['CLIENT', 'TRACKING', 'ON', ...this.cache.options],
+      ({ type }) => type === 'error' && this.#disconnect(),
+    )
+  }
+
+  #onReply(reply: Reply): void {
+    this.#heardMs = this.#mesh.world.nowMs
+    if (reply.type !== 'push') return this.#takers.shift()!(reply)
+    const names = (reply.value[1] as Reply).value
+    if (typeof names === 'string') this.cache.invalidate(null)
+    else for (const { value } of names) this.cache.invalidate(String(value))
+  }
+
+  #send(words: Request, take: (reply: Reply) => unknown = () => {}): void {
+    this.#takers.push(take)
+    this.#wire!.write(encodeRequest(words))
+  }
+
+  #disconnect(): void {
+    this.#wire!.close()
+    this.#wire = undefined
+    this.#takers = []
+    this.cache.invalidate(null)
+  }
+}
