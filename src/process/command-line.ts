@@ -28,11 +28,12 @@ import { runTransfer } from './transfer/transfer-commands.ts'
 
 /** main.ts runs `start`, which is a program of its own. */
 const RUNNERS: Readonly<
-  Record<Exclude<CommandName, 'start' | OperatorCommand>, (argv: readonly string[]) => unknown>
+  Record<
+    Exclude<CommandName, 'start' | 'import' | 'export' | OperatorCommand>,
+    (argv: readonly string[]) => unknown
+  >
 > = {
   mesh: startMesh,
-  import: (argv) => transfer('import', argv),
-  export: (argv) => transfer('export', argv),
   ping,
   compile,
   secret,
@@ -47,6 +48,7 @@ export async function runCommand([word = 'mesh', ...rest]: readonly string[]): P
   if (name === undefined || name === 'start')
     return reportErrors([`unknown command '${word.slice(0, 64)}': hypercache --help lists the commands`])
   if (isOperatorCommand(name)) return runOnMesh(name, rest)
+  if (name === 'import' || name === 'export') return transfer(name, rest)
   // The help of mesh is longer than its row.
   if (name !== 'mesh' && COMMANDS.help.aliases.some((flag) => rest.includes(flag))) return say(helpOf(name))
   await RUNNERS[name](rest)

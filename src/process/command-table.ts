@@ -71,8 +71,9 @@ const TRANSFER_FLAGS = {
   '--port PORT': 'Its client port [6379]',
   '--tls-port PORT': 'Its port with TLS; also --tls-ca-cert-file, --tls-cert-file, --tls-key-file',
   '--config FILE': 'Take the port and the password from the file of a node',
-  '--as USER': 'An ACL user. The variable REDISCLI_AUTH has the password',
 }
+
+const AS_USER = { '--as USER': 'An ACL user. The variable REDISCLI_AUTH has the password' }
 
 export const COMMANDS = {
   mesh: { summary: 'Start a mesh of several nodes on this machine (the default command)' },
@@ -86,7 +87,7 @@ export const COMMANDS = {
       '--scan': 'Read the source with SCAN, and not as its replica',
       '--skip': 'Leave out the keys that the mesh cannot hold',
       '--force': 'Copy a file into a mesh that has keys',
-      ...TRANSFER_FLAGS,
+      ...AS_USER,
     },
   },
   export: {
@@ -94,7 +95,7 @@ export const COMMANDS = {
     summary: 'Write all keys and functions to an RDB file',
     flags: {
       '--valkey': 'Write the expiry of fields for Valkey 9, and not for Redis 7.4',
-      ...TRANSFER_FLAGS,
+      ...AS_USER,
     },
   },
   ping: {
@@ -160,6 +161,10 @@ export function operatorHelp(name: OperatorCommand): string {
     '',
     'Exit code 0: all is well; 1: trouble in the mesh; 2: wrong arguments; 3: no access to the node.',
   ].join('\n')
+}
+
+export function transferHelp(name: 'import' | 'export'): string {
+  return helpOf(name, TRANSFER_FLAGS)
 }
 
 function helpLine(usage: string, meaning: string): string {

@@ -214,7 +214,7 @@ class CachingClient {
     const [life, addresses, parser] = [world.lifeAt(this.name), this.#addresses(), new ReplyParser()]
     const wire = wires.wiresOf(life, CLIENTS_PORT, true).dial(addresses[life.rng.below(addresses.length)]!, {
       onOpen: () => this.#wire === wire && this.#greet(),
-onDrain() {},
+      onDrain() {},
       onClosed: () => this.#wire === wire && this.#disconnect(),
       onBytes: (chunk) => {
         parser.feed(Buffer.from(chunk))

@@ -47,6 +47,21 @@ export function startRealRedis(
   ])
 }
 
+export type ServerKind = 'redis-7' | 'valkey-9' | 'redis-8'
+
+/** The variables that name the programs of the newer servers. .ci/run sets them. */
+const VARIABLES = { 'valkey-9': 'HYPERCACHE_VALKEY_9', 'redis-8': 'HYPERCACHE_REDIS_8' }
+
+export function hasServer(kind: ServerKind): boolean {
+  if (kind === 'redis-7') return hasRealRedis()
+  if (!process.env[VARIABLES[kind]]) console.error(`SKIPPED: ${VARIABLES[kind]} names no program of ${kind}`)
+  return Boolean(process.env[VARIABLES[kind]])
+}
+
+export function startServer(kind: ServerKind, flags: readonly string[] = []): Promise<ChildServer> {
+  return startRealRedis(flags, kind === 'redis-7' ? undefined : process.env[VARIABLES[kind]])
+}
+
 /** Redis Cluster needs a file for its configuration, and a moment until its state is ok. */
 export async function startRealCluster(flags: readonly string[] = []): Promise<ChildServer> {
   const directory = mkdtempSync(path.join(tmpdir(), 'cluster-oracle-'))

@@ -114,6 +114,7 @@ export const ROWS: readonly Row[] = [
       'test/lua/',
       'test/node/',
       'test/placement/',
+      'test/rdb/',
       'test/replication/',
       'test/resp/',
       'test/routing/',
@@ -150,6 +151,7 @@ export const ROWS: readonly Row[] = [
       'test/page/',
       'test/process/',
       'test/tracing/',
+      'test/transfer/',
       // These need redis-server, etcd or processes of their own.
       'test/config/oracle.test.ts',
       'test/gossip/split-brain-etcd.test.ts',

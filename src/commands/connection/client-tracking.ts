@@ -53,9 +53,9 @@ export function trackForwarded(
   }
 }
 
-/** CLIENT CACHING holds for the next request or transaction. If that has to wait, its keys are rather noted than not. */
+/** CLIENT CACHING holds for the next request or transaction that is not CLIENT. If that has to wait, its keys are rather noted than not. */
 export function endCaching({ isBlocked, tracker, transaction }: Session, row: CommandRow | null): void {
-  if (transaction === null && row?.fullName !== 'client|caching')
+  if (transaction === null && !row?.fullName.startsWith('client|'))
     tracker!.isOpted &&= isBlocked && tracker!.mode === 'optin'
 }
 
@@ -133,7 +133,7 @@ function refusalOf(tracker: Tracker | null, { prefixes, switches }: Options): st
   if (tracker !== null && tracker.prefixes.size > 0 !== isBroadcast)
     return `ERR You can't switch BCAST mode on/off ${REENABLE}`
   if (isBroadcast && (isOptIn || isOptOut)) return 'ERR OPTIN and OPTOUT are not compatible with BCAST'
-  if (isOptIn && isOptOut) return "ERR You can't use both OPTIN and OPTOUT"
+  if (isOptIn && isOptOut) return "ERR You can't specify both OPTIN mode and OPTOUT mode"
   if ((isOptIn && tracker?.mode === 'optout') || (isOptOut && tracker?.mode === 'optin'))
     return `ERR You can't switch OPTIN/OPTOUT mode ${REENABLE}`
   const existing = [...(tracker?.prefixes ?? [])].sort()

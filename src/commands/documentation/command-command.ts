@@ -172,7 +172,8 @@ function hasKeys(row: CommandRow): boolean {
  */
 function keyPositions(call: Call, row: CommandRow): UsedKey[] | undefined {
   const specs = keySpecsOf(row)
-  if (specs.some((spec) => spec.kind === 'unknown')) return foundByReading(call, row)
+  if (specs.some(({ kind, uses }) => kind === 'unknown' || uses.includes('incomplete')))
+    return foundByReading(call, row)
   const found: UsedKey[] = []
   for (const spec of specs) {
     const keys = keysOfSpec(call.args, spec)

@@ -5,7 +5,7 @@
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { counted } from '../../log/operator-log.ts'
-import { helpOf } from '../command-table.ts'
+import { transferHelp } from '../command-table.ts'
 import { type Invocation, localHostOf, readInvocation, type Terminal } from '../operator/invocation.ts'
 import { EXIT, Failure } from '../operator/node-api.ts'
 import { printable } from '../operator/views.ts'
@@ -33,7 +33,7 @@ export async function runTransfer(
     const invocation = readInvocation(name, words, terminal)
     const run = name === 'import' ? runImport : runExport
     terminal.out.write(
-      `${printable(invocation === 'help' ? helpOf(name) : await run(invocation, progress))}\n`,
+      `${printable(invocation === 'help' ? transferHelp(name) : await run(invocation, progress))}\n`,
     )
     return EXIT.ok
   } catch (error) {

@@ -1,0 +1,152 @@
+/*
+ * Damaged payloads and files: each is refused with an error, or gives a value that commands can read. The files hold the keys of
+ * `oddKeys` (test/transfer/servers.ts) as real servers have saved them. SEED=... repeats a run; --thorough makes it 100,000 of each.
+ */
+import assert from 'node:assert/strict'
+import { readdirSync, readFileSync } from 'node:fs'
+import test from 'node:test'
+import { FOOTER_BYTES, RdbError, RdbReader, writeFooter, writeLength } from '../../src/rdb/rdb-bytes.ts'
+import { type DumpedKey, RdbFileReader, RdbFileWriter } from '../../src/rdb/rdb-file.ts'
+import { RDB } from '../../src/rdb/rdb-types.ts'
+import { digestOf } from '../../src/rdb/value-digest.ts'
+import { ByteWriter } from '../../src/store/byte-writer.ts'
+import { NodeStage } from '../commands/node-stage.ts'
+import { Prng, seedOfRun } from '../support/prng.ts'
+import { sized } from '../support/thorough.ts'
+
+const FOLDER = new URL('files/', import.meta.url)
+const BYTES_MAX = 2 ** 24
+const EDGES = [0, 1, 0x3f, 0x40, 0x7f, 0x80, 0x81, 0xc0, 0xc3, 0xf0, 0xf4, 0xfe, 0xff]
+const keys = readdirSync(FOLDER).flatMap((name) => keysIn(readFileSync(new URL(name, FOLDER))) as DumpedKey[])
+const short = keys.filter(({ payload }) => payload.length < 1000 && payload[0] !== RDB.string)
+
+function keysIn(file: Buffer): DumpedKey[] | RdbError {
+  const [reader, input, found] = [
+    new RdbFileReader(),
+    new RdbReader(file, 0, file.length, BYTES_MAX),
+    [] as DumpedKey[],
+  ]
+  for (let record = reader.next(input); ; record = reader.next(input)) {
+    if (record instanceof RdbError) return record
+    if (record.kind === 'end') return found
+    if (record.kind === 'key') found.push(record)
+  }
+}
+
+function mutated(bytes: Buffer, random: Prng): Buffer {
+  let result = Buffer.from(bytes)
+  for (let left = random.between(1, 3); left > 0; left--) {
+    const [at, how] = [random.below(result.length), random.below(8)]
+    const [before, after] = [result.subarray(0, at), result.subarray(at)]
+    if (how === 0) result = Buffer.concat([before, after.subarray(random.between(1, 9))])
+    else if (how === 1) result = Buffer.concat([before, random.bytes(random.between(1, 9)), after])
+    else if (how === 2) result.fill(0xff, at, Math.min(result.length, at + random.between(1, 9)))
+    else
+      result[at] =
+        how < 5 ? random.pick(EDGES) : how === 5 ? random.below(30) : result[at]! ^ (1 << random.below(8))
+  }
+  return result
+}
+
+function payloadOf(body: Buffer | string, version = 9): Buffer {
+  const out = new ByteWriter()
+  const bytes = typeof body === 'string' ? Buffer.from(body, 'latin1') : body
+  out.raw(bytes, 0, bytes.length)
+  writeFooter(out, version)
+  return out.copy()
+}
+
+function restore(stage: NodeStage, payload: Buffer): string {
+  return stage.say('RESTORE', 'k', '0', payload.toString('latin1'), 'REPLACE')
+}
+
+function dump(stage: NodeStage): Buffer {
+  const reply = stage.say('DUMP', 'k')
+  return Buffer.from(reply.slice(reply.indexOf('\n') + 1, -2), 'latin1')
+}
+
+test('each value of a real server keeps its digest on the way through the store, and other values have others', () => {
+  const stage = new NodeStage()
+  const names = new Map<string, string>()
+  for (const { name, payload } of keys) {
+    assert.equal(restore(stage, payload), '+OK\r\n')
+    const digest = digestOf(payload, 0)!
+    assert.equal(digestOf(dump(stage), 0), digest, String(name))
+    assert.equal(names.get(digest) ?? String(name), String(name))
+    names.set(digest, String(name))
+  }
+  assert.ok(new Set(keys.map(({ payload }) => payload[0])).size >= 17)
+})
+
+test('the types from before Redis 3.2 are read', () => {
+  const stage = new NodeStage()
+  restore(stage, payloadOf('\x09\x09\x01\x01f\x01\x02v..\xff'))
+  assert.equal(stage.say('HGET', 'k', 'f'), '$1\r\nv\r\n')
+  restore(stage, payloadOf('\x03\x02\x01a\x031.5\x01b\xff'))
+  assert.equal(stage.say('ZMSCORE', 'k', 'a', 'b'), '*2\r\n$3\r\n1.5\r\n$4\r\n-inf\r\n')
+})
+
+test('a damaged payload with a right checksum is refused and changes nothing, or is stored completely', () => {
+  const [seed, stage] = [seedOfRun(), new NodeStage({ maxmemory: String(BYTES_MAX) })]
+  const random = new Prng(seed)
+  const count = sized(10_000, 100_000)
+  let storedCount = 0
+  for (let i = 0; i < count; i++) {
+    const { payload } = random.pick(random.chance(0.03) ? keys : short)
+    const damaged = payloadOf(
+      mutated(payload.subarray(0, -FOOTER_BYTES), random),
+      payload.readUInt16LE(payload.length - FOOTER_BYTES),
+    )
+    const place = `SEED=${seed}, payload ${i}`
+    stage.say('SET', 'k', 'old')
+    const reply = restore(stage, damaged)
+    if (reply === '+OK\r\n') {
+      storedCount++
+      stage.say('XINFO', 'STREAM', 'k', 'FULL')
+      const own = dump(stage)
+      // A hash whose fields have all expired is gone.
+      if (own.length > 0) assert.equal(restore(stage, own), '+OK\r\n', place)
+    } else
+      assert.deepEqual(
+        [reply.slice(0, 4).replace('OOM', 'ERR'), stage.say('GET', 'k')],
+        ['-ERR', '$3\r\nold\r\n'],
+        place,
+      )
+  }
+  assert.ok(storedCount > count / 20 && storedCount < count / 2, `${storedCount} were stored`)
+  stage.say('DEL', 'k')
+  while (stage.node.space.entries.large.lazyFree.step());
+  assert.equal(stage.node.space.arena.usedBytes, 0, 'a refused value leaves no memory behind')
+})
+
+test('a damaged file is refused, or has the keys that it had', () => {
+  const seed = seedOfRun()
+  const random = new Prng(seed)
+  for (let i = sized(3000, 100_000); i > 0; i--) {
+    const isValkey = random.chance(0.3)
+    const fitting = short.filter(({ payload }) => payload[0]! < 22 || (payload[0] === 22) === isValkey)
+    const writer = new RdbFileWriter(isValkey)
+    for (let left = 3; left > 0; left--)
+      writer.add({ ...random.pick(fitting), expiryMs: random.below(2) * 1e12 })
+    const file = writer.take(true)
+    const found = keysIn(mutated(file, random))
+    if (!(found instanceof RdbError)) assert.deepEqual(found, keysIn(file), `SEED=${seed}`)
+  }
+})
+
+test('a short payload cannot claim much memory', () => {
+  const stage = new NodeStage({ maxmemory: String(BYTES_MAX) })
+  const withLengths = (type: number, head: string, lengths: readonly number[], tail: string): Buffer => {
+    const out = new ByteWriter()
+    for (const length of lengths) writeLength(out, length)
+    return payloadOf(`${String.fromCharCode(type)}${head}${out.copy().toString('latin1')}${tail}`)
+  }
+  for (const type of Object.values(RDB))
+    assert.match(restore(stage, withLengths(type, '', [2 ** 40, 2 ** 40], 'x')), /^-/)
+  assert.match(restore(stage, withLengths(RDB.string, '\xc3', [2, 2 ** 23], '\0x')), /^-ERR Bad data/)
+  const zeros = `\0\0${'\xe0\xff\0'.repeat(70_000)}`
+  assert.match(
+    restore(stage, withLengths(RDB.string, '\xc3', [zeros.length, 1 + 264 * 70_000], zeros)),
+    /^-OOM/,
+  )
+})
