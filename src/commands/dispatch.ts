@@ -350,7 +350,12 @@ export class Dispatch {
   /** Memory has become full since the transaction has queued a command that needs some. */
   #isTooLateToGrow(transaction: Transaction | null): boolean {
     if (transaction === null || (transaction.flags & DENYOOM) === 0) return false
-    return this.refusesMemory(Math.max(0, transaction.slot)) !== undefined
+    const isFull = this.#node.scripting.isMemoryFull
+    if (!isFull && this.#node.router?.isFullAt(Math.max(0, transaction.slot)) !== true) return false
+    return hasQueued(
+      transaction,
+      (row, args) => (row.flags & DENYOOM) !== 0 && this.#lacksRoom(isFull, row, args),
+    )
   }
 
   /** False: the request is refused or held. */
@@ -463,11 +468,7 @@ export class Dispatch {
 
   #mayReplicateAny(transaction: Transaction | null): boolean {
     if (transaction === null || !transaction.hasWrites) return false
-    let queued = transaction.next()
-    while (queued !== undefined && !this.#mayReplicate(queued.row as CommandRow, queued.args))
-      queued = transaction.next()
-    transaction.rewind()
-    return queued !== undefined
+    return hasQueued(transaction, (row, args) => this.#mayReplicate(row, args))
   }
 
   /** CLIENT REPLY OFF and SKIP: removes the reply to this request from the buffer. */
@@ -509,4 +510,11 @@ function printable(args: Args, i: number, lengthMax: number): string {
   )
   const nul = text.indexOf('\0')
   return nul === -1 ? text : text.slice(0, nul)
+}
+
+function hasQueued(transaction: Transaction, fits: (row: CommandRow, args: Args) => boolean): boolean {
+  let queued = transaction.next()
+  while (queued !== undefined && !fits(queued.row as CommandRow, queued.args)) queued = transaction.next()
+  transaction.rewind()
+  return queued !== undefined
 }

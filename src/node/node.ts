@@ -100,6 +100,14 @@ export class Node {
       bounds: () => this.space.fieldExpiries,
       expire: (ref) => removeExpiredFields(this.executor.call, ref, FIELDS_AT_ONCE),
     })
+    let removalUs = 0
+    this.space.expiryTimer = {
+      start: () => {
+        removalUs = ports.monotonicUs()
+      },
+      stop: () =>
+        this.state.latency.sample('expire-del', (ports.monotonicUs() - removalUs) / 1000, this.space.nowMs),
+    }
     this.defragmentation = new Defragmentation(this.space, ports.monotonicUs)
     this.state = freshState(
       config,

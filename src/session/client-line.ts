@@ -1,7 +1,8 @@
 /**
  * Client line [Rule]: a session in the format of CLIENT LIST, field for field as in Redis 7.0, and its
- * client type. Where this server has no such figure (reply buffers, argv), the line shows the closest one.
+ * client type. Where this server has no such figure (reply buffers), the line shows the closest one.
  */
+import type { Args } from '../../resp/index.ts'
 import type { Session } from './session.ts'
 
 export type ClientType = 'normal' | 'pubsub' | 'replica' | 'master'
@@ -22,9 +23,14 @@ export function typeOfSession(session: Session): ClientType {
 /** Estimated memory of a session besides its buffers: session, connection, socket. */
 const SESSION_BYTES = 2048
 
-export function clientLine(session: Session, nowMs: number): string {
+/** `running`: the request of this session that runs now. As in Redis, it still counts as a part of the query buffer. */
+export function clientLine(session: Session, nowMs: number, running?: Args): string {
   const { connection, writer, subscriptions, transaction } = session
-  const queryBytes = connection.pendingBytes
+  const lengths = Array.from({ length: running?.count ?? 0 }, (_, i) => running!.length(i))
+  const argumentBytes = lengths.reduce((sum, length) => sum + length, 0)
+  const framingBytes = lengths.reduce((sum, length) => sum + `$${length}\r\n\r\n`.length, 0)
+  const queryBytes =
+    connection.pendingBytes + (running ? `*${running.count}\r\n`.length + framingBytes + argumentBytes : 0)
   const queryFreeBytes = Math.max(0, connection.bufferBytes - queryBytes)
   const transactionBytes = transaction === null ? 0 : transaction.queuedBytes
   const waitingBytes = Math.max(0, connection.queuedBytes - writer.length)
@@ -45,7 +51,7 @@ export function clientLine(session: Session, nowMs: number): string {
     `psub=${subscriptions === null ? 0 : subscriptions.pattern.size}`,
     `ssub=${subscriptions === null ? 0 : subscriptions.shard.size}`,
     `multi=${transaction === null ? -1 : transaction.count} qbuf=${queryBytes} qbuf-free=${queryFreeBytes}`,
-    `argv-mem=0 multi-mem=${transactionBytes} rbs=${writer.bytes.length} rbp=${writer.length}`,
+    `argv-mem=${argumentBytes} multi-mem=${transactionBytes} rbs=${writer.bytes.length} rbp=${writer.length}`,
     `obl=${writer.length} oll=${waitingBytes === 0 ? 0 : 1} omem=${waitingBytes} tot-mem=${totalBytes}`,
     `events=${waitingBytes === 0 ? 'r' : 'rw'} cmd=${session.lastCommand} user=${session.user.name}`,
     `redir=${session.tracker?.redirectId ?? -1} resp=${session.protocol}`,

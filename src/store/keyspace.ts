@@ -79,6 +79,8 @@ export class Keyspace {
   isExpirySuspended = false
   /** True while a read runs during CLIENT PAUSE: it does not see expired entries, but leaves them in place. */
   keepsExpired = false
+  /** Measures the removal of a large value that has expired. A small one takes no time that a client would notice. */
+  expiryTimer: { start(): void; stop(): void } | null = null
   #foundRef = 0
   #foundSlot = 0
   #foundHash = 0
@@ -249,7 +251,10 @@ export class Keyspace {
     this.index.removeFound()
     if (reason === 'expired') this.expiries.endedMs[this.#foundSlot] = this.nowMs
     else if (reason === 'moved') this.onUnreplicated?.(this.#foundSlot)
+    const timer = reason === 'expired' && this.entries.isLarge(ref) ? this.expiryTimer : null
+    timer?.start()
     this.#discard(this.#foundSlot, ref, reason)
+    timer?.stop()
   }
 
   /** Sets the absolute expiry (0 = never) and stamps the change. */

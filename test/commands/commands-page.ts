@@ -15,6 +15,9 @@ const TITLES: readonly (readonly [group: Group, title: string])[] = [
   ['set', 'Sets'],
   ['sorted-set', 'Sorted sets'],
   ['stream', 'Streams'],
+  ['hyperloglog', 'HyperLogLogs'],
+  ['geo', 'Geo'],
+  ['json', 'JSON'],
   ['generic', 'Keys'],
   ['pubsub', 'Publish and subscribe'],
   ['transactions', 'Transactions'],
@@ -30,7 +33,7 @@ export function commandsPage(table: CommandTable): string {
     '',
     'This page is generated from the tables in `src/commands/`; `test/commands/docs.test.ts` fails when they differ.',
     '',
-    'Commands answer as Redis 7.0.15 answers them, error texts included. "Since" is the version of Redis that brought',
+    'Commands answer as Redis 7.0.15 answers them, and newer ones as [Valkey 9 or Redis 8](differences.md). "Since" is the version of Redis that brought',
     'the command; of MESH, which is ours, the version of HyperCache. How to add a command is told in',
     '[adding-a-command.md](../inside/adding-a-command.md).',
   ]

@@ -2,6 +2,7 @@
  * Effect pair: two nodes, of which the first runs requests and records effects, and the second only replays them. The
  * test controls time and random numbers, so one seed gives one run.
  */
+
 import { Args } from '../../resp/index.ts'
 import type { ReplayOutcome } from '../../src/commands/replay.ts'
 import { Config } from '../../src/config/index.ts'
@@ -11,8 +12,10 @@ import type { NodePorts } from '../../src/session/node-state.ts'
 import { ownSession } from '../../src/session/own-session.ts'
 import { ByteReader, ByteWriter } from '../../src/store/byte-writer.ts'
 import { eachElement } from '../../src/store/collections/elements.ts'
+import { tableOf } from '../../src/store/collections/large-table.ts'
 import {
   TYPE_HASH,
+  TYPE_JSON,
   TYPE_LIST,
   TYPE_NAMES,
   TYPE_SET,
@@ -21,6 +24,7 @@ import {
   TYPE_STRING,
 } from '../../src/store/entry.ts'
 import { valueTypeOf } from '../../src/store/entry-codec.ts'
+import { hasFieldExpiry } from '../../src/store/hashes/field-expiry.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import type { Keyspace } from '../../src/store/keyspace.ts'
 import { ListCursor, listLength } from '../../src/store/lists/list.ts'
@@ -151,7 +155,7 @@ function wordsOf(space: Keyspace, ref: number): string[] {
   const type = entries.typeOf(ref)
   const words: string[] = []
   const text = (bytes: Buffer, start: number, end: number): string => bytes.toString('latin1', start, end)
-  if (type === TYPE_STRING) {
+  if (type === TYPE_STRING || type === TYPE_JSON) {
     const start = entries.valueStart(ref)
     words.push(text(entries.valueBuffer(ref), start, start + entries.valueLength(ref)))
   } else if (type === TYPE_LIST) {
@@ -169,8 +173,12 @@ function wordsOf(space: Keyspace, ref: number): string[] {
     eachElement(space, ref, (bytes, start, end) => words.push(text(bytes, start, end)))
     words.sort()
   } else if (type === TYPE_HASH) {
+    const table = hasFieldExpiry(space, ref) ? tableOf(space, ref) : undefined
     eachElement(space, ref, (bytes, start, end, valueStart, valueEnd) => {
-      words.push(`${text(bytes, start, end)}=${text(bytes, valueStart, valueEnd)}`)
+      const expiryMs = table?.scoreOf(table.find(bytes, start, end))
+      words.push(
+        `${text(bytes, start, end)}=${text(bytes, valueStart, valueEnd)}${expiryMs ? ` until ${expiryMs}` : ''}`,
+      )
     })
     words.sort()
   } else {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { EFFECT_HEADER_BYTES } from '../../src/store/effects/effect-header.ts'
 import { GENERATORS } from '../fuzz/generators.ts'
-import { GRAMMAR } from '../fuzz/grammar.ts'
+import { GRAMMAR, REDIS_8_GRAMMAR, VALKEY_GRAMMAR } from '../fuzz/grammar.ts'
 import { compile, type Template } from '../fuzz/template.ts'
 import { Prng, seedOfRun } from '../support/prng.ts'
 import type { Argument } from '../support/reply.ts'
@@ -23,12 +23,29 @@ const MORE = [
   'SORT :list ALPHA STORE :list',
   'RPUSH :list :manyMembers :manyMembers :manyMembers',
   'SADD :set :manyMembers :manyMembers',
-].map((text) => compile(text, GENERATORS))
+  'HPEXPIRE :hash (3|10|40) FIELDS :countedFields',
+  'HSETEX :hash PX (3|20) FIELDS :countedPairs',
+  'JSON.SET :json :jsonPath :jsonValue',
+  'JSON.SET :json $ :jsonValue',
+  'JSON.MSET {:json :jsonPath :jsonValue}',
+  '(JSON.MERGE|JSON.ARRAPPEND|JSON.STRAPPEND|JSON.NUMINCRBY) :json :jsonPath :jsonValue',
+  '(JSON.DEL|JSON.CLEAR|JSON.TOGGLE|JSON.ARRPOP) :json :jsonPath',
+].map((text) =>
+  compile(text, {
+    ...GENERATORS,
+    json: (random) => [random.pick(['j1', 'j2', 'j1', 's1'])],
+    jsonPath: (random) => [random.pick(['$', '$.a', '.b', '$..*', '$.a[0]', '$.c.d'])],
+    jsonValue: (random) => [
+      random.pick(['{"a":[1,true],"b":"x"}', '{"c":{"d":2}}', '1.5', '"y"', 'null', '[']),
+    ],
+  }),
+)
+const NEWER = [...VALKEY_GRAMMAR, ...REDIS_8_GRAMMAR].map((row) => row.template)
 
 const totalWeight = GRAMMAR.reduce((sum, row) => sum + row.weight, 0)
 
 function draw(random: Prng): Argument[] {
-  if (random.chance(0.12)) return random.pick(MORE).draw(random)
+  if (random.chance(0.3)) return random.pick(random.chance(0.5) ? MORE : NEWER).draw(random)
   let left = random.fraction() * totalWeight
   let template: Template = GRAMMAR[0]!.template
   for (const row of GRAMMAR) {

@@ -19,6 +19,8 @@ export class NodeStage {
   readonly session: Session
   wallMs = 1_700_000_000_000
   monotonicUs = 0
+  /** The time that passes with each reading of the monotonic clock. */
+  stepUs = 1
   sleptMs = 0
   collections = 0
 
@@ -49,7 +51,7 @@ export class NodeStage {
     let state = 1
     return {
       wallMs: () => this.wallMs,
-      monotonicUs: () => this.monotonicUs++,
+      monotonicUs: () => (this.monotonicUs += this.stepUs) - this.stepUs,
       random32: () => (state = Math.imul(state, 1664525) + 1013904223) | 0,
       secret32: () => 4711,
       every: () => () => {},

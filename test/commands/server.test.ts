@@ -140,7 +140,7 @@ test('TIME is the wall clock in seconds and microseconds', () => {
 test('LOLWUT draws the same mesh for the same arguments, within its limits', () => {
   const stage = new NodeStage()
   assert.equal(stage.say('LOLWUT', 'VERSION', '5'), stage.say('LOLWUT', 'VERSION', '5'))
-  assert.match(stage.say('LOLWUT'), /Redis ver\. 7\.0\.15\n\r\n$/)
+  assert.match(stage.say('LOLWUT'), /Redis ver\. 7\.4\.0\n\r\n$/)
   for (let seed = 0; seed < 300; seed++) {
     const lines = drawMesh(seed, 20 + (seed % 100), 8 + (seed % 40)).split('\n')
     assert.equal(lines.length, 8 + (seed % 40))
@@ -170,4 +170,49 @@ test('MEMORY USAGE grows with the value and is nil without a key', () => {
   assert.ok(bytesOf('small') > 0 && bytesOf('small') < 200)
   assert.ok(bytesOf('large') >= 100_000 && bytesOf('large') < 140_000)
   assert.equal(stage.say('MEMORY', 'USAGE', 'none'), '$-1\r\n')
+})
+
+test('while writes are paused, an expired key is hidden and stays', () => {
+  const stage = new NodeStage()
+  stage.say('SET', 'k', 'v', 'PX', '10')
+  stage.say('CLIENT', 'PAUSE', '1000', 'WRITE')
+  stage.wallMs += 100
+  stage.node.onCycle()
+  assert.deepEqual([stage.say('GET', 'k'), stage.say('DBSIZE')], ['$-1\r\n', ':1\r\n'])
+  stage.wallMs += 1000
+  stage.node.onCycle()
+  assert.equal(stage.say('DBSIZE'), ':0\r\n')
+})
+
+test('the removal of a large value that has expired is a latency event', () => {
+  const stage = new NodeStage({ 'latency-monitor-threshold': '1' })
+  stage.say('SADD', 's', ...Array.from({ length: 1000 }, (_, i) => `m${i}`))
+  stage.say('PEXPIRE', 's', '10')
+  stage.wallMs += 100
+  stage.stepUs = 2000
+  stage.node.onCycle()
+  assert.match(stage.say('LATENCY', 'LATEST'), /expire-del.*expire-cycle/s)
+})
+
+test('CLIENT INFO counts the running request in the buffers', () => {
+  assert.match(new NodeStage().say('CLIENT', 'INFO'), / qbuf=26 qbuf-free=\d+ argv-mem=10 /)
+})
+
+test('a transaction that needs memory fails at EXEC if the memory has become full', () => {
+  for (const [queued, reply] of [
+    ['SET k v', /^-EXECABORT .*OOM/],
+    ['DEL k', /^\*1/],
+  ] as const) {
+    const stage = new NodeStage()
+    for (const line of ['SET old value', 'MULTI', queued]) stage.say(...line.split(' '))
+    assert.equal(stage.node.state.config.set('maxmemory', '1'), undefined)
+    assert.match(stage.say('EXEC'), reply)
+  }
+})
+
+test('a node without replicas refuses writes under min-replicas-to-write, also those of scripts', () => {
+  const stage = new NodeStage({ 'min-replicas-to-write': '1' })
+  assert.match(stage.say('SET', 'k', 'v'), /^-NOREPLICAS /)
+  assert.match(stage.say('EVAL', "return redis.call('SET', 'k', 'v')", '0'), /^-NOREPLICAS /)
+  assert.equal(stage.say('EVAL', "return redis.call('EXISTS', 'k')", '0'), ':0\r\n')
 })

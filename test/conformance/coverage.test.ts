@@ -2,18 +2,23 @@
  * Every command has its own conformance case (wrong numbers of arguments alone do not count), every script is run,
  * and no two cases have the same name.
  */
+
 import assert from 'node:assert/strict'
-import { readdirSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import test from 'node:test'
 import type { Command } from '../../src/commands/command.ts'
 import { families } from '../../src/commands/families.ts'
+import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
+import type { Reply } from '../support/reply.ts'
 import { actionOf, type Case } from './script.ts'
 import { COMMANDS } from './scripts/arity.ts'
+import { aboutCommands } from './scripts/commands.ts'
 
 /** Commands that redis-server 7.0.15 cannot check, each with its reason. */
 const EXEMPT: Readonly<Record<string, string>> = {
   'cluster|bumpepoch': 'done there, refused here: in test/commands/cluster.test.ts',
   'cluster|saveconfig': 'done there, refused here: in test/commands/cluster.test.ts',
+  sync: 'its reply is a file: in test/transfer/dump.test.ts',
   'cluster|myshardid': 'newer than 7.0: clients of 7.2 ask for it',
   'client|setinfo': 'newer than 7.0: ioredis and node-redis send it on connect',
   'client|no-touch': 'newer than 7.0: wanted for scanners that must not disturb LRU',
@@ -41,10 +46,13 @@ function namesOf(command: Command): string[] {
   return [command.name, ...(command.subcommands ?? []).map((sub) => `${command.name}|${sub.name}`)]
 }
 
-/** MESH exists only here. test/commands tests it, and the HTTP and process tests cover its ITEM and CHAOS. */
+/**
+ * MESH exists only here. test/commands tests it, and the HTTP and process tests cover its ITEM and CHAOS. JSON has no oracle:
+ * test/commands/json.test.ts has its documented replies.
+ */
 const rows = families
   .flat()
-  .filter((row) => row.name !== 'mesh')
+  .filter((row) => row.name !== 'mesh' && row.group !== 'json')
   .flatMap(namesOf)
 
 test('every row of the command table has a conformance case', async () => {
@@ -63,8 +71,11 @@ test('every row of the command table has a conformance case', async () => {
   )
 })
 
-test('every row of the command table is called with the wrong number of arguments', () => {
+test('every row of the command table is called with the wrong number of arguments', async () => {
   const listed = new Set(COMMANDS.map((row) => row.split(' ')[0]))
+  for (const one of (await Promise.all(scripts.map(casesOf))).flat())
+    if (one.name === aboutCommands('ping -1').name)
+      for (const step of one.run) listed.add(String(actionOf(step).argv[0]))
   assert.deepEqual(
     rows.filter((name) => !listed.has(name) && EXEMPT[name] === undefined),
     [],
@@ -88,4 +99,23 @@ test('no two cases of a script have the same name', async () => {
       script,
     )
   }
+})
+
+test('of the commands of redis-server 7.0, only those are missing that the documents name', {
+  skip: !hasRealRedis(),
+}, async (t) => {
+  const server = await startRealRedis()
+  t.after(() => server.kill())
+  const socket = await server.connect()
+  const theirs = ((await socket.call('COMMAND', 'LIST')).value as readonly Reply[]).map(({ value }) =>
+    String(value),
+  )
+  socket.destroy()
+  const page = readFileSync(new URL('../../docs/use/differences.md', here), 'utf8')
+  const section = /## Commands that are missing(.*?)\n## /s.exec(page)![1]!
+  const named = [...section.matchAll(/^\| (`.*?) \|/gm)].flatMap(([, cell]) =>
+    cell!.toLowerCase().replaceAll('`', '').split(', '),
+  )
+  const missing = theirs.filter((name) => !rows.includes(name)).map((name) => name.replace('|', ' '))
+  assert.deepEqual(missing.sort(), named.sort())
 })

@@ -19,9 +19,12 @@ import { cases as blocking } from './scripts/blocking.ts'
 import { cases as cluster } from './scripts/cluster.ts'
 import { cases as commands } from './scripts/commands.ts'
 import { cases as connection } from './scripts/connection.ts'
+import { cases as dump } from './scripts/dump.ts'
 import { cases as encodings } from './scripts/encodings.ts'
 import { cases as functions } from './scripts/functions.ts'
+import { cases as geo } from './scripts/geo.ts'
 import { cases as hashes } from './scripts/hashes.ts'
+import { cases as hyperloglogs } from './scripts/hyperloglogs.ts'
 import { cases as keys } from './scripts/keys.ts'
 import { cases as keyspaceEvents } from './scripts/keyspace-events.ts'
 import { cases as lists } from './scripts/lists.ts'
@@ -51,6 +54,7 @@ const REFUSED = [
 
 /** Cases that differ in a mesh, each with its reason. */
 const DIFFERENT: readonly (readonly [pattern: RegExp, why: string])[] = [
+  [/^on one node,/, 'the case is about one process'],
   [
     /WAIT (answers at once without|without) replicas/,
     'WAIT counts the owners that have confirmed the writes',
@@ -101,9 +105,12 @@ conformance(
       bits,
       blocking,
       connection,
+      dump,
       encodings,
       functions,
+      geo,
       hashes,
+      hyperloglogs,
       keys,
       'keyspace events': keyspaceEvents,
       lists,

@@ -10,9 +10,9 @@ import assert from 'node:assert/strict'
 import test, { after, before } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { difference } from '../support/comparison.ts'
-import { type Subject, startBrokeredSubject } from '../support/mesh-subject.ts'
+import { type Subject, startBrokeredSubject, startDefaultSubject } from '../support/mesh-subject.ts'
 import { startSubject } from '../support/our-node.ts'
-import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
+import { hasServer, type ServerKind, startServer } from '../support/real-redis.ts'
 import { type Argument, encodeRequest, type Reply, show, showCommand } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
 import { type Action, actionOf, type Case, MAIN } from './script.ts'
@@ -43,6 +43,8 @@ const NOT_TOGETHER = /^(p|s|pun|un|sun)?subscribe$|^monitor$|^quit$|^client$|^re
 export interface Contest {
   /** The reference server; by default a redis-server. */
   readonly startOracle?: (flags: readonly string[]) => Promise<Subject>
+  /** For commands that redis-server 7.0 does not have. */
+  readonly oracle?: ServerKind
   /** The server under test; by default one node of ours. */
   readonly startOurs?: (flags: readonly string[]) => Promise<Subject>
   /** Further flags of the server under test. */
@@ -60,9 +62,10 @@ export interface Contest {
 const startUsual = process.env.HYPERCACHE_SUBJECT === 'mesh' ? startBrokeredSubject : startSubject
 
 export function conformance(family: string, cases: readonly Case[], contest: Contest = {}): void {
-  const { startOracle = startRealRedis, startOurs = startUsual, isBrief = false } = contest
-  if (!hasRealRedis()) {
-    test(`${family}: SKIPPED: redis-server not found`, { skip: true }, () => {})
+  const { oracle = 'redis-7', startOurs = startUsual, isBrief = false } = contest
+  const { startOracle = (flags: readonly string[]) => startServer(oracle, flags) } = contest
+  if (!hasServer(oracle)) {
+    test(`${family}: SKIPPED: ${oracle} not found`, { skip: true }, () => {})
     return
   }
   let ours: Subject
@@ -90,6 +93,12 @@ export function conformance(family: string, cases: readonly Case[], contest: Con
       assert.ok(!ours.hasExited, `our node ended:\n${ours.output}`)
     })
   }
+}
+
+/** On one node, and at a replica of the default mesh. together.test.ts has the latter for the cases of redis-server 7.0. */
+export function conformanceWith(oracle: ServerKind, family: string, cases: readonly Case[]): void {
+  conformance(family, cases, { oracle })
+  conformance(`${family}, through a replica`, cases, { oracle, startOurs: startDefaultSubject })
 }
 
 function deliveriesOf(index: number, actions: readonly Action[], isBrief: boolean): Delivery[] {

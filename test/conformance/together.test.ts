@@ -10,9 +10,12 @@ import { cases as bits } from './scripts/bits.ts'
 import { cases as blocking } from './scripts/blocking.ts'
 import { cases as commands } from './scripts/commands.ts'
 import { cases as connection } from './scripts/connection.ts'
+import { cases as dump } from './scripts/dump.ts'
 import { cases as encodings } from './scripts/encodings.ts'
 import { cases as functions } from './scripts/functions.ts'
+import { cases as geo } from './scripts/geo.ts'
 import { cases as hashes } from './scripts/hashes.ts'
+import { cases as hyperloglogs } from './scripts/hyperloglogs.ts'
 import { cases as keys } from './scripts/keys.ts'
 import { cases as keyspaceEvents } from './scripts/keyspace-events.ts'
 import { cases as lists } from './scripts/lists.ts'
@@ -26,6 +29,7 @@ import { cases as sortedSetRanges } from './scripts/sorted-set-ranges.ts'
 import { cases as sortedSets } from './scripts/sorted-sets.ts'
 import { cases as streams } from './scripts/streams.ts'
 import { cases as strings } from './scripts/strings.ts'
+import { cases as tracking } from './scripts/tracking.ts'
 import { cases as transactions } from './scripts/transactions.ts'
 import { cases as wrongTypes } from './scripts/wrong-types.ts'
 
@@ -40,9 +44,12 @@ const FAMILIES = {
   bits,
   blocking,
   connection,
+  dump,
   encodings,
   functions,
+  geo,
   hashes,
+  hyperloglogs,
   keys,
   keyspaceEvents,
   lists,
@@ -56,6 +63,7 @@ const FAMILIES = {
   sortedSets,
   streams,
   strings,
+  tracking,
   transactions,
   wrongTypes,
 }
@@ -64,7 +72,7 @@ conformance(
   'through a replica',
   Object.entries(FAMILIES).flatMap(([family, cases]) =>
     cases
-      .filter(({ name }) => !WITHOUT_REPLICAS.test(name))
+      .filter(({ name }) => !WITHOUT_REPLICAS.test(name) && !name.startsWith('on one node,'))
       .map((one) => ({ ...one, name: `${family}: ${one.name}` })),
   ),
   { startOurs: startDefaultSubject, isBrief: !process.env.THOROUGH },

@@ -19,6 +19,12 @@ export const ALLOWED: readonly Allowed[] = [
       return /^sort(_ro)?$/.test(words[0]!) && words.includes('by') && isReordered(ours, theirs)
     },
   },
+  {
+    reason: 'DELEX has no conditions with a digest, so its error does not name them',
+    covers: (argv, ours, theirs) =>
+      argv[0] === 'DELEX' &&
+      [ours, theirs].every(({ value }) => String(value).startsWith('ERR Invalid condition')),
+  },
 ]
 
 function isReordered(ours: Reply, theirs: Reply): boolean {

@@ -6,13 +6,15 @@
  * in one write. A sequence with a difference is run again alone and shortened, command by command, as long as the
  * difference remains.
  */
+
 import { type Comparison, difference, EXACT } from '../support/comparison.ts'
 import { Prng, seedOf } from '../support/prng.ts'
+import type { ServerKind } from '../support/real-redis.ts'
 import { type Argument, encodeRequest, type Reply, showCommand } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
 import { ALLOWED } from './allowed.ts'
-import { KEYS_STORED, LEX_KEYS } from './generators.ts'
-import { GRAMMAR, type Row } from './grammar.ts'
+import { KEYS_STORED, LEX_KEYS, MEMBERS } from './generators.ts'
+import { GRAMMAR, REDIS_8_GRAMMAR, type Row, VALKEY_GRAMMAR } from './grammar.ts'
 import { STREAM_GRAMMAR, STREAM_KEYS, streamOpening } from './stream-grammar.ts'
 
 export interface Command {
@@ -31,6 +33,8 @@ const COMMANDS_MIN = 20
 const COMMANDS_MAX = 60
 const MUTATION_CHANCE = 0.03
 const STREAMS_CHANCE = 0.15
+/** The newer servers have changed the errors of older commands, and ours are those of Redis 7.0. */
+const NEWER_COMMANDS = /^HP?EXPIRE|^HGETEX|^HSETEX|^DEL.|^MSETEX|^XDELEX|^XACKDEL/
 
 /**
  * Set on both servers: encoding limits low enough for short sequences to exceed them, and a high `hz`, because
@@ -44,6 +48,7 @@ export const DIRECTIVES: readonly (readonly [name: string, value: string])[] = [
   ['zset-max-listpack-entries', '8'],
   ['zset-max-listpack-value', '16'],
   ['list-max-listpack-size', '4'],
+  ['hll-sparse-max-bytes', '90'],
   ['stream-node-max-entries', '5'],
   ['stream-node-max-bytes', '110'],
 ]
@@ -64,8 +69,10 @@ function pickRow(random: Prng, rows: readonly Row[]): Row {
 }
 
 /** The commands of one sequence: a pure function of its seed. */
-export function sequenceOf(seed: number): Command[] {
+export function sequenceOf(seed: number, oracle: ServerKind = 'redis-7'): Command[] {
   const random = new Prng(seed)
+  if (oracle !== 'redis-7')
+    return drawCommands(random, oracle === 'valkey-9' ? VALKEY_GRAMMAR : REDIS_8_GRAMMAR, NEWER_COMMANDS)
   return random.chance(STREAMS_CHANCE) ? streamSequence(random) : drawCommands(random, GRAMMAR)
 }
 
@@ -82,13 +89,14 @@ export function streamSequence(random: Prng): Command[] {
   ]
 }
 
-function drawCommands(random: Prng, rows: readonly Row[]): Command[] {
+function drawCommands(random: Prng, rows: readonly Row[], breakable = /./): Command[] {
   const commands: Command[] = []
   for (let left = random.between(COMMANDS_MIN, COMMANDS_MAX); left > 0; left--) {
     const row = pickRow(random, rows)
     const argv = row.template.draw(random)
     if (/^SORT/.test(String(argv[0]))) commands.push(FORGET_RANGE_ERROR)
-    const isMutated = random.chance(MUTATION_CHANCE) && isBreakable(argv, row.comparison)
+    const isMutated =
+      random.chance(MUTATION_CHANCE) && breakable.test(String(argv[0])) && isBreakable(argv, row.comparison)
     commands.push({ argv: isMutated ? mutate(argv, random) : argv, comparison: row.comparison })
   }
   return commands
@@ -99,6 +107,8 @@ function isBreakable(argv: readonly Argument[], comparison: Comparison): boolean
   const name = String(argv[0])
   // A small number in the place of an idle time would make the reply depend on the clock.
   if (comparison.how === 'stream-state') return !/CLAIM|PENDING/.test(name)
+  // Redis 7.0 counts the arguments of these before it queues them. Valkey 9.1 does not read the word FIELDS.
+  if (/^Z(REV)?RANK$|^HPERSIST$|^HGETDEL$/.test(name)) return false
   const isLex = LEX_KEYS.includes(String(argv[1]))
   return comparison.how === 'exact' && !isLex && name !== 'SPOP' && !/^B[LRZ]/.test(name)
 }
@@ -125,7 +135,8 @@ function mutate(argv: readonly Argument[], random: Prng): Argument[] {
   else if (how === 1) broken.splice(at, 0, random.pick(JUNK))
   else if (how === 2 && at < broken.length) broken[at] = random.pick(JUNK)
   else broken.push(broken[at] ?? random.pick(JUNK))
-  return broken
+  // Valkey 9.1 takes this word as the key and as the start of the fields.
+  return broken[1] === 'FIELDS' ? [...argv] : broken
 }
 
 /** Commands that empty the server before each sequence. Their replies are compared too, except that of HELLO. */
@@ -140,7 +151,7 @@ function opening(protocol: 2 | 3): Command[] {
 }
 
 /** Reads all stored data. Commands that do not fit the type return the same error on both. */
-function closing(): Command[] {
+function closing(oracle: ServerKind): Command[] {
   const commands: Command[] = [
     { argv: ['DISCARD'], comparison: EXACT },
     { argv: ['DBSIZE'], comparison: EXACT },
@@ -149,7 +160,8 @@ function closing(): Command[] {
   for (const key of KEYS_STORED) {
     commands.push(
       { argv: ['TYPE', key], comparison: EXACT },
-      { argv: ['OBJECT', 'ENCODING', key], comparison: EXACT },
+      // The newer servers have other encodings.
+      { argv: ['OBJECT', 'ENCODING', key], comparison: oracle === 'redis-7' ? EXACT : { how: 'type' } },
       { argv: ['PTTL', key], comparison: { how: 'near', tolerance: 5000 } },
       { argv: ['GET', key], comparison: EXACT },
       { argv: ['LRANGE', key, '0', '-1'], comparison: EXACT },
@@ -158,6 +170,11 @@ function closing(): Command[] {
       { argv: ['ZRANGE', key, '0', '-1', 'WITHSCORES'], comparison: EXACT },
     )
   }
+  for (const key of oracle === 'valkey-9' ? KEYS_STORED : [])
+    commands.push({
+      argv: ['HPTTL', key, 'FIELDS', String(MEMBERS.length), ...MEMBERS],
+      comparison: { how: 'near', tolerance: 5000 },
+    })
   commands.push({ argv: ['SELECT', '1'], comparison: EXACT }, { argv: ['DBSIZE'], comparison: EXACT })
   return commands
 }
@@ -208,8 +225,10 @@ function differs(command: Command, ours: Reply, theirs: Reply): string | undefin
 export class Differential {
   private readonly ours: RespSocket
   private readonly theirs: RespSocket
+  readonly oracle: ServerKind
 
-  constructor(ours: RespSocket, theirs: RespSocket) {
+  constructor(ours: RespSocket, theirs: RespSocket, oracle: ServerKind) {
+    this.oracle = oracle
     this.ours = ours
     this.theirs = theirs
   }
@@ -230,8 +249,13 @@ export class Differential {
     for (let index = first; index < last; index++) {
       const seed = seedOf(seedOfAll, index)
       const protocol = index % 2 === 0 ? 2 : 3
-      const commands = sequenceOf(seed)
-      sequences.push({ seed, protocol, commands, whole: [...opening(protocol), ...commands, ...closing()] })
+      const commands = sequenceOf(seed, this.oracle)
+      sequences.push({
+        seed,
+        protocol,
+        commands,
+        whole: [...opening(protocol), ...commands, ...closing(this.oracle)],
+      })
     }
     const [ours, theirs] = await this.exchange(sequences.flatMap((sequence) => sequence.whole))
     let at = 0
@@ -246,7 +270,7 @@ export class Differential {
 
   /** Runs one list of commands on empty servers; returns the difference, or undefined. */
   async runAlone(commands: readonly Command[], protocol: 2 | 3): Promise<string | undefined> {
-    const whole = [...opening(protocol), ...commands, ...closing()]
+    const whole = [...opening(protocol), ...commands, ...closing(this.oracle)]
     const [ours, theirs] = await this.exchange(whole)
     return compareReplies(whole, ours, theirs)
   }

@@ -12,6 +12,7 @@ const KEYS_OF = {
   hash: ['h1', 'h2'],
   set: ['t1', 't2', 't3'],
   zset: ['z1', 'z2', 'z3'],
+  hll: ['p1', 'p2'],
 }
 const KEYS: readonly string[] = [...Object.values(KEYS_OF).flat(), 'k\x00\xff']
 /**
@@ -19,14 +20,16 @@ const KEYS: readonly string[] = [...Object.values(KEYS_OF).flat(), 'k\x00\xff']
  * depends on its random skip list), so no other command may write here.
  */
 export const LEX_KEYS: readonly string[] = ['y1', 'y2']
-export const KEYS_STORED: readonly string[] = [...KEYS, ...LEX_KEYS]
+/** Sorted sets whose scores are positions. What Redis makes of other scores is left to its compiler. */
+const GEO_KEYS = ['g1', 'g2']
+export const KEYS_STORED: readonly string[] = [...KEYS, ...LEX_KEYS, ...GEO_KEYS]
 
 /** Mostly a key that usually has this type, sometimes any other, so that wrong types occur too. */
 const keyOf = (family: keyof typeof KEYS_OF): Generator => {
   return (random) => [random.chance(0.9) ? random.pick(KEYS_OF[family]) : random.pick(KEYS)]
 }
 
-const MEMBERS: readonly Argument[] = [
+export const MEMBERS: readonly Argument[] = [
   'a',
   'b',
   'c',
@@ -136,12 +139,11 @@ const score = odd(FLOATS, ODD_FLOATS)
 const value = oneOf(...VALUES)
 
 /** `numkeys key [key ...]`, sometimes with a wrong number. */
-const counted = (key: Generator): Generator => {
+const counted = (key: Generator, wordsEach = 1): Generator => {
   return (random) => {
     const keys = repeated(key, 1, 3)(random)
-    const isHonest = random.chance(0.96)
-      ? keys.length
-      : random.pick([0, -1, keys.length + 1, keys.length - 1, 'x'])
+    const count = keys.length / wordsEach
+    const isHonest = random.chance(0.96) ? count : random.pick([0, -1, count + 1, count - 1, 'x'])
     return [String(isHonest), ...keys]
   }
 }
@@ -153,6 +155,28 @@ const word: Generator = (random) => {
   return [random.pick(['[', '(']) + String(member(random)[0])]
 }
 
+/** Near a city, the date line or a pole, anywhere, or nowhere. */
+const position: Generator = (random) => {
+  if (random.chance(0.02))
+    return random.pick([
+      ['181', '0'],
+      ['0', '85.06'],
+      ['x', '0'],
+    ])
+  const [longitude, latitude, spread] = random.pick([
+    [13, 52, 0.01],
+    [13, 52, 2],
+    [180, 0, 2],
+    [0, 84, 1],
+    [0, 0, 85],
+  ] as const)
+  const around = (centre: number, by: number): number => centre + (random.fraction() * 2 - 1) * by
+  return [
+    (((around(longitude, spread * 2) + 180) % 360) - 180).toFixed(6),
+    around(latitude, spread).toFixed(6),
+  ]
+}
+
 export const GENERATORS: Readonly<Record<string, Generator>> = {
   key: anyKey,
   str: keyOf('str'),
@@ -160,6 +184,15 @@ export const GENERATORS: Readonly<Record<string, Generator>> = {
   hash: keyOf('hash'),
   set: keyOf('set'),
   zset: keyOf('zset'),
+  hll: keyOf('hll'),
+  geo: odd(GEO_KEYS, ['l1']),
+  position,
+  distance: odd(['0.5', '1', '40', '300', '1000', '5000', '30000'], ['0', '-1', 'x']),
+  unit: odd(['km', 'KM', 'mi', 'm'], ['ft', 'yd']),
+  countedFields: counted(member),
+  countedPairs: counted((random) => [...member(random), ...value(random)], 2),
+  countedStrPairs: counted((random) => [...keyOf('str')(random), ...value(random)], 2),
+  countedIds: counted((random) => [`1-${random.below(6)}`]),
   lex: oneOf(...LEX_KEYS),
   zeroes: repeated((random) => ['0', ...member(random)], 1, 14),
   setOrZset: (random) => (random.chance(0.7) ? keyOf('zset')(random) : keyOf('set')(random)),

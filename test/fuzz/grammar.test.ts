@@ -11,7 +11,7 @@ import { compareReplies, encode, sequenceOf } from './differential.ts'
 import { GENERATORS } from './generators.ts'
 import { compile } from './template.ts'
 
-const DATA_GROUPS = ['string', 'bitmap', 'hash', 'list', 'set', 'sorted-set', 'stream']
+const DATA_GROUPS = ['string', 'bitmap', 'hash', 'list', 'set', 'sorted-set', 'stream', 'hyperloglog', 'geo']
 
 test('the same seed gives the same sequence, another seed another one', () => {
   assert.deepEqual(encode(sequenceOf(42)), encode(sequenceOf(42)))
@@ -21,9 +21,12 @@ test('the same seed gives the same sequence, another seed another one', () => {
 test('every data command of the command table is generated', () => {
   const drawn = new Set<string>()
   for (let seed = 0; seed < 3000; seed++) {
-    for (const command of sequenceOf(seed)) drawn.add(String(command.argv[0]).toLowerCase())
+    for (const oracle of ['redis-7', 'valkey-9', 'redis-8'] as const)
+      for (const command of sequenceOf(seed, oracle)) drawn.add(String(command.argv[0]).toLowerCase())
   }
-  const wanted = families.flat().filter((command) => DATA_GROUPS.includes(command.group))
+  const wanted = families
+    .flat()
+    .filter((command) => DATA_GROUPS.includes(command.group) && command.name !== 'pfselftest')
   assert.deepEqual(
     wanted.map((command) => command.name).filter((name) => !drawn.has(name)),
     [],

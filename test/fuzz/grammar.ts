@@ -168,6 +168,32 @@ const lexSets: readonly Row[] = [
   row('EXPIRE :lex :ttl', 0.5),
 ]
 
+const hyperLogLogs: readonly Row[] = [
+  row('PFADD :hll [:members]', 3),
+  row('PFADD :hll :manyIntegers', 2),
+  row('PFCOUNT {:hll}'),
+  row('PFMERGE {:hll}', 1),
+  row('PFDEBUG (ENCODING|DECODE) :hll', 0.5),
+]
+
+const ORDER = '[ASC|DESC] [COUNT :count [ANY]]'
+const WITH = '[WITHCOORD] [WITHDIST] [WITHHASH]'
+const AREA = '(FROMMEMBER :member|FROMLONLAT :position) (BYRADIUS :distance|BYBOX :distance :distance) :unit'
+
+const geo: readonly Row[] = [
+  row('GEOADD :geo [NX|XX] [CH] {:position :member}', 3),
+  row('GEOADD :geo {{:position :member}}', 4),
+  row('(GEOPOS|GEOHASH) :geo :members', 1),
+  row('GEODIST :geo :member :member [:unit]', 1),
+  row(`GEOSEARCH :geo ${AREA} ${ORDER} ${WITH}`),
+  row(`GEOSEARCHSTORE :geo :geo ${AREA} ${ORDER}`, 0.5),
+  row(`(GEORADIUS|GEORADIUS_RO) :geo :position :distance :unit ${ORDER} (${WITH}|STORE :geo)`, 1),
+  row(
+    `(GEORADIUSBYMEMBER|GEORADIUSBYMEMBER_RO) :geo :member :distance :unit ${ORDER} (${WITH}|STORE :geo)`,
+    1,
+  ),
+]
+
 const keys: readonly Row[] = [
   row('(DEL|UNLINK) {:key}', 3),
   row('(EXISTS|TOUCH) {:key}'),
@@ -218,6 +244,53 @@ export const GRAMMAR: readonly Row[] = [
   ...sets,
   ...sortedSets,
   ...lexSets,
+  ...hyperLogLogs,
+  ...geo,
   ...keys,
   ...others,
+]
+
+/** What the grammars of the newer servers need beside their own commands. All three servers agree on these. */
+const common: readonly Row[] = [
+  row('SET :str :value [EX :ttl]', 6),
+  row('DEL {:key}', 1),
+  row('(RENAME|COPY) :key :key', 1),
+  row('EXPIRE :key :ttl', 1),
+]
+
+const FIELD_TIME = 'EX :ttl|PX :ttlMs|EXAT :at|PXAT :atMs'
+
+export const VALKEY_GRAMMAR: readonly Row[] = [
+  ...common,
+  row('HSET :hash (:pairs|:manyPairs)', 8),
+  row('HSETNX :hash :field :value', 1),
+  row('HDEL :hash :members', 1),
+  row('HINCRBY :hash :field (1|-5)'),
+  row('HSCAN :hash 0 COUNT 1000 NOVALUES', 1, scan),
+  row(
+    '(HEXPIRE :hash :ttl|HPEXPIRE :hash :ttlMs|HEXPIREAT :hash :at|HPEXPIREAT :hash :atMs) [NX|XX|GT|LT] FIELDS :countedFields',
+    8,
+  ),
+  row('(HTTL|HEXPIRETIME) :hash FIELDS :countedFields', 2, near(5)),
+  row('(HPTTL|HPEXPIRETIME) :hash FIELDS :countedFields', 2, near(5000)),
+  row('(HPERSIST|HGETDEL) :hash FIELDS :countedFields', 3),
+  row(`HGETEX :hash [${FIELD_TIME}|PERSIST] FIELDS :countedFields`, 4),
+  row(`HSETEX :hash [NX|XX] [FNX|FXX] [${FIELD_TIME}|KEEPTTL] FIELDS :countedPairs`, 5),
+  row('SET :str :value IFEQ :value [GET] [KEEPTTL|EX :ttl]', 3),
+  row('MSETEX :countedStrPairs [NX|XX] [EX :ttl|PX :ttlMs|EXAT :later|PXAT :laterMs|KEEPTTL]', 5),
+  row('DELIFEQ :str :value', 3),
+  row('ZADD :zset {(1|2.5|-inf) :member}'),
+  row('(ZRANK|ZREVRANK) :zset :member [WITHSCORE]'),
+]
+
+export const REDIS_8_GRAMMAR: readonly Row[] = [
+  ...common,
+  row('SET :str :value (IFEQ|IFNE) :value [GET] [KEEPTTL|EX :ttl]', 4),
+  row('DELEX :str [(IFEQ|IFNE) :value]', 3),
+  row('BITOP (DIFF|DIFF1|ANDOR|ONE) :str {:str}', 4),
+  row('XADD x1 1-* f :value', 8),
+  row('XGROUP CREATE x1 (g|h) 0 MKSTREAM', 3),
+  row('XREADGROUP GROUP (g|h) c COUNT (1|3) STREAMS x1 >', 5),
+  row('(XDELEX x1|XACKDEL x1 (g|h)) [KEEPREF|DELREF|ACKED] IDS :countedIds', 6),
+  row('(XPENDING x1 (g|h)|XRANGE x1 - +)', 4),
 ]

@@ -56,9 +56,12 @@ function requestOf(row: CommandRow): string[] {
   return [...words, ...new Array<string>(Math.max(0, Math.abs(row.arity) - words.length)).fill('1')]
 }
 
+/** PFDEBUG has the flag `admin`, but is about a key, so it has to run where that is. */
 function rowsOf(stage: MeshStage): readonly CommandRow[] {
   const rows = stage.nodes[0]!.node.table.byNumber
-  return rows.filter(({ run, serve }) => run !== undefined || serve !== undefined)
+  return rows.filter(
+    ({ name, run, serve }) => name !== 'pfdebug' && (run !== undefined || serve !== undefined),
+  )
 }
 
 test('commands that administer a node or change a connection are refused in forwards of other nodes', () => {

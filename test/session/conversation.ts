@@ -27,6 +27,7 @@ import type { NodeState } from '../../src/session/node-state.ts'
 import { ownSession } from '../../src/session/own-session.ts'
 import { Session, type SessionConnection } from '../../src/session/session.ts'
 import { Statistics } from '../../src/session/statistics.ts'
+import { Tracking } from '../../src/session/tracking.ts'
 import { Waiters } from '../../src/session/waiters.ts'
 import { Watches } from '../../src/session/watches.ts'
 import { EffectLog } from '../../src/store/effects/effect-log.ts'
@@ -220,6 +221,8 @@ export class World {
       waiters: new Waiters(space),
       watches: new Watches(space),
       monitors: new Monitors(),
+      tracking: new Tracking(space, clients, channels),
+      replicasMin: 0,
       scripting: { long: null },
       slowLog: { consider() {} },
       latency: { sample() {} },

@@ -21,7 +21,7 @@ const PAGES = [
 const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')
 
 /** Sub-commands that the pages name to say that they are missing. */
-const MISSING_COMMANDS: readonly string[] = ['CLIENT TRACKING', 'SCRIPT DEBUG', 'SENTINEL MONITOR']
+const MISSING_COMMANDS: readonly string[] = ['SCRIPT DEBUG', 'SENTINEL MONITOR']
 /** Flags that are no directives, by their program. */
 const OTHER_FLAGS: Readonly<Record<string, string>> = {
   'hypercache mesh': 'nodes',

@@ -226,8 +226,12 @@ function help(call: Call): void {
 
 const BAD_ID = 'ERR client-id should be greater than 0'
 
+function lineOf(call: Call, session: Session): string {
+  return clientLine(session, call.nowMs, session === call.session ? call.args : undefined)
+}
+
 function info(call: Call): void {
-  call.reply.verbatim('txt', `${clientLine(call.session, call.nowMs)}\n`)
+  call.reply.verbatim('txt', `${lineOf(call, call.session)}\n`)
 }
 
 /** CLIENT LIST [TYPE type] | [ID id ...] */
@@ -239,7 +243,7 @@ function list(call: Call): void {
     return
   }
   const start = reply.mark()
-  reply.verbatim('txt', sessions.map((session) => `${clientLine(session, call.nowMs)}\n`).join(''))
+  reply.verbatim('txt', sessions.map((session) => `${lineOf(call, session)}\n`).join(''))
   if (call.mayBlock) runAtOtherNodes(call, start, joinLines)
 }
 

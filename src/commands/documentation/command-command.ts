@@ -172,7 +172,8 @@ function hasKeys(row: CommandRow): boolean {
  */
 function keyPositions(call: Call, row: CommandRow): UsedKey[] | undefined {
   const specs = keySpecsOf(row)
-  if (specs.some(({ kind, uses }) => kind === 'unknown' || uses.includes('incomplete')))
+  // The keywords of GEORADIUS and MIGRATE may be missing, or be the names of keys.
+  if (specs.some(({ keyword = 'STREAMS', kind }) => kind === 'unknown' || keyword !== 'STREAMS'))
     return foundByReading(call, row)
   const found: UsedKey[] = []
   for (const spec of specs) {
@@ -199,8 +200,8 @@ function keysOfSpec(args: Args, spec: KeySpec): number[] | undefined {
     first++
   } else if (spec.kind === 'counted') {
     const count = readInteger(args.bytes, args.starts[first]!, args.ends[first]!)
-    if (!(count >= 1) || first + count >= args.count) return undefined
-    last = first + count
+    if (!(count >= 1) || first + count * spec.step >= args.count) return undefined
+    last = first + count * spec.step
     first++
   }
   for (let at = first; at <= last && at < args.count; at += spec.step) keys.push(at)

@@ -8,12 +8,12 @@ const LINES: readonly (readonly [tip: string, names: string])[] = [
     'dump migrate client|info client|list cluster|bumpepoch cluster|count-failure-reports cluster|info cluster|links cluster|nodes cluster|replicas cluster|shards ' +
       'cluster|slaves cluster|slots cluster|getkeysinslot hrandfield hscan info latency|doctor latency|graph ' +
       'latency|histogram latency|history latency|latest memory|doctor memory|malloc-stats memory|stats ' +
-      'object|encoding object|freq object|idletime object|refcount pttl randomkey scan slowlog|get slowlog|len spop ' +
+      'object|encoding object|freq object|idletime object|refcount pttl scan spop ' +
       'srandmember sscan time ttl xadd xautoclaim xclaim xinfo|consumers xpending xtrim zrandmember zscan function|stats',
   ],
   [
     'nondeterministic_output_order',
-    'command command|docs command|info command|list function|list hgetall hkeys hvals keys module|list sdiff sinter smembers sunion',
+    'command command|docs command|info command|list function|list hgetall hkeys hvals module|list sdiff sinter smembers sunion',
   ],
   [
     'request_policy:all_nodes',
@@ -41,6 +41,9 @@ const LINES: readonly (readonly [tip: string, names: string])[] = [
     'info latency|doctor latency|graph latency|histogram latency|history latency|latest memory|doctor ' +
       'memory|malloc-stats memory|stats function|stats',
   ],
+  // Redis lists these tips last.
+  ['nondeterministic_output', 'randomkey slowlog|get slowlog|len'],
+  ['nondeterministic_output_order', 'keys'],
 ]
 
 export interface Deprecation {

@@ -144,8 +144,10 @@ function hsetex(call: Call): void {
   const { args, reply, space } = call
   if (!readOptions(call, NX | XX | FNX | FXX | KEEPTTL, 2)) return
   let ref = call.findToGrow(1, TYPE_HASH)
-  if (ref === WRONG_TYPE_REF || !readTime(call)) return
-  if (!meetsConditions(call, ref)) return reply.integer(0)
+  if (ref === WRONG_TYPE_REF) return
+  if ((request.options & (ref === 0 ? XX : NX)) !== 0) return reply.integer(0)
+  if (!readTime(call)) return
+  if (!meetsFieldConditions(call, ref)) return reply.integer(0)
   if (ref === 0) ref = call.create(1, TYPE_HASH, 0)
   const { bytes, ends, starts } = args
   const { expiryMs, first, isPast, options } = request
@@ -164,10 +166,9 @@ function hsetex(call: Call): void {
   reply.integer(1)
 }
 
-/** NX and XX are about the key, FNX and FXX about all fields. */
-function meetsConditions(call: Call, ref: number): boolean {
+/** FNX and FXX are about all fields. */
+function meetsFieldConditions(call: Call, ref: number): boolean {
   const { options } = request
-  if ((options & (ref === 0 ? XX | FXX : NX)) !== 0) return false
   if ((options & (FNX | FXX)) === 0) return true
   for (let i = request.first; i < call.args.count; i += 2)
     if ((options & (expiryOf(call, ref, i) === NO_FIELD ? FXX : FNX)) !== 0) return false

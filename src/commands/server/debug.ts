@@ -2,10 +2,12 @@
  * Debug [Table]: DEBUG: commands for tests and tools, not for applications. Disabled unless enable-debug-command allows
  * it.
  */
+
 import { createHash } from 'node:crypto'
 import { formatDouble, type ReplyWriter } from '../../../resp/index.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { eachElement } from '../../store/collections/elements.ts'
+import { tableOf } from '../../store/collections/large-table.ts'
 import {
   DATABASE_COUNT,
   TYPE_HASH,
@@ -16,6 +18,7 @@ import {
 } from '../../store/entry.ts'
 import { valueTypeOf } from '../../store/entry-codec.ts'
 import { idleSeconds, lruClock } from '../../store/eviction/access.ts'
+import { hasFieldExpiry } from '../../store/hashes/field-expiry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { ListCursor, listLength } from '../../store/lists/list.ts'
@@ -156,6 +159,7 @@ function push(reply: ReplyWriter): void {
 // by XOR.
 
 const DIGEST_BYTES = 20
+const FIELD_EXPIRES = Buffer.from('!!hexpire!!')
 const EXPIRES = Buffer.from('!!expire!!', 'latin1')
 
 export function digestOfAll(space: Keyspace): string {
@@ -197,8 +201,11 @@ function mixValue(digest: Buffer, space: Keyspace, ref: number): void {
   else if (type === TYPE_SORTED_SET) mixSortedSet(digest, space, ref)
   else if (type === TYPE_STREAM) mixStream(digest, space, ref)
   else if (type === TYPE_HASH) {
+    const table = hasFieldExpiry(space, ref) ? tableOf(space, ref) : undefined
     eachElement(space, ref, (bytes, fieldStart, fieldEnd, valueStart, valueEnd) => {
-      foldPair(digest, bytes.subarray(fieldStart, fieldEnd), bytes.subarray(valueStart, valueEnd))
+      const parts = [bytes.subarray(fieldStart, fieldEnd), bytes.subarray(valueStart, valueEnd)]
+      if (table?.scoreOf(table.find(bytes, fieldStart, fieldEnd))) parts.push(FIELD_EXPIRES)
+      foldPair(digest, ...parts)
     })
   } else {
     const start = space.entries.valueStart(ref)
@@ -234,10 +241,9 @@ function mixSortedSet(digest: Buffer, space: Keyspace, ref: number): void {
   })
 }
 
-function foldPair(digest: Buffer, first: Uint8Array, second: Uint8Array): void {
+function foldPair(digest: Buffer, ...parts: Uint8Array[]): void {
   const pair = Buffer.alloc(DIGEST_BYTES)
-  mix(pair, first)
-  mix(pair, second)
+  for (const part of parts) mix(pair, part)
   fold(digest, pair)
 }
 

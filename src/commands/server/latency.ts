@@ -168,6 +168,7 @@ const ADVICE: readonly (readonly [event: string, advice: string])[] = [
     'command',
     'Split commands that process a whole large value (DEL, LRANGE 0 -1, SORT, KEYS) into steps, or use UNLINK and SCAN.',
   ],
+  ['expire-del', 'A large value has expired, and its removal took long. Split it over several keys.'],
   ['expire-cycle', 'Many keys expire at the same time. Add some random seconds to their times to live.'],
 ]
 

@@ -67,7 +67,7 @@ export class Server {
   name: string
   #open: () => Promise<Client>
   #client: Promise<Client> | undefined
-  #hasAnswered = false
+  #hasReplied = false
   #isClosed = false
 
   constructor(name: string, open: () => Promise<Client>) {
@@ -92,13 +92,13 @@ export class Server {
     const client = (this.#client ??= this.#open())
     try {
       const replies = await (await client).pipeline(requests)
-      this.#hasAnswered = true
+      this.#hasReplied = true
       return replies
     } catch (error) {
       if (this.#client === client) this.#disconnect()
       const { message } = error as Error
       if (error instanceof TransferError || error instanceof UntrustedNode) throw new TransferError(message)
-      if (!this.#hasAnswered && !mayPass(error as ReplyError))
+      if (!this.#hasReplied && !mayPass(error as ReplyError))
         throw new TransferError(
           `cannot reach ${this.name} (${message}): check its address, and whether it needs TLS`,
         )

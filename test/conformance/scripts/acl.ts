@@ -2,7 +2,7 @@
  * ACL. Users outlive a case, so each case deletes its own. Redis 7.0 prints rules for several commands in the order of a hash
  * table, so only users with one such rule are printed.
  */
-import { type Case, type Step, shape, typeOnly, unordered } from '../script.ts'
+import { type Case, fields, type Step, shape, typeOnly, unordered } from '../script.ts'
 
 const HASH = 'a'.repeat(64)
 const END = ['AUTH default x', 'ACL DELUSER u v']
@@ -24,7 +24,7 @@ export const cases: readonly Case[] = [
   { name: 'ACL shows the default user', run: ['ACL WHOAMI', 'ACL USERS', 'ACL LIST', 'ACL GETUSER default', 'ACL GETUSER nobody', 'ACL HELP', 'ACL', 'ACL BOGUS', 'ACL DELUSER default', 'ACL DELUSER nobody', 'ACL SAVE', 'ACL LOAD'] },
   { name: 'ACL SETUSER adds rules to a user', run: [...shown('', 'on >p >q >p', `<q #${HASH}`, `!${HASH} ~a* %R~b %W~c %W~b &x*`, '+get', 'nopass allkeys allchannels allcommands', '-set', 'off resetkeys resetchannels nocommands resetpass', '+@hash (+get ~k) "(+set %W~w &c)"', 'clearselectors skip-sanitize-payload', 'reset', '+select|0', '-@all +config|get'), 'ACL USERS', 'ACL DELUSER u u v'] },
   { name: 'ACL SETUSER refuses wrong rules, and changes nothing then', run: [...['+foo', '+@foo', '#abc', '!abc', '<nope', '(+get', '+get|a|b', '+config|foo', '-select|0', '%X~a', '%~a', 'foo', '"~a b"', '(on)', '+|a', '+get|', '+config|get|x', ')', '~* ~a', '&* &a'].map((rule) => `ACL SETUSER u on ${rule}`), 'ACL SETUSER "a b"', 'ACL USERS'] },
-  { name: 'ACL CAT lists categories and their commands', run: [unordered('ACL CAT'), ...['hash', 'LIST', 'set', 'transaction', 'bitmap', 'stream', 'pubsub', 'blocking'].map((name) => unordered(`ACL CAT ${name}`)), 'ACL CAT foo', 'ACL CAT a b'] },
+  { name: 'ACL CAT lists categories and their commands', run: [fields('ACL CAT', 'keyspace', 'hash', 'stream', 'scripting'), ...['geo', 'hyperloglog', 'LIST', 'set', 'transaction', 'bitmap', 'pubsub', 'blocking'].map((name) => unordered(`ACL CAT ${name}`)), 'ACL CAT foo', 'ACL CAT a b'] },
   { name: 'ACL GENPASS checks its bits', run: [typeOnly('ACL GENPASS'), typeOnly('ACL GENPASS 5'), 'ACL GENPASS 0', 'ACL GENPASS 4097', 'ACL GENPASS x', 'ACL GENPASS 1 2'] },
   { name: 'AUTH and HELLO log in as a user that is on', run: ['ACL SETUSER u >p >q +acl|whoami', 'AUTH u p', 'ACL SETUSER u on', 'AUTH u x', 'AUTH u q', 'ACL WHOAMI', 'PING', 'AUTH v p', 'ACL WHOAMI', 'RESET', 'ACL WHOAMI', 'HELLO 2 AUTH u x', typeOnly('HELLO 2 SETNAME n AUTH u p'), 'ACL WHOAMI', ...END] },
   { name: 'a user runs only its commands, sub-commands and first arguments', run: as('~* +@string -append +object|encoding +select|1', 'SET k v', 'APPEND k v', 'LPUSH l a', 'OBJECT ENCODING k', 'OBJECT FREQ k', 'SELECT 2', 'SELECT 1', 'GET', 'NOSUCH', 'FLUSHALL') },

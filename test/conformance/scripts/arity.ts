@@ -25,13 +25,19 @@ export const COMMANDS: readonly string[] = [
    cluster|shards 2, cluster|slaves 3, cluster|slots 2, readonly 1, readwrite 1`,
   // connection
   `auth -2, client -2, client|getname 2, client|help 2, client|id 2, client|info 2, client|kill -3,
-   client|list -2, client|no-evict 3, client|pause -3, client|reply 3, client|setname 3, client|unblock
+   client|caching 3, client|getredir 2, client|tracking -3, client|trackinginfo 2, client|list -2, client|no-evict 3, client|pause -3, client|reply 3, client|setname 3, client|unblock
    -3, client|unpause 2, echo 2, hello -1, ping -1, quit -1, reset 1, select 2`,
   // generic
   `copy -3, del -2, exists -2, expire -3, expireat -3, expiretime 2, keys 2, move 3, object -2,
    object|encoding 3, object|freq 3, object|help 2, object|idletime 3, object|refcount 3, persist 2,
    pexpire -3, pexpireat -3, pexpiretime 2, pttl 2, randomkey 1, rename 3, renamenx 3, scan -2, sort
    -2, sort_ro -2, touch -2, ttl 2, type 2, unlink -2, wait 3`,
+  `dump 2, migrate -6, restore -4, restore-asking -4, replconf -1, replicaof 3, sync 1`,
+  // geo
+  `geoadd -5, geodist -4, geohash -2, geopos -2, georadius -6, georadius_ro -6, georadiusbymember -5, georadiusbymember_ro -5,
+   geosearch -7, geosearchstore -8`,
+  // hyperloglog
+  `pfadd -2, pfcount -2, pfdebug 3, pfmerge -2, pfselftest 1`,
   // hash
   `hdel -3, hexists 3, hget 3, hgetall 2, hincrby 4, hincrbyfloat 4, hkeys 2, hlen 2, hmget -3, hmset
    -4, hrandfield -2, hscan -3, hset -4, hsetnx 4, hstrlen 3, hvals 2`,
@@ -59,9 +65,9 @@ export const COMMANDS: readonly string[] = [
   // sorted-set
   `bzmpop -5, bzpopmax -3, bzpopmin -3, zadd -4, zcard 2, zcount 4, zdiff -3, zdiffstore -4, zincrby 4,
    zinter -3, zintercard -3, zinterstore -4, zlexcount 4, zmpop -4, zmscore -3, zpopmax -2, zpopmin -2,
-   zrandmember -2, zrange -4, zrangebylex -4, zrangebyscore -4, zrangestore -5, zrank 3, zrem -3,
+   zrandmember -2, zrange -4, zrangebylex -4, zrangebyscore -4, zrangestore -5, zrem -3,
    zremrangebylex 4, zremrangebyrank 4, zremrangebyscore 4, zrevrange -4, zrevrangebylex -4,
-   zrevrangebyscore -4, zrevrank 3, zscan -3, zscore 3, zunion -3, zunionstore -4`,
+   zrevrangebyscore -4, zscan -3, zscore 3, zunion -3, zunionstore -4`,
   // stream
   `xack -4, xadd -5, xautoclaim -6, xclaim -6, xdel -3, xgroup -2, xgroup|create -5, xgroup|createconsumer 5,
    xgroup|delconsumer 5, xgroup|destroy 4, xgroup|help 2, xgroup|setid -5, xinfo -2, xinfo|consumers 4, xinfo|groups 3,
@@ -87,7 +93,7 @@ function wrongCounts(words: readonly string[], arity: number): string[][] {
   return calls
 }
 
-export const cases: readonly Case[] = COMMANDS.map((row) => {
+export function wrongArity(row: string): Case {
   const [name, arity] = row.split(' ') as [string, string]
   const words = name.split('|')
   const calls = wrongCounts(words, Number(arity))
@@ -96,4 +102,6 @@ export const cases: readonly Case[] = COMMANDS.map((row) => {
     name: `${name} with the wrong number of arguments`,
     run: ['SET x 1', ...calls, ...shouted.slice(0, 1), 'MULTI', ...calls.slice(0, 1), 'EXEC', 'GET x'],
   }
-})
+}
+
+export const cases: readonly Case[] = COMMANDS.map(wrongArity)

@@ -205,7 +205,7 @@ export const cases: readonly Case[] = [
         replicate_commands: [''],
       }).flatMap(([name, calls]) => calls.map((words) => lua(`return {redis.${name}(${words})}`))),
       lua(
-        "local t = {} for k, v in pairs(redis) do t[#t + 1] = k .. ' ' .. (type(v) == 'function' and '' or v) end table.sort(t) return t",
+        "local t = {} for k, v in pairs(redis) do t[#t + 1] = k .. ' ' .. ((type(v) == 'function' or k:find('VERSION')) and '' or v) end table.sort(t) return t",
       ),
     ],
   },
@@ -329,5 +329,14 @@ export const cases: readonly Case[] = [
       `COMMAND GETKEYS EVAL s ${words}`,
       `COMMAND GETKEYSANDFLAGS FCALL_RO f ${words}`,
     ]),
+  },
+  {
+    name: 'SORT BY nosort orders a set inside a script, and when it stores',
+    run: [
+      'SADD {t}s pear fig apple kiwi date lime',
+      `EVAL "return redis.call('SORT', KEYS[1], 'BY', 'nosort')" 1 {t}s`,
+      'SORT {t}s BY nosort STORE {t}l',
+      'LRANGE {t}l 0 -1',
+    ],
   },
 ]

@@ -1,0 +1,83 @@
+/* Fields of hashes end by time: before a command sees them, and without any command. */
+
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { digestOfAll } from '../../src/commands/server/debug.ts'
+import { NodeStage } from './node-stage.ts'
+
+function stageWith(...lines: string[]): NodeStage {
+  const stage = new NodeStage()
+  for (const line of lines) assert.doesNotMatch(stage.say(...line.split(' ')), /^-/, line)
+  return stage
+}
+
+test('no command sees a field after its time', () => {
+  const replies = {
+    'HGET h a': '$-1',
+    'HLEN h': ':1',
+    'HKEYS h': '*1 $1 b',
+    'HSCAN h 0 NOVALUES': '*2 $1 0 *1 $1 b',
+    'HRANDFIELD h -2': '*2 $1 b $1 b',
+    'HTTL h FIELDS 1 a': '*1 :-2',
+    'HPERSIST h FIELDS 1 a': '*1 :-2',
+    'HINCRBY h a 1': ':1',
+    'HSETNX h a 1': ':1',
+    'HDEL h a': ':0',
+    'SORT l BY nosort GET *->a': '*1 $-1',
+  }
+  for (const [line, reply] of Object.entries(replies)) {
+    const stage = stageWith('HSET h a 5 b 6', 'HPEXPIRE h 100 FIELDS 1 a', 'RPUSH l h')
+    stage.wallMs += 99
+    assert.equal(stage.say('HEXISTS', 'h', 'a'), ':1\r\n')
+    stage.wallMs += 2
+    assert.equal(
+      stage
+        .say(...line.split(' '))
+        .trim()
+        .replaceAll('\r\n', ' '),
+      reply,
+      line,
+    )
+  }
+})
+
+test('a hash ends with its last field', () => {
+  for (const [line, reply] of [
+    ['EXISTS h', ':0'],
+    ['TYPE h', '+none'],
+    ['RPUSH h a', ':1'],
+    ['DUMP h', '$-1'],
+  ] as const) {
+    const stage = stageWith('HSETEX h PX 100 FIELDS 2 a 1 b 2')
+    stage.wallMs += 101
+    assert.equal(stage.say(...line.split(' ')).trim(), reply)
+  }
+})
+
+test('the cycle removes all fields that nobody reads, and gives their memory back', () => {
+  const stage = stageWith()
+  const fields = Array.from({ length: 20_000 }, (_, i) => [`f${i}`, 'v']).flat()
+  stage.say('HSETEX', 'large', 'PX', '100', 'FIELDS', '20000', ...fields)
+  stage.say('HSETEX', 'large', 'PX', '900', 'FIELDS', '1', 'late', 'v')
+  for (let i = 0; i < 500; i++) stage.say('HSETEX', `h${i}`, 'PX', String(100 + i), 'FIELDS', '1', 'a', '1')
+  for (const [passedMs, count] of [
+    [700, 20_500],
+    [300, 20_501],
+  ] as const) {
+    stage.wallMs += passedMs
+    for (let i = 0; i < 50; i++) stage.node.onCycle()
+    assert.match(stage.say('INFO', 'stats'), new RegExp(`expired_(subkeys|fields):${count}\r`))
+  }
+  const { arena, entries } = stage.node.space
+  assert.deepEqual([stage.say('DBSIZE'), arena.usedBytes, entries.outsideBytes], [':0\r\n', 0, 0])
+})
+
+test('DEBUG DIGEST shows whether a field expires', () => {
+  const stage = stageWith('HSET h a 1')
+  const digest = (): string => digestOfAll(stage.node.space)
+  const before = digest()
+  stage.say('HEXPIRE', 'h', '100', 'FIELDS', '1', 'a')
+  assert.notEqual(digest(), before)
+  stage.say('HPERSIST', 'h', 'FIELDS', '1', 'a')
+  assert.equal(digest(), before)
+})

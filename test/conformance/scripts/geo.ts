@@ -1,0 +1,23 @@
+/* Geo: positions, distances and searches, down to the last digit. */
+import type { Case } from '../script.ts'
+
+const SICILY =
+  'GEOADD g 13.361389 38.115556 Palermo 15.087269 37.502669 Catania 12.758489 38.788135 west 17.241510 38.788135 east'
+const EDGES =
+  'GEOADD g 180 0 e -180 0 w 179.999 0.5 near-e -179.999 -0.7 near-w 0 85.05112878 n 0 -85.05112878 s 170 85 ne -100 -84.9 sw 0 0 zero'
+const ALL = 'WITHCOORD WITHDIST WITHHASH'
+const NAMES = 'e w near-e near-w n s ne sw zero none'
+
+// biome-ignore format: a case a line
+export const cases: readonly Case[] = [
+  { name: 'GEOADD stores positions as scores', run: [SICILY, 'ZRANGE g 0 -1 WITHSCORES', 'GEOADD g NX 1 1 Palermo 2 2 new', 'GEOADD g XX CH 1 1 Palermo 3 3 other', 'GEOADD none XX 1 1 a', 'EXISTS none', 'ZRANGE g 0 -1 WITHSCORES', 'OBJECT ENCODING g'] },
+  { name: 'GEOADD checks all arguments first', run: [...['NX XX 1 1 a', 'CH 1 1', '1 1 a 2', '1 1 a x 2 b', '1 1 a 181 0 b', '0 85.06 a', '0 -90 a', 'nan 0 a', 'inf 0 a', '"" 0 a'].map((words) => `GEOADD g ${words}`), 'EXISTS g'] },
+  { name: 'GEOPOS, GEOHASH and GEODIST', run: [SICILY, 'GEOPOS g Palermo none Catania', 'GEOPOS g', 'GEOPOS none a', 'GEOHASH g Palermo none Catania', 'GEOHASH none a', ...['', 'm', 'KM', 'ft', 'mi', 'yards', 'km km'].map((unit) => `GEODIST g Palermo Catania ${unit}`), 'GEODIST g Palermo Palermo', 'GEODIST g Palermo none', 'GEODIST none a b'] },
+  { name: 'the poles and the date line', run: [EDGES, `GEOPOS g ${NAMES}`, `GEOHASH g ${NAMES}`, 'GEODIST g near-e near-w', 'GEODIST g n s', ...['180 0', '-180 0', '179.9 0', '0 85.05112878', '-120 -85', '0 0'].flatMap((centre) => ['BYRADIUS 200 km', 'BYRADIUS 1500 km', 'BYBOX 400 3000 km', 'BYBOX 30000 300 km'].map((area) => `GEOSEARCH g FROMLONLAT ${centre} ${area} ${ALL}`)), `GEOSEARCH g FROMMEMBER zero BYRADIUS 50000 km ${ALL}`] },
+  { name: 'GEOSEARCH sorts, counts and adds details', run: [SICILY, ...['', 'ASC', 'DESC', 'COUNT 1', 'COUNT 2 DESC', 'COUNT 2 ANY', 'COUNT 3 ANY ASC', 'WITHDIST', 'WITHHASH', 'WITHCOORD', ALL].flatMap((options) => [`GEOSEARCH g FROMLONLAT 15 37 BYRADIUS 200 km ${options}`, `GEOSEARCH g FROMMEMBER Catania BYBOX 400 400 mi ${options}`]), 'GEOSEARCH g FROMMEMBER Catania BYRADIUS 0 m', 'GEOSEARCH none FROMMEMBER a BYRADIUS 1 m'] },
+  { name: 'GEOSEARCH checks its arguments', run: [SICILY, ...['FROMMEMBER none BYRADIUS 1 m', 'FROMMEMBER east FROMLONLAT 1 1 BYRADIUS 1 m', 'FROMMEMBER east BYRADIUS 1 m BYBOX 1 1 m', 'FROMMEMBER east ASC ASC ASC', 'BYRADIUS 1 m ASC ASC', 'FROMMEMBER east BYRADIUS -1 m', 'FROMMEMBER east BYRADIUS x m', 'FROMMEMBER east BYRADIUS 1 yd', 'FROMMEMBER east BYBOX x 1 m', 'FROMMEMBER east BYBOX 1 x m', 'FROMMEMBER east BYBOX 1 -1 m', 'FROMLONLAT 200 0 BYRADIUS 1 m', ...['ANY', 'COUNT 0', 'COUNT x', 'COUNT', 'STORE d', 'STOREDIST', 'BOGUS'].map((option) => `FROMMEMBER east BYRADIUS 1 m ${option}`)].map((words) => `GEOSEARCH g ${words}`)] },
+  { name: 'GEOSEARCHSTORE stores scores or distances', run: [SICILY, 'SET d old EX 100', 'GEOSEARCHSTORE d g FROMLONLAT 15 37 BYRADIUS 200 km', 'ZRANGE d 0 -1 WITHSCORES', 'TTL d', 'GEOSEARCHSTORE d g FROMLONLAT 15 37 BYBOX 400 400 km COUNT 3 DESC STOREDIST', 'ZRANGE d 0 -1', 'ZCOUNT d 190 280', 'GEOSEARCHSTORE d g FROMLONLAT 15 37 BYRADIUS 1 km WITHDIST', 'GEOSEARCHSTORE d g FROMLONLAT 0 0 BYRADIUS 1 m', 'EXISTS d', 'SET d old', 'GEOSEARCHSTORE d none FROMLONLAT 0 0 BYRADIUS 1 m', 'EXISTS d', 'GEOSEARCHSTORE g g FROMMEMBER east BYRADIUS 1 m', 'ZRANGE g 0 -1'] },
+  { name: 'the four forms of GEORADIUS', run: [SICILY, `GEORADIUS g 15 37 200 km ${ALL} ASC`, 'GEORADIUS_RO g 15 37 100 km', 'GEORADIUSBYMEMBER g Palermo 170 km WITHDIST DESC', 'GEORADIUSBYMEMBER_RO g Palermo 100 mi COUNT 2', 'GEORADIUSBYMEMBER g none 1 m', 'GEORADIUSBYMEMBER none a 1 m', 'GEORADIUS_RO g 15 37 100 km STORE d', 'GEORADIUS g 15 37 200 km STORE d WITHDIST', 'GEORADIUS g 15 37 200 km STORE d', 'ZRANGE d 0 -1 WITHSCORES', 'GEORADIUSBYMEMBER g east 300 km STORE d STOREDIST e', 'ZRANGE e 0 -1', 'ZCARD d', 'COMMAND GETKEYS GEORADIUS g 15 37 200 km STORE d', 'COMMAND GETKEYS GEORADIUSBYMEMBER g a 1 km'] },
+  { name: 'geo commands refuse other types', run: ['SET g text', 'GEOADD g 1 1 a', 'GEOPOS g a', 'GEOHASH g a', 'GEODIST g a b', 'GEOSEARCH g FROMLONLAT 0 0 BYRADIUS 1 m', 'GEOSEARCHSTORE d g FROMLONLAT 0 0 BYRADIUS 1 m', 'GEORADIUS g 0 0 1 m', 'GEORADIUSBYMEMBER g a 1 m'] },
+  { name: 'geo commands cause events', config: { 'notify-keyspace-events': 'AKE' }, run: ['c2> PSUBSCRIBE __key*', 'GEOADD {t}g 1 1 a', 'GEOADD {t}g 1 1 a', 'GEORADIUS {t}g 1 1 1 km STORE {t}d', 'GEOSEARCHSTORE {t}d {t}g FROMMEMBER a BYRADIUS 1 m', 'GEORADIUS {t}g 9 9 1 km STORE {t}d'] },
+]
