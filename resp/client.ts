@@ -10,7 +10,6 @@ import { Buffer } from 'node:buffer'
 import net from 'node:net'
 import type { Duplex } from 'node:stream'
 import RedisParser from 'redis-parser'
-import { copyBytes } from './bytes.ts'
 import { decimalWidth, writeDecimal } from './reply-writer.ts'
 
 export class ReplyError extends Error {
@@ -212,7 +211,8 @@ export function encodeRequests(requests: readonly (readonly Argument[])[]): Buff
     for (const word of request) {
       const body = typeof word === 'object' ? word : (bodies.get(word) ?? bodyOf(word))
       at = writeHead(bytes, at, 36, body.length)
-      copyBytes(body, 0, body.length, bytes, at)
+      if (body.length > loopBytesMax) bytes.set(body, at)
+      else for (let i = 0; i < body.length; i++) bytes[at + i] = body[i]!
       at = endLine(bytes, at + body.length)
     }
   }
@@ -221,6 +221,8 @@ export function encodeRequests(requests: readonly (readonly Argument[])[]): Buff
 
 /** With the line end behind the word. */
 const headBytesMax = 16
+/** Up to here a loop is quicker than a call of the runtime. */
+const loopBytesMax = 24
 /** The names of commands and options come again and again. */
 const bodies = new Map<string | number, Buffer>()
 

@@ -190,6 +190,22 @@ export function writeFooter(out: ByteWriter, version: number, start = 0): void {
   new Checksum().add(out.bytes, start, out.length).write(out)
 }
 
+/** The payload of a value in a file, where its name stands between its type and its body. Its checksum is still 0. */
+export function payloadOf(type: number, bytes: Buffer, start: number, end: number, version: number): Buffer {
+  const payload = Buffer.allocUnsafe(1 + end - start + FOOTER_BYTES)
+  payload[0] = type
+  payload.set(new Uint8Array(bytes.buffer, bytes.byteOffset + start, end - start), 1)
+  for (let at = payload.writeUInt16LE(version, 1 + end - start); at < payload.length; at++) payload[at] = 0
+  return payload
+}
+
+/** Gives a payload of a file its checksum, which only RESTORE needs. One that has a checksum keeps it. */
+export function withChecksum(payload: Buffer): Buffer {
+  const sumAt = payload.length - CHECKSUM_BYTES
+  if (new Checksum().isAt(payload, sumAt)) new Checksum().add(payload, 0, sumAt).writeAt(payload, sumAt)
+  return payload
+}
+
 /** The version of a payload; -1 if its checksum is wrong. */
 export function versionOfPayload(bytes: Buffer, start: number, end: number): number {
   if (end - start < FOOTER_BYTES) return -1
@@ -197,10 +213,10 @@ export function versionOfPayload(bytes: Buffer, start: number, end: number): num
   return new Checksum().add(bytes, start, sumAt).isAt(bytes, sumAt) ? bytes.readUInt16LE(sumAt - 2) : -1
 }
 
-/** Made at the first use. For each of four bytes, and each of its values: the low and the high half. */
+/** Made at the first use. For each of eight bytes, and each of its values: the low and the high half. */
 let table: Int32Array | undefined
 
-/** CRC-64/Jones, reflected, in two halves of 32 bits. It takes four bytes in a step. */
+/** CRC-64/Jones, reflected, in two halves of 32 bits. It takes eight bytes in a step. */
 export class Checksum {
   #low = 0
   #high = 0
@@ -210,13 +226,17 @@ export class Checksum {
     let low = this.#low
     let high = this.#high
     let at = start
-    for (; at + 4 <= end; at += 4) {
-      const a = 1536 + (((low ^ bytes[at]!) & 255) << 1)
-      const b = 1024 + ((((low >>> 8) ^ bytes[at + 1]!) & 255) << 1)
-      const c = 512 + ((((low >>> 16) ^ bytes[at + 2]!) & 255) << 1)
-      const d = ((low >>> 24) ^ bytes[at + 3]!) << 1
-      low = high ^ t[a]! ^ t[b]! ^ t[c]! ^ t[d]!
-      high = t[a + 1]! ^ t[b + 1]! ^ t[c + 1]! ^ t[d + 1]!
+    for (; at + 8 <= end; at += 8) {
+      const a = 3584 + (((low ^ bytes[at]!) & 255) << 1)
+      const b = 3072 + ((((low >>> 8) ^ bytes[at + 1]!) & 255) << 1)
+      const c = 2560 + ((((low >>> 16) ^ bytes[at + 2]!) & 255) << 1)
+      const d = 2048 + (((low >>> 24) ^ bytes[at + 3]!) << 1)
+      const e = 1536 + (((high ^ bytes[at + 4]!) & 255) << 1)
+      const f = 1024 + ((((high >>> 8) ^ bytes[at + 5]!) & 255) << 1)
+      const g = 512 + ((((high >>> 16) ^ bytes[at + 6]!) & 255) << 1)
+      const h = ((high >>> 24) ^ bytes[at + 7]!) << 1
+      low = t[a]! ^ t[b]! ^ t[c]! ^ t[d]! ^ t[e]! ^ t[f]! ^ t[g]! ^ t[h]!
+      high = t[a + 1]! ^ t[b + 1]! ^ t[c + 1]! ^ t[d + 1]! ^ t[e + 1]! ^ t[f + 1]! ^ t[g + 1]! ^ t[h + 1]!
     }
     for (; at < end; at++) {
       const row = ((low ^ bytes[at]!) & 255) << 1
@@ -232,6 +252,10 @@ export class Checksum {
     return bytes.readInt32LE(at) === this.#low && bytes.readInt32LE(at + 4) === this.#high
   }
 
+  writeAt(bytes: Buffer, at: number): void {
+    bytes.writeInt32LE(this.#high, bytes.writeInt32LE(this.#low, at))
+  }
+
   write(out: ByteWriter): void {
     out.u32(this.#low >>> 0)
     out.u32(this.#high >>> 0)
@@ -239,8 +263,8 @@ export class Checksum {
 }
 
 function makeTable(): Int32Array {
-  const made = new Int32Array(2048)
-  for (let row = 0; row < 1024; row++) {
+  const made = new Int32Array(4096)
+  for (let row = 0; row < 2048; row++) {
     let [low, high] = [row & 255, 0]
     for (let bit = 8 + 8 * (row >> 8); bit > 0; bit--) {
       const mask = -(low & 1)

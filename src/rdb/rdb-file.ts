@@ -12,10 +12,10 @@ import {
   corrupt,
   FOOTER_BYTES,
   OLDEST_VERSION,
+  payloadOf,
   RdbError,
   type RdbReader,
   VALKEY_VERSION,
-  writeFooter,
   writeLength,
   writeString,
   writeTime,
@@ -126,11 +126,8 @@ export class RdbFileReader {
     const expiryMs = this.#expiryMs
     this.#expiryMs = 0
     if (what !== undefined) return { kind: 'foreign', name, what }
-    out.clear()
-    out.u8(type)
-    out.raw(input.bytes, start, input.position)
-    writeFooter(out, this.#version)
-    return { kind: 'key', database: this.#database, name, expiryMs, payload: out.copy() }
+    const payload = payloadOf(type, input.bytes, start, input.position, this.#version)
+    return { kind: 'key', database: this.#database, name, expiryMs, payload }
   }
 
   #readEnd(input: RdbReader): RdbRecord {

@@ -13,6 +13,7 @@ import { startRealRedis } from '../support/real-redis.ts'
 import { measureAgainst } from './against.ts'
 import { contestOfNodes } from './contest.ts'
 import { measureEmbedded } from './embedded.ts'
+import { measureFamilies } from './families.ts'
 import {
   bytesPerKey,
   idleResidentBytes,
@@ -39,6 +40,7 @@ const BROKEN_SHARE = 0.05
 /** Suites with targets of their own. They run if --only names them; sdk also ends the full bench. */
 const SUITES: Readonly<Record<string, (report: Report, rounds: number) => unknown>> = {
   embedded: measureEmbedded,
+  families: measureFamilies,
   rest: measureRest,
   scripts: measureScripts,
   sdk: measureSdk,

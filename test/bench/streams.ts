@@ -8,7 +8,7 @@ import type { Run, Workload } from './workloads.ts'
 /** What BullMQ writes for each event of a job. */
 const EVENT = ['event', 'completed', 'jobId', '1234567', 'prev', 'active']
 
-function runOf(name: string, command: string, share: number, prepare: Workload['prepare'] = []): Run {
+export function runOf(name: string, command: string, share: number, prepare: Workload['prepare'] = []): Run {
   return {
     workload: { name, command: command.split(' '), prepare, valueSizes: [3], share },
     valueSize: 3,

@@ -369,7 +369,10 @@ class Stage {
   }
 
   async awaitRests(expected: Transcript['rests']): Promise<void> {
-    for (const [name, client] of this.clients) await client.holds(expected.get(name)!.replies.length)
+    for (const [name, client] of this.clients) {
+      await client.holds(expected.get(name)!.replies.length)
+      await client.holdsPushes(expected.get(name)!.pushes.length)
+    }
   }
 
   /** Output that was not read yet: replies on other connections, messages, pushes, a closed socket. */

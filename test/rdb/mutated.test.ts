@@ -5,7 +5,14 @@
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import test from 'node:test'
-import { FOOTER_BYTES, RdbError, RdbReader, writeFooter, writeLength } from '../../src/rdb/rdb-bytes.ts'
+import {
+  FOOTER_BYTES,
+  RdbError,
+  RdbReader,
+  withChecksum,
+  writeFooter,
+  writeLength,
+} from '../../src/rdb/rdb-bytes.ts'
 import { type DumpedKey, RdbFileReader, RdbFileWriter } from '../../src/rdb/rdb-file.ts'
 import { RDB } from '../../src/rdb/rdb-types.ts'
 import { digestOf } from '../../src/rdb/value-digest.ts'
@@ -69,7 +76,7 @@ test('each value of a real server keeps its digest on the way through the store,
   const stage = new NodeStage()
   const names = new Map<string, string>()
   for (const { name, payload } of keys) {
-    assert.equal(restore(stage, payload), '+OK\r\n')
+    assert.equal(restore(stage, withChecksum(payload)), '+OK\r\n')
     const digest = digestOf(payload, 0)!
     assert.equal(digestOf(dump(stage), 0), digest, String(name))
     assert.equal(names.get(digest) ?? String(name), String(name))

@@ -583,3 +583,12 @@ test('EXEC and WATCH wait for a primary, as other requests do', () => {
   node.onMembers(false)
   assert.deepEqual([first.take(3).at(-1), ...second.take(1)], ['[+OK]', '+OK'])
 })
+
+test('RANDOMKEY through a replica does not see the requests behind it in a pipeline', () => {
+  const { mesh, replica } = fourNodes()
+  assert.deepEqual(new Client(mesh, replica).say('SET only v', 'RANDOMKEY', 'DEL only'), [
+    '+OK',
+    '"only"',
+    ':1',
+  ])
+})

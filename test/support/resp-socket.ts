@@ -99,6 +99,10 @@ export class RespSocket {
     await this.until(() => this.replies.length >= count, deadlineMs)
   }
 
+  async holdsPushes(count: number): Promise<void> {
+    await this.until(() => this.pushes.length >= count, DEADLINE_MS)
+  }
+
   async closed(deadlineMs = DEADLINE_MS): Promise<boolean> {
     await this.until(() => this.isClosed, deadlineMs)
     return this.isClosed

@@ -1,4 +1,5 @@
 /** RDB input [Adapter]: the bytes of a file or of a replication stream as they come, and the records of an RDB file among them. */
+import { withView } from '../../../resp/index.ts'
 import { RdbError, RdbReader } from '../../rdb/rdb-bytes.ts'
 import { type DumpedKey, RdbFileReader, type RdbRecord } from '../../rdb/rdb-file.ts'
 import { VALUE_BYTES_MAX } from '../../rdb/value-digest.ts'
@@ -37,7 +38,9 @@ export class Input {
       const rest = this.bytes.subarray(this.position)
       if (rest.length >= WINDOW_BYTES_MAX)
         throw new TransferError('a value is longer than 1 GiB, or its length is damaged')
-      this.bytes = Buffer.allocUnsafeSlow(Math.min(Math.max(CHUNK_BYTES, 2 * rest.length), WINDOW_BYTES_MAX))
+      this.bytes = withView(
+        Buffer.allocUnsafeSlow(Math.min(Math.max(CHUNK_BYTES, 2 * rest.length), WINDOW_BYTES_MAX)),
+      )
       this.#dropped += this.position
       this.position = 0
       this.end = rest.copy(this.bytes)

@@ -28,6 +28,7 @@ export interface Address {
 export const OUTAGE_MS_MAX = 60_000
 export const RETRY_MS = 200
 const CONNECT_MS = 5000
+const PRIMARY_MS = 500
 /** DUMP and RESTORE of the largest values take many seconds. */
 const DEADLINE_MS = 60_000
 /** The first is ours, for a request whose connection has broken. */
@@ -48,8 +49,12 @@ export async function openSocket({ host, port, tls }: Address, timeoutMs = CONNE
   return socket
 }
 
-export async function openClient(address: Address): Promise<Client> {
-  const client = await connect({ ...address, socket: await openSocket(address), deadlineMs: DEADLINE_MS })
+export async function openClient(address: Address, timeoutMs = CONNECT_MS): Promise<Client> {
+  const client = await connect({
+    ...address,
+    socket: await openSocket(address, timeoutMs),
+    deadlineMs: DEADLINE_MS,
+  })
   const login = address.credentials.length === 0 ? ['PING'] : ['AUTH', ...address.credentials]
   // A walk over all keys must not change which of them are evicted. Old servers refuse that request.
   const [reply] = await client.pipeline([login, ['CLIENT', 'NO-TOUCH', 'ON']])
@@ -60,6 +65,28 @@ export async function openClient(address: Address): Promise<Client> {
 
 export function nameOf({ host, port }: Address): string {
   return joinAddress(host, port)
+}
+
+/**
+ * A node that forwards every key takes a third of the speed. So if one primary has all keys, and can be reached from here, the
+ * connection goes to it. Its id shows that its address means the same here as in the mesh.
+ */
+async function openPrimary(address: Address): Promise<Client> {
+  const entry = await openClient(address)
+  const [ranges, entryId] = await entry.pipeline([
+    ['CLUSTER', 'SLOTS'],
+    ['CLUSTER', 'MYID'],
+  ])
+  const primaries = Array.isArray(ranges) ? ranges.map((range) => (range as Reply[][])[2]!.map(String)) : []
+  const [host, port, id] = primaries[0] ?? []
+  if (id === undefined || id === String(entryId) || primaries.some((one) => one[2] !== id)) return entry
+  const primary = await openClient({ ...address, host: host!, port: Number(port) }, PRIMARY_MS).catch(
+    () => undefined,
+  )
+  const isFound = String(await primary?.call('CLUSTER', 'MYID').catch(() => '')) === id
+  const [used, unused] = isFound ? [primary!, entry] : [entry, primary]
+  unused?.destroy(new Error('the connection is not needed'))
+  return used
 }
 
 export class Server {
@@ -77,6 +104,10 @@ export class Server {
 
   static at(address: Address): Server {
     return new Server(nameOf(address), () => openClient(address))
+  }
+
+  static ofMesh(address: Address): Server {
+    return new Server(nameOf(address), () => openPrimary(address))
   }
 
   /** Another server has taken the place of this one. */

@@ -2,12 +2,14 @@
  * Target [Adapter]: the mesh as an import writes it: stores and compares keys, and counts those that the mesh cannot hold. All
  * writes here may be repeated.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Argument, type Reply, ReplyError } from '../../../resp/index.ts'
 import { counted } from '../../log/operator-log.ts'
 import { EntryElements } from '../../rdb/entry-elements.ts'
-import { FOOTER_BYTES } from '../../rdb/rdb-bytes.ts'
+import { FOOTER_BYTES, withChecksum } from '../../rdb/rdb-bytes.ts'
 import { type DumpedKey, type RdbRecord, shown } from '../../rdb/rdb-file.ts'
+import { RDB } from '../../rdb/rdb-types.ts'
 import { digestOf, entryOfPayload } from '../../rdb/value-digest.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { DATABASE_COUNT, TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } from '../../store/entry.ts'
@@ -82,10 +84,7 @@ export class Target {
     const whole: DumpedKey[] = []
     for (const key of keys)
       if (key.payload.length <= WHOLE_BYTES_MAX || !(await this.#writePieces(key))) whole.push(key)
-    const requests = whole.map(({ expiryMs, name, payload }) =>
-      payload === ABSENT ? ['DEL', name] : ['RESTORE', name, timeOf(expiryMs), payload, 'REPLACE', 'ABSTTL'],
-    )
-    const replies = await this.mesh.send([['SELECT', database], ...requests])
+    const replies = await this.mesh.send([['SELECT', database], ...whole.map(requestOf)])
     for (let at = 0; at < whole.length; at++) this.#judge(replies[at + 1]!, whole[at]!)
     this.keyCount += keys.length
   }
@@ -145,6 +144,23 @@ export class Target {
     })
     return true
   }
+}
+
+/** SET costs the mesh half of what RESTORE does. A compressed string stays so on its way. */
+function requestOf({ expiryMs, name, payload }: DumpedKey): Request {
+  if (payload === ABSENT) return ['DEL', name]
+  const value = payload[0] === RDB.string ? plainStringOf(payload) : undefined
+  if (value === undefined)
+    return ['RESTORE', name, timeOf(expiryMs), withChecksum(payload), 'REPLACE', 'ABSTTL']
+  return expiryMs === 0 ? ['SET', name, value] : ['SET', name, value, 'PXAT', timeOf(expiryMs)]
+}
+
+/** Up to 16,383 bytes, whose length takes one or two bytes. */
+function plainStringOf(payload: Buffer): Buffer | undefined {
+  const form = payload[1]! >>> 6
+  const length = form === 0 ? payload[1]! : ((payload[1]! & 63) << 8) | payload[2]!
+  const end = payload.length - FOOTER_BYTES
+  return form < 2 && 2 + form + length === end ? payload.subarray(2 + form, end) : undefined
 }
 
 /** The latest expiry is kept as 2^63, which is one too many. */

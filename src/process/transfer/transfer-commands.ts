@@ -91,7 +91,7 @@ function interruption(): { readonly signalled: Promise<never>; end(): void } {
 }
 
 async function runExport(invocation: Invocation, progress: Progress): Promise<string> {
-  const mesh = Server.at(addressOfMesh(invocation))
+  const mesh = Server.ofMesh(addressOfMesh(invocation))
   const { end, signalled } = interruption()
   // The export then fails, and removes its file.
   signalled.catch(() => mesh.close())
@@ -106,7 +106,7 @@ async function runExport(invocation: Invocation, progress: Progress): Promise<st
 async function runImport(invocation: Invocation, progress: Progress): Promise<string> {
   const { flags, operand } = invocation
   const [address, source, skips] = [addressOfMesh(invocation), addressOfSource(invocation), flags.has('skip')]
-  const [control, target] = [Server.at(address), new Target(Server.at(address))]
+  const [control, target] = [Server.at(address), new Target(Server.ofMesh(address))]
   const stopping = new AbortController()
   try {
     await assertFree(control, source === undefined && flags.has('force'))
@@ -178,7 +178,7 @@ async function follow(
 ): Promise<string> {
   const aborted = new Promise<string>((resolve) => signal.addEventListener('abort', () => resolve('')))
   for (let beginnings = 1; ; beginnings++) {
-    const target = new Target(Server.at(address))
+    const target = new Target(Server.ofMesh(address))
     const live = new LiveImport(target, options, progress)
     try {
       if (beginnings > 1) await target.mesh.call('FLUSHALL')

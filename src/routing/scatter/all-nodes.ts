@@ -102,8 +102,9 @@ export class AllNodes {
     const place = new ReplyPlaceholder(session)
     const { database, protocol } = session
     const request = { database, protocol, clientFlags: clientFlagsOf(session) }
-    const draw = new RandomKey(this.#parts, request, (reply) => place.fill(reply))
-    if (draw.isWaiting) place.hold()
+    new RandomKey(this.#parts, request, (reply) => place.fill(reply))
+    // It takes two rounds, and a later request would run between them.
+    place.hold()
   }
 
   #scan(session: Session, args: Args, cursor: number): void {
@@ -188,7 +189,6 @@ class RandomKey implements SubRequestTaker {
   readonly #parts: AllNodesParts
   readonly #request: RandomKeyRequest
   readonly #done: (reply: Buffer) => void
-  readonly #round: NodeRound
   #nodes: readonly Primary[] = []
   #counts: number[] = []
 
@@ -197,13 +197,9 @@ class RandomKey implements SubRequestTaker {
     this.#request = request
     this.#done = done
     const { database, clientFlags } = request
-    this.#round = new NodeRound(parts, { raw: COUNT, database, clientFlags }, (nodes, replies) =>
+    new NodeRound(parts, { raw: COUNT, database, clientFlags }, (nodes, replies) =>
       this.#onCounts(nodes, replies),
     )
-  }
-
-  get isWaiting(): boolean {
-    return this.#round.isWaiting
   }
 
   fillReply(place: number, reply: Buffer): void {

@@ -1,0 +1,73 @@
+/** Families [Adapter]: `npm run bench -- --only families`: HyperLogLogs, geo and field expiry at pipeline 16, each beside its oracle. */
+import { Prng } from '../support/prng.ts'
+import { hasServer, type ServerKind, startServer } from '../support/real-redis.ts'
+import { contestOfNodes } from './contest.ts'
+import { KEY_SPACE } from './load.ts'
+import type { Report } from './report.ts'
+import { startNode } from './sides.ts'
+import { runOf } from './streams.ts'
+import { type Run, requestsOf } from './workloads.ts'
+
+/** redis-benchmark makes a place in a square of ten degrees of it. */
+const PLACE = '__rand_int__e-4 __rand_int__e-4'
+
+/** Requests that add one element for each number that redis-benchmark draws. */
+function filling(head: string, wordsOf: (number: string) => string[]): string[][] {
+  return Array.from({ length: KEY_SPACE / 1000 }, (_, page) => [
+    ...head.split(' '),
+    ...Array.from({ length: 1000 }, (_, i) => wordsOf(String(1000 * page + i).padStart(12, '0'))).flat(),
+  ])
+}
+
+export async function measureFamilies(report: Report, rounds: number): Promise<void> {
+  const random = new Prng(1)
+  const places = filling('GEOADD places', (name) => [
+    ...[0, 1].map(() => String(10 * random.fraction())),
+    name,
+  ])
+  const runs: readonly (readonly [ServerKind, Run])[] = [
+    ['redis-7', runOf('PFADD', 'PFADD visitors __rand_int__', 1)],
+    ['redis-7', runOf('GEOADD', `GEOADD places ${PLACE} __rand_int__`, 0.2)],
+    [
+      'redis-7',
+      runOf(
+        'GEOSEARCH',
+        `GEOSEARCH places FROMLONLAT ${PLACE} BYRADIUS 10 km ASC COUNT 10 WITHDIST`,
+        0.03,
+        places,
+      ),
+    ],
+    [
+      'valkey-9',
+      runOf(
+        'HEXPIRE',
+        'HEXPIRE fields 1000 FIELDS 1 __rand_int__',
+        0.3,
+        filling('HSET fields', (name) => [name, 'xxx']),
+      ),
+    ],
+  ]
+  for (const [kind, run] of runs.filter(([one]) => hasServer(one))) {
+    const servers = [await startNode(), await startServer(kind)]
+    try {
+      const [ours, theirs] = await contestOfNodes(servers, run, requestsOf(run, false), rounds)
+      const what = `${run.workload.name} beside ${kind}`
+      report.add({
+        what,
+        unit: 'requests/s',
+        ours: ours!.perSecond!,
+        theirs: theirs!.perSecond!,
+        isRate: true,
+      })
+      report.add({
+        what: `${what}: CPU`,
+        unit: 's per million',
+        ours: ours!.cpuPerMillion!,
+        theirs: theirs!.cpuPerMillion!,
+        isRate: false,
+      })
+    } finally {
+      await Promise.all(servers.map((server) => server.kill()))
+    }
+  }
+}
