@@ -83,7 +83,7 @@ export function readPlainFloat(bytes: Uint8Array, start: number, end: number): n
 }
 
 /**
- * Reads decimals like `-12.50`, or a time in microseconds. If the digits and the power of ten are both exact doubles, one
+ * Reads decimals like `-12.50` and `1e-7`, or a time in microseconds. If the digits and the power of ten are both exact doubles, one
  * division rounds as strtod does. NaN for everything else.
  */
 function readDecimal(bytes: Uint8Array, start: number, end: number): number {
@@ -98,10 +98,17 @@ function readDecimal(bytes: Uint8Array, start: number, end: number): number {
       mantissa = mantissa * 10 + (byte - 48)
       digits++
     } else if (byte === 46 && point === -1) point = at
-    else return Number.NaN
+    else break
   }
   if (digits === 0 || mantissa > Number.MAX_SAFE_INTEGER) return Number.NaN
-  const value = point === -1 ? mantissa : mantissa / POWERS_OF_TEN[end - point - 1]!
+  let places = point === -1 ? 0 : at - point - 1
+  if (at < end)
+    places +=
+      bytes[at] === 101 && bytes[at + 1] === 45 && end > at + 2 && bytes[at + 2] !== 45
+        ? readInteger(bytes, at + 2, end)
+        : Number.NaN
+  if (!(places <= DECIMAL_DIGITS_EXACT)) return Number.NaN
+  const value = mantissa / POWERS_OF_TEN[places]!
   return isNegative ? -value : value
 }
 

@@ -329,7 +329,7 @@ export class Dispatch {
     if (isGrowth && this.#lacksRoom(scripting.isMemoryFull, row, args)) {
       return this.#reject(session, row, OUT_OF_MEMORY)
     }
-    if (row.name === 'exec' && this.#isTooLateToGrow(session.transaction))
+    if (session.transaction !== null && row.name === 'exec' && this.#isTooLateToGrow(session.transaction))
       return this.#reject(session, row, OUT_OF_MEMORY)
     if (
       this.#node.replicasMin !== 0 &&
@@ -348,8 +348,8 @@ export class Dispatch {
   }
 
   /** Memory has become full since the transaction has queued a command that needs some. */
-  #isTooLateToGrow(transaction: Transaction | null): boolean {
-    if (transaction === null || (transaction.flags & DENYOOM) === 0) return false
+  #isTooLateToGrow(transaction: Transaction): boolean {
+    if ((transaction.flags & DENYOOM) === 0) return false
     const isFull = this.#node.scripting.isMemoryFull
     if (!isFull && this.#node.router?.isFullAt(Math.max(0, transaction.slot)) !== true) return false
     return hasQueued(

@@ -20,7 +20,7 @@ import { CommandTable } from '../commands/command-table.ts'
 import { Dispatch } from '../commands/dispatch.ts'
 import { Executor } from '../commands/execute.ts'
 import { families } from '../commands/families.ts'
-import { FIELDS_AT_ONCE, removeExpiredFields } from '../commands/hashes/expired-fields.ts'
+import { RANGES_AT_ONCE, removeExpiredFields } from '../commands/hashes/expired-fields.ts'
 import { isServed } from '../commands/keys/served-slots.ts'
 import { Replay } from '../commands/replay.ts'
 import { ScriptRunner } from '../commands/scripting/script-runner.ts'
@@ -98,7 +98,7 @@ export class Node {
     this.expiry = new ExpiryCycle(this.space, ports.monotonicUs)
     this.#fieldExpiry = new ExpiryCycle(this.space, ports.monotonicUs, {
       bounds: () => this.space.fieldExpiries,
-      expire: (ref) => removeExpiredFields(this.executor.call, ref, FIELDS_AT_ONCE),
+      expire: (ref) => removeExpiredFields(this.executor.call, ref, RANGES_AT_ONCE),
     })
     let removalUs = 0
     this.space.expiryTimer = {

@@ -26,7 +26,8 @@ export async function measureFamilies(report: Report, rounds: number): Promise<v
     name,
   ])
   const runs: readonly (readonly [ServerKind, Run])[] = [
-    ['redis-7', runOf('PFADD', 'PFADD visitors __rand_int__', 1)],
+    ['redis-7', runOf('PFADD to one key', 'PFADD visitors __rand_int__', 1)],
+    ['redis-7', runOf('PFADD to many keys', 'PFADD page:__rand_int__ __rand_int__', 0.6)],
     ['redis-7', runOf('GEOADD', `GEOADD places ${PLACE} __rand_int__`, 0.2)],
     [
       'redis-7',

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { digestOfAll } from '../../src/commands/server/debug.ts'
+import { Prng, seedOfRun } from '../support/prng.ts'
 import { NodeStage } from './node-stage.ts'
 
 function stageWith(...lines: string[]): NodeStage {
@@ -80,4 +81,24 @@ test('DEBUG DIGEST shows whether a field expires', () => {
   assert.notEqual(digest(), before)
   stage.say('HPERSIST', 'h', 'FIELDS', '1', 'a')
   assert.equal(digest(), before)
+})
+
+test('under random writes, a large hash has exactly the fields whose time has not come', () => {
+  const seed = seedOfRun()
+  const random = new Prng(seed)
+  const stage = stageWith()
+  const model = new Map<string, number>()
+  for (let step = 0; step < 40_000; step++) {
+    // The hash grows and shrinks, so that its ranges are divided and joined.
+    const [field, lifeMs] = [`f${random.below(5000)}`, random.between(1, step % 10_000 < 6000 ? 5000 : 20)]
+    const kind = random.below(100)
+    if (kind < 90) stage.say('HSETEX', 'h', 'PX', String(lifeMs), 'FIELDS', '1', field, 'v'.repeat(kind))
+    else stage.say(...(kind === 90 ? ['HSET', 'h', field, 'v'] : ['HDEL', 'h', field]))
+    model.set(field, kind < 90 ? stage.wallMs + lifeMs : kind === 90 ? Number.POSITIVE_INFINITY : 0)
+    stage.wallMs += random.below(3)
+    if (step % 7 === 0) stage.node.onCycle()
+    if (step % 50 !== 0) continue
+    const count = [...model.values()].filter((endMs) => endMs > stage.wallMs).length
+    assert.equal(stage.say('HLEN', 'h'), `:${count}\r\n`, `SEED=${seed}, step ${step}`)
+  }
 })

@@ -67,7 +67,7 @@ function collect({ space }: Call, ref: number): number {
     cut.atScore(area.cells[cell]!, false)
     let rank = countBelow(space, ref, cut)
     walk.open(space, ref, rank, length - rank, false)
-    for (; count < countMax && walk.next() && walk.score < end; rank++) {
+    for (; count < countMax && walk.nextScore() && walk.score < end; rank++) {
       const distance = area.distanceIfInside(place.setScore(walk.score))
       if (distance < 0) continue
       ranks[count] = rank

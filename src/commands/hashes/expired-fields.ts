@@ -12,18 +12,18 @@
 import { Args } from '../../../resp/index.ts'
 import { EVENT_EXPIRED } from '../../config/keyspace-events.ts'
 import { largeTableOf } from '../../store/collections/large-table.ts'
-import { firstFieldExpiry } from '../../store/hashes/field-expiry.ts'
-import { Cut } from '../../store/sorted-sets/cut.ts'
+import { firstFieldExpiry, hasFieldExpiry } from '../../store/hashes/field-expiry.ts'
 import { type Call, NOTIFY_GENERIC, NOTIFY_HASH } from '../call.ts'
 import type { CommandRow } from '../command-row.ts'
 import { isServed } from '../keys/served-slots.ts'
 
-/** Fields in one effect, and in one step of the expiry cycle. */
-export const FIELDS_AT_ONCE = 1024
+/** About so many fields go in one effect. */
+const FIELDS_AT_ONCE = 1024
+/** In one step of the expiry cycle. */
+export const RANGES_AT_ONCE = 128
 /** Redis announces them as an event of hashes, and Valkey as an expiry. */
 const EVENT_CLASSES = NOTIFY_HASH | EVENT_EXPIRED
 
-const cut = new Cut()
 const positions: number[] = []
 
 /** True if a hash among the keys of the request has a field whose time has come. For a node that is not their primary. */
@@ -48,47 +48,60 @@ export function removeExpiredFieldsOf(call: Call, row: CommandRow, args: Args): 
   }
 }
 
-/** Returns when the next field of the entry ends, or has ended; 0: never. Refs of other entries stay valid. */
-export function removeExpiredFields(call: Call, ref: number, countMax: number): number {
+/**
+ * Looks at up to `rangesMax` ranges of fields. Returns a time before which no other field of the entry ends; 0: none ever does.
+ * Refs of other entries stay valid.
+ */
+export function removeExpiredFields(call: Call, ref: number, rangesMax: number): number {
   const { effects, node, space } = call
-  const firstMs = firstFieldExpiry(space, ref)
-  if (!space.isPast(firstMs) || !isServed(node.servedSlots, space.slotOfRef(ref))) return firstMs
-  const { entries } = space
+  if (!hasFieldExpiry(space, ref)) return 0
   const large = largeTableOf(space, ref)
+  if (!space.isPast(large.firstExpiryMs)) return large.firstExpiryMs
+  if (!isServed(node.servedSlots, space.slotOfRef(ref))) return firstFieldExpiry(space, ref)
+  const { entries, stats } = space
   const database = entries.databaseOf(ref)
   const start = entries.keyStart(ref)
   const key = Buffer.from(entries.keyBuffer(ref).subarray(start, start + entries.keyLength(ref)))
-  cut.atScore(space.nowMs, true)
-  const expiredCount = large.byExpiry!.countBelow(cut)
-  const isEmptied = expiredCount === large.table.count
-  const count = isEmptied ? expiredCount : Math.min(expiredCount, countMax)
-  space.stats.expiredFields += count
+  const countBefore = large.table.count
+  const isEmptied =
+    (large.expiries!.count === countBefore && space.isPast(large.expiries!.latestMs)) ||
+    removeEnded(call, ref, key, rangesMax)
+  const count = countBefore - (isEmptied ? 0 : large.table.count)
+  stats.expiredFields += count
   if (isEmptied) {
     space.remove(ref)
     effects.remove(database, key, 0, key.length)
-  } else
-    for (let left = count; left > 0; left -= FIELDS_AT_ONCE)
-      removeFirst(call, ref, key, Math.min(left, FIELDS_AT_ONCE))
+  }
   const classes = node.notifyFlags & EVENT_CLASSES
-  if (classes !== 0) node.notifyKeyspace(classes, 'hexpired', database, key, 0, key.length)
+  if (classes !== 0 && count > 0) node.notifyKeyspace(classes, 'hexpired', database, key, 0, key.length)
   if (!isEmptied) return large.firstExpiryMs
   if ((node.notifyFlags & NOTIFY_GENERIC) !== 0)
     node.notifyKeyspace(NOTIFY_GENERIC, 'del', database, key, 0, key.length)
   return 0
 }
 
-function removeFirst({ effects, space }: Call, ref: number, key: Buffer, count: number): void {
+/** True: all fields that are left have ended too, so the caller removes the key. */
+function removeEnded({ effects, space }: Call, ref: number, key: Buffer, rangesMax: number): boolean {
   const large = largeTableOf(space, ref)
   const { table } = large
   const words = ['HDEL', key]
-  for (let removed = 0; removed < count; removed++) {
-    const element = large.byExpiry!.refAt(0)
-    if (effects.isOn)
+  const stamp = (): void => {
+    space.changed(ref)
+    if (effects.isOn) effects.self(space.entries.databaseOf(ref), Args.fromList(words))
+    words.length = 2
+  }
+  for (let left = rangesMax; left > 0 && space.isPast(large.firstExpiryMs); left--) {
+    const ended: number[] = []
+    large.expiries!.readEarliest(space.nowMs, ended)
+    if (ended.length === table.count) return true
+    for (const element of ended) {
       words.push(
         Buffer.from(table.nameBuffer(element).subarray(table.nameStart(element), table.valueStart(element))),
       )
-    large.remove(element)
+      large.remove(element)
+    }
+    if (words.length >= FIELDS_AT_ONCE) stamp()
   }
-  space.changed(ref)
-  if (effects.isOn) effects.self(space.entries.databaseOf(ref), Args.fromList(words))
+  if (words.length > 2) stamp()
+  return false
 }

@@ -153,11 +153,11 @@ export class ElementTable {
     return true
   }
 
-  /** See LargeValue.vacate; places are hashes. An element with a score is in a ranked tree too, which moves it. */
+  /** See LargeValue.vacate; places are hashes. Not for elements with other references, as in sorted sets. */
   vacate(fromHash: number): number {
     const refs: number[] = []
     const next = this.#index.walk(this.table, fromHash, VACATED_AT_ONCE, refs)
-    for (const ref of refs) if (this.scoreOf(ref) === 0) this.vacated(ref)
+    for (const ref of refs) this.vacated(ref)
     return next
   }
 

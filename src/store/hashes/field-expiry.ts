@@ -1,8 +1,8 @@
 /**
  * Field expiry [Machine without state of its own]: the times at which fields of a hash end.
  *
- * Such a hash is always a large table. The score of an element is its expiry (0: never), and a ranked tree holds the elements
- * that have one. No field ends here by itself: commands/hashes/expired-fields.ts says who removes it, and when.
+ * Such a hash is always a large table. The score of an element is its expiry (0: never), and collections/element-expiries.ts
+ * finds those that are due. No field ends here by itself: commands/hashes/expired-fields.ts says who removes it, and when.
  */
 import { becomeTable } from '../collections/elements.ts'
 import { largeTableOf } from '../collections/large-table.ts'
@@ -14,9 +14,12 @@ export function hasFieldExpiry(space: Keyspace, ref: number): boolean {
   return (space.entries.flagsOf(ref) & FLAG_FIELD_EXPIRY) !== 0
 }
 
-/** When the first field of the entry ends; 0: never, or the entry is no hash. */
+/** No field of the entry ends before this time. If it is past, a field has ended. 0: none ever does, or the entry is no hash. */
 export function firstFieldExpiry(space: Keyspace, ref: number): number {
-  return hasFieldExpiry(space, ref) ? largeTableOf(space, ref).firstExpiryMs : 0
+  const expiries = hasFieldExpiry(space, ref) ? largeTableOf(space, ref).expiries : null
+  while (expiries !== null && space.isPast(expiries.earliestMs))
+    if (space.isPast(expiries.readEarliest())) break
+  return expiries?.earliestMs ?? 0
 }
 
 /** Gives a hash the form in which its fields can have an expiry. Returns the ref that is valid afterwards. */

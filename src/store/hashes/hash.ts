@@ -107,13 +107,13 @@ export function hashPut(
     }
     ref = becomeTable(space, ref)
   }
-  const large = largeTableOf(space, ref)
-  const element = large.table.find(field, fieldStart, fieldEnd)
+  const table = tableOf(space, ref)
+  const element = table.find(field, fieldStart, fieldEnd)
   outcome.isNew = element === 0
   outcome.element =
     element === 0
-      ? large.table.insert(field, fieldStart, fieldEnd, value, valueStart, valueEnd, 0)
-      : large.setValue(element, value, valueStart, valueEnd)
+      ? table.insert(field, fieldStart, fieldEnd, value, valueStart, valueEnd, 0)
+      : table.setValue(element, value, valueStart, valueEnd)
   return ref
 }
 

@@ -323,9 +323,13 @@ export class RankedTree {
   #below(node: number, count: number, cut: Cut): number {
     let low = 0
     let high = count
+    const scores = this.#nodes.scoresOf(node)
+    const first = half(node)
+    const { score, usesScore } = cut
     while (low < high) {
       const middle = (low + high) >>> 1
-      if (this.#isBelow(cut, node, middle)) low = middle + 1
+      const other = scores[first + middle]!
+      if (usesScore && other !== score ? other < score : this.#isBelow(cut, node, middle)) low = middle + 1
       else high = middle
     }
     return low
@@ -381,13 +385,13 @@ class RankedNodes {
   }
 
   score(node: number, entry: number): number {
-    return this.#scores(node)[half(node) + entry]!
+    return this.scoresOf(node)[half(node) + entry]!
   }
   ref(node: number, entry: number): number {
     return this.#words(node)[at(node) + REFS + entry]!
   }
   setElement(node: number, entry: number, score: number, ref: number): void {
-    this.#scores(node)[half(node) + entry] = score
+    this.scoresOf(node)[half(node) + entry] = score
     this.#words(node)[at(node) + REFS + entry] = ref
   }
 
@@ -446,7 +450,7 @@ class RankedNodes {
   shift(node: number, from: number, count: number, by: 1 | -1, level: number): void {
     if (from >= count) return
     const scores = half(node)
-    this.#scores(node).copyWithin(scores + from + by, scores + from, scores + count)
+    this.scoresOf(node).copyWithin(scores + from + by, scores + from, scores + count)
     const words = this.#words(node)
     const last = level === 0 ? REFS : ELEMENTS
     for (let column = REFS; column <= last; column += CAPACITY) {
@@ -456,8 +460,8 @@ class RankedNodes {
   }
 
   copyEntries(source: number, from: number, target: number, to: number, count: number, level: number): void {
-    const sourceScores = this.#scores(source)
-    const targetScores = this.#scores(target)
+    const sourceScores = this.scoresOf(source)
+    const targetScores = this.scoresOf(target)
     for (let i = 0; i < count; i++)
       targetScores[half(target) + to + i] = sourceScores[half(source) + from + i]!
     const sourceWords = this.#words(source)
@@ -503,7 +507,7 @@ class RankedNodes {
   #words(node: number): Uint32Array {
     return this.#arena.u32[node >>> SEGMENT_SHIFT]!
   }
-  #scores(node: number): Float64Array {
+  scoresOf(node: number): Float64Array {
     return this.#arena.f64[node >>> SEGMENT_SHIFT]!
   }
 }

@@ -77,9 +77,20 @@ export class SortedSetWalk {
 
   /** Moves to the next element; false when there is none left. */
   next(): boolean {
+    if (!this.nextScore()) return false
+    const elements = this.#elements
+    if (elements === null) return true
+    this.buffer = elements.nameBuffer(this.element)
+    this.start = elements.nameStart(this.element)
+    this.end = this.start + elements.nameLength(this.element)
+    return true
+  }
+
+  /** The same, but only `score` is sure to be set: the members of a large set lie far apart, and are slow to read. */
+  nextScore(): boolean {
     if (this.#left === 0) return false
     this.#left--
-    if (this.#tree !== null) this.#nextLarge(this.#tree, this.#elements!)
+    if (this.#tree !== null) this.#nextLarge(this.#tree)
     else this.#nextPacked()
     return true
   }
@@ -93,13 +104,9 @@ export class SortedSetWalk {
     this.#place = this.end
   }
 
-  #nextLarge(tree: RankedTree, elements: ElementTable): void {
-    const element = tree.refIn(this.#leaf, this.#place)
-    this.element = element
+  #nextLarge(tree: RankedTree): void {
+    this.element = tree.refIn(this.#leaf, this.#place)
     this.score = tree.scoreIn(this.#leaf, this.#place)
-    this.buffer = elements.nameBuffer(element)
-    this.start = elements.nameStart(element)
-    this.end = this.start + elements.nameLength(element)
     if (this.#left === 0) return
     if (!this.#isReverse) {
       if (++this.#place < tree.countIn(this.#leaf)) return

@@ -36,7 +36,9 @@ const histogram = new Int32Array(64)
 const unpacked = new Uint8Array(REGISTER_COUNT)
 
 export function isHyperLogLog(bytes: Buffer, start: number, length: number): boolean {
-  if (length < HEAD_BYTES || bytes.readUInt32BE(start) !== MAGIC) return false
+  const magic =
+    (bytes[start]! << 24) | (bytes[start + 1]! << 16) | (bytes[start + 2]! << 8) | bytes[start + 3]!
+  if (length < HEAD_BYTES || magic !== MAGIC) return false
   return bytes[start + 4] === SPARSE || (bytes[start + 4] === DENSE && length === DENSE_BYTES)
 }
 

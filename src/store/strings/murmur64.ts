@@ -1,4 +1,7 @@
-/** MurmurHash64A [Rule], with which Redis chooses the register of a HyperLogLog. In halves of 32 bits, because a BigInt is allocated. */
+/**
+ * MurmurHash64A [Rule], with which Redis chooses the register of a HyperLogLog. In halves of 32 bits: a BigInt is allocated, and the
+ * compiler of Node.js 20 crashes on this loop with BigInt.asUintN.
+ */
 const M_HIGH = 0xc6a4a793 | 0
 const M_LOW = 0x5bd1e995
 /** A shift by 47 bits leaves only bits of the high half. */
@@ -16,8 +19,8 @@ export function murmur64(
   let low = Math.imul(end - start, M_LOW) ^ seed
   let at = start
   for (; at + 8 <= end; at += 8) {
-    let wordLow = wordAt(bytes, at, at + 4)
-    let wordHigh = highOfProduct(wordAt(bytes, at + 4, at + 8), wordLow)
+    let wordLow = wholeWordAt(bytes, at)
+    let wordHigh = highOfProduct(wholeWordAt(bytes, at + 4), wordLow)
     wordLow = Math.imul(wordLow, M_LOW) ^ (wordHigh >>> SHIFT)
     wordHigh = highOfProduct(wordHigh, wordLow)
     low ^= Math.imul(wordLow, M_LOW)
@@ -35,6 +38,10 @@ export function murmur64(
   into[1] = high
 }
 
+function wholeWordAt(bytes: Uint8Array, at: number): number {
+  return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)
+}
+
 function wordAt(bytes: Uint8Array, start: number, end: number): number {
   let word = 0
   for (let at = end - 1; at >= start; at--) word = (word << 8) | bytes[at]!
@@ -43,10 +50,7 @@ function wordAt(bytes: Uint8Array, start: number, end: number): number {
 
 /** The high half of the number times M, modulo 2^64. */
 function highOfProduct(high: number, low: number): number {
-  const bottom = low & 0xffff
-  const top = low >>> 16
-  const middle = (Math.imul(top, M_LOW & 0xffff) + (Math.imul(bottom, M_LOW & 0xffff) >>> 16)) | 0
-  const other = (Math.imul(bottom, M_LOW >>> 16) + (middle & 0xffff)) | 0
-  const carry = Math.imul(top, M_LOW >>> 16) + (middle >>> 16) + (other >>> 16)
-  return (carry + Math.imul(high, M_LOW) + Math.imul(low, M_HIGH)) | 0
+  // The product of the low halves is not exact as a double. But without its exact low half it is close to a multiple of 2^32.
+  const carry = ((low >>> 0) * M_LOW - (Math.imul(low, M_LOW) >>> 0)) / 4294967296 + 0.5
+  return ((carry | 0) + Math.imul(high, M_LOW) + Math.imul(low, M_HIGH)) | 0
 }
