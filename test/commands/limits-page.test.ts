@@ -4,6 +4,7 @@
  * The rows of a mesh node are read off a real one; what every node has, and what gossip has, is listed here with
  * its constant. `UPDATE_DOCS=1` writes the page.
  */
+
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import test from 'node:test'
@@ -12,11 +13,14 @@ import { LAN_CONFIG } from '../../gossip/swim/config.ts'
 import { SEEDS_MAX } from '../../gossip/swim/push-pull.ts'
 import { keptBytesMax } from '../../resp/index.ts'
 import { defaultConnectionLimits } from '../../resp/limits.ts'
+import { PREFIXES_MAX } from '../../src/commands/connection/client-tracking.ts'
 import { limitsOf } from '../../src/mesh/limits.ts'
 import { STRANGERS_MAX } from '../../src/mesh/other-meshes.ts'
 import { FrameOrder } from '../../src/routing/forwarding/frame-order.ts'
 import { SUBSCRIPTIONS_MAX } from '../../src/session/channels.ts'
 import { SlowLog } from '../../src/session/slow-log.ts'
+import { UNREAD_BYTES_MAX } from '../../src/session/tracking.ts'
+import { JSON_BYTES_MAX } from '../../src/store/json/json-text.ts'
 import { defaultPoolLimits } from '../../src/transport/pool-ports.ts'
 import { DataMesh } from '../simulation/data-mesh.ts'
 
@@ -195,6 +199,34 @@ const OTHERS: readonly (readonly [name: string, most: number | string, beyond: s
     'refused, and EXEC says so',
     'session/transaction',
     'a transaction above the size limit is refused, with an error at EXEC',
+  ],
+  [
+    'keys that clients track',
+    '`tracking-table-max-keys`',
+    'the oldest is invalidated',
+    'simulation/tracking',
+    'a full table invalidates its oldest key',
+  ],
+  [
+    'prefixes that a client tracks',
+    PREFIXES_MAX,
+    'refused',
+    'simulation/tracking',
+    'the number and the length of prefixes are limited',
+  ],
+  [
+    'bytes of unread invalidations',
+    UNREAD_BYTES_MAX,
+    'closed',
+    'client/near-cache',
+    'a client that never reads its invalidations is disconnected, and the writer goes on',
+  ],
+  [
+    'bytes of a JSON document',
+    JSON_BYTES_MAX,
+    'refused',
+    'commands/json',
+    'a document that is too deep or too large is refused, and changes nothing',
   ],
   [
     'slow log',

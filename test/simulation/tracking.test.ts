@@ -1,6 +1,8 @@
 /* CLIENT TRACKING in a simulated mesh: each way in which a change reaches a client, and each gap. */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { PREFIX_BYTES_MAX, PREFIXES_MAX } from '../../src/commands/connection/client-tracking.ts'
 import { FEED_BYTES_MAX } from '../../src/mesh/changed-keys.ts'
 import { connect, type Directives, sceneOf } from './client-scene.ts'
 import { runUntil, runUntilCalm } from './data-scenes.ts'
@@ -105,6 +107,16 @@ test('a full table invalidates its oldest key', () => {
     [client.take(), client.take(), client.take()].map((text) => /"(.)[^"]*"\W*$/.exec(text)![1]),
     ['a', 'b', 'x'],
   )
+})
+
+test('the number and the length of prefixes are limited', () => {
+  const { at, replica } = sceneOf()
+  const client = tracking(at(replica), 'BCAST PREFIX first')
+  const prefixes = (count: number): string =>
+    Array.from({ length: count }, (_, i) => `PREFIX ${i}:`).join(' ')
+  for (const options of [prefixes(PREFIXES_MAX), `PREFIX ${'x'.repeat(PREFIX_BYTES_MAX + 1)}`])
+    assert.match(client.call(`CLIENT TRACKING ON BCAST ${options}`), /^-ERR /)
+  assert.equal(client.call(`CLIENT TRACKING ON BCAST ${prefixes(PREFIXES_MAX - 1)}`), '+OK')
 })
 
 test('REDIRECT reaches a client of another node, and a lost link to it disconnects the tracking client', () => {

@@ -25,6 +25,8 @@ const SEED = 0xadc83b19
 const [SHORT_ZEROS_MAX, SPARSE_VALUE_MAX, VALUE_RUN_MAX] = [64, 32, 4]
 /** After a change, so many runs around it are joined where they can be. */
 const JOINED_RUNS = 5
+/** Up to here a loop moves bytes more quickly than a call of the runtime. */
+const LOOP_BYTES_MAX = 48
 
 /** In place of a ref: nothing has changed, or the runs are broken. */
 export const UNCHANGED = 0
@@ -239,11 +241,14 @@ function raiseSparse(space: Keyspace, ref: number, index: number, rank: number):
   let previous = HEAD_BYTES
   let first = 0
   let count = 0
-  for (; at < length; at += sizeOfRun(bytes[start + at]!)) {
-    count = lengthOfRun(bytes, start + at)
+  while (at < length) {
+    const byte = bytes[start + at]!
+    const isLong = byte >>> 6 === 1
+    count = 1 + (isLong ? ((byte & 63) << 8) | bytes[start + at + 1]! : byte & (byte < 64 ? 63 : 3))
     if (index < first + count) break
     previous = at
     first += count
+    at += isLong ? 2 : 1
   }
   if (at >= length || at + sizeOfRun(bytes[start + at]!) > length) return CORRUPT
   const value = valueOfRun(bytes[start + at]!)
@@ -262,7 +267,9 @@ function raiseSparse(space: Keyspace, ref: number, index: number, rank: number):
     bytes = entries.valueBuffer(ref)
     start = entries.valueStart(ref)
   }
-  if (size !== oldSize) bytes.copyWithin(start + at + size, start + at + oldSize, start + length)
+  if (size > oldSize && length - at <= LOOP_BYTES_MAX)
+    for (let i = start + length - 1; i >= start + at + oldSize; i--) bytes[i + size - oldSize] = bytes[i]!
+  else if (size !== oldSize) bytes.copyWithin(start + at + size, start + at + oldSize, start + length)
   for (let i = 0; i < size; i++) bytes[start + at + i] = runs[i]!
   const joined = joinRuns(bytes, start + previous, start + grown) - start
   return joined === entries.valueLength(ref) ? ref : space.resizeValue(ref, joined, joined >>> 2)
