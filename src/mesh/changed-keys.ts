@@ -58,7 +58,7 @@ export class ChangedKeys implements TrackingPeers {
   readonly #feeds = new Map<string, Feed>()
   readonly #subscriptions = new Map<string, Subscription>()
   /** Those who wait for first answers. */
-  readonly #waiting = new Set<(peerId: string) => void>()
+  readonly #waiting = new Set<{ onEnded(peerId: string): void }>()
   #lastNumber = 0
   #lapseCount = 0
 
@@ -97,12 +97,12 @@ export class ChangedKeys implements TrackingPeers {
 
   subscribe(done: () => void): void {
     const awaited = this.#subscribeToAll().filter((id) => !this.#subscriptions.get(id)!.hasAnswer)
-    if (awaited.length === 0) return done()
-    const onEnded = this.#waits.begin(awaited, WAIT_MS, () => {
-      this.#waiting.delete(onEnded)
+    const waiter = { onEnded(_peerId: string): void {} }
+    this.#waiting.add(waiter)
+    waiter.onEnded = this.#waits.begin(awaited, WAIT_MS, () => {
+      this.#waiting.delete(waiter)
       done()
     })
-    this.#waiting.add(onEnded)
   }
 
   findClient(publicId: number, done: (peerId: string | undefined) => void): void {
@@ -207,7 +207,8 @@ export class ChangedKeys implements TrackingPeers {
       this.#tracking.flush()
       subscription.hasAnswer = isAnswer
       const isAwaited = this.#waiting.size > 0
-      for (const onEnded of [...this.#waiting]) onEnded(peerId)
+      if (isAnswer) this.#waits.onHeard(peerId)
+      for (const { onEnded } of [...this.#waiting]) onEnded(peerId)
       const isWanted =
         (isAwaited || this.#tracking.sessions.size > 0) &&
         this.#primaries.all().some(({ id }) => id === peerId)

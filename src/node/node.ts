@@ -100,14 +100,6 @@ export class Node {
       bounds: () => this.space.fieldExpiries,
       expire: (ref) => removeExpiredFields(this.executor.call, ref, RANGES_AT_ONCE),
     })
-    let removalUs = 0
-    this.space.expiryTimer = {
-      start: () => {
-        removalUs = ports.monotonicUs()
-      },
-      stop: () =>
-        this.state.latency.sample('expire-del', (ports.monotonicUs() - removalUs) / 1000, this.space.nowMs),
-    }
     this.defragmentation = new Defragmentation(this.space, ports.monotonicUs)
     this.state = freshState(
       config,
@@ -138,6 +130,7 @@ export class Node {
     const scripts = new ScriptRunner(this.executor)
     this.state.scripting.run = (script, keyCount) => scripts.run(script, keyCount)
     log.setRequestFields(() => (this.executor.isInCommand ? requestFields(call.session) : undefined))
+    this.space.expiryTimer = this.state.latency.timerOf('expire-del', ports)
     this.#observeKeys()
     applySettings(this)
     const steps = new BackgroundSteps(this.#backgroundSteps(), () => ports.monotonicUs() / 1000)

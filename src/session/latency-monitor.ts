@@ -64,6 +64,18 @@ export class LatencyMonitor {
     known.add(Math.floor(ms), Math.floor(nowMs / 1000))
   }
 
+  /** For a part that has no clock of its own. */
+  timerOf(
+    event: string,
+    clock: { monotonicUs(): number; wallMs(): number },
+  ): { start(): void; stop(): void } {
+    let startUs = 0
+    return {
+      start: () => void (startUs = clock.monotonicUs()),
+      stop: () => this.sample(event, (clock.monotonicUs() - startUs) / 1000, clock.wallMs()),
+    }
+  }
+
   get eventCount(): number {
     return this.#events.size
   }

@@ -74,6 +74,19 @@ test('a READONLY client that tracks keys does not cache the old copy of a replic
   assert.deepEqual(client.replies, [])
 })
 
+test('a replica answers a tracking client only for keys without an expiry', () => {
+  const { client, mesh, replica, writer } = cachedScene('', { 'replica-leases': 'yes' })
+  writer.call('SET ends v EX 1000')
+  const { leaseReads } = mesh.nodes[replica]!.mesh.routing.router
+  const countOf = (key: string): number => {
+    const before = leaseReads.count
+    for (let i = 0; i < 300; i++) client.call(`GET ${key}`)
+    return leaseReads.count - before
+  }
+  assert.ok(countOf('k') > 0)
+  assert.equal(countOf('ends'), 0)
+})
+
 for (const [gap, cause] of Object.entries({
   'a failover': ({ mesh, primary }) => mesh.crash(primary, true),
   'a lost link': ({ mesh, primary, replica }) =>
@@ -107,6 +120,13 @@ test('a full table invalidates its oldest key', () => {
     [client.take(), client.take(), client.take()].map((text) => /"(.)[^"]*"\W*$/.exec(text)![1]),
     ['a', 'b', 'x'],
   )
+})
+
+test('CLIENT TRACKING waits once for a silent primary, and is answered at once for the next client', () => {
+  const { at, mesh, primary, replica } = sceneOf()
+  const clients = [at(replica), at(replica)]
+  mesh.isolate(mesh.addresses[primary]!, true)
+  for (const client of clients) tracking(client)
 })
 
 test('the number and the length of prefixes are limited', () => {

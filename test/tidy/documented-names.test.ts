@@ -21,11 +21,18 @@ const PAGES = [
 const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')
 
 /** Sub-commands that the pages name to say that they are missing. */
-const MISSING_COMMANDS: readonly string[] = ['SCRIPT DEBUG', 'SENTINEL MONITOR']
+const MISSING_COMMANDS: readonly string[] = [
+  'MODULE LOAD',
+  'MODULE LOADEX',
+  'MODULE UNLOAD',
+  'SCRIPT DEBUG',
+  'SENTINEL MONITOR',
+]
 /** Flags that are no directives, by their program. */
 const OTHER_FLAGS: Readonly<Record<string, string>> = {
   'hypercache mesh': 'nodes',
-  'redis-cli': 'bigkeys latency no-auth-warning raw tls cacert cert key',
+  'hypercache import and export': 'skip switch valkey',
+  'redis-cli': 'bigkeys latency no-auth-warning raw rdb tls cacert cert key',
   docker: 'memory name network wait',
   'kubectl, systemctl and fly': 'from-file now ha strategy',
   'node and npm': 'import global test',

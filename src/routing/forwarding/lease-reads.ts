@@ -5,6 +5,7 @@
  *   it could overtake a request of its client, or a write to its slot that this node has forwarded
  *   its reply depends on the copy that gives it
  *   one of its keys, or a field of it, is about to expire, or may just have
+ *   its client caches the reply, and that depends on an expiry: after a jump of a clock the value would be wrong for ever
  */
 
 import type { Args } from '../../../resp/index.ts'
@@ -69,15 +70,14 @@ export class LeaseReads {
     const touches = kind === TOUCHES && !session.isNoTouch
     const positions = this.#positions
     row.keysOf(call, args, positions)
-    const database = call.space.databaseMap[session.database]!
     for (let i = 0; i < positions.length; i++)
-      if (!this.#admitsKey(database, args, positions[i]!, touches, i === 0)) return false
+      if (!this.#admitsKey(session, args, positions[i]!, touches, i === 0)) return false
     this.count++
     return true
   }
 
   #admitsKey(
-    database: number,
+    session: Session,
     { bytes, ends, starts }: Args,
     at: number,
     touches: boolean,
@@ -85,6 +85,7 @@ export class LeaseReads {
   ): boolean {
     const { call, forwards, held, lease, roles } = this.#parts
     const { nowMs, space } = call
+    const database = space.databaseMap[session.database]!
     const start = starts[at]!
     const end = ends[at]!
     const slot = space.ahead.slotOf(bytes, start, end)
@@ -98,6 +99,7 @@ export class LeaseReads {
     if (Math.abs(endMs - nowMs) <= granted.expiryMarginMs) return false
     const fieldEndMs = ref === 0 ? 0 : firstFieldExpiry(space, ref)
     if (fieldEndMs !== 0 && fieldEndMs - nowMs <= granted.expiryMarginMs) return false
+    if (session.tracker !== null && (endMs !== 0 || fieldEndMs !== 0)) return false
     if (touches && ref !== 0 && this.#isNews(ref)) held.touch(granted, database, bytes, start, end)
     return true
   }

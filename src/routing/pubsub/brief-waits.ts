@@ -12,6 +12,11 @@ export class BriefWaits {
     this.#after = after
   }
 
+  /** For a reply that nobody waits for any longer. */
+  onHeard(peerId: string): void {
+    this.#overdue.delete(peerId)
+  }
+
   /** Calls `done` once, perhaps within the call. Call the returned function for each peer whose request has ended. */
   begin(peerIds: readonly string[], waitMs: number, done: () => void): (peerId: string) => void {
     const awaited = new Set(peerIds.filter((id) => !this.#overdue.has(id)))
