@@ -73,6 +73,12 @@ export class RdbFileReader {
     this.#version = Number(/^(?:REDIS\d|VALKEY)(\d{3})$/.exec(header)?.[1] ?? 0)
     if (this.#version === 0)
       throw new RdbError('corrupt', 'this is no RDB file: it does not begin with REDIS or VALKEY')
+    // Else one damaged byte would turn off the check of all others.
+    if (this.#version < FIRST_VERSION_WITH_CHECKSUM)
+      throw new RdbError(
+        'foreign',
+        'the file is from before Redis 2.6, and has no checksum: let a newer Redis save it again',
+      )
     return OTHER
   }
 
@@ -131,7 +137,6 @@ export class RdbFileReader {
   }
 
   #readEnd(input: RdbReader): RdbRecord {
-    if (this.#version < FIRST_VERSION_WITH_CHECKSUM) return { kind: 'end' }
     const at = input.take(CHECKSUM_BYTES)
     const isLeftOut = input.bytes.readBigUInt64LE(at) === 0n
     if (isLeftOut || this.#checksum.add(input.bytes, at - 1, at).isAt(input.bytes, at)) return { kind: 'end' }

@@ -267,10 +267,9 @@ export const VALKEY_GRAMMAR: readonly Row[] = [
   row('HDEL :hash :members', 1),
   row('HINCRBY :hash :field (1|-5)'),
   row('HSCAN :hash 0 COUNT 1000 NOVALUES', 1, scan),
-  row(
-    '(HEXPIRE :hash :ttl|HPEXPIRE :hash :ttlMs|HEXPIREAT :hash :at|HPEXPIREAT :hash :atMs) [NX|XX|GT|LT] FIELDS :countedFields',
-    8,
-  ),
+  row('(HEXPIRE :hash :ttl|HPEXPIRE :hash :ttlMs) [NX|XX] FIELDS :countedFields', 4),
+  // Between two equal relative times, GT and LT would depend on the clock.
+  row('(HEXPIREAT :hash :at|HPEXPIREAT :hash :atMs) [NX|XX|GT|LT] FIELDS :countedFields', 4),
   row('(HTTL|HEXPIRETIME) :hash FIELDS :countedFields', 2, near(5)),
   row('(HPTTL|HPEXPIRETIME) :hash FIELDS :countedFields', 2, near(5000)),
   row('(HPERSIST|HGETDEL) :hash FIELDS :countedFields', 3),

@@ -141,6 +141,12 @@ test('a damaged file is refused, or has the keys that it had', () => {
   }
 })
 
+test('a damaged version does not turn off the checksum of a file', () => {
+  const file = new RdbFileWriter(false).take(true)
+  file.write('REDIS0001')
+  assert.match((keysIn(file) as RdbError).message, /has no checksum/)
+})
+
 test('a short payload cannot claim much memory', () => {
   const stage = new NodeStage({ maxmemory: String(BYTES_MAX) })
   const withLengths = (type: number, head: string, lengths: readonly number[], tail: string): Buffer => {
