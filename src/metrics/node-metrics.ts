@@ -37,9 +37,11 @@ function durations(scene: Scene): Sample[] {
   const { statistics } = scene.node
   return eachCommand(scene, (number, command) => {
     // The time of a container such as CLIENT is counted for its sub-commands.
-    const { flags, run, serve } = scene.table.byNumber[number]!
-    // The commands of operators are no load either.
-    if ((run === undefined && serve === undefined) || (flags & ADMIN) !== 0) return []
+    const { flags, fullName, group, name, run, serve } = scene.table.byNumber[number]!
+    // The commands of operators are no load either. Nor are sub-commands about the server, such as MEMORY STATS.
+    const isOfOperators =
+      (flags & ADMIN) !== 0 || (fullName !== name && (group === 'server' || group === 'cluster'))
+    if ((run === undefined && serve === undefined) || isOfOperators) return []
     const steps = statistics.histogram(number)
     const bucket = (le: string, value: number): Sample => ({
       suffix: '_bucket',

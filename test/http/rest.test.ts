@@ -56,7 +56,7 @@ test('a command can be a path, a path with a body and a query, or a JSON array',
     assert.equal((await stage.request('HEAD', '/get/k')).status, 200)
     assert.equal((await stage.request('DELETE', '/del/k')).status, 405)
     assert.equal(await rest(stage, '/get'), `400 {"error":"ERR wrong number of arguments for 'get' command"}`)
-    assert.match(await rest(stage, '/json.get/k'), /^400 .*ERR unknown command 'json.get'/)
+    assert.match(await rest(stage, '/ft.search/k'), /^400 .*ERR unknown command 'ft.search'/)
     assert.match(await rest(stage, '/get/%zz'), /^400 .*percent-encoding/)
   }))
 

@@ -64,9 +64,9 @@ const TYPED = [
   ],
 ].join('\n')
 
-/** HELLO returns the id of the connection. */
-function withoutIdAndMode(out: string): string {
-  return out.replace(/^id \d+$/m, 'id')
+/** HELLO returns the id of the connection, and the version of the server. */
+function withoutIdAndVersion(out: string): string {
+  return out.replace(/^(id|version) [\d.]+$/gm, '$1')
 }
 
 test('redis-cli prints the same as with Redis', { timeout: 60_000 }, async (context) => {
@@ -79,7 +79,7 @@ test('redis-cli prints the same as with Redis', { timeout: 60_000 }, async (cont
         assert.deepEqual(ours, theirs, argv.join(' '))
       }
       const [ours, theirs] = [await cli(server, [], TYPED), await cli(real, [], TYPED)]
-      assert.equal(withoutIdAndMode(ours.out), withoutIdAndMode(theirs.out))
+      assert.equal(withoutIdAndVersion(ours.out), withoutIdAndVersion(theirs.out))
       const value = Buffer.from([...Array(256).keys()])
       assert.equal((await cli(server, ['-x', 'SET', 'stdin'], value)).out, 'OK\n')
       assert.equal((await cli(server, ['STRLEN', 'stdin'])).out, '256\n')
