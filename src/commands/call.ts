@@ -187,3 +187,9 @@ export class Call {
     return WRONG_TYPE_REF
   }
 }
+
+/** For a function that reads arguments, and returns whether they are valid. */
+export function refuse(call: Call, error: string): false {
+  call.reply.error(error)
+  return false
+}

@@ -9,7 +9,7 @@
 import { matchesAll, matchesGlob } from '../config/glob.ts'
 import { TYPE_HASH } from '../store/entry.ts'
 import { NOT_AN_INTEGER, readInteger, SYNTAX_ERROR } from './arguments.ts'
-import { type Call, WRONG_TYPE_REF } from './call.ts'
+import { type Call, refuse, WRONG_TYPE_REF } from './call.ts'
 
 const COUNT_DEFAULT = 10
 const UINT64_LIMIT = 2n ** 64n
@@ -112,9 +112,4 @@ export function readCursor(bytes: Uint8Array, start: number, end: number): numbe
   const value = BigInt(parts[2] ?? 0)
   if (value >= UINT64_LIMIT) return Number.NaN
   return Number(parts[1] === '-' ? BigInt.asUintN(64, -value) : value)
-}
-
-function refuse(call: Call, error: string): false {
-  call.reply.error(error)
-  return false
 }

@@ -2,9 +2,7 @@
  * Mesh rows [Table]: identity of this node, addresses of its peers, replication, consistency
  * levels and rebalancing. Redis does not have most of these directives. Most are fixed at start.
  */
-
-import type { Directive } from './directive.ts'
-import { INT_MAX } from './directive.ts'
+import { type Directive, INT_MAX } from './directive.ts'
 import { GROUP_PATTERN, PATTERNS_MAX, PRESETS, PRESETS_WORD } from './key-groups.ts'
 
 const level = { type: 'enum', values: ['one', 'quorum', 'all'], isMutable: false } as const

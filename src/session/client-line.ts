@@ -26,11 +26,9 @@ const SESSION_BYTES = 2048
 /** `running`: the request of this session that runs now. As in Redis, it still counts as a part of the query buffer. */
 export function clientLine(session: Session, nowMs: number, running?: Args): string {
   const { connection, writer, subscriptions, transaction } = session
-  const lengths = Array.from({ length: running?.count ?? 0 }, (_, i) => running!.length(i))
-  const argumentBytes = lengths.reduce((sum, length) => sum + length, 0)
-  const framingBytes = lengths.reduce((sum, length) => sum + `$${length}\r\n\r\n`.length, 0)
-  const queryBytes =
-    connection.pendingBytes + (running ? `*${running.count}\r\n`.length + framingBytes + argumentBytes : 0)
+  let argumentBytes = 0
+  for (let i = 0; running !== undefined && i < running.count; i++) argumentBytes += running.length(i)
+  const queryBytes = connection.pendingBytes + (running ? running.requestEnd - running.requestStart : 0)
   const queryFreeBytes = Math.max(0, connection.bufferBytes - queryBytes)
   const transactionBytes = transaction === null ? 0 : transaction.queuedBytes
   const waitingBytes = Math.max(0, connection.queuedBytes - writer.length)

@@ -35,7 +35,7 @@ export interface TrackingPeers {
 export type Invalidation = readonly string[] | null
 
 /** Beside tracking-table-max-keys, because names may be long, and many clients may read each. */
-export const TABLE_BYTES_MAX = 128 * 2 ** 20
+const TABLE_BYTES_MAX = 128 * 2 ** 20
 /** A client that has left so many bytes of messages unread is disconnected. It then drops its cache. */
 export const UNREAD_BYTES_MAX = 32 * 2 ** 20
 const KEY_BYTES = 80

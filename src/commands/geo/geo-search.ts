@@ -7,7 +7,7 @@ import { LargeSortedSet } from '../../store/sorted-sets/large-sorted-set.ts'
 import { countBelow, countMembers } from '../../store/sorted-sets/sorted-set.ts'
 import { SortedSetWalk } from '../../store/sorted-sets/sorted-set-walk.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
-import { type Call, WRONG_TYPE_REF } from '../call.ts'
+import { type Call, refuse, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FIRST_KEY, MOVABLE_KEYS, READONLY, TWO_KEYS, WRITE } from '../command.ts'
 import { storeSortedSet } from '../sorted-sets/sorted-set-store.ts'
 import { findPlace, readPlace, readUnit, writeDistance, writePlace } from './geo-arguments.ts'
@@ -219,11 +219,6 @@ function readBox(call: Call, i: number): boolean {
   area.halfWidth = (width * request.unit) / 2
   area.halfHeight = (height * request.unit) / 2
   return request.unit !== 0
-}
-
-function refuse(call: Call, error: string): false {
-  call.reply.error(error)
-  return false
 }
 
 function namesDestination(args: Args, i: number): boolean {

@@ -13,7 +13,7 @@ import {
   type StreamId,
 } from '../../store/streams/stream-id.ts'
 import { readBigInteger } from '../arguments.ts'
-import type { Call } from '../call.ts'
+import { type Call, refuse } from '../call.ts'
 
 export const INVALID_ID = 'ERR Invalid stream ID specified as stream command argument'
 const ID_BYTES_MAX = 127
@@ -27,11 +27,6 @@ export type IdForm = 'whole' | 'ms' | 'star' | 'invalid'
 
 /** The number that `parseNumber` read last. */
 const parsed = { high: 0, low: 0 }
-
-export function refuse(call: Call, error: string): false {
-  call.reply.error(error)
-  return false
-}
 
 /** Reads argument i without its first `skipped` bytes. */
 export function parseId(args: Args, i: number, into: StreamId, skipped = 0): IdForm {

@@ -8,8 +8,8 @@ import { Stream, storeStream, streamOf } from '../../store/streams/stream.ts'
 import { EditWriter } from '../../store/streams/stream-edits.ts'
 import type { StreamId } from '../../store/streams/stream-id.ts'
 import { OUT_OF_MEMORY } from '../arguments.ts'
-import { type Call, NOTIFY_STREAM } from '../call.ts'
-import { nameAt, refuse } from './stream-arguments.ts'
+import { type Call, NOTIFY_STREAM, refuse } from '../call.ts'
+import { nameAt } from './stream-arguments.ts'
 
 const edits = new EditWriter(new ByteWriter())
 

@@ -4,10 +4,10 @@ import type { ConsumerGroup } from '../../store/streams/consumer-group.ts'
 import { type Stream, streamOf } from '../../store/streams/stream.ts'
 import { StreamId } from '../../store/streams/stream-id.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
-import { type Call, NOTIFY_STREAM, WRONG_TYPE_REF } from '../call.ts'
+import { type Call, NOTIFY_STREAM, refuse, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, FAST, FIRST_KEY, WRITE } from '../command.ts'
 import { groupAt } from './group-lookup.ts'
-import { checkIds, parseId, readId, refuse } from './stream-arguments.ts'
+import { checkIds, parseId, readId } from './stream-arguments.ts'
 import { commit, commitQuietly, editsOf } from './stream-changes.ts'
 
 /** KEEPREF: the entry stays pending. DELREF: no longer, in any group. ACKED: it is deleted only if no group needs it. */

@@ -25,7 +25,7 @@ export interface Address {
 }
 
 /** Longer than a failover of Redis Sentinel, Redis Cluster or a mesh takes with their defaults. */
-export const OUTAGE_MS_MAX = 60_000
+const OUTAGE_MS_MAX = 60_000
 export const RETRY_MS = 200
 const CONNECT_MS = 5000
 const PRIMARY_MS = 500

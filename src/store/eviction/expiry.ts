@@ -16,7 +16,7 @@ export interface Expiring {
   expire(ref: number): number
 }
 
-export function expiringKeys(space: Keyspace): Expiring {
+function expiringKeys(space: Keyspace): Expiring {
   return {
     bounds: () => space.expiries,
     expire(ref) {
