@@ -5,7 +5,7 @@
  * seeds, the id of its mesh) and starts a new life when the mesh has downed or removed the old one. Bytes go in and out through
  * ports, and every change is an event on the bus.
  */
-import { EMPTY_STATE, latestBirthOf } from './agreement/merge.ts'
+import { EMPTY_STATE, expireRemovals, latestBirthOf, limitRemovals } from './agreement/merge.ts'
 import type { MeshState } from './agreement/mesh-state.ts'
 import { AGREEMENT_ROWS } from './agreement/messages.ts'
 import type { AgreementSnapshot } from './agreement/snapshot.ts'
@@ -122,6 +122,8 @@ export class Membership {
     messagesUnknown: 0,
     ofOtherMeshes: 0,
   }
+  /** False: this node founds a mesh only by `refound`. */
+  mayFound = true
   readonly #ports: GossipPorts
   #settings: LifeSettings
   readonly #options: MembershipOptions
@@ -262,6 +264,38 @@ export class Membership {
     this.events.emit({ type: 'mesh_changed', meshId: this.#mesh.meshId, formerMeshId })
     const given = Object.entries(this.#options.settings ?? {})
     agreement.form(new Map(given.map(([name, value]) => [name, { value, version: 1 }])))
+  }
+
+  /**
+   * Before `start`: an earlier process of this node was a member of this mesh, in the life `birth`. This node joins that mesh, and
+   * founds none by itself.
+   */
+  restore(
+    { birth, isWritten, meshId }: { meshId: number; isWritten: boolean; birth: number },
+    former: Pick<MeshState, 'removals' | 'settings'>,
+  ): void {
+    if (this.#phase !== 'new') throw new Error('a mesh is restored before the start')
+    const nowMs = this.#ports.monotonicMs()
+    this.#mesh.enter(meshId, nowMs)
+    this.#mesh.onHeard({ meshId, stage: isWritten ? 'written' : 'member' }, nowMs)
+    this.#mesh.isMember = true
+    this.#former = { ...EMPTY_STATE, ...former }
+    this.mayFound = false
+    // The wall clock may have gone back.
+    if (this.self.birth <= birth) this.#life = this.#newLife({ ...this.self, birth: birth + 1 })
+  }
+
+  /** Founds the restored mesh again. Only for a program that knows that it runs nowhere. */
+  refound(
+    { removals, settings }: Pick<MeshState, 'removals' | 'settings'>,
+    oldestIds: readonly string[],
+  ): void {
+    if (this.#life.isOver) return
+    this.#life.agreement.form(
+      settings,
+      limitRemovals(expireRemovals(removals, this.#ports.wallMs())),
+      oldestIds,
+    )
   }
 
   /** Calls the node at this address for a while. If it is in another mesh, mesh-identity.ts decides which one joins the other. */
@@ -548,7 +582,7 @@ export class Membership {
         after: (delayMs, run) => this.#ports.after(delayMs, run),
         placeOf,
         memberHeardMs: () => this.#mesh.heardMs,
-        found: () => this.found(),
+        found: () => this.mayFound && this.found(),
       },
       this.timings,
     )

@@ -204,3 +204,26 @@ tests:
       - expr: count(ALERTS{alertname="HyperCacheMemoryNearlyFull"})
         eval_time: 20m
         exp_samples: []
+  - name: HyperCacheDiskTrouble
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_disk_trouble{kind="full"}', values: 0x10 1x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheDiskTrouble"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheDiskTrouble", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheDiskSlow
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_disk_sync_seconds_total', values: 0+1x10 40+30x30 }
+      - { series: 'hypercache_dist_disk_events_total{event="sync"}', values: 0+100x41 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheDiskSlow"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheDiskSlow", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]

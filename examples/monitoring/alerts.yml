@@ -118,3 +118,17 @@ groups:
         annotations:
           summary: The new certificate cannot be used, so the old one stays.
           runbook: docs/run/tls.md
+      - alert: HyperCacheDiskTrouble
+        expr: hypercache_dist_disk_trouble == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The disk is nearly full, has damaged files, or takes no snapshot.
+          runbook: docs/run/disk.md
+      - alert: HyperCacheDiskSlow
+        expr: rate(hypercache_dist_disk_sync_seconds_total[2m]) / ignoring (event) rate(hypercache_dist_disk_events_total{event="sync"}[2m]) > 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A sync takes more than 100 ms, and so does a write.
+          runbook: docs/run/disk.md

@@ -158,14 +158,26 @@ export class Agreement {
 
   // Commands
 
-  /** Founds a mesh of this node and all nodes known to be alive. False if this node knows a mesh already. */
-  form(settings = this.state.settings, removals = this.state.removals): boolean {
+  /**
+   * Founds a mesh of this node and all nodes known to be alive. False if this node knows a mesh already. `oldestIds`: these are the
+   * oldest members, in this order.
+   */
+  form(
+    settings = this.state.settings,
+    removals = this.state.removals,
+    oldestIds: readonly string[] = [],
+  ): boolean {
     if (this.state.members.size > 0 || this.#end !== 'none') return false
     const config = { ...this.#config, dc: this.#dc }
     const { byId } = this.#candidates
-    this.#change(
-      firstState({ ...this.state, settings, removals }, this.#self, byId, config, this.#ports.wallMs()),
+    const first = firstState(
+      { ...this.state, settings, removals },
+      this.#self,
+      byId,
+      config,
+      this.#ports.wallMs(),
     )
+    this.#change(oldestIds.length === 0 ? first : { ...first, state: withAges(first.state, oldestIds) })
     this.#announce()
     return true
   }
@@ -501,6 +513,17 @@ function firstState(
   const all = admit(alone, id, candidates, settings.membersCountMax)?.state ?? alone
   const state = led(seenHere(all))
   return { state, touched: { members: [...state.members.keys()], removals: [], observers: [] } }
+}
+
+function withAges(state: MeshState, oldestIds: readonly string[]): MeshState {
+  const aged = [...state.members.values()].filter(({ upNumber }) => upNumber > 0)
+  const placeOf = ({ id, upNumber }: StateMember): number =>
+    oldestIds.indexOf(id) + 1 || oldestIds.length + upNumber
+  return withMembers(
+    state,
+    aged.map((member) => ({ ...member, upNumber: placeOf(member) })),
+    [],
+  ).state
 }
 
 // What happens to a mesh without any living member.

@@ -7,6 +7,7 @@ import type { Args } from '../../resp/index.ts'
 import { AssertionFailure } from '../assertion.ts'
 import { refusesWhileSubscribed } from '../session/channels.ts'
 import type { Resume } from '../session/clients.ts'
+import type { NodeDisk } from '../session/disk.ts'
 import type { NodeState } from '../session/node-state.ts'
 import type { RequestRouter } from '../session/request-router.ts'
 import type { RunningScript } from '../session/scripting.ts'
@@ -16,15 +17,24 @@ import type { Eviction } from '../store/eviction/eviction.ts'
 import { carriedBytesMax } from '../transport/frame.ts'
 import { forgetOutcome, mustWait } from './acl/login.ts'
 import { refusalOf } from './acl/permissions.ts'
-import { OUT_OF_MEMORY } from './arguments.ts'
-import { ALLOW_BUSY, DENYOOM, MAY_REPLICATE, NO_AUTH, NO_MULTI, PUBSUB, READONLY, WRITE } from './command.ts'
+import {
+  ALLOW_BUSY,
+  DENYOOM,
+  LOADING,
+  MAY_REPLICATE,
+  NO_AUTH,
+  NO_MULTI,
+  PUBSUB,
+  READONLY,
+  WRITE,
+} from './command.ts'
 import type { CommandRow } from './command-row.ts'
 import type { CommandTable } from './command-table.ts'
 import { endCaching, trackForwarded } from './connection/client-tracking.ts'
 import type { Executor } from './execute.ts'
-import { lacksReplicas, NO_REPLICAS } from './min-replicas.ts'
 import { needsWriteQuorum } from './scripting/script-lookup.ts'
 import { runQueue } from './transactions/transactions.ts'
+import { noRoomError, writeRefusal } from './write-refusals.ts'
 
 export const INTERNAL_ERROR = 'ERR internal error'
 const NO_AUTH_ERROR = 'NOAUTH Authentication required.'
@@ -136,8 +146,9 @@ export class Dispatch {
         this.onFault(session, length, error)
       }
       session.database = kept
-      const { router } = this.#node
-      if (router?.hasWritten) {
+      const { disk, router } = this.#node
+      if (router === null) disk?.holdReply(session, length)
+      else if (router.hasWritten) {
         router.onWritten(session, length)
         router.onTurnEnd(session)
       }
@@ -201,8 +212,8 @@ export class Dispatch {
     const { router } = node
     const { length } = session.writer
     if (router !== null && !this.#route(router, session, row, args)) return
-    if (node.replicasMin !== 0 && this.#isRefusedWrite(session, row, args))
-      return void this.#reject(session, row, NO_REPLICAS)
+    const mayRefuse = router !== null && (node.disk !== null || node.replicasMin !== 0)
+    if (mayRefuse && this.#refusesWrite(session, row, args)) return
     space.keepsExpired = node.pausedUntilMs !== 0 && (row.flags & READONLY) !== 0
     this.#executor.serve(session, row, args, true)
     space.keepsExpired = false
@@ -210,10 +221,19 @@ export class Dispatch {
     if (row.fullName === 'client|unpause') this.endPause()
   }
 
-  /** min-replicas-to-write. A script is refused at its first write. */
-  #isRefusedWrite(session: Session, row: CommandRow, args: Args): boolean {
+  /** True: the request is a write, and got the error of `writeRefusal`. A script is refused at its first write. */
+  #refusesWrite(session: Session, row: CommandRow, args: Args): boolean {
     const flags = row.name === 'exec' ? (session.transaction?.flags ?? 0) : row.flags
-    return (flags & WRITE) !== 0 && row.onlyReads?.(args) !== true && lacksReplicas(this.#node)
+    const refusal =
+      (flags & WRITE) === 0 || row.onlyReads?.(args) === true ? undefined : writeRefusal(this.#node)
+    if (refusal !== undefined) this.#reject(session, row, refusal)
+    return refusal !== undefined
+  }
+
+  /** What would change the users or the settings waits too: the disk may have later ones. */
+  #admitWhileLoading(disk: NodeDisk, session: Session, row: CommandRow): CommandRow | null {
+    const isChange = row.fullName === 'config|set' || row.fullName.startsWith('acl|') || row.name === 'debug'
+    return (row.flags & LOADING) !== 0 && !isChange ? row : this.#reject(session, row, disk.loadingError)
   }
 
   /** A request has run, and its reply starts at `length`. `isHeard`: the client gets that reply. */
@@ -257,17 +277,19 @@ export class Dispatch {
     }
   }
 
-  /** The error if memory is full, else undefined. With `slot`, the memory of the slot's other owners counts too. */
+  /** The error if memory or disk is full, else undefined. With `slot`, those of the slot's other owners count too. */
   refusesMemory(slot?: number): string | undefined {
-    const isFull = this.#eviction.isOverLimit() && !this.#makesRoom()
+    const { disk } = this.#node
+    const isFull = (this.#eviction.isOverLimit() && !this.#makesRoom()) || disk?.isFull === true
     const isFullElsewhere = slot !== undefined && this.#node.router?.isFullAt(slot) === true
-    return isFull || isFullElsewhere ? OUT_OF_MEMORY : undefined
+    return isFull || isFullElsewhere ? noRoomError(this.#node) : undefined
   }
 
   /** After a write outside a command row: its reply starts at `length` and may wait for a quorum. */
   onWritten(session: Session, length: number): void {
-    const { router, waiters } = this.#node
+    const { disk, router, waiters } = this.#node
     if (router?.hasWritten) router.onWritten(session, length)
+    else if (disk !== null && router === null) disk.holdReply(session, length)
     if (waiters.readyCount !== 0) this.serveWaiters()
   }
 
@@ -322,21 +344,18 @@ export class Dispatch {
     if ((flags & NO_MULTI) !== 0 && session.transaction !== null) {
       return this.#reject(session, row, 'ERR Command not allowed inside a transaction')
     }
-    const { scripting } = this.#node
+    const { disk, scripting } = this.#node
+    if (disk?.isLoading === true) return this.#admitWhileLoading(disk, session, row)
     if (scripting.long !== null) return this.#admitDuringScript(scripting.long, session, row, args)
     scripting.isMemoryFull = this.refusesMemory() !== undefined
     const isGrowth = (flags & DENYOOM) !== 0 || (session.transaction !== null && !ENDS_MULTI.has(row.name))
     if (isGrowth && this.#lacksRoom(scripting.isMemoryFull, row, args)) {
-      return this.#reject(session, row, OUT_OF_MEMORY)
+      return this.#reject(session, row, noRoomError(this.#node))
     }
     if (session.transaction !== null && row.name === 'exec' && this.#isTooLateToGrow(session.transaction))
-      return this.#reject(session, row, OUT_OF_MEMORY)
-    if (
-      this.#node.replicasMin !== 0 &&
-      this.#node.router === null &&
-      this.#isRefusedWrite(session, row, args)
-    )
-      return this.#reject(session, row, NO_REPLICAS)
+      return this.#reject(session, row, noRoomError(this.#node))
+    const mayRefuse = (disk !== null || this.#node.replicasMin !== 0) && this.#node.router === null
+    if (mayRefuse && this.#refusesWrite(session, row, args)) return null
     if (session.subscriptions !== null) {
       const refusal = refusesWhileSubscribed(session, row.fullName)
       if (refusal !== undefined) return this.#reject(session, row, refusal)

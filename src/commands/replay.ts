@@ -30,6 +30,7 @@ import { EffectLog, STRING_HEAD_BYTES } from '../store/effects/effect-log.ts'
 import { DATABASE_COUNT, TYPE_STRING } from '../store/entry.ts'
 import { copyEntry, readEntry } from '../store/entry-codec.ts'
 import { wallMsOf } from '../store/hybrid-logical-clock.ts'
+import type { Journal } from '../store/journal.ts'
 import { KeyState } from '../store/key-state.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { KeyspaceObserver } from '../store/keyspace-observer.ts'
@@ -90,6 +91,9 @@ export class Replay {
   #base = 0
   #baseTerm = 0
   #keyArgument = 0
+  /** Where the effect begins and ends in its bytes. */
+  #start = 0
+  #end = 0
   /** Of the bytes of the effect. */
   #view = NO_VIEW
 
@@ -118,7 +122,9 @@ export class Replay {
 
   /** Reads the effect at the reader's position and moves the reader behind it. False: the bytes are no valid effect. */
   read(input: ByteReader): boolean {
+    this.#start = input.position
     this.verb = this.#readEffect(input)
+    this.#end = input.position
     if (this.verb === 0) return false
     this.keyStart = this.#args.starts[this.#keyArgument]!
     this.keyEnd = this.#args.ends[this.#keyArgument]!
@@ -132,8 +138,30 @@ export class Replay {
     return this.verb === EFFECT_PUT || (this.verb === EFFECT_TAKE && this.#staysAtOrigin)
   }
 
-  /** Applies the effect read last. Call it once per effect. */
+  /** True if the result of the effect read last does not depend on what its key holds. */
+  get setsWholeKey(): boolean {
+    const { verb } = this
+    return verb === EFFECT_PUT || verb === EFFECT_REMOVE || (verb !== EFFECT_TAKE && this.#base === 0)
+  }
+
+  /** Applies the effect read last. */
   applyRead(nowMs: number): ReplayOutcome {
+    const outcome = this.#applyRead(nowMs)
+    if (this.#space.journal !== null && outcome === 'applied') this.#report(this.#space.journal)
+    return outcome
+  }
+
+  #report(journal: Journal): void {
+    const [space, { bytes }] = [this.#space, this.#args]
+    journal.onApplied(bytes, this.#start, this.#end)
+    if (this.verb !== EFFECT_TAKE) return
+    space.ignoresExpiry = true
+    const ref = space.peek(this.database, bytes, this.keyStart, this.keyEnd)
+    space.ignoresExpiry = false
+    if (ref !== 0) journal.onTaken(ref)
+  }
+
+  #applyRead(nowMs: number): ReplayOutcome {
     if (this.verb === EFFECT_PUT && this.#takesPlain()) return 'applied'
     const space = this.#space
     const hits = space.stats.hits

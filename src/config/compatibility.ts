@@ -73,7 +73,7 @@ function savePoints(name: string, doc: string): Directive {
   return row(name, 'save-points', '', doc)
 }
 
-const NO_DISK = 'nothing is written to disk: other nodes keep copies'
+const NO_DISK = 'the files have a format of their own, and are written only with appendonly yes'
 const NO_PROCESS = 'the process is managed by what starts it: systemd, a container, a shell'
 const NO_LOG_FILE = 'logs go to standard output; redirect it'
 const NO_ALLOCATOR =
@@ -81,24 +81,15 @@ const NO_ALLOCATOR =
 
 /**
  * Redis directives about disk, process, log files and allocator. They are accepted so that an existing redis.conf works and
- * CONFIG GET returns them. They have no effect; each group says why. Values that promise data on disk are refused.
+ * CONFIG GET returns them. They have no effect; each group says why.
  */
 export const singleProcessRows: readonly Directive[] = [
-  refused(
-    `${NO_DISK}. Remove it, or use save ""`,
-    savePoints('save', 'Snapshot points, as pairs of seconds and changes.'),
-  ),
-  refused(
-    `${NO_DISK}. Remove it, or use appendonly no`,
-    bool('appendonly', 'no', 'Keep an append-only file.'),
-  ),
+  ...withoutEffect('the log has every write, and a snapshot is taken when it has grown', [
+    savePoints('save', 'Snapshot points. They are refused without appendonly yes.'),
+  ]),
   ...withoutEffect(NO_DISK, [
     atStart(text('appendfilename', 'appendonly.aof', 'Name of the append-only file.')),
-    atStart(text('appenddirname', 'appendonlydir', 'Directory of the append-only files.')),
-    choice('appendfsync', ['everysec', 'always', 'no'], 'When the append-only file is flushed.'),
     bool('no-appendfsync-on-rewrite', 'no', 'Flushing during a rewrite.'),
-    int('auto-aof-rewrite-percentage', 100, [0, INT_MAX], 'Growth that starts a rewrite.'),
-    bytes('auto-aof-rewrite-min-size', 67108864, [0, INT64_MAX], 'Size below which nothing is rewritten.'),
     bool('aof-load-truncated', 'yes', 'Accept an append-only file with a torn end.'),
     bool('aof-use-rdb-preamble', 'yes', 'Start the append-only file with a snapshot.'),
     bool('aof-timestamp-enabled', 'no', 'Timestamps in the append-only file.'),
@@ -115,7 +106,6 @@ export const singleProcessRows: readonly Directive[] = [
       'How deeply restored payloads are checked. Here they always are.',
     ),
     text('dbfilename', 'dump.rdb', 'Name of the snapshot.', { isProtected: true }),
-    text('dir', '.', 'Directory of the files Redis writes.', { isProtected: true }),
   ]),
   ...withoutEffect(NO_PROCESS, [
     atStart(bool('daemonize', 'no', 'Run in the background.')),

@@ -321,7 +321,9 @@ export class Config {
       const name = pairs[at]!
       const row = findDirective(name)
       if (row === undefined) return `Unknown option or number of arguments for CONFIG SET - '${name}'`
-      if (!row.isMutable) return failed(name, "can't set immutable config")
+      const isKept =
+        row.restartHint !== undefined && pairs[at + 1]!.toLowerCase() === this.find(name)!.value.text
+      if (!row.isMutable && !isKept) return failed(name, row.restartHint ?? "can't set immutable config")
       if (row.isProtected && !this.mayChangeProtected(isLocal))
         return failed(name, "can't set protected config")
       if (seen.has(name.toLowerCase())) return failed(name, 'duplicate parameter')

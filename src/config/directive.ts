@@ -60,6 +60,8 @@ export interface Directive {
   readonly notice?: string
   /** Any value but the default is an error with this text: to ignore it silently would be dangerous. */
   readonly refusal?: string
+  /** Redis can change this immutable one, so CONFIG SET accepts the value that it has, and refuses others with this sentence. */
+  readonly restartHint?: string
 }
 
 /** Does CONFIG SET change the directive on all nodes? */

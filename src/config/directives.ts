@@ -5,6 +5,7 @@
 
 import { manyProcessRows, singleProcessRows } from './compatibility.ts'
 import { belongsToMesh, type Directive } from './directive.ts'
+import { diskRows } from './disk-rows.ts'
 import { httpRows } from './http-rows.ts'
 import { membershipRows } from './membership-rows.ts'
 import { memoryRows } from './memory-rows.ts'
@@ -16,6 +17,7 @@ import { tlsRows } from './tls-rows.ts'
 export type Row = (
   | typeof serverRows
   | typeof memoryRows
+  | typeof diskRows
   | typeof httpRows
   | typeof tlsRows
   | typeof meshRows
@@ -32,7 +34,7 @@ export type DirectiveName = Row['name']
 
 /** In the order in which CONFIG GET and the documentation list them. */
 export const meaningfulDirectives: readonly Directive[] = [
-  ...[...serverRows, ...memoryRows, ...httpRows, ...tlsRows],
+  ...[...serverRows, ...memoryRows, ...diskRows, ...httpRows, ...tlsRows],
   ...[...meshRows, ...repairRows, ...membershipRows],
 ]
 export const directives: readonly Directive[] = [

@@ -107,6 +107,11 @@ function withoutEffect(config: Config, places: ReadonlyMap<Directive, string>): 
     if (row.notice === undefined || !config.differsFromDefault(row)) continue
     notices.push(`${place}: ${row.name} is accepted but has no effect: ${row.notice}`)
   }
+  const dir = places.get(findDirective('dir')!)
+  if (dir !== undefined && !config.is('appendonly'))
+    notices.push(
+      `${dir}: dir has no effect, and nothing is written: to keep the data there, set appendonly yes`,
+    )
   return notices
 }
 

@@ -53,7 +53,7 @@ const RELATIONS: readonly Relation[] = [
 ]
 
 export function isRelated(name: string): boolean {
-  return RELATIONS.some(({ longer, shorter }) => name === longer || name === shorter)
+  return name === 'save' || RELATIONS.some(({ longer, shorter }) => name === longer || name === shorter)
 }
 
 /** The violated relations, as sentences. */
@@ -70,6 +70,10 @@ export function relationProblems(config: DirectiveValues): string[] {
   }
   const secret = secretProblem(config.text('mesh-secret'), config.number('virtual-nodes') === 0)
   if (secret !== undefined) problems.push(`mesh-secret: ${secret}`)
+  if (!config.is('appendonly') && config.get(['save'])[1] !== '')
+    problems.push('save: there is no mode with snapshots alone. Set appendonly yes, or use save ""')
+  if (config.is('appendonly') && config.number('virtual-nodes') === 0)
+    problems.push('appendonly: a node with virtual-nodes 0 has no data to keep. Use appendonly no')
   if (problems.length > 0) return problems
   const splitBrain = splitBrainSettings(config)
   return 'errors' in splitBrain ? [...splitBrain.errors] : []

@@ -7,7 +7,7 @@
  */
 import { hasTokens, TOKENS } from '../config/http-tokens.ts'
 import { SIGNATURE_MS, type UsedSignatures } from '../mesh/used-signatures.ts'
-import { noteFailedLogin, USERS_UNKNOWN, userWith } from '../session/logins.ts'
+import { noteFailedLogin, usersUnknown, userWith } from '../session/logins.ts'
 import type { Credentials, NodeState } from '../session/node-state.ts'
 import { DEFAULT_USER, isOpen, trustedUser } from '../users/user.ts'
 import { type Problem, problem } from './item-port.ts'
@@ -35,7 +35,7 @@ const NOT_NEW = {
     'TRYAGAIN no majority could remember this signature: sign the request again',
   ),
 }
-const LOADING = problem(503, 'NOT_DONE', USERS_UNKNOWN)
+const loading = (node: NodeState) => problem(503, 'NOT_DONE', usersUnknown(node))
 const FOREIGN_PAGE = problem(403, 'FORBIDDEN', 'web pages of other origins have no access')
 const BLIND_BROWSER = problem(
   403,
@@ -69,7 +69,7 @@ export function requesterOf(
 ): Outcome | LaterOutcome {
   if (isFromForeignPage(head)) return FOREIGN_PAGE
   const { config, users } = node
-  if (!users.isKnown && !head.isFromThisMachine) return LOADING
+  if (!users.isKnown && !head.isFromThisMachine) return loading(node)
   const authorization = head.headers.get('authorization')
   const token = tokenOf(head)
   const ofToken = OF_TOKENS.find(({ directive }) => isSameToken(token, config.text(directive)))
@@ -87,7 +87,7 @@ export function requesterOf(
   if (token === '') return UNAUTHORIZED
   return users.isKnown
     ? refuse(candidates[0] ?? { user: DEFAULT_USER, password: token, address: head.remoteAddress }, node)
-    : LOADING
+    : loading(node)
 }
 
 /** The ways to read a token as a name and a password. A user that needs no password is not opened to other machines by its name. */

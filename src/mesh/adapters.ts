@@ -2,6 +2,7 @@
  * Mesh adapters [Adapter]: opens the bus port of a node (gossip over UDP and links over TCP, on one port number) and supplies
  * clocks, timers, name lookups and the split-brain lease.
  */
+
 import { randomBytes } from 'node:crypto'
 import { lookup } from 'node:dns/promises'
 import { isIP } from 'node:net'
@@ -18,6 +19,7 @@ import {
 import type { Guard, OnError } from '../assertion.ts'
 import type { Config } from '../config/index.ts'
 import { splitSentence } from '../config/split-brain.ts'
+import type { Disk } from '../disk/disk.ts'
 import type { Log } from '../log/log.ts'
 import type { Node } from '../node/node.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
@@ -49,6 +51,8 @@ export interface RunningMesh {
    * other nodes still take requests from this one. It needs a timeout of its own.
    */
   leave(lastWork: () => Promise<unknown>): Promise<void>
+  /** The same for a node that will come back with its disk: it hands over only the role of the primary. */
+  resign(lastWork: () => Promise<unknown>): Promise<void>
   /** `hasFailed`: nothing more may leave, so the sockets are closed first. */
   close(hasFailed: boolean): Promise<void>
 }
@@ -61,10 +65,12 @@ export interface OpenMeshOptions {
   readonly transport?: Transport | undefined
   readonly timers: TimerGroup
   readonly certificates?: Certificates | undefined
+  readonly disk?: Disk | undefined
   readonly onError: OnError
 }
 
 const LEAVE_MS = 3000
+const RESIGN_LOOK_MS = 20
 export const NO_SEED = 'cannot resolve seed, retrying'
 
 /** The bus addresses of the open nodes in this event loop. */
@@ -103,21 +109,18 @@ export async function openMesh(
     sendDatagram: datagrams === null ? sendDatagram : (to, bytes) => datagrams.send(to, bytes),
     wires: faults?.wrap(wires) ?? wires,
     speaker,
+    disk: options.disk,
     zlib: settings.compression === 'no' ? undefined : await import('node:zlib'),
     lease: leaseOf(node.state.config, settings.cluster, guard),
     isThisMachine: isOwnAddress,
     placeOf: (address) => placeOf(address, settings.host),
   })
   node.state.mesh = new MeshStatus(mesh, faults)
-  const { config, log } = node.state
   logNewPassword(node)
-  const secretFile = hasSecretFile(config)
-    ? new SecretFile(config, settings.keys, log, options.timers)
-    : undefined
-  secretFile?.follow()
+  const secretFile = followSecretFile(node, settings, options)
   if (wires instanceof StreamWires) bus = await openTransport(mesh, options, { wires, faults, datagrams })
   else if (!settings.isEdge) bus = await openBus(mesh, options, { wires, faults, datagrams })
-  const seeds = seedNames(options, settings.busPort, log)
+  const seeds = seedNames(options, settings.busPort, node.state.log)
   addressesHere.add(mesh.busAddress)
   const stop = guard(() => mesh.stop())
   const close = async (hasFailed: boolean): Promise<void> => {
@@ -129,7 +132,22 @@ export async function openMesh(
     await Promise.all(closed)
   }
   const start = (): Promise<void> => startWith(mesh, seeds, guard)
-  return { mesh, secretFile, close, start, leave: (lastWork) => leave(mesh, options.timers, lastWork) }
+  return {
+    ...{ mesh, secretFile, close, start },
+    leave: (lastWork) => leave(mesh, options.timers, lastWork),
+    resign: (lastWork) => resign(mesh, options.timers, lastWork),
+  }
+}
+
+function followSecretFile(
+  node: Node,
+  { keys }: MeshSettings,
+  { timers }: OpenMeshOptions,
+): SecretFile | undefined {
+  const { config, log } = node.state
+  const file = hasSecretFile(config) ? new SecretFile(config, keys, log, timers) : undefined
+  file?.follow()
+  return file
 }
 
 /** node:tls takes some milliseconds to load, so only a node that encrypts loads it. */
@@ -287,6 +305,22 @@ async function leave(mesh: MeshNode, timers: TimerGroup, lastWork: () => Promise
     })
     if (!mesh.membership.isRunning) resolve()
   })
+}
+
+async function resign(mesh: MeshNode, timers: TimerGroup, lastWork: () => Promise<unknown>): Promise<void> {
+  const { batches, forwards, members, peerStatuses, replication, roles } = mesh
+  const hasSuccessor = (): boolean =>
+    roles.table.members.some((id) => id !== mesh.settings.id && peerStatuses.mayBePrimary(id))
+  // Until the successors have claimed the slots, their coordinators may still send requests here.
+  const isHolder = (_role: number, slot: number): boolean =>
+    replication.claims.holderOf(slot) === mesh.settings.id
+  const isNeeded = (): boolean => batches.waitingCount + forwards.count > 0 || roles.roles.some(isHolder)
+  if (members.isReady && roles.hasPeers && hasSuccessor()) {
+    timers.guard(() => members.resign())()
+    for (const untilMs = monotonicMs() + LEAVE_MS; monotonicMs() < untilMs && hasSuccessor() && isNeeded(); )
+      await new Promise<void>((resolve) => timers.after(RESIGN_LOOK_MS, resolve))
+  }
+  await lastWork()
 }
 
 async function startWith(mesh: MeshNode, seeds: SeedNames, guard: Guard): Promise<void> {

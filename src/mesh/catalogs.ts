@@ -5,8 +5,8 @@
 
 import { CatalogSync, type CatalogSyncPorts } from '../replication/catalog-sync.ts'
 import { errorReply } from '../routing/forwarding/merge-replies.ts'
-import { ReplyPlaceholder } from '../routing/forwarding/reply-placeholder.ts'
 import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
+import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
 import type { Session } from '../session/session.ts'
 import { wallMsOf } from '../store/hybrid-logical-clock.ts'
 import type { MeshParts } from './parts.ts'
@@ -84,7 +84,10 @@ export class MeshCatalogs {
     for (const peerId of this.linked) {
       sync.send(peerId, entries, (digest) => {
         if (digest !== undefined) confirmed.add(peerId)
-        if (--pendingCount === 0) done(this.isMajority(confirmed))
+        if (--pendingCount > 0) return
+        const { disk, pause } = this.#parts.node.state
+        if (disk === null || pause.isOn) done(this.isMajority(confirmed))
+        else disk.whenSynced(() => done(this.isMajority(confirmed)))
       })
     }
   }

@@ -35,21 +35,21 @@ const MEMBERSHIP_TIMES = [
 export class MeshDirectives implements DirectivePeers {
   readonly #parts: DirectivesParts
   /** It has at most one entry for each directive. */
-  readonly #catalog = new Catalog({ onChanged() {} })
+  readonly catalog = new Catalog({ onChanged() {} })
   readonly #meshPassword: string
 
   constructor(parts: DirectivesParts) {
     const { config } = parts.node.state
     this.#parts = parts
     this.#meshPassword = meshPassword(config)
-    parts.catalogs.add(this.#catalog, {
+    parts.catalogs.add(this.catalog, {
       verb: verbs.directives,
       isValid: (entry) => this.#read(entry) !== undefined,
       shownTo: (peerId, entry) =>
         parts.pool.edgeUserOf(peerId) !== undefined && meshRowsOf([entry.name])[0]!.isSecret
           ? undefined
           : entry,
-      onMerged: () => this.#adopt(),
+      onMerged: () => this.adopt(),
     })
     for (const name of MEMBERSHIP_TIMES)
       config.onChange(name, () => parts.membership.configure(membershipSettings(config)))
@@ -58,13 +58,13 @@ export class MeshDirectives implements DirectivePeers {
   set(session: Session, pairs: readonly string[], isLocal: boolean, mayWait: boolean): void {
     const { catalogs, clock, node, users } = this.#parts
     const { config } = node.state
-    catalogs.change({ session, name: 'CONFIG SET', mayWait }, this.#catalog, () => {
+    catalogs.change({ session, name: 'CONFIG SET', mayWait }, this.catalog, () => {
       const refusal = config.setMany(pairs, isLocal)
       if (refusal !== undefined) return errorReply(`ERR ${refusal.replace(/[\r\n]/g, ' ')}`)
       const entries = meshRowsOf(pairs).map((row) =>
-        this.#catalog.put(row.name, config.requested(row), clock.wallMs()),
+        this.catalog.put(row.name, config.requested(row), clock.wallMs()),
       )
-      this.#adopt()
+      this.adopt()
       if (entries.some(({ name }) => name === 'requirepass'))
         users.share(node.state.users.followRequirepass(clock.wallMs()))
       return { entries, reply: OK }
@@ -79,20 +79,20 @@ export class MeshDirectives implements DirectivePeers {
 
   /** The values of the former mesh must not reach the new one. */
   onMeshChanged(nowMs: number): void {
-    this.#catalog.clear(nowMs)
+    this.catalog.clear(nowMs)
     this.#parts.node.state.config.forgetMesh()
   }
 
   /** Takes all entries each time, so that a value that had to wait for another one is taken with it. */
-  #adopt(): void {
+  adopt(cause = 'CONFIG SET at another node has changed directives'): void {
     const { config, log } = this.#parts.node.state
-    const entries = this.#catalog.changedSince(0)
+    const entries = this.catalog.changedSince(0)
     const texts = new Map(entries.map((entry) => this.#read(entry)!))
     const names = [...texts].filter(([row, text]) => config.requested(row) !== text).map(([{ name }]) => name)
     const problem = config.adopt(texts)
     // An import renews its directive every few seconds, and has log lines of its own.
     if (names.every((name) => name === 'import-until')) return
-    log.notice('CONFIG SET at another node has changed directives', { directives: names.join(' ') })
+    log.notice(cause, { directives: names.join(' ') })
     if (problem !== undefined)
       log.warning('this node cannot follow the mesh: set both directives with one CONFIG SET', { problem })
   }

@@ -187,7 +187,7 @@ export class MeshEventLog implements OperatorLog {
     const { replication, members, roles } = this.#mesh
     const { counters: sent } = replication.transfers
     return {
-      isReady: members.isReady && members.isUp,
+      isReady: (members.isReady || members.hasResigned) && members.isUp,
       isEdge: this.#mesh.settings.isEdge,
       others: this.#others(),
       ...this.#lostKeys(),

@@ -4,7 +4,7 @@
  *   above maxmemory      candidates are sampled among all keys here (store/eviction/eviction.ts); if another node is the primary
  *                        of a key, that primary is asked to free as much, in small pieces, until there is room
  *   nothing can go       peers are told that this node is full: a primary then refuses writes that would grow this node, as a
- *                        replica that cannot store a write would leave the write unconfirmed
+ *                        replica that cannot store a write would leave the write unconfirmed. The same holds for a full disk
  */
 import type { MeshContext } from '../replication/ownership/context.ts'
 import type { Eviction, EvictionElsewhere } from '../store/eviction/eviction.ts'
@@ -34,9 +34,12 @@ export class MeshEviction implements EvictionElsewhere {
   readonly #eviction: Eviction
   readonly #parts: MeshContext
   readonly #debts = new Map<string, Debt>()
-  /** Peers that have reported to be full. */
-  readonly #full = new Set<string>()
+  /** Peers that have reported to be full, and whether it is their disk. */
+  readonly #full = new Map<string, boolean>()
+  /** All of them are told: a peer may become an owner later, or be one again. */
+  readonly #linked = new Set<string>()
   #isFull = false
+  #isDiskFull = false
 
   constructor(eviction: Eviction, parts: MeshContext) {
     this.#eviction = eviction
@@ -46,8 +49,9 @@ export class MeshEviction implements EvictionElsewhere {
       from.answer(correlation, [eviction.evictFor(slots, fields[0] as number)])
     })
     parts.handlers.bind('full', (from, { correlation, fields }) => {
-      if (fields[0] === true) this.#full.add(from.peer.id)
+      if (fields[0] === true) this.#full.set(from.peer.id, fields[1] === true)
       else this.#full.delete(from.peer.id)
+      this.#onFullPeers()
       from.answer(correlation, [])
     })
   }
@@ -78,11 +82,19 @@ export class MeshEviction implements EvictionElsewhere {
   }
 
   onLinkUp(peerId: string): void {
-    if (this.#isFull) this.#notifyPeer(peerId)
+    this.#linked.add(peerId)
+    if (this.#isFull || this.#isDiskFull) this.#notifyPeer(peerId)
   }
 
   onPeerGone(peerId: string): void {
+    this.#linked.delete(peerId)
     this.#full.delete(peerId)
+    this.#onFullPeers()
+  }
+
+  #onFullPeers(): void {
+    const { disk } = this.#parts.node
+    if (disk !== null) disk.isPeerFull = [...this.#full.values()].includes(true)
   }
 
   /** The peer was evicted for good. A request to it has failed before. */
@@ -106,15 +118,17 @@ export class MeshEviction implements EvictionElsewhere {
   }
 
   #setFull(isFull: boolean): void {
-    if (isFull === this.#isFull) return
+    const isDiskFull = this.#parts.node.disk?.isFull === true
+    if (isFull === this.#isFull && isDiskFull === this.#isDiskFull) return
     this.#isFull = isFull
-    const peerIds = this.#parts.roles.groups.flatMap((group) => group.peerIds)
-    for (const id of new Set(peerIds)) this.#notifyPeer(id)
+    this.#isDiskFull = isDiskFull
+    for (const id of this.#linked) this.#notifyPeer(id)
   }
 
   /** If the link ends, this notice is lost; `onLinkUp` repeats it. */
   #notifyPeer(id: string): void {
-    this.#parts.peers.request(id, verbs.full, [this.#isFull], NOTHING, DEADLINE_MS, () => {})
+    const fields = [this.#isFull || this.#isDiskFull, this.#isDiskFull]
+    this.#parts.peers.request(id, verbs.full, fields, NOTHING, DEADLINE_MS, () => {})
   }
 
   #requestEviction(id: string, debt: Debt): void {

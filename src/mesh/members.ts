@@ -86,9 +86,12 @@ export class MeshMembers {
   placement = new Placement([], 0, new Uint16Array(0))
   /** True once this node has caught up: it may be a primary, and its votes count. */
   isReady = false
+  hasResigned = false
   readonly decommission: Decommission
   /** How often this node suspected a peer or took one for dead, and how many members left or were removed. */
   readonly counters = { suspected: 0, dead: 0, removed: 0 }
+  /** With a disk: an operator has given up the data of this node. False: it is no holder (roll-call.ts). */
+  onReleased: (id: string) => boolean = () => false
   readonly #settings: MeshSettings
   readonly #parts: MembersParts
   readonly #ports: MembersPorts
@@ -251,7 +254,8 @@ export class MeshMembers {
   /** An operator says that the node will not return, and accepts the loss of what only that node had. False: it is unknown. */
   forget(id: string): boolean {
     const wasAwaited = this.#parts.replication.markDataLost(id)
-    return this.membership.forget(id) || wasAwaited
+    const wasHolder = this.onReleased(id)
+    return this.membership.forget(id) || wasAwaited || wasHolder
   }
 
   #onEvicted(id: string): void {
@@ -298,11 +302,19 @@ export class MeshMembers {
 
   /** Announces that this node has caught up with the owners of its slots. False: it is not a member yet. */
   becomeReady(): boolean {
-    if (this.isReady || !this.isUp) return this.isReady
+    if (this.isReady || !this.isUp || this.hasResigned) return this.isReady
     this.isReady = true
     if (!this.#settings.isEdge) this.membership.updateSelf({ meta: this.#nodeMeta() })
     this.#parts.onMembers(false)
     return true
+  }
+
+  /** This node is about to end, and will come back with its disk: it stays an owner, and other owners become the primaries. */
+  resign(): void {
+    this.hasResigned = true
+    this.isReady = false
+    this.membership.updateSelf({ meta: this.#nodeMeta() })
+    this.#parts.onMembers(false)
   }
 
   /** Tells the other nodes whether this node fails to serve slots of which it is the primary. */

@@ -38,7 +38,10 @@ export class NodeNames {
 
   /** The node has announced its record: remember its name. */
   learn(id: string): void {
-    const name = this.of(id)
+    this.remember(id, this.of(id))
+  }
+
+  remember(id: string, name: string): void {
     this.#names.delete(id)
     this.#names.set(id, name)
     for (const oldest of this.#names.keys()) {

@@ -10,6 +10,7 @@
  */
 
 import { type Address, joinAddress, type Membership } from '../../gossip/index.ts'
+import type { Disk } from '../disk/disk.ts'
 import type { Node } from '../node/node.ts'
 import type { Placement } from '../placement/placement.ts'
 import type { AtomicWrites } from '../replication/atomic/atomic-writes.ts'
@@ -34,6 +35,7 @@ import { MeshCatalogs } from './catalogs.ts'
 import { ChangedKeys } from './changed-keys.ts'
 import { MeshDatagrams } from './datagrams.ts'
 import { MeshDirectives } from './directives.ts'
+import { MeshDisk } from './disk.ts'
 import { EdgeLinks } from './edge/edge-links.ts'
 import { EdgeNode } from './edge/edge-node.ts'
 import { MeshEventLog } from './event-log.ts'
@@ -51,6 +53,7 @@ import { MeshPubsub } from './pubsub.ts'
 import { MeshReadiness } from './readiness.ts'
 import { ReplicaWaits } from './replica-waits.ts'
 import { MeshReplication } from './replication.ts'
+import { RollCall } from './roll-call.ts'
 import { MeshRouting } from './routing.ts'
 import { MeshScripts } from './scripts.ts'
 import type { MeshSettings } from './settings.ts'
@@ -60,6 +63,8 @@ import { MeshUsers } from './users.ts'
 export interface MeshNodePorts extends MembersPorts {
   readonly wires: Wires
   readonly speaker: BusyPort
+  /** With `appendonly yes`; not loaded yet. */
+  readonly disk?: Disk | undefined
   /** Needed only with link-compression. */
   readonly zlib?: Zlib | undefined
   /** Calls `run` when this round of the event loop has ended. */
@@ -100,6 +105,9 @@ export class MeshNode implements MeshParts {
   readonly udpProbes: UdpProbes
   readonly readiness: MeshReadiness
   readonly placing: MeshPlacement
+  readonly rollCall: RollCall
+  /** Undefined without a disk. */
+  readonly disk: MeshDisk | undefined
   readonly clock: MeshClock
   readonly handlers = new Verbs()
   readonly tombstones: Tombstones
@@ -164,6 +172,8 @@ export class MeshNode implements MeshParts {
     this.management = new Management(node.state, this, ports)
     this.readiness = new MeshReadiness(this)
     this.placing = new MeshPlacement(this)
+    this.rollCall = new RollCall(this, { roll: () => ports.disk?.manifest.current?.roll ?? null })
+    this.disk = ports.disk && new MeshDisk(this, ports.disk)
     this.#attach()
   }
 
@@ -172,7 +182,8 @@ export class MeshNode implements MeshParts {
     const { effects, eviction, state } = this.node
     const { idleMode, pause, pressure, scripting, spans } = state
     const { atomic, tracer } = this.replication
-    effects.route = tracer ?? this.batches
+    // With a disk, the log is the route.
+    if (this.disk === undefined) effects.route = tracer ?? this.batches
     effects.onSeveral = (before) => atomic.marker.onCommand(before)
     eviction.elsewhere = this.eviction
     scripting.peers = this.scripts
@@ -252,6 +263,7 @@ export class MeshNode implements MeshParts {
     const { silentSeeds } = this.membership
     const awaited = { seeds: silentSeeds.join(', ') }
     if (silentSeeds.length > 0) this.node.state.log.notice('looking for the nodes of the mesh', awaited)
+    this.disk?.onStarted()
     this.#workedMs = this.clock.monotonicMs()
     this.#tick()
   }
@@ -271,6 +283,7 @@ export class MeshNode implements MeshParts {
     if (this.node.state.pause.isOn) return this.pool.flush()
     if (this.node.state.idleMode.isOn) this.#lookWhileIdle()
     this.pool.context.expectFlush()
+    this.disk?.disk.log.flush()
     this.forwards.flush()
     this.eviction.flush()
     this.replication.writes.flush()
@@ -309,6 +322,7 @@ export class MeshNode implements MeshParts {
     }
     this.replication.onTick(nowMs, this.node.state.pressure.share)
     this.members.onTick(nowMs)
+    this.disk?.onTick()
     this.placing.onTick(nowMs)
     this.otherMeshes.onTick(nowMs)
     this.pubsub.onTick(nowMs)
@@ -379,8 +393,8 @@ export class MeshNode implements MeshParts {
     state.watches.onClearing(ALL_DATABASES)
     state.waiters.onClearing()
     state.tracking.onGap()
-    space.clear(ALL_DATABASES)
-    this.tombstones.clear()
+    space.reset()
+    this.disk?.onMeshChanged()
     this.routing.scatterGather.databases.order.forgetMesh()
     for (const { catalog } of [state.scripting.cache, state.scripting.libraries]) catalog.clear(nowMs)
     this.directives.onMeshChanged(nowMs)
@@ -399,6 +413,7 @@ export class MeshNode implements MeshParts {
     }
     // Any other member may be a former owner, whose old copy would bring deleted keys back.
     if (this.members.hasOthers) this.node.space.tombstones = this.tombstones
+    this.disk?.look()
     const isAdopted = this.placement !== this.roles.table
     const { changes } = this.roles.counters
     this.roles.update(this.placement, this.clock.monotonicMs())
@@ -409,8 +424,8 @@ export class MeshNode implements MeshParts {
     }
     if (isAdopted) {
       this.batches.onGroups(this.roles.groups, this.roles.groupOf)
-      // A node without other owners needs no effects.
-      this.node.effects.isOn = this.roles.groups.some(({ peerIds }) => peerIds.length > 0)
+      // A node without other owners needs effects only for its disk.
+      this.node.effects.isOn = this.roles.hasPeers || this.disk !== undefined
       this.replication.onOwners()
     }
     this.replication.repair.antiEntropy.onMembers()
@@ -432,6 +447,8 @@ export class MeshNode implements MeshParts {
     const isAlone = members.isAlone && isQuiet && this.otherMeshes.refusal === undefined
     node.state.router = isAlone ? null : routing.router
     node.state.servedSlots = isAlone ? null : this.roles.roles
+    if (this.disk !== undefined)
+      this.disk.disk.log.route = isAlone ? null : (replication.tracer ?? this.batches)
   }
 
   #makeReplication(context: MeshContext): MeshReplication {
@@ -452,6 +469,7 @@ export class MeshNode implements MeshParts {
       onEpoch: () => this.members.onAgreed(),
       onRecovered: (slots) => {
         const { placementSwitch } = this.replication
+        this.disk?.onRecovered()
         if (placementSwitch.isSealed) return placementSwitch.onRecovered()
         this.replication.leases.onRecovered()
         slots.forEach(this.roles.noteRecovered, this.roles)

@@ -6,6 +6,7 @@
  * A starting node parks requests for keys only until it knows the slot owners. From then on other nodes can answer them while
  * this node still catches up.
  */
+
 import { meshIdText } from '../../gossip/index.ts'
 import { NOBODY, SERVING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
 import { NO_OWNERS } from '../routing/forwarding/parking.ts'
@@ -15,10 +16,12 @@ import type { MeshEventLog } from './event-log.ts'
 import { seekingText, waitingFor } from './management/verdict.ts'
 import type { OtherMeshes } from './other-meshes.ts'
 import type { MeshParts } from './parts.ts'
+import type { RollCall } from './roll-call.ts'
 
 export interface ReadinessParts extends MeshParts {
   readonly edge: { readonly isLinking: boolean; readonly silentSeeds: readonly string[] } | undefined
   readonly eventLog: MeshEventLog
+  readonly rollCall: Pick<RollCall, 'awaited' | 'hasReplied' | 'refusal'>
   readonly otherMeshes: Pick<OtherMeshes, 'refusal' | 'first'>
 }
 
@@ -66,10 +69,14 @@ export class MeshReadiness {
   }
 
   /** The absent nodes without which this node cannot join its mesh, or cannot recover some slot. */
-  get awaited(): NamedNode[] {
+  get awaited(): Situation['awaited'] {
     const { edge, eventLog, members, membership, peerStatuses, replication, roles } = this.#parts
     const { agreement } = membership.life
     const named = (id: string): NamedNode => ({ id, name: eventLog.names.of(id) })
+    const { rollCall } = this.#parts
+    const holders = rollCall.awaited
+    if (holders.length > 0)
+      return holders.map(({ id, name }) => ({ id, name, ...(rollCall.hasReplied(id) && { isEmpty: true }) }))
     if (edge === undefined && !agreement.isMember) {
       const { members: absent } = membership.awaited
       return absent.map(({ address, id }) => ({ id, name: eventLog.names.of(id, address) }))
@@ -123,13 +130,13 @@ export class MeshReadiness {
 
   /** Called when peer statuses, owners or slot states may have changed. */
   look(): void {
-    const { edge, members, otherMeshes, roles, routing } = this.#parts
+    const { edge, members, otherMeshes, roles, rollCall, routing } = this.#parts
     const { router } = routing
-    const wasParking = router.isClosed && router.refusal === undefined
+    const wasClosed = router.isClosed
     this.#knowsOwners ||= edge === undefined ? areAllServed(roles) : members.isReady
-    router.refusal = otherMeshes.refusal
+    router.refusal = otherMeshes.refusal ?? rollCall.refusal
     router.isClosed = !this.#knowsOwners || edge?.isLinking === true || router.refusal !== undefined
-    if (wasParking && !router.isClosed) routing.release([NO_OWNERS])
+    if (wasClosed && !router.isClosed) routing.release([NO_OWNERS])
     if (this.#hasBeenReady || router.isClosed || !this.#parts.node.state.users.isKnown) return
     // While slots still recover here, their clients would have to wait.
     if (!members.isReady || !this.#parts.replication.hasRecovered || !this.hasQuorum) return

@@ -6,11 +6,12 @@
  *   primary       asks its replicas behind its last effects, and replies when it has counted so many, or has heard all
  *   replica       acknowledges those effects, and says whether its copies are complete
  *
- * So the client's timeout finds the number that is known by then, also while a replica hangs.
+ * So the client's timeout finds the number that is known by then, also while a replica hangs. WAITAOF goes the same way:
+ * each node syncs its disk before it replies, and the primary counts as the first copy.
  */
 import { errorReply } from '../routing/forwarding/merge-replies.ts'
-import { ReplyPlaceholder } from '../routing/forwarding/reply-placeholder.ts'
 import { Primaries } from '../routing/scatter/all-nodes.ts'
+import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
 import type { ReplicaCounter } from '../session/request-router.ts'
 import type { Session } from '../session/session.ts'
 import { UNBLOCKED_ERROR } from '../session/waiters.ts'
@@ -22,6 +23,7 @@ interface Wait {
   readonly session: Session
   readonly place: ReplyPlaceholder
   readonly wanted: number
+  readonly isSynced: boolean
   readonly untilMs: number
   /** When to ask again; Infinity: a question is under way. */
   dueMs: number
@@ -54,12 +56,16 @@ export class ReplicaWaits implements ReplicaCounter {
         from.answer(correlation, [count])
         parts.wake()
       }
-      if (fields[0] === this.#fingerprint) this.#countHere(fields[1] as number, answer)
+      if (fields[0] === this.#fingerprint) this.#count(fields[1] as number, fields[2] === true, answer)
       else answer(0)
     })
     handlers.bind('is-complete', (from, { correlation, fields }) => {
       replication.writes.acknowledge(from.peer.id)
-      from.answer(correlation, [fields[0] === this.#fingerprint && replication.recovery.missingCount === 0])
+      const { disk } = parts.node.state
+      const counts = fields[0] === this.#fingerprint && replication.recovery.missingCount === 0
+      if (disk === null) from.answer(correlation, [counts && fields[1] === false])
+      else if (fields[1] === true) disk.whenSynced(() => from.answer(correlation, [counts]))
+      else disk.whenConfirmed(() => from.answer(correlation, [counts]))
     })
   }
 
@@ -89,11 +95,11 @@ export class ReplicaWaits implements ReplicaCounter {
     return this.#inStep.count
   }
 
-  wait(session: Session, wanted: number, timeoutMs: number): void {
+  wait(session: Session, wanted: number, timeoutMs: number, isSynced = false): void {
     const { clock, node, soon } = this.#parts
     const place = new ReplyPlaceholder(session)
     const untilMs = timeoutMs > 0 ? clock.monotonicMs() + timeoutMs : NEVER
-    const wait = { session, place, wanted, untilMs, dueMs: NEVER, count: 0 }
+    const wait = { session, place, wanted, isSynced, untilMs, dueMs: NEVER, count: 0 }
     place.hold()
     this.#waits.set(session, wait)
     this.#expectTick()
@@ -119,12 +125,12 @@ export class ReplicaWaits implements ReplicaCounter {
     wait.dueMs = NEVER
     if (left === 0) onCount(0)
     for (const { id } of primaries) {
-      if (id === settings.id) this.#countHere(next, onCount)
+      if (id === settings.id) this.#count(next, wait.isSynced, onCount)
       else {
         pool.request(
           id,
           verbs.countReplicas,
-          [this.#fingerprint, next],
+          [this.#fingerprint, next, wait.isSynced],
           nothing,
           PRIMARY_DEADLINE_MS,
           (outcome) => onCount(outcome.kind === 'answer' ? (outcome.fields[0] as number) : 0),
@@ -147,10 +153,13 @@ export class ReplicaWaits implements ReplicaCounter {
     else wait.dueMs = this.#parts.clock.monotonicMs() + AGAIN_MS
   }
 
-  #end({ count, place, session }: Wait, error?: Buffer): void {
+  #end({ count, isSynced, place, session }: Wait, error?: Buffer): void {
     this.#waits.delete(session)
     this.#waitedMs.set(session, this.#parts.clock.wallMs())
-    place.fill(error ?? Buffer.from(`:${count}\r\n`, 'latin1'))
+    const reply = isSynced
+      ? `*2\r\n:${Math.min(count, 1)}\r\n:${Math.max(count - 1, 0)}\r\n`
+      : `:${count}\r\n`
+    place.fill(error ?? Buffer.from(reply, 'latin1'))
   }
 
   /** A timer of its own: a node that is alone and idle has hardly any ticks. */
@@ -170,17 +179,24 @@ export class ReplicaWaits implements ReplicaCounter {
   }
 
   /** Calls `done` once, perhaps within the call. */
-  #countHere(wanted: number, done: (count: number) => void): void {
+  #count(wanted: number, isSynced: boolean, done: (count: number) => void): void {
+    const { disk } = this.#parts.node.state
+    if (!isSynced) this.#countReplicas(wanted, false, done)
+    else if (disk === null) done(0)
+    else disk.whenSynced(() => this.#countReplicas(wanted - 1, true, (count) => done(count + 1)))
+  }
+
+  #countReplicas(wanted: number, isSynced: boolean, done: (count: number) => void): void {
     const { batches, pool, roles } = this.#parts
     const peerIds = new Set(roles.groups.flatMap((group) => group.peerIds))
-    if (peerIds.size === 0) return done(0)
+    if (peerIds.size === 0 || wanted <= 0) return done(0)
     batches.flush()
     const { lastSent } = batches
     const fingerprint = this.#fingerprint
     const holders = new Set<string>()
     let left = peerIds.size
     for (const id of peerIds) {
-      pool.request(id, verbs.isComplete, [fingerprint], nothing, REPLICA_DEADLINE_MS, (outcome) => {
+      pool.request(id, verbs.isComplete, [fingerprint, isSynced], nothing, REPLICA_DEADLINE_MS, (outcome) => {
         if (left === 0) return
         if (outcome.kind === 'answer' && outcome.fields[0] === true && this.#holds(id, lastSent))
           holders.add(id)

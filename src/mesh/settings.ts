@@ -85,7 +85,7 @@ export interface MeshSettings extends MeshSecret {
 
 /**
  * `nodeId`: a fresh 40-character id, for an edge node. `boundHost`: the address of a node without a
- * configured one; `bindHosts`: the hosts it listens on.
+ * configured one; `bindHosts`: the hosts it listens on. `storedId`: the id on its disk, which it keeps at a new address.
  */
 export function meshSettings(
   config: Config,
@@ -93,6 +93,7 @@ export function meshSettings(
   port: number,
   boundHost: string,
   bindHosts: readonly string[] = [boundHost],
+  storedId = '',
 ): MeshSettings {
   const name = config.text('id')
   const ports = portsOf(config, port)
@@ -113,7 +114,10 @@ export function meshSettings(
     isEdge: points === 0,
     // The instances of a serverless function share one configuration, and so one name. A data node must be the
     // same node after a restart: the other owners wait for its reply before they serve a slot that it may know best.
-    id: points === 0 ? edgeId : hexIdOf(name || joinAddress(host, announcedBusPort)),
+    id:
+      points === 0
+        ? edgeId
+        : (name === '' && storedId) || hexIdOf(name || joinAddress(host, announcedBusPort)),
     name: name === '' ? joinAddress(client.host, client.port || port || client.tlsPort) : name,
     host,
     busPort,

@@ -6,7 +6,6 @@ import { joinAddress, splitAddress } from '../../gossip/index.ts'
 import { BUS_OFFSET, HTTP_OFFSET } from '../config/ports.ts'
 import { RECOVERING, SERVING } from '../replication/ownership/slot-roles.ts'
 import { errorReply, OK } from '../routing/forwarding/merge-replies.ts'
-import { ReplyPlaceholder } from '../routing/forwarding/reply-placeholder.ts'
 import { SlotRanges } from '../routing/slot-ranges.ts'
 import { hostnameOf } from '../session/announced-address.ts'
 import type {
@@ -23,6 +22,7 @@ import type {
   SlotState,
   SlotStatus,
 } from '../session/mesh-interface.ts'
+import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
 import type { Session } from '../session/session.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Faults } from '../transport/fault-injection.ts'

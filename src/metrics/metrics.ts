@@ -8,7 +8,7 @@ import { memoryFigures } from '../commands/server/memory-figures.ts'
 import type { NodeState } from '../session/node-state.ts'
 import { meshMetrics } from './mesh-metrics.ts'
 import { METRIC_PREFIX, type Metric, type Scene } from './metric.ts'
-import { nodeMetrics } from './node-metrics.ts'
+import { diskMetrics, nodeMetrics } from './node-metrics.ts'
 
 export interface Exposition {
   readonly contentType: string
@@ -19,7 +19,7 @@ export async function scrape(node: NodeState, table: CommandTable): Promise<Expo
   const { Registry } = await import('prom-client')
   const collection = new Registry()
   const scene: Scene = { node, table, memory: memoryFigures(node), mesh: node.mesh.figures() }
-  const rows = node.mesh.isOn ? [...nodeMetrics, ...meshMetrics] : nodeMetrics
+  const rows = [...nodeMetrics, ...(node.disk ? diskMetrics : []), ...(node.mesh.isOn ? meshMetrics : [])]
   for (const row of rows) collection.registerMetric(registered(row, scene))
   return { contentType: collection.contentType, text: await collection.metrics() }
 }

@@ -2,9 +2,11 @@
  * Node metrics [Table]: metrics of one node, standalone or in a mesh. The histogram of each command has few steps, because
  * each step adds a series per command; LATENCY HISTOGRAM has more.
  */
+
 import { ADMIN } from '../commands/command.ts'
 import { VERSION } from '../config/version.ts'
 import { TIMED_COMMANDS } from '../session/answer-times.ts'
+import type { DiskFigures } from '../session/disk.ts'
 import { boundUs } from '../session/latency-buckets.ts'
 import { DAY_MS } from '../transport/certificate-troubles.ts'
 import { type Metric, one, oneEach, type Sample, type Scene } from './metric.ts'
@@ -273,5 +275,53 @@ export const nodeMetrics: readonly Metric[] = [
     kind: 'gauge',
     help: 'Recent delay of the event loop.',
     read: ({ node }) => one(node.pressure.lagMs / 1000),
+  },
+]
+
+function ofDisk(read: (disk: DiskFigures) => readonly Sample[]): Metric['read'] {
+  return ({ node }) => read(node.disk!.figures)
+}
+
+/** Only with `appendonly yes`. */
+export const diskMetrics: readonly Metric[] = [
+  {
+    name: 'disk_bytes',
+    kind: 'gauge',
+    help: 'The snapshot, the log, and the free room beside them.',
+    read: ofDisk((disk) =>
+      oneEach(
+        'part',
+        Object.entries({ snapshot: disk.snapshotBytes, log: disk.logBytes, free: disk.freeBytes }),
+      ),
+    ),
+  },
+  {
+    name: 'disk_trouble',
+    kind: 'gauge',
+    help: '1 while the disk is nearly full, damaged files are kept aside, or the last snapshot has failed.',
+    read: ofDisk(({ damagedFiles, failuresInARow, isFull }) =>
+      oneEach(
+        'kind',
+        Object.entries({
+          full: Number(isFull),
+          damage: Math.sign(damagedFiles.length),
+          snapshot: Math.sign(failuresInARow),
+        }),
+      ),
+    ),
+  },
+  {
+    name: 'disk_events_total',
+    kind: 'counter',
+    help: 'Syncs of the log, snapshots, and the times that everysec has held replies back for a slow disk.',
+    read: ofDisk(({ delays, saves, syncs }) =>
+      oneEach('event', Object.entries({ sync: syncs, snapshot: saves, delay: delays })),
+    ),
+  },
+  {
+    name: 'disk_sync_seconds_total',
+    kind: 'counter',
+    help: 'Time spent in syncs of the log.',
+    read: ofDisk(({ syncSeconds }) => one(syncSeconds)),
   },
 ]

@@ -134,9 +134,10 @@ export class Node {
     this.#observeKeys()
     applySettings(this)
     const steps = new BackgroundSteps(this.#backgroundSteps(), () => ports.monotonicUs() / 1000)
+    const isPaused = (): boolean => this.state.pause.isOn || this.state.disk?.isLoading === true
     const hasten = ports.every(
-      () => (this.state.pause.isOn ? this.cycleMs : steps.restMs()),
-      () => (this.state.pause.isOn ? this.#onPausedCycle() : steps.run()),
+      () => (isPaused() ? this.cycleMs : steps.restMs()),
+      () => (isPaused() ? this.#onPausedCycle() : steps.run()),
     )
     this.state.idleMode.onEnd(() => {
       this.#cycleGapMs = this.cycleMs
@@ -236,8 +237,10 @@ export class Node {
     )
   }
 
-  /** Expiry, eviction and blocked clients wait for the end of a long script. That delay is no lag of the event loop. */
+  /** Expiry, eviction and blocked clients wait for the end of a long script, and of loading. That delay is no lag of the event loop. */
   #onPausedCycle(): void {
+    // Clients that wait for the users of the mesh get their error in time.
+    if (this.state.disk?.isLoading) this.dispatch.releaseLogins()
     const { log, ports, pressure } = this.state
     log.onTick()
     pressure.expectCycle(ports.monotonicUs() / 1000 + this.cycleMs)

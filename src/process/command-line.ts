@@ -8,6 +8,7 @@ import { containerNotice } from '../config/container-memory.ts'
 import { EDGE_USER } from '../config/secret-lines.ts'
 import { edgeKeyLine, meshSecret } from '../mesh/secret.ts'
 import { hideSecrets, readArguments, readFile, reportErrors, say, sayVersion } from './arguments.ts'
+import { checkDisk } from './check-disk.ts'
 import { saveCodeCache } from './code-cache.ts'
 import {
   COMMANDS,
@@ -34,6 +35,7 @@ const RUNNERS: Readonly<
   >
 > = {
   mesh: startMesh,
+  check: checkDisk,
   ping,
   compile,
   secret,

@@ -48,7 +48,7 @@ const OPERATOR_COMMANDS = {
     flags: { '--force': 'Spread although clients have sent requests that need one primary' },
   },
   doctor: {
-    summary: 'Check keys, memory, ports, UDP, clocks, versions, settings, secrets, TLS',
+    summary: 'Check keys, memory, disks, ports, UDP, clocks, versions, settings, secrets, TLS',
     flags: { '--before-start': 'Ask no node: check whether one could start here' },
   },
 } as const satisfies Record<string, CommandRow>
@@ -97,6 +97,11 @@ export const COMMANDS = {
       '--valkey': 'Write the expiry of fields for Valkey 9, and not for Redis 7.4',
       ...AS_USER,
     },
+  },
+  check: {
+    operand: 'PATH',
+    summary: 'Verify the files in the dir of a node, without starting it',
+    flags: { '--fix': 'Cut a damaged log off before the damage, and lose the writes after it' },
   },
   ping: {
     summary: 'Send PING to a node on this machine',

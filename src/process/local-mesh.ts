@@ -28,6 +28,7 @@ const DIVIDED_FLAGS: readonly string[] = [
   'https-port',
   'seeds',
   'mesh',
+  'dir',
 ]
 const NODES_DEFAULT = '3'
 export const NODES_MAX = 64
@@ -84,12 +85,21 @@ export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTermina
     const ports = firstPorts(config).flatMap(([flag, port]) => [`--${flag}`, `${port + i}`])
     const own = ['--id', name, ...ports, ...(isTlsOnly(config) ? ['--port', '0'] : []), '--mesh', 'yes']
     const seeds = outer.length === 0 ? buses : [...outer, ...buses.filter((one) => one !== bus)]
-    const argv = ['start', ...shared, ...own, '--seeds', seeds.join(',')]
+    const dir = hasDisks(config) ? ['--dir', `${config.text('dir')}/${name}`] : []
+    if (dir.length > 0 && !config.is('appendonly')) dir.push('--appendonly', 'yes')
+    const argv = ['start', ...shared, ...own, ...dir, '--seeds', seeds.join(',')]
     const [scheme, httpPort] = first.httpPort === 0 ? ['https', first.httpsPort] : ['http', first.httpPort]
     const httpUrl = config.is('http') ? `${scheme}://${joinAddress(host, httpPort + i)}` : undefined
     return { name, host, port: (first.port || first.tlsPort) + i, httpUrl, argv, primaryCount }
   })
   return { nodes, environment, errors }
+}
+
+/** A dir in a redis.conf does not ask for a disk. The flag does. */
+function hasDisks(config: Config): boolean {
+  return (
+    config.is('appendonly') || (config.source('dir') === 'flag' && config.source('appendonly') === 'default')
+  )
 }
 
 /** The ports that the first node has, by their flags. */
@@ -206,6 +216,8 @@ likewise on the bus port (port + 10000) and the HTTP port (port + 2000). The out
       How many nodes, 1 to ${NODES_MAX}.
   --port, --bus-port, --http-port, --tls-port, --https-port <int>
       Those of the first node.
+  --dir <path>
+      Keep the data between runs: each node gets a folder in it, and appendonly yes.
   --id <text>  [node]
       What the names of the nodes begin with.
   --seeds <list>

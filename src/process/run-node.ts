@@ -3,6 +3,7 @@
  * becomes a node loads this file, because reading the whole program takes longer than everything else that `hypercache` does.
  */
 
+import { DiskFailure } from '../disk/folder.ts'
 import { lostLinesText } from '../log/line-outlet.ts'
 import { Log, type LogLevel } from '../log/log.ts'
 import { hasSecretFile } from '../mesh/secret-file.ts'
@@ -16,6 +17,8 @@ import { boundGarbage, keepCode } from './system.ts'
 
 /** EX_SOFTWARE of sysexits.h. */
 const EXIT_DEFECT = 70
+/** EX_IOERR. A node that cannot even load its disk ends like one with a wrong directive. */
+const EXIT_DISK = 74
 
 /** `hypercache start`: resolves when the ports are open. */
 export async function runNode(argv: readonly string[]): Promise<void> {
@@ -39,7 +42,9 @@ export async function runNode(argv: readonly string[]): Promise<void> {
   running.node.state.configFile = configFile
   void running.closed.then(async () => {
     if (config.is('tracing')) await flushSpans(log)
-    process.exit(running.failure === undefined ? 0 : EXIT_DEFECT)
+    const { failure } = running
+    if (failure instanceof DiskFailure) process.exit(running.node.state.disk?.isLoading ? 1 : EXIT_DISK)
+    process.exit(failure === undefined ? 0 : EXIT_DEFECT)
   })
   watchProcess(log, (reason) => void running.stop(reason))
   // Other nodes still end when their terminal is closed.

@@ -4,7 +4,8 @@
  */
 
 import { isIP } from 'node:net'
-import { joinAddress } from '../../gossip/index.ts'
+import { join } from 'node:path'
+import { joinAddress, monotonicMs } from '../../gossip/index.ts'
 import { dropIdleLarge, type RunningServer, startServer } from '../../resp/index.ts'
 import { AssertionFailure, guardOf, type OnError } from '../assertion.ts'
 import { upstashVariables } from '../config/http-tokens.ts'
@@ -12,6 +13,8 @@ import type { Config } from '../config/index.ts'
 import { isTlsOnly, portsOf } from '../config/ports.ts'
 import { VERSION } from '../config/version.ts'
 import { publishedSecrets } from '../config/weaknesses.ts'
+import { Disk } from '../disk/disk.ts'
+import { DiskFailure } from '../disk/folder.ts'
 import { openHttp, type RunningHttp, refusalResponse } from '../http/open-http.ts'
 import type { Log } from '../log/log.ts'
 import { NO_TLS_HERE, tlsRefusals } from '../log/tls-refusals.ts'
@@ -33,6 +36,7 @@ import type { Transport } from '../transport/custom-transport.ts'
 import { isLoopback, isOwnAddress } from '../transport/own-addresses.ts'
 import { TlsListener, type TlsListenerOptions } from '../transport/tls-listener.ts'
 import { bindHosts } from './bind-hosts.ts'
+import { RealFolder } from './disk-folder.ts'
 import { luaPorts, releaseLuaHost } from './lua.ts'
 import { freshId, systemPorts } from './system.ts'
 import { NodeTransfers } from './transfer/node-transfers.ts'
@@ -55,6 +59,8 @@ export class RunningNode {
   httpsPort = 0
   readonly #tlsListeners: TlsListener[] = []
   #server: RunningServer | undefined
+  #folder: RealFolder | undefined
+  #disk: Disk | undefined
   #hosts: readonly string[] = []
   readonly timers = new TimerGroup(guardOf((error) => this.#fail(error)))
   readonly #lua = luaPorts(this.timers)
@@ -87,12 +93,14 @@ export class RunningNode {
     this.#hosts = hosts
     this.certificates = await openCertificates(config, node.state.log, this.timers)
     if (this.certificates !== undefined) node.state.certificates = this.certificates
+    if (config.is('appendonly')) await this.#openDisk()
     this.#server = await listen(node, hosts, this.timers, this.#onError)
     node.state.port = this.#server.port
     if (config.is('mesh'))
       this.mesh = await openBus(node, hosts, this.timers, this.#onError, {
         transport,
         certificates: this.certificates,
+        disk: this.#disk,
       })
     if (config.is('http')) this.http = await answerHttp(node, this.mesh, hosts, this.timers, this.#onError)
     const { httpsPort, tlsPort } = portsOf(config)
@@ -112,6 +120,27 @@ export class RunningNode {
       () => httpsPort,
       (error) => goOnWithout(node, 'https-port', httpsPort, error) ?? 0,
     )
+  }
+
+  async #openDisk(): Promise<void> {
+    const { config, ports } = this.node.state
+    const { after, guard, soon } = this.timers
+    const folder = new RealFolder(join(config.text('dir'), config.text('appenddirname')), guard)
+    this.#folder = folder
+    folder.make()
+    await folder.lock()
+    this.#disk = new Disk(this.node, { folder, after, soon, monotonicMs, wallMs: ports.wallMs })
+  }
+
+  /** Clients get -LOADING meanwhile. False: the node has been stopped. */
+  async #load(disk: Disk): Promise<boolean> {
+    const owner = { id: '', name: '', address: '', layout: '' }
+    const loaded = new Promise<void>((done) =>
+      this.timers.guard(() => (this.mesh ? this.mesh.mesh.disk!.load(done) : disk.load(owner, done)))(),
+    )
+    await Promise.race([loaded, this.closed])
+    if (this.failure !== undefined) throw this.failure
+    return this.isRunning
   }
 
   #listenWithTls(
@@ -145,6 +174,7 @@ export class RunningNode {
   async join(notices: readonly string[], onReady?: () => void): Promise<void> {
     const { config, log, port } = this.node.state
     const tlsPort = config.number('tls-port') || undefined
+    if (this.#disk !== undefined && !(await this.#load(this.#disk))) return
     await this.mesh?.start()
     for (const notice of notices) log.notice(notice)
     for (const { advice, text } of publishedSecrets(this.node.state.config)) log.warning(`${text} ${advice}`)
@@ -175,6 +205,7 @@ export class RunningNode {
     if (this.#phase === 'closing') return this.closed
     this.#phase = 'closing'
     this.timers.close()
+    this.#folder?.close()
     this.#transfers.close()
     this.node.state.spans?.close()
     const parts: unknown[] = [this.#lua.thread.end(), this.#closeClients(0)]
@@ -185,7 +216,7 @@ export class RunningNode {
 
   /** A request that throws ends only its own connection, unless it has shown that the state of the node is wrong. */
   readonly #onError: OnError = (what, error) => {
-    if (error instanceof AssertionFailure) return this.#fail(error)
+    if (error instanceof AssertionFailure || error instanceof DiskFailure) return this.#fail(error)
     const text = error instanceof Error ? error.stack : String(error)
     this.node.state.log.warning('unexpected error', { what, error: text })
   }
@@ -194,7 +225,10 @@ export class RunningNode {
   #fail(error: unknown): void {
     if (this.failure !== undefined) return
     this.failure = error instanceof Error ? error : new Error(String(error))
-    this.node.state.log.report('warning', 'node-failed', FAILED, { error: this.failure.stack })
+    const { log } = this.node.state
+    if (error instanceof DiskFailure)
+      log.report('warning', 'disk-failed', `this node stops: ${error.message}`)
+    else log.report('warning', 'node-failed', FAILED, { error: this.failure.stack })
     void this.kill()
   }
 
@@ -211,9 +245,14 @@ export class RunningNode {
     if (!(await endLongScript(node, wait))) return
     await sendClientsOn(node, wait)
     const closeClients = () => this.#closeClients(GRACE_MS)
-    await mesh?.leave(closeClients)
+    const disk = this.#disk
+    // If every node with a disk handed over its keys, stopping all of them would leave one copy.
+    const staysOwner =
+      disk !== undefined && !node.state.isDraining && mesh?.mesh.members.decommission.state !== 'handing-over'
+    await (staysOwner ? mesh?.resign(closeClients) : mesh?.leave(closeClients))
     await closeClients()
-    if (mesh === undefined) node.state.log.report('notice', 'goodbye', 'goodbye')
+    if (disk !== undefined) await new Promise<void>((done) => this.timers.guard(() => disk.finish(done))())
+    if (mesh === undefined || staysOwner) node.state.log.report('notice', 'goodbye', 'goodbye')
     else mesh.mesh.eventLog.sayGoodbye(keysSentBefore)
   }
 }
@@ -267,10 +306,17 @@ function openBus(
   hosts: readonly string[],
   timers: TimerGroup,
   onError: OnError,
-  given: Pick<OpenMeshOptions, 'certificates' | 'transport'>,
+  given: Pick<OpenMeshOptions, 'certificates' | 'transport' | 'disk'>,
 ): Promise<RunningMesh> {
   const { config, port, runId } = node.state
-  const settings = meshSettings(config, runId, port, reachableHost(hosts), hosts)
+  const settings = meshSettings(
+    config,
+    runId,
+    port,
+    reachableHost(hosts),
+    hosts,
+    given.disk?.manifest.current?.owner.id,
+  )
   const options = { bindHosts: hosts, seeds: config.words('seeds'), ...given, timers, onError }
   return openMesh(node, settings, options).catch(
     advised('for the mesh: choose another --bus-port, or --mesh no'),

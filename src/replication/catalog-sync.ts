@@ -131,7 +131,7 @@ export class CatalogSync {
   }
 }
 
-function encodeEntries(entries: readonly CatalogEntry[]): Buffer {
+export function encodeEntries(entries: readonly CatalogEntry[]): Buffer {
   const out = new ByteWriter()
   for (const { contents, name, source, version } of entries) {
     out.f64(version)
@@ -154,7 +154,7 @@ function writeContents({ functions, keptBytes }: LibraryContents, out: ByteWrite
   }
 }
 
-function decodeEntries(body: Buffer): CatalogEntry[] | undefined {
+export function decodeEntries(body: Buffer): CatalogEntry[] | undefined {
   const input = new ByteReader(body, 0, body.length)
   const readText = (): string => {
     input.sized()

@@ -481,6 +481,7 @@ function seesEarlierRequests({ flags, group, name }: CommandRow): boolean {
     group === 'scripting' ||
     group === 'pubsub' ||
     name === 'wait' ||
+    name === 'waitaof' ||
     name === 'info'
   )
 }

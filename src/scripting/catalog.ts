@@ -46,6 +46,9 @@ export class Catalog {
   refusedCount = 0
   flushVersion = 0
   changeCount = 0
+  clearCount = 0
+  /** For the disk. */
+  onChanged: () => void = () => {}
   /** Equal digests: equal entries. */
   digest = 0
   readonly #entries = new Map<string, StoredEntry>()
@@ -84,6 +87,7 @@ export class Catalog {
   clear(nowMs: number): void {
     this.flush(nowMs)
     this.flushVersion = 0
+    this.clearCount++
   }
 
   /** A change from another node. False: there is no room. Nodes that load at the same time may pass the limit together. */
@@ -113,6 +117,7 @@ export class Catalog {
       this.#observer.onChanged(entry.name, null)
     }
     this.#observer.onFlushed?.()
+    this.onChanged()
   }
 
   #store({ contents, name, source, version }: CatalogEntry): void {
@@ -125,6 +130,7 @@ export class Catalog {
     if (source === null) this.#tombstones.add(name)
     if (this.#tombstones.size > this.tombstonesMax) this.#remove(this.#tombstones.values().next().value!)
     this.#observer.onChanged(name, source, contents)
+    this.onChanged()
   }
 
   #remove(name: string): void {

@@ -45,6 +45,8 @@ const WITHOUT_MESH = {
   servedSlots: null,
 }
 
+const WITHOUT_ADAPTERS = { authenticator: null, transfers: null, disk: null }
+
 export function freshState(
   config: Config,
   log: Log,
@@ -76,8 +78,6 @@ export function freshState(
     channels,
     clients,
     users: new Users(config, commands, (path) => ports.readFile(path)),
-    authenticator: null,
-    transfers: null,
     handoff: new ClientHandoff(clients, () => state.mesh, ports),
     waiters: new Waiters(space),
     watches: new Watches(space),
@@ -89,6 +89,7 @@ export function freshState(
     startedMs: ports.wallMs(),
     mesh: new SingleNodeMesh(config, runId, () => state.port),
     ...WITHOUT_MESH,
+    ...WITHOUT_ADAPTERS,
     port: config.number('port'),
     configFile: '',
     notifyFlags: 0,
@@ -98,6 +99,7 @@ export function freshState(
     isActiveExpireOn: true,
     replicasMin: 0,
     isShuttingDown: false,
+    isDraining: false,
     onError: throwAgain,
     runRow() {},
     notifyKeyspace: (...event) => publishKeyspaceEvent(state, ...event),

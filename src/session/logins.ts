@@ -10,8 +10,15 @@ import type { Session } from './session.ts'
 
 /** Of a client on another machine, while this node has not heard the users of its mesh. */
 export const UNDECIDED = powerlessUser(DEFAULT_USER)
-export const USERS_UNKNOWN =
+const USERS_UNKNOWN =
   'LOADING this node has not heard the users of its mesh yet: try again or use another node. Until then it admits only an administrator on its own machine'
+
+/** The users on a disk may be old, so they admit nobody. If they ask for no password, anybody may know what the node waits for. */
+export function usersUnknown({ disk, router, users }: NodeState): string {
+  if (disk?.isLoading) return disk.loadingError
+  const refusal = isOpen(users.default) ? router?.refusal : undefined
+  return refusal?.startsWith('LOADING') ? `${refusal} on the machine of this node` : USERS_UNKNOWN
+}
 
 export function isFromThisMachine(session: Session): boolean {
   return isOwnAddress(hostIn(session.connection.remoteAddress))

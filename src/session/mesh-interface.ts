@@ -190,7 +190,7 @@ export interface Situation {
   readonly unservedSlots: number
   /** Ids of primaries that say that they do not serve their slots. */
   readonly stalled: readonly string[]
-  readonly awaited: readonly NamedNode[]
+  readonly awaited: readonly (NamedNode & { readonly isEmpty?: boolean })[]
   /** While this node is no member: the seeds that do not answer, and how many more nodes a new mesh needs. */
   readonly seeking: { readonly seeds: readonly string[]; readonly count: number } | undefined
   /** While this node is no member: the nodes that it can ask all the same. */

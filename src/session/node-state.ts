@@ -21,6 +21,7 @@ import type { Users, UsersChange } from '../users/users.ts'
 import type { Channels, MessageRelay } from './channels.ts'
 import type { ClientHandoff } from './client-handoff.ts'
 import type { Clients } from './clients.ts'
+import type { NodeDisk } from './disk.ts'
 import type { KeyTransfers } from './key-transfers.ts'
 import type { LatencyMonitor } from './latency-monitor.ts'
 import type { MeshInterface } from './mesh-interface.ts'
@@ -128,6 +129,8 @@ export interface NodeState {
   authenticator: AuthenticatorPort | null
   /** Null where the node cannot open connections, as in the simulator. */
   transfers: KeyTransfers | null
+  /** Null without `appendonly yes`. */
+  disk: NodeDisk | null
   /** Sends clients to other nodes before this node leaves. */
   readonly handoff: ClientHandoff
   readonly waiters: Waiters
@@ -189,6 +192,8 @@ export interface NodeState {
   pausesPeersFromMs: number
   isActiveExpireOn: boolean
   isShuttingDown: boolean
+  /** An operator wants this node to hand over its keys before it ends, also if it has a disk. */
+  isDraining: boolean
   /** Gets what a request has thrown outside of its own connection. Until the owner of the node sets it, it throws that again. */
   onError: OnError
   /** Runs a row for a session inside the running command (the queue of EXEC); a row must not block there. */

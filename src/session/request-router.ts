@@ -30,8 +30,8 @@ export interface ReplicaCounter {
   countNow(): number
   /** The replicas of this primary that have caught up, and were heard within this time. */
   countInStep(lagMs: number): number
-  /** Blocks the client, and replies when there are so many, or the time is over; 0: it never is. */
-  wait(session: Session, wanted: number, timeoutMs: number): void
+  /** Blocks the client, and replies when there are so many, or the time is over; 0: it never is. `isSynced`: WAITAOF, where the primary counts too. */
+  wait(session: Session, wanted: number, timeoutMs: number, isSynced?: boolean): void
   /** CLIENT UNBLOCK; false: the session does not wait. */
   unblock(session: Session, withError: boolean): boolean
 }
@@ -44,6 +44,8 @@ export interface ScriptScope {
 }
 
 export interface RequestRouter {
+  /** The error for all requests with keys, while this node must not serve any. */
+  readonly refusal: string | undefined
   /** True if one node is the primary of all slots, and not by chance. */
   readonly isTogether: boolean
   /** Why this command of a script cannot run here and now, or undefined. */

@@ -19,6 +19,7 @@ import { HashIndex } from './index/hash-index.ts'
 import { type HashSecret, SLOT_COUNT } from './index/hash-slot.ts'
 import { KeyGroups } from './index/key-groups.ts'
 import { LookAhead } from './index/look-ahead.ts'
+import type { Journal } from './journal.ts'
 import type { KeyspaceObserver, RemoveReason } from './keyspace-observer.ts'
 import { Arena, SEGMENT_MASK, SEGMENT_SHIFT } from './memory/arena.ts'
 import { NO_EXPIRY, overwritePlain } from './plain-string.ts'
@@ -48,6 +49,8 @@ export class Keyspace {
   observer: KeyspaceObserver | null = null
   /** Is told of a change that no effect describes: of one slot, or of whole databases. */
   onUnreplicated: ((slot?: number) => void) | null = null
+  /** Null without a disk. */
+  journal: Journal | null = null
   /** The removed keys; null outside a mesh. */
   tombstones: Tombstones | null = null
   /** Number of watched keys and blocked clients. While it is 0, the observer is not told of changes. */
@@ -257,6 +260,41 @@ export class Keyspace {
     timer?.stop()
   }
 
+  /** Removes an entry without a trace: other owners have the key, or it was deleted long ago. */
+  forgetEntry(ref: number): void {
+    const { entries } = this
+    const start = entries.keyStart(ref)
+    this.journal?.onForgotten(
+      entries.databaseOf(ref),
+      entries.keyBuffer(ref),
+      start,
+      start + entries.keyLength(ref),
+    )
+    this.vanish(ref, 'moved')
+  }
+
+  /** The same for the entry or the tombstone of a key. */
+  forget(database: number, key: Uint8Array, start: number, end: number): void {
+    const ref = this.peek(database, key, start, end)
+    if (ref !== 0) return this.forgetEntry(ref)
+    this.journal?.onForgotten(database, key, start, end)
+    this.tombstones?.drop(database, key, start, end)
+  }
+
+  /** The same for all entries and tombstones of a slot. */
+  dropSlot(slot: number): void {
+    this.journal?.onSlotDropped(slot)
+    this.clearSlot(slot, -1, 'moved')
+    this.tombstones?.dropSlot(slot)
+  }
+
+  /** The same for everything, as after a restart without a disk. */
+  reset(): void {
+    this.clear(-1)
+    this.tombstones?.clear()
+    this.journal?.onReset()
+  }
+
   /** Sets the absolute expiry (0 = never) and stamps the change. */
   setExpiry(ref: number, expiryMs: number): void {
     this.setExpiryUnstamped(ref, expiryMs)
@@ -286,10 +324,38 @@ export class Keyspace {
   clear(database: number): void {
     const others = this.keyCount.reduce((sum, count, other) => (other === database ? sum : sum + count), 0)
     this.tombstones?.onFlush(database, this.forcedVersion || this.hlc.next(this.nowMs, 0))
+    this.journal?.onFlushed(database, this.forcedVersion || this.hlc.last)
     this.onUnreplicated?.()
     if (database === -1 || others === 0) this.#reset()
     else for (let slot = 0; slot < SLOT_COUNT; slot++) this.clearSlot(slot, database)
     this.changes++
+  }
+
+  /** Deletes everything up to this version in a physical database (-1: in all). Newer entries stay. */
+  flush(database: number, version: number): void {
+    const coversAll = this.hlc.last <= version
+    this.hlc.observe(version)
+    this.forcedVersion = version
+    if (coversAll) this.clear(database)
+    else this.#clearUpTo(database, version)
+    this.forcedVersion = 0
+    this.forcedTerm = 0
+  }
+
+  #clearUpTo(database: number, version: number): void {
+    const { entries, index } = this
+    this.tombstones?.onFlush(database, version)
+    this.journal?.onFlushed(database, version)
+    this.onUnreplicated?.()
+    const doomed: number[] = []
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      doomed.length = 0
+      index.each(slot, (_hash, ref) => {
+        const isThere = database === -1 || entries.databaseOf(ref) === database
+        if (isThere && entries.versionOf(ref) <= version) doomed.push(ref)
+      })
+      for (const ref of doomed) this.remove(ref)
+    }
   }
 
   /** Drops the keys of one slot. Rebuilds its table from the remaining keys, which is faster than removing pairs one by one. */
@@ -310,6 +376,7 @@ export class Keyspace {
     this.onUnreplicated?.()
     const map = this.databaseMap
     ;[map[a], map[b]] = [map[b]!, map[a]!]
+    this.journal?.onChanged()
     this.changes++
   }
 

@@ -58,6 +58,8 @@ export class PurgeMarks {
   /** Some mark may be lower than a purged tombstone. */
   #isLagging = false
   #isOff = false
+  /** With a disk: the slots whose marks have changed since they were last stored. */
+  changedSlots: Set<number> | null = null
 
   isBelow(slot: number, version: number, term: number): boolean {
     return this.#marks.isBelow(slot, version, term)
@@ -92,8 +94,16 @@ export class PurgeMarks {
     this.onPurged(slot, version, term, Number.POSITIVE_INFINITY)
   }
 
+  /** The mark is this one, as the disk has it; version 0: there is none. */
+  restore(slot: number, version: number, term: number): void {
+    this.#marks.clear(slot)
+    this.#caughtUp.clear(slot)
+    if (version !== 0) this.adopt(slot, version, term)
+  }
+
   /** This node has forgotten a key of the slot without a tombstone: there is no mark until the copy has caught up again. */
   suspend(slot: number, nowMs: number): void {
+    if (this.versions[slot] !== 0) this.changedSlots?.add(slot)
     this.#marks.clear(slot)
     this.#caughtUp.clear(slot)
     this.#suspendedMs[slot] = nowMs
@@ -103,6 +113,7 @@ export class PurgeMarks {
   /** This node drops its copy of the slot. */
   clear(slot: number): void {
     if (this.#newest.versions[slot] === 0) return
+    if (this.versions[slot] !== 0) this.changedSlots?.add(slot)
     for (const each of [this.#marks, this.#newest, this.#purged, this.#caughtUp]) each.clear(slot)
   }
 
@@ -127,6 +138,9 @@ export class PurgeMarks {
   #update(slot: number): void {
     const isLagging = this.#caughtUp.lagsBehind(slot, this.#purged)
     this.#isLagging ||= isLagging
-    if (!this.#isOff) this.#marks.raiseTo(slot, isLagging ? this.#caughtUp : this.#purged)
+    const mark = isLagging ? this.#caughtUp : this.#purged
+    if (this.#isOff || !this.#marks.lagsBehind(slot, mark)) return
+    this.#marks.raiseTo(slot, mark)
+    this.changedSlots?.add(slot)
   }
 }

@@ -62,7 +62,7 @@ export class Exchange {
 
   constructor(context: LinkContext, link: FlushableLink) {
     this.context = context
-    this.output = new Output(context.slabs)
+    this.output = new Output(context)
     this.pending = new PendingRequests()
     const { limits, ports } = context
     this.breaker = new Breaker(limits.breaker, () => ports.random(), ports.monotonicMs())
@@ -124,7 +124,8 @@ export class Exchange {
   }
 
   answer(correlation: number, fields: readonly unknown[], body: Buffer, start: number, end: number): void {
-    const findValues = this.compression?.inReplies.get(this.owed.get(correlation)!)
+    const request = this.owed.get(correlation)
+    const findValues = this.compression?.inReplies.get(request!)
     this.#markReplied(correlation)
     const bytes = end - start
     if (bytes > longBodyBytesMax) {
@@ -133,7 +134,7 @@ export class Exchange {
       this.context.counters.repliesWithheld++
       this.putFailure(correlation, 'unanswered', 'the peer does not read its replies')
     } else {
-      this.put(verbs.answer, correlation, fields, body, start, end, findValues)
+      this.put(verbs.answer, correlation, fields, body, start, end, findValues, request!.waitsForDisk)
     }
   }
 
@@ -151,8 +152,9 @@ export class Exchange {
     start: number,
     end: number,
     findValues = this.compression?.inFrames.get(verb),
+    waitsForDisk = verb.waitsForDisk,
   ): void {
-    const { counters, epoch, headers, takenCount } = this.context
+    const { counters, epoch, gate, headers, takenCount } = this.context
     if (takenCount !== this.#sentTakenCount) this.#sendTaken()
     if (epoch.number !== this.#sentEpoch) this.sendEpoch()
     if (verb.number > ownNumberMax && verb.isRoutine !== true) counters.workFrames++
@@ -165,9 +167,10 @@ export class Exchange {
       : undefined
     if (compressed !== undefined) {
       counters.bytesSaved += headerBytes + end - start - compressed.length
-      return this.put(verbs.compressed, 0, [], compressed, 0, compressed.length)
+      return this.put(verbs.compressed, 0, [], compressed, 0, compressed.length, undefined, waitsForDisk)
     }
-    const parcel = this.output.append(headerBytes, body, start, end)
+    const ticket = gate === null ? 0 : gate.ticketFor(waitsForDisk === true)
+    const parcel = this.output.append(headerBytes, body, start, end, ticket)
     const headerAt = parcel.length - (end - start) - headerBytes
     if (header === undefined) writeFixed(parcel.view, headerAt, verb.number, correlation, fields)
     else parcel.bytes.set(header, headerAt)
@@ -323,6 +326,8 @@ interface Parcel {
   view: DataView
   length: number
   framesCount: number
+  /** It leaves when the gate has synced this ticket. */
+  ticket: number
 }
 
 /**
@@ -335,15 +340,17 @@ interface Parcel {
 class Output {
   /** Bytes not yet taken by the wire, including those it holds. */
   queuedBytes: number
+  readonly #context: LinkContext
   readonly #slabs: SlabPool
   /** Oldest first; the last one may still grow. */
   #parcels: Parcel[]
   /** The wire holds the first parcel and has not drained. */
   #isBlocked: boolean
 
-  constructor(slabs: SlabPool) {
+  constructor(context: LinkContext) {
     this.queuedBytes = 0
-    this.#slabs = slabs
+    this.#context = context
+    this.#slabs = context.slabs
     this.#parcels = []
     this.#isBlocked = false
   }
@@ -370,9 +377,9 @@ class Output {
   }
 
   /** Copies the frame into the queue, as the last one of the returned parcel. The caller fills in the header. */
-  append(headerBytes: number, body: Uint8Array, start: number, end: number): Parcel {
+  append(headerBytes: number, body: Uint8Array, start: number, end: number, ticket: number): Parcel {
     const bytes = prefixBytes + headerBytes + end - start
-    const parcel = this.#parcelFor(bytes)
+    const parcel = ticket === 0 ? this.#parcelFor(bytes) : this.#gatedParcelFor(bytes, ticket)
     const bodyAt = writeLengths(parcel.view, parcel.length, headerBytes, end - start) + headerBytes
     copyBytes(body, start, end, parcel.bytes, bodyAt)
     parcel.length += bytes
@@ -384,16 +391,23 @@ class Output {
   /** Writes ahead of everything queued: for the handshake, when nothing else may leave. The wire owns `frame` afterwards. */
   writeFirst(wire: Wire, frame: Buffer): void {
     this.queuedBytes += frame.length
-    this.#parcels.unshift({ bytes: frame, view: viewOf(frame), length: frame.length, framesCount: 0 })
+    this.#parcels.unshift({
+      bytes: frame,
+      view: viewOf(frame),
+      length: frame.length,
+      framesCount: 0,
+      ticket: 0,
+    })
     if (wire.write(frame)) this.#finish(this.#parcels.shift()!)
     else this.#isBlocked = true
   }
 
-  flush(wire: Wire): void {
-    if (this.#isBlocked) return
+  /** False: frames wait at the gate. */
+  flush(wire: Wire): boolean {
     let taken = 0
     while (taken < this.#parcels.length && !this.#isBlocked) {
       const parcel = this.#parcels[taken]!
+      if (parcel.ticket !== 0 && parcel.ticket > this.#context.gate!.synced) break
       const { bytes, length } = parcel
       if (wire.write(length === bytes.length ? bytes : bytes.subarray(0, length))) {
         this.#finish(parcel)
@@ -403,6 +417,7 @@ class Output {
       }
     }
     dropFirst(this.#parcels, taken)
+    return this.#isBlocked || this.#parcels.length === 0
   }
 
   /** The wire has released the first parcel. Returns its length in bytes. */
@@ -433,12 +448,26 @@ class Output {
     return count
   }
 
+  /** The frames before this one do not wait longer for it, unless their sync has not begun yet. */
+  #gatedParcelFor(bytes: number, ticket: number): Parcel {
+    const { synced, syncing } = this.#context.gate!
+    const lastTicket = this.#parcels.at(-1)?.ticket ?? 0
+    const isApart = ticket > synced && ticket > lastTicket && lastTicket <= syncing
+    const parcel = isApart ? this.#newParcel(bytes) : this.#parcelFor(bytes)
+    parcel.ticket = Math.max(parcel.ticket, ticket)
+    return parcel
+  }
+
   #parcelFor(bytes: number): Parcel {
     const last = this.#parcels.length === 0 ? undefined : this.#parcels[this.#parcels.length - 1]
     const isWithWire = this.#isBlocked && this.#parcels.length === 1
     if (last !== undefined && !isWithWire && last.bytes.length - last.length >= bytes) return last
+    return this.#newParcel(bytes)
+  }
+
+  #newParcel(bytes: number): Parcel {
     const fresh = bytes <= slabBytes ? this.#slabs.take() : takeLarge(bytes)
-    const parcel: Parcel = { bytes: fresh, view: viewOf(fresh), length: 0, framesCount: 0 }
+    const parcel: Parcel = { bytes: fresh, view: viewOf(fresh), length: 0, framesCount: 0, ticket: 0 }
     this.#parcels.push(parcel)
     return parcel
   }

@@ -23,6 +23,7 @@ import {
   type MeshCheck,
   type NodeIdentity,
   newLinkCounters,
+  type OutputGate,
 } from './link-ports.ts'
 import { Correlations, type PendingRequest } from './pending-requests.ts'
 import type { Verbs } from './verb-handlers.ts'
@@ -102,6 +103,10 @@ export class LinkContext {
   /** By coordinator. No peer may read a frame before it knows which frames were taken until then (in-doubt-frames.ts). */
   readonly taken = new Map<string, TakenFrame>()
   takenCount = 0
+  /** Null without a disk. */
+  gate: OutputGate | null = null
+  /** The links with frames that wait at the gate. */
+  readonly gated = new Set<FlushableLink>()
   readonly pause: Pause
   readonly #options: LinkContextOptions
   #linksCount: number
@@ -143,8 +148,15 @@ export class LinkContext {
     return this.#options.isBeating?.(id) ?? false
   }
 
-  /** Call it before the requests of the frame run. */
+  onGateOpen(): void {
+    if (this.gated.size === 0) return
+    for (const link of this.gated) this.onOutput(link)
+    this.gated.clear()
+  }
+
+  /** Call it before the requests of the frame run. With a disk a write may outlive the process there, so nothing is told. */
   noteTaken(id: string, birth: number, number: number): void {
+    if (this.gate !== null) return
     let last = this.taken.get(id)
     if (last === undefined)
       this.taken.set(id, (last = { fields: [birth, number], id: Buffer.from(id, 'latin1'), count: 0 }))

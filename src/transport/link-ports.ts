@@ -329,3 +329,13 @@ export function newLinkCounters(): LinkCounters {
     requestsShed: 0,
   }
 }
+
+/** Holds frames back until the disk has what they tell of (mesh/disk.ts). Tickets are numbers of records in the log. */
+export interface OutputGate {
+  /** Frames with tickets up to this one may leave. */
+  readonly synced: number
+  /** The running sync covers the tickets up to this one. */
+  readonly syncing: number
+  /** For the frame that is being queued. */
+  ticketFor(waitsForDisk: boolean): number
+}

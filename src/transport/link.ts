@@ -41,6 +41,8 @@ export class Link implements ReceivingLink, WireEvents {
   owner: LinkOwner<Link>
   peer: PeerIdentity
   state: LinkState
+  /** Why the peer has refused the handshake. */
+  turnedAway: string | undefined
   readonly farewell: LinkClose
   readonly deadline: HandshakeDeadline
   /** While true nothing leaves: the frames on an older link to the same peer come first. */
@@ -369,6 +371,7 @@ export class Link implements ReceivingLink, WireEvents {
     const step = this.#handshake.onGreeting(number, fields, () => Buffer.from(header))
     if (step.send !== undefined) this.#greet(step.send)
     if (step.turnedAway !== undefined) {
+      this.turnedAway = step.turnedAway
       this.context.counters.turnedAway++
       this.#log.turnedAway(step.turnedAway)
       this.close('turned-away')
@@ -411,7 +414,7 @@ export class Link implements ReceivingLink, WireEvents {
 
   #write(): void {
     if (this.state !== 'up' || this.#isCorked) return
-    this.#exchange.output.flush(this.#wire!)
+    if (!this.#exchange.output.flush(this.#wire!)) this.context.gated.add(this)
     this.#closeIfDone()
   }
 

@@ -46,6 +46,8 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   readonly limits: PoolLimits
   readonly ports: MeshPorts
   readonly counters = { dials: 0, accepted: 0, turnedDown: 0, dialsFailed: 0, edgesRefused: 0 }
+  /** False while the node loads its disk. */
+  isAccepting = true
   readonly #wires: Wires
   readonly #events: PoolEvents
   readonly #peers: Map<string, Peer>
@@ -99,7 +101,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   /** Another node has dialled us. Returns the listener for the wire. */
   accept(wire: Wire, remote: string): WireEvents {
     const host = splitAddress(remote).host
-    const hasRoom = !this.#isLeaving && this.#links.size < this.limits.linksCountMax
+    const hasRoom = this.isAccepting && !this.#isLeaving && this.#links.size < this.limits.linksCountMax
     if (!hasRoom || !this.greetings.makeRoomFor(host, () => this.#knows(host))) {
       this.counters.turnedDown++
       wire.close()
@@ -199,6 +201,20 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   meet(address: Address): Link | undefined {
     const peer = this.#byAddress.get(address) ?? this.#meetAt(address)
     return this.#isLeaving ? undefined : peer?.linkForWaiting()
+  }
+
+  /** A link that only finds out whether the node at this address has the same id. It never comes up. */
+  probe(address: Address): Link {
+    const owner = {
+      refusalOf: () => 'capacity' as const,
+      onReady() {},
+      onGoodbye() {},
+      onGoodbyeReply() {},
+      onClosed() {},
+    }
+    const link = new Link(this.context, owner, 'to', address)
+    link.start(this.#wires.dial(address, link))
+    return link
   }
 
   /** The peer is alive, though it cannot reply right now. */

@@ -38,6 +38,8 @@ export interface VerbRow {
   readonly isPausable?: boolean
   /** Sent periodically even when nothing happens: an idle node stays idle. */
   readonly isRoutine?: boolean
+  /** With a disk, the frame and its reply leave only when all changes before them are synced: the receiver builds on them. */
+  readonly waitsForDisk?: boolean
   /** Decides whether the frame waits for the end of a long script. Default: `data`, it waits. */
   readonly kind?: InputKind
   /** A node that has only an edge key may send it. The handler checks the request against the user of that key. */
@@ -73,6 +75,7 @@ const notice = { kind: 'control', bodyBytesMax: 0, answer: undefined } as const
 const values: AnswerShape = { fields: [], bodyBytesMax: longBodyBytesMax }
 /** Entries of a catalog (catalog-sync.ts): the version of its last flush. The reply holds the receiver's digest. */
 const catalog = {
+  waitsForDisk: true,
   kind: 'control',
   fields: [isCount],
   bodyBytesMax: longBodyBytesMax,
@@ -198,16 +201,15 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: { fields: [isU32], bodyBytesMax: 0 },
   },
-  /** WAIT, to a primary (replica-waits.ts): fingerprint, the number that is enough. Reply: how many replicas have its writes. */
+  /** WAIT, to a primary (replica-waits.ts): fingerprint, the number that is enough, whether it is WAITAOF. Reply: how many replicas have its writes. */
   countReplicas: {
     number: 58,
     name: 'count-replicas',
     isForEdgeKeys: true,
-    fields: [isFingerprint, isU32],
+    fields: [isFingerprint, isU32, isFlag],
     bodyBytesMax: 0,
     answer: { fields: [isU32], bodyBytesMax: 0 },
   },
-  /** From there to a replica: fingerprint. The reply follows an acknowledgement, and says whether all its copies are complete. */
   /** The number of a subscription, and whether it begins. The reply says whether there was a gap (mesh/changed-keys.ts). */
   changedKeys: {
     number: 62,
@@ -228,10 +230,11 @@ export const verbs = {
     bodyBytesMax,
     answer: { fields: [isFlag], bodyBytesMax: 0 },
   },
+  /** From there to a replica: fingerprint, the same flag. The reply follows an acknowledgement, and says whether all its copies count. */
   isComplete: {
     number: 59,
     name: 'is-complete',
-    fields: [isFingerprint],
+    fields: [isFingerprint, isFlag],
     bodyBytesMax: 0,
     answer: { fields: [isFlag], bodyBytesMax: 0 },
   },
@@ -255,9 +258,16 @@ export const verbs = {
   },
   effectContexts: { ...contexts, number: 111, name: 'effect-contexts' },
   /** To the primary: are the tails of these marks committed? Field: if not, send them. Reply: snapshots. */
-  tails: { number: 81, name: 'tails', fields: [isFlag], bodyBytesMax, answer: values },
+  tails: { number: 81, name: 'tails', waitsForDisk: true, fields: [isFlag], bodyBytesMax, answer: values },
   /** A new primary collects the tails of the slots that it has claimed (tail-recovery.ts). */
-  collectTails: { ...long, number: 82, name: 'collect-tails', fields: [], answer: values },
+  collectTails: {
+    ...long,
+    number: 82,
+    name: 'collect-tails',
+    waitsForDisk: true,
+    fields: [],
+    answer: values,
+  },
   /** To the primary: the digests of the slots in the body. Reply: its wall time, and for each slot its term and its digest. */
   slotDigests: {
     number: 87,
@@ -282,26 +292,42 @@ export const verbs = {
   epoch: {
     number: 85,
     name: 'epoch',
+    waitsForDisk: true,
     isForEdgeKeys: true,
     fields: [isU32, isU32],
     bodyBytesMax: 0,
     answer: undefined,
   },
   /** A sealed primary asks the owners to note that its term has served (placement-switch.ts): fingerprint, term. */
-  seal: { number: 86, name: 'seal', fields: [isFingerprint, isU32], bodyBytesMax: 0, answer: empty },
+  seal: {
+    number: 86,
+    name: 'seal',
+    waitsForDisk: true,
+    fields: [isFingerprint, isU32],
+    bodyBytesMax: 0,
+    answer: empty,
+  },
   /** All batches up to this number are applied. Body: the exceptions. */
   acknowledge: { number: 19, name: 'acknowledge', fields: [isCount], bodyBytesMax, answer: undefined },
   /** Body: keys. Flags: 0 asks for their versions, anything else for whole entries. The reply says how many keys it covers. */
   read: {
     number: 20,
     name: 'read',
+    waitsForDisk: true,
     isPausable: true,
     fields: [isU32],
     bodyBytesMax,
     answer: { fields: [isU32], bodyBytesMax: longBodyBytesMax },
   },
   /** Digests of the slots in the body: fingerprint of the placement. */
-  digests: { number: 22, name: 'digests', fields: [isFingerprint], bodyBytesMax, answer: bytesOnly },
+  digests: {
+    number: 22,
+    name: 'digests',
+    waitsForDisk: true,
+    fields: [isFingerprint],
+    bodyBytesMax,
+    answer: bytesOnly,
+  },
   /**
    * Everything stored in the slots of the body, from a cursor within the first slot and above a version: whole entries and
    * tombstones. The reply says how many slots are complete, the cursor in the next one, and whether its sender serves clients.
@@ -309,6 +335,7 @@ export const verbs = {
   stream: {
     number: 50,
     name: 'stream',
+    waitsForDisk: true,
     isPausable: true,
     fields: [isCount, isCount],
     bodyBytesMax,
@@ -349,18 +376,20 @@ export const verbs = {
   versions: {
     number: 25,
     name: 'versions',
+    waitsForDisk: true,
     fields: [isU32, isCount],
     bodyBytesMax: 0,
     answer: { fields: [isCount], bodyBytesMax },
   },
   /** Body: a page of versions that the sender has. The reply lists, by index, those that are new to the receiver. */
-  offer: { number: 26, name: 'offer', fields: [], bodyBytesMax, answer: bytesOnly },
+  offer: { number: 26, name: 'offer', waitsForDisk: true, fields: [], bodyBytesMax, answer: bytesOnly },
   /** Body: the same. The reply is a list of those entries that the receiver knows to be removed, by its purge marks. */
-  removed: { number: 84, name: 'removed', fields: [], bodyBytesMax, answer: bytesOnly },
+  removed: { number: 84, name: 'removed', waitsForDisk: true, fields: [], bodyBytesMax, answer: bytesOnly },
   /** Whole entries and tombstones that an owner missed. Reply: how many were applied, outdated, late, refused. */
   transfer: {
     number: 27,
     name: 'transfer',
+    waitsForDisk: true,
     fields: [],
     bodyBytesMax: longBodyBytesMax,
     answer: { fields: [isU32, isU32, isU32, isU32], bodyBytesMax: 0 },
@@ -369,6 +398,7 @@ export const verbs = {
   confirmed: {
     number: 28,
     name: 'confirmed',
+    waitsForDisk: true,
     fields: [],
     bodyBytesMax: longBodyBytesMax,
     answer: { fields: [isU32, isU32, isU32, isU32], bodyBytesMax: 0 },
@@ -377,6 +407,7 @@ export const verbs = {
   tree: {
     number: 29,
     name: 'tree',
+    waitsForDisk: true,
     isRoutine: true,
     fields: [isFingerprint, isU32],
     bodyBytesMax,
@@ -386,12 +417,20 @@ export const verbs = {
   bucketDigests: {
     number: 30,
     name: 'bucket-digests',
+    waitsForDisk: true,
     fields: [isFingerprint],
     bodyBytesMax,
     answer: bytesOnly,
   },
   /** Versions in some buckets. Reply: which of them are new to the receiver, and its own versions in those buckets. */
-  compare: { number: 31, name: 'compare', fields: [isFingerprint], bodyBytesMax, answer: bytesOnly },
+  compare: {
+    number: 31,
+    name: 'compare',
+    waitsForDisk: true,
+    fields: [isFingerprint],
+    bodyBytesMax,
+    answer: bytesOnly,
+  },
   /**
    * Flushes a database: its physical number above 0, or 0 for all; the version up to which everything is removed,
    * 0 for everything present now. The reply holds the version up to which the receiver has removed everything.
@@ -399,6 +438,7 @@ export const verbs = {
   flush: {
     number: 32,
     name: 'flush',
+    waitsForDisk: true,
     isPausable: true,
     fields: [isU32, isCount],
     bodyBytesMax: 0,
@@ -408,6 +448,7 @@ export const verbs = {
   order: {
     number: 33,
     name: 'order',
+    waitsForDisk: true,
     isPausable: true,
     fields: [isCount],
     bodyBytesMax: 16,
@@ -421,8 +462,8 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: { fields: [isCount], bodyBytesMax: 0 },
   },
-  /** Whether the sender has no memory left and nothing to evict: then the receiver refuses writes that need memory there. */
-  full: { number: 55, name: 'full', fields: [isFlag], bodyBytesMax: 0, answer: empty },
+  /** Whether the sender has no room left, and whether that is on its disk: then the receiver refuses writes that need room there. */
+  full: { number: 55, name: 'full', fields: [isFlag, isFlag], bodyBytesMax: 0, answer: empty },
   /** The reply comes when every earlier write on the receiver has been confirmed, or can no longer be. */
   drain: {
     number: 34,
@@ -521,6 +562,14 @@ export const verbs = {
     fields: [isName(32)],
     bodyBytesMax: 2 ** 18,
     answer: { fields: [], bodyBytesMax: 2 ** 18 },
+  },
+  /** mesh/roll-call.ts. Reply: whether the receiver knows a mesh, and its roll as JSON. */
+  rollCall: {
+    number: 103,
+    name: 'roll-call',
+    fields: [],
+    bodyBytesMax: 0,
+    answer: { fields: [isOneOf('member', 'seeking', 'calling')], bodyBytesMax },
   },
   scripts: { ...catalog, number: 70, name: 'scripts', isForEdgeKeys: true },
   libraries: { ...catalog, number: 71, name: 'libraries', isForEdgeKeys: true },

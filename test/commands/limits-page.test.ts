@@ -14,6 +14,7 @@ import { SEEDS_MAX } from '../../gossip/swim/push-pull.ts'
 import { keptBytesMax } from '../../resp/index.ts'
 import { defaultConnectionLimits } from '../../resp/limits.ts'
 import { PREFIXES_MAX } from '../../src/commands/connection/client-tracking.ts'
+import { BACKLOG_BYTES_MAX } from '../../src/disk/disk.ts'
 import { limitsOf } from '../../src/mesh/limits.ts'
 import { STRANGERS_MAX } from '../../src/mesh/other-meshes.ts'
 import { FrameOrder } from '../../src/routing/forwarding/frame-order.ts'
@@ -227,6 +228,13 @@ const OTHERS: readonly (readonly [name: string, most: number | string, beyond: s
     'refused',
     'commands/json',
     'a document that is too deep or too large is refused, and changes nothing',
+  ],
+  [
+    'bytes of changes that wait for the disk',
+    BACKLOG_BYTES_MAX,
+    'refused with -MISCONF',
+    'simulation/disk',
+    'writes are refused while too many changes wait for the disk',
   ],
   [
     'slow log',

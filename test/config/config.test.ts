@@ -99,10 +99,10 @@ test('additional spellings are accepted in files and flags, but not in CONFIG SE
 
 test('protected directives need enable-protected-configs', () => {
   const config = new Config()
-  assert.match(config.set('dir', '/x')!, /can't set protected config$/)
+  assert.match(config.set('dbfilename', 'x')!, /can't set protected config$/)
   config.assign(findDirective('enable-protected-configs')!, 'local', 'file')
-  assert.match(config.set('dir', '/x')!, /can't set protected config$/)
-  assert.equal(config.setMany(['dir', '/x'], true), undefined)
+  assert.match(config.set('dbfilename', 'x')!, /can't set protected config$/)
+  assert.equal(config.setMany(['dbfilename', 'x'], true), undefined)
 })
 
 test('CR, LF and NUL are refused in any value, and the error does not quote the value', () => {
@@ -135,14 +135,14 @@ test('describe tells where each value came from', () => {
     { name: 'maxmemory', text: '1024', source: 'runtime' },
   )
   assert.equal(
-    described.some(({ name }) => name === 'appendonly'),
+    described.some(({ name }) => name === 'daemonize'),
     false,
   )
 })
 
-test('directives that would be dangerous to ignore are refused', () => {
+test('CONFIG SET accepts the value that appendonly has, and says how to get the other one', () => {
   const config = new Config()
-  assert.match(config.set('appendonly', 'yes')!, /nothing is written to disk/)
+  assert.match(config.set('appendonly', 'yes')!, /it is set at the start/)
   assert.equal(config.set('appendonly', 'no'), undefined)
 })
 

@@ -131,20 +131,21 @@ test('a missing file and an include loop are errors', () => {
   assert.match(loadFile('include *.conf').errors[0]!, /wildcards are not supported/)
 })
 
-test('a line that promises data on disk is refused, and the other lines about the disk are accepted', () => {
-  const { errors } = loadFile('save 3600 1\nsave 300 100\nappendonly yes\n')
-  assert.equal(errors.length, 3)
-  assert.match(errors[1]!, /^redis\.conf:2: save: nothing is written to disk.*use save ""$/)
-  assert.match(errors[2]!, /^redis\.conf:3: appendonly: nothing is written to disk.*use appendonly no$/)
+test('snapshot points are refused without appendonly, and the other lines about the disk are accepted', () => {
+  assert.match(
+    loadFile('save 3600 1\nsave 300 100\n').errors.join(),
+    /save: there is no mode with snapshots alone/,
+  )
+  assert.deepEqual(loadFile('save 3600 1\nappendonly yes\n').errors, [])
   assert.deepEqual(loadFile('save ""\nappendonly no\nappendfsync always\nrdbcompression no\n').errors, [])
 })
 
 test('directives without effect are accepted, with a notice only if they are not at their default', () => {
-  const { errors, notices, config } = loadFile('daemonize no\nappendfsync always\nio-threads 4\n')
+  const { errors, notices, config } = loadFile('daemonize no\nrdbcompression no\nio-threads 4\n')
   assert.deepEqual(errors, [])
   assert.equal(notices.length, 2)
-  assert.match(notices[0]!, /^redis\.conf:2: appendfsync is accepted but has no effect: nothing is written/)
-  assert.equal(config.get(['appendfsync'])[1], 'always')
+  assert.match(notices[0]!, /^redis\.conf:2: rdbcompression is accepted but has no effect: the files/)
+  assert.equal(config.get(['rdbcompression'])[1], 'no')
 })
 
 test('unknown environment variables give a notice, empty ones and those of Kubernetes services do not cause errors', () => {

@@ -22,6 +22,6 @@ test('the page contains every directive', () => {
 test('the help text fits a terminal and lists every directive with an effect', () => {
   const help = helpText()
   assert.match(help, /--maxmemory <bytes> {2}\[0\]/)
-  assert.ok(!help.includes('--appendonly'))
+  assert.ok(!help.includes('--daemonize'))
   for (const line of help.split('\n')) assert.ok(line.startsWith('  --') || line.length <= 110, line)
 })

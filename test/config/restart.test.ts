@@ -15,7 +15,7 @@ function load(file: string, ...flags: string[]): Config {
 
 test('CONFIG REWRITE saves a value, unless a flag overrides the file', () => {
   const config = load('timeout 5\n', '--maxmemory', '1gb')
-  config.setMany(['timeout', '6', 'maxmemory', '2gb', 'appendfsync', 'no'])
+  config.setMany(['timeout', '6', 'maxmemory', '2gb', 'rdbcompression', 'no'])
   assert.deepEqual(config.unsaved, ['timeout', 'maxmemory'])
   config.onRewritten()
   assert.deepEqual(config.unsaved, ['maxmemory'])

@@ -3,7 +3,7 @@
  */
 import { meshMetrics } from '../../src/metrics/mesh-metrics.ts'
 import { METRIC_PREFIX, type Metric } from '../../src/metrics/metric.ts'
-import { nodeMetrics } from '../../src/metrics/node-metrics.ts'
+import { diskMetrics, nodeMetrics } from '../../src/metrics/node-metrics.ts'
 import { ALERTS, type Alert } from './alert-rules.ts'
 
 export function metricsPage(): string {
@@ -60,7 +60,7 @@ The tables are made from \`src/metrics/\`, and \`test/metrics/metrics.test.ts\` 
 
 ## Every node
 
-${tableOf(nodeMetrics)}
+${tableOf([...nodeMetrics, ...diskMetrics])}
 
 ## Nodes of a mesh
 

@@ -5,7 +5,7 @@ import test from 'node:test'
 import { Registry } from 'prom-client'
 import { meshMetrics } from '../../src/metrics/mesh-metrics.ts'
 import { METRIC_PREFIX } from '../../src/metrics/metric.ts'
-import { nodeMetrics } from '../../src/metrics/node-metrics.ts'
+import { diskMetrics, nodeMetrics } from '../../src/metrics/node-metrics.ts'
 import { withStage } from '../http/http-stage.ts'
 import { figuresOf, MeshProcesses } from '../support/mesh-processes.ts'
 import { metricsPage } from './metrics-page.ts'
@@ -19,7 +19,7 @@ test('docs/run/monitoring.md matches the tables (UPDATE_DOCS=1 writes it)', () =
 })
 
 test('names follow the conventions of Prometheus, and each appears once', () => {
-  const rows = [...nodeMetrics, ...meshMetrics]
+  const rows = [...nodeMetrics, ...diskMetrics, ...meshMetrics]
   for (const { help, kind, name } of rows) {
     assert.match(name, /^[a-z]+(?:_[a-z]+)*$/)
     assert.equal(name.endsWith('_total'), kind === 'counter', name)

@@ -8,12 +8,12 @@ import { EarlyReplies } from '../../src/routing/forwarding/early-replies.ts'
 import { concatOf } from '../../src/routing/forwarding/merge-replies.ts'
 import { Parking } from '../../src/routing/forwarding/parking.ts'
 import { MALFORMED } from '../../src/routing/forwarding/refusals.ts'
-import { ReplyPlaceholder } from '../../src/routing/forwarding/reply-placeholder.ts'
 import { RequestWriter } from '../../src/routing/forwarding/request-writer.ts'
 import { SplitRequest } from '../../src/routing/forwarding/split-request.ts'
 import type { SubRequestParts } from '../../src/routing/forwarding/sub-request-sender.ts'
 import { FlowControl } from '../../src/routing/forwarding.ts'
 import { ownSession } from '../../src/session/own-session.ts'
+import { ReplyPlaceholder } from '../../src/session/reply-placeholder.ts'
 
 const OK = Buffer.from('+OK\r\n')
 const ignore = (): void => {}

@@ -76,6 +76,7 @@ export class MeshStage {
     this.table = ownersInTurn(ids, copies)
     for (const [i, id] of ids.entries()) this.nodes.push(new StageNode(this, id, i + 1))
     for (const node of this.nodes) for (const id of ids) if (id !== node.id) node.counts.onLinkUp(id, false)
+    for (const node of this.nodes) for (const id of ids) if (id !== node.id) node.eviction.onLinkUp(id)
     this.update()
   }
 

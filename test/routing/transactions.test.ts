@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { Parking } from '../../src/routing/forwarding/parking.ts'
-import { ReplyPlaceholder } from '../../src/routing/forwarding/reply-placeholder.ts'
 import { ownSession } from '../../src/session/own-session.ts'
+import { ReplyPlaceholder } from '../../src/session/reply-placeholder.ts'
 import { keyOf, MeshStage } from './mesh-stage.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key'))

@@ -212,6 +212,7 @@ export class World {
       config,
       users: new Users(config, commandNamesOf(table), () => ''),
       authenticator: null,
+      disk: null,
       log: { warning() {} },
       ports,
       space,

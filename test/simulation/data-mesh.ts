@@ -11,6 +11,8 @@ import { ELSEWHERE, SERVING, type SlotRoles } from '../../src/replication/owners
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import type { TracerPort } from '../../src/tracing/spans.ts'
 import { MemoryLease } from '../support/memory-lease.ts'
+import { SimulatedDisk } from '../support/simulated-disk.ts'
+import { SimulatedRandom } from '../support/simulated-random.ts'
 import { SimulatedWires } from '../support/simulated-wires.ts'
 import { SimulatedWorld } from '../support/simulated-world.ts'
 import { BUS_PORT, DataNode } from './data-node.ts'
@@ -19,6 +21,7 @@ import type { Deployment } from './deployments.ts'
 /** The interval of the check whether a leaving node is gone. */
 const LOOK_MS = 250
 const SHUTDOWN_MS = 20_000
+const DISK_SALT = -14
 
 /** With one of this many seeds, requests and replies of a few bytes already count as long. */
 const TIGHT_FLOW_EVERY = 4
@@ -38,6 +41,8 @@ export interface DataMeshOptions {
   readonly directivesOf?: ((number: number) => Readonly<Record<string, string>>) | undefined
   readonly tracer?: TracerPort
   readonly clockRateSpread?: number | undefined
+  /** Called for each node before it starts. */
+  readonly onNode?: ((node: DataNode) => void) | undefined
 }
 
 export class DataMesh {
@@ -47,6 +52,11 @@ export class DataMesh {
   /** The nodes by number; undefined while one is down. */
   readonly nodes: (DataNode | undefined)[] = []
   readonly addresses: string[]
+  /** By number; used with `appendonly yes`. */
+  readonly disks: SimulatedDisk[] = []
+  readonly powerLossesMs: number[] = []
+  /** A node has ended because of its disk. Without this, that is a fault. */
+  onDiskFailure: ((number: number, message: string) => void) | undefined
   /** Called for each node that starts from now on. */
   onStart: ((node: DataNode) => void) | undefined
   /** The numbers of nodes that are leaving, and of those that have left. */
@@ -124,8 +134,12 @@ export class DataMesh {
     for (const isolated of this.#isolated) this.#connect(isolated, address)
     const host = this.world.hostAt(address)
     if (host !== undefined) this.wires.onPowerBack(host)
+    this.disks[number] ??= new SimulatedDisk(new SimulatedRandom(this.options.seed, DISK_SALT, number))
     this.nodes[number] = new DataNode(this.world, this.wires, {
       name,
+      disk: this.disks[number],
+      onDiskFailure: (failure) => this.#onDiskFailure(number, failure),
+      onNode: this.options.onNode,
       host: splitAddress(address).host,
       replicationFactor,
       directives,
@@ -142,6 +156,14 @@ export class DataMesh {
       onLine: onLine && ((line) => onLine(name, line)),
     })
     this.onStart?.(this.nodes[number])
+  }
+
+  #onDiskFailure(number: number, failure: Error): void {
+    if (this.onDiskFailure === undefined) return void this.#faults.push(failure)
+    this.world.at(this.world.nowMs, () => {
+      this.crash(number, false)
+      this.onDiskFailure!(number, failure.message)
+    })
   }
 
   /** Adds a new node; returns its number. */
@@ -189,6 +211,8 @@ export class DataMesh {
     const address = this.addresses[number]!
     this.wires.onCrash(this.world.lifeAt(address), isPowerLost)
     this.world.crash(address)
+    if (isPowerLost) this.powerLossesMs.push(this.world.nowMs)
+    if (isPowerLost) this.disks[number]!.losePower()
     this.nodes[number] = undefined
   }
 

@@ -2,13 +2,16 @@
  * Data node: one whole node in a simulated world. It consists of the same Node and MeshNode that main builds, with
  * virtual time, seeded random numbers, simulated datagrams and connections.
  *
- * An object is one process at one address. A crash drops it with all its data; a restart creates a new one with the
+ * An object is one process at one address. A crash drops it with all that is not on its disk; a restart creates a new one with the
  * same name.
  */
+
 import zlib from 'node:zlib'
 import type { Address, GossipPorts, LeasePort } from '../../gossip/index.ts'
 import { Args, Connection, type Outlet, RequestScan, SlabPool, TurnQueue } from '../../resp/index.ts'
 import { type Config, loadConfig } from '../../src/config/index.ts'
+import { Disk } from '../../src/disk/disk.ts'
+import { DiskFailure } from '../../src/disk/folder.ts'
 import { Log } from '../../src/log/log.ts'
 import { scriptEngine } from '../../src/lua/index.ts'
 import { MeshNode } from '../../src/mesh/node.ts'
@@ -23,6 +26,7 @@ import { Faults } from '../../src/transport/fault-injection.ts'
 import { CIPHERS, SALT_BYTES, sealDatagram } from '../../src/transport/sealed-datagram.ts'
 import { SeedNames } from '../../src/transport/seed-names.ts'
 import type { Wire, WireEvents } from '../../src/transport/wires.ts'
+import type { SimulatedDisk } from '../support/simulated-disk.ts'
 import type { SimulatedWires } from '../support/simulated-wires.ts'
 import type { SimulatedWorld } from '../support/simulated-world.ts'
 
@@ -46,6 +50,12 @@ export interface DataNodeOptions {
   readonly lease?: LeasePort | undefined
   /** Requests and replies of a few bytes count as long ones, so that flow control is always at work. */
   readonly isFlowTight?: boolean
+  /** Used with `appendonly yes`. */
+  readonly disk?: SimulatedDisk
+  /** The node refuses to start with its disk, or ends because of it. Default: a fault. */
+  readonly onDiskFailure?: (failure: DiskFailure) => void
+  /** Called before the node loads its disk and starts. */
+  readonly onNode?: ((node: DataNode) => void) | undefined
   /** Receives the lines of its log; by default nothing is logged. */
   readonly onLine?: ((line: string) => void) | undefined
 }
@@ -64,6 +74,7 @@ export class DataNode {
   /** Errors thrown by handlers, which must never happen. */
   readonly faults: unknown[] = []
   readonly #ports: GossipPorts
+  readonly #onDiskFailure: DataNodeOptions['onDiskFailure']
   readonly #turns: TurnQueue<Connection>
   readonly #slabs = new SlabPool()
   readonly #args = new Args()
@@ -82,6 +93,7 @@ export class DataNode {
     const ports = world.portsFor(this.address)
     const life = world.lifeAt(this.address)
     this.#ports = ports
+    this.#onDiskFailure = options.onDiskFailure
     this.chaos = new Faults({
       monotonicMs: () => ports.monotonicMs(),
       random: () => ports.random(),
@@ -101,7 +113,15 @@ export class DataNode {
     const log = new Log({ sink, nowMs: () => ports.wallMs(), level })
     const nodePorts = { ...nodePortsOf(ports), openTracer: () => options.tracer! }
     this.node = new Node(config, log, nodePorts, hexIdOf(`run of ${name} ${ports.random()}`))
-    const settings = meshSettings(config, hexIdOf(name), CLIENT_PORT, host)
+    const disk = config.is('appendonly') ? this.#openDisk(options.disk!) : undefined
+    const settings = meshSettings(
+      config,
+      hexIdOf(name),
+      CLIENT_PORT,
+      host,
+      [host],
+      disk?.manifest.current?.owner.id,
+    )
     this.mesh = new MeshNode(this.node, settings, {
       monotonicMs: () => ports.monotonicMs(),
       wallMs: () => ports.wallMs(),
@@ -114,6 +134,7 @@ export class DataNode {
       wires: this.chaos.wrap(wires.wiresOf(life, PEERS_PORT)),
       lease: options.lease,
       zlib,
+      disk,
       speaker: {
         beat: () => {
           this.#spokenMs = 0
@@ -137,8 +158,40 @@ export class DataNode {
     const accept = this.chaos.wrapAccept((wire, remote) => this.mesh.pool.accept(wire, remote))
     if (!settings.isEdge) wires.listen(life, PEERS_PORT, accept)
     wires.listen(life, CLIENTS_PORT, (wire, remote) => this.#meet(wire, remote))
-    if (options.seeds === undefined) this.#startWithNames(config.words('seeds'), options.resolve!)
-    else this.mesh.start(options.seeds)
+    this.#start(options)
+  }
+
+  #start({ onNode, resolve, seeds }: DataNodeOptions): void {
+    const start = (): void =>
+      seeds ? this.mesh.start(seeds) : this.#startWithNames(this.node.state.config.words('seeds'), resolve!)
+    onNode?.(this)
+    if (this.mesh.disk === undefined) start()
+    else this.#guard(() => this.mesh.disk!.load(start))
+  }
+
+  /** The limits are small, so that a few keys take many steps. */
+  #openDisk(device: SimulatedDisk): Disk {
+    const { monotonicMs, wallMs } = this.#ports
+    const after = (delayMs: number, run: () => void): void =>
+      this.#ports.after(delayMs, () => this.#guard(run))
+    const soon = (run: () => void): void => after(0, run)
+    const disk = new Disk(this.node, { folder: device.folder(after), after, soon, monotonicMs, wallMs })
+    const limits = {
+      stepBytes: 100,
+      syncBytes: 100,
+      loadBytes: 1000,
+      zeroBytes: 2000,
+      reserveBytes: 1000,
+      marginBytes: 4000,
+      retryMs: 1000,
+    }
+    Object.assign(disk.limits, limits)
+    return disk
+  }
+
+  /** As BGSAVE. */
+  save(): void {
+    if (this.node.state.disk?.isLoading === false) this.node.state.disk.save()
   }
 
   /** As mesh/adapters.ts does. */
@@ -214,7 +267,8 @@ export class DataNode {
     try {
       run()
     } catch (error) {
-      this.faults.push(error)
+      if (error instanceof DiskFailure && this.#onDiskFailure) this.#onDiskFailure(error)
+      else this.faults.push(error)
     }
   }
 }

@@ -40,6 +40,18 @@ export interface RunOptions {
   /** See simulated-world.ts. */
   readonly clockRateSpread?: number
   readonly onLine?: (node: string, line: string) => void
+  /** Of all nodes, beside those of the workload. */
+  readonly directives?: Readonly<Record<string, string>>
+  readonly onNode?: ((node: DataNode) => void) | undefined
+  /** Other faults than those drawn from the seed. */
+  readonly troublesOf?: (mesh: DataMesh) => Faults
+  /** The rule that is switched off (disk-rules.ts). */
+  readonly without?: string | undefined
+}
+
+interface Faults {
+  readonly log: readonly string[]
+  end(): void
 }
 
 export interface RunReport {
@@ -88,7 +100,7 @@ class DataRun {
   readonly #clients: DataClient[] = []
   readonly #violations: string[] = []
   readonly #undecided: string[] = []
-  #troubles: Troubles | Scripted | Operator | undefined
+  #troubles: Faults | undefined
   readonly #workload: Workload
   #calmMs = Number.NaN
   #equalMs = Number.NaN
@@ -105,9 +117,16 @@ class DataRun {
     const directivesOf = () => ({
       ...directives,
       placement: options.isTogether ? 'together' : 'spread',
+      ...options.directives,
       ...workload.directives,
     })
-    const shape = { seed, size, replicationFactor, clockRateSpread: options.clockRateSpread }
+    const shape = {
+      seed,
+      size,
+      replicationFactor,
+      clockRateSpread: options.clockRateSpread,
+      onNode: options.onNode,
+    }
     this.mesh = new DataMesh({ ...shape, areDatagramsBlocked, deployment, onLine, directivesOf })
     this.#edges = new EdgeNodes(this.mesh, options.edgeCount ?? 0)
   }
@@ -161,8 +180,9 @@ class DataRun {
     this.#judge()
   }
 
-  #makeTroubles(): Troubles | Scripted | Operator {
-    const { deployment, kinds, pace, scenario } = this.#options
+  #makeTroubles(): Faults {
+    const { deployment, kinds, pace, scenario, troublesOf } = this.#options
+    if (troublesOf !== undefined) return troublesOf(this.mesh)
     if (scenario !== undefined) return new Scripted(this.mesh, scenario)
     if (deployment === undefined) return new Troubles(this.mesh, kinds ?? this.#kinds(), pace ?? RESTLESS)
     return new Operator(this.mesh)

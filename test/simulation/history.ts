@@ -26,7 +26,16 @@ export interface Operation {
 }
 
 /** Errors that guarantee that the request had no effect. */
-const REFUSALS = ['NOREPLICAS', 'CLUSTERDOWN', 'LOADING', 'TRYAGAIN', 'CROSSSLOT']
+const REFUSALS = [
+  'NOREPLICAS',
+  'CLUSTERDOWN',
+  'LOADING',
+  'TRYAGAIN',
+  'CROSSSLOT',
+  'OOM',
+  'MISCONF',
+  'EXECABORT',
+]
 const OTHER_SLOT = /^ERR Script attempted to access keys that do not hash to the same slot/
 
 /** Throws for an error that is neither a refusal nor an unknown outcome: that is a defect. */

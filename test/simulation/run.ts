@@ -6,6 +6,7 @@
  *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--together] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]
  *   npm run sim -- data --operator --chaos 40 [the options of data]
  *   npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]
+ *   npm run sim -- power [--without RULE] [the options of data]
  *   npm run sim -- progress [--from 1] [--seeds 1]
  *
  * Each measurement runs in a separate process, so that it does not pay for the garbage of others and a mesh of
@@ -28,6 +29,7 @@ import {
   type SizeFigures,
   type TroubleFigures,
 } from './membership.ts'
+import { runPower } from './power.ts'
 import { type ProgressReport, runHotKey, runJoin } from './progress.ts'
 import { isScenario, scenarioOf, staged } from './scenarios.ts'
 import { isSimulatedStrategy } from './strategies.ts'
@@ -166,6 +168,8 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       edges: { type: 'string', default: '0' },
       strategy: { type: 'string' },
       scenario: { type: 'string' },
+      without: { type: 'string' },
+      log: { type: 'boolean', default: false },
       json: { type: 'boolean', default: false },
       brief: { type: 'boolean', default: false },
       // Set by many.ts: the number of processes, and the bundle.
@@ -191,6 +195,8 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       ...(isSimulatedStrategy(strategy) ? { strategy } : {}),
       ...(values.lasting ? { pace: LASTING } : {}),
       ...(values.operator ? { deployment: deploymentOf(seed) } : {}),
+      ...(values.log ? { onLine: (node, line) => print(`${node} ${line.trimEnd()}`) } : {}),
+      without: values.without,
       isTogether: values.together,
       edgeCount: Number(values.edges),
       ...(size === undefined ? {} : { size: Number(size) }),
@@ -255,6 +261,7 @@ else if (what === 'data')
 else if (what === 'bank') runDataMany(args, runBank)
 else if (what === 'switches') runDataMany(args, runSwitchingBank)
 else if (what === 'forgetting') runDataMany(args, runForgetting)
+else if (what === 'power') runDataMany(args, runPower)
 else if (what === 'leases') runDataMany(args, runLeases)
 else if (what === 'tracking') runDataMany(args, runTracking)
 else if (what === 'progress') runProgressMany(args)
@@ -268,6 +275,7 @@ else if (what === 'measure') {
       'npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]\n' +
       '                      [--scenario swizzle-clog] [--together] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
       'npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]\n' +
+      'npm run sim -- power [--without RULE] [the options of data]\n' +
       'npm run sim -- progress [--from 1] [--seeds 1]',
   )
   process.exitCode = 1

@@ -134,7 +134,7 @@ async function answersPing(host: string, port: number): Promise<boolean> {
   }
   const reply = await socket.call('PING')
   socket.destroy()
-  return reply.value === 'PONG' || (reply.type === 'error' && String(reply.value).startsWith('NOAUTH'))
+  return reply.value === 'PONG' || (reply.type === 'error' && /^(?:NOAUTH|LOADING)/.test(String(reply.value)))
 }
 
 /** The first of `count` adjacent ports, each free as `freePort` requires. */

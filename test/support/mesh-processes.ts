@@ -289,14 +289,14 @@ export function knownNodes(clusterInfo: string): number {
 
 /** Repeats the request until the reply is as expected; fails with the last reply if it never is. */
 export async function until(
-  member: MeshMember,
+  member: MeshMember | ChildServer,
   argv: readonly string[],
   isWanted: (reply: Reply) => boolean,
 ): Promise<void> {
   const client = await member.connect()
   let reply: Reply
   const describe = (): string =>
-    `${member.name} still answers ${argv.join(' ')} with ${show(reply, 2000)}\n${member.server.output}`
+    `${member.name} still answers ${argv.join(' ')} with ${show(reply, 2000)}\n${('server' in member ? member.server : member).output}`
   try {
     await eventually(describe, async () => isWanted((reply = await client.call(...argv))), DEADLINE_MS)
   } finally {

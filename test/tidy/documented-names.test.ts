@@ -31,6 +31,7 @@ const MISSING_COMMANDS: readonly string[] = [
 /** Flags that are no directives, by their program. */
 const OTHER_FLAGS: Readonly<Record<string, string>> = {
   'hypercache mesh': 'nodes',
+  'hypercache check': 'fix',
   'hypercache import and export': 'skip switch valkey',
   'redis-cli': 'bigkeys latency no-auth-warning raw rdb tls cacert cert key',
   docker: 'memory name network wait',

@@ -8,7 +8,7 @@ import {
   isFromThisMachine,
   noteFailedLogin,
   UNDECIDED,
-  USERS_UNKNOWN,
+  usersUnknown,
   userWith,
 } from '../../session/logins.ts'
 import type { Credentials, NodeState } from '../../session/node-state.ts'
@@ -56,7 +56,7 @@ export function mustWait(
     const nowMs = ports.monotonicUs() / 1000
     // The later requests of a pipeline do not wait again.
     if (!heldSinceMs.has(session)) heldSinceMs.set(session, nowMs)
-    return nowMs - heldSinceMs.get(session)! < WAIT_MS || USERS_UNKNOWN
+    return nowMs - heldSinceMs.get(session)! < WAIT_MS || usersUnknown(node)
   }
   // Inside a transaction no reply can wait.
   if (!isWrong || authenticator === null || session.transaction !== null) return false

@@ -14,12 +14,11 @@ import type { ScriptScope } from '../../session/request-router.ts'
 import type { Session } from '../../session/session.ts'
 import { mayRun } from '../../users/user.ts'
 import { denialOf, refusalOf } from '../acl/permissions.ts'
-import { OUT_OF_MEMORY } from '../arguments.ts'
 import { ADMIN, DENYOOM, MAY_REPLICATE, NOSCRIPT, WRITE } from '../command.ts'
 import type { CommandRow } from '../command-row.ts'
 import { type CommandTable, commandTableOf } from '../command-table.ts'
 import type { Executor } from '../execute.ts'
-import { lacksReplicas, NO_REPLICAS } from '../min-replicas.ts'
+import { noRoomError, writeRefusal } from '../write-refusals.ts'
 
 export class ScriptCalls implements ScriptScope {
   /** The replies of this run, one after the other. */
@@ -99,10 +98,14 @@ export class ScriptCalls implements ScriptScope {
       return 'ERR Write commands are not allowed from read-only scripts.'
     }
     const { router, scripting } = this.#node
-    if ((flags & WRITE) !== 0 && !this.hasWritten && lacksReplicas(this.#node)) return NO_REPLICAS
+    const isWrite = (flags & WRITE) !== 0
+    // The effects of a script that does not end would grow for ever.
+    const refusal = this.hasWritten ? this.#node.disk?.writeRefusal : isWrite && writeRefusal(this.#node)
+    if (isWrite && refusal) return refusal
     // After the first write, a refusal would leave the work of the script half done.
     const needsMemory = (flags & DENYOOM) !== 0 && !this.hasWritten && (this.flags & NO_SHEBANG) !== 0
-    if (needsMemory && (scripting.isMemoryFull || router?.growsFullOwner(row, args))) return OUT_OF_MEMORY
+    if (needsMemory && (scripting.isMemoryFull || router?.growsFullOwner(row, args)))
+      return noRoomError(this.#node)
     return router?.refusesInScript(this.#session, row, args, this)
   }
 

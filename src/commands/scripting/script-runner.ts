@@ -16,10 +16,10 @@ import {
 import { ALLOW_OOM, NO_CLUSTER, NO_SHEBANG, NO_WRITES } from '../../lua/redis/script-flags.ts'
 import type { Script } from '../../scripting/script.ts'
 import type { NodeState } from '../../session/node-state.ts'
-import { OUT_OF_MEMORY } from '../arguments.ts'
 import { READONLY } from '../command.ts'
 import type { CommandRow } from '../command-row.ts'
 import type { Executor } from '../execute.ts'
+import { noRoomError } from '../write-refusals.ts'
 import { ROLLED_BACK, rollBack, timeoutMsOf } from './endless-script.ts'
 import { LongScript } from './long-script.ts'
 import { ScriptCalls } from './script-calls.ts'
@@ -154,7 +154,8 @@ export class ScriptRunner implements ScriptHost {
   #refusalOf(flags: number, row: CommandRow, args: Args): string | undefined {
     const { router, scripting } = this.#node
     const needsMemory = (flags & (NO_WRITES | ALLOW_OOM)) === 0
-    if (needsMemory && (scripting.isMemoryFull || router?.growsFullOwner(row, args))) return OUT_OF_MEMORY
+    if (needsMemory && (scripting.isMemoryFull || router?.growsFullOwner(row, args)))
+      return noRoomError(this.#node)
     if ((flags & NO_CLUSTER) !== 0 && router?.isTogether === false)
       return "ERR Can not run script on cluster, 'no-cluster' flag is set."
     const isMisused = (flags & NO_WRITES) === 0 && (row.flags & READONLY) !== 0

@@ -88,7 +88,7 @@ function lose({ args, node, reply, space }: Call): void {
       if ((node.ports.random32() >>> 0) * 100 < percent * WORD) doomed.push(ref)
     })
   space.tombstones?.purgeMarks.switchOff()
-  for (const ref of doomed) space.vanish(ref, 'moved')
+  for (const ref of doomed) space.forgetEntry(ref)
   reply.integer(doomed.length)
 }
 

@@ -11,6 +11,7 @@ import { clusterLines, modeOf } from '../cluster/server-mode.ts'
 import { type Command, LOADING, STALE } from '../command.ts'
 import { commandTableOf } from '../command-table.ts'
 import { humanBytes, memoryFigures, ratio } from './memory-figures.ts'
+import { persistenceLines } from './persistence.ts'
 
 function info(call: Call): void {
   const { args, reply } = call
@@ -212,41 +213,6 @@ function scriptMemory({ cache, libraries }: Scripting): string[] {
   ]
 }
 
-function persistence({ node, space }: Call): string[] {
-  return [
-    'loading:0',
-    'async_loading:0',
-    'current_cow_peak:0',
-    'current_cow_size:0',
-    'current_cow_size_age:0',
-    'current_fork_perc:0.00',
-    'current_save_keys_processed:0',
-    'current_save_keys_total:0',
-    `rdb_changes_since_last_save:${space.changes}`,
-    'rdb_bgsave_in_progress:0',
-    `rdb_last_save_time:${Math.floor(node.startedMs / 1000)}`,
-    'rdb_last_bgsave_status:ok',
-    'rdb_last_bgsave_time_sec:-1',
-    'rdb_current_bgsave_time_sec:-1',
-    'rdb_saves:0',
-    'rdb_last_cow_size:0',
-    'rdb_last_load_keys_expired:0',
-    'rdb_last_load_keys_loaded:0',
-    'aof_enabled:0',
-    'aof_rewrite_in_progress:0',
-    'aof_rewrite_scheduled:0',
-    'aof_last_rewrite_time_sec:-1',
-    'aof_current_rewrite_time_sec:-1',
-    'aof_last_bgrewrite_status:ok',
-    'aof_rewrites:0',
-    'aof_rewrites_consecutive_failures:0',
-    'aof_last_write_status:ok',
-    'aof_last_cow_size:0',
-    'module_fork_in_progress:0',
-    'module_fork_last_cow_size:0',
-  ]
-}
-
 function stats(call: Call): string[] {
   return [...traffic(call), ...keyFigures(call), ...replyFigures(call)]
 }
@@ -399,14 +365,14 @@ const NOTHING: readonly string[] = []
 
 /**
  * The sections and fields of INFO, in the order and by the names of Redis 7.0, because dashboards read them. Every figure is
- * true. Features this node does not have (persistence, forks, Redis replicas) show the values that Redis shows when they are
+ * true. Features this node does not have (forks, Redis replicas) show the values that Redis shows when they are
  * unused.
  */
 const infoSections: readonly InfoSection[] = [
   { name: 'server', title: 'Server', isDefault: true, lines: server },
   { name: 'clients', title: 'Clients', isDefault: true, lines: clients },
   { name: 'memory', title: 'Memory', isDefault: true, lines: memory },
-  { name: 'persistence', title: 'Persistence', isDefault: true, lines: persistence },
+  { name: 'persistence', title: 'Persistence', isDefault: true, lines: persistenceLines },
   { name: 'stats', title: 'Stats', isDefault: true, lines: stats },
   { name: 'replication', title: 'Replication', isDefault: true, lines: replication },
   { name: 'cpu', title: 'CPU', isDefault: true, lines: cpu },

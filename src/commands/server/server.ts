@@ -2,6 +2,7 @@
  * Server [Table]: the commands to monitor, configure and stop a node. The larger ones have their own files; this file
  * has the small ones.
  */
+
 import { NOT_AN_INTEGER } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, FAST, LOADING, NOSCRIPT, STALE } from '../command.ts'
@@ -13,6 +14,7 @@ import { infoCommand } from './info.ts'
 import { latencyCommand } from './latency.ts'
 import { lolwutCommand } from './lolwut.ts'
 import { memoryCommand } from './memory.ts'
+import { persistenceCommands } from './persistence.ts'
 import { shutdownCommand } from './shutdown.ts'
 import { slowlogCommand } from './slowlog.ts'
 
@@ -64,6 +66,7 @@ export const serverCommands: readonly Command[] = [
   debugCommand,
   lolwutCommand,
   shutdownCommand,
+  ...persistenceCommands,
   {
     name: 'time',
     arity: 1,

@@ -1,5 +1,5 @@
 /**
- * Shutdown [Table]: SHUTDOWN: the node replies to the requests in flight and exits. There is nothing to save, so SAVE,
+ * Shutdown [Table]: SHUTDOWN: the node replies to the requests in flight and exits. A disk has all writes anyway, so SAVE,
  * NOSAVE, NOW and FORCE all do the same. A shutdown that has begun cannot be aborted.
  */
 import { SYNTAX_ERROR } from '../arguments.ts'

@@ -7,8 +7,8 @@ import type { Consumer, ConsumerGroup } from '../../store/streams/consumer-group
 import { Stream, storeStream, streamOf } from '../../store/streams/stream.ts'
 import { EditWriter } from '../../store/streams/stream-edits.ts'
 import type { StreamId } from '../../store/streams/stream-id.ts'
-import { OUT_OF_MEMORY } from '../arguments.ts'
 import { type Call, NOTIFY_STREAM, refuse } from '../call.ts'
+import { noRoomError } from '../write-refusals.ts'
 import { nameAt } from './stream-arguments.ts'
 
 const edits = new EditWriter(new ByteWriter())
@@ -63,7 +63,7 @@ export function checkRoom(call: Call, ref: number, group: ConsumerGroup, consume
   const { args, node, session, space } = call
   const isFull = node.scripting.isMemoryFull || node.router?.isFullAt(space.slotOfRef(ref)) === true
   if (!isFull || session.caller !== null || group.consumers.has(nameAt(args, consumerAt))) return true
-  return refuse(call, OUT_OF_MEMORY)
+  return refuse(call, noRoomError(node))
 }
 
 /** The consumer at argument `consumerAt` is active now; it is created if it is new. Its group must be noted before. */

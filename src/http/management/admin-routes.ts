@@ -87,11 +87,17 @@ const forget = operation('POST', '/cluster/forget', 'admin', {
       const listed = nodes.find(isNamed)
       const { id, name } = awaited.find(isNamed) ?? listed ?? {}
       if (id === undefined) return done(unknownNode(word))
-      if (listed !== undefined && listed.state !== 'unreachable' && listed.state !== 'lost')
+      const isEmpty = awaited.find(isNamed)?.isEmpty === true
+      if (!isEmpty && listed !== undefined && listed.state !== 'unreachable' && listed.state !== 'lost')
         return done(problem(409, 'UNSAFE', `${name} answers: stop it with hypercache drain`))
-      const risk = awaited.some(isNamed)
-        ? `Writes that only ${name} and other absent or restarted nodes had confirmed will be lost. Such keys may have an older value, or be back after their removal.`
-        : `No key waits for ${name}, so nothing will be lost.`
+      const isOnlyHolder =
+        mesh.rollCall.isCalling && awaited.length === 1 && mesh.members.replicationFactor > 1
+      const risk =
+        isOnlyHolder && awaited.some(isNamed)
+          ? `If all nodes stopped at the same time and their disks are sound, nothing will be lost. If ${name} ran longer than the others, the writes of that time may be.`
+          : awaited.some(isNamed)
+            ? `Writes that only ${name} and other absent or emptied nodes had confirmed will be lost. Such keys may have an older value, or be back after their removal.`
+            : `No key waits for ${name}, so nothing will be lost.`
       if (dryRun) done({ message: risk })
       else management.forgetEverywhere(id, () => done({ message: `The mesh goes on without ${name}.` }))
     })

@@ -30,6 +30,7 @@ export interface ManagedMesh extends MeshParts {
 }
 
 const PROBE_MS = 5000
+const SLOW_SYNC_MS = 1000
 
 export class Agent implements AgentMethods {
   readonly #node: NodeState
@@ -97,7 +98,7 @@ export class Agent implements AgentMethods {
 
   drain({ from, timeoutSeconds }: InputOf<'drain'>): OutputOf<'drain'> {
     const handover = this.#allowHandover(timeoutSeconds)
-    this.#node.isShuttingDown = true
+    this.#node.isShuttingDown = this.#node.isDraining = true
     this.#node.ports.stop(`drain requested from ${from}`)
     return handover
   }
@@ -201,7 +202,22 @@ export class Agent implements AgentMethods {
       slotsMigrating: this.#mesh?.replication.migrating.pendingCount ?? 0,
       isRebalancePaused: !config.is('rebalance'),
       hints: mesh.hints().reduce((sum, { count }) => sum + count, 0),
+      disk: this.#diskFigures(),
       repair: this.#repairFigures(),
+    }
+  }
+
+  #diskFigures(): NodeFigures['disk'] {
+    const disk = this.#node.disk?.figures
+    if (disk === undefined) return null
+    const { damagedFiles, freeBytes, isFull, loading, logBytes, snapshotBytes, stalledMs } = disk
+    return {
+      usedBytes: snapshotBytes + logBytes,
+      freeBytes,
+      loadedPercent: loading?.percent ?? 100,
+      isFull,
+      isSlow: stalledMs > SLOW_SYNC_MS,
+      hasDamaged: damagedFiles.length > 0,
     }
   }
 

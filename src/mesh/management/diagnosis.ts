@@ -38,6 +38,7 @@ const CHECKS: readonly Check[] = [
     fine: (_nodes, { placement }) => placementText(placement).text,
   },
   { check: 'memory', troubles: () => [], fine: () => 'No node is full, and the limits fit the shares.' },
+  { check: 'disk', troubles: damagedDisks, fine: disks },
   {
     check: 'ports',
     troubles: ports,
@@ -102,6 +103,21 @@ function* absentNodes(_checkup: Checkup, { nodes, state: verdict }: Overview): I
         'Stop no other node until it serves, or has left.',
       ]
   }
+}
+
+function* damagedDisks(_checkup: Checkup, { nodes }: Overview): Iterable<Trouble> {
+  for (const { figures, name } of nodes)
+    if (figures?.disk?.hasDamaged)
+      yield [
+        'warning',
+        `${name} has found damaged files, and keeps them aside.`,
+        'Check or replace its disk. Then remove the files damaged.* from its folder.',
+      ]
+}
+
+function disks(_nodes: readonly Examined[], { nodes }: Overview): string {
+  const count = nodes.filter(({ figures }) => figures?.disk).length
+  return count === 0 ? '' : `The disks of ${counted(count, 'node')} have room, and no damage was found.`
 }
 
 function* placements({ examined }: Checkup, { placement }: Overview): Iterable<Trouble> {

@@ -35,6 +35,17 @@ export const NODE_FIGURES = object({
   slotsMigrating: count('Slots that the node has yet to hand over.'),
   isRebalancePaused: flag(),
   hints: count('Writes that absent nodes have missed.'),
+  disk: orNull(
+    object({
+      usedBytes: count('Of the snapshot and the log.'),
+      freeBytes: count(),
+      loadedPercent: count('100 when the node has loaded its files.'),
+      isFull: flag('Writes that need room are refused.'),
+      isSlow: flag('A sync has been running for more than a second.'),
+      hasDamaged: flag('Damaged files are kept aside.'),
+    }),
+    'null: the node has none.',
+  ),
   repair: object({
     pending: count('Comparisons with other owners that run or wait.'),
     slotsLeft: count('Of the running comparison.'),
@@ -51,12 +62,14 @@ const OTHER_MESH = orNull(
   'A mesh of the same name that was founded separately, and has data too.',
 )
 
+const AWAITED = object(NODE_NAME, { isEmpty: flag('It is back, but without its data.') })
+
 /** What only the node itself knows, for the verdict. */
 export const NODE_CONDITION = object({
   fingerprint: text('Of its placement.'),
   isRecovering: flag(),
   isStalled: flag('It is the primary of slots that it does not serve.'),
-  awaited: listOf(object(NODE_NAME)),
+  awaited: listOf(AWAITED),
   isFull: flag(),
   isImporting: flag('hypercache import has suspended expiry and eviction.'),
   missingBytes: count('By about so much its maxmemory is too small for its share of the keys.'),
@@ -70,6 +83,7 @@ const FINDING_FIELDS = {
     'keys',
     'placement',
     'memory',
+    'disk',
     'ports',
     'udp',
     'clocks',
@@ -131,7 +145,7 @@ export const OVERVIEW = object({
   state: oneOf(['ok', 'degraded', 'down'], 'ok: any one node may fail. down: some keys are not served.'),
   summary: text('The state in sentences.'),
   troubles: listOf(TROUBLE, 'Why the state is not ok, beside the states of the nodes.'),
-  awaited: listOf(object(NODE_NAME), 'Absent nodes without which some keys are not served.'),
+  awaited: listOf(AWAITED, 'Absent nodes without which some keys are not served.'),
   replicationFactor: count(),
   placement: PLACEMENT,
   keys: count('Of the nodes that have reported; each key counts once.'),

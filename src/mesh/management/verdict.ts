@@ -9,7 +9,7 @@
  */
 import { differingDirectives } from '../../config/index.ts'
 import { counted, listed } from '../../log/operator-log.ts'
-import type { NamedNode, OtherMesh, Situation } from '../../session/mesh-interface.ts'
+import type { OtherMesh, Situation } from '../../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { NodeCondition, NodeOverview, Overview, Trouble } from './reports.ts'
 
@@ -41,6 +41,8 @@ const RULES: readonly Rule[] = [
   { state: 'degraded', check: 'memory', level: 'problem', find: tooSmall },
   { state: 'degraded', check: 'memory', level: 'problem', find: full },
   { state: 'degraded', check: 'memory', level: 'problem', find: unequalLimits },
+  { state: 'degraded', check: 'disk', level: 'problem', find: fullDisks },
+  { state: 'degraded', check: 'disk', level: 'warning', find: slowDisks },
   { state: 'degraded', check: 'settings', level: 'problem', find: unequalSettings },
   { state: 'degraded', check: 'settings', level: 'warning', find: withoutSeeds },
   { state: 'degraded', check: 'settings', level: 'warning', find: importing },
@@ -111,6 +113,9 @@ function unserved({ awaited, nodes, seeking, stalled, unservedSlots }: Mesh): Te
   const isStalled = stalled.length > 0 || nodes.some(({ condition }) => condition?.isStalled)
   if (unservedSlots === 0 && !isStalled) return undefined
   const opening = `${unservedSlots === SLOT_COUNT ? 'No keys are' : 'Not all keys are'} served`
+  const loading = nodes.filter(({ figures }) => (figures?.disk?.loadedPercent ?? 100) < 100)
+  if (loading.length > 0)
+    return { text: `${opening}: ${namesOf(loading)} is loading its disk.`, advice: 'Wait.' }
   if (awaited.length > 0) return waitingFor(awaited, opening)
   if (seeking !== undefined) return seekingText(seeking, opening)
   return {
@@ -119,9 +124,14 @@ function unserved({ awaited, nodes, seeking, stalled, unservedSlots }: Mesh): Te
   }
 }
 
-export function waitingFor(nodes: readonly NamedNode[], opening: string): Text {
+export function waitingFor(nodes: Situation['awaited'], opening: string): Text {
   const awaited = nodes.toSorted((a, b) => (a.name < b.name ? -1 : 1))
   const commands = awaited.slice(0, 3).map(({ name }) => `hypercache forget ${name}`)
+  if (awaited.every(({ isEmpty }) => isEmpty))
+    return {
+      text: `${opening}: ${namesOf(awaited)} came back with an empty or damaged disk, and may have been the only holders of some writes.`,
+      advice: `Start them with their former disks. To go on without these, run: ${commands.join('; ')}`,
+    }
   return {
     text: `${opening}: the mesh waits for ${namesOf(awaited)}.`,
     advice: `Start the missing nodes, or mend the network. If a node will not return, run: ${commands.join('; ')}`,
@@ -179,6 +189,24 @@ function full({ nodes }: Mesh): Text | undefined {
   return {
     text: `${namesOf(those)} ${those.length === 1 ? 'is' : 'are'} full, so writes get -OOM.`,
     advice: 'Raise maxmemory, add nodes, or set a maxmemory-policy that evicts.',
+  }
+}
+
+function fullDisks({ nodes }: Mesh): Text | undefined {
+  const those = nodes.filter(({ figures }) => figures?.disk?.isFull)
+  if (those.length === 0) return undefined
+  return {
+    text: `The disk of ${namesOf(those)} is nearly full, so writes that need room get -OOM.`,
+    advice: 'Free some room or remove keys: the node notices that by itself.',
+  }
+}
+
+function slowDisks({ nodes }: Mesh): Text | undefined {
+  const those = nodes.filter(({ figures }) => figures?.disk?.isSlow)
+  if (those.length === 0) return undefined
+  return {
+    text: `The disk of ${namesOf(those)} takes more than a second for a sync, so writes may wait.`,
+    advice: 'Check the disk, and what else uses it.',
   }
 }
 

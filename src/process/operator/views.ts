@@ -38,6 +38,9 @@ export function statusText({
     OWNS: (node) => node.slotsOwned,
     KEYS: ({ figures }) => figures?.keys,
     MEMORY: ({ figures }) => figures && memoryText(figures),
+    ...(nodes.some(({ figures }) => figures?.disk) && {
+      DISK: ({ figures }: NodeOverview) => diskText(figures?.disk),
+    }),
     CLIENTS: ({ figures }) => figures?.clients,
     'OPS/S': ({ figures }) => figures?.opsPerSecond,
     'P99 MS': ({ figures }) => figures?.latency?.p99Ms.toFixed(2),
@@ -58,6 +61,12 @@ export function statusText({
 
 function memoryText({ maxBytes, usedBytes }: NodeFigures): string {
   return humanBytes(usedBytes) + (maxBytes === 0 ? '' : ` (${Math.round((100 * usedBytes) / maxBytes)}%)`)
+}
+
+function diskText(disk: NodeFigures['disk'] | undefined): string | undefined {
+  if (!disk) return undefined
+  if (disk.loadedPercent < 100) return `loading ${disk.loadedPercent}%`
+  return `${humanBytes(disk.usedBytes)} (${humanBytes(disk.freeBytes)} free)`
 }
 
 function workOf({ figures, name }: NodeOverview): string[] {

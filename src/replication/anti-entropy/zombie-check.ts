@@ -112,9 +112,10 @@ export class ZombieCheck {
   }
 
   /** Deletes the entry here, under its own version: the value cannot come back, and the removal is no news for other owners. */
-  #remove({ term, version }: PossibleZombie): void {
+  #remove({ database, key, term, version }: PossibleZombie): void {
     const { space } = this.#parts.exchange
     this.counters.removed++
+    space.journal?.onForgotten(database, key, 0, key.length)
     space.forcedVersion = version
     space.forcedTerm = term
     space.onUnreplicated?.(space.slotOfRef(this.#keyState.ref))

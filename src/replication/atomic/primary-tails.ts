@@ -48,6 +48,11 @@ export class PrimaryTails implements BatchMarker {
     commands.push(before, this.#parts.space.hlc.last)
   }
 
+  /** May `update` open or lengthen a tail? */
+  get hasUnread(): boolean {
+    return this.#commands.length > 0 || (this.#own.size > 0 && this.#parts.batches.open.some(isUnread))
+  }
+
   /** Adds the latest effects to the tails. Call it before any look at a tail. */
   update(): void {
     if (this.#commands.length === 0 && this.#own.size === 0) return
@@ -201,4 +206,8 @@ export class PrimaryTails implements BatchMarker {
       continued.add(tail)
     }
   }
+}
+
+function isUnread(batch: Batch | null): boolean {
+  return batch !== null && batch.readBytes !== batch.writer.length
 }

@@ -83,7 +83,7 @@ export class ScriptRollback implements Rollback {
   get areKeysHeld(): boolean {
     const questions = [...this.#questions.values()]
     return (
-      this.#parts.effects.isOn &&
+      this.#parts.roles.hasPeers &&
       questions.every(({ group, holders }) => holders.size >= Math.max(1, group.acksForQuorum))
     )
   }
@@ -102,10 +102,10 @@ export class ScriptRollback implements Rollback {
   }
 
   areOwnersUpToDate(after: number): boolean {
-    const { effects, isUpToDate } = this.#parts
+    const { isUpToDate, roles } = this.#parts
     const areEnough = ({ acksForQuorum, peerIds }: Group): boolean =>
       peerIds.filter(isUpToDate).length >= Math.max(acksForQuorum, peerIds.length - acksForQuorum + 1)
-    return effects.isOn && this.#writtenAfter(after).every(({ batch }) => areEnough(batch.group))
+    return roles.hasPeers && this.#writtenAfter(after).every(({ batch }) => areEnough(batch.group))
   }
 
   run(after: number): void {
@@ -193,9 +193,7 @@ export class ScriptRollback implements Rollback {
   /** Removes the key without a trace. Returns its slot. */
   #forget(database: number, bytes: Buffer, start: number, end: number): number {
     const { space } = this.#parts
-    const ref = space.peek(database, bytes, start, end)
-    if (ref === 0) space.tombstones?.drop(database, bytes, start, end)
-    else space.vanish(ref, 'moved')
+    space.forget(database, bytes, start, end)
     const slot = space.groups.slotOf(bytes, start, end)
     // Under its purge mark a missing key would count as removed (purge-marks.ts).
     space.tombstones?.purgeMarks.suspend(slot, space.nowMs)

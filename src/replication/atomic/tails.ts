@@ -39,6 +39,8 @@ export class Tails {
   /** By scope: the highest term under which a primary is known to have served. A claim alone does not count. */
   readonly servedTerms = new Uint32Array(SLOT_COUNT)
   isTogether: boolean
+  /** With a disk: the scopes whose tail or served term has changed since they were last stored. */
+  changedScopes: Set<number> | null = null
   readonly #space: Keyspace
   readonly #events: TailEvents
   readonly #keyState: KeyState
@@ -96,6 +98,7 @@ export class Tails {
   }
 
   #count(tail: Tail, count: number): void {
+    this.changedScopes?.add(tail.scope)
     this.keyCount += count - tail.counted
     tail.counted = count
   }
@@ -121,7 +124,7 @@ export class Tails {
   forgetMesh(): void {
     this.#forgetAll()
     this.#superseded.length = 0
-    this.servedTerms.fill(0)
+    this.#setAllServed(0)
   }
 
   /** Call `rollBack` after the writes that came with this news: they may build on the keys of the former tail. */
@@ -130,6 +133,7 @@ export class Tails {
     if (term > TERM_MAX) assertionFailed('A served term was checked before.', { scope, term })
     this.#events.onNewTerm(scope)
     this.servedTerms[scope] = term
+    this.changedScopes?.add(scope)
     this.late.forget(scope)
     const tail = this.byScope.get(scope)
     if (tail === undefined) return
@@ -147,9 +151,15 @@ export class Tails {
     this.rollBack()
     this.#forgetAll()
     const served = this.servedTerms.reduce((highest, each) => Math.max(highest, each))
-    this.servedTerms.fill(served)
+    this.#setAllServed(served)
     this.isTogether = isTogether
     return served
+  }
+
+  #setAllServed(term: number): void {
+    this.servedTerms.fill(term)
+    if (this.changedScopes !== null)
+      for (let scope = 0; scope < SLOT_COUNT; scope++) this.changedScopes.add(scope)
   }
 
   /** Nothing confirmed is lost: before the later primary served, it brought its own state of these keys to a quorum. */
@@ -169,8 +179,7 @@ export class Tails {
     const discarded = [...tail.keys.keys()].map(keyNameOf).filter(({ database, key }) => {
       keyState.look(database, key, 0, key.length)
       if (keyState.term > tail.term) return false
-      if (keyState.here === 'entry') this.#space.vanish(keyState.ref, 'moved')
-      else tombstones?.drop(database, key, 0, key.length)
+      this.#space.forget(database, key, 0, key.length)
       tombstones?.purgeMarks.suspend(groups.slotOf(key, 0, key.length), nowMs)
       return true
     })

@@ -39,6 +39,8 @@ export class Claims {
   #isJoint: boolean | undefined = undefined
   /** How often this owner has raised a term without a claim. */
   learntCount = 0
+  /** Of any slot. */
+  highestTerm = 0
 
   constructor(onInformed: OnInformed = () => {}) {
     this.#onInformed = onInformed
@@ -74,6 +76,7 @@ export class Claims {
     if (!this.haveOneTerm || !(term > this.#terms[0]! && term <= TERM_MAX))
       assertionFailed('A promise of all slots raises their common term.', { id, term })
     this.#terms.fill(term)
+    this.highestTerm = Math.max(this.highestTerm, term)
     this.#isJoint = undefined
     this.#holders.fill(this.#numberOfLast(id))
   }
@@ -82,8 +85,22 @@ export class Claims {
     const promised = this.#terms[slot]!
     if (!(term > promised)) assertionFailed('A new promise has a higher term.', { slot, id, term, promised })
     if (term > TERM_MAX) assertionFailed('A term fits into 31 bits.', { slot, id, term })
-    this.#terms[slot] = term
+    this.#raise(slot, term)
     this.#holders[slot] = this.#numberOfLast(id)
+    this.#isJoint = undefined
+  }
+
+  #raise(slot: number, term: number): void {
+    this.#terms[slot] = term
+    if (term > this.highestTerm) this.highestTerm = term
+  }
+
+  /** Before its restart this owner has promised no higher term. Whom it has promised it is not known. */
+  restore(term: number): void {
+    if (!this.isBlank) assertionFailed('Terms are restored before the first claim.')
+    if (term === 0) return
+    this.#terms.fill((this.highestTerm = term))
+    this.learntCount++
     this.#isJoint = undefined
   }
 
@@ -98,7 +115,7 @@ export class Claims {
    */
   learn(slot: number, term: number): boolean {
     if (term <= this.#terms[slot]! || !this.isPossible(slot, term)) return false
-    this.#terms[slot] = term
+    this.#raise(slot, term)
     this.#holders[slot] = NONE
     this.learntCount++
     this.#isJoint = undefined
@@ -150,7 +167,7 @@ export class Claims {
     if (term < promised || !this.isPossible(slot, term)) return false
     const holder = this.#numberOfLast(senderId)
     if (term === promised && holder === this.#holders[slot]) return true
-    this.#terms[slot] = term
+    this.#raise(slot, term)
     this.#holders[slot] = holder
     this.#isJoint = undefined
     return true
@@ -160,7 +177,7 @@ export class Claims {
   forgetMesh(): void {
     for (const bySlot of [this.#holders, this.#terms, this.#isInformed]) bySlot.fill(0)
     this.#lastId = ''
-    this.learntCount = 0
+    this.learntCount = this.highestTerm = 0
     this.#isJoint = undefined
   }
 

@@ -161,6 +161,17 @@ export class PastOwners {
     if (hasAnyLost) this.#intervals.unshift({ lists, dataLost: new Set(this.#dataLost), bit })
   }
 
+  /** Before all that this node has seen, any slot may have been with any of these nodes: they have disks (mesh/roll-call.ts). */
+  addEarliest(ids: readonly string[]): void {
+    const owners = new Uint16Array(SLOT_COUNT * ids.length)
+    for (let at = 0; at < owners.length; at++) owners[at] = at % ids.length
+    const lists = new OwnerLists({ members: ids, copies: ids.length, owners })
+    const bit = this.#freeBit()
+    this.#known = null
+    this.#intervals.push({ lists, dataLost: new Set(this.#dataLost), bit })
+    for (let slot = 0; slot < SLOT_COUNT; slot++) this.#open[slot]! |= bit
+  }
+
   forgetMesh(): void {
     this.#intervals = []
     this.#known = null

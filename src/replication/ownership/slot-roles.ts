@@ -87,6 +87,11 @@ export class SlotRoles {
     this.#presenceMs = presenceMs
   }
 
+  /** Does another node own some slot together with this one? */
+  get hasPeers(): boolean {
+    return this.groups.some(({ peerIds }) => peerIds.length > 0)
+  }
+
   /** A new placement, or other nodes may be primary now. */
   update(table: OwnersTable, nowMs: number): void {
     this.counters.updates++

@@ -77,6 +77,8 @@ export class MigratingSlots {
     dropped: 0,
     keysDropped: 0,
   }
+  /** A node that has loaded its disk and waits to be admitted will own most of these slots again. */
+  isJoining: () => boolean = () => false
   readonly #parts: OwnerParts
   readonly #wasComplete = new Uint8Array(SLOT_COUNT)
   readonly #neededPastOwners = new Uint8Array(SLOT_COUNT)
@@ -238,6 +240,7 @@ export class MigratingSlots {
   }
 
   #pump(): void {
+    if (this.isJoining()) return
     const pending = this.#pending
     const { pushesBesideClientsMax, pushesMax, queriesLeavingMax, queriesMax } = this.limits
     const atOnce =
@@ -380,12 +383,10 @@ export class MigratingSlots {
     const count = space.index.countOf(slot)
     refs.length = 0
     space.tombstones?.purgeMarks.clear(slot)
-    if (count <= DROP_WHOLE_KEYS_MAX) space.clearSlot(slot, -1, 'moved')
+    if (count <= DROP_WHOLE_KEYS_MAX) space.dropSlot(slot)
     else space.index.walk(slot, 0, DROP_STEP_KEYS, refs)
-    for (const ref of refs) space.vanish(ref, 'moved')
+    for (const ref of refs) space.forgetEntry(ref)
     this.counters.keysDropped += refs.length > 0 ? refs.length : count
-    if (refs.length > 0) return true
-    space.tombstones?.dropSlot(slot)
-    return false
+    return refs.length > 0
   }
 }

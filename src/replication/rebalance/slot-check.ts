@@ -49,7 +49,7 @@ export class SlotCheck {
     while (list.next()) {
       keyState.look(list.database, bytes, list.start, list.end)
       const { here, ref, term, version } = keyState
-      if (here === 'entry' && version === list.version && term === list.term) space.vanish(ref, 'moved')
+      if (here === 'entry' && version === list.version && term === list.term) space.forgetEntry(ref)
     }
     return !list.isBroken
   }

@@ -25,6 +25,8 @@ export class Batch {
   onCommitted: (() => void) | null = null
   /** For tracing: called when no peer is outstanding any more. */
   onAllReplies: ((acks: number) => void) | null = null
+  /** The copy of the primary counts as one of the quorum only when its own disk has the batch. */
+  isLogged = true
   #acks = 0
   #nays = 0
   #quorumBarriers: Barrier[] = []
@@ -39,7 +41,7 @@ export class Batch {
 
   /** No peer is outstanding: each has confirmed, refused or missed the batch. */
   get hasAllReplies(): boolean {
-    return this.#acks + this.#nays >= this.group.peerIds.length
+    return this.#acks + this.#nays >= this.group.peerIds.length && this.isLogged
   }
 
   /** A peer has refused or missed the batch. */
@@ -54,7 +56,7 @@ export class Batch {
 
   /** No quorum has confirmed this batch, and one still can. */
   get isInQuestion(): boolean {
-    return this.#acks < this.group.acksForQuorum && this.mayBeConfirmed
+    return (this.#acks < this.group.acksForQuorum || !this.isLogged) && this.mayBeConfirmed
   }
 
   /** Does a reply wait for confirmations? */
@@ -72,7 +74,8 @@ export class Batch {
 
   /** The barrier's turn wrote into this batch. A turn writes many times, and counts once. */
   join(barrier: Barrier): void {
-    if (this.#acks >= (barrier.wantsAll ? this.group.peerIds.length : this.group.acksForQuorum)) return
+    const needed = barrier.wantsAll ? this.group.peerIds.length : this.group.acksForQuorum
+    if (this.#acks >= needed && this.isLogged) return
     const barriers = barrier.wantsAll ? this.#allBarriers : this.#quorumBarriers
     if (barriers.length > 0 && barriers[barriers.length - 1] === barrier) return
     barrier.expectOneMore()
@@ -82,7 +85,13 @@ export class Batch {
   }
 
   onAck(): void {
-    if (++this.#acks === this.group.acksForQuorum) this.onCommitted?.()
+    if (++this.#acks === this.group.acksForQuorum && this.isLogged) this.onCommitted?.()
+    this.#judge()
+  }
+
+  onLogged(): void {
+    this.isLogged = true
+    if (this.#acks >= this.group.acksForQuorum) this.onCommitted?.()
     this.#judge()
   }
 
@@ -109,9 +118,9 @@ export class Batch {
     const peers = this.group.peerIds.length
     if (this.#acks + this.#nays > peers) assertionFailed('Each peer counts once for a batch.', { peers })
     if (this.onAllReplies !== null && this.hasAllReplies) this.onAllReplies(this.#acks)
-    if (this.#acks >= this.group.acksForQuorum) this.#confirm('quorum')
+    if (this.#acks >= this.group.acksForQuorum && this.isLogged) this.#confirm('quorum')
     else if (!this.mayBeConfirmed) this.#markUnconfirmed('quorum')
-    if (this.#acks >= peers) this.#confirm('all')
+    if (this.#acks >= peers && this.isLogged) this.#confirm('all')
     else if (this.#nays > 0) this.#markUnconfirmed('all')
   }
 

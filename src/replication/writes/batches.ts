@@ -65,6 +65,17 @@ export interface LeaseHolders {
   revoke(peerId: string): void
 }
 
+/** The log of a node with a disk (disk/write-ahead-log.ts). */
+export interface BatchLog {
+  /** The record that holds all changes so far, and the last one that counts as stored. */
+  readonly ticket: number
+  readonly confirmed: number
+  /** The open batches are about to leave. */
+  copyEffects(): void
+  onChanged(): void
+  whenConfirmed(run: () => void): void
+}
+
 /** What the batches send and report. */
 export interface BatchPorts extends Pick<Clock, 'monotonicMs'> {
   marker?(): BatchMarker
@@ -109,6 +120,8 @@ export class Batches {
   lastSlot = 0
   /** Null while no replica holds a lease. */
   holders: LeaseHolders | null = null
+  /** Null without a disk. */
+  log: BatchLog | null = null
   readonly #ports: BatchPorts
   readonly #lanes = new Map<string, Lane>()
   readonly #waiting: Batch[] = []
@@ -228,8 +241,9 @@ export class Batches {
     return this.#touched.length > 0
   }
 
-  /** The last touched batch, if this peer's copy of all touched batches and this node's own are a quorum; else 0. */
+  /** The last touched batch, if this peer's copy of all touched batches and this node's own are a quorum; else 0. Not so with a disk. */
   lastSharedWith(peerId: string): number {
+    if (this.log !== null) return 0
     let last = 0
     for (const { group, isMissed, number } of this.#touched) {
       if (isMissed || group.acksForQuorum > 1 || !group.peerIds.includes(peerId)) return 0
@@ -276,6 +290,7 @@ export class Batches {
 
   #sendOpen(): void {
     this.#ports.marker?.().update()
+    this.log?.copyEffects()
     empty(this.#touched)
     const nowMs = this.#ports.monotonicMs()
     for (const group of this.#openGroups) {
@@ -378,6 +393,7 @@ export class Batches {
     const writer = this.#spares.take()
     if (writer.length !== 0) assertionFailed('A batch begins without effects.', { bytes: writer.length })
     const batch = new Batch(++this.#last, writer, this.#groups[group]!)
+    batch.isLogged = this.log === null
     this.#open[group] = batch
     this.#openGroups.push(group)
     if (this.#openGroups.length === 1) this.#ports.wake()
@@ -423,11 +439,24 @@ export class Batches {
       }
     }
     if (batch.hasAllReplies) return this.#recycle(batch)
+    if (this.log !== null) this.#awaitLog(this.log, batch)
     this.#waiting.push(batch)
     // Mostly the batch before is confirmed by now. Kept here, it would outlive collections of young objects.
     while (this.#unconfirmed.at(-1)?.isInQuestion === false) this.#unconfirmed.pop()
     this.#unconfirmed.push(batch)
     if (this.#unconfirmed.length % CONFIRMED_KEPT === 0) this.#dropConfirmed()
+  }
+
+  #awaitLog(log: BatchLog, batch: Batch): void {
+    const isLogged = log.ticket <= log.confirmed
+    if (isLogged && batch.group.acksForQuorum > 0) return batch.onLogged()
+    // No barrier may open within this call, while other batches of the round have not left.
+    if (isLogged) log.onChanged()
+    log.whenConfirmed(() => {
+      batch.onLogged()
+      this.#dropFinished()
+      this.#ports.wake()
+    })
   }
 
   /**

@@ -19,9 +19,9 @@ import type { OwnerContext } from '../ownership/context.ts'
 import { ELSEWHERE } from '../ownership/slot-roles.ts'
 import { READ_AUTHORITATIVE, READ_ENTRIES, writeKeyName } from '../peer-port.ts'
 import { decodeAcknowledgement, encodeExceptions } from './acknowledgement-codec.ts'
-import { Batches, type BatchMarker, type EffectFrame } from './batches.ts'
+import { Batches, type BatchLog, type BatchMarker, type EffectFrame } from './batches.ts'
 import type { Hints } from './hinted-handoff.ts'
-import type { Refusal } from './received-batches.ts'
+import type { Acknowledgement, Refusal } from './received-batches.ts'
 import { type EffectBatch, Replica } from './replica.ts'
 import type { TailHooks } from './tail-hooks.ts'
 import type { UnconfirmedWrites } from './unconfirmed-writes.ts'
@@ -81,6 +81,8 @@ export class EffectFrames {
   /** Peers with delayed output: acknowledgements not yet written, and (`#unsent`) effects queued on their links. */
   readonly #owedLater: string[] = []
   readonly #unsent: string[] = []
+  /** By sender: the latest acknowledgement that waits for the disk. */
+  readonly #deferred = new Map<string, { readonly ticket: number }>()
   #hasTimer = false
   /** Of the batch that is being applied. */
   #sender = ''
@@ -265,6 +267,26 @@ export class EffectFrames {
   acknowledge(sender: string): void {
     removeFrom(this.#owedLater, sender)
     const acknowledgement = this.replica.acknowledgementFor(sender)
+    const { log } = this.batches
+    if (log === null || log.ticket <= log.confirmed) this.#sendAcknowledgement(sender, acknowledgement)
+    else this.#defer(log, sender, acknowledgement)
+  }
+
+  /** One acknowledgement for each sync is enough. It is void on another link, where the numbers may be those of another process. */
+  #defer(log: BatchLog, sender: string, acknowledgement: Acknowledgement): void {
+    const { pool } = this.#parts
+    const deferred = { acknowledgement, ticket: log.ticket, link: pool.to(sender) }
+    const last = this.#deferred.get(sender)
+    if (last?.ticket === deferred.ticket) return void Object.assign(last, deferred)
+    this.#deferred.set(sender, deferred)
+    log.whenConfirmed(() => {
+      if (this.#deferred.get(sender) === deferred) this.#deferred.delete(sender)
+      if (deferred.link !== undefined && pool.to(sender) === deferred.link)
+        this.#sendAcknowledgement(sender, deferred.acknowledgement)
+    })
+  }
+
+  #sendAcknowledgement(sender: string, acknowledgement: Acknowledgement): void {
     encodeExceptions(acknowledgement, this.#exceptions)
     const { bytes, length } = this.#exceptions
     this.#parts.pool.send(sender, verbs.acknowledge, [acknowledgement.upTo], bytes, 0, length)

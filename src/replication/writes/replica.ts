@@ -229,35 +229,14 @@ export class Replica {
   onFlush(database: number, version: number, nowMs: number): boolean {
     const space = this.#space
     if (this.isSkewed(version, nowMs)) return false
-    const coversAll = space.hlc.last <= version
-    space.hlc.observe(version)
     space.nowMs = nowMs
-    space.forcedVersion = version
-    if (coversAll) space.clear(database)
-    else this.#clearUpTo(database, version)
-    space.forcedVersion = 0
-    space.forcedTerm = 0
+    space.flush(database, version)
     return true
   }
 
   /** A member was removed, or a link to it ended for good. */
   forget(sender: string): void {
     this.#bySender.delete(sender)
-  }
-
-  #clearUpTo(database: number, version: number): void {
-    const { entries, index, tombstones } = this.#space
-    tombstones?.onFlush(database, version)
-    this.#space.onUnreplicated?.()
-    const doomed: number[] = []
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      doomed.length = 0
-      index.each(slot, (_hash, ref) => {
-        const isThere = database === -1 || entries.databaseOf(ref) === database
-        if (isThere && entries.versionOf(ref) <= version) doomed.push(ref)
-      })
-      for (const ref of doomed) this.#space.remove(ref)
-    }
   }
 
   #receivedFrom(batch: EffectBatch): ReceivedBatches {

@@ -21,6 +21,7 @@ import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import { Barrier } from '../../replication/writes/reply-barrier.ts'
 import type { Level } from '../../session/consistency-level.ts'
 import type { NodeState } from '../../session/node-state.ts'
+import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import { refuse, type Session } from '../../session/session.ts'
 import { ALL_DATABASES, DATABASE_COUNT } from '../../store/entry.ts'
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
@@ -29,7 +30,6 @@ import { verbs } from '../../transport/verbs.ts'
 import { newItem } from '../forwarding/forward-frame.ts'
 import { errorReply } from '../forwarding/merge-replies.ts'
 import { FLUSH_LATE, NOT_PRIMARY, TOO_FEW_OWNERS } from '../forwarding/refusals.ts'
-import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import type { RoutingParts } from '../forwarding/routing-parts.ts'
 import { refuseOrSignal } from '../forwarding/signals.ts'
 import { describe } from '../forwarding/turn-barriers.ts'
@@ -199,11 +199,12 @@ export class FlushAndSwap {
   }
 
   #end(session: Session, reached: ReadonlySet<string>): void {
-    const { leases, roles } = this.#parts
+    const { leases, node, roles } = this.#parts
+    const reply = (): void =>
+      this.#reply(session, isEnough(roles.table, reached, session.writeLevel) ? undefined : OPEN)
     // The holder of a lease may be among the nodes that were not reached.
-    leases.whenStable(() =>
-      this.#reply(session, isEnough(roles.table, reached, session.writeLevel) ? undefined : OPEN),
-    )
+    if (node.disk === null) leases.whenStable(reply)
+    else node.disk.whenSynced(() => leases.whenStable(reply))
   }
 
   #reply(session: Session, error: string | undefined): void {
@@ -389,6 +390,12 @@ class DatabaseOrder {
     }
     this.#onChanged()
     return true
+  }
+
+  /** The keyspace has its order from the disk. An order without a version is one that this node has made alone. */
+  restore(version: number): void {
+    this.version = version
+    if (version > 0) this.#known.set(this.#node.space.databaseMap)
   }
 
   forgetMesh(): void {

@@ -5,11 +5,11 @@
 import type { Args } from '../../../resp/index.ts'
 import { WRITE } from '../../commands/command.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
+import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
 import { OK, sumOf, tooLong } from '../forwarding/merge-replies.ts'
-import { ReplyPlaceholder } from '../forwarding/reply-placeholder.ts'
 import { SplitRequest } from '../forwarding/split-request.ts'
 import type { Caller, SubRequestParts } from '../forwarding/sub-request-sender.ts'
 

@@ -11,7 +11,7 @@
  *   TAKE    the key takes the value of another key with the same owners, or a copy of it (Origin)
  *   EDIT    changes of a stream (key, edits as stream-edits.ts writes them)
  *
- * While the log is off (no replicas, no subscribers) every call returns at once. With a route, each effect goes to the
+ * While the log is off (no replicas, no disk) every call returns at once. With a route, each effect goes to the
  * writer of its key's slot.
  */
 import { type Args, copyBytes } from '../../../resp/index.ts'
@@ -145,6 +145,7 @@ export class EffectLog {
     this.out.u8(database)
     this.out.u8(stays ? 1 : 0)
     this.out.endSized(mark)
+    this.#space.journal?.onTaken(ref)
   }
 
   /** Records the edits of a stream. Call after `changed`. */

@@ -2,9 +2,10 @@
  * Reply placeholder [Machine]: reserves the place of a client's reply while the reply is being gathered. `hold` stops the
  * client's next requests until then, where they must not overtake this one.
  */
-import { assertionFailed } from '../../assertion.ts'
-import type { Session } from '../../session/session.ts'
-import { NOTHING } from './merge-replies.ts'
+import { assertionFailed } from '../assertion.ts'
+import type { Session } from './session.ts'
+
+const NOTHING = Buffer.alloc(0)
 
 export class ReplyPlaceholder {
   readonly #session: Session

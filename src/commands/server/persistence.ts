@@ -1,0 +1,195 @@
+/**
+ * Persistence [Table]: the commands about the disk, and the lines of INFO persistence. There is one kind of snapshot, so SAVE,
+ * BGSAVE and BGREWRITEAOF all take that one, at the node of the client.
+ */
+import type { NodeDisk } from '../../session/disk.ts'
+import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
+import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
+import type { Call } from '../call.ts'
+import {
+  ADMIN,
+  type Command,
+  FAST,
+  LOADING,
+  NO_ASYNC_LOADING,
+  NO_MULTI,
+  NOSCRIPT,
+  STALE,
+} from '../command.ts'
+
+const NO_DISK =
+  'ERR this node has no disk: start it with --dir PATH --appendonly yes, or use hypercache export'
+const IS_SAVING = 'ERR Background save already in progress'
+const NO_ROOM = '-ERR there is no room on the disk for a snapshot: free some, or remove keys\r\n'
+
+function withDisk(serve: (call: Call, disk: NodeDisk) => void): (call: Call) => void {
+  return (call) => (call.node.disk === null ? call.reply.error(NO_DISK) : serve(call, call.node.disk))
+}
+
+/** Only this client waits. */
+function save({ reply, session }: Call, disk: NodeDisk): void {
+  if (!disk.save((isSaved) => place.fill(Buffer.from(isSaved ? '+OK\r\n' : NO_ROOM))))
+    return reply.error(IS_SAVING)
+  const place = new ReplyPlaceholder(session)
+  place.hold()
+}
+
+function saveInBackground({ args, reply }: Call, disk: NodeDisk): void {
+  if (args.count > 2 || (args.count === 2 && !args.is(1, 'SCHEDULE'))) reply.error(SYNTAX_ERROR)
+  else if (disk.save()) reply.status('Background saving started')
+  else reply.error(IS_SAVING)
+}
+
+function rewrite({ reply }: Call, disk: NodeDisk): void {
+  if (disk.save()) reply.status('Background append only file rewriting started')
+  else reply.error('ERR Background append only file rewriting already in progress')
+}
+
+function lastSave({ node, reply }: Call): void {
+  reply.integer(Math.floor((node.disk?.figures.savedMs ?? node.startedMs) / 1000))
+}
+
+/** In a mesh, "local" means the primaries, whichever node the client is connected to. */
+function waitForSync(call: Call): void {
+  const { node, reply, session } = call
+  const { disk, replicas } = node
+  const [local, wanted, timeoutMs] = [call.integer(1), call.integer(2), call.integer(3)]
+  if (Number.isNaN(local)) reply.error(NOT_AN_INTEGER)
+  else if (local < 0 || local > 1) reply.error('ERR value is out of range, value must between 0 and 1')
+  else if (!(wanted >= 0)) reply.error('ERR value is out of range, must be positive')
+  else if (Number.isNaN(timeoutMs)) reply.error('ERR timeout is not an integer or out of range')
+  else if (timeoutMs < 0) reply.error('ERR timeout is negative')
+  else if (local === 1 && disk === null && node.config.number('virtual-nodes') > 0)
+    reply.error('ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.')
+  else if (!call.mayBlock || session.isProxied || (disk === null && replicas === null)) {
+    let isSynced = false
+    disk?.whenSynced(() => (isSynced = true))
+    reply.array(2)
+    reply.integer(Number(isSynced))
+    reply.integer(isSynced && node.config.text('appendfsync') === 'always' ? (replicas?.countNow() ?? 0) : 0)
+  } else if (replicas !== null) replicas.wait(session, wanted > 0 ? wanted + 1 : local, timeoutMs, true)
+  else {
+    const place = new ReplyPlaceholder(session)
+    place.hold()
+    disk!.whenSynced(() => place.fill(Buffer.from('*2\r\n:1\r\n:0\r\n')))
+  }
+}
+
+export function persistenceLines({ node, nowMs, space }: Call): string[] {
+  const disk = node.disk?.figures
+  const { loading, saving } = disk ?? {}
+  const keys = space.keyCount.reduce((sum, count) => sum + count)
+  const seconds = (sinceMs: number): number => Math.floor((nowMs - sinceMs) / 1000)
+  const status = disk?.failuresInARow ? 'err' : 'ok'
+  const [last, current] = [Math.round(disk?.lastSaveSeconds ?? -1), saving ? seconds(saving.sinceMs) : -1]
+  const share = loading ? loading.bytes / Math.max(1, loading.totalBytes) : 0
+  const figures = {
+    loading: Number(!!loading),
+    async_loading: 0,
+    current_cow_peak: 0,
+    current_cow_size: 0,
+    current_cow_size_age: 0,
+    current_fork_perc: (saving ? Math.min(100, (100 * saving.keys) / Math.max(1, keys)) : 0).toFixed(2),
+    current_save_keys_processed: saving?.keys ?? 0,
+    current_save_keys_total: saving ? keys : 0,
+    rdb_changes_since_last_save: disk?.changesSinceSave ?? space.changes,
+    rdb_bgsave_in_progress: Number(!!saving),
+    rdb_last_save_time: Math.floor((disk?.savedMs ?? node.startedMs) / 1000),
+    rdb_last_bgsave_status: status,
+    rdb_last_bgsave_time_sec: last,
+    rdb_current_bgsave_time_sec: current,
+    rdb_saves: disk?.saves ?? 0,
+    rdb_last_cow_size: 0,
+    rdb_last_load_keys_expired: 0,
+    rdb_last_load_keys_loaded: disk?.loadedKeys ?? 0,
+    aof_enabled: Number(!!disk),
+    aof_rewrite_in_progress: Number(!!saving),
+    aof_rewrite_scheduled: 0,
+    aof_last_rewrite_time_sec: last,
+    aof_current_rewrite_time_sec: current,
+    aof_last_bgrewrite_status: status,
+    aof_rewrites: disk?.saves ?? 0,
+    aof_rewrites_consecutive_failures: disk?.failuresInARow ?? 0,
+    aof_last_write_status: disk?.isStuck ? 'err' : 'ok',
+    aof_last_cow_size: 0,
+    module_fork_in_progress: 0,
+    module_fork_last_cow_size: 0,
+    ...(disk && {
+      aof_current_size: disk.snapshotBytes + disk.logBytes,
+      aof_base_size: disk.snapshotBytes,
+      aof_pending_rewrite: 0,
+      aof_buffer_length: disk.backlogBytes,
+      aof_pending_bio_fsync: Number(disk.isSyncPending),
+      aof_delayed_fsync: disk.delays,
+      disk_free_bytes: disk.freeBytes,
+      disk_full: Number(disk.isFull),
+    }),
+    ...(loading && {
+      loading_start_time: Math.floor(loading.sinceMs / 1000),
+      loading_total_bytes: loading.totalBytes,
+      loading_loaded_bytes: loading.bytes,
+      loading_loaded_perc: (100 * share).toFixed(2),
+      loading_eta_seconds: share === 0 ? 1 : Math.ceil(((nowMs - loading.sinceMs) / 1000) * (1 / share - 1)),
+    }),
+  }
+  return Object.entries(figures).map(([name, value]) => `${name}:${value}`)
+}
+
+const SAVING = {
+  flags: ADMIN | NOSCRIPT | NO_ASYNC_LOADING,
+  group: 'server',
+  since: '1.0.0',
+  syntax: '',
+} as const
+
+export const persistenceCommands: readonly Command[] = [
+  {
+    ...SAVING,
+    name: 'save',
+    arity: 1,
+    flags: SAVING.flags | NO_MULTI,
+    serve: withDisk(save),
+    complexity: 'O(N) for N keys; other clients do not wait',
+    summary: 'Takes a snapshot at this node, and replies when it is on the disk',
+  },
+  {
+    ...SAVING,
+    name: 'bgsave',
+    arity: -1,
+    serve: withDisk(saveInBackground),
+    complexity: 'O(1)',
+    syntax: '[SCHEDULE]',
+    summary: 'Begins a snapshot at this node',
+  },
+  {
+    ...SAVING,
+    name: 'bgrewriteaof',
+    arity: 1,
+    serve: withDisk(rewrite),
+    complexity: 'O(1)',
+    summary: 'Begins a snapshot at this node, which shortens its log',
+  },
+  {
+    ...SAVING,
+    name: 'lastsave',
+    arity: 1,
+    flags: LOADING | STALE | FAST,
+    categories: ['admin', 'dangerous'],
+    serve: lastSave,
+    complexity: 'O(1)',
+    summary: 'Returns the time of the last snapshot of this node',
+  },
+  {
+    name: 'waitaof',
+    arity: 4,
+    flags: NOSCRIPT,
+    group: 'generic',
+    categories: ['connection'],
+    serve: waitForSync,
+    travels: true,
+    since: '7.2.0',
+    complexity: 'O(1)',
+    summary: 'Waits until the primary and so many replicas have synced the earlier writes',
+    syntax: 'numlocal numreplicas timeout',
+  },
+]

@@ -1,0 +1,59 @@
+/**
+ * Disk rows [Table]: whether a node keeps its data in files, where, and when a write counts as stored. The names are those of Redis.
+ */
+import { type Directive, INT_MAX, INT64_MAX } from './directive.ts'
+
+export const diskRows = [
+  {
+    name: 'appendonly',
+    type: 'bool',
+    default: 'no',
+    isMutable: false,
+    restartHint: 'it is set at the start: restart one node after the other with the new value',
+    isMeshWide: true,
+    doc: 'Keep a log and a snapshot on the disk, so that confirmed writes survive the loss of all nodes. no: no file is written.',
+  },
+  {
+    name: 'dir',
+    type: 'text',
+    default: '.',
+    isMutable: false,
+    doc: 'With appendonly yes: the directory for the files of this node. It is made if it is missing. Each node needs one of its own.',
+  },
+  {
+    name: 'appenddirname',
+    type: 'text',
+    default: 'appendonlydir',
+    pattern: /^(?!\.\.?$)[^/\\]+$/,
+    patternText: 'argument must be a name, not a path',
+    isMutable: false,
+    doc: 'The name of the folder within dir that holds these files.',
+  },
+  {
+    name: 'appendfsync',
+    type: 'enum',
+    values: ['everysec', 'always', 'no'],
+    default: 'always',
+    isMutable: true,
+    doc: 'always: a write is confirmed when a quorum has synced it. everysec: when a quorum has written it, so the last second may be lost if all machines lose power. no acts as everysec.',
+  },
+  {
+    name: 'auto-aof-rewrite-percentage',
+    type: 'int',
+    default: '100',
+    min: 0,
+    max: INT_MAX,
+    unit: 'percent',
+    isMutable: true,
+    doc: 'A snapshot is taken when the log has grown to this share of the last snapshot. 0: only on request, and when the disk is nearly full.',
+  },
+  {
+    name: 'auto-aof-rewrite-min-size',
+    type: 'bytes',
+    default: '67108864',
+    min: 0,
+    max: INT64_MAX,
+    isMutable: true,
+    doc: 'A shorter log causes no snapshot.',
+  },
+] as const satisfies readonly Directive[]

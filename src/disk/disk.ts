@@ -1,0 +1,476 @@
+/**
+ * Disk [Machine]: the files of a node with `appendonly yes`. It checks and loads them at the start, and then keeps the log short
+ * and watches the free room. docs/inside/disk.md has the whole design.
+ *
+ *   read the manifest -> check all records -> cut a torn end, or put damaged files aside -> apply the records -> sync -> serve
+ *
+ * Checking comes first, so that a node never holds half of a damaged disk.
+ */
+import type { Replay } from '../commands/replay.ts'
+import type { Clock } from '../scheduling/clock.ts'
+import { dropFirst } from '../scheduling/spares.ts'
+import type { Catalog } from '../scripting/catalog.ts'
+import type { DiskFigures, NodeDisk } from '../session/disk.ts'
+import type { NodeState } from '../session/node-state.ts'
+import type { Session, SessionConnection } from '../session/session.ts'
+import { ByteReader } from '../store/byte-writer.ts'
+import type { EffectLog } from '../store/effects/effect-log.ts'
+import { DiskFailure, type Folder } from './folder.ts'
+import {
+  DAMAGED,
+  type DiskOwner,
+  filesOf,
+  isDataFile,
+  logName,
+  type Manifest,
+  ManifestCopies,
+} from './manifest.ts'
+import { applyOperations, type Section } from './operations.ts'
+import { HEADER_BYTES, type RecordReader, RecordWriter } from './records.ts'
+import { cutLog, type Findings, scan } from './scan.ts'
+import { catalogSection, databasesSection } from './sections.ts'
+import { Snapshot } from './snapshot.ts'
+import { WriteAheadLog } from './write-ahead-log.ts'
+
+export interface DiskPorts extends Clock {
+  readonly folder: Folder
+  /** Calls `run` when this round of the event loop has ended. */
+  soon(run: () => void): void
+}
+
+export interface StoredNode {
+  readonly state: NodeState
+  readonly effects: EffectLog
+  readonly replay: Replay
+}
+
+/** A file that only takes room. It is removed when the disk is full, so that the last records and further removals fit. */
+const RESERVE = 'reserve'
+/** Of changes that are only in memory: those of a long script, or those that the disk does not take. */
+export const BACKLOG_BYTES_MAX = 2 ** 30
+const TICK_MS = 500
+const NOTHING = Buffer.alloc(0)
+
+export class Disk implements NodeDisk {
+  readonly limits = {
+    stepBytes: 2 ** 16,
+    syncBytes: 2 ** 22,
+    /** Checked or loaded between two rounds of the event loop. */
+    loadBytes: 2 ** 20,
+    /** Zeros behind the end of the log (records.ts). */
+    zeroBytes: 2 ** 18,
+    reserveBytes: 2 ** 20,
+    /** Writes that need room are refused unless this much is free beside the next snapshot. */
+    marginBytes: 2 ** 26,
+    backlogBytesMax: BACKLOG_BYTES_MAX,
+    /** After this time without progress, a node with peers ends, so that they take over. */
+    stalledMsMax: 30_000,
+    /** The pause after a snapshot that has failed. */
+    retryMs: 10_000,
+  }
+  readonly log: WriteAheadLog
+  readonly manifest: ManifestCopies
+  /** Complete before `load`. */
+  readonly sections: Section[] = []
+  isLoading = true
+  isFull = false
+  isPeerFull = false
+  /** Do other nodes have copies of the keys? */
+  hasPeers: () => boolean = () => false
+  onFullChanged: () => void = () => {}
+  readonly #node: StoredNode
+  readonly #ports: DiskPorts
+  readonly #progress = { sinceMs: 0, bytes: 0, totalBytes: 0 }
+  readonly #saves = { count: 0, failuresInARow: 0, lastSeconds: -1, retryMs: 0, changes: 0, sinceMs: 0 }
+  #snapshot: Snapshot | undefined
+  #loadedKeys = 0
+  #freeBytes = 0
+  /** The bytes of the logs, less those that this process has written. */
+  #logBaseBytes = 0
+  #hasReserve = false
+  /** The replies that `holdReply` holds, and the ticket of the last ones. */
+  readonly #held = { connections: [] as SessionConnection[], places: [] as number[], tickets: [] as number[] }
+
+  constructor(node: StoredNode, ports: DiskPorts) {
+    const { config, pause, scripting, space, users } = node.state
+    this.#node = node
+    this.#ports = ports
+    this.manifest = new ManifestCopies(ports.folder)
+    const makeRoom = (): boolean => this.#dropReserve()
+    const { limits, sections } = this
+    this.log = new WriteAheadLog({ ...ports, space, pause, sections, limits, makeRoom })
+    this.sections.push(databasesSection(space))
+    this.addCatalog('scripts', scripting.cache.catalog)
+    this.addCatalog('libraries', scripting.libraries.catalog)
+    this.addCatalog('users', users.catalog, () => users.refresh())
+    const follow = (): void => {
+      this.log.syncsAlways = config.text('appendfsync') === 'always'
+      if (!this.isLoading) this.log.requestSync()
+    }
+    follow()
+    config.onChange('appendfsync', follow)
+    this.#progress.sinceMs = ports.wallMs()
+    node.state.disk = this
+  }
+
+  addCatalog(name: Section['name'], catalog: Catalog, onMerged: () => void = () => {}): void {
+    this.sections.push(catalogSection(name, catalog, onMerged))
+    catalog.onChanged = () => this.isLoading || this.log.onChanged()
+  }
+
+  // The start
+
+  /** `done` follows when the node has what its files hold. Throws a `DiskFailure`, now or in a later step, if it must not start. */
+  load(owner: DiskOwner, done: () => void): void {
+    const { folder } = this.#ports
+    const stored = this.manifest.current
+    this.#hasReserve = this.#sizeOf(RESERVE) === this.limits.reserveBytes
+    this.#ports.after(TICK_MS, this.#tickWhileLoading)
+    if (stored === undefined) return this.#format(owner, done)
+    const refusal = refusalOf(stored, owner)
+    if (refusal !== undefined) throw new DiskFailure(`the files in ${folder.path} ${refusal}`)
+    this.#progress.totalBytes = 2 * filesOf(stored).reduce((sum, name) => sum + this.#sizeOf(name), 0)
+    const apply = (): void => this.#scan(this.#apply, ({ lastRecord }) => this.#open(owner, lastRecord, done))
+    this.#scan(undefined, ({ cut, damage }) => {
+      if (damage !== undefined) return this.#putAside(damage, owner, done)
+      if (cut === undefined) return apply()
+      const { isTorn, ...where } = cut
+      if (isTorn)
+        this.#node.state.log.notice('the torn end of the log is cut off: it holds no synced write', where)
+      cutLog(folder, stored, cut, apply)
+    })
+  }
+
+  #sizeOf(name: string): number {
+    const file = this.#ports.folder.open(name)
+    const size = file?.size ?? 0
+    file?.close()
+    return size
+  }
+
+  #scan(visit: ((record: RecordReader) => void) | undefined, done: (findings: Findings) => void): void {
+    const records = scan(this.#ports.folder, this.manifest.current!)
+    const progress = this.#progress
+    const step = (): void => {
+      for (const until = progress.bytes + this.limits.loadBytes; progress.bytes < until; ) {
+        const next = records.next()
+        if (next.done) return done(next.value)
+        progress.bytes += HEADER_BYTES + next.value.end - next.value.start
+        visit?.(next.value)
+      }
+      this.#ports.soon(step)
+    }
+    this.#ports.soon(step)
+  }
+
+  readonly #apply = ({ bytes, end, number, start }: RecordReader): void => {
+    const { replay, state } = this.#node
+    const parts = { space: state.space, replay, sections: this.sections }
+    // The log may go on to change a key whose time has passed by now.
+    state.space.isExpirySuspended = true
+    if (applyOperations(parts, new ByteReader(bytes, start, end), this.#ports.wallMs())) return
+    throw new DiskFailure(
+      `record ${number} in ${this.#ports.folder.path} has the right checksum, but cannot be applied: report this, and keep the files`,
+    )
+  }
+
+  /** Without a manifest nothing says whether other nodes have copies. */
+  #format(owner: DiskOwner, done: () => void): void {
+    const { folder } = this.#ports
+    const names = folder.names()
+    if (names.some((name) => isDataFile(name) && this.#sizeOf(name) > 0))
+      throw new DiskFailure(
+        `both copies of the manifest in ${folder.path} are missing or damaged: if other nodes have the keys, move the folder away and start again`,
+      )
+    if (names.some((name) => /\.aof(?:\.manifest)?$/.test(name)))
+      throw new DiskFailure(
+        `${folder.path} holds the files of Redis: choose another dir, and bring the keys in with hypercache import`,
+      )
+    const salt = this.#node.state.ports.secret32() >>> 0
+    this.#beginEmpty({ salt, owner, hasTombstones: false, roll: null }, 1, done)
+  }
+
+  #putAside(damage: string, owner: DiskOwner, done: () => void): void {
+    const { folder } = this.#ports
+    const stored = this.manifest.current!
+    const { logs, roll } = stored
+    // A node that was never a member has confirmed nothing.
+    if (roll === null ? owner.id === '' : Math.min(roll.replicationFactor, roll.holders.length) < 2)
+      throw new DiskFailure(
+        `${damage}, and no other node has a copy of these keys: run hypercache check ${folder.path}`,
+      )
+    const names = folder.names()
+    const kept = filesOf(stored).filter((name) => names.includes(name))
+    if (kept.length > 0) for (const name of names) if (name.startsWith(DAMAGED)) folder.remove(name)
+    for (const name of kept) folder.rename(name, DAMAGED + name)
+    this.#node.state.log.warning(
+      `${damage}: the files are kept aside, and this node fetches its keys from the others. Check its disk`,
+      { path: folder.path },
+    )
+    this.#beginEmpty({ owner, roll: roll && { ...roll, isDamaged: true } }, logs.at(-1)! + 1, done)
+  }
+
+  #beginEmpty(change: Partial<Manifest>, generation: number, done: () => void): void {
+    const { folder } = this.#ports
+    const file = folder.create(logName(generation))
+    if (file === undefined)
+      throw new DiskFailure(`there is no room in ${folder.path}: free some, and start again`)
+    file.close()
+    const manifest = { ...change, snapshot: null, logs: [generation] }
+    folder.sync(() => this.manifest.save(manifest, () => this.#open(change.owner!, 0, done)))
+  }
+
+  /** A manifest that was cut short needs room again. The start waits for that. */
+  readonly #tickWhileLoading = (): void => {
+    if (!this.isLoading) return
+    this.#ports.after(TICK_MS, this.#tickWhileLoading)
+    if (this.manifest.isStuck) this.#dropReserve()
+    this.manifest.retry()
+  }
+
+  /** What a killed process has written may still be in the cache of the kernel, so all logs are synced before the node serves. */
+  #open(owner: DiskOwner, lastRecord: number, done: () => void): void {
+    const { folder } = this.#ports
+    const manifest = this.manifest.current!
+    const names = manifest.logs.map(logName)
+    const writers = names.map((name) => new RecordWriter(folder.open(name)!, name, manifest.salt))
+    const last = writers.at(-1)!
+    this.#logBaseBytes = writers.reduce((sum, { size }) => sum + size, 0)
+    const syncNext = (): void => {
+      const writer = writers.shift()!
+      writer.file.sync(() => {
+        if (writer !== last) writer.file.close()
+        if (writer !== last) return syncNext()
+        this.manifest.save({ owner }, () => this.#serve(last, lastRecord, done))
+      })
+    }
+    syncNext()
+  }
+
+  #serve(writer: RecordWriter, lastRecord: number, done: () => void): void {
+    const { effects, state } = this.#node
+    const { folder, wallMs } = this.#ports
+    const { log, space } = state
+    const [names, counted] = [folder.names(), filesOf(this.manifest.current!)]
+    for (const name of names) if (isDataFile(name) && !counted.includes(name)) folder.remove(name)
+    space.isExpirySuspended = false
+    this.log.begin(writer, lastRecord)
+    for (const section of this.sections) section.onLoaded()
+    space.journal = effects.route = this.log
+    effects.isOn = true
+    this.isLoading = false
+    this.#loadedKeys = space.keyCount.reduce((sum, count) => sum + count)
+    this.#saves.changes = space.changes
+    const seconds = Math.round(wallMs() - this.#progress.sinceMs) / 1000
+    log.notice('the disk is loaded', { path: folder.path, keys: this.#loadedKeys, seconds })
+    this.#tick()
+    done()
+  }
+
+  // Requests
+
+  get loadingError(): string {
+    return `LOADING Redis is loading the dataset in memory (${this.#percent} %)`
+  }
+
+  get #percent(): number {
+    const { bytes, totalBytes } = this.#progress
+    return Math.min(99, Math.floor((100 * bytes) / Math.max(1, totalBytes)))
+  }
+
+  get writeRefusal(): string | undefined {
+    const { log } = this
+    if (log.isStuck) return 'MISCONF Errors writing to the AOF file: No space left on device'
+    if (log.backlogBytes <= this.limits.backlogBytesMax) return undefined
+    return 'MISCONF Too many changes wait for the disk: write less in one script, or check the disk'
+  }
+
+  holdReply({ connection, isProxied }: Session, length: number): void {
+    const { log } = this
+    const { ticket } = log
+    // No write runs on a disk without room, and reads must not wait for the operator.
+    if (ticket <= log.confirmed || isProxied || log.isIdleWhileStuck) return
+    const { connections, places, tickets } = this.#held
+    const last = tickets.length - 1
+    const isSameTicket = last >= 0 && tickets[last] === ticket
+    if (isSameTicket && connections[last] === connection) return
+    connections.push(connection)
+    places.push(connection.reserveReply(length))
+    tickets.push(ticket)
+    if (!isSameTicket) log.whenConfirmed(this.#releaseReplies)
+  }
+
+  readonly #releaseReplies = (): void => {
+    const { connections, places, tickets } = this.#held
+    let count = 0
+    for (; count < tickets.length && tickets[count]! <= this.log.confirmed; count++)
+      connections[count]!.fillReply(places[count]!, NOTHING)
+    dropFirst(connections, count)
+    dropFirst(places, count)
+    dropFirst(tickets, count)
+  }
+
+  whenConfirmed(run: () => void): void {
+    this.log.whenConfirmed(run)
+  }
+
+  whenSynced(run: () => void): void {
+    this.log.whenSynced(run)
+  }
+
+  save(done?: (isSaved: boolean) => void): boolean {
+    if (this.#snapshot !== undefined) return false
+    const { log: lines, pause, space } = this.#node.state
+    const { limits, log, manifest } = this
+    const saves = this.#saves
+    const { changes } = space
+    saves.sinceMs = this.#ports.wallMs()
+    const parts = { ...this.#ports, space, pause, sections: this.sections, limits, log, manifest }
+    const snapshot: Snapshot = new Snapshot(parts, (isSaved) => {
+      this.#snapshot = undefined
+      saves.lastSeconds = Math.round(this.#ports.wallMs() - saves.sinceMs) / 1000
+      saves.failuresInARow = isSaved ? 0 : saves.failuresInARow + 1
+      if (isSaved) {
+        saves.count++
+        saves.changes = changes
+        this.#logBaseBytes = -snapshot.logBytesBefore
+        lines.notice('a snapshot has shortened the log', {
+          keys: snapshot.keyCount,
+          seconds: saves.lastSeconds,
+        })
+      } else {
+        saves.retryMs = this.#ports.monotonicMs() + limits.retryMs
+        lines.warning('there is no room for a snapshot: free some, or remove keys', {
+          path: parts.folder.path,
+        })
+      }
+      done?.(isSaved)
+    })
+    this.#snapshot = snapshot
+    return true
+  }
+
+  /** Calls `done` when all changes are synced, and the disk says so. */
+  finish(done: () => void): void {
+    if (this.isLoading) return done()
+    this.log.whenSynced(() => {
+      this.log.onTick()
+      done()
+    })
+  }
+
+  // Room
+
+  readonly #tick = (): void => {
+    const { limits, log } = this
+    const { after, folder } = this.#ports
+    const { pause } = this.#node.state
+    after(TICK_MS, this.#tick)
+    this.manifest.retry()
+    log.onTick()
+    const isHopeless = log.stalledMs > limits.stalledMsMax || log.backlogBytes > 2 * limits.backlogBytesMax
+    if (isHopeless && this.hasPeers() && !pause.isOn)
+      throw new DiskFailure(
+        `the disk of ${folder.path} has taken no write for ${Math.round(log.stalledMs / 1000)} s: this node ends, so that the others go on. Check the disk and its free room`,
+      )
+    this.#freeBytes = folder.freeBytes()
+    const snapshotBytes = this.#nextSnapshotBytes
+    // The snapshot that is being written takes the room that was kept for it.
+    const spareBytes = this.#freeBytes + (this.#snapshot?.bytes ?? 0) - snapshotBytes
+    if (!this.#hasReserve && spareBytes > limits.marginBytes + limits.reserveBytes) this.#makeReserve()
+    this.#setFull(spareBytes < limits.marginBytes || !this.#hasReserve || log.isStuck)
+    const mayBegin = spareBytes > 0 && this.#ports.monotonicMs() >= this.#saves.retryMs
+    if (mayBegin && this.#isSnapshotDue(snapshotBytes)) this.save()
+  }
+
+  /** An entry takes about as much on the disk as in memory. */
+  get #nextSnapshotBytes(): number {
+    const { arena, entries, tombstones } = this.#node.state.space
+    return 1.25 * (arena.usedBytes + entries.outsideBytes + (tombstones?.usedBytes() ?? 0))
+  }
+
+  get #logBytes(): number {
+    return this.#logBaseBytes + this.log.counters.bytes
+  }
+
+  #isSnapshotDue(nextBytes: number): boolean {
+    const { config } = this.#node.state
+    const lastBytes = this.manifest.current!.snapshot?.bytes ?? 0
+    const gainBytes = lastBytes + this.#logBytes - nextBytes
+    if (this.isFull && gainBytes > this.limits.marginBytes / 4) return true
+    const percent = config.number('auto-aof-rewrite-percentage')
+    const dueBytes = Math.max(config.number('auto-aof-rewrite-min-size'), (lastBytes * percent) / 100)
+    return percent > 0 && this.#logBytes > dueBytes
+  }
+
+  #setFull(isFull: boolean): void {
+    if (isFull === this.isFull) return
+    const { log } = this.#node.state
+    const fields = { path: this.#ports.folder.path, freeBytes: this.#freeBytes }
+    this.isFull = isFull
+    if (isFull)
+      log.warning(
+        'the disk is nearly full, so writes that need room are refused: free some, or remove keys',
+        fields,
+      )
+    else log.notice('the disk has room again', fields)
+    this.onFullChanged()
+  }
+
+  #makeReserve(): void {
+    const file = this.#ports.folder.create(RESERVE)
+    this.#hasReserve =
+      file?.write(Buffer.alloc(this.limits.reserveBytes), this.limits.reserveBytes, 0) === true
+    file?.close()
+  }
+
+  #dropReserve(): boolean {
+    const file = this.#hasReserve ? this.#ports.folder.open(RESERVE) : undefined
+    this.#hasReserve = false
+    this.#setFull(true)
+    file?.truncate(0)
+    file?.close()
+    return file !== undefined
+  }
+
+  get figures(): DiskFigures {
+    const { log, manifest } = this
+    const { space, startedMs } = this.#node.state
+    const [saves, snapshot] = [this.#saves, manifest.current?.snapshot]
+    return {
+      path: this.#ports.folder.path,
+      loading: this.isLoading ? { ...this.#progress, percent: this.#percent } : null,
+      loadedKeys: this.#loadedKeys,
+      snapshotBytes: snapshot?.bytes ?? 0,
+      logBytes: this.#logBytes,
+      freeBytes: this.#freeBytes,
+      backlogBytes: log.backlogBytes,
+      isFull: this.isFull,
+      isStuck: log.isStuck,
+      isSyncPending: log.syncing > log.synced,
+      stalledMs: log.stalledMs,
+      writtenBytes: log.counters.bytes,
+      syncs: log.counters.syncs,
+      syncSeconds: log.counters.syncSeconds,
+      delays: log.counters.delays,
+      saving: this.#snapshot ? { sinceMs: saves.sinceMs, keys: this.#snapshot.keyCount } : null,
+      saves: saves.count,
+      savedMs: snapshot?.savedMs ?? startedMs,
+      lastSaveSeconds: saves.lastSeconds,
+      failuresInARow: saves.failuresInARow,
+      changesSinceSave: space.changes - saves.changes,
+      damagedFiles: this.#ports.folder.names().filter((name) => name.startsWith(DAMAGED)),
+    }
+  }
+}
+
+/** Why a node must not start with these files; undefined: it may. */
+function refusalOf({ hasTombstones, owner: stored }: Manifest, owner: DiskOwner): string | undefined {
+  if ((stored.id === '') !== (owner.id === ''))
+    return `were written with mesh ${stored.id === '' ? 'no' : 'yes'}: start with that again, or move the keys with hypercache export and import`
+  if (stored.id !== owner.id)
+    return `belong to the node ${stored.name}, and this one is ${owner.name}: give each node a folder of its own, and a new node an empty one`
+  if (hasTombstones && stored.layout !== owner.layout)
+    return `were written with ${stored.layout}: start with that again, or move the keys with hypercache export and import`
+  return undefined
+}

@@ -1,0 +1,104 @@
+/**
+ * Operations [Table + rule]: what the body of a record holds, and how it is applied at a start.
+ *
+ *   an effect, as links carry it (store/effects/effect-log.ts); its first byte is below 64
+ *   FORGET     u8 database | u32 length | key
+ *   DROP_SLOT  u16 slot
+ *   FLUSH      u8 database + 1 | f64 version
+ *   RESET
+ *   SECTION    u8 number | u32 length | bytes (sections.ts)
+ *
+ * A snapshot is written while commands run, so each key in it is from another moment after the beginning of its log. The log holds
+ * only what was applied, in that order, so it is replayed as it happened, and not by the conflict rule:
+ *   - An effect that sets the whole key replaces whatever is there, also a newer value. The log goes on to make that value again.
+ *   - An effect that builds on a version is applied if that version is there. If not, the snapshot has its result, or the log goes
+ *     on to remove the key.
+ */
+import type { Replay } from '../commands/replay.ts'
+import { ByteReader, type ByteWriter } from '../store/byte-writer.ts'
+import { DATABASE_COUNT } from '../store/entry.ts'
+import { SLOT_COUNT } from '../store/index/hash-slot.ts'
+import type { Keyspace } from '../store/keyspace.ts'
+
+export const FORGET = 64
+export const DROP_SLOT = 65
+export const FLUSH = 66
+export const RESET = 67
+const SECTION = 68
+
+/** The numbers are part of the stored format. */
+const SECTION_NUMBERS = {
+  databases: 1,
+  removals: 2,
+  scripts: 3,
+  libraries: 4,
+  users: 5,
+  directives: 6,
+  terms: 7,
+  tails: 8,
+} as const
+
+/** A part of the state of a node beside its keys. Its bytes state values, not changes: reading them twice does no harm. */
+export interface Section {
+  readonly name: keyof typeof SECTION_NUMBERS
+  /** Since the last `write`. Asked in the middle of commands, so it must change nothing. */
+  readonly hasChanged: boolean
+  write(out: ByteWriter, isWhole: boolean): void
+  /** Bytes that make no sense leave `input` broken. */
+  read(input: ByteReader): void
+  /** All records are read. */
+  onLoaded(): void
+}
+
+export function writeSection(section: Section, out: ByteWriter, isWhole: boolean): void {
+  out.u8(SECTION)
+  out.u8(SECTION_NUMBERS[section.name])
+  const mark = out.beginSized()
+  section.write(out, isWhole)
+  out.endSized(mark)
+}
+
+export interface OperationParts {
+  readonly space: Keyspace
+  readonly replay: Replay
+  readonly sections: readonly Section[]
+}
+
+/** False: the bytes are no operations. */
+export function applyOperations(parts: OperationParts, input: ByteReader, nowMs: number): boolean {
+  parts.space.nowMs = nowMs
+  let isSound = true
+  while (isSound && !input.isAtEnd)
+    isSound =
+      input.bytes[input.position]! < FORGET ? applyEffect(parts, input, nowMs) : applyOther(parts, input)
+  parts.replay.release()
+  return isSound && !input.isBroken
+}
+
+function applyEffect({ replay, space }: OperationParts, input: ByteReader, nowMs: number): boolean {
+  if (!replay.read(input)) return false
+  space.hlc.observe(replay.version)
+  const outcome = replay.applyRead(nowMs)
+  if (outcome !== 'base-mismatch' || !replay.setsWholeKey) return outcome !== 'broken'
+  space.forget(replay.database, input.bytes, replay.keyStart, replay.keyEnd)
+  return replay.applyRead(nowMs) !== 'broken'
+}
+
+function applyOther({ sections, space }: OperationParts, input: ByteReader): boolean {
+  const operation = input.u8()
+  if (operation === RESET) space.reset()
+  else if (operation === DROP_SLOT) space.dropSlot(input.u16() % SLOT_COUNT)
+  else if (operation === FLUSH) space.flush((input.u8() % (DATABASE_COUNT + 1)) - 1, input.f64())
+  else if (operation === FORGET || operation === SECTION) {
+    const number = input.u8()
+    input.sized()
+    const { bytes, start, stop } = input
+    if (operation === FORGET) space.forget(number % DATABASE_COUNT, bytes, start, stop)
+    else {
+      const body = new ByteReader(bytes, start, stop)
+      sections.find(({ name }) => SECTION_NUMBERS[name] === number)?.read(body)
+      return body.isAtEnd && !body.isBroken
+    }
+  } else return false
+  return true
+}

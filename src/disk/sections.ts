@@ -1,0 +1,148 @@
+/**
+ * Sections [Table]: the state beside its keys that every node keeps on its disk. mesh/disk-sections.ts has that of a member.
+ */
+import { decodeEntries, encodeEntries } from '../replication/catalog-sync.ts'
+import { Catalog } from '../scripting/catalog.ts'
+import { DATABASE_COUNT } from '../store/entry.ts'
+import { SLOT_COUNT } from '../store/index/hash-slot.ts'
+import type { Keyspace } from '../store/keyspace.ts'
+import type { Section } from './operations.ts'
+
+/** A section of a few numbers, which are always written together. */
+export function numbersSection(
+  name: Section['name'],
+  current: () => readonly number[],
+  restore: (numbers: readonly number[]) => void,
+): Section {
+  let written = current()
+  let stored: readonly number[] | undefined
+  return {
+    name,
+    get hasChanged() {
+      return current().some((number, at) => number !== written[at])
+    },
+    write(out) {
+      written = current()
+      for (const number of written) out.f64(number)
+    },
+    read(input) {
+      stored = written.map(() => input.f64())
+    },
+    onLoaded() {
+      if (stored !== undefined) restore(stored)
+      written = current()
+    },
+  }
+}
+
+/** The physical database of each logical one: a byte each. Then f64: the last version. */
+export function databasesSection({ databaseMap, hlc }: Keyspace): Section {
+  const written = Buffer.from(databaseMap)
+  return {
+    name: 'databases',
+    get hasChanged() {
+      for (let at = 0; at < DATABASE_COUNT; at++) if (written[at] !== databaseMap[at]) return true
+      return false
+    },
+    write(out) {
+      written.set(databaseMap)
+      out.raw(written, 0, DATABASE_COUNT)
+      out.f64(hlc.last)
+    },
+    read(input) {
+      for (let at = 0; at < DATABASE_COUNT; at++) databaseMap[at] = input.u8() % DATABASE_COUNT
+      hlc.observe(input.f64())
+    },
+    onLoaded: () => written.set(databaseMap),
+  }
+}
+
+/**
+ * What stands for tombstones that are gone. Without it, an old disk would bring deleted keys back.
+ *
+ *   f64 purged up to | u8 count | { f64 flush mark }* | { u16 slot | f64 version | u32 term of its purge mark }*
+ */
+export function removalsSection(space: Keyspace, all: NonNullable<Keyspace['tombstones']>): Section {
+  const { flushVersion, purgeMarks } = all
+  const changed = (purgeMarks.changedSlots = new Set<number>())
+  let purgedUpTo = 0
+  return {
+    name: 'removals',
+    get hasChanged() {
+      return changed.size > 0 || purgedUpTo !== all.purgedUpTo
+    },
+    write(out, isWhole) {
+      out.f64((purgedUpTo = all.purgedUpTo))
+      // The log has an operation for each flush.
+      out.u8(isWhole ? DATABASE_COUNT : 0)
+      if (isWhole) for (const version of flushVersion) out.f64(version)
+      for (const slot of isWhole ? purgeMarks.versions.keys() : changed) {
+        if (isWhole && purgeMarks.versions[slot] === 0) continue
+        out.u16(slot)
+        out.f64(purgeMarks.versions[slot]!)
+        out.u32(purgeMarks.terms[slot]!)
+      }
+      changed.clear()
+    },
+    read(input) {
+      all.notePurged(input.f64())
+      for (let database = 0, count = input.u8(); database < count; database++)
+        all.onFlush(database, input.f64())
+      while (!input.isAtEnd) {
+        const [slot, version, term] = [input.u16() % SLOT_COUNT, input.f64(), input.u32()]
+        purgeMarks.restore(slot, version, term)
+        space.hlc.observe(version)
+      }
+    },
+    onLoaded() {
+      purgedUpTo = all.purgedUpTo
+      changed.clear()
+    },
+  }
+}
+
+/**
+ * A catalog: u8 1 = forget all before | f64 version of its last flush | entries (catalog-sync.ts). What is stored is merged with
+ * what the node has read from its configuration, as if a peer had sent it.
+ */
+export function catalogSection(name: Section['name'], catalog: Catalog, onMerged: () => void): Section {
+  const emptyCatalog = (): Catalog =>
+    Object.assign(new Catalog({ onChanged() {} }), { tombstonesMax: catalog.tombstonesMax })
+  let stored = emptyCatalog()
+  let { changeCount, clearCount } = catalog
+  return {
+    name,
+    get hasChanged() {
+      return changeCount !== catalog.changeCount
+    },
+    write(out, isWhole) {
+      const isAll = isWhole || clearCount !== catalog.clearCount
+      const entries = encodeEntries(catalog.changedSince(isAll ? 0 : changeCount))
+      out.u8(isAll ? 1 : 0)
+      out.f64(catalog.flushVersion)
+      out.sized(entries, 0, entries.length)
+      ;({ changeCount, clearCount } = catalog)
+    },
+    read(input) {
+      if (input.u8() === 1) stored = emptyCatalog()
+      stored.mergeFlush(input.f64())
+      input.sized()
+      const entries = decodeEntries(input.bytes.subarray(input.start, input.stop))
+      input.isBroken ||= entries === undefined
+      for (const entry of entries ?? []) stored.merge(entry)
+    },
+    onLoaded() {
+      const hasOwn = catalog.changedSince(0).length > 0
+      const { bytesMax } = catalog
+      // A limit that is lower at this start must not lose what was confirmed.
+      catalog.bytesMax = Number.POSITIVE_INFINITY
+      catalog.mergeFlush(stored.flushVersion)
+      for (const entry of stored.changedSince(0)) catalog.merge(entry)
+      catalog.bytesMax = bytesMax
+      changeCount = hasOwn ? 0 : catalog.changeCount
+      clearCount = catalog.clearCount
+      if (stored.changeCount > 0) onMerged()
+      stored = emptyCatalog()
+    },
+  }
+}

@@ -1,0 +1,385 @@
+/**
+ * Write-ahead log [Machine]: collects every change of this node in order, writes the changes of a round as one record, and tells
+ * when they are on the disk. A record ends only between two requests, so a transaction or script is in it whole or not at all.
+ *
+ *   change -> open record -> closed -> written -> synced
+ *
+ * One sync runs at a time, and covers all records before it. Whoever has to wait takes a ticket: the number of
+ * the record that holds all changes so far. There are two things to wait for:
+ *
+ *   synced      for what other nodes build on: they drop a copy, purge a tombstone, or rely on a promise
+ *   confirmed   for replies to writes. With `appendfsync always` that is the same. With `everysec` a written record counts, but
+ *               only while no unsynced one is older than a second: otherwise a slow disk would put more than a second at risk
+ */
+import { assertionFailed } from '../assertion.ts'
+import { writeLiving } from '../replication/writes/entry-transfer.ts'
+import type { Clock } from '../scheduling/clock.ts'
+import type { Pause } from '../scheduling/pause.ts'
+import { dropFirst } from '../scheduling/spares.ts'
+import { ByteWriter } from '../store/byte-writer.ts'
+import type { EffectRoute } from '../store/effects/effect-log.ts'
+import type { Journal } from '../store/journal.ts'
+import type { Keyspace } from '../store/keyspace.ts'
+import { DROP_SLOT, FLUSH, FORGET, RESET, type Section, writeSection } from './operations.ts'
+import { beginRecord, HEADER_BYTES, type RecordWriter } from './records.ts'
+
+export interface LogParts extends Pick<Clock, 'after' | 'monotonicMs'> {
+  readonly space: Keyspace
+  readonly pause: Pause
+  readonly sections: readonly Section[]
+  readonly limits: { readonly zeroBytes: number }
+  /** Calls `run` when this round of the event loop has ended. */
+  soon(run: () => void): void
+  /** A write has found no room. True: there may be some now. */
+  makeRoom(): boolean
+}
+
+/** With `everysec`. */
+const SYNC_EVERY_MS = 400
+const AT_RISK_MS = 1000
+const NEVER = Number.POSITIVE_INFINITY
+
+export class WriteAheadLog implements Journal, EffectRoute {
+  syncsAlways = true
+  /** While other nodes get the effects of this one: where they go. The log copies them from there. */
+  route: EffectRoute | null = null
+  /** A snapshot is walking over the keys. */
+  isWalking = false
+  /** Numbers of records. */
+  confirmed = 0
+  synced = 0
+  syncing = 0
+  /** Called after each sync, also during a long script. */
+  onSynced: () => void = () => {}
+  /** Called when there is something to flush. A mesh sends the effects first, so that all owners sync side by side. */
+  onWake: () => void = () => {}
+  readonly counters = { bytes: 0, syncs: 0, syncSeconds: 0, delays: 0 }
+  readonly #parts: LogParts
+  #writer: RecordWriter | undefined
+  /** The former log, until its last records are synced. */
+  #retired: RecordWriter | undefined
+  #open = new ByteWriter()
+  /** A closed record for which there was no room; empty: there is none. */
+  #unwritten = new ByteWriter()
+  #isDirty = false
+  #isFlushDue = false
+  #closed = 0
+  /** The last record with changes, and the last one of which the disk says that it was synced. */
+  #lastChange = 0
+  #vouched = 0
+  /** As `synced`, but without regard to `#holds`. */
+  #onDisk = 0
+  #wanted = 0
+  #syncStartedMs = NEVER
+  #stuckSinceMs = NEVER
+  /** When the oldest unsynced record was written, and the oldest one that the running sync does not cover. */
+  #oldestMs = NEVER
+  #nextOldestMs = NEVER
+  #isDelaying = false
+  /** Tickets that wait for something else too, the lowest first. */
+  readonly #holds: number[] = []
+  readonly #untilConfirmed = new Waiting()
+  readonly #untilSynced = new Waiting()
+  /** The batch that holds effects which are not copied yet, from this byte on. */
+  #batch: ByteWriter | null = null
+  #batchFrom = 0
+
+  constructor(parts: LogParts) {
+    this.#parts = parts
+    beginRecord(this.#open)
+  }
+
+  /** All records up to `lastRecord` are synced. */
+  begin(writer: RecordWriter, lastRecord: number): void {
+    this.#writer = writer
+    this.#closed = this.#lastChange = this.#vouched = this.#onDisk = lastRecord
+    this.confirmed = this.synced = this.syncing = lastRecord
+  }
+
+  /** Changes that are only in memory. */
+  get backlogBytes(): number {
+    return this.#open.length - HEADER_BYTES + this.#unwritten.length
+  }
+
+  get isStuck(): boolean {
+    return this.#unwritten.length > 0
+  }
+
+  /** Nothing has changed since the record that found no room. */
+  get isIdleWhileStuck(): boolean {
+    return this.isStuck && !this.#isDirty
+  }
+
+  /** For how long the disk has not taken or synced a record that it was given. */
+  get stalledMs(): number {
+    return Math.max(0, this.#parts.monotonicMs() - Math.min(this.#syncStartedMs, this.#stuckSinceMs))
+  }
+
+  // Changes
+
+  writerFor(slot: number): ByteWriter {
+    if (!this.#isDirty) this.onChanged()
+    if (this.route === null) return this.#out
+    const batch = this.route.writerFor(slot)
+    if (batch === this.#batch) return batch
+    this.copyEffects()
+    this.#batch = batch
+    this.#batchFrom = batch.length
+    return batch
+  }
+
+  haveSameOwners(slot: number, other: number): boolean {
+    return this.route === null || this.route.haveSameOwners(slot, other)
+  }
+
+  /** Call it before a batch leaves. */
+  copyEffects(): void {
+    if (this.#batch === null) return
+    this.#open.raw(this.#batch.bytes, this.#batchFrom, this.#batch.length)
+    this.#batch = null
+  }
+
+  onChanged(): void {
+    this.#isDirty = true
+    this.#wake()
+  }
+
+  onApplied(bytes: Uint8Array, start: number, end: number): void {
+    this.#out.raw(bytes, start, end)
+  }
+
+  /** The walk may have seen the new key before this change, and the old one after it. Then the value would be in neither. */
+  onTaken(ref: number): void {
+    if (this.isWalking) writeLiving(this.#parts.space, ref, this.#out)
+  }
+
+  onForgotten(database: number, key: Uint8Array, start: number, end: number): void {
+    const out = this.#out
+    out.u8(FORGET)
+    out.u8(database)
+    out.sized(key, start, end)
+  }
+
+  onSlotDropped(slot: number): void {
+    this.#out.u8(DROP_SLOT)
+    this.#out.u16(slot)
+  }
+
+  onFlushed(database: number, version: number): void {
+    this.#out.u8(FLUSH)
+    this.#out.u8(database + 1)
+    this.#out.f64(version)
+  }
+
+  onReset(): void {
+    this.#out.u8(RESET)
+  }
+
+  get #out(): ByteWriter {
+    if (!this.#isDirty) this.onChanged()
+    this.copyEffects()
+    return this.#open
+  }
+
+  // Tickets
+
+  /** Covers the keys, and all that was reported by `onChanged`. */
+  get ticket(): number {
+    return this.#isDirty ? this.#closed + 1 : this.#lastChange
+  }
+
+  /** Covers all sections too, and the sync begins as soon as it can. */
+  requestSync(): number {
+    this.#lookAtSections()
+    const { ticket } = this
+    if (ticket <= this.#wanted || ticket <= this.syncing) return ticket
+    this.#wanted = ticket
+    this.#wake()
+    return ticket
+  }
+
+  /** `run` follows in the order of the calls, perhaps within this one. */
+  whenConfirmed(run: () => void): void {
+    const { ticket } = this
+    if (ticket <= this.confirmed && this.#untilConfirmed.isEmpty) run()
+    else this.#untilConfirmed.add(ticket, run)
+  }
+
+  whenSynced(run: () => void): void {
+    const ticket = this.requestSync()
+    if (ticket <= this.synced && this.#untilSynced.isEmpty) run()
+    else this.#untilSynced.add(ticket, run)
+  }
+
+  /** No later change counts as confirmed or synced until the returned function is called. Holds end in their order. */
+  hold(): () => void {
+    this.onChanged()
+    this.#holds.push(this.ticket)
+    return () => {
+      this.#holds.shift()
+      this.#advance()
+    }
+  }
+
+  // The way to the disk
+
+  /** Called a few times a second. */
+  onTick(): void {
+    this.#lookAtSections()
+    if (this.isStuck) this.#wake()
+    // Without a later record, damage in the last one would look like a torn end.
+    const isIdle = !this.#isDirty && !this.isStuck && !this.#parts.pause.isOn
+    if (isIdle && this.#vouched < this.#lastChange && this.#onDisk >= this.#lastChange) this.#close()
+  }
+
+  /** Ends the record. Returns the number of the next one, or 0 if there is no room. `writer`: the log for the next records. */
+  rotate(writer: RecordWriter | undefined): number {
+    if (writer && this.#retired) assertionFailed('A log is synced before the one after the next begins.')
+    this.#lookAtSections()
+    if (this.#isDirty && !this.isStuck) this.#close()
+    if (this.isStuck) return 0
+    if (writer !== undefined) [this.#retired, this.#writer] = [this.#writer, writer]
+    this.onChanged()
+    return this.requestSync()
+  }
+
+  /** Called at the end of a round of the event loop. */
+  flush(): void {
+    const { pause } = this.#parts
+    if (!this.#isFlushDue || this.#writer === undefined || pause.isOn) return
+    this.#isFlushDue = false
+    const isSyncRunning = this.#syncStartedMs !== NEVER
+    if (this.isStuck) this.#write()
+    // While a sync runs, nothing could be confirmed earlier by writing now.
+    if (this.#isDirty && !this.isStuck && !(this.syncsAlways && isSyncRunning)) this.#close()
+    const written = this.#written
+    const isDue = this.syncsAlways ? this.#lastChange > this.#onDisk : this.#wanted > this.#onDisk
+    if (!isSyncRunning && ((isDue && written > this.#onDisk) || this.#retired !== undefined))
+      this.#sync(written)
+    if (!this.syncsAlways) this.#advance()
+  }
+
+  get fileName(): string {
+    return this.#writer!.name
+  }
+
+  get #written(): number {
+    return this.isStuck ? this.#closed - 1 : this.#closed
+  }
+
+  #lookAtSections(): void {
+    if (this.#isDirty || this.#writer === undefined) return
+    for (const section of this.#parts.sections) if (section.hasChanged) return this.onChanged()
+  }
+
+  #wake(): void {
+    if (this.#isFlushDue) return
+    this.#isFlushDue = true
+    this.onWake()
+    this.#parts.soon(this.#onRoundEnd)
+  }
+
+  /** Half of a long script is in the open record. */
+  readonly #onRoundEnd = (): void => this.#parts.pause.run('data', this.#flush)
+  readonly #flush = (): void => this.flush()
+
+  #close(): void {
+    if (this.isStuck) assertionFailed('Records are written in their order.')
+    this.copyEffects()
+    const record = this.#open
+    for (const section of this.#parts.sections) if (section.hasChanged) writeSection(section, record, false)
+    this.#closed++
+    if (this.#isDirty) this.#lastChange = this.#closed
+    this.#isDirty = false
+    this.#open = this.#unwritten
+    this.#unwritten = record
+    beginRecord(this.#open)
+    this.#write()
+  }
+
+  #write(): void {
+    const { after, makeRoom, monotonicMs } = this.#parts
+    const [record, writer] = [this.#unwritten, this.#writer!]
+    const isWritten =
+      writer.append(record, this.#closed, this.#onDisk) ||
+      (makeRoom() && writer.append(record, this.#closed, this.#onDisk))
+    this.#stuckSinceMs = isWritten ? NEVER : Math.min(this.#stuckSinceMs, monotonicMs())
+    if (!isWritten) return
+    if (this.syncsAlways) writer.fillAhead(record.length, this.#parts.limits.zeroBytes)
+    this.counters.bytes += record.length
+    this.#vouched = this.#onDisk
+    record.clear()
+    if (this.syncsAlways || this.#nextOldestMs !== NEVER || this.#lastChange < this.#closed) return
+    this.#nextOldestMs = monotonicMs()
+    this.#oldestMs = Math.min(this.#oldestMs, this.#nextOldestMs)
+    after(SYNC_EVERY_MS, () => this.#nextOldestMs !== NEVER && this.requestSync())
+  }
+
+  #sync(upTo: number): void {
+    const [retired, { file }] = [this.#retired, this.#writer!]
+    this.syncing = upTo
+    this.#syncStartedMs = this.#parts.monotonicMs()
+    this.#nextOldestMs = NEVER
+    if (retired === undefined) return file.sync(this.#onSyncEnd, this.syncsAlways)
+    retired.file.sync(() => {
+      retired.file.close()
+      this.#retired = undefined
+      file.sync(this.#onSyncEnd)
+    })
+  }
+
+  readonly #onSyncEnd = (): void => {
+    this.counters.syncs++
+    this.counters.syncSeconds += (this.#parts.monotonicMs() - this.#syncStartedMs) / 1000
+    this.#syncStartedMs = NEVER
+    this.#onDisk = this.syncing
+    this.#oldestMs = this.#nextOldestMs
+    if (this.ticket > this.#onDisk || this.#retired !== undefined) this.#wake()
+    this.#advance()
+  }
+
+  #advance(): void {
+    const limit = this.#holds.length === 0 ? NEVER : this.#holds[0]! - 1
+    const isLagging = this.#oldestMs !== NEVER && this.#parts.monotonicMs() - this.#oldestMs > AT_RISK_MS
+    if (isLagging && !this.#isDelaying) this.counters.delays++
+    this.#isDelaying = isLagging
+    const counted = this.syncsAlways || isLagging ? this.#onDisk : this.#written
+    const synced = Math.min(this.#onDisk, limit)
+    this.confirmed = Math.max(this.confirmed, Math.min(counted, limit))
+    if (synced > this.synced) {
+      this.synced = synced
+      this.onSynced()
+    }
+    if (!this.#untilConfirmed.isEmpty || !this.#untilSynced.isEmpty)
+      this.#parts.pause.run('data', this.#release)
+  }
+
+  readonly #release = (): void => {
+    this.#untilConfirmed.release(this.confirmed)
+    this.#untilSynced.release(this.synced)
+  }
+}
+
+/** Callbacks with their tickets, which never fall. */
+class Waiting {
+  readonly #tickets: number[] = []
+  readonly #callbacks: (() => void)[] = []
+  #next = 0
+
+  get isEmpty(): boolean {
+    return this.#next === this.#tickets.length
+  }
+
+  add(ticket: number, run: () => void): void {
+    this.#tickets.push(ticket)
+    this.#callbacks.push(run)
+  }
+
+  /** A callback may add another one. */
+  release(upTo: number): void {
+    while (!this.isEmpty && this.#tickets[this.#next]! <= upTo) this.#callbacks[this.#next++]!()
+    dropFirst(this.#tickets, this.#next)
+    dropFirst(this.#callbacks, this.#next)
+    this.#next = 0
+  }
+}

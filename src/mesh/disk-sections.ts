@@ -1,0 +1,102 @@
+/**
+ * Disk sections [Table]: the state of replication that a member keeps in its log, beside its keys (disk/operations.ts).
+ *
+ * Not kept: to whom slots are promised, hints, and which copies are complete. A node that restarts is an owner with incomplete
+ * copies, with a disk or without, and slot recovery tells it the rest.
+ */
+import type { Section } from '../disk/operations.ts'
+import { numbersSection } from '../disk/sections.ts'
+import { hasJointTail } from '../placement/epoch.ts'
+import type { AtomicWrites } from '../replication/atomic/atomic-writes.ts'
+import type { Tail } from '../replication/atomic/tail.ts'
+import { writeRemovalOf } from '../replication/writes/entry-transfer.ts'
+import { ByteWriter } from '../store/byte-writer.ts'
+import type { Entries } from '../store/entries.ts'
+import { SLOT_COUNT } from '../store/index/hash-slot.ts'
+import type { Keyspace } from '../store/keyspace.ts'
+import type { MeshParts } from './parts.ts'
+
+/**
+ * The highest term that this node has promised, the placement epoch, and the version of the order of the databases. After a restart
+ * of all nodes, no primary may serve under a term that was in use before: an unconfirmed write of that time could beat its writes.
+ */
+export function termsSection({ pool, replication, routing }: MeshParts): Section {
+  const { atomic, claims, placementSwitch } = replication
+  const { order } = routing.scatterGather.databases
+  return numbersSection(
+    'terms',
+    () => [claims.highestTerm, placementSwitch.epoch.number, placementSwitch.epoch.term, order.version],
+    ([highestTerm = 0, number = 0, term = 0, version = 0]) => {
+      claims.restore(highestTerm)
+      placementSwitch.follow({ number, term })
+      pool.announceEpoch({ number, term })
+      atomic.tails.isTogether = hasJointTail({ number, term })
+      order.restore(version)
+    },
+  )
+}
+
+type StoredTail = Pick<Tail, 'term' | 'committed' | 'last'>
+
+/**
+ * Without its tails, a node would take half of an uncommitted transaction for ordinary keys (docs/inside/atomic-writes.md). Their
+ * keys are not stored: they are those of the tail's term with a version after `committed`, up to `last`.
+ *
+ *   { u16 scope | u32 served term | f64 last; 0: no tail | f64 committed }*
+ */
+export function tailsSection({ marker, tails }: AtomicWrites, space: Keyspace): Section {
+  const changed = (tails.changedScopes = new Set<number>())
+  const stored = new Map<number, StoredTail>()
+  return {
+    name: 'tails',
+    get hasChanged() {
+      return changed.size > 0 || marker.hasUnread
+    },
+    write(out, isWhole) {
+      marker.update()
+      for (const scope of isWhole ? tails.servedTerms.keys() : changed) {
+        if (isWhole && tails.servedTerms[scope] === 0) continue
+        const tail = tails.byScope.get(scope)
+        out.u16(scope)
+        out.u32(tails.servedTerms[scope]!)
+        out.f64(tail?.last ?? 0)
+        if (tail?.last) out.f64(tail.committed)
+      }
+      changed.clear()
+    },
+    read(input) {
+      while (!input.isAtEnd) {
+        const [scope, term, last] = [input.u16() % SLOT_COUNT, input.u32(), input.f64()]
+        tails.servedTerms[scope] = term
+        if (last === 0) stored.delete(scope)
+        else stored.set(scope, { term, last, committed: input.f64() })
+      }
+    },
+    onLoaded() {
+      for (const [scope, tail] of stored) {
+        const writes = writesOf(space, tails.isTogether ? tails.servedTerms.keys() : [scope], tail)
+        tails.add(tails.open(scope, tail.term, tail.committed), { ...writes, last: tail.last })
+      }
+      stored.clear()
+      changed.clear()
+    },
+  }
+}
+
+/** One effect for each key of the tail. A tail reads only their names and versions. */
+function writesOf(space: Keyspace, slots: Iterable<number>, { committed, last, term }: StoredTail) {
+  const { index, tombstones } = space
+  const out = new ByteWriter()
+  const starts: number[] = []
+  const add = (entries: Entries, ref: number): void => {
+    const version = entries.versionOf(ref)
+    if (version <= committed || version > last || entries.termOf(ref) !== term) return
+    starts.push(out.length)
+    writeRemovalOf(entries, ref, 0, out)
+  }
+  for (const slot of slots) {
+    index.each(slot, (_hash, ref) => add(space.entries, ref))
+    tombstones?.each(slot, (ref) => add(tombstones.entries, ref))
+  }
+  return { bytes: out.copy(), starts }
+}

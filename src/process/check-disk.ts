@@ -1,0 +1,87 @@
+/**
+ * Check disk [Adapter]: `hypercache check PATH`: verifies the files of a node without starting it, as a start would (disk/scan.ts).
+ */
+import { copyFileSync, existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { meshIdText } from '../../gossip/index.ts'
+import { unguarded } from '../assertion.ts'
+import { humanBytes } from '../commands/server/memory-figures.ts'
+import { DiskFailure } from '../disk/folder.ts'
+import { DAMAGED, FORMAT, logName, MANIFEST_NAMES, type Manifest, ManifestCopies } from '../disk/manifest.ts'
+import { type Cut, cutLog, type Findings, scan } from '../disk/scan.ts'
+import { counted, listed } from '../log/operator-log.ts'
+import { reportErrors, say } from './arguments.ts'
+import { RealFolder } from './disk-folder.ts'
+
+const FIX = '--fix'
+
+/** Sets the exit code: 0 if a node would start with all that it has confirmed. */
+export async function checkDisk(argv: readonly string[]): Promise<void> {
+  const [given, ...rest] = argv.filter((word) => word !== FIX)
+  if (given === undefined || given.startsWith('--') || rest.length > 0)
+    return reportErrors([`usage: hypercache check PATH [${FIX}]`])
+  const hasManifest = (path: string): boolean => MANIFEST_NAMES.some((name) => existsSync(join(path, name)))
+  const path = [given, join(given, 'appendonlydir')].find(hasManifest)
+  if (path === undefined) return reportErrors([`${given} holds no manifest: name the dir of one node`])
+  const mayFix = argv.includes(FIX)
+  const folder = new RealFolder(path, unguarded, !mayFix)
+  try {
+    if (mayFix) await folder.lock()
+    process.exitCode = (await check(folder, mayFix)) ? 0 : 1
+  } finally {
+    folder.close()
+  }
+}
+
+async function check(folder: RealFolder, mayFix: boolean): Promise<boolean> {
+  const { current: manifest, unreadable } = new ManifestCopies(folder)
+  if (manifest === undefined)
+    throw new DiskFailure(`both copies of the manifest in ${folder.path} are damaged: restore a backup`)
+  say(ownerText(folder.path, manifest))
+  for (const name of unreadable) say(`${name} is missing or damaged. The next start writes it again.`)
+  const { cut, damage } = readAll(folder, manifest)
+  if (damage === undefined) {
+    say(
+      cut?.isTorn
+        ? `${cut.name} has a torn end, with no synced write in it. The next start cuts it off.`
+        : 'The files are sound.',
+    )
+    return true
+  }
+  say(`Damage: ${damage}.`)
+  if (mayFix && cut !== undefined) return fix(folder, manifest, cut)
+  if ((manifest.roll?.holders.length ?? 0) > 1 && manifest.roll!.replicationFactor > 1)
+    say('Start the node: it keeps these files aside, and fetches its keys from the others.')
+  else if (cut === undefined)
+    say('Move the folder away, start the node, and bring a backup in with hypercache import.')
+  else say(`To give up all writes from there on, run: hypercache check ${folder.path} ${FIX}`)
+  return false
+}
+
+function ownerText(path: string, { owner, roll }: Manifest): string {
+  const node = owner.id === '' ? 'a node without a mesh' : owner.name
+  const mesh =
+    roll &&
+    ` Its mesh ${meshIdText(roll.meshId)} has data at ${listed(roll.holders.map(({ name }) => name))}.`
+  return `${path} has the files of ${node}, in format ${FORMAT}.${mesh ?? ''}`
+}
+
+function readAll(folder: RealFolder, manifest: Manifest): Findings {
+  const records = scan(folder, manifest)
+  for (let [count, bytes] = [0, 0]; ; count++) {
+    const next = records.next()
+    if (!next.done) bytes += next.value.end - next.value.start
+    else {
+      say(`Whole: ${counted(count, 'record')} with ${humanBytes(bytes)}.`)
+      return next.value
+    }
+  }
+}
+
+async function fix(folder: RealFolder, manifest: Manifest, cut: Cut): Promise<boolean> {
+  for (const name of manifest.logs.map(logName))
+    copyFileSync(join(folder.path, name), join(folder.path, DAMAGED + name))
+  await new Promise<void>((done) => cutLog(folder, manifest, cut, done))
+  say(`The log ends before the damage now. The files ${DAMAGED}* have it as it was.`)
+  return true
+}

@@ -1,0 +1,90 @@
+/*
+ * Disk rules: for each rule of the design (docs/inside/disk.md), a change to a node that switches it off. With any of them its scene
+ * in disk-rules.test.ts must fail. `npm run sim -- power --without RULE` shows how soon random seeds find that too.
+ */
+import type { Section } from '../../src/disk/operations.ts'
+import { LinkContext } from '../../src/transport/link-context.ts'
+import type { DataNode } from './data-node.ts'
+
+const logOf = ({ mesh }: DataNode) => mesh.disk!.disk.log
+
+function withoutSection({ mesh }: DataNode, name: Section['name']): void {
+  const section = mesh.disk!.disk.sections.find((one) => one.name === name)!
+  section.read = (input) => void input.skip(input.end - input.position)
+}
+
+export const DISK_RULES = {
+  'acknowledgements-wait'(node) {
+    const { writes } = node.mesh.replication
+    const acknowledge = writes.acknowledge.bind(writes)
+    writes.acknowledge = (sender) => {
+      writes.batches.log = null
+      acknowledge(sender)
+      writes.batches.log = logOf(node)
+    }
+  },
+  'own-vote'(node) {
+    const log = logOf(node)
+    const { batches } = node.mesh
+    const flush = batches.flush.bind(batches)
+    batches.flush = () => {
+      const real = log.confirmed
+      log.confirmed = Number.POSITIVE_INFINITY
+      flush()
+      log.confirmed = real
+    }
+  },
+  'frames-wait'({ mesh }) {
+    mesh.disk!.ticketFor = () => 0
+  },
+  'no-early-replies'(node) {
+    const { batches } = node.mesh
+    const lastSharedWith = batches.lastSharedWith.bind(batches)
+    batches.lastSharedWith = (peerId) => {
+      batches.log = null
+      const last = lastSharedWith(peerId)
+      batches.log = logOf(node)
+      return last
+    }
+  },
+  'in-doubt-stays-open'({ mesh }) {
+    const { context } = mesh.pool
+    context.noteTaken = (...words) => {
+      context.gate = null
+      LinkContext.prototype.noteTaken.apply(context, words)
+      context.gate = mesh.disk!
+    }
+  },
+  'tails-are-stored': (node) => withoutSection(node, 'tails'),
+  'terms-are-stored'({ mesh }) {
+    mesh.replication.claims.restore = () => {}
+  },
+  'purge-marks-are-stored': (node) => withoutSection(node, 'removals'),
+  'forgetting-is-logged'(node) {
+    logOf(node).onForgotten = () => {}
+  },
+  'taken-values-are-logged'(node) {
+    logOf(node).onTaken = () => {}
+  },
+  'members-are-synced-first'(node) {
+    logOf(node).hold = () => () => {}
+  },
+  'all-holders-are-present'({ mesh }) {
+    Object.defineProperty(mesh.rollCall, 'awaited', { value: [] })
+    mesh.replication.past.addEarliest = () => {}
+  },
+  'all-holders-are-heard'({ mesh }) {
+    mesh.replication.past.addEarliest = () => {}
+  },
+  'syncs-every-second'(node) {
+    const log = logOf(node)
+    const requestSync = log.requestSync.bind(log)
+    log.requestSync = () => (log.syncsAlways || !node.mesh.isReady ? requestSync() : 0)
+  },
+} satisfies Record<string, (node: DataNode) => void>
+
+export function switchOff(rule: string): (node: DataNode) => void {
+  if (!Object.hasOwn(DISK_RULES, rule))
+    throw new Error(`--without: the rules are ${Object.keys(DISK_RULES).join(', ')}`)
+  return DISK_RULES[rule as keyof typeof DISK_RULES]
+}

@@ -1,0 +1,204 @@
+/*
+ * Power losses: the faults of a mesh with disks, beside the usual ones. Any number of nodes may lose power, at any step. One disk at
+ * a time may be damaged, cut short, empty or an old backup; the next one only when the mesh has been whole since.
+ */
+import { isDataFile } from '../../src/disk/manifest.ts'
+import { type DiskImage, withFlippedBit } from '../support/simulated-disk.ts'
+import { type DataMesh, nameOf } from './data-mesh.ts'
+import { type TroubleKind, Troubles } from './troubles.ts'
+
+const KINDS = [
+  'all',
+  'all',
+  'uneven',
+  'uneven',
+  'uneven',
+  'at a step',
+  'at a step',
+  'some',
+  'some',
+  'snapshot',
+  'slow',
+  'full',
+  'backup',
+] as const
+/** Longer than it takes to remove a member. */
+const LONG_AWAY_MS = 40_000
+const OPERATOR_MS = 5000
+
+export class PowerLosses {
+  readonly #mesh: DataMesh
+  readonly #usual: Troubles
+  readonly #slowMsMax: number
+  readonly #gapMsMax: number
+  readonly #undo = new Set<() => void>()
+  readonly #backups = new Map<number, DiskImage>()
+  #isDiskLost = false
+  #isOver = false
+
+  constructor(mesh: DataMesh, kinds: readonly TroubleKind[], chaosMs: number, slowMsMax: number) {
+    this.#mesh = mesh
+    this.#slowMsMax = slowMsMax
+    this.#gapMsMax = Math.min(7000, chaosMs / 2)
+    this.#usual = new Troubles(mesh, kinds, { gapMsMax: this.#gapMsMax, lastMsMin: 300, lastMsMax: 16_000 })
+    this.#next()
+  }
+
+  get log(): string[] {
+    return this.#usual.log
+  }
+
+  end(): void {
+    this.#isOver = true
+    for (const disk of this.#mesh.disks) disk.onStep = undefined
+    for (const undo of [...this.#undo]) undo()
+    this.#usual.end()
+    this.#after(OPERATOR_MS, () => this.#acceptEmptyDisks())
+  }
+
+  /** Rule 4 of the roll call also waits for a node that had joined a moment before the power loss, and has stored nothing. */
+  #acceptEmptyDisks(): void {
+    const { up } = this.#mesh
+    this.#after(OPERATOR_MS, () => this.#acceptEmptyDisks())
+    const awaited = new Set(up.flatMap(({ mesh }) => mesh.rollCall.awaited.map(({ id }) => id)))
+    for (const { mesh, name } of up.filter((node) => awaited.has(node.mesh.settings.id))) {
+      this.#note(`forget the empty disk of ${name}`)
+      for (const other of up) if (other.mesh !== mesh) other.mesh.members.forget(mesh.settings.id)
+    }
+  }
+
+  get #rng() {
+    return this.#mesh.world.rng
+  }
+
+  get #numbers(): number[] {
+    return this.#mesh.addresses.map((_, number) => number).filter((number) => this.#mesh.isUp(number))
+  }
+
+  #note(text: string): void {
+    this.log.push(`${this.#mesh.world.nowMs.toFixed(0)} ${text}`)
+  }
+
+  #after(delayMs: number, run: () => void): void {
+    this.#mesh.world.at(this.#mesh.world.nowMs + delayMs, run)
+  }
+
+  #last(forMs: number, undo: () => void): void {
+    const once = (): void => void (this.#undo.delete(once) && undo())
+    this.#undo.add(once)
+    this.#after(forMs, once)
+  }
+
+  #next(): void {
+    this.#after(this.#rng.between(50, this.#gapMsMax), () => {
+      if (this.#isOver) return
+      const { disks, isCalm, up } = this.#mesh
+      const isStored = up.every(({ mesh }) => mesh.disk!.disk.manifest.current?.roll?.isDamaged === false)
+      if (isCalm && isStored && disks.every(({ syncMsMax }) => syncMsMax <= 3))
+        this.#after(100, this.#onWhole())
+      this.#begin(KINDS[this.#rng.below(KINDS.length)]!)
+      this.#next()
+    })
+  }
+
+  /** All nodes have their copies, and these are synced if the nodes live a moment longer. */
+  #onWhole(): () => void {
+    const { up } = this.#mesh
+    return () => {
+      if (up.every((node) => this.#mesh.nodes.includes(node) && !node.mesh.disk!.disk.log.isStuck))
+        this.#isDiskLost = false
+    }
+  }
+
+  #begin(kind: (typeof KINDS)[number]): void {
+    const [rng, numbers] = [this.#rng, this.#numbers]
+    if (numbers.length === 0) return
+    const number = numbers[rng.below(numbers.length)]!
+    const disk = this.#mesh.disks[number]!
+    if (kind === 'all') this.#strike(numbers)
+    else if (kind === 'some') this.#strike(numbers.filter((other) => other === number || rng.chance(0.4)))
+    else if (kind === 'at a step') this.#strikeAtStep(number)
+    else if (kind === 'uneven') this.#strikeUneven(number)
+    else if (kind === 'backup') this.#backups.set(number, disk.image)
+    else if (kind === 'snapshot') this.#mesh.nodes[number]!.save()
+    else if (kind === 'slow') {
+      disk.syncMsMax = rng.between(10, this.#slowMsMax)
+      this.#note(`the disk of ${nameOf(number)} takes ${disk.syncMsMax.toFixed(0)}`)
+      this.#last(rng.between(300, 10_000), () => (disk.syncMsMax = 3))
+      if (rng.chance(0.6)) this.#after(rng.between(100, 3000), () => this.#strike(this.#numbers))
+    } else {
+      disk.capacityBytes = disk.usedBytes + rng.below(3000)
+      this.#note(`the disk of ${nameOf(number)} is full`)
+      this.#last(rng.between(300, 8000), () => (disk.capacityBytes = 2 ** 40))
+    }
+  }
+
+  /** Other disks fall behind this one, and then it is lost with the power. Only a second synced copy saves a write. */
+  #strikeUneven(ahead: number): void {
+    const [{ disks }, rng] = [this.#mesh, this.#rng]
+    const behind = this.#numbers.filter((number) => number !== ahead && rng.chance(0.75))
+    this.#note(`the disks of ${behind.map(nameOf).join(' ')} fall behind`)
+    for (const number of behind) disks[number]!.syncMsMax = this.#slowMsMax
+    this.#last(rng.between(50, 700), () => {
+      this.#strike(this.#numbers, ahead)
+      for (const number of behind) disks[number]!.syncMsMax = 3
+    })
+  }
+
+  /** In the middle of a snapshot, a change of the manifest, a start or a roll call. */
+  #strikeAtStep(number: number): void {
+    const disk = this.#mesh.disks[number]!
+    let left = 1 + this.#rng.below(40)
+    if (this.#rng.chance(0.5)) this.#mesh.nodes[number]?.save()
+    disk.onStep = () => {
+      if (--left > 0) return
+      disk.onStep = undefined
+      this.#after(0, () => this.#strike(this.#numbers))
+    }
+  }
+
+  #strike(numbers: readonly number[], spoilt?: number): void {
+    const [mesh, rng] = [this.#mesh, this.#rng]
+    if (this.#isOver || numbers.length === 0) return
+    const isPowerLost = rng.chance(0.85)
+    const awayMsMax = [200, 500, 3000, 8000, LONG_AWAY_MS][rng.below(5)]!
+    this.#note(`${isPowerLost ? 'power of' : 'kill'} ${numbers.map(nameOf).join(' ')}`)
+    for (const number of numbers) {
+      mesh.crash(number, isPowerLost)
+      this.#last(rng.between(50, awayMsMax), () => {
+        this.#note(`restart ${nameOf(number)}`)
+        mesh.start(number)
+        if (!this.#isOver && rng.chance(0.08)) this.#strikeAtStep(number)
+      })
+    }
+    if (this.#isDiskLost) return
+    if (spoilt !== undefined && numbers.includes(spoilt)) this.#spoil(spoilt)
+    else if (rng.chance(0.5)) this.#spoil(numbers[rng.below(numbers.length)]!)
+  }
+
+  #spoil(number: number): void {
+    const rng = this.#rng
+    const disk = this.#mesh.disks[number]!
+    const { image } = disk
+    const names = [...image.keys()].filter((name) => image.get(name)!.length > 0 && name !== 'reserve')
+    const name = names[rng.below(names.length)]
+    if (name === undefined) return
+    const position = rng.below(image.get(name)!.length)
+    const spoilt: [string, DiskImage | undefined][] = [
+      ['is empty', new Map()],
+      ['is empty', new Map()],
+      [`has a flipped bit in ${name}`, withFlippedBit(image, name, position, rng.below(8))],
+      [`has a shorter ${name}`, new Map(image).set(name, image.get(name)!.subarray(0, position))],
+      [
+        `has lost ${name}`,
+        isDataFile(name) ? new Map([...image].filter(([other]) => other !== name)) : undefined,
+      ],
+      ['is an old backup', this.#backups.get(number)],
+    ]
+    const [what, after] = spoilt[rng.below(spoilt.length)]!
+    if (after === undefined) return
+    this.#note(`the disk of ${nameOf(number)} ${what}`)
+    this.#isDiskLost = true
+    disk.image = after
+  }
+}

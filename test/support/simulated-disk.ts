@@ -1,0 +1,193 @@
+/*
+ * Simulated disk: the files of one machine, with all that a real disk does to them. It outlives the processes that use it.
+ *
+ * A write is in the cache until a sync that began after it has ended. A power loss keeps any of the unsynced sectors, in any order,
+ * and any of the unsynced changes of names. A killed process loses nothing.
+ */
+import type { DiskFile, Folder } from '../../src/disk/folder.ts'
+import type { SimulatedRandom } from './simulated-random.ts'
+
+/** Far smaller than a real one, so that short records tear too. */
+const SECTOR_BYTES = 16
+
+/** Without bytes: the file is cut to this size. */
+interface Change {
+  readonly position: number
+  readonly bytes?: Buffer
+}
+
+class Content {
+  bytes = Buffer.alloc(0)
+  size = 0
+
+  apply({ bytes, position }: Change): void {
+    const end = position + (bytes?.length ?? 0)
+    if (end > this.bytes.length) this.bytes = Buffer.concat([this.bytes], 2 * end)
+    if (bytes === undefined) this.bytes.fill(0, position)
+    else bytes.copy(this.bytes, position)
+    this.size = bytes === undefined ? position : Math.max(this.size, end)
+  }
+
+  copy(): Content {
+    return Object.assign(new Content(), {
+      bytes: Buffer.from(this.bytes.subarray(0, this.size)),
+      size: this.size,
+    })
+  }
+}
+
+class Inode {
+  cached = new Content()
+  stored = new Content()
+  unsynced: Change[] = []
+}
+
+type Rename = (names: Map<string, Inode>) => void
+
+export type DiskImage = ReadonlyMap<string, Buffer>
+
+export class SimulatedDisk {
+  capacityBytes = 2 ** 40
+  syncMsMax = 3
+  /** No sync of a file with such a name ends. */
+  hangsAt: RegExp | undefined
+  /** The next sync throws this. */
+  failure: Error | undefined
+  /** Called at each write, sync and change of a name. */
+  onStep: (() => void) | undefined
+  readonly #rng: SimulatedRandom
+  #names = new Map<string, Inode>()
+  #storedNames = new Map<string, Inode>()
+  #unsyncedNames: Rename[] = []
+
+  constructor(rng: SimulatedRandom) {
+    this.#rng = rng
+  }
+
+  get usedBytes(): number {
+    return [...this.#names.values()].reduce((sum, { cached }) => sum + cached.size, 0)
+  }
+
+  /** The files as a program would read them now. */
+  get image(): DiskImage {
+    return new Map([...this.#names].map(([name, { cached }]) => [name, cached.copy().bytes]))
+  }
+
+  set image(image: DiskImage) {
+    this.#names = new Map()
+    for (const [name, bytes] of image) {
+      const inode = new Inode()
+      inode.stored.apply({ position: 0, bytes })
+      inode.cached = inode.stored.copy()
+      this.#names.set(name, inode)
+    }
+    this.#storedNames = new Map(this.#names)
+    this.#unsyncedNames = []
+  }
+
+  losePower(): void {
+    const rng = this.#rng
+    const keptShare = [0, 0, 0.5, 0.9, 1][rng.below(5)]!
+    for (const rename of this.#unsyncedNames.splice(0)) if (rng.chance(0.5)) rename(this.#storedNames)
+    this.#names = new Map(this.#storedNames)
+    for (const inode of this.#names.values()) {
+      for (const change of inode.unsynced.splice(0)) {
+        const { bytes, position } = change
+        if (rng.chance(0.5) || bytes === undefined) {
+          if (rng.chance(keptShare)) inode.stored.apply(change)
+          continue
+        }
+        for (let at = 0; at < bytes.length; at += SECTOR_BYTES)
+          if (rng.chance(keptShare))
+            inode.stored.apply({ position: position + at, bytes: bytes.subarray(at, at + SECTOR_BYTES) })
+      }
+      inode.cached = inode.stored.copy()
+    }
+  }
+
+  /** The port of one process. `after`: its timers, which end with it. */
+  folder(after: (delayMs: number, run: () => void) => void): Folder {
+    const later = (run: () => void): void => {
+      this.onStep?.()
+      after(this.#rng.between(this.syncMsMax / 10, this.syncMsMax), () => {
+        if (this.failure !== undefined) throw this.failure
+        run()
+        this.onStep?.()
+      })
+    }
+    const rename = (change: Rename): void => {
+      change(this.#names)
+      this.#unsyncedNames.push(change)
+      this.onStep?.()
+    }
+    const open = (name: string): DiskFile | undefined => {
+      const inode = this.#names.get(name)
+      return inode && this.#fileOf(inode, (run) => this.hangsAt?.test(name) || later(run))
+    }
+    return {
+      path: 'the simulated folder',
+      names: () => [...this.#names.keys()],
+      open,
+      create: (name) => {
+        const inode = new Inode()
+        rename((names) => names.set(name, inode))
+        return open(name)
+      },
+      remove: (name) => rename((names) => names.delete(name)),
+      rename: (name, newName) => {
+        const inode = this.#names.get(name)!
+        rename((names) => names.set(newName, inode).delete(name))
+      },
+      sync: (done) => {
+        const covered = new Set(this.#unsyncedNames)
+        later(() => {
+          while (covered.has(this.#unsyncedNames[0]!)) this.#unsyncedNames.shift()!(this.#storedNames)
+          done()
+        })
+      },
+      freeBytes: () => Math.max(0, this.capacityBytes - this.usedBytes),
+    }
+  }
+
+  #fileOf(inode: Inode, later: (run: () => void) => void): DiskFile {
+    let isClosed = false
+    const change = (one: Change): void => {
+      if (isClosed) throw new Error('the file is closed')
+      inode.cached.apply(one)
+      inode.unsynced.push(one)
+      this.onStep?.()
+    }
+    return {
+      get size() {
+        return inode.cached.size
+      },
+      read: (into, length, position) =>
+        position + length <= inode.cached.size &&
+        inode.cached.bytes.copy(into, 0, position, position + length) >= 0,
+      write: (bytes, length, position) => {
+        const room = inode.cached.size + Math.max(0, this.capacityBytes - this.usedBytes) - position
+        if (room > 0) change({ position, bytes: Buffer.from(bytes.subarray(0, Math.min(length, room))) })
+        return length <= room
+      },
+      truncate: (position) => change({ position }),
+      sync: (done) => {
+        if (isClosed) throw new Error('the file is closed')
+        const covered = new Set(inode.unsynced)
+        later(() => {
+          while (covered.has(inode.unsynced[0]!)) inode.stored.apply(inode.unsynced.shift()!)
+          done()
+        })
+      },
+      close() {
+        isClosed = true
+      },
+    }
+  }
+}
+
+/** The same files with one bit flipped. */
+export function withFlippedBit(image: DiskImage, name: string, position: number, bit = 0): DiskImage {
+  const bytes = Buffer.from(image.get(name)!)
+  bytes[position]! ^= 1 << bit
+  return new Map(image).set(name, bytes)
+}
