@@ -2,13 +2,20 @@
  * npm run soak:bullmq -- [--minutes 10] [--placement spread] [--rate 60] [--logs]: BullMQ 5 and 6 on three nodes, while each
  * node in turn is killed and restarted empty. The rate is in jobs a second. `--logs` prints the logs of the nodes. The exit code
  * is 1 if a job has one of the defects of job-ledger.ts, or if the mesh has not confirmed nearly all jobs.
+ *
+ * `--blackouts 100`: the nodes have disks, and all three are killed at once, so many times. Clients also increment counters.
  */
+
 import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { Redis } from 'ioredis'
 import { addressOf, range } from '../libraries/flow.ts'
-import { type MeshMember, type MeshProcesses, withMesh } from '../support/mesh-processes.ts'
+import { eventually } from '../support/eventually.ts'
+import { type MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
 import { DEFECTS } from './job-ledger.ts'
 import { LoadedFlows, LoadedQueue } from './loaded-queue.ts'
 
@@ -27,12 +34,14 @@ const { values: flags } = parseArgs({
     minutes: { type: 'string', default: '10' },
     placement: { type: 'string', default: 'auto' },
     rate: { type: 'string', default: '60' },
+    blackouts: { type: 'string', default: '0' },
     logs: { type: 'boolean', default: false },
   },
 })
 assert.ok(Number(flags.minutes) > 0 && Number(flags.rate) > 0, '--minutes and --rate take positive numbers')
 process.env.HYPERCACHE_NODE ??= 'dist'
 
+const hasDisks = Number(flags.blackouts) > 0
 const errorCounts = new Map<string, number>()
 
 function countError({ message }: Error): void {
@@ -65,6 +74,46 @@ async function killInTurn(mesh: MeshProcesses, endMs: number): Promise<number> {
   }
 }
 
+/** Each time under load: jobs have been confirmed since the last start. */
+async function killAll(mesh: MeshProcesses, confirmedCount: () => number): Promise<number> {
+  const { members } = mesh
+  for (let kills = 1; kills <= Number(flags.blackouts); kills++) {
+    const before = confirmedCount()
+    await eventually('jobs are confirmed', () => confirmedCount() > before, REJOIN_MS)
+    await sleep(Math.random() * 300)
+    members.forEach(checkNode)
+    await Promise.all(members.map((member) => member.kill()))
+    say(`all nodes are killed for the ${kills}. time`)
+    await Promise.all(members.map((member) => member.start(members.map(({ bus }) => bus))))
+    await mesh.formed(members.length, REJOIN_MS)
+  }
+  return Number(flags.blackouts)
+}
+
+/** One client that increments its key without a pause. A reply that is not above the one before shows a lost increment. */
+class Counter {
+  confirmedCount = 0
+  lostCount = 0
+  #last = 0
+
+  constructor(member: MeshMember) {
+    const client = new Redis({ ...addressOf(member), retryStrategy: () => 100, maxRetriesPerRequest: null })
+    void this.#run(client.on('error', countError), `counter:${member.name}`)
+  }
+
+  async #run(client: Redis, key: string): Promise<void> {
+    for (;;) {
+      const value = await client.incr(key).catch(countError)
+      if (value === undefined) await sleep(50)
+      else {
+        this.confirmedCount++
+        this.lostCount += Math.max(0, this.#last + 1 - value)
+        this.#last = value
+      }
+    }
+  }
+}
+
 function produce(queues: readonly { add(): void }[]): NodeJS.Timeout {
   const beganMs = performance.now()
   let count = 0
@@ -80,6 +129,7 @@ async function report(
   flows: LoadedFlows | undefined,
   client: Redis,
   kills: number,
+  counters: readonly Counter[],
 ): Promise<boolean> {
   const sum = (count: (queue: LoadedQueue) => number) => queues.reduce((total, one) => total + count(one), 0)
   const figures: Record<string, number> = {
@@ -94,6 +144,8 @@ async function report(
     stalled: sum((queue) => queue.stalledCount),
     flows: flows?.confirmed.size ?? 0,
     'unfinished flows': flows?.unfinished.length ?? 0,
+    increments: counters.reduce((total, one) => total + one.confirmedCount, 0),
+    'lost increments': counters.reduce((total, one) => total + one.lostCount, 0),
   }
   for (const queue of queues) {
     const stored = await queue.stored(client)
@@ -105,16 +157,18 @@ async function report(
     }
   }
   for (const [kind, count] of errorCounts) say(`clients saw ${count} times: ${kind}`)
-  const isAvailable = figures.confirmed! >= CONFIRMED_SHARE_MIN * figures.added!
-  const hasPassed = isAvailable && [...DEFECTS, 'unfinished flows'].every((defect) => figures[defect] === 0)
+  const isAvailable = hasDisks || figures.confirmed! >= CONFIRMED_SHARE_MIN * figures.added!
+  const hasPassed =
+    isAvailable &&
+    [...DEFECTS, 'unfinished flows', 'lost increments'].every((defect) => figures[defect] === 0)
   const shown = Object.entries(figures).map(([name, count]) => `${count} ${name}`)
   console.log(
-    `BullMQ, ${flags.minutes} min, ${flags.placement}: ${shown.join(', ')}: ${hasPassed ? 'passed' : 'FAILED'}`,
+    `BullMQ, ${hasDisks ? 'with disks' : `${flags.minutes} min`}, ${flags.placement}: ${shown.join(', ')}: ${hasPassed ? 'passed' : 'FAILED'}`,
   )
   return hasPassed
 }
 
-await withMesh(3, ['--placement', flags.placement], async (mesh) => {
+async function soak(mesh: MeshProcesses): Promise<void> {
   // A spread mesh refuses flows over queues, and knows only the default prefix as a key group.
   const isSpread = flags.placement === 'spread'
   const nodesFrom = (first: number) => range(3).map((step) => addressOf(mesh.at((first + step) % 3)))
@@ -124,7 +178,10 @@ await withMesh(3, ['--placement', flags.placement], async (mesh) => {
   })
   const flows = isSpread ? undefined : new LoadedFlows('shop', nodesFrom(0), countError)
   const producing = produce(flows === undefined ? queues : [...queues, flows])
-  const kills = await killInTurn(mesh, performance.now() + Number(flags.minutes) * 60_000)
+  const counters = hasDisks ? mesh.members.map((member) => new Counter(member)) : []
+  const kills = hasDisks
+    ? await killAll(mesh, () => queues.reduce((sum, { ledger }) => sum + ledger.confirmed.size, 0))
+    : await killInTurn(mesh, performance.now() + Number(flags.minutes) * 60_000)
   clearInterval(producing)
   say('no more jobs are added; the workers finish the rest')
   const deadline = performance.now() + DRAIN_MS
@@ -134,7 +191,27 @@ await withMesh(3, ['--placement', flags.placement], async (mesh) => {
   while (flows?.unfinished.length && performance.now() < deadline) await sleep(500)
   mesh.members.forEach(checkNode)
   const client = new Redis(addressOf(mesh.at(0))).on('error', countError)
-  process.exitCode = (await report(queues, flows, client, kills)) ? 0 : 1
-})
+  process.exitCode = (await report(queues, flows, client, kills, counters)) ? 0 : 1
+}
+
+const folder = mkdtempSync(join(tmpdir(), 'hypercache-soak-'))
+// Snapshots are frequent, so that some of the kills hit one.
+const diskFlags = range(3).map((i) => [
+  '--appendonly',
+  'yes',
+  '--dir',
+  join(folder, `${i}`),
+  '--auto-aof-rewrite-min-size',
+  '1mb',
+  '--auto-aof-rewrite-percentage',
+  '10',
+])
+const mesh = await MeshProcesses.start(3, ['--placement', flags.placement], hasDisks ? diskFlags : [])
+try {
+  await soak(mesh)
+} finally {
+  await mesh.kill()
+  rmSync(folder, { recursive: true, force: true })
+}
 // The clients would try to reconnect for ever.
 process.exit()

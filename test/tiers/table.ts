@@ -50,6 +50,7 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['leases', 'leases', 20, 400],
   ['tracking', 'tracking', 10, 200],
   ['edges', 'data --edges 4', 4, 60],
+  ['power', 'power', 8, 200],
 ]
 
 /** The targets of these rows are speeds and slopes at their full size. A quick run cannot judge them. */
@@ -98,6 +99,7 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
       kpi: ['test/kpi/run.ts', ...(process.env.THOROUGH ? [] : ['--quick', `--except=${FULL_SIZE_KPIS}`])],
       soak: ['test/soak/run.ts', `--minutes=${sized(5, 30)}`],
       'soak:bullmq': ['test/soak/bullmq.ts', `--minutes=${sized(3, 10)}`],
+      blackouts: ['test/soak/bullmq.ts', `--blackouts=${sized(10, 100)}`],
     }),
   },
 }
@@ -199,6 +201,16 @@ export const ROWS: readonly Row[] = [
       'test/simulation/membership-splits.test.ts',
       'test/simulation/first-meshes.test.ts',
       'test/simulation/progress.test.ts',
+    ],
+  },
+  {
+    tier: 'system',
+    mode: 'file',
+    slotCount: FEWEST_SLOTS,
+    paths: [
+      'test/simulation/disk.test.ts',
+      'test/simulation/disk-bytes.test.ts',
+      'test/simulation/disk-rules.test.ts',
     ],
   },
   // Fixed seeds of simulations for which CI runs new seeds.

@@ -1,0 +1,111 @@
+/*
+ * Real processes with real files: a kill and a start, the commands about the disk, the lock, hypercache check, and mesh --dir.
+ */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import test, { type TestContext } from 'node:test'
+import { ChildServer, freePort, freePorts } from '../support/child-server.ts'
+import { until } from '../support/mesh-processes.ts'
+import { nodeCommand, startOurNode } from '../support/our-node.ts'
+import { show } from '../support/reply.ts'
+
+function folderOf(context: TestContext): string {
+  const folder = mkdtempSync(join(tmpdir(), 'hypercache-disk-'))
+  context.after(() => rmSync(folder, { recursive: true, force: true }))
+  return folder
+}
+
+async function start(context: TestContext, dir: string, ...flags: string[]): Promise<ChildServer> {
+  const server = await startOurNode(['--dir', dir, '--appendonly', 'yes', ...flags])
+  context.after(() => server.kill())
+  await until(server, ['DBSIZE'], ({ type }) => type !== 'error')
+  return server
+}
+
+async function call(server: ChildServer, ...requests: string[]): Promise<string[]> {
+  const client = await server.connect()
+  const replies = []
+  for (const request of requests) replies.push(show(await client.call(...request.split(' ')), 9000))
+  client.destroy()
+  return replies
+}
+
+function run(...argv: string[]): { status: number | null; text: string } {
+  const { status, stderr, stdout } = spawnSync(process.execPath, [...nodeCommand(), ...argv], {
+    encoding: 'utf8',
+    timeout: 60_000,
+  })
+  return { status, text: stdout + stderr }
+}
+
+const startOnce = async (dir: string) =>
+  run('start', '--mesh', 'no', '--port', `${await freePort()}`, '--dir', dir, '--appendonly', 'yes')
+
+for (const mode of ['always', 'everysec'])
+  test(`a killed node has its writes again, from snapshot and log (${mode})`, async (context) => {
+    const dir = folderOf(context)
+    const first = await start(context, dir, '--appendfsync', mode)
+    const replies = await call(first, 'SET a 1', 'SET gone 1', 'SAVE', 'INCR a', 'DEL gone', 'WAITAOF 1 0 0')
+    assert.deepEqual(replies, ['+OK', '+OK', '+OK', ':2', ':1', '[:1, :0]'])
+    // Enough of them for the main thread to take over the syncs of a fast disk.
+    await call(first, ...Array.from({ length: 200 }, () => 'INCR a'))
+    const [info, savedAt] = await call(first, 'INFO persistence', 'LASTSAVE')
+    for (const line of ['aof_enabled:1', 'rdb_saves:1', 'rdb_changes_since_last_save:202'])
+      assert.ok(info!.includes(line), `${line} in ${info}`)
+    await first.kill()
+    assert.match(run('check', dir).text, /The files are sound/)
+    const second = await start(context, dir)
+    assert.deepEqual(await call(second, 'MGET a gone', 'LASTSAVE'), ['["202", (nil)]', savedAt])
+  })
+
+test('without appendonly no file is written, and the commands about the disk say so', async (context) => {
+  const dir = folderOf(context)
+  const server = await startOurNode(['--dir', dir])
+  context.after(() => server.kill())
+  const [, ...refusals] = await call(server, 'SET a 1', 'SAVE', 'BGSAVE', 'BGREWRITEAOF')
+  for (const reply of refusals) assert.match(reply, /^-ERR this node has no disk: start it with --dir/)
+  await server.stop()
+  assert.deepEqual(readdirSync(dir), [])
+})
+
+test('two processes cannot share a folder', async (context) => {
+  const dir = folderOf(context)
+  const first = await start(context, dir)
+  const { status, text } = await startOnce(dir)
+  assert.equal(status, 1)
+  assert.match(text, /another process/)
+  assert.deepEqual(await call(first, 'SET a 1'), ['+OK'])
+})
+
+test('a node alone refuses a damaged log, and starts after check --fix with the writes before the damage', async (context) => {
+  const dir = folderOf(context)
+  const first = await start(context, dir)
+  await call(first, 'SET a before', 'SET b damaged', 'SET c after')
+  await first.stop()
+  const log = join(dir, 'appendonlydir', 'log.1')
+  writeFileSync(log, readFileSync(log, 'latin1').replace('damaged', 'damagex'), 'latin1')
+  const refusal = await startOnce(dir)
+  assert.equal(refusal.status, 1)
+  assert.match(refusal.text, /log\.1 is damaged at byte \d+, and no other node has a copy .*hypercache check/)
+  assert.equal(run('check', dir).status, 1)
+  assert.equal(run('check', dir, '--fix').status, 0)
+  assert.deepEqual(await call(await start(context, dir), 'MGET a b c'), ['["before", (nil), (nil)]'])
+})
+
+for (const flags of [[], ['--appendonly', 'yes']])
+  test(`${['mesh --dir', ...flags].join(' ')} keeps the data between runs`, async (context) => {
+    const dir = folderOf(context)
+    const port = await freePorts(3)
+    const argv = [...nodeCommand(), 'mesh', '--port', `${port}`, '--dir', dir, ...flags]
+    for (const expected of [':1', ':2']) {
+      const mesh = await ChildServer.start('the mesh', process.execPath, () => argv, process.env, port + 1)
+      context.after(() => mesh.stop())
+      await until(mesh, ['GET', 'a'], ({ type }) => type !== 'error')
+      assert.deepEqual(await call(mesh, 'INCR a'), [expected])
+      assert.equal(await mesh.stop(), 0, mesh.output)
+    }
+    assert.deepEqual(readdirSync(dir).sort(), ['node-1', 'node-2', 'node-3'])
+  })

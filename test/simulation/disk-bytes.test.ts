@@ -1,0 +1,80 @@
+/*
+ * Every byte of a small log, cut or flipped. A node alone refuses, or serves the state after some whole records. A mesh of three loses
+ * nothing. Without --thorough, the mesh gets every seventh position.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { type DiskImage, withFlippedBit } from '../support/simulated-disk.ts'
+import { sized } from '../support/thorough.ts'
+import { runUntil, runUntilCalm } from './data-scenes.ts'
+import { DiskScene } from './disk-scene.ts'
+
+const LOG = 'log.1'
+const STEPS = [['SET a 1'], ['MULTI', 'INCR a', 'SET b 2', 'EXEC'], ['DEL b'], ['APPEND a 3']]
+const AUDIT = 'MGET a b'
+/** Of the zeros behind the records. */
+const ZEROS_TRIED = 40
+
+/** Runs the steps, and returns the state before the first one and after each. Then all nodes are without power. */
+function write(scene: DiskScene): string[] {
+  const states = [[], ...STEPS].map((step) => scene.call(...step, AUDIT).at(-1)!)
+  scene.runFor(2000)
+  scene.losePower()
+  return states
+}
+
+function* spoilt(image: DiskImage, stride: number): Generator<[what: string, image: DiskImage]> {
+  const log = image.get(LOG)!
+  const end = Math.min(log.length, log.findLastIndex((byte) => byte !== 0) + ZEROS_TRIED)
+  for (let at = 0; at < end; at += stride) {
+    yield [`cut at ${at}`, new Map(image).set(LOG, log.subarray(0, at))]
+    yield [`flipped at ${at}`, withFlippedBit(image, LOG, at, at % 8)]
+  }
+}
+
+test('a node alone refuses a cut or flipped log with a sentence, or serves the state after whole records', (context) => {
+  const scene = new DiskScene({ size: 1 })
+  const { mesh } = scene
+  const states = write(scene)
+  const outcomes: string[] = []
+  for (const [what, image] of spoilt(mesh.disks[0]!.image, 1)) {
+    mesh.disks[0]!.image = image
+    scene.start()
+    runUntil(mesh, what, () => scene.failures.length > 0 || mesh.isCalm, 50)
+    const outcome = scene.failures.pop() ?? scene.call(AUDIT)[0]!
+    if (!states.includes(outcome))
+      assert.match(
+        outcome,
+        /^log\.1 is damaged at byte \d+, and no other node .*: run hypercache check/,
+        what,
+      )
+    // A later record says that this one was synced, so no flipped bit loses a write in silence.
+    else if (what.startsWith('flipped')) assert.equal(outcome, states.at(-1), what)
+    outcomes.push(outcome)
+    scene.losePower()
+  }
+  for (const state of states) assert.ok(outcomes.includes(state), state)
+  context.diagnostic(
+    `${outcomes.length} logs, ${outcomes.filter((one) => !states.includes(one)).length} refused`,
+  )
+})
+
+test('a mesh of three loses nothing when the log of its primary is cut or flipped', (context) => {
+  const scene = new DiskScene()
+  const { mesh, primary } = scene
+  // This replica has none of the writes, so only one sound copy is left.
+  scene.losePower([scene.replicas[0]!])
+  const last = write(scene).at(-1)
+  const images = mesh.disks.map(({ image }) => image)
+  let count = 0
+  for (const [what, image] of spoilt(images[primary]!, sized(7, 1))) {
+    for (const number of scene.numbers)
+      mesh.disks[number]!.image = number === primary ? image : images[number]!
+    scene.start()
+    runUntilCalm(mesh)
+    assert.deepEqual([scene.call(AUDIT)[0], scene.failures], [last, []], what)
+    scene.losePower()
+    count++
+  }
+  context.diagnostic(`${count} logs`)
+})

@@ -1,0 +1,270 @@
+/*
+ * Disks in the simulator: what comes back after a power loss, the roll call, and disks that are old, full, slow or broken.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { DiskFailure } from '../../src/disk/folder.ts'
+import { withFlippedBit } from '../support/simulated-disk.ts'
+import { runUntil, runUntilCalm } from './data-scenes.ts'
+import { DiskScene } from './disk-scene.ts'
+
+const LIBRARY = "#!lua name=mine\nredis.register_function('seven', function() return 7 end)"
+const WRITES = [
+  ...[
+    'SET string 1 EX 100000',
+    'INCRBY string 41',
+    'SET gone 1',
+    'DEL gone',
+    'APPEND text abc',
+    'SETBIT bits 99 1',
+  ],
+  ...['RPUSH list a b c', 'LPOP list', 'HSET hash a 1 b 2', 'HEXPIRE hash 100000 FIELDS 1 a', 'SADD set a b'],
+  ...['ZADD sorted 1 a 2 b', 'XADD stream 1-1 a 1', 'XGROUP CREATE stream group 0', 'PFADD counted a b'],
+  ...['XREADGROUP GROUP group me STREAMS stream >', 'JSON.SET json $ {"a":[1]}', 'RENAME set renamed'],
+  ...['SELECT 3', 'SET elsewhere 1', 'SWAPDB 3 4', 'SELECT 5', 'SET flushed 1', 'FLUSHDB', 'SELECT 0'],
+  ...['CONFIG SET timeout 77', 'ACL SETUSER ada on >secret ~* +get'],
+  ['FUNCTION', 'LOAD', LIBRARY],
+  ['SCRIPT', 'LOAD', 'return 1'],
+]
+const READS = [
+  ...['GET string', 'PEXPIRETIME string', 'EXISTS gone set', 'GET text', 'BITCOUNT bits', 'LRANGE list 0 -1'],
+  ...['HMGET hash a b', 'HPEXPIRETIME hash FIELDS 2 a b', 'SCARD renamed', 'ZRANGE sorted 0 -1 WITHSCORES'],
+  ...['XRANGE stream - +', 'XPENDING stream group', 'PFCOUNT counted', 'JSON.GET json', 'DBSIZE'],
+  ...['SELECT 4', 'GET elsewhere', 'SELECT 5', 'DBSIZE', 'CONFIG GET timeout', 'ACL GETUSER ada'],
+  ...['FCALL seven 0', 'EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0'],
+]
+const isError = (reply: string): boolean => reply.startsWith('-')
+
+for (const size of [1, 3])
+  for (const savedAfter of [undefined, 10, WRITES.length])
+    test(`a mesh of ${size} brings back keys, settings, users, scripts and functions (writes in the snapshot: ${savedAfter ?? 'none'})`, () => {
+      const scene = new DiskScene({ size })
+      const replies = scene.call(...WRITES.slice(0, savedAfter))
+      if (savedAfter !== undefined) for (const number of scene.numbers) scene.save(number)
+      replies.push(...scene.call(...WRITES.slice(savedAfter ?? WRITES.length)))
+      const before = scene.call(...READS)
+      assert.deepEqual([...replies, ...before].filter(isError), [])
+      const identityOf = () => [scene.mesh.nodes[0]!.mesh.membership.identity.meshId, scene.primary]
+      const identity = identityOf()
+      for (let count = 0; count < 2; count++) {
+        scene.restart()
+        assert.deepEqual(scene.call(...READS), before)
+        assert.deepEqual(identityOf(), identity)
+      }
+    })
+
+test('a mesh that was spread comes back spread', () => {
+  const scene = new DiskScene()
+  assert.deepEqual(scene.call('SET a 1', 'MESH PLACEMENT spread').filter(isError), [])
+  runUntil(
+    scene.mesh,
+    'the mesh is spread',
+    () => scene.mesh.isCalm && !scene.mesh.up[0]!.mesh.roles.isTogether,
+  )
+  scene.restart()
+  assert.ok(scene.mesh.up.every(({ mesh }) => !mesh.roles.isTogether))
+  assert.equal(scene.at(1).call('GET a'), '"1"')
+})
+
+test('a running mesh gets its disks node by node', () => {
+  const directives = { appendonly: 'no' }
+  const scene = new DiskScene({ directives })
+  scene.call('SET a 1')
+  directives.appendonly = 'yes'
+  for (const number of scene.numbers) {
+    scene.mesh.crash(number, false)
+    scene.start([number])
+    runUntilCalm(scene.mesh)
+    scene.call('INCR a')
+  }
+  scene.restart()
+  assert.deepEqual(scene.call('GET a'), ['"4"'])
+})
+
+test('a node that restarts fetches only what it has missed', () => {
+  const scene = new DiskScene()
+  const value = 'v'.repeat(5000)
+  scene.call(...Array.from({ length: 200 }, (_, at) => `SET old${at} ${value}`), 'WAIT 2 0')
+  const away = scene.replicas[0]!
+  scene.losePower([away])
+  scene.call('SET new 1', 'DEL old0')
+  scene.start([away])
+  runUntilCalm(scene.mesh)
+  scene.runFor(30_000)
+  assert.equal(scene.mesh.nodes[away]!.node.space.keyCount[0], 200)
+  const { writtenBytes } = scene.diskOf(away).figures
+  assert.ok(writtenBytes < 4 * value.length, `${writtenBytes} bytes went into its log`)
+})
+
+test('while the mesh waits for a machine, requests name it, and forget goes on without it', () => {
+  const scene = new DiskScene()
+  scene.call('SET a 1', 'WAIT 2 0')
+  const { id, name } = scene.mesh.nodes[2]!.mesh.settings
+  scene.losePower()
+  scene.start([0, 1])
+  scene.runFor(120_000)
+  assert.match(scene.at(0).call('GET a'), new RegExp(`LOADING the mesh waits for the data of ${name}:`))
+  assert.match(scene.at(1).call('SET a 2'), /LOADING/)
+  for (const { node } of scene.mesh.up) node.state.mesh.forget(id)
+  runUntil(scene.mesh, 'both are ready', () => scene.mesh.up.every(({ mesh }) => mesh.isReady))
+  assert.match(scene.at(0).call('INCR a'), /2/)
+})
+
+test('with two empty disks of three the mesh waits for the operator', () => {
+  const scene = new DiskScene()
+  scene.call('SET a 1', 'WAIT 2 0')
+  scene.runFor(2000)
+  const ids = [0, 1].map((number) => scene.mesh.nodes[number]!.mesh.settings.id)
+  scene.losePower()
+  for (const number of [0, 1]) scene.mesh.disks[number]!.image = new Map()
+  scene.start()
+  scene.runFor(60_000)
+  assert.match(scene.at(2).call('GET a'), /LOADING the mesh waits for the data of .* and /)
+  for (const id of ids) scene.mesh.nodes[2]!.node.state.mesh.forget(id)
+  runUntilCalm(scene.mesh)
+  assert.match(scene.at(0).call('INCR a'), /2/)
+})
+
+test('the disk of another node is refused', () => {
+  const scene = new DiskScene()
+  scene.losePower([1])
+  scene.mesh.disks[1]!.image = scene.mesh.disks[0]!.image
+  scene.start([1])
+  scene.runFor(5000)
+  assert.match(scene.failures.join(), /belong to the node .*: give each node a folder of its own/)
+  assert.match(scene.at(0).call('SET a 1'), /OK/)
+})
+
+test('the disk of another mesh brings none of its keys into a mesh that runs', () => {
+  const other = new DiskScene({ size: 4 })
+  other.call('SET foreign 1', 'WAIT 2 0')
+  const scene = new DiskScene()
+  scene.call('SET own 1')
+  scene.losePower([1])
+  scene.mesh.disks[1]!.image = other.mesh.disks[1]!.image
+  scene.start([1])
+  scene.runFor(90_000)
+  assert.deepEqual(scene.mesh.faults, [])
+  assert.deepEqual(scene.call('EXISTS own', 'EXISTS foreign'), [':1', ':0'])
+})
+
+test('damaged files are kept aside, and the node refills from the others', () => {
+  const scene = new DiskScene()
+  scene.call('SET a first', 'SET b second', 'WAIT 2 0')
+  scene.runFor(2000)
+  scene.losePower([1])
+  const disk = scene.mesh.disks[1]!
+  disk.image = withFlippedBit(disk.image, 'log.1', disk.image.get('log.1')!.indexOf('first'))
+  scene.start([1])
+  runUntilCalm(scene.mesh)
+  assert.deepEqual(scene.diskOf(1).figures.damagedFiles, ['damaged.log.1'])
+  assert.ok(scene.lines.some((line) => /log.1 is damaged at byte \d+: the files are kept aside/.test(line)))
+  runUntil(scene.mesh, 'it has both keys', () => scene.mesh.nodes[1]!.node.space.keyCount[0] === 2)
+})
+
+test('while a node loads, requests get LOADING with the progress', () => {
+  const scene = new DiskScene({ size: 1 })
+  scene.call('SET a 1')
+  scene.losePower()
+  scene.mesh.disks[0]!.hangsAt = /^log/
+  scene.start()
+  assert.match(scene.at(0).call('GET a'), /^-LOADING .*\(\d+ %\)/)
+})
+
+test('a node that finds no room at its start waits for some', () => {
+  const scene = new DiskScene({ size: 1 })
+  const disk = scene.mesh.disks[0]!
+  scene.call('SET a 1')
+  scene.losePower()
+  disk.image = new Map(disk.image).set('manifest.1', Buffer.alloc(0))
+  disk.capacityBytes = disk.usedBytes
+  scene.start()
+  scene.runFor(5000)
+  assert.ok(scene.diskOf(0).isLoading && scene.lines.some((line) => line.includes('the disk is nearly full')))
+  disk.capacityBytes = 2 ** 40
+  runUntilCalm(scene.mesh)
+  assert.deepEqual(scene.call('GET a'), ['"1"'])
+})
+
+test('a failed sync ends the node, and the others go on', () => {
+  const scene = new DiskScene()
+  const { primary, replicas } = scene
+  scene.mesh.disks[primary]!.failure = new DiskFailure('cannot sync')
+  const client = scene.at(primary)
+  client.send('SET a 1')
+  scene.runFor(1000)
+  assert.deepEqual([client.replies, client.state.isClosed, scene.failures], [[], true, ['cannot sync']])
+  assert.match(scene.at(replicas[0]!).call('SET a 2'), /OK/)
+})
+
+test('a node whose disk hangs ends, so that the others take over', () => {
+  const scene = new DiskScene()
+  const { primary, replicas } = scene
+  scene.mesh.disks[primary]!.syncMsMax = 10 ** 7
+  scene.at(primary).send('SET a 1')
+  runUntil(scene.mesh, 'the node has ended', () => scene.failures.length === 1)
+  assert.match(scene.at(replicas[0]!).call('SET a 2'), /OK/)
+})
+
+for (const where of ['primary', 'replica'])
+  test(`a disk that fills at the ${where} refuses growing writes early, and recovers by itself`, () => {
+    const scene = new DiskScene()
+    const number = where === 'primary' ? scene.primary : scene.replicas[0]!
+    const disk = scene.mesh.disks[number]!
+    disk.capacityBytes = disk.usedBytes + 400_000
+    const client = scene.at(scene.primary)
+    let [count, reply] = [0, 'OK']
+    for (; reply.includes('OK') && count < 200; scene.runFor(600))
+      reply = client.call(`SET k${count++} ${'v'.repeat(5000)}`)
+    assert.match(reply, /disk/)
+    assert.ok(count > 10 && !scene.diskOf(number).log.isStuck, `${count} writes`)
+    assert.match(client.call('STRLEN k0'), /5000/)
+    for (let at = 1; at < count; at++) assert.ok(!isError(client.call(`DEL k${at}`)))
+    runUntil(scene.mesh, 'there is room again', () => client.call('SET k1 v').includes('OK'), 1000)
+    scene.restart()
+    assert.match(scene.call('DBSIZE')[0]!, /\b2$/)
+  })
+
+test('writes are refused while too many changes wait for the disk', () => {
+  const scene = new DiskScene({ size: 1 })
+  scene.diskOf(0).limits.backlogBytesMax = 10_000
+  const script = "for i = 1, 100 do redis.call('SET', 'k', string.rep('v', 1000 + i)) end"
+  assert.match(scene.call(['EVAL', script, '0'])[0]!, /Too many changes wait for the disk/)
+  assert.match(scene.call('SET k 1')[0]!, /OK/)
+})
+
+test('with everysec a reply does not wait for the sync, unless the disk is a second behind', () => {
+  const scene = new DiskScene({ size: 1, directives: { appendfsync: 'everysec' } })
+  const { world } = scene.mesh
+  scene.mesh.disks[0]!.syncMsMax = 30_000
+  const client = scene.at(0)
+  const msOf = (request: string): number => {
+    const startedMs = world.nowMs
+    client.call(request)
+    return world.nowMs - startedMs
+  }
+  assert.ok(msOf('SET a 1') < 100)
+  scene.runFor(1100)
+  assert.ok(msOf('SET a 2') > 1500)
+  assert.ok(scene.diskOf(0).figures.delays > 0)
+})
+
+test('with everysec a write survives once WAITAOF has counted it', () => {
+  const scene = new DiskScene({ directives: { appendfsync: 'everysec' } })
+  for (const disk of scene.mesh.disks) disk.syncMsMax = 200
+  for (let count = 1; count <= 5; count++) {
+    const [, counts] = scene.call('INCR a', 'WAITAOF 1 2 0')
+    assert.match(counts!, /1\D+2/)
+    scene.restart()
+    assert.match(scene.call('GET a')[0]!, new RegExp(`${count}`))
+  }
+})
+
+test('a long log causes a snapshot, and the files stay small', () => {
+  const scene = new DiskScene({ size: 1, directives: { 'auto-aof-rewrite-min-size': '10000' } })
+  for (let round = 0; round < 10; round++) {
+    scene.call(...Array.from({ length: 20 }, (_, at) => `SET k ${`${at}`.repeat(1000)}`))
+    scene.runFor(1000)
+  }
+  assert.ok(scene.mesh.disks[0]!.usedBytes < 30_000, `${scene.mesh.disks[0]!.usedBytes}`)
+})
