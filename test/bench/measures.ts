@@ -76,6 +76,12 @@ export async function stallWhileLoading(
   count: number,
 ): Promise<Stall & { loadSeconds: number }> {
   const server = await start()
+  let loadSeconds = 0
+  const load = async () => void (loadSeconds = await loadKeys(server.port, count, VALUE_BYTES))
+  return { ...(await stallDuring(server, load).finally(() => server.kill())), loadSeconds }
+}
+
+export async function stallDuring(server: ChildServer, work: () => Promise<void>): Promise<Stall> {
   const prober = spawn(
     process.execPath,
     ['--import', 'tsx', fileURLToPath(new URL('./prober.ts', import.meta.url)), String(server.port)],
@@ -86,13 +92,12 @@ export async function stallWhileLoading(
   const ended = new Promise((resolve) => prober.once('exit', resolve))
   try {
     await settle(SETTLE_MS)
-    const loadSeconds = await loadKeys(server.port, count, VALUE_BYTES)
+    await work()
     prober.stdin.end()
     await ended
-    return { ...(JSON.parse(text) as Stall), loadSeconds }
+    return JSON.parse(text) as Stall
   } finally {
     prober.kill('SIGKILL')
-    await server.kill()
   }
 }
 

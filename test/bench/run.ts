@@ -7,11 +7,13 @@
  * under load at a time. The order changes every round, and the round with the median ratio counts. Exits with 1 after an error,
  * or when the node is so slow that something must be broken.
  */
+
 import { cpus, totalmem } from 'node:os'
 import type { ChildServer } from '../support/child-server.ts'
 import { startRealRedis } from '../support/real-redis.ts'
 import { measureAgainst } from './against.ts'
 import { contestOfNodes } from './contest.ts'
+import { measureDisk, measureSnapshot } from './disk.ts'
 import { measureEmbedded } from './embedded.ts'
 import { measureFamilies } from './families.ts'
 import {
@@ -39,6 +41,8 @@ const BROKEN_SHARE = 0.05
 
 /** Suites with targets of their own. They run if --only names them; sdk also ends the full bench. */
 const SUITES: Readonly<Record<string, (report: Report, rounds: number) => unknown>> = {
+  disk: measureDisk,
+  snapshot: measureSnapshot,
   embedded: measureEmbedded,
   families: measureFamilies,
   rest: measureRest,

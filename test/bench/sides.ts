@@ -77,21 +77,27 @@ export async function startMesh(
   firstFlags: readonly string[] = [],
   program = OUR_PROGRAM,
   count = COPIES,
+  ownFlags: () => readonly string[] = () => [],
 ): Promise<Side> {
   process.env.HYPERCACHE_NODE = 'dist'
   const place: Place = {
     host: '127.0.0.1',
     launch: (command, [, ...words]) => [command, [program, ...words]],
   }
-  const mesh = await MeshProcesses.start(count, flags, [firstFlags], MEMORY_ENVIRONMENT, () => place)
+  const each = Array.from({ length: count }, (_, i) => [...(i === 0 ? firstFlags : []), ...ownFlags()])
+  const mesh = await MeshProcesses.start(count, flags, each, MEMORY_ENVIRONMENT, () => place)
   const servers = mesh.members.map(({ server }) => server)
   const ports = servers.map(({ port }) => port)
   return sideOf('mesh', servers, ports, () => quietMesh(ports))
 }
 
 /** With the default placement, where startMesh has `spread`. One node is the primary of all keys, so one probe is enough. */
-export async function startDefaultMesh(flags: readonly string[] = [], program = OUR_PROGRAM): Promise<Side> {
-  const side = await startMesh(['--placement', 'auto', ...flags], [], program)
+export async function startDefaultMesh(
+  flags: readonly string[] = [],
+  program = OUR_PROGRAM,
+  ownFlags?: () => readonly string[],
+): Promise<Side> {
+  const side = await startMesh(['--placement', 'auto', ...flags], [], program, COPIES, ownFlags)
   return Object.assign(side, { quiet: () => quietMesh(side.ports.slice(0, 1), 1) })
 }
 
@@ -138,12 +144,16 @@ export async function withFreshMesh<T>(
 }
 
 /** redis-server, or Valkey as `program`, with two replicas. Replication is diskless on the primary and on the replicas. */
-export async function startRedis(flags: readonly string[] = [], program?: string): Promise<Side> {
+export async function startRedis(
+  flags: readonly string[] = [],
+  program?: string,
+  ownFlags: () => readonly string[] = () => [],
+): Promise<Side> {
   const diskless = ['--repl-diskless-sync', 'yes', '--repl-diskless-sync-delay', '0']
-  const primary = await startRealRedis([...diskless, ...flags], program)
+  const primary = await startRealRedis([...diskless, ...flags, ...ownFlags()], program)
   const follow = ['--replicaof', '127.0.0.1', String(primary.port), '--repl-diskless-load', 'swapdb']
   const replicas = await Promise.all(
-    Array.from({ length: COPIES - 1 }, () => startRealRedis(follow, program)),
+    Array.from({ length: COPIES - 1 }, () => startRealRedis([...follow, ...ownFlags()], program)),
   )
   const servers = [primary, ...replicas]
   await until(async () => {
