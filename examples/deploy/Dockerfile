@@ -19,6 +19,8 @@ COPY --from=build /installed /usr/local
 RUN hypercache compile
 # Less memory and faster reads: docs/run/limits.md
 ENV GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.arena_max=1:glibc.malloc.mmap_threshold=4194304:glibc.malloc.trim_threshold=4194304
+# For a volume, with --dir /data --appendonly yes.
+RUN install -d -o 1000 -g 1000 /data
 # The user "node", by number, so that Kubernetes can see that it is not root.
 USER 1000:1000
 # Clients, HTTP, both with TLS if it is set up, other nodes.

@@ -16,10 +16,13 @@ x-node: &node
     #tls HYPERCACHE_TLS_CERT_FILE: "/run/tls/tls.crt"
     #tls HYPERCACHE_TLS_KEY_FILE: "/run/tls/tls.key"
     #tls HYPERCACHE_TLS_AUTH_CLIENTS: "no"
+    # To keep the keys through "docker compose down", remove "#disk " from all lines of this file.
+    # A backup: docker compose exec cache-1 hypercache export /data/backup.rdb, then docker compose cp cache-1:/data/backup.rdb .
+    #disk HYPERCACHE_APPENDONLY: "yes"
+    #disk HYPERCACHE_DIR: /data
     # A full cache evicts old keys. Remove this line if the mesh holds queues or locks.
     HYPERCACHE_MAXMEMORY_POLICY: allkeys-lru
   secrets: [mesh-secret, requirepass, http-token, http-read-token]
-  #tls volumes: ["./secrets/tls:/run/tls:ro"]
   # maxmemory follows this limit.
   mem_limit: 512m
   # A stopping node hands over its keys.
@@ -37,16 +40,27 @@ secrets:
   # For Prometheus and the status page.
   http-read-token: { file: ./secrets/http-read-token }
 
+volumes: { data-1: {}, data-2: {}, data-3: {} }
+
 services:
   cache-1:
     <<: *node
     command: [start, --id, cache-1]
     ports: ["127.0.0.1:6379:6379", "127.0.0.1:8379:8379"]
+    volumes:
+      - data-1:/data
+      #tls - ./secrets/tls:/run/tls:ro
   cache-2:
     <<: *node
     command: [start, --id, cache-2]
     ports: ["127.0.0.1:6380:6379", "127.0.0.1:8380:8379"]
+    volumes:
+      - data-2:/data
+      #tls - ./secrets/tls:/run/tls:ro
   cache-3:
     <<: *node
     command: [start, --id, cache-3]
     ports: ["127.0.0.1:6381:6379", "127.0.0.1:8381:8379"]
+    volumes:
+      - data-3:/data
+      #tls - ./secrets/tls:/run/tls:ro

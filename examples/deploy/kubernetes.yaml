@@ -1,5 +1,7 @@
 # A cache of three nodes. It needs your image, and a secret "hypercache" with the four keys that are named below.
 # For TLS, add a secret "hypercache-tls" of the type kubernetes.io/tls, and remove "#tls " from all lines of this file.
+# To keep the keys through the loss of all pods, remove "#disk ". A backup:
+#   kubectl exec hypercache-0 -- hypercache export /data/backup.rdb && kubectl cp hypercache-0:/data/backup.rdb backup.rdb
 # More: docs/run/deploy.md
 
 # For clients: only nodes that are ready.
@@ -49,6 +51,9 @@ spec:
   # A pod that waits for a quorum must not keep the others from starting. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   minReadySeconds: 5
+  #disk volumeClaimTemplates:
+  #disk   - metadata: { name: data }
+  #disk     spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 4Gi } } }
   selector:
     matchLabels: { app.kubernetes.io/name: hypercache }
   template:
@@ -95,6 +100,8 @@ spec:
             #tls - { name: HYPERCACHE_TLS_CERT_FILE, value: "/run/tls/tls.crt" }
             #tls - { name: HYPERCACHE_TLS_KEY_FILE, value: "/run/tls/tls.key" }
             #tls - { name: HYPERCACHE_TLS_AUTH_CLIENTS, value: "no" }
+            #disk - { name: HYPERCACHE_APPENDONLY, value: "yes" }
+            #disk - { name: HYPERCACHE_DIR, value: /data }
             # A full cache evicts old keys. Remove this variable if the mesh holds queues or locks.
             - name: HYPERCACHE_MAXMEMORY_POLICY
               value: allkeys-lru
@@ -108,6 +115,7 @@ spec:
           volumeMounts:
             - { name: secrets, mountPath: /run/secrets/hypercache, readOnly: true }
             #tls - { name: tls, mountPath: /run/tls, readOnly: true }
+            #disk - { name: data, mountPath: /data }
           resources:
             requests: { cpu: 500m, memory: 1Gi }
             # maxmemory follows this limit. There is no CPU limit: a throttled node delays its quorums.

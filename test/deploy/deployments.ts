@@ -30,10 +30,11 @@ export interface NodeSpec {
   readonly files?: Readonly<Record<string, string>>
 }
 
-export type Deployment = (index: number, address: string, hasTls?: boolean) => NodeSpec
+/** `hasOptions`: with the lines for TLS and for a disk. */
+export type Deployment = (index: number, address: string, hasOptions?: boolean) => NodeSpec
 
-const read = (name: string, hasTls = false): string =>
-  readText(`examples/deploy/${name}`).replace(hasTls ? /^( *)#tls /gm : /^()/, '$1')
+const read = (name: string, hasOptions = false): string =>
+  readText(`examples/deploy/${name}`).replace(hasOptions ? /^( *)#(?:tls|disk) /gm : /^()/, '$1')
 const bytesOf = (size: string): number => Number.parseInt(size, 10) * 2 ** (/g/i.test(size) ? 30 : 20)
 const variableOf = (text: string): Record<string, string> => Object.fromEntries([text.split(/=(.*)/)])
 
@@ -72,8 +73,8 @@ export function dockerRun(
   }
 }
 
-export const compose: Deployment = (index, _address, hasTls) => {
-  const { services } = parse(read('compose.yaml', hasTls), { merge: true })
+export const compose: Deployment = (index, _address, hasOptions) => {
+  const { services } = parse(read('compose.yaml', hasOptions), { merge: true })
   const dnsName = Object.keys(services)[index]!
   const service = services[dnsName]
   return {
@@ -84,11 +85,11 @@ export const compose: Deployment = (index, _address, hasTls) => {
   }
 }
 
-export const manifests = (hasTls = false) =>
-  parseAllDocuments(read('kubernetes.yaml', hasTls)).map((document) => document.toJS())
+export const manifests = (hasOptions = false) =>
+  parseAllDocuments(read('kubernetes.yaml', hasOptions)).map((document) => document.toJS())
 
-export const kubernetes: Deployment = (index, address, hasTls) => {
-  const { metadata, spec }: IStatefulSet = manifests(hasTls).find(({ kind }) => kind === 'StatefulSet')
+export const kubernetes: Deployment = (index, address, hasOptions) => {
+  const { metadata, spec }: IStatefulSet = manifests(hasOptions).find(({ kind }) => kind === 'StatefulSet')
   const pod = spec!.template.spec!
   const { args, env, ports, resources, livenessProbe, readinessProbe, volumeMounts } = pod.containers[0]!
   const podName = `${metadata!.name}-${index}`
@@ -117,11 +118,11 @@ export const kubernetes: Deployment = (index, address, hasTls) => {
 }
 
 /** The configuration file is the one that the documents show. */
-export const systemd: Deployment = (index, _address, hasTls) => {
+export const systemd: Deployment = (index, _address, hasOptions) => {
   const setting = (name: string): string => after('hypercache.service', name)
   const dnsName = `cache-${index + 1}`
   const all = (name: string): string[] =>
-    [...read('hypercache.service', hasTls).matchAll(new RegExp(`^${name}=(.*)$`, 'gm'))].map(
+    [...read('hypercache.service', hasOptions).matchAll(new RegExp(`^${name}=(.*)$`, 'gm'))].map(
       ([, value]) => value!,
     )
   const credentials = all('LoadCredential').map((one) => one.split(':')[0]!)

@@ -25,8 +25,8 @@ for (const [program, ...argv] of [
   })
 }
 
-function checkManifests(hasTls: boolean): void {
-  const [clients, peers, budget, set, policy] = manifests(hasTls)
+function checkManifests(hasOptions: boolean): void {
+  const [clients, peers, budget, set, policy] = manifests(hasOptions)
   for (const model of [
     new Service(clients),
     new Service(peers),
@@ -47,7 +47,8 @@ function checkManifests(hasTls: boolean): void {
   assert.deepEqual([peers.spec.clusterIP, peers.spec.publishNotReadyAddresses], ['None', true])
   assert.equal(image, `hypercache-mesh:${VERSION}`)
   const namesIn = (list: { name: string }[]) => list.map(({ name }) => name)
-  assert.deepEqual(namesIn(spec.containers[0].volumeMounts), namesIn(spec.volumes))
+  const claims = [...(set.spec.volumeClaimTemplates ?? [])].map((claim) => claim.metadata)
+  assert.deepEqual(namesIn(spec.containers[0].volumeMounts), namesIn([...spec.volumes, ...claims]))
   assert.deepEqual(policy.spec.podSelector.matchLabels, metadata.labels)
   const [ofNodes, ofClients] = [...policy.spec.ingress].map((rule) => [...rule.ports].map(({ port }) => port))
   assert.deepEqual([ofNodes, ofClients], [namesIn(peers.spec.ports), namesIn(clients.spec.ports)])
@@ -57,12 +58,12 @@ function checkManifests(hasTls: boolean): void {
   )
 }
 
-test('the Kubernetes objects match their schemas and refer to each other, also with TLS', () => {
+test('the Kubernetes objects match their schemas and refer to each other, also with TLS and a disk', () => {
   checkManifests(false)
   checkManifests(true)
 })
 
-test('each deployment takes its four secrets from files, and its lines for TLS are valid directives', () => {
+test('each deployment takes its four secrets from files, and its lines for TLS and a disk are valid directives', () => {
   for (const deployment of [compose, kubernetes, systemd]) {
     const { environment } = deployment(0, '10.0.0.1', true)
     const { config, errors, notices } = loadConfig({
@@ -77,6 +78,7 @@ test('each deployment takes its four secrets from files, and its lines for TLS a
       [config.number('tls-port'), config.text('tls-key-file').endsWith('/tls.key')],
       [6380, true],
     )
+    assert.deepEqual([config.is('appendonly'), config.source('dir')], [true, 'environment'])
   }
 })
 
