@@ -43,7 +43,7 @@ export function measureDisk(report: Report, rounds: number): Promise<void> {
   return withDisks(async (diskFlags) => {
     for (const mode of ['always', 'everysec']) {
       const flagsOf = (): string[] => [...diskFlags(), '--appendfsync', mode]
-      const alone = [await startNode(OUR_PROGRAM, flagsOf()), await startRealRedis(flagsOf())].map(sideOfOne)
+      const alone = [await startLoaded(flagsOf()), await startRealRedis(flagsOf())].map(sideOfOne)
       await compare(report, rounds, `one node, ${mode}`, alone, 0.9)
       const three = [
         await startDefaultMesh([], OUR_PROGRAM, flagsOf),
@@ -88,7 +88,7 @@ async function compare(
 export function measureSnapshot(report: Report): Promise<void> {
   return withDisks(async (diskFlags) => {
     const flags = [...diskFlags(), '--maxmemory', '0', '--auto-aof-rewrite-percentage', '0']
-    let server = await startNode(OUR_PROGRAM, flags)
+    let server = await startLoaded(flags)
     try {
       await loadKeys(server.port, SNAPSHOT_KEYS, VALUE_BYTES)
       const writeSome = (): Promise<number> =>
@@ -120,8 +120,7 @@ export function measureSnapshot(report: Report): Promise<void> {
       })
       await server.kill()
       const startedMs = performance.now()
-      server = await startNode(OUR_PROGRAM, flags)
-      while ((await infoOf(server)).includes('loading:1')) await sleep(10)
+      server = await startLoaded(flags)
       const ours = SNAPSHOT_KEYS / ((performance.now() - startedMs) / 1000)
       report.add({
         ...limit,
@@ -135,6 +134,12 @@ export function measureSnapshot(report: Report): Promise<void> {
       await server.kill()
     }
   })
+}
+
+async function startLoaded(flags: readonly string[]): Promise<ChildServer> {
+  const server = await startNode(OUR_PROGRAM, flags)
+  while ((await infoOf(server)).includes('loading:1')) await sleep(10)
+  return server
 }
 
 async function infoOf(server: ChildServer, command = 'INFO'): Promise<string> {
