@@ -18,6 +18,7 @@ const NO_ROOM = ['ENOSPC', 'EDQUOT', 'EFBIG']
 const [FOLDER_MODE, FILE_MODE] = [0o700, 0o600]
 const LOCK = 'lock.'
 const SOCKET_PATH_MAX = 100
+const FREE_STEP_BYTES = 2 ** 23
 /** The main thread syncs at most so many bytes, and only while the mean time of a sync is shorter than this. */
 const [QUICK_BYTES_MAX, QUICK_MS] = [2 ** 14, 1]
 
@@ -91,7 +92,7 @@ class RealFile implements DiskFile {
   }
 
   sync(done: () => void, isUrgent = false): void {
-    // The writes to another file, such as a snapshot, can hold up a sync of this one.
+    // The work on another file, such as a snapshot, can hold up a sync of this one.
     const isSmall = this.#unsyncedBytes <= QUICK_BYTES_MAX && this.#folder.files.size === 1
     const startedMs = performance.now()
     const onEnd = (error: Error | null): void => {
@@ -111,11 +112,17 @@ class RealFile implements DiskFile {
     if (this.#syncCount === 0) this.#release()
   }
 
-  /** The last close of a removed file frees its blocks, which takes long. */
+  /** The last close of a removed file frees its blocks, and holds up the syncs of other files meanwhile. So a long one shrinks first. */
   #release(): void {
-    this.#folder.files.delete(this)
-    fs.close(this.#descriptor, () => {})
+    const descriptor = this.#descriptor
+    const { nlink, size } = fs.fstatSync(descriptor)
+    const shrink = (left: number): void => {
+      if (left > 0)
+        fs.ftruncate(descriptor, left, (error) => shrink(error === null ? left - FREE_STEP_BYTES : 0))
+      else fs.close(descriptor, () => this.#folder.files.delete(this))
+    }
     this.#descriptor = -1
+    shrink(nlink === 0 ? size - FREE_STEP_BYTES : 0)
   }
 }
 
