@@ -251,7 +251,7 @@ export class Membership {
   /** Founds a mesh of all nodes known to be alive, at once. Only for a program that knows that no mesh can exist. */
   found(): void {
     const { agreement } = this.#life
-    if (agreement.state.members.size > 0 || this.#life.isOver) return
+    if (agreement.state.members.size > 0 || this.#life.isOver || !this.mayFound) return
     const { founding } = this.#seeking
     if (founding.isRefounding)
       return void agreement.form(
@@ -582,7 +582,7 @@ export class Membership {
         after: (delayMs, run) => this.#ports.after(delayMs, run),
         placeOf,
         memberHeardMs: () => this.#mesh.heardMs,
-        found: () => this.mayFound && this.found(),
+        found: () => this.found(),
       },
       this.timings,
     )

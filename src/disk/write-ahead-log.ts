@@ -96,6 +96,11 @@ export class WriteAheadLog implements Journal, EffectRoute {
     this.confirmed = this.synced = this.syncing = lastRecord
   }
 
+  /** The node has ended. Nothing more is written, and so nothing more is confirmed. */
+  end(): void {
+    this.#writer = undefined
+  }
+
   /** Changes that are only in memory. */
   get backlogBytes(): number {
     return this.#open.length - HEADER_BYTES + this.#unwritten.length

@@ -94,7 +94,9 @@ async function untilReady(nodes: readonly RunningNode[], request: Launch, timeou
       const why = silentSeeds.length > 0 ? `: no answer from the seeds ${silentSeeds.join(', ')}` : ''
       throw new Error(`not ready after ${timeoutMs} ms${why}`)
     }
-    if (request.isNewMesh && silentSeeds.length === 0) members[0]!.membership.found()
+    // A disk may hold a mesh under any name.
+    const isNew = request.isNewMesh && members.every(({ membership }) => membership.mayFound)
+    if (isNew && silentSeeds.length === 0) members[0]!.membership.found()
     await new Promise((resolve) => setTimeout(resolve, LOOK_MS))
   }
 }

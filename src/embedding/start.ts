@@ -48,7 +48,9 @@ function checkIsObject(options: unknown): void {
 function numbered(options: NodeOptions, index: number): NodeOptions {
   // Nodes that join another mesh get no default names, which that mesh may have already.
   const prefix = options.id || (options.seeds?.length ? '' : 'node')
-  return withPorts({ ...options, id: prefix && `${prefix}-${index + 1}` }, (first) => first && +first + index)
+  const folder = options.appendonly && { dir: `${options.dir ?? '.'}/${prefix || 'node'}-${index + 1}` }
+  const own = { ...options, ...folder, id: prefix && `${prefix}-${index + 1}` }
+  return withPorts(own, (first) => first && +first + index)
 }
 
 function placed({ bind = LOOPBACK, ...options }: NodeOptions, freePort: () => number): NodeOptions {

@@ -175,6 +175,8 @@ export class RealFolder implements Folder {
   }
 
   #open(name: string, flags: string, expected: readonly string[]): DiskFile | undefined {
+    // Without the lock, the files may be those of another process.
+    if (this.#isClosed) return undefined
     const path = join(this.path, name)
     try {
       const file = new RealFile(this, path, fs.openSync(path, flags, FILE_MODE))

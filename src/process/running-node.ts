@@ -205,6 +205,7 @@ export class RunningNode {
     if (this.#phase === 'closing') return this.closed
     this.#phase = 'closing'
     this.timers.close()
+    this.#disk?.log.end()
     this.#folder?.close()
     this.#transfers.close()
     this.node.state.spans?.close()

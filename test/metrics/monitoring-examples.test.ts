@@ -34,7 +34,9 @@ async function scrapeAfterTrouble(): Promise<string[]> {
   // The first node must be the primary. A request for a key of the killed node would wait, and then get another error.
   const { ca, cert, key } = new CertificateFiles(new Authority())
   const tls = { tlsPort: 0, tlsCertFile: cert, tlsKeyFile: key, tlsCaCertFile: ca }
-  await using mesh = await startMesh({ nodes: 2, placement: 'together', ...tls })
+  const dir = mkdtempSync(join(tmpdir(), 'hypercache-scrape-'))
+  process.once('exit', () => rmSync(dir, { recursive: true }))
+  await using mesh = await startMesh({ nodes: 2, placement: 'together', ...tls, appendonly: true, dir })
   const client = await RespSocket.connect(mesh.nodes[0]!.port)
   const provoke = (code: string): Promise<void> =>
     eventually(code, async () => `${(await client.call('SET', 'key', 'v')).value}`.startsWith(code))

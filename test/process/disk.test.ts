@@ -1,16 +1,20 @@
 /*
  * Real processes with real files: a kill and a start, the commands about the disk, the lock, hypercache check, and mesh --dir.
  */
+
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type TestContext } from 'node:test'
+import { startMesh } from '../../src/index.ts'
 import { ChildServer, freePort, freePorts } from '../support/child-server.ts'
 import { until } from '../support/mesh-processes.ts'
 import { nodeCommand, startOurNode } from '../support/our-node.ts'
-import { show } from '../support/reply.ts'
+import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
+import { type Reply, show } from '../support/reply.ts'
+import { RespSocket } from '../support/resp-socket.ts'
 
 function folderOf(context: TestContext): string {
   const folder = mkdtempSync(join(tmpdir(), 'hypercache-disk-'))
@@ -60,6 +64,34 @@ for (const mode of ['always', 'everysec'])
     const second = await start(context, dir)
     assert.deepEqual(await call(second, 'MGET a gone', 'LASTSAVE'), ['["202", (nil)]', savedAt])
   })
+
+test('the commands about the disk reply as those of Redis', { skip: !hasRealRedis() }, async (context) => {
+  const theirs = await startRealRedis(['--dir', folderOf(context), '--appendonly', 'yes'])
+  context.after(() => theirs.kill())
+  const servers = [await start(context, folderOf(context)), theirs]
+  const isIdle = ({ value }: Reply): boolean => !/(?:in_progress|scheduled):1/.test(String(value))
+  for (const request of ['SAVE', 'BGSAVE', 'BGSAVE SCHEDULE', 'BGSAVE NOW', 'BGREWRITEAOF', 'LASTSAVE']) {
+    const replies = await Promise.all(servers.map((server) => call(server, request)))
+    const [ours, expected] = replies.map(([reply]) => reply!.replace(/\d{10}/, 'a time'))
+    assert.equal(ours, expected, request)
+    for (const server of servers) await until(server, ['INFO', 'persistence'], isIdle)
+  }
+})
+
+test('an embedded mesh keeps its data between runs, although all ports change', async (context) => {
+  const dir = folderOf(context)
+  for (const expected of [':1', ':2']) {
+    await using mesh = await startMesh({ appendonly: true, dir })
+    const client = await RespSocket.connect(mesh.nodes[1]!.port)
+    assert.equal(show(await client.call('INCR', 'a')), expected)
+    client.destroy()
+    await mesh.close()
+    assert.deepEqual(
+      mesh.nodes.flatMap(({ error }) => error ?? []),
+      [],
+    )
+  }
+})
 
 test('without appendonly no file is written, and the commands about the disk say so', async (context) => {
   const dir = folderOf(context)
