@@ -15,6 +15,7 @@ const OUR_DEFAULTS: Readonly<Record<string, string>> = {
   port: 'given to the oracle by the test',
   bind: 'given to the oracle by the test',
   dir: 'the directory the oracle was started in',
+  appendfsync: 'no confirmed write is lost by default',
   activedefrag: 'our pages serve one size each; the oracle has no allocator that could',
   'active-defrag-ignore-bytes': 'moving costs us only what it gains',
   'active-defrag-threshold-upper': 'resident memory is to stay near the limit',

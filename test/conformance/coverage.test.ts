@@ -19,6 +19,14 @@ const EXEMPT: Readonly<Record<string, string>> = {
   'cluster|bumpepoch': 'done there, refused here: in test/commands/cluster.test.ts',
   'cluster|saveconfig': 'done there, refused here: in test/commands/cluster.test.ts',
   sync: 'its reply is a file: in test/transfer/dump.test.ts',
+  ...Object.fromEntries(
+    ['save', 'bgsave', 'bgrewriteaof', 'lastsave'].map((name) => [
+      name,
+      'needs a disk: compared in test/process/disk.test.ts',
+    ]),
+  ),
+  waitaof:
+    'has the flags of WAIT in 7.0, which Valkey has changed since: its replies are in scripts/valkey-9.ts',
   'cluster|myshardid': 'newer than 7.0: clients of 7.2 ask for it',
   'client|setinfo': 'newer than 7.0: ioredis and node-redis send it on connect',
   'client|no-touch': 'newer than 7.0: wanted for scanners that must not disturb LRU',

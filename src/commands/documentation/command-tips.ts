@@ -6,7 +6,7 @@ const LINES: readonly (readonly [tip: string, names: string])[] = [
   [
     'nondeterministic_output',
     'dump migrate client|info client|list cluster|bumpepoch cluster|count-failure-reports cluster|info cluster|links cluster|nodes cluster|replicas cluster|shards ' +
-      'cluster|slaves cluster|slots cluster|getkeysinslot hrandfield hscan info latency|doctor latency|graph ' +
+      'cluster|slaves cluster|slots cluster|getkeysinslot hrandfield hscan info lastsave latency|doctor latency|graph ' +
       'latency|histogram latency|history latency|latest memory|doctor memory|malloc-stats memory|stats ' +
       'object|encoding object|freq object|idletime object|refcount pttl scan spop ' +
       'srandmember sscan time ttl xadd xautoclaim xclaim xinfo|consumers xpending xtrim zrandmember zscan function|stats',
@@ -22,7 +22,7 @@ const LINES: readonly (readonly [tip: string, names: string])[] = [
   ],
   [
     'request_policy:all_shards',
-    'dbsize flushall flushdb info keys memory|doctor memory|malloc-stats memory|purge memory|stats ping randomkey wait ' +
+    'dbsize flushall flushdb info keys memory|doctor memory|malloc-stats memory|purge memory|stats ping randomkey wait waitaof ' +
       'function|delete function|flush function|kill function|load function|restore function|stats script|exists script|kill',
   ],
   ['request_policy:multi_shard', 'del exists mget mset msetex msetnx touch unlink'],
@@ -35,7 +35,7 @@ const LINES: readonly (readonly [tip: string, names: string])[] = [
   ['response_policy:agg_sum', 'dbsize del exists slowlog|len touch unlink'],
   ['response_policy:one_succeeded', 'function|kill script|kill'],
   ['response_policy:agg_logical_and', 'script|exists'],
-  ['response_policy:agg_min', 'msetnx wait'],
+  ['response_policy:agg_min', 'msetnx wait waitaof'],
   [
     'response_policy:special',
     'info latency|doctor latency|graph latency|histogram latency|history latency|latest memory|doctor ' +

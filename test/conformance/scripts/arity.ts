@@ -33,6 +33,7 @@ export const COMMANDS: readonly string[] = [
    pexpire -3, pexpireat -3, pexpiretime 2, pttl 2, randomkey 1, rename 3, renamenx 3, scan -2, sort
    -2, sort_ro -2, touch -2, ttl 2, type 2, unlink -2, wait 3`,
   `dump 2, migrate -6, restore -4, restore-asking -4, replconf -1, replicaof 3, sync 1`,
+  `save 1, bgsave -1, bgrewriteaof 1, lastsave 1`,
   // geo
   `geoadd -5, geodist -4, geohash -2, geopos -2, georadius -6, georadius_ro -6, georadiusbymember -5, georadiusbymember_ro -5,
    geosearch -7, geosearchstore -8`,
