@@ -96,6 +96,35 @@ test('a node that restarts fetches only what it has missed', () => {
   assert.ok(writtenBytes < 4 * value.length, `${writtenBytes} bytes went into its log`)
 })
 
+test('a primary that has to claim again does not send its long tail once for each slot', () => {
+  const scene = new DiskScene()
+  const { mesh, primary } = scene
+  const pairs = Array.from({ length: 900 }, (_, at) => [`k${at}`, 'v'.repeat(200)]).flat()
+  const client = scene.at(primary)
+  mesh.isolate(mesh.addresses[primary]!, true)
+  client.send(['MSET', ...pairs])
+  scene.runFor(50)
+  scene.losePower()
+  mesh.isolate(mesh.addresses[primary]!, false)
+  scene.start()
+  const node = mesh.nodes[primary]!.mesh
+  const { atomic, recovery } = node.replication
+  const flush = node.flush.bind(node)
+  // The second claim leaves before the batch with the adopted tail, so the replicas refuse that.
+  node.flush = () => {
+    if (atomic.tails.counters.adopted === 1) {
+      node.flush = flush
+      node.roles.demote(0)
+      recovery.onTakenOver([...node.roles.roles.keys()])
+    }
+    flush()
+  }
+  runUntilCalm(mesh)
+  assert.deepEqual([atomic.tails.counters.adopted, scene.call('DBSIZE')], [2, [':900']])
+  const copies = node.pool.context.counters.bytesOut / pairs.join('').length
+  assert.ok(copies < 50, `the tail was sent ${copies} times`)
+})
+
 test('while the mesh waits for a machine, requests name it, and forget goes on without it', () => {
   const scene = new DiskScene()
   scene.call('SET a 1', 'WAIT 2 0')

@@ -83,8 +83,8 @@ export class AtomicWrites implements TailHooks, BatchHooks {
     this.copies.forget()
   }
 
-  attach(frame: ByteWriter): void {
-    this.#snapshots.attach(frame)
+  attach(frame: ByteWriter, isPush = false): void {
+    this.#snapshots.attach(frame, isPush)
   }
 
   admit(frame: Buffer): Buffer {

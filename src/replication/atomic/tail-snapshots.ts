@@ -5,10 +5,12 @@
  * and the receiver takes all of it or nothing. An owner may also ask the primary about a tail: for its entries after a lost
  * batch, or only whether it is committed, when no further batch has told that.
  */
+
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Arrival, Correspondent, Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
+import { RECOVERING } from '../ownership/slot-roles.ts'
 import { keyNameOf } from '../peer-port.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
 import { writeKeyState } from '../writes/entry-transfer.ts'
@@ -38,7 +40,7 @@ export class TailSnapshots {
   }
 
   /** Replaces the entries of a frame that are in tails by snapshots of these tails. */
-  attach(frame: ByteWriter): void {
+  attach(frame: ByteWriter, isPush: boolean): void {
     const { space, tails } = this.#parts
     this.#primary.update()
     if (tails.byScope.size === 0) return
@@ -47,20 +49,36 @@ export class TailSnapshots {
     const { bytes } = frame
     const entries = new EffectReader(bytes, frame.length)
     let keptBytes = 0
+    let isChanged = false
     while (entries.next()) {
       const slot = space.groups.slotOf(bytes, entries.keyStart, entries.keyEnd)
       const tail = tails.byScope.get(tails.scopeOf(slot))
       const isInTail = tail?.keys.has(entries.name) === true
-      if (isInTail && (attached.has(tail) || this.write(slot, tail, tail.keys.keys(), out, frame.length)))
+      if (isInTail && isPush && this.#awaitsAdoption(tail)) isChanged = true
+      else if (
+        isInTail &&
+        (attached.has(tail) || this.write(slot, tail, tail.keys.keys(), out, frame.length))
+      ) {
         attached.add(tail)
-      else if (attached.size === 0) keptBytes = entries.end
+        isChanged = true
+      } else if (!isChanged) keptBytes = entries.end
       else keptBytes += bytes.copy(bytes, keptBytes, entries.start, entries.end)
     }
-    if (attached.size === 0) return
+    if (!isChanged) return
     out.raw(bytes, 0, keptBytes)
     frame.length = 0
     frame.raw(out.bytes, 0, out.length)
     out.clear()
+  }
+
+  /**
+   * This node has claimed the scope under a later term. An owner that grants the claim refuses the tail (`#take`), and the adoption
+   * sends it again. A push for each of its slots would carry all of it in vain, fill the link, and make the recovery fail for ever.
+   */
+  #awaitsAdoption({ committed, last, scope, term }: Tail): boolean {
+    const { claims, roles, selfId } = this.#parts
+    const isClaimed = roles.roles[scope] === RECOVERING && claims.holderOf(scope) === selfId
+    return isClaimed && last > committed && term < claims.termOf(scope)
   }
 
   /**

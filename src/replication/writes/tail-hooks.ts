@@ -5,8 +5,8 @@
 import type { ByteWriter } from '../../store/byte-writer.ts'
 
 export interface TailHooks {
-  /** A frame of whole entries is about to leave: adds the entries that must travel with them. */
-  attach(frame: ByteWriter): void
+  /** A frame of whole entries is about to leave: adds the entries that must travel with them. `isPush`: the peer has not asked for it. */
+  attach(frame: ByteWriter, isPush?: boolean): void
   /** Such a frame has arrived: returns the entries to apply. */
   admit(frame: Buffer): Buffer
   /** One of them is about to be applied. */
