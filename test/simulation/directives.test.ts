@@ -48,7 +48,7 @@ test('when CONFIG SET replies, all nodes have the directives of the mesh, and on
   for (const words of ['appendonly yes', ['save', '60 1']])
     assert.match(
       client.call(['CONFIG', 'SET', ...(typeof words === 'string' ? words.split(' ') : words)]),
-      /^-ERR .*it is set at the start/,
+      /^-ERR .*(?:it is set at the start|no mode with snapshots alone)/,
     )
   assert.equal(client.call(['CONFIG', 'SET', 'save', '', 'appendonly', 'no', 'appendfsync', 'no']), '+OK')
   for (const request of ['MULTI', 'CONFIG SET timeout 77']) client.call(request)
