@@ -24,6 +24,7 @@ import {
   logName,
   type Manifest,
   ManifestCopies,
+  mayRefill,
 } from './manifest.ts'
 import { applyOperations, type Section } from './operations.ts'
 import { HEADER_BYTES, type RecordReader, RecordWriter } from './records.ts'
@@ -194,8 +195,7 @@ export class Disk implements NodeDisk {
     const { folder } = this.#ports
     const stored = this.manifest.current!
     const { logs, roll } = stored
-    // A node that was never a member has confirmed nothing.
-    if (roll === null ? owner.id === '' : Math.min(roll.replicationFactor, roll.holders.length) < 2)
+    if (!mayRefill(stored))
       throw new DiskFailure(
         `${damage}, and no other node has a copy of these keys: run hypercache check ${folder.path}`,
       )

@@ -62,6 +62,11 @@ export function filesOf({ logs, snapshot }: Manifest): string[] {
   return [...(snapshot === null ? [] : [snapshotName(snapshot.generation)]), ...logs.map(logName)]
 }
 
+/** May a node with these files damaged start empty? Others have its keys, or it was never a member and has confirmed nothing. */
+export function mayRefill({ owner, roll }: Manifest): boolean {
+  return roll === null ? owner.id !== '' : Math.min(roll.replicationFactor, roll.holders.length) > 1
+}
+
 function encode(manifest: Manifest): Buffer {
   const json = Buffer.from(JSON.stringify(manifest))
   const head = Buffer.from(`hypercache ${FORMAT} ${hashBytes(json, FORMAT)}\n`)

@@ -7,7 +7,15 @@ import { meshIdText } from '../../gossip/index.ts'
 import { unguarded } from '../assertion.ts'
 import { humanBytes } from '../commands/server/memory-figures.ts'
 import { DiskFailure } from '../disk/folder.ts'
-import { DAMAGED, FORMAT, logName, MANIFEST_NAMES, type Manifest, ManifestCopies } from '../disk/manifest.ts'
+import {
+  DAMAGED,
+  FORMAT,
+  logName,
+  MANIFEST_NAMES,
+  type Manifest,
+  ManifestCopies,
+  mayRefill,
+} from '../disk/manifest.ts'
 import { type Cut, cutLog, type Findings, scan } from '../disk/scan.ts'
 import { counted, listed } from '../log/operator-log.ts'
 import { reportErrors, say } from './arguments.ts'
@@ -50,7 +58,7 @@ async function check(folder: RealFolder, mayFix: boolean): Promise<boolean> {
   }
   say(`Damage: ${damage}.`)
   if (mayFix && cut !== undefined) return fix(folder, manifest, cut)
-  if ((manifest.roll?.holders.length ?? 0) > 1 && manifest.roll!.replicationFactor > 1)
+  if (mayRefill(manifest))
     say('Start the node: it keeps these files aside, and fetches its keys from the others.')
   else if (cut === undefined)
     say('Move the folder away, start the node, and bring a backup in with hypercache import.')

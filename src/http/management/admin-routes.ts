@@ -92,12 +92,10 @@ const forget = operation('POST', '/cluster/forget', 'admin', {
         return done(problem(409, 'UNSAFE', `${name} answers: stop it with hypercache drain`))
       const isOnlyHolder =
         mesh.rollCall.isCalling && awaited.length === 1 && mesh.members.replicationFactor > 1
-      const risk =
-        isOnlyHolder && awaited.some(isNamed)
-          ? `If all nodes stopped at the same time and their disks are sound, nothing will be lost. If ${name} ran longer than the others, the writes of that time may be.`
-          : awaited.some(isNamed)
-            ? `Writes that only ${name} and other absent or emptied nodes had confirmed will be lost. Such keys may have an older value, or be back after their removal.`
-            : `No key waits for ${name}, so nothing will be lost.`
+      const loss = isOnlyHolder
+        ? `If all nodes stopped at the same time and their disks are sound, nothing will be lost. If ${name} ran longer than the others, the writes of that time may be.`
+        : `Writes that only ${name} and other absent or emptied nodes had confirmed will be lost. Such keys may have an older value, or be back after their removal.`
+      const risk = awaited.some(isNamed) ? loss : `No key waits for ${name}, so nothing will be lost.`
       if (dryRun) done({ message: risk })
       else management.forgetEverywhere(id, () => done({ message: `The mesh goes on without ${name}.` }))
     })
