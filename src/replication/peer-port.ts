@@ -28,6 +28,8 @@ export const READ_VERSIONS = 0
 export const READ_ENTRIES = 1
 /** Only from a complete copy: no entry in the reply then means that there is no such key. */
 export const READ_AUTHORITATIVE = 2
+/** The reader has collected the uncommitted tail with its claim (atomic/tail-recovery.ts). */
+export const READ_AS_CLAIMANT = 4
 
 /** A key in a physical database; `key` holds its own copy of the bytes. */
 export interface KeyName {

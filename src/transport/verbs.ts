@@ -330,14 +330,15 @@ export const verbs = {
   },
   /**
    * Everything stored in the slots of the body, from a cursor within the first slot and above a version: whole entries and
-   * tombstones. The reply says how many slots are complete, the cursor in the next one, and whether its sender serves clients.
+   * tombstones. The flag says that a claimant asks, which has the tail. The reply says how many slots are complete,
+   * the cursor in the next one, and whether its sender serves clients.
    */
   stream: {
     number: 50,
     name: 'stream',
     waitsForDisk: true,
     isPausable: true,
-    fields: [isCount, isCount],
+    fields: [isCount, isCount, isFlag],
     bodyBytesMax,
     answer: { fields: [isU32, isCount, isFlag], bodyBytesMax: longBodyBytesMax },
   },

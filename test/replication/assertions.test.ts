@@ -186,7 +186,7 @@ test('requests are refused if they name too many slots or tree nodes, or an impo
   const roots = Buffer.concat([bytesOf((out) => writeHead(first.space, out)), Buffer.alloc(4)])
   assert.equal(request(first, verbs.tree, [world.fingerprint, 0], roots), 'invalid tree nodes')
   assert.equal(request(first, verbs.versions, [0, 2 ** 33], NOTHING), 'no such cursor')
-  assert.equal(request(first, verbs.stream, [2 ** 33, 0], Buffer.alloc(2)), 'no such cursor')
+  assert.equal(request(first, verbs.stream, [2 ** 33, 0, false], Buffer.alloc(2)), 'no such cursor')
   const votes = Buffer.alloc(6 * (SLOT_COUNT + 1))
   assert.equal(request(first, verbs.readIndex, [false], votes), 'not a list of slots')
 })

@@ -1,6 +1,7 @@
 /*
  * Disks in the simulator: what comes back after a power loss, the roll call, and disks that are old, full, slow or broken.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { DiskFailure } from '../../src/disk/folder.ts'
@@ -123,6 +124,25 @@ test('a primary that has to claim again does not send its long tail once for eac
   assert.deepEqual([atomic.tails.counters.adopted, scene.call('DBSIZE')], [2, [':900']])
   const copies = node.pool.context.counters.bytesOut / pairs.join('').length
   assert.ok(copies < 50, `the tail was sent ${copies} times`)
+})
+
+test('a claimant does not pull the long tail of another owner once for each slot', () => {
+  const scene = new DiskScene({ directives: { appendonly: 'no' } })
+  const { mesh, primary, replicas } = scene
+  const [claimant, holder] = replicas as [number, number]
+  const pairs = Array.from({ length: 900 }, (_, at) => [`k${at}`, 'v'.repeat(200)]).flat()
+  scene.call('SET a 1')
+  mesh.isolate(mesh.addresses[claimant]!, true)
+  scene.at(primary).send(['MSET', ...pairs])
+  const { tails } = mesh.nodes[holder]!.mesh.replication.atomic
+  runUntil(mesh, 'one replica has the tail', () => tails.has(0), 0.05)
+  scene.losePower([primary])
+  mesh.isolate(mesh.addresses[claimant]!, false)
+  runUntil(mesh, 'the other replica serves', () => scene.primary === claimant)
+  assert.deepEqual(scene.call('DBSIZE'), [':901'])
+  const { exchange } = mesh.nodes[claimant]!.mesh.replication
+  const copies = exchange.counters.bytesPulled / pairs.join('').length
+  assert.ok(copies < 5, `the tail was pulled ${copies} times`)
 })
 
 test('while the mesh waits for a machine, requests name it, and forget goes on without it', () => {

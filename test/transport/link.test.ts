@@ -117,7 +117,9 @@ test('a request for whole entries does not expire while the pausable clock stand
   const expired: string[] = []
   for (const name of ['stream', 'read', 'digests'] as const) {
     b.verbs.bind(name, () => {})
-    a.pool.request('b', verbs[name], name === 'stream' ? [1, 0] : [1], body, 100, () => expired.push(name))
+    a.pool.request('b', verbs[name], name === 'stream' ? [1, 0, false] : [1], body, 100, () =>
+      expired.push(name),
+    )
   }
   world.run(1000)
   assert.deepEqual(expired, ['digests'])

@@ -5,7 +5,7 @@
 import type { ByteWriter } from '../../store/byte-writer.ts'
 import { pullKeys } from '../owner-queries/key-pull.ts'
 import { pushTo } from '../owner-queries/key-versions.ts'
-import { ELSEWHERE, NOBODY } from '../ownership/slot-roles.ts'
+import { ELSEWHERE, NOBODY, RECOVERING } from '../ownership/slot-roles.ts'
 import type { KeyName } from '../peer-port.ts'
 import type { MigratingSlots } from '../rebalance/migrating-slots.ts'
 import type { ArrivedBatch, BatchHooks } from '../writes/effect-frames.ts'
@@ -83,8 +83,12 @@ export class AtomicWrites implements TailHooks, BatchHooks {
     this.copies.forget()
   }
 
-  attach(frame: ByteWriter, isPush = false): void {
-    this.#snapshots.attach(frame, isPush)
+  get isJointClaimant(): boolean {
+    return this.tails.isTogether && this.#parts.roles.roles[0] === RECOVERING
+  }
+
+  attach(frame: ByteWriter, omitsOutclaimed = false): void {
+    this.#snapshots.attach(frame, omitsOutclaimed)
   }
 
   admit(frame: Buffer): Buffer {

@@ -10,7 +10,6 @@ import { ByteWriter } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Arrival, Correspondent, Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { RECOVERING } from '../ownership/slot-roles.ts'
 import { keyNameOf } from '../peer-port.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
 import { writeKeyState } from '../writes/entry-transfer.ts'
@@ -40,7 +39,7 @@ export class TailSnapshots {
   }
 
   /** Replaces the entries of a frame that are in tails by snapshots of these tails. */
-  attach(frame: ByteWriter, isPush: boolean): void {
+  attach(frame: ByteWriter, omitsOutclaimed: boolean): void {
     const { space, tails } = this.#parts
     this.#primary.update()
     if (tails.byScope.size === 0) return
@@ -54,7 +53,7 @@ export class TailSnapshots {
       const slot = space.groups.slotOf(bytes, entries.keyStart, entries.keyEnd)
       const tail = tails.byScope.get(tails.scopeOf(slot))
       const isInTail = tail?.keys.has(entries.name) === true
-      if (isInTail && isPush && this.#awaitsAdoption(tail)) isChanged = true
+      if (isInTail && omitsOutclaimed && this.#isOutclaimed(tail)) isChanged = true
       else if (
         isInTail &&
         (attached.has(tail) || this.write(slot, tail, tail.keys.keys(), out, frame.length))
@@ -72,13 +71,12 @@ export class TailSnapshots {
   }
 
   /**
-   * This node has claimed the scope under a later term. An owner that grants the claim refuses the tail (`#take`), and the adoption
-   * sends it again. A push for each of its slots would carry all of it in vain, fill the link, and make the recovery fail for ever.
+   * A later claim has been granted here. The claimant collects the tail once (tail-recovery.ts), and its adoption sends it to all
+   * owners. Who knows of the claim refuses the tail in any other frame, unless it imports (`#mayTake`). A pull or push for each
+   * of its slots would carry all of it in vain, fill the link, and make the recovery fail for ever.
    */
-  #awaitsAdoption({ committed, last, scope, term }: Tail): boolean {
-    const { claims, roles, selfId } = this.#parts
-    const isClaimed = roles.roles[scope] === RECOVERING && claims.holderOf(scope) === selfId
-    return isClaimed && last > committed && term < claims.termOf(scope)
+  #isOutclaimed({ committed, last, scope, term }: Tail): boolean {
+    return last > committed && term < this.#parts.claims.termOf(scope)
   }
 
   /**

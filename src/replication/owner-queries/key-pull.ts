@@ -8,7 +8,7 @@ import type { Keyspace } from '../../store/keyspace.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { OwnerContext } from '../ownership/context.ts'
-import { type KeyName, type PeerPort, READ_ENTRIES, writeKeyName } from '../peer-port.ts'
+import { type KeyName, type PeerPort, READ_AS_CLAIMANT, READ_ENTRIES, writeKeyName } from '../peer-port.ts'
 import type { Replica } from '../writes/replica.ts'
 import type { Transfers } from '../writes/transfers.ts'
 
@@ -75,11 +75,12 @@ class KeyPull {
   goOn(): void {
     if (this.#next >= this.#keys.length) return this.#done(this.#pulled)
     if (!this.#hasRoom()) return this.#fail()
-    const { deadlineMs, peers } = this.#parts
+    const { deadlineMs, peers, replica } = this.#parts
     const body = new ByteWriter()
     for (let at = this.#next; at < this.#keys.length; at++) writeKeyName(this.#keys[at]!, body)
     const done = (outcome: Outcome) => this.#onEntries(outcome)
-    peers.request(this.#peerId, verbs.read, [READ_ENTRIES], body.bytes, deadlineMs(), done, 0, body.length)
+    const flags = READ_ENTRIES | (replica.tails?.isJointClaimant === true ? READ_AS_CLAIMANT : 0)
+    peers.request(this.#peerId, verbs.read, [flags], body.bytes, deadlineMs(), done, 0, body.length)
   }
 
   #fail(): void {

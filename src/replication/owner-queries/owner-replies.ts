@@ -14,7 +14,7 @@ import type { Keyspace } from '../../store/keyspace.ts'
 import { carriedBytesMax } from '../../transport/frame.ts'
 import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
 import type { StableWrites } from '../ownership/context.ts'
-import { KeyNames, READ_AUTHORITATIVE, READ_VERSIONS } from '../peer-port.ts'
+import { KeyNames, READ_AS_CLAIMANT, READ_AUTHORITATIVE, READ_VERSIONS } from '../peer-port.ts'
 import {
   dropIfOversized,
   listEntries,
@@ -249,7 +249,8 @@ export class OwnerReplies {
       else this.#writeEntryOf(names)
     }
     if (names.isBroken) return from.fail(correlation, 'not a list of keys')
-    if (flags !== READ_VERSIONS) this.#parts.replica.tails?.attach(this.#out)
+    if (flags !== READ_VERSIONS)
+      this.#parts.replica.tails?.attach(this.#out, (flags & READ_AS_CLAIMANT) !== 0)
     from.answer(correlation, [count], this.#out.bytes, 0, this.#out.length)
   }
 

@@ -57,7 +57,7 @@ export class SlotStream {
   goOn(): void {
     if (this.#isPending || this.#next >= this.#slots.length || !this.#events.admitRequest()) return
     this.#isPending = true
-    const { counters, deadlineMs, peers } = this.#parts
+    const { counters, deadlineMs, peers, replica } = this.#parts
     counters.pages++
     const body = new ByteWriter()
     for (let at = this.#next; at < this.#slots.length; at++) body.u16(this.#slots[at]!)
@@ -65,7 +65,7 @@ export class SlotStream {
     peers.request(
       this.peerId,
       verbs.stream,
-      [this.#cursor, this.#afterVersion],
+      [this.#cursor, this.#afterVersion, replica.tails?.isJointClaimant === true],
       body.bytes,
       deadlineMs(),
       done,
@@ -164,7 +164,7 @@ export class SlotStreamSource {
       cursor = this.#write(slot, cursor)
       if (cursor === 0) sentCount++
     }
-    this.#parts.replica.tails?.attach(out)
+    this.#parts.replica.tails?.attach(out, fields[2] === true)
     this.counters.bytes += out.length
     from.answer(correlation, [sentCount, cursor, this.#parts.isServing()], out.bytes, 0, out.length)
   }

@@ -5,8 +5,13 @@
 import type { ByteWriter } from '../../store/byte-writer.ts'
 
 export interface TailHooks {
-  /** A frame of whole entries is about to leave: adds the entries that must travel with them. `isPush`: the peer has not asked for it. */
-  attach(frame: ByteWriter, isPush?: boolean): void
+  /** This node is claiming all slots, so it collects their tail by a request of its own. */
+  readonly isJointClaimant: boolean
+  /**
+   * A frame of whole entries is about to leave: adds the entries that must travel with them. `omitsOutclaimed`: the receiver
+   * does not need a tail from before the latest claim, so the keys of such a tail are left out.
+   */
+  attach(frame: ByteWriter, omitsOutclaimed?: boolean): void
   /** Such a frame has arrived: returns the entries to apply. */
   admit(frame: Buffer): Buffer
   /** One of them is about to be applied. */
