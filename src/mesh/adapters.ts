@@ -100,7 +100,6 @@ export async function openMesh(
   const speaker = speakerOf(settings, node.state.log, faults)
   // The thread has only UDP.
   if (transport) void speaker.close()
-  node.state.pause.onStart = () => speaker.onLongScript()
   const mesh = new MeshNode(node, settings, {
     ...timing,
     soon,

@@ -5,10 +5,20 @@
  *   event loop -> beats -> thread -> busy notices -> peers: they neither suspect the node nor close its link,
  *                                                    and requests that wait for it use a clock that stands still
  *
+ * A long script stops the ticks, but not the event loop. So the loop itself notifies the peers that the thread leaves out: those in
+ * the same process, and all peers behind a transport of the program. A thread that is started only then may come too late.
+ *
  * After `busy-timeout` the notices end, and peers treat the node like any other silent node.
  */
 import { isGone } from '../../gossip/index.ts'
-import { type BusyNotice, BusyPeers, type BusyPlan, decodeBusyNotice } from '../transport/busy-notice.ts'
+import type { Clock } from '../scheduling/clock.ts'
+import {
+  type BusyNotice,
+  BusyPeers,
+  type BusyPlan,
+  decodeBusyNotice,
+  encodeBusyNotice,
+} from '../transport/busy-notice.ts'
 import { PausableClock } from '../transport/pausable-clock.ts'
 import type { MeshDatagrams } from './datagrams.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
@@ -21,7 +31,11 @@ export interface BusyPort {
   /** How long the thread has been awake since the last beat. Time in which the whole process was stopped does not count. */
   awakeMs(): number
   configure(plan: BusyPlan): void
+  /** False: the thread leaves this peer out. */
+  notifies(address: string): boolean
 }
+
+const NOTICE_INTERVAL_MS = 200
 
 export interface MeshBusyParts extends MeshParts {
   readonly datagrams: MeshDatagrams
@@ -34,15 +48,22 @@ export class MeshBusy {
   readonly #parts: MeshBusyParts
   readonly #speaker: BusyPort
   readonly #isEdge: boolean
-  #lastKey = ''
-  /** How long the thread was awake between the last two ticks. */
+  /** Unlike the timers of `parts.clock`, these run during a long script. */
+  readonly #after: Clock['after']
+  #plan: BusyPlan = { peers: [], birth: 0, limitMs: 0 }
+  /** How long the peers were notified between the last two ticks. */
   #awakeMs = 0
+  /** How long the event loop has notified them since the last tick. */
+  #notifiedMs = 0
+  #isNoticeDue = false
 
-  constructor(parts: MeshBusyParts, speaker: BusyPort) {
+  constructor(parts: MeshBusyParts, speaker: BusyPort, after: Clock['after']) {
     const { isEdge } = parts.settings
     this.#isEdge = isEdge
     this.#speaker = speaker
     this.#parts = parts
+    this.#after = after
+    parts.node.state.pause.onStart = () => this.#notifySoon()
     this.clock = new PausableClock(parts.clock.monotonicMs)
     parts.node.state.config.onChange('busy-timeout', () => this.onMembers())
     if (!isEdge) return
@@ -77,9 +98,25 @@ export class MeshBusy {
     return member === undefined || isGone(member.liveness) ? undefined : member.record.birth
   }
 
-  /** True if the thread told the peers during this pause that this node lives. */
+  #notifySoon(): void {
+    const { birth, limitMs, peers } = this.#plan
+    const leftOut = peers.filter(({ address }) => !this.#speaker.notifies(address))
+    if (this.#isNoticeDue || leftOut.length === 0) return
+    this.#isNoticeDue = true
+    this.#after(NOTICE_INTERVAL_MS, () => {
+      const { clock, datagrams, node, settings } = this.#parts
+      this.#isNoticeDue = false
+      if (!node.state.pause.isOn || clock.monotonicMs() - this.clock.tickDueMs > limitMs) return
+      this.#notifiedMs += NOTICE_INTERVAL_MS
+      const notice = encodeBusyNotice({ id: settings.id, birth, wallMs: Math.floor(clock.wallMs()) })
+      for (const { address } of leftOut) datagrams.send(address, notice)
+      this.#notifySoon()
+    })
+  }
+
+  /** True if the peers were told during this pause that this node lives. */
   wasSpokenFor(pauseMs: number): boolean {
-    return Math.max(this.#awakeMs, this.#speaker.awakeMs()) >= pauseMs / 2
+    return Math.max(this.#awakeMs, this.#notifiedMs, this.#speaker.awakeMs()) >= pauseMs / 2
   }
 
   isBusy(id: string): boolean {
@@ -87,7 +124,8 @@ export class MeshBusy {
   }
 
   onTick(nowMs: number): void {
-    this.#awakeMs = this.#speaker.awakeMs()
+    this.#awakeMs = Math.max(this.#notifiedMs, this.#speaker.awakeMs())
+    this.#notifiedMs = 0
     this.clock.onTick(nowMs, this.peers.isAnyBusy(nowMs))
   }
 
@@ -107,9 +145,9 @@ export class MeshBusy {
       .filter(({ key }) => key !== undefined || !datagrams.areSealed)
     const limitMs = this.#parts.node.state.config.number('busy-timeout') * 1000
     const { birth } = membership.self
-    const key = JSON.stringify([birth, limitMs, peers])
-    if (key === this.#lastKey) return
-    this.#lastKey = key
-    this.#speaker.configure({ peers, birth, limitMs })
+    const plan = { peers, birth, limitMs }
+    if (JSON.stringify(plan) === JSON.stringify(this.#plan)) return
+    this.#plan = plan
+    this.#speaker.configure(plan)
   }
 }

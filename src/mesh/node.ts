@@ -138,7 +138,7 @@ export class MeshNode implements MeshParts {
     this.edge = settings.isEdge ? new EdgeNode(this) : undefined
     const belief = this.edge ?? this.peerStatuses
     this.roles = new SlotRoles(settings.id, belief, roleEvents(this), () => PRESENCE_MS, true)
-    this.busy = new MeshBusy(this, ports.speaker)
+    this.busy = new MeshBusy(this, ports.speaker, ports.after)
     this.pool = makePool(this, ports, ports.wires, ports.zlib)
     const context: MeshContext = {
       selfId: settings.id,

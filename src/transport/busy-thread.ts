@@ -12,7 +12,7 @@ import { sealDatagram } from './sealed-datagram.ts'
 
 export interface BusyThreadSettings {
   readonly id: string
-  /** True for a peer in the same event loop: it is blocked whenever this node is, and needs no notice until `onLongScript`. */
+  /** True for a peer in the same event loop: it is blocked whenever this node is, and needs no notice from the thread. */
   sharesLoop?(address: string): boolean
   /** The thread does not know injected faults: while any are set, it sends nothing. */
   isSilent(): boolean
@@ -42,8 +42,6 @@ export class BusyThread {
   /** Milliseconds that the thread was awake, as of the last turn. */
   #awakeMs = 0
   #isClosed = false
-  #plan: BusyPlan | undefined
-  #notifiesOwnLoop = false
 
   constructor(settings: BusyThreadSettings) {
     this.#settings = settings
@@ -67,10 +65,7 @@ export class BusyThread {
 
   /** Sets the peers to notify and the time limit. The thread starts as soon as there is a peer. */
   configure(plan: BusyPlan): void {
-    this.#plan = plan
-    const peers = plan.peers.filter(
-      ({ address }) => this.#notifiesOwnLoop || !this.#settings.sharesLoop?.(address),
-    )
+    const peers = plan.peers.filter(({ address }) => this.notifies(address))
     if (this.#isClosed || (this.#worker === undefined && peers.length === 0)) return
     this.#worker ??= this.#begin()
     this.#worker.postMessage({
@@ -79,11 +74,8 @@ export class BusyThread {
     } satisfies PostedPlan)
   }
 
-  /** A long script holds up only this node. The peers in its event loop go on, and their deadlines would pass. */
-  onLongScript(): void {
-    if (this.#notifiesOwnLoop) return
-    this.#notifiesOwnLoop = true
-    if (this.#plan !== undefined) this.configure(this.#plan)
+  notifies(address: string): boolean {
+    return !this.#isClosed && !this.#settings.sharesLoop?.(address)
   }
 
   async close(): Promise<void> {

@@ -64,7 +64,7 @@ function makeNode(port: number, name: string): MeshNode {
     randomBytes: (count) => randomBytes(count),
     sendDatagram: (to, bytes) => carry(address, to, bytes),
     wires: network.wiresOf(address),
-    speaker: { beat() {}, awakeMs: () => 0, configure() {} },
+    speaker: { beat() {}, awakeMs: () => 0, configure() {}, notifies: () => false },
   })
   node.state.mesh = new MeshStatus(mesh)
   network.listen(address, (wire, remote) => mesh.pool.accept(wire, remote))

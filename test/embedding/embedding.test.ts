@@ -7,8 +7,8 @@ import { connect } from '../../resp/index.ts'
 import { meaningfulDirectives } from '../../src/config/directives.ts'
 import { aboutOptions, flagsOf } from '../../src/embedding/options.ts'
 import { type EmbeddedNode, startMesh, startNode } from '../../src/index.ts'
-import { untilBusyReplies } from '../process/long-scripts.ts'
 import { eventually } from '../support/eventually.ts'
+import { assertLongScriptIsAwaited } from './long-script.ts'
 
 /** The replies to these commands, as text. */
 async function request({ host, port, url }: EmbeddedNode, ...commands: string[]): Promise<string[]> {
@@ -165,14 +165,5 @@ test('a mesh answers without an error after its host has blocked the event loop'
 
 test('a client of a replica waits for its script longer than the deadline of a forwarded request', async () => {
   await using mesh = await startMesh()
-  const roles = await Promise.all(
-    mesh.nodes.map(async (node) => (await fetch(`${node.httpUrl}/primaryz`)).ok),
-  )
-  const replica = mesh.nodes[roles.indexOf(false)]!
-  const caller = await connect({ ...replica, deadlineMs: 0 })
-  const script = caller.pipeline([['EVAL', untilBusyReplies(1), '0']])
-  // The first -BUSY comes after 5 s, and ends the script.
-  while (!(await request(mesh.nodes[roles.indexOf(true)]!, 'GET k'))[0]!.includes('BUSY'));
-  assert.deepEqual(await script, [null])
-  await caller.close()
+  await assertLongScriptIsAwaited(mesh.nodes)
 })

@@ -10,6 +10,7 @@ import { unguarded } from '../../src/assertion.ts'
 import { createClient, startMesh, startNode, type Transport, type TransportInbox } from '../../src/index.ts'
 import { StreamWires, UNWRITTEN_BYTES_MAX } from '../../src/transport/stream-wires.ts'
 import { eventually } from '../support/eventually.ts'
+import { assertLongScriptIsAwaited } from './long-script.ts'
 
 class Network implements Transport {
   readonly inboxes = new Map<string, TransportInbox>()
@@ -48,6 +49,11 @@ class Network implements Transport {
     }
   }
 }
+
+test('peers wait for a long script, although no thread can notify them', async () => {
+  await using mesh = await startMesh({ transport: new Network(), meshSecret: 'a secret for this test' })
+  await assertLongScriptIsAwaited(mesh.nodes)
+})
 
 test('a mesh with an edge node runs without a bus port, outlives a transport that throws, and leaves no stream open', async () => {
   const transport = new Network()

@@ -140,6 +140,7 @@ export class DataNode {
           this.#spokenMs = 0
         },
         awakeMs: () => this.#spokenMs,
+        notifies: () => true,
         configure: (plan) => {
           this.#plan = plan
         },

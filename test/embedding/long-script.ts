@@ -1,0 +1,16 @@
+/* A script that a client of a replica sends, and that runs longer than the deadline of a forwarded request. */
+import assert from 'node:assert/strict'
+import { connect } from '../../resp/index.ts'
+import type { EmbeddedNode } from '../../src/index.ts'
+import { untilBusyReplies } from '../process/long-scripts.ts'
+
+export async function assertLongScriptIsAwaited(nodes: readonly EmbeddedNode[]): Promise<void> {
+  const roles = await Promise.all(nodes.map(async (node) => (await fetch(`${node.httpUrl}/primaryz`)).ok))
+  const caller = await connect({ ...nodes[roles.indexOf(false)]!, deadlineMs: 0 })
+  const other = await connect({ ...nodes[roles.indexOf(true)]!, deadlineMs: 0 })
+  const script = caller.pipeline([['EVAL', untilBusyReplies(1), '0']]).catch(String)
+  // The first -BUSY comes after 5 s, and ends the script.
+  while (!String(await other.pipeline([['GET', 'k']])).includes('BUSY'));
+  assert.deepEqual(await script, [null])
+  await Promise.all([caller.close(), other.close()])
+}
