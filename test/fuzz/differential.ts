@@ -14,7 +14,7 @@ import { type Argument, encodeRequest, type Reply, showCommand } from '../suppor
 import type { RespSocket } from '../support/resp-socket.ts'
 import { ALLOWED } from './allowed.ts'
 import { KEYS_STORED, LEX_KEYS, MEMBERS } from './generators.ts'
-import { GRAMMAR, REDIS_8_GRAMMAR, type Row, VALKEY_GRAMMAR } from './grammar.ts'
+import { GRAMMAR, MILLISECONDS, REDIS_8_GRAMMAR, type Row, VALKEY_GRAMMAR } from './grammar.ts'
 import { STREAM_GRAMMAR, STREAM_KEYS, streamOpening } from './stream-grammar.ts'
 
 export interface Command {
@@ -33,6 +33,8 @@ const COMMANDS_MIN = 20
 const COMMANDS_MAX = 60
 const MUTATION_CHANCE = 0.03
 const STREAMS_CHANCE = 0.15
+/** A server does not read the clock for each command. */
+const CACHED_TIME_MS = 100
 /** The newer servers have changed the errors of older commands, and ours are those of Redis 7.0. */
 const NEWER_COMMANDS = /^HP?EXPIRE|^HGETEX|^HSETEX|^DEL.|^MSETEX|^XDELEX|^XACKDEL/
 
@@ -162,7 +164,7 @@ function closing(oracle: ServerKind): Command[] {
       { argv: ['TYPE', key], comparison: EXACT },
       // The newer servers have other encodings.
       { argv: ['OBJECT', 'ENCODING', key], comparison: oracle === 'redis-7' ? EXACT : { how: 'type' } },
-      { argv: ['PTTL', key], comparison: { how: 'near', tolerance: 5000 } },
+      { argv: ['PTTL', key], comparison: MILLISECONDS },
       { argv: ['GET', key], comparison: EXACT },
       { argv: ['LRANGE', key, '0', '-1'], comparison: EXACT },
       { argv: ['HGETALL', key], comparison: { how: 'pairs' } },
@@ -173,7 +175,7 @@ function closing(oracle: ServerKind): Command[] {
   for (const key of oracle === 'valkey-9' ? KEYS_STORED : [])
     commands.push({
       argv: ['HPTTL', key, 'FIELDS', String(MEMBERS.length), ...MEMBERS],
-      comparison: { how: 'near', tolerance: 5000 },
+      comparison: MILLISECONDS,
     })
   commands.push({ argv: ['SELECT', '1'], comparison: EXACT }, { argv: ['DBSIZE'], comparison: EXACT })
   return commands
@@ -222,6 +224,15 @@ function differs(command: Command, ours: Reply, theirs: Reply): string | undefin
   return ALLOWED.some((one) => one.covers(command.argv, ours, theirs)) ? undefined : found
 }
 
+/** Each server has run each command at some moment of these seconds. So the times in their replies differ by no more. */
+function runWithin(commands: readonly Command[], seconds: number): Command[] {
+  return commands.map(({ argv, comparison }) => ({
+    argv,
+    comparison:
+      comparison.how === 'near' ? { how: 'near', tolerance: comparison.tolerance * seconds } : comparison,
+  }))
+}
+
 export class Differential {
   private readonly ours: RespSocket
   private readonly theirs: RespSocket
@@ -257,11 +268,11 @@ export class Differential {
         whole: [...opening(protocol), ...commands, ...closing(this.oracle)],
       })
     }
-    const [ours, theirs] = await this.exchange(sequences.flatMap((sequence) => sequence.whole))
+    const [ours, theirs, seconds] = await this.exchange(sequences.flatMap((sequence) => sequence.whole))
     let at = 0
     for (const { seed, protocol, commands, whole } of sequences) {
       const end = at + whole.length
-      const text = compareReplies(whole, ours.slice(at, end), theirs.slice(at, end))
+      const text = compareReplies(runWithin(whole, seconds), ours.slice(at, end), theirs.slice(at, end))
       if (text !== undefined) return this.shrink({ seed, protocol, commands, text })
       at = end
     }
@@ -271,15 +282,17 @@ export class Differential {
   /** Runs one list of commands on empty servers; returns the difference, or undefined. */
   async runAlone(commands: readonly Command[], protocol: 2 | 3): Promise<string | undefined> {
     const whole = [...opening(protocol), ...commands, ...closing(this.oracle)]
-    const [ours, theirs] = await this.exchange(whole)
-    return compareReplies(whole, ours, theirs)
+    const [ours, theirs, seconds] = await this.exchange(whole)
+    return compareReplies(runWithin(whole, seconds), ours, theirs)
   }
 
-  private async exchange(commands: readonly Command[]): Promise<[Reply[], Reply[]]> {
+  private async exchange(commands: readonly Command[]): Promise<[Reply[], Reply[], seconds: number]> {
     const bytes = encode(commands)
+    const startMs = Date.now()
     this.ours.send(bytes)
     this.theirs.send(bytes)
-    return Promise.all([this.ours.take(commands.length), this.theirs.take(commands.length)])
+    const replies = await Promise.all([this.ours.take(commands.length), this.theirs.take(commands.length)])
+    return [...replies, Math.ceil((Date.now() - startMs + CACHED_TIME_MS) / 1000)]
   }
 
   /** Removes commands, first halves, then one by one, as long as the rest still differs. */

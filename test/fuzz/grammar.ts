@@ -21,7 +21,9 @@ const pairs: Comparison = { how: 'pairs' }
 const scan: Comparison = { how: 'scan' }
 const scanPairs: Comparison = { how: 'scan-pairs' }
 const shape: Comparison = { how: 'shape' }
-const near = (tolerance: number): Comparison => ({ how: 'near', tolerance })
+/** The tolerance is what the reply changes by in one second. The fuzzer multiplies it by the time between the two servers. */
+const SECONDS: Comparison = { how: 'near', tolerance: 1 }
+export const MILLISECONDS: Comparison = { how: 'near', tolerance: 1000 }
 
 const row = (text: string, weight = 2, comparison: Comparison = exact): Row => ({
   template: compile(text, GENERATORS),
@@ -208,10 +210,10 @@ const keys: readonly Row[] = [
   row('EXPIREAT :key :at [NX|XX|GT|LT]', 1),
   row('PEXPIREAT :key :atMs [NX|XX|GT|LT]', 1),
   row('PERSIST :key', 1),
-  row('TTL :key', 1, near(2)),
-  row('PTTL :key', 1, near(2000)),
-  row('EXPIRETIME :key', 1, near(2)),
-  row('PEXPIRETIME :key', 1, near(2000)),
+  row('TTL :key', 1, SECONDS),
+  row('PTTL :key', 1, MILLISECONDS),
+  row('EXPIRETIME :key', 1, SECONDS),
+  row('PEXPIRETIME :key', 1, MILLISECONDS),
   row('OBJECT ENCODING :key'),
   row('KEYS :pattern', 1, unordered),
   row('SCAN 0 COUNT 1000 [MATCH :pattern] [TYPE :type]', 1, scan),
@@ -270,8 +272,8 @@ export const VALKEY_GRAMMAR: readonly Row[] = [
   row('(HEXPIRE :hash :ttl|HPEXPIRE :hash :ttlMs) [NX|XX] FIELDS :countedFields', 4),
   // Between two equal relative times, GT and LT would depend on the clock.
   row('(HEXPIREAT :hash :at|HPEXPIREAT :hash :atMs) [NX|XX|GT|LT] FIELDS :countedFields', 4),
-  row('(HTTL|HEXPIRETIME) :hash FIELDS :countedFields', 2, near(5)),
-  row('(HPTTL|HPEXPIRETIME) :hash FIELDS :countedFields', 2, near(5000)),
+  row('(HTTL|HEXPIRETIME) :hash FIELDS :countedFields', 2, SECONDS),
+  row('(HPTTL|HPEXPIRETIME) :hash FIELDS :countedFields', 2, MILLISECONDS),
   row('(HPERSIST|HGETDEL) :hash FIELDS :countedFields', 3),
   row(`HGETEX :hash [${FIELD_TIME}|PERSIST] FIELDS :countedFields`, 4),
   row(`HSETEX :hash [NX|XX] [FNX|FXX] [${FIELD_TIME}|KEEPTTL] FIELDS :countedPairs`, 5),
