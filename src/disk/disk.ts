@@ -55,7 +55,7 @@ const NOTHING = Buffer.alloc(0)
 export class Disk implements NodeDisk {
   readonly limits = {
     stepBytes: 2 ** 16,
-    syncBytes: 2 ** 22,
+    syncBytes: 2 ** 20,
     /** Checked or loaded between two rounds of the event loop. */
     loadBytes: 2 ** 20,
     /** Zeros behind the end of the log (records.ts). */

@@ -18,7 +18,8 @@ const NO_ROOM = ['ENOSPC', 'EDQUOT', 'EFBIG']
 const [FOLDER_MODE, FILE_MODE] = [0o700, 0o600]
 const LOCK = 'lock.'
 const SOCKET_PATH_MAX = 100
-const FREE_STEP_BYTES = 2 ** 23
+/** A sync of the log waits behind two such steps. A disk that discards freed blocks has taken 5 ms for a megabyte. */
+const FREE_STEP_BYTES = 2 ** 20
 /** The main thread syncs at most so many bytes, and only while the mean time of a sync is shorter than this. */
 const [QUICK_BYTES_MAX, QUICK_MS] = [2 ** 14, 1]
 

@@ -2,7 +2,7 @@
  * Disk [Adapter]: npm run bench -- --only disk: nodes with a disk beside redis-server with the same appendfsync, alone and with three
  * copies. --only snapshot: what clients notice of a snapshot of five million keys, and how fast these are loaded.
  */
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -101,7 +101,7 @@ export function measureSnapshot(report: Report): Promise<void> {
         do {
           await writeSome()
           peak = Math.max(peak, server.residentBytes)
-        } while ((await infoOf(server)).includes('rdb_bgsave_in_progress:1'))
+        } while ((await infoOf(server)).includes('rdb_bgsave_in_progress:1') || isFreeingFiles(server))
       })
       const limit = { isRate: false, target: 1, against: 'the limit' }
       report.add({
@@ -134,6 +134,14 @@ export function measureSnapshot(report: Report): Promise<void> {
       await server.kill()
     }
   })
+}
+
+/** The former log is freed after the snapshot, and clients can notice that too. */
+function isFreeingFiles({ pid }: ChildServer): boolean {
+  const folder = `/proc/${pid}/fd`
+  return readdirSync(folder).some(
+    (name) => statSync(join(folder, name), { throwIfNoEntry: false })?.nlink === 0,
+  )
 }
 
 async function startLoaded(flags: readonly string[]): Promise<ChildServer> {
