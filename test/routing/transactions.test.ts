@@ -171,6 +171,18 @@ test('SELECT in a forwarded transaction also changes the database of the client'
   )
 })
 
+test("a request that stays at the client's node runs in the database of its place in the queue", () => {
+  const client = new MeshStage(3).nodes[0]!.client()
+  const queue = [`GET ${B}`, 'CLIENT INFO', 'SELECT 2', 'SELECT 99', 'CLIENT INFO']
+  assert.deepEqual(client.request('MULTI', ...queue, 'EXEC').match(/db=\d+/g), ['db=0', 'db=2'])
+})
+
+test('READONLY and READWRITE in a forwarded transaction change the session of the client', () => {
+  const client = new MeshStage(3).nodes[0]!.client()
+  assert.match(client.request('MULTI', `SET ${B} 1`, 'READONLY', 'EXEC', 'CLIENT INFO'), / flags=r /)
+  assert.match(client.request('MULTI', `SET ${B} 1`, 'READWRITE', 'EXEC', 'CLIENT INFO'), / flags=N /)
+})
+
 test('a transaction follows its slots to their new primary', () => {
   const stage = new MeshStage(3)
   const client = stage.nodes[0]!.client()

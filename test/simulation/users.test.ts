@@ -61,6 +61,18 @@ test('a user without the right is refused every command: direct, forwarded, in M
   }
 })
 
+test('a SELECT that is refused only at EXEC does not change the database of the client', () => {
+  const { at, primary, replica } = sceneOf()
+  const admin = at(primary)
+  for (const { call } of [at(primary), at(replica)]) {
+    admin.call('ACL SETUSER u on >p ~* +@all')
+    for (const request of ['AUTH u p', 'MULTI', 'SELECT 1', 'SET k v', 'SELECT 2']) call(request)
+    assert.match(admin.call('ACL SETUSER u -select +select|1'), /OK/)
+    assert.match(call('EXEC'), /OK.*OK.*NOPERM/s)
+    assert.match(call('CLIENT INFO'), / db=1 /)
+  }
+})
+
 test('a request that is split by node is refused as a whole, and a script takes the rules of its user along', () => {
   const { at, mesh } = sceneOf(() => ({ placement: 'spread' }))
   const admin = at(0)

@@ -15,12 +15,10 @@
 
 import { Args, defaultParserLimits, READY, RequestParser } from '../../../resp/index.ts'
 import { refusalOf } from '../../commands/acl/permissions.ts'
-import { readInteger } from '../../commands/arguments.ts'
 import type { Call } from '../../commands/call.ts'
 import { MAY_WRITE } from '../../commands/command.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { commandTableOf } from '../../commands/command-table.ts'
-import { isSelectable } from '../../commands/connection/connection.ts'
 import { RECOVERING, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import { writeLiving } from '../../replication/writes/entry-transfer.ts'
 import { waitOf } from '../../replication/writes/reply-barrier.ts'
@@ -356,12 +354,10 @@ export class QueuedKeys {
   overAllNodes: string | undefined = undefined
   /** Some request may touch keys that are not among its arguments. */
   hasUnnamedKeys = false
-  /** Some request may run only at the client's node. */
-  hasStaying = false
+  /** Some request may run only at the client's node, or changes the database of the client. */
+  needsSession = false
   /** Some request has no keys, but must follow the writes before it: PUBLISH, WAIT. */
   followsWrites = false
-  /** The logical database that SELECTs in the queue lead to; -1: there are none. */
-  selected = -1
   readonly #call: Call
   readonly #keys: RequestKeys
 
@@ -377,9 +373,8 @@ export class QueuedKeys {
     this.#areAlike = areAlike
     this.overAllNodes = undefined
     this.hasUnnamedKeys = false
-    this.hasStaying = false
+    this.needsSession = false
     this.followsWrites = false
-    this.selected = -1
     const keys = this.#keys
     transaction.rewind()
     for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
@@ -388,8 +383,7 @@ export class QueuedKeys {
       if (row.spread === 'all-nodes') this.overAllNodes = row.upperName
       if (row.spread === 'all-nodes' || row.namedByValues !== undefined || row.script !== undefined)
         this.hasUnnamedKeys = true
-      if (row.name === 'select') this.#noteSelected(readInteger(args.bytes, args.starts[1]!, args.ends[1]!))
-      if (!row.travels) this.hasStaying = true
+      if (!row.travels || row.name === 'select') this.needsSession = true
       if (row.name === 'publish' || row.name === 'wait') this.followsWrites = true
       // Their arguments are channels, not keys.
       if (isSubscribing(row) || (areAlike && this.slots.length > 0)) continue
@@ -431,9 +425,5 @@ export class QueuedKeys {
     transaction.rewind()
     if (next !== undefined) look(next.row, next.args)
     return found.slice(0, 2)
-  }
-
-  #noteSelected(database: number): void {
-    if (isSelectable(database, this.#call.node.config)) this.selected = database
   }
 }

@@ -13,6 +13,7 @@
  */
 
 import { type Args, replyEnd } from '../../../resp/index.ts'
+import { readInteger } from '../../commands/arguments.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { recycleTransaction } from '../../commands/transactions/transactions.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
@@ -136,11 +137,11 @@ export class Transactions {
     const { node, queued } = this.#parts
     // These keys were watched here until their slots moved: it is unknown whether they have changed since.
     if (node.watches.keysOf(session).length > 0) return this.#abort(session)
-    const { hasStaying } = queued
-    new ForwardedTransaction(this.#parts, session, transaction, slot, queued)
+    const { needsSession } = queued
+    new ForwardedTransaction(this.#parts, session, transaction, slot, needsSession)
     this.#drop(session)
     // Dispatch shows the queue to monitors, and tracks its keys, when the router has taken it.
-    if (!hasStaying && !node.monitors.isWatched && session.tracker === null) recycleTransaction(transaction)
+    if (!needsSession && !node.monitors.isWatched && session.tracker === null) recycleTransaction(transaction)
     return false
   }
 
@@ -204,9 +205,7 @@ class ForwardedTransaction implements SubRequestTaker {
   readonly #session: Session
   readonly #place: ReplyPlaceholder
   readonly #request: SubRequest
-  /** The database that the queue selects, or -1. */
-  readonly #selected: number
-  /** The queue, if some of its requests stay at this node. */
+  /** The queue, if some of its requests need the session at this node. */
   readonly #kept: Transaction | null
 
   constructor(
@@ -214,15 +213,14 @@ class ForwardedTransaction implements SubRequestTaker {
     session: Session,
     transaction: Transaction,
     slot: number,
-    { hasStaying, selected }: QueuedKeys,
+    needsSession: boolean,
   ) {
     this.#parts = parts
     this.#session = session
-    this.#selected = selected
     this.#place = new ReplyPlaceholder(session)
-    this.#kept = hasStaying ? transaction : null
+    this.#kept = needsSession ? transaction : null
     // The client's next request must find the session as the transaction leaves it.
-    if (selected >= 0 || hasStaying) this.#place.hold()
+    if (needsSession) this.#place.hold()
     this.#request = {
       raw: wrapped(session.user, rawOf(parts.writer, session, transaction)),
       slot,
@@ -236,11 +234,10 @@ class ForwardedTransaction implements SubRequestTaker {
 
   fillReply(_place: number, reply: Buffer): void {
     const hasRun = !isError(reply) && !isNil(reply)
-    if (this.#selected >= 0 && hasRun) this.#session.database = this.#selected
     this.#place.fill(hasRun && this.#kept !== null ? this.#complete(this.#kept, reply) : reply)
   }
 
-  /** Runs the requests that have stayed. `reply`: that of the primary to the others. */
+  /** Runs the requests that have stayed, and follows each SELECT that has succeeded. `reply`: that of the primary. */
   #complete(transaction: Transaction, reply: Buffer): Buffer {
     const theirs = splitArray(reply)
     if (theirs?.length !== transaction.rows.filter((row) => (row as CommandRow).travels).length)
@@ -250,10 +247,13 @@ class ForwardedTransaction implements SubRequestTaker {
     transaction.rewind()
     for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
       const row = queued.row as CommandRow
+      const { args } = queued
+      if (row.name === 'select' && !isError(theirs[next]!))
+        this.#session.database = readInteger(args.bytes, args.starts[1]!, args.ends[1]!)
       if (row.travels) pieces.push(theirs[next++]!)
       // The subscription of a client that has left would never end.
       else if (!isSubscribing(row) || this.#parts.node.clients.get(this.#session.id) === this.#session)
-        pieces.push(this.#parts.dispatch.runQueued(this.#session, row, queued.args))
+        pieces.push(this.#parts.dispatch.runQueued(this.#session, row, args))
     }
     return Buffer.concat(pieces)
   }
