@@ -1,6 +1,7 @@
 /**
  * Latency buckets [Machine]: histograms of durations, one for each kind of event, in typed arrays: to count
- * a duration allocates nothing. The bucket of a duration is its power of two and the three bits below it.
+ * a duration allocates nothing, except for the first of its kind.
+ * The bucket of a duration is its power of two and the three bits below it.
  */
 /** 248 buckets from 8 ns to 1 s. */
 const LATENCY_BUCKETS = 256
@@ -10,6 +11,8 @@ const UNITS_MAX = 2 ** 30
 /** Slightly less than 1000, so that each doubling ends at the microsecond that Redis prints for it. */
 const UNITS_PER_US = 992
 const ROUNDING = 0.5
+/** Shared by the kinds without events: a program uses few of the hundreds of commands. */
+const NO_EVENTS = new Float64Array(LATENCY_BUCKETS)
 
 /** `calls` calls took at most `upToUs`. */
 export interface HistogramStep {
@@ -26,13 +29,13 @@ export function boundUs(step: number): number {
 export class LatencyBuckets {
   /** Number of durations, by kind. */
   readonly counts: Float64Array
-  readonly #buckets: Float64Array
+  readonly #buckets: Float64Array[]
   readonly #lastBuckets: Uint8Array
 
   constructor(kindCount: number) {
     this.counts = new Float64Array(kindCount)
     this.#lastBuckets = new Uint8Array(kindCount)
-    this.#buckets = new Float64Array(kindCount * LATENCY_BUCKETS)
+    this.#buckets = Array.from({ length: kindCount }, () => NO_EVENTS)
   }
 
   /** Counts `count` events of a kind that took this long each. */
@@ -40,22 +43,22 @@ export class LatencyBuckets {
     this.counts[kind]! += count
     const bucket = bucketOf(microseconds)
     this.#lastBuckets[kind] = bucket
-    this.#buckets[kind * LATENCY_BUCKETS + bucket]! += count
+    this.#writable(kind)[bucket]! += count
   }
 
   /** Counts one more event like the last one of its kind. */
   repeat(kind: number): void {
     this.counts[kind]!++
-    this.#buckets[kind * LATENCY_BUCKETS + this.#lastBuckets[kind]!]!++
+    this.#writable(kind)[this.#lastBuckets[kind]!]!++
   }
 
   /** Upper bound in microseconds for the given share (0..1) of a kind; slightly above the exact value. */
   percentileUs(kind: number, share: number): number {
-    const first = kind * LATENCY_BUCKETS
+    const buckets = this.#buckets[kind]!
     const wanted = Math.max(1, Math.ceil(this.counts[kind]! * share))
     let seen = 0
     for (let bucket = 0; bucket < LATENCY_BUCKETS; bucket++) {
-      seen += this.#buckets[first + bucket]!
+      seen += buckets[bucket]!
       if (seen >= wanted) return unitsBelow(bucket) / UNITS_PER_US
     }
     return 0
@@ -63,12 +66,12 @@ export class LatencyBuckets {
 
   /** Cumulative histogram of a kind in steps of doubled time; steps without calls are left out. */
   histogram(kind: number): HistogramStep[] {
-    const first = kind * LATENCY_BUCKETS
+    const buckets = this.#buckets[kind]!
     const steps: HistogramStep[] = []
     let calls = 0
     for (let bucket = 0; bucket < LATENCY_BUCKETS; bucket++) {
-      if (this.#buckets[first + bucket] === 0) continue
-      calls += this.#buckets[first + bucket]!
+      if (buckets[bucket] === 0) continue
+      calls += buckets[bucket]!
       const exponent = Math.max(0, Math.floor(bucket / BUCKETS_PER_DOUBLING) - 9)
       const upToUs = Math.floor((1032 * 2 ** exponent - 1) / 1000)
       if (steps.at(-1)?.upToUs === upToUs) steps.pop()
@@ -79,11 +82,11 @@ export class LatencyBuckets {
 
   /** How many events of a kind took at most this long; exact at the boundaries that `boundUs` returns. */
   countUpTo(kind: number, microseconds: number): number {
-    const first = kind * LATENCY_BUCKETS
+    const buckets = this.#buckets[kind]!
     let count = 0
     for (let bucket = 0; bucket < LATENCY_BUCKETS; bucket++) {
       if (unitsBelow(bucket) > microseconds * UNITS_PER_US + ROUNDING) break
-      count += this.#buckets[first + bucket]!
+      count += buckets[bucket]!
     }
     return count
   }
@@ -92,11 +95,11 @@ export class LatencyBuckets {
   merged(earlier = new LatencyBuckets(1)): LatencyBuckets {
     const total = new LatencyBuckets(1)
     for (let bucket = 0; bucket < LATENCY_BUCKETS; bucket++) {
-      let count = -earlier.#buckets[bucket]!
-      for (let at = bucket; at < this.#buckets.length; at += LATENCY_BUCKETS) count += this.#buckets[at]!
+      let count = -earlier.#buckets[0]![bucket]!
+      for (const buckets of this.#buckets) count += buckets[bucket]!
       // This histogram was reset meanwhile.
       if (count < 0) return this.merged()
-      total.#buckets[bucket] = count
+      total.#writable(0)[bucket] = count
       total.counts[0]! += count
     }
     return total
@@ -104,7 +107,12 @@ export class LatencyBuckets {
 
   reset(): void {
     this.counts.fill(0)
-    this.#buckets.fill(0)
+    this.#buckets.fill(NO_EVENTS)
+  }
+
+  #writable(kind: number): Float64Array {
+    if (this.#buckets[kind] === NO_EVENTS) this.#buckets[kind] = new Float64Array(LATENCY_BUCKETS)
+    return this.#buckets[kind]!
   }
 }
 

@@ -186,7 +186,8 @@ export class MigratingSlots {
   #sweep(nowMs: number): void {
     this.#sweptMs = nowMs
     const { roles } = this.#parts
-    if (roles.ownsAll) return
+    const { space } = this.#parts.exchange
+    if (roles.ownsAll || space.totalKeyCount() + (space.tombstones?.count ?? 0) === 0) return
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (!this.holds(slot) && !roles.owns(slot) && this.#hasContent(slot)) this.#add(slot)
     }

@@ -380,7 +380,8 @@ const DRAWS_SHARE = 16
  */
 export class SlotDraw {
   readonly #countOf: (slot: number) => number
-  readonly #sums = new Float64Array(SLOT_COUNT)
+  /** Empty until the first draw: most nodes never evict. */
+  #sums = new Float64Array(0)
   #drawsLeft = 0
 
   constructor(countOf: (slot: number) => number) {
@@ -417,6 +418,7 @@ export class SlotDraw {
   }
 
   #refresh(): boolean {
+    if (this.#sums.length === 0) this.#sums = new Float64Array(SLOT_COUNT)
     let total = 0
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       total += this.#countOf(slot)

@@ -56,6 +56,7 @@ export class Pages {
   reservedBytes = 0
   readonly pageBytes: number
   readonly #pagesEach: number
+  readonly #firstSegmentBytes: number
   #state: Uint8Array
   /** No page before this one is free. */
   #firstFree = 0
@@ -72,7 +73,8 @@ export class Pages {
     this.pageBytes = pageBytes
     this.#pagesEach = SEGMENT_BYTES / pageBytes
     this.#state = new Uint8Array(this.#pagesEach)
-    this.#add(0, firstSegmentBytes)
+    this.#firstSegmentBytes = firstSegmentBytes
+    this.#add(0, 0)
   }
 
   /** All page numbers are below this. */
@@ -83,6 +85,8 @@ export class Pages {
   /** Takes `count` adjacent pages (at most a segment) and returns the first; their content is undefined. */
   take(count: number): number {
     if (!(count >= 1 && count < this.#pagesEach)) assertionFailed('A run fits into a segment.', { count })
+    // The short first segment lies in the heap of the C library, where it takes memory even if it is not touched.
+    if (this.reservedBytes === 0 && this.#firstSegmentBytes > 0) this.#add(0, this.#firstSegmentBytes)
     let page = count === 1 ? this.#state.indexOf(FREE, this.#firstFree) : this.#findRun(count)
     if (page === -1) page = this.#addNext()
     if (page === this.#firstFree || count === 1) this.#firstFree = page + count
