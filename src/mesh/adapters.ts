@@ -4,7 +4,6 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import { lookup } from 'node:dns/promises'
 import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import {
@@ -344,7 +343,7 @@ async function startWith(mesh: MeshNode, seeds: SeedNames, guard: Guard): Promis
 
 /** The addresses of a name in this IP version; all of them if it has none. `localhost` often lists ::1 first. */
 export async function addressesOf(name: string, family: number): Promise<string[]> {
-  const found = await lookup(name, { all: true })
+  const found = await process.getBuiltinModule('node:dns/promises').lookup(name, { all: true })
   const fitting = found.filter((one) => one.family === family)
   return (fitting.length > 0 ? fitting : found).map(({ address }) => address)
 }

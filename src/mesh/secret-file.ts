@@ -4,7 +4,6 @@
  */
 import type { Buffer } from 'node:buffer'
 import { scrypt } from 'node:crypto'
-import { readFile, stat } from 'node:fs/promises'
 import { TEXT_LENGTH_MAX } from '../config/directive.ts'
 import { findDirective } from '../config/directives.ts'
 import type { Config } from '../config/index.ts'
@@ -87,6 +86,7 @@ export class SecretFile {
 
   async #read(): Promise<string> {
     const path = fromLatin1(this.#config.text('mesh-secret-file'))
+    const { readFile, stat } = process.getBuiltinModule('node:fs/promises')
     const stats = await stat(path)
     if (!stats.isFile() || stats.size > TEXT_LENGTH_MAX)
       throw new Error(`${path} is not a file of at most 64 KB`)

@@ -35,6 +35,8 @@ export async function runNode(argv: readonly string[]): Promise<void> {
     level: config.text('loglevel') as LogLevel,
     format: format === 'pretty' || (format === 'auto' && process.stdout.isTTY) ? 'pretty' : 'json',
   })
+  // Node.js loads this module to open a port. After a change of V8's flags it could not use its own bytecode for that.
+  process.getBuiltinModule('node:cluster')
   boundGarbage()
   keepCode()
   const optimiser = new Optimiser()

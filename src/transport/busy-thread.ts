@@ -5,7 +5,7 @@
  * peers, until the node counts as hung. A process that is stopped or gone sends none: its threads stop with it. The thread
  * reads the count five times a second. While the node is idle and turns seldom, the thread reads it once between two turns.
  */
-import { Worker } from 'node:worker_threads'
+import type { Worker } from 'node:worker_threads'
 import { splitAddress } from '../../gossip/index.ts'
 import { type BusyPlan, encodeBusyNotice } from './busy-notice.ts'
 import { sealDatagram } from './sealed-datagram.ts'
@@ -88,6 +88,7 @@ export class BusyThread {
     const code = `const __name = (f) => f; (${speak.toString()})(require, ${encodeBusyNotice.toString()}, ${sealDatagram.toString()})`
     const { id, onError } = this.#settings
     const workerData = { id, beats: this.#beats, lookMs: LOOK_MS }
+    const { Worker } = process.getBuiltinModule('node:worker_threads')
     const worker = new Worker(code, { eval: true, execArgv: [], resourceLimits: RESOURCES, workerData })
     worker.on('error', onError)
     worker.unref()

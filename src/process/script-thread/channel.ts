@@ -4,7 +4,7 @@
  *
  *   i32 whose turn | i32 tag | i32 length | i32 1 = interrupted | i32 sleeps | bytes (longer ones go through a message port)
  */
-import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
+import type { MessagePort } from 'node:worker_threads'
 import { Args } from '../../../resp/index.ts'
 
 export const WORKER = 0
@@ -80,6 +80,7 @@ export class ScriptChannel {
   receive(): Buffer {
     const length = this.#head[LENGTH]!
     if (length <= this.#bytes.length) return this.#bytes.subarray(0, length)
+    const { receiveMessageOnPort } = process.getBuiltinModule('node:worker_threads')
     return bufferOver(receiveMessageOnPort(this.#port)!.message)
   }
 

@@ -2,7 +2,7 @@
  * Script thread [Adapter]: the main thread's side of the worker for long scripts: starts the worker, serves its calls in slices
  * of a few milliseconds, and ends the worker when no long script has come for a while.
  */
-import { MessageChannel, Worker } from 'node:worker_threads'
+import type { Worker } from 'node:worker_threads'
 import { HOST_CALLS } from '../../lua/redis/host.ts'
 import type { ScriptJob, ScriptThread, ScriptThreadEvents } from '../../scripting/script.ts'
 import {
@@ -102,6 +102,7 @@ export class WorkerScriptThread implements ScriptThread {
 
   #spawn(): Running {
     const memory = new SharedArrayBuffer(CHANNEL_BYTES)
+    const { MessageChannel, Worker } = process.getBuiltinModule('node:worker_threads')
     const { port1, port2 } = new MessageChannel()
     const code = this.#modules()
       .map((path) => `require(${JSON.stringify(path)})`)
