@@ -6,10 +6,13 @@
  */
 const words = process.argv.slice(2)
 
-// Both imports lead to compiled files of their own (bundle.mjs).
+// These paths lead to compiled files of their own (bundle.mjs). Only the compiled program has `require`, which is faster.
+const loadNode = async (): Promise<typeof import('./process/run-node.js')> =>
+  typeof require === 'function' ? require('./process/run-node.js') : import('./process/run-node.js')
+
 const running =
   words[0] === 'start'
-    ? import('./process/run-node.js').then(({ runNode }) => runNode(words.slice(1)))
+    ? loadNode().then(({ runNode }) => runNode(words.slice(1)))
     : import('./process/command-line.js').then(({ runCommand }) => runCommand(words))
 
 running.catch((error: Error) => {

@@ -2,14 +2,15 @@
  * Bundle [Adapter]: `npm run bundle`: compiles the program and the packages it uses into a few files in dist/src. So a node starts
  * quickly, and an installation needs nothing else.
  *
- * The Lua engine and its worker are CommonJS files: a node loads them in the middle of its first script. The node is a CommonJS
- * file too, because Node.js 20 has no code cache for ES modules. `hypercache start` and the library load the same file.
+ * The Lua engine and its worker are CommonJS files: a node loads them in the middle of its first script. The node is CommonJS
+ * too, because Node.js 20 has no code cache for ES modules. `hypercache start` and the library load the same files.
  */
 import { execFileSync } from 'node:child_process'
-import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, rmSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { build } from 'esbuild'
 import { billOfMaterials, licenceOf, packageFoldersOf } from './bundled-packages.mjs'
+import { buildInChunks } from './chunks.mjs'
 
 const COMMON = {
   bundle: true,
@@ -26,51 +27,28 @@ const COMMON = {
   define: { 'process.env.MSGPACKR_NATIVE_ACCELERATION_DISABLED': '"true"' },
 }
 const FOLDERS = { outdir: 'dist/src', outbase: 'src' }
-const MODULE = {
-  banner: { js: "import{createRequire as bundled}from'node:module';const require=bundled(import.meta.url);" },
-}
+const MODULE = { outExtension: { '.js': '.mjs' } }
+const REQUIRE = "import{createRequire as bundled}from'node:module';const require=bundled(import.meta.url);"
 const WITH_REQUIRE = {
   supported: { 'dynamic-import': false },
   define: { ...COMMON.define, 'import.meta.url': '__filename' },
 }
 const COMMON_JS = { ...WITH_REQUIRE, format: 'cjs', outExtension: { '.js': '.cjs' } }
 
-const NODE = resolve('dist/src/process/run-node.cjs')
-const NODE_ENTRY = `export { runNode } from './process/run-node.ts'
-export { startMesh, startNode } from './embedding/start.ts'`
+const NODE_FOLDER = 'dist/src/process'
+const NODE_ENTRY = `export { runNode } from './src/process/run-node.ts'
+export { startMesh, startNode } from './src/embedding/start.ts'`
 const NODE_LOADER = `import { requireWithCodeCache } from './code-cache.ts'
 const node = requireWithCodeCache('./run-node.cjs')
 export const runNode = async (argv) => (await node).runNode(argv)
 export const startNode = async (options) => (await node).startNode(options)
 export const startMesh = async (options) => (await node).startMesh(options)`
-/** Test runners replace the global timers by fake ones, with which an embedded node would stand still. */
-const REAL_TIMERS =
-  "var{setTimeout,clearTimeout,setInterval,clearInterval,setImmediate,clearImmediate}=require('node:timers'),{performance}=require('node:perf_hooks');"
 /** Packages that a node loads at its first scrape, or when tracing is on. */
 const LATE_PACKAGES = {
   'prom-client': '../packages/prom-client.cjs',
   '@opentelemetry/api': '../packages/opentelemetry-api.cjs',
 }
 const ASSETS = 'src/http/page/assets'
-const IMPORT = /\bimport(?:(?:\*as)?([\w$ ,{}]+)from)?("[\w:/]+");/g
-const EXPORTS = '{runNode,startMesh,startNode}'
-
-/**
- * esbuild makes no CommonJS of a module with `await` at its top, so the module becomes an asynchronous function. That also saves
- * about 5 % of the processor time of a request: inside a function V8 knows that a `var` never changes.
- * Imports move to the first line and leave spaces behind, so the source map stays right.
- */
-function asCommonJs(code) {
-  if (!code.includes(`export${EXPORTS};`)) throw new Error(`the node must export ${EXPORTS}`)
-  if (/\P{ASCII}/u.test(code)) throw new Error('the bundle must be ASCII: use escapes in regular expressions')
-  const requires = [...code.matchAll(IMPORT)].map(([, names = '{}', name]) => {
-    return `var ${names.replaceAll(' as ', ':')}=require(${name});`
-  })
-  const body = code
-    .replace(IMPORT, ({ length }) => ' '.repeat(length))
-    .replace(`export${EXPORTS};`, `return${EXPORTS}})();`)
-  return `'use strict';${REAL_TIMERS}module.exports=(async function(){${requires.join('')}${body}`
-}
 
 /** Leaves these imports out of a bundle, and points them to other compiled files. */
 function linkedTo(files) {
@@ -91,38 +69,42 @@ function library(format, extension) {
   ]
 }
 
+const NODE = {
+  ...COMMON,
+  ...WITH_REQUIRE,
+  ...linkedTo(LATE_PACKAGES),
+  outdir: NODE_FOLDER,
+  alias: { assert: './src/packaging/late-assert.cjs' },
+}
 const BUNDLES = [
   {
-    ...MODULE,
     ...FOLDERS,
-    ...linkedTo({ './process/run-node.js': './process/load-node.js' }),
-    entryPoints: ['src/main.ts', 'src/process/command-line.ts'],
-    external: [...COMMON.external, './process/command-line.js'],
+    ...linkedTo({
+      './process/run-node.js': './process/load-node.cjs',
+      './process/command-line.js': './process/command-line.mjs',
+    }),
+    format: 'cjs',
+    entryPoints: ['src/main.ts'],
   },
-  {
-    ...WITH_REQUIRE,
-    ...linkedTo(LATE_PACKAGES),
-    stdin: { contents: NODE_ENTRY, resolveDir: 'src' },
-    outfile: NODE,
-    alias: { assert: './src/packaging/late-assert.cjs' },
-    banner: { js: '// Made by bundle.mjs' },
-  },
+  { ...MODULE, ...FOLDERS, banner: { js: REQUIRE }, entryPoints: ['src/process/command-line.ts'] },
   { ...COMMON_JS, ...FOLDERS, entryPoints: ['src/lua/index.ts', 'src/process/script-thread/worker.ts'] },
   ...Object.entries(LATE_PACKAGES).map(([name, file]) => ({
     ...COMMON_JS,
     ...linkedTo(LATE_PACKAGES),
     entryPoints: [name],
-    outfile: resolve(NODE, '..', file),
+    outfile: resolve(NODE_FOLDER, file),
   })),
   // The package has no source maps, and test runners warn about a link to a missing one.
   // The library has no banner: `import.meta.url` is undefined where a program bundles it as CommonJS.
-  ...[...library({}, 'js'), ...library(COMMON_JS, 'cjs')].map((one) => ({ ...one, sourcemap: false })),
+  ...[...library(MODULE, 'mjs'), ...library(COMMON_JS, 'cjs')].map((one) => ({ ...one, sourcemap: false })),
 ]
 
 // Files of earlier builds would be packed.
 rmSync('dist/src', { recursive: true, force: true })
 const results = await Promise.all(BUNDLES.map((bundle) => build({ ...COMMON, ...bundle })))
-writeFileSync(NODE, asCommonJs(readFileSync(NODE, 'utf8')))
+results.push(await buildInChunks('run-node', NODE_ENTRY, NODE))
+// main.js is CommonJS, because the loader of ES modules would add 10 ms to each start.
+writeFileSync('dist/src/package.json', '{ "type": "commonjs", "sideEffects": false }\n')
 const packages = packageFoldersOf(results.flatMap(({ metafile }) => Object.keys(metafile.inputs)))
 writeFileSync('dist/LICENSES.txt', packages.map(licenceOf).join('\n'))
 writeFileSync('dist/bom.cdx.json', billOfMaterials(packages))

@@ -57,6 +57,25 @@ test('an edit of the source wins over the code cache, also if it keeps the lengt
   assert.equal(readdirSync(folder).length, 2, 'the new cache replaces the old one')
 })
 
+test('a chunk runs once, has a cache of its own, and an edit of it wins over that cache', (t) => {
+  const { bundle, call, folder, load } = stageOf(t, '')
+  const save = (word: string): string => {
+    edit(word)
+    return call('saveCodeCache', bundle).replace('bundle.cjs', 'chunk-A.cjs')
+  }
+  const edit = (word: string): void =>
+    writeFileSync(join(folder, 'chunk-A.cjs'), `module.exports = ['${word}']`)
+  writeFileSync(
+    bundle,
+    "require('./chunk-A.cjs').push('once'); module.exports = require('./chunk-A.cjs').join(' ')",
+  )
+  const bytes = readFileSync(save('cached'))
+  writeFileSync(save('source'), bytes)
+  assert.equal(load(), 'cached once')
+  edit('edited')
+  assert.equal(load(), 'edited once')
+})
+
 test('stack traces do not show the folder in which a code cache was made', (t) => {
   const { call, folder, top } = stageOf(t, 'module.exports = new Error().stack')
   cpSync(folder, join(top, 'moved'), { recursive: true })
