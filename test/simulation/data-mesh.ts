@@ -36,6 +36,8 @@ export interface DataMeshOptions {
   readonly deployment?: Deployment | undefined
   /** The seeds of a node without a deployment; by default the first nodes. */
   readonly seedsOf?: (number: number) => readonly string[]
+  /** A node that joins is no seed itself. */
+  readonly hasSameSeeds?: boolean | undefined
   readonly onLine?: ((node: string, line: string) => void) | undefined
   /** The directives of each node. Unless they name another one, the placement is `spread`. */
   readonly directivesOf?: ((number: number) => Readonly<Record<string, string>>) | undefined
@@ -148,7 +150,8 @@ export class DataMesh {
       isFlowTight: this.options.seed % TIGHT_FLOW_EVERY === 0,
       seeds: deployment
         ? undefined
-        : (seedsOf?.(number) ?? this.addresses.slice(0, Math.max(size, number + 1))),
+        : (seedsOf?.(number) ??
+          this.addresses.slice(0, this.options.hasSameSeeds ? size : Math.max(size, number + 1))),
       resolve: (word) => {
         const listed = this.nodes.filter((node, other) => node && deployment!.namesOf(other).includes(word))
         return listed.map((node) => splitAddress(node!.address).host)

@@ -8,7 +8,7 @@
  */
 import { wallMsOf } from '../../src/store/hybrid-logical-clock.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
-import { DataClient } from './data-client.ts'
+import { type ClientOptions, DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import type { Deployment } from './deployments.ts'
@@ -43,13 +43,19 @@ export interface RunOptions {
   /** Of all nodes, beside those of the workload. */
   readonly directives?: Readonly<Record<string, string>>
   readonly onNode?: ((node: DataNode) => void) | undefined
+  /** Nodes that join get the seeds of the first ones, as docs/run/nodes.md says. */
+  readonly hasSameSeeds?: boolean
   /** Other faults than those drawn from the seed. */
-  readonly troublesOf?: (mesh: DataMesh) => Faults
+  readonly troublesOf?: (mesh: DataMesh, addClient: AddClient) => Faults
   /** The rule that is switched off (disk-rules.ts). */
   readonly without?: string | undefined
 }
 
+export type AddClient = (options: Omit<ClientOptions, 'name'>) => DataClient
+
 interface Faults {
+  /** If it is set, it decides when the faults end, instead of `chaosMs`. */
+  readonly isBusy?: boolean
   readonly log: readonly string[]
   end(): void
 }
@@ -126,13 +132,19 @@ class DataRun {
       replicationFactor,
       clockRateSpread: options.clockRateSpread,
       onNode: options.onNode,
+      hasSameSeeds: options.hasSameSeeds,
     }
     this.mesh = new DataMesh({ ...shape, areDatagramsBlocked, deployment, onLine, directivesOf })
     this.#edges = new EdgeNodes(this.mesh, options.edgeCount ?? 0)
   }
 
   run(): RunReport {
-    if (this.#awaits('the mesh forms', FORM_MS, () => this.mesh.isCalm)) this.#chaos()
+    try {
+      if (this.#awaits('the mesh forms', FORM_MS, () => this.mesh.isCalm)) this.#chaos()
+    } catch (error) {
+      // The report names the seed, and the other seeds still run.
+      this.#addViolation(`the run threw ${describe(error)}`)
+    }
     for (const fault of [...this.mesh.faults, ...this.#edges.faults])
       this.#addViolation(`a node threw ${describe(fault)}`)
     for (const { defects, name } of this.#clients) {
@@ -170,6 +182,7 @@ class DataRun {
       this.#edges.trouble()
       const { rivals } = this.mesh
       if (rivals !== undefined) this.#addViolation(`${rivals} have buried each other and both go on`)
+      if (troubles.isBusy !== undefined) endMs = this.#world.nowMs + (troubles.isBusy ? STEP_MS : 0)
       if (this.#world.nowMs < endMs || !(troubles instanceof Operator)) continue
       endMs = troubles.stopActing()
     }
@@ -182,7 +195,7 @@ class DataRun {
 
   #makeTroubles(): Faults {
     const { deployment, kinds, pace, scenario, troublesOf } = this.#options
-    if (troublesOf !== undefined) return troublesOf(this.mesh)
+    if (troublesOf !== undefined) return troublesOf(this.mesh, this.#addClient)
     if (scenario !== undefined) return new Scripted(this.mesh, scenario)
     if (deployment === undefined) return new Troubles(this.mesh, kinds ?? this.#kinds(), pace ?? RESTLESS)
     return new Operator(this.mesh)
@@ -256,6 +269,12 @@ class DataRun {
     })
     this.#clients.push(...clients)
     this.#world.runUntil(() => clients.every(({ isDone }) => isDone), 10_000, 50)
+  }
+
+  readonly #addClient: AddClient = (options) => {
+    const name = `c${this.#clients.length}`
+    this.#clients.push(new DataClient(this.#world, this.mesh.wires, this.#history, { ...options, name }))
+    return this.#clients.at(-1)!
   }
 
   #addClients(): void {

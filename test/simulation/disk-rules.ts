@@ -1,6 +1,6 @@
 /*
  * Disk rules: for each rule of the design (docs/inside/disk.md), a change to a node that switches it off. With any of them its scene
- * in disk-rules.test.ts must fail. `npm run sim -- power --without RULE` shows how soon random seeds find that too.
+ * in disk-rules.test.ts must fail. So must a random seed (rule-seeds.ts).
  */
 import type { Section } from '../../src/disk/operations.ts'
 import { LinkContext } from '../../src/transport/link-context.ts'

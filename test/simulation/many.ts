@@ -13,11 +13,14 @@ import { parseArgs } from 'node:util'
 import { ALL_SLOTS, bundleSources } from '../support/source-bundle.ts'
 import { mergedSummary, type Summary, sentenceOf } from './data-report.ts'
 
-const PORTION_MAX = 125
+/** The first 200 seeds of a process take twice as long as later ones, because the code is still being compiled. */
+const PORTION_MAX = 2500
+/** All cores run seeds, so threads of the garbage collector would only add work. */
+const FLAGS = ['--single-threaded-gc', '--min-semi-space-size=64']
 
 /** Returns the output of the process, unless it goes to the own output. */
 function run(file: string, args: readonly string[], isHeard: boolean): Promise<string> {
-  const child = spawn(process.execPath, [file, ...args], {
+  const child = spawn(process.execPath, [...FLAGS, file, ...args], {
     stdio: ['ignore', isHeard ? 'pipe' : 'inherit', 'inherit'],
   })
   let said = ''

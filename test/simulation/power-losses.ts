@@ -53,18 +53,7 @@ export class PowerLosses {
     for (const disk of this.#mesh.disks) disk.onStep = undefined
     for (const undo of [...this.#undo]) undo()
     this.#usual.end()
-    this.#after(OPERATOR_MS, () => this.#acceptEmptyDisks())
-  }
-
-  /** Rule 4 of the roll call also waits for a node that had joined a moment before the power loss, and has stored nothing. */
-  #acceptEmptyDisks(): void {
-    const { up } = this.#mesh
-    this.#after(OPERATOR_MS, () => this.#acceptEmptyDisks())
-    const awaited = new Set(up.flatMap(({ mesh }) => mesh.rollCall.awaited.map(({ id }) => id)))
-    for (const { mesh, name } of up.filter((node) => awaited.has(node.mesh.settings.id))) {
-      this.#note(`forget the empty disk of ${name}`)
-      for (const other of up) if (other.mesh !== mesh) other.mesh.members.forget(mesh.settings.id)
-    }
+    acceptEmptyDisks(this.#mesh, (text) => this.#note(text))
   }
 
   get #rng() {
@@ -92,10 +81,7 @@ export class PowerLosses {
   #next(): void {
     this.#after(this.#rng.between(50, this.#gapMsMax), () => {
       if (this.#isOver) return
-      const { disks, isCalm, up } = this.#mesh
-      const isStored = up.every(({ mesh }) => mesh.disk!.disk.manifest.current?.roll?.isDamaged === false)
-      if (isCalm && isStored && disks.every(({ syncMsMax }) => syncMsMax <= 3))
-        this.#after(100, this.#onWhole())
+      if (isWhole(this.#mesh)) this.#after(100, this.#onWhole())
       this.#begin(KINDS[this.#rng.below(KINDS.length)]!)
       this.#next()
     })
@@ -177,32 +163,57 @@ export class PowerLosses {
   }
 
   #spoil(number: number): void {
-    const rng = this.#rng
-    const disk = this.#mesh.disks[number]!
-    const { image } = disk
-    const names = [...image.keys()].filter((name) => image.get(name)!.length > 0 && name !== 'reserve')
-    const name = names[rng.below(names.length)]
-    if (name === undefined) return
-    const position = rng.below(image.get(name)!.length)
-    const spoilt: [string, DiskImage | undefined][] = [
-      ['is empty', new Map()],
-      ['is empty', new Map()],
-      [`has a flipped bit in ${name}`, withFlippedBit(image, name, position, rng.below(8))],
-      [`has a shorter ${name}`, new Map(image).set(name, image.get(name)!.subarray(0, position))],
-      [
-        `has lost ${name}`,
-        isDataFile(name) ? new Map([...image].filter(([other]) => other !== name)) : undefined,
-      ],
-      ['is an old backup', this.#backups.get(number)],
-    ]
-    const [what, after] = spoilt[rng.below(spoilt.length)]!
-    if (after === undefined) return
-    this.#note(`the disk of ${nameOf(number)} ${what}`)
-    this.#isDiskLost = true
-    disk.image = after
-    if (after.size === 0 || new ManifestCopies(disk.folder(() => {})).current !== undefined) return
-    // The power loss has torn the other copy. The node refuses such a folder (disk-bytes.test.ts), and its error names this cure.
-    this.#note(`both manifests of ${nameOf(number)} are damaged: its folder is moved away`)
-    disk.image = new Map()
+    this.#isDiskLost = spoil(this.#mesh, number, this.#backups.get(number), (text) => this.#note(text))
   }
+}
+
+type Note = (text: string) => void
+
+export function isWhole({ disks, isCalm, up }: DataMesh): boolean {
+  const isStored = up.every(({ mesh }) => mesh.disk!.disk.manifest.current?.roll?.isDamaged === false)
+  return isCalm && isStored && disks.every(({ syncMsMax }) => syncMsMax <= 3)
+}
+
+/** Rule 4 of the roll call also waits for a node that had joined a moment before the power loss, and has stored nothing. */
+export function acceptEmptyDisks(all: DataMesh, note: Note): void {
+  all.world.at(all.world.nowMs + OPERATOR_MS, () => {
+    const { up } = all
+    acceptEmptyDisks(all, note)
+    const awaited = new Set(up.flatMap(({ mesh }) => mesh.rollCall.awaited.map(({ id }) => id)))
+    for (const { mesh, name } of up.filter((node) => awaited.has(node.mesh.settings.id))) {
+      note(`forget the empty disk of ${name}`)
+      for (const other of up) if (other.mesh !== mesh) other.mesh.members.forget(mesh.settings.id)
+    }
+  })
+}
+
+/** False: the disk is as it was. */
+export function spoil(mesh: DataMesh, number: number, backup: DiskImage | undefined, note: Note): boolean {
+  const { rng } = mesh.world
+  const disk = mesh.disks[number]!
+  const { image } = disk
+  const names = [...image.keys()].filter((name) => image.get(name)!.length > 0 && name !== 'reserve')
+  const name = names[rng.below(names.length)]
+  if (name === undefined) return false
+  const position = rng.below(image.get(name)!.length)
+  const spoilt: [string, DiskImage | undefined][] = [
+    ['is empty', new Map()],
+    ['is empty', new Map()],
+    [`has a flipped bit in ${name}`, withFlippedBit(image, name, position, rng.below(8))],
+    [`has a shorter ${name}`, new Map(image).set(name, image.get(name)!.subarray(0, position))],
+    [
+      `has lost ${name}`,
+      isDataFile(name) ? new Map([...image].filter(([other]) => other !== name)) : undefined,
+    ],
+    ['is an old backup', backup],
+  ]
+  const [what, after] = spoilt[rng.below(spoilt.length)]!
+  if (after === undefined) return false
+  note(`the disk of ${nameOf(number)} ${what}`)
+  disk.image = after
+  if (after.size === 0 || new ManifestCopies(disk.folder(() => {})).current !== undefined) return true
+  // The power loss has torn the other copy. The node refuses such a folder (disk-bytes.test.ts), and its error names this cure.
+  note(`both manifests of ${nameOf(number)} are damaged: its folder is moved away`)
+  disk.image = new Map()
+  return true
 }

@@ -1,27 +1,54 @@
 /*
- * Power: runs of the data simulator with a disk at each node, and the faults of power-losses.ts. The seed chooses the workload.
+ * Power: runs of the data simulator with a disk at each node, in two styles. Most seeds have the rounds of outage-rounds.ts.
+ * The others have steady clients, the bank among them, and the faults of power-losses.ts beside those of the network.
  */
-import type { Reply } from '../support/reply.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { Bank } from './bank.ts'
+import { ColdKeys } from './cold-keys.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
-import type { DataMesh } from './data-mesh.ts'
 import { switchOff } from './disk-rules.ts'
-import { hotAndEndingKeys } from './forgetting.ts'
-import { lineOf, type Operation } from './history.ts'
+import { hotAndEndingKeys, SHORT_AGES } from './forgetting.ts'
+import { OutageRounds } from './outage-rounds.ts'
+import { THEMES } from './outage-themes.ts'
 import { PowerLosses } from './power-losses.ts'
 import { CHANGES, TROUBLES, type TroubleKind, withSwitches } from './troubles.ts'
-import type { Request, Workload } from './workload.ts'
+import type { Workload } from './workload.ts'
 
 const SETUP_SALT = -13
 const CHAOS_MS = 20_000
-const AT_RISK_MS = 1000
+const STEADY_EVERY = 5
 /** A log of a few dozen writes is due for a snapshot. */
-export const WITH_DISK = { appendonly: 'yes', 'auto-aof-rewrite-min-size': '4000' }
+const WITH_DISK = { appendonly: 'yes', 'auto-aof-rewrite-min-size': '4000' }
 const MIXES: readonly (readonly TroubleKind[])[] = [['slow'], ['join', 'leave'], CHANGES, TROUBLES]
 
 export function runPower(options: RunOptions): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
+  const onNode = options.without === undefined ? undefined : switchOff(options.without)
+  return (options.seed % STEADY_EVERY === 0 ? runSteady : runRounds)({ ...options, onNode }, rng)
+}
+
+function runRounds(options: RunOptions, rng: SimulatedRandom): RunReport {
+  const theme = THEMES[options.seed % THEMES.length]!
+  const { aloneShare = 0, isEverysec = false, kinds = [], togetherShare = 0.5 } = theme
+  const size = rng.chance(aloneShare) ? 1 : (options.size ?? 3)
+  const isTogether = rng.chance(togetherShare) || options.isTogether === true
+  const keys = new ColdKeys(kinds, isEverysec, 0)
+  return runData(
+    {
+      ...options,
+      size,
+      isTogether,
+      // Otherwise new nodes could be a majority of their own seeds, and found a second mesh (docs/inside/promises.md).
+      hasSameSeeds: true,
+      // A snapshot may heal what the log lacks, so most seeds take one only as a hazard.
+      directives: { ...SHORT_AGES, ...(rng.chance(0.2) ? WITH_DISK : { appendonly: 'yes' }) },
+      troublesOf: (mesh, addClient) => new OutageRounds(mesh, addClient, keys, theme),
+    },
+    keys,
+  )
+}
+
+function runSteady(options: RunOptions, rng: SimulatedRandom): RunReport {
   const { chaosMs = CHAOS_MS } = options
   const mix = options.kinds ?? MIXES[rng.below(MIXES.length)]!
   const isTogether = rng.chance(0.6) || options.isTogether === true
@@ -33,7 +60,7 @@ export function runPower(options: RunOptions): RunReport {
     () => bank(true),
     () => hotAndEndingKeys(options.seed),
     () => hotAndEndingKeys(options.seed),
-    () => new WrittenOnce(),
+    () => new ColdKeys([], true, 3),
   ]
   const at = rng.below(workloads.length)
   const workload: Workload = workloads[at]!()
@@ -44,68 +71,9 @@ export function runPower(options: RunOptions): RunReport {
       isTogether,
       chaosMs,
       directives: WITH_DISK,
-      onNode: options.without === undefined ? undefined : switchOff(options.without),
       // With everysec, a sync that takes longer than the rest of the second moves the second that is at risk.
-      troublesOf: (mesh) =>
-        new PowerLosses(mesh, kinds, chaosMs, workload instanceof WrittenOnce ? 200 : 1500),
+      troublesOf: (mesh) => new PowerLosses(mesh, kinds, chaosMs, workload instanceof ColdKeys ? 200 : 1500),
     },
     workload,
   )
-}
-
-/** For `appendfsync everysec`: each key is set once, and some are deleted later. Only the second before a power loss may be lost. */
-class WrittenOnce implements Workload {
-  readonly directives = { appendfsync: 'everysec' }
-  readonly clients = Array.from({ length: 3 }, () => ({
-    readLevel: 'quorum' as const,
-    next: (draw: () => number) => this.#request(draw),
-  }))
-  readonly firstRequests = []
-  #count = 0
-  #deletedCount = 0
-  #mesh: DataMesh | undefined
-
-  get lastRequests(): Request[] {
-    return Array.from({ length: Math.ceil(this.#count / 50) }, (_, page) => [
-      'MGET',
-      ...Array.from({ length: 50 }, (_, at) => `k${50 * page + at}`),
-    ])
-  }
-
-  watch(mesh: DataMesh): void {
-    this.#mesh = mesh
-  }
-
-  #request(draw: () => number): Request {
-    const mayDelete = 3 * this.#deletedCount < this.#count - 30
-    return mayDelete && draw() < 0.3
-      ? ['DEL', `k${3 * this.#deletedCount++}`]
-      : ['SET', `k${this.#count++}`, 'v']
-  }
-
-  judge(history: readonly Operation[]): ReturnType<Workload['judge']> {
-    const writes = new Map(
-      history.filter(({ isWrite }) => isWrite).map((one) => [one.words.slice(0, 2).join(), one]),
-    )
-    const isSafe = (write: Operation | undefined): write is Operation =>
-      write?.outcome === 'done' &&
-      !this.#mesh!.powerLossesMs.some(
-        (lossMs) => lossMs >= write.invokedMs && lossMs - write.returnedMs <= AT_RISK_MS,
-      )
-    const violations: string[] = []
-    const audits = history.filter(({ isWrite, outcome }) => !isWrite && outcome === 'done')
-    for (const { reply, words } of audits) {
-      for (const [at, { type }] of (reply!.value as readonly Reply[]).entries()) {
-        const [set, removal] = [writes.get(`SET,${words[at + 1]}`), writes.get(`DEL,${words[at + 1]}`)]
-        if (type === 'nil' && isSafe(set) && (removal?.outcome ?? 'failed') === 'failed')
-          violations.push(`${set.key}: lost: ${lineOf(set)}`)
-        if (type !== 'nil' && isSafe(removal) && removal.reply!.value === '1')
-          violations.push(`${removal.key}: back: ${lineOf(removal)}`)
-      }
-    }
-    return {
-      violations: audits.length === 0 ? ['no audit has a reply'] : violations.slice(0, 3),
-      undecided: [],
-    }
-  }
 }

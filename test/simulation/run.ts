@@ -7,6 +7,7 @@
  *   npm run sim -- data --operator --chaos 40 [the options of data]
  *   npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]
  *   npm run sim -- power [--without RULE] [the options of data]
+ *   npm run sim -- rules --slots 32
  *   npm run sim -- progress [--from 1] [--seeds 1]
  *
  * Each measurement runs in a separate process, so that it does not pay for the garbage of others and a mesh of
@@ -31,6 +32,7 @@ import {
 } from './membership.ts'
 import { runPower } from './power.ts'
 import { type ProgressReport, runHotKey, runJoin } from './progress.ts'
+import { runRuleSeeds } from './rule-seeds.ts'
 import { isScenario, scenarioOf, staged } from './scenarios.ts'
 import { isSimulatedStrategy } from './strategies.ts'
 import { runTracking } from './tracking.ts'
@@ -262,6 +264,7 @@ else if (what === 'bank') runDataMany(args, runBank)
 else if (what === 'switches') runDataMany(args, runSwitchingBank)
 else if (what === 'forgetting') runDataMany(args, runForgetting)
 else if (what === 'power') runDataMany(args, runPower)
+else if (what === 'rules') runRuleSeeds(print)
 else if (what === 'leases') runDataMany(args, runLeases)
 else if (what === 'tracking') runDataMany(args, runTracking)
 else if (what === 'progress') runProgressMany(args)
@@ -276,6 +279,7 @@ else if (what === 'measure') {
       '                      [--scenario swizzle-clog] [--together] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
       'npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]\n' +
       'npm run sim -- power [--without RULE] [the options of data]\n' +
+      'npm run sim -- rules --slots 32\n' +
       'npm run sim -- progress [--from 1] [--seeds 1]',
   )
   process.exitCode = 1

@@ -9,6 +9,7 @@ import type { SimulatedRandom } from './simulated-random.ts'
 
 /** Far smaller than a real one, so that short records tear too. */
 const SECTOR_BYTES = 16
+const SYNC_MS_MAX = 3
 
 /** Without bytes: the file is cut to this size. */
 interface Change {
@@ -48,8 +49,8 @@ export type DiskImage = ReadonlyMap<string, Buffer>
 
 export class SimulatedDisk {
   capacityBytes = 2 ** 40
-  syncMsMax = 3
-  /** No sync of a file with such a name ends. */
+  syncMsMax = SYNC_MS_MAX
+  /** No sync of a file with such a name ends, until `recover`. */
   hangsAt: RegExp | undefined
   /** The next sync throws this. */
   failure: Error | undefined
@@ -59,6 +60,7 @@ export class SimulatedDisk {
   #names = new Map<string, Inode>()
   #storedNames = new Map<string, Inode>()
   #unsyncedNames: Rename[] = []
+  readonly #hanging: (() => void)[] = []
 
   constructor(rng: SimulatedRandom) {
     this.#rng = rng
@@ -83,6 +85,13 @@ export class SimulatedDisk {
     }
     this.#storedNames = new Map(this.#names)
     this.#unsyncedNames = []
+  }
+
+  /** The disk is fast again, and the syncs that hang go on. */
+  recover(): void {
+    this.syncMsMax = SYNC_MS_MAX
+    this.hangsAt = undefined
+    for (const resume of this.#hanging.splice(0)) resume()
   }
 
   losePower(): void {
@@ -122,7 +131,12 @@ export class SimulatedDisk {
     }
     const open = (name: string): DiskFile | undefined => {
       const inode = this.#names.get(name)
-      return inode && this.#fileOf(inode, (run) => this.hangsAt?.test(name) || later(run))
+      return (
+        inode &&
+        this.#fileOf(inode, (run) =>
+          this.hangsAt?.test(name) ? this.#hanging.push(() => later(run)) : later(run),
+        )
+      )
     }
     return {
       path: 'the simulated folder',

@@ -68,6 +68,11 @@ export class SimulatedWires {
     this.#ends.delete(life)
   }
 
+  /** Called before a kill. A kernel that resets a connection does not send what is still in its buffer. */
+  dropUnsent(life: SimulatedLife): void {
+    for (const end of this.#ends.get(life) ?? []) end.dropUnsent()
+  }
+
   /** A NAT router forgets the connections of this process to other nodes: neither end is told. */
   dropMappings(life: SimulatedLife): void {
     for (const end of this.#ends.get(life) ?? []) {
@@ -153,6 +158,10 @@ class WireEnding implements Wire {
     setTimer(this.wires.stage, this.life, 0, () => {
       while (!this.#isPaused && this.#held.length > 0) this.#held.shift()!()
     })
+  }
+
+  dropUnsent(): void {
+    for (const parcel of this.#way) if (parcel instanceof Bytes) parcel.arrive = () => true
   }
 
   sayEnd(how: WireEnd): void {

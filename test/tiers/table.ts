@@ -98,6 +98,7 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
         system: ['test/tiers/run.ts', 'system', '--thorough'],
       }),
       ...simulations(Math.floor(Math.random() * 2 ** 30), true),
+      rules: ['test/simulation/many.ts', 'rules', '--slots', '32'],
       kpi: ['test/kpi/run.ts', ...(process.env.THOROUGH ? [] : ['--quick', `--except=${FULL_SIZE_KPIS}`])],
       soak: ['test/soak/run.ts', `--minutes=${sized(5, 30)}`],
       'soak:tls-disk': ['test/soak/run.ts', `--minutes=${sized(2, 30)}`, '--tls', '--disk'],

@@ -1,0 +1,247 @@
+/*
+ * Outage rounds: faults that follow each other closely, because a defect of durability needs several of them in the right order.
+ *
+ *   some hazards -> a burst of requests -> nodes end, perhaps with a disk -> they return, some late -> perhaps calm -> next round
+ *
+ * A seed has only a few hazards (outage-themes.ts). Clients are silent between the bursts, so waiting is cheap.
+ */
+import { RECOVERING, SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import type { DiskImage } from '../support/simulated-disk.ts'
+import { pick } from './bank-accounts.ts'
+import type { ColdKeys } from './cold-keys.ts'
+import type { AddClient } from './data.ts'
+import type { DataClient } from './data-client.ts'
+import { type DataMesh, nameOf } from './data-mesh.ts'
+import { HAZARDS, type Hazard, type Theme } from './outage-themes.ts'
+import { acceptEmptyDisks, isWhole, spoil } from './power-losses.ts'
+
+/** Yields the milliseconds to wait. */
+type Steps = Generator<number, void>
+
+/** The hazards that may join those of any theme. */
+const EXTRAS: readonly Hazard[] = ['snapshot', 'slow', 'hang', 'isolate', 'lag', 'domino']
+const ROUNDS = 3
+const LAG_MS = 35
+const NODES_MAX = 6
+/** With the directives SHORT_AGES, tombstones are purged by then. */
+const PURGE_MS = 200_000
+
+export class OutageRounds {
+  readonly log: string[] = []
+  isBusy = true
+  readonly #mesh: DataMesh
+  readonly #addClient: AddClient
+  readonly #keys: ColdKeys
+  readonly #hazards: Set<Hazard>
+  readonly #clients: DataClient[] = []
+  #backups: DiskImage[] | undefined
+  #maySpoil = false
+
+  constructor(mesh: DataMesh, addClient: AddClient, keys: ColdKeys, theme: Theme) {
+    this.#mesh = mesh
+    this.#addClient = addClient
+    this.#keys = keys
+    this.#hazards = new Set([...theme.hazards, ...EXTRAS.filter(() => this.#rng.chance(0.12))])
+    // With everysec, a sync that hangs moves the second that is at risk.
+    if (theme.isEverysec) this.#hazards.delete('hang')
+    const steps = this.#rounds()
+    const step = (): void => {
+      const { done, value } = steps.next()
+      if (done) this.isBusy = false
+      else mesh.world.at(mesh.world.nowMs + value, step)
+    }
+    step()
+  }
+
+  end(): void {
+    this.#silence()
+    acceptEmptyDisks(this.#mesh, this.#note)
+  }
+
+  get #rng() {
+    return this.#mesh.world.rng
+  }
+
+  get #numbers(): number[] {
+    return [...this.#mesh.addresses.keys()]
+  }
+
+  #pick<Item>(...items: Item[]): Item {
+    return pick(items, () => this.#rng.random())
+  }
+
+  readonly #note = (text: string, numbers: readonly number[] = []): void => {
+    this.log.push([this.#mesh.world.nowMs.toFixed(0), text, ...numbers.map(nameOf)].join(' '))
+  };
+
+  *#until(isSo: () => boolean, limitMs: number, everyMs = 50): Steps {
+    for (let ms = 0; ms < limitMs && !isSo(); ms += everyMs) yield everyMs
+  }
+
+  /** Ends just after a write, a sync or a change of a name. */
+  *#untilStep(number: number): Steps {
+    const disk = this.#mesh.disks[number]!
+    let left = 1 + this.#rng.below(30)
+    disk.onStep = () => left--
+    yield* this.#until(() => left <= 0, 40, 0.2)
+    disk.onStep = undefined
+  }
+
+  *#rounds(): Steps {
+    for (let round = 0; round < ROUNDS; round++) {
+      if (round === 0 || this.#rng.chance(0.8)) yield* this.#settle()
+      else yield this.#rng.between(0, 1500)
+      const primary = this.#mesh.nodes.findIndex((node) => node!.mesh.roles.roles[0] === SERVING)
+      const victim =
+        primary >= 0 && this.#rng.chance(this.#hazards.has('domino') ? 0.9 : 0.3)
+          ? primary
+          : this.#pick(...this.#numbers)
+      const hazards = HAZARDS.filter(
+        (hazard) => this.#hazards.has(hazard) && this.#rng.chance(0.9 - 0.15 * round),
+      )
+      for (const hazard of hazards) yield* this.#begin(hazard, victim)
+      this.#burst()
+      if (hazards.includes('domino') || this.#rng.chance(0.15)) yield* this.#untilStep(victim)
+      else yield this.#rng.between(5, this.#pick(60, 300, 300, 2500))
+      yield* this.#outage(victim, hazards)
+    }
+  }
+
+  /** A disk may be lost only if the mesh has been whole since the last one. A node without seeds would found another mesh then. */
+  *#settle(): Steps {
+    const mesh = this.#mesh
+    yield* this.#until(() => isWhole(mesh), 20_000)
+    if (!isWhole(mesh)) return
+    this.#burst()
+    yield 100
+    this.#maySpoil = mesh.options.size >= 3
+    this.#backups ??= mesh.disks.map(({ image }) => image)
+  }
+
+  *#begin(hazard: Hazard, victim: number): Steps {
+    const [mesh, rng] = [this.#mesh, this.#rng]
+    const others = this.#numbers.filter((number) => number !== victim && rng.chance(0.85))
+    const some = others.length === 0 ? [victim] : others
+    if (hazard === 'purge') {
+      this.#note('tombstones grow old')
+      this.#hazards.delete(hazard)
+      this.#burst()
+      yield 1000
+      yield* this.#until(() => mesh.up.every(({ node }) => !node.space.tombstones?.count), PURGE_MS, 1000)
+      // The logs have the removals until the next snapshot.
+      for (const node of mesh.up) node.save()
+      yield 300
+    } else if (hazard === 'snapshot') {
+      this.#note('snapshots begin')
+      for (const node of mesh.up) node.save()
+    } else if (hazard === 'slow') this.#slowDown(some)
+    else if (hazard === 'hang') {
+      const names = rng.chance(this.#hazards.has('join') ? 0.7 : 0.1) ? /^manifest/ : this.#pick(/^log/, /./)
+      this.#note(`syncs of ${names} hang at`, some)
+      for (const number of some) mesh.disks[number]!.hangsAt = names
+    } else if (hazard === 'join') {
+      for (let left = this.#pick(1, 3, 4, 5); left > 0 && mesh.size < NODES_MAX; left--) {
+        const number = mesh.grow()
+        this.#note('join', [number])
+      }
+      yield* this.#until(() => mesh.up.every((node) => node.mesh.members.isUp), 5000, 2)
+      yield this.#pick(0, this.#hazards.has('hang') ? 8000 : 0, 1000)
+    } else if (hazard === 'flush') {
+      this.#note('FLUSHALL at', [victim])
+      this.#send(mesh.addresses[victim]!, 1, () => ['FLUSHALL', 'SYNC'])
+      yield rng.between(0, 30)
+    } else if (hazard === 'lag') {
+      this.#note('late frames from', [victim])
+      const { addresses, world } = mesh
+      for (const to of addresses) {
+        world.setLink(addresses[victim]!, to, { latencyMsMin: LAG_MS, latencyMsMax: LAG_MS, lossRate: 0 })
+        world.at(world.nowMs + LAG_MS, () => world.clearLink(addresses[victim]!, to))
+      }
+    } else if (hazard === 'isolate') {
+      this.#note('isolate', [victim])
+      mesh.isolate(mesh.addresses[victim]!, true)
+    }
+  }
+
+  #slowDown(numbers: readonly number[]): void {
+    this.#note('slow disks at', numbers)
+    for (const number of numbers) this.#mesh.disks[number]!.syncMsMax = 200
+  }
+
+  *#outage(victim: number, hazards: readonly Hazard[]): Steps {
+    const [mesh, rng] = [this.#mesh, this.#rng]
+    const isDomino = hazards.includes('domino')
+    const share = isDomino
+      ? 0.5
+      : hazards.includes('isolate')
+        ? this.#pick(0, 0, 1)
+        : this.#pick(0, 0.5, 1, 1, 1, 1, 1, 1)
+    const others = this.#numbers.filter((number) => number !== victim && rng.chance(share))
+    const struck = [victim, ...others]
+    const isPowerLost = rng.chance(share === 1 ? 0.95 : 0.2)
+    for (const number of struck) {
+      this.#note(isPowerLost ? 'power of' : 'kill', [number])
+      mesh.wires.dropUnsent(mesh.world.lifeAt(mesh.addresses[number]!))
+      mesh.crash(number, isPowerLost)
+      if (!isDomino) continue
+      yield* this.#until(() => mesh.up.some((node) => node.mesh.roles.roles.includes(RECOVERING)), 300, 2)
+      yield rng.between(0, 20)
+    }
+    this.#silence()
+    mesh.isolate(mesh.addresses[victim]!, false)
+    for (const disk of mesh.disks) disk.recover()
+    if (this.#maySpoil && rng.chance(share === 1 ? 0.75 : 0.2)) {
+      this.#maySpoil = false
+      const backup = this.#backups?.[victim]
+      if (backup !== undefined && rng.chance(hazards.includes('purge') ? 1 : 0.3)) {
+        this.#note('an old backup at', [victim])
+        mesh.disks[victim]!.image = backup
+      } else spoil(mesh, victim, backup, this.#note)
+    }
+    yield rng.between(1, 300)
+    const late =
+      others.length === 0
+        ? this.#pick([], struck, struck)
+        : this.#pick([], hazards.includes('join') ? others : [], [victim], others)
+    this.#start(struck.filter((number) => !late.includes(number)))
+    if (late.length > 0) {
+      yield this.#pick(500, 2000, 4000, 4000, 15_000)
+      this.#burst()
+      yield 200
+      this.#start(late)
+    }
+    if (this.#hazards.has('slow')) this.#slowDown([victim])
+    yield* this.#until(() => mesh.up.some((node) => node.mesh.members.isUp), rng.chance(0.9) ? 5000 : 0)
+    this.#burst(this.#pick(this.#keys.read, this.#keys.read, this.#keys.next))
+    yield rng.between(0, 400)
+    for (const disk of mesh.disks) disk.recover()
+  }
+
+  #start(numbers: readonly number[]): void {
+    if (numbers.length > 0) this.#note('restart', numbers)
+    for (const number of numbers) this.#mesh.start(number)
+  }
+
+  /** A few requests at each node. */
+  #burst(next = this.#keys.next): void {
+    const { up } = this.#mesh
+    for (let count = 0; count < NODES_MAX && up.length > 0; count++)
+      this.#send(up[count % up.length]!.address, 3, next)
+  }
+
+  #send(address: string, count: number, next: ColdKeys['next']): void {
+    let left = count
+    const client = this.#addClient({
+      ...{ addresses: [address], readLevel: 'quorum', thinkMsMin: 0, thinkMsMax: 6, pipeline: 1 },
+      next: (draw) => {
+        client.isStopped = --left === 0
+        return next(draw)
+      },
+    })
+    this.#clients.push(client)
+  }
+
+  #silence(): void {
+    for (const client of this.#clients.splice(0)) client.isStopped = true
+  }
+}
