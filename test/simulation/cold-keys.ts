@@ -1,5 +1,5 @@
 /*
- * Cold keys: a workload in which a key is written once, and perhaps removed. A hot key hides a loss, because the next write heals it.
+ * Cold keys: a workload in which a key is written once, and perhaps changed or removed. A hot key hides a loss, because the next write heals it.
  * An audit reads all keys of one hash tag at once.
  */
 import { SENT_BYTES_MAX } from '../../src/store/effects/effect-log.ts'
@@ -10,9 +10,10 @@ import type { DataMesh } from './data-mesh.ts'
 import { lineOf, type Operation } from './history.ts'
 import type { Request, Workload } from './workload.ts'
 
-export type Kind = 'set' | 'delete' | 'transaction' | 'count' | 'rename' | 'audit'
+export type Kind = 'set' | 'change' | 'delete' | 'transaction' | 'count' | 'rename' | 'audit'
 
 const AT_RISK_MS = 1000
+const CHANGED = 'changed'
 const TAGS = ['{a}', '{b}', '{c}', '{d}', '{e}', '{f}']
 /** The two names of each large value. */
 const LARGE = Array.from({ length: 6 }, (_, at) => [`here${at}`, `there${at * at}`])
@@ -21,6 +22,8 @@ interface Life {
   readonly key: string
   readonly kind: Kind
   readonly write: Request
+  /** It takes effect only if the key exists. */
+  change?: Request
   removal?: Request
 }
 
@@ -32,6 +35,8 @@ export class ColdKeys implements Workload {
   readonly #kinds: Kind[] = ['set', 'set', 'count', 'delete', 'audit']
   readonly #lives = new Map(TAGS.map((tag) => [tag, [] as Life[]]))
   readonly #isEverysec: boolean
+  /** The latest keys, whose writes may still be under way. */
+  readonly #unchanged: Life[] = []
   #mesh: DataMesh | undefined
 
   constructor(more: readonly Kind[], isEverysec: boolean, clientCount: number) {
@@ -67,6 +72,12 @@ export class ColdKeys implements Workload {
       const names = pick(LARGE, draw)
       return transactionOf([`RENAME ${(draw() < 0.5 ? names : names.toReversed()).join(' ')}`])
     }
+    if (kind === 'change') {
+      const latest = this.#unchanged.pop()
+      if (latest === undefined) return this.#create(tag, 'set')
+      latest.change = ['SET', latest.key, CHANGED, 'XX']
+      return latest.change
+    }
     if (kind !== 'delete') return this.#create(tag, kind)
     const life = this.#lives.get(tag)!.find((one) => one.kind === 'set' && !one.removal && draw() < 0.7)
     if (life === undefined) return this.#create(tag, 'set')
@@ -83,6 +94,7 @@ export class ColdKeys implements Workload {
       count: ['INCR', key],
     }
     lives.push({ key, kind, write: writes[kind]! })
+    if (kind === 'set') this.#unchanged.push(lives.at(-1)!)
     return writes[kind]!
   }
 
@@ -116,7 +128,8 @@ export class ColdKeys implements Workload {
       one !== undefined && one.outcome !== 'failed' && one.invokedMs < audit.returnedMs
     for (const life of this.#lives.get(audit.key)!.filter(({ key }) => values.has(key))) {
       const [write, removal] = [sent.get(life.write)!, sent.get(life.removal)]
-      const found = Number(values.get(life.key)!.value)
+      const [{ value }, change] = [values.get(life.key)!, sent.get(life.change)]
+      const found = value === CHANGED ? 1 : Number(value)
       const listed = ledger.filter((key) => key === life.key).length
       const mayBeGone =
         mayCount(removal) || flushes.some((one) => mayCount(one) && one.returnedMs > write.invokedMs)
@@ -127,6 +140,9 @@ export class ColdKeys implements Workload {
         'a confirmed write is lost': found === 0 && counts(write) && !mayBeGone,
         'a removed key is back': found > 0 && isGone,
         'a refused write was made': found > 0 && write.outcome === 'failed',
+        'a confirmed change is lost': value === '1' && counts(change) && change.reply!.type !== 'nil',
+        'a change was made though its reply denies that':
+          value === CHANGED && (!mayCount(change) || change!.reply?.type === 'nil'),
         'a write was made twice': found > 1 || listed > 1,
         'half of a transaction is there': life.kind === 'transaction' && found !== listed,
       }

@@ -5,7 +5,7 @@
  *
  * A seed has only a few hazards (outage-themes.ts). Clients are silent between the bursts, so waiting is cheap.
  */
-import { RECOVERING, SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import type { DiskImage } from '../support/simulated-disk.ts'
 import { pick } from './bank-accounts.ts'
 import type { ColdKeys } from './cold-keys.ts'
@@ -22,6 +22,8 @@ type Steps = Generator<number, void>
 const EXTRAS: readonly Hazard[] = ['snapshot', 'slow', 'hang', 'isolate', 'lag', 'domino']
 const ROUNDS = 3
 const LAG_MS = 35
+/** By then the others have dialled a killed node again, and know that it has ended. */
+const REDIAL_MS = 110
 const NODES_MAX = 6
 /** With the directives SHORT_AGES, tombstones are purged by then. */
 const PURGE_MS = 200_000
@@ -172,20 +174,18 @@ export class OutageRounds {
     const [mesh, rng] = [this.#mesh, this.#rng]
     const isDomino = hazards.includes('domino')
     const share = isDomino
-      ? 0.5
-      : hazards.includes('isolate')
-        ? this.#pick(0, 0, 1)
-        : this.#pick(0, 0.5, 1, 1, 1, 1, 1, 1)
-    const others = this.#numbers.filter((number) => number !== victim && rng.chance(share))
+      ? 0
+      : this.#pick(0, 1, ...(hazards.includes('isolate') ? [0] : [0.5, 1, 1, 1, 1, 1]))
+    const rest = this.#numbers.filter((number) => number !== victim)
+    const second = isDomino ? this.#pick(...rest) : undefined
+    const others = rest.filter((number) => number === second || rng.chance(share))
     const struck = [victim, ...others]
     const isPowerLost = rng.chance(share === 1 ? 0.95 : 0.2)
     for (const number of struck) {
       this.#note(isPowerLost ? 'power of' : 'kill', [number])
       mesh.wires.dropUnsent(mesh.world.lifeAt(mesh.addresses[number]!))
       mesh.crash(number, isPowerLost)
-      if (!isDomino) continue
-      yield* this.#until(() => mesh.up.some((node) => node.mesh.roles.roles.includes(RECOVERING)), 300, 2)
-      yield rng.between(0, 20)
+      if (isDomino) yield this.#pick(0, REDIAL_MS, REDIAL_MS, REDIAL_MS) + rng.between(0, 40)
     }
     this.#silence()
     mesh.isolate(mesh.addresses[victim]!, false)

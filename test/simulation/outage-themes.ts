@@ -32,7 +32,7 @@ export const THEMES: readonly Theme[] = [
   { hazards: ['hang'], kinds: ['transaction'] },
   { hazards: ['hang', 'flush'] },
   { hazards: ['isolate'], kinds: ['transaction'] },
-  { hazards: ['lag', 'domino', 'slow'], kinds: ['count'], togetherShare: 0.9 },
+  { hazards: ['lag', 'domino'], kinds: ['set', 'change', 'change'], togetherShare: 0.9 },
   { hazards: ['purge'], kinds: ['delete'] },
   { hazards: ['snapshot'], kinds: ['rename'], aloneShare: 0.5, togetherShare: 1 },
   { hazards: ['join', 'slow'], kinds: ['transaction'], aloneShare: 0.6, togetherShare: 0.2 },
