@@ -17,7 +17,7 @@ jobs:
       matrix:
         # test/tidy/release.test.ts compares this list with test/tiers/table.ts.
         part: [test/, quick, system, data, bank, switches, together, scenarios, changes, busy, operator, forgetting, leases,
-          tracking, edges, power, kpi, soak, 'soak:tls-disk', 'soak:bullmq', blackouts]
+          tracking, edges, power, rules, kpi, soak, 'soak:tls-disk', 'soak:bullmq', blackouts]
     runs-on: ubuntu-latest
     container:
       image: node:24-bookworm

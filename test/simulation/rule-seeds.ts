@@ -9,22 +9,22 @@ import { runPower } from './power.ts'
 
 /** Found with 32 slots. What a seed does changes with the code, so the search goes on with the next seeds of the same theme. */
 const FIRST_SEEDS: Readonly<Record<keyof typeof DISK_RULES, number>> = {
-  'acknowledgements-wait': 9,
-  'own-vote': 9,
-  'frames-wait': 1,
-  'no-early-replies': 9,
-  'in-doubt-stays-open': 3,
-  'tails-are-stored': 2,
-  'terms-are-stored': 2,
+  'acknowledgements-wait': 27,
+  'own-vote': 27,
+  'frames-wait': 289,
+  'no-early-replies': 27,
+  'in-doubt-stays-open': 183,
+  'tails-are-stored': 74,
+  'terms-are-stored': 29,
   'purge-marks-are-stored': 4,
-  'forgetting-is-logged': 2,
-  'taken-values-are-logged': 5,
-  'members-are-synced-first': 7,
-  'all-holders-are-present': 9,
-  'all-holders-are-heard': 6,
+  'forgetting-is-logged': 137,
+  'taken-values-are-logged': 14,
+  'members-are-synced-first': 124,
+  'all-holders-are-present': 27,
+  'all-holders-are-heard': 96,
   'syncs-every-second': 8,
 }
-const TRIES_MAX = 100
+const TRIES_MAX = 300
 const SHAPE = { size: 3, chaosMs: 5000 }
 
 function search(without: string, first: number): [isFound: boolean, text: string] {

@@ -9,8 +9,8 @@ import { build, type Plugin } from 'esbuild'
 
 export const ALL_SLOTS = 16384
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
-const SLOT_FILE = /[/\\]hash-slot\.ts$/
-const SLOT_DECLARATION = `SLOT_COUNT = ${ALL_SLOTS}`
+/** Up to here a store also grows by 2 MB instead of 64. Each large block starts a garbage collection: a third of a short run. */
+const TINY_SLOTS = 32
 
 /** Sets the number of hash slots, and keeps `import.meta.url` at the source file, where relative paths start. */
 function rewrite(slotCount: number): Plugin {
@@ -19,10 +19,14 @@ function rewrite(slotCount: number): Plugin {
     setup({ onLoad }) {
       onLoad({ filter: /\.ts$/ }, async ({ path }) => {
         let contents = await readFile(path, 'utf8')
-        if (SLOT_FILE.test(path)) {
-          if (!contents.includes(SLOT_DECLARATION)) throw new Error(`${path} must say "${SLOT_DECLARATION}"`)
-          contents = contents.replace(SLOT_DECLARATION, `SLOT_COUNT = ${slotCount}`)
+        const replace = (file: RegExp, text: string, newText: string): void => {
+          if (!file.test(path)) return
+          if (!contents.includes(text)) throw new Error(`${path} must say "${text}"`)
+          contents = contents.replace(text, newText)
         }
+        replace(/[/\\]hash-slot\.ts$/, `SLOT_COUNT = ${ALL_SLOTS}`, `SLOT_COUNT = ${slotCount}`)
+        if (slotCount <= TINY_SLOTS)
+          replace(/memory[/\\]pages\.ts$/, '#add(segment, SEGMENT_BYTES)', '#add(segment, 2 ** 21)')
         const url = JSON.stringify(pathToFileURL(path).href)
         return { contents: contents.replaceAll('import.meta.url', url), loader: 'ts' }
       })
