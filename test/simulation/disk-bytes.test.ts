@@ -1,13 +1,12 @@
 /*
  * Every byte of a small log, cut or flipped. A node alone refuses, or serves the state after some whole records. A mesh of three loses
- * nothing. Without --thorough, the mesh gets every seventh position.
+ * nothing.
  */
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { MANIFEST_NAMES } from '../../src/disk/manifest.ts'
 import { type DiskImage, withFlippedBit } from '../support/simulated-disk.ts'
-import { sized } from '../support/thorough.ts'
 import { runUntil, runUntilCalm } from './data-scenes.ts'
 import { DiskScene } from './disk-scene.ts'
 
@@ -25,10 +24,10 @@ function write(scene: DiskScene): string[] {
   return states
 }
 
-function* spoilt(image: DiskImage, stride: number): Generator<[what: string, image: DiskImage]> {
+function* spoilt(image: DiskImage): Generator<[what: string, image: DiskImage]> {
   const log = image.get(LOG)!
   const end = Math.min(log.length, log.findLastIndex((byte) => byte !== 0) + ZEROS_TRIED)
-  for (let at = 0; at < end; at += stride) {
+  for (let at = 0; at < end; at++) {
     yield [`cut at ${at}`, new Map(image).set(LOG, log.subarray(0, at))]
     yield [`flipped at ${at}`, withFlippedBit(image, LOG, at, at % 8)]
   }
@@ -39,7 +38,7 @@ test('a node alone refuses a cut or flipped log with a sentence, or serves the s
   const { mesh } = scene
   const states = write(scene)
   const outcomes: string[] = []
-  for (const [what, image] of spoilt(mesh.disks[0]!.image, 1)) {
+  for (const [what, image] of spoilt(mesh.disks[0]!.image)) {
     mesh.disks[0]!.image = image
     scene.start()
     runUntil(mesh, what, () => scene.failures.length > 0 || mesh.isCalm, 50)
@@ -69,7 +68,7 @@ test('a mesh of three loses nothing when the log of its primary is cut or flippe
   const last = write(scene).at(-1)
   const images = mesh.disks.map(({ image }) => image)
   let count = 0
-  for (const [what, image] of spoilt(images[primary]!, sized(7, 1))) {
+  for (const [what, image] of spoilt(images[primary]!)) {
     for (const number of scene.numbers)
       mesh.disks[number]!.image = number === primary ? image : images[number]!
     scene.start()

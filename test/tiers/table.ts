@@ -212,12 +212,10 @@ export const ROWS: readonly Row[] = [
     tier: 'system',
     mode: 'file',
     slotCount: FEWEST_SLOTS,
-    paths: [
-      'test/simulation/disk.test.ts',
-      'test/simulation/disk-bytes.test.ts',
-      'test/simulation/disk-rules.test.ts',
-    ],
+    paths: ['test/simulation/disk.test.ts', 'test/simulation/disk-rules.test.ts'],
   },
+  // It starts a mesh 1,500 times.
+  { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/disk-bytes.test.ts'] },
   // Fixed seeds of simulations for which CI runs new seeds.
   {
     tier: 'long',
