@@ -51,8 +51,8 @@ export class WriteAheadLog implements Journal, EffectRoute {
   syncing = 0
   /** Called after each sync, also during a long script. */
   onSynced: () => void = () => {}
-  /** Called when there is something to flush. A mesh sends the effects first, so that all owners sync side by side. */
-  onWake: () => void = () => {}
+  /** Called when there is something to flush. A mesh flushes when it sends the effects, so that all owners sync side by side. */
+  onWake = (): void => this.#parts.soon(this.#onRoundEnd)
   readonly counters = { bytes: 0, syncs: 0, syncSeconds: 0, delays: 0 }
   readonly #parts: LogParts
   #writer: RecordWriter | undefined
@@ -281,7 +281,6 @@ export class WriteAheadLog implements Journal, EffectRoute {
     if (this.#isFlushDue) return
     this.#isFlushDue = true
     this.onWake()
-    this.#parts.soon(this.#onRoundEnd)
   }
 
   /** Half of a long script is in the open record. */

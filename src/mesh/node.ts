@@ -23,6 +23,7 @@ import type { Forwards } from '../routing/forwarding.ts'
 import type { PeerStatuses } from '../routing/peer-status.ts'
 import { dueMs } from '../scheduling/background-steps.ts'
 import type { MeshClock } from '../scheduling/clock.ts'
+import { GroupCommit } from '../scheduling/group-commit.ts'
 import { IDLE_INTERVAL_MS } from '../scheduling/idle-mode.ts'
 import { ALL_DATABASES } from '../store/entry.ts'
 import { Tombstones } from '../store/tombstones.ts'
@@ -113,7 +114,6 @@ export class MeshNode implements MeshParts {
   readonly tombstones: Tombstones
   readonly soon: MeshNodePorts['soon']
   readonly #announcer = new PrimaryAnnouncer(this)
-  #isFlushDue = false
   #isStopped = false
   #workFrames = 0
   #workedMs = 0
@@ -276,7 +276,6 @@ export class MeshNode implements MeshParts {
 
   /** Called at the end of each round of the event loop. */
   flush(): void {
-    this.#isFlushDue = false
     this.observers.counts.flush()
     this.pubsub.relay.flushLines()
     // The effects of a long script leave together, when it has ended.
@@ -365,13 +364,12 @@ export class MeshNode implements MeshParts {
     return this.pool.context.counters.workFrames !== this.#workFrames
   }
 
-  readonly wake = (): void => {
-    if (this.#isFlushDue) return
-    this.#isFlushDue = true
-    this.soon(this.#flush)
-  }
-
-  readonly #flush = (): void => this.flush()
+  readonly wake = new GroupCommit({
+    writeCount: () => (this.batches.hasOpen ? this.node.effects.count : 0),
+    commit: () => this.flush(),
+    soon: (run) => this.soon(run),
+    monotonicMs: () => this.clock.monotonicMs(),
+  }).wake
 
   onGone(id: string): void {
     this.replica.forget(id)

@@ -160,6 +160,10 @@ export class Batches {
     return this.#waiting.length
   }
 
+  get hasOpen(): boolean {
+    return this.#openGroups.length > 0
+  }
+
   get lastSent(): number {
     return this.#lastSent
   }

@@ -1,0 +1,40 @@
+/* In which round of the event loop a group of writes is committed. */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { GATHER_MS, GroupCommit } from '../../src/scheduling/group-commit.ts'
+
+/** Takes the writes of each round, and returns the size of the commit at its end, or '-'. */
+function commitsOf(rounds: readonly number[], roundMs = 0): (number | '-')[] {
+  const due: (() => void)[] = []
+  const commits: number[] = []
+  let [written, committed, nowMs] = [0, 0, 0]
+  const { wake } = new GroupCommit({
+    writeCount: () => (written > committed ? written : 0),
+    commit: () => {
+      commits.push(written - committed)
+      committed = written
+    },
+    soon: (run) => due.push(run),
+    monotonicMs: () => nowMs,
+  })
+  wake()
+  return rounds.map((writes) => {
+    written += writes
+    nowMs += roundMs
+    if (writes > 0) wake()
+    for (const run of due.splice(0)) run()
+    return commits.shift() ?? '-'
+  })
+}
+
+test('writes are committed together by the first round that brings no more', () => {
+  assert.deepEqual(commitsOf([30, 15, 5, 0, 0, 1, 0]), ['-', '-', '-', 50, '-', '-', 1])
+})
+
+test('a round without writes does not wait', () => {
+  assert.deepEqual(commitsOf([0, 0]), [0, '-'])
+})
+
+test('writes that never end do not put the commit off', () => {
+  assert.deepEqual(commitsOf([1, 1, 1, 1, 1, 1], GATHER_MS / 2), ['-', '-', 3, '-', '-', 3])
+})
