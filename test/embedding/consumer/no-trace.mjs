@@ -71,7 +71,7 @@ for (let turn = 0; turn < 10; turn++) {
   await nextTurn()
   globalThis.gc()
 }
-assert.equal(workers, 3, 'each long script has run in a worker, and the mesh has one more for busy notices')
+assert.equal(workers, 2, 'each long script has run in a worker, and busy notices need none in one process')
 assert.deepEqual([...open.values()], [])
 assert.deepEqual(processState(), before)
 assert.deepEqual(
