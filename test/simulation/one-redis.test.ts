@@ -172,7 +172,7 @@ test('pipelines keep their order, and wait less than 300 ms, when the primary is
   const kill = (): void => mesh.crash(primary, false)
   const { closedCount, longestMs } = pushAround(scene, kill, () => isServing(mesh, successor))
   assert.ok(longestMs < 300, `${longestMs} ms`)
-  assert.equal(closedCount, 2, 'an open outcome closes the connection; one client has only repeated writes')
+  assert.equal(closedCount, 1, 'an open outcome closes the connection; two clients have only repeated writes')
 })
 
 /** The primary has told all nodes of a write of each other node. */
