@@ -168,6 +168,9 @@ test('a distant expiry is stored, returned and compared exactly', () => {
   assert.equal(reply(pair, 'PEXPIRETIME', 'k'), 9007199254740991)
   assert.equal(reply(pair, 'EXPIREAT', 'k', '9007199254741', 'GT'), 1)
   assert.equal(reply(pair, 'PEXPIREAT', 'k', '9007199254740991', 'GT'), 0)
+  const latestMs = 2n ** 63n - 1n
+  pair.run('PEXPIREAT', 'k', String(latestMs))
+  assert.equal(pair.run('PTTL', 'k'), `:${latestMs - BigInt(pair.nowMs)}\r\n`)
 })
 
 test('SORT returns the same order as a direct sort of the elements', () => {

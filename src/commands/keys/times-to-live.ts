@@ -94,15 +94,16 @@ function timeToLive(call: Call, isInSeconds: boolean, isAbsolute: boolean): void
 /** Replies the time to live or the absolute expiry, in the wanted unit; seconds are rounded to the nearest. */
 export function replyExpiry(call: Call, expiryMs: number, isInSeconds: boolean, isAbsolute: boolean): void {
   if (expiryMs === 0) return call.reply.integer(NO_EXPIRY)
-  const ms = isAbsolute ? expiryMs : Math.max(expiryMs - call.nowMs, 0)
-  if (ms > Number.MAX_SAFE_INTEGER) replyBeyondExact(call, ms, isInSeconds)
-  else call.reply.integer(isInSeconds ? Math.floor((ms + 500) / 1000) : ms)
+  const fromMs = isAbsolute ? 0 : call.nowMs
+  if (expiryMs > Number.MAX_SAFE_INTEGER) return replyBeyondExact(call, expiryMs, fromMs, isInSeconds)
+  const ms = Math.max(expiryMs - fromMs, 0)
+  call.reply.integer(isInSeconds ? Math.floor((ms + 500) / 1000) : ms)
 }
 
-/** Expiries beyond 2^53 ms are doubles, exact to about a second only. */
-function replyBeyondExact(call: Call, ms: number, isInSeconds: boolean): void {
-  const exact = BigInt(ms) > INT64_MAX ? INT64_MAX : BigInt(ms)
-  call.reply.integerBig(isInSeconds ? (exact + 500n) / 1000n : exact)
+/** An expiry beyond 2^53 ms is stored as the nearest double. A difference of doubles would be rounded a second time. */
+function replyBeyondExact(call: Call, expiryMs: number, fromMs: number, isInSeconds: boolean): void {
+  const ms = (BigInt(expiryMs) > INT64_MAX ? INT64_MAX : BigInt(expiryMs)) - BigInt(fromMs)
+  call.reply.integerBig(isInSeconds ? (ms + 500n) / 1000n : ms)
 }
 
 const COMMON = { group: 'generic', keys: FIRST_KEY, categories: ['keyspace'], complexity: 'O(1)' } as const
