@@ -11,6 +11,7 @@ import { resolve } from 'node:path'
 import { build } from 'esbuild'
 import { billOfMaterials, licenceOf, packageFoldersOf } from './bundled-packages.mjs'
 import { buildInChunks } from './chunks.mjs'
+import { plainFields } from './plain-fields.mjs'
 
 const COMMON = {
   bundle: true,
@@ -72,7 +73,7 @@ function library(format, extension) {
 const NODE = {
   ...COMMON,
   ...WITH_REQUIRE,
-  ...linkedTo(LATE_PACKAGES),
+  plugins: [...linkedTo(LATE_PACKAGES).plugins, plainFields],
   outdir: NODE_FOLDER,
   alias: { assert: './src/packaging/late-assert.cjs' },
 }

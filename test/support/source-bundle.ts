@@ -4,15 +4,17 @@
  * A bundle starts faster than the same sources under tsx, and a simulation takes two thirds of the time.
  */
 import { readFile } from 'node:fs/promises'
+import { relative } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build, type Plugin } from 'esbuild'
+import { withPlainFields } from '../../src/packaging/plain-fields.mjs'
 
 export const ALL_SLOTS = 16384
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 /** Up to here a store also grows by 2 MB instead of 64. Each large block starts a garbage collection: a third of a short run. */
 const TINY_SLOTS = 32
 
-/** Sets the number of hash slots, and keeps `import.meta.url` at the source file, where relative paths start. */
+/** Sets the number of hash slots, and rewrites fields as the package does. `import.meta.url` stays at the source file. */
 function rewrite(slotCount: number): Plugin {
   return {
     name: 'rewrite',
@@ -28,7 +30,10 @@ function rewrite(slotCount: number): Plugin {
         if (slotCount <= TINY_SLOTS)
           replace(/memory[/\\]pages\.ts$/, '#add(segment, SEGMENT_BYTES)', '#add(segment, 2 ** 21)')
         const url = JSON.stringify(pathToFileURL(path).href)
-        return { contents: contents.replaceAll('import.meta.url', url), loader: 'ts' }
+        return {
+          contents: withPlainFields(relative(ROOT, path), contents).replaceAll('import.meta.url', url),
+          loader: 'ts',
+        }
       })
     },
   }

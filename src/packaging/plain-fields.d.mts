@@ -1,0 +1,1 @@
+export function withPlainFields(path: string, source: string): string
