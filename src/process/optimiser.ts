@@ -28,6 +28,13 @@ const FLAGS = {
   working: `--interrupt-budget=22528 ${DEFAULT_TICKS}`,
 } as const
 
+/**
+ * V8 always inlines a function of up to 27 bytes of bytecode, and others until a budget is used up. The accessors of an entry are
+ * longer, and a command calls dozens of them. A larger budget would slow the first seconds of a load. V8 also compiles the first pass
+ * of a loop apart: our short loops gain nothing by that, and a cold mesh pays about 7 % of its processor time for it.
+ */
+const COMPILER = '--max-inlined-bytecode-size-small=100 --no-turbo-loop-peeling'
+
 export type Phase = keyof typeof FLAGS
 
 /** A node has work if its event loop is busy for this share of the time, at two ticks in a row. One may be a garbage collection. */
@@ -80,5 +87,5 @@ export class Optimiser {
 
 function setFlags(phase: Phase): void {
   // Only the V8 of Node.js 20 has these flags. Later versions print an error for each.
-  if (process.versions.v8.startsWith('11.3.')) setFlagsFromString(FLAGS[phase])
+  if (process.versions.v8.startsWith('11.3.')) setFlagsFromString(`${FLAGS[phase]} ${COMPILER}`)
 }
