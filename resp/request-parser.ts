@@ -115,6 +115,7 @@ export class RequestParser {
   next(args: Args, isAuthenticated: boolean): ParseResult {
     const input = this.#input
     args.reuse()
+    if (this.#remaining === 0 && isAuthenticated && this.#readUsual(args)) return READY
     while (true) {
       let result: ParseResult
       if (this.#remaining > 0) {
@@ -136,19 +137,38 @@ export class RequestParser {
     }
   }
 
+  /** Fast path for a complete request with up to nine arguments below 10,000 bytes. False: no byte was consumed. */
+  #readUsual(args: Args): boolean {
+    const { bytes, end } = this.#input
+    let at = this.#at
+    if (at + 3 >= end || bytes[at] !== STAR || bytes[at + 2] !== CR) return false
+    const count = bytes[at + 1]! - 48
+    if (count < 1 || count > 9) return false
+    const { ends, starts } = args
+    const { bulkBytesMax } = this.#limits
+    at += 4
+    for (let i = 0; i < count; i++) {
+      if (at + 5 >= end || bytes[at] !== DOLLAR) return false
+      let length = bytes[at + 1]! - 48
+      if (length >>> 0 > 9) return false
+      at += 2
+      for (let digit = bytes[at]! - 48; digit !== CR - 48; digit = bytes[++at]! - 48) {
+        if (digit >>> 0 > 9 || length === 0 || length > 999) return false
+        length = length * 10 + digit
+      }
+      starts[i] = at + 2
+      ends[i] = at + 2 + length
+      at += length + 4
+      if (at > end || length > bulkBytesMax) return false
+    }
+    args.count = count
+    this.#finish(args, at)
+    return true
+  }
+
   /** Reads `*count`; a request with a count of zero or less is skipped. */
   #readCount(isAuthenticated: boolean): number {
     const limits = this.#limits
-    const bytes = this.#input.bytes
-    const at = this.#at
-    // Fast path for the usual header with one digit.
-    const digit = bytes[at + 1]! - 48
-    if (at + 3 < this.#input.end && digit > 0 && digit <= 9 && bytes[at + 2] === CR) {
-      this.#at = at + 4
-      this.#searched = at + 4
-      this.#remaining = digit
-      return digit
-    }
     const count = this.#readHeader(STAR, 'too big mbulk count string')
     if (count === UNFINISHED || count === BROKEN) return count
     if (count === NOTHING || count === 0) {

@@ -67,6 +67,13 @@ test('a request split at every byte is parsed like the whole request', () => {
   }
 })
 
+test('an argument has its announced length, whatever the number of digits', () => {
+  for (const length of [0, 9, 10, 99, 100, 999, 1000, 9999, 10_000]) {
+    const word = 'x'.repeat(length)
+    assert.deepEqual(whole(`*2\r\n$${length}\r\n${word}\r\n$1\r\na\r\n`).requests, [[word, 'a']])
+  }
+})
+
 test('each request keeps its raw bytes, which together are the input', () => {
   const text = '*2\r\n$3\r\nGET\r\n$1\r\nk\r\nECHO  plain \r\nECHO "quo ted"\r\n*1\r\n$4\r\nPING\r\n'
   const { raw } = whole(text)
