@@ -23,6 +23,11 @@ export function viewOf(bytes: Uint8Array): DataView {
   return views.get(bytes) ?? new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
+/** Four bytes as a signed number, lowest first. For a buffer whose view is not at hand. */
+export function wordAt(bytes: Uint8Array, at: number): number {
+  return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)
+}
+
 /** The two ranges must not overlap. */
 export function copyBytes(from: Uint8Array, start: number, end: number, to: Uint8Array, at: number): void {
   const count = end - start
@@ -31,8 +36,17 @@ export function copyBytes(from: Uint8Array, start: number, end: number, to: Uint
     const target = views.get(to)
     if (source !== undefined && target !== undefined) return copyWords(source, start, end, target, at)
   }
-  if (count > VIEWLESS_LOOP_MAX) to.set(new Uint8Array(from.buffer, from.byteOffset + start, count), at)
-  else for (let k = 0; k < count; k++) to[at + k] = from[start + k]!
+  if (count <= VIEWLESS_LOOP_MAX) for (let k = 0; k < count; k++) to[at + k] = from[start + k]!
+  else if (from === to) to.copyWithin(at, start, end)
+  else to.set(new Uint8Array(from.buffer, from.byteOffset + start, count), at)
+}
+
+/** The same inside one buffer, where the ranges may overlap. `copyWithin` is a call of the runtime, even for no bytes. */
+export function moveBytes(bytes: Uint8Array, start: number, end: number, at: number): void {
+  const count = end - start
+  if (count > VIEWLESS_LOOP_MAX) bytes.copyWithin(at, start, end)
+  else if (at < start) for (let k = 0; k < count; k++) bytes[at + k] = bytes[start + k]!
+  else for (let k = count - 1; k >= 0; k--) bytes[at + k] = bytes[start + k]!
 }
 
 /** At least four bytes. The last word may overlap the one before it. */

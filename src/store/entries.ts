@@ -9,8 +9,10 @@ import * as E from './entry.ts'
 import { APART_OVERHEAD_BYTES, ApartValues } from './memory/apart-values.ts'
 import { type Arena, CELL_BYTES_MAX, SEGMENT_MASK, SEGMENT_SHIFT } from './memory/arena.ts'
 import { LargeValues } from './memory/large-values.ts'
+import type { Span } from './span.ts'
 
 const INLINE_VALUE_MAX = CELL_BYTES_MAX - E.HEADER_BYTES - E.KEY_INLINE_MAX
+const OUTSIDE_BITS = 3 << E.META_STORAGE_SHIFT
 
 export class Entries {
   readonly arena: Arena
@@ -161,6 +163,17 @@ export class Entries {
     return this.storageOf(ref) === E.STORAGE_APART ? this.apart.lengthOf(word) : word
   }
 
+  /** The same three in one step. */
+  valueInto(ref: number, value: Span): void {
+    const meta = this.metaOf(ref)
+    if ((meta & OUTSIDE_BITS) !== 0 || (meta & 0xffff) === E.KEY_APART) {
+      const start = this.valueStart(ref)
+      return value.set(this.valueBuffer(ref), start, start + this.valueLength(ref))
+    }
+    const start = ((ref & SEGMENT_MASK) << 4) + E.HEADER_BYTES + (meta & 0xffff)
+    value.set(this.arena.bytes[ref >>> SEGMENT_SHIFT]!, start, start + this.#lengthWord(ref))
+  }
+
   /** The large collection of an entry whose storage is OBJECT. */
   objectOf(ref: number): LargeValue {
     return this.large.get(this.#lengthWord(ref))
@@ -285,10 +298,7 @@ export class Entries {
     const source = this.arena.bytes[from >>> SEGMENT_SHIFT]!
     const target = this.arena.bytes[to >>> SEGMENT_SHIFT]!
     const sourceStart = (from & SEGMENT_MASK) << 4
-    const targetStart = (to & SEGMENT_MASK) << 4
-    // `copy` makes a view for each call.
-    if (source === target) target.copyWithin(targetStart, sourceStart, sourceStart + byteCount)
-    else source.copy(target, targetStart, sourceStart, sourceStart + byteCount)
+    copyBytes(source, sourceStart, sourceStart + byteCount, target, (to & SEGMENT_MASK) << 4)
   }
 
   #moveApart(ref: number, length: number, slack: number, keyRoom: number): number {

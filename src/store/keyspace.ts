@@ -428,10 +428,7 @@ export class Keyspace {
     const length = end - start
     if ((meta & 0xffff) !== length || length > E.KEY_INLINE_MAX)
       return this.entries.holdsLongKey(ref, meta, key, start, end)
-    const bytes = this.arena.bytes[ref >>> SEGMENT_SHIFT]!
-    let at = ((ref & SEGMENT_MASK) << 4) + E.HEADER_BYTES
-    for (; start < end; start++) if (bytes[at++] !== key[start]) return false
-    return true
+    return this.ahead.isInCell(ref, E.HEADER_BYTES, key, start, end)
   }
 
   #takeOut(ref: number, reason: RemoveReason): void {

@@ -49,8 +49,6 @@ export interface Expiring {
 
 export const NO_EXPIRY: Expiring = { expiryMs: 0 }
 
-const HEADER_WORDS = HEADER_BYTES >>> 2
-
 /**
  * The ref of a key's plain string, expired or not, or 0. Leaves slot and hash in `space.ahead`. Callers load the arena
  * views again, which are in the CPU caches by then.
@@ -67,21 +65,9 @@ function findPlain(
   ahead.place(key, start, end)
   const ref = space.index.seek(ahead.slot, ahead.hash)
   if (ref === 0) return 0
-  const arena = space.arena
-  const segment = ref >>> SEGMENT_SHIFT
-  const units = ref & SEGMENT_MASK
   // Type string, storage inline and no flags are all zero bits, so the expected word is known.
-  const words = arena.u32[segment]!
-  if (words[(units << 2) + 7] !== end - start + (database << META_DATABASE_SHIFT)) return 0
-  let word = (units << 2) + HEADER_WORDS
-  let from = start
-  if (ahead.keys.shows(key)) {
-    const { view } = ahead.keys
-    for (; from + 3 < end; from += 4) if (words[word++] !== view.getUint32(from, true)) return 0
-  }
-  const bytes = arena.bytes[segment]!
-  for (let at = word << 2; from < end; from++) if (bytes[at++] !== key[from]) return 0
-  return ref
+  if (space.entries.metaOf(ref) !== end - start + (database << META_DATABASE_SHIFT)) return 0
+  return ahead.isInCell(ref, HEADER_BYTES, key, start, end) ? ref : 0
 }
 
 function isExpired(space: PlainStrings, ref: number): boolean {

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { copyBytes, withView } from '../../resp/index.ts'
+import { copyBytes, moveBytes, withView } from '../../resp/index.ts'
 import { Prng } from '../support/prng.ts'
 
 test('a copy of any length changes exactly its range, with and without views', () => {
@@ -15,6 +15,17 @@ test('a copy of any length changes exactly its range, with and without views', (
       from.copy(expected, length % 5, 2, 2 + length)
       copyBytes(from, 2, 2 + length, to, length % 5)
       assert.deepEqual(to, expected, `${length} bytes`)
+    }
+  }
+})
+
+test('bytes that move inside one buffer arrive whole, however the ranges overlap', () => {
+  for (let length = 0; length <= 70; length++) {
+    for (const at of [0, 8, 9, 10, 11, 12, 80]) {
+      const bytes = new Prng(length).bytes(160)
+      const expected = Buffer.from(bytes).copyWithin(at, 10, 10 + length)
+      moveBytes(bytes, 10, 10 + length, at)
+      assert.deepEqual(bytes, expected, `${length} bytes to ${at}`)
     }
   }
 })

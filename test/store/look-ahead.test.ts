@@ -6,7 +6,7 @@ import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { removeElement } from '../../src/store/collections/elements.ts'
 import { tableOf } from '../../src/store/collections/large-table.ts'
-import { TYPE_SET } from '../../src/store/entry.ts'
+import { HEADER_BYTES, TYPE_SET } from '../../src/store/entry.ts'
 import { hashOf, slotOf } from '../../src/store/index/hash-slot.ts'
 import { EXPECTED_SPANS_MAX } from '../../src/store/index/look-ahead.ts'
 import { Keyspace } from '../../src/store/keyspace.ts'
@@ -155,4 +155,20 @@ test('the hash of a member is right, also if it is read in another order or its 
   space.ahead.forget()
   bytes.write('x', nextStarts[1]!)
   for (const i of [0, 1, 3]) check(nextStarts[i]!, nextEnds[i]!)
+})
+
+test('each byte of a key is compared with its cell, whether the key was expected or not', () => {
+  const space = filled(10_000)
+  for (let length = 1; length <= 13; length++) {
+    const key = Buffer.alloc(length, 0xfe)
+    const ref = space.setString(0, key, 0, length, key, 0, length, false)
+    for (let changed = -1; changed < length; changed++) {
+      const chunk = laidOut(['a', key.toString('latin1')])
+      if (changed !== -1) chunk.bytes[1 + changed] = 0x7e
+      const isInCell = (): boolean => space.ahead.isInCell(ref, HEADER_BYTES, chunk.bytes, 1, 1 + length)
+      assert.equal(isInCell(), changed === -1, `byte ${changed} of ${length}`)
+      space.ahead.expect(chunk)
+      assert.equal(isInCell(), changed === -1, `expected byte ${changed} of ${length}`)
+    }
+  }
 })

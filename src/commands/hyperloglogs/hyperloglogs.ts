@@ -47,9 +47,8 @@ const value = reusable(new Span())
 /** Returns the error if the entry is no HyperLogLog. */
 function open({ entries }: Keyspace, ref: number): string | undefined {
   if (entries.typeOf(ref) !== TYPE_STRING) return WRONG_TYPE
-  const start = entries.valueStart(ref)
-  value.set(entries.valueBuffer(ref), start, start + entries.valueLength(ref))
-  return isHyperLogLog(value.bytes, start, value.length) ? undefined : NOT_VALID
+  entries.valueInto(ref, value)
+  return isHyperLogLog(value.bytes, value.start, value.length) ? undefined : NOT_VALID
 }
 
 /** The ref again, or WRONG_TYPE_REF; then the error is replied. */

@@ -6,7 +6,7 @@
  * none of its elements ends earlier. A later expiry, or a removal, leaves the bound true, and so costs nothing. When a bound has
  * passed, the range is read, and gets its exact bound again.
  */
-import type { ElementTable, NameHashes } from './element-table.ts'
+import type { ElementTable, NameLookup } from './element-table.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 const RANGE_ELEMENTS_MAX = 16
@@ -22,13 +22,13 @@ export class ElementExpiries {
   /** None of them ends later. */
   latestMs = 0
   readonly #table: ElementTable
-  readonly #names: NameHashes
+  readonly #names: NameLookup
   /** A binary tree: node n is the lesser of the nodes 2n and 2n + 1, and the second half has the ranges. */
   #bounds = Float64Array.of(NEVER, NEVER)
   /** So many ranges still have the bound of the range that was divided. Else they would all be due at one moment. */
   #inheritedCount = 0
 
-  constructor(table: ElementTable, names: NameHashes) {
+  constructor(table: ElementTable, names: NameLookup) {
     this.#table = table
     this.#names = names
   }

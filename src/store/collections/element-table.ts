@@ -7,6 +7,7 @@
  * Elements longer than a cell keep name and value in a buffer of their own. Walks go by hash (stable scan cursors). The
  * arena of the index accounts for the table's index regions.
  */
+import { copyBytes } from '../../../resp/index.ts'
 import type { HashIndex } from '../index/hash-index.ts'
 import { type Arena, CELL_BYTES_MAX, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
 
@@ -17,15 +18,16 @@ const VACATED_AT_ONCE = 64
 /** A cell up to this size is kept even if a new value needs little of it. */
 const ROOMY_CELL_BYTES = 128
 
-/** Source of the hashes of element names: a hash may have been computed in advance (look-ahead.ts). */
-export interface NameHashes {
+/** Hashes and compares the names of elements, which may have been prepared in advance (look-ahead.ts). */
+export interface NameLookup {
+  isInCell(ref: number, headBytes: number, name: Uint8Array, start: number, end: number): boolean
   hashOfName(name: Uint8Array, start: number, end: number): number
 }
 
 export class ElementTable {
   readonly #arena: Arena
   readonly #index: HashIndex
-  readonly #ahead: NameHashes
+  readonly #ahead: NameLookup
   /** The number of this table in the hash index. */
   readonly table: number
   readonly #apart = new Map<number, Buffer>()
@@ -36,7 +38,7 @@ export class ElementTable {
   /** The hash at which `release` continues; 0: not started. */
   #leavingHash = 0
 
-  constructor(arena: Arena, index: HashIndex, ahead: NameHashes) {
+  constructor(arena: Arena, index: HashIndex, ahead: NameLookup) {
     this.#arena = arena
     this.#index = index
     this.#ahead = ahead
@@ -80,10 +82,7 @@ export class ElementTable {
       needed <= capacity &&
       (needed * 2 >= capacity || capacity <= ROOMY_CELL_BYTES)
     ) {
-      const bytes = this.#bytes(ref)
-      const to = this.nameStart(ref) + nameLength
-      if (length > 64) bytes.set(value.subarray(valueStart, valueEnd), to)
-      else for (let i = 0; i < length; i++) bytes[to + i] = value[valueStart + i]!
+      copyBytes(value, valueStart, valueEnd, this.#bytes(ref), this.nameStart(ref) + nameLength)
       this.#words(ref)[this.#word(ref) + 3] = length
       return ref
     }
@@ -206,12 +205,9 @@ export class ElementTable {
       return ref
     }
     const bytes = this.#bytes(ref)
-    let to = ((ref & SEGMENT_MASK) << 4) + HEAD_BYTES
-    if (nameLength > 64) bytes.set(name.subarray(start, end), to)
-    else for (let i = 0; i < nameLength; i++) bytes[to + i] = name[start + i]!
-    to += nameLength
-    if (valueLength > 64) bytes.set(value.subarray(valueStart, valueEnd), to)
-    else for (let i = 0; i < valueLength; i++) bytes[to + i] = value[valueStart + i]!
+    const to = ((ref & SEGMENT_MASK) << 4) + HEAD_BYTES
+    copyBytes(name, start, end, bytes, to)
+    copyBytes(value, valueStart, valueEnd, bytes, to + nameLength)
     return ref
   }
 
@@ -232,10 +228,8 @@ export class ElementTable {
   #isNamed(ref: number, name: Uint8Array, start: number, end: number): boolean {
     const length = end - start
     if (this.nameLength(ref) !== length) return false
-    const bytes = this.nameBuffer(ref)
-    const at = this.nameStart(ref)
-    for (let i = 0; i < length; i++) if (bytes[at + i] !== name[start + i]) return false
-    return true
+    if (this.#isApart(ref)) return this.#apart.get(ref)!.compare(name, start, end, 0, length) === 0
+    return this.#ahead.isInCell(ref, HEAD_BYTES, name, start, end)
   }
 
   #bytes(ref: number): Buffer {

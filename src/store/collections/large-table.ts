@@ -4,7 +4,7 @@
  */
 import type { Keyspace } from '../keyspace.ts'
 import { ElementExpiries } from './element-expiries.ts'
-import { ElementTable, type NameHashes } from './element-table.ts'
+import { ElementTable, type NameLookup } from './element-table.ts'
 import type { LargeValue } from './large-value.ts'
 
 /** Heap cost of this object, its element table and their maps. */
@@ -14,7 +14,7 @@ export class LargeTable implements LargeValue {
   readonly table: ElementTable
   /** Null while no element has an expiry. */
   expiries: ElementExpiries | null = null
-  readonly #names: NameHashes
+  readonly #names: NameLookup
 
   constructor(space: Keyspace) {
     this.#names = space.ahead

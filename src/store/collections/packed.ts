@@ -8,6 +8,8 @@
  * an offset from the start of the packed bytes; -1 means "not there". Elements have no trailing lengths: packed values
  * are a few kilobytes at most, so a walk from the front costs less than the extra bytes.
  */
+import { copyBytes, moveBytes } from '../../../resp/index.ts'
+
 /** First byte of an element whose length takes four bytes more. */
 export const LONG = 254
 
@@ -104,13 +106,12 @@ export function packedPut(
     putLongLength(buffer, at + 1, length)
     at += 5
   }
-  if (length > 64) buffer.set(bytes.subarray(start, end), at)
-  else for (let i = 0; i < length; i++) buffer[at + i] = bytes[start + i]!
+  copyBytes(bytes, start, end, buffer, at)
   return at + length
 }
 
 /** Opens (`by` > 0) or closes (`by` < 0) a gap at absolute offset `at`; `end` is the end of the used bytes before. */
 export function packedShift(buffer: Uint8Array, at: number, end: number, by: number): void {
-  if (by > 0) buffer.copyWithin(at + by, at, end)
-  else buffer.copyWithin(at, at - by, end)
+  if (by > 0) moveBytes(buffer, at, end, at + by)
+  else moveBytes(buffer, at - by, end, at)
 }

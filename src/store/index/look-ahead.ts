@@ -7,7 +7,7 @@
  * consecutive requests on one large collection, its elements are prefetched likewise. The computed slots and hashes are
  * kept for the lookups that follow. Results are hints only: entries that moved meanwhile are looked up as usual.
  */
-import { viewOf } from '../../../resp/index.ts'
+import { viewOf, wordAt } from '../../../resp/index.ts'
 import type { ElementTable } from '../collections/element-table.ts'
 import type { Entries } from '../entries.ts'
 import { SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
@@ -121,6 +121,22 @@ export class LookAhead {
   hashOfName(name: Uint8Array, start: number, end: number): number {
     const at = this.#elements.indexOf(name, start, end)
     return at === -1 ? hashOf(this.#secret, name, start, end) : this.#elements.hashes[at]!
+  }
+
+  /** True if the cell has these bytes behind its head, which must be whole words. Expected requests have a view for words. */
+  isInCell(ref: number, headBytes: number, bytes: Uint8Array, start: number, end: number): boolean {
+    const { arena } = this.#entries
+    const words = arena.u32[ref >>> SEGMENT_SHIFT]!
+    let word = ((ref & SEGMENT_MASK) << 2) + (headBytes >> 2)
+    if (this.keys.shows(bytes)) {
+      const { view } = this.keys
+      for (; start + 3 < end; start += 4) if (words[word++] !== view.getUint32(start, true)) return false
+    }
+    for (; start + 3 < end; start += 4) if ((words[word++]! | 0) !== wordAt(bytes, start)) return false
+    if (start === end) return true
+    for (let rest = words[word]! | 0; start < end; rest >>= 8)
+      if ((rest & 255) !== bytes[start++]) return false
+    return true
   }
 
   #readEntries(bytes: Uint8Array): void {

@@ -7,6 +7,7 @@
  * Functions that change a list return its ref, which may be a new one; the caller calls `changed`. The caller also
  * removes the entry of an empty list. Redis' name for both forms is quicklist.
  */
+import { moveBytes } from '../../../resp/index.ts'
 import type { ByteWriter } from '../byte-writer.ts'
 import { packedBody, packedEquals, packedLength } from '../collections/packed.ts'
 import type { ValueType } from '../collections/value-type.ts'
@@ -85,7 +86,7 @@ export function listDrop(space: Keyspace, ref: number, atHead: boolean, count: n
   const end = start + space.entries.valueLength(ref) - HEAD_BYTES
   const total = smallCount(space, ref)
   const cut = runSeek(buffer, start, end, total, atHead ? count : total - count)
-  if (atHead) buffer.copyWithin(start, cut, end)
+  if (atHead) moveBytes(buffer, cut, end, start)
   setSmallCount(space, ref, total - count)
   return space.resizeValue(ref, HEAD_BYTES + (atHead ? end - cut : cut - start), 0)
 }
@@ -279,7 +280,7 @@ function insertSmall(
   const grown = space.resizeValue(ref, length + size, Math.min(length, SLACK_BYTES_MAX))
   const buffer = space.entries.valueBuffer(grown)
   const at = space.entries.valueStart(grown)
-  if (offset < length) buffer.copyWithin(at + offset + size, at + offset, at + length)
+  moveBytes(buffer, at + offset, at + length, at + offset + size)
   runPut(buffer, at + offset, bytes, start, end)
   setSmallCount(space, grown, smallCount(space, grown) + 1)
   return grown

@@ -8,8 +8,11 @@
  *
  * Any client can SET such a string, so the runs are never trusted. The estimate is that of Otmar Ertl, arXiv 1702.01284.
  */
+import { moveBytes } from '../../../resp/index.ts'
 import { FLAG_RAW, TYPE_STRING } from '../entry.ts'
 import type { Keyspace } from '../keyspace.ts'
+import { reusable } from '../reusable.ts'
+import { Span } from '../span.ts'
 import { murmur64 } from './murmur64.ts'
 
 const INDEX_BITS = 14
@@ -25,15 +28,16 @@ const SEED = 0xadc83b19
 const [SHORT_ZEROS_MAX, SPARSE_VALUE_MAX, VALUE_RUN_MAX] = [64, 32, 4]
 /** After a change, so many runs around it are joined where they can be. */
 const JOINED_RUNS = 5
-/** Up to here a loop moves bytes more quickly than a call of the runtime. */
-const LOOP_BYTES_MAX = 48
 
 /** In place of a ref: nothing has changed, or the runs are broken. */
 export const UNCHANGED = 0
 export const CORRUPT = -1
 
+/** The string that is being changed. */
+const string = reusable(new Span())
 const hash = new Int32Array(2)
-const runs = new Uint8Array(5)
+/** Where a run and the one before it begin, and its first register. */
+const found = { at: 0, previous: 0, first: 0 }
 const histogram = new Int32Array(64)
 const unpacked = new Uint8Array(REGISTER_COUNT)
 
@@ -67,7 +71,8 @@ export function createHyperLogLog(
 }
 
 export function markStale({ entries }: Keyspace, ref: number): void {
-  entries.valueBuffer(ref)[entries.valueStart(ref) + HEAD_BYTES - 1]! |= STALE
+  entries.valueInto(ref, string)
+  string.bytes[string.start + HEAD_BYTES - 1]! |= STALE
 }
 
 /** Undefined: it is stale. */
@@ -92,8 +97,8 @@ export function addElement(
 
 /** Returns the ref that is valid afterwards, UNCHANGED or CORRUPT. */
 export function raiseRegister(space: Keyspace, ref: number, index: number, rank: number): number {
-  const bytes = space.entries.valueBuffer(ref)
-  const start = space.entries.valueStart(ref)
+  space.entries.valueInto(ref, string)
+  const { bytes, start } = string
   if (!isDense(bytes, start)) return raiseSparse(space, ref, index, rank)
   if (readRegister(bytes, start, index) >= rank) return UNCHANGED
   writeRegister(bytes, start, index, rank)
@@ -206,6 +211,10 @@ function sizeOfRun(first: number): number {
   return first >>> 6 === 1 ? 2 : 1
 }
 
+function sizeOfCount(value: number, count: number): number {
+  return value === 0 && count > SHORT_ZEROS_MAX ? 2 : Math.min(count, 1)
+}
+
 function valueOfRun(first: number): number {
   return first < 128 ? 0 : ((first >>> 2) & 31) + 1
 }
@@ -230,49 +239,59 @@ function putRun(bytes: Uint8Array, at: number, value: number, count: number): nu
   return at + 1
 }
 
+/**
+ * Sets `found` to the run of a register; `at` is at least `end` if there is none. A few elements leave long zeros and values in turn,
+ * and the loop passes such a pair in one step.
+ */
+function seekRun(bytes: Buffer, at: number, end: number, index: number): void {
+  let previous = at
+  let first = 0
+  while (at < end) {
+    const byte = bytes[at]!
+    const isLong = byte >>> 6 === 1
+    const next = first + 1 + (isLong ? ((byte & 63) << 8) | bytes[at + 1]! : byte & (byte < 64 ? 63 : 3))
+    if (index < next) break
+    previous = at
+    first = next
+    at += isLong ? 2 : 1
+    const value = at < end ? bytes[at]! : 0
+    if (value < 128 || index <= next + (value & 3)) continue
+    previous = at++
+    first += (value & 3) + 1
+  }
+  found.at = at
+  found.previous = previous
+  found.first = first
+}
+
 /** Splits the run of the register into up to three. */
 function raiseSparse(space: Keyspace, ref: number, index: number, rank: number): number {
   if (rank > SPARSE_VALUE_MAX) return raiseAsDense(space, ref, index, rank)
-  const { entries } = space
-  let bytes = entries.valueBuffer(ref)
-  let start = entries.valueStart(ref)
-  const length = entries.valueLength(ref)
-  let at = HEAD_BYTES
-  let previous = HEAD_BYTES
-  let first = 0
-  let count = 0
-  while (at < length) {
-    const byte = bytes[start + at]!
-    const isLong = byte >>> 6 === 1
-    count = 1 + (isLong ? ((byte & 63) << 8) | bytes[start + at + 1]! : byte & (byte < 64 ? 63 : 3))
-    if (index < first + count) break
-    previous = at
-    first += count
-    at += isLong ? 2 : 1
-  }
-  if (at >= length || at + sizeOfRun(bytes[start + at]!) > length) return CORRUPT
+  let { bytes, start } = string
+  const { length } = string
+  seekRun(bytes, start + HEAD_BYTES, start + length, index)
+  const at = found.at - start
+  const previous = found.previous - start
+  if (at >= length) return CORRUPT
+  const oldSize = sizeOfRun(bytes[start + at]!)
+  if (at + oldSize > length) return CORRUPT
   const value = valueOfRun(bytes[start + at]!)
   if (value >= rank) return UNCHANGED
-  const oldSize = sizeOfRun(bytes[start + at]!)
-  const size = putRun(
-    runs,
-    putRun(runs, putRun(runs, 0, value, index - first), rank, 1),
-    value,
-    first + count - 1 - index,
-  )
+  const before = index - found.first
+  const after = lengthOfRun(bytes, start + at) - before - 1
+  const size = sizeOfCount(value, before) + 1 + sizeOfCount(value, after)
   const grown = length + size - oldSize
   if (grown > length) {
     if (grown > space.limits.sparseHyperLogLogBytes) return raiseAsDense(space, ref, index, rank)
-    ref = space.resizeValue(ref, grown, grown >>> 2)
-    bytes = entries.valueBuffer(ref)
-    start = entries.valueStart(ref)
+    ref = space.resizeValue(ref, grown, grown >>> 1)
+    space.entries.valueInto(ref, string)
+    bytes = string.bytes
+    start = string.start
   }
-  if (size > oldSize && length - at <= LOOP_BYTES_MAX)
-    for (let i = start + length - 1; i >= start + at + oldSize; i--) bytes[i + size - oldSize] = bytes[i]!
-  else if (size !== oldSize) bytes.copyWithin(start + at + size, start + at + oldSize, start + length)
-  for (let i = 0; i < size; i++) bytes[start + at + i] = runs[i]!
+  if (size !== oldSize) moveBytes(bytes, start + at + oldSize, start + length, start + at + size)
+  putRun(bytes, putRun(bytes, putRun(bytes, start + at, value, before), rank, 1), value, after)
   const joined = joinRuns(bytes, start + previous, start + grown) - start
-  return joined === entries.valueLength(ref) ? ref : space.resizeValue(ref, joined, joined >>> 2)
+  return joined === Math.max(length, grown) ? ref : space.resizeValue(ref, joined, joined >>> 1)
 }
 
 /** Returns the new end. */

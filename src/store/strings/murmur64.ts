@@ -2,8 +2,13 @@
  * MurmurHash64A [Rule], with which Redis chooses the register of a HyperLogLog. In halves of 32 bits: a BigInt is allocated, and the
  * compiler of Node.js 20 crashes on this loop with BigInt.asUintN.
  */
+import { wordAt } from '../../../resp/index.ts'
+
 const M_HIGH = 0xc6a4a793 | 0
 const M_LOW = 0x5bd1e995
+/** The halves of M_LOW: a product of two numbers of 16 bits loses nothing. */
+const M_TOP = 0x5bd1
+const M_BOTTOM = 0xe995
 /** A shift by 47 bits leaves only bits of the high half. */
 const SHIFT = 47 - 32
 
@@ -19,8 +24,8 @@ export function murmur64(
   let low = Math.imul(end - start, M_LOW) ^ seed
   let at = start
   for (; at + 8 <= end; at += 8) {
-    let wordLow = wholeWordAt(bytes, at)
-    let wordHigh = highOfProduct(wholeWordAt(bytes, at + 4), wordLow)
+    let wordLow = wordAt(bytes, at)
+    let wordHigh = highOfProduct(wordAt(bytes, at + 4), wordLow)
     wordLow = Math.imul(wordLow, M_LOW) ^ (wordHigh >>> SHIFT)
     wordHigh = highOfProduct(wordHigh, wordLow)
     low ^= Math.imul(wordLow, M_LOW)
@@ -28,8 +33,8 @@ export function murmur64(
     low = Math.imul(low, M_LOW)
   }
   if (at < end) {
-    low ^= wordAt(bytes, at, Math.min(at + 4, end))
-    high = highOfProduct(high ^ wordAt(bytes, at + 4, end), low)
+    low ^= partAt(bytes, at, Math.min(at + 4, end))
+    high = highOfProduct(high ^ partAt(bytes, at + 4, end), low)
     low = Math.imul(low, M_LOW)
   }
   low ^= high >>> SHIFT
@@ -38,11 +43,7 @@ export function murmur64(
   into[1] = high
 }
 
-function wholeWordAt(bytes: Uint8Array, at: number): number {
-  return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)
-}
-
-function wordAt(bytes: Uint8Array, start: number, end: number): number {
+function partAt(bytes: Uint8Array, start: number, end: number): number {
   let word = 0
   for (let at = end - 1; at >= start; at--) word = (word << 8) | bytes[at]!
   return word
@@ -50,7 +51,9 @@ function wordAt(bytes: Uint8Array, start: number, end: number): number {
 
 /** The high half of the number times M, modulo 2^64. */
 function highOfProduct(high: number, low: number): number {
-  // The product of the low halves is not exact as a double. But without its exact low half it is close to a multiple of 2^32.
-  const carry = ((low >>> 0) * M_LOW - (Math.imul(low, M_LOW) >>> 0)) / 4294967296 + 0.5
-  return ((carry | 0) + Math.imul(high, M_LOW) + Math.imul(low, M_HIGH)) | 0
+  const top = low >>> 16
+  const bottom = low & 0xffff
+  const middle = (Math.imul(top, M_BOTTOM) + (Math.imul(bottom, M_BOTTOM) >>> 16)) | 0
+  const carry = (middle >>> 16) + ((Math.imul(bottom, M_TOP) + (middle & 0xffff)) >>> 16)
+  return (Math.imul(top, M_TOP) + carry + Math.imul(high, M_LOW) + Math.imul(low, M_HIGH)) | 0
 }
