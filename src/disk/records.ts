@@ -6,6 +6,7 @@
  * `synced`: the last record that was synced when this one was written. It tells damage from a torn end. The hash of the header is
  * seeded with the salt of the file and the position, so neither a record of another file nor one inside a client's value fits.
  */
+import { withView } from '../../resp/index.ts'
 import type { ByteWriter } from '../store/byte-writer.ts'
 import { hashBytes, hashText } from '../store/xxhash.ts'
 import type { DiskFile } from './folder.ts'
@@ -146,7 +147,7 @@ export class RecordReader {
     if (position >= this.#from && position + count <= this.#to) return true
     if (position + count > size) return false
     const length = Math.min(size - position, Math.max(count, CHUNK_BYTES))
-    if (this.bytes.length < length) this.bytes = Buffer.allocUnsafeSlow(length)
+    if (this.bytes.length < length) this.bytes = withView(Buffer.allocUnsafeSlow(length))
     this.#from = position
     this.#to = this.#file.read(this.bytes, length, position) ? position + length : position
     return this.#to > position
