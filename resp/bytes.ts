@@ -4,6 +4,8 @@
  * `set` and `copy` need a new view of the source, and a loop over 100 bytes takes several times as long as one over words. Words
  * need a DataView, which costs more than the copy. So the buffers that live long get theirs once, when they are made.
  */
+export const IS_BIG_ENDIAN = new Uint8Array(Uint16Array.of(1).buffer)[0] === 0
+
 const views = new WeakMap<Uint8Array, DataView>()
 
 /** Up to this length a loop over bytes is faster than looking for the views. */

@@ -6,7 +6,7 @@
  */
 export { type AcceptedHandle, acceptFrom } from './accepting.ts'
 export { Args } from './args.ts'
-export { copyBytes, moveBytes, viewOf, withView, wordAt } from './bytes.ts'
+export { copyBytes, IS_BIG_ENDIAN, moveBytes, viewOf, withView, wordAt } from './bytes.ts'
 export type { Argument, CallOptions, ConnectOptions, Reply } from './client.ts'
 export { Client, connect, encodeRequests, ReplyError } from './client.ts'
 export {

@@ -5,6 +5,7 @@
  * owner of every key.
  */
 import { Buffer } from 'node:buffer'
+import { IS_BIG_ENDIAN } from '../../resp/index.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { fingerprintOf } from '../store/xxhash.ts'
 
@@ -95,8 +96,6 @@ export class Placement {
     return ranges
   }
 }
-
-const IS_BIG_ENDIAN = new Uint8Array(Uint16Array.of(1).buffer)[0] === 0
 
 /** Ids are written with their lengths and the table in little-endian order: the same bytes on every machine. */
 function fingerprint({ copies, members, owners }: Placement, rules: string): number {

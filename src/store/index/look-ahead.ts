@@ -7,7 +7,7 @@
  * consecutive requests on one large collection, its elements are prefetched likewise. The computed slots and hashes are
  * kept for the lookups that follow. Results are hints only: entries that moved meanwhile are looked up as usual.
  */
-import { viewOf, wordAt } from '../../../resp/index.ts'
+import { IS_BIG_ENDIAN, viewOf, wordAt } from '../../../resp/index.ts'
 import type { ElementTable } from '../collections/element-table.ts'
 import type { Entries } from '../entries.ts'
 import { SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
@@ -128,14 +128,14 @@ export class LookAhead {
     const { arena } = this.#entries
     const words = arena.u32[ref >>> SEGMENT_SHIFT]!
     let word = ((ref & SEGMENT_MASK) << 2) + (headBytes >> 2)
+    const wordsEnd = IS_BIG_ENDIAN ? start : end - 3
     if (this.keys.shows(bytes)) {
       const { view } = this.keys
-      for (; start + 3 < end; start += 4) if (words[word++] !== view.getUint32(start, true)) return false
+      for (; start < wordsEnd; start += 4) if (words[word++] !== view.getUint32(start, true)) return false
     }
-    for (; start + 3 < end; start += 4) if ((words[word++]! | 0) !== wordAt(bytes, start)) return false
-    if (start === end) return true
-    for (let rest = words[word]! | 0; start < end; rest >>= 8)
-      if ((rest & 255) !== bytes[start++]) return false
+    for (; start < wordsEnd; start += 4) if ((words[word++]! | 0) !== wordAt(bytes, start)) return false
+    const stored = arena.bytes[ref >>> SEGMENT_SHIFT]!
+    for (let at = word << 2; start < end; start++) if (stored[at++] !== bytes[start]) return false
     return true
   }
 
