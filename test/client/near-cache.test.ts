@@ -1,6 +1,7 @@
 /* The near cache of the SDK in a real mesh. test/simulation/tracking.ts runs its decisions under all troubles. */
 import assert from 'node:assert/strict'
 import test, { after } from 'node:test'
+import { UNREAD_BYTES_MAX } from '../../src/session/tracking.ts'
 import { eventually } from '../support/eventually.ts'
 import { MeshProcesses } from '../support/mesh-processes.ts'
 import { clientOf, keysOf } from './clients.ts'
@@ -53,10 +54,13 @@ test('a client that never reads its invalidations is disconnected, and the write
   await deaf.call('CLIENT', 'TRACKING', 'ON', 'BCAST')
   const id = String((await deaf.call('CLIENT', 'ID')).value)
   deaf.pauseReading()
-  let count = 0
-  await eventually('the client is gone', async () => {
-    for (let i = 0; i < 50; i++)
-      assert.equal((await writer.call('SET', `${count++}`.padEnd(60_000), '1', 'PX', '50')).value, 'OK')
-    return (await writer.call('CLIENT', 'LIST', 'ID', id)).value === ''
-  })
+  const key = 'k'.repeat(60_000)
+  let sentBytes = 0
+  while ((await writer.call('CLIENT', 'LIST', 'ID', id)).value !== '') {
+    // The buffers of the kernel take some megabytes beside the limit.
+    assert.ok(sentBytes < 2 * UNREAD_BYTES_MAX, `the client is still there after ${sentBytes} bytes`)
+    for (let i = 0; i < 20; i++, sentBytes += key.length)
+      assert.equal((await writer.call('SET', key, '1')).value, 'OK')
+  }
+  assert.ok(sentBytes > UNREAD_BYTES_MAX, `the client was disconnected after only ${sentBytes} bytes`)
 })
