@@ -169,6 +169,7 @@ export class MeshReplication {
         return isQuiet && parts.space.terms[slot]! >= Math.max(1, tails.servedTerms[scope]!)
       },
       takeOver: (start, end, servers) => this.transfer.takeOver(start, end, servers),
+      isYielding: (holder) => this.transfer.isYielding(holder),
     })
   }
 

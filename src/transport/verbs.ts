@@ -363,7 +363,14 @@ export const verbs = {
    * which it ranks first. Fingerprint of the placement, whether it is ready. The reply comes when
    * everything that the receiver began as their primary has finished.
    */
-  yield: { number: 53, name: 'yield', fields: [isFingerprint, isFlag], bodyBytesMax: 0, answer: empty },
+  yield: {
+    number: 53,
+    name: 'yield',
+    isPausable: true,
+    fields: [isFingerprint, isFlag],
+    bodyBytesMax: 0,
+    answer: empty,
+  },
   /** Messages for the subscribers of the receiver: how many. */
   publish: {
     number: 23,

@@ -202,6 +202,7 @@ export const ROWS: readonly Row[] = [
       'test/simulation/one-redis.test.ts',
       'test/simulation/placement.test.ts',
       'test/simulation/restarts.test.ts',
+      'test/simulation/slow-handovers.test.ts',
       'test/simulation/membership.test.ts',
       'test/simulation/membership-splits.test.ts',
       'test/simulation/first-meshes.test.ts',

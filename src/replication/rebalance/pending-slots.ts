@@ -161,12 +161,13 @@ export class PendingSlots {
     if (dueMs < this.#nextDueMs) this.#nextDueMs = dueMs
   }
 
-  onTick(nowMs: number): void {
+  /** `mustWait`: true keeps a slot resting until the next tick. */
+  onTick(nowMs: number, mustWait?: (slot: number) => boolean): void {
     if (nowMs < this.#nextDueMs) return
     this.#nextDueMs = Number.POSITIVE_INFINITY
     for (let slot = this.next(RESTING, 0); slot >= 0; slot = this.next(RESTING, slot + 1)) {
       const dueMs = this.#dueMs[slot]!
-      if (dueMs <= nowMs) this.turnTo(slot, DUE)
+      if (dueMs <= nowMs && !mustWait?.(slot)) this.turnTo(slot, DUE)
       else if (dueMs < this.#nextDueMs) this.#nextDueMs = dueMs
     }
   }

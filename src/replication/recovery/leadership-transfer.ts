@@ -8,7 +8,9 @@
  *   claims the slots  <--------  done
  *
  * Without this, owners would promise the slots to the new primary while effects and votes of the old primary are on their
- * way, and then reject them. If the old primary does not reply in time, the claim alone deposes it (claims.ts).
+ * way, and then reject them. Their clients would get -TIMEOUT. So the claim waits for an old primary that is busy or stands still
+ * for a moment: when it goes on, it runs the requests in its sockets before it learns of the change. Only if it falls silent does
+ * the claim alone depose it (claims.ts).
  */
 
 import { assertionFailed } from '../../assertion.ts'
@@ -30,8 +32,10 @@ export interface TransferOfLeadershipParts extends OwnerContext {
   onTakenOver(slots: readonly number[]): void
 }
 
-/** Time the old primary has to finish; after that its slots are claimed all the same. */
+/** So long a recovery waits for nodes other than the old primary, and for a node to hear of the change of owners. */
 export const TAKE_OVER_MS = 500
+/** Time the old primary has to finish while no node is busy. Its writes have failed by then (batches.ts). */
+const YIELD_MS = 2000
 /** Pause before a node is asked again that has not heard of the change of owners yet. */
 const AGAIN_MS = 20
 
@@ -65,6 +69,11 @@ export class LeadershipTransfer {
     for (let slot = start; slot < end; slot++) slots.push(slot)
   }
 
+  /** Is the reply of this old primary still awaited? Empty: the old primary is unknown, and may be any node. */
+  isYielding(id: string): boolean {
+    return id === '' ? this.#pending.size > 0 : this.#pending.has(id)
+  }
+
   /** At the end of a round of the event loop: asks each of those nodes once. */
   flush(): void {
     if (this.#slots.size === 0) return
@@ -96,15 +105,15 @@ export class LeadershipTransfer {
     })
   }
 
-  #request(id: string, timeoutMs: number, done: () => void): void {
-    const again = (): void => this.#request(id, timeoutMs - AGAIN_MS, done)
-    const { roles, selfId } = this.#parts
-    const fields = [this.#parts.fingerprint(), roles.mayBePrimary(selfId)]
-    this.#parts.peers.request(id, verbs.yield, fields, nothing, timeoutMs, (outcome) => {
+  /** `leftMs`: for so long a node that refuses is asked again. */
+  #request(id: string, leftMs: number, done: () => void): void {
+    const again = (): void => this.#request(id, leftMs - AGAIN_MS, done)
+    const { clock, fingerprint, peers, roles, selfId } = this.#parts
+    const fields = [fingerprint(), roles.mayBePrimary(selfId)]
+    peers.request(id, verbs.yield, fields, nothing, YIELD_MS, (outcome) => {
       const hasRefused = outcome.kind === 'failed' && outcome.reason === 'refused'
       // A node that is not ready is no primary, whichever placement it knows: do not ask it again.
-      if (hasRefused && timeoutMs > AGAIN_MS && roles.mayBePrimary(id))
-        this.#parts.clock.after(AGAIN_MS, again)
+      if (hasRefused && leftMs > AGAIN_MS && roles.mayBePrimary(id)) clock.after(AGAIN_MS, again)
       else done()
     })
   }

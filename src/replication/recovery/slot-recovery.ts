@@ -75,6 +75,7 @@ export interface RecoveryParts extends OwnerParts, Pick<RecoveryQuorumParts, 'is
   readonly tails?: RecoveredTails
   /** These nodes, perhaps this node too, may still serve a range of slots: `onTakenOver` follows when they have finished. */
   takeOver(start: number, end: number, servers: readonly string[]): void
+  isYielding?(holder: string): boolean
   /** Was this node the last one to serve the slot, and is each of its writes confirmed? */
   hasOnlyConfirmed?(slot: number): boolean
   /** Has any client written to this mesh? */
@@ -313,9 +314,16 @@ export class SlotRecovery implements DigestQueryEvents {
   }
 
   onTick(nowMs: number): void {
-    this.#pending.onTick(nowMs)
+    this.#pending.onTick(nowMs, this.#awaitsYield)
     for (const query of this.#queries) query.retry(nowMs)
     this.#pump()
+  }
+
+  /** A claim deposes the old primary. So does any query, if that node owns the slot no longer (owner-replies.ts). */
+  readonly #awaitsYield = (slot: number): boolean => {
+    const { attempts, holders, isClaim } = this.#pending
+    if (attempts[slot] !== 0 || !this.#parts.isYielding?.(holders[slot]!)) return false
+    return isClaim[slot] === 1 || !this.#parts.roles.peersOf(slot).includes(holders[slot]!)
   }
 
   prepare(query: DigestQuery, answer: DigestReply, done: (isDone: boolean) => void): void {

@@ -1,0 +1,57 @@
+/*
+ * The old primary stands still while its slot is handed over. When it goes on, it first runs the request in its socket.
+ * Guards src/replication/recovery/leadership-transfer.ts.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { slotOf } from '../../src/store/index/hash-slot.ts'
+import { connect, sceneOf } from './client-scene.ts'
+import type { DataMesh } from './data-mesh.ts'
+import { isPrimary, runUntil, runUntilCalm } from './data-scenes.ts'
+
+/** Less than the silence after which a node counts as failed. */
+const STALL_MS = 1000
+const BUSY_MS = 5000
+const NOTICE_MS = 200
+const OLD = 3
+const KEYS = Array.from({ length: 1000 }, (_, at) => `k${at}`)
+
+function setFactor(mesh: DataMesh, factor: number): void {
+  const { members } = mesh.nodes[0]!.mesh
+  members.setReplicationFactor(factor)
+  runUntil(mesh, 'the leader has changed the factor', () => members.replicationFactor === factor, 0.1)
+}
+
+function assertHandover(mesh: DataMesh, key: string, stallMs: number): void {
+  const client = connect(mesh, mesh.nodes[OLD]!)
+  assert.equal(client.call(`INCR ${key}`), ':1')
+  setFactor(mesh, 4)
+  assert.ok(isPrimary(mesh, OLD, key))
+  mesh.world.pause(mesh.addresses[OLD]!)
+  client.send(`INCR ${key}`)
+  for (let ms = NOTICE_MS; ms <= stallMs; ms += NOTICE_MS) {
+    mesh.world.runFor(NOTICE_MS)
+    if (stallMs === BUSY_MS) mesh.nodes[OLD]!.sayBusy(ms)
+  }
+  mesh.world.resume(mesh.addresses[OLD]!)
+  assert.equal(client.take(), ':2')
+  runUntilCalm(mesh)
+  assert.ok(!isPrimary(mesh, OLD, key))
+  assert.equal(client.call(`INCR ${key}`), ':3')
+}
+
+for (const [isOwner, stallMs] of [
+  [true, STALL_MS],
+  [true, BUSY_MS],
+  [false, STALL_MS],
+] as const) {
+  test(`a primary that ${isOwner ? 'becomes a replica' : 'loses its copy'} confirms its last write after ${stallMs} ms`, () => {
+    const { mesh } = sceneOf(() => ({ placement: 'spread' }), 5, 4)
+    const owns = (key: string) => mesh.nodes[OLD]!.mesh.roles.owns(slotOf(Buffer.from(key), 0, key.length))
+    const keys = KEYS.filter((key) => !isPrimary(mesh, OLD, key) && owns(key) === isOwner)
+    setFactor(mesh, 5)
+    runUntilCalm(mesh)
+    const key = keys.find((one) => isPrimary(mesh, OLD, one))!
+    assertHandover(mesh, key, stallMs)
+  })
+}
