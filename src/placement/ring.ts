@@ -41,8 +41,12 @@ const PRIMARY_BOUND = 0.02
 /** Fraction of a bound that is aimed at: the rest is room for whole pieces. */
 const AIM = 0.92
 
+/**
+ * From three copies on the points stay the same, so a step of the replication factor adds or removes one owner of a slot. Other points
+ * would also replace owners: copies would move for nothing, and writes in flight would find no quorum.
+ */
 export function defaultVirtualNodes(replicationFactor: number): number {
-  return Math.floor(PLACES_PER_MEMBER / replicationFactor)
+  return Math.floor(PLACES_PER_MEMBER / Math.min(replicationFactor, 3))
 }
 
 export function placementOf(members: readonly PlacementMember[], options: RingOptions): Placement {

@@ -105,6 +105,17 @@ test('with three zones that grow in turn a join moves at most 1.15 times the min
   }
 })
 
+test('from three copies on, a lower replication factor gives hardly any slot a new owner', () => {
+  for (const count of [5, 10, 30]) {
+    const withCopies = (replicationFactor: number) =>
+      placementOf(membersOf(count, count), { replicationFactor })
+    for (let factor = 3; factor < REPLICATION_MAX; factor++) {
+      const { placesGained } = planOf(withCopies(factor + 1), withCopies(factor))
+      assert.ok(placesGained <= SLOT_COUNT / 100, `${factor} copies, ${count} members: ${placesGained}`)
+    }
+  }
+})
+
 test('three members have at most a few hundred ranges, which grow no faster than the points', () => {
   const points = defaultVirtualNodes(3)
   assert.ok(placementOf(membersOf(3, 5), THREE).ranges().length <= 500)
