@@ -45,8 +45,8 @@ export interface Ends {
 
 /** The output to the socket. */
 export interface Outlet extends Ends {
-  /** Sends bytes and returns how many the kernel has not taken yet; 0: none. */
-  write(bytes: Buffer): number
+  /** Sends the first `length` bytes, and returns how many the kernel has not taken yet; 0: none. */
+  write(bytes: Buffer, length: number): number
   pauseReading(): void
   resumeReading(): void
   /** Closes the stream after all written bytes were sent. */
@@ -377,21 +377,21 @@ export class Connection {
   /** Sends a long reply without copying it, after the output that is ready. */
   sendLong(reply: Buffer): void {
     this.#send(this.#pending.output)
-    this.#write(reply)
+    this.#write(reply, reply.length)
   }
 
   #send(output: ReplyWriter): void {
     if (output.length === 0) return
-    this.#write(output.detach())
+    this.#write(output.bytes, output.length)
     output.reset(this.#outletBytes === 0)
   }
 
-  #write(bytes: Buffer): void {
-    this.bytesOut += bytes.length
-    this.#context.stats.bytesOut += bytes.length
+  #write(bytes: Buffer, length: number): void {
+    this.bytesOut += length
+    this.#context.stats.bytesOut += length
     this.lastActiveMs = this.#nowMs
     if (this.#outletBytes === 0) this.movedMs = this.#nowMs
-    this.#outletBytes = this.#outlet.write(bytes)
+    this.#outletBytes = this.#outlet.write(bytes, length)
   }
 
   #afterFlush(): void {

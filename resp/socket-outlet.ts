@@ -1,19 +1,17 @@
 /**
  * Socket outlet [Adapter]: the socket of one client, as its connection uses it: write, pause and resume reading, close.
  *
- * Two parts of node:net are bypassed, each measured with redis-benchmark at pipeline 1. All sockets read into one buffer
- * instead of 64 KiB of new memory per read (collecting that memory took a sixth of all CPU time). Writes go to the socket's
- * own `_write` instead of the stream's queue with its tick per write, since the kernel nearly always takes a reply at once.
+ * All sockets read into one buffer, instead of 64 KiB of new memory per read. With redis-benchmark at pipeline 1, collecting that
+ * memory took a sixth of all CPU time.
  */
 
 import type { Buffer } from 'node:buffer'
 import net from 'node:net'
 import type { AcceptedHandle } from './accepting.ts'
 import type { Connection, Outlet } from './connection.ts'
+import { SocketWriter } from './socket-writer.ts'
 
 const pieceBytes = 4 * 1024 * 1024
-
-type WriteSocket = { _write(bytes: Buffer, encoding: string, done: (error?: Error | null) => void): void }
 
 /** The outlet of an accepted client, with or without TLS, as its listener sees it. */
 export interface ClientOutlet extends Outlet {
@@ -38,19 +36,13 @@ export interface SocketEvents {
 export class SocketOutlet implements ClientOutlet {
   readonly socket: net.Socket
   connection: Connection | undefined
-  /** Bytes that the kernel has not taken yet. */
-  queuedBytes: number
   /** Is TCP keep-alive enabled? */
   isKeptAlive: boolean
-  /** Sizes of the writes that contain these bytes, oldest first. */
-  readonly #waiting: number[]
-  #isInside: boolean
-  #isTaken: boolean
+  readonly #writer: SocketWriter
   /** Counts up to 2: TCP_NODELAY is set before the second write. */
   #writesCount: number
   #remote: string
   #local: string
-  readonly #done: (error?: Error | null) => void
 
   constructor(handle: AcceptedHandle, chunk: Buffer, events: SocketEvents) {
     const onread = {
@@ -64,24 +56,11 @@ export class SocketOutlet implements ClientOutlet {
     const socket = new net.Socket(options as unknown as net.SocketConstructorOpts)
     this.socket = socket
     this.connection = undefined
-    this.queuedBytes = 0
     this.isKeptAlive = false
-    this.#waiting = []
-    this.#isInside = false
-    this.#isTaken = false
+    this.#writer = new SocketWriter(socket, () => events.onWritten(this))
     this.#writesCount = 0
     this.#remote = ''
     this.#local = ''
-    this.#done = (error) => {
-      if (error) {
-        socket.destroy(error)
-      } else if (this.#isInside) {
-        this.#isTaken = true
-      } else {
-        this.queuedBytes -= this.#waiting.shift() ?? 0
-        events.onWritten(this)
-      }
-    }
     socket.on('error', ignore)
     socket.on('end', () => events.onEnd(this))
     socket.on('close', (hadError) => events.onClosed(this, hadError))
@@ -98,28 +77,19 @@ export class SocketOutlet implements ClientOutlet {
     return this.#local
   }
 
-  /** If the result is 0, the kernel has copied everything and the bytes may be reused. */
-  write(bytes: Buffer): number {
-    // Written in pieces, to see whether a slow client reads anything.
-    for (let at = 0; at < bytes.length; at += pieceBytes) {
-      this.#writePiece(bytes.length <= pieceBytes ? bytes : bytes.subarray(at, at + pieceBytes))
-    }
-    return this.queuedBytes
+  get queuedBytes(): number {
+    return this.#writer.queuedBytes
   }
 
-  #writePiece(bytes: Buffer): void {
-    if (this.socket.destroyed) return
-    // Nagle's algorithm never delays the first write, and a client with a single request gets only one.
-    if (this.#writesCount < 2 && ++this.#writesCount === 2) this.socket.setNoDelay(true)
-    this.#isInside = true
-    this.#isTaken = false
-    const socket = this.socket as unknown as WriteSocket
-    socket._write(bytes, 'buffer', this.#done)
-    this.#isInside = false
-    if (!this.#isTaken && !this.socket.destroyed) {
-      this.queuedBytes += bytes.length
-      this.#waiting.push(bytes.length)
+  /** If the result is 0, the kernel has copied everything and the bytes may be reused. */
+  write(bytes: Buffer, length: number): number {
+    // Written in pieces, to see whether a slow client reads anything.
+    for (let at = 0; at < length; at += pieceBytes) {
+      // Nagle's algorithm never delays the first write, and a client with a single request gets only one.
+      if (this.#writesCount < 2 && ++this.#writesCount === 2) this.socket.setNoDelay(true)
+      this.#writer.write(bytes, at, Math.min(at + pieceBytes, length))
     }
+    return this.queuedBytes
   }
 
   keepAlive(seconds: number): void {

@@ -54,8 +54,9 @@ export class TlsOutlet implements ClientOutlet {
     socket.on('close', (hadError) => events.onClosed(this, hadError))
   }
 
-  write(bytes: Buffer): number {
+  write(buffer: Buffer, length: number): number {
     if (this.socket.destroyed) return this.queuedBytes
+    const bytes = buffer.subarray(0, length)
     // Short output counts as sent. Otherwise each reply would cost its connection a new slab.
     if (this.queuedBytes === 0 && this.socket.writableLength + bytes.length <= slabBytes) {
       this.socket.write(encryptsAtOnce(this.socket) ? bytes : Buffer.from(bytes))

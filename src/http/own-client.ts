@@ -88,9 +88,9 @@ export class OwnClient {
       close()
       listener.onClosed()
     }
-    const write = (bytes: Buffer): number => {
+    const write = (bytes: Buffer, length: number): number => {
       try {
-        if (isOpen) listener.onBytes(bytes)
+        if (isOpen) listener.onBytes(bytes.subarray(0, length))
       } catch (error) {
         ports.onError(error)
         onClosed()

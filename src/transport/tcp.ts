@@ -1,15 +1,14 @@
 /**
  * TCP wires [Adapter]: wires over TCP.
  *
- * Two shortcuts avoid what node:net does per chunk, as for clients. All sockets read into one buffer instead of
- * fresh memory per read. Writes go to the socket's own `_write`: the kernel nearly always takes the bytes at
- * once, and their buffer can be reused. Connect timeouts, silence and unknown peers are handled by the links.
+ * As for clients, all sockets read into one buffer instead of fresh memory per read, and write through a SocketWriter.
+ * Connect timeouts, silence and unknown peers are handled by the links.
  */
 import { Buffer } from 'node:buffer'
 import net from 'node:net'
 import type { Duplex } from 'node:stream'
 import { joinAddress, splitAddress } from '../../gossip/index.ts'
-import { type AcceptedHandle, acceptFrom, withView } from '../../resp/index.ts'
+import { type AcceptedHandle, acceptFrom, SocketWriter, withView } from '../../resp/index.ts'
 import { type Guard, unguarded } from '../assertion.ts'
 import type { AcceptWire, Address, Wire, WireEnd, WireEvents, Wires } from './wires.ts'
 
@@ -43,29 +42,22 @@ export interface Encryption {
   accept(socket: Duplex, accept: (wire: Wire) => WireEvents): void
 }
 
-type WriteSocket = { _write(bytes: Buffer, encoding: string, done: (error?: Error | null) => void): void }
-
 class TcpWire implements Wire {
   readonly #socket: net.Socket
-  readonly #done: (error?: Error | null) => void
+  readonly #writer: SocketWriter
   events: WireEvents | undefined
-  #isInside: boolean
-  #isTaken: boolean
   #isClosed: boolean
   #end: WireEnd
 
   constructor(socket: net.Socket, guard: Guard) {
     this.#socket = socket
     this.events = undefined
-    this.#isInside = false
-    this.#isTaken = false
     this.#isClosed = false
     this.#end = 'closed'
-    this.#done = guard((error?: Error | null) => {
-      if (error) socket.destroy(error)
-      else if (this.#isInside) this.#isTaken = true
-      else if (!this.#isClosed) this.events?.onDrain()
+    const onWritten = guard(() => {
+      if (!this.#isClosed) this.events?.onDrain()
     })
+    this.#writer = new SocketWriter(socket, onWritten)
     socket.on('error', (error) => {
       this.#end = endOf(error)
     })
@@ -77,13 +69,9 @@ class TcpWire implements Wire {
   }
 
   write(bytes: Buffer): boolean {
-    if (this.#isClosed || this.#socket.destroyed) return false
-    this.#isInside = true
-    this.#isTaken = false
-    const socket = this.#socket as unknown as WriteSocket
-    socket._write(bytes, 'buffer', this.#done)
-    this.#isInside = false
-    return this.#isTaken
+    if (this.#isClosed) return false
+    this.#writer.write(bytes, 0, bytes.length)
+    return this.#writer.queuedBytes === 0 && !this.#socket.destroyed
   }
 
   close(): void {

@@ -22,9 +22,9 @@ class FakeOutlet implements Outlet {
   queued = 0
   isPaused = false
   end: 'open' | 'closed' | 'destroyed' = 'open'
-  write(bytes: Buffer): number {
-    this.sent.push(bytes.toString('latin1'))
-    if (!this.isTaking) this.queued += bytes.length
+  write(bytes: Buffer, length: number): number {
+    this.sent.push(bytes.toString('latin1', 0, length))
+    if (!this.isTaking) this.queued += length
     return this.queued
   }
   pauseReading(): void {

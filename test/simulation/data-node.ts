@@ -297,8 +297,8 @@ function outletOf(wire: Wire, remote: string): Outlet {
   return {
     remote,
     local: '',
-    write(bytes) {
-      wire.write(bytes)
+    write(bytes, length) {
+      wire.write(bytes.subarray(0, length))
       return 0
     },
     pauseReading: () => wire.pause(),

@@ -51,6 +51,7 @@ export const ADAPTERS: Readonly<Record<string, string>> = {
   'resp/accepting.ts': 'accepts client connections as raw handles',
   'resp/socket-outlet.ts': 'one accepted socket: writes, pauses and resumes reading, closes',
   'resp/tls-outlet.ts': 'the same for a socket with TLS',
+  'resp/socket-writer.ts': 'writes to a plain socket without the queue of its stream',
   'resp/tls-shortcuts.ts': 'reads and writes a TLS socket without the copies of its stream',
   'resp/client.ts': 'connects to a server and returns replies as promises',
   'src/client/api.ts': 'the public types of the SDK, whose methods return promises',

@@ -338,7 +338,7 @@ export class HttpConnection {
   }
 
   #write(bytes: Buffer): void {
-    this.#outletBytes = this.#outlet.write(bytes)
+    this.#outletBytes = this.#outlet.write(bytes, bytes.length)
     this.#countOutput()
   }
 
