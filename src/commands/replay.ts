@@ -34,7 +34,7 @@ import type { Journal } from '../store/journal.ts'
 import { KeyState } from '../store/key-state.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { KeyspaceObserver } from '../store/keyspace-observer.ts'
-import { applyPlain, createPlain } from '../store/plain-string.ts'
+import { applyPlain } from '../store/plain-string.ts'
 import { addsEntry, applyEdits, areEdits } from '../store/streams/stream-codec.ts'
 import { STRING_FLAGS, writeString } from '../store/strings/string.ts'
 import { buildTakenTombstone } from '../store/taken-entry.ts'
@@ -206,12 +206,7 @@ export class Replay {
     this.expiryMs = this.#view.getFloat64(start + 1, true)
     const isSound = this.expiryMs >= 0 && this.expiryMs < Number.POSITIVE_INFINITY
     if (!isSound || this.#view.getUint32(start + 10, true) !== length) return false
-    const space = this.#space
-    const valueStart = start + STRING_HEAD_BYTES
-    return (
-      applyPlain(space, this, bytes, valueStart, args.ends[1]!) ||
-      createPlain(space, this, bytes, valueStart, args.ends[1]!)
-    )
+    return applyPlain(this.#space, this, bytes, start + STRING_HEAD_BYTES, args.ends[1]!)
   }
 
   /** Reads header and arguments. Returns the verb, or 0 if the bytes are no valid effect. */

@@ -84,6 +84,7 @@ export class Keyspace {
   keepsExpired = false
   /** Measures the removal of a large value that has expired. A small one takes no time that a client would notice. */
   expiryTimer: { start(): void; stop(): void } | null = null
+  /** The entry that was found or created last, or 0, with the slot and the hash of its key. It is always in the index. */
   #foundRef = 0
   #foundSlot = 0
   #foundHash = 0
@@ -107,10 +108,14 @@ export class Keyspace {
 
   /** The entry of a key, or 0. Removes an expired entry. Leaves statistics and access clock alone. */
   peek(database: number, key: Uint8Array, start: number, end: number): number {
-    this.#place(key, start, end)
-    let ref = this.index.seek(this.#foundSlot, this.#foundHash)
-    while (ref !== 0 && !this.#holds(ref, database, key, start, end)) ref = this.index.seekNext()
-    this.#foundRef = ref
+    let ref = this.#foundRef
+    // Scripts, replays and hot keys ask for one key many times. Comparing it is cheaper than hashing it, unless that was done ahead.
+    if (ref === 0 || this.ahead.keys.shows(key) || !this.#holds(ref, database, key, start, end)) {
+      this.#place(key, start, end)
+      ref = this.index.seek(this.#foundSlot, this.#foundHash)
+      while (ref !== 0 && !this.#holds(ref, database, key, start, end)) ref = this.index.seekNext()
+      this.#foundRef = ref
+    }
     if (ref === 0) return 0
     const expiry = this.arena.f64[ref >>> SEGMENT_SHIFT]![((ref & SEGMENT_MASK) << 1) + 1]!
     if (expiry === 0 || expiry > this.nowMs || !this.isPast(expiry)) return ref
@@ -257,6 +262,7 @@ export class Keyspace {
     this.#find(ref)
     this.index.locate(this.#foundSlot, this.#foundHash, ref)
     this.index.removeFound()
+    this.#foundRef = 0
     if (reason === 'expired') this.expiries.endedMs[this.#foundSlot] = this.nowMs
     else if (reason === 'moved') this.onUnreplicated?.(this.#foundSlot)
     const timer = reason === 'expired' && this.entries.isLarge(ref) ? this.expiryTimer : null

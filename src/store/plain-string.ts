@@ -189,7 +189,7 @@ export interface PlainPut {
 
 /**
  * Applies a write of another node: the string at bytes[valueStart, valueEnd) replaces a plain one if it is newer and fits
- * the cell. Returns whether it did; `space.baseVersion` and `baseTerm` then name the replaced version.
+ * the cell, or gets a new key. Returns whether it did; `space.baseVersion` and `baseTerm` then name the replaced version.
  */
 export function applyPlain(
   space: PlainStrings,
@@ -199,9 +199,9 @@ export function applyPlain(
   valueEnd: number,
 ): boolean {
   const { database, keyEnd, keyStart, term, version } = put
-  if (space.attention !== 0) return false
+  if (keyEnd - keyStart > KEY_INLINE_MAX || space.attention !== 0) return false
   const ref = findPlain(space, database, bytes, keyStart, keyEnd)
-  if (ref === 0) return false
+  if (ref === 0) return createPlain(space, put, bytes, valueStart, valueEnd)
   const words = space.arena.u32[ref >>> SEGMENT_SHIFT]!
   const word = (ref & SEGMENT_MASK) << 2
   const hereVersion = space.arena.f64[ref >>> SEGMENT_SHIFT]![word >> 1]!
@@ -216,11 +216,8 @@ export function applyPlain(
   return true
 }
 
-/**
- * Applies a write of another node to a key without entry and tombstone: creates the entry. False if this node knows
- * anything of the key, or if the general path is needed.
- */
-export function createPlain(
+/** Creates the entry of the key that `findPlain` has not found. False if this node may know anything of the key. */
+function createPlain(
   space: PlainStrings,
   put: PlainPut,
   bytes: Uint8Array,
@@ -230,8 +227,6 @@ export function createPlain(
   const { database, keyEnd, keyStart, term, version } = put
   const { ahead, entries, tombstones } = space
   const length = valueEnd - valueStart
-  if (keyEnd - keyStart > KEY_INLINE_MAX || space.attention !== 0) return false
-  ahead.place(bytes, keyStart, keyEnd)
   const { hash, slot } = ahead
   if (space.index.seek(slot, hash) !== 0) return false
   if (tombstones !== null && tombstones.countIn(slot) !== 0) return false

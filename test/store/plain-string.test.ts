@@ -2,9 +2,10 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { TYPE_SET } from '../../src/store/entry.ts'
 import { hashSecret, slotOf } from '../../src/store/index/hash-slot.ts'
 import { Keyspace } from '../../src/store/keyspace.ts'
-import { createPlain } from '../../src/store/plain-string.ts'
+import { applyPlain } from '../../src/store/plain-string.ts'
 import { Tombstones } from '../../src/store/tombstones.ts'
 import { Prng } from '../support/prng.ts'
 
@@ -23,7 +24,7 @@ function freshSpace(): Keyspace {
 function bear(space: Keyspace, name: string, value: Buffer, expiryMs = 0): boolean {
   const bytes = Buffer.concat([Buffer.from(name), value])
   const put = { database: 3, version: VERSION, term: 5, expiryMs, keyStart: 0, keyEnd: name.length }
-  return createPlain(space, put, bytes, name.length, bytes.length)
+  return applyPlain(space, put, bytes, name.length, bytes.length)
 }
 
 function peek(space: Keyspace, name: string): number {
@@ -68,7 +69,7 @@ test('the fast path does nothing if the key or its slot needs the normal path', 
   const value = Buffer.from('v')
   const name = Buffer.from('name')
   const held = freshSpace()
-  held.setString(3, name, 0, 4, value, 0, 1, false)
+  held.changed(held.create(3, TYPE_SET, name, 0, 4, 0))
   const removed = freshSpace()
   removed.tombstones!.addTombstone(3, name, 0, 4, VERSION - 1, 1, NOW_MS)
   const flushed = freshSpace()
