@@ -41,7 +41,7 @@ const NOT_VALID = 'WRONGTYPE Key is not a valid HyperLogLog string value.'
 const CORRUPTED = 'INVALIDOBJ Corrupted HLL object detected'
 
 const registers = new Uint8Array(REGISTER_COUNT)
-/** The string that `open` has checked last. */
+/** The value of the entry that was opened or created last. */
 const value = reusable(new Span())
 
 /** Returns the error if the entry is no HyperLogLog. */
@@ -65,9 +65,9 @@ function pfadd(call: Call): void {
   if (ref === WRONG_TYPE_REF) return
   let isChanged = ref === 0
   let added = UNCHANGED
-  if (ref === 0) ref = createHyperLogLog(space, call.database, bytes, starts[1]!, ends[1]!)
+  if (ref === 0) ref = createHyperLogLog(space, call.database, bytes, starts[1]!, ends[1]!, value)
   for (let i = 2; i < args.count && added !== CORRUPT; i++) {
-    added = addElement(space, ref, bytes, starts[i]!, ends[i]!)
+    added = addElement(space, ref, value, bytes, starts[i]!, ends[i]!)
     if (added === UNCHANGED || added === CORRUPT) continue
     ref = added
     isChanged = true
@@ -82,7 +82,7 @@ function pfadd(call: Call): void {
 }
 
 function stamp(space: Keyspace, ref: number): void {
-  markStale(space, ref)
+  markStale(value)
   space.entries.setFlags(ref, FLAG_RAW)
   space.changed(ref)
 }
@@ -167,10 +167,11 @@ function storeRegisters(
   isToBeDense: boolean,
   args: Call['args'],
 ): void {
-  if (ref === 0) ref = createHyperLogLog(space, database, args.bytes, args.starts[1]!, args.ends[1]!)
-  if (isToBeDense) ref = makeDense(space, ref)
+  if (ref === 0) ref = createHyperLogLog(space, database, args.bytes, args.starts[1]!, args.ends[1]!, value)
+  else open(space, ref)
+  if (isToBeDense) ref = makeDense(space, ref, value)
   for (let index = 0; index < REGISTER_COUNT; index++)
-    if (registers[index] !== 0) ref = raiseRegister(space, ref, index, registers[index]!) || ref
+    if (registers[index] !== 0) ref = raiseRegister(space, ref, value, index, registers[index]!) || ref
   stamp(space, ref)
   effects.put(ref)
 }
@@ -191,7 +192,7 @@ function pfdebug(call: Call): void {
   if (!mergeRegisters(registers.fill(0), value.bytes, value.start, value.length))
     return reply.error(CORRUPTED)
   if (!wasDense) {
-    const dense = makeDense(space, ref)
+    const dense = makeDense(space, ref, value)
     space.changed(dense)
     call.effects.put(dense)
   }
@@ -206,13 +207,15 @@ const TESTED_COUNT = 100_000
 function pfselftest({ node, reply }: Call): void {
   const space = new Keyspace(node.space.secret)
   const element = Buffer.alloc(8)
-  const create = (length: number): number => createHyperLogLog(space, 0, element, 0, length)
-  const refs = [create(0), makeDense(space, create(1))]
+  const create = (length: number): number => createHyperLogLog(space, 0, element, 0, length, value)
+  const refs = [create(0), makeDense(space, create(1), value)]
   element.writeInt32LE(node.ports.random32() | 0, 4)
   for (let count = 1, checkpoint = 10; count <= TESTED_COUNT; count++) {
     element.writeInt32LE(count)
-    for (const [at, ref] of refs.entries())
-      refs[at] = addElement(space, ref, element, 0, element.length) || ref
+    for (const [at, ref] of refs.entries()) {
+      open(space, ref)
+      refs[at] = addElement(space, ref, value, element, 0, element.length) || ref
+    }
     if (count < checkpoint) continue
     checkpoint *= 10
     const [one, other] = refs.map((ref) => {

@@ -7,12 +7,13 @@
  *   sparse   runs:  00xxxxxx  1..64 zeros    01xxxxxx xxxxxxxx  1..16384 zeros    1vvvvvxx  1..4 times the value 1..32
  *
  * Any client can SET such a string, so the runs are never trusted. The estimate is that of Otmar Ertl, arXiv 1702.01284.
+ *
+ * A function that changes an entry gets its value as the span `string`, and updates that span if the value moves or grows.
  */
 import { moveBytes } from '../../../resp/index.ts'
 import { FLAG_RAW, TYPE_STRING } from '../entry.ts'
 import type { Keyspace } from '../keyspace.ts'
-import { reusable } from '../reusable.ts'
-import { Span } from '../span.ts'
+import type { Span } from '../span.ts'
 import { murmur64 } from './murmur64.ts'
 
 const INDEX_BITS = 14
@@ -33,8 +34,6 @@ const JOINED_RUNS = 5
 export const UNCHANGED = 0
 export const CORRUPT = -1
 
-/** The string that is being changed. */
-const string = reusable(new Span())
 const hash = new Int32Array(2)
 /** Where a run and the one before it begin, and its first register. */
 const found = { at: 0, previous: 0, first: 0 }
@@ -59,10 +58,11 @@ export function createHyperLogLog(
   key: Uint8Array,
   start: number,
   end: number,
+  string: Span,
 ): number {
   const ref = space.create(database, TYPE_STRING, key, start, end, HEAD_BYTES + 2)
-  const bytes = space.entries.valueBuffer(ref)
-  const at = space.entries.valueStart(ref)
+  space.entries.valueInto(ref, string)
+  const { bytes, start: at } = string
   bytes.fill(0, at, at + HEAD_BYTES).writeUInt32BE(MAGIC, at)
   bytes[at + 4] = SPARSE
   putZeros(bytes, at + HEAD_BYTES, REGISTER_COUNT)
@@ -70,9 +70,8 @@ export function createHyperLogLog(
   return ref
 }
 
-export function markStale({ entries }: Keyspace, ref: number): void {
-  entries.valueInto(ref, string)
-  string.bytes[string.start + HEAD_BYTES - 1]! |= STALE
+export function markStale({ bytes, start }: Span): void {
+  bytes[start + HEAD_BYTES - 1]! |= STALE
 }
 
 /** Undefined: it is stale. */
@@ -84,6 +83,7 @@ export function cachedCount(bytes: Buffer, start: number): bigint | undefined {
 export function addElement(
   space: Keyspace,
   ref: number,
+  string: Span,
   bytes: Uint8Array,
   start: number,
   end: number,
@@ -92,14 +92,19 @@ export function addElement(
   const low = (hash[0]! >>> INDEX_BITS) | (hash[1]! << (32 - INDEX_BITS))
   const high = (hash[1]! >>> INDEX_BITS) | (1 << (32 - INDEX_BITS))
   const rank = low !== 0 ? 32 - Math.clz32(low & -low) : 64 - Math.clz32(high & -high)
-  return raiseRegister(space, ref, hash[0]! & (REGISTER_COUNT - 1), rank)
+  return raiseRegister(space, ref, string, hash[0]! & (REGISTER_COUNT - 1), rank)
 }
 
 /** Returns the ref that is valid afterwards, UNCHANGED or CORRUPT. */
-export function raiseRegister(space: Keyspace, ref: number, index: number, rank: number): number {
-  space.entries.valueInto(ref, string)
+export function raiseRegister(
+  space: Keyspace,
+  ref: number,
+  string: Span,
+  index: number,
+  rank: number,
+): number {
   const { bytes, start } = string
-  if (!isDense(bytes, start)) return raiseSparse(space, ref, index, rank)
+  if (!isDense(bytes, start)) return raiseSparse(space, ref, string, index, rank)
   if (readRegister(bytes, start, index) >= rank) return UNCHANGED
   writeRegister(bytes, start, index, rank)
   return ref
@@ -127,21 +132,11 @@ export function mergeRegisters(registers: Uint8Array, bytes: Buffer, start: numb
 }
 
 /** Returns the ref that is valid afterwards, or CORRUPT. */
-export function makeDense(space: Keyspace, ref: number): number {
-  const { entries } = space
-  if (isDense(entries.valueBuffer(ref), entries.valueStart(ref))) return ref
-  if (
-    !mergeRegisters(
-      unpacked.fill(0),
-      entries.valueBuffer(ref),
-      entries.valueStart(ref),
-      entries.valueLength(ref),
-    )
-  )
-    return CORRUPT
-  ref = space.resizeValue(ref, DENSE_BYTES, 0)
-  const bytes = entries.valueBuffer(ref)
-  const start = entries.valueStart(ref)
+export function makeDense(space: Keyspace, ref: number, string: Span): number {
+  if (isDense(string.bytes, string.start)) return ref
+  if (!mergeRegisters(unpacked.fill(0), string.bytes, string.start, string.length)) return CORRUPT
+  ref = resize(space, ref, string, DENSE_BYTES, 0)
+  const { bytes, start } = string
   bytes.fill(0, start + HEAD_BYTES, start + DENSE_BYTES)[start + 4] = DENSE
   for (let index = 0; index < REGISTER_COUNT; index++)
     if (unpacked[index] !== 0) writeRegister(bytes, start, index, unpacked[index]!)
@@ -265,8 +260,8 @@ function seekRun(bytes: Buffer, at: number, end: number, index: number): void {
 }
 
 /** Splits the run of the register into up to three. */
-function raiseSparse(space: Keyspace, ref: number, index: number, rank: number): number {
-  if (rank > SPARSE_VALUE_MAX) return raiseAsDense(space, ref, index, rank)
+function raiseSparse(space: Keyspace, ref: number, string: Span, index: number, rank: number): number {
+  if (rank > SPARSE_VALUE_MAX) return raiseAsDense(space, ref, string, index, rank)
   let { bytes, start } = string
   const { length } = string
   seekRun(bytes, start + HEAD_BYTES, start + length, index)
@@ -282,34 +277,38 @@ function raiseSparse(space: Keyspace, ref: number, index: number, rank: number):
   const size = sizeOfCount(value, before) + 1 + sizeOfCount(value, after)
   const grown = length + size - oldSize
   if (grown > length) {
-    if (grown > space.limits.sparseHyperLogLogBytes) return raiseAsDense(space, ref, index, rank)
-    ref = space.resizeValue(ref, grown, grown >>> 1)
-    space.entries.valueInto(ref, string)
+    if (grown > space.limits.sparseHyperLogLogBytes) return raiseAsDense(space, ref, string, index, rank)
+    ref = resize(space, ref, string, grown, grown >>> 1)
     bytes = string.bytes
     start = string.start
   }
   if (size !== oldSize) moveBytes(bytes, start + at + oldSize, start + length, start + at + size)
   putRun(bytes, putRun(bytes, putRun(bytes, start + at, value, before), rank, 1), value, after)
   const joined = joinRuns(bytes, start + previous, start + grown) - start
-  return joined === Math.max(length, grown) ? ref : space.resizeValue(ref, joined, joined >>> 1)
+  return joined === Math.max(length, grown) ? ref : resize(space, ref, string, joined, joined >>> 1)
+}
+
+function resize(space: Keyspace, ref: number, string: Span, length: number, slackBytes: number): number {
+  const resized = space.resizeValue(ref, length, slackBytes)
+  space.entries.valueInto(resized, string)
+  return resized
 }
 
 /** Returns the new end. */
 function joinRuns(bytes: Buffer, at: number, end: number): number {
   for (let left = JOINED_RUNS; left > 0 && at + 1 < end; left--) {
-    const value = valueOfRun(bytes[at]!)
-    const count =
-      value !== 0 && value === valueOfRun(bytes[at + 1]!)
-        ? lengthOfRun(bytes, at) + lengthOfRun(bytes, at + 1)
-        : 0
-    if (count === 0 || count > VALUE_RUN_MAX) at += sizeOfRun(bytes[at]!)
-    else bytes.copyWithin(putRun(bytes, at, value, count), at + 2, end--)
+    const first = bytes[at]!
+    const next = bytes[at + 1]!
+    // Two runs of the same value differ only in the two bits of their lengths.
+    const count = first >= 128 && (first ^ next) < 4 ? (first & 3) + (next & 3) + 2 : 0
+    if (count === 0 || count > VALUE_RUN_MAX) at += sizeOfRun(first)
+    else moveBytes(bytes, at + 2, end--, putRun(bytes, at, valueOfRun(first), count))
   }
   return end
 }
 
-function raiseAsDense(space: Keyspace, ref: number, index: number, rank: number): number {
-  const dense = makeDense(space, ref)
-  if (dense !== CORRUPT) raiseRegister(space, dense, index, rank)
+function raiseAsDense(space: Keyspace, ref: number, string: Span, index: number, rank: number): number {
+  const dense = makeDense(space, ref, string)
+  if (dense !== CORRUPT) raiseRegister(space, dense, string, index, rank)
   return dense
 }

@@ -4,11 +4,10 @@
  */
 import { wordAt } from '../../../resp/index.ts'
 
+/** The short name keeps `highOfProduct` small enough that V8 always inlines it. */
+const { imul } = Math
 const M_HIGH = 0xc6a4a793 | 0
 const M_LOW = 0x5bd1e995
-/** The halves of M_LOW: a product of two numbers of 16 bits loses nothing. */
-const M_TOP = 0x5bd1
-const M_BOTTOM = 0xe995
 /** A shift by 47 bits leaves only bits of the high half. */
 const SHIFT = 47 - 32
 
@@ -21,25 +20,25 @@ export function murmur64(
   into: Int32Array,
 ): void {
   let high = highOfProduct(0, end - start)
-  let low = Math.imul(end - start, M_LOW) ^ seed
+  let low = imul(end - start, M_LOW) ^ seed
   let at = start
   for (; at + 8 <= end; at += 8) {
     let wordLow = wordAt(bytes, at)
     let wordHigh = highOfProduct(wordAt(bytes, at + 4), wordLow)
-    wordLow = Math.imul(wordLow, M_LOW) ^ (wordHigh >>> SHIFT)
+    wordLow = imul(wordLow, M_LOW) ^ (wordHigh >>> SHIFT)
     wordHigh = highOfProduct(wordHigh, wordLow)
-    low ^= Math.imul(wordLow, M_LOW)
+    low ^= imul(wordLow, M_LOW)
     high = highOfProduct(high ^ wordHigh, low)
-    low = Math.imul(low, M_LOW)
+    low = imul(low, M_LOW)
   }
   if (at < end) {
     low ^= partAt(bytes, at, Math.min(at + 4, end))
     high = highOfProduct(high ^ partAt(bytes, at + 4, end), low)
-    low = Math.imul(low, M_LOW)
+    low = imul(low, M_LOW)
   }
   low ^= high >>> SHIFT
   high = highOfProduct(high, low)
-  into[0] = Math.imul(low, M_LOW) ^ (high >>> SHIFT)
+  into[0] = imul(low, M_LOW) ^ (high >>> SHIFT)
   into[1] = high
 }
 
@@ -49,11 +48,11 @@ function partAt(bytes: Uint8Array, start: number, end: number): number {
   return word
 }
 
-/** The high half of the number times M, modulo 2^64. */
+/**
+ * The high half of the number times M, modulo 2^64. As a float64, the product of the low halves is wrong by at most 2^9. Less its
+ * exact low half it is that close to a multiple of 2^32, so rounding gives the exact carry.
+ */
 function highOfProduct(high: number, low: number): number {
-  const top = low >>> 16
-  const bottom = low & 0xffff
-  const middle = (Math.imul(top, M_BOTTOM) + (Math.imul(bottom, M_BOTTOM) >>> 16)) | 0
-  const carry = (middle >>> 16) + ((Math.imul(bottom, M_TOP) + (middle & 0xffff)) >>> 16)
-  return (Math.imul(top, M_TOP) + carry + Math.imul(high, M_LOW) + Math.imul(low, M_HIGH)) | 0
+  const carry = ((low >>> 0) * M_LOW - (imul(low, M_LOW) >>> 0)) * 2 ** -32 + 0.5
+  return ((carry | 0) + imul(high, M_LOW) + imul(low, M_HIGH)) | 0
 }
