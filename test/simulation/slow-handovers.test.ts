@@ -6,8 +6,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { connect, sceneOf } from './client-scene.ts'
-import type { DataMesh } from './data-mesh.ts'
-import { isPrimary, runUntil, runUntilCalm } from './data-scenes.ts'
+import { DataMesh } from './data-mesh.ts'
+import { isPrimary, repeat, replyOf, runUntil, runUntilCalm } from './data-scenes.ts'
 
 /** Less than the silence after which a node counts as failed. */
 const STALL_MS = 1000
@@ -55,3 +55,22 @@ for (const [isOwner, stallMs] of [
     assertHandover(mesh, key, stallMs)
   })
 }
+
+// With two copies each write needs the new owner. The seed decides whether a write reaches it before its recovery.
+test('a new owner does not wait for a primary that waits for its acknowledgement', () => {
+  for (let seed = 1; seed <= 12; seed++) {
+    const mesh = new DataMesh({ seed, size: 3, replicationFactor: 1, areDatagramsBlocked: false })
+    runUntilCalm(mesh)
+    const clients = KEYS.slice(0, 4).map((key) => repeat(mesh, 0, `INCR ${key}`))
+    setFactor(mesh, 2)
+    runUntilCalm(mesh)
+    for (const client of clients) client.isStopped = true
+    runUntil(mesh, 'the last replies', () => clients.every(({ isDone }) => isDone))
+    const operations = clients.flatMap(({ history }) => history)
+    assert.deepEqual(
+      operations.filter(({ invokedMs, returnedMs }) => returnedMs - invokedMs > 1500).map(replyOf),
+      [],
+      `seed ${seed}`,
+    )
+  }
+})

@@ -314,7 +314,9 @@ export class SlotRecovery implements DigestQueryEvents {
   }
 
   onTick(nowMs: number): void {
-    this.#pending.onTick(nowMs, this.#awaitsYield)
+    // The old primary may need a withheld acknowledgement to finish, and only a query releases that.
+    const [withheld] = this.#parts.replica.withheldSlots
+    this.#pending.onTick(nowMs, withheld === undefined ? this.#awaitsYield : undefined)
     for (const query of this.#queries) query.retry(nowMs)
     this.#pump()
   }
