@@ -154,13 +154,11 @@ export function estimate(registers: Uint8Array): number {
 }
 
 /** The runs of a sparse HyperLogLog in the notation of PFDEBUG DECODE. */
-export function describeRuns(bytes: Buffer, start: number, length: number): string {
+export function describeRuns(buffer: Buffer, start: number, length: number): string {
+  // The last run may lack its second byte. That counts as 0, as in Redis: the byte behind the value may be left from another key.
+  const bytes = buffer.subarray(start, start + length)
   const words: string[] = []
-  for (
-    let at = start + HEAD_BYTES;
-    at < start + length && words.length <= REGISTER_COUNT;
-    at += sizeOfRun(bytes[at]!)
-  ) {
+  for (let at = HEAD_BYTES; at < length && words.length <= REGISTER_COUNT; at += sizeOfRun(bytes[at]!)) {
     const [value, count] = [valueOfRun(bytes[at]!), lengthOfRun(bytes, at)]
     words.push(value !== 0 ? `v:${value},${count}` : `${sizeOfRun(bytes[at]!) === 1 ? 'z' : 'Z'}:${count}`)
   }

@@ -18,4 +18,5 @@ export const cases: readonly Case[] = [
   { name: 'PFDEBUG and PFSELFTEST', run: ['PFDEBUG ENCODING none', 'PFADD k a b', 'PFDEBUG BOGUS k', 'PFDEBUG TODENSE k', 'PFDEBUG TODENSE k', 'GET k', 'PFCOUNT k'] },
   { name: 'on one node, PFSELFTEST passes', protocol: 2, run: ['PFSELFTEST'] },
   { name: 'HyperLogLogs cause events, and work in transactions and scripts', config: { 'notify-keyspace-events': 'AKE' }, run: ['c2> PSUBSCRIBE __key*', 'PFADD {t}k a', 'PFADD {t}k a', 'MULTI', 'PFMERGE {t}d {t}k', 'PFCOUNT {t}d', 'EXEC', `EVAL_RO "return redis.call('PFCOUNT', KEYS[1])" 1 {t}k`] },
+  { name: 'PFDEBUG DECODE reads no byte behind a run that is cut off', run: [`SET k ${'x'.repeat(30)}`, 'DEL k', 'PFADD k', 'APPEND k y', 'PFDEBUG DECODE k'] },
 ]
