@@ -12,6 +12,7 @@ import {
   withChecksum,
   writeFooter,
   writeLength,
+  writeString,
 } from '../../src/rdb/rdb-bytes.ts'
 import { type DumpedKey, RdbFileReader, RdbFileWriter } from '../../src/rdb/rdb-file.ts'
 import { RDB } from '../../src/rdb/rdb-types.ts'
@@ -92,6 +93,47 @@ test('the types from before Redis 3.2 are read', () => {
   restore(stage, payloadOf('\x03\x02\x01a\x031.5\x01b\xff'))
   assert.equal(stage.say('ZMSCORE', 'k', 'a', 'b'), '*2\r\n$3\r\n1.5\r\n$4\r\n-inf\r\n')
 })
+
+const COLLECTIONS = [
+  { type: RDB.list, add: 'RPUSH', read: 'LRANGE k 0 -1' },
+  { type: RDB.set, add: 'SADD', read: 'SORT k ALPHA' },
+  { type: RDB.hash, add: 'HSET', read: 'HGETALL k' },
+  { type: RDB.sortedSetOfTexts, add: 'ZADD', read: 'ZRANGE k 0 -1 WITHSCORES' },
+]
+
+/** Names and numbers, on both sides of each limit of the small forms and of the draft. */
+function* collections(): Iterable<[name: string, number: string][]> {
+  for (const count of [1, 3, 14, 16, 55, 57, 62, 64, 128, 129, 512, 513])
+    for (const length of [0, 3, 64, 65, 1100]) {
+      const names = Array.from({ length: count }, (_, i) => `${i}`.padStart(length, '0'))
+      yield names.map((name, i) => [name, `${i}`])
+      yield names.map((name, i) => [name, `${count - i}`])
+      yield names.toReversed().map((name) => [name, '1'])
+      yield [...names, names[0]!].map((name, i) => [name, `${i}`])
+    }
+}
+
+for (const { add, read, type } of COLLECTIONS)
+  test(`a restored collection is the one that ${add} builds`, () => {
+    const stage = new NodeStage()
+    const state = (): string[] => {
+      const lines = stage.say(...read.split(' ')).split('\n')
+      return [stage.say('OBJECT', 'ENCODING', 'k'), ...(add === 'HSET' ? lines.sort() : lines)]
+    }
+    for (const pairs of collections()) {
+      const elements = pairs.map((pair) => (add === 'HSET' || add === 'ZADD' ? pair : [pair[0]]))
+      stage.say('DEL', 'k')
+      stage.say(add, 'k', ...elements.flatMap((words) => (add === 'ZADD' ? words.toReversed() : words)))
+      const built = state()
+      const body = new ByteWriter()
+      body.u8(type)
+      writeLength(body, elements.length)
+      for (const word of elements.flat()) writeString(body, Buffer.from(word))
+      const isRefused = add === 'ZADD' && new Map(pairs).size < pairs.length
+      assert.equal(restore(stage, payloadOf(body.copy())), isRefused ? '-ERR Bad data format\r\n' : '+OK\r\n')
+      assert.deepEqual(state(), built)
+    }
+  })
 
 test('a damaged payload with a right checksum is refused and changes nothing, or is stored completely', () => {
   const [seed, stage] = [seedOfRun(), new NodeStage({ maxmemory: String(BYTES_MAX) })]

@@ -12,8 +12,8 @@ export const EXPIRY_PX = 2
 export const EXPIRY_EXAT = 3
 export const EXPIRY_PXAT = 4
 
-/** Up to this many seconds, the time in milliseconds is exact as a double, even after the current time is added. */
-const PLAIN_MAX = 4_000_000_000_000
+/** Up to this many milliseconds, a time is exact as a double, even after the current time is added. */
+const PLAIN_MS_MAX = 4e15
 
 /** The expiry option at argument i, or 0 if it is none. */
 export function expiryWord(args: Args, i: number): number {
@@ -35,8 +35,8 @@ export function readExpiry(call: Call, i: number, word: number, amountMin = 1): 
   }
   const isInSeconds = word === EXPIRY_EX || word === EXPIRY_EXAT
   const baseMs = word === EXPIRY_EX || word === EXPIRY_PX ? call.nowMs : 0
-  let expiryMs: number
-  if (amount <= PLAIN_MAX && amount >= -PLAIN_MAX) expiryMs = (isInSeconds ? amount * 1000 : amount) + baseMs
+  let expiryMs = isInSeconds ? amount * 1000 : amount
+  if (Math.abs(expiryMs) <= PLAIN_MS_MAX) expiryMs += baseMs
   else expiryMs = exactly(call.bigInteger(i)!, isInSeconds ? 1000n : 1n, BigInt(baseMs))
   const isRefused = Number.isNaN(expiryMs) || amount < amountMin
   if (!isRefused) return expiryMs

@@ -8,6 +8,7 @@
  */
 
 import type { ByteReader, ByteWriter } from '../byte-writer.ts'
+import { createFromDraft, draftElements } from '../collections/draft.ts'
 import {
   becomeTable,
   countElements,
@@ -196,6 +197,9 @@ const read: ValueType['read'] = (space, database, key, start, end, input) => {
   const count = input.u32()
   const isExpiring = form === HASH_FORM.expiring
   if (count === 0 || form > HASH_FORM.expiring || !hasFields(input, count, isExpiring)) return 0
+  const isSmall = form === HASH_FORM.packed && count <= space.limits.hashListpackEntries
+  const length = isSmall ? draftElements(input, count, 2, space.limits.hashListpackValueBytes) : 0
+  if (length > 0) return createFromDraft(space, database, TYPE_HASH, key, start, end, length)
   let ref = space.create(database, TYPE_HASH, key, start, end, 0)
   if (form !== HASH_FORM.packed) ref = isExpiring ? allowFieldExpiry(space, ref) : becomeTable(space, ref)
   const outcome: PutOutcome = { isNew: false, element: 0 }

@@ -9,6 +9,7 @@
  */
 import { moveBytes } from '../../../resp/index.ts'
 import type { ByteWriter } from '../byte-writer.ts'
+import { createFromDraft, draft } from '../collections/draft.ts'
 import { packedBody, packedEquals, packedLength } from '../collections/packed.ts'
 import type { ValueType } from '../collections/value-type.ts'
 import { TYPE_LIST } from '../entry.ts'
@@ -327,9 +328,16 @@ export const listValueType: ValueType = {
   read(space, database, key, start, end, input): number {
     const count = input.u32()
     if (!input.hasSized(count) || count === 0) return 0
-    input.sized()
-    let ref = listCreate(space, database, key, start, end, input.bytes, input.start, input.stop)
-    for (let i = 1; i < count; i++) {
+    let length = HEAD_BYTES
+    let i = 0
+    for (; i < Math.min(count, SMALL_COUNT_MAX); i++) {
+      if (length + runSize(input.view.getUint32(input.position, true)) > SMALL_BYTES_MAX) break
+      input.sized()
+      length = runPut(draft, length, input.bytes, input.start, input.stop)
+    }
+    let ref = createFromDraft(space, database, TYPE_LIST, key, start, end, length)
+    setSmallCount(space, ref, i)
+    for (; i < count; i++) {
       input.sized()
       ref = listPush(space, ref, false, input.bytes, input.start, input.stop)
     }

@@ -8,7 +8,8 @@
  * Forms change only downwards in this list, as in Redis. Functions take (space, ref) and return the ref that is valid
  * afterwards; the caller stamps changes and removes empty sets.
  */
-import type { ByteWriter } from '../byte-writer.ts'
+import type { ByteReader, ByteWriter } from '../byte-writer.ts'
+import { createFromDraft, draftElements } from '../collections/draft.ts'
 import { becomeTable, countElements, eachElement, holdsIntegers } from '../collections/elements.ts'
 import { type LargeTable, tableOf } from '../collections/large-table.ts'
 import { packedFind, packedPut, packedSize } from '../collections/packed.ts'
@@ -173,10 +174,21 @@ function write(space: Keyspace, ref: number, out: ByteWriter): void {
   eachElement(space, ref, (bytes, start, end) => out.sized(bytes, start, end))
 }
 
+/** The next member stays unread. */
+function isIntegerNext(input: ByteReader): boolean {
+  const { position } = input
+  input.sized()
+  input.position = position
+  return wanted.parse(input.bytes, input.start, input.stop)
+}
+
 const read: ValueType['read'] = (space, database, key, start, end, input) => {
   const form = input.u8()
   const count = input.u32()
   if (!input.hasSized(count) || count === 0 || form > FORM_PLAIN) return 0
+  const isPacked = count <= PACKED_COUNT_MAX && (form === FORM_PLAIN || !isIntegerNext(input))
+  const length = isPacked ? draftElements(input, count, 1, PACKED_MEMBER_BYTES_MAX) : 0
+  if (length > 0) return createFromDraft(space, database, TYPE_SET, key, start, end, length)
   let ref = space.create(database, TYPE_SET, key, start, end, 0)
   const add = form === FORM_INTEGERS ? setAdd : addPlain
   for (let i = 0; i < count; i++) {

@@ -84,16 +84,15 @@ export function rankOfElement(buffer: Buffer, start: number, position: number): 
   return rank
 }
 
+export function isBelow(buffer: Buffer, at: number, cut: Cut): boolean {
+  return cut.isAbove(scoreAt(buffer, at), buffer, memberStart(buffer, at), memberLength(buffer, at))
+}
+
 /** Position of the first element that is not below the cut; the end of the run if all are. */
 export function seekCut(buffer: Buffer, start: number, length: number, cut: Cut): number {
   const end = start + length
   let at = start + HEAD_BYTES
-  while (
-    at < end &&
-    cut.isAbove(scoreAt(buffer, at), buffer, memberStart(buffer, at), memberLength(buffer, at))
-  ) {
-    at = nextElement(buffer, at)
-  }
+  while (at < end && isBelow(buffer, at, cut)) at = nextElement(buffer, at)
   return at - start
 }
 

@@ -6,7 +6,8 @@
  * ref when large; 0 means "not there". Functions that change the set return the entry's ref, which may be a new one; the
  * caller calls `space.changed`, and removes an empty set.
  */
-import type { ByteWriter } from '../byte-writer.ts'
+import type { ByteReader, ByteWriter } from '../byte-writer.ts'
+import { createFromDraft, draft } from '../collections/draft.ts'
 import { packedShift } from '../collections/packed.ts'
 import type { ValueType } from '../collections/value-type.ts'
 import { TYPE_SORTED_SET } from '../entry.ts'
@@ -252,10 +253,35 @@ function write(space: Keyspace, ref: number, out: ByteWriter): void {
   }
 }
 
+/** Returns the length of the draft. 0: the members do not fit, are not sound, or do not come in their order. */
+function draftMembers(input: ByteReader, count: number, bytesMax: number): number {
+  let length = packed.HEAD_BYTES
+  let last = 0
+  for (let i = 0; i < count; i++) {
+    const score = input.f64()
+    input.sized()
+    const { bytes, start, stop } = input
+    if (stop - start > bytesMax || length + packed.elementSize(stop - start) > draft.length) return 0
+    if (input.isBroken || score !== score || packed.findElement(draft, 0, length, bytes, start, stop) !== 0)
+      return 0
+    ownCut.atElement(score, bytes, start, stop, false)
+    if (i > 0 && !packed.isBelow(draft, last, ownCut)) return 0
+    last = length
+    length = packed.putElement(draft, length, score, bytes, start, stop)
+  }
+  packed.setElementCount(draft, 0, count)
+  return length
+}
+
 const read: ValueType['read'] = (space, database, key, start, end, input) => {
   const wasLarge = input.u8()
   const count = input.u32()
   if (wasLarge > 1 || count === 0 || count * WRITTEN_ELEMENT_BYTES > input.end - input.position) return 0
+  const { position } = input
+  const isSmall = wasLarge === 0 && count <= space.limits.sortedSetListpackEntries
+  const length = isSmall ? draftMembers(input, count, space.limits.sortedSetListpackValueBytes) : 0
+  if (length > 0) return createFromDraft(space, database, TYPE_SORTED_SET, key, start, end, length)
+  input.position = position
   const content = new LargeSortedSet(space)
   for (let i = 0; i < count; i++) {
     const score = input.f64()
