@@ -207,13 +207,8 @@ export function encodeRequests(requests: readonly (readonly Argument[])[]): Buff
   let at = 0
   for (const request of requests) {
     at = writeHead(bytes, at, 42, request.length)
-    for (const word of request) {
-      const body = typeof word === 'object' ? word : (bodies.get(word) ?? bodyOf(word))
-      at = writeHead(bytes, at, 36, body.length)
-      if (body.length > loopBytesMax) bytes.set(body, at)
-      else for (let i = 0; i < body.length; i++) bytes[at + i] = body[i]!
-      at = endLine(bytes, at + body.length)
-    }
+    for (const word of request)
+      at = typeof word === 'object' ? writeBytes(bytes, at, word) : writeText(bytes, at, String(word))
   }
   return bytes.subarray(0, at)
 }
@@ -222,13 +217,24 @@ export function encodeRequests(requests: readonly (readonly Argument[])[]): Buff
 const headBytesMax = 16
 /** Up to here a loop is quicker than a call of the runtime. */
 const loopBytesMax = 24
-/** The names of commands and options come again and again. */
-const bodies = new Map<string | number, Buffer>()
 
-function bodyOf(word: string | number): Buffer {
-  const body = Buffer.from(String(word))
-  if (bodies.size < 256 && (word === 0 || /^[A-Z]{1,16}$/.test(String(word)))) bodies.set(word, body)
-  return body
+function writeBytes(bytes: Buffer, start: number, word: Buffer): number {
+  const { length } = word
+  const at = writeHead(bytes, start, 36, length)
+  if (length > loopBytesMax) bytes.set(word, at)
+  else for (let i = 0; i < length; i++) bytes[at + i] = word[i]!
+  return endLine(bytes, at + length)
+}
+
+/** Names of commands, options and numbers are short and ASCII, and need no buffer of their own. */
+function writeText(bytes: Buffer, start: number, text: string): number {
+  const at = writeHead(bytes, start, 36, text.length)
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i)
+    if (code > 127 || i === loopBytesMax) return writeBytes(bytes, start, Buffer.from(text))
+    bytes[at + i] = code
+  }
+  return endLine(bytes, at + text.length)
 }
 
 function writeHead(bytes: Buffer, at: number, mark: number, count: number): number {

@@ -97,6 +97,11 @@ export class RdbReader {
     return this.bytes.readInt32LE(at + 4) * 2 ** 32 + this.bytes.readUInt32LE(at)
   }
 
+  /** The next string is not encoded, and has at most 16,383 bytes. */
+  get isAtPlainString(): boolean {
+    return this.position < this.end && this.bytes[this.position]! < LENGTH_32_BITS
+  }
+
   string(): void {
     const first = this.bytes[this.take(1)]!
     if (first < INTEGER_STRING) {
@@ -207,8 +212,8 @@ export function withChecksum(payload: Buffer): Buffer {
 
 /** The bytes in the payload of a string. Undefined: they are encoded, or more than 16,383. */
 export function plainStringOf(payload: Buffer): Buffer | undefined {
-  if (payload[1]! >= LENGTH_32_BITS) return undefined
   const input = new RdbReader(payload, 1, payload.length - FOOTER_BYTES, payload.length)
+  if (!input.isAtPlainString) return undefined
   const value = attempt(() => input.buffer())
   return value instanceof RdbError || input.position < input.end ? undefined : value
 }

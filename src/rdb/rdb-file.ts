@@ -20,11 +20,13 @@ import {
   writeString,
   writeTime,
 } from './rdb-bytes.ts'
-import { OPCODE } from './rdb-types.ts'
+import { OPCODE, RDB } from './rdb-types.ts'
 import { readValue, skipModuleItems } from './read-value.ts'
 
 const HEADER_BYTES = 9
 const FIRST_VERSION_WITH_CHECKSUM = 5
+
+const body = new ByteWriter()
 
 /** A key with its value, as DUMP gives it. */
 export interface DumpedKey {
@@ -33,6 +35,30 @@ export interface DumpedKey {
   /** 0: none. */
   readonly expiryMs: number
   readonly payload: Buffer
+  /** The bytes of a short string, if they are at hand. Reading `payload` may cost more. */
+  readonly plain?: Buffer
+}
+
+/** Most keys of a file are short strings, and an import does not need their payloads. */
+class PlainKey implements DumpedKey {
+  readonly kind = 'key'
+  readonly database: number
+  readonly name: Buffer
+  readonly expiryMs: number
+  readonly plain: Buffer
+
+  constructor(database: number, name: Buffer, expiryMs: number, plain: Buffer) {
+    this.database = database
+    this.name = name
+    this.expiryMs = expiryMs
+    this.plain = plain
+  }
+
+  get payload(): Buffer {
+    body.clear()
+    writeString(body, this.plain)
+    return payloadOf(RDB.string, body.bytes, 0, body.length, OLDEST_VERSION)
+  }
 }
 
 export type RdbRecord =
@@ -128,9 +154,11 @@ export class RdbFileReader {
     const out = this.#entry
     // A value has no length: only reading it shows where it ends.
     out.clear()
-    const what = readValue(input, type, this.#version, out)
+    const plain = type === RDB.string && input.isAtPlainString ? input.buffer() : undefined
+    const what = plain === undefined ? readValue(input, type, this.#version, out) : undefined
     const expiryMs = this.#expiryMs
     this.#expiryMs = 0
+    if (plain !== undefined) return new PlainKey(this.#database, name, expiryMs, plain)
     if (what !== undefined) return { kind: 'foreign', name, what }
     const payload = payloadOf(type, input.bytes, start, input.position, this.#version)
     return { kind: 'key', database: this.#database, name, expiryMs, payload }

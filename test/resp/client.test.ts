@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { Duplex } from 'node:stream'
 import test from 'node:test'
-import { Client } from '../../resp/index.ts'
+import { Client, encodeRequests } from '../../resp/index.ts'
 
 test('each request of a pipeline counts against the limit of requests in flight', async () => {
   const socket = new Duplex({ read() {}, write: (_bytes, _encoding, done) => done() })
@@ -13,4 +13,11 @@ test('each request of a pipeline counts against the limit of requests in flight'
   client.destroy(new Error('was sent'))
   const outcomes = await Promise.all(calls.map((call) => call.then(String, ({ message }) => message)))
   assert.deepEqual(outcomes, ['PONG', 'was sent', 'too many requests in flight', 'was sent'])
+})
+
+test('texts, numbers and bytes of any length are sent with their length in bytes', () => {
+  const texts = ['', 'SET', '12345678é', '日本語', 'x'.repeat(24), 'x'.repeat(25), `${'x'.repeat(99)}é`]
+  const words = [...texts, ...texts.map((text) => Buffer.from(text)), 0, -1.5, 2 ** 53]
+  const bulks = words.map((word) => `$${Buffer.byteLength(String(word))}\r\n${word}\r\n`)
+  assert.equal(String(encodeRequests([words, words])), `*${words.length}\r\n${bulks.join('')}`.repeat(2))
 })

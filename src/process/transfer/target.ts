@@ -83,7 +83,8 @@ export class Target {
     }
     const whole: DumpedKey[] = []
     for (const key of keys)
-      if (key.payload.length <= WHOLE_BYTES_MAX || !(await this.#writePieces(key))) whole.push(key)
+      if ((key.plain ?? key.payload).length <= WHOLE_BYTES_MAX || !(await this.#writePieces(key)))
+        whole.push(key)
     const replies = await this.mesh.send([['SELECT', database], ...whole.map(requestOf)])
     for (let at = 0; at < whole.length; at++) this.#judge(replies[at + 1]!, whole[at]!)
     this.keyCount += keys.length
@@ -114,8 +115,9 @@ export class Target {
       throw new TransferError('the mesh is full: raise its maxmemory, or add nodes')
   }
 
-  #judge(reply: Reply, { name, payload }: DumpedKey): void {
+  #judge(reply: Reply, key: DumpedKey): void {
     if (!(reply instanceof ReplyError)) return
+    const { name, payload } = key
     this.assertRoom(reply)
     if (/^ERR .*(?:larger than|too long)/.test(reply.message))
       return this.skipped.add(name, 'that are too large')
@@ -147,12 +149,13 @@ export class Target {
 }
 
 /** SET costs the mesh half of what RESTORE does. A compressed string stays so on its way. */
-function requestOf({ expiryMs, name, payload }: DumpedKey): Request {
-  if (payload === ABSENT) return ['DEL', name]
-  const value = payload[0] === RDB.string ? plainStringOf(payload) : undefined
-  if (value === undefined)
-    return ['RESTORE', name, timeOf(expiryMs), withChecksum(payload), 'REPLACE', 'ABSTTL']
-  return expiryMs === 0 ? ['SET', name, value] : ['SET', name, value, 'PXAT', timeOf(expiryMs)]
+function requestOf(key: DumpedKey): Request {
+  const { expiryMs, name } = key
+  const value = key.plain ?? (key.payload[0] === RDB.string ? plainStringOf(key.payload) : undefined)
+  if (value !== undefined)
+    return expiryMs === 0 ? ['SET', name, value] : ['SET', name, value, 'PXAT', timeOf(expiryMs)]
+  if (key.payload === ABSENT) return ['DEL', name]
+  return ['RESTORE', name, timeOf(expiryMs), withChecksum(key.payload), 'REPLACE', 'ABSTTL']
 }
 
 /** The latest expiry is kept as 2^63, which is one too many. */
