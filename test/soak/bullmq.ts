@@ -28,6 +28,10 @@ const REJOIN_MS = 120_000
 /** BullMQ needs up to 90 s to find a stalled job. */
 const DRAIN_MS = 150_000
 const CONFIRMED_SHARE_MIN = 0.95
+/** For each queue. Between blackouts the mesh serves only for moments, and the workers of a slow machine would never catch up. */
+const BACKLOG_MAX = 200
+/** A blackout can lose only what was confirmed before it. */
+const PROGRESS_MIN = 5
 
 const { values: flags } = parseArgs({
   options: {
@@ -76,12 +80,16 @@ async function killInTurn(mesh: MeshProcesses, endMs: number): Promise<number> {
   }
 }
 
-/** Each time under load: jobs have been confirmed since the last start. */
-async function killAll(mesh: MeshProcesses, confirmedCount: () => number): Promise<number> {
+/** Each time under load: each count of `progress` has grown since the last start. */
+async function killAll(mesh: MeshProcesses, progress: () => number[]): Promise<number> {
   const { members } = mesh
   for (let kills = 1; kills <= Number(flags.blackouts); kills++) {
-    const before = confirmedCount()
-    await eventually('jobs are confirmed', () => confirmedCount() > before, REJOIN_MS)
+    const before = progress()
+    await eventually(
+      () => `jobs and increments are confirmed: the counts went from ${before} to ${progress()}`,
+      () => progress().every((count, i) => count >= before[i]! + PROGRESS_MIN),
+      REJOIN_MS,
+    )
     await sleep(Math.random() * 300)
     members.forEach(checkNode)
     await Promise.all(members.map((member) => member.kill()))
@@ -116,12 +124,15 @@ class Counter {
   }
 }
 
-function produce(queues: readonly { add(): void }[]): NodeJS.Timeout {
+function produce(queues: readonly (LoadedQueue | LoadedFlows)[]): NodeJS.Timeout {
   const beganMs = performance.now()
   let count = 0
   return setInterval(() => {
     const due = ((performance.now() - beganMs) / 1000) * Number(flags.rate)
-    while (count < due) queues[count++ % queues.length]!.add()
+    while (count < due) {
+      const queue = queues[count++ % queues.length]!
+      if (!hasDisks || queue.backlog < BACKLOG_MAX) queue.add()
+    }
   }, PACE_MS)
 }
 
@@ -189,8 +200,13 @@ async function soak(mesh: MeshProcesses): Promise<void> {
   const flows = isSpread ? undefined : new LoadedFlows('shop', nodesFrom(0), countError, stalls)
   const producing = produce(flows === undefined ? queues : [...queues, flows])
   const counters = hasDisks ? mesh.members.map((member) => new Counter(member)) : []
+  const progress = (): number[] => [
+    queues.reduce((sum, { ledger }) => sum + ledger.confirmed.size, 0),
+    queues.reduce((sum, { ledger }) => sum + ledger.completed.size, 0),
+    ...counters.map(({ confirmedCount }) => confirmedCount),
+  ]
   const kills = hasDisks
-    ? await killAll(mesh, () => queues.reduce((sum, { ledger }) => sum + ledger.confirmed.size, 0))
+    ? await killAll(mesh, progress)
     : await killInTurn(mesh, performance.now() + Number(flags.minutes) * 60_000)
   clearInterval(producing)
   say('no more jobs are added; the workers finish the rest')

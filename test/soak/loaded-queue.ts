@@ -56,6 +56,10 @@ export class LoadedQueue {
       .on('error', onError)
   }
 
+  get backlog(): number {
+    return this.#pendingCount + this.ledger.confirmed.size - this.ledger.doneCounts.size
+  }
+
   add(): void {
     const serial = ++this.addedCount
     const [kind, options] = KINDS[serial % KINDS.length]!
@@ -126,6 +130,10 @@ export class LoadedFlows {
   /** Confirmed flows whose parent has not run with the results of both children. */
   get unfinished(): number[] {
     return [...this.confirmed].filter((serial) => !this.#done.has(serial))
+  }
+
+  get backlog(): number {
+    return this.confirmed.size - this.#done.size
   }
 
   add(): void {
