@@ -6,15 +6,10 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { MANIFEST_NAMES } from '../../src/disk/manifest.ts'
-import { type DiskImage, withFlippedBit } from '../support/simulated-disk.ts'
+import { AUDIT, damagedLogsOf, REFUSAL, STEPS } from '../support/damaged-logs.ts'
+import { withFlippedBit } from '../support/simulated-disk.ts'
 import { runUntil, runUntilCalm } from './data-scenes.ts'
 import { DiskScene } from './disk-scene.ts'
-
-const LOG = 'log.1'
-const STEPS = [['SET a 1'], ['MULTI', 'INCR a', 'SET b 2', 'EXEC'], ['DEL b'], ['APPEND a 3']]
-const AUDIT = 'MGET a b'
-/** Of the zeros behind the records. */
-const ZEROS_TRIED = 40
 
 /** Runs the steps, and returns the state before the first one and after each. Then all nodes are without power. */
 function write(scene: DiskScene): string[] {
@@ -24,31 +19,17 @@ function write(scene: DiskScene): string[] {
   return states
 }
 
-function* spoilt(image: DiskImage): Generator<[what: string, image: DiskImage]> {
-  const log = image.get(LOG)!
-  const end = Math.min(log.length, log.findLastIndex((byte) => byte !== 0) + ZEROS_TRIED)
-  for (let at = 0; at < end; at++) {
-    yield [`cut at ${at}`, new Map(image).set(LOG, log.subarray(0, at))]
-    yield [`flipped at ${at}`, withFlippedBit(image, LOG, at, at % 8)]
-  }
-}
-
 test('a node alone refuses a cut or flipped log with a sentence, or serves the state after whole records', (context) => {
   const scene = new DiskScene({ size: 1 })
   const { mesh } = scene
   const states = write(scene)
   const outcomes: string[] = []
-  for (const [what, image] of spoilt(mesh.disks[0]!.image)) {
+  for (const [what, image] of damagedLogsOf(mesh.disks[0]!.image)) {
     mesh.disks[0]!.image = image
     scene.start()
     runUntil(mesh, what, () => scene.failures.length > 0 || mesh.isCalm, 50)
     const outcome = scene.failures.pop() ?? scene.call(AUDIT)[0]!
-    if (!states.includes(outcome))
-      assert.match(
-        outcome,
-        /^log\.1 is damaged at byte \d+, and no other node .*: run hypercache check/,
-        what,
-      )
+    if (!states.includes(outcome)) assert.match(outcome, REFUSAL, what)
     // A later record says that this one was synced, so no flipped bit loses a write in silence.
     else if (what.startsWith('flipped')) assert.equal(outcome, states.at(-1), what)
     outcomes.push(outcome)
@@ -68,7 +49,7 @@ test('a mesh of three loses nothing when the log of its primary is cut or flippe
   const last = write(scene).at(-1)
   const images = mesh.disks.map(({ image }) => image)
   let count = 0
-  for (const [what, image] of spoilt(images[primary]!)) {
+  for (const [what, image] of damagedLogsOf(images[primary]!)) {
     for (const number of scene.numbers)
       mesh.disks[number]!.image = number === primary ? image : images[number]!
     scene.start()

@@ -130,7 +130,7 @@ export class MeshProcesses {
    * Starts `count` nodes at once and waits until they are one mesh. `firstFlags`: additional flags of the first one.
    * `environment`: additional variables for all nodes. The placement is `spread`, unless the flags name another one.
    */
-  static async start(
+  static async form(
     count: number,
     flags: readonly string[] = [],
     firstFlags: readonly (readonly string[])[] = [],
@@ -145,6 +145,17 @@ export class MeshProcesses {
       const starts = await Promise.allSettled(mesh.members.map((member) => member.start(seeds)))
       for (const start of starts) if (start.status === 'rejected') throw start.reason
       await mesh.formed(count)
+    } catch (error) {
+      await mesh.kill()
+      throw error
+    }
+    return mesh
+  }
+
+  /** As `form`, and then the mesh has confirmed some writes. */
+  static async start(...options: Parameters<typeof MeshProcesses.form>): Promise<MeshProcesses> {
+    const mesh = await MeshProcesses.form(...options)
+    try {
       await mesh.#untilWritable()
     } catch (error) {
       await mesh.kill()

@@ -96,6 +96,7 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
       ...(process.env.THOROUGH && {
         quick: ['test/tiers/run.ts', 'quick', '--thorough'],
         system: ['test/tiers/run.ts', 'system', '--thorough'],
+        'disk-bytes': ['test/soak/disk-bytes.ts'],
       }),
       ...simulations(Math.floor(Math.random() * 2 ** 30), true),
       rules: ['test/simulation/many.ts', 'rules', '--slots', '32'],

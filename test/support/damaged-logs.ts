@@ -1,0 +1,21 @@
+/*
+ * Damaged logs: a few writes, and their log with each byte in turn cut or flipped. The simulator and real processes get the same.
+ */
+import { type DiskImage, withFlippedBit } from './simulated-disk.ts'
+
+export const STEPS = [['SET a 1'], ['MULTI', 'INCR a', 'SET b 2', 'EXEC'], ['DEL b'], ['APPEND a 3']]
+export const AUDIT = 'MGET a b'
+export const REFUSAL = /log\.1 is damaged at byte \d+, and no other node .*: run hypercache check/
+
+const LOG = 'log.1'
+/** Of the zeros behind the records. */
+const ZEROS_TRIED = 40
+
+export function* damagedLogsOf(image: DiskImage): Generator<[what: string, image: DiskImage]> {
+  const log = image.get(LOG)!
+  const end = Math.min(log.length, log.findLastIndex((byte) => byte !== 0) + ZEROS_TRIED)
+  for (let at = 0; at < end; at++) {
+    yield [`cut at ${at}`, new Map(image).set(LOG, log.subarray(0, at))]
+    yield [`flipped at ${at}`, withFlippedBit(image, LOG, at, at % 8)]
+  }
+}
