@@ -29,7 +29,7 @@ test('a node alone refuses a cut or flipped log with a sentence, or serves the s
     scene.start()
     runUntil(mesh, what, () => scene.failures.length > 0 || mesh.isCalm, 50)
     const outcome = scene.failures.pop() ?? scene.call(AUDIT)[0]!
-    if (!states.includes(outcome)) assert.match(outcome, REFUSAL, what)
+    if (!states.includes(outcome)) assert.match(outcome, new RegExp(`^${REFUSAL.source}`), what)
     // A later record says that this one was synced, so no flipped bit loses a write in silence.
     else if (what.startsWith('flipped')) assert.equal(outcome, states.at(-1), what)
     outcomes.push(outcome)
