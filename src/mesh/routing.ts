@@ -90,6 +90,7 @@ export class MeshRouting {
       clock.pausableMs,
       () => [...roles.roles.keys()].filter((slot) => roles.roles[slot] === RECOVERING),
     )
+    this.parking.onPostponed = () => given.soon(() => this.parking.releasePostponed(node.pause))
     const settings: RouterSettings = {
       redirects: false,
       allowsStaleReads: false,

@@ -26,7 +26,7 @@ import type { Session } from '../session/session.ts'
 import type { BlockingRequests } from './blocking/blocking-requests.ts'
 import { clientFlagsOf, clientOf } from './forwarding/forward-codec.ts'
 import { LeaseReads, type LeaseReadsParts } from './forwarding/lease-reads.ts'
-import { awaitsPrimary, EARLIER, NO_OWNERS, NO_ROOM } from './forwarding/parking.ts'
+import { awaitsPrimary, EARLIER, NO_OWNERS, NO_ROOM, POSTPONED } from './forwarding/parking.ts'
 import {
   crossSlot,
   DOWN,
@@ -117,6 +117,9 @@ export class Router implements RequestRouter {
       if (this.refusal !== undefined) return this.#refuseAll(session, this.refusal)
       if (!session.isProxied) return this.#park(session, args, NO_OWNERS)
     }
+    const { parking } = this.#parts
+    if (parking.wouldOvertake(session) && (needsOwners(row) || isMessage(row)))
+      return this.#park(session, args, POSTPONED)
     if (this.settings.policy !== null) this.#obey(this.settings.policy, session, row, args)
     const { first, last } = row.keys
     if (first !== 0 && first === last && row.findKeys === undefined) {
@@ -129,7 +132,9 @@ export class Router implements RequestRouter {
       return true
     }
     if (first === 0 && row.findKeys === undefined) return this.#admitKeyless(session, row, args)
-    return this.#admitKeys(session, row, args)
+    return (
+      this.#admitKeys(session, row, args) && (row.script === undefined || !parking.postpones(session, args))
+    )
   }
 
   /** Can a request for the slot run here now, whatever its command is? */
@@ -252,7 +257,7 @@ export class Router implements RequestRouter {
 
   #admitKeyless(session: Session, row: CommandRow, args: Args): boolean {
     if (row.name === 'exec') {
-      const isLocal = session.watches === null && this.#servesAll(session)
+      const isLocal = session.watches === null && session.maySuspend && this.#servesAll(session)
       if (!isLocal && !this.#parts.scatterGather.transactions.routeExec(session, args)) return false
       return session.transaction?.slot !== -1 || !this.#waitsForEarlier(session, args)
     }

@@ -8,9 +8,11 @@ export async function assertLongScriptIsAwaited(nodes: readonly EmbeddedNode[]):
   const roles = await Promise.all(nodes.map(async (node) => (await fetch(`${node.httpUrl}/primaryz`)).ok))
   const caller = await connect({ ...nodes[roles.indexOf(false)]!, deadlineMs: 0 })
   const other = await connect({ ...nodes[roles.indexOf(true)]!, deadlineMs: 0 })
+  let hasEnded = false
   const script = caller.pipeline([['EVAL', untilBusyReplies(1), '0']]).catch(String)
-  // The first -BUSY comes after 5 s, and ends the script.
-  while (!String(await other.pipeline([['GET', 'k']])).includes('BUSY'));
+  void script.then(() => (hasEnded = true))
+  // The first -BUSY comes after 5 s, and ends the script. A script that has failed causes none.
+  while (!hasEnded && !String(await other.pipeline([['GET', 'k']])).includes('BUSY'));
   assert.deepEqual(await script, [null])
   await Promise.all([caller.close(), other.close()])
 }

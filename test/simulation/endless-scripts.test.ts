@@ -29,6 +29,7 @@ class Scene {
   stepUs = 5000
   /** The script in the thread ends by itself. */
   isEnding = false
+  moveCount = 0
 
   constructor({ hasThread = true, placement = 'spread' } = {}) {
     this.mesh = threeNodes({ 'busy-timeout': '1', placement })
@@ -49,6 +50,7 @@ class Scene {
     let isInterrupted = false
     const thread: ScriptThread = {
       start: (_job, events) => {
+        this.moveCount++
         isInterrupted = false
         const serve = (): void => {
           if (isInterrupted || (this.isEnding && !events.isHeld))
@@ -107,6 +109,26 @@ class Scene {
     handlers.handlerOf = (verb): ReturnType<Verbs['handlerOf']> =>
       isMissed(verb) && !this.isScriptRunning && !this.#hasRun ? () => {} : handlerOf.call(handlers, verb)
     assert.deepEqual(this.say(0, `RPUSH ${this.key} b`), ['2'])
+  }
+
+  /** Node 0 dies. Node 1 cannot recover its slots until the result is called. */
+  stallFailover(): () => void {
+    const { mesh } = this
+    const { handlers } = mesh.nodes[2]!.mesh
+    const { handlerOf } = handlers
+    handlers.handlerOf = (verb) =>
+      verb === verbs.digests.number ? undefined : handlerOf.call(handlers, verb)
+    mesh.crash(0, false)
+    const { id } = mesh.nodes[1]!.mesh.settings
+    runUntil(
+      mesh,
+      'node 1 is the primary',
+      () => mesh.up.every((one) => one.mesh.roles.primaryId(0) === id),
+      10,
+    )
+    return () => {
+      handlers.handlerOf = handlerOf
+    }
   }
 
   get #hasRun(): boolean {
@@ -307,3 +329,32 @@ test('transfers of other clients stay whole, and none that was confirmed is lost
   assert.ok(confirmedCount > 0 && b! >= confirmedCount, `${b} of ${confirmedCount}`)
   scene.assertRolledBack(1)
 })
+
+for (const [where, number] of [
+  ['the next primary', 1],
+  ['a replica', 2],
+] as const) {
+  test(`scripts that have waited for a failover move to the thread, and keep their order: at ${where}`, () => {
+    const scene = new Scene({ placement: 'together' })
+    const { key, mesh } = scene
+    scene.isEnding = true
+    const resume = scene.stallFailover()
+    const push = (value: number): string => `RPUSH ${key} ${value}`
+    const script = `EVAL ${LOOP} 1 ${key}`
+    // Each client has a frame of its own.
+    const clients = [[script, push(1), script, push(2)], ['MULTI', script, push(3), 'EXEC'], [push(4)]].map(
+      (requests) => {
+        const client = scene.begin(number, ...requests)
+        mesh.world.runFor(30)
+        return client
+      },
+    )
+    assert.equal(mesh.nodes[1]!.mesh.routing.parking.count, 3)
+    resume()
+    const [first] = clients.map((client) => scene.repliesOf(client))
+    assert.deepEqual([first![0], first![2], scene.moveCount], ['ended', 'ended', 3])
+    const values = scene.say(2, ...[1, 2, 3, 4].map((at) => `LINDEX ${key} ${at}`))
+    // The next frame may hold the next requests of the same client, so frames never overtake each other.
+    assert.deepEqual(number === 2 ? values : values.sort(), ['1', '2', '3', '4'])
+  })
+}

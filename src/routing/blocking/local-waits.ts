@@ -149,12 +149,12 @@ export class LocalWaits {
     for (const number of ended) {
       const wait = waits.get(number)
       if (wait === undefined || wait.hasRun || number < first || number > last) continue
-      if (node.clients.dropHeld(wait.session)) this.#endHeld(wait)
+      if (node.clients.dropHeld(wait.session) || parking.dropPostponed(wait.session)) this.#endHeld(wait)
       else if (!node.waiters.unblock(wait.session, false)) parking.expire(wait.session)
     }
   }
 
-  /** CLIENT PAUSE has kept the request from joining the line. */
+  /** CLIENT PAUSE or a postponed script has kept the request from joining the line. */
   #endHeld({ session }: ServedWait): void {
     session.isBlocked = false
     session.connection.unblock()

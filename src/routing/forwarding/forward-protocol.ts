@@ -229,7 +229,8 @@ export class ForwardProtocol {
   resume(session: Session, args: Args): void {
     if (session.connection instanceof Forwarded && session.connection.defersResumed(args)) return
     this.host.onTurnStart()
-    this.#dispatch(session, args)
+    if (session.isProxied) this.#onRequest(session, args)
+    else this.#dispatch(session, args)
     this.host.onTurnEnd(session)
     this.#listeners.router.onTurnEnd(session)
   }

@@ -5,9 +5,13 @@
  *
  * A request that waits too long is handed to `onExpired`. From then on, so is at once every request for something that was missing
  * then and still is: otherwise each request of a pipeline would wait in turn. A session that closes takes its request with it.
+ *
+ * A request is resumed in the middle of other work, such as a recovery. A script must not move to the thread there: that work would
+ * go on, and see half of its writes. So a script is postponed to the end of the round, and all later requests queue behind it.
  */
 import type { Args } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
+import type { Pause } from '../../scheduling/pause.ts'
 import { keepArgs } from '../../session/kept-args.ts'
 import type { Session } from '../../session/session.ts'
 import { DOWN, NO_MESH, OVERLOADED } from './refusals.ts'
@@ -18,11 +22,13 @@ export const NO_ROOM = -2
 export const NO_OWNERS = -3
 /** In place of a slot: the request waits for the earlier ones of its client, which have their own deadlines. */
 export const EARLIER = -4
+/** In place of a slot: the request is a postponed script, or came after one. It has no deadline. */
+export const POSTPONED = -5
 
 interface Parked {
   readonly session: Session
   readonly args: Args
-  /** A slot, NO_ROOM, NO_OWNERS or EARLIER. */
+  /** A slot, NO_ROOM, NO_OWNERS, EARLIER or POSTPONED. */
   readonly slot: number
   /** The error if the request waits too long; undefined: it follows from the slot (`expiryOf`). */
   readonly refusal: string | undefined
@@ -42,6 +48,11 @@ export interface ParkingLimits {
 export class Parking {
   limits: ParkingLimits = { waitMs: 3000, startMs: 10_000, countMax: 65_536, bytesMax: 256 * 2 ** 20 }
   readonly counters = { refused: 0 }
+  /** Has `releasePostponed` called at the end of the round. Null: scripts are not postponed. */
+  onPostponed: (() => void) | null = null
+  #hasPostponed = false
+  /** The postponed session that was resumed last. The rest of its frame comes before the others. */
+  #first: Session | null = null
   readonly #bySession = new Map<Session, Parked>()
   #bytes = 0
   /** Slots, NO_ROOM and NO_OWNERS for which no request waits until they are released. */
@@ -106,6 +117,40 @@ export class Parking {
     return true
   }
 
+  /** For a request that runs a script. False: it runs now. */
+  postpones(session: Session, args: Args): boolean {
+    if (session.maySuspend || this.onPostponed === null || !this.park(session, args, POSTPONED)) return false
+    if (!this.#hasPostponed) this.onPostponed()
+    this.#hasPostponed = true
+    return true
+  }
+
+  /** True: the session's next request has to be parked as POSTPONED. */
+  wouldOvertake(session: Session): boolean {
+    return this.#hasPostponed && session !== this.#first
+  }
+
+  /** No other work may be under way. */
+  releasePostponed(pause: Pause): void {
+    for (const { session, slot } of this.#bySession.values()) {
+      if (slot !== POSTPONED) continue
+      if (pause.holds('request')) return pause.run('request', () => this.releasePostponed(pause))
+      this.#first = session
+      session.maySuspend = true
+      this.releaseOne(session)
+      session.maySuspend = false
+    }
+    this.#hasPostponed = false
+    this.#first = null
+  }
+
+  /** The request will never run. False: the session has none that is postponed. */
+  dropPostponed(session: Session): boolean {
+    if (this.#bySession.get(session)?.slot !== POSTPONED) return false
+    this.forget(session)
+    return true
+  }
+
   has(session: Session): boolean {
     return this.#bySession.has(session)
   }
@@ -148,7 +193,7 @@ export class Parking {
   onTick(): void {
     const nowMs = this.#nowMs()
     for (const { refusal, session, slot, untilMs } of this.#bySession.values()) {
-      if (nowMs < untilMs || slot === EARLIER) continue
+      if (nowMs < untilMs || slot === EARLIER || slot === POSTPONED) continue
       // Who names a refusal decides by itself how long requests wait (`isInFlux`).
       if (refusal === undefined) this.#giveUp(slot)
       this.expire(session)

@@ -32,6 +32,7 @@ import { TYPE_STREAM } from '../../store/entry.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { streamOf } from '../../store/streams/stream.ts'
 import { Forwarded } from '../forwarding/forwarded-requests.ts'
+import { POSTPONED } from '../forwarding/parking.ts'
 import {
   allNodes,
   crossSlot,
@@ -148,6 +149,8 @@ export class InternalCommands {
   ): string | 'parked' | undefined {
     const { dispatch, parking, roles, settings } = this.#parts
     if (session.isProxied && dispatch.holds(session, args, isWrite, this.#resume)) return 'parked'
+    if (parking.wouldOvertake(session))
+      return parking.park(session, args, POSTPONED) ? 'parked' : TOO_MANY_WAITING
     for (const slot of slots) {
       const role = roles.roles[slot]!
       if (role === RECOVERING) return parking.park(session, args, slot) ? 'parked' : TOO_MANY_WAITING
@@ -175,12 +178,16 @@ export class InternalCommands {
 
   /** `obstacle` for the same transaction. If it may touch keys that it does not name, it waits for all slots. */
   obstacleOfExec(session: Session, args: Args, slots: readonly number[]): string | 'parked' | undefined {
-    const { roles } = this.#parts
+    const { parking, roles } = this.#parts
     const { followsWrites, hasUnnamedKeys } = this.queued
     const mayOvertake = followsWrites && session.isProxied && roles.roles[0] !== SERVING
     const needsAll = (hasUnnamedKeys || mayOvertake) && isTogether(roles)
     const needed = needsAll ? [Math.max(0, roles.recoveringSlot)] : slots
-    return this.obstacle(session, args, needed, (session.transaction!.flags & MAY_WRITE) !== 0)
+    const { flags, rows } = session.transaction!
+    const obstacle = this.obstacle(session, args, needed, (flags & MAY_WRITE) !== 0)
+    if (obstacle !== undefined || session.maySuspend) return obstacle
+    const hasScript = rows.some((row) => (row as CommandRow).script !== undefined)
+    return hasScript && parking.postpones(session, args) ? 'parked' : undefined
   }
 
   /** Has the key changed since it had this version token? `database` is a logical one. */
