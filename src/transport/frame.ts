@@ -231,7 +231,8 @@ export class HeaderCodec {
   #unpack(bytes: Uint8Array, start: number, end: number): unknown[] | undefined {
     if (!isWellFormed(bytes, start, end, depthMax)) return undefined
     try {
-      const fields: unknown = this.#unpackr.unpack(bytes, { start, end })
+      // msgpackr adds a property to its input. V8 would then see two kinds of buffers wherever the store reads bytes.
+      const fields: unknown = this.#unpackr.unpack(bytes.subarray(start, end))
       return Array.isArray(fields) ? fields : undefined
     } catch {
       return undefined

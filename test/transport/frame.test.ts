@@ -140,3 +140,9 @@ test('the decoder never throws on garbage', () => {
     if (decoded !== undefined) assert.ok(Array.isArray(decoded) && decoded.length >= 2)
   }
 })
+
+test('decoding adds no property to the buffer that a link reads into', () => {
+  const header = codec.encode(1, 0, ['text'])
+  assert.deepEqual(codec.decode(header, viewOf(header), 0, header.length), ['text'])
+  assert.equal(Object.keys(header).length, header.length)
+})
