@@ -9,11 +9,13 @@ const words = process.argv.slice(2)
 // These paths lead to compiled files of their own (bundle.mjs). Only the compiled program has `require`, which is faster.
 const loadNode = async (): Promise<typeof import('./process/run-node.js')> =>
   typeof require === 'function' ? require('./process/run-node.js') : import('./process/run-node.js')
+const loadCommands = async (): Promise<typeof import('./process/command-line.js')> =>
+  typeof require === 'function' ? require('./process/command-line.js') : import('./process/command-line.js')
 
 const running =
   words[0] === 'start'
     ? loadNode().then(({ runNode }) => runNode(words.slice(1)))
-    : import('./process/command-line.js').then(({ runCommand }) => runCommand(words))
+    : loadCommands().then(({ runCommand }) => runCommand(words))
 
 running.catch((error: Error) => {
   process.stderr.write(`hypercache: ${error.message}\n`)

@@ -10,7 +10,7 @@ import { cpSync, existsSync, rmSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { build } from 'esbuild'
 import { billOfMaterials, licenceOf, packageFoldersOf } from './bundled-packages.mjs'
-import { buildInChunks } from './chunks.mjs'
+import { buildInChunks, buildWhole } from './chunks.mjs'
 import { plainFields } from './plain-fields.mjs'
 
 const COMMON = {
@@ -29,7 +29,6 @@ const COMMON = {
 }
 const FOLDERS = { outdir: 'dist/src', outbase: 'src' }
 const MODULE = { outExtension: { '.js': '.mjs' } }
-const REQUIRE = "import{createRequire as bundled}from'node:module';const require=bundled(import.meta.url);"
 const WITH_REQUIRE = {
   supported: { 'dynamic-import': false },
   define: { ...COMMON.define, 'import.meta.url': '__filename' },
@@ -39,6 +38,7 @@ const COMMON_JS = { ...WITH_REQUIRE, format: 'cjs', outExtension: { '.js': '.cjs
 const NODE_FOLDER = 'dist/src/process'
 const NODE_ENTRY = `export { runNode } from './src/process/run-node.ts'
 export { startMesh, startNode } from './src/embedding/start.ts'`
+const COMMANDS_ENTRY = "export { runCommand } from './src/process/command-line.ts'"
 const NODE_LOADER = `import { requireWithCodeCache } from './code-cache.ts'
 const node = requireWithCodeCache('./run-node.cjs')
 export const runNode = async (argv) => (await node).runNode(argv)
@@ -82,12 +82,11 @@ const BUNDLES = [
     ...FOLDERS,
     ...linkedTo({
       './process/run-node.js': './process/load-node.cjs',
-      './process/command-line.js': './process/command-line.mjs',
+      './process/command-line.js': './process/command-line.cjs',
     }),
     format: 'cjs',
     entryPoints: ['src/main.ts'],
   },
-  { ...MODULE, ...FOLDERS, banner: { js: REQUIRE }, entryPoints: ['src/process/command-line.ts'] },
   { ...COMMON_JS, ...FOLDERS, entryPoints: ['src/lua/index.ts', 'src/process/script-thread/worker.ts'] },
   ...Object.entries(LATE_PACKAGES).map(([name, file]) => ({
     ...COMMON_JS,
@@ -96,7 +95,6 @@ const BUNDLES = [
     outfile: resolve(NODE_FOLDER, file),
   })),
   // The package has no source maps, and test runners warn about a link to a missing one.
-  // The library has no banner: `import.meta.url` is undefined where a program bundles it as CommonJS.
   ...[...library(MODULE, 'mjs'), ...library(COMMON_JS, 'cjs')].map((one) => ({ ...one, sourcemap: false })),
 ]
 
@@ -104,6 +102,7 @@ const BUNDLES = [
 rmSync('dist/src', { recursive: true, force: true })
 const results = await Promise.all(BUNDLES.map((bundle) => build({ ...COMMON, ...bundle })))
 results.push(await buildInChunks('run-node', NODE_ENTRY, NODE))
+results.push(await buildWhole('command-line', COMMANDS_ENTRY, NODE))
 // main.js is CommonJS, because the loader of ES modules would add 10 ms to each start.
 writeFileSync('dist/src/package.json', '{ "type": "commonjs", "sideEffects": false }\n')
 const packages = packageFoldersOf(results.flatMap(({ metafile }) => Object.keys(metafile.inputs)))

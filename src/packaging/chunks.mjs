@@ -81,7 +81,15 @@ function buildFrom(entries, options) {
 /** `contents`: the text of the entry point. */
 export async function buildInChunks(name, contents, options) {
   const whole = await buildFrom({ [name]: contents }, { ...options, sourcemap: false })
-  const result = await buildFrom({ ...cutsOf(whole.metafile), [name]: contents }, options)
+  return write(await buildFrom({ ...cutsOf(whole.metafile), [name]: contents }, options))
+}
+
+/** The same in one file. A node would load the chunks of any program in its folder. */
+export async function buildWhole(name, contents, options) {
+  return write(await buildFrom({ [name]: contents }, options))
+}
+
+function write(result) {
   for (const { path, text } of result.outputFiles)
     if (!basename(path).startsWith('cut-'))
       writeFileSync(path, path.endsWith('.map') ? text : asCommonJs(text))

@@ -11,7 +11,8 @@ import { readFileSync } from 'node:fs'
 import { relative, sep } from 'node:path'
 
 /** The classes that `startNode` and the SDK give to programs lie elsewhere, and keep their private fields. */
-const HOT_FILE = /^(?:resp|src\/(?:commands|disk|node|replication|routing|session|store|transport))\/.*\.ts$/
+const HOT_FILE =
+  /^(?:resp|src\/(?:commands|disk|node|rdb|replication|routing|session|store|transport))\/.*\.ts$/
 /** A subclass keeps its private names, because its parent may have the same ones. */
 const BASE_CLASS = /^(?:export )?class \w+(?![^{]*\bextends\b)[^{]*\{\n.*?^\}/gms
 const PRIVATE_NAME = /(\.|^ {2}(?:\w+ )*\*?)#(?=\w)/gm
