@@ -51,9 +51,14 @@ export async function* pagesOf(
   for (const database of databases) {
     let seen = new Set<string>()
     let cursor = '0'
+    const scan = (): Promise<Reply[]> =>
+      server.send([
+        ['SELECT', database],
+        ['SCAN', cursor, 'COUNT', PAGE_KEYS],
+      ])
+    let replies = scan()
     do {
-      const scan = ['SCAN', cursor, 'COUNT', PAGE_KEYS]
-      const [, reply] = await server.send([['SELECT', database], scan])
+      const [, reply] = await replies
       let [next, names] = server.expect(reply!, 'SCAN') as [Buffer | string, Buffer[]]
       if (isMesh) {
         const slotStart = Number(next) - (Number(next) % CURSORS_PER_SLOT)
@@ -63,6 +68,10 @@ export async function* pagesOf(
         for (const text of texts) seen.add(text)
       }
       cursor = String(next)
+      // Behind the requests for this page, the next SCAN would make the server and this process wait for each other.
+      if (cursor !== '0') replies = scan()
+      // A failure is thrown when its turn comes.
+      replies.catch(() => {})
       if (names.length > 0) yield { database, names }
     } while (cursor !== '0')
   }
