@@ -10,6 +10,7 @@ import { Buffer } from 'node:buffer'
 import net from 'node:net'
 import type { Duplex } from 'node:stream'
 import RedisParser from 'redis-parser'
+import { copyBytes, withView } from './bytes.ts'
 import { decimalWidth, writeDecimal } from './reply-writer.ts'
 
 export class ReplyError extends Error {
@@ -24,6 +25,15 @@ export class ReplyError extends Error {
 /** Simple and bulk strings both arrive as bytes. */
 export type Reply = null | number | Buffer | ReplyError | Reply[]
 export type Argument = string | Buffer | number
+
+/** An argument that needs no buffer of its own. */
+export interface ByteRange {
+  readonly bytes: Buffer
+  readonly start: number
+  readonly end: number
+}
+
+type Request = readonly (Argument | ByteRange)[]
 
 export interface ConnectOptions {
   host: string
@@ -118,7 +128,7 @@ export class Client {
   }
 
   /** Sends all requests in one write; an error reply to one does not stop the others. */
-  pipeline(requests: readonly (readonly Argument[])[], options: CallOptions = {}): Promise<Reply[]> {
+  pipeline(requests: readonly Request[], options: CallOptions = {}): Promise<Reply[]> {
     const { deadlineMs = this.#deadlineMs } = options
     const dueMs = deadlineMs > 0 ? Date.now() + deadlineMs : Infinity
     return new Promise((resolve, reject) => {
@@ -195,20 +205,21 @@ function toReply(reply: unknown): Reply {
 }
 
 /** Texts are sent as UTF-8. */
-export function encodeRequests(requests: readonly (readonly Argument[])[]): Buffer {
+export function encodeRequests(requests: readonly Request[]): Buffer {
   let size = 0
   for (const request of requests) {
     size += headBytesMax
-    for (const word of request)
-      size +=
-        headBytesMax + (typeof word === 'number' ? 32 : word.length * (typeof word === 'string' ? 3 : 1))
+    for (const word of request) size += headBytesMax + bytesMaxOf(word)
   }
   const bytes = Buffer.allocUnsafe(size)
+  if (size > Buffer.poolSize) withView(bytes)
   let at = 0
   for (const request of requests) {
     at = writeHead(bytes, at, 42, request.length)
-    for (const word of request)
-      at = typeof word === 'object' ? writeBytes(bytes, at, word) : writeText(bytes, at, String(word))
+    for (const word of request) {
+      if (typeof word !== 'object') at = writeText(bytes, at, String(word))
+      else at = ArrayBuffer.isView(word) ? writeBytes(bytes, at, word) : writeRange(bytes, at, word)
+    }
   }
   return bytes.subarray(0, at)
 }
@@ -217,6 +228,18 @@ export function encodeRequests(requests: readonly (readonly Argument[])[]): Buff
 const headBytesMax = 16
 /** Up to here a loop is quicker than a call of the runtime. */
 const loopBytesMax = 24
+
+function bytesMaxOf(word: Argument | ByteRange): number {
+  if (typeof word !== 'object') return typeof word === 'number' ? 32 : 3 * word.length
+  return ArrayBuffer.isView(word) ? word.length : word.end - word.start
+}
+
+function writeRange(bytes: Buffer, start: number, word: ByteRange): number {
+  const length = word.end - word.start
+  const at = writeHead(bytes, start, 36, length)
+  copyBytes(word.bytes, word.start, word.end, bytes, at)
+  return endLine(bytes, at + length)
+}
 
 function writeBytes(bytes: Buffer, start: number, word: Buffer): number {
   const { length } = word

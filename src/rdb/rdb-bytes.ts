@@ -6,6 +6,7 @@
  *   string   length bytes | 0xc0 i8 | 0xc1 i16 | 0xc2 i32 | 0xc3 length length LZF
  *   payload  body | u16 version | u64 CRC-64 of all before                    little endian
  */
+import { type ByteRange, viewOf } from '../../resp/index.ts'
 import type { ByteWriter } from '../store/byte-writer.ts'
 
 /** `short`: the bytes end too early. `foreign`: a value that the mesh cannot hold. */
@@ -129,6 +130,21 @@ export class RdbReader {
     return this.text.subarray(this.start, this.stop)
   }
 
+  /** The same as a range, which costs far less than a buffer. */
+  range(): ByteRange {
+    this.string()
+    return { bytes: this.text, start: this.start, end: this.stop }
+  }
+
+  /** Moves over a string, and does not expand it. */
+  skipString(): void {
+    if (this.bytes[this.position] !== LZF_STRING) return this.string()
+    this.take(1)
+    const storedLength = this.length()
+    this.assertFits(Math.max(storedLength, this.length()))
+    this.take(storedLength)
+  }
+
   assertFits(byteCount: number): void {
     if (byteCount > this.bytesMax)
       throw new RdbError('too-large', `a value is larger than ${this.bytesMax} bytes`)
@@ -189,25 +205,9 @@ export function writeTime(out: ByteWriter, timeMs: number): void {
   out.u32(high >>> 0)
 }
 
-export function writeFooter(out: ByteWriter, version: number): void {
+export function writeFooter(out: ByteWriter, version: number, start = 0): void {
   out.u16(version)
-  new Checksum().add(out.bytes, 0, out.length).write(out)
-}
-
-/** The payload of a value in a file, where its name stands between its type and its body. Its checksum is still 0. */
-export function payloadOf(type: number, bytes: Buffer, start: number, end: number, version: number): Buffer {
-  const payload = Buffer.allocUnsafe(1 + end - start + FOOTER_BYTES)
-  payload[0] = type
-  payload.set(new Uint8Array(bytes.buffer, bytes.byteOffset + start, end - start), 1)
-  for (let at = payload.writeUInt16LE(version, 1 + end - start); at < payload.length; at++) payload[at] = 0
-  return payload
-}
-
-/** Gives a payload of a file its checksum, which only RESTORE needs. One that has a checksum keeps it. */
-export function withChecksum(payload: Buffer): Buffer {
-  const sumAt = payload.length - CHECKSUM_BYTES
-  if (new Checksum().isAt(payload, sumAt)) new Checksum().add(payload, 0, sumAt).writeAt(payload, sumAt)
-  return payload
+  new Checksum().add(out.bytes, start, out.length).write(out)
 }
 
 /** The bytes in the payload of a string. Undefined: they are encoded, or more than 16,383. */
@@ -225,8 +225,9 @@ export function versionOfPayload(bytes: Buffer, start: number, end: number): num
   return new Checksum().add(bytes, start, sumAt).isAt(bytes, sumAt) ? bytes.readUInt16LE(sumAt - 2) : -1
 }
 
-/** Made at the first use. For each of eight bytes, and each of its values: the low and the high half. */
-let table: Int32Array | undefined
+/** Filled at the first use. For each of eight bytes, and each of its values: the low and the high half. */
+const LOW = new Int32Array(2048)
+const HIGH = new Int32Array(2048)
 
 /** CRC-64/Jones, reflected, in two halves of 32 bits. It takes eight bytes in a step. */
 export class Checksum {
@@ -234,26 +235,29 @@ export class Checksum {
   #high = 0
 
   add(bytes: Buffer, start: number, end: number): this {
-    const t = (table ??= makeTable())
+    if (LOW[1] === 0) fillTables()
+    const view = viewOf(bytes)
     let low = this.#low
     let high = this.#high
     let at = start
     for (; at + 8 <= end; at += 8) {
-      const a = 3584 + (((low ^ bytes[at]!) & 255) << 1)
-      const b = 3072 + ((((low >>> 8) ^ bytes[at + 1]!) & 255) << 1)
-      const c = 2560 + ((((low >>> 16) ^ bytes[at + 2]!) & 255) << 1)
-      const d = 2048 + (((low >>> 24) ^ bytes[at + 3]!) << 1)
-      const e = 1536 + (((high ^ bytes[at + 4]!) & 255) << 1)
-      const f = 1024 + ((((high >>> 8) ^ bytes[at + 5]!) & 255) << 1)
-      const g = 512 + ((((high >>> 16) ^ bytes[at + 6]!) & 255) << 1)
-      const h = ((high >>> 24) ^ bytes[at + 7]!) << 1
-      low = t[a]! ^ t[b]! ^ t[c]! ^ t[d]! ^ t[e]! ^ t[f]! ^ t[g]! ^ t[h]!
-      high = t[a + 1]! ^ t[b + 1]! ^ t[c + 1]! ^ t[d + 1]! ^ t[e + 1]! ^ t[f + 1]! ^ t[g + 1]! ^ t[h + 1]!
+      low ^= view.getInt32(at, true)
+      high ^= view.getInt32(at + 4, true)
+      const a = 1792 | (low & 255)
+      const b = 1536 | ((low >>> 8) & 255)
+      const c = 1280 | ((low >>> 16) & 255)
+      const d = 1024 | (low >>> 24)
+      const e = 768 | (high & 255)
+      const f = 512 | ((high >>> 8) & 255)
+      const g = 256 | ((high >>> 16) & 255)
+      const h = high >>> 24
+      low = LOW[a]! ^ LOW[b]! ^ LOW[c]! ^ LOW[d]! ^ LOW[e]! ^ LOW[f]! ^ LOW[g]! ^ LOW[h]!
+      high = HIGH[a]! ^ HIGH[b]! ^ HIGH[c]! ^ HIGH[d]! ^ HIGH[e]! ^ HIGH[f]! ^ HIGH[g]! ^ HIGH[h]!
     }
     for (; at < end; at++) {
-      const row = ((low ^ bytes[at]!) & 255) << 1
-      low = ((low >>> 8) | (high << 24)) ^ t[row]!
-      high = (high >>> 8) ^ t[row + 1]!
+      const row = (low ^ bytes[at]!) & 255
+      low = ((low >>> 8) | (high << 24)) ^ LOW[row]!
+      high = (high >>> 8) ^ HIGH[row]!
     }
     this.#low = low
     this.#high = high
@@ -264,18 +268,13 @@ export class Checksum {
     return bytes.readInt32LE(at) === this.#low && bytes.readInt32LE(at + 4) === this.#high
   }
 
-  writeAt(bytes: Buffer, at: number): void {
-    bytes.writeInt32LE(this.#high, bytes.writeInt32LE(this.#low, at))
-  }
-
   write(out: ByteWriter): void {
     out.u32(this.#low >>> 0)
     out.u32(this.#high >>> 0)
   }
 }
 
-function makeTable(): Int32Array {
-  const made = new Int32Array(4096)
+function fillTables(): void {
   for (let row = 0; row < 2048; row++) {
     let [low, high] = [row & 255, 0]
     for (let bit = 8 + 8 * (row >> 8); bit > 0; bit--) {
@@ -283,7 +282,7 @@ function makeTable(): Int32Array {
       low = ((low >>> 1) | (high << 31)) ^ (0xac4bc9b5 & mask)
       high = (high >>> 1) ^ (0x95ac9329 & mask)
     }
-    made.set([low, high], 2 * row)
+    LOW[row] = low
+    HIGH[row] = high
   }
-  return made
 }

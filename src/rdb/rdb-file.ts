@@ -4,6 +4,7 @@
  *   file   REDIS0009 or VALKEY080 | records | 255 | u64 CRC-64 of all before, or 0
  *   key    { expiry, idle time, frequency, metadata }* | type | name | value
  */
+import type { ByteRange } from '../../resp/index.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import {
   attempt,
@@ -12,21 +13,21 @@ import {
   corrupt,
   FOOTER_BYTES,
   OLDEST_VERSION,
-  payloadOf,
   RdbError,
   type RdbReader,
   VALKEY_VERSION,
+  writeFooter,
   writeLength,
   writeString,
   writeTime,
 } from './rdb-bytes.ts'
 import { OPCODE, RDB } from './rdb-types.ts'
-import { readValue, skipModuleItems } from './read-value.ts'
+import { readValue, skipModuleItems, skipValue } from './read-value.ts'
 
 const HEADER_BYTES = 9
 const FIRST_VERSION_WITH_CHECKSUM = 5
 
-const body = new ByteWriter()
+const scratch = new ByteWriter()
 
 /** A key with its value, as DUMP gives it. */
 export interface DumpedKey {
@@ -35,34 +36,58 @@ export interface DumpedKey {
   /** 0: none. */
   readonly expiryMs: number
   readonly payload: Buffer
-  /** The bytes of a short string, if they are at hand. Reading `payload` may cost more. */
-  readonly plain?: Buffer
 }
 
-/** Most keys of a file are short strings, and an import does not need their payloads. */
-class PlainKey implements DumpedKey {
+/** A key as it lies in the bytes of a file. An import sends those bytes on, so the buffers are made only on demand. */
+export class FileKey implements DumpedKey {
   readonly kind = 'key'
-  readonly database: number
-  readonly name: Buffer
-  readonly expiryMs: number
-  readonly plain: Buffer
+  database = 0
+  expiryMs = 0
+  /** The value, if it is a short string that is not encoded. */
+  plain: ByteRange | undefined
+  readonly nameRange: ByteRange
+  /** The value as the file has it. */
+  readonly body: ByteRange
+  readonly #type: number
+  readonly #version: number
+  #payload: Buffer | undefined
 
-  constructor(database: number, name: Buffer, expiryMs: number, plain: Buffer) {
-    this.database = database
-    this.name = name
-    this.expiryMs = expiryMs
-    this.plain = plain
+  constructor(nameRange: ByteRange, type: number, body: ByteRange, version: number) {
+    this.nameRange = nameRange
+    this.#type = type
+    this.body = body
+    this.#version = version
+  }
+
+  get name(): Buffer {
+    return bufferOf(this.nameRange)
   }
 
   get payload(): Buffer {
-    body.clear()
-    writeString(body, this.plain)
-    return payloadOf(RDB.string, body.bytes, 0, body.length, OLDEST_VERSION)
+    if (this.#payload === undefined) {
+      this.writePayload(scratch)
+      this.#payload = scratch.copy()
+      scratch.clear()
+    }
+    return this.#payload
+  }
+
+  writePayload(out: ByteWriter): void {
+    const { bytes, end, start } = this.body
+    const { length } = out
+    out.reserve(1 + end - start + FOOTER_BYTES)
+    out.u8(this.#type)
+    out.raw(bytes, start, end)
+    writeFooter(out, this.#version, length)
   }
 }
 
+function bufferOf({ bytes, end, start }: ByteRange): Buffer {
+  return bytes.subarray(start, end)
+}
+
 export type RdbRecord =
-  | ({ readonly kind: 'key' } & DumpedKey)
+  | FileKey
   /** A value that only a module can hold. */
   | { readonly kind: 'foreign'; readonly name: Buffer; readonly what: string }
   | { readonly kind: 'library'; readonly source: Buffer }
@@ -76,9 +101,15 @@ export class RdbFileReader {
   #database = 0
   #expiryMs = 0
   /** Of the key that is being read. */
-  #name: Buffer | undefined
+  #name: ByteRange | undefined
   readonly #checksum = new Checksum()
   readonly #entry = new ByteWriter()
+  readonly #checksValues: boolean
+
+  /** Without `checksValues`, damage inside a value may show only at RESTORE, or in the checksum of the file. */
+  constructor(checksValues = true) {
+    this.#checksValues = checksValues
+  }
 
   /** After the fault `short` the input is where it was: call again with more bytes. A record shares memory with the input. */
   next(input: RdbReader): RdbRecord | RdbError {
@@ -90,7 +121,7 @@ export class RdbFileReader {
       return record
     }
     input.position = start
-    if (this.#name !== undefined) record.message += ` (key ${shown(this.#name)})`
+    if (this.#name !== undefined) record.message += ` (key ${shown(bufferOf(this.#name))})`
     return record
   }
 
@@ -149,19 +180,22 @@ export class RdbFileReader {
   }
 
   #readKey(input: RdbReader, type: number): RdbRecord {
-    const name = (this.#name = input.buffer())
+    const name = (this.#name = input.range())
     const start = input.position
     const out = this.#entry
     // A value has no length: only reading it shows where it ends.
     out.clear()
-    const plain = type === RDB.string && input.isAtPlainString ? input.buffer() : undefined
-    const what = plain === undefined ? readValue(input, type, this.#version, out) : undefined
+    const plain = type === RDB.string && input.isAtPlainString ? input.range() : undefined
+    const isRead = plain !== undefined || (!this.#checksValues && skipValue(input, type))
+    const what = isRead ? undefined : readValue(input, type, this.#version, out)
     const expiryMs = this.#expiryMs
     this.#expiryMs = 0
-    if (plain !== undefined) return new PlainKey(this.#database, name, expiryMs, plain)
-    if (what !== undefined) return { kind: 'foreign', name, what }
-    const payload = payloadOf(type, input.bytes, start, input.position, this.#version)
-    return { kind: 'key', database: this.#database, name, expiryMs, payload }
+    if (what !== undefined) return { kind: 'foreign', name: bufferOf(name), what }
+    const key = new FileKey(name, type, { bytes: input.bytes, start, end: input.position }, this.#version)
+    key.database = this.#database
+    key.expiryMs = expiryMs
+    key.plain = plain
+    return key
   }
 
   #readEnd(input: RdbReader): RdbRecord {

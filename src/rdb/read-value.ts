@@ -40,6 +40,14 @@ const COLLECTIONS: Readonly<Record<number, Row>> = {
   [RDB.expiringHashListpack]: [TYPE_HASH, HASH_FORM.expiring, readExpiringListpack],
 }
 
+const SINGLE_STRINGS: readonly number[] = [
+  RDB.string,
+  RDB.hashListpack,
+  RDB.setListpack,
+  RDB.sortedSetListpack,
+  RDB.intset,
+]
+
 const STREAMS: readonly number[] = [
   RDB.stream,
   RDB.streamWithCounters,
@@ -70,6 +78,18 @@ export function readValue(
     copyString(input, out)
   } else throw new RdbError('foreign', `the mesh does not know values of the RDB type ${type}`)
   return undefined
+}
+
+/** Moves over a value of a common type, and does not look into its strings. False: only `readValue` finds its end. */
+export function skipValue(input: RdbReader, type: number): boolean {
+  if (SINGLE_STRINGS.includes(type)) input.skipString()
+  else if (type === RDB.set || type === RDB.listOfListpacks) {
+    for (let left = input.length(); left > 0; left--) {
+      if (type === RDB.listOfListpacks) input.length()
+      input.skipString()
+    }
+  } else return false
+  return true
 }
 
 function begin(out: ByteWriter, type: number, form: number | undefined): void {

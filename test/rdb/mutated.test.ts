@@ -9,7 +9,6 @@ import {
   FOOTER_BYTES,
   RdbError,
   RdbReader,
-  withChecksum,
   writeFooter,
   writeLength,
   writeString,
@@ -25,19 +24,22 @@ import { sized } from '../support/thorough.ts'
 const FOLDER = new URL('files/', import.meta.url)
 const BYTES_MAX = 2 ** 24
 const EDGES = [0, 1, 0x3f, 0x40, 0x7f, 0x80, 0x81, 0xc0, 0xc3, 0xf0, 0xf4, 0xfe, 0xff]
-const keys = readdirSync(FOLDER).flatMap((name) => keysIn(readFileSync(new URL(name, FOLDER))) as DumpedKey[])
+const files = readdirSync(FOLDER).map((name) => readFileSync(new URL(name, FOLDER)))
+const keys = files.flatMap((file) => keysIn(file) as DumpedKey[])
 const short = keys.filter(({ payload }) => payload.length < 1000 && payload[0] !== RDB.string)
 
-function keysIn(file: Buffer): DumpedKey[] | RdbError {
+function keysIn(file: Buffer, checksValues = true): DumpedKey[] | RdbError {
   const [reader, input, found] = [
-    new RdbFileReader(),
+    new RdbFileReader(checksValues),
     new RdbReader(file, 0, file.length, BYTES_MAX),
     [] as DumpedKey[],
   ]
   for (let record = reader.next(input); ; record = reader.next(input)) {
     if (record instanceof RdbError) return record
     if (record.kind === 'end') return found
-    if (record.kind === 'key') found.push(record)
+    if (record.kind !== 'key') continue
+    const { database, expiryMs, name, payload } = record
+    found.push({ database, expiryMs, name, payload })
   }
 }
 
@@ -77,13 +79,20 @@ test('each value of a real server keeps its digest on the way through the store,
   const stage = new NodeStage()
   const names = new Map<string, string>()
   for (const { name, payload } of keys) {
-    assert.equal(restore(stage, withChecksum(payload)), '+OK\r\n')
+    assert.equal(restore(stage, payload), '+OK\r\n')
     const digest = digestOf(payload, 0)!
     assert.equal(digestOf(dump(stage), 0), digest, String(name))
     assert.equal(names.get(digest) ?? String(name), String(name))
     names.set(digest, String(name))
   }
   assert.ok(new Set(keys.map(({ payload }) => payload[0])).size >= 17)
+})
+
+test('a reader that does not check the values finds the same keys', () => {
+  assert.deepEqual(
+    files.flatMap((file) => keysIn(file, false) as DumpedKey[]),
+    keys,
+  )
 })
 
 test('the types from before Redis 3.2 are read', () => {
@@ -178,7 +187,7 @@ test('a damaged file is refused, or has the keys that it had', () => {
     for (let left = 3; left > 0; left--)
       writer.add({ ...random.pick(fitting), expiryMs: random.below(2) * 1e12 })
     const file = writer.take(true)
-    const found = keysIn(mutated(file, random))
+    const found = keysIn(mutated(file, random), i % 2 === 0)
     if (!(found instanceof RdbError)) assert.deepEqual(found, keysIn(file), `SEED=${seed}`)
   }
 })

@@ -27,12 +27,17 @@ const NEWER_TYPES: Readonly<Record<number, (count: number) => string>> = {
 async function* keysOfFile(
   path: string,
   onOther?: (record: RdbRecord) => Promise<unknown> | undefined,
+  checksValues = false,
 ): AsyncIterable<DumpedKey[]> {
   const file = await openFile(path, 'r')
   try {
     if (!(await file.stat()).isFile())
       throw new TransferError(`${path} is no regular file, and cannot be read twice`)
-    yield* keysOf(new Input(async (into) => (await file.read(into, 0, into.length)).bytesRead), onOther)
+    yield* keysOf(
+      new Input(async (into) => (await file.read(into, 0, into.length)).bytesRead),
+      onOther,
+      checksValues,
+    )
   } finally {
     await file.close()
   }
@@ -49,7 +54,7 @@ export async function checkFile(path: string, skipped: Skipped): Promise<number>
   let count = 0
   const onOther = (record: RdbRecord): undefined =>
     void (record.kind === 'foreign' && skipped.add(record.name, record.what))
-  for await (const keys of keysOfFile(path, onOther)) {
+  for await (const keys of keysOfFile(path, onOther, true)) {
     count += keys.length
     if (keys[0]!.database >= DATABASE_COUNT) for (const { name } of keys) skipped.add(name, IN_HIGH_DATABASE)
   }

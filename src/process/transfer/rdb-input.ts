@@ -3,13 +3,14 @@ import { withView } from '../../../resp/index.ts'
 import { RdbError, RdbReader } from '../../rdb/rdb-bytes.ts'
 import { type DumpedKey, RdbFileReader, type RdbRecord } from '../../rdb/rdb-file.ts'
 import { VALUE_BYTES_MAX } from '../../rdb/value-digest.ts'
-import { PAGE_KEYS } from './key-pages.ts'
 import { TransferError } from './server.ts'
 
 /** Fills a part of the buffer, and returns its length; 0: no more bytes will come, or none has come within `waitMs`. */
 export type Read = (into: Buffer, waitMs?: number) => Promise<number>
 
 export const CHUNK_BYTES = 2 ** 20
+/** A page also ends with its chunk. With smaller pages the mesh would wait whenever this process does not get a core. */
+const PAGE_KEYS_MAX = 6000
 /** No record and no command may be longer. */
 const WINDOW_BYTES_MAX = 2 ** 30
 /** A replication stream does not end behind the file. It only falls silent. */
@@ -64,8 +65,9 @@ export class CutShort extends TransferError {}
 export async function* keysOf(
   input: Input,
   onOther: (record: RdbRecord) => Promise<unknown> | undefined = () => undefined,
+  checksValues = false,
 ): AsyncIterable<DumpedKey[]> {
-  const file = new RdbFileReader()
+  const file = new RdbFileReader(checksValues)
   let page: DumpedKey[] = []
   for (;;) {
     const reader = new RdbReader(input.bytes, input.position, input.end, VALUE_BYTES_MAX)
@@ -75,7 +77,7 @@ export async function* keysOf(
     const endsPage = isKey
       ? record.database !== page[0]?.database
       : record instanceof RdbError || record.kind === 'end'
-    if (page.length === PAGE_KEYS || (page.length > 0 && endsPage)) {
+    if (page.length === PAGE_KEYS_MAX || (page.length > 0 && endsPage)) {
       yield page
       page = []
     }

@@ -6,11 +6,18 @@ import { once } from 'node:events'
 import net from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { joinAddress } from '../../../gossip/index.ts'
-import { type Argument, type Client, connect, type Reply, ReplyError } from '../../../resp/index.ts'
+import {
+  type Argument,
+  type ByteRange,
+  type Client,
+  connect,
+  type Reply,
+  ReplyError,
+} from '../../../resp/index.ts'
 import type { Config } from '../../config/index.ts'
 import { connectTls, UntrustedNode } from '../tls-client.ts'
 
-export type Request = readonly Argument[]
+export type Request = readonly (Argument | ByteRange)[]
 
 /** Ends a transfer. The message names the cause and the cure. */
 export class TransferError extends Error {}

@@ -4,11 +4,11 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Argument, type Reply, ReplyError } from '../../../resp/index.ts'
+import { type Argument, type ByteRange, type Reply, ReplyError } from '../../../resp/index.ts'
 import { counted } from '../../log/operator-log.ts'
 import { EntryElements } from '../../rdb/entry-elements.ts'
-import { FOOTER_BYTES, plainStringOf, withChecksum } from '../../rdb/rdb-bytes.ts'
-import { type DumpedKey, type RdbRecord, shown } from '../../rdb/rdb-file.ts'
+import { FOOTER_BYTES, plainStringOf } from '../../rdb/rdb-bytes.ts'
+import { type DumpedKey, FileKey, type RdbRecord, shown } from '../../rdb/rdb-file.ts'
 import { RDB } from '../../rdb/rdb-types.ts'
 import { digestOf, entryOfPayload } from '../../rdb/value-digest.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
@@ -83,9 +83,8 @@ export class Target {
     }
     const whole: DumpedKey[] = []
     for (const key of keys)
-      if ((key.plain ?? key.payload).length <= WHOLE_BYTES_MAX || !(await this.#writePieces(key)))
-        whole.push(key)
-    const replies = await this.mesh.send([['SELECT', database], ...whole.map(requestOf)])
+      if (lengthOf(key) <= WHOLE_BYTES_MAX || !(await this.#writePieces(key))) whole.push(key)
+    const replies = await this.mesh.send([['SELECT', database], ...requestsOf(whole)])
     for (let at = 0; at < whole.length; at++) this.#judge(replies[at + 1]!, whole[at]!)
     this.keyCount += keys.length
   }
@@ -140,7 +139,9 @@ export class Target {
         if (error === undefined) continue
         if (mayPass(error)) return error
         this.#judge(error, key)
-        return void (await this.write([{ ...key, payload: ABSENT }]))
+        return void (await this.write([
+          { database: key.database, name: key.name, expiryMs: 0, payload: ABSENT },
+        ]))
       }
       return undefined
     })
@@ -148,14 +149,39 @@ export class Target {
   }
 }
 
+function lengthOf(key: DumpedKey): number {
+  return key instanceof FileKey ? 1 + key.body.end - key.body.start + FOOTER_BYTES : key.payload.length
+}
+
 /** SET costs the mesh half of what RESTORE does. A compressed string stays so on its way. */
-function requestOf(key: DumpedKey): Request {
-  const { expiryMs, name } = key
-  const value = key.plain ?? (key.payload[0] === RDB.string ? plainStringOf(key.payload) : undefined)
-  if (value !== undefined)
-    return expiryMs === 0 ? ['SET', name, value] : ['SET', name, value, 'PXAT', timeOf(expiryMs)]
-  if (key.payload === ABSENT) return ['DEL', name]
-  return ['RESTORE', name, timeOf(expiryMs), withChecksum(key.payload), 'REPLACE', 'ABSTTL']
+function requestsOf(keys: readonly DumpedKey[]): Request[] {
+  // The requests point into this buffer, so it must not move.
+  const payloads = new ByteWriter()
+  payloads.reserve(
+    keys.reduce((sum, key) => sum + (key instanceof FileKey && !key.plain ? lengthOf(key) : 0), 0),
+  )
+  return keys.map((key) => {
+    if (key instanceof FileKey) {
+      if (key.plain !== undefined) return setOf(key.nameRange, key.plain, key.expiryMs)
+      const start = payloads.length
+      key.writePayload(payloads)
+      return restoreOf(key.nameRange, { bytes: payloads.bytes, start, end: payloads.length }, key.expiryMs)
+    }
+    const { expiryMs, name, payload } = key
+    if (payload === ABSENT) return ['DEL', name]
+    const value = payload[0] === RDB.string ? plainStringOf(payload) : undefined
+    return value === undefined ? restoreOf(name, payload, expiryMs) : setOf(name, value, expiryMs)
+  })
+}
+
+function setOf(name: Buffer | ByteRange, value: Buffer | ByteRange, expiryMs: number): Request {
+  return expiryMs === 0 ? ['SET', name, value] : ['SET', name, value, 'PXAT', timeOf(expiryMs)]
+}
+
+function restoreOf(name: Buffer | ByteRange, payload: Buffer | ByteRange, expiryMs: number): Request {
+  return expiryMs === 0
+    ? ['RESTORE', name, '0', payload, 'REPLACE']
+    : ['RESTORE', name, timeOf(expiryMs), payload, 'REPLACE', 'ABSTTL']
 }
 
 /** The latest expiry is kept as 2^63, which is one too many. */
