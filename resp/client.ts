@@ -35,6 +35,12 @@ export interface ByteRange {
 
 type Request = readonly (Argument | ByteRange)[]
 
+/** So many requests, as `encodeRequests` has written them. */
+export interface EncodedRequests {
+  readonly length: number
+  readonly bytes: Buffer
+}
+
 export interface ConnectOptions {
   host: string
   port: number
@@ -128,7 +134,7 @@ export class Client {
   }
 
   /** Sends all requests in one write; an error reply to one does not stop the others. */
-  pipeline(requests: readonly Request[], options: CallOptions = {}): Promise<Reply[]> {
+  pipeline(requests: readonly Request[] | EncodedRequests, options: CallOptions = {}): Promise<Reply[]> {
     const { deadlineMs = this.#deadlineMs } = options
     const dueMs = deadlineMs > 0 ? Date.now() + deadlineMs : Infinity
     return new Promise((resolve, reject) => {
@@ -138,7 +144,7 @@ export class Client {
       this.#inFlightCount += requests.length
       this.#waiting.push({ resolve, reject, count: requests.length, replies: [], dueMs })
       if (deadlineMs > 0) this.#timer ??= setInterval(() => this.#onTick(), deadlineTickMs)
-      this.#socket.write(encodeRequests(requests))
+      this.#socket.write('bytes' in requests ? requests.bytes : encodeRequests(requests))
     })
   }
 

@@ -7,7 +7,7 @@
 export { type AcceptedHandle, acceptFrom } from './accepting.ts'
 export { Args } from './args.ts'
 export { copyBytes, IS_BIG_ENDIAN, moveBytes, viewOf, withView, wordAt } from './bytes.ts'
-export type { Argument, ByteRange, CallOptions, ConnectOptions, Reply } from './client.ts'
+export type { Argument, ByteRange, CallOptions, ConnectOptions, EncodedRequests, Reply } from './client.ts'
 export { Client, connect, encodeRequests, ReplyError } from './client.ts'
 export {
   type CloseReason,

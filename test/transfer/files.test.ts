@@ -4,6 +4,8 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { after, beforeEach } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { FOOTER_BYTES } from '../../src/rdb/rdb-bytes.ts'
+import { RdbFileWriter } from '../../src/rdb/rdb-file.ts'
 import { MeshProcesses } from '../support/mesh-processes.ts'
 import { hasServer } from '../support/real-redis.ts'
 import {
@@ -137,6 +139,22 @@ test('keys that the mesh cannot hold stop the import, unless --skip is given', {
   assert.equal(await ours.call('DBSIZE'), 0)
   assert.match(await outputOf(launch('import', node, file, '--skip')), kinds)
   assert.equal(await textOf(ours, 'KEYS *'), 'k')
+})
+
+test('a value that only RESTORE refuses is named, and the keys around it are stored', async (t) => {
+  const [file, writer] = [scratchFile(t), new RdbFileWriter(false)]
+  // The sorted set has its member twice.
+  const values = { before: '\x00\x03$\r\n', twice: '\x03\x02\x01a\x011\x01a\x012', after: '\x01\x01\x01a' }
+  for (const [name, value] of Object.entries(values)) {
+    const payload = Buffer.concat([Buffer.from(value), Buffer.alloc(FOOTER_BYTES)])
+    writer.add({ database: 0, name: Buffer.from(name), expiryMs: 0, payload })
+  }
+  writeFileSync(file, writer.take(true))
+  assert.match(
+    await outputOf(launch('import', node, file, '--skip')),
+    /1 key whose value is damaged.* such as "twice"/,
+  )
+  assert.deepEqual([await ours.call('EXISTS', 'before', 'after'), await ours.call('DBSIZE')], [2, 2])
 })
 
 test('a full mesh stops the import, and evicts nothing', OPTIONS, async (t) => {

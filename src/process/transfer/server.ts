@@ -11,6 +11,7 @@ import {
   type ByteRange,
   type Client,
   connect,
+  type EncodedRequests,
   type Reply,
   ReplyError,
 } from '../../../resp/index.ts'
@@ -130,7 +131,7 @@ export class Server {
   }
 
   /** Sends the requests once. If the connection breaks, each has the error NOREPLY, and may have run. */
-  async sendOnce(requests: readonly Request[]): Promise<Reply[]> {
+  async sendOnce(requests: readonly Request[] | EncodedRequests): Promise<Reply[]> {
     if (this.#isClosed) throw new TransferError('the transfer has ended')
     const client = (this.#client ??= this.#open())
     try {
@@ -145,12 +146,12 @@ export class Server {
         throw new TransferError(
           `cannot reach ${this.name} (${message}): check its address, and whether it needs TLS`,
         )
-      return requests.map(() => new ReplyError(`NOREPLY ${message}`))
+      return Array.from({ length: requests.length }, () => new ReplyError(`NOREPLY ${message}`))
     }
   }
 
   /** Only for requests that may run twice. Errors that cannot pass are replies. */
-  async send(requests: readonly Request[]): Promise<Reply[]> {
+  async send(requests: readonly Request[] | EncodedRequests): Promise<Reply[]> {
     let replies: Reply[] = []
     await this.repeat(async () => (replies = await this.sendOnce(requests)).find(mayPass))
     return replies

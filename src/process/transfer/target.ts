@@ -4,7 +4,15 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Argument, type ByteRange, type Reply, ReplyError } from '../../../resp/index.ts'
+import {
+  type Argument,
+  type ByteRange,
+  type EncodedRequests,
+  encodeRequests,
+  type Reply,
+  ReplyError,
+  replyEnd,
+} from '../../../resp/index.ts'
 import { counted } from '../../log/operator-log.ts'
 import { EntryElements } from '../../rdb/entry-elements.ts'
 import { FOOTER_BYTES, plainStringOf } from '../../rdb/rdb-bytes.ts'
@@ -84,9 +92,23 @@ export class Target {
     const whole: DumpedKey[] = []
     for (const key of keys)
       if (lengthOf(key) <= WHOLE_BYTES_MAX || !(await this.#writePieces(key))) whole.push(key)
-    const replies = await this.mesh.send([['SELECT', database], ...requestsOf(whole)])
-    for (let at = 0; at < whole.length; at++) this.#judge(replies[at + 1]!, whole[at]!)
-    this.keyCount += keys.length
+    const requests = [['SELECT', database], ...requestsOf(whole)]
+    return this.#send({ length: requests.length, bytes: encodeRequests(requests) }, keys.length)
+  }
+
+  /** Only bytes wait for the replies. With the objects of all keys in flight, a quarter of the work would be garbage collection. */
+  async #send(requests: EncodedRequests, keyCount: number): Promise<void> {
+    const replies = await this.mesh.send(requests)
+    this.mesh.expect(replies[0]!, 'SELECT')
+    if (replies.some((reply) => reply instanceof ReplyError)) {
+      const { bytes } = requests
+      let start = 0
+      for (const reply of replies) {
+        const request = bytes.subarray(start, (start = replyEnd(bytes, start)))
+        if (reply instanceof ReplyError) this.#judge(reply, keyOf(request))
+      }
+    }
+    this.keyCount += keyCount
   }
 
   /** The records of a file that are no keys. Redis 6 sends its scripts too. */
@@ -114,9 +136,7 @@ export class Target {
       throw new TransferError('the mesh is full: raise its maxmemory, or add nodes')
   }
 
-  #judge(reply: Reply, key: DumpedKey): void {
-    if (!(reply instanceof ReplyError)) return
-    const { name, payload } = key
+  #judge(reply: ReplyError, { name, payload }: Pick<DumpedKey, 'name' | 'payload'>): void {
     this.assertRoom(reply)
     if (/^ERR .*(?:larger than|too long)/.test(reply.message))
       return this.skipped.add(name, 'that are too large')
@@ -182,6 +202,14 @@ function restoreOf(name: Buffer | ByteRange, payload: Buffer | ByteRange, expiry
   return expiryMs === 0
     ? ['RESTORE', name, '0', payload, 'REPLACE']
     : ['RESTORE', name, timeOf(expiryMs), payload, 'REPLACE', 'ABSTTL']
+}
+
+/** Reads one of these requests back. It may be beyond the limits of the request parser. Only RESTORE has a payload. */
+function keyOf(request: Buffer): Pick<DumpedKey, 'name' | 'payload'> {
+  const words: Buffer[] = []
+  for (let at = request.indexOf('$'); at < request.length; at = replyEnd(request, at))
+    words.push(request.subarray(request.indexOf('\n', at) + 1, replyEnd(request, at) - 2))
+  return { name: words[1]!, payload: String(words[0]) === 'RESTORE' ? words[3]! : ABSENT }
 }
 
 /** The latest expiry is kept as 2^63, which is one too many. */
