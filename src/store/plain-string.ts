@@ -66,7 +66,8 @@ function findPlain(
   const ref = space.index.seek(ahead.slot, ahead.hash)
   if (ref === 0) return 0
   // Type string, storage inline and no flags are all zero bits, so the expected word is known.
-  if (space.entries.metaOf(ref) !== end - start + (database << META_DATABASE_SHIFT)) return 0
+  const meta = space.arena.u32[ref >>> SEGMENT_SHIFT]![((ref & SEGMENT_MASK) << 2) + 7]
+  if (meta !== end - start + (database << META_DATABASE_SHIFT)) return 0
   return ahead.isInCell(ref, HEADER_BYTES, key, start, end) ? ref : 0
 }
 
@@ -161,16 +162,16 @@ export function overwritePlain(
 ): number {
   if (space.forcedVersion !== 0 || space.attention !== 0 || space.accessRule !== null) return 0
   const ref = findPlain(space, database, key, start, end)
-  if (
-    ref === 0 ||
-    isExpired(space, ref) ||
-    !replaceValue(space, ref, end - start, value, valueStart, valueEnd)
-  )
-    return 0
-  replaceExpiry(space, ref, database, expiring)
+  if (ref === 0) return 0
+  const doubles = space.arena.f64[ref >>> SEGMENT_SHIFT]!
   const word = (ref & SEGMENT_MASK) << 2
+  // V8 does not inline all that this function calls, so a key without expiry skips two calls.
+  const hasExpiry = doubles[(word >> 1) + 1] !== 0
+  if (hasExpiry && isExpired(space, ref)) return 0
+  if (!replaceValue(space, ref, end - start, value, valueStart, valueEnd)) return 0
+  if (hasExpiry || expiring.expiryMs !== 0) replaceExpiry(space, ref, database, expiring)
   if (space.touchesAccess) space.arena.u32[ref >>> SEGMENT_SHIFT]![word + 5] = space.accessClock
-  space.baseVersion = space.arena.f64[ref >>> SEGMENT_SHIFT]![word >> 1]!
+  space.baseVersion = doubles[word >> 1]!
   space.hlc.stamp(space)
   space.newTerm = space.terms[space.ahead.slot]!
   restamp(space, ref)
