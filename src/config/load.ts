@@ -144,10 +144,22 @@ function readFlags(argv: readonly string[], ownNames: readonly string[] = []): F
     const word = argv[at++]!
     if (word === '--help' || word === '-h') flags.action = 'help'
     else if (word === '--version' || word === '-v') flags.action = 'version'
-    else if (!word.startsWith('--')) flags.errors.push(`argument ${at}: not a flag (flags begin with --)`)
+    else if (!word.startsWith('--')) flags.errors.push(strayWordError(word))
     else at = readFlag(flags, seen, ownNames, argv, at, word)
   }
   return flags
+}
+
+/** The short flags of redis-cli, which people type by habit. */
+const LONG_FLAGS = new Map([
+  ['-p', '--port'],
+  ['-a', '--requirepass'],
+])
+
+function strayWordError(word: string): string {
+  const flag = LONG_FLAGS.get(word)
+  if (flag !== undefined) return `${word}: unknown flag (write ${flag})`
+  return 'an argument is neither a flag nor its value (flags begin with --, and a value with spaces needs quotes)'
 }
 
 /** Reads the values of one flag. Returns the position of the next word. */

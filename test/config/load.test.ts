@@ -173,11 +173,12 @@ test('the environment can name the file, and a flag takes precedence', () => {
 })
 
 test('unknown, repeated, misplaced or valueless flags are errors', () => {
-  const { errors } = load({ argv: ['--prot', '1', '--hz', '1', '--hz', '2', '-x', '--timeout'] })
+  const { errors } = load({ argv: ['--prot', '1', '--hz', '1', '--hz', '2', '-x', '-p', '--timeout'] })
   assert.deepEqual(errors, [
     "--prot: unknown flag (did you mean 'port'?)",
     '--hz: given twice',
-    'argument 7: not a flag (flags begin with --)',
+    'an argument is neither a flag nor its value (flags begin with --, and a value with spaces needs quotes)',
+    '-p: unknown flag (write --port)',
     '--timeout: needs a value',
   ])
 })
