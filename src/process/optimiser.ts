@@ -5,6 +5,9 @@
  * minute, and the process would grow by that code. In a starting node it would optimise code that is never needed again, on cores
  * that other starting nodes need: a mesh is ready 0.3 s sooner without that. But under load, code that is not yet optimised costs
  * five times as much. So the flags follow the load, and a load after hours of rest meets the same flags as one after the start.
+ *
+ * A change of owners runs hundreds of functions once for each slot, on all nodes at once. Compiling them would take twice as much
+ * processor time as the change itself, while requests wait, and the code would be ready too late. So the optimiser rests then too.
  */
 
 import { setFlagsFromString } from 'node:v8'
@@ -42,6 +45,7 @@ const BUSY_SHARE = 0.05
 const TICK_MS = 100
 const WARMING_MS = 4000
 const REST_AFTER_MS = 10_000
+const OWNERS_CHANGE_MS = 2000
 
 export class Optimiser {
   readonly #tune: (phase: Phase) => void
@@ -51,6 +55,7 @@ export class Optimiser {
   #wasBusy = false
   #workBeganMs = 0
   #workedMs = 0
+  #restsUntilMs = 0
 
   constructor(tune = setFlags) {
     this.#tune = tune
@@ -69,7 +74,7 @@ export class Optimiser {
   /** `idleMs`: how long the event loop has waited since the start. */
   onTick(nowMs: number, idleMs: number): void {
     const isBusy = idleMs - this.#idleMs < (1 - BUSY_SHARE) * (nowMs - this.#lookedMs)
-    if (isBusy && this.#wasBusy) {
+    if (isBusy && this.#wasBusy && nowMs >= this.#restsUntilMs) {
       this.#workedMs = nowMs
       if (this.#phase === 'resting') this.#workBeganMs = nowMs
       this.#enter(nowMs - this.#workBeganMs < WARMING_MS ? 'warming' : 'working')
@@ -77,6 +82,11 @@ export class Optimiser {
     this.#lookedMs = nowMs
     this.#idleMs = idleMs
     this.#wasBusy = isBusy
+  }
+
+  onOwnersChange(nowMs: number): void {
+    this.#restsUntilMs = nowMs + OWNERS_CHANGE_MS
+    this.#enter('resting')
   }
 
   #enter(phase: Phase): void {

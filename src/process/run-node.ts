@@ -40,7 +40,9 @@ export async function runNode(argv: readonly string[]): Promise<void> {
   boundGarbage()
   keepCode()
   const optimiser = new Optimiser()
-  const running = new RunningNode(config, log)
+  const running = new RunningNode(config, log, {
+    onOwnersChange: () => optimiser.onOwnersChange(performance.now()),
+  })
   running.node.state.configFile = configFile
   void running.closed.then(async () => {
     if (config.is('tracing')) await flushSpans(log)

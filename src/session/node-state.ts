@@ -67,6 +67,8 @@ export interface NodePorts extends Pick<Clock, 'wallMs'> {
   stop(reason: string): void
   /** The node begins to leave its mesh, and will run on: its clients must go elsewhere. */
   onLeaving?(): void
+  /** The slots of a spread mesh get other owners. Requests wait for the work that follows. */
+  onOwnersChange?(): void
   readonly lua: LuaPorts
   /** Called once, and only if tracing is on. */
   openTracer?(log: Log): TracerPort

@@ -20,3 +20,15 @@ test('the optimiser works while the event loop is busy, also after hours of rest
   }
   assert.equal(phases.length, 7)
 })
+
+test('the optimiser rests for two seconds after a change of owners, however busy the node is', () => {
+  const phases: Phase[] = []
+  const optimiser = new Optimiser((phase) => phases.push(phase))
+  for (let nowMs = 100; nowMs < 3000; nowMs += 100) {
+    optimiser.onTick(nowMs, 0)
+    if (nowMs === 1000) optimiser.onOwnersChange(nowMs)
+  }
+  assert.deepEqual(phases, ['resting', 'warming', 'resting'])
+  optimiser.onTick(3000, 0)
+  assert.equal(phases.at(-1), 'warming')
+})
