@@ -156,7 +156,7 @@ export class MeshPlacement {
     const isLeader = membership.life.agreement.leaderId === settings.id
     if (isLeader && phase === 'together' && isOutgrown) this.#setRingSize(members.wantedFactor)
     const isGrowing = phase === 'spread' && mode !== 'together' && members.ringSize > 0
-    if (isGrowing || this.#spreadDueMs !== undefined) this.#prepareRings()
+    if (isGrowing || this.#spreadDueMs !== undefined) this.#prepareRings(nowMs)
     if (isGrowing && isLeader) this.#growRing(nowMs)
     if (phase === 'spread' && mode === 'together') this.#sealIfGathered(nowMs)
     const isDue = mode === 'spread' || nowMs >= (this.#spreadDueMs ?? Number.POSITIVE_INFINITY)
@@ -189,17 +189,21 @@ export class MeshPlacement {
   }
 
   /** Only at a calm moment: after a change, requests wait for the work of every node. */
-  #prepareRings(): void {
+  #prepareRings(nowMs: number): void {
     const { members, roles } = this.#parts
     if (roles.isInFlux || members.ringSize === 0 || members.ringSize === this.#preparedSize) return
     this.#preparedSize = members.ringSize
+    // The other nodes do the same about now, and the next step must not meet them in it.
+    this.#queriedMs = nowMs
     members.prepareRing(members.ringSize)
     members.prepareRing(this.#nextRingSize)
   }
 
   #growRing(nowMs: number): void {
-    const { members, replication } = this.#parts
+    const { members, node, replication, roles } = this.#parts
     const [size, next] = [members.ringSize, this.#nextRingSize]
+    // Clients would wait while all nodes compute the next ring.
+    if (roles.isInFlux && node.state.statistics.isServing) return
     if (replication.hasRecovered)
       this.#ifOwnersHaveAll(nowMs, () => members.ringSize === size && this.#setRingSize(next))
   }

@@ -18,7 +18,8 @@ export function togetherPlacement(members: readonly PlacementMember[], replicati
   const ids = chosen.map(({ id }) => id).sort()
   const owners = ranked.filter((member) => chosen.includes(member)).map(({ id }) => ids.indexOf(id))
   const table = new Uint16Array(SLOT_COUNT * copies)
-  for (let at = 0; at < table.length; at++) table[at] = owners[at % copies]!
+  table.set(owners)
+  for (let filled = copies; filled < table.length; filled *= 2) table.copyWithin(filled, 0, filled)
   return new Placement(ids, copies, table)
 }
 

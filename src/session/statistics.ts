@@ -7,6 +7,8 @@ import { type HistogramStep, LatencyBuckets } from './latency-buckets.ts'
 
 /** Below this rate, requests come from operators and monitoring only. */
 const SERVING_PER_SECOND_MIN = 100
+/** The rate also falls when clients wait for a change of owners. Background work must not take that for their absence. */
+const SERVING_MS = 5000
 
 /** The first calls of a command are slow, and no base for an estimate. After them, one call in sixteen is timed. */
 const TIMED_CALLS_MIN = 100
@@ -40,6 +42,7 @@ export class Statistics {
   #sampledBytesIn = 0
   #sampledBytesOut = 0
   #sampledMs = 0
+  #servingUntilMs = 0
 
   constructor(commandCount: number) {
     this.calls = new Float64Array(commandCount)
@@ -54,7 +57,7 @@ export class Statistics {
 
   /** Are there clients who would notice background work of this node? */
   get isServing(): boolean {
-    return this.opsPerSecond >= SERVING_PER_SECOND_MIN
+    return this.#sampledMs < this.#servingUntilMs
   }
 
   /** `count` calls of one command took `microseconds` in total. */
@@ -127,6 +130,7 @@ export class Statistics {
       this.bytesInPerSecond = ((bytesIn - this.#sampledBytesIn) * 1000) / elapsedMs
       this.bytesOutPerSecond = ((bytesOut - this.#sampledBytesOut) * 1000) / elapsedMs
     }
+    if (this.opsPerSecond >= SERVING_PER_SECOND_MIN) this.#servingUntilMs = nowMs + SERVING_MS
     this.#sampledMs = nowMs
     this.#sampledCommands = this.commandsProcessed
     this.#sampledBytesIn = bytesIn

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { NO_MEMBER, type OwnersTable } from '../../src/replication/ownership/owners-table.ts'
 import { dump } from '../commands/effect-pair.ts'
-import { keyOf, OwnersWorld, slotOfKey, type WorldNode } from './owners-world.ts'
+import { keyOf, OwnersWorld, slotOfKey, tableOf, type WorldNode } from './owners-world.ts'
 
 /** The table `from`, but with these owners, by number, for the slots of these keys. */
 function moved(world: OwnersWorld, keys: readonly string[], owners: readonly number[]): OwnersTable {
@@ -469,4 +469,41 @@ test('an evicted node does not count towards the recovery quorum for writes conf
   assert.deepEqual([migrating.isHeld(slot), migrating.neededPastOwners(slot)], [true, false])
   migrating.onOut()
   assert.deepEqual([migrating.isHeld(slot), migrating.neededPastOwners(slot)], [true, true])
+})
+
+test('until all old primaries have yielded, only slots that requests wait for are queried', () => {
+  const world = OwnersWorld.noteRecovered(4, 2)
+  const [first] = world.nodes as [WorldNode]
+  const takenOver = first.recovery.onTakenOver.bind(first.recovery)
+  const late: number[] = []
+  first.recovery.onTakenOver = (slots) => {
+    late.push(slots[0]!)
+    takenOver(slots.filter((slot) => slot !== slots[0]))
+  }
+  world.replace(moved(world, [], []))
+  const slot = slotOfKey(keyOf(world, 0, 5))
+  first.waiting.add(slot)
+  world.run(100)
+  assert.deepEqual(first.recoveredSlots, [slot])
+  first.waiting.clear()
+  takenOver(late)
+  world.run(100)
+  assert.equal(first.recovery.pendingCount, 0)
+})
+
+test('a leaving node with clients asks the new owners about few slots at a time, and pauses while they import', () => {
+  const world = OwnersWorld.noteRecovered(4, 2)
+  const leaving = world.nodes[3]!
+  leaving.isServing = true
+  const { queriesMax } = leaving.recovery.limits
+  for (const { recovery } of world.nodes) recovery.limits.queriesMax = 0
+  world.replace(tableOf(world.nodes.slice(0, 3), 2))
+  world.run(250)
+  assert.equal(leaving.migrating.counters.queries, 0)
+  world.run(500)
+  const { retries } = leaving.migrating.counters
+  assert.ok(retries > 0 && retries <= 10 * 128, `${retries} slots were queried in vain`)
+  for (const { recovery } of world.nodes) recovery.limits.queriesMax = queriesMax
+  world.run(3000)
+  assert.equal(leaving.migrating.pendingCount, 0)
 })

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { JOINT_CLAIM_MS } from '../../src/replication/ownership/failover-timing.ts'
+import { CLAIMS_FIRST_MS } from '../../src/replication/ownership/failover-timing.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { type Three, three } from './owners-scenes.ts'
 import { keyOf, OwnersWorld, slotOfKey } from './owners-world.ts'
@@ -89,7 +89,7 @@ test('a notice that could not be delivered is sent again, and a delivered one is
   assert.deepEqual([third.claims.holderOf(slot), first.serves(keyOf(world, 0))], [first.id, true])
   third.claims.promiseIfCurrent(slot, third.id, 8)
   world.refresh(false)
-  world.run(JOINT_CLAIM_MS + 100)
+  world.run(CLAIMS_FIRST_MS + 100)
   const sent = third.countRequests('stale-primaries')
   for (let i = 0; i < 10; i++) {
     world.refresh(false)

@@ -55,3 +55,15 @@ test('the number of error types with separate counters is limited', () => {
   assert.equal(statistics.errors.size, 128)
   assert.equal(statistics.errorReplies, 1000)
 })
+
+test('a node still counts as serving while its clients wait for some seconds', () => {
+  const statistics = new Statistics(1)
+  let nowMs = 0
+  const isServingAfter = (commandCount: number): boolean => {
+    statistics.commandsProcessed += commandCount
+    statistics.sample((nowMs += 1000), 0, 0)
+    return statistics.isServing
+  }
+  assert.deepEqual([0, 99].map(isServingAfter), [false, false])
+  assert.deepEqual([100, 0, 0, 0, 0, 0].map(isServingAfter), [true, true, true, true, true, false])
+})

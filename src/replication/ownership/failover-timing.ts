@@ -21,5 +21,5 @@ export const PAUSE_MS = 1500
 /** How long a replica may answer reads (leases/granted-leases.ts). A write waits so long for one that freezes. */
 export const LEASE_MS = 90
 
-/** All requests wait for a joint claim, so other digest queries are put off for this long after a change of owners. */
-export const JOINT_CLAIM_MS = 300
+/** After a change of owners, requests wait for the claims of the new primaries. Other digest queries are put off for this long. */
+export const CLAIMS_FIRST_MS = 300

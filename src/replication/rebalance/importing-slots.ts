@@ -81,7 +81,7 @@ interface StreamTiming {
 export class ImportingSlots {
   limits: ImportLimits = {
     streamsMax: 4,
-    hotStreamsMax: 2,
+    hotStreamsMax: 4,
     slotsPerStream: 64,
     comparisonsMax: 32,
     streamedKeysMax: 256,

@@ -15,7 +15,7 @@ import { DigestQuery } from '../owner-queries/digest-query.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
 import type { OwnerParts } from '../owner-queries/key-pull.ts'
 import { NEEDS_PAST, SlotSummary } from '../owner-queries/slot-summary.ts'
-import { JOINT_CLAIM_MS } from '../ownership/failover-timing.ts'
+import { CLAIMS_FIRST_MS } from '../ownership/failover-timing.ts'
 import { DUE, EXCHANGING, PendingSlots, QUERIED, READY } from './pending-slots.ts'
 import { SlotPush } from './slot-push.ts'
 
@@ -24,6 +24,8 @@ export interface MigrationLimits {
   /** The same while this node leaves the mesh with few keys: its process cannot end before the replies. */
   queriesLeavingMax: number
   slotsPerQuery: number
+  /** While this node serves clients, it has one query of so many slots under way: the new owners have requests to serve. */
+  queriedBesideClientsMax: number
   pushesMax: number
   /** The same while this node serves clients: no request waits for these pushes. */
   pushesBesideClientsMax: number
@@ -62,6 +64,7 @@ export class MigratingSlots {
     queriesMax: 2,
     queriesLeavingMax: 32,
     slotsPerQuery: 512,
+    queriedBesideClientsMax: 128,
     pushesMax: 8,
     pushesBesideClientsMax: 1,
     backoffMsMin: 50,
@@ -97,6 +100,8 @@ export class MigratingSlots {
   /** The new owners need at least this long. More queries meanwhile would only delay the claims for which requests wait. */
   #fetchMs = 0
   #queriesUnderWay = 0
+  /** Most slots of the last query were not ready at their owners, and the next ones will hardly be. */
+  #pausedUntilMs = 0
   #pushesUnderWay = 0
   #sweptMs = Number.NEGATIVE_INFINITY
   readonly #now = new SlotSummary()
@@ -137,6 +142,7 @@ export class MigratingSlots {
     this.#isLeaving = !ownsAll
     if (ownsAll && this.pendingCount + this.droppingCount === 0) return void this.#wasComplete.fill(0)
     this.#fetchMs = this.#parts.exchange.space.totalKeyCount() / FETCHED_KEYS_PER_MS
+    if (this.#addAll()) return
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (this.#parts.roles.owns(slot)) {
         this.#isLeaving = false
@@ -204,7 +210,21 @@ export class MigratingSlots {
     if (this.#parts.roles.ownersOf(slot).length === 0) return
     this.#pending.begin(slot, false, '', 0)
     // A new owner has nothing yet: query it after a pause.
-    this.#restFor(slot, Math.max(this.#pauseMs(0), this.#parts.roles.isTogether ? JOINT_CLAIM_MS : 0))
+    this.#restFor(slot, Math.max(this.#pauseMs(0), CLAIMS_FIRST_MS))
+  }
+
+  /** `onOwners` in one step, if this node has lost complete copies of all slots at once. A primary does so while all requests wait. */
+  #addAll(): boolean {
+    const { completeSlots, past, roles, selfId } = this.#parts
+    const hadAll = completeSlots.ownedCount === SLOT_COUNT && completeSlots.missing === 0
+    const hasLostAll = hadAll && roles.table.copies > 0 && !roles.table.members.includes(selfId)
+    if (!hasLostAll || this.pendingCount + this.droppingCount > 0) return false
+    this.#wasComplete.fill(1)
+    for (let slot = 0; slot < SLOT_COUNT; slot++) this.#neededPastOwners[slot] = past.wereNeeded(slot) ? 1 : 0
+    this.#add(0)
+    this.#pending.copyFirst()
+    this.#restedMs.fill(this.#restedMs[0]!)
+    return true
   }
 
   /** Removes the slot from every queue. */
@@ -242,15 +262,19 @@ export class MigratingSlots {
   #pump(): void {
     if (this.isJoining()) return
     const pending = this.#pending
-    const { pushesBesideClientsMax, pushesMax, queriesLeavingMax, queriesMax } = this.limits
-    const atOnce =
-      this.#isLeaving && this.#fetchMs < this.limits.backoffMsMin ? queriesLeavingMax : queriesMax
-    while (this.#queriesUnderWay < atOnce && pending.counts[DUE]! > 0) this.#query()
+    const { pushesBesideClientsMax, pushesMax } = this.limits
+    while (this.#queriesUnderWay < this.#queriesMax && pending.counts[DUE]! > 0) this.#query()
     const most = this.#parts.isServing() ? pushesBesideClientsMax : pushesMax
     for (let slot = pending.next(READY, 0); slot >= 0; slot = pending.next(READY, slot)) {
       if (this.#pushesUnderWay >= most) return
       this.#push(slot, this.#questions.get(slot)!)
     }
+  }
+
+  get #queriesMax(): number {
+    const { backoffMsMin, queriesLeavingMax, queriesMax } = this.limits
+    if (this.#parts.isServing()) return this.#parts.clock.monotonicMs() < this.#pausedUntilMs ? 0 : 1
+    return this.#isLeaving && this.#fetchMs < backoffMsMin ? queriesLeavingMax : queriesMax
   }
 
   #query(): void {
@@ -261,12 +285,19 @@ export class MigratingSlots {
       },
       onEnd: (from: DigestQuery) => {
         if (--this.#queriesUnderWay < 0) assertionFailed('A digest query ends once.')
+        const { retries } = this.counters
         for (const slot of from.slots) this.#onDigests(from, slot)
+        if (2 * (this.counters.retries - retries) > from.slots.length)
+          this.#pausedUntilMs = this.#parts.clock.monotonicMs() + this.limits.backoffMsMin
         this.#pump()
       },
     }
     const pending = this.#pending
-    const slotsMax = Math.min(this.limits.slotsPerQuery, pending.counts[DUE]!)
+    const { queriedBesideClientsMax, slotsPerQuery } = this.limits
+    const slotsMax = Math.min(
+      this.#parts.isServing() ? queriedBesideClientsMax : slotsPerQuery,
+      pending.counts[DUE]!,
+    )
     const query = new DigestQuery(exchange, events, slotsMax)
     for (let slot = pending.next(DUE, 0); slot >= 0 && !query.isFull; slot = pending.next(DUE, slot)) {
       const own = new SlotSummary()

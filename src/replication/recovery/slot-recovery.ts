@@ -59,7 +59,7 @@ import type { OwnerParts } from '../owner-queries/key-pull.ts'
 import { COMPLETE, GRANTED, OWNED, SlotSummary } from '../owner-queries/slot-summary.ts'
 import { isUniform } from '../ownership/columns.ts'
 import type { CompleteSlots } from '../ownership/complete-slots.ts'
-import { JOINT_CLAIM_MS } from '../ownership/failover-timing.ts'
+import { CLAIMS_FIRST_MS } from '../ownership/failover-timing.ts'
 import { ELSEWHERE, RECOVERING, SERVING } from '../ownership/slot-roles.ts'
 import type { ImportingSlots } from '../rebalance/importing-slots.ts'
 import { DUE, FINISHED, PendingSlots, QUERIED, READY, RESTING } from '../rebalance/pending-slots.ts'
@@ -118,7 +118,7 @@ interface RecoveryLimits {
   queriedMax: number
   queriedMs: number
   slotsPerQuery: number
-  /** Takes the place of `queriedMax` and `slotsPerQuery` while requests wait. */
+  /** Takes the place of `queriedMax` and `slotsPerQuery` while requests wait, or this node serves clients. */
   queriedBesideRequestsMax: number
   /** Slots being pulled or pushed at the same time. Within this limit, `ImportingSlots` and `PushQueue` queue them. */
   pullsMax: number
@@ -134,8 +134,8 @@ interface RecoveryLimits {
    * each of them serve for a while, until they have heard of each other.
    */
   reclaimMs: number
-  /** How long a replica puts off its own queries for a joint claim that it expects. */
-  jointClaimMs: number
+  /** How long after a change of owners queries are put off for which no request waits. */
+  claimsFirstMs: number
 }
 
 const RECOVERY_LIMITS: RecoveryLimits = {
@@ -150,7 +150,7 @@ const RECOVERY_LIMITS: RecoveryLimits = {
   backoffMsMin: 20,
   backoffMsMax: 500,
   reclaimMs: 100,
-  jointClaimMs: JOINT_CLAIM_MS,
+  claimsFirstMs: CLAIMS_FIRST_MS,
 }
 
 interface Exchange {
@@ -230,7 +230,7 @@ export class SlotRecovery implements DigestQueryEvents {
     const { claims, roles } = this.#parts
     const change = this.#latestChange()
     const nowMs = this.#parts.clock.monotonicMs()
-    this.#expected = { term: claims.termOf(0), untilMs: nowMs + this.limits.jointClaimMs }
+    this.#expected = { term: claims.termOf(0), untilMs: nowMs + this.limits.claimsFirstMs }
     const isPendingAlike = this.#pending.count === 0 || this.#pending.areAlike
     const wereAllOwned = this.memory.ownedCount === SLOT_COUNT
     const count = isPendingAlike && wereAllOwned && claims.haveOneHolder && this.#areAlike ? SLOT_COUNT : 1
@@ -466,13 +466,14 @@ export class SlotRecovery implements DigestQueryEvents {
   }
 
   /**
-   * All requests wait for the reply of this replica to a joint claim, and then the writes among them wait for its acknowledgement.
-   * Meanwhile it queries only the slots that hold back an acknowledgement.
+   * Together, all requests wait for the reply of this replica to a joint claim, and then for its acknowledgements. Spread, they wait
+   * until all nodes know the new owners and have yielded: slots rest until then. Meanwhile only slots that hold up requests are queried.
    */
   #givesWayToClaim(nowMs: number): boolean {
     const { claims, isWritten, roles } = this.#parts
     const { term, untilMs } = this.#expected
-    const isReplica = roles.isTogether && roles.roles[0] === ELSEWHERE
+    if (!roles.isTogether) return nowMs < untilMs && this.#pending.counts[RESTING]! > 0
+    const isReplica = roles.roles[0] === ELSEWHERE
     return isReplica && nowMs < untilMs && (claims.termOf(0) === term || isWritten?.() === true)
   }
 
@@ -525,7 +526,7 @@ export class SlotRecovery implements DigestQueryEvents {
       const { replica, waitingSlots } = this.#parts
       const waiting = new Set([...waitingSlots(), ...replica.withheldSlots])
       const hot = [...waiting].filter((slot) => phases[slot] === DUE)
-      const most = waiting.size > 0 ? queriedBesideRequestsMax : queriedMax
+      const most = waiting.size > 0 || this.#parts.isServing() ? queriedBesideRequestsMax : queriedMax
       const nowMs = this.#parts.clock.monotonicMs()
       const hasRoom = counts[QUERIED]! < most || nowMs - this.#queriedAtMs >= queriedMs
       const isAnyDue = hasRoom && !this.#givesWayToClaim(nowMs)

@@ -13,7 +13,7 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { OwnerContext } from '../ownership/context.ts'
-import { JOINT_CLAIM_MS } from '../ownership/failover-timing.ts'
+import { CLAIMS_FIRST_MS } from '../ownership/failover-timing.ts'
 import { NO_MEMBER, NO_TABLE, type OwnersTable } from '../ownership/owners-table.ts'
 import { ELSEWHERE } from '../ownership/slot-roles.ts'
 
@@ -58,7 +58,7 @@ export class StalePrimaryNotices {
       this.#learntCount = learntCount
       this.#isDue = true
       // Mostly the new primaries are about to claim their slots anyway, and requests wait for that.
-      if (!wasDue) this.#retryAtMs = nowMs + JOINT_CLAIM_MS
+      if (!wasDue) this.#retryAtMs = nowMs + CLAIMS_FIRST_MS
     }
     if (!this.#isDue || nowMs < this.#retryAtMs) return
     this.#isDue = false
