@@ -7,7 +7,7 @@
  */
 import { createHash } from 'node:crypto'
 import type { Config } from './config.ts'
-import { meaningfulDirectives } from './directives.ts'
+import { findDirective, meaningfulDirectives } from './directives.ts'
 
 const MARK_LETTERS = 4
 const MARKS = /^(?:[A-Za-z0-9+/]{4}){0,32}$/
@@ -23,7 +23,7 @@ function bitsOf(text: string): number {
 export function meshWideMarks(config: Config, which: 'all' | 'fixed' = 'all'): string {
   let marks = ''
   for (const [bits, name] of NAMES) {
-    const row = meaningfulDirectives.find((one) => one.name === name)!
+    const row = findDirective(name)!
     if (!config.differsFromDefault(row) || (which === 'fixed' && row.isMutable)) continue
     const mark = Buffer.alloc(3)
     mark.writeUIntBE(bits * 0x1000 + bitsOf(config.get([name])[1]!), 0, 3)

@@ -471,7 +471,7 @@ export class MeshNode implements MeshParts {
         this.disk?.onRecovered()
         if (placementSwitch.isSealed) return placementSwitch.onRecovered()
         this.replication.leases.onRecovered()
-        slots.forEach(this.roles.noteRecovered, this.roles)
+        this.roles.noteEachRecovered(slots)
         this.replication.unconfirmed.onTick(this.clock.pausableMs())
         this.routing.release(slots)
         this.#route()

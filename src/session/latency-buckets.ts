@@ -94,9 +94,10 @@ export class LatencyBuckets {
   /** All kinds as kind 0 of a new histogram, without the events of `earlier`, which is a former result. */
   merged(earlier = new LatencyBuckets(1)): LatencyBuckets {
     const total = new LatencyBuckets(1)
+    const used = this.#buckets.filter((buckets) => buckets !== NO_EVENTS)
     for (let bucket = 0; bucket < LATENCY_BUCKETS; bucket++) {
       let count = -earlier.#buckets[0]![bucket]!
-      for (const buckets of this.#buckets) count += buckets[bucket]!
+      for (const buckets of used) count += buckets[bucket]!
       // This histogram was reset meanwhile.
       if (count < 0) return this.merged()
       total.#writable(0)[bucket] = count

@@ -21,6 +21,10 @@ export class CompleteSlots {
     return this.#isComplete[slot] === 1
   }
 
+  areComplete(first: number, last: number): boolean {
+    return !this.#isComplete.subarray(first, last + 1).includes(0)
+  }
+
   /** Owned, but without a complete copy. */
   isMissing(slot: number): boolean {
     return this.#isOwned[slot] === 1 && this.#isComplete[slot] === 0

@@ -13,6 +13,7 @@
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { READING_MS } from '../../transport/pausable-clock.ts'
+import { isUniform } from './columns.ts'
 import { FLUX_MS, PRESENCE_INTERVAL_MS } from './failover-timing.ts'
 import { type Group, NO_MEMBER, NO_TABLE, OwnerLists, type OwnersTable } from './owners-table.ts'
 
@@ -110,7 +111,7 @@ export class SlotRoles {
     this.#mayBePrimary = mayBePrimary
     this.onNews(nowMs)
     const self = members.indexOf(this.#selfId)
-    const recovering: number[] = []
+    let recovering: number[] = []
     const lost: number[] = []
     const { primaries, roles } = this
     const wasPrimary = roles.includes(SERVING) || roles.includes(RECOVERING)
@@ -120,7 +121,8 @@ export class SlotRoles {
       if (!hasNewOwners && primary === primaries[start]) return
       this.counters.changes++
       primaries.fill(primary, start, end)
-      if (primary === self) for (let slot = start; slot < end; slot++) recovering.push(slot)
+      if (primary === self && end - start === SLOT_COUNT) recovering = Array.from(roles.keys())
+      else if (primary === self) for (let slot = start; slot < end; slot++) recovering.push(slot)
       else if (wasPrimary) {
         for (let slot = start; slot < end; slot++)
           if (roles[slot] === SERVING || roles[slot] === RECOVERING) lost.push(slot)
@@ -229,6 +231,13 @@ export class SlotRoles {
     if (!this.owns(slot)) assertionFailed('A primary owns its slot.', { slot })
     if (slot < this.#recoveringFrom) assertionFailed('The search finds every recovering slot.', { slot })
     this.roles[slot] = SERVING
+  }
+
+  /** The slots must all be different. */
+  noteEachRecovered(slots: readonly number[]): void {
+    const areAlike = slots.length === SLOT_COUNT && isUniform(this.roles) && isUniform(this.primaries)
+    for (const slot of areAlike ? [0] : slots) this.noteRecovered(slot)
+    if (areAlike) this.roles.fill(this.roles[0]!)
   }
 
   /** This node was away: its slots may have had another primary meanwhile. */

@@ -153,9 +153,7 @@ export class Rebalance {
   /** Stops at the first slot that is not here yet: this runs with every tick. */
   #hasAllSlots(): boolean {
     const { completeSlots } = this.#parts
-    for (const { end, start } of this.#gains)
-      for (let slot = start; slot <= end; slot++) if (!completeSlots.isComplete(slot)) return false
-    return true
+    return this.#gains.every(({ end, start }) => completeSlots.areComplete(start, end))
   }
 }
 
