@@ -78,7 +78,8 @@ async function measureJoin({ isQuick, say, seed }: Task, clientCount: number): P
       clients.push(new CacheClient(mesh.at(i % 3), new Prng(seed + i), keys))
     for (const client of clients) client.start()
     await pause(WARM_UP_MS)
-    const before = await answersDuring(clients, pause(clientCount === 0 ? 0 : CALM_MS))
+    // Also without clients: for some seconds the nodes still give way to the one that has loaded the keys.
+    const before = await answersDuring(clients, pause(CALM_MS))
     const gainedBefore = await figureOfAll(mesh, 'mesh_rebalance_places_gained')
     const joining = joined(mesh)
     const during = await answersDuring(clients, joining)

@@ -21,6 +21,7 @@ const TRANSFERRED_MAX = 1.2
 const CLEAN_CPU_MS = 5
 const CLEAN_BYTES = 1024
 const CLEAN_CYCLES = 100
+const CYCLE_MS = 250
 const FLAGS = ['--enable-debug-command', 'local', '--repair-interval', '0']
 const DEADLINE_MS = 120_000
 const LOOK_MS = 10
@@ -128,23 +129,27 @@ function diverged(task: Task): Promise<Finding> {
 function clean(task: Task): Promise<Finding> {
   return withEqualOwners(task, async (mesh, client, keys) => {
     const before = await countersOf(client)
+    // MESH INFO costs more than a cycle, so nobody polls meanwhile. The baseline is the same time without cycles.
     const busyMs = await cpuMs(mesh)
-    const startMs = performance.now()
-    for (let cycle = 0; cycle < CLEAN_CYCLES; cycle++) await compared(client)
-    const tookMs = performance.now() - startMs
-    const after = await countersOf(client)
-    const idleMs = await cpuMs(mesh)
-    // Baseline: the same polling and the background work of the mesh, without repair cycles.
-    for (const endMs = performance.now() + tookMs; performance.now() < endMs; await pause(LOOK_MS)) {
-      await countersOf(client)
+    for (let cycle = 0; cycle < CLEAN_CYCLES; cycle++) {
+      await client.call('MESH', 'REPAIR')
+      await pause(CYCLE_MS)
     }
-    const cycleMs = (idleMs - busyMs - ((await cpuMs(mesh)) - idleMs)) / CLEAN_CYCLES
-    const bytes = (after.bytes - before.bytes) / CLEAN_CYCLES
-    const areClean = after.clean - before.clean === CLEAN_CYCLES
+    const idleMs = await cpuMs(mesh)
+    for (let cycle = 0; cycle < CLEAN_CYCLES; cycle++) {
+      await client.call('PING')
+      await pause(CYCLE_MS)
+    }
+    const endMs = await cpuMs(mesh)
+    const after = await countersOf(client)
+    const cycles = after.cycles - before.cycles
+    const cycleMs = (idleMs - busyMs - (endMs - idleMs)) / cycles
+    const bytes = (after.bytes - before.bytes) / cycles
+    const areClean = cycles > 0 && after.clean - before.clean === cycles
     return {
       values: { 'processor time of both owners, ms': Math.max(0, cycleMs), 'bytes on the wire': bytes },
       holds: areClean && cycleMs < CLEAN_CPU_MS && bytes < CLEAN_BYTES,
-      note: `${keys.toLocaleString('en-US')} keys, mean of ${CLEAN_CYCLES} cycles`,
+      note: `${keys.toLocaleString('en-US')} keys, mean of ${cycles} cycles`,
     }
   })
 }
