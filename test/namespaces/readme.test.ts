@@ -21,6 +21,8 @@ const WANTED = (process.env.HYPERCACHE_PAGES ?? '').split(',')
 const readPage = (file: string): string => readFileSync(join(ROOT, file), 'utf8')
 /** Pages without a node of their own ask the three nodes that `npm start` runs. */
 const START = /^(?:\$ )?(?:npm start|.*main\.js (?:start|mesh))\b/m
+/** After a fault another node may be the primary, or still be on its way back. So the next page gets a new mesh. */
+const FAULT = /^\$ .* mesh chaos /m
 
 test('few blocks are not run, and each says why', () => {
   const skipped = PAGES.flatMap((file) => blocksOf(readPage(file))).filter(
@@ -52,7 +54,10 @@ test('all that the README and the pages show works as written', { timeout: 1_200
         try {
           await runner.run(file)
         } finally {
-          if (isAlone) await runner.end()
+          if (isAlone || FAULT.test(readPage(file))) {
+            hasShared &&= isAlone
+            await runner.end()
+          }
         }
       })
     }
