@@ -130,26 +130,22 @@ function clean(task: Task): Promise<Finding> {
   return withEqualOwners(task, async (mesh, client, keys) => {
     const before = await countersOf(client)
     // MESH INFO costs more than a cycle, so nobody polls meanwhile. The baseline is the same time without cycles.
-    const busyMs = await cpuMs(mesh)
-    for (let cycle = 0; cycle < CLEAN_CYCLES; cycle++) {
-      await client.call('MESH', 'REPAIR')
-      await pause(CYCLE_MS)
+    const meanMsOf = async (...words: string[]): Promise<number> => {
+      const startMs = await cpuMs(mesh)
+      for (let cycle = 0; cycle < CLEAN_CYCLES; cycle++) {
+        await client.call(...words)
+        await pause(CYCLE_MS)
+      }
+      return ((await cpuMs(mesh)) - startMs) / CLEAN_CYCLES
     }
-    const idleMs = await cpuMs(mesh)
-    for (let cycle = 0; cycle < CLEAN_CYCLES; cycle++) {
-      await client.call('PING')
-      await pause(CYCLE_MS)
-    }
-    const endMs = await cpuMs(mesh)
+    const cycleMs = (await meanMsOf('MESH', 'REPAIR')) - (await meanMsOf('PING'))
     const after = await countersOf(client)
-    const cycles = after.cycles - before.cycles
-    const cycleMs = (idleMs - busyMs - (endMs - idleMs)) / cycles
-    const bytes = (after.bytes - before.bytes) / cycles
-    const areClean = cycles > 0 && after.clean - before.clean === cycles
+    const bytes = (after.bytes - before.bytes) / CLEAN_CYCLES
+    const areClean = after.clean - before.clean === CLEAN_CYCLES
     return {
       values: { 'processor time of both owners, ms': Math.max(0, cycleMs), 'bytes on the wire': bytes },
       holds: areClean && cycleMs < CLEAN_CPU_MS && bytes < CLEAN_BYTES,
-      note: `${keys.toLocaleString('en-US')} keys, mean of ${cycles} cycles`,
+      note: `${keys.toLocaleString('en-US')} keys, mean of ${CLEAN_CYCLES} cycles`,
     }
   })
 }
