@@ -507,3 +507,16 @@ test('a leaving node with clients asks the new owners about few slots at a time,
   world.run(3000)
   assert.equal(leaving.migrating.pendingCount, 0)
 })
+
+test('a node that loses all slots at once keeps each of them until the new owners have it', () => {
+  const world = OwnersWorld.noteRecovered(3, 3)
+  const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
+  const keys = keysOf(world, 20)
+  for (const key of keys) write(first, `SET ${key} v`, second)
+  world.replace(tableOf([third], 1))
+  assert.equal(first.migrating.pendingCount, 16_384)
+  assert.ok(keys.every((key) => first.migrating.isHeld(slotOfKey(key))))
+  world.run(3000)
+  assert.deepEqual([countIn(first, keys), countIn(third, keys)], [0, keys.length])
+  assert.equal(first.migrating.pendingCount, 0)
+})

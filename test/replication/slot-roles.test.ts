@@ -153,3 +153,13 @@ test('a node that does not know the owners yet may have been out of the mesh', (
   roles.recoverAll()
   assert.deepEqual(recovering, [])
 })
+
+test('the primary of all slots serves exactly those that it has recovered', () => {
+  const { roles, recovering, update } = house('a', ['a'])
+  update()
+  roles.noteEachRecovered(recovering.slice(1))
+  assert.deepEqual([roles.roles[0], roles.roles.lastIndexOf(RECOVERING)], [RECOVERING, 0])
+  roles.demoteEach([...recovering])
+  roles.noteEachRecovered([...roles.roles.keys()])
+  assert.ok(roles.roles.every((role) => role === SERVING))
+})
