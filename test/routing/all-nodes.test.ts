@@ -90,6 +90,13 @@ test('a SCAN of a nearly empty mesh takes far fewer calls than there are slot ra
   assert.ok(calls < 16384 / 200, `${calls} calls`)
 })
 
+test('COUNT limits the work of a SCAN that finds nothing', () => {
+  const client = new MeshStage(3).nodes[0]!.client()
+  client.request(...Array.from({ length: COUNT }, (_, i) => `SET {one}${i} x`))
+  const callsWith = (count: number): number => scan(client, 'MATCH', '*missing', 'COUNT', `${count}`).calls
+  assert.ok(callsWith(10) - callsWith(COUNT) >= COUNT / 20)
+})
+
 test('an invalid cursor is refused, and one beyond the last slot ends the SCAN', () => {
   const { stage } = filled()
   const client = stage.nodes[0]!.client()

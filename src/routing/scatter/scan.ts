@@ -49,9 +49,16 @@ export class ScanWalk implements SubRequestTaker {
     const next = Number(reply.toString('latin1', cursorAt, cursorEnd))
     const isEmpty = elementsOf(reply, cursorEnd + 2).count === 0
     this.#stretches++
-    if (!isEmpty || next === 0 || this.#stretches >= STRETCHES_MAX) return this.#done(reply)
+    // A primary stops within its own slots only when it has visited as many keys as COUNT allows.
+    const hasReachedCount = this.#primaryAt(next) === this.#primaryAt(this.#cursor)
+    if (!isEmpty || hasReachedCount || next === 0 || this.#stretches >= STRETCHES_MAX)
+      return this.#done(reply)
     this.#cursor = next
     this.reroute(0, NO_TRIES)
+  }
+
+  #primaryAt(cursor: number): string | undefined {
+    return this.#parts.roles.primaryId(Math.floor(cursor / CURSORS_PER_SLOT))
   }
 
   reroute(_place: number, tries: Tries): void {
