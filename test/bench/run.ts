@@ -12,6 +12,7 @@ import { cpus, totalmem } from 'node:os'
 import type { ChildServer } from '../support/child-server.ts'
 import { startRealRedis } from '../support/real-redis.ts'
 import { measureAgainst } from './against.ts'
+import { measureBrowsing } from './browsing.ts'
 import { contestOfNodes } from './contest.ts'
 import { measureDisk, measureSnapshot } from './disk.ts'
 import { measureEmbedded } from './embedded.ts'
@@ -42,6 +43,7 @@ const BROKEN_SHARE = 0.05
 
 /** Suites with targets of their own. They run if --only names them; sdk also ends the full bench. */
 const SUITES: Readonly<Record<string, (report: Report, rounds: number) => unknown>> = {
+  browsing: measureBrowsing,
   disk: measureDisk,
   snapshot: measureSnapshot,
   embedded: measureEmbedded,

@@ -7,10 +7,12 @@ import { showKey } from './key.js'
 import { TYPES } from './types.js'
 
 const SCAN_COUNT = 100
-const PAUSE_MS = 2
-/** Above this load the shorter pause raises the p99 of clients by a third. */
+/** A step that finds nothing makes the next one larger: a request costs the nodes more than the visit of a hundred keys. */
+const SCAN_COUNT_MAX = 1000
+const KEYS_PER_MS = 50
+/** Above this load the higher rate raises the p99 of clients by a third (test/bench/browsing.ts). */
 const BUSY_OPS_PER_SECOND = 2000
-const BUSY_PAUSE_MS = 20
+const BUSY_KEYS_PER_MS = 5
 const KEYS_PER_PAGE = 200
 const LISTED_MAX = 5000
 /** A cursor is a position between 0 and this number (src/commands/keys/walk-keys.ts). */
@@ -20,11 +22,11 @@ const PREFIX = /^[^:]{0,63}:(?:[^:\d]{0,62}:)?/
 const GLOB = /[*?[]/
 
 let search
-/** A user who may not see the overview always takes the longer pause. */
-let pauseMs = BUSY_PAUSE_MS
+/** A user who may not see the overview always gets the lower rate. */
+let isBusy = true
 
 export function onOverview({ opsPerSecond }) {
-  pauseMs = opsPerSecond > BUSY_OPS_PER_SECOND ? BUSY_PAUSE_MS : PAUSE_MS
+  isBusy = opsPerSecond > BUSY_OPS_PER_SECOND
 }
 
 export function onShown() {
@@ -66,6 +68,7 @@ async function scan(own) {
     while (search === own && !own.isStopped && !own.isComplete && own.keys.size < wanted) {
       showProgress(own)
       await scanOnce(own)
+      const pauseMs = Math.max(own.count, SCAN_COUNT) / (isBusy ? BUSY_KEYS_PER_MS : KEYS_PER_MS)
       await new Promise((resolve) => setTimeout(resolve, pauseMs))
       own.isStopped ||= byId('keys-view').hidden
     }
@@ -83,6 +86,7 @@ async function scanOnce(own) {
   try {
     const [next, flat] = await run(database, ...words)
     Object.assign(own, { cursor: next, isComplete: next === '0' })
+    if (flat.length === 0) own.count = Math.min(count * 10, SCAN_COUNT_MAX)
     if (search === own) for (const [key, typeName] of pairsOf(flat)) list(own, key, typeName)
   } catch (error) {
     // The names are very long.

@@ -1,0 +1,82 @@
+/**
+ * Browsing [Adapter]: npm run bench -- --only browsing: how much the web page raises the p99 of 50 clients in a mesh of ten million
+ * keys. This process sends the requests of the page, because a browser would take its processor time from the nodes.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { type IncomingMessage, request } from 'node:http'
+import { text } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { pairedContest } from './contest.ts'
+import { loadKeys, runRedisBenchmark } from './load.ts'
+import type { Report } from './report.ts'
+import { primaryOf, startDefaultMesh } from './sides.ts'
+
+const KEYS = 10_000_000
+const REQUESTS = 120_000
+const HTTP_PORT_OFFSET = 2000
+/** These are the steps of keys.js and main.js in src/http/page/assets, for a busy mesh. */
+const SCAN_COUNT = 1000
+const SCAN_PAUSE_MS = 200
+const TOP_PAUSE_MS = 2000
+/** The nodes go on walking their keys for so long after a look at Top (key-sizes.ts). */
+const WALK_MS = 10_000
+
+async function open(port: number, path: string, body?: unknown): Promise<IncomingMessage> {
+  const method = body === undefined ? 'GET' : 'POST'
+  const sent = request({
+    host: '127.0.0.1',
+    port: port + HTTP_PORT_OFFSET,
+    method,
+    path,
+    headers: { authorization: 'Bearer' },
+  })
+  const [response] = await once(sent.end(JSON.stringify(body)), 'response')
+  assert.equal(response.statusCode, 200, path)
+  return response
+}
+
+/** One step of each view. */
+function viewsAt(port: number): Record<string, () => Promise<void>> {
+  let cursor = '0'
+  return {
+    'a search that finds nothing': async () => {
+      const words = ['SCAN', cursor, 'MATCH', '*missing*', 'COUNT', SCAN_COUNT, 'WITHTYPE']
+      cursor = JSON.parse(await text(await open(port, '/pipeline', [words])))[0].result[0]
+      await sleep(SCAN_PAUSE_MS)
+    },
+    Top: async () => {
+      await text(await open(port, '/cluster/top'))
+      await sleep(TOP_PAUSE_MS)
+    },
+  }
+}
+
+export async function measureBrowsing(report: Report, rounds: number): Promise<void> {
+  const side = await startDefaultMesh()
+  try {
+    const primary = await primaryOf(side)
+    const replica = side.ports.find((port) => port !== primary)!
+    await loadKeys(primary, KEYS, 3)
+    const load = (count: number) => runRedisBenchmark(primary, count, { r: KEYS }, ['-t', 'get'])
+    for (const [view, step] of Object.entries(viewsAt(replica))) {
+      const browse = async (count: number) => {
+        const overviews = (await open(replica, '/cluster/events')).resume()
+        let isLoaded = true
+        const steps = async (): Promise<void> => {
+          while (isLoaded) await step()
+        }
+        const [figures] = await Promise.all([load(count).finally(() => (isLoaded = false)), steps()])
+        overviews.destroy()
+        if (view === 'Top') await sleep(WALK_MS)
+        return figures
+      }
+      const contestants = [browse, load].map((run) => ({ side, run }))
+      const [ours, theirs] = (await pairedContest(contestants, REQUESTS, rounds)).map(({ p99Ms }) => p99Ms!)
+      const row = { unit: 'ms', isRate: false, against: 'no page', target: 1.2 }
+      report.add({ ...row, what: `p99 of GET during ${view}`, ours: ours!, theirs: theirs! })
+    }
+  } finally {
+    await side.kill()
+  }
+}
