@@ -18,6 +18,7 @@ import {
   type BusyPlan,
   decodeBusyNotice,
   encodeBusyNotice,
+  NOTICE_INTERVAL_MS,
 } from '../transport/busy-notice.ts'
 import { PausableClock } from '../transport/pausable-clock.ts'
 import type { MeshDatagrams } from './datagrams.ts'
@@ -34,8 +35,6 @@ export interface BusyPort {
   /** False: the thread leaves this peer out. */
   notifies(address: string): boolean
 }
-
-const NOTICE_INTERVAL_MS = 200
 
 export interface MeshBusyParts extends MeshParts {
   readonly datagrams: MeshDatagrams

@@ -274,7 +274,7 @@ export class MeshNode implements MeshParts {
     this.pool.close()
   }
 
-  /** Called at the end of each round of the event loop. */
+  /** Called once for each group commit (group-commit.ts). */
   flush(): void {
     this.observers.counts.flush()
     this.pubsub.relay.flushLines()

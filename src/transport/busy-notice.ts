@@ -9,6 +9,8 @@ import { Buffer } from 'node:buffer'
 import { isCount } from '../../gossip/index.ts'
 import type { Address } from './wires.ts'
 
+export const NOTICE_INTERVAL_MS = 200
+
 export interface BusyNotice {
   readonly id: string
   /** When the node's process started: tells a restarted node from its former process. */

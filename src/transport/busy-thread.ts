@@ -7,7 +7,7 @@
  */
 import type { Worker } from 'node:worker_threads'
 import { splitAddress } from '../../gossip/index.ts'
-import { type BusyPlan, encodeBusyNotice } from './busy-notice.ts'
+import { type BusyPlan, encodeBusyNotice, NOTICE_INTERVAL_MS } from './busy-notice.ts'
 import { sealDatagram } from './sealed-datagram.ts'
 
 export interface BusyThreadSettings {
@@ -25,7 +25,6 @@ interface PostedPlan extends Omit<BusyPlan, 'peers'> {
   readonly peers: readonly (BusyPlan['peers'][number] & ReturnType<typeof splitAddress>)[]
 }
 
-const LOOK_MS = 200
 /** The thread sends a few datagrams now and then: keep the memory that V8 reserves for it small. */
 const RESOURCES = {
   maxYoungGenerationSizeMb: 1,
@@ -53,7 +52,8 @@ export class BusyThread {
     Atomics.store(this.#beats, 2, this.#settings.isSilent() ? 1 : 0)
     this.#awakeMs = Atomics.load(this.#beats, 1)
     // Rounded up to whole polling intervals: an idle time that stays the same does not wake the thread.
-    const restMs = nextMs > LOOK_MS ? Math.ceil(nextMs / LOOK_MS) * LOOK_MS : 0
+    const restMs =
+      nextMs > NOTICE_INTERVAL_MS ? Math.ceil(nextMs / NOTICE_INTERVAL_MS) * NOTICE_INTERVAL_MS : 0
     if (Atomics.exchange(this.#beats, 3, restMs) > restMs) Atomics.notify(this.#beats, 3)
   }
 
@@ -87,7 +87,7 @@ export class BusyThread {
     // Passed as text: the thread loads only Node's own modules, whatever loader started this process.
     const code = `const __name = (f) => f; (${speak.toString()})(require, ${encodeBusyNotice.toString()}, ${sealDatagram.toString()})`
     const { id, onError } = this.#settings
-    const workerData = { id, beats: this.#beats, lookMs: LOOK_MS }
+    const workerData = { id, beats: this.#beats, lookMs: NOTICE_INTERVAL_MS }
     const { Worker } = process.getBuiltinModule('node:worker_threads')
     const worker = new Worker(code, { eval: true, execArgv: [], resourceLimits: RESOURCES, workerData })
     worker.on('error', onError)

@@ -9,8 +9,8 @@
  *
  * Without this, owners would promise the slots to the new primary while effects and votes of the old primary are on their
  * way, and then reject them. Their clients would get -TIMEOUT. So the claim waits for an old primary that is busy or stands still
- * for a moment: when it goes on, it runs the requests in its sockets before it learns of the change. Only if it falls silent does
- * the claim alone depose it (claims.ts).
+ * for a moment: when it goes on, it runs the requests in its sockets before it learns of the change. The claim alone deposes it
+ * (claims.ts) only if it falls silent, or after YIELD_MS.
  */
 
 import { assertionFailed } from '../../assertion.ts'
