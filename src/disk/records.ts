@@ -14,6 +14,7 @@ import type { DiskFile } from './folder.ts'
 export const HEADER_BYTES = 32
 const MAGIC = Buffer.from('HCR1', 'latin1')
 const CHUNK_BYTES = 2 ** 20
+let zeros = Buffer.alloc(0)
 
 function saltOf(diskSalt: number, fileName: string): number {
   return hashText(fileName, diskSalt)
@@ -64,7 +65,8 @@ export class RecordWriter {
    */
   fillAhead(recordBytes: number, zeroBytes: number): void {
     if (this.size < this.#zerosUntil || 16 * recordBytes > zeroBytes) return
-    this.file.write(Buffer.alloc(zeroBytes), zeroBytes, this.size)
+    if (zeros.length < zeroBytes) zeros = Buffer.alloc(zeroBytes)
+    this.file.write(zeros, zeroBytes, this.size)
     this.#zerosUntil = this.size + zeroBytes
   }
 }

@@ -8,6 +8,9 @@
  *
  * A change of owners runs hundreds of functions once for each slot, on all nodes at once. Compiling them would take twice as much
  * processor time as the change itself, while requests wait, and the code would be ready too late. So the optimiser rests then too.
+ *
+ * After some minutes of work the hot functions are compiled. V8 would go on with ever rarer ones, which saves no time and takes
+ * megabytes each hour. So the optimiser rests again, until the node is saturated or gets work after a pause.
  */
 
 import { setFlagsFromString } from 'node:v8'
@@ -46,6 +49,10 @@ const TICK_MS = 100
 const WARMING_MS = 4000
 const REST_AFTER_MS = 10_000
 const OWNERS_CHANGE_MS = 2000
+const WARM_AFTER_MS = 240_000
+/** A node is saturated if its event loop is this busy for this long. To catch up after a fault takes less time. */
+const SATURATED_SHARE = 0.8
+const SATURATED_MS = 10_000
 
 export class Optimiser {
   readonly #tune: (phase: Phase) => void
@@ -56,6 +63,8 @@ export class Optimiser {
   #workBeganMs = 0
   #workedMs = 0
   #restsUntilMs = 0
+  #pausedMs = 0
+  #saturatedTicks = 0
 
   constructor(tune = setFlags) {
     this.#tune = tune
@@ -73,12 +82,17 @@ export class Optimiser {
 
   /** `idleMs`: how long the event loop has waited since the start. */
   onTick(nowMs: number, idleMs: number): void {
-    const isBusy = idleMs - this.#idleMs < (1 - BUSY_SHARE) * (nowMs - this.#lookedMs)
-    if (isBusy && this.#wasBusy && nowMs >= this.#restsUntilMs) {
+    const busyShare = 1 - (idleMs - this.#idleMs) / (nowMs - this.#lookedMs)
+    const isBusy = busyShare > BUSY_SHARE
+    this.#saturatedTicks = busyShare > SATURATED_SHARE ? this.#saturatedTicks + 1 : 0
+    if (isBusy && this.#wasBusy) {
       this.#workedMs = nowMs
       if (this.#phase === 'resting') this.#workBeganMs = nowMs
-      this.#enter(nowMs - this.#workBeganMs < WARMING_MS ? 'warming' : 'working')
-    } else if (nowMs - this.#workedMs > REST_AFTER_MS) this.#enter('resting')
+      this.#enter(this.#phaseOfWork(nowMs))
+    } else if (nowMs - this.#workedMs > REST_AFTER_MS) {
+      this.#pausedMs = nowMs
+      this.#enter('resting')
+    }
     this.#lookedMs = nowMs
     this.#idleMs = idleMs
     this.#wasBusy = isBusy
@@ -87,6 +101,13 @@ export class Optimiser {
   onOwnersChange(nowMs: number): void {
     this.#restsUntilMs = nowMs + OWNERS_CHANGE_MS
     this.#enter('resting')
+  }
+
+  #phaseOfWork(nowMs: number): Phase {
+    const isWarm = nowMs - this.#pausedMs > WARM_AFTER_MS
+    const isSaturated = this.#saturatedTicks * TICK_MS >= SATURATED_MS
+    if (nowMs < this.#restsUntilMs || (isWarm && !isSaturated)) return 'resting'
+    return nowMs - this.#workBeganMs < WARMING_MS ? 'warming' : 'working'
   }
 
   #enter(phase: Phase): void {

@@ -30,6 +30,7 @@ const HEAP_GROWTH_PERCENT = 50
 /**
  * Keeps the space for young objects at its first size. By default V8 doubles it up to 32 MB as soon as there is work, and the
  * process grows by about one and a half times that. A request leaves hardly any garbage, so nothing gets faster by it.
+ * This holds for a node that is alone. In a mesh, whose nodes start a thread (busy-thread.ts), the space still grows to 32 MB.
  */
 const YOUNG_GROWTH_FACTOR = 1
 

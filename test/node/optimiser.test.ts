@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Optimiser, type Phase } from '../../src/process/optimiser.ts'
 
-test('the optimiser works while the event loop is busy, also after hours of rest, and not for one busy tick', () => {
+function stage() {
   const phases: Phase[] = []
   const optimiser = new Optimiser((phase) => phases.push(phase))
   let [nowMs, idleMs] = [0, 0]
@@ -13,6 +13,18 @@ test('the optimiser works while the event loop is busy, also after hours of rest
       optimiser.onTick((nowMs += 100), (idleMs += 100 * (1 - busyShare)))
     return phases.at(-1)
   }
+  return { phases, run }
+}
+
+test('the optimiser rests after minutes of work, until the node is saturated or has had a pause', () => {
+  const { run } = stage()
+  assert.deepEqual([run(2400, 0.5), run(1, 0.5)], ['working', 'resting'])
+  assert.deepEqual([run(99, 1), run(50, 1), run(1, 0.5)], ['resting', 'working', 'resting'])
+  assert.deepEqual([run(110, 0), run(2, 0.5)], ['resting', 'warming'])
+})
+
+test('the optimiser works while the event loop is busy, also after hours of rest, and not for one busy tick', () => {
+  const { phases, run } = stage()
   for (const restTicks of [10, 100_000]) {
     assert.deepEqual([run(restTicks, 0.01), run(1, 1), run(1, 0)], ['resting', 'resting', 'resting'])
     assert.deepEqual([run(2, 0.2), run(39, 0.2), run(1, 0.2)], ['warming', 'warming', 'working'])
