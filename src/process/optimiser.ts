@@ -9,7 +9,7 @@
  * A change of owners runs hundreds of functions once for each slot, on all nodes at once. Compiling them would take twice as much
  * processor time as the change itself, while requests wait, and the code would be ready too late. So the optimiser rests then too.
  *
- * After some minutes of work the hot functions are compiled. V8 would go on with ever rarer ones, which saves no time and takes
+ * After some minutes of work the hot functions are compiled. V8 would go on with ever rarer ones, whose code takes
  * megabytes each hour. So the optimiser rests again, until the node is saturated or gets work after a pause.
  */
 

@@ -7,6 +7,7 @@ import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { HTTP_OFFSET } from '../../src/config/ports.ts'
 import { pairedContest } from './contest.ts'
 import { loadKeys, runRedisBenchmark } from './load.ts'
 import type { Report } from './report.ts'
@@ -14,7 +15,6 @@ import { primaryOf, startDefaultMesh } from './sides.ts'
 
 const KEYS = 10_000_000
 const REQUESTS = 120_000
-const HTTP_PORT_OFFSET = 2000
 /** These are the steps of keys.js and main.js in src/http/page/assets, for a busy mesh. */
 const SCAN_COUNT = 1000
 const SCAN_PAUSE_MS = 200
@@ -26,7 +26,7 @@ async function open(port: number, path: string, body?: unknown): Promise<Incomin
   const method = body === undefined ? 'GET' : 'POST'
   const sent = request({
     host: '127.0.0.1',
-    port: port + HTTP_PORT_OFFSET,
+    port: port + HTTP_OFFSET,
     method,
     path,
     headers: { authorization: 'Bearer' },

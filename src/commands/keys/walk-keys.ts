@@ -30,6 +30,10 @@ const options = new ElementScan()
 const portion: number[] = []
 const piece: number[] = []
 
+export function slotOfCursor(cursor: number): number {
+  return Math.floor(cursor / CURSORS_PER_SLOT)
+}
+
 function scan(call: Call): void {
   if (!options.readCursor(call, 1) || !options.readOptions(call, 2, true, 'WITHTYPE')) return
   const type = options.typeArgument === 0 ? ANY_TYPE : typeNamed(call, options.typeArgument)
@@ -67,7 +71,7 @@ function gather(call: Call, cursor: number, count: number): number {
   const { index, entries } = call.space
   const { database, node } = call
   const { servedSlots } = node
-  let slot = Math.floor(cursor / CURSORS_PER_SLOT)
+  let slot = slotOfCursor(cursor)
   let hash = (cursor % CURSORS_PER_SLOT) * 2 ** DROPPED_BITS
   let visitsLeft = Math.max(count * VISITS_PER_COUNT, VISITS_MIN)
   portion.length = 0

@@ -6,7 +6,7 @@
 import type { Args } from '../../../resp/index.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { readCursor } from '../../commands/element-scan.ts'
-import { CURSORS_PER_SLOT } from '../../commands/keys/walk-keys.ts'
+import { CURSORS_PER_SLOT, slotOfCursor } from '../../commands/keys/walk-keys.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
 import { NOBODY, RECOVERING, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
@@ -73,7 +73,7 @@ export class AllNodes {
 
   #routeScan(session: Session, args: Args, cursor: number): boolean {
     const { roles, settings } = this.#parts
-    const slot = Math.floor(cursor / CURSORS_PER_SLOT)
+    const slot = slotOfCursor(cursor)
     const role = roles.roles[slot]!
     if (role === RECOVERING) return this.#park(session, args, slot)
     if (role !== SERVING) return refuseOrSignal(session, NOT_PRIMARY)
@@ -107,7 +107,7 @@ export class AllNodes {
   }
 
   #scan(session: Session, args: Args, cursor: number): void {
-    if (this.#parts.roles.roles[Math.floor(cursor / CURSORS_PER_SLOT)] === NOBODY) {
+    if (this.#parts.roles.roles[slotOfCursor(cursor)] === NOBODY) {
       refuse(session, NOT_SERVED)
       return
     }

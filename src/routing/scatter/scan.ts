@@ -8,7 +8,7 @@
  * within one call, up to a limit, to save the client empty replies.
  */
 import type { Args } from '../../../resp/index.ts'
-import { CURSORS_PER_SLOT } from '../../commands/keys/walk-keys.ts'
+import { slotOfCursor } from '../../commands/keys/walk-keys.ts'
 import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
 import { elementsOf, isError } from '../forwarding/merge-replies.ts'
 import { UNREACHABLE } from '../forwarding/refusals.ts'
@@ -58,13 +58,13 @@ export class ScanWalk implements SubRequestTaker {
   }
 
   #primaryAt(cursor: number): string | undefined {
-    return this.#parts.roles.primaryId(Math.floor(cursor / CURSORS_PER_SLOT))
+    return this.#parts.roles.primaryId(slotOfCursor(cursor))
   }
 
   reroute(_place: number, tries: Tries): void {
     const { roles, sender, writer } = this.#parts
     const { database, clientFlags } = this.#request
-    const slot = Math.floor(this.#cursor / CURSORS_PER_SLOT)
+    const slot = slotOfCursor(this.#cursor)
     const id = roles.primaryId(slot)
     if (id === undefined) return this.#done(UNREACHABLE)
     writer

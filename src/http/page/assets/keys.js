@@ -10,7 +10,7 @@ const SCAN_COUNT = 100
 /** A step that finds nothing makes the next one larger: a request costs the nodes more than the visit of a hundred keys. */
 const SCAN_COUNT_MAX = 1000
 const KEYS_PER_MS = 50
-/** Above this load the higher rate raises the p99 of clients by a third (test/bench/browsing.ts). */
+/** Above this load the higher rate raises the p99 of clients by a third. test/bench/browsing.ts measures the lower one. */
 const BUSY_OPS_PER_SECOND = 2000
 const BUSY_KEYS_PER_MS = 5
 const KEYS_PER_PAGE = 200
