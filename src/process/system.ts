@@ -30,14 +30,17 @@ const HEAP_GROWTH_PERCENT = 50
 /**
  * Keeps the space for young objects at its first size. By default V8 doubles it up to 32 MB as soon as there is work, and the
  * process grows by about one and a half times that. A request leaves hardly any garbage, so nothing gets faster by it.
- * This holds for a node that is alone. In a mesh, whose nodes start a thread (busy-thread.ts), the space still grows to 32 MB.
  */
 const YOUNG_GROWTH_FACTOR = 1
 
 /** Applies to the whole process. */
 export function boundGarbage(): void {
   setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`)
-  setFlagsFromString(`--semi-space-growth-factor=${YOUNG_GROWTH_FACTOR}`)
+  const keepYoungSpace = (): void => setFlagsFromString(`--semi-space-growth-factor=${YOUNG_GROWTH_FACTOR}`)
+  keepYoungSpace()
+  // V8 sets the factor back to 2 when it makes the heap of a thread, and each node of a mesh has one (busy-thread.ts).
+  // Only in the milliseconds until that thread runs can the space grow.
+  process.on('worker', (worker) => worker.once('online', keepYoungSpace))
 }
 
 /**

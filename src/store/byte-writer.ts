@@ -13,7 +13,8 @@ import {
   writeDecimal,
 } from '../../resp/index.ts'
 
-const FIRST_BYTES = 4096
+/** Most messages are short, and thousands wait while a peer is slow. The C library keeps the memory of the highest such peak. */
+const FIRST_BYTES = 256
 const SHORT_TEXT_MAX = 32
 
 export class ByteWriter {

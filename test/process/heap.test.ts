@@ -27,6 +27,10 @@ test('longer-lived garbage is collected before the heap is three times as large 
   assert.ok(times > 1 && times < TIMES_MAX, `${times} times`)
 })
 
+test('the space for young objects keeps its size after a thread has started', () => {
+  assert.equal(printed('heap-beside-thread.ts'), 1)
+})
+
 test('a purge compacts live data, so that sparse pages go back to the system', () => {
   const times = Number(printed('heap-in-pieces.ts'))
   assert.ok(times >= 1 && times < PAGES_MAX, `${times} times`)

@@ -96,7 +96,7 @@ const DEADLINE_MS = 4000
  * Each forwarded frame holds a buffer until its writes are confirmed. While an owner is away there are many such frames, and
  * large buffers would leave the process larger for good.
  */
-const [SLABS_MAX, SLAB_BYTES] = [512, 16_384]
+const [SLABS_MAX, SLAB_BYTES, SMALL_SLAB_BYTES] = [512, 16_384, 1024]
 
 export class ForwardProtocol {
   readonly forwards: Forwards
@@ -141,7 +141,7 @@ export class ForwardProtocol {
     this.inDoubt = new InDoubtFrames(parts)
     this.forwards = this.#makeForwards()
     this.host = {
-      slabs: new SlabPool(SLABS_MAX, SLAB_BYTES),
+      slabs: new SlabPool(SLABS_MAX, SLAB_BYTES, new SlabPool(SLABS_MAX, SMALL_SLAB_BYTES)),
       leases,
       userOf: (peerId) => this.userOf(peerId),
       onRequest: (session, args) => this.#onRequest(session, this.#unwrap(session, args)),
