@@ -20,7 +20,8 @@ export const APART_OVERHEAD_BYTES = 160
 export class ApartValues {
   readonly pages = new Pages(PAGE_BYTES, 0)
   readonly #buffers: (Buffer | undefined)[] = []
-  #lengths = new Float64Array(16)
+  /** A length from a Float64Array would make V8 keep the positions of all readers and writers as floats, for good. */
+  #lengths = new Uint32Array(16)
   /** First page of each value; 0: its memory came from the system. */
   #places = new Uint32Array(16)
   readonly #free: number[] = []
@@ -32,7 +33,7 @@ export class ApartValues {
   take(length: number): number {
     const handle = this.#free.pop() ?? this.#buffers.length
     if (handle >= this.#lengths.length) {
-      this.#lengths = widened(this.#lengths, new Float64Array(handle * 2))
+      this.#lengths = widened(this.#lengths, new Uint32Array(handle * 2))
       this.#places = widened(this.#places, new Uint32Array(handle * 2))
     }
     this.#house(handle, length)

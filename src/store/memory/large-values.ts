@@ -4,7 +4,6 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { LargeValue } from '../collections/large-value.ts'
-import { widened } from './wide-row.ts'
 
 /** Collections checked per call while they have nothing to move. */
 const LOOKED_AT_ONCE = 64
@@ -12,7 +11,7 @@ const LOOKED_AT_ONCE = 64
 export class LargeValues {
   readonly lazyFree = new LazyFree()
   readonly #values: (LargeValue | undefined)[] = []
-  #bytes = new Float64Array(16)
+  readonly #bytes: number[] = []
   readonly #free: number[] = []
   // Where `vacate` continues: the collection, and the place in it.
   #handle = 0
@@ -21,7 +20,6 @@ export class LargeValues {
   /** Stores a collection; returns its handle. */
   add(value: LargeValue): number {
     const handle = this.#free.pop() ?? this.#values.length
-    if (handle >= this.#bytes.length) this.#bytes = widened(this.#bytes, new Float64Array(handle * 2))
     this.#values[handle] = value
     this.#bytes[handle] = value.bytes
     return handle
@@ -66,7 +64,7 @@ export class LargeValues {
 
   /** The arena was reset: all memory is free already. */
   forget(): void {
-    this.#values.length = 0
+    this.#values.length = this.#bytes.length = 0
     this.#free.length = 0
     this.#handle = this.#place = 0
     this.lazyFree.forget()
