@@ -60,8 +60,8 @@ export interface Conversation {
   /** Called before the requests of one chunk; they all run with this time. */
   onTurnStart?(nowMs: number): void
   onTurnEnd?(): void
-  /** True: the requests are scanned for `onAhead`. */
-  readonly looksAhead?: boolean
+  /** Called once for each turn. True: its requests are scanned for `onAhead`. */
+  wantsScan?(): boolean
   /** These requests follow; `scan` contains their keys. Only a hint. */
   onAhead?(scan: RequestScan): void
   onRequest(args: Args): void
@@ -422,13 +422,13 @@ export class Connection {
     const turnEndMs = this.#nowMs + limits.turnMsMax
     this.isRunning = true
     conversation.onTurnStart?.(this.#nowMs)
-    const looksAhead = conversation.looksAhead === true
+    const wantsScan = conversation.wantsScan?.() === true
     while (this.#halts === 0) {
       if (budget-- === 0 || (budget % REQUESTS_PER_GLANCE === 0 && clock.nowMs() >= turnEndMs)) {
         if (parser.pendingBytes > 0) this.#halts |= TURN
         break
       }
-      if (looksAhead && parser.position >= scan.until && parser.lookAhead(scan)) conversation.onAhead?.(scan)
+      if (wantsScan && parser.position >= scan.until && parser.lookAhead(scan)) conversation.onAhead?.(scan)
       const result = parser.next(args, conversation.isAuthenticated)
       if (result !== READY) {
         if (result === FAILED) this.#refuse()

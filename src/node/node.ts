@@ -380,8 +380,8 @@ class ClientConversation implements Conversation {
     if (tracking.isOn && scripting.long === null) tracking.flush()
   }
 
-  get looksAhead(): boolean {
-    return this.#ahead.isUseful
+  wantsScan(): boolean {
+    return this.#ahead.wantsScan()
   }
 
   onAhead(scan: RequestScan): void {

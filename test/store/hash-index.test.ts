@@ -282,3 +282,20 @@ test('reset drops all tables, which can then be filled again', () => {
     assert.equal(pair.index.arena.usedBytes, 0)
   }
 })
+
+test('a table that is drained in steps gives each ref once, also if its regions move meanwhile', () => {
+  const pair = new Pair()
+  const { index, table } = pair
+  const prng = new Prng(5)
+  for (let ref = 1; ref <= 20_000; ref++) pair.insert(prng.bits() | 0 || 1, ref)
+  index.arena.isLeaving = () => true
+  const visit = (ref: number): void => assert.ok(pair.model.delete(ref))
+  while (pair.model.size > 0) {
+    const expected = Math.min(700, pair.model.size)
+    assert.equal(index.drain(table, 700, visit), expected)
+    assert.equal(index.countOf(table), pair.model.size)
+    for (let moved = 0; index.vacate(moved); moved++);
+  }
+  index.dropTable(table)
+  assert.equal(index.arena.usedBytes, 0)
+})

@@ -39,7 +39,7 @@ const SIPHASH_VECTORS = [
 test('the hash is HalfSipHash-1-3', () => {
   const secret = { key0: 0x03020100, key1: 0x07060504 }
   const bytes = Uint8Array.from(SIPHASH_VECTORS.keys())
-  const hashes = SIPHASH_VECTORS.map((_, length) => hashOf(secret, bytes, 0, length))
+  const hashes = SIPHASH_VECTORS.map((_, length) => hashOf(secret, bytes, 0, length) >>> 0)
   assert.deepEqual(hashes, SIPHASH_VECTORS)
 })
 
@@ -82,7 +82,7 @@ for (const [name, keyOf] of Object.entries(SHAPES)) {
         const key = keyOf(i)
         hashes.push(hashOf(secret, key, 0, key.length))
       }
-      assert.ok(hashes.every((hash) => Number.isInteger(hash) && hash > 0 && hash < 2 ** 32))
+      assert.ok(hashes.every((hash) => hash === (hash | 0) && hash !== 0))
       // 100,000 random hashes of 32 bits have about one collision.
       assert.ok(new Set(hashes).size > COUNT - 20, `${COUNT - new Set(hashes).size} collisions, seed ${seed}`)
       for (const shift of [0, 10, 20]) {
@@ -121,7 +121,7 @@ test('keys hashed together have the same slots and hashes as one by one', () => 
       starts: new Int32Array(count),
       ends: new Int32Array(count),
       slots: new Uint16Array(count),
-      hashes: new Uint32Array(count),
+      hashes: new Int32Array(count),
     }
     // Braces are as frequent as other bytes, and so are similar bytes (`z`, `|`, 0xfb).
     const alphabet = round % 2 === 0 ? null : [0x7a, 0x7b, 0x7c, 0x7d, 0xfb, 0]

@@ -8,7 +8,7 @@ import { removeElement } from '../../src/store/collections/elements.ts'
 import { tableOf } from '../../src/store/collections/large-table.ts'
 import { HEADER_BYTES, TYPE_SET } from '../../src/store/entry.ts'
 import { hashOf, slotOf } from '../../src/store/index/hash-slot.ts'
-import { EXPECTED_SPANS_MAX } from '../../src/store/index/look-ahead.ts'
+import { EXPECTED_SPANS_MAX, HOT_SCANS_MAX, TURNS_WITHOUT_SCAN } from '../../src/store/index/look-ahead.ts'
 import { Keyspace } from '../../src/store/keyspace.ts'
 import { setAdd, setHas } from '../../src/store/sets/set.ts'
 
@@ -140,6 +140,29 @@ test('expected members of a large set are found in their present state, also if 
   setAdd(space, ref, bytes, nextStarts[4]!, nextEnds[4]!)
   assert.equal(has(4), true)
   assert.equal(tableOf(space, ref).count, 20_000)
+})
+
+test('most turns on one or two hot keys have no scan, and all other turns have one', () => {
+  const space = filled(10_000)
+  addSet(space, 'set', 1000)
+  const turns = 10 * (1 + TURNS_WITHOUT_SCAN)
+  /** The clients take turns. Returns the number of scans. */
+  const scansOf = (...clients: readonly (readonly string[])[]): number => {
+    let scans = 0
+    for (let turn = 0; turn < turns; turn++) {
+      if (!space.ahead.wantsScan()) continue
+      space.ahead.expect(laidOut(clients[turn % clients.length]!))
+      scans++
+    }
+    return scans
+  }
+  const hot = ['key:1', 'key:1', 'key:2', 'key:1']
+  const many = ['key:1', 'key:2', 'key:1', 'key:3']
+  assert.equal(scansOf(many), turns)
+  assert.equal(scansOf(['set member:1', 'set member:2']), turns)
+  assert.equal(scansOf(hot, hot, many), turns)
+  assert.equal(scansOf(hot), HOT_SCANS_MAX + 10)
+  assert.ok(scansOf(many) >= turns - TURNS_WITHOUT_SCAN)
 })
 
 test('the hash of a member is right, also if it is read in another order or its bytes have changed', () => {

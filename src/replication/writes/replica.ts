@@ -136,7 +136,7 @@ export class Replica {
     const input = new ByteReader(batch.bytes, batch.start, batch.end)
     const scan = this.#scan
     const { ahead } = this.#space
-    scan.until = 0
+    scan.until = ahead.wantsScan() ? 0 : batch.end
     for (let index = 0; !input.isAtEnd; index++) {
       if (input.position >= scan.until) {
         scan.scan(input)

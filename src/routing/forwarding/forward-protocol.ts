@@ -145,6 +145,7 @@ export class ForwardProtocol {
       leases,
       userOf: (peerId) => this.userOf(peerId),
       onRequest: (session, args) => this.#onRequest(session, this.#unwrap(session, args)),
+      wantsScan: () => space.ahead.wantsScan(),
       onAhead: (scan) => space.ahead.expect(scan),
       onTurnStart: () => {
         executor.beginTurn(clock.wallMs())

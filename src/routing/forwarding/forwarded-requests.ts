@@ -55,7 +55,8 @@ export interface ForwardedHost {
   /** The user against which the requests of this peer are checked. */
   userOf(peerId: string): User
   onRequest(session: Session, args: Args): void
-  /** These requests follow. Only a hint. */
+  /** True: `onAhead` is told which requests follow. Only a hint. */
+  wantsScan?(): boolean
   onAhead?(scan: RequestScan): void
   onTurnStart(): void
   onTurnEnd(session: Session): void
@@ -235,7 +236,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     if (this.#isRunning) assertionFailed('The requests of a frame run one after the other.')
     this.#isRunning = true
     this.#host.onTurnStart()
-    while (!this.#isWaiting && this.#ends.length < this.#count) if (!this.#runNext()) break
+    const wantsScan = this.#count > 1 && this.#host.wantsScan?.() === true
+    while (!this.#isWaiting && this.#ends.length < this.#count) if (!this.#runNext(wantsScan)) break
     this.#host.onTurnEnd(this.session)
     this.#isRunning = false
     this.#reader?.scan.forget()
@@ -345,10 +347,10 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   }
 
   /** False: the frame holds fewer requests than it announced. */
-  #runNext(): boolean {
+  #runNext(wantsScan: boolean): boolean {
     const { session } = this
     const { args, parser, scan } = this.#reader!
-    if (parser.position >= scan.until && parser.lookAhead(scan)) this.#host.onAhead?.(scan)
+    if (wantsScan && parser.position >= scan.until && parser.lookAhead(scan)) this.#host.onAhead?.(scan)
     if (parser.next(args, true) !== READY) return false
     const i = this.#ends.length
     const start = session.writer.length

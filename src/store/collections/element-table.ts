@@ -35,8 +35,6 @@ export class ElementTable {
   apartBytes = 0
   /** Bytes of the elements' cells in the arena. */
   cellBytes = 0
-  /** The hash at which `release` continues; 0: not started. */
-  #leavingHash = 0
 
   constructor(arena: Arena, index: HashIndex, ahead: NameLookup) {
     this.#arena = arena
@@ -138,16 +136,10 @@ export class ElementTable {
     return this.#index.sample(this.table, random)
   }
 
-  /** Frees all elements, or about `countMax`; true if none is left. The table must not be used afterwards. */
+  /** Frees all elements, or `countMax`; true if none is left. The table must not be used afterwards. */
   release(countMax = Number.POSITIVE_INFINITY): boolean {
-    if (this.#leavingHash === 0 && this.count <= countMax) {
-      this.#index.each(this.table, (_hash, ref) => this.#free(ref))
-    } else {
-      const refs: number[] = []
-      this.#leavingHash = this.#index.walk(this.table, this.#leavingHash, countMax, refs)
-      for (const ref of refs) this.#free(ref)
-      if (this.#leavingHash !== 0) return false
-    }
+    this.#index.drain(this.table, countMax, (ref) => this.#free(ref))
+    if (this.count > 0) return false
     this.#index.dropTable(this.table)
     return true
   }

@@ -325,7 +325,7 @@ class EvictionPool {
   /** The first `count` elements are in use, lowest score first; the highest score is evicted first. */
   count = 0
   readonly slots = new Uint16Array(POOL_SIZE)
-  readonly hashes = new Uint32Array(POOL_SIZE)
+  readonly hashes = new Int32Array(POOL_SIZE)
   readonly refs = new Uint32Array(POOL_SIZE)
   readonly #scores = new Float64Array(POOL_SIZE)
 

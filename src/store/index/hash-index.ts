@@ -11,11 +11,11 @@
  *
  * The index compares hashes only; callers compare keys (`seek`, then `seekNext` while the candidate has another key).
  * Walks go by ascending hash, which no growth disturbs: that makes scan cursors stable. Hash 0 marks an empty pair;
- * callers never pass it.
+ * callers never pass it. A hash may be passed as a signed number, but the order of a walk is that of unsigned numbers.
  */
 import { type Arena, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
 import { widened } from '../memory/wide-row.ts'
-import { bitsFor, placePair, REGION_BITS_MIN, removePair } from './region.ts'
+import { bitsFor, drainPairs, placePair, REGION_BITS_MIN, removePair } from './region.ts'
 import { REGION_BITS_MAX, Regions } from './regions.ts'
 
 /** Maximum depth. A child whose hashes agree in so many bits (crafted keys) grows as one region instead of splitting. */
@@ -101,7 +101,7 @@ export class HashIndex {
   /** The first ref stored under `hash`, or 0. */
   seek(table: number, hash: number): number {
     this.#root = table
-    this.#hash = hash
+    this.#hash = hash | 0
     table = this.tableOf(table, hash)
     this.#table = table
     const base = this.#heads[table * 2]!
@@ -114,7 +114,7 @@ export class HashIndex {
    * Seeks many hashes at once: the most probable ref of each, or 0. Does not set the position for `moveFound`. All home
    * places are read before any is compared: a branch on one would wait for it and delay the next read.
    */
-  seekAll(tables: Uint32Array, hashes: Uint32Array, refs: Uint32Array, count: number): number {
+  seekAll(tables: Uint32Array, hashes: Int32Array, refs: Uint32Array, count: number): number {
     const heads = this.#heads
     const segments = this.arena.u32
     let sum = 0
@@ -126,7 +126,7 @@ export class HashIndex {
       // Until the second loop, `refs` holds the place of the pair.
       const home = ((base & SEGMENT_MASK) << 2) + (hashes[i]! & ((1 << bits) - 1)) * 2
       refs[i] = home
-      sum += segments[base >>> SEGMENT_SHIFT]![home]!
+      sum ^= segments[base >>> SEGMENT_SHIFT]![home]!
     }
     for (let i = 0; i < count; i++) {
       const home = refs[i]!
@@ -134,8 +134,8 @@ export class HashIndex {
       const words = segments[heads[tables[i]! * 2]! >>> SEGMENT_SHIFT]!
       const hash = hashes[i]!
       // Only two places are checked: pairs further on, or wrapped to the start, are too rare for a loop.
-      if (words[home] === hash) refs[i] = words[home + 1]!
-      else refs[i] = words[home + 2] === hash ? words[home + 3]! : 0
+      if ((words[home]! | 0) === hash) refs[i] = words[home + 1]!
+      else refs[i] = (words[home + 2]! | 0) === hash ? words[home + 3]! : 0
     }
     return sum
   }
@@ -151,7 +151,7 @@ export class HashIndex {
     const words = this.arena.u32[base >>> SEGMENT_SHIFT]!
     const start = (base & SEGMENT_MASK) << 2
     for (;;) {
-      const seen = words[start + pair * 2]!
+      const seen = words[start + pair * 2]! | 0
       if (seen === this.#hash) {
         this.#pair = pair
         return words[start + pair * 2 + 1]!
@@ -224,6 +224,27 @@ export class HashIndex {
     }
     const base = this.#heads[table * 2]!
     if (base !== 0) this.#regions.each(base, this.#heads[table * 2 + 1]!, visit)
+  }
+
+  /**
+   * Takes up to `countMax` pairs out, in any order, and returns how many. That is several times faster than a walk, but leaves gaps
+   * that a seek would stop at. So the table must be drained to its end, and dropped.
+   */
+  drain(table: number, countMax: number, visit: (ref: number) => void): number {
+    if (this.#count[table] === 0) return 0
+    const base = this.#heads[table * 2]!
+    const bits = this.#heads[table * 2 + 1]!
+    let count = 0
+    if (bits === DIRECTORY) {
+      const directory = this.#directoryOf(table)
+      for (let at = 0; at < directory.positions && count < countMax; at = directory.behind(at))
+        count += this.drain(directory.childAt(at), countMax - count, visit)
+    } else {
+      const words = this.arena.u32[base >>> SEGMENT_SHIFT]!
+      count = drainPairs(words, (base & SEGMENT_MASK) << 2, bits, countMax, visit)
+    }
+    this.#count[table]! -= count
+    return count
   }
 
   /**
@@ -433,8 +454,7 @@ class Directory {
 
   /** The highest hash of this hash's child. */
   lastHashOf(hash: number): number {
-    const span = 2 ** (32 - this.depthOf(hash))
-    return Math.floor(hash / span) * span + span - 1
+    return (hash | (-1 >>> this.depthOf(hash))) >>> 0
   }
 
   /** The sibling: the child that differs only in the last bit of the depth. -1 if that half is split further, or at depth 0. */

@@ -94,7 +94,7 @@ export interface KeyPlaces {
   readonly starts: Int32Array
   readonly ends: Int32Array
   readonly slots: Uint16Array
-  readonly hashes: Uint32Array
+  readonly hashes: Int32Array
 }
 
 /**
@@ -170,7 +170,7 @@ export function hashSecret(secret32: () => number): HashSecret {
   return { key0: secret32() | 0, key1: secret32() | 0 }
 }
 
-/** 32-bit seeded hash of the bytes, never 0 (the index keeps 0 for "empty"). */
+/** 32-bit seeded hash of the bytes, never 0 (the index keeps 0 for "empty"). Signed, because V8 allocates a number from 2^31 on. */
 export function hashOf({ key0, key1 }: HashSecret, bytes: Uint8Array, start: number, end: number): number {
   let v0 = key0
   let v1 = key1
@@ -194,10 +194,10 @@ export function hashOf({ key0, key1 }: HashSecret, bytes: Uint8Array, start: num
   }
   let last = (end - start) << 24
   for (let shift = 0; at < end; at++, shift += 8) last |= bytes[at]! << shift
-  return finished(v0, v1, v2, v3, last) >>> 0
+  return finished(v0, v1, v2, v3, last)
 }
 
-/** One round with the last word, which holds the length, and three without input. Signed, because V8 allocates a larger result. */
+/** One round with the last word, which holds the length, and three without input. */
 function finished(v0: number, v1: number, v2: number, v3: number, last: number): number {
   v3 ^= last
   for (let round = 0; round < 4; round++) {

@@ -6,6 +6,9 @@
  * next, so that the waits overlap (a quarter off SET and GET in a store of a million keys: npm run bench). For
  * consecutive requests on one large collection, its elements are prefetched likewise. The computed slots and hashes are
  * kept for the lookups that follow. Results are hints only: entries that moved meanwhile are looked up as usual.
+ *
+ * Requests on one or two hot keys, such as a queue or a counter, find everything in the caches, and a scan of them costs a tenth
+ * of their time. So after some such scans in a row the next turns have none.
  */
 import { IS_BIG_ENDIAN, viewOf, wordAt } from '../../../resp/index.ts'
 import type { ElementTable } from '../collections/element-table.ts'
@@ -16,6 +19,8 @@ import { type HashSecret, hashOf, placeAll } from './hash-slot.ts'
 import type { KeyGroups } from './key-groups.ts'
 
 const CACHED_BYTES = 1 << 18
+/** After so many scans in a row that have found only hot keys, so many turns have no scan. */
+export const [HOT_SCANS_MAX, TURNS_WITHOUT_SCAN] = [8, 32]
 /** A longer request is slow for other reasons, and its buffer should not be kept alive. */
 const REQUEST_BYTES_MAX = 1 << 18
 /** The words of an entry that are read first: its meta word, and the word after a key of usual length. */
@@ -57,6 +62,8 @@ export class LookAhead {
   /** Slot and hash of the last key passed to `place`. */
   slot = 0
   hash = 0
+  #hotScans = 0
+  #turnsWithoutScan = 0
 
   constructor(index: HashIndex, entries: Entries, secret: HashSecret, groups: KeyGroups) {
     this.#index = index
@@ -66,23 +73,33 @@ export class LookAhead {
   }
 
   /** A small store is in the CPU caches anyway. */
-  get isUseful(): boolean {
+  get #isUseful(): boolean {
     return this.#entries.arena.usedBytes >= CACHED_BYTES
   }
 
+  /** Called once for each turn or frame. True: its keys should be scanned for `expect`. */
+  wantsScan(): boolean {
+    if (this.#turnsWithoutScan === 0) return this.#isUseful
+    this.#turnsWithoutScan--
+    return false
+  }
+
   expect(requests: ExpectedRequests): void {
-    if (!this.isUseful) return
+    if (!this.#isUseful) return
     const { bytes, starts, ends, count } = requests
     const { keys } = this
     keys.begin(bytes!, starts, ends, count)
     this.#readEntries(bytes!)
-    if (count > 1 && keys.refs[0] !== 0 && keys.refs[0] === keys.refs[1]) this.#expectElements(requests)
+    const isRepeated = count > 1 && keys.refs[0] !== 0 && keys.refs[0] === keys.refs[1]
+    if ((isRepeated && this.#expectElements(requests)) || keys.hasThreeNames) this.#hotScans = 0
+    else if (this.#hotScans < HOT_SCANS_MAX) this.#hotScans++
+    else this.#turnsWithoutScan = TURNS_WITHOUT_SCAN
   }
 
   /** Like `expect`, for the keys of one request that is about to run: its first argument, and every `step`-th after it. */
   expectKeys({ bytes, count, ends, starts }: RequestWords, step: number): void {
     const keyCount = Math.min(Math.floor((count - 1) / step), EXPECTED_SPANS_MAX)
-    if (keyCount === 1 || bytes.length > REQUEST_BYTES_MAX || !this.isUseful) return
+    if (keyCount === 1 || bytes.length > REQUEST_BYTES_MAX || !this.#isUseful) return
     this.keys.begin(bytes, starts, ends, keyCount, 1, step)
     this.#readEntries(bytes)
   }
@@ -147,13 +164,13 @@ export class LookAhead {
     this.#read(this.keys, ENTRY_WORD, ENTRY_VALUE_WORD)
   }
 
-  /** For the leading requests on the same key: if it holds a large collection, prefetches the elements that they name. */
-  #expectElements({ bytes, nextStarts, nextEnds, count }: ExpectedRequests): void {
+  /** For the leading requests on the same key: if it holds a large collection, prefetches the elements that they name. False: it holds none. */
+  #expectElements({ bytes, nextStarts, nextEnds, count }: ExpectedRequests): boolean {
     const { refs } = this.keys
     const ref = refs[0]!
-    if (!this.#entries.isLarge(ref)) return
+    if (!this.#entries.isLarge(ref)) return false
     const table: ElementTable | null = this.#entries.objectOf(ref).elements
-    if (table === null) return
+    if (table === null) return false
     let named = 0
     while (named < count && refs[named] === ref && nextEnds[named] !== 0) named++
     const elements = this.#elements
@@ -164,6 +181,7 @@ export class LookAhead {
       elements.tables[i] = this.#index.tableOf(table.table, hash)
     }
     this.#read(elements, ELEMENT_WORD, ELEMENT_END_WORD)
+    return true
   }
 
   /** Reads two words of the cell that each span probably refers to. */
@@ -176,9 +194,9 @@ export class LookAhead {
       if (ref === 0) continue
       const words = segments[ref >>> SEGMENT_SHIFT]!
       const word = (ref & SEGMENT_MASK) << 2
-      sum += words[word + firstWord]! + words[word + lastWord]!
+      sum ^= words[word + firstWord]! ^ words[word + lastWord]!
     }
-    this.sink = sum | 0
+    this.sink = sum
   }
 }
 
@@ -199,7 +217,7 @@ class ExpectedSpans {
   /** For each span: its slot if it is a key, its table in the hash index, its hash, and the ref it probably has, or 0. */
   readonly slots = new Uint16Array(EXPECTED_SPANS_MAX)
   readonly tables = new Uint32Array(EXPECTED_SPANS_MAX)
-  readonly hashes = new Uint32Array(EXPECTED_SPANS_MAX)
+  readonly hashes = new Int32Array(EXPECTED_SPANS_MAX)
   readonly refs = new Uint32Array(EXPECTED_SPANS_MAX)
   count = 0
   #cursor = 0
@@ -217,6 +235,18 @@ class ExpectedSpans {
       this.starts[i] = starts[at]!
       this.ends[i] = ends[at]!
     }
+  }
+
+  /** Do the spans have at least three different hashes? */
+  get hasThreeNames(): boolean {
+    const { count, hashes } = this
+    let second = hashes[0]!
+    for (let i = 1; i < count; i++) {
+      if (hashes[i] === hashes[0] || hashes[i] === second) continue
+      if (second !== hashes[0]) return true
+      second = hashes[i]!
+    }
+    return false
   }
 
   /** True if `view` shows these bytes. */

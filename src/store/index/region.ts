@@ -43,6 +43,25 @@ export function removePair(words: Uint32Array, start: number, bits: number, pair
   words[start + hole * 2 + 1] = 0
 }
 
+/** Empties the places of up to `countMax` pairs without closing the gaps, and returns how many. */
+export function drainPairs(
+  words: Uint32Array,
+  start: number,
+  bits: number,
+  countMax: number,
+  visit: (ref: number) => void,
+): number {
+  const end = start + (2 << bits)
+  let count = 0
+  for (let at = start; at < end && count < countMax; at += 2) {
+    if (words[at] === 0) continue
+    words[at] = 0
+    visit(words[at + 1]!)
+    count++
+  }
+  return count
+}
+
 /** Copies the pairs whose hash, masked by `bit`, equals `wanted` into another region with room for them. */
 export function pourPairs(
   words: Uint32Array,
@@ -56,7 +75,7 @@ export function pourPairs(
 ): void {
   const end = start + (2 << bits)
   for (let at = start; at < end; at += 2) {
-    const hash = words[at]!
+    const hash = words[at]! | 0
     if (hash !== 0 && (hash & bit) === wanted) placePair(into, intoStart, intoBits, hash, words[at + 1]!)
   }
 }
