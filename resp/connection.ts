@@ -14,7 +14,7 @@ import {
   type OutputLimits,
   unlimitedOutput,
 } from './limits.ts'
-import { PendingReplies } from './pending-replies.ts'
+import { longReplyBytesMin, PendingReplies } from './pending-replies.ts'
 import { ReplyWriter } from './reply-writer.ts'
 import { FAILED, READY, RequestParser } from './request-parser.ts'
 import type { RequestScan } from './request-scan.ts'
@@ -319,7 +319,9 @@ export class Connection {
   sendReply(place: number, reply: Buffer, start: number, end: number): void {
     if (this.isClosed) return
     this.#pending.pass(place, reply, start, end)
-    this.markDirty()
+    // A long reply leaves at once, so that the next one can use the same slab.
+    if (end - start >= longReplyBytesMin && !this.isRunning) this.flush()
+    else this.markDirty()
   }
 
   /** For checking pending replies, and for replacing replies that wait behind an open place. */

@@ -1,5 +1,5 @@
 /**
- * Large buffers [Machine]: a pool of buffers larger than a slab, for long requests, replies and frames.
+ * Large buffers [Machine]: a pool of buffers from 64 KiB on, for long requests, replies and frames.
  *
  * The first write to new memory causes a page fault per page, which takes up to forty times as long as the write itself.
  * Memory outside the heap also influences when V8 collects garbage. So buffers are kept for reuse, up to a limit of bytes,
@@ -9,11 +9,13 @@
 import { Buffer } from 'node:buffer'
 import { withView } from './bytes.ts'
 
-const leastBytes = 256 * 1024
+const leastBytes = 64 * 1024
 /** Up to this size buffers are powers of two; above it there are four steps per doubling. */
 const coarseBytes = 4 * 1024 * 1024
 /** Limit for all kept buffers together. */
 export const keptBytesMax = 256 * 1024 * 1024
+/** Each use of the pool looks at all kept buffers. */
+export const keptCountMax = 1024
 /** A buffer is reused only if at least this share of it is needed. */
 const shareMin = 1 / 2
 
@@ -41,10 +43,11 @@ export function takeLarge(bytes: number): Buffer {
   return buffer
 }
 
-/** The buffer is no longer used. Small buffers, and those beyond the limit, are left to the garbage collector. */
+/** The buffer is no longer used. Small buffers, and those beyond the limits, are left to the garbage collector. */
 export function giveLarge(buffer: Buffer): void {
   if (buffer.length < leastBytes || keptBytes + buffer.length > keptBytesMax) return
-  if (kept.some((one) => one.buffer === buffer)) return
+  if (kept.length === keptCountMax) return
+  for (const one of kept) if (one.buffer === buffer) return
   kept.push({ buffer, isIdle: false })
   keptBytes += buffer.length
 }

@@ -8,7 +8,7 @@
  */
 import { Buffer } from 'node:buffer'
 import { ReplyWriter } from './reply-writer.ts'
-import type { SlabPool } from './slab-pool.ts'
+import { type SlabPool, slabBytes } from './slab-pool.ts'
 
 /** Most clients send one request at a time. */
 const ringMin = 4
@@ -125,10 +125,10 @@ export class PendingReplies {
     this.waitingBytes += end - start
   }
 
-  /** Is this the first place, and may a reply of this length be copied? */
+  /** Is this the first place, and may a reply of this length be copied? Up to a slab, that costs less than a buffer of its own. */
   mayPass(place: number, length: number): boolean {
     if (place !== this.#first || this.count === 0 || length === 0) return false
-    return this.#positionOf(place) - this.#left + length < longReplyBytesMin
+    return this.#positionOf(place) - this.#left + length <= slabBytes
   }
 
   /** Copies the reply to `output` at once, if `mayPass`. */

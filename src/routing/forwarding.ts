@@ -182,8 +182,9 @@ export class Forwards {
     this.fetcher = new ReplyFetcher({
       ...ports,
       frameOf: (number) => this.#sent.get(number),
-      onReply: (frame, item, bytes, start, end) => {
-        this.#fill(frame, item, bytes, start, end)
+      onReply: (frame, item, reply, isBorrowed) => {
+        if (!this.#pass(item, reply, 0, reply.length))
+          this.#fill(frame, item, isBorrowed ? Buffer.from(reply) : reply, 0, reply.length)
         this.#complete(item, frame)
         this.#finish(frame)
       },

@@ -397,6 +397,22 @@ test('a long reply is sent in order without a copy', () => {
   assert.equal(connection.queuedBytes, 0)
 })
 
+test('long replies in borrowed bytes leave at once, and no reply around them is sent twice', () => {
+  const { join, turns } = house()
+  const { connection, heard, places, say } = join()
+  say('PING\r\nLATE\r\nECHO a\r\nLATE\r\nECHO b\r\n')
+  const borrowed = Buffer.alloc(100_000)
+  let expected = '+PONG\r\n'
+  for (const [at, letter] of ['a', 'b'].entries()) {
+    assert.ok(connection.pending.mayPass(places[at]!, borrowed.length))
+    connection.sendReply(places[at]!, borrowed.fill(letter), 0, borrowed.length)
+    expected += `${letter.repeat(borrowed.length)}$1\r\n${letter}\r\n`
+    assert.ok(heard() === expected, letter)
+  }
+  turns.flush()
+  assert.ok(heard() === expected)
+})
+
 test('a client that reads nothing of much output for a minute is disconnected, a slow reader is not', () => {
   const { join, stats } = house()
   const clients = [join(), join()] as const

@@ -1,9 +1,10 @@
-// Buffers for values longer than a slab: kept for the next long value up to a limit, and freed when they are not
+// Buffers for long values: kept for the next long value up to a limit, and freed when they are not
 // used.
 
 import assert from 'node:assert/strict'
 import { afterEach, test } from 'node:test'
 import { dropIdleLarge, giveLarge, keptBytesMax, takeLarge } from '../../resp/index.ts'
+import { keptCountMax } from '../../resp/large-buffers.ts'
 
 const MIB = 1024 * 1024
 
@@ -43,6 +44,12 @@ test('kept buffers are limited in bytes, and small ones are not kept', () => {
   assert.equal(dropIdleLarge(), keptBytesMax)
   const again = given.map(() => takeLarge(keptBytesMax / 4))
   assert.equal(again.filter((buffer) => given.includes(buffer)).length, 4)
+})
+
+test('kept buffers are limited in number', () => {
+  const bytes = 64 * 1024
+  for (let i = 0; i <= keptCountMax; i++) giveLarge(Buffer.allocUnsafeSlow(bytes))
+  assert.equal(dropIdleLarge(), keptCountMax * bytes)
 })
 
 test('a buffer that was not used between two checks is freed', () => {

@@ -23,8 +23,8 @@ function stage() {
     connectionOf: () => ({ hold() {}, release() {}, queuedBytes: 0, unsentBytes: 0 }) as never,
     clock: { monotonicMs: () => 0, wallMs: () => 0, after: (_delayMs, run) => run() },
     frameOf: () => frame,
-    onReply: (_frame, item, bytes, start, end) => {
-      replies.push(`${item.order}: ${bytes.toString('latin1', start, end)}`)
+    onReply: (_frame, item, reply) => {
+      replies.push(`${item.order}: ${reply.toString('latin1')}`)
     },
     onLost: (_frame, item, outcome) => {
       lostWith.push(outcome)

@@ -45,7 +45,8 @@ export interface FetcherPorts {
   connectionOf(client: number): SessionConnection | undefined
   readonly clock: Clock
   frameOf(number: number): Frame | undefined
-  onReply(frame: Frame, item: ForwardItem, bytes: Buffer, start: number, end: number): void
+  /** `isBorrowed`: the bytes are valid during the call only. */
+  onReply(frame: Frame, item: ForwardItem, reply: Buffer, isBorrowed: boolean): void
   /** Undefined: the client has left. */
   onLost(frame: Frame, item: ForwardItem, outcome: ForwardOutcome | undefined): void
 }
@@ -255,12 +256,13 @@ export class ReplyFetcher {
       at = pieceAt + bytes.readUInt32LE(at + 16)
       const isTooLong = offset === fetch.partialBytes && length > (fetch.partial?.length ?? length)
       if (at > end || offset + at - pieceAt > length || isTooLong) return this.#lose(fetch, MAYBE_RUN)
-      const reply = gather(fetch, length, offset, bytes, pieceAt, at)
+      const isWhole = at - pieceAt === length && fetch.partial === null
+      const reply = isWhole ? bytes.subarray(pieceAt, at) : gather(fetch, length, offset, bytes, pieceAt, at)
       const item = frame?.items[place]
       if (reply === undefined || frame === undefined || item === undefined || item.isDone) continue
       this.counters.fetched++
       this.#forget(fetch, item)
-      this.#ports.onReply(frame, item, reply, 0, length)
+      this.#ports.onReply(frame, item, reply, isWhole)
     }
     this.room.addReader(fetch.client)
   }
@@ -312,7 +314,7 @@ function gather(
   bytes.copy(fetch.partial, fetch.partialBytes, start, end)
   fetch.partialBytes += end - start
   if (fetch.partialBytes < length) return undefined
-  const whole = fetch.partial
+  const whole = fetch.partial.subarray(0, length)
   fetch.partial = null
   fetch.partialBytes = 0
   return whole
