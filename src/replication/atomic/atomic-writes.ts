@@ -27,8 +27,8 @@ export interface AtomicWritesParts extends Omit<TailParts, 'tails'> {
   onRolledBack(scope: number): void
 }
 
-/** Tails keep the bytes of a batch for at most so many ticks. */
-const COMPACT_TICKS = 4
+/** Tails keep the bytes of a batch for at most twice so many ticks. */
+const COMPACT_TICKS = 2
 
 export class AtomicWrites implements TailHooks, BatchHooks {
   readonly tails: Tails
@@ -127,7 +127,7 @@ export class AtomicWrites implements TailHooks, BatchHooks {
     this.copies.onTick()
     if (this.tails.byScope.size + this.tails.late.byScope.size === 0) return
     if (++this.#ticks % COMPACT_TICKS === 0)
-      for (const tail of this.tails.byScope.values()) this.tails.compact(tail)
+      for (const tail of this.tails.byScope.values()) if (tail.hasOldBatch()) this.tails.compact(tail)
     this.#queryIdleTails()
   }
 

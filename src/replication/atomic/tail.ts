@@ -40,6 +40,8 @@ export class Tail {
   #keys: Map<string, number> | null = null
   readonly #unread: Writes[] = []
   #unreadCount = 0
+  /** `last` at the last call of `hasOldBatch`. */
+  #lookedAt = 0
 
   constructor(scope: number, term: number, committed: number) {
     this.scope = scope
@@ -64,6 +66,13 @@ export class Tail {
     this.#unread.push(writes)
     this.#unreadCount += writes.starts.length
     if (writes.bytes.length > KEPT_BYTES_MAX) this.compact()
+  }
+
+  /** Does it still keep a batch that it had at the last call? Under load a tail never ends, but its batches are soon committed. */
+  hasOldBatch(): boolean {
+    const isOld = this.#unread.length > 0 && this.#unread[0]!.last <= this.#lookedAt
+    this.#lookedAt = this.last
+    return isOld
   }
 
   /** Keeps the names instead of the batches. */

@@ -1,0 +1,20 @@
+// A tail keeps the bytes of its batches, and makes names of their keys only when a batch stays uncommitted.
+
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { Tail } from '../../src/replication/atomic/tail.ts'
+
+test('a batch is old only if it is still uncommitted at the second look', () => {
+  const tail = new Tail(0, 1, 0)
+  const add = (last: number): void => tail.add({ bytes: Buffer.alloc(0), starts: [], last })
+  add(1)
+  for (let last = 2; last < 10; last++) {
+    add(last)
+    tail.commit(last - 1)
+    assert.equal(tail.hasOldBatch(), false)
+  }
+  add(10)
+  assert.equal(tail.hasOldBatch(), true)
+  tail.compact()
+  assert.equal(tail.hasOldBatch(), false)
+})
