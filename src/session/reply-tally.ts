@@ -24,6 +24,7 @@ export class ReplyTally {
   #queues: Map<number, readonly QueuedRow[]> | null = null
   #timedPlace = -1
   #startUs = 0
+  /** A whole number: V8 would allocate a fraction for each reply. */
   #lastUs = 0
 
   constructor(node: NodeState, session: Session, connection: Connection) {
@@ -52,7 +53,7 @@ export class ReplyTally {
     const { latency, ports, statistics } = this.#node
     if (place === this.#timedPlace) {
       this.#timedPlace = -1
-      this.#lastUs = ports.monotonicUs() - this.#startUs
+      this.#lastUs = Math.round(ports.monotonicUs() - this.#startUs)
       if (this.#lastUs > 1000) latency.sample('command', this.#lastUs / 1000, ports.wallMs())
     }
     statistics.addTime(command, statistics.mayBlock[command] === 1 ? 0 : this.#lastUs)

@@ -18,7 +18,7 @@ const TURNS = 40
 const [ROUNDS_MIN, ROUNDS_MAX] = [5, 100]
 const VALUE = 'v'.repeat(100)
 
-/** A hash and an expiry are such numbers. They are allocated where they are passed to a function that V8 has not inlined. */
+/** A time and a version are such numbers. They are allocated where they are passed to a function that V8 has not inlined. */
 const COMMANDS: readonly (readonly [words: readonly string[], numbers: number])[] = [
   [['SET', VALUE], 1],
   [['GET'], 1],
@@ -63,6 +63,9 @@ test('GET and SET allocate no object at any node, at whichever node they enter',
   for (const entry of (await mesh.byRank()).slice(0, 2)) {
     const client = await entry.connect()
     t.after(() => client.destroy())
+    // The length of such a value once turned all positions in readers and writers into floats, for good.
+    await client.call('SET', 'long', VALUE.repeat(1000))
+    await client.call('GET', 'long')
     for (const [[name, ...rest], numbers] of COMMANDS) {
       const requests = Array.from({ length: LONG }, (_, key) => encodeRequest([name!, `key:${key}`, ...rest]))
       const limit = (numbers + 0.5) * NUMBER_BYTES

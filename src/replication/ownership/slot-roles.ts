@@ -139,7 +139,10 @@ export class SlotRoles {
 
   /** Called before each turn: are enough owners still heard? */
   look(nowMs: number): void {
-    if (nowMs - this.#lookedMs < PRESENCE_INTERVAL_MS) return
+    if (nowMs - this.#lookedMs >= PRESENCE_INTERVAL_MS) this.#findLapses(nowMs)
+  }
+
+  #findLapses(nowMs: number): void {
     this.#lookedMs = nowMs
     const oldestMs = nowMs - this.#presenceMs()
     const recovered = new Set<number>()

@@ -500,7 +500,7 @@ export class Batches {
     if (isRefused) {
       this.counters.refusals++
       this.#onNay(batch)
-    } else if (lost.length > 0 && lost.some(({ after, upTo }) => number > after && number <= upTo)) {
+    } else if (isAmong(number, lost)) {
       this.#miss(peerId, batch)
     } else {
       batch.onAck()
@@ -549,4 +549,9 @@ export class Batches {
     batch.writer.clear()
     this.#spares.give(batch.writer)
   }
+}
+
+function isAmong(number: number, ranges: Acknowledgement['lost']): boolean {
+  for (const { after, upTo } of ranges) if (number > after && number <= upTo) return true
+  return false
 }

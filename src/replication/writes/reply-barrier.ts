@@ -55,11 +55,14 @@ export class Barrier {
   /** The barrier that a reply joins (`waitOf`): this one, or the one inside it for level ALL. */
   at(wait: number): Barrier {
     if ((wait & WANTS_ALL) === 0) return this
-    if (this.#forAll !== null) return this.#forAll
+    return (this.#forAll ??= this.#makeForAll())
+  }
+
+  /** Not part of `at`: a function with a closure in any branch allocates at each call. */
+  #makeForAll(): Barrier {
     const ended = (): void => this.onBatchConfirmed()
     this.expectOneMore()
-    this.#forAll = new Barrier(true, { onConfirmed: ended, onUnconfirmed: ended })
-    return this.#forAll
+    return new Barrier(true, { onConfirmed: ended, onUnconfirmed: ended })
   }
 
   /** Is a reply wrong that has waited for this (`waitOf`)? */

@@ -101,6 +101,11 @@ export class InternalCommands {
   takes(session: Session, args: Args): boolean {
     // No command of a client has the dash that the names of all internal commands have.
     if (!session.isProxied || args.bytes[args.starts[0]! + PREFIX.length - 1] !== DASH) return false
+    return this.#run(session, args)
+  }
+
+  /** Not part of `takes`, which would allocate for its closures at each forwarded request. */
+  #run(session: Session, args: Args): boolean {
     const refusal = session.user.isUnrestricted ? undefined : this.#refusesUser(session, args)
     if (refusal !== undefined) {
       session.writer.error(refusal)
