@@ -21,7 +21,7 @@ const VALUE = 'v'.repeat(100)
 /** A time and a version are such numbers. They are allocated where they are passed to a function that V8 has not inlined. */
 const COMMANDS: readonly (readonly [words: readonly string[], numbers: number])[] = [
   [['SET', VALUE], 1],
-  [['GET'], 1],
+  [['GET'], 0],
   [['SET', VALUE, 'EX', '3600'], 3],
 ]
 

@@ -89,8 +89,16 @@ export class HeldLeases {
     return this.#leases.filter(({ untilMs }) => nowMs < untilMs).length
   }
 
-  /** A client wants to read the slot, which another node serves. Returns the lease if that is allowed here. */
-  admit(slot: number, nowMs: number, wallMs: number, isFirstKey: boolean): HeldLease | undefined {
+  /**
+   * A client wants to read the slot, which another node serves. Returns the lease if that is allowed here. The monotonic time and
+   * the wall time come in their objects, because V8 would allocate a time that is an argument.
+   */
+  admit(
+    slot: number,
+    { lookedMs: nowMs }: { readonly lookedMs: number },
+    { nowMs: wallMs }: { readonly nowMs: number },
+    isFirstKey: boolean,
+  ): HeldLease | undefined {
     const { claims, copies, replica, roles } = this.#parts
     const primaryId = roles.primaryId(slot)!
     const lease = this.#find(primaryId) ?? this.#open(primaryId)

@@ -90,7 +90,7 @@ export class LeaseReads {
     const end = ends[at]!
     const slot = space.ahead.slotOf(bytes, start, end)
     if (roles.roles[slot] !== ELSEWHERE || !roles.owns(slot) || forwards.isWriting(slot)) return false
-    const granted = held.admit(slot, lease.lookedMs, nowMs, isFirst)
+    const granted = held.admit(slot, lease, call, isFirst)
     if (granted === undefined) return false
     space.ignoresExpiry = true
     const ref = space.peek(database, bytes, start, end)
