@@ -11,10 +11,11 @@ test('a batch is old only if it is still uncommitted at the second look', () => 
   for (let last = 2; last < 10; last++) {
     add(last)
     tail.commit(last - 1)
-    assert.equal(tail.hasOldBatch(), false)
+    assert.equal(tail.hasOldBatch, false)
+    tail.age()
   }
   add(10)
-  assert.equal(tail.hasOldBatch(), true)
+  assert.equal(tail.hasOldBatch, true)
   tail.compact()
-  assert.equal(tail.hasOldBatch(), false)
+  assert.equal(tail.hasOldBatch, false)
 })

@@ -126,8 +126,7 @@ export class AtomicWrites implements TailHooks, BatchHooks {
     this.marker.onTick()
     this.copies.onTick()
     if (this.tails.byScope.size + this.tails.late.byScope.size === 0) return
-    if (++this.#ticks % COMPACT_TICKS === 0)
-      for (const tail of this.tails.byScope.values()) if (tail.hasOldBatch()) this.tails.compact(tail)
+    if (++this.#ticks % COMPACT_TICKS === 0) this.tails.compactOld()
     this.#queryIdleTails()
   }
 

@@ -40,8 +40,8 @@ export class Tail {
   #keys: Map<string, number> | null = null
   readonly #unread: Writes[] = []
   #unreadCount = 0
-  /** `last` at the last call of `hasOldBatch`. */
-  #lookedAt = 0
+  /** The batches up to this one are old. */
+  #oldUpTo = 0
 
   constructor(scope: number, term: number, committed: number) {
     this.scope = scope
@@ -68,11 +68,14 @@ export class Tail {
     if (writes.bytes.length > KEPT_BYTES_MAX) this.compact()
   }
 
-  /** Does it still keep a batch that it had at the last call? Under load a tail never ends, but its batches are soon committed. */
-  hasOldBatch(): boolean {
-    const isOld = this.#unread.length > 0 && this.#unread[0]!.last <= this.#lookedAt
-    this.#lookedAt = this.last
-    return isOld
+  /** Under load a tail never ends, but its batches are soon committed. */
+  get hasOldBatch(): boolean {
+    return this.#unread.length > 0 && this.#unread[0]!.last <= this.#oldUpTo
+  }
+
+  /** From now on, the batches that it has count as old. */
+  age(): void {
+    this.#oldUpTo = this.last
   }
 
   /** Keeps the names instead of the batches. */

@@ -80,12 +80,19 @@ export class Tails {
     if (this.byScope.get(tail.scope) !== tail) assertionFailed('Only an open tail takes writes.')
     tail.add(writes)
     this.#count(tail, tail.size)
-    if (this.keyCount > this.limits.keysMax) this.compact(tail)
+    if (this.keyCount > this.limits.keysMax) this.#compact(tail)
     if (this.keyCount > this.limits.keysMax) this.giveUp(tail)
   }
 
-  /** Frees the batches that the tail keeps. */
-  compact(tail: Tail): void {
+  /** Frees the batches of each tail that still keeps one from the last call. */
+  compactOld(): void {
+    for (const tail of this.byScope.values()) {
+      if (tail.hasOldBatch) this.#compact(tail)
+      tail.age()
+    }
+  }
+
+  #compact(tail: Tail): void {
     tail.compact()
     this.#count(tail, tail.size)
   }
