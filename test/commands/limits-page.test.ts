@@ -11,7 +11,7 @@ import test from 'node:test'
 import { CALLED_MAX } from '../../gossip/calls.ts'
 import { LAN_CONFIG } from '../../gossip/swim/config.ts'
 import { SEEDS_MAX } from '../../gossip/swim/push-pull.ts'
-import { keptBytesMax } from '../../resp/index.ts'
+import { keptBytesMax, keptCountMax } from '../../resp/index.ts'
 import { defaultConnectionLimits } from '../../resp/limits.ts'
 import { PREFIXES_MAX } from '../../src/commands/connection/client-tracking.ts'
 import { BACKLOG_BYTES_MAX } from '../../src/disk/disk.ts'
@@ -275,6 +275,13 @@ const OTHERS: readonly (readonly [name: string, most: number | string, beyond: s
     'left to the collector',
     'resp/large-buffers',
     'kept buffers are limited in bytes, and small ones are not kept',
+  ],
+  [
+    'buffers kept for long values',
+    keptCountMax,
+    'left to the collector',
+    'resp/large-buffers',
+    'kept buffers are limited in number',
   ],
   [
     'keys that a read repair compares',

@@ -3,8 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { afterEach, test } from 'node:test'
-import { dropIdleLarge, giveLarge, keptBytesMax, takeLarge } from '../../resp/index.ts'
-import { keptCountMax } from '../../resp/large-buffers.ts'
+import { dropIdleLarge, giveLarge, keptBytesMax, keptCountMax, takeLarge } from '../../resp/index.ts'
 
 const MIB = 1024 * 1024
 
