@@ -38,9 +38,16 @@ export function boundGarbage(): void {
   setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`)
   const keepYoungSpace = (): void => setFlagsFromString(`--semi-space-growth-factor=${YOUNG_GROWTH_FACTOR}`)
   keepYoungSpace()
-  // V8 sets the factor back to 2 when it makes the heap of a thread, and each node of a mesh has one (busy-thread.ts).
-  // Only in the milliseconds until that thread runs can the space grow.
-  process.on('worker', (worker) => worker.once('online', keepYoungSpace))
+  // V8 sets the factor back to 2 when it makes the heap of a thread, and no event says when. The thread for long scripts starts
+  // just when requests pile up, so the factor is set in each turn until the thread runs.
+  process.on('worker', (worker) => {
+    const timer = setInterval(keepYoungSpace, 1).unref()
+    const end = (): void => {
+      clearInterval(timer)
+      keepYoungSpace()
+    }
+    worker.once('online', end).once('exit', end)
+  })
 }
 
 /**

@@ -1,8 +1,9 @@
 /*
- * Heap beside a thread: a process that starts a thread, as a node of a mesh does, and then works. It prints by what
- * factor its space for young objects has grown.
+ * Heap beside a thread: a process that starts a thread, as a node of a mesh does. It works before it hears that the thread runs, and
+ * again later. It prints by what factor its space for young objects has grown.
  */
 import { once } from 'node:events'
+import { setImmediate } from 'node:timers/promises'
 import { getHeapSpaceStatistics } from 'node:v8'
 import { Worker } from 'node:worker_threads'
 import { collectGarbage } from '../../src/lua/runtime/v8.ts'
@@ -18,7 +19,15 @@ function youngBytesAfterWork(): number {
 
 boundGarbage()
 const bytes = youngBytesAfterWork()
-// A collection while the thread starts could double the space once. An empty space needs none.
+// A collection in the turn in which the thread gets its heap could double the space once. An empty space needs none.
 collectGarbage()
-await once(new Worker('', { eval: true, execArgv: [] }), 'online')
+await setImmediate()
+const hasHeap = new Int32Array(new SharedArrayBuffer(4))
+const code = "const { workerData } = require('node:worker_threads'); workerData[0] = 1; Atomics.notify(workerData, 0)"
+const online = once(new Worker(code, { eval: true, execArgv: [], workerData: hasHeap }), 'online')
+// The process hears of the thread in the next tick. The next turn begins with its timers, and reads the messages of the thread after them.
+await new Promise((resolve) => process.nextTick(resolve))
+setTimeout(youngBytesAfterWork, 1)
+Atomics.wait(hasHeap, 0, 0)
+await online
 console.log(youngBytesAfterWork() / bytes)

@@ -27,7 +27,7 @@ test('longer-lived garbage is collected before the heap is three times as large 
   assert.ok(times > 1 && times < TIMES_MAX, `${times} times`)
 })
 
-test('the space for young objects keeps its size after a thread has started', () => {
+test('the space for young objects keeps its size while a thread starts, and after that', () => {
   assert.equal(printed('heap-beside-thread.ts'), 1)
 })
 
