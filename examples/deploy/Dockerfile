@@ -18,7 +18,7 @@ COPY --from=build /installed /usr/local
 # Saves bytecode for this Node.js, with which a node starts sooner.
 RUN hypercache compile
 # Less memory and faster reads: docs/run/limits.md
-ENV GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.arena_max=1:glibc.malloc.mmap_threshold=4194304:glibc.malloc.trim_threshold=4194304
+ENV GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.arena_max=1:glibc.malloc.mmap_threshold=131072
 # For a volume, with --dir /data --appendonly yes.
 RUN install -d -o 1000 -g 1000 /data
 # The user "node", by number, so that Kubernetes can see that it is not root.

@@ -7,15 +7,13 @@
  * huge pages because it forks to write to disk; this program does not.
  *
  * One heap for all threads, which returns free memory at its end. By default the library has a heap for each thread of V8, as
- * large as the largest function that thread ever compiled. And with each large block it keeps more: after one of 32 MB, 64 MB
- * for good. Blocks below 4 MiB stay in the heap: fresh pages for each long value take five times the processor time.
+ * large as the largest function that thread ever compiled.
+ *
+ * Blocks from 128 KiB on come from the system one by one, and return to it. A heap stays as large as at its highest peak, so
+ * buffers for a rare fault would make the process grow. The library begins with this threshold, but raises it with each large
+ * block unless it is set. Fresh pages are expensive, so long values use pools (large-buffers.ts) and pages (apart-values.ts).
  */
-const TUNABLES: readonly string[] = [
-  'hugetlb=1',
-  'arena_max=1',
-  `mmap_threshold=${4 * 1024 * 1024}`,
-  `trim_threshold=${4 * 1024 * 1024}`,
-]
+const TUNABLES: readonly string[] = ['hugetlb=1', 'arena_max=1', `mmap_threshold=${128 * 1024}`]
 
 export const MEMORY_ENVIRONMENT: Readonly<Record<string, string>> = {
   GLIBC_TUNABLES: TUNABLES.map((tunable) => `glibc.malloc.${tunable}`).join(':'),

@@ -12,7 +12,7 @@ import { widened } from './wide-row.ts'
 
 /** Values here are hardly ever shorter than four pages. */
 const PAGE_BYTES = 8192
-/** From this size on the C library takes each block from the system (memory-environment.ts). */
+/** Longer values would leave large gaps in a segment. */
 const SHARING_BYTES_MAX = 4 * 1024 * 1024
 /** Cost of a Buffer beyond its bytes: the object, its backing store and the allocator's header. */
 export const APART_OVERHEAD_BYTES = 160
