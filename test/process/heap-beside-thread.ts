@@ -23,7 +23,8 @@ const bytes = youngBytesAfterWork()
 collectGarbage()
 await setImmediate()
 const hasHeap = new Int32Array(new SharedArrayBuffer(4))
-const code = "const { workerData } = require('node:worker_threads'); workerData[0] = 1; Atomics.notify(workerData, 0)"
+const code =
+  "const { workerData } = require('node:worker_threads'); workerData[0] = 1; Atomics.notify(workerData, 0)"
 const online = once(new Worker(code, { eval: true, execArgv: [], workerData: hasHeap }), 'online')
 // The process hears of the thread in the next tick. The next turn begins with its timers, and reads the messages of the thread after them.
 await new Promise((resolve) => process.nextTick(resolve))
