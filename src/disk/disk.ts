@@ -8,7 +8,7 @@
  */
 import type { Replay } from '../commands/replay.ts'
 import type { Clock } from '../scheduling/clock.ts'
-import { dropFirst } from '../scheduling/spares.ts'
+import { dropFirst } from '../scheduling/reused-lists.ts'
 import type { Catalog } from '../scripting/catalog.ts'
 import type { DiskFigures, NodeDisk } from '../session/disk.ts'
 import type { NodeState } from '../session/node-state.ts'

@@ -8,7 +8,7 @@
  * early or too late (operations.ts). After a power loss at any step, the manifest names files that make a whole state.
  */
 import { writeLiving, writeRemovalOf } from '../replication/writes/entry-transfer.ts'
-import { empty } from '../scheduling/spares.ts'
+import { empty } from '../scheduling/reused-lists.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Folder } from './folder.ts'

@@ -12,10 +12,9 @@
  * (in-doubt-frames.ts). Like a read, a write without a trace goes to one other node at most, and only if it is plain and short.
  */
 
-import type { Args } from '../../resp/index.ts'
+import { type Args, Spares } from '../../resp/index.ts'
 import { assertionFailed } from '../assertion.ts'
 import { NO_SCRIPT } from '../commands/scripting/script-lookup.ts'
-import { Spares } from '../scheduling/spares.ts'
 import type { SessionConnection } from '../session/session.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'

@@ -4,7 +4,7 @@
  */
 
 import { Args, copyBytes, withView } from '../../resp/index.ts'
-import { empty } from '../scheduling/spares.ts'
+import { empty } from '../scheduling/reused-lists.ts'
 import type { Level } from './consistency-level.ts'
 import { firstByteOf, lastByteOf } from './kept-args.ts'
 

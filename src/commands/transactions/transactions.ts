@@ -3,7 +3,7 @@
  * if a watched key was changed. No other command runs in between, because a turn is never interrupted. EXEC runs each
  * queued row through the node's `runRow` (execute.ts).
  */
-import { Spares } from '../../scheduling/spares.ts'
+import { Spares } from '../../../resp/index.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import type { Session } from '../../session/session.ts'
 import { Transaction } from '../../session/transaction.ts'

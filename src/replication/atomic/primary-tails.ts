@@ -7,7 +7,7 @@
  */
 
 import { assertionFailed } from '../../assertion.ts'
-import { empty } from '../../scheduling/spares.ts'
+import { empty } from '../../scheduling/reused-lists.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
 import { keyNameOf } from '../peer-port.ts'

@@ -27,7 +27,7 @@
  * forwarded reads.
  */
 import { assertionFailed } from '../../assertion.ts'
-import { empty } from '../../scheduling/spares.ts'
+import { empty } from '../../scheduling/reused-lists.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { type Arrival, type Correspondent, nothing } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'

@@ -17,7 +17,7 @@
  */
 
 import { assertionFailed } from '../../assertion.ts'
-import { empty } from '../../scheduling/spares.ts'
+import { empty } from '../../scheduling/reused-lists.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'

@@ -13,9 +13,10 @@
  * Effects that a peer did not get, or did not confirm before its link ended, go to `onMissed`: a hint will follow.
  */
 
+import { Spares } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
-import { dropFirst, empty, Spares } from '../../scheduling/spares.ts'
+import { dropFirst, empty } from '../../scheduling/reused-lists.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { hasRoomFor, slowestBytesPerMs } from '../../transport/frame.ts'
 import type { Group } from '../ownership/owners-table.ts'

@@ -8,7 +8,7 @@
  */
 
 import type { Replay } from '../../commands/replay.ts'
-import { empty } from '../../scheduling/spares.ts'
+import { empty } from '../../scheduling/reused-lists.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Eviction } from '../../store/eviction/eviction.ts'
 import type { Span } from '../../tracing/spans.ts'

@@ -11,7 +11,7 @@
  * coordinator has applied a batch; else it asks for their outcome by number (early-replies.ts).
  */
 import { copyBytes } from '../../../resp/index.ts'
-import { empty } from '../../scheduling/spares.ts'
+import { empty } from '../../scheduling/reused-lists.ts'
 import { LEVELS, type Level } from '../../session/consistency-level.ts'
 import type { ByteWriter } from '../../store/byte-writer.ts'
 

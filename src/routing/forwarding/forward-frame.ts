@@ -1,7 +1,7 @@
 /**
  * Forward frame [Data]: the requests of one round that travel to one node, kept until each of them has its reply.
  */
-import { empty } from '../../scheduling/spares.ts'
+import { empty } from '../../scheduling/reused-lists.ts'
 import type { Session, SessionConnection, SessionTracer } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Span } from '../../tracing/spans.ts'

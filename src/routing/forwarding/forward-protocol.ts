@@ -7,7 +7,7 @@
  *   `fetch`     the coordinator requests long replies that the primary has kept back (reply-backlog.ts)
  */
 
-import { Args, SlabPool } from '../../../resp/index.ts'
+import { Args, SlabPool, Spares } from '../../../resp/index.ts'
 import type { Dispatch } from '../../commands/dispatch.ts'
 import type { Executor } from '../../commands/execute.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
@@ -15,7 +15,7 @@ import type { HeldLeases } from '../../replication/leases/held-leases.ts'
 import type { Claims } from '../../replication/ownership/claims.ts'
 import type { MeshContext } from '../../replication/ownership/context.ts'
 import type { Replica } from '../../replication/writes/replica.ts'
-import { dropFirst, Spares } from '../../scheduling/spares.ts'
+import { dropFirst } from '../../scheduling/reused-lists.ts'
 import type { ScriptCache } from '../../scripting/script-cache.ts'
 import type { RequestRouter } from '../../session/request-router.ts'
 import type { Session } from '../../session/session.ts'

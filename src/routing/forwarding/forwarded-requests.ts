@@ -14,11 +14,12 @@ import {
   RequestParser,
   RequestScan,
   SlabPool,
+  Spares,
 } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import { Barrier, type BarrierOwner, isWriteWait } from '../../replication/writes/reply-barrier.ts'
-import { empty, Spares } from '../../scheduling/spares.ts'
+import { empty } from '../../scheduling/reused-lists.ts'
 import { Session, type SessionConnection } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { User } from '../../users/user.ts'

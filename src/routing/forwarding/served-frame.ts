@@ -2,9 +2,10 @@
  * Served frame [Machine]: one frame of requests that has come over a link, until its replies have left. The object then serves the
  * next frame, with its session and its lists.
  */
+
+import type { Spares } from '../../../resp/index.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import type { MeshContext } from '../../replication/ownership/context.ts'
-import type { Spares } from '../../scheduling/spares.ts'
 import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
 import type { RefusedClients } from './client-order.ts'
 import type { EarlyReplies } from './early-replies.ts'

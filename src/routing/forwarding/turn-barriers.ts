@@ -3,12 +3,12 @@
  * writes, or has voted for their reads (read-index.ts). All such replies of one turn of a client share one barrier.
  */
 
-import type { Args } from '../../../resp/index.ts'
+import { type Args, Spares } from '../../../resp/index.ts'
 import { READONLY, SCRIPT_MAY_WRITE } from '../../commands/command.ts'
 import type { CommandRow } from '../../commands/command-row.ts'
 import { needsWriteQuorum } from '../../commands/scripting/script-lookup.ts'
 import { Barrier, type BarrierOwner, isWriteWait, waitOf } from '../../replication/writes/reply-barrier.ts'
-import { empty, Spares } from '../../scheduling/spares.ts'
+import { empty } from '../../scheduling/reused-lists.ts'
 import type { Session, SessionConnection } from '../../session/session.ts'
 import { clientFlagsOf } from './forward-codec.ts'
 import { type ForwardItem, newItem } from './forward-frame.ts'
