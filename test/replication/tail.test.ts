@@ -3,6 +3,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Tail } from '../../src/replication/atomic/tail.ts'
+import { Tails } from '../../src/replication/atomic/tails.ts'
+import { OwnersWorld } from './owners-world.ts'
 
 test('a batch is old only if it is still uncommitted at the second look', () => {
   const tail = new Tail(0, 1, 0)
@@ -17,5 +19,16 @@ test('a batch is old only if it is still uncommitted at the second look', () => 
   add(10)
   assert.equal(tail.hasOldBatch, true)
   tail.compact()
+  assert.equal(tail.hasOldBatch, false)
+})
+
+test('a node frees an uncommitted batch at its second look, and not at its first', () => {
+  const { space } = OwnersWorld.noteRecovered(1).nodes[0]!
+  const tails = new Tails(space, true, { onNewTerm() {}, onRolledBack() {} })
+  const tail = tails.open(0, 1, 0)
+  tails.add(tail, { bytes: Buffer.alloc(0), starts: [], last: 1 })
+  tails.compactOld()
+  assert.equal(tail.hasOldBatch, true)
+  tails.compactOld()
   assert.equal(tail.hasOldBatch, false)
 })
