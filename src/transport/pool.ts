@@ -137,7 +137,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   }
 
   /** How well the peer replies; undefined: no link to it is up. */
-  linkHealth(id: string): Pick<Link, 'circuit' | 'answerMs' | 'queuedBytes'> | undefined {
+  linkHealth(id: string): Pick<Link, 'circuit' | 'answerMs' | 'queuedBytes' | 'peer'> | undefined {
     const link = this.#peers.get(id)?.current
     return link?.isUp ? link : undefined
   }

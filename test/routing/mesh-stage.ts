@@ -252,7 +252,7 @@ export class StageNode {
     this.#host = this.#makeHost()
     this.backlog = new ReplyBacklog({
       clock,
-      queuedBytesTo: (peer) => (stage.alive.has(peer) ? 0 : undefined),
+      queuedBytesTo: ({ id }) => (stage.alive.has(id) ? 0 : undefined),
       run: (peer, body, flow, done) => {
         new Forwarded(this.#host, this.wallMs(), done).begin(peer, body, 0, body.length, flow).run()
       },
@@ -507,7 +507,7 @@ export class StageNode {
 
   #serve(from: string, body: Buffer, callback: (outcome: ForwardOutcome) => void): void {
     const nowMs = this.#stage.nowMs + this.skewMs
-    const flow = this.backlog.flowOf(from, frameNumberOf(body))
+    const flow = this.backlog.flowOf({ id: from, birth: 0 }, frameNumberOf(body))
     const respond: RespondForwarded = (reply, length) => this.#answer(callback, reply, length)
     new Forwarded(this.#host, nowMs, respond).begin(from, body, 0, body.length, flow).run()
     // A link reads its next frames into the same buffer.

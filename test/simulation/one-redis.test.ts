@@ -397,6 +397,29 @@ test('FLUSHALL and BLPOP do not overtake earlier requests that the primary has d
   assert.ok(mesh.nodes[primary]!.mesh.routing.requests.backlog.counters.deferred > 0)
 })
 
+test('a restarted node gets none of the replies that its former process has asked for', () => {
+  const { mesh, primary, standby } = fourNodes()
+  const operator = new Client(mesh, primary)
+  const count = 40
+  operator.say(
+    `SET long ${'x'.repeat(100_000)}`,
+    'SET short v',
+    'MESH SCOPE NODE',
+    'CLIENT PAUSE 60000 WRITE',
+  )
+  // The reads wait at the primary behind the write. Each process gives its first client and its first frame the same numbers.
+  new Client(mesh, standby).send('SET k v', ...new Array<string>(count).fill('GET long'))
+  mesh.world.runFor(100)
+  mesh.crash(standby, false)
+  mesh.start(standby)
+  runUntilCalm(mesh)
+  assert.deepEqual(operator.say('EXISTS k', 'CLIENT UNPAUSE'), [':0', '+OK'])
+  mesh.world.runFor(100)
+  assert.deepEqual(operator.say('EXISTS k'), [':1'])
+  const replies = new Client(mesh, standby).say(...new Array<string>(count).fill('GET short'))
+  assert.deepEqual(new Set(replies.map((reply) => reply.slice(0, 10))), new Set(['"v"']))
+})
+
 test('a subscriber at any node finds the key that was written before the message was published', () => {
   const { mesh, primary, replica, standby, successor } = fourNodes()
   const script = "return redis.call('publish', 'ch', ARGV[1])"

@@ -158,7 +158,10 @@ export class ForwardProtocol {
     }
     this.backlog = new ReplyBacklog({
       clock,
-      queuedBytesTo: (peerId) => pool.linkHealth(peerId)?.queuedBytes,
+      queuedBytesTo: ({ birth, id }) => {
+        const link = pool.linkHealth(id)
+        return link?.peer.birth === birth ? link.queuedBytes : undefined
+      },
       run: (peerId, body, flow, done) => this.#serve(peerId, body, done, flow),
       give: (buffer) => this.host.slabs.give(buffer),
     })

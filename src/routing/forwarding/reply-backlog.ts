@@ -11,20 +11,27 @@
  * A long reply is begun only when both nodes have room for it. Until then a fetch gets its length in place of pieces. Here,
  * `heldBytes` limits the replies that are built in advance, which clients that do not read can use up. So replies that are asked
  * for have as much room again: once begun, they are fetched to their end, whatever their client does.
+ *
+ * Nothing is kept for a process that has no link. A frame can wait here until its coordinator has restarted, and the new process
+ * numbers its clients and frames from 1 again. It would take the old reply for the reply to one of its own requests.
  */
 
 import type { Args } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
+import type { PeerIdentity } from '../../transport/link-ports.ts'
 import { isAfter } from '../../transport/pending-requests.ts'
 import { clientFlagsAt, clientOf, headAt, isRead, writeHead, writeRequests } from './forward-codec.ts'
 import type { ReplyFlowControl } from './forwarded-requests.ts'
 
+/** One process of a peer. */
+type Coordinator = Pick<PeerIdentity, 'id' | 'birth'>
+
 export interface BacklogPorts {
   readonly clock: Clock
-  /** Bytes queued for a peer that the network has not taken yet; undefined: there is no link. */
-  queuedBytesTo(peerId: string): number | undefined
+  /** Bytes queued that the network has not taken yet; undefined: there is no link to this process. */
+  queuedBytesTo(coordinator: Coordinator): number | undefined
   /** Runs requests of a peer's client as a frame of their own; `done` may come within the call. */
   run(peerId: string, body: Buffer, flow: ReplyFlowControl, done: () => void): void
   /** This buffer is no longer read and may be reused. */
@@ -70,21 +77,21 @@ export class ReplyBacklog {
   }
 
   /** Decides what of a frame of this peer is deferred. */
-  flowOf(peerId: string, frame: number, spare = new FrameFlowControl(this)): FrameFlowControl {
-    return spare.begin(peerId, frame)
+  flowOf(coordinator: Coordinator, frame: number, spare = new FrameFlowControl(this)): FrameFlowControl {
+    return spare.begin(coordinator, frame)
   }
 
   isBehind(peerId: string): boolean {
     return this.#byPeer.size > 0 && this.#byPeer.has(peerId)
   }
 
-  isFull(peerId: string): boolean {
-    return (this.#ports.queuedBytesTo(peerId) ?? 0) > this.limits.queuedBytes
+  isFull(coordinator: Coordinator): boolean {
+    return (this.#ports.queuedBytesTo(coordinator) ?? 0) > this.limits.queuedBytes
   }
 
   /** Without a link, deferred replies cannot be fetched. */
-  isReachable(peerId: string): boolean {
-    return this.#ports.queuedBytesTo(peerId) !== undefined
+  isReachable(coordinator: Coordinator): boolean {
+    return this.#ports.queuedBytesTo(coordinator) !== undefined
   }
 
   mayKeep(bytes: number): boolean {
@@ -371,8 +378,8 @@ interface DeferredReplies {
   readonly clock: Clock
   mayKeep(bytes: number): boolean
   isBehind(peerId: string): boolean
-  isFull(peerId: string): boolean
-  isReachable(peerId: string): boolean
+  isFull(coordinator: Coordinator): boolean
+  isReachable(coordinator: Coordinator): boolean
   of(peerId: string, client: number): Backlog | undefined
   keepRequest(peerId: string, request: DeferredRequest): void
   keepReply(peerId: string, client: number, reply: DeferredReply): void
@@ -410,7 +417,7 @@ class Turn {
 export class FrameFlowControl implements ReplyFlowControl {
   replyBytes = 0
   readonly #backlog: DeferredReplies
-  #peerId = ''
+  #coordinator: Coordinator = { id: '', birth: 0 }
   #frame = 0
   /** The client whose requests are being checked, and where its replies begin. */
   #client = -1
@@ -427,9 +434,9 @@ export class FrameFlowControl implements ReplyFlowControl {
   }
 
   /** The frame before this one has its reply. */
-  begin(peerId: string, frame: number): this {
+  begin(coordinator: Coordinator, frame: number): this {
     this.replyBytes = this.#backlog.limits.replyBytes
-    this.#peerId = peerId
+    this.#coordinator = coordinator
     this.#frame = frame
     this.#client = -1
     this.#from = this.#longBytes = 0
@@ -439,17 +446,17 @@ export class FrameFlowControl implements ReplyFlowControl {
   }
 
   get isBehind(): boolean {
-    return this.#turn.isOver() || this.#backlog.isBehind(this.#peerId)
+    return this.#turn.isOver() || this.#backlog.isBehind(this.#coordinator.id)
   }
 
   get isFull(): boolean {
-    return this.#backlog.isFull(this.#peerId)
+    return this.#backlog.isFull(this.#coordinator)
   }
 
   defers(at: number, frameHeads: Buffer, ends: readonly number[], args: Args): boolean {
+    if (!this.#backlog.isReachable(this.#coordinator)) return false
     const client = clientAt(frameHeads, at)
-    const hasTurn = !this.#turn.isEnded || !this.#backlog.isReachable(this.#peerId)
-    if (hasTurn && this.#backlog.of(this.#peerId, client) === undefined) {
+    if (!this.#turn.isEnded && this.#backlog.of(this.#coordinator.id, client) === undefined) {
       if (client !== this.#client) {
         this.#client = client
         let first = at
@@ -457,7 +464,7 @@ export class FrameFlowControl implements ReplyFlowControl {
         this.#from = first === 0 ? 0 : ends[first - 1]!
       }
       const end = at === 0 ? 0 : ends[at - 1]!
-      if (end - this.#from <= this.replyBytes || !this.#backlog.isReachable(this.#peerId)) return false
+      if (end - this.#from <= this.replyBytes) return false
     }
     this.#keep(at, frameHeads, args, 0)
     return true
@@ -466,7 +473,8 @@ export class FrameFlowControl implements ReplyFlowControl {
   defersResumed(at: number, frameHeads: Buffer, args: Args): boolean {
     // The time in which the frame was parked has delayed no other frame.
     this.#turn.begin()
-    const backlog = this.#backlog.of(this.#peerId, clientAt(frameHeads, at))
+    if (!this.#backlog.isReachable(this.#coordinator)) return false
+    const backlog = this.#backlog.of(this.#coordinator.id, clientAt(frameHeads, at))
     const first = backlog?.runningFrame ?? backlog?.requests[0]?.frame
     if (first === undefined || isAfter(first, this.#frame)) return false
     this.#keep(at, frameHeads, args, 0)
@@ -475,7 +483,7 @@ export class FrameFlowControl implements ReplyFlowControl {
 
   takesBack(at: number, frameHeads: Buffer, args: Args, bytes: number): boolean {
     const backlog = this.#backlog
-    if (!isDroppable(backlog, headAt(frameHeads, at), bytes) || !backlog.isReachable(this.#peerId))
+    if (!isDroppable(backlog, headAt(frameHeads, at), bytes) || !backlog.isReachable(this.#coordinator))
       return false
     backlog.counters.takenBack++
     this.#keep(at, frameHeads, args, bytes)
@@ -490,19 +498,19 @@ export class FrameFlowControl implements ReplyFlowControl {
   holds(at: number, frameHeads: Buffer, replies: Buffer, start: number, end: number): boolean {
     const { answerBytes, longBytes } = this.#backlog.limits
     const length = end - start
-    if (length <= longBytes || !this.#backlog.isReachable(this.#peerId)) return false
+    if (length <= longBytes || !this.#backlog.isReachable(this.#coordinator)) return false
     if (!this.isFull && this.#longBytes + length <= answerBytes) {
       this.#longBytes += length
       return false
     }
     this.#source ??= new Source(replies)
     const reply = { frame: this.#frame, place: at, source: this.#source, start, end, length }
-    this.#backlog.keepReply(this.#peerId, clientAt(frameHeads, at), reply)
+    this.#backlog.keepReply(this.#coordinator.id, clientAt(frameHeads, at), reply)
     return true
   }
 
   #keep(place: number, frameHeads: Buffer, args: Args, replyBytes: number): void {
-    this.#backlog.keepRequest(this.#peerId, {
+    this.#backlog.keepRequest(this.#coordinator.id, {
       frame: this.#frame,
       place,
       head: headAt(frameHeads, place),

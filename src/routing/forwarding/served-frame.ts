@@ -61,7 +61,7 @@ export class ServedFrame {
     this.#correlation = arrival.correlation
     this.#earlyNumber = 0
     this.#traced = this.#parts.tracer?.onFrame(id, arrival.body) ?? null
-    this.#flow = this.#parts.backlog.flowOf(id, frameNumberOf(bytes, start), this.#flow)
+    this.#flow = this.#parts.backlog.flowOf(from.peer, frameNumberOf(bytes, start), this.#flow)
     this.#isInUse = session.maySuspend = true
     session.tracer = this.#traced
     forwarded.begin(id, bytes, start, end, this.#flow).run()
