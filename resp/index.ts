@@ -18,7 +18,14 @@ export {
   type Outlet,
   type Turns,
 } from './connection.ts'
-export { dropIdleLarge, giveLarge, keptBytesMax, keptCountMax, takeLarge } from './large-buffers.ts'
+export {
+  dropIdleLarge,
+  giveLarge,
+  keptBytesMax,
+  keptCountMax,
+  largeBytesMin,
+  takeLarge,
+} from './large-buffers.ts'
 export type { ConnectionLimits, ConnectionStats, OutputLimits } from './limits.ts'
 export { defaultConnectionLimits, newConnectionStats, unlimitedOutput } from './limits.ts'
 export { longReplyBytesMin, replyEnd } from './pending-replies.ts'

@@ -9,7 +9,7 @@
 import { Buffer } from 'node:buffer'
 import { withView } from './bytes.ts'
 
-const leastBytes = 64 * 1024
+export const largeBytesMin = 64 * 1024
 /** Up to this size buffers are powers of two; above it there are four steps per doubling. */
 const coarseBytes = 4 * 1024 * 1024
 /** Limit for all kept buffers together. */
@@ -30,7 +30,7 @@ let keptBytes = 0
 
 /** A buffer of at least `bytes` bytes, with undefined content. */
 export function takeLarge(bytes: number): Buffer {
-  if (bytes < leastBytes / 2) return withView(Buffer.allocUnsafeSlow(bytes))
+  if (bytes < largeBytesMin / 2) return withView(Buffer.allocUnsafeSlow(bytes))
   let best = -1
   for (let at = 0; at < kept.length; at++) {
     const { length } = kept[at]!.buffer
@@ -45,7 +45,7 @@ export function takeLarge(bytes: number): Buffer {
 
 /** The buffer is no longer used. Small buffers, and those beyond the limits, are left to the garbage collector. */
 export function giveLarge(buffer: Buffer): void {
-  if (buffer.length < leastBytes || keptBytes + buffer.length > keptBytesMax) return
+  if (buffer.length < largeBytesMin || keptBytes + buffer.length > keptBytesMax) return
   if (kept.length === keptCountMax) return
   for (const one of kept) if (one.buffer === buffer) return
   kept.push({ buffer, isIdle: false })
@@ -65,7 +65,7 @@ export function dropIdleLarge(): number {
 }
 
 function sizeFor(bytes: number): number {
-  const doubled = 2 ** Math.ceil(Math.log2(Math.max(leastBytes, bytes)))
+  const doubled = 2 ** Math.ceil(Math.log2(Math.max(largeBytesMin, bytes)))
   if (doubled <= coarseBytes) return doubled
   return Math.ceil(bytes / (doubled / 8)) * (doubled / 8)
 }

@@ -3,7 +3,7 @@
  *
  * The spare that was given last is taken first, because it is still in the processor's cache. A rare peak needs more spares, which
  * then collect at the bottom of the stack. If they were not used for long, half of them are released. Otherwise the process would
- * grow for hours: each peak shuffles the stack, and so each spare would in the end hold a buffer for the largest frame.
+ * grow for hours: each peak shuffles the stack, and so each spare would in the end hold the longest buffer that it may keep.
  */
 
 /** With the default, fewer than one of a hundred takes makes an item that was released before. */

@@ -7,6 +7,7 @@ import {
   copyBytes,
   decimalWidth,
   giveLarge,
+  largeBytesMin,
   takeLarge,
   viewOf,
   withView,
@@ -22,6 +23,8 @@ export class ByteWriter {
   /** Of `bytes`. The methods of Buffer check their arguments, and take several times as long. */
   view = viewOf(this.bytes)
   length = 0
+  /** The last buffer that did not come from the pool of large ones. */
+  #own = this.bytes
 
   u8(value: number): void {
     this.#room(1)
@@ -83,8 +86,15 @@ export class ByteWriter {
   }
   clear(): void {
     this.length = 0
-    if (this.bytes.length <= 1 << 20) return
-    this.#use(takeLarge(FIRST_BYTES))
+    if (this.bytes.length > 1 << 20) this.release()
+  }
+  /**
+   * Clears the writer, and returns a large buffer to its pool. Writers that serve as spares need this: each fault shuffles them,
+   * and so most of them would soon hold a large buffer for a short message.
+   */
+  release(): void {
+    this.length = 0
+    if (this.bytes !== this.#own) this.#use(this.#own)
   }
   copy(): Buffer {
     return Buffer.from(this.bytes.subarray(0, this.length))
@@ -98,6 +108,7 @@ export class ByteWriter {
   #use(bytes: Buffer): void {
     this.bytes.copy(bytes, 0, 0, this.length)
     giveLarge(this.bytes)
+    if (bytes.length < largeBytesMin) this.#own = bytes
     this.bytes = bytes
     this.view = viewOf(bytes)
   }

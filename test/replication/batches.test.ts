@@ -432,3 +432,23 @@ test('a barrier for all owners fails at once if it joins a batch that one owner 
   ack('c', 1)
   assert.deepEqual(ends, ['unconfirmed'])
 })
+
+test('peaks of short batches and single long batches in turn need only one large buffer', () => {
+  const { ack, batches, sent, write } = house([['b']])
+  const long = 'x'.repeat(40_000)
+  const buffers = new Set<Buffer>()
+  for (let peak = 20; peak > 1; peak--) {
+    for (let i = 0; i < peak; i++) {
+      write(0, 'short')
+      batches.flush()
+    }
+    ack('b', batches.lastNumber)
+    write(0, `${peak}`)
+    write(0, long)
+    buffers.add(batches.writerFor(0).bytes)
+    batches.flush()
+    assert.equal(`${sent.at(-1)!.bytes}`, `${peak}${long}`)
+    ack('b', batches.lastNumber)
+  }
+  assert.equal(buffers.size, 1)
+})

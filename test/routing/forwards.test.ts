@@ -5,7 +5,7 @@ import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import type { SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
 import { RefusedClients } from '../../src/routing/forwarding/client-order.ts'
-import { newItem } from '../../src/routing/forwarding/forward-frame.ts'
+import { Frame, newItem } from '../../src/routing/forwarding/forward-frame.ts'
 import type { ForwardOutcome } from '../../src/routing/forwarding/reply-fetcher.ts'
 import { type ForwardPorts, Forwards } from '../../src/routing/forwarding.ts'
 import { buffersMade } from '../support/made-buffers.ts'
@@ -239,4 +239,15 @@ test('a write without a trace goes to one other node at most, and never back to 
     )
     assert.match(replies.join(), /^-TIMEOUT[^,]*$/)
   }
+})
+
+test('a finished frame leaves its large buffer to the next long frame, and keeps its own', () => {
+  const [first, second] = [new Frame(), new Frame()]
+  const own = first.raws.bytes
+  first.raws.reserve(40_000)
+  const large = first.raws.bytes
+  first.clear()
+  assert.equal(first.raws.bytes, own)
+  second.raws.reserve(40_000)
+  assert.equal(second.raws.bytes, large)
 })

@@ -547,7 +547,7 @@ export class Batches {
   }
 
   #recycle(batch: Batch): void {
-    batch.writer.clear()
+    batch.writer.release()
     this.#spares.give(batch.writer)
   }
 }

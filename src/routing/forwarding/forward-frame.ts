@@ -129,7 +129,7 @@ export class Frame {
     this.hasReply = false
     this.resendCount = 0
     empty(this.items)
-    this.heads.clear()
-    this.raws.clear()
+    this.heads.release()
+    this.raws.release()
   }
 }
