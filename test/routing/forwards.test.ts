@@ -8,6 +8,7 @@ import { RefusedClients } from '../../src/routing/forwarding/client-order.ts'
 import { Frame, newItem } from '../../src/routing/forwarding/forward-frame.ts'
 import type { ForwardOutcome } from '../../src/routing/forwarding/reply-fetcher.ts'
 import { type ForwardPorts, Forwards } from '../../src/routing/forwarding.ts'
+import { emptyLargePool } from '../support/large-pool.ts'
 import { buffersMade } from '../support/made-buffers.ts'
 
 const SHED: ForwardOutcome = { kind: 'failed', hasRunMaybe: false, isOverloaded: true }
@@ -242,6 +243,7 @@ test('a write without a trace goes to one other node at most, and never back to 
 })
 
 test('a finished frame leaves its large buffer to the next long frame, and keeps its own', () => {
+  emptyLargePool()
   const [first, second] = [new Frame(), new Frame()]
   const own = first.raws.bytes
   first.raws.reserve(40_000)
