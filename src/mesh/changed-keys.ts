@@ -105,6 +105,20 @@ export class ChangedKeys implements TrackingPeers {
     })
   }
 
+  /** The answers of a primary keep their order, so one that is wanted at once is the last with the names of earlier writes. */
+  catchUp(done: () => void): void {
+    const { pool, wake } = this.#parts
+    let leftCount = this.#subscriptions.size
+    if (leftCount === 0) done()
+    for (const [peerId, { number }] of [...this.#subscriptions]) {
+      pool.request(peerId, verbs.changedKeys, [number, false, true], nothing, DEADLINE_MS, (outcome) => {
+        this.#onOutcome(outcome, true)
+        if (--leftCount === 0) done()
+      })
+    }
+    wake()
+  }
+
   findClient(publicId: number, done: (peerId: string | undefined) => void): void {
     const { observers, pool } = this.#parts
     const peerIds = observers.linkedIds
@@ -159,8 +173,10 @@ export class ChangedKeys implements TrackingPeers {
   }
 
   #onRequest(from: Correspondent, { correlation, fields }: Arrival): void {
-    const [number, isFirst] = fields as [number, boolean]
+    const [number, isFirst, isUrgent] = fields as [number, boolean, boolean]
     let feed = this.#feeds.get(from.peer.id)
+    if (isUrgent)
+      return feed?.number === number ? this.#send(feed, from, correlation) : from.answer(correlation, [true])
     if (feed?.request !== undefined)
       feed.request.from.fail(feed.request.correlation, 'a later request has come')
     if (feed?.number !== number || isFirst) {
@@ -173,15 +189,19 @@ export class ChangedKeys implements TrackingPeers {
     this.#parts.wake()
   }
 
-  /** A client that gets the message may read the key again at a replica, which must have the write by then. */
   #answer(feed: Feed): void {
-    const { hasGap, names } = feed
     const { correlation, from } = feed.request!
+    feed.request = undefined
+    feed.sinceMs = this.#parts.clock.monotonicMs()
+    this.#send(feed, from, correlation)
+  }
+
+  /** A client that gets the message may read the key again at a replica, which must have the write by then. */
+  #send(feed: Feed, from: Correspondent, correlation: number): void {
+    const { hasGap, names } = feed
     const body = hasGap ? nothing : names.copy()
     names.clear()
     feed.hasGap = false
-    feed.request = undefined
-    feed.sinceMs = this.#parts.clock.monotonicMs()
     this.#parts.replication.leases.whenStable(() => from.answer(correlation, [hasGap], body))
   }
 
@@ -200,11 +220,9 @@ export class ChangedKeys implements TrackingPeers {
   #request(peerId: string, subscription: Subscription): void {
     const { pool, wake } = this.#parts
     const { hasAnswer, number } = subscription
-    pool.request(peerId, verbs.changedKeys, [number, !hasAnswer], nothing, DEADLINE_MS, (outcome) => {
+    pool.request(peerId, verbs.changedKeys, [number, !hasAnswer, false], nothing, DEADLINE_MS, (outcome) => {
       const isAnswer = outcome.kind === 'answer'
-      if (isAnswer ? outcome.fields[0] === true : hasAnswer) this.#tracking.invalidateAll()
-      else if (isAnswer) this.#onNames(new ByteReader(outcome.body, 0, outcome.body.length))
-      this.#tracking.flush()
+      this.#onOutcome(outcome, hasAnswer)
       subscription.hasAnswer = isAnswer
       const isAwaited = this.#waiting.size > 0
       if (isAnswer) this.#waits.onHeard(peerId)
@@ -216,6 +234,13 @@ export class ChangedKeys implements TrackingPeers {
       else this.#subscriptions.delete(peerId)
     })
     wake()
+  }
+
+  #onOutcome(outcome: Outcome, isFailureGap: boolean): void {
+    const isAnswer = outcome.kind === 'answer'
+    if (isAnswer ? outcome.fields[0] === true : isFailureGap) this.#tracking.invalidateAll()
+    else if (isAnswer) this.#onNames(new ByteReader(outcome.body, 0, outcome.body.length))
+    this.#tracking.flush()
   }
 
   #onNames(input: ByteReader): void {

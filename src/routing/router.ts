@@ -479,12 +479,13 @@ export class Router implements RequestRouter {
 }
 
 /** Commands without keys that change what earlier requests would find, or that report on them. */
-function seesEarlierRequests({ flags, group, name }: CommandRow): boolean {
+function seesEarlierRequests({ flags, fullName, group, name }: CommandRow): boolean {
   if ((flags & ALLOW_BUSY) !== 0) return false
   return (
     (flags & (ADMIN | WRITE)) !== 0 ||
     group === 'scripting' ||
     group === 'pubsub' ||
+    fullName === 'client|tracking' ||
     name === 'wait' ||
     name === 'waitaof' ||
     name === 'info'

@@ -27,6 +27,8 @@ export interface TrackingPeers {
   onGap(): void
   /** Calls `done` when the primaries send their changes, or have had their time; perhaps within the call. */
   subscribe(done: () => void): void
+  /** Calls `done` when the changes that the primaries have made so far are known here; perhaps within the call. */
+  catchUp(done: () => void): void
   /** Calls `done` with the node that has this client, if one has. */
   findClient(publicId: number, done: (peerId: string | undefined) => void): void
   /** Sends the messages for a client of another node. */

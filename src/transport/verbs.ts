@@ -210,14 +210,17 @@ export const verbs = {
     bodyBytesMax: 0,
     answer: { fields: [isU32], bodyBytesMax: 0 },
   },
-  /** The number of a subscription, and whether it begins. The reply says whether there was a gap (mesh/changed-keys.ts). */
+  /**
+   * The number of a subscription, whether it begins, and whether the reply is wanted at once. The reply says whether there was a gap
+   * (mesh/changed-keys.ts).
+   */
   changedKeys: {
     number: 62,
     name: 'changed-keys',
     isForEdgeKeys: true,
     isPausable: true,
     isRoutine: true,
-    fields: [isCount, isFlag],
+    fields: [isCount, isFlag, isFlag],
     bodyBytesMax: 0,
     answer: { fields: [isFlag], bodyBytesMax },
   },

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { PREFIX_BYTES_MAX, PREFIXES_MAX } from '../../src/commands/connection/client-tracking.ts'
 import { FEED_BYTES_MAX } from '../../src/mesh/changed-keys.ts'
+import { encodeRequest } from '../support/reply.ts'
 import { connect, type Directives, sceneOf } from './client-scene.ts'
 import { runUntil, runUntilCalm } from './data-scenes.ts'
 import { EdgeNodes } from './edge-nodes.ts'
@@ -53,6 +54,27 @@ test('a client gets the message for its own write with the reply, and none with 
   writer.call('SET k other')
   assert.match(quiet.take(), /invalidate.*"k"/)
 })
+
+for (const isPipelined of [false, true]) {
+  test(`NOLOOP does not hide a write that the client made before${isPipelined ? ', in a pipeline' : ''}`, () => {
+    const { client, mesh, writer } = cachedScene('BCAST PREFIX k PREFIX other', { 'replica-leases': 'yes' })
+    for (let i = 0; i < 300; i++) client.call('GET k')
+    // The names wait for the holder of the lease, and so they come later than the replies.
+    writer.send('SET other 1')
+    const replies: string[] = []
+    const requests = ['SET k before', 'CLIENT TRACKING ON BCAST NOLOOP PREFIX z', 'SET k2 after']
+    if (isPipelined) client.write(Buffer.concat(requests.map((words) => encodeRequest(words.split(' ')))))
+    else {
+      for (const words of requests) {
+        replies.push(client.call(words))
+        while (replies.at(-1) !== '+OK') replies.push(client.take())
+      }
+    }
+    mesh.world.runFor(1000)
+    assert.match([...replies, ...client.replies].join(), /invalidate.*"k"/)
+    assert.doesNotMatch([...replies, ...client.replies].join(), /"k2"|null/)
+  })
+}
 
 test('keys that a forwarded transaction or script has read are tracked, and so is their expiry', () => {
   const { client, writer } = cachedScene()

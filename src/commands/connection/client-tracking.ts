@@ -91,9 +91,12 @@ function beginInMesh(call: Call, options: Options, isElsewhere: boolean): void {
     connection.fillReply(place, Buffer.from(isFound ? '+OK\r\n' : `-${NO_TARGET}\r\n`))
     connection.release()
   }
+  const subscribe = (peerId?: string): void => peers.subscribe(() => finish(peerId))
+  const start = (): void => (isElsewhere ? peers.findClient(options.redirectId!, subscribe) : subscribe())
   connection.hold()
-  if (isElsewhere) peers.findClient(options.redirectId!, (peerId) => peers.subscribe(() => finish(peerId)))
-  else peers.subscribe(finish)
+  // The names of its own writes may follow their replies. NOLOOP must not hide those of earlier writes.
+  if (options.switches.has('NOLOOP') && session.tracker?.skipsOwn === false) peers.catchUp(start)
+  else start()
 }
 
 function begin({ node }: Call, session: Session, options: Options, peerId: string | undefined): void {
