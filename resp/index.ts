@@ -20,6 +20,7 @@ export {
 } from './connection.ts'
 export {
   dropIdleLarge,
+  emptyLargePool,
   giveLarge,
   keptBytesMax,
   keptCountMax,

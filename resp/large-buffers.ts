@@ -64,6 +64,11 @@ export function dropIdleLarge(): number {
   return keptBytes
 }
 
+export function emptyLargePool(): void {
+  kept = []
+  keptBytes = 0
+}
+
 function sizeFor(bytes: number): number {
   const doubled = 2 ** Math.ceil(Math.log2(Math.max(largeBytesMin, bytes)))
   if (doubled <= coarseBytes) return doubled

@@ -6,7 +6,7 @@
 import { isIP } from 'node:net'
 import { join } from 'node:path'
 import { joinAddress, monotonicMs } from '../../gossip/index.ts'
-import { dropIdleLarge, type RunningServer, startServer } from '../../resp/index.ts'
+import { emptyLargePool, type RunningServer, startServer } from '../../resp/index.ts'
 import { AssertionFailure, guardOf, type OnError } from '../assertion.ts'
 import { upstashVariables } from '../config/http-tokens.ts'
 import type { Config } from '../config/index.ts'
@@ -274,8 +274,7 @@ export class RunningNode {
 function releaseShared(): void {
   releaseAll()
   releaseLuaHost()
-  // The first call marks the buffers as idle, the second drops them.
-  if (dropIdleLarge() > 0) dropIdleLarge()
+  emptyLargePool()
 }
 
 /**

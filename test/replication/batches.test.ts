@@ -3,10 +3,10 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { emptyLargePool } from '../../resp/index.ts'
 import { Batches, type BatchPorts, type EffectFrame } from '../../src/replication/writes/batches.ts'
 import type { Acknowledgement } from '../../src/replication/writes/received-batches.ts'
 import { Barrier } from '../../src/replication/writes/reply-barrier.ts'
-import { emptyLargePool } from '../support/large-pool.ts'
 
 interface Sent extends EffectFrame {
   readonly peerId: string
@@ -435,6 +435,7 @@ test('a barrier for all owners fails at once if it joins a batch that one owner 
 })
 
 test('peaks of short batches and single long batches in turn need only one large buffer', () => {
+  // Test files share a process, and so the pool.
   emptyLargePool()
   const { ack, batches, sent, write } = house([['b']])
   const long = 'x'.repeat(40_000)

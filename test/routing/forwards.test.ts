@@ -2,13 +2,12 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { Args } from '../../resp/index.ts'
+import { Args, emptyLargePool } from '../../resp/index.ts'
 import type { SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
 import { RefusedClients } from '../../src/routing/forwarding/client-order.ts'
 import { Frame, newItem } from '../../src/routing/forwarding/forward-frame.ts'
 import type { ForwardOutcome } from '../../src/routing/forwarding/reply-fetcher.ts'
 import { type ForwardPorts, Forwards } from '../../src/routing/forwarding.ts'
-import { emptyLargePool } from '../support/large-pool.ts'
 import { buffersMade } from '../support/made-buffers.ts'
 
 const SHED: ForwardOutcome = { kind: 'failed', hasRunMaybe: false, isOverloaded: true }
@@ -243,6 +242,7 @@ test('a write without a trace goes to one other node at most, and never back to 
 })
 
 test('a finished frame leaves its large buffer to the next long frame, and keeps its own', () => {
+  // Test files share a process, and so the pool.
   emptyLargePool()
   const [first, second] = [new Frame(), new Frame()]
   const own = first.raws.bytes
