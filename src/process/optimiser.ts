@@ -9,8 +9,9 @@
  * A change of owners runs hundreds of functions once for each slot, on all nodes at once. Compiling them would take twice as much
  * processor time as the change itself, while requests wait, and the code would be ready too late. So the optimiser rests then too.
  *
- * After some minutes of work the hot functions are compiled. V8 would go on with ever rarer ones, whose code takes
- * megabytes each hour. So the optimiser rests again, until the node is saturated or gets work after a pause.
+ * After some minutes of work the hot functions are compiled. V8 would go on with ever rarer ones, whose code takes megabytes each
+ * hour. It would compile them during faults, when memory has its peak, and the heap of the C library stays as large as at its
+ * highest peak. So a warm node optimises only what has cost about 0.1 s, until it is saturated or gets work after a pause.
  */
 
 import { setFlagsFromString } from 'node:v8'
@@ -18,6 +19,7 @@ import type { NodeState } from '../session/node-state.ts'
 
 const DEFAULT_TICKS =
   '--ticks-before-optimization=3 --bytecode-size-allowance-per-tick=150 --max-bytecode-size-for-early-opt=81'
+const NEVER_EARLY = '--bytecode-size-allowance-per-tick=10 --max-bytecode-size-for-early-opt=0'
 
 /**
  * A function gets a tick each time it has run a budget of bytecode, and needs some ticks: more if it is long, only one if it is
@@ -28,10 +30,10 @@ const DEFAULT_TICKS =
  * tenth of the processor time of a lasting load, but its first seconds would cost a fifth more.
  */
 const FLAGS = {
-  resting:
-    '--interrupt-budget=67584 --ticks-before-optimization=48 --bytecode-size-allowance-per-tick=10 --max-bytecode-size-for-early-opt=0',
+  resting: `--interrupt-budget=67584 --ticks-before-optimization=48 ${NEVER_EARLY}`,
   warming: `--interrupt-budget=67584 ${DEFAULT_TICKS}`,
   working: `--interrupt-budget=22528 ${DEFAULT_TICKS}`,
+  warm: `--interrupt-budget=67584 --ticks-before-optimization=1024 ${NEVER_EARLY}`,
 } as const
 
 /**
@@ -87,7 +89,7 @@ export class Optimiser {
     this.#saturatedTicks = busyShare > SATURATED_SHARE ? this.#saturatedTicks + 1 : 0
     if (isBusy && this.#wasBusy) {
       this.#workedMs = nowMs
-      if (this.#phase === 'resting') this.#workBeganMs = nowMs
+      if (this.#phase === 'resting' || this.#phase === 'warm') this.#workBeganMs = nowMs
       this.#enter(this.#phaseOfWork(nowMs))
     } else if (nowMs - this.#workedMs > REST_AFTER_MS) {
       this.#pausedMs = nowMs
@@ -100,13 +102,14 @@ export class Optimiser {
 
   onOwnersChange(nowMs: number): void {
     this.#restsUntilMs = nowMs + OWNERS_CHANGE_MS
-    this.#enter('resting')
+    if (this.#phase !== 'warm') this.#enter('resting')
   }
 
   #phaseOfWork(nowMs: number): Phase {
     const isWarm = nowMs - this.#pausedMs > WARM_AFTER_MS
     const isSaturated = this.#saturatedTicks * TICK_MS >= SATURATED_MS
-    if (nowMs < this.#restsUntilMs || (isWarm && !isSaturated)) return 'resting'
+    if (isWarm && !isSaturated) return 'warm'
+    if (nowMs < this.#restsUntilMs) return 'resting'
     return nowMs - this.#workBeganMs < WARMING_MS ? 'warming' : 'working'
   }
 

@@ -16,10 +16,10 @@ function stage() {
   return { phases, run }
 }
 
-test('the optimiser rests after minutes of work, until the node is saturated or has had a pause', () => {
+test('a node is warm after minutes of work, until it is saturated or has had a pause', () => {
   const { run } = stage()
-  assert.deepEqual([run(2400, 0.5), run(1, 0.5)], ['working', 'resting'])
-  assert.deepEqual([run(99, 1), run(50, 1), run(1, 0.5)], ['resting', 'working', 'resting'])
+  assert.deepEqual([run(2400, 0.5), run(1, 0.5)], ['working', 'warm'])
+  assert.deepEqual([run(99, 1), run(50, 1), run(1, 0.5)], ['warm', 'working', 'warm'])
   assert.deepEqual([run(110, 0), run(2, 0.5)], ['resting', 'warming'])
 })
 
