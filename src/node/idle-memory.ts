@@ -7,7 +7,7 @@
  *   idle and the event loop is not behind. The longer ago the last collection was, the less growth is enough.
  *
  * Idle means that this memory has not changed since the last check. While it changes V8 collects by itself, in steps of 5 to
- * 20 ms; a collection from here stops the node for all of its duration.
+ * 20 ms; a collection from here stops the node for most of its duration.
  *
  * Memory that remains after a collection is in use, and does not count as garbage again.
  */
@@ -27,7 +27,7 @@ export interface IdleMemoryPorts {
   storeBytes(): number
   /** Releases store segments that were not used since the last call. */
   dropIdleSegments(): void
-  collectGarbage(): void
+  collectGarbage(done: () => void): void
 }
 
 export class IdleMemory {
@@ -57,8 +57,9 @@ export class IdleMemory {
     this.#lastBytes = bytes
     if (!isAtRest || bytes - this.#usedBytes < worthyBytes || this.#pressure.isHigh) return
     this.#looks = 0
-    this.#ports.collectGarbage()
-    this.#usedBytes = this.#otherBytes(keptBytes)
+    this.#ports.collectGarbage(() => {
+      this.#usedBytes = this.#otherBytes(keptBytes)
+    })
   }
 
   #otherBytes(keptBytes: number): number {

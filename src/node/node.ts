@@ -118,7 +118,7 @@ export class Node {
       externalBytes: () => ports.readProcess().externalBytes,
       storeBytes: () => reservedBytes(this.space),
       dropIdleSegments: () => dropIdleSegments(this.space),
-      collectGarbage: () => ports.collectGarbage(FREE_HEAP_BYTES_MAX),
+      collectGarbage: (done: () => void) => ports.collectGarbage(FREE_HEAP_BYTES_MAX, done),
     }
     this.idleMemory = new IdleMemory(memory, this.state.pressure)
     for (const { flags, number } of this.table.byNumber)

@@ -15,6 +15,7 @@ import {
 } from 'node:fs'
 import { totalmem } from 'node:os'
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
+import { measureMemory } from 'node:vm'
 import { monotonicMs } from '../../gossip/index.ts'
 import { collectGarbage } from '../lua/runtime/v8.ts'
 import { TimerGroup } from '../scheduling/timers.ts'
@@ -86,7 +87,7 @@ export function systemPorts(
     sleepMs(ms) {
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
     },
-    collectGarbage: collectAndCompact,
+    collectGarbage: requestCollection,
     stop,
     lua,
     openTracer: (log) => new OpenTelemetryTracer(log),
@@ -114,19 +115,54 @@ function replaceFile(path: string, text: string): void {
   }
 }
 
+/** Those who wait for the next collection, each with the free bytes that it allows. */
+const waiting = new Map<() => void, number>()
+let isCollecting = false
+
+/** One collection runs at a time. All who ask meanwhile share the next one. */
+function requestCollection(freeBytesMax: number, done: () => void): void {
+  waiting.set(done, freeBytesMax)
+  if (!isCollecting) void collectForWaiting()
+}
+
+async function collectForWaiting(): Promise<void> {
+  isCollecting = true
+  while (waiting.size > 0) {
+    const served = [...waiting]
+    waiting.clear()
+    await collectAndCompact(served.reduce((least, [, bytes]) => Math.min(least, bytes), Infinity))
+    for (const [done] of served) done()
+  }
+  isCollecting = false
+}
+
 /**
  * By default V8 keeps pages with few live objects, and their free space is lost to the system. Beyond `freeBytesMax` a compaction
  * empties them: some tens of milliseconds.
  */
-function collectAndCompact(freeBytesMax: number): void {
-  collectGarbage()
+async function collectAndCompact(freeBytesMax: number): Promise<void> {
+  await collectIncrementally()
   if (freeOldBytes() > freeBytesMax) {
     setFlagsFromString('--compact-on-every-full-gc')
-    collectGarbage()
+    await collectIncrementally()
     setFlagsFromString('--no-compact-on-every-full-gc')
   }
   // V8 releases memory outside the heap in parallel. Even a small collection waits for that, and then the figures are right.
   collectGarbage({ type: 'minor' })
+}
+
+/**
+ * A collection in one step, as `gc()` makes it, drops the shape of each class that has no object at this moment. With the shapes
+ * goes the optimised code of about a hundred busy functions, and to compile them again makes the process grow. An incremental
+ * collection keeps the shapes. Node.js starts one only to measure memory.
+ */
+function collectIncrementally(): Promise<unknown> {
+  const { emitWarning } = process
+  // Node.js would print that the function is experimental, which says nothing to an operator.
+  process.emitWarning = () => {}
+  const measurement = measureMemory({ execution: 'eager' })
+  process.emitWarning = emitWarning
+  return measurement
 }
 
 /** Space that V8 holds for old objects but does not use. Half of the space for young objects is empty by design: not counted. */

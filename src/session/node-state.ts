@@ -60,9 +60,9 @@ export interface NodePorts extends Pick<Clock, 'wallMs'> {
   sleepMs(ms: number): void
   /**
    * Runs a garbage collection and returns unused memory to the system. Leaves at most this many free
-   * bytes between the objects in the heap, or as few as V8 can.
+   * bytes between the objects in the heap, or as few as V8 can. Calls `done` at the end, perhaps within the call.
    */
-  collectGarbage(freeBytesMax: number): void
+  collectGarbage(freeBytesMax: number, done: () => void): void
   /** SHUTDOWN: ends the node. */
   stop(reason: string): void
   /** The node begins to leave its mesh, and will run on: its clients must go elsewhere. */

@@ -151,7 +151,7 @@ function quietPorts(): NodePorts {
     writeFile: () => {},
     sleepMs: () => {},
     lua: { engine: loadEngine, thread: null },
-    collectGarbage: () => {},
+    collectGarbage: (_, done) => done(),
     stop: () => {},
   }
 }

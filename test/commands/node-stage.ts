@@ -79,8 +79,9 @@ export class NodeStage {
         this.sleptMs += ms
       },
       lua: { engine: loadEngine, thread: null },
-      collectGarbage: () => {
+      collectGarbage: (_, done) => {
         this.collections++
+        done()
       },
       stop: (reason) => this.stops.push(reason),
     }

@@ -149,10 +149,14 @@ test('LOLWUT draws the same mesh for the same arguments, within its limits', () 
   }
 })
 
-test('MEMORY PURGE runs one garbage collection', () => {
+test('MEMORY PURGE runs one garbage collection, also in a transaction, which cannot wait for it', () => {
   const stage = new NodeStage()
-  assert.equal(stage.say('MEMORY', 'PURGE'), '+OK\r\n')
+  stage.say('MEMORY', 'PURGE')
   assert.equal(stage.collections, 1)
+  stage.say('MULTI')
+  stage.say('MEMORY', 'PURGE')
+  assert.equal(stage.say('EXEC'), '*1\r\n+OK\r\n')
+  assert.equal(stage.collections, 2)
 })
 
 test('INFO returns the memory of the process outside the store', () => {

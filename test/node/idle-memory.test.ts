@@ -19,9 +19,10 @@ class Host {
       externalBytes: () => this.external + this.values + this.garbage,
       storeBytes: () => this.values,
       dropIdleSegments: () => void this.looks++,
-      collectGarbage: () => {
+      collectGarbage: (done) => {
         this.collections++
         this.garbage = 0
+        done()
       },
     },
     this.pressure,

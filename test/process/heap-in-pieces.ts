@@ -10,10 +10,11 @@ import { systemPorts } from '../../src/process/system.ts'
 const [OBJECTS, LEFT] = [300_000, 5]
 
 const { collectGarbage } = systemPorts(() => {})
+const purge = (): Promise<void> => new Promise((resolve) => collectGarbage(0, resolve))
 let objects = Array.from({ length: OBJECTS }, (_, i) => ({ i, list: [i] }))
-collectGarbage(0)
+await purge()
 objects = objects.filter(({ i }) => i % LEFT === 0)
-collectGarbage(0)
+await purge()
 const { space_size, space_used_size } = getHeapSpaceStatistics().find(
   ({ space_name }) => space_name === 'old_space',
 )!

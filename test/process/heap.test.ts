@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import test from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { systemPorts } from '../../src/process/system.ts'
 import { startOurNode } from '../support/our-node.ts'
 
 /**
@@ -34,6 +35,19 @@ test('the space for young objects keeps its size while a thread starts, and afte
 test('a purge compacts live data, so that sparse pages go back to the system', () => {
   const times = Number(printed('heap-in-pieces.ts'))
   assert.ok(times >= 1 && times < PAGES_MAX, `${times} times`)
+})
+
+test('optimised code survives a purge and the first request that arrives in two pieces', () => {
+  assert.deepEqual(printed('code-after-events.ts'), { before: true, purge: true, pieces: true })
+})
+
+test('requests for a collection that come while one runs share the next one', async () => {
+  const { collectGarbage } = systemPorts(() => {})
+  let count = 0
+  const done = (): number => count++
+  for (let i = 0; i < 100_000; i++) collectGarbage(Infinity, done)
+  await new Promise<void>((resolve) => collectGarbage(Infinity, resolve))
+  assert.equal(count, 2)
 })
 
 test('MEMORY PURGE shrinks the heap to its live data', async () => {

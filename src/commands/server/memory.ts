@@ -1,4 +1,5 @@
 /** Memory [Table]: MEMORY: the bytes a key takes, where the node's memory is used, and a check for problems. */
+import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import { DATABASE_COUNT, HEADER_BYTES } from '../../store/entry.ts'
 import { dropIdleSegments } from '../../store/memory/held-memory.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
@@ -158,12 +159,20 @@ function allocatorStats(call: Call): void {
   call.reply.verbatim('txt', `${lines.join('\n')}\n`)
 }
 
+/** One function for all calls, so that a script that purges in a loop leaves only one request. */
+function nobodyWaits(): void {}
+
 /** Releases idle store memory now instead of after some seconds, and collects the garbage of the process. */
-function purge(call: Call): void {
+function purge({ mayBlock, node, reply, session, space }: Call): void {
   // The first call finds idle segments, the second one releases them.
-  for (let look = 0; look < 2; look++) dropIdleSegments(call.space)
-  call.node.ports.collectGarbage(0)
-  call.reply.ok()
+  for (let look = 0; look < 2; look++) dropIdleSegments(space)
+  if (!mayBlock || session.isProxied) {
+    node.ports.collectGarbage(0, nobodyWaits)
+    return reply.ok()
+  }
+  const place = new ReplyPlaceholder(session)
+  place.hold()
+  node.ports.collectGarbage(0, () => place.fill(Buffer.from('+OK\r\n')))
 }
 
 function help(call: Call): void {
