@@ -43,6 +43,12 @@ const FLAGS = {
  */
 const COMPILER = '--max-inlined-bytecode-size-small=100 --no-turbo-loop-peeling'
 
+/**
+ * A warm node has processor time to spare, and starts a full collection after this percentage of the usual growth of its heap. The
+ * dead buffers of several faults would otherwise wait together, and raise the peak of the C heap by about 3 MB. 0: V8 decides.
+ */
+const WARM_COLLECTION_PERCENT = 25
+
 export type Phase = keyof typeof FLAGS
 
 /** A node has work if its event loop is busy for this share of the time, at two ticks in a row. One may be a garbage collection. */
@@ -121,5 +127,7 @@ export class Optimiser {
 
 function setFlags(phase: Phase): void {
   // Only the V8 of Node.js 20 has these flags. Later versions print an error for each.
-  if (process.versions.v8.startsWith('11.3.')) setFlagsFromString(`${FLAGS[phase]} ${COMPILER}`)
+  if (!process.versions.v8.startsWith('11.3.')) return
+  const percent = phase === 'warm' ? WARM_COLLECTION_PERCENT : 0
+  setFlagsFromString(`${FLAGS[phase]} ${COMPILER} --incremental-marking-soft-trigger=${percent}`)
 }
