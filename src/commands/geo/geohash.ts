@@ -25,12 +25,8 @@ export class Place {
 
   /** Moves to the centre of the score's cell. ZADD may have given any score. */
   setScore(score: number): this {
-    const bits =
-      score >= 0 && score < 2 ** 64
-        ? score
-        : Number.isFinite(score)
-          ? Number(BigInt.asUintN(64, BigInt(Math.trunc(score))))
-          : 0
+    // Redis casts the score to 64 bits without a sign; these are the results on x86-64. The two halves of a negative number are exact.
+    const bits = score >= 2 ** 64 ? 0 : Math.max(Math.trunc(score), -(2 ** 63))
     const high = Math.floor(bits / 2 ** 32)
     const low = bits - high * 2 ** 32
     this.latitude = centreOf(evenBits(high) * 65536 + evenBits(low), LATITUDE_MAX)

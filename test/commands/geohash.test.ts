@@ -1,0 +1,21 @@
+// Places of scores that only ZADD can give. Redis' results depend on the processor, so the conformance tests cannot have them.
+
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { LATITUDE_MAX, Place } from '../../src/commands/geo/geohash.ts'
+
+const [WEST, SOUTH] = [-179.99999731779099, -85.05112751263943]
+
+test('a score outside the map has the place that Redis gives it on x86-64', () => {
+  const rows: [scores: number[], longitude: number, latitude: number][] = [
+    [[-1, -1.5, -1000, -1e18, 1e19], 180, LATITUDE_MAX],
+    [[-1e19, -Infinity], 180, SOUTH],
+    [[-0.5, 2e19, Infinity], WEST, SOUTH],
+  ]
+  for (const [scores, ...expected] of rows) {
+    for (const score of scores) {
+      const { latitude, longitude } = new Place().setScore(score)
+      assert.deepEqual([longitude, latitude], expected, `${score}`)
+    }
+  }
+})
