@@ -17,6 +17,8 @@ import {
 /** Most messages are short, and thousands wait while a peer is slow. The C library keeps the memory of the highest such peak. */
 const FIRST_BYTES = 256
 const SHORT_TEXT_MAX = 32
+const KEPT_BYTES_MAX = 1 << 20
+const KEPT_SHARE_MIN = 1 / 4
 
 export class ByteWriter {
   bytes: Buffer = withView(Buffer.allocUnsafeSlow(FIRST_BYTES))
@@ -84,9 +86,12 @@ export class ByteWriter {
   endSized(mark: number): void {
     this.view.setUint32(mark - 4, this.length - mark, true)
   }
+  /** Keeps a large buffer only while the messages need it. Each writer would otherwise stay as large as its longest message. */
   clear(): void {
-    this.length = 0
-    if (this.bytes.length > 1 << 20) this.release()
+    const { length } = this.bytes
+    const wasShort = this.length > 0 && this.length < length * KEPT_SHARE_MIN
+    if (wasShort || length > KEPT_BYTES_MAX) this.release()
+    else this.length = 0
   }
   /**
    * Clears the writer, and returns a large buffer to its pool. Writers that serve as spares need this: each fault shuffles them,
