@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { dropIdleLarge, giveLarge, largeBytesMin } from '../../resp/index.ts'
 import { drawMesh } from '../../src/commands/server/lolwut.ts'
 import { NodeStage } from './node-stage.ts'
 
@@ -157,6 +158,13 @@ test('MEMORY PURGE runs one garbage collection, also in a transaction, which can
   stage.say('MEMORY', 'PURGE')
   assert.equal(stage.say('EXEC'), '*1\r\n+OK\r\n')
   assert.equal(stage.collections, 2)
+})
+
+test('MEMORY PURGE releases the large buffers that wait for reuse', () => {
+  const stage = new NodeStage()
+  giveLarge(Buffer.alloc(largeBytesMin))
+  stage.say('MEMORY', 'PURGE')
+  assert.equal(dropIdleLarge(), 0)
 })
 
 test('INFO returns the memory of the process outside the store', () => {

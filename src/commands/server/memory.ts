@@ -1,4 +1,5 @@
 /** Memory [Table]: MEMORY: the bytes a key takes, where the node's memory is used, and a check for problems. */
+import { emptyLargePool } from '../../../resp/index.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import { DATABASE_COUNT, HEADER_BYTES } from '../../store/entry.ts'
 import { dropIdleSegments } from '../../store/memory/held-memory.ts'
@@ -162,10 +163,11 @@ function allocatorStats(call: Call): void {
 /** One function for all calls, so that a script that purges in a loop leaves only one request. */
 function nobodyWaits(): void {}
 
-/** Releases idle store memory now instead of after some seconds, and collects the garbage of the process. */
+/** Releases idle store memory and large buffers now instead of after some seconds, and collects the garbage of the process. */
 function purge({ mayBlock, node, reply, session, space }: Call): void {
   // The first call finds idle segments, the second one releases them.
   for (let look = 0; look < 2; look++) dropIdleSegments(space)
+  emptyLargePool()
   if (!mayBlock || session.isProxied) {
     node.ports.collectGarbage(0, nobodyWaits)
     return reply.ok()
