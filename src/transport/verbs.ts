@@ -49,7 +49,7 @@ export interface VerbRow {
 }
 
 /** The version of the protocol between nodes. A peer with another one is refused. */
-export const PROTOCOL = 1
+export const PROTOCOL = 2
 
 export const verbNumberMax = 127
 /** Verbs up to this number are handled by the link itself. */

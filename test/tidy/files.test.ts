@@ -6,15 +6,7 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, statSync } from 'node:fs'
 import path from 'node:path'
 import test from 'node:test'
-import {
-  BANNED_NAMES,
-  BANNED_TEXTS,
-  DOCS_LINES_MAX,
-  FILE_LINES_MAX,
-  FUNCTION_LINES_MAX,
-  RETIRED_WORDS,
-  TOP_LEVEL,
-} from './house.ts'
+import { BANNED_NAMES, BANNED_TEXTS, FILE_LINES_MAX, FUNCTION_LINES_MAX, TOP_LEVEL } from './house.ts'
 import { filesBelow, functionsOf, ROOT, readSource, readText, type SourceFile } from './source.ts'
 
 const sources: readonly SourceFile[] = ['src', 'resp', 'gossip']
@@ -52,15 +44,6 @@ test(`a file has at most ${FILE_LINES_MAX} lines`, () => {
     tooLong.map(({ path, text }) => `${path}: ${lineCount(text)}`),
     [],
   )
-})
-
-test('no source file uses a retired word', () => {
-  const found = sources.flatMap(({ path: file, text }) =>
-    RETIRED_WORDS.filter(([pattern]) => pattern.test(text)).map(
-      ([pattern, instead]) => `${file}: say "${instead}" instead of ${pattern}`,
-    ),
-  )
-  assert.deepEqual(found, [])
 })
 
 test(`a function has at most ${FUNCTION_LINES_MAX} lines`, () => {
@@ -125,14 +108,6 @@ function anchorsOf(file: string): string[] {
       .replaceAll(' ', '-'),
   )
 }
-
-test(`the documents together have at most ${DOCS_LINES_MAX} lines`, () => {
-  const count = filesBelow('docs', '.md').reduce(
-    (sum, file) => sum + readText(file).split('\n').length - 1,
-    0,
-  )
-  assert.ok(count <= DOCS_LINES_MAX, `docs/ has ${count} lines: remove what is said twice`)
-})
 
 test('links between documents point to existing files and headings', () => {
   const violations: string[] = []

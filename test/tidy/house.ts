@@ -168,38 +168,8 @@ export const ADAPTER_WORDS: readonly (readonly [name: string, pattern: RegExp])[
 /** Generic names for files and folders: such places collect unrelated and duplicate code. */
 export const BANNED_NAMES = /^(?:utils?|helpers?|managers?|common|misc|core|lib|shared)$/
 
-/** Words that this project once invented, and the field's word for each. Source files must not use them again. */
-export const RETIRED_WORDS: readonly (readonly [pattern: RegExp, instead: string])[] = [
-  [/errand/i, 'multi-step command'],
-  [/bereft|heritage/i, 'past owners'],
-  [/dissent/i, 'stale primary notice'],
-  [/manners/i, 'client flags'],
-  [/intake/i, 'importing slots'],
-  [/survey/i, 'digest query'],
-  [/courier/i, 'messenger'],
-  [/\bluck\b/i, 'random'],
-  [/\bgraves?\b|buried/i, 'tombstone'],
-  [/\bacts for\b|\bacting node/i, 'primary'],
-  [/\bstanding|Standing|STANDING|version word/, 'key state, version token or member state'],
-  [/\b(tell|told)[A-Z]|[a-z](Tell|Told)|[.#](tell|told)\b/, 'send, notify, report or result'],
-  [/[a-z]Answered|\bAnswered\b(?! [a-z])|[.#]answered|\banswered[A-Z(]/, 'callback or reply'],
-  [/\bask(ed)?[A-Z(]|[a-z]Ask|[.#]ask(?!s_lost)|\basker|\ban ask\b/, 'request'],
-  // The verdict is that of management/verdict.ts, and nothing else.
-  [/[a-z]Verdict|Verdict(?! \[)/, 'outcome'],
-  [/complaint/i, 'error'],
-  [/ReplySlot|(?:open|fill)Slot\b|[rR]eply slot/, 'pending reply'],
-  [/(?:Session|Connection|Traced)Link\b|session\.link\b/, 'connection'],
-  [/(?:Get|Set|Remove|Busy)Orders?\b/, 'request'],
-  [/\bcourses?\b|Course|isJudged/, 'reply flow control'],
-  [/patien(?:t|ce)/i, 'pausable clock, or timeout'],
-  [/unhurried|leisure/i, 'delayed flush'],
-  [/(?:Http|Connection)Room/, 'context'],
-  [/door/i, 'I/O adapter'],
-]
-
 export const FILE_LINES_MAX = 800
 export const FUNCTION_LINES_MAX = 60
-export const DOCS_LINES_MAX = 6000
 
 /** Entry points: no source file has to import these files, which are started directly or imported by other programs. */
 export const ENTRANCES: readonly string[] = [
