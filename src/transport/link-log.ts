@@ -134,11 +134,14 @@ export function turnedAwayText(host: string, why: string): string {
   return `${host.replace(/^::ffff:/, '')} tried to join and was refused: ${why}`
 }
 
+const FULL_RESTART =
+  'A rolling upgrade cannot change the protocol: stop all nodes, then start the new release on the same data directories.'
+
 export function refusalText(refusal: Refusal, theirProtocol: number): string {
   if (refusal !== 'version') return OF_OTHERS[refusal]
   const isOlder = theirProtocol < PROTOCOL
   const versions = `it speaks version ${theirProtocol} of the protocol between nodes, this node version ${PROTOCOL}`
-  return `${versions}. Upgrade ${isOlder ? 'that' : 'this'} node.`
+  return `${versions}. Upgrade ${isOlder ? 'that' : 'this'} node. ${FULL_RESTART}`
 }
 
 /** `reason` comes from the peer and may belong to a later version. */

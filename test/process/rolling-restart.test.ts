@@ -10,9 +10,10 @@ import test from 'node:test'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { HTTP_OFFSET } from '../../src/config/ports.ts'
+import { PROTOCOL } from '../../src/transport/verbs.ts'
 import { get, hypercache, until } from '../management/operator.ts'
 import { eventually } from '../support/eventually.ts'
-import { compileCommit, lastReleaseCommit } from '../support/last-release.ts'
+import { compileCommit, lastReleaseCommit, peerProtocolOf } from '../support/last-release.ts'
 import { MeshProcesses, type Place, until as untilReply, withMesh } from '../support/mesh-processes.ts'
 
 const LOOPS = 20
@@ -85,19 +86,41 @@ async function sendKept(mesh: MeshProcesses, column: 0 | 1): Promise<unknown[]> 
   )
 }
 
-test('a mesh with disks is upgraded from the last release node by node, under load', {
-  timeout: 400_000,
-}, async (context) => {
+async function stopAllAndStart(mesh: MeshProcesses): Promise<void> {
+  const { members } = mesh
+  assert.deepEqual(await Promise.all(members.map(({ server }) => server.stop())), [0, 0, 0])
+  const seeds = members.map(({ bus }) => bus)
+  await Promise.all(members.map((member) => member.start(seeds)))
+  await mesh.formed(members.length)
+}
+
+/** Starts one more node, which runs the last release. Both sides must log why it cannot join. */
+async function assertOldPeerIsRefused(mesh: MeshProcesses, dir: string, oldProtocol: number): Promise<void> {
+  const peer = await mesh.add(['--dir', dir])
+  const logs = (): string => mesh.members.map(({ server }) => server.output).join('\n')
+  const reason = `speaks version ${oldProtocol} of the protocol between nodes, this node version ${PROTOCOL}`
+  await eventually(logs, () => logs().includes(`${reason}. Upgrade that node.`))
+  await eventually(logs, () => /speaks (another )?version.* of the protocol/.test(peer.server.output))
+  await peer.kill()
+  await mesh.formed(3)
+}
+
+/**
+ * The upgrade is a rolling one whenever the last release speaks the peer protocol of this build. Otherwise it is a full stop and
+ * start, followed by a rolling restart of this build.
+ */
+test('a mesh with disks is upgraded from the last release', { timeout: 400_000 }, async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'hypercache-upgrade-'))
   const commit = lastReleaseCommit()
-  context.diagnostic(`the upgrade begins at ${commit}`)
+  const oldProtocol = peerProtocolOf(commit)
+  context.diagnostic(`the upgrade begins at ${commit}, with peer protocol ${oldProtocol}`)
   const oldProgram = compileCommit(commit, join(folder, 'release'))
-  let isUpgrading = false
+  let startsOldProgram = true
   const place: Place = {
     host: '127.0.0.1',
     launch: (command, argv) => [
       command,
-      isUpgrading ? [...argv] : [oldProgram, ...argv.slice(argv.indexOf('start'))],
+      startsOldProgram ? [oldProgram, ...argv.slice(argv.indexOf('start'))] : [...argv],
     ],
   }
   const flags = ['--placement', 'auto', '--appendonly', 'yes', '--mesh-secret', 'the secret of this upgrade']
@@ -108,12 +131,23 @@ test('a mesh with disks is upgraded from the last release node by node, under lo
   const kept = await sendKept(mesh, 1)
   // The new program must read a snapshot and a log.
   for (const member of mesh.members) await untilReply(member, ['SAVE'], ({ value }) => value === 'OK')
-  isUpgrading = true
-  await underLoad(mesh, () => restartAll(mesh))
+  await untilReply(mesh.at(0), ['SET', 'logged', 'after the snapshot'], ({ value }) => value === 'OK')
+
+  startsOldProgram = false
+  const isRolling = oldProtocol === PROTOCOL
+  if (isRolling) await underLoad(mesh, () => restartAll(mesh))
+  else await stopAllAndStart(mesh)
   assert.deepEqual(await sendKept(mesh, 1), kept)
+  await untilReply(mesh.at(0), ['GET', 'logged'], ({ value }) => value === 'after the snapshot')
   // A node that cannot read its files refills from the others, which would hide a change of the format.
   for (const { server } of mesh.members) assert.match(server.output, /the disk is loaded.*"keys":[1-9]/)
   for (const [, path] of disks) assert.doesNotMatch(readdirSync(path!).join(), /damaged/)
+  if (isRolling) return
+
+  await underLoad(mesh, () => restartAll(mesh))
+  startsOldProgram = true
+  await assertOldPeerIsRefused(mesh, join(folder, '4'), oldProtocol)
+  assert.deepEqual(await sendKept(mesh, 1), kept)
 })
 
 test(

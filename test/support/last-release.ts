@@ -23,6 +23,12 @@ export function lastReleaseCommit(): string {
   return commit
 }
 
+/** The version of the peer protocol that a commit speaks. */
+export function peerProtocolOf(commit: string): number {
+  const line = git('grep', '-h', '^export const PROTOCOL = ', commit, '--', 'src')
+  return Number(/= (\d+)$/.exec(line)![1])
+}
+
 /** Returns the path of main.js. The packages are those of this checkout, so no network is needed. */
 export function compileCommit(commit: string, folder: string): string {
   mkdirSync(folder)
