@@ -11,6 +11,7 @@ x-node: &node
     HYPERCACHE_REQUIREPASS_FILE: /run/secrets/requirepass
     HYPERCACHE_HTTP_TOKEN_FILE: /run/secrets/http-token
     HYPERCACHE_HTTP_READ_TOKEN_FILE: /run/secrets/http-read-token
+    HYPERCACHE_HTTP_METRICS_TOKEN_FILE: /run/secrets/http-metrics-token
     # For TLS, remove "#tls " from all lines of this file, and publish the ports 6380 and 8380.
     #tls HYPERCACHE_TLS_PORT: "6380"
     #tls HYPERCACHE_TLS_CERT_FILE: "/run/tls/tls.crt"
@@ -22,7 +23,7 @@ x-node: &node
     #disk HYPERCACHE_DIR: /data
     # A full cache evicts old keys. Remove this line if the mesh holds queues or locks.
     HYPERCACHE_MAXMEMORY_POLICY: allkeys-lru
-  secrets: [mesh-secret, requirepass, http-token, http-read-token]
+  secrets: [mesh-secret, requirepass, http-token, http-read-token, http-metrics-token]
   # maxmemory follows this limit.
   mem_limit: 512m
   # A stopping node hands over its keys.
@@ -33,12 +34,14 @@ x-node: &node
 
 secrets:
   mesh-secret: { file: ./secrets/mesh-secret }
-  # For operators and Redis clients. Over HTTP it allows everything, so give out the two tokens there.
+  # For operators and Redis clients. Over HTTP it allows everything, so give out the tokens there.
   requirepass: { file: ./secrets/requirepass }
   # For applications that use REST.
   http-token: { file: ./secrets/http-token }
-  # For Prometheus and the status page.
+  # For the status page. It also reads every key by name.
   http-read-token: { file: ./secrets/http-read-token }
+  # For Prometheus.
+  http-metrics-token: { file: ./secrets/http-metrics-token }
 
 volumes: { data-1: {}, data-2: {}, data-3: {} }
 

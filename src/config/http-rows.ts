@@ -31,6 +31,17 @@ export const httpRows = [
     doc: 'The port for HTTP. 0 is port + 2000, if that is free; on a node with only a tls-port it is no port.',
   },
   {
+    name: 'http-metrics-token',
+    ...token,
+    doc: 'The HTTP token for Prometheus: it allows GET /metrics and nothing else.',
+  },
+  {
+    name: 'http-metrics-token-file',
+    ...tokenFile,
+    contentOf: 'http-metrics-token',
+    doc: 'A file that holds the http-metrics-token and nothing else: see requirepass-file.',
+  },
+  {
     name: 'http-read-token',
     ...token,
     doc: 'The HTTP token that may only read: keys, /metrics and the state of the mesh.',

@@ -5,6 +5,7 @@ import type { Config } from './config.ts'
 
 /** The least access first: if two directives have the same value, the token gets the lesser access. */
 export const TOKENS = [
+  ['http-metrics-token', 'metrics'],
   ['http-read-token', 'read'],
   ['http-token', 'write'],
   ['http-admin-token', 'admin'],

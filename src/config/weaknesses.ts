@@ -10,7 +10,14 @@ export interface Weakness {
   readonly advice: string
 }
 
-const SECRETS = ['mesh-secret', 'requirepass', 'http-admin-token', 'http-token', 'http-read-token'] as const
+const SECRETS = [
+  'mesh-secret',
+  'requirepass',
+  'http-admin-token',
+  'http-token',
+  'http-read-token',
+  'http-metrics-token',
+] as const
 const LENGTH_MIN = 12
 const NAMED_MAX = 5
 /** The values that our documents and examples show, or have shown. Everybody knows them. */

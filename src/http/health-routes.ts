@@ -7,7 +7,7 @@ export const HEALTH_ROUTES: readonly Route[] = [
   { method: 'GET', path: '/healthz', access: 'public', serve: health },
   { method: 'GET', path: '/readyz', access: 'public', serve: readiness },
   { method: 'GET', path: '/primaryz', access: 'public', serve: primary },
-  { method: 'GET', path: '/metrics', access: 'read', serve: metrics },
+  { method: 'GET', path: '/metrics', access: 'metrics', serve: metrics },
 ]
 
 function health(_context: HttpContext, _visit: Visit, respond: Respond): void {

@@ -56,7 +56,12 @@ const FOREIGN_NAME = problem(
 /** The built-in users of the tokens. Their access decides what they may do. */
 const OF_TOKENS = TOKENS.map(([directive, access]) => ({ directive, access, user: trustedUser(directive) }))
 /** The command that a user needs for a route which names none. */
-const COMMANDS: Readonly<Record<Access, string>> = { read: 'mesh|info', write: 'set', admin: 'config|set' }
+const COMMANDS: Readonly<Record<Access, string>> = {
+  metrics: 'mesh|info',
+  read: 'mesh|info',
+  write: 'set',
+  admin: 'config|set',
+}
 
 export type Outcome = Requester | Problem
 /** The outcome needs the body, other nodes or the authenticator of the program. */
@@ -153,8 +158,8 @@ export function refusesPage(head: HttpHead, node: NodeState): Problem | undefine
 
 export function refusesRoute(requester: Requester, route: Route, { users }: NodeState): Problem | undefined {
   const needed = route.access as Access
-  if (!allows(requester.access, needed))
-    return problem(403, 'FORBIDDEN', `this request needs ${whatGives(needed, requester)}`)
+  const refusal = refusesAccess(requester, needed)
+  if (refusal !== undefined) return refusal
   const { keysCommand } = route
   const command = keysCommand ?? COMMANDS[needed]
   if (users.may(requester.user, command, keysCommand !== undefined)) return undefined
@@ -164,6 +169,11 @@ export function refusesRoute(requester: Requester, route: Route, { users }: Node
     'FORBIDDEN',
     `NOPERM this request needs the permission to run the '${command}' command${keys}`,
   )
+}
+
+export function refusesAccess(requester: Requester, needed: Access): Problem | undefined {
+  if (allows(requester.access, needed)) return undefined
+  return problem(403, 'FORBIDDEN', `this request needs ${whatGives(needed, requester)}`)
 }
 
 export function allows(access: Access, needed: Access): boolean {

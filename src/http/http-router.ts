@@ -9,6 +9,7 @@ import { HEALTH_ROUTES } from './health-routes.ts'
 import {
   type LaterOutcome,
   type Outcome,
+  refusesAccess,
   refusesPage,
   refusesRoute,
   requesterOf,
@@ -79,7 +80,11 @@ export class HttpRouter implements HttpConversation {
 
   #routeRest(head: HttpHead): HttpAnswer | Handler {
     if (!REST_METHODS.includes(head.method)) return withRestHeaders(wrongMethod(REST_METHODS))
-    return this.#asRequester(head, (requester) => this.#rest.route(head, requester), withRestHeaders)
+    const route = (requester: Requester): HttpAnswer | Handler => {
+      const refusal = refusesAccess(requester, 'read')
+      return refusal === undefined ? this.#rest.route(head, requester) : withRestHeaders(answerOf(refusal))
+    }
+    return this.#asRequester(head, route, withRestHeaders)
   }
 
   /** Goes on with `next` if the request has valid credentials. `adapt` gets a refusal. */

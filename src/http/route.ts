@@ -16,7 +16,7 @@ import type { NodeItems } from './node-items.ts'
 import type { OwnClient } from './own-client.ts'
 
 /** What a token allows. Each level includes the levels before it. */
-export const ACCESS_LEVELS = ['read', 'write', 'admin'] as const
+export const ACCESS_LEVELS = ['metrics', 'read', 'write', 'admin'] as const
 export type Access = (typeof ACCESS_LEVELS)[number]
 
 /** Who has sent a request. It may do what both its access and its user allow. */

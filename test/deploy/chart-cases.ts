@@ -142,6 +142,7 @@ function scrape({ pods, release, secrets }: Cluster, changes = {}): Promise<numb
 function addCertificate({ secrets }: Cluster): void {
   const { cert, key } = AUTHORITY.issue({ hosts: [SERVICE] })
   secrets.certificate = { 'tls.crt': cert, 'tls.key': key, 'ca.crt': AUTHORITY.cert }
+  secrets.prometheus = { 'tls.crt': TLS_CLIENT.cert, 'tls.key': TLS_CLIENT.key }
 }
 
 export const CHART_CASES: Readonly<Record<string, (cluster: Cluster) => Promise<void>>> = {
@@ -184,7 +185,7 @@ export const CHART_CASES: Readonly<Record<string, (cluster: Cluster) => Promise<
       existingSecret: 'own',
       tls: { existingSecret: 'certificate', authClients: true },
       backup: { existingClaim: 'backups', keep: 2 },
-      serviceMonitor: { enabled: true },
+      serviceMonitor: { enabled: true, clientCertificateSecret: 'prometheus' },
     })
     assert.equal(await scrape(cluster), 200)
     assert.notEqual(await scrape(cluster, { cert: undefined, key: undefined }), 200)

@@ -29,7 +29,11 @@ const EVERYTHING = {
   tls: { existingSecret: 'my-certificate', authClients: true },
   backup: { existingClaim: 'my-claim', restoreFile: 'my-file' },
   networkPolicy: { clients: [{ podSelector: { matchLabels: { app: 'my-app' } } }], monitoring: [] },
-  serviceMonitor: { enabled: true, labels: { release: 'my-prometheus' } },
+  serviceMonitor: {
+    enabled: true,
+    clientCertificateSecret: 'my-scraper',
+    labels: { release: 'my-prometheus' },
+  },
   podAnnotations: { note: 'my-note' },
   nodeSelector: { pool: 'my-pool' },
   tolerations: [{ key: 'my-taint', operator: 'Exists' }],
@@ -117,6 +121,25 @@ test(
   },
 )
 
+test('Prometheus and the jobs get only the secrets that they need', NEEDS_HELM, async () => {
+  const [{ authorization, tlsConfig }] = (await rendered(EVERYTHING)).ServiceMonitor.spec.endpoints
+  assert.equal(authorization.credentials.key, 'http-metrics-token')
+  assert.deepEqual([tlsConfig.cert.secret.name, tlsConfig.keySecret.name], ['my-scraper', 'my-scraper'])
+
+  // One secret may hold the certificate and the mesh-secret.
+  const release = await rendered({ ...EVERYTHING, existingSecret: EVERYTHING.tls.existingSecret })
+  const jobs = Object.values(release).filter(({ kind }) => kind.endsWith('Job'))
+  assert.equal(jobs.length, 3)
+  for (const { spec } of jobs) {
+    const { volumes } = (spec.jobTemplate?.spec ?? spec).template.spec
+    const keys = [...volumes]
+      .flatMap(({ projected }) => projected?.sources ?? [])
+      .flatMap(({ secret }) => secret.items ?? { key: 'all keys' })
+      .map(({ key }) => key)
+    assert.deepEqual(keys, ['requirepass', 'tls.crt', 'tls.key', 'ca.crt'])
+  }
+})
+
 test('values reach the objects, and the variables are valid directives', NEEDS_HELM, async () => {
   const release = await rendered(EVERYTHING)
   const textsOf = (value: object) => new Set(JSON.stringify(value).match(/my-\w+/g))
@@ -137,7 +160,7 @@ test(
   async (context) => {
     const [release, { Secret: second }] = await Promise.all([rendered({}), rendered({})])
     const first = release.Secret
-    assert.equal(new Set([first, second].flatMap(({ data }) => Object.values(data))).size, 8)
+    assert.equal(new Set([first, second].flatMap(({ data }) => Object.values(data))).size, 10)
     assert.equal(first.immutable, true)
     // As much of an API server as Helm asks for.
     const objects = Object.values(release)
@@ -178,6 +201,11 @@ test('bad values are refused, and the error names them', NEEDS_HELM, async () =>
     [{ replicaCount: 5 }, /replicaCount/],
     [{ tls: { enabled: true } }, /enabled/],
     [{ tls: { authClients: true } }, /set tls.existingSecret/],
+    [{ ...EVERYTHING, serviceMonitor: { enabled: true } }, /set serviceMonitor.clientCertificateSecret/],
+    [
+      { ...EVERYTHING, serviceMonitor: { enabled: true, clientCertificateSecret: 'my-certificate' } },
+      /a certificate of its own/,
+    ],
     [{ resources: { limits: { memory: '512m' } } }, /memory/],
     [{ backup: { keep: 0 } }, /keep/],
     [{ backup: { schedule: 'daily' } }, /schedule/],

@@ -158,9 +158,15 @@ export class Cluster {
 
   #folderOf({ persistentVolumeClaim: claim, projected }: IVolume): string {
     if (claim !== undefined) return (this.claims[claim.claimName] ??= volumeIn(this.#image))
-    const secrets = projected!.sources!.map(
-      ({ secret }) => this.secrets[secret!.name!] ?? assert.ok(secret!.optional, `no secret ${secret!.name}`),
-    )
+    const secrets = projected!.sources!.map(({ secret }) => {
+      const { items, name, optional } = secret!
+      const data = this.secrets[name!]
+      if (data === undefined) return assert.ok(optional, `no secret ${name}`)
+      if (items === undefined) return data
+      return Object.fromEntries(
+        items.filter(({ key }) => key in data).map(({ key, path }) => [path, data[key]]),
+      )
+    })
     return volumeIn(this.#image, Object.assign({}, ...secrets))
   }
 }

@@ -11,7 +11,8 @@ export const SECRET_FILES: Readonly<Record<string, string>> = {
   'mesh-secret': SECRETS.MESH_SECRET,
   requirepass: SECRETS.CACHE_PASSWORD,
   'http-token': 'the-token-of-applications',
-  'http-read-token': 'the-token-of-prometheus',
+  'http-read-token': 'the-token-of-the-status-page',
+  'http-metrics-token': 'the-token-of-prometheus',
 }
 
 export type Probe =
@@ -134,6 +135,7 @@ export const fly: Deployment = (index, address, hasOptions) => {
       HYPERCACHE_REQUIREPASS: SECRETS.CACHE_PASSWORD,
       HYPERCACHE_HTTP_TOKEN: SECRET_FILES['http-token']!,
       HYPERCACHE_HTTP_READ_TOKEN: SECRET_FILES['http-read-token']!,
+      HYPERCACHE_HTTP_METRICS_TOKEN: SECRET_FILES['http-metrics-token']!,
       FLY_APP_NAME: setting('app'),
       FLY_MACHINE_ID: `148e21ea70918${index}`,
       FLY_PRIVATE_IP: address,

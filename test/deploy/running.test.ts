@@ -122,9 +122,12 @@ async function servesAndStops(nodes: readonly Container[], maxmemoryMb: number):
     ).ok
   }
   const rightsOf = (token: string) =>
-    Promise.all(['/metrics', '/set/a/1', '/config/set/timeout/0'].map((path) => isAllowed(token, path)))
-  assert.deepEqual(await rightsOf('http-read-token'), [true, false, false])
-  assert.deepEqual(await rightsOf('http-token'), [true, true, false])
+    Promise.all(
+      ['/metrics', '/get/a', '/set/a/1', '/config/set/timeout/0'].map((path) => isAllowed(token, path)),
+    )
+  assert.deepEqual(await rightsOf('http-metrics-token'), [true, false, false, false])
+  assert.deepEqual(await rightsOf('http-read-token'), [true, true, false, false])
+  assert.deepEqual(await rightsOf('http-token'), [true, true, true, false])
   for (const key of KEYS) assert.equal(await call(nodes[0]!, 'SET', key, key), 'OK')
   assert.equal(await nodes[0]!.stop(), 0)
   assert.equal(await call(nodes[1]!, 'MGET', ...KEYS), KEYS.join())

@@ -20,7 +20,7 @@ for (const [program, ...argv] of [
   })
 }
 
-test('each deployment takes its four secrets from files, and its lines for TLS and a disk are valid directives', () => {
+test('each deployment takes its five secrets from files, and its lines for TLS and a disk are valid directives', () => {
   for (const deployment of [compose, systemd]) {
     const { environment } = deployment(0, '10.0.0.1', true)
     const { config, errors, notices } = loadConfig({
@@ -29,7 +29,13 @@ test('each deployment takes its four secrets from files, and its lines for TLS a
       readFile: (path) => SECRET_FILES[path.slice(2)]!,
     })
     assert.deepEqual([...errors, ...notices], [])
-    for (const name of ['mesh-secret', 'requirepass', 'http-token', 'http-read-token'] as const)
+    for (const name of [
+      'mesh-secret',
+      'requirepass',
+      'http-token',
+      'http-read-token',
+      'http-metrics-token',
+    ] as const)
       assert.deepEqual([config.source(name), config.text(name)], ['secret-file', SECRET_FILES[name]])
     assert.deepEqual(
       [config.number('tls-port'), config.text('tls-key-file').endsWith('/tls.key')],

@@ -99,16 +99,18 @@ test('each operation of the document answers as described', async () => {
 })
 
 test('each operation refuses the tokens below the described one, and changes of the mesh need the admin token', async () => {
-  const tokens = ['wrong', 'read', 'write', 'admin'].map((level) => `the-token-for-${level}`)
+  const tokens = ['wrong', 'metrics', 'read', 'write', 'admin'].map((level) => `the-token-for-${level}`)
   await using node = await startNode({
-    httpReadToken: tokens[1]!,
-    httpToken: tokens[2]!,
-    httpAdminToken: tokens[3]!,
+    httpMetricsToken: tokens[1]!,
+    httpReadToken: tokens[2]!,
+    httpToken: tokens[3]!,
+    httpAdminToken: tokens[4]!,
     httpItems: true,
   })
   for (const [name, { security }] of operationsOf(await documentOf(node))) {
     const needed = Math.max(0, tokens.indexOf(`the-token-for-${security[0]?.header[0]}`))
-    if (/^POST \/cluster|doctor/.test(name)) assert.equal(needed, 3, name)
+    if (/^POST \/cluster|doctor/.test(name)) assert.equal(needed, 4, name)
+    assert.equal(needed === 1, name === 'GET /metrics', name)
     if (/ \/(?:cluster|dist|internal)/.test(name)) assert.ok(needed > 0, name)
     for (const [level, token] of tokens.entries()) {
       const { body, status } = await callApi(node, name, undefined, { authorization: `Bearer ${token}` })

@@ -29,7 +29,7 @@ hypercache_dist_ready 1
 ## Prometheus
 
 \`GET /metrics\` on the HTTP port (port + 2000) answers in the text format of Prometheus. If the node has a token or a password,
-Prometheus has to send the \`http-read-token\`, as here. Otherwise Prometheus has to run on the same machine.
+Prometheus has to send the \`http-metrics-token\`, as here. Otherwise Prometheus has to run on the same machine.
 
 \`\`\`yaml not-run prometheus
 scrape_configs:

@@ -11,7 +11,8 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# A secret with the keys mesh-secret, requirepass, http-token and http-read-token. Empty: the first installation makes one.
+# A secret with the keys mesh-secret, requirepass, http-token, http-read-token and http-metrics-token.
+# Empty: the first installation makes one.
 # Set it if a tool such as Argo CD runs "helm template", which cannot read the secret that it has made before.
 existingSecret: ""
 
@@ -36,7 +37,7 @@ tls:
   # A secret with tls.crt and tls.key for the name SERVICE.NAMESPACE.svc. With it, both ports take only TLS.
   # The ServiceMonitor and authClients also need ca.crt in it.
   existingSecret: ""
-  # Clients must show a certificate of that CA. The jobs and Prometheus show tls.crt, so it must be valid for clients too.
+  # Clients must show a certificate of that CA. The jobs show tls.crt, so it must be valid for clients too.
   authClients: false
 
 backup:
@@ -67,6 +68,8 @@ networkPolicy:
 serviceMonitor:
   enabled: false
   interval: 15s
+  # Required with tls.authClients: a secret with tls.crt and tls.key of a client certificate for Prometheus.
+  clientCertificateSecret: ""
   labels: {}
 
 # What happens to a pod that would make the spread uneven: ScheduleAnyway or DoNotSchedule.

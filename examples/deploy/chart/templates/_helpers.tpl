@@ -67,14 +67,24 @@ env:
   {{- end }}
 {{- end }}
 
-{{/* Takes root and isOptional. 288 is the mode 0440. */}}
-{{- define "hypercache.secretsVolume" -}}
+{{/*
+A job is a client, so it gets neither the mesh-secret nor the tokens. The secrets are optional because Argo CD runs the hook before
+the first installation too, when there may be none yet. 288 is the mode 0440.
+*/}}
+{{- define "hypercache.jobSecretsVolume" -}}
 - name: secrets
   projected:
     defaultMode: 288
     sources:
-      {{- range list (include "hypercache.secretName" .root) .root.Values.tls.existingSecret | compact | uniq }}
-      - secret: { name: {{ quote . }}, optional: {{ $.isOptional }} }
+      - secret:
+          name: {{ include "hypercache.secretName" . | quote }}
+          optional: true
+          items: [{ key: requirepass, path: requirepass }]
+      {{- with .Values.tls.existingSecret }}
+      - secret:
+          name: {{ quote . }}
+          optional: true
+          items: [{ key: tls.crt, path: tls.crt }, { key: tls.key, path: tls.key }, { key: ca.crt, path: ca.crt }]
       {{- end }}
 {{- end }}
 
@@ -87,8 +97,7 @@ spec:
   restartPolicy: Never
   {{- include "hypercache.pod" .root | nindent 2 }}
   volumes:
-    {{- /* Argo CD runs the hook before the first installation too, when there may be no secrets yet. */}}
-    {{- include "hypercache.secretsVolume" (dict "root" .root "isOptional" true) | nindent 4 }}
+    {{- include "hypercache.jobSecretsVolume" .root | nindent 4 }}
     {{- with .claim }}
     - { name: backup, persistentVolumeClaim: { claimName: {{ quote . }} } }
     {{- end }}

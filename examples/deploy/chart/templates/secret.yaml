@@ -11,7 +11,7 @@ metadata:
 # "helm template" makes new values each time, which would lock out all clients. So Kubernetes must refuse them: set existingSecret.
 immutable: true
 data:
-  {{- range list "mesh-secret" "requirepass" "http-token" "http-read-token" }}
+  {{- range list "mesh-secret" "requirepass" "http-token" "http-read-token" "http-metrics-token" }}
   {{ . }}: {{ get $present . | default (randAlphaNum 40 | b64enc) | quote }}
   {{- end }}
 {{- end }}

@@ -17,7 +17,7 @@ spec:
       path: /metrics
       interval: {{ .Values.serviceMonitor.interval }}
       authorization:
-        credentials: { name: {{ include "hypercache.secretName" . | quote }}, key: http-read-token }
+        credentials: { name: {{ include "hypercache.secretName" . | quote }}, key: http-metrics-token }
       relabelings:
         # The alert rules need one job for each mesh, whose name begins with "hypercache".
         - { action: replace, targetLabel: job, replacement: hypercache/{{ .Release.Namespace }}/{{ $name }} }
@@ -29,8 +29,12 @@ spec:
         serverName: {{ $name }}.{{ $.Release.Namespace }}.svc
         ca: { secret: { name: {{ quote . }}, key: ca.crt } }
         {{- if $.Values.tls.authClients }}
-        cert: { secret: { name: {{ quote . }}, key: tls.crt } }
-        keySecret: { name: {{ quote . }}, key: tls.key }
+        {{- $client := $.Values.serviceMonitor.clientCertificateSecret }}
+        {{- if or (not $client) (eq $client .) }}
+        {{- fail "with tls.authClients, Prometheus needs a certificate of its own: set serviceMonitor.clientCertificateSecret, and not to tls.existingSecret" }}
+        {{- end }}
+        cert: { secret: { name: {{ quote $client }}, key: tls.crt } }
+        keySecret: { name: {{ quote $client }}, key: tls.key }
         {{- end }}
       {{- end }}
 {{- end }}

@@ -1,7 +1,7 @@
 {{- $name := include "hypercache.name" . }}
 {{- $scheme := empty .Values.tls.existingSecret | ternary "HTTP" "HTTPS" }}
 {{- $cures := dict
-  "(mesh-secret|requirepass|http(-read)?-token)(-file)?" "use existingSecret"
+  "(mesh-secret|requirepass|http(-read|-metrics)?-token)(-file)?" "use existingSecret"
   "tls-(port|cert-file|key-file|ca-cert-file|auth-clients)" "use tls"
   "appendonly|dir" "use persistence"
   "shutdown-timeout" "use terminationGracePeriodSeconds"
@@ -55,7 +55,14 @@ spec:
               {{- include "hypercache.nodeLabels" $ | nindent 14 }}
         {{- end }}
       volumes:
-        {{- include "hypercache.secretsVolume" (dict "root" . "isOptional" false) | nindent 8 }}
+        - name: secrets
+          projected:
+            # The mode 0440.
+            defaultMode: 288
+            sources:
+              {{- range list (include "hypercache.secretName" .) .Values.tls.existingSecret | compact | uniq }}
+              - secret: { name: {{ quote . }} }
+              {{- end }}
       containers:
         - name: hypercache
           args: [start]
@@ -63,6 +70,7 @@ spec:
             - { name: HYPERCACHE_MESH_SECRET_FILE, value: /run/hypercache/mesh-secret }
             - { name: HYPERCACHE_HTTP_TOKEN_FILE, value: /run/hypercache/http-token }
             - { name: HYPERCACHE_HTTP_READ_TOKEN_FILE, value: /run/hypercache/http-read-token }
+            - { name: HYPERCACHE_HTTP_METRICS_TOKEN_FILE, value: /run/hypercache/http-metrics-token }
             - name: HYPERCACHE_ID
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: HYPERCACHE_ADVERTISE
