@@ -146,7 +146,7 @@ export function commandsHelp(): string {
   return [
     'Usage: hypercache COMMAND [flags]',
     '',
-    ...rows().map(([name, { summary }]) => helpLine(usageOf(name), summary)),
+    ...helpLines(rows().map(([name, { summary }]) => [usageOf(name), summary])),
     '',
     'hypercache COMMAND --help shows the flags of a command; hypercache start --help shows all directives.',
   ].join('\n')
@@ -160,7 +160,7 @@ export function usageOf(name: CommandName): string {
 /** `shared`: flags that the command has beside those of its row. */
 export function helpOf(name: CommandName, shared: CommandRow['flags'] = {}): string {
   const { flags, summary }: CommandRow = COMMANDS[name]
-  const lines = Object.entries({ ...flags, ...shared }).map(([usage, meaning]) => helpLine(usage, meaning))
+  const lines = helpLines(Object.entries({ ...flags, ...shared }))
   const usage = `Usage: ${usageOf(name)}${lines.length > 0 ? ' [flags]' : ''}`
   return [usage, '', `${summary}.`, '', ...lines].join('\n').trimEnd()
 }
@@ -177,6 +177,8 @@ export function transferHelp(name: 'import' | 'export'): string {
   return helpOf(name, TRANSFER_FLAGS)
 }
 
-function helpLine(usage: string, meaning: string): string {
-  return `  ${usage.padEnd(28)}${meaning}`
+/** Two aligned columns. */
+function helpLines(entries: readonly (readonly [usage: string, meaning: string])[]): string[] {
+  const width = Math.max(...entries.map(([usage]) => usage.length))
+  return entries.map(([usage, meaning]) => `  ${usage.padEnd(width)}  ${meaning}`)
 }

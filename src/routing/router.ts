@@ -22,7 +22,7 @@ import { ELSEWHERE, NOBODY, SERVING } from '../replication/ownership/slot-roles.
 import { stricter } from '../session/consistency-level.ts'
 import type { ConsistencyPolicy } from '../session/consistency-policy.ts'
 import type { RequestRouter, ScriptScope } from '../session/request-router.ts'
-import type { Session } from '../session/session.ts'
+import { acceptsStaleReads, type Session } from '../session/session.ts'
 import type { BlockingRequests } from './blocking/blocking-requests.ts'
 import { clientFlagsOf, clientOf } from './forwarding/forward-codec.ts'
 import { LeaseReads, type LeaseReadsParts } from './forwarding/lease-reads.ts'
@@ -308,7 +308,8 @@ export class Router implements RequestRouter {
     if ((row.flags & PUBSUB) !== 0) return this.#admitChannels(session, row, args)
     if (this.#servesAll(session)) return true
     const { call, roles, scatterGather, space } = this.#parts
-    if (row.spread === 'by-slot' && roles.isTogether && roles.roles[0] === ELSEWHERE && !session.isReadonly) {
+    const mayReadHere = acceptsStaleReads(session)
+    if (row.spread === 'by-slot' && roles.isTogether && roles.roles[0] === ELSEWHERE && !mayReadHere) {
       const slot = space.ahead.slotOf(args.bytes, args.starts[1]!, args.ends[1]!)
       return this.#admitSlot(session, row, args, slot)
     }
@@ -318,7 +319,7 @@ export class Router implements RequestRouter {
     if (keys.count === 0) return true
     const first = keys.slots[0]!
     const namesOthers = namesOtherSlots(row, call, args, first)
-    const isRelated = session.isReadonly && readsRelatedKeys(row, keys, this.#parts.roles)
+    const isRelated = mayReadHere && readsRelatedKeys(row, keys, this.#parts.roles)
     if (!namesOthers && isOneSlot(keys.slots, first))
       return this.#admitSlot(session, row, args, first, isRelated)
     if (!this.isTogether) {
@@ -333,7 +334,7 @@ export class Router implements RequestRouter {
       if (i > 0 && slot === keys.slots[i - 1]) continue
       if (!this.#admitSlot(session, row, args, slot, isRelated)) return false
       // A lease has admitted all keys.
-      if (roles.roles[slot] === ELSEWHERE && !session.isReadonly) break
+      if (roles.roles[slot] === ELSEWHERE && !mayReadHere) break
     }
     // The keys that values name may lie in any slot.
     return !namesOthers || roles.recoveringSlot === -1 || this.#park(session, args, roles.recoveringSlot)
@@ -367,7 +368,7 @@ export class Router implements RequestRouter {
     const role = roles.roles[slot]!
     if ((row.flags & PUBSUB) !== 0) return this.#admitChannels(session, row, args)
     if (role === SERVING) return this.#admitServed(session, row, args, slot)
-    if (session.isReadonly && (row.flags & READONLY) !== 0 && !session.isProxied) {
+    if (acceptsStaleReads(session) && (row.flags & READONLY) !== 0 && !session.isProxied) {
       // Effects wake no client, so a read that may wait goes to the primary. So does one that the client caches.
       const { call, copies, space } = this.#parts
       const isHere =

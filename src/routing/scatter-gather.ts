@@ -16,7 +16,7 @@ import { WRITE } from '../commands/command.ts'
 import type { CommandRow } from '../commands/command-row.ts'
 import { commandTableOf } from '../commands/command-table.ts'
 import { NO_MEMBER } from '../replication/ownership/owners-table.ts'
-import { refuse, type Session } from '../session/session.ts'
+import { acceptsStaleReads, refuse, type Session } from '../session/session.ts'
 import { runInSteps } from './cross-slot/multi-step-commands.ts'
 import type { ForwardItem } from './forwarding/forward-frame.ts'
 import { awaitsPrimary } from './forwarding/parking.ts'
@@ -77,7 +77,7 @@ export class ScatterGather {
     const isSplit = row.spread === 'by-slot'
     // An incomplete key-value pair: the command itself replies with the error.
     if (isSplit && (args.count - 1) % row.keys.step !== 0) return true
-    const isHere = session.isReadonly && isRead && !readsRelatedKeys(row, keys, this.#parts.roles)
+    const isHere = acceptsStaleReads(session) && isRead && !readsRelatedKeys(row, keys, this.#parts.roles)
     if (isHere && keys.slots.every((slot) => roles.rankOf(slot, selfId) >= 0)) return true
     const unserved = keys.slots.find((slot) => roles.primaries[slot] === NO_MEMBER)
     if (unserved !== undefined)

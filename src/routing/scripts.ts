@@ -9,7 +9,7 @@ import { NO_WRITES } from '../lua/redis/script-flags.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import { memoryOf } from '../scripting/catalog.ts'
 import type { ScriptScope } from '../session/request-router.ts'
-import type { Session } from '../session/session.ts'
+import { acceptsStaleReads, type Session } from '../session/session.ts'
 import { ONE_PRIMARY_CURE, ONE_SLOT_CURE, quoted } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
 import type { RoutingParts } from './forwarding/routing-parts.ts'
@@ -79,7 +79,7 @@ export class ScriptRouting {
     const { copies, roles } = this.#parts
     if (slot !== script.slot && !isTogether(roles)) return otherSlot(args.copy(at), script)
     if (roles.roles[slot] !== SERVING) {
-      const readsReplica = session.isReadonly && (script.flags & NO_WRITES) !== 0
+      const readsReplica = acceptsStaleReads(session) && (script.flags & NO_WRITES) !== 0
       return readsReplica && roles.owns(slot) && copies.admitRead(slot) ? undefined : NOT_LOCAL
     }
     if (!roles.hasLapses || !roles.isLapsed(slot)) return undefined

@@ -12,12 +12,27 @@ import type { Session } from './session.ts'
 export const UNDECIDED = powerlessUser(DEFAULT_USER)
 const USERS_UNKNOWN =
   'LOADING this node has not heard the users of its mesh yet: try again or use another node. Until then it admits only an administrator on its own machine'
+const ROLL_CALL =
+  'LOADING the mesh waits for nodes that hold its data: run hypercache status on the machine of this node'
 
-/** The users on a disk may be old, so they admit nobody. If they ask for no password, anybody may know what the node waits for. */
-export function usersUnknown({ disk, router, users }: NodeState): string {
-  if (disk?.isLoading) return disk.loadingError
-  const refusal = isOpen(users.default) ? router?.refusal : undefined
-  return refusal?.startsWith('LOADING') ? `${refusal} on the machine of this node` : USERS_UNKNOWN
+/** The error for a client that cannot log in before this node has heard the users of its mesh. */
+export function usersUnknown(node: NodeState): string {
+  if (node.disk?.isLoading) return node.disk.loadingError
+  return rollCallError(node, undefined) ?? USERS_UNKNOWN
+}
+
+/**
+ * Undefined unless the roll call waits for missing nodes. The users on a disk may be out of date, so they admit nobody. But a client
+ * that they would admit may know which nodes are missing.
+ */
+export function rollCallError(
+  { router, users }: NodeState,
+  given: Credentials | undefined,
+): string | undefined {
+  if (!router?.refusal?.startsWith('LOADING')) return undefined
+  const user = users.lastKnown(given?.user ?? DEFAULT_USER) ?? UNDECIDED
+  const mayKnow = given === undefined ? isOpen(user) : admits(user, Buffer.from(given.password, 'latin1'))
+  return mayKnow ? `${router.refusal} on the machine of this node` : ROLL_CALL
 }
 
 export function isFromThisMachine(session: Session): boolean {

@@ -105,7 +105,7 @@ export class Session {
   movingEndpoint: MovingEndpoint | undefined = undefined
   /** REPLCONF RDB-ONLY: after SYNC the client expects the file, and no writes behind it. */
   wantsSnapshot = false
-  /** READONLY: this node may answer reads from its replicas. */
+  /** READONLY: this node may answer reads from its replicas, see `acceptsStaleReads`. */
   isReadonly = false
   /** Requests forwarded by another node for its client: run here or refused, never forwarded again. */
   isProxied = false
@@ -222,4 +222,9 @@ export class WatchList {
 export function refuse(session: Session, error: string): false {
   session.writer.error(error)
   return false
+}
+
+/** May a replica answer the current read from its own copy? A read level above ONE wins over READONLY: only the primary can meet it. */
+export function acceptsStaleReads(session: Session): boolean {
+  return session.isReadonly && session.readLevel === 'one'
 }

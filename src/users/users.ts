@@ -82,6 +82,12 @@ export class Users {
     return within(user, this.ofEdgeKey(this.edgeUser))
   }
 
+  /** The user as the catalog has it, even before `isKnown`. It may be out of date then, so never use it for a login. */
+  lastKnown(name: string): User | undefined {
+    const text = this.#linesOf(this.catalog.changedSince(0)).get(name)
+    return text === undefined ? this.#all.get(name) : this.#parse(name, text, this.#parsed)
+  }
+
   /** In the order of their names. */
   all(): User[] {
     return [...this.#all.values()].sort((a, b) => (a.name < b.name ? -1 : 1))

@@ -287,3 +287,10 @@ test('each command in the documents exists, and the page of the command line has
     flagsIn(commandsHelp() + helpOf('secret') + names.filter(isOperatorCommand).map(operatorHelp).join()),
   )
 })
+
+test('the help separates each command and flag from its description', () => {
+  const texts = [commandsHelp(), ...(Object.keys(COMMANDS) as CommandName[]).map((name) => helpOf(name))]
+  const rows = texts.flatMap((text) => text.split('\n')).filter((line) => line.startsWith('  '))
+  assert.ok(rows.length > 20)
+  for (const row of rows) assert.match(row, /^ {2}\S.* {2}\S/)
+})

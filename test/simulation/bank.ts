@@ -77,7 +77,9 @@ export class Bank implements Workload {
     const next = (draw: Draw): Request =>
       draw() < 0.8 ? whole(pick(this.branches, draw).write(draw)) : read(draw)
     this.clients = [
-      ...(['quorum', 'quorum', 'all', 'one', 'one'] as const).map((readLevel) => ({ readLevel, next })),
+      ...(['quorum', 'one', 'one'] as const).map((readLevel) => ({ readLevel, next })),
+      // READONLY must not weaken or break reads at a higher level.
+      ...(['quorum', 'all'] as const).map((readLevel) => ({ readLevel, isReadonly: true, next })),
       { readLevel: 'one', isReadonly: true, next: read },
     ]
   }

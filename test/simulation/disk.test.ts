@@ -159,6 +159,21 @@ test('while the mesh waits for a machine, requests name it, and forget goes on w
   assert.match(scene.at(0).call('INCR a'), /2/)
 })
 
+test('during the roll call, a client with a password learns at once which machine is missing', () => {
+  const scene = new DiskScene({ directives: { requirepass: 'secret' } })
+  scene.call('AUTH secret', 'ACL SETUSER shop on >basket', 'SET a 1')
+  const { name } = scene.mesh.nodes[2]!.mesh.settings
+  scene.losePower()
+  scene.start([0, 1])
+  scene.runFor(10_000)
+  const startMs = scene.mesh.world.nowMs
+  for (const login of ['AUTH secret', 'AUTH shop basket', 'HELLO 3 AUTH default secret'])
+    assert.match(scene.at(0).call(login), new RegExp(`^-LOADING the mesh waits for the data of ${name}:`))
+  for (const request of ['AUTH wrong', 'GET a'])
+    assert.match(scene.at(0).call(request), /^-LOADING the mesh waits for nodes that hold its data/)
+  assert.ok(scene.mesh.world.nowMs - startMs < 1000)
+})
+
 test('with two empty disks of three the mesh waits for the operator', () => {
   const scene = new DiskScene()
   scene.call('SET a 1', 'WAIT 2 0')

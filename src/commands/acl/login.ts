@@ -7,6 +7,7 @@ import { clientLine } from '../../session/client-line.ts'
 import {
   isFromThisMachine,
   noteFailedLogin,
+  rollCallError,
   UNDECIDED,
   usersUnknown,
   userWith,
@@ -53,6 +54,8 @@ export function mustWait(
     !users.isKnown &&
     (isWrong || (given === undefined && session.user === UNDECIDED && !NEED_NO_USERS.has(row.name)))
   ) {
+    const refusal = rollCallError(node, given)
+    if (refusal !== undefined) return refusal
     const nowMs = ports.monotonicUs() / 1000
     // The later requests of a pipeline do not wait again.
     if (!heldSinceMs.has(session)) heldSinceMs.set(session, nowMs)

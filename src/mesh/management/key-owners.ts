@@ -7,6 +7,11 @@ import { supersedes } from '../../store/conflict-rule.ts'
 import { type Management, outputOf } from './management.ts'
 import type { KeyCopy, KeyOwners } from './reports.ts'
 
+type Owners = KeyOwners['owners']
+
+/** A write may be in flight, so owners that differ are asked again after this time before any is reported as behind. */
+const REPLICATION_GRACE_MS = 250
+
 export function lookUpOwners(
   management: Management,
   key: Buffer,
@@ -20,27 +25,46 @@ export function lookUpOwners(
     primaryId,
     slot,
   } = mesh.explainSlot(space.groups.slotOf(key, 0, key.length))
-  management.requestAll(nodes, 'copy', { key: key.toString('latin1'), database }, (copies) => {
-    const owners = nodes.map(({ id, name }): KeyOwners['owners'][number] => {
-      return {
-        id,
-        name,
-        role: id === primaryId ? 'primary' : 'replica',
-        copy: outputOf(copies.get(id)) ?? null,
-      }
-    })
-    done({ slot, explanation, ...diagnose(owners), owners })
+  const ask = (onOwners: (owners: Owners) => void): void =>
+    management.requestAll(nodes, 'copy', { key: key.toString('latin1'), database }, (copies) =>
+      onOwners(
+        nodes.map(({ id, name }) => ({
+          id,
+          name,
+          role: id === primaryId ? 'primary' : 'replica',
+          copy: outputOf(copies.get(id)) ?? null,
+        })),
+      ),
+    )
+  ask((first) => {
+    // Both answers are compared with this copy, so that a key that is written all the time does not look behind.
+    const expected = newestCopy(first)
+    const report = (owners: Owners): void =>
+      done({ slot, explanation, ...diagnose(owners, expected), owners })
+    if (namesBehind(first, expected).length === 0) report(first)
+    else management.clock.after(REPLICATION_GRACE_MS, () => ask(report))
   })
 }
 
-function diagnose(owners: KeyOwners['owners']): Pick<KeyOwners, 'isAgreed' | 'summary'> {
+function newestCopy(owners: Owners): KeyCopy | undefined {
   const copies = owners.flatMap(({ copy }) => copy ?? [])
-  if (copies.length === 0) return { isAgreed: false, summary: 'No owner has answered.' }
-  const newest = copies.reduce((best, copy) => (isNewer(copy, best) ? copy : best))
-  const exists = newest.state === 'present'
+  return copies.length === 0 ? undefined : copies.reduce((best, copy) => (isNewer(copy, best) ? copy : best))
+}
+
+function namesBehind(owners: Owners, expected: KeyCopy | undefined): string[] {
+  const newest = newestCopy(owners)
+  if (expected === undefined || newest === undefined) return []
   // An owner that has purged its tombstone agrees with one that still has it.
-  const isBehind = (copy: KeyCopy): boolean => isNewer(newest, copy) && (exists || copy.state === 'present')
-  const behind = owners.filter(({ copy }) => copy !== null && isBehind(copy)).map(({ name }) => name)
+  const isBehind = (copy: KeyCopy): boolean =>
+    isNewer(expected, copy) && (newest.state === 'present' || copy.state === 'present')
+  return owners.filter(({ copy }) => copy !== null && isBehind(copy)).map(({ name }) => name)
+}
+
+function diagnose(owners: Owners, expected: KeyCopy | undefined): Pick<KeyOwners, 'isAgreed' | 'summary'> {
+  const newest = newestCopy(owners)
+  if (newest === undefined) return { isAgreed: false, summary: 'No owner has answered.' }
+  const exists = newest.state === 'present'
+  const behind = namesBehind(owners, expected)
   const silent = owners.filter(({ copy }) => copy === null).map(({ name }) => name)
   const isAgreed = behind.length + silent.length === 0
   const sentences = [exists ? 'The key exists.' : 'The key does not exist.']

@@ -137,7 +137,7 @@ export class ReadIndex {
     if (this.#slots.at(-1) !== slot) this.#slots.push(slot)
     this.#wantsAll ||= wantsAll
     const hadTouched = batches.hasTouched
-    // A replica that answers a READONLY client has no term to write under.
+    // Only the primary has a term to write under.
     if (roles.roles[slot] === SERVING) this.#makeOwn(database, key, start, end, slot)
     // The client has written nothing: its reply waits for votes, and the request for them covers this batch.
     if (!hadTouched) batches.forgetTouched()

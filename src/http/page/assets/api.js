@@ -70,7 +70,13 @@ export const request = async (path, options) => JSON.parse(await (await readAll(
 /** Runs commands over REST, so with the permissions of the user. Words are raw (bytes.js) or numbers. Error replies are values. */
 export async function runAll(database, commands) {
   const body = commands.map((words) => words.map((word) => btoa(word)))
-  const headers = { database, 'argument-encoding': 'base64', 'upstash-response-format': 'resp2' }
+  const headers = {
+    database,
+    'argument-encoding': 'base64',
+    'upstash-response-format': 'resp2',
+    // The default of REST is QUORUM, which rewrites a key after a failover. Viewing a key must not change its version.
+    'read-consistency': 'one',
+  }
   const bytes = await (await readAll('pipeline', { body, headers })).arrayBuffer()
   return repliesOf(rawOfArray(new Uint8Array(bytes)))
 }

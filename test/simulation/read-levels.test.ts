@@ -1,0 +1,47 @@
+/*
+ * Read levels in combination with READONLY and pipelines, and what operators see of a read that rewrites its key.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { lookUpOwners } from '../../src/mesh/management/key-owners.ts'
+import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { encodeRequest } from '../support/reply.ts'
+import { sceneOf } from './client-scene.ts'
+import { runUntil } from './data-scenes.ts'
+
+const KEYS = Array.from({ length: 20 }, (_, number) => `key${number}`)
+
+test('a read level above ONE wins over READONLY, also in a pipeline', () => {
+  const setups = [
+    { placement: 'auto', 'read-consistency': 'quorum' },
+    { placement: 'spread', 'read-consistency': 'all' },
+    { placement: 'auto', 'consistency-policy': 'key* READ quorum' },
+  ]
+  for (const directives of setups) {
+    const { at, replica } = sceneOf(() => directives as Record<string, string>)
+    const client = at(replica)
+    for (const key of KEYS) client.call(`SET ${key} ${key}`)
+    assert.equal(client.call('READONLY'), '+OK')
+    const requests = [...KEYS.map((key) => ['GET', key]), ['MGET', ...KEYS]]
+    client.write(Buffer.concat(requests.map((words) => encodeRequest(words))))
+    const values = KEYS.map((key) => `"${key}"`)
+    assert.deepEqual(requests.map(client.take), [...values, `[${values.join(', ')}]`])
+  }
+})
+
+test('a write that is still on its way to the replicas is not reported as missing there', () => {
+  const { at, mesh, primary } = sceneOf(() => ({ 'read-consistency': 'quorum' }))
+  at(primary).call('SET visits 1')
+  mesh.crash(primary, false)
+  mesh.start(primary)
+  runUntil(mesh, 'a new primary serves', () => mesh.isCalm)
+  const successor = mesh.nodes.findIndex((node) => node!.mesh.roles.roles[0] === SERVING)
+  const { management, replication } = mesh.nodes[successor]!.mesh
+  // The first QUORUM read after a failover rewrites the key under the new term.
+  at(successor).send('GET visits')
+  runUntil(mesh, 'the key is rewritten', () => replication.readIndex.counters.renewed > 0, 0.05)
+  let summary: string | undefined
+  lookUpOwners(management, Buffer.from('visits'), 0, (found) => (summary = found.summary))
+  runUntil(mesh, 'the owners have replied', () => summary !== undefined, 5)
+  assert.equal(summary, 'The key exists. All owners agree.')
+})
