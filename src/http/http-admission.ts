@@ -3,25 +3,33 @@
  * or `user:password`. A node without tokens and passwords trusts the programs of its own machine, as its client port does.
  *
  * Many programs fetch a URL for somebody else, and a browser does so for any page that its user opens: `<img src="/flushall">` has
- * no Origin header. So pages of other origins are refused, and without an Authorization header a GET may only read.
+ * no Origin header. Such a request carries the ambient credentials of its sender: the address of this machine, or a client
+ * certificate. So pages of other origins are refused, and with ambient credentials alone a GET may only read.
  */
 import { hasTokens, TOKENS } from '../config/http-tokens.ts'
 import { SIGNATURE_MS, type UsedSignatures } from '../mesh/used-signatures.ts'
 import { noteFailedLogin, usersUnknown, userWith } from '../session/logins.ts'
 import type { Credentials, NodeState } from '../session/node-state.ts'
-import { DEFAULT_USER, isOpen, trustedUser } from '../users/user.ts'
+import { admits, DEFAULT_USER, isOpen, trustedUser, type User } from '../users/user.ts'
 import { type Problem, problem } from './item-port.ts'
 import { percentDecoded } from './json-bytes.ts'
-import { ACCESS_LEVELS, type Access, type HttpHead, type Requester, type Route } from './route.ts'
+import {
+  ACCESS_LEVELS,
+  type Access,
+  type HttpHead,
+  type Pending,
+  type Requester,
+  type Route,
+} from './route.ts'
 import { SIGNED, signatureOf } from './signed-requests.ts'
 
 export const TOKEN_PARAMETER = '_token'
 const TOKEN_IN_QUERY = new RegExp(`(?:^|&)${TOKEN_PARAMETER}=([^&]*)`)
 const unauthorized = (why: string): Problem => problem(401, 'UNAUTHORIZED', `WRONGPASS ${why}`)
-const UNAUTHORIZED = unauthorized(
+export const UNAUTHORIZED = unauthorized(
   'invalid or missing token: send Authorization: Bearer with an HTTP token of this node',
 )
-const BAD_SIGNATURE = unauthorized(
+export const BAD_SIGNATURE = unauthorized(
   'the signature is malformed, or does not match the request and a token of this node',
 )
 const NOT_NEW = {
@@ -40,7 +48,7 @@ const FOREIGN_PAGE = problem(403, 'FORBIDDEN', 'web pages of other origins have 
 const BLIND_BROWSER = problem(
   403,
   'FORBIDDEN',
-  'a browser must send an Authorization header to this address: use localhost',
+  'a browser that sends no Sec-Fetch-Site must send an Authorization header: use localhost, or HTTPS and a current browser',
 )
 const STRANGER = problem(
   403,
@@ -64,35 +72,61 @@ const COMMANDS: Readonly<Record<Access, string>> = {
 }
 
 export type Outcome = Requester | Problem
-/** The outcome needs the body, other nodes or the authenticator of the program. */
-export type LaterOutcome = (body: Buffer, done: (outcome: Outcome) => void) => void
 
+/** Needs only the head, so that no body is buffered for a client whose credentials are invalid. */
 export function requesterOf(
   head: HttpHead,
   node: NodeState,
   signatures: UsedSignatures,
-): Outcome | LaterOutcome {
+): Outcome | Pending<Outcome> {
   if (isFromForeignPage(head)) return FOREIGN_PAGE
-  const { config, users } = node
+  const { users } = node
   if (!users.isKnown && !head.isFromThisMachine) return loading(node)
   const authorization = head.headers.get('authorization')
   const token = tokenOf(head)
-  const ofToken = OF_TOKENS.find(({ directive }) => isSameToken(token, config.text(directive)))
+  const ofToken = tokenRequester(node, (value) => isSameToken(token, value))
   if (ofToken !== undefined) return ofToken
   if (SIGNED.test(authorization ?? '')) return signerOf(head, node, signatures)
   const candidates = credentialsOf(token, head, node)
   for (const given of candidates) {
     const user = userWith(node, given, () => head.isFromThisMachine)
-    if (user !== undefined) return { access: 'admin', user }
+    if (user !== undefined)
+      return { access: 'admin', user, credential: { kind: 'password', password: given.password } }
   }
   const certified = token === '' && users.isKnown ? users.get(head.certificateName || ' ') : undefined
-  if (certified?.isOn) return { access: 'admin', user: certified }
+  if (certified?.isOn) return ambientRequester(head, certified, 'certificate')
   if (!isClosed(node) && candidates.length === 0)
-    return refusesStranger(head, node) ?? ofThisMachine(head, node)
+    return refusesStranger(head, node) ?? ambientRequester(head, users.default, 'local')
   if (token === '') return UNAUTHORIZED
   return users.isKnown
     ? refuse(candidates[0] ?? { user: DEFAULT_USER, password: token, address: head.remoteAddress }, node)
     : loading(node)
+}
+
+/**
+ * The requester with the present rules of its user; undefined: its credential has been revoked. A request may be open for a long
+ * time, because its body is held back, its command blocks, or it is an event stream.
+ */
+export function revalidated(requester: Requester, node: NodeState): Requester | undefined {
+  const { credential } = requester
+  if (credential.kind === 'token')
+    return node.config.text(credential.directive) === credential.value ? requester : undefined
+  if (credential.kind === 'local' && isClosed(node)) return undefined
+  const user = node.users.get(requester.user.name)
+  if (user === requester.user) return requester
+  if (!user?.isOn) return undefined
+  if (credential.kind === 'password' && !admits(user, Buffer.from(credential.password, 'latin1')))
+    return undefined
+  return { ...requester, user }
+}
+
+/** The requester of the first token directive whose value matches. */
+function tokenRequester({ config }: NodeState, matches: (value: string) => boolean): Requester | undefined {
+  for (const { access, directive, user } of OF_TOKENS) {
+    const value = config.text(directive)
+    if (matches(value)) return { access, user, credential: { kind: 'token', directive, value } }
+  }
+  return undefined
 }
 
 /** The ways to read a token as a name and a password. A user that needs no password is not opened to other machines by its name. */
@@ -107,36 +141,39 @@ function credentialsOf(token: string, { remoteAddress: address }: HttpHead, node
   return token === '' ? [] : found.filter(({ user }) => hasPassword(user))
 }
 
-function refuse(given: Credentials, node: NodeState): Problem | LaterOutcome {
+function refuse(given: Credentials, node: NodeState): Problem | Pending<Outcome> {
   const fail = (): Problem => {
     noteFailedLogin(node, given.user, given.address, `addr=${given.address} cmd=http`)
     return UNAUTHORIZED
   }
   const { authenticator, users } = node
   if (authenticator === null) return fail()
-  return (_body, done) =>
-    authenticator(given, (name) => {
-      const user = users.get(name ?? ' ')
-      done(user?.isOn ? { access: 'admin', user } : fail())
-    })
+  return {
+    start: (done) =>
+      authenticator(given, (name) => {
+        const user = users.get(name ?? ' ')
+        done(user?.isOn ? { access: 'admin', user, credential: { kind: 'authenticator' } } : fail())
+      }),
+  }
 }
 
-function signerOf(head: HttpHead, node: NodeState, signatures: UsedSignatures): Problem | LaterOutcome {
+function signerOf(head: HttpHead, node: NodeState, signatures: UsedSignatures): Problem | Pending<Outcome> {
   const signature = signatureOf(head)
-  const signer = OF_TOKENS.find(({ directive }) => signature?.isMadeWith(node.config.text(directive)))
+  const signer = signature && tokenRequester(node, signature.isMadeWith)
   if (signature === undefined || signer === undefined) {
     noteFailedLogin(node, DEFAULT_USER, head.remoteAddress, `addr=${head.remoteAddress} cmd=http`)
     return BAD_SIGNATURE
   }
-  return (body, done) => {
-    if (!signature.covers(body)) return done(BAD_SIGNATURE)
-    signatures.use(signature.timeMs, signature.bytes, (novelty) =>
-      done(novelty === 'new' ? signer : NOT_NEW[novelty]),
-    )
+  return {
+    start: (done) =>
+      signatures.use(signature.timeMs, signature.bytes, (novelty) =>
+        done(novelty === 'new' ? { ...signer, coversBody: signature.covers } : NOT_NEW[novelty]),
+      ),
   }
 }
 
-function ofThisMachine(head: HttpHead, { users }: NodeState): Outcome {
+/** For credentials that a browser or another program adds to every request, also to one that somebody else has caused. */
+function ambientRequester(head: HttpHead, user: User, kind: 'certificate' | 'local'): Outcome {
   const hasHeader = head.headers.has('authorization')
   // Browsers send no Sec-Fetch-Site to 0.0.0.0 or an address of the LAN. A page cannot add a header without a preflight.
   if (isBrowser(head) && !hasHeader && !head.headers.has('sec-fetch-site')) return BLIND_BROWSER
@@ -144,7 +181,7 @@ function ofThisMachine(head: HttpHead, { users }: NodeState): Outcome {
   // Only a script of the node's own page can add this header. A browser adds Basic by itself, for a URL with a name.
   const isOwnPage = /^Bearer\b/i.test(head.headers.get('authorization') ?? '')
   const access = (isBrowser(head) && !isOwnPage) || mayBeFetched ? 'read' : 'admin'
-  return { access, user: users.default, hasNoToken: true }
+  return { access, user, credential: { kind } }
 }
 
 /** True: every request needs a token. */
@@ -181,8 +218,8 @@ export function allows(access: Access, needed: Access): boolean {
 }
 
 /** The cure for a lack of this access. */
-export function whatGives(access: Access, { hasNoToken }: Requester): string {
-  return hasNoToken
+export function whatGives(access: Access, { credential }: Requester): string {
+  return credential.kind === 'local' || credential.kind === 'certificate'
     ? 'the header Authorization: Bearer, or a POST that comes from no browser: any other request may only read'
     : `the token that --${tokenNameOf(access)} sets`
 }

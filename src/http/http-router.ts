@@ -7,27 +7,30 @@ import { Buffer } from 'node:buffer'
 import { NO_CERTIFICATE } from '../log/tls-refusals.ts'
 import { HEALTH_ROUTES } from './health-routes.ts'
 import {
-  type LaterOutcome,
+  BAD_SIGNATURE,
   type Outcome,
   refusesAccess,
   refusesPage,
   refusesRoute,
   requesterOf,
+  revalidated,
   TOKEN_PARAMETER,
+  UNAUTHORIZED,
 } from './http-admission.ts'
-import { badRequest, problem } from './item-port.ts'
+import { badRequest, type Problem, problem } from './item-port.ts'
 import { percentDecoded, readQuery } from './json-bytes.ts'
 import type { HttpConversation } from './protocol/http-connection.ts'
 import { REST_HEADERS, REST_METHODS, type RestSession } from './rest/rest-session.ts'
 import {
   answerOf,
-  type Handler,
   type HttpAnswer,
   type HttpContext,
   type HttpHead,
+  type Pending,
   type Requester,
   type Respond,
   type Route,
+  type Routed,
 } from './route.ts'
 import { ROUTES } from './routes.ts'
 
@@ -43,10 +46,19 @@ const WRONG_METHOD = problem(405, 'METHOD_NOT_ALLOWED', 'this path does not supp
 const MALFORMED = badRequest('the path or the query is malformed')
 const NO_BODY = badRequest('this path takes no body')
 
+/** A route, or the REST API, that needs credentials. */
+interface ProtectedEndpoint {
+  refuses(requester: Requester): Problem | undefined
+  route(requester: Requester): Routed
+  answerOf(refusal: Problem): HttpAnswer
+}
+
 export class HttpRouter implements HttpConversation {
   readonly #context: HttpContext
   readonly #rest: RestSession
   readonly #admitsClient: () => boolean
+  /** The current request; undefined: it needs no credentials. */
+  #admitted: { readonly endpoint: ProtectedEndpoint; requester: Requester } | undefined
   #isClosed = false
 
   /** `admitsClient` is called for each request with valid credentials. False: the node has no room for this connection. */
@@ -56,7 +68,8 @@ export class HttpRouter implements HttpConversation {
     this.#admitsClient = admitsClient
   }
 
-  route(head: HttpHead): HttpAnswer | Handler {
+  route(head: HttpHead): Routed | Pending<Routed> {
+    this.#admitted = undefined
     if (head.lacksCertificate && !PUBLIC_PATHS.has(head.path)) return answerOf(UNCERTIFIED)
     const fixed = FIXED_PATHS.has(head.path)
       ? head.path
@@ -78,58 +91,67 @@ export class HttpRouter implements HttpConversation {
     this.#rest.close()
   }
 
-  #routeRest(head: HttpHead): HttpAnswer | Handler {
-    if (!REST_METHODS.includes(head.method)) return withRestHeaders(wrongMethod(REST_METHODS))
-    const route = (requester: Requester): HttpAnswer | Handler => {
-      const refusal = refusesAccess(requester, 'read')
-      return refusal === undefined ? this.#rest.route(head, requester) : withRestHeaders(answerOf(refusal))
-    }
-    return this.#asRequester(head, route, withRestHeaders)
+  isStillAuthorized(): boolean {
+    const admitted = this.#admitted
+    if (admitted === undefined) return true
+    const requester = revalidated(admitted.requester, this.#context.node.state)
+    if (requester === undefined) return false
+    if (requester === admitted.requester) return true
+    if (admitted.endpoint.refuses(requester) !== undefined) return false
+    admitted.requester = requester
+    return true
   }
 
-  /** Goes on with `next` if the request has valid credentials. `adapt` gets a refusal. */
-  #asRequester(
-    head: HttpHead,
-    next: (requester: Requester) => HttpAnswer | Handler,
-    adapt = (answer: HttpAnswer) => answer,
-  ): HttpAnswer | Handler {
-    const goOn = (outcome: Outcome): HttpAnswer | Handler => {
-      if (!('user' in outcome)) return adapt(answerOf(outcome))
-      return this.#admitsClient() ? next(outcome) : adapt(answerOf(TOO_MANY_CLIENTS))
-    }
+  #routeRest(head: HttpHead): Routed | Pending<Routed> {
+    if (!REST_METHODS.includes(head.method)) return withRestHeaders(wrongMethod(REST_METHODS))
+    return this.#authenticate(head, {
+      refuses: (requester) => refusesAccess(requester, 'read'),
+      route: (requester) => this.#rest.route(head, requester),
+      answerOf: (refusal) => withRestHeaders(answerOf(refusal)),
+    })
+  }
+
+  #authenticate(head: HttpHead, endpoint: ProtectedEndpoint): Routed | Pending<Routed> {
     const { node, signatures } = this.#context
     const outcome = requesterOf(head, node.state, signatures)
-    const routed = this.#whenKnown(outcome, goOn)
-    if (typeof routed !== 'function' || head.bodyLength === 0 || !('user' in outcome)) return routed
-    const { user } = outcome
-    // The user of an HTTP token has no rules that could change.
-    if (user.selectors.length === 0) return routed
-    // A client may hold back its body until its user is deleted. An event stream would then keep the old rights.
+    if (!('start' in outcome)) return this.#onAuthenticated(head, endpoint, outcome)
+    return {
+      start: (done) =>
+        outcome.start((result) => {
+          if (!this.#isClosed) done(this.#onAuthenticated(head, endpoint, result))
+        }),
+    }
+  }
+
+  #onAuthenticated(head: HttpHead, endpoint: ProtectedEndpoint, outcome: Outcome): Routed {
+    if (!('user' in outcome)) return endpoint.answerOf(outcome)
+    if (!this.#admitsClient()) return endpoint.answerOf(TOO_MANY_CLIENTS)
+    const routed = this.#authorize(endpoint, outcome)
+    if (typeof routed !== 'function' || (head.bodyLength === 0 && outcome.coversBody === undefined))
+      return routed
     return (body, respond) => {
-      if (node.state.users.get(user.name) === user) routed(body, respond)
-      else serve(this.#whenKnown(requesterOf(head, node.state, signatures), goOn), body, respond)
+      if (outcome.coversBody?.(body) === false) return respond(endpoint.answerOf(BAD_SIGNATURE))
+      // A client may hold back its body until its user or its token has changed.
+      const requester = revalidated(outcome, this.#context.node.state)
+      if (requester === undefined) return respond(endpoint.answerOf(UNAUTHORIZED))
+      serve(requester === outcome ? routed : this.#authorize(endpoint, requester), body, respond)
     }
   }
 
-  #whenKnown(
-    outcome: Outcome | LaterOutcome,
-    goOn: (outcome: Outcome) => HttpAnswer | Handler,
-  ): HttpAnswer | Handler {
-    if (typeof outcome !== 'function') return goOn(outcome)
-    return (given, respond) => {
-      const body = Buffer.from(given)
-      outcome(body, (later) => {
-        if (!this.#isClosed) serve(goOn(later), body, respond)
-      })
-    }
+  #authorize(endpoint: ProtectedEndpoint, requester: Requester): Routed {
+    const refusal = endpoint.refuses(requester)
+    if (refusal !== undefined) return endpoint.answerOf(refusal)
+    this.#admitted = { endpoint, requester }
+    return endpoint.route(requester)
   }
 
-  #admit(route: Route, head: HttpHead): HttpAnswer | Handler {
+  #admit(route: Route, head: HttpHead): Routed | Pending<Routed> {
     const { state } = this.#context.node
     if (route.access !== 'public' && route.access !== 'page')
-      return this.#asRequester(head, (requester) => {
-        const refusal = refusesRoute(requester, route, state)
-        return refusal === undefined ? this.#handlerOf(route, head, requester) : answerOf(refusal)
+      return this.#authenticate(head, {
+        refuses: (requester) => refusesRoute(requester, route, state),
+        route: (requester) => this.#handlerOf(route, head, requester),
+        answerOf,
       })
     const refusal = route.access === 'page' ? refusesPage(head, state) : undefined
     if (refusal !== undefined) return answerOf(refusal)
@@ -137,7 +159,7 @@ export class HttpRouter implements HttpConversation {
     return head.bodyLength === 0 ? this.#handlerOf(route, head) : answerOf(NO_BODY)
   }
 
-  #handlerOf(route: Route, head: HttpHead, requester?: Requester): HttpAnswer | Handler {
+  #handlerOf(route: Route, head: HttpHead, requester?: Requester): Routed {
     const refusal = route.refuses?.(this.#context, head)
     if (refusal !== undefined) return answerOf(refusal)
     const query = readQuery(head.query)
@@ -149,7 +171,7 @@ export class HttpRouter implements HttpConversation {
   }
 }
 
-function serve(routed: HttpAnswer | Handler, body: Buffer, respond: Respond): void {
+function serve(routed: Routed, body: Buffer, respond: Respond): void {
   if (typeof routed === 'function') routed(body, respond)
   else respond(routed)
 }

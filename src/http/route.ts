@@ -3,6 +3,7 @@
  */
 
 import type { Buffer } from 'node:buffer'
+import type { TOKENS } from '../config/http-tokens.ts'
 import type { Management } from '../mesh/management/management.ts'
 import type { OverviewFeed } from '../mesh/management/overview-feed.ts'
 import type { MeshNode } from '../mesh/node.ts'
@@ -19,12 +20,23 @@ import type { OwnClient } from './own-client.ts'
 export const ACCESS_LEVELS = ['metrics', 'read', 'write', 'admin'] as const
 export type Access = (typeof ACCESS_LEVELS)[number]
 
+/** How a requester has authenticated. */
+export type Credential =
+  /** The token of a directive, or a signature made with it. */
+  | { readonly kind: 'token'; readonly directive: (typeof TOKENS)[number][0]; readonly value: string }
+  | { readonly kind: 'password'; readonly password: string }
+  | { readonly kind: 'authenticator' }
+  | { readonly kind: 'certificate' }
+  /** The request comes from this machine, and the node has no tokens or passwords. */
+  | { readonly kind: 'local' }
+
 /** Who has sent a request. It may do what both its access and its user allow. */
 export interface Requester {
   readonly access: Access
   readonly user: User
-  /** It is trusted because it runs on this machine. */
-  readonly hasNoToken?: boolean
+  readonly credential: Credential
+  /** Only for signed requests: whether this is the body that was signed. */
+  readonly coversBody?: (body: Buffer) => boolean
 }
 
 /** What is known of a request before its body. All texts have one character per byte. */
@@ -80,6 +92,15 @@ export type Respond = (answer: HttpAnswer) => void
 
 /** Serves a request whose head was accepted, and calls `respond` once. `body` is valid only during the call. */
 export type Handler = (body: Buffer, respond: Respond) => void
+
+/** The decision on the head of a request: its answer, or the function that takes its body. */
+export type Routed = HttpAnswer | Handler
+
+/** A result that needs other nodes or the authenticator of the program. */
+export interface Pending<Result> {
+  /** Calls `done` once, perhaps within the call. */
+  start(done: (result: Result) => void): void
+}
 
 /** The parts of one node that routes use. */
 export interface HttpContext {

@@ -3,16 +3,19 @@
  * or in the log of a proxy, can neither change it nor send it again.
  *
  *   Authorization: HMAC-SHA256 time=SECONDS, nonce=WORD, body=SHA256, signature=HMAC
- *   HMAC = HMAC-SHA256 with the token over these lines: time, nonce, method, path with query, body
+ *   HMAC = HMAC-SHA256 with the token over these lines: time, nonce, method, path with query, body, and then
+ *          `name:value` for each of SIGNED_HEADERS that the request has
  *
- * The head alone shows that the signature is right. The hash of the body is compared when the body has arrived. Then the mesh is
- * asked if the signature is new (mesh/used-signatures.ts).
+ * The body is read only after the head has shown that the signature is right, and the mesh has confirmed that it is recent and
+ * unused (mesh/used-signatures.ts). The hash of the body is compared last.
  */
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
 import type { HttpHead } from './route.ts'
 
 export const SIGNED = /^HMAC-SHA256 /i
 const FIELDS = /^\S+ time=(\d{1,12}), *nonce=([\w-]{8,64}), *body=([0-9a-f]{64}), *signature=([0-9a-f]{64})$/
+/** The headers that change what a request does, in the order in which they are signed. */
+const SIGNED_HEADERS = ['argument-encoding', 'database', 'read-consistency']
 
 export interface Signature {
   readonly timeMs: number
@@ -26,7 +29,11 @@ export function signatureOf({ headers, method, path, query }: HttpHead): Signatu
   const [, time, nonce, bodyHash, hex] = FIELDS.exec(headers.get('authorization') ?? '') ?? []
   if (hex === undefined) return undefined
   const bytes = Buffer.from(hex, 'hex')
-  const signed = [time, nonce, method, query === '' ? path : `${path}?${query}`, bodyHash].join('\n')
+  const target = query === '' ? path : `${path}?${query}`
+  const headerLines = SIGNED_HEADERS.filter((name) => headers.has(name)).map(
+    (name) => `${name}:${headers.get(name)}`,
+  )
+  const signed = [time, nonce, method, target, bodyHash, ...headerLines].join('\n')
   const hmacOf = (token: string): Buffer =>
     createHmac('sha256', Buffer.from(token, 'latin1')).update(signed, 'latin1').digest()
   return {

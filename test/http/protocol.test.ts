@@ -63,6 +63,7 @@ function parse(stream: string, size = stream.length): { bodies: string[]; output
         result.bodies.push(body.toString('latin1'))
         respond({ status: 200, body: '' })
       },
+      isStillAuthorized: () => true,
       onEnd() {},
       onClose() {},
     },

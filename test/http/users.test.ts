@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { createHash, createHmac, randomUUID } from 'node:crypto'
+import { readFileSync } from 'node:fs'
 import test from 'node:test'
 import { NO_AUTH } from '../../src/commands/command.ts'
 import { authenticatorOf, QUESTIONS_MAX } from '../../src/embedding/authenticator.ts'
@@ -98,10 +99,16 @@ test('a browser that sends neither Sec-Fetch-Site nor an Authorization header ge
   }))
 
 /** As docs/use/http.md shows it. */
-function signed(token: string, path: string, body: string, time = Math.floor(Date.now() / 1000)) {
+function signed(
+  token: string,
+  path: string,
+  body: string,
+  time = Math.floor(Date.now() / 1000),
+  headerLines: readonly string[] = [],
+) {
   const [nonce, hash] = [randomUUID(), createHash('sha256').update(body).digest('hex')]
   const signature = createHmac('sha256', token)
-    .update([time, nonce, 'POST', path, hash].join('\n'))
+    .update([time, nonce, 'POST', path, hash, ...headerLines].join('\n'))
     .digest('hex')
   return { authorization: `HMAC-SHA256 time=${time}, nonce=${nonce}, body=${hash}, signature=${signature}` }
 }
@@ -112,7 +119,7 @@ test('a signed request runs once, with the access of its token, and not if it is
       JSON.stringify((await stage.request('POST', path, body, headers)).json)
     const body = '["INCR","n"]'
     const headers = signed(TOKEN, '/', body)
-    assert.match(await say('/', '["DEL","n"]', headers), /does not match/)
+    assert.match(await say('/', '["DEL","n"]', signed(TOKEN, '/', body)), /does not match/)
     assert.match(await say('/pipeline', body, headers), /does not match/)
     assert.equal(await say('/', body, headers), '{"result":1}')
     assert.match(await say('/', body, headers), /has been used/)
@@ -183,3 +190,139 @@ test('a user who may not run SELECT reaches only database 0 through the item rou
     setUser(stage, '+select')
     assert.deepEqual(await statuses(1), [200, 200, 200])
   }))
+
+test('the headers that change what a request does are signed', () =>
+  withStage({ 'http-token': TOKEN }, {}, async (stage) => {
+    const body = '["PING"]'
+    const errorOf = async (signedLines: string[], sent: Record<string, string>): Promise<string> => {
+      const headers = { ...signed(TOKEN, '/', body, undefined, signedLines), ...sent }
+      return String((await stage.request('POST', '/', body, headers)).json.error)
+    }
+    const all = { 'argument-encoding': 'base64', database: '3', 'read-consistency': 'one' }
+    for (const [name, value] of Object.entries(all)) {
+      assert.match(await errorOf([], { [name]: value }), /does not match/, `${name} is added`)
+      assert.match(await errorOf([`${name}:${value}`], {}), /does not match/, `${name} is removed`)
+    }
+    assert.match(await errorOf(['database:3'], { database: '4' }), /does not match/)
+    const lines = ['database:3', 'read-consistency:one']
+    assert.equal(await errorOf(lines, { 'Read-Consistency': 'one', Database: '3' }), 'undefined')
+  }))
+
+/** Sends only the head of a POST, and returns the first response: `100` means that the node waits for the body. */
+async function responseToHead(stage: HttpStage, authorization: string): Promise<string> {
+  const client = await stage.connect(
+    `POST / HTTP/1.1\r\nHost: x\r\nAuthorization: ${authorization}\r\n`,
+    'Expect: 100-continue\r\nContent-Length: 1048576\r\n\r\n',
+  )
+  await client.until(/100 Continue|}/)
+  client.socket.destroy()
+  return client.received
+}
+
+test('no body is read for a signature that is expired or used, or for a token that the authenticator refuses', () =>
+  withStage({ 'http-token': TOKEN, user: 'app on +ping' }, {}, async (stage) => {
+    const tenDaysAgo = Math.floor(Date.now() / 1000) - 864_000
+    const expired = signed(TOKEN, '/', '', tenDaysAgo).authorization
+    assert.match(await responseToHead(stage, expired), / 401 .*from the clock/s)
+    const { authorization } = signed(TOKEN, '/', '')
+    assert.match(await responseToHead(stage, authorization), / 100 /)
+    assert.match(await responseToHead(stage, authorization), / 401 .*has been used/s)
+
+    stage.node.state.authenticator = ({ password }, done) => void setImmediate(() => done(password))
+    assert.match(await responseToHead(stage, 'Bearer x:nobody'), / 401 /)
+    assert.match(await responseToHead(stage, 'Bearer x:app'), / 100 /)
+    const ping =
+      'POST / HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer x:app\r\nContent-Length: 8\r\n\r\n["PING"]'
+    const pipelined = await stage.connect(ping + ping)
+    pipelined.socket.end()
+    assert.equal((await pipelined.closed).match(/PONG/g)?.length, 2)
+  }))
+
+test('the metrics token allows /metrics, and no command or request body', () =>
+  withStage({ 'http-metrics-token': TOKEN }, {}, async (stage) => {
+    assert.equal(
+      (await fetch(`${stage.url}/metrics`, { method: 'HEAD', headers: bearer(TOKEN) })).status,
+      200,
+    )
+    for (const path of ['/get/k', '/ping', '/info', '/subscribe/c', '/cluster/overview'])
+      assert.equal((await stage.request('GET', path, undefined, bearer(TOKEN))).status, 403, path)
+    assert.match(await responseToHead(stage, `Bearer ${TOKEN}`), / 403 .*--http-read-token/s)
+  }))
+
+const STREAM_PATHS = ['/cluster/events', '/subscribe/c', '/psubscribe/c', '/monitor']
+
+async function openStreams(stage: HttpStage, token: string, paths = STREAM_PATHS) {
+  const request = (path: string) =>
+    `GET ${path} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer ${token}\r\n\r\n`
+  const streams = await Promise.all(paths.map((path) => stage.connect(request(path))))
+  for (const stream of streams) await stream.until(/text\/event-stream.*data: /s)
+  return streams
+}
+
+test('every event stream ends with its user, its password or its token, and gets no later event', async () => {
+  const setToken = (stage: HttpStage) => stage.node.state.config.setMany(['http-admin-token', `new-${TOKEN}`])
+  const withToken = { 'http-admin-token': TOKEN }
+  const cases: [Record<string, string>, token: string, revoke: (stage: HttpStage) => unknown][] = [
+    [withToken, 'app:p', (stage) => stage.node.state.users.remove(['app'], Date.now())],
+    [withToken, 'app:p', (stage) => setUser(stage, 'off')],
+    [withToken, 'app:p', (stage) => setUser(stage, 'resetpass >q')],
+    [withToken, 'app:p', (stage) => setUser(stage, '-@all resetchannels')],
+    [withToken, TOKEN, setToken],
+    [{}, 'local', setToken],
+  ]
+  for (const [settings, token, revoke] of cases) {
+    await withStage(settings, {}, async (stage) => {
+      setUser(stage, 'on >p +@all ~* &*')
+      const streams = await openStreams(stage, token)
+      revoke(stage)
+      stage.node.state.channels.publish('c', Buffer.from('too late'), 0, 8)
+      await eventually(`all streams end after ${revoke}`, () => streams.every(({ socket }) => socket.closed))
+      for (const { received } of streams) assert.doesNotMatch(received, /too late/)
+    })
+  }
+})
+
+test('an event stream outlives a change of its user that leaves it allowed', () =>
+  withStage({ requirepass: 'top' }, {}, async (stage) => {
+    setUser(stage, 'on >p +@all ~* &*')
+    const [stream] = await openStreams(stage, 'app:p', ['/subscribe/c'])
+    setUser(stage, '>q -get')
+    stage.node.state.channels.publish('c', Buffer.from('still here'), 0, 10)
+    await stream!.until(/still here/)
+  }))
+
+test('a blocked request and a request whose body is held back end with their token', () =>
+  withStage({ 'http-token': TOKEN }, { servingMs: 0 }, async (stage) => {
+    const head = `HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer ${TOKEN}\r\n`
+    const blocked = await stage.connect(`GET /blpop/jobs/0 ${head}\r\n`)
+    const upload = await stage.connect(`POST /set/k ${head}Expect: 100-continue\r\nContent-Length: 1\r\n\r\n`)
+    await upload.until(/100 Continue/)
+    await eventually('BLPOP blocks', () => [...stage.node.state.clients.all()].some((one) => one.isBlocked))
+    stage.node.state.config.setMany(['http-token', `new-${TOKEN}`])
+    upload.socket.write('v')
+    await upload.until(/ 401 /)
+    await blocked.until(/ 400 /)
+  }))
+
+test('the example user of the documentation can neither list foreign keys nor change functions or scripts', () => {
+  const page = readFileSync(new URL('../../docs/run/users.md', import.meta.url), 'utf8')
+  const rules = /acl setuser shop (.*)/.exec(page)![1]!.replaceAll("'", '')
+  return withStage({ user: `shop ${rules}` }, {}, async (stage) => {
+    const call = async (request: string): Promise<string> =>
+      JSON.stringify(
+        (await stage.request('POST', '/', request.split(' '), bearer('shop:secret-of-the-shop'))).json,
+      )
+    assert.match(await call('SET shop:open yes'), /OK/)
+    for (const request of [
+      'SCAN 0',
+      'RANDOMKEY',
+      'KEYS *',
+      'CLUSTER GETKEYSINSLOT 0 1',
+      'FUNCTION LOAD x',
+      'FUNCTION DELETE x',
+      'FUNCTION FLUSH',
+      'SCRIPT FLUSH',
+    ])
+      assert.match(await call(request), /NOPERM/, request)
+  })
+})

@@ -2,7 +2,7 @@
  * HTTP connection [Machine]: the byte stream of one HTTP client. It serves one request at a time, and takes the next request only
  * when the kernel has taken the previous response.
  *
- *   new, idle -> head -> body -> serving -> idle, streaming or closing
+ *   new, idle -> head -> routing -> body -> serving -> idle, streaming or closing
  *
  * Timeouts count ticks, not wall time, so a node that was busy does not blame its clients for the delay.
  */
@@ -10,7 +10,16 @@ import { Buffer } from 'node:buffer'
 import { InputBuffer, type Outlet } from '../../../resp/index.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { overloaded, type Problem, problem } from '../item-port.ts'
-import { answerOf, type Handler, type HttpAnswer, type HttpHead, INTERNAL, type Respond } from '../route.ts'
+import {
+  answerOf,
+  type Handler,
+  type HttpAnswer,
+  type HttpHead,
+  INTERNAL,
+  type Pending,
+  type Respond,
+  type Routed,
+} from '../route.ts'
 import type { HttpLimits } from './limits.ts'
 import { MessagePackWriter } from './message-pack.ts'
 import { messagePackTypeOf } from './negotiation.ts'
@@ -18,8 +27,10 @@ import { areFieldLines, MALFORMED, type Origin, type RequestHead, readHead } fro
 
 /** Processes the requests of one connection. */
 export interface HttpConversation {
-  /** Returns the refusal, or the function that takes the body. */
-  route(head: HttpHead): HttpAnswer | Handler
+  /** Returns the refusal, or the function that takes the body. While the decision is pending, the body is not read. */
+  route(head: HttpHead): Routed | Pending<Routed>
+  /** False: the credentials of the current request have been revoked, or no longer allow it. */
+  isStillAuthorized(): boolean
   /** The client will send no more, or its room is needed, and its last request is not answered yet: that must not wait on. */
   onEnd(): void
   onClose(): void
@@ -46,7 +57,7 @@ export interface HttpConnectionContext {
   soon(run: () => void): void
 }
 
-type Step = 'new' | 'idle' | 'head' | 'body' | 'serving' | 'streaming' | 'closing' | 'closed'
+type Step = 'new' | 'idle' | 'head' | 'routing' | 'body' | 'serving' | 'streaming' | 'closing' | 'closed'
 
 const TOO_LARGE = problem(413, 'TOO_LARGE', 'the body is too large')
 const HEAD_TOO_LARGE = problem(431, 'TOO_LARGE', 'the path and the headers are too large')
@@ -69,6 +80,8 @@ export class HttpConnection {
   #unreadMs = 0
   #outletBytes = 0
   #head: RequestHead | undefined
+  /** A decision that was pending, until `#advance` takes it. */
+  #routed: Routed | undefined
   #upload: { readonly body: RequestBody; readonly handler: Handler } | undefined
   /** The share of this connection in `bodiesBytes`. */
   #bodyBytes = 0
@@ -144,6 +157,8 @@ export class HttpConnection {
     this.#stepMs += tickMs
     const isPast = (step: Step, limitMs: number): boolean => this.#step === step && this.#stepMs > limitMs
     if (isPast('head', limits.headMs) || isPast('body', limits.bodyMs)) this.#refuse(TOO_SLOW)
+    else if (isPast('serving', limits.servingMs) && !this.#conversation.isStillAuthorized()) this.endWait()
+    else if (this.#step === 'streaming' && !this.#conversation.isStillAuthorized()) this.#close()
     else if (isPast('streaming', limits.heartbeatMs)) this.#sendEvent(HEARTBEAT)
     else if (
       isPast('new', limits.firstByteMs) ||
@@ -155,7 +170,7 @@ export class HttpConnection {
 
   /** The port closes. A request under way still gets its response. */
   onShutdown(): void {
-    if (this.#step === 'body' || this.#step === 'serving') return
+    if (this.#step === 'routing' || this.#step === 'body' || this.#step === 'serving') return
     if (this.unreadBytes === 0) this.destroy()
     else this.#close()
   }
@@ -187,6 +202,7 @@ export class HttpConnection {
     const { start } = input
     try {
       if (this.#awaitsHead && this.#outletBytes === 0) this.#readHead()
+      if (this.#step === 'routing' && this.#routed !== undefined) this.#onRouted(this.#routed)
       if (this.#step === 'body') this.#readBody()
     } catch (error) {
       this.#context.onError(error)
@@ -205,6 +221,7 @@ export class HttpConnection {
 
   /** The client has closed its side. Its complete requests are still answered. */
   #finish(hasAdvanced: boolean): void {
+    if (this.#step === 'routing') return
     if (this.#step === 'serving') this.#conversation.onEnd()
     else if (hasAdvanced) this.#context.soon(this.#advance)
     else if (this.#outletBytes === 0) this.#close()
@@ -233,10 +250,21 @@ export class HttpConnection {
   }
 
   #onHead(head: RequestHead): void {
-    const input = this.#input
-    const { bodyLength } = head
     this.#head = head
-    const handler = this.#conversation.route(head)
+    const routed = this.#conversation.route(head)
+    if (!('start' in routed)) return this.#onRouted(routed)
+    this.#enter('routing')
+    routed.start((decision) => {
+      this.#routed = decision
+      this.#context.soon(this.#advance)
+    })
+  }
+
+  #onRouted(handler: Routed): void {
+    const input = this.#input
+    const head = this.#head!
+    const { bodyLength } = head
+    this.#routed = undefined
     if (typeof handler !== 'function') return this.#respond(handler, head.isKeptAlive && bodyLength === 0)
     if (bodyLength !== 'chunked') {
       const refusal = this.#refusesBody(bodyLength)
@@ -316,6 +344,7 @@ export class HttpConnection {
 
   #sendEvent(text: string): void {
     if (this.#step !== 'streaming') return
+    if (!this.#conversation.isStillAuthorized()) return this.#close()
     if (this.unreadBytes + text.length > this.#context.limits.streamBytesMax) return this.destroy()
     if (this.#events === '') this.#context.soon(() => this.#flushEvents())
     this.#events += text
