@@ -71,7 +71,7 @@ test('a killed, cut-off or frozen node and a lost majority take at most three li
   mesh.start(2)
   night.calm()
   const started = ['looking for the nodes of the mesh', 'this node has joined n0 and n1']
-  const killed = ['n2 does not answer: n0 and n1 serve its keys', 'n2 is back after _ s']
+  const killed = ['n2 does not answer', 'n2 is back after _ s']
   assert.deepEqual(night.read(), { n0: killed, n1: killed, n2: started })
 
   for (const other of addresses.slice(1)) {
@@ -82,7 +82,7 @@ test('a killed, cut-off or frozen node and a lost majority take at most three li
   world.heal()
   night.calm()
   const cutOff = [
-    'n0 does not answer: n1 and n2 serve its keys',
+    'n0 does not answer: n1 serves its keys',
     'n0 was removed from the mesh after _ s without an answer, as n1 decided: 2 nodes go on',
     'n0 is back after _ s',
   ]
@@ -100,7 +100,7 @@ test('a killed, cut-off or frozen node and a lost majority take at most three li
   night.pass(5000)
   world.resume(addresses[1]!)
   night.calm()
-  const frozen = ['n1 does not answer: n0 and n2 serve its keys', 'n1 is back after _ s']
+  const frozen = ['n1 does not answer: n2 serves its keys', 'n1 is back after _ s']
   const stoodStill = 'this node was paused for _ s: its process was stopped, or got no CPU time'
   assert.deepEqual(night.read(), { n0: frozen, n1: [stoodStill], n2: frozen })
 

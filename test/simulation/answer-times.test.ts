@@ -7,6 +7,7 @@ import test from 'node:test'
 import { TIMED_COMMANDS } from '../../src/session/answer-times.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
+import { isPrimary } from './data-scenes.ts'
 import type { Operation } from './history.ts'
 
 const LATENCY_MS = 25
@@ -20,13 +21,13 @@ function calmMesh(): DataMesh {
   return mesh
 }
 
-/** Sends one request at a time to the first node, for this long. */
+/** Sends one request at a time to the last node, for this long. */
 function request(mesh: DataMesh, command: 'GET' | 'SET' | 'DEL', forMs: number): readonly Operation[] {
   const history: Operation[] = []
   let requestCount = 0
   const client = new DataClient(mesh.world, mesh.wires, history, {
     name: `asks-${command}-${forMs}`,
-    addresses: [mesh.addresses[0]!],
+    addresses: [mesh.addresses[2]!],
     ...{ readLevel: 'one', pipeline: 1, thinkMsMin: 1, thinkMsMax: 2 },
     next: () => {
       const key = `k${++requestCount}`
@@ -42,7 +43,7 @@ function request(mesh: DataMesh, command: 'GET' | 'SET' | 'DEL', forMs: number):
 }
 
 function waitedFor(mesh: DataMesh, command: string) {
-  const { answers } = mesh.nodes[0]!.node.state.statistics
+  const { answers } = mesh.nodes[2]!.node.state.statistics
   const kind = TIMED_COMMANDS.indexOf(command.toLowerCase())
   const { buckets } = answers
   return {
@@ -59,7 +60,7 @@ for (const command of ['GET', 'SET', 'DEL'] as const) {
     const operations = request(mesh, command, 5000)
     const { count, longestMs } = waitedFor(mesh, command)
     assert.equal(count, operations.length)
-    // A round trip. With three owners two thirds of the keys have their primary at another node.
+    // A round trip. The primary is another node.
     assert.ok(longestMs >= 2 * LATENCY_MS, `${longestMs} ms`)
     const slowest = Math.max(...operations.map(({ returnedMs, invokedMs }) => returnedMs - invokedMs))
     assert.ok(longestMs <= slowest * 1.13, `${longestMs} ms, and no client has waited longer than ${slowest}`)
@@ -68,9 +69,10 @@ for (const command of ['GET', 'SET', 'DEL'] as const) {
 
 test('the time of a request includes its wait for a new primary', () => {
   const mesh = calmMesh()
-  mesh.world.partition([mesh.addresses[2]!])
-  const operations = request(mesh, 'SET', 8000)
-  const { count, longestMs } = waitedFor(mesh, 'SET')
+  assert.ok(isPrimary(mesh, 0, 'k1'))
+  mesh.world.partition([mesh.addresses[0]!])
+  const operations = request(mesh, 'GET', 8000)
+  const { count, longestMs } = waitedFor(mesh, 'GET')
   assert.equal(count, operations.length)
   assert.ok(longestMs > 500, `${longestMs} ms`)
 })

@@ -40,7 +40,7 @@ class Scene {
     t.after(() => Object.assign(Verbs.prototype, { handlerOf }))
     this.bank = new Bank({ isTogether, hasSmallFrames: true })
     this.accounts = this.bank.branches[1]!
-    const directivesOf = () => this.bank.directives
+    const directivesOf = () => ({ ...this.bank.directives, placement: isTogether ? 'auto' : 'spread' })
     this.mesh = new DataMesh({
       seed: 1,
       size: 3,

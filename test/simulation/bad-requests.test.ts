@@ -7,7 +7,7 @@ import { AssertionFailure } from '../../src/assertion.ts'
 import type { Call } from '../../src/commands/call.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { DataMesh } from './data-mesh.ts'
-import { keyAt, repeat, replyOf, runUntil, runUntilCalm, send, threeNodes } from './data-scenes.ts'
+import { keyAt, repeat, replyOf, runUntil, runUntilCalm, SPREAD, send, threeNodes } from './data-scenes.ts'
 
 /** Until the test ends, the command calls `run` first. All nodes of a process share their commands. */
 function before(t: TestContext, mesh: DataMesh, name: string, run: (call: Call) => void): void {
@@ -32,7 +32,7 @@ function reportsOf(mesh: DataMesh): unknown[] {
 }
 
 test('an exception in a forwarded command or in the scratch store costs one error', (t) => {
-  const mesh = threeNodes()
+  const mesh = threeNodes(SPREAD)
   const reports = reportsOf(mesh)
   const [key, other] = [keyAt(mesh, 1), keyAt(mesh, 2)]
   for (const name of ['STRLEN', 'SUNION', 'SUNIONSTORE']) before(t, mesh, name, runOutOfMemory)
@@ -51,7 +51,7 @@ test('an exception in a forwarded command or in the scratch store costs one erro
 })
 
 test('so does an exception in a request that has waited: for its slot, for the end of a pause, or for an element', (t) => {
-  const mesh = threeNodes()
+  const mesh = threeNodes(SPREAD)
   const reports = reportsOf(mesh)
   const key = keyAt(mesh, 1)
   const primary = mesh.nodes[1]!
@@ -76,7 +76,7 @@ test('so does an exception in a request that has waited: for its slot, for the e
 })
 
 test('a failed assertion in a forwarded command still stops the node', (t) => {
-  const mesh = threeNodes()
+  const mesh = threeNodes(SPREAD)
   const reports = reportsOf(mesh)
   const failure = new AssertionFailure('A test says so.')
   before(t, mesh, 'INCR', () => {
@@ -118,7 +118,7 @@ for (const request of ['EVAL_RO return(1) 1 k', 'SORT_RO k', 'SUNION k {k}2'])
   })
 
 test('a read that has failed over gets no long reply, also as a part of a split request', (t) => {
-  const mesh = threeNodes()
+  const mesh = threeNodes(SPREAD)
   send(mesh, 0, 'SETRANGE k 1000000 v')
   const other = [0, 1, 2].map((number) => keyAt(mesh, number)).join(' ')
   assert.deepEqual(sendDeadly(t, mesh, `MGET ${other}${' k'.repeat(140)}`, 1), ['-TIMEOUT', 1])

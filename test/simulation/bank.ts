@@ -13,11 +13,11 @@ import { transactionOf } from './data-client.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import { lineOf, type Operation } from './history.ts'
+import { drawPlacement } from './run-configuration.ts'
 import { CHANGES, HELD_UP, LOST_FRAMES, TROUBLES, withSwitches } from './troubles.ts'
 import type { Request, Workload } from './workload.ts'
 
 const SETUP_SALT = -11
-const TOGETHER_SHARE = 0.7
 const SMALL_FRAMES_SHARE = 0.5
 /** Undefined: a selection of the usual troubles. */
 const MIXES = [undefined, undefined, CHANGES, HELD_UP, LOST_FRAMES]
@@ -33,18 +33,20 @@ export interface BankOptions {
 export function runBank(options: RunOptions): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
   const kinds = pick(MIXES, () => rng.random())
+  const placement = options.placement ?? drawPlacement(options.seed)
   const bank = new Bank({
-    isTogether: rng.chance(TOGETHER_SHARE) || options.isTogether === true,
+    isTogether: placement !== 'spread',
     hasSmallFrames: rng.chance(SMALL_FRAMES_SHARE),
   })
-  return runData({ ...(kinds && { kinds }), ...options }, bank)
+  return runData({ ...(kinds && { kinds }), ...options, placement }, bank)
 }
 
 export function runSwitchingBank(options: RunOptions): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
   const kinds = withSwitches(pick(MIXES, () => rng.random()) ?? TROUBLES)
   const bank = new Bank({ isTogether: true, switches: true, hasSmallFrames: rng.chance(SMALL_FRAMES_SHARE) })
-  return runData({ kinds, ...options }, bank)
+  // The first requests open accounts in several slots, so the mesh begins together.
+  return runData({ kinds, ...options, placement: options.placement ?? drawPlacement(options.seed, 1) }, bank)
 }
 
 export class Bank implements Workload {
@@ -59,10 +61,7 @@ export class Bank implements Workload {
   constructor(options: BankOptions) {
     const { isTogether, switches } = options
     this.#options = options
-    this.directives = {
-      ...(isTogether && { placement: 'together' }),
-      ...((switches || !isTogether) && { 'key-groups': 'bank:*' }),
-    }
+    this.directives = switches || !isTogether ? { 'key-groups': 'bank:*' } : {}
     this.branches = ['bank:north:', isTogether ? 'south:' : '{south}:'].map((prefix) => new Accounts(prefix))
     this.firstRequests = [...LOAD_SCRIPTS, ...this.branches.map(({ opening }) => opening)]
     this.lastRequests = this.branches.map(({ audit }) => audit)

@@ -39,7 +39,7 @@ export interface DataMeshOptions {
   /** A node that joins is no seed itself. */
   readonly hasSameSeeds?: boolean | undefined
   readonly onLine?: ((node: string, line: string) => void) | undefined
-  /** The directives of each node. Unless they name another one, the placement is `spread`. */
+  /** The directives of each node. All others have the defaults of the product. */
   readonly directivesOf?: ((number: number) => Readonly<Record<string, string>>) | undefined
   readonly tracer?: TracerPort
   readonly clockRateSpread?: number | undefined
@@ -127,7 +127,6 @@ export class DataMesh {
   start(number: number, address = this.addresses[number]!): void {
     const { deployment, directivesOf, onLine, replicationFactor, seedsOf, size } = this.options
     const directives: Record<string, string> = {
-      placement: 'spread',
       ...deployment?.directivesOf(number),
       ...directivesOf?.(number),
     }

@@ -7,7 +7,7 @@ import type { RunReport } from './data.ts'
 import { lineOf } from './history.ts'
 
 export const HEAD =
-  'seed      nodes/copies  operations (failed, open)  calm after  equal after  virtual s  happenings  verdict'
+  'seed      nodes/copies  placement  disk  operations (failed, open)  calm after  equal after  virtual s  happenings  verdict'
 
 export function lineOfRun(run: RunReport): string {
   const { calmMs, equalMs, failed, happenings, open, operations, undecided, virtualMs } = run
@@ -15,6 +15,8 @@ export function lineOfRun(run: RunReport): string {
   return [
     String(run.seed).padEnd(9),
     `${run.size}/${run.replicationFactor}`.padEnd(13),
+    run.placement.padEnd(10),
+    (run.isPersistent ? 'yes' : 'no').padEnd(5),
     `${operations} (${failed}, ${open})`.padEnd(26),
     secondsOf(calmMs).padEnd(11),
     secondsOf(equalMs).padEnd(12),
@@ -27,7 +29,8 @@ export function lineOfRun(run: RunReport): string {
 /** The errors, the faults, and the whole history of the keys concerned. */
 export function story(run: RunReport): string {
   const keys = new Set(run.violations.map((violation) => violation.split(':', 1)[0]!))
-  const parts = [`seed ${run.seed}`, ...run.violations, '', 'troubles', ...run.troubles]
+  const title = `seed ${run.seed}, placement ${run.placement}, appendonly ${run.isPersistent ? 'yes' : 'no'}`
+  const parts = [title, ...run.violations, '', 'troubles', ...run.troubles]
   for (const key of keys) {
     const history = run.history.filter((operation) => operation.key === key)
     if (history.length > 0) parts.push('', `history of ${key}`, ...history.map(lineOf))
@@ -41,6 +44,8 @@ export function recordOf(run: RunReport): string {
 
 export interface Summary {
   readonly runs: number
+  readonly spreadRuns: number
+  readonly persistentRuns: number
   readonly failedSeeds: readonly number[]
   readonly operations: number
   readonly openShare: number
@@ -55,6 +60,8 @@ export function summaryOf(runs: readonly RunReport[], elapsedMs: number): Summar
   const operations = sum((run) => run.operations)
   return {
     runs: runs.length,
+    spreadRuns: runs.filter(({ placement }) => placement === 'spread').length,
+    persistentRuns: runs.filter(({ isPersistent }) => isPersistent).length,
     failedSeeds: runs.filter(({ violations }) => violations.length > 0).map(({ seed }) => seed),
     operations,
     openShare: sum(({ open }) => open) / operations,
@@ -72,6 +79,8 @@ export function mergedSummary(parts: readonly Summary[]): Summary {
   const [runs, operations] = [sum((part) => part.runs), sum((part) => part.operations)]
   return {
     runs,
+    spreadRuns: sum(({ spreadRuns }) => spreadRuns),
+    persistentRuns: sum(({ persistentRuns }) => persistentRuns),
     failedSeeds: parts.flatMap(({ failedSeeds }) => failedSeeds).sort((a, b) => a - b),
     operations,
     openShare: sum((part) => part.openShare * part.operations) / operations,
@@ -84,10 +93,11 @@ export function mergedSummary(parts: readonly Summary[]): Summary {
 
 /** The same as one line for readers. */
 export function sentenceOf(summary: Summary, first: number): string {
-  const { failedSeeds, failedShare, openShare, operations, runs } = summary
+  const { failedSeeds, failedShare, openShare, operations, persistentRuns, runs, spreadRuns } = summary
   const outcome = failedSeeds.length === 0 ? 'all promises kept' : `FAILED: ${failedSeeds.join(' ')}`
   const shares = `${(failedShare * 100).toFixed(1)} % refused, ${(openShare * 100).toFixed(1)} % left open`
-  return `seeds ${first} to ${first + runs - 1}: ${operations} operations, ${shares}; ${outcome}`
+  const configurations = `${runs - spreadRuns} together, ${spreadRuns} spread; ${persistentRuns} with persistence`
+  return `seeds ${first} to ${first + runs - 1} (${configurations}): ${operations} operations, ${shares}; ${outcome}`
 }
 
 function secondsOf(ms: number): string {

@@ -10,6 +10,9 @@ import type { Operation } from './history.ts'
 
 const LIMIT_MS = 120_000
 
+/** For tests that need several primaries, or slots that move when a node joins. */
+export const SPREAD = { placement: 'spread' }
+
 export function runUntil(mesh: DataMesh, what: string, isSo: () => boolean, everyMs = 100): void {
   if (!mesh.world.runUntil(isSo, LIMIT_MS, everyMs))
     assert.fail(`not within ${LIMIT_MS / 1000} s: ${what}; ${mesh.describe()}`)
@@ -41,6 +44,8 @@ export function isPrimary(mesh: DataMesh, number: number, key: string): boolean 
 
 /** A key whose primary is this node. */
 export function keyAt(mesh: DataMesh, number: number): string {
+  const isReplicaOfAll = mesh.nodes[number]!.mesh.roles.isTogether && !isPrimary(mesh, number, 'k0')
+  assert.ok(!isReplicaOfAll, `node ${number} is the primary of no key: this test needs placement spread`)
   for (let i = 0; ; i++) if (isPrimary(mesh, number, `k${i}`)) return `k${i}`
 }
 

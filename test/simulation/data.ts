@@ -15,6 +15,7 @@ import type { Deployment } from './deployments.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { lineOf, type Operation } from './history.ts'
 import { Operator } from './operator.ts'
+import { drawPersistence, drawPlacement, type PlacementMode } from './run-configuration.ts'
 import { type Scenario, Scripted } from './scenarios.ts'
 import { directivesFor, type SimulatedStrategyName } from './strategies.ts'
 import { type Pacing, RESTLESS, TROUBLES, type TroubleKind, Troubles } from './troubles.ts'
@@ -31,8 +32,10 @@ export interface RunOptions {
   readonly scenario?: Scenario
   /** The split-brain strategy; by default that of a node. */
   readonly strategy?: SimulatedStrategyName
-  /** `placement together`. */
-  readonly isTogether?: boolean
+  /** By default drawn from the seed. */
+  readonly placement?: PlacementMode | undefined
+  /** `appendonly yes`; by default drawn from the seed. */
+  readonly isPersistent?: boolean | undefined
   /** Nodes without data, which have clients and faults of their own. */
   readonly edgeCount?: number
   /** An operator restarts the nodes of this deployment, instead of faults drawn from the seed. */
@@ -64,6 +67,8 @@ export interface RunReport {
   readonly seed: number
   readonly size: number
   readonly replicationFactor: number
+  readonly placement: PlacementMode
+  readonly isPersistent: boolean
   readonly operations: number
   readonly done: number
   readonly failed: number
@@ -102,6 +107,8 @@ class DataRun {
   readonly mesh: DataMesh
   readonly #edges: EdgeNodes
   readonly #options: RunOptions
+  readonly #placement: PlacementMode
+  readonly #isPersistent: boolean
   readonly #history: Operation[] = []
   readonly #clients: DataClient[] = []
   readonly #violations: string[] = []
@@ -114,6 +121,8 @@ class DataRun {
   constructor(options: RunOptions, workload: Workload) {
     this.#workload = workload
     this.#options = options
+    this.#placement = options.placement ?? drawPlacement(options.seed)
+    this.#isPersistent = options.isPersistent ?? drawPersistence(options.seed)
     const rng = new SimulatedRandom(options.seed, SETUP_SALT)
     const size = options.size ?? [3, 3, 3, 4, 5][rng.below(5)]!
     const replicationFactor = options.replicationFactor ?? (size === 5 && rng.chance(0.5) ? 5 : 3)
@@ -122,7 +131,8 @@ class DataRun {
     const directives = strategy && directivesFor(strategy, size)
     const directivesOf = () => ({
       ...directives,
-      placement: options.isTogether ? 'together' : 'spread',
+      placement: this.#placement,
+      appendonly: this.#isPersistent ? 'yes' : 'no',
       ...options.directives,
       ...workload.directives,
     })
@@ -305,6 +315,8 @@ class DataRun {
       seed,
       size,
       replicationFactor,
+      placement: this.#placement,
+      isPersistent: this.#isPersistent,
       operations: this.#history.length,
       done: count('done'),
       failed: count('failed'),

@@ -5,7 +5,16 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { DataMesh } from './data-mesh.ts'
-import { isPrimary, keyAt, ownerCountAt, runUntil, runUntilCalm, send, threeNodes } from './data-scenes.ts'
+import {
+  isPrimary,
+  keyAt,
+  ownerCountAt,
+  runUntil,
+  runUntilCalm,
+  SPREAD,
+  send,
+  threeNodes,
+} from './data-scenes.ts'
 import { SHORT_AGES, STAYS_MEMBER } from './forgetting.ts'
 
 function setOld(mesh: DataMesh, ...keys: readonly string[]): void {
@@ -44,7 +53,7 @@ function assertGone(mesh: DataMesh, number: number, key: string): void {
 }
 
 test('a frozen node that returns after the tombstones are purged brings back no deleted key, and keeps the others', () => {
-  const mesh = threeNodes(SHORT_AGES)
+  const mesh = threeNodes({ ...SPREAD, ...SHORT_AGES })
   const key = keyAt(mesh, 2)
   setOld(mesh, key, `{${key}}kept`)
   mesh.world.pause(mesh.addresses[2]!)
@@ -61,7 +70,7 @@ test('a frozen node that returns after the tombstones are purged brings back no 
 for (const [state, directives] of Object.entries({ removed: {}, 'still a member': STAYS_MEMBER })) {
   test(`tombstones dropped for lack of room bring back no key from an owner that is ${state}`, () => {
     // Anti-entropy would find the key as well, but mostly too late.
-    const mesh = threeNodes({ ...directives, repair: 'no' })
+    const mesh = threeNodes({ ...SPREAD, ...directives, repair: 'no' })
     const key = keyAt(mesh, 2)
     setOld(mesh, key)
     mesh.world.partition([mesh.addresses[2]!])
@@ -105,7 +114,7 @@ test('a replica that has missed a confirmed write does not take it for deleted, 
 })
 
 test('the value before an expired one stays away, also if every other node has restarted since', () => {
-  const mesh = threeNodes()
+  const mesh = threeNodes(SPREAD)
   const key = keyAt(mesh, 2)
   setOld(mesh, key)
   mesh.world.partition([mesh.addresses[2]!])
@@ -134,7 +143,7 @@ test('the value before an expired one stays away, also if every other node has r
 
 test('a returning node hands over no ended key with the slots that it owns no longer', () => {
   const shape = { seed: 1, size: 4, replicationFactor: 3, areDatagramsBlocked: false }
-  const mesh = new DataMesh({ ...shape, directivesOf: () => SHORT_AGES })
+  const mesh = new DataMesh({ ...shape, directivesOf: () => ({ ...SPREAD, ...SHORT_AGES }) })
   runUntilCalm(mesh)
   const away = mesh.nodes[3]!
   const isOwned = (key: string): boolean => away.mesh.roles.owns(slotOf(Buffer.from(key), 0, key.length))

@@ -10,6 +10,7 @@ import { runData } from './data.ts'
 import { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from './data-node.ts'
 import { story } from './data-report.ts'
+import { SPREAD } from './data-scenes.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { CHANGES, HELD_UP, LOST_FRAMES } from './troubles.ts'
 
@@ -18,10 +19,17 @@ const AT_ONCE_MS = 50
 const KEYS = Array.from({ length: 12 }, (_, at) => `key:${at}`)
 const LIBRARY = "#!lua name=lib\nredis.register_function('seven', function() return 7 end)"
 
-function sceneOf(edgeCount: number, size = 3) {
+function sceneOf(edgeCount: number, size = 3, directives: Readonly<Record<string, string>> = {}) {
   const lines: string[] = []
   const onLine = (node: string, line: string): void => void lines.push(`${node} ${line}`)
-  const mesh = new DataMesh({ seed: 1, size, replicationFactor: 3, areDatagramsBlocked: false, onLine })
+  const mesh = new DataMesh({
+    seed: 1,
+    size,
+    replicationFactor: 3,
+    areDatagramsBlocked: false,
+    onLine,
+    directivesOf: () => directives,
+  })
   const { world } = mesh
   const edges = new EdgeNodes(mesh, edgeCount)
   const until = (isSo: () => boolean, limitMs = 60_000): void => {
@@ -67,7 +75,7 @@ function sceneOf(edgeCount: number, size = 3) {
 
 seeded('histories through edge nodes keep all promises under every trouble', [1, 2, 3, 4, 5, 6], (seed) => {
   const kinds = [CHANGES, HELD_UP, LOST_FRAMES][seed % 3]!
-  const report = runData({ seed, kinds, edgeCount: 4, isTogether: seed % 5 === 0 })
+  const report = runData({ seed, kinds, edgeCount: 4 })
   if (report.violations.length > 0) assert.fail(story(report))
   assert.ok(report.history.some(({ client, outcome }) => client.startsWith('edge') && outcome === 'done'))
 })
@@ -131,7 +139,7 @@ test('an edge node that reaches both sides of a split follows the larger one', (
 })
 
 test('an edge node that cannot reach one data node refuses its keys, and gets nobody suspected', () => {
-  const { atEdge, edge, keyOf, mesh, world } = sceneOf(1)
+  const { atEdge, edge, keyOf, mesh, world } = sceneOf(1, 3, SPREAD)
   const [lost, kept] = [keyOf(0), keyOf(1)]
   world.cut(edge.address, mesh.addresses[0]!)
   world.runFor(60_000)
@@ -185,7 +193,8 @@ test('a thawed node runs neither the write of a client that has gone nor a flush
 })
 
 test('after lost NAT mappings a read is late, and a write is not sent twice', () => {
-  const { atEdge, dropMappings } = sceneOf(1)
+  // A mesh that is together closes the connection instead of replying -TIMEOUT.
+  const { atEdge, dropMappings } = sceneOf(1, 3, SPREAD)
   atEdge.call('INCR n')
   dropMappings()
   atEdge.send('INCR n')
@@ -264,7 +273,7 @@ test('a thawed node has the functions and the order of databases that it has mis
 })
 
 test('commands over several nodes find their keys after SWAPDB, and after a restart of all data nodes', () => {
-  const { atData, atEdge, edges, keyOf, mesh, until } = sceneOf(1)
+  const { atData, atEdge, edges, keyOf, mesh, until } = sceneOf(1, 3, SPREAD)
   const rename = () =>
     [`SET ${keyOf(1)} v`, `RENAME ${keyOf(1)} ${keyOf(2)}`, `GETDEL ${keyOf(2)}`].map((words) =>
       atEdge.call(words),
@@ -280,7 +289,7 @@ test('commands over several nodes find their keys after SWAPDB, and after a rest
 })
 
 test('clients of an edge node wait for a busy primary without an error', () => {
-  const { atEdge, keyOf, mesh, world } = sceneOf(1)
+  const { atEdge, keyOf, mesh, world } = sceneOf(1, 3, SPREAD)
   const busy = mesh.up[0]!
   world.pause(busy.address)
   atEdge.send(`INCR ${keyOf(0)}`)

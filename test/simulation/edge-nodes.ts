@@ -56,6 +56,7 @@ export class EdgeNodes {
           'mesh-secret': edgeKeyLine(this.#mesh.up[0]!.mesh.settings.keys.first!, user),
         }),
         'virtual-nodes': '0',
+        appendonly: 'no',
         advertise: '192.168.0.2',
       },
       seeds,

@@ -5,7 +5,16 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { DataMesh } from './data-mesh.ts'
-import { keyAt, ownerCountAt, repeat, runUntil, runUntilCalm, send, threeNodes } from './data-scenes.ts'
+import {
+  keyAt,
+  ownerCountAt,
+  repeat,
+  runUntil,
+  runUntilCalm,
+  SPREAD,
+  send,
+  threeNodes,
+} from './data-scenes.ts'
 
 /** Longer than the tombstone of an expired key lives while no owner is away (src/store/tombstones.ts). */
 const ABSENCE_MS = 60_000
@@ -35,7 +44,7 @@ test('an owner that was cut off for a moment does not bring back the value befor
 
 // Guards src/store/purge-marks.ts: the mark takes the place of the tombstone of an expired key.
 test('a node that the mesh had removed does not bring back the value before an expired one', () => {
-  const mesh = threeNodes()
+  const mesh = threeNodes(SPREAD)
   const key = keyAt(mesh, 2)
   cutOffWithValue(mesh, key)
   runUntil(mesh, 'node 2 is removed', () => ownerCountAt(mesh, 0) === 2 && ownerCountAt(mesh, 1) === 2)

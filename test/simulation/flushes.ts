@@ -11,6 +11,7 @@ import { LAN_HABITS } from '../support/simulated-network.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
 import { lineOf, type Operation } from './history.ts'
+import { drawPlacement } from './run-configuration.ts'
 
 const SIZE = 3
 const WRITERS = 12
@@ -31,7 +32,13 @@ type Words = readonly string[]
 
 /** Returns the errors. `offsetMs`: the clock of one node is wrong by this much. */
 export function runFlushes(seed: number, offsetMs: number): readonly string[] {
-  const mesh = new DataMesh({ seed, size: SIZE, replicationFactor: SIZE, areDatagramsBlocked: false })
+  const mesh = new DataMesh({
+    seed,
+    size: SIZE,
+    replicationFactor: SIZE,
+    areDatagramsBlocked: false,
+    directivesOf: () => ({ placement: drawPlacement(seed) }),
+  })
   const { addresses, wires, world } = mesh
   const history: Operation[] = []
   const violations: string[] = []

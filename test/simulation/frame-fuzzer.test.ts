@@ -13,6 +13,7 @@ import { sized } from '../support/thorough.ts'
 import { Bank } from './bank.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
+import { drawPlacement } from './run-configuration.ts'
 import { RESTLESS, Troubles } from './troubles.ts'
 import { SingleKeys } from './workload.ts'
 
@@ -60,9 +61,10 @@ function changedFrame(frame: Buffer, random: Prng): Buffer {
 
 function fuzz(seed: number): void {
   const random = new Prng(seed)
-  const bank = new Bank({ isTogether: seed % 3 === 0, hasSmallFrames: false })
+  const placement = drawPlacement(seed)
+  const bank = new Bank({ isTogether: placement !== 'spread', hasSmallFrames: false })
   const shape = { seed, size: 3 + (seed % 2), replicationFactor: 3, areDatagramsBlocked: false }
-  const mesh = new DataMesh({ ...shape, directivesOf: () => bank.directives })
+  const mesh = new DataMesh({ ...shape, directivesOf: () => ({ ...bank.directives, placement }) })
   const { addresses, wires, world } = mesh
   assert.ok(world.runUntil(() => mesh.isCalm, 60_000, 250))
   const first = [...bank.firstRequests]

@@ -6,6 +6,7 @@ import { seeded } from '../support/seeded.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { Operation } from './history.ts'
+import { drawPlacement } from './run-configuration.ts'
 
 const SIZE = 5
 const CLIENTS = 20
@@ -21,7 +22,13 @@ const RUNS = 4
 const FAILING_MS_MAX = 2000
 
 function failedAfterSplit(seed: number, splitMs: number): { failed: Operation[]; count: number } {
-  const mesh = new DataMesh({ seed, size: SIZE, replicationFactor: 3, areDatagramsBlocked: false })
+  const mesh = new DataMesh({
+    seed,
+    size: SIZE,
+    replicationFactor: 3,
+    areDatagramsBlocked: false,
+    directivesOf: () => ({ placement: drawPlacement(seed) }),
+  })
   const { addresses, wires, world } = mesh
   assert.ok(
     world.runUntil(() => mesh.isCalm, 60_000, 100),

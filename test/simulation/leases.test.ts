@@ -5,7 +5,7 @@ import test from 'node:test'
 import { LEASE_MS } from '../../src/replication/ownership/failover-timing.ts'
 import { encodeRequest } from '../support/reply.ts'
 import { type Directives, sceneOf } from './client-scene.ts'
-import { isPrimary, keyAt, runUntil, threeNodes } from './data-scenes.ts'
+import { isPrimary, keyAt, runUntil, SPREAD, threeNodes } from './data-scenes.ts'
 import { grantEagerly, runLeases } from './leases.ts'
 
 /** Longer than a client needs for a request and its reply, and shorter than a lease. */
@@ -215,7 +215,7 @@ test('9: a lease that lives on allows no read of a slot that has moved to anothe
   const { A, at, awaitLocal, C, keepReading, mesh, nodeOf, P, slow, world } = leased({
     'replica-leases': 'yes',
   })
-  const spread = threeNodes()
+  const spread = threeNodes(SPREAD)
   const [moves, stays] = [keyAt(spread, A), keyAt(spread, P)]
   const [writer, reader] = [at(A), at(C)]
   keepReading(C, stays)

@@ -32,8 +32,7 @@ const FAILOVER_MS = 3000
 export function runLeases(options: RunOptions): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
   const kinds = KINDS.filter(() => rng.chance(0.5))
-  const isTogether = options.isTogether === true || rng.chance(0.7)
-  const shape = { isTogether, chaosMs: CHAOS_MS, clockRateSpread: CLOCK_RATE_SPREAD }
+  const shape = { chaosMs: CHAOS_MS, clockRateSpread: CLOCK_RATE_SPREAD }
   const troubles = { pace: BRIEF, kinds: kinds.length === 0 ? KINDS : kinds }
   return runData({ ...troubles, ...options, ...shape }, new MostlyReads(rng.chance(0.8)))
 }

@@ -8,7 +8,7 @@ import { verbs } from '../../src/transport/verbs.ts'
 import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
 import type { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from './data-node.ts'
-import { keyAt, runUntil, runUntilCalm, threeNodes } from './data-scenes.ts'
+import { keyAt, runUntil, runUntilCalm, SPREAD, threeNodes } from './data-scenes.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 
 const SECRET = { 'mesh-secret': 'of the simulated mesh' }
@@ -123,7 +123,7 @@ test('a link compresses each long value alone: in requests, replies, effects and
     units.push(bytes.toString())
     return real(bytes)
   })
-  const mesh = threeNodes({ 'link-compression': 'all' })
+  const mesh = threeNodes({ ...SPREAD, 'link-compression': 'all' })
   // Values that look like the bytes around them.
   const values = ['a', 'b'].map((letter) => `${letter}\r\n$1500\r\n`.repeat(400))
   const [key, coordinator] = [`{${keyAt(mesh, 1)}}`, mesh.up[0]!]

@@ -22,7 +22,7 @@ export interface Theme {
   readonly hazards: readonly Hazard[]
   /** Requests beside the usual ones. */
   readonly kinds?: readonly Kind[]
-  /** The shares of seeds that begin with one node, and that have `placement together`. */
+  /** The shares of seeds that begin with one node, and that begin together. */
   readonly aloneShare?: number
   readonly togetherShare?: number
   readonly isEverysec?: boolean

@@ -5,7 +5,7 @@ import test from 'node:test'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
-import { isPrimary, replyOf, runUntilCalm, threeNodes } from './data-scenes.ts'
+import { isPrimary, replyOf, runUntilCalm, SPREAD, threeNodes } from './data-scenes.ts'
 import type { Operation } from './history.ts'
 
 const KEYS = Array.from({ length: 200 }, (_, i) => `k${i}`)
@@ -34,7 +34,7 @@ for (const [where, number] of [
   ['through another node', 0],
 ] as const)
   test(`a pipeline for slots that do not recover is refused within one wait, ${where}`, (t) => {
-    const mesh = threeNodes()
+    const mesh = threeNodes(SPREAD)
     const { replication, roles, routing } = mesh.nodes[1]!.mesh
     const keys = KEYS.filter((key) => isPrimary(mesh, 1, key))
     const slots = Array.from({ length: SLOT_COUNT }, (_, slot) => slot).filter(

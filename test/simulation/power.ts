@@ -11,37 +11,43 @@ import { hotAndEndingKeys, SHORT_AGES } from './forgetting.ts'
 import { OutageRounds } from './outage-rounds.ts'
 import { THEMES } from './outage-themes.ts'
 import { PowerLosses } from './power-losses.ts'
+import { drawPlacement } from './run-configuration.ts'
 import { CHANGES, TROUBLES, type TroubleKind, withSwitches } from './troubles.ts'
 import type { Workload } from './workload.ts'
 
 const SETUP_SALT = -13
 const CHAOS_MS = 20_000
 const STEADY_EVERY = 5
+/** The share of steady runs in which an operator switches the placement. They begin together. */
+const SWITCHES_SHARE = 1 / 6
 /** A log of a few dozen writes is due for a snapshot. */
-const WITH_DISK = { appendonly: 'yes', 'auto-aof-rewrite-min-size': '4000' }
+const FREQUENT_SNAPSHOTS = { 'auto-aof-rewrite-min-size': '4000' }
 const MIXES: readonly (readonly TroubleKind[])[] = [['slow'], ['join', 'leave'], CHANGES, TROUBLES]
 
 export function runPower(options: RunOptions): RunReport {
+  if (options.isPersistent === false) throw new Error('The power simulation needs --appendonly yes')
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
   const onNode = options.without === undefined ? undefined : switchOff(options.without)
-  return (options.seed % STEADY_EVERY === 0 ? runSteady : runRounds)({ ...options, onNode }, rng)
+  return (options.seed % STEADY_EVERY === 0 ? runSteady : runRounds)(
+    { ...options, onNode, isPersistent: true },
+    rng,
+  )
 }
 
 function runRounds(options: RunOptions, rng: SimulatedRandom): RunReport {
   const theme = THEMES[options.seed % THEMES.length]!
-  const { aloneShare = 0, isEverysec = false, kinds = [], togetherShare = 0.5 } = theme
+  const { aloneShare = 0, isEverysec = false, kinds = [], togetherShare } = theme
   const size = rng.chance(aloneShare) ? 1 : (options.size ?? 3)
-  const isTogether = rng.chance(togetherShare) || options.isTogether === true
   const keys = new ColdKeys(kinds, isEverysec, 0)
   return runData(
     {
       ...options,
       size,
-      isTogether,
+      placement: options.placement ?? drawPlacement(options.seed, togetherShare),
       // Otherwise new nodes could be a majority of their own seeds, and found a second mesh (docs/inside/promises.md).
       hasSameSeeds: true,
       // A snapshot may heal what the log lacks, so most seeds take one only as a hazard.
-      directives: { ...SHORT_AGES, ...(rng.chance(0.2) ? WITH_DISK : { appendonly: 'yes' }) },
+      directives: { ...SHORT_AGES, ...(rng.chance(0.2) && FREQUENT_SNAPSHOTS) },
       troublesOf: (mesh, addClient) => new OutageRounds(mesh, addClient, keys, theme),
     },
     keys,
@@ -51,26 +57,24 @@ function runRounds(options: RunOptions, rng: SimulatedRandom): RunReport {
 function runSteady(options: RunOptions, rng: SimulatedRandom): RunReport {
   const { chaosMs = CHAOS_MS } = options
   const mix = options.kinds ?? MIXES[rng.below(MIXES.length)]!
-  const isTogether = rng.chance(0.6) || options.isTogether === true
-  const bank = (switches: boolean) =>
-    new Bank({ isTogether: isTogether || switches, switches, hasSmallFrames: rng.chance(0.5) })
+  const switches = rng.chance(SWITCHES_SHARE)
+  const placement = options.placement ?? drawPlacement(options.seed, switches ? 1 : undefined)
+  const bank = (isTogether: boolean) => new Bank({ isTogether, switches, hasSmallFrames: rng.chance(0.5) })
   const workloads = [
-    () => bank(false),
-    () => bank(false),
-    () => bank(true),
+    () => bank(placement !== 'spread'),
+    () => bank(placement !== 'spread'),
     () => hotAndEndingKeys(options.seed),
     () => hotAndEndingKeys(options.seed),
     () => new ColdKeys([], true, 3),
   ]
-  const at = rng.below(workloads.length)
-  const workload: Workload = workloads[at]!()
-  const kinds = at === 2 ? withSwitches([...mix, ...mix]) : mix
+  const workload: Workload = switches ? bank(true) : workloads[rng.below(workloads.length)]!()
+  const kinds = switches ? withSwitches([...mix, ...mix]) : mix
   return runData(
     {
       ...options,
-      isTogether,
+      placement,
       chaosMs,
-      directives: WITH_DISK,
+      directives: FREQUENT_SNAPSHOTS,
       // With everysec, a sync that takes longer than the rest of the second moves the second that is at risk.
       troublesOf: (mesh) => new PowerLosses(mesh, kinds, chaosMs, workload instanceof ColdKeys ? 200 : 1500),
     },

@@ -21,6 +21,7 @@ import { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import { lineOf, type Operation } from './history.ts'
 import { HOT_LOADS, type HotLoad } from './hot-loads.ts'
+import { drawPlacement, type PlacementMode } from './run-configuration.ts'
 
 const WAYS_MAX = 10
 const FRAMES_MAX = 6
@@ -51,7 +52,7 @@ export interface ProgressReport {
 
 /** One key of a calm mesh. `pipeline`: the number of requests that each client sends at once. */
 export function runHotKey(seed: number, load: HotLoad, pipeline: number): ProgressReport {
-  const run = new ProgressRun(seed)
+  const run = new ProgressRun(seed, drawPlacement(seed))
   run.await('the mesh is calm', () => run.mesh.isCalm)
   const before = load.before?.(load.key) ?? []
   if (before.length > 0) run.addClient('before', { pipeline: 1 }, before.length, (at) => before[at]!)
@@ -74,7 +75,8 @@ export function runHotKey(seed: number, load: HotLoad, pipeline: number): Progre
 
 /** All workloads at once, from the moment three nodes are ready until a fourth has joined and has its slots. */
 export function runJoin(seed: number): ProgressReport {
-  const run = new ProgressRun(seed)
+  // A node that joins a mesh that is together gets no slots.
+  const run = new ProgressRun(seed, 'spread')
   const { mesh } = run
   const isReady = ({ mesh }: DataNode): boolean => mesh.isReady && mesh.placement.members.length === SIZE
   run.await('all nodes are ready', () => mesh.up.every(isReady), 1)
@@ -106,8 +108,14 @@ class ProgressRun {
   readonly #violations: string[] = []
   #begun = { operations: 0, frames: 0, bytes: 0 }
 
-  constructor(seed: number) {
-    this.mesh = new DataMesh({ seed, size: SIZE, replicationFactor: 3, areDatagramsBlocked: false })
+  constructor(seed: number, placement: PlacementMode) {
+    this.mesh = new DataMesh({
+      seed,
+      size: SIZE,
+      replicationFactor: 3,
+      areDatagramsBlocked: false,
+      directivesOf: () => ({ placement }),
+    })
   }
 
   await(what: string, isSo: () => boolean, everyMs = 100): void {

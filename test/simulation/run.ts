@@ -3,7 +3,8 @@
  *
  *   npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]
  *   npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]
- *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--together] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]
+ *                       [--scenario swizzle-clog] [--strategy keep-oldest] [--lasting] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]
+ *                       [--placement auto|together|spread] [--appendonly yes|no]    by default both are drawn from the seed
  *   npm run sim -- data --operator --chaos 40 [the options of data]
  *   npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]
  *   npm run sim -- power [--without RULE] [the options of data]
@@ -33,6 +34,7 @@ import {
 import { runPower } from './power.ts'
 import { type ProgressReport, runHotKey, runJoin } from './progress.ts'
 import { runRuleSeeds } from './rule-seeds.ts'
+import { isPlacementMode } from './run-configuration.ts'
 import { isScenario, scenarioOf, staged } from './scenarios.ts'
 import { isSimulatedStrategy } from './strategies.ts'
 import { runTracking } from './tracking.ts'
@@ -151,6 +153,14 @@ function runMembership(args: readonly string[]): void {
   }
 }
 
+function configurationOf(placement: string | undefined, appendonly: string | undefined): Partial<RunOptions> {
+  if (placement !== undefined && !isPlacementMode(placement))
+    throw new Error(`--placement must be auto, together or spread, not ${placement}`)
+  if (appendonly !== undefined && appendonly !== 'yes' && appendonly !== 'no')
+    throw new Error(`--appendonly must be yes or no, not ${appendonly}`)
+  return { placement, isPersistent: appendonly === undefined ? undefined : appendonly === 'yes' }
+}
+
 /** One line or one record for each run; for a failed run the whole history. */
 function runDataMany(args: readonly string[], runOne: (options: RunOptions) => RunReport): void {
   const { values } = parseArgs({
@@ -165,7 +175,8 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       copies: { type: 'string' },
       chaos: { type: 'string', default: '20' },
       lasting: { type: 'boolean', default: false },
-      together: { type: 'boolean', default: false },
+      placement: { type: 'string' },
+      appendonly: { type: 'string' },
       operator: { type: 'boolean', default: false },
       edges: { type: 'string', default: '0' },
       strategy: { type: 'string' },
@@ -184,6 +195,7 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
   const first = Number(values.from ?? values.seed)
   const runsCount = Number(values.seeds ?? values.runs)
   const kinds = values.kinds?.split(',').filter(isTroubleKind)
+  const configuration = configurationOf(values.placement, values.appendonly)
   const startMs = performance.now()
   const runs: RunReport[] = []
   if (!json) print(HEAD)
@@ -199,7 +211,7 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       ...(values.operator ? { deployment: deploymentOf(seed) } : {}),
       ...(values.log ? { onLine: (node, line) => print(`${node} ${line.trimEnd()}`) } : {}),
       without: values.without,
-      isTogether: values.together,
+      ...configuration,
       edgeCount: Number(values.edges),
       ...(size === undefined ? {} : { size: Number(size) }),
       ...(kinds === undefined ? {} : { kinds }),
@@ -276,7 +288,8 @@ else if (what === 'measure') {
   print(
     'npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]\n' +
       'npm run sim -- data [--from 1] [--seeds 20] [--size 3] [--copies 3] [--chaos 20] [--kinds split,clock]\n' +
-      '                      [--scenario swizzle-clog] [--together] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
+      '                      [--scenario swizzle-clog] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
+      '                      [--placement auto|together|spread] [--appendonly yes|no]\n' +
       'npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]\n' +
       'npm run sim -- power [--without RULE] [the options of data]\n' +
       'npm run sim -- rules --slots 32\n' +

@@ -59,7 +59,13 @@ for (const [isOwner, stallMs] of [
 // With two copies each write needs the new owner. The seed decides whether a write reaches it before its recovery.
 test('a new owner does not wait for a primary that waits for its acknowledgement', () => {
   for (let seed = 1; seed <= 12; seed++) {
-    const mesh = new DataMesh({ seed, size: 3, replicationFactor: 1, areDatagramsBlocked: false })
+    const mesh = new DataMesh({
+      seed,
+      size: 3,
+      replicationFactor: 1,
+      areDatagramsBlocked: false,
+      directivesOf: () => ({ placement: seed % 2 === 0 ? 'spread' : 'auto' }),
+    })
     runUntilCalm(mesh)
     const clients = KEYS.slice(0, 4).map((key) => repeat(mesh, 0, `INCR ${key}`))
     setFactor(mesh, 2)

@@ -7,6 +7,7 @@ import test from 'node:test'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
+import { SPREAD } from './data-scenes.ts'
 import type { Operation } from './history.ts'
 
 const KEYS = 300
@@ -75,7 +76,7 @@ test('with repair no an owner does not get lost keys back until repair is switch
 })
 
 test('with rebalance no a joining node gets no slots until rebalance is on again, and all keys are served', () => {
-  const mesh = calmMesh({ rebalance: 'no' })
+  const mesh = calmMesh({ ...SPREAD, rebalance: 'no' })
   request(mesh, 'SET', 'value')
   const number = mesh.grow()
   mesh.world.runFor(30_000)

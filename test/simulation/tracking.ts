@@ -75,7 +75,7 @@ function cacheOfNodeRedis(): Cache {
 export function runTracking(options: RunOptions): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
   const kinds = KINDS.filter(() => rng.chance(0.5))
-  const shape = { isTogether: rng.chance(0.6), chaosMs: CHAOS_MS, edgeCount: Number(rng.chance(0.25)) }
+  const shape = { chaosMs: CHAOS_MS, edgeCount: Number(rng.chance(0.25)) }
   const troubles = { pace: BRIEF, kinds: kinds.length === 0 ? KINDS : kinds }
   return runData({ ...shape, ...troubles, ...options }, new CachedKeys(rng.chance(0.2)))
 }

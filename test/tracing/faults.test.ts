@@ -8,6 +8,7 @@ import { verbs } from '../../src/transport/verbs.ts'
 import { DataClient } from '../simulation/data-client.ts'
 import { DataMesh } from '../simulation/data-mesh.ts'
 import { CLIENTS_PORT } from '../simulation/data-node.ts'
+import { keyAt, SPREAD } from '../simulation/data-scenes.ts'
 import type { Operation } from '../simulation/history.ts'
 import { recorded, Trace } from './recorded-spans.ts'
 
@@ -45,15 +46,6 @@ function send({ addresses, wires, world }: DataMesh, requests: string[], trace =
   const replies = (): string[] => text.split('\r\n').slice(1, -1)
   assert.ok(world.runUntil(() => replies().length === requests.length, 30_000))
   return replies().map((line) => line.split(' ')[0]!)
-}
-
-function keyAt({ up }: DataMesh, number: number): string {
-  const { mesh, node } = up[number]!
-  for (let i = 0; ; i++) {
-    const key = Buffer.from(`k${i}`)
-    if (mesh.roles.primaryId(node.space.groups.slotOf(key, 0, key.length)) === mesh.settings.id)
-      return `${key}`
-  }
 }
 
 function writes(count: number, tag: string): string[] {
@@ -102,7 +94,7 @@ test('MerkleSync shows the keys that a comparison has repaired', () => {
 })
 
 test('Rebalance shows the slots and keys that a new node has fetched', () => {
-  const mesh = calmMesh()
+  const mesh = calmMesh(() => SPREAD)
   send(
     mesh,
     Array.from({ length: 100 }, (_, i) => `SET k${i} v`),
@@ -118,7 +110,7 @@ test('Rebalance shows the slots and keys that a new node has fetched', () => {
 })
 
 test('at a node that is cut off, the spans end with the errors that the client gets', () => {
-  const mesh = calmMesh()
+  const mesh = calmMesh(() => SPREAD)
   const [here, there] = [keyAt(mesh, 0), keyAt(mesh, 1)]
   const [early, late] = [new Trace(), new Trace()]
   mesh.world.partition(mesh.addresses.slice(1))
@@ -135,7 +127,7 @@ test('at a node that is cut off, the spans end with the errors that the client g
 })
 
 test('a read that outlives its primary has a Forward for each attempt', () => {
-  const mesh = calmMesh()
+  const mesh = calmMesh(() => SPREAD)
   const trace = new Trace()
   mesh.world.pause(mesh.addresses[1]!)
   assert.deepEqual(send(mesh, [`GET ${keyAt(mesh, 1)}`], trace), ['$-1'])
@@ -158,7 +150,7 @@ test('above the limit of open spans, requests are served without spans', () => {
 })
 
 test('a peer without tracing is sent no context', () => {
-  const mesh = calmMesh((number) => ({ tracing: number === 1 ? 'no' : 'yes' }))
+  const mesh = calmMesh((number) => ({ ...SPREAD, tracing: number === 1 ? 'no' : 'yes' }))
   const trace = new Trace()
   assert.deepEqual(send(mesh, [`SET ${keyAt(mesh, 0)} v`, `INCR ${keyAt(mesh, 1)}`], trace), ['+OK', ':1'])
   settle(mesh)
@@ -173,7 +165,7 @@ test('a peer without tracing is sent no context', () => {
 })
 
 test('a malformed context from a peer costs only its span', () => {
-  const mesh = calmMesh()
+  const mesh = calmMesh(() => SPREAD)
   const link = mesh.up[0]!.mesh.pool.to(mesh.up[1]!.mesh.settings.id)!
   const sendFrame = link.send.bind(link)
   const damages: ((body: Buffer) => Buffer)[] = [

@@ -1,0 +1,30 @@
+/*
+ * The placement and the persistence of a seeded run. Both follow from the seed unless the caller sets them.
+ *
+ * Each has a random stream of its own, so forcing one on the command line changes no other choice of the setup.
+ */
+import { SimulatedRandom } from '../support/simulated-random.ts'
+
+const PLACEMENTS = ['auto', 'together', 'spread'] as const
+export type PlacementMode = (typeof PLACEMENTS)[number]
+
+const PLACEMENT_SALT = -30
+const PERSISTENCE_SALT = -31
+const TOGETHER_SHARE = 0.7
+/** Of the runs that begin together, this share has the default, `auto`. Those with more nodes than copies may spread later. */
+const AUTO_SHARE = 0.75
+const PERSISTENT_SHARE = 0.3
+
+export function isPlacementMode(name: string): name is PlacementMode {
+  return PLACEMENTS.some((placement) => placement === name)
+}
+
+export function drawPlacement(seed: number, togetherShare = TOGETHER_SHARE): PlacementMode {
+  const rng = new SimulatedRandom(seed, PLACEMENT_SALT)
+  if (!rng.chance(togetherShare)) return 'spread'
+  return rng.chance(AUTO_SHARE) ? 'auto' : 'together'
+}
+
+export function drawPersistence(seed: number): boolean {
+  return new SimulatedRandom(seed, PERSISTENCE_SALT).chance(PERSISTENT_SHARE)
+}
