@@ -12,7 +12,7 @@ import { type LoadShape, slotMapOf } from './lanes.ts'
 import { CONNECTIONS, KEY_SPACE } from './load.ts'
 import { bytesPerKey, geometricMean, inTurn, median, medianBy, startMs } from './measures.ts'
 import type { Report } from './report.ts'
-import { fill, OUR_PROGRAM, programIn, startMesh, startNode, withFreshMesh } from './sides.ts'
+import { fill, OUR_PROGRAM, programIn, startNode, startSpreadMesh, withFreshMesh } from './sides.ts'
 import { nameOf, requestsOf, runsOf } from './workloads.ts'
 
 export interface AgainstOptions {
@@ -106,7 +106,7 @@ async function* loadsOfNodes({ isWanted, rounds, theirs }: Task): AsyncGenerator
 async function* loadsOfMeshes({ isWanted, rounds, theirs }: Task): AsyncGenerator<Finding> {
   const wanted = meshLoads().filter(({ row }) => isWanted(row))
   if (wanted.length === 0) return
-  const sides = [await startMesh(), await startMesh([], [], theirs)]
+  const sides = [await startSpreadMesh(), await startSpreadMesh([], [], theirs)]
   try {
     const maps = await Promise.all(sides.map(({ ports }) => slotMapOf(ports[0]!)))
     for (const side of sides) await fill(side, KEY_SPACE, ['key:'])

@@ -1,5 +1,5 @@
 /**
- * In-process mesh [Adapter]: in-process-mesh PORT PORT ...: runs several nodes in one process, each with its own client port. The
+ * In-process mesh [Adapter]: in-process-mesh PLACEMENT PORT PORT ...: runs several nodes in one process, each with its own client port. The
  * difference to a mesh of separate processes shows the cost of the transport.
  *
  * The nodes are built as in production, but their datagrams and links go through memory, not through sockets. The process runs
@@ -17,6 +17,7 @@ import { freshId, systemPorts } from '../../src/process/system.ts'
 import { InProcessNetwork } from '../support/in-process-wires.ts'
 
 const HOST = '127.0.0.1'
+const [placement, ...ports] = process.argv.slice(2)
 
 const after = (delayMs: number, run: () => void): void => {
   if (delayMs > 0) setTimeout(run, delayMs)
@@ -35,7 +36,7 @@ function carry(from: string, to: string, bytes: Uint8Array): void {
 }
 
 function makeNode(port: number, name: string): MeshNode {
-  const argv = ['--port', String(port), '--id', name, '--mesh', 'yes', '--placement', 'spread']
+  const argv = ['--port', String(port), '--id', name, '--mesh', 'yes', '--placement', placement!]
   const { config } = loadConfig({ argv, environment: {}, readFile: () => '' })
   const log = new Log({
     sink: (line) => process.stdout.write(`${line}\n`),
@@ -83,7 +84,7 @@ async function serve({ node }: MeshNode): Promise<void> {
   })
 }
 
-const meshes = process.argv.slice(2).map((port, i) => makeNode(Number(port), `node-${i + 1}`))
+const meshes = ports.map((port, i) => makeNode(Number(port), `node-${i + 1}`))
 for (const mesh of meshes) {
   await serve(mesh)
   mesh.start([...homes.keys()].slice(0, 1))

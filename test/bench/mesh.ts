@@ -12,7 +12,7 @@ import { type Contestant, contest, contestantOfLanes, type Figures, pairedContes
 import { type LoadShape, type Manner, type SlotMap, slotMapOf } from './lanes.ts'
 import { CONNECTIONS, KEY_SPACE, redisBenchmark } from './load.ts'
 import type { Report, Row } from './report.ts'
-import { fill, SECRET, type Side, startInProcess, startMesh, startRedis } from './sides.ts'
+import { fill, SECRET, type Side, startRedis, startSpreadInProcess, startSpreadMesh } from './sides.ts'
 
 export interface MeshBenchOptions {
   readonly isQuick: boolean
@@ -50,7 +50,7 @@ const COMPRESSED_REQUESTS = 20_000
 const JSON_BYTES = 4096
 
 export async function measureMesh(report: Report, options: MeshBenchOptions): Promise<void> {
-  const [mesh, redis] = [await startMesh(), await startRedis()]
+  const [mesh, redis] = [await startSpreadMesh(), await startRedis()]
   try {
     const bench = new MeshBench(report, options, mesh, redis, await slotMapOf(mesh.ports[0]!))
     await bench.prepare()
@@ -123,7 +123,7 @@ class MeshBench {
     otherFlags: readonly string[],
     run: (one: Side, other: Side) => Promise<void>,
   ): Promise<void> {
-    const sides = [await startMesh(flags), await startMesh(otherFlags)] as const
+    const sides = [await startSpreadMesh(flags), await startSpreadMesh(otherFlags)] as const
     await run(...sides).finally(() => Promise.all(sides.map((side) => side.kill())))
   }
 
@@ -188,7 +188,7 @@ class MeshBench {
   }
 
   async latencies(): Promise<void> {
-    const inProcess = await startInProcess()
+    const inProcess = await startSpreadInProcess()
     try {
       await fill(inProcess, KEY_SPACE, ['key:'])
       const map = await slotMapOf(inProcess.ports[0]!)

@@ -8,7 +8,7 @@ import { Args } from '../../resp/index.ts'
 import { type Lane, runLanes } from './closed-loop.ts'
 import { type Contestant, pairedContest } from './contest.ts'
 import type { Report } from './report.ts'
-import { type Side, sideOfOne, startMesh, startNode } from './sides.ts'
+import { type Side, sideOfOne, startNode, startSpreadMesh } from './sides.ts'
 
 const TOKEN = '0123456789abcdef0123456789abcdef'
 const HEADERS = [
@@ -103,7 +103,7 @@ async function contestants(side: Side, { clients, command, pipeline }: Load): Pr
 
 export async function measureRest(report: Report, rounds: number): Promise<void> {
   process.env.HYPERCACHE_HTTP_TOKEN = TOKEN
-  for (const start of [async () => sideOfOne(await startNode()), startMesh]) {
+  for (const start of [async () => sideOfOne(await startNode()), startSpreadMesh]) {
     const side = await start()
     try {
       for (const load of LOADS) {

@@ -17,7 +17,7 @@ import { type Contestant, pairedContest } from './contest.ts'
 import { CONNECTIONS, KEY_SPACE, redisBenchmark } from './load.ts'
 import { median } from './measures.ts'
 import type { Report } from './report.ts'
-import { type Side, sideOfOne, startMesh, startNode } from './sides.ts'
+import { type Side, sideOfOne, startNode, startSpreadMesh } from './sides.ts'
 
 /** The text of a script, then the number of keys, the keys and the arguments. */
 type ScriptCall = readonly [source: string, ...rest: Argument[]]
@@ -230,7 +230,7 @@ async function measureNetwork(report: Report, rounds: number): Promise<void> {
   const [node, redis, mesh] = [
     sideOfOne(await startNode()),
     sideOfOne(await startRealRedis()),
-    await startMesh(),
+    await startSpreadMesh(),
   ]
   for (const { ports } of [node, redis, mesh])
     await (await RespSocket.connect(ports[0]!)).call('SCRIPT', 'LOAD', RATE_LIMITER)

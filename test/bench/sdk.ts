@@ -13,7 +13,7 @@ import { BROKER_FLAGS } from '../support/mesh-processes.ts'
 import { percentile } from './closed-loop.ts'
 import { type Contestant, pairedContest } from './contest.ts'
 import type { Report } from './report.ts'
-import { type Side, startMesh, startNode } from './sides.ts'
+import { type Side, startNode, startSpreadMesh } from './sides.ts'
 
 const KEYS = Array.from({ length: 1000 }, (_, i) => `key:${i}`)
 const VALUE = 'x'.repeat(100)
@@ -48,7 +48,7 @@ export async function measureSdk(report: Report, rounds: number): Promise<void> 
 }
 
 async function onMesh(count: number, measure: (mesh: Side) => Promise<void>): Promise<void> {
-  const mesh = await startMesh([], [], undefined, count)
+  const mesh = await startSpreadMesh([], [], undefined, count)
   await measure(mesh).finally(() => mesh.kill())
 }
 

@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url'
 import { buildSync } from 'esbuild'
 import { MEMORY_ENVIRONMENT } from '../../src/process/memory-environment.ts'
 import { ChildServer, freePort, freePorts } from '../support/child-server.ts'
-import { figuresOf, MeshProcesses, type Place } from '../support/mesh-processes.ts'
+import { figuresOf, MeshProcesses, type Place, SPREAD_FLAGS } from '../support/mesh-processes.ts'
 import { nodeCommand } from '../support/our-node.ts'
 import { startRealRedis } from '../support/real-redis.ts'
 import { RespSocket } from '../support/resp-socket.ts'
@@ -75,12 +75,21 @@ export function sideOfOne(server: ChildServer): Side {
   return sideOf('node', [server], [server.port], async () => {})
 }
 
-/** By default three processes, as `npm start` runs them. */
-export async function startMesh(
+/** With `placement spread`; by default three processes. */
+export function startSpreadMesh(
   flags: readonly string[] = [],
   firstFlags: readonly string[] = [],
   program = OUR_PROGRAM,
   count = COPIES,
+): Promise<Side> {
+  return startProcesses([...SPREAD_FLAGS, ...flags], firstFlags, program, count)
+}
+
+async function startProcesses(
+  flags: readonly string[],
+  firstFlags: readonly string[],
+  program: string,
+  count: number,
   ownFlags: () => readonly string[] = () => [],
 ): Promise<Side> {
   process.env.HYPERCACHE_NODE = 'dist'
@@ -95,13 +104,13 @@ export async function startMesh(
   return sideOf('mesh', servers, ports, () => quietMesh(ports))
 }
 
-/** With the default placement, where startMesh has `spread`. One node is the primary of all keys, so one probe is enough. */
+/** Three processes, as `npm start` runs them. One node is the primary of all keys, so one probe is enough. */
 export async function startDefaultMesh(
   flags: readonly string[] = [],
   program = OUR_PROGRAM,
   ownFlags?: () => readonly string[],
 ): Promise<Side> {
-  const side = await startMesh(['--placement', 'auto', ...flags], [], program, COPIES, ownFlags)
+  const side = await startProcesses(flags, [], program, COPIES, ownFlags)
   return Object.assign(side, { quiet: () => quietMesh(side.ports.slice(0, 1), 1) })
 }
 
@@ -174,14 +183,14 @@ export async function startRedis(
   })
 }
 
-/** Three nodes in one process, connected by src/transport/in-process.ts and bundled like the real program. */
-export async function startInProcess(): Promise<Side> {
+/** Three spread nodes in one process, connected by src/transport/in-process.ts and bundled like the real program. */
+export async function startSpreadInProcess(): Promise<Side> {
   const script = buildInProcess()
   const others = [await freePort(), await freePort()]
   const server = await ChildServer.start(
     'in-process mesh',
     process.execPath,
-    (port) => [script, ...[port, ...others].map(String)],
+    (port) => [script, 'spread', ...[port, ...others].map(String)],
     { ...process.env, ...MEMORY_ENVIRONMENT },
   )
   const ports = [server.port, ...others]

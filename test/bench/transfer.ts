@@ -20,7 +20,7 @@ import {
 process.env.HYPERCACHE_NODE = 'dist'
 const cleanups: (() => unknown)[] = []
 const cleanup = { after: (run: () => unknown) => void cleanups.push(run) }
-const mesh = await MeshProcesses.start(3, ['--placement', 'auto'], [], MEMORY_ENVIRONMENT)
+const mesh = await MeshProcesses.start(3, [], [], MEMORY_ENVIRONMENT)
 const node = (await mesh.byRank())[Number(process.env.RANK ?? 1)]!
 const ours = await clientOf(cleanup, node)
 try {

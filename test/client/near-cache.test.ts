@@ -7,7 +7,7 @@ import { MeshProcesses } from '../support/mesh-processes.ts'
 import { clientOf, keysOf } from './clients.ts'
 import { Relay } from './relay.ts'
 
-const mesh = await MeshProcesses.start(3, ['--placement', 'auto'])
+const mesh = await MeshProcesses.start(3)
 after(() => mesh.kill())
 
 test('a key is read once, until any client changes it', async (t) => {

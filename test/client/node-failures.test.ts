@@ -6,7 +6,7 @@ import test from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { CacheClient, CacheError, Outcome, RequestOptions } from '../../src/client/index.ts'
 import { eventually } from '../support/eventually.ts'
-import { MeshProcesses, withMesh } from '../support/mesh-processes.ts'
+import { MeshProcesses, SPREAD_FLAGS, withMesh } from '../support/mesh-processes.ts'
 import { clientOf, keysOf, total } from './clients.ts'
 import { Relay } from './relay.ts'
 
@@ -77,7 +77,7 @@ test('while nodes are killed, a done write counts once, a write that is not done
     const counting = startCounting(cache)
     let notDone = 0
     for (let kill = 0; kill < KILLS; kill++) {
-      const victim = mesh.at(kill % 3)
+      const [victim] = await mesh.primaryAndReplicas()
       counting.pace.isFull = true
       await counting.progress()
       // Without the third owner these writes are refused.
@@ -97,7 +97,7 @@ test('while nodes are killed, a done write counts once, a write that is not done
   }))
 
 test('the only seed is drained without one error, and the client finds a node that joins later', (t) =>
-  withMesh(3, [], async (mesh) => {
+  withMesh(3, SPREAD_FLAGS, async (mesh) => {
     const cache = await clientOf(t, mesh.at(0), { refreshMs: 200 })
     const queues = keysOf('queue', 30)
     const pops = Promise.all(queues.map((key) => cache.call(['BLPOP', key, 0])))
@@ -129,17 +129,18 @@ test('the only seed is drained without one error, and the client finds a node th
 
 test('reads get past a frozen node, also in a mesh that redirects', (t) =>
   withMesh(3, ['--redirect', 'moved'], async (mesh) => {
-    const cache = await clientOf(t, mesh.at(0), { connectTimeoutMs: 3000 })
+    const [primary] = await mesh.primaryAndReplicas()
+    const cache = await clientOf(t, primary, { connectTimeoutMs: 3000 })
     const keys = keysOf('key', 30)
     await Promise.all(keys.map((key) => cache.set(key, key)))
-    mesh.at(0).freeze()
+    primary.freeze()
     assert.deepEqual(await Promise.all(keys.map((key) => cache.get(key))), keys)
   }))
 
 test('if announced addresses lead nowhere or to another mesh, all requests go through the seed', (t) =>
   withMesh(1, [], async (stranger) => {
     const announced = [1, stranger.at(0).port].map((port) => ['--cluster-announce-port', String(port)])
-    const mesh = await MeshProcesses.start(2, [], announced)
+    const mesh = await MeshProcesses.start(2, SPREAD_FLAGS, announced)
     t.after(() => mesh.kill())
     const errors: unknown[] = []
     const cache = await clientOf(t, mesh.at(0), { onError: (error) => errors.push(error) })
@@ -155,7 +156,7 @@ test('if announced addresses lead nowhere or to another mesh, all requests go th
 
 test('a seed whose address has passed to another mesh gets no requests while a member answers', (t) =>
   withMesh(1, [], async (stranger) => {
-    const mesh = await MeshProcesses.start(2, [], [[], ['--cluster-announce-port', '1']])
+    const mesh = await MeshProcesses.start(2, SPREAD_FLAGS, [[], ['--cluster-announce-port', '1']])
     t.after(() => mesh.kill())
     const seed = await Relay.to(t, mesh.at(0))
     const cache = await clientOf(t, seed)

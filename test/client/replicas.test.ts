@@ -11,7 +11,7 @@ import { eventually } from '../support/eventually.ts'
 import { MeshProcesses } from '../support/mesh-processes.ts'
 import { clientOf, total } from './clients.ts'
 
-const mesh = await MeshProcesses.start(3, ['--placement', 'auto'])
+const mesh = await MeshProcesses.start(3)
 const seed = { host: '127.0.0.1', port: mesh.at(0).port }
 after(() => mesh.kill())
 

@@ -39,7 +39,7 @@ for (const framework of [CELERY, SIDEKIQ]) {
     `${framework.title} loses no job while each node is killed in turn`,
     { skip: absenceOf(framework) },
     (t) =>
-      withMesh(3, ['--placement', 'auto'], async (mesh) => {
+      withMesh(3, [], async (mesh) => {
         const members = await mesh.byRank()
         const program = new Program(framework, members[1]!, members[2]!, 'produce')
         t.after(() => program.kill())
@@ -59,7 +59,7 @@ for (const framework of [CELERY, SIDEKIQ]) {
 }
 
 test('under Celery two new nodes stand by, and no task fails', { skip: absenceOf(CELERY) }, (t) =>
-  withMesh(3, ['--placement', 'auto', '--spread-after', '2'], async (mesh) => {
+  withMesh(3, ['--spread-after', '2'], async (mesh) => {
     const program = new Program(CELERY, mesh.at(1), mesh.at(2), 'produce')
     t.after(() => program.kill())
     await untilMoreAreDone(program)

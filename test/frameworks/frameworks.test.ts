@@ -46,7 +46,7 @@ test('frameworks work on one node', SIDE_BY_SIDE, async (context) => {
 
 for (const size of [3, 5]) {
   test(`frameworks work on a mesh of ${size}`, SIDE_BY_SIDE, (context) =>
-    withMesh(size, ['--placement', 'auto'], async (mesh) => {
+    withMesh(size, [], async (mesh) => {
       const members = await mesh.byRank()
       for (let at = size - sized(1, size); at < size; at++)
         await runAll(context, members[at]!, members[(at + size - 1) % size]!)

@@ -14,13 +14,14 @@ const KEYS = Array.from({ length: 30 }, (_, i) => `key:${i}`)
 
 test('a primary without a quorum answers no REST read, so an SDK that sends its token late gets no old value', () =>
   withMesh(3, ['--consistency-policy', 'key:1* READ one'], async (mesh) => {
-    const [first, second] = mesh.members.map(({ port }) => clientAt(`http://127.0.0.1:${port + 2000}`))
+    const owners = await mesh.primaryAndReplicas()
+    const [first, second] = owners.map(({ port }) => clientAt(`http://127.0.0.1:${port + 2000}`))
     for (const key of KEYS) {
       await first!.set(key, key)
       assert.equal(await second!.get(key), key)
     }
-    mesh.at(1).freeze()
-    mesh.at(2).freeze()
+    owners[1].freeze()
+    owners[2].freeze()
     await Promise.all(KEYS.map((key) => assert.rejects(first!.get(key), /TRYAGAIN|CLUSTERDOWN|TIMEOUT/)))
   }))
 

@@ -10,7 +10,7 @@ import { Namespaces } from '../namespaces/namespaces.ts'
 import { gapAfter } from '../process/availability-gap.ts'
 import { Ledger } from '../soak/ledger.ts'
 import { pause, Workload, wantedOf } from '../soak/workload.ts'
-import { type MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
+import { type MeshMember, MeshProcesses, PLACEMENT_FLAGS, PLACEMENTS } from '../support/mesh-processes.ts'
 import { Prng } from '../support/prng.ts'
 import type { Finding, Row, Task } from './row.ts'
 
@@ -25,14 +25,14 @@ const FAILED_SHARE = 0.01
 const NETWORK_FLAGS = ['--protected-mode', 'no', '--mesh-secret', 'of the rows of the KPI']
 
 async function gaps(
-  { isQuick, say }: Task,
+  { isQuick, placement, say }: Task,
   gapMsMax: number,
   accident: (victim: MeshMember) => void | Promise<void>,
 ): Promise<Finding> {
   const gapsMs: number[] = []
   let failedMax = 0
   for (let run = 0; run < (isQuick ? RUNS_QUICK : RUNS); run++) {
-    const mesh = await MeshProcesses.start(NODES)
+    const mesh = await MeshProcesses.start(NODES, PLACEMENT_FLAGS[placement])
     try {
       const { failedShare, gapMs, story } = await gapAfter(mesh, accident)
       gapsMs.push(gapMs)
@@ -81,9 +81,10 @@ async function failing(
 }
 
 async function withOneDown(task: Task): Promise<Finding> {
-  const mesh = await MeshProcesses.start(NODES)
+  const mesh = await MeshProcesses.start(NODES, PLACEMENT_FLAGS[task.placement])
   try {
-    return await failing(task, mesh, () => mesh.at(1).kill())
+    const [primary] = await mesh.primaryAndReplicas()
+    return await failing(task, mesh, () => primary.kill())
   } finally {
     await mesh.kill()
   }
@@ -92,7 +93,8 @@ async function withOneDown(task: Task): Promise<Finding> {
 async function withLoss(task: Task): Promise<Finding> {
   const network = new Namespaces(NODES)
   try {
-    const mesh = await MeshProcesses.start(NODES, NETWORK_FLAGS, [], {}, (index) => network.place(index))
+    const flags = [...NETWORK_FLAGS, ...PLACEMENT_FLAGS[task.placement]]
+    const mesh = await MeshProcesses.start(NODES, flags, [], {}, (index) => network.place(index))
     try {
       return await failing(task, mesh, () => network.lose(0.1))
     } finally {
@@ -108,24 +110,28 @@ export const rows: readonly Row[] = [
     name: 'gap-kill',
     question: 'How long keys of a node cannot be written after kill -9',
     target: '< 1 s',
+    placements: PLACEMENTS,
     measure: (task) => gaps(task, KILL_GAP_MS, (victim) => victim.kill()),
   },
   {
     name: 'gap-freeze',
     question: 'How long keys of a node cannot be written after SIGSTOP',
     target: '< 3 s',
+    placements: PLACEMENTS,
     measure: (task) => gaps(task, FREEZE_GAP_MS, (victim) => victim.freeze()),
   },
   {
     name: 'one-down',
     question: 'QUORUM operations failing with one of three nodes down, from its kill on',
     target: '< 1 %',
+    placements: PLACEMENTS,
     measure: withOneDown,
   },
   {
     name: 'packet-loss',
     question: 'QUORUM operations failing while every tenth packet between three nodes is lost',
     target: '< 1 %',
+    placements: PLACEMENTS,
     measure: withLoss,
   },
 ]

@@ -6,7 +6,7 @@
  * the longest latencies are compared. `SCENES=rename,unlink` runs only these scenes.
  */
 import { countError, type Errors, textOf } from '../bench/errors.ts'
-import { type Side, startMesh, startRedis } from '../bench/sides.ts'
+import { type Side, startRedis, startSpreadMesh } from '../bench/sides.ts'
 import { Bystanders } from './bystanders.ts'
 import { SCENES, type Scene, type Stage } from './collapse-scenes.ts'
 import { MEMORY_SCENES } from './memory-scenes.ts'
@@ -67,7 +67,7 @@ async function measure({ isQuick, say }: Task): Promise<Finding> {
   const share = isQuick ? SHARE_QUICK : 1
   let [failed, worst, slow] = [0, 0, 0]
   for (const scene of scenes) {
-    const ours = await playOn(startMesh, scene, share)
+    const ours = await playOn(startSpreadMesh, scene, share)
     const theirs = await playOn(startRedis, scene, share)
     const ratio = Math.max(ours.longestMs, WAIT_MS) / Math.max(theirs.longestMs, WAIT_MS)
     worst = Math.max(worst, ratio)
@@ -104,6 +104,7 @@ export const rows: readonly Row[] = [
     question:
       'Large values, long commands, full memory on a healthy mesh: errors that redis-server does not give, and waits of others',
     target: '0; <= 2x',
+    placements: ['spread'],
     measure,
   },
 ]

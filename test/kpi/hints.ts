@@ -1,14 +1,13 @@
 /**
- * Hints [Adapter]: one owner is absent while the other owners take writes at a steady rate. Measures how long the owner needs after
+ * Hints [Adapter]: a primary is absent while the other owners take writes at a steady rate. Measures how long the owner needs after
  * its return to get all missed writes.
  *
  * Every write has its own key, so no hints are merged. The owner is frozen, not killed, so it keeps its data. The mesh would
  * remove it after seconds and drop its hints, so `evict-timeout` is raised. The time runs until no node keeps hints, all slots
  * are recovered, and every thousandth key has been looked up in the local copy of the returned node.
  */
-import { type MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
+import { type MeshMember, MeshProcesses, PLACEMENT_FLAGS, PLACEMENTS } from '../support/mesh-processes.ts'
 import { type Reply, show } from '../support/reply.ts'
-import type { RespSocket } from '../support/resp-socket.ts'
 import type { Finding, Row, Task } from './row.ts'
 
 const [AWAY_MS, AWAY_MS_QUICK] = [300_000, 15_000]
@@ -27,20 +26,24 @@ function pause(ms: number): Promise<void> {
 }
 
 /** Writes new keys at RATE for `forMs`, and retries failed writes. Returns the number of keys, all acknowledged. */
-async function write(client: RespSocket, forMs: number): Promise<number> {
+async function write(member: MeshMember, forMs: number): Promise<number> {
+  let client = await member.connect()
   const startMs = performance.now()
   let written = 0
   for (let elapsedMs = 0; elapsedMs < forMs; elapsedMs = performance.now() - startMs) {
     const wanted = Math.floor((elapsedMs / 1000) * RATE) - written
     let left = Array.from({ length: wanted }, (_, i) => written + i)
     while (left.length > 0) {
+      // A mesh that is together closes the connection of a write whose outcome is unknown.
+      if (client.isClosed) client = await member.connect()
       for (const key of left) client.command('SET', `missed:${key}`, VALUE)
       const replies = await client.take(left.length)
-      left = left.filter((_, i) => replies[i]!.type === 'error')
+      left = left.filter((_, i) => replies[i]?.value !== 'OK')
     }
     written += wanted
     await pause(TURN_MS)
   }
+  client.destroy()
   return written
 }
 
@@ -68,13 +71,16 @@ async function lacking(member: MeshMember, written: number): Promise<number> {
   return count
 }
 
-async function measure({ isQuick, say }: Task): Promise<Finding> {
-  const mesh = await MeshProcesses.start(3, ['--evict-timeout', `${2 * AWAY_MS}`])
+async function measure({ isQuick, placement, say }: Task): Promise<Finding> {
+  const mesh = await MeshProcesses.start(3, [
+    ...PLACEMENT_FLAGS[placement],
+    '--evict-timeout',
+    `${2 * AWAY_MS}`,
+  ])
   try {
-    const [first, victim, third] = [mesh.at(0), mesh.at(1), mesh.at(2)]
-    const client = await first.connect()
+    const [victim, first, third] = await mesh.primaryAndReplicas()
     victim.freeze()
-    const written = await write(client, isQuick ? AWAY_MS_QUICK : AWAY_MS)
+    const written = await write(first, isQuick ? AWAY_MS_QUICK : AWAY_MS)
     const hinted = (await hintsAt(first)) + (await hintsAt(third))
     say(`${written} keys written while it was away, ${hinted} hints kept`)
     victim.thaw()
@@ -113,6 +119,7 @@ export const rows: readonly Row[] = [
     question:
       'How long an owner lacks what it missed in five minutes away at 2,000 writes/s, with `evict-timeout` at ten minutes',
     target: '< 30 s',
+    placements: PLACEMENTS,
     measure,
   },
 ]

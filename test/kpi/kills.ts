@@ -1,11 +1,11 @@
 /**
- * Kills [Adapter]: kills and restarts one node after the other under load (SIGKILL), and checks that no acknowledged write is lost.
+ * Kills [Adapter]: kills and restarts one primary after the other under load (SIGKILL), and checks that no acknowledged write is lost.
  *
  * The next kill waits until the mesh has recovered, because three copies guarantee only to survive the loss of one copy.
  */
 import { Ledger } from '../soak/ledger.ts'
 import { pause, Workload } from '../soak/workload.ts'
-import { MeshProcesses } from '../support/mesh-processes.ts'
+import { MeshProcesses, PLACEMENT_FLAGS, PLACEMENTS } from '../support/mesh-processes.ts'
 import { Prng } from '../support/prng.ts'
 import type { Finding, Row, Task } from './row.ts'
 
@@ -15,9 +15,9 @@ const KEYS = 10_000
 const RATE = 5000
 const WHOLE_MS = 60_000
 
-async function measure({ isQuick, say, seed }: Task): Promise<Finding> {
+async function measure({ isQuick, placement, say, seed }: Task): Promise<Finding> {
   const kills = isQuick ? KILLS_QUICK : KILLS
-  const mesh = await MeshProcesses.start(3)
+  const mesh = await MeshProcesses.start(3, PLACEMENT_FLAGS[placement])
   const ledger = new Ledger(new Prng(seed), KEYS)
   const workload = new Workload(ledger, mesh.members, RATE)
   try {
@@ -25,7 +25,8 @@ async function measure({ isQuick, say, seed }: Task): Promise<Finding> {
     let longestMs = 0
     for (let kill = 0; kill < kills; kill++) {
       const startMs = performance.now()
-      const victim = mesh.at(kill % mesh.members.length)
+      // In a spread mesh every node is a primary.
+      const victim = placement === 'spread' ? mesh.at(kill % 3) : (await mesh.primaryAndReplicas())[0]
       await victim.kill()
       await mesh.restart(victim)
       await mesh.formed(3, WHOLE_MS)
@@ -63,6 +64,7 @@ export const rows: readonly Row[] = [
     name: 'kills',
     question: 'Acknowledged QUORUM writes lost, deletes undone: 20 kills 5 s apart under 5,000 operations/s',
     target: '0',
+    placements: PLACEMENTS,
     measure,
   },
 ]

@@ -74,7 +74,7 @@ async function withCache<T>(
   flags: readonly string[],
   run: (cache: Cache) => Promise<T>,
 ): Promise<T> {
-  const mesh = await MeshProcesses.start(size, ['--placement', 'auto', ...flags])
+  const mesh = await MeshProcesses.start(size, flags)
   try {
     await loadKeys(mesh.at(0).port, keyCountOf(task.isQuick), VALUE_BYTES)
     return await run(new Cache(mesh, task))
@@ -197,7 +197,7 @@ async function full(cache: Cache): Promise<Finding> {
 
 /** Clients read at both replicas, and one writes at the primary. Each replica is frozen in turn, for less than makes it dead. */
 async function frozenHolder(task: Task): Promise<Finding> {
-  const mesh = await MeshProcesses.start(3, ['--placement', 'auto'])
+  const mesh = await MeshProcesses.start(3)
   const [primary, ...replicas] = (await mesh.byRank()) as [MeshMember, ...MeshMember[]]
   const writer = await primary.connect()
   const readers = await Promise.all(replicas.map((replica) => replica.connect()))
@@ -238,6 +238,7 @@ export const rows: readonly Row[] = [
     name: 'growth',
     question: 'A cache of 1 M keys under load grows from 3 nodes to 5 and back, without an order',
     target: '0 failed, 0 wrong nils, wait < 1 s, balance <= 2 %',
+    placements: ['together'],
     measure: (task) => withCache(task, 3, task.isQuick ? ['--spread-after', '1'] : [], growth),
   },
   {
@@ -245,24 +246,28 @@ export const rows: readonly Row[] = [
     question:
       'Together, with 1 M keys under load: the longest wait when the primary dies, in a rolling restart, and for a successor that has missed a tenth of the keys',
     target: '< 300 ms, < 300 ms, < 1.5 s',
+    placements: ['together'],
     measure: (task) => withCache(task, 3, [], failovers),
   },
   {
     name: 'second-node',
     question: 'The longest wait when one node with 1 M keys under load gets a second one',
     target: '< 300 ms, 0 failed',
+    placements: ['together'],
     measure: (task) => withCache(task, 1, [], secondNode),
   },
   {
     name: 'frozen-holder',
     question: 'The longest wait of a write when a replica with a lease freezes, and how many writes wait',
     target: '<= 110 ms, once',
+    placements: ['together'],
     measure: frozenHolder,
   },
   {
     name: 'full-mesh',
     question: 'Together and full: errors and claims while 1 M new keys evict the old ones',
     target: '0 failed, 0 claimed',
+    placements: ['together'],
     measure: (task) => {
       const maxmemory = String(keyCountOf(task.isQuick) * 160)
       return withCache(task, 3, ['--maxmemory', maxmemory, '--maxmemory-policy', 'allkeys-lru'], full)

@@ -9,7 +9,7 @@ import { runLanes } from '../bench/closed-loop.ts'
 import { contest } from '../bench/contest.ts'
 import { lanesOf } from '../bench/lanes.ts'
 import { redisBenchmark } from '../bench/load.ts'
-import { type Side, startMesh, startRedis } from '../bench/sides.ts'
+import { type Side, startRedis, startSpreadMesh } from '../bench/sides.ts'
 
 export interface Race {
   readonly name: string
@@ -60,7 +60,7 @@ export interface Times {
 export async function race({ firstFlags, requests, run }: Race, share: number): Promise<Times> {
   const sides: Side[] = []
   try {
-    sides.push(await startMesh([], firstFlags))
+    sides.push(await startSpreadMesh([], firstFlags))
     sides.push(await startRedis())
     const contestants = sides.map((side) => ({
       side,

@@ -9,7 +9,7 @@
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { loadKeys } from '../bench/load.ts'
 import { pause } from '../soak/workload.ts'
-import { MeshProcesses } from '../support/mesh-processes.ts'
+import { MeshProcesses, SPREAD_FLAGS } from '../support/mesh-processes.ts'
 import { Prng } from '../support/prng.ts'
 import { CacheClient, figureOfAll, figures, imbalanceOf, keyCountOf, VALUE_BYTES } from './cache-load.ts'
 import type { Task } from './row.ts'
@@ -70,7 +70,7 @@ async function joined(mesh: MeshProcesses): Promise<ReadonlyMap<string, string>>
 
 async function measureJoin({ isQuick, say, seed }: Task, clientCount: number): Promise<Join> {
   const keys = keyCountOf(isQuick)
-  const mesh = await MeshProcesses.start(3)
+  const mesh = await MeshProcesses.start(3, SPREAD_FLAGS)
   const clients: CacheClient[] = []
   try {
     say(`${keys} keys in ${(await loadKeys(mesh.at(0).port, keys, VALUE_BYTES)).toFixed(1)} s`)
@@ -117,6 +117,7 @@ export const rows = [
     name: 'join',
     question: 'What do clients notice of the join of a fourth node with 1 M keys under load?',
     target: '0 failed, 0 wrong nils',
+    placements: ['spread'],
     async measure(task: Task) {
       const { before, during, failed, wrongNils } = await joinOf(task)
       const values = {
@@ -134,6 +135,7 @@ export const rows = [
     question:
       'How fast does a newcomer get its keys, unthrottled, with values of 100 bytes; and beside clients, for whom it gives way, what do they notice?',
     target: '>= 200,000 keys/s, p99 < 3x',
+    placements: ['spread'],
     async measure(task: Task) {
       const { before, during, keysPerSecond } = await joinOf(task)
       const alone = await measureJoin(task, 0)
@@ -154,6 +156,7 @@ export const rows = [
     question:
       'How evenly do primaries lie after a join, and how many copies moved against the fewest possible?',
     target: '<= 2 %, <= 1.15x',
+    placements: ['spread'],
     async measure(task: Task) {
       const { imbalance, movedRatio } = await joinOf(task)
       const values = { 'imbalance, %': imbalance, 'moved against the fewest': movedRatio }

@@ -7,7 +7,13 @@
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { loadKeys } from '../bench/load.ts'
-import { figuresOf, type MeshMember, type MeshProcesses, withMesh } from '../support/mesh-processes.ts'
+import {
+  figuresOf,
+  type MeshMember,
+  type MeshProcesses,
+  SPREAD_FLAGS,
+  withMesh,
+} from '../support/mesh-processes.ts'
 import { show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
 import type { Finding, Row, Task } from './row.ts'
@@ -89,7 +95,7 @@ async function withEqualOwners(
 ): Promise<Finding> {
   const keys = isQuick ? KEYS_QUICK : KEYS
   const found: Finding[] = []
-  await withMesh(2, FLAGS, async (mesh) => {
+  await withMesh(2, [...SPREAD_FLAGS, ...FLAGS], async (mesh) => {
     await loadKeys(mesh.at(0).port, keys, VALUE_BYTES)
     const client = await mesh.at(0).connect()
     await untilClean(client)
@@ -155,12 +161,14 @@ export const rows: readonly Row[] = [
     name: 'repair-diverged',
     question: '1 % of 1 M keys diverged by hand: time to equal digests; keys transferred against diverged',
     target: '< 30 s (the sync interval); <= 1.2',
+    placements: ['spread'],
     measure: diverged,
   },
   {
     name: 'repair-clean',
     question: 'Clean cycle of two equal owners with 1 M keys',
     target: '< 5 ms CPU, < 1 KiB on the wire',
+    placements: ['spread'],
     measure: clean,
   },
 ]

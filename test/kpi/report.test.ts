@@ -10,31 +10,45 @@ import { allRows } from './table.ts'
 
 const EMPTY = 'before\n<!-- kpi -->\n<!-- /kpi -->\nafter\n'
 
-function row(name: string): Row {
-  return { name, question: `How is ${name}?`, target: '< 2', measure: () => Promise.reject(new Error('no')) }
+function row(name: string, placements: Row['placements'] = ['together', 'spread']): Row {
+  return {
+    name,
+    question: `How is ${name}?`,
+    target: '< 2',
+    placements,
+    measure: () => Promise.reject(new Error('no')),
+  }
 }
 
 function found(value: number, holds = true): Finding {
   return { values: { 'wait, s': value }, holds }
 }
 
-test('the page keeps the figures of rows that were not measured again', () => {
-  const rows = [row('first'), row('second')]
-  const once = pageWith(EMPTY, rows, [{ row: rows[0]!, finding: found(1.234), seconds: 1 }])
+test('the page keeps the figures of rows and placements that were not measured again', () => {
+  const [first, second] = [row('first'), row('second', ['spread'])]
+  const once = pageWith(
+    EMPTY,
+    [first, second],
+    [{ row: first, placement: 'spread', finding: found(1.234), seconds: 1 }],
+  )
   assert.match(once, /^before\n/)
-  assert.match(once, /\| `first` \| How is first\? \| < 2 \| wait: 1\.23 s \|\n/)
-  assert.match(once, /\| `second` \| How is second\? \| < 2 \| not measured yet \|\n/)
-  const twice = pageWith(once, rows, [{ row: rows[1]!, finding: found(5, false), seconds: 1 }])
-  assert.match(twice, /\| `first` \| How is first\? \| < 2 \| wait: 1\.23 s \|\n/)
-  assert.match(twice, /\| `second` \| How is second\? \| < 2 \| \*\*Missed\.\*\* wait: 5 s \|\n/)
+  assert.match(once, /\| target \| together \| spread \|\n/)
+  assert.match(once, /\| `first` \| How is first\? \| < 2 \| not measured yet \| wait: 1\.23 s \|\n/)
+  assert.match(once, /\| `second` \| How is second\? \| < 2 \| - \| not measured yet \|\n/)
+  const twice = pageWith(
+    once,
+    [first, second],
+    [{ row: first, placement: 'together', finding: found(5, false), seconds: 1 }],
+  )
+  assert.match(twice, /\| < 2 \| \*\*Missed\.\*\* wait: 5 s \| wait: 1\.23 s \|\n/)
   assert.match(twice, /after\n$/)
 })
 
-test('a line has the result, the target, and whether it is met', () => {
+test('a line has the placement, the result, the target, and whether it is met', () => {
   const finding: Finding = { values: { lost: 0, kills: 20 }, holds: true, note: 'seed 1' }
   assert.equal(
-    lineOf({ row: row('kills'), finding, seconds: 9.6 }),
-    'holds  kills: lost: 0; kills: 20; target < 2; 10 s (seed 1)',
+    lineOf({ row: row('kills'), placement: 'spread', finding, seconds: 9.6 }),
+    'holds  kills (spread): lost: 0; kills: 20; target < 2; 10 s (seed 1)',
   )
 })
 

@@ -1,42 +1,43 @@
 /**
  * Report [Rule]: formats results as a line of text, as a JSON record, and as the table of docs/inside/figures.md.
  *
- * The page keeps the last result of every row, so one row can be measured again without the other rows. The text between the kpi
+ * The page keeps the last result of every row and placement, so one row can be measured again without the other rows. The text between the kpi
  * markers is generated: do not edit that text by hand.
  */
+import { PLACEMENTS, type Placement } from '../support/mesh-processes.ts'
 import type { Finding, Row } from './row.ts'
 
 export interface Measured {
   readonly row: Row
+  readonly placement: Placement
   readonly finding: Finding
   readonly seconds: number
 }
 
 const [BEGIN, END] = ['<!-- kpi -->', '<!-- /kpi -->']
 const NOT_YET = 'not measured yet'
+const NOT_APPLICABLE = '-'
 
-export function lineOf({ finding, row, seconds }: Measured): string {
+export function lineOf({ finding, placement, row, seconds }: Measured): string {
   const outcome = finding.holds ? 'holds' : 'FAILS'
   const note = finding.note === undefined ? '' : ` (${finding.note})`
-  return `${outcome}  ${row.name}: ${foundText(finding)}; target ${row.target}; ${seconds.toFixed(0)} s${note}`
+  return `${outcome}  ${row.name} (${placement}): ${foundText(finding)}; target ${row.target}; ${seconds.toFixed(0)} s${note}`
 }
 
-export function recordOf({ finding, row, seconds }: Measured): object {
-  return { name: row.name, target: row.target, ...finding, seconds: Math.round(seconds) }
+export function recordOf({ finding, placement, row, seconds }: Measured): object {
+  return { name: row.name, placement, target: row.target, ...finding, seconds: Math.round(seconds) }
 }
 
 export function tableOf(measured: readonly Measured[]): string {
-  return [...HEAD, ...measured.map((one) => lineOfTable(one.row, cellOf(one.finding)))].join('\n')
+  const rows = [...new Set(measured.map(({ row }) => row))]
+  return [...HEAD, ...rows.map((row) => lineOfTable(row, measured, []))].join('\n')
 }
 
 /** Returns the page with the new results. Rows that were not measured keep their earlier results. */
 export function pageWith(page: string, rows: readonly Row[], measured: readonly Measured[]): string {
   const [before, inside, after] = partsOf(page)
   const old = new Map(inside.split('\n').map((line) => [nameIn(line), foundIn(line)]))
-  const lines = rows.map((row) => {
-    const anew = measured.find((one) => one.row.name === row.name)
-    return lineOfTable(row, anew === undefined ? (old.get(row.name) ?? NOT_YET) : cellOf(anew.finding))
-  })
+  const lines = rows.map((row) => lineOfTable(row, measured, old.get(row.name) ?? []))
   return `${before}${BEGIN}\n${[...HEAD, ...lines].join('\n')}\n${END}${after}`
 }
 
@@ -50,10 +51,16 @@ export function definitionOf(row: Row): string {
   return [`\`${row.name}\``, row.question, row.target].join(' | ')
 }
 
-const HEAD = ['| row | what | target | found |', '|---|---|---|---|']
+const HEAD = [`| row | what | target | ${PLACEMENTS.join(' | ')} |`, '|---|---|---|---|---|']
 
-function lineOfTable(row: Row, found: string): string {
-  return `| ${definitionOf(row)} | ${found} |`
+/** `earlier`: the cells of the row so far, one for each placement. */
+function lineOfTable(row: Row, measured: readonly Measured[], earlier: readonly string[]): string {
+  const cells = PLACEMENTS.map((placement, at) => {
+    if (!row.placements.includes(placement)) return NOT_APPLICABLE
+    const latest = measured.find((one) => one.row.name === row.name && one.placement === placement)
+    return latest === undefined ? (earlier[at] ?? NOT_YET) : cellOf(latest.finding)
+  })
+  return `| ${definitionOf(row)} | ${cells.join(' | ')} |`
 }
 
 function cellOf(finding: Finding): string {
@@ -89,6 +96,6 @@ function nameIn(line: string): string {
   return /^\| `([a-z0-9-]+)` \|/.exec(line)?.[1] ?? ''
 }
 
-function foundIn(line: string): string {
-  return cellsOf(line)[3] ?? NOT_YET
+function foundIn(line: string): string[] {
+  return cellsOf(line).slice(3)
 }

@@ -4,8 +4,11 @@
  * table.ts collects the `rows` that the files of this directory export, so a target stays next to its measurement. Rows run
  * compiled nodes. A row starts its own processes, stops them even after a failure, and decides whether its target is met.
  */
+import type { Placement } from '../support/mesh-processes.ts'
 
 export interface Task {
+  /** One of the `placements` of the row. */
+  readonly placement: Placement
   /** A fraction of the work, to see that the measurement itself works: never written into the docs. */
   readonly isQuick: boolean
   readonly seed: number
@@ -26,5 +29,7 @@ export interface Row {
   readonly question: string
   /** The target as text. `Finding.holds` says whether the target was met. */
   readonly target: string
+  /** The placements that the row can measure. Without `--placement` it measures the first. */
+  readonly placements: readonly Placement[]
   measure(task: Task): Promise<Finding>
 }

@@ -1,6 +1,6 @@
 /**
- * KPI [Adapter]: npm run kpi [-- --only row,...] [--except row,...] [--quick] [--seed n] [--list] [--write]: checks whether the mesh
- * meets its targets on this machine.
+ * KPI [Adapter]: npm run kpi [-- --only row,...] [--except row,...] [--placement together|spread|both] [--quick] [--seed n] [--list]
+ * [--write]: checks whether the mesh meets its targets on this machine. Without --placement, a row measures the default placement if it can.
  *
  * Prints one line after each row, then a table, then one line of JSON. Exits with 1 when a row misses its target. --write puts
  * the figures into docs/inside/figures.md. --list prints the rows and measures nothing.
@@ -8,6 +8,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { parseArgs } from 'node:util'
+import { PLACEMENTS, type Placement } from '../support/mesh-processes.ts'
 import { lineOf, type Measured, pageWith, recordOf, tableOf } from './report.ts'
 import type { Finding, Row } from './row.ts'
 import { allRows } from './table.ts'
@@ -18,6 +19,7 @@ const { values: flags } = parseArgs({
   options: {
     only: { type: 'string', default: '' },
     except: { type: 'string', default: '' },
+    placement: { type: 'string' },
     quick: { type: 'boolean', default: false },
     seed: { type: 'string', default: '1' },
     list: { type: 'boolean', default: false },
@@ -35,23 +37,37 @@ if (strangers.length > 0) {
   process.exit(2)
 }
 
-async function measured(row: Row): Promise<Measured> {
+if (flags.placement !== undefined && ![...PLACEMENTS, 'both'].includes(flags.placement)) {
+  console.error(`--placement must be together, spread or both, not ${flags.placement}`)
+  process.exit(2)
+}
+
+function placementsOf({ placements }: Row): readonly Placement[] {
+  if (flags.placement === undefined) return placements.slice(0, 1)
+  return placements.filter((placement) => flags.placement === 'both' || flags.placement === placement)
+}
+
+async function measured(row: Row, placement: Placement): Promise<Measured> {
   const startMs = performance.now()
-  const say = (line: string): void => console.error(`  ${row.name}: ${line}`)
+  const say = (line: string): void => console.error(`  ${row.name} (${placement}): ${line}`)
   const finding = await row
-    .measure({ isQuick: flags.quick, seed: Number(flags.seed), say })
+    .measure({ isQuick: flags.quick, placement, seed: Number(flags.seed), say })
     .catch((error: Error): Finding => {
       console.error(error)
       return { values: {}, holds: false, note: `it broke: ${error.message.split('\n', 1)[0]}` }
     })
-  return { row, finding, seconds: (performance.now() - startMs) / 1000 }
+  return { row, placement, finding, seconds: (performance.now() - startMs) / 1000 }
 }
 
 async function measuredOf(wanted: readonly Row[]): Promise<readonly Measured[]> {
   const done: Measured[] = []
   for (const row of wanted) {
-    done.push(await measured(row))
-    console.log(lineOf(done.at(-1)!))
+    if (placementsOf(row).length === 0)
+      console.log(`skipped  ${row.name}: it cannot measure ${flags.placement}`)
+    for (const placement of placementsOf(row)) {
+      done.push(await measured(row, placement))
+      console.log(lineOf(done.at(-1)!))
+    }
   }
   return done
 }

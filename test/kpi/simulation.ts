@@ -1,11 +1,12 @@
 /**
  * Simulation [Adapter]: the KPI rows that run simulated meshes through random network partitions, in virtual time.
  *
- * The data simulator runs with network faults only, with one seed for each run. Any violation fails the row: a lost write, an
+ * The data simulator runs with network faults only and without persistence, with one seed for each run. Any violation fails the row: a lost write, an
  * undone delete, or a history without a valid order.
  */
 import { type RunOptions, type RunReport, runData } from '../simulation/data.ts'
 import { LASTING, type TroubleKind } from '../simulation/troubles.ts'
+import { PLACEMENTS } from '../support/mesh-processes.ts'
 import type { Finding, Row, Task } from './row.ts'
 
 const PARTITIONS = 200
@@ -21,11 +22,15 @@ function partitionsIn(run: RunReport): number {
 const LASTING_CHAOS_MS = 60_000
 const [LASTING_PARTITIONS, LASTING_PARTITIONS_QUICK] = [40, 4]
 
-async function measure({ say, seed }: Task, goal: number, options: Partial<RunOptions>): Promise<Finding> {
+async function measure(
+  { placement, say, seed }: Task,
+  goal: number,
+  options: Partial<RunOptions>,
+): Promise<Finding> {
   let [partitions, operations, runs] = [0, 0, 0]
   const failed: number[] = []
   while (partitions < goal) {
-    const run = runData({ ...options, seed: seed + runs++ })
+    const run = runData({ ...options, placement, isPersistent: false, seed: seed + runs++ })
     partitions += partitionsIn(run)
     operations += run.operations
     if (run.violations.length > 0) failed.push(run.seed)
@@ -50,18 +55,21 @@ export const rows: readonly Row[] = [
     name: 'partitions',
     question: 'Acknowledged QUORUM writes lost, deletes undone: 200 partitions of random shape in simulation',
     target: '0',
+    placements: PLACEMENTS,
     measure: (task) => measure(task, task.isQuick ? PARTITIONS_QUICK : PARTITIONS, { kinds: SHAPES }),
   },
   {
     name: 'lasting-splits',
     question: 'The same: 40 splits of five nodes that last until the smaller side is given up, five copies',
     target: '0',
+    placements: PLACEMENTS,
     measure: (task) => lasting(task, 5, 5),
   },
   {
     name: 'lasting-splits-three-copies',
     question: 'The same with three copies, where both others of a copy may be given up at once',
     target: '0',
+    placements: PLACEMENTS,
     measure: (task) => lasting(task, 5, 3),
   },
 ]

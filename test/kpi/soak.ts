@@ -3,15 +3,17 @@
  */
 import { holds, lineOf } from '../soak/report.ts'
 import { soak } from '../soak/soak.ts'
+import { PLACEMENTS } from '../support/mesh-processes.ts'
 import type { Finding, Row, Task } from './row.ts'
 
 const RATE = 5000
 
-async function measure({ isQuick, say, seed }: Task): Promise<Finding> {
+async function measure({ isQuick, placement, say, seed }: Task): Promise<Finding> {
   const report = await soak({
     minutes: isQuick ? 1 : 30,
     ratePerSecond: RATE,
     seed,
+    placement,
     say,
     hasTls: true,
     hasDisks: true,
@@ -44,6 +46,7 @@ export const rows: readonly Row[] = [
     question:
       '30-minute soak at 5,000 operations/s with TLS, disks and faults: RSS slope after warm-up, unbounded queues',
     target: '< 2 MB/h; none',
+    placements: PLACEMENTS,
     measure,
   },
 ]

@@ -46,6 +46,7 @@ export const rows: readonly Row[] = [
     name: 'starts',
     question: 'Three nodes started at the same moment: writes refused or left open after the first "ready"',
     target: '0',
+    placements: ['together'],
     measure,
   },
 ]

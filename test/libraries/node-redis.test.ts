@@ -6,7 +6,7 @@ import { primariesOf } from '../process/primaries.ts'
 import { eventually } from '../support/eventually.ts'
 import { MeshProcesses, until } from '../support/mesh-processes.ts'
 
-const mesh = await MeshProcesses.start(3, ['--placement', 'auto'])
+const mesh = await MeshProcesses.start(3)
 after(() => mesh.kill())
 const [name] = await primariesOf(mesh.at(0), ['k'])
 const primary = mesh.members.find((member) => member.name === name)!

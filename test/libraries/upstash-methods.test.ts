@@ -5,7 +5,7 @@ import { Redis } from '@upstash/redis'
 import { primariesOf } from '../process/primaries.ts'
 import { MeshProcesses } from '../support/mesh-processes.ts'
 
-const mesh = await MeshProcesses.start(3, ['--placement', 'auto'])
+const mesh = await MeshProcesses.start(3)
 after(() => mesh.kill())
 const [primary] = await primariesOf(mesh.at(0), ['k'])
 const url = `http://127.0.0.1:${mesh.members.find(({ name }) => name !== primary)!.port + 2000}`

@@ -5,7 +5,7 @@ import test from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { HTTP_OFFSET } from '../../src/config/ports.ts'
 import { browserFor, lookUp, openPage, openView, signIn } from '../support/browser.ts'
-import { type MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
+import { type MeshMember, MeshProcesses, SPREAD_FLAGS } from '../support/mesh-processes.ts'
 import { DESKTOP, focused, isAccessible, PHONE, picture, rowOf, shows, tabTo } from './checks.ts'
 
 const READ_TOKEN = 'a-token-that-only-reads'
@@ -27,7 +27,7 @@ async function use(member: MeshMember, signal: AbortSignal): Promise<void> {
 test('the page of a mesh', { timeout: 600_000 }, async (context) => {
   const browser = await browserFor(context)
   if (browser === undefined) return
-  const mesh = await MeshProcesses.start(3, FLAGS)
+  const mesh = await MeshProcesses.start(3, [...SPREAD_FLAGS, ...FLAGS])
   context.after(() => mesh.kill())
   const page = await openPage(browser, urlOf(mesh.at(0)), { viewport: DESKTOP })
   const { keyboard } = page
@@ -144,7 +144,7 @@ test('each view says what is wrong when two of three nodes are gone', {
 }, async (context) => {
   const browser = await browserFor(context)
   if (browser === undefined) return
-  const mesh = await MeshProcesses.start(3, ['--placement', 'auto', '--evict-timeout', '600000'])
+  const mesh = await MeshProcesses.start(3, ['--evict-timeout', '600000'])
   context.after(() => mesh.kill())
   await use(mesh.at(2), AbortSignal.abort())
   const page = await openPage(browser, urlOf(mesh.at(2)), { viewport: DESKTOP })

@@ -19,12 +19,12 @@ export interface Gap {
   readonly story: string
 }
 
-/** The failure hits the second node of the mesh; every acknowledged increment must be there afterwards. */
+/** The failure hits the primary of the first counter; every acknowledged increment must be there afterwards. */
 export async function gapAfter(
   mesh: MeshProcesses,
   accident: (victim: MeshMember) => void | Promise<void>,
 ): Promise<Gap> {
-  const [target, victim] = [mesh.at(0), mesh.at(1)]
+  const [victim, target] = await mesh.primaryAndReplicas('counter:0')
   const counting = new Counting(target, COUNTERS, 1)
   await counting.progress(SUCCESSES)
   const its = await keysActedForBy(victim, counting.keys, target)

@@ -125,6 +125,7 @@ test('a relay that flips, drops, repeats and swaps bytes changes no value and en
   /** True if no request got an error. */
   const writeAndRead = async (client: RespSocket, key: string): Promise<boolean> => {
     const read = await client.call('GET', key)
+    if (read.type === 'closed') return false
     const value = String(read.value)
     if (
       read.type !== 'error' &&
@@ -134,7 +135,7 @@ test('a relay that flips, drops, repeats and swaps bytes changes no value and en
     )
       wrong.push(value)
     const written = await client.call('SET', key, signed(key, randomBytes(randomInt(2000)).toString('hex')))
-    return read.type !== 'error' && written.type !== 'error'
+    return read.type !== 'error' && written.value === 'OK'
   }
   const endMs = Date.now() + 1000 * Number(process.env.RELAY_S ?? sized(4, 600))
   const work = async (member: MeshMember): Promise<void> => {

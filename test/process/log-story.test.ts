@@ -32,22 +32,23 @@ test('for a killed node, a frozen node and a lost majority the log names nodes a
   timeout: 240_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {
-    const [first, second, third] = mesh.members as [MeshMember, MeshMember, MeshMember]
-    await third.kill()
-    for (const other of [first, second]) {
-      await logs(other, 'node-3 does not answer: node-1 and node-2 serve its keys')
+    // Each node becomes the primary when the one before it fails.
+    const [first, second, third] = await mesh.primaryAndReplicas()
+    await first.kill()
+    for (const other of [second, third]) {
+      await logs(other, `${first.name} does not answer: ${second.name} serves its keys`)
     }
-    await mesh.restart(third)
+    await mesh.restart(first)
     await mesh.formed(3, 60_000)
     await eventually(
       'its return is told',
-      () => story(first).some((line) => /^node-3 is back after _ s/.test(line)),
+      () => story(third).some((line) => line.startsWith(`${first.name} is back after _ s`)),
       LOGGED_MS,
     )
 
     second.freeze()
     for (const other of [first, third]) {
-      await logs(other, 'node-2 does not answer: node-1 and node-3 serve its keys')
+      await logs(other, `${second.name} does not answer: ${third.name} serves its keys`)
     }
     second.thaw()
     await logs(second, 'this node was paused for _ s: its process was stopped, or got no CPU time')

@@ -56,7 +56,7 @@ async function bytesOfTurn(
 test('GET and SET allocate no object at any node, at whichever node they enter', {
   timeout: 180_000,
 }, async (t) => {
-  const mesh = await MeshProcesses.start(3, ['--placement', 'auto'], [], {
+  const mesh = await MeshProcesses.start(3, [], [], {
     NODE_OPTIONS: `--require "${COUNTER}"`,
   })
   t.after(() => mesh.kill())

@@ -11,7 +11,13 @@ import test from 'node:test'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { eventually } from '../support/eventually.ts'
-import { type MeshMember, type MeshProcesses, withMesh } from '../support/mesh-processes.ts'
+import {
+  type MeshMember,
+  type MeshProcesses,
+  SPREAD_FLAGS,
+  until,
+  withMesh,
+} from '../support/mesh-processes.ts'
 import { type Reply, show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
 
@@ -46,10 +52,8 @@ async function begin(member: MeshMember, key: string, ...argv: string[]): Promis
  * unknown outcome. Without values it only waits for that.
  */
 async function push(member: MeshMember, key: string, ...values: string[]): Promise<void> {
+  await until(member, ['SET', `{${key}}probe`, 'x'], ({ value }) => value === 'OK')
   const client = await member.connect()
-  await eventually('writes are acknowledged', async () => {
-    return show(await client.call('SET', `{${key}}probe`, 'x')) === '+OK'
-  })
   if (values.length > 0) assert.equal((await client.call('RPUSH', key, ...values)).type, 'integer')
   client.destroy()
 }
@@ -124,7 +128,7 @@ async function clientsOfAllKindsWait({ members }: MeshProcesses): Promise<void> 
 }
 
 test('clients can block at any node on keys of any other', { timeout: 90_000 }, async (context) => {
-  await withMesh(3, [], async (mesh) => {
+  await withMesh(3, SPREAD_FLAGS, async (mesh) => {
     await context.test(
       'waiter, primary and pusher are at three nodes, and the first waiter is served first',
       () => threeNodesTakePart(mesh),
@@ -140,7 +144,7 @@ test('clients blocked on keys of a killed primary are served by the next one', {
   timeout: 90_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {
-    const [entry, actor, pusher] = mesh.members as [MeshMember, MeshMember, MeshMember]
+    const [actor, entry, pusher] = await mesh.primaryAndReplicas()
     const key = await keyActedForBy(actor, 'orphan')
     const clients = [
       await begin(entry, key, 'BLPOP', key, '0'),
@@ -161,7 +165,7 @@ test('a stream with its group and its blocked readers outlives the kill of every
   timeout: 120_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {
-    const key = await keyActedForBy(mesh.at(0), 'events')
+    const key = 'events'
     const callAt = async (member: MeshMember, line: string): Promise<string> => {
       const client = await member.connect()
       const reply = await client.call(...line.split(' '))
@@ -169,8 +173,8 @@ test('a stream with its group and its blocked readers outlives the kill of every
       return show(reply, 10_000)
     }
     await callAt(mesh.at(1), `XGROUP CREATE ${key} g $ MKSTREAM`)
-    for (const [round, victim] of mesh.members.entries()) {
-      const entry = mesh.at((round + 1) % 3)
+    for (let round = 0; round < 3; round++) {
+      const [victim, entry] = await mesh.primaryAndReplicas(key)
       const reader = await begin(entry, key, 'XREAD', 'BLOCK', '0', 'STREAMS', key, '$')
       const consumer = await begin(
         entry,
@@ -206,7 +210,7 @@ test('a frozen primary delays no client beyond its timeout, and pops nothing whe
   timeout: 90_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {
-    const [entry, actor, pusher] = mesh.members as [MeshMember, MeshMember, MeshMember]
+    const [actor, entry, pusher] = await mesh.primaryAndReplicas()
     const key = await keyActedForBy(actor, 'asleep')
     const waiting = await begin(entry, key, 'BLPOP', key, '0')
     const brief = await begin(entry, key, 'BLPOP', `{${key}}none`, '1')

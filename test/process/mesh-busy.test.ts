@@ -30,7 +30,7 @@ test('while commands block one or two nodes for seconds, clients of all nodes wa
     let isOver = false
     const clients = await Promise.all(mesh.members.map((member) => member.connect()))
     const uses = clients.map((client) => use(client, () => isOver))
-    const [, busy, other] = await Promise.all(mesh.members.map((member) => member.connect()))
+    const [busy, other] = await Promise.all((await mesh.byRank()).map((member) => member.connect()))
     for (const seconds of ['4', '0.3', '2']) {
       busy!.command('DEBUG', 'SLEEP', seconds)
       assert.equal((await busy!.next(ANSWER_MS)).value, 'OK')
@@ -46,14 +46,18 @@ test('a node that hangs for longer than busy-timeout is declared dead, and other
   timeout: 120_000,
 }, async () => {
   await withMesh(3, ['--enable-debug-command', 'yes', '--busy-timeout', '2'], async (mesh) => {
-    const [first, hung] = [await mesh.at(0).connect(), await mesh.at(1).connect()]
+    const [primary, replica] = await mesh.primaryAndReplicas()
+    const hung = await primary.connect()
     hung.command('DEBUG', 'SLEEP', '15')
     await eventually('its slots are served by others', async () => {
+      // A write whose outcome is unknown closes its connection.
+      const first = await replica.connect()
       const replies = []
       for (let i = 0; i < KEYS; i++) {
         first.command('SET', `key:${i}`, 'v')
         replies.push(await first.next(ANSWER_MS))
       }
+      first.destroy()
       return replies.every(({ value }) => value === 'OK')
     })
     assert.equal(hung.replies.length, 0, 'it still hangs')

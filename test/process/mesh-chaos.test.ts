@@ -21,12 +21,13 @@ const ROUNDS = 100
 
 /** Increments a counter repeatedly; returns how many increments were confirmed, and how many had an unknown outcome. */
 async function count(member: MeshMember, key: string): Promise<{ done: number; open: number }> {
-  const client = await member.connect()
+  let client = await member.connect()
   const outcome = { done: 0, open: 0 }
   for (let round = 0; round < ROUNDS; round++) {
+    if (client.isClosed) client = await member.connect()
     const { type } = await client.call('INCR', key)
-    if (type === 'error') outcome.open++
-    else outcome.done++
+    if (type === 'integer') outcome.done++
+    else outcome.open++
   }
   client.destroy()
   return outcome
@@ -38,15 +39,15 @@ async function setsAll(member: MeshMember, value: string): Promise<void> {
 }
 
 test(
-  'a node cut off by MESH CHAOS refuses requests, the others serve, and CLEAR reunites them',
+  'a primary cut off by MESH CHAOS refuses requests, the others serve, and CLEAR reunites them',
   {
     timeout: 180_000,
   },
   () =>
     withMesh(3, ['--enable-debug-command', 'local'], async (mesh) => {
-      const [near, , far] = mesh.members as [MeshMember, MeshMember, MeshMember]
+      const [far, near, third] = await mesh.primaryAndReplicas()
       await setsAll(near, 'before')
-      await order(far, 'PARTITION', 'node-1', 'node-2')
+      await order(far, 'PARTITION', near.name, third.name)
       await until(far, ['SET', KEYS[0]!, 'lost'], ({ type, value }) => {
         return type === 'error' && /^(?:CLUSTERDOWN|NOREPLICAS)/.test(String(value))
       })

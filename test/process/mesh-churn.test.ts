@@ -8,7 +8,13 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import test from 'node:test'
-import { type MeshMember, type MeshProcesses, withMesh } from '../support/mesh-processes.ts'
+import {
+  type MeshMember,
+  type MeshProcesses,
+  PLACEMENT_FLAGS,
+  PLACEMENTS,
+  withMesh,
+} from '../support/mesh-processes.ts'
 import { SteadyClients } from './steady-clients.ts'
 
 const ROUNDS = Number(process.env.HYPERCACHE_ROUNDS ?? 1)
@@ -41,23 +47,24 @@ async function restartAll(mesh: MeshProcesses, clients: SteadyClients): Promise<
   }
 }
 
-test('nodes join, leave and restart under load, and clients of the others see no error and no missing key', {
-  timeout: 60_000 + ROUNDS * 120_000,
-}, async () => {
-  const spinners = Array.from({ length: SPINNERS }, () => spawn(process.execPath, ['-e', 'for(;;);']))
-  try {
-    await withMesh(3, [], async (mesh) => {
-      const clients = new SteadyClients(3)
-      await clients.fill(mesh.at(0))
-      for (const member of mesh.members) await clients.request(member)
-      for (let round = 0; round < ROUNDS; round++) {
-        await joinAndLeave(mesh, clients)
-        await restartAll(mesh, clients)
-      }
-      await clients.stop()
-      clients.assertServed()
-    })
-  } finally {
-    for (const spinner of spinners) spinner.kill('SIGKILL')
-  }
-})
+for (const placement of PLACEMENTS)
+  test(`nodes join, leave and restart under load, and clients of the others see no error and no missing key: ${placement}`, {
+    timeout: 60_000 + ROUNDS * 120_000,
+  }, async () => {
+    const spinners = Array.from({ length: SPINNERS }, () => spawn(process.execPath, ['-e', 'for(;;);']))
+    try {
+      await withMesh(3, PLACEMENT_FLAGS[placement], async (mesh) => {
+        const clients = new SteadyClients(3)
+        await clients.fill(mesh.at(0))
+        for (const member of mesh.members) await clients.request(member)
+        for (let round = 0; round < ROUNDS; round++) {
+          await joinAndLeave(mesh, clients)
+          await restartAll(mesh, clients)
+        }
+        await clients.stop()
+        clients.assertServed()
+      })
+    } finally {
+      for (const spinner of spinners) spinner.kill('SIGKILL')
+    }
+  })

@@ -2,7 +2,8 @@
  * Counting clients: each increments its own counter through one node, again and again, and remembers the replies.
  *
  * The final value must include all acknowledged increments, and may include those without a clear refusal. Any other
- * value means a lost or an invented write.
+ * value means a lost or an invented write. After a closed connection ioredis sends its unanswered requests again, and the first
+ * attempt may have counted too.
  */
 import assert from 'node:assert/strict'
 import { Redis } from 'ioredis'
@@ -19,6 +20,8 @@ export class Counting {
   readonly failures = new Map<string, number>()
   readonly #acknowledged: number[]
   readonly #uncertain: number[]
+  /** The counters with a request in flight. */
+  readonly #inFlight = new Set<number>()
   readonly #successMs: number[][]
   readonly #client: Redis
   readonly #workers: Promise<void>[]
@@ -32,11 +35,15 @@ export class Counting {
     this.#successMs = this.keys.map(() => [])
     this.#client = new Redis({ port: member.port, host: '127.0.0.1', commandTimeout: ANSWER_MS })
     this.#client.on('error', () => {})
+    this.#client.on('close', () => {
+      for (const index of this.#inFlight) this.#uncertain[index]!++
+    })
     this.#workers = this.keys.map((_, i) => this.#count(i, pauseMs))
   }
 
   async #count(index: number, pauseMs: number): Promise<void> {
     while (!this.#isStopped) {
+      this.#inFlight.add(index)
       try {
         await this.#client.incr(this.keys[index]!)
         this.successCount++
@@ -48,6 +55,7 @@ export class Counting {
         this.failures.set(message, (this.failures.get(message) ?? 0) + 1)
         if (!CLEAR_NO.test(message)) this.#uncertain[index]!++
       }
+      this.#inFlight.delete(index)
       await new Promise((resolve) => setTimeout(resolve, pauseMs))
     }
   }

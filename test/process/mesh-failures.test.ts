@@ -7,7 +7,16 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { eventually } from '../support/eventually.ts'
-import { figuresOf, MeshProcesses, until, withMesh } from '../support/mesh-processes.ts'
+import {
+  figuresOf,
+  type MeshMember,
+  MeshProcesses,
+  PLACEMENT_FLAGS,
+  PLACEMENTS,
+  SPREAD_FLAGS,
+  until,
+  withMesh,
+} from '../support/mesh-processes.ts'
 import { show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
 import { figure } from './attended.ts'
@@ -51,30 +60,31 @@ async function assertValues(client: RespSocket, expected = (i: number) => `of ${
   )
 }
 
-test('kill -9 of a node loses no acknowledged increment, and its keys are unavailable for less than a second', {
-  timeout: 60_000,
-}, async () => {
-  await withMesh(3, [], async (mesh) => {
-    const [first, victim, third] = [mesh.at(0), mesh.at(1), mesh.at(2)]
-    const counting = new Counting(first, COUNTERS, PAUSE_MS)
-    await counting.progress(5)
-    const orphans = await keysActedForBy(victim, counting.keys, first)
-    assert.ok(orphans.length > 0, 'some counters live with the victim')
-    const killedMs = performance.now()
-    await victim.kill()
-    await counting.progress(50)
-    await counting.stop()
-    assert.ok(counting.failedShare < FAILED_SHARE_MAX, counting.describe())
-    assert.ok(counting.firstSuccessAfterMs(killedMs, orphans) < FAILOVER_MS, counting.describe())
-    for (const member of [first, third]) await counting.assertAllCounted(member)
+for (const placement of PLACEMENTS)
+  test(`kill -9 of a primary loses no acknowledged increment, and its keys are unavailable for less than a second: ${placement}`, {
+    timeout: 60_000,
+  }, async () => {
+    await withMesh(3, PLACEMENT_FLAGS[placement], async (mesh) => {
+      const [victim, first, third] = await mesh.primaryAndReplicas()
+      const counting = new Counting(first, COUNTERS, PAUSE_MS)
+      await counting.progress(5)
+      const orphans = await keysActedForBy(victim, counting.keys, first)
+      assert.ok(orphans.length > 0, 'some counters live with the victim')
+      const killedMs = performance.now()
+      await victim.kill()
+      await counting.progress(50)
+      await counting.stop()
+      assert.ok(counting.failedShare < FAILED_SHARE_MAX, counting.describe())
+      assert.ok(counting.firstSuccessAfterMs(killedMs, orphans) < FAILOVER_MS, counting.describe())
+      for (const member of [first, third]) await counting.assertAllCounted(member)
+    })
   })
-})
 
 test('a node that restarts empty never returns a wrong nil or a wrong value', {
   timeout: 60_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {
-    const [first, victim] = [mesh.at(0), mesh.at(1)]
+    const [victim, first] = await mesh.primaryAndReplicas()
     const client = await first.connect()
     await fill(client, 'key')
     await victim.kill()
@@ -105,7 +115,7 @@ test('a node that was frozen brings back neither deleted keys nor old values', {
   timeout: 60_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {
-    const [first, victim] = [mesh.at(0), mesh.at(1)]
+    const [victim, first] = await mesh.primaryAndReplicas()
     const keys = Array.from({ length: 300 }, (_, i) => `key:${i}`)
     const client = await first.connect()
     await write(client, keys.length, (i) => ['SET', keys[i]!, 'old'])
@@ -114,7 +124,7 @@ test('a node that was frozen brings back neither deleted keys nor old values', {
     const waiting = await victim.connect()
     victim.freeze()
     for (const key of its) waiting.command('GET', key)
-    await writable(client, probe)
+    await writable(first, probe)
     for (const [i, key] of keys.entries()) {
       const wanted = i % 2 === 0 ? ['DEL', key] : ['SET', key, 'new']
       assert.match(show(await client.call(...wanted)), /^(:1|\+OK)$/)
@@ -136,33 +146,30 @@ test('a node that was frozen brings back neither deleted keys nor old values', {
 })
 
 /** Waits until the key has a primary again. */
-function writable(client: RespSocket, key: string): Promise<void> {
-  return eventually(
-    `${key} can be written`,
-    async () => show(await client.call('SET', key, 'x')) === '+OK',
-    20_000,
-  )
+function writable(member: MeshMember, key: string): Promise<void> {
+  return until(member, ['SET', key, 'x'], ({ value }) => value === 'OK')
 }
 
 test('each consistency level keeps its promise with one node of three gone, and with two', {
   timeout: 60_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {
-    const client = await mesh.at(0).connect()
+    const [primary, survivor, third] = await mesh.primaryAndReplicas()
+    const client = await survivor.connect()
     await fill(client, 'key')
-    await mesh.at(2).kill()
+    await primary.kill()
     const write = async (level: string, key: string): Promise<string> => {
       assert.equal(show(await client.call('MESH', 'CONSISTENCY', 'WRITE', level)), '+OK')
       return show(await client.call('SET', key, level))
     }
     for (let i = 0; i < 50; i++) {
-      await writable(client, `key:${i}`)
+      await writable(survivor, `key:${i}`)
       assert.match(await write('all', `key:${i}`), /^-NOREPLICAS Not enough good replicas to write\.$/)
       assert.equal(await write('quorum', `key:${i}`), '+OK')
       assert.equal(await write('one', `key:${i}`), '+OK')
       assert.equal(show(await client.call('GET', `key:${i}`)), '"one"')
     }
-    await mesh.at(1).kill()
+    await third.kill()
     await client.call('MESH', 'CONSISTENCY', 'WRITE', 'quorum')
     const answers = async (...verb: string[]): Promise<string[]> => {
       for (let i = 0; i < 50; i++) client.command(verb[0]!, `key:${i}`, ...verb.slice(1))
@@ -182,7 +189,7 @@ test('after SIGTERM a node leaves and exits with 0, and the others continue', {
   timeout: 60_000,
 }, async () => {
   await withMesh(3, [], async (mesh) => {
-    const [first, leaver] = [mesh.at(0), mesh.at(2)]
+    const [leaver, first] = await mesh.primaryAndReplicas()
     const client = await first.connect()
     await fill(client, 'key')
     const counting = new Counting(first, COUNTERS, PAUSE_MS)
@@ -198,7 +205,7 @@ test('after SIGTERM a node leaves and exits with 0, and the others continue', {
 })
 
 test('a fourth node joins under load and serves', { timeout: 60_000 }, async () => {
-  await withMesh(3, [], async (mesh) => {
+  await withMesh(3, SPREAD_FLAGS, async (mesh) => {
     const first = mesh.at(0)
     const client = await first.connect()
     await fill(client, 'key')
@@ -235,14 +242,10 @@ test('a mesh whose nodes all died forms again when they restart', { timeout: 60_
 test('the node with the lowest replica-priority is the primary of all keys, and the next one takes over when it fails', {
   timeout: 60_000,
 }, async () => {
-  const mesh = await MeshProcesses.start(
-    3,
-    [],
-    [
-      ['--replica-priority', '1'],
-      ['--replica-priority', '2'],
-    ],
-  )
+  const mesh = await MeshProcesses.start(3, SPREAD_FLAGS, [
+    ['--replica-priority', '1'],
+    ['--replica-priority', '2'],
+  ])
   try {
     const actsForAll = (index: number): Promise<void> =>
       until(

@@ -7,55 +7,64 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Ledger } from '../soak/ledger.ts'
 import { pause, Workload } from '../soak/workload.ts'
-import { type MeshProcesses, withMesh } from '../support/mesh-processes.ts'
+import {
+  type MeshMember,
+  type MeshProcesses,
+  PLACEMENT_FLAGS,
+  PLACEMENTS,
+  withMesh,
+} from '../support/mesh-processes.ts'
 import { Prng, seedOfRun } from '../support/prng.ts'
 
 const KEYS = 3000
 const RATE = 1000
 const DOWN_MS = 1000
-/** The freeze alone blocks a third of the keys for two of about thirty seconds. */
-const FAILED_SHARE_MAX = 0.1
+/** The freeze alone blocks the keys of its node for two of about thirty seconds: all keys, or a third if the mesh is spread. */
+const FAILED_SHARE_MAX = { together: 0.2, spread: 0.1 }
 const WHOLE_MS = 30_000
 
 type Accident = (mesh: MeshProcesses) => Promise<void>
 
-function kill(index: number): Accident {
+function kill(victim: MeshMember): Accident {
   return async (mesh) => {
-    await mesh.at(index).kill()
+    await victim.kill()
     await pause(DOWN_MS)
-    await mesh.restart(mesh.at(index))
+    await mesh.restart(victim)
   }
 }
 
-function freeze(index: number): Accident {
-  return async (mesh) => {
-    mesh.at(index).freeze()
+function freeze(victim: MeshMember): Accident {
+  return async () => {
+    victim.freeze()
     await pause(4 * DOWN_MS)
-    mesh.at(index).thaw()
+    victim.thaw()
   }
 }
 
-test('five kills and a freeze, one after the other: nothing acknowledged is lost, nothing deleted comes back', {
-  timeout: 180_000,
-}, async () => {
-  const seed = seedOfRun()
-  await withMesh(3, [], async (mesh) => {
-    const ledger = new Ledger(new Prng(seed), KEYS)
-    const workload = new Workload(ledger, mesh.members, RATE)
-    try {
-      workload.start()
-      for (const accident of [kill(1), kill(2), freeze(0), kill(0), kill(1), kill(2)]) {
-        await accident(mesh)
-        await mesh.formed(3, WHOLE_MS)
+for (const placement of PLACEMENTS)
+  test(`five kills and a freeze, one after the other: nothing acknowledged is lost, nothing deleted comes back: ${placement}`, {
+    timeout: 180_000,
+  }, async () => {
+    const seed = seedOfRun()
+    await withMesh(3, PLACEMENT_FLAGS[placement], async (mesh) => {
+      const ledger = new Ledger(new Prng(seed), KEYS)
+      const workload = new Workload(ledger, mesh.members, RATE)
+      try {
+        workload.start()
+        // If the mesh is together, each of the first five failures hits the primary, and the last one a replica.
+        const [a, b, c] = await mesh.primaryAndReplicas()
+        for (const accident of [kill(a), kill(b), freeze(c), kill(c), kill(a), kill(c)]) {
+          await accident(mesh)
+          await mesh.formed(3, WHOLE_MS)
+        }
+        await workload.stop()
+        const unread = await workload.readAll()
+        const { violations, failedShare } = ledger
+        assert.deepEqual(violations, [], `SEED=${seed}`)
+        assert.equal(unread, 0, 'every key is told by every node')
+        assert.ok(failedShare < FAILED_SHARE_MAX[placement], `${failedShare} of all requests failed`)
+      } finally {
+        workload.end()
       }
-      await workload.stop()
-      const unread = await workload.readAll()
-      const { violations, failedShare } = ledger
-      assert.deepEqual(violations, [], `SEED=${seed}`)
-      assert.equal(unread, 0, 'every key is told by every node')
-      assert.ok(failedShare < FAILED_SHARE_MAX, `${failedShare} of all requests failed`)
-    } finally {
-      workload.end()
-    }
+    })
   })
-})

@@ -7,7 +7,7 @@ import test from 'node:test'
 import { Cluster, Redis } from 'ioredis'
 import { createClient, createCluster } from 'redis'
 import { eventually } from '../support/eventually.ts'
-import { figuresOf, type MeshProcesses, until, withMesh } from '../support/mesh-processes.ts'
+import { figuresOf, type MeshProcesses, SPREAD_FLAGS, until, withMesh } from '../support/mesh-processes.ts'
 import { hasRealRedis } from '../support/real-redis.ts'
 import { type Reply, show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
@@ -258,7 +258,7 @@ async function membersAreSeen(mesh: MeshProcesses): Promise<void> {
 test('a message published at any of three nodes reaches subscribers at every node', {
   timeout: 150_000,
 }, async (context) => {
-  await withMesh(3, [], async (mesh) => {
+  await withMesh(3, SPREAD_FLAGS, async (mesh) => {
     await context.test('PUBLISH: once, in order, by channel and by pattern', () =>
       everyListenerHearsEveryPublisher(mesh),
     )
@@ -274,7 +274,7 @@ test('a message published at any of three nodes reaches subscribers at every nod
 test('with --redirect moved clients find shard channels by following -MOVED', {
   timeout: 90_000,
 }, async () => {
-  await withMesh(2, ['--redirect', 'moved'], async (mesh) => {
+  await withMesh(2, [...SPREAD_FLAGS, '--redirect', 'moved'], async (mesh) => {
     await until(mesh.at(0), ['CLUSTER', 'INFO'], ({ value }) => /cluster_state:ok/.test(String(value)))
     const client = await mesh.at(0).connect()
     const answers = new Map<string, string>()

@@ -3,7 +3,14 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { figuresOf, type MeshMember, type MeshProcesses, until, withMesh } from '../support/mesh-processes.ts'
+import {
+  figuresOf,
+  type MeshMember,
+  type MeshProcesses,
+  SPREAD_FLAGS,
+  until,
+  withMesh,
+} from '../support/mesh-processes.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
 
 const KEYS = 3000
@@ -95,7 +102,7 @@ async function leave(member: MeshMember): Promise<void> {
 const OPEN = /^SET .*TIMEOUT/
 
 test('a fourth node joins under load: no request is refused, no key is missing, and former owners drop their copies', async () => {
-  await withMesh(3, [], async (mesh) => {
+  await withMesh(3, SPREAD_FLAGS, async (mesh) => {
     await fill(mesh.at(0))
     const first = [...mesh.members]
     let fourth: MeshMember | undefined
@@ -127,7 +134,7 @@ test('a fourth node joins under load: no request is refused, no key is missing, 
 })
 
 test('with two copies, three of five nodes leave one after the other under load, and no key is lost', async () => {
-  await withMesh(5, ['--replication-factor', '2'], async (mesh) => {
+  await withMesh(5, [...SPREAD_FLAGS, '--replication-factor', '2'], async (mesh) => {
     await fill(mesh.at(0))
     const staying = [mesh.at(0), mesh.at(1)]
     const leaveAll = async (): Promise<void> => {
@@ -146,7 +153,7 @@ test('with two copies, three of five nodes leave one after the other under load,
 })
 
 test('with one copy, a leaving node first hands over all its keys', async () => {
-  await withMesh(3, ['--replication-factor', '1'], async (mesh) => {
+  await withMesh(3, [...SPREAD_FLAGS, '--replication-factor', '1'], async (mesh) => {
     await fill(mesh.at(0))
     await leave(mesh.at(2))
     await mesh.formed(2)

@@ -58,7 +58,8 @@ test(
   },
   () =>
     withMesh(3, ['--enable-debug-command', 'local', '--repair-interval', '0'], async (mesh) => {
-      const client = await mesh.at(0).connect()
+      const [primary, replica] = await mesh.primaryAndReplicas()
+      const client = await primary.connect()
       for (let at = 0; at < KEYS; at += PIPELINE) {
         for (let i = at; i < at + PIPELINE; i++) client.command('SET', `key:${i}`, `value of ${i}`)
         await client.take(PIPELINE)
@@ -66,7 +67,7 @@ test(
       // Slots that are still migrating would restore the lost keys in another way.
       await eventually('all owners hold the same, and nothing moves', () => isCalm(mesh), WHOLE_MS)
       const before = await transferred(mesh)
-      const loser = await mesh.at(1).connect()
+      const loser = await replica.connect()
       const lost = Number((await loser.call('DEBUG', 'LOSE', String(LOST_PERCENT))).value)
       assert.ok(lost > KEYS * 0.005 && lost < KEYS * 0.02, `${lost} lost`)
       assert.ok((await digests(mesh)).size > 1)

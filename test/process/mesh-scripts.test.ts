@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { HTTP_OFFSET } from '../../src/config/ports.ts'
 import { shaOf } from '../../src/scripting/script-cache.ts'
-import { type MeshProcesses, until, withMesh } from '../support/mesh-processes.ts'
+import { type MeshProcesses, SPREAD_FLAGS, until, withMesh } from '../support/mesh-processes.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
 import { ENDLESS, PATIENCE, plain, text, untilBusy, untilBusyReplies } from './long-scripts.ts'
 import { primariesOf } from './primaries.ts'
@@ -28,7 +28,7 @@ async function meet(mesh: MeshProcesses): Promise<{ clients: Three<RespSocket>; 
 }
 
 test('all nodes know scripts and functions, also a node that was away or joins later', PATIENCE, () =>
-  withMesh(3, [], async (mesh) => {
+  withMesh(3, SPREAD_FLAGS, async (mesh) => {
     const { clients, tags } = await meet(mesh)
     const [a, b] = clients
     await a.call('SCRIPT', 'LOAD', INCR)
@@ -72,7 +72,7 @@ test('all nodes know scripts and functions, also a node that was away or joins l
 )
 
 test('a long script can be killed at any node, and no owner shows half of it', PATIENCE, () =>
-  withMesh(3, ['--lua-time-limit', '10'], async (mesh) => {
+  withMesh(3, [...SPREAD_FLAGS, '--lua-time-limit', '10'], async (mesh) => {
     const { clients, tags } = await meet(mesh)
     const [a, primary, c] = clients
     const [x, y] = [`${tags[1]}x`, `${tags[1]}y`]
@@ -118,7 +118,7 @@ test(
   'after busy-timeout a reader is killed, and an endless writer is rolled back and refused',
   PATIENCE,
   () =>
-    withMesh(3, ['--lua-time-limit', '10', '--busy-timeout', '2'], async (mesh) => {
+    withMesh(3, [...SPREAD_FLAGS, '--lua-time-limit', '10', '--busy-timeout', '2'], async (mesh) => {
       const { clients, tags } = await meet(mesh)
       const [a, primary] = clients
       const key = tags[1]

@@ -12,7 +12,7 @@ import { Cluster } from 'ioredis'
 import { createCluster } from 'redis'
 import { freePorts } from '../support/child-server.ts'
 import { eventually } from '../support/eventually.ts'
-import { knownNodes, type MeshProcesses, until, withMesh } from '../support/mesh-processes.ts'
+import { knownNodes, type MeshProcesses, SPREAD_FLAGS, until, withMesh } from '../support/mesh-processes.ts'
 import { startBrokeredSubject } from '../support/mesh-subject.ts'
 import { Prng } from '../support/prng.ts'
 import { hasRealRedis } from '../support/real-redis.ts'
@@ -149,7 +149,7 @@ function hangsUp(port: number, bytes: Buffer): Promise<void> {
 test('three nodes with one seed form a mesh, and each serves all keys', {
   timeout: 60_000,
 }, async (context) => {
-  await withMesh(3, [], async (mesh) => {
+  await withMesh(3, SPREAD_FLAGS, async (mesh) => {
     await context.test('SET, GET, INCR and DEL at any node', () => anyNodeAnswers(mesh, 'n'))
     await context.test('a connection chooses its levels', () => levelsCanBeChosen(mesh))
     if (hasRealRedis()) {
@@ -167,7 +167,7 @@ test('nodes without data and nodes with the only copy both serve all keys', {
 }, async () => {
   const broker = await startBrokeredSubject()
   await broker.kill()
-  await withMesh(3, ['--replication-factor', '1'], (mesh) => anyNodeAnswers(mesh, 'only'))
+  await withMesh(3, [...SPREAD_FLAGS, '--replication-factor', '1'], (mesh) => anyNodeAnswers(mesh, 'only'))
 })
 
 const SECRET = 'the right one of two'

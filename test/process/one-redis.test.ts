@@ -18,7 +18,7 @@ let mesh: MeshProcesses
 let entries: MeshMember[]
 
 before(async () => {
-  const flags = ['--placement', 'auto', '--spread-after', '86400', '--busy-reply-threshold', '10']
+  const flags = ['--spread-after', '86400', '--busy-reply-threshold', '10']
   mesh = await MeshProcesses.start(3, flags)
   await mesh.add()
   await mesh.formed(4)

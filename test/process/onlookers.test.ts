@@ -67,7 +67,7 @@ test('plain clients and cluster clients work with one default mesh', { timeout: 
     writeFileSync(file, '')
     return ['--config', file, '--http-port', String(httpPort)]
   })
-  const mesh = await MeshProcesses.start(3, ['--placement', 'auto'], ownFlags)
+  const mesh = await MeshProcesses.start(3, [], ownFlags)
   t.after(() => mesh.kill())
   const probe = () =>
     Promise.all(httpPorts.map(async (port) => (await fetch(`http://127.0.0.1:${port}/primaryz`)).status))

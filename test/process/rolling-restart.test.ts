@@ -14,7 +14,13 @@ import { PROTOCOL } from '../../src/transport/verbs.ts'
 import { get, hypercache, until } from '../management/operator.ts'
 import { eventually } from '../support/eventually.ts'
 import { compileCommit, lastReleaseCommit, peerProtocolOf } from '../support/last-release.ts'
-import { MeshProcesses, type Place, until as untilReply, withMesh } from '../support/mesh-processes.ts'
+import {
+  MeshProcesses,
+  type Place,
+  SPREAD_FLAGS,
+  until as untilReply,
+  withMesh,
+} from '../support/mesh-processes.ts'
 
 const LOOPS = 20
 
@@ -123,7 +129,7 @@ test('a mesh with disks is upgraded from the last release', { timeout: 400_000 }
       startsOldProgram ? [oldProgram, ...argv.slice(argv.indexOf('start'))] : [...argv],
     ],
   }
-  const flags = ['--placement', 'auto', '--appendonly', 'yes', '--mesh-secret', 'the secret of this upgrade']
+  const flags = ['--appendonly', 'yes', '--mesh-secret', 'the secret of this upgrade']
   const disks = ['1', '2', '3'].map((name) => ['--dir', join(folder, name)])
   const mesh = await MeshProcesses.start(3, flags, disks, {}, () => place)
   context.after(() => mesh.kill().then(() => rmSync(folder, { recursive: true })))
@@ -154,7 +160,7 @@ test(
   'the replication factor goes from 3 to 5 and back under load, and outlasts a rolling restart',
   { timeout: 400_000 },
   () =>
-    withMesh(5, ['--replication-factor', '3'], (mesh) =>
+    withMesh(5, [...SPREAD_FLAGS, '--replication-factor', '3'], (mesh) =>
       underLoad(mesh, async () => {
         const asked = { httpUrl: `http://127.0.0.1:${mesh.at(1).port + HTTP_OFFSET}` }
         const change = async (factor: number): Promise<void> => {
@@ -178,10 +184,11 @@ test(
 
 test('a client without handoffs gets the replies to all writes that a stopping node has forwarded', () =>
   withMesh(3, [], async (mesh) => {
+    const [primary, stopping] = await mesh.primaryAndReplicas()
     const keys = Array.from({ length: LOOPS }, (_, loop) => `counter:${loop}`)
     const counts = keys.map(() => 0)
     const work = async (key: string, loop: number): Promise<string> => {
-      const client = new Redis(mesh.at(0).port, { retryStrategy: null }).on('error', () => {})
+      const client = new Redis(stopping.port, { retryStrategy: null }).on('error', () => {})
       try {
         for (;;) counts[loop] = await client.incr(key)
       } catch (error) {
@@ -191,8 +198,8 @@ test('a client without handoffs gets the replies to all writes that a stopping n
     }
     const loops = Promise.all(keys.map(work))
     await eventually('all clients write', () => counts.every((count) => count > 0))
-    assert.equal(await mesh.at(0).server.stop(), 0)
+    assert.equal(await stopping.server.stop(), 0)
     assert.deepEqual(new Set(await loops), new Set(['Connection is closed.']))
-    const reader = new Redis(mesh.at(1).port)
+    const reader = new Redis(primary.port)
     assert.deepEqual(await reader.mget(keys).finally(() => reader.disconnect()), counts.map(String))
   }))

@@ -24,7 +24,8 @@ test(
         await second.connect()
         await first.set('key', 'one')
         assert.equal(await second.get('key'), 'one')
-        await mesh.at(0).kill()
+        const [primary] = await mesh.primaryAndReplicas()
+        await primary.kill()
         const isDone = (work: () => Promise<unknown>) => () =>
           work().then(
             (reply) => reply === 'OK',

@@ -89,7 +89,7 @@ async function inMesh(damage: string): Promise<void> {
   const disks = [new RealDisk(), new RealDisk(), new RealDisk()]
   const mesh = await MeshProcesses.form(
     3,
-    ['--placement', 'auto'],
+    [],
     disks.map(({ flags }) => flags),
   )
   const { members } = mesh

@@ -10,6 +10,7 @@ const NOTHING = { resident: {}, anonymous: {}, heap: {}, external: {}, store: {}
 
 const GOOD: SoakReport = {
   ...{ minutes: 30, seed: 1, faults: { kill: 3 }, wanted: 1000, done: 900, refused: 20, open: 30 },
+  placement: 'together',
   sending: { sent: 950, unsentNoLine: 50, unsentNoKey: 0, unsentLate: 0 },
   ...{ wantedPerSecond: 5000, donePerSecond: 4500, failedShare: 0.05, clientCpuShare: 0.2 },
   ...{ failures: {}, failuresAtTheEnd: {}, phases: { calm: { seconds: 2, figures: { done: 900 } } } },
@@ -21,7 +22,7 @@ const GOOD: SoakReport = {
 
 test('a soak passes if all replies were right, the load was reached, and nothing grows', () => {
   assert.ok(holds(GOOD))
-  assert.match(lineOf(GOOD), /^holds; 30 min.*calm 450.*hints 10 of 100, 2 turned away/)
+  assert.match(lineOf(GOOD), /^holds; 30 min, placement together.*calm 450.*hints 10 of 100, 2 turned away/)
 })
 
 test('a soak fails for each single violation', () => {

@@ -2,6 +2,7 @@
  * Soak report: the figures, whether they are good enough, and one line for readers. The report contains everything
  * that the outcome is based on.
  */
+import type { Placement } from '../support/mesh-processes.ts'
 import type { Phase } from './phases.ts'
 import { type Bounded, PARTS, type Part, type Slope } from './samples.ts'
 import type { Sending } from './workload.ts'
@@ -16,6 +17,7 @@ const SENT_SHARE_MIN = 0.8
 
 export interface SoakReport {
   readonly minutes: number
+  readonly placement: Placement
   readonly seed: number
   readonly faults: Readonly<Record<string, number>>
   /** The planned requests; those that were sent, and the reasons for the others. */
@@ -82,7 +84,7 @@ export function lineOf(report: SoakReport): string {
   const faults = Object.entries(report.faults).map(([kind, count]) => `${count} ${kind}`)
   return [
     holds(report) ? 'holds' : 'FAILS',
-    `${report.minutes} min, seed ${report.seed}: ${report.wanted} operations wanted (${report.wantedPerSecond.toFixed(0)}/s)`,
+    `${report.minutes} min, placement ${report.placement}, seed ${report.seed}: ${report.wanted} operations wanted (${report.wantedPerSecond.toFixed(0)}/s)`,
     `${report.done} done (${report.donePerSecond.toFixed(0)}/s), ${report.refused} refused, ${report.open} left open: ${(report.failedShare * 100).toFixed(3)} % failed`,
     `unsent ${sending.unsentNoLine} without a connection, ${sending.unsentNoKey} without a key, ${sending.unsentLate} too late (clients took ${(report.clientCpuShare * 100).toFixed(0)} % of a core)`,
     `done/s ${phases.join(', ')}`,

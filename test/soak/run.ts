@@ -1,8 +1,10 @@
 /*
- * npm run soak -- --minutes n [--rate 5000] [--seed s] [--faults kill,freeze,...] [--tls] [--disk]: prints one line for
- * readers and one of JSON. The exit code is 1 if a write was lost, a removed key came back, or memory grows.
+ * npm run soak -- --minutes n [--rate 5000] [--seed s] [--faults kill,freeze,...] [--tls] [--disk] [--placement together|spread]:
+ * prints one line for readers and one of JSON.
+ * The exit code is 1 if a write was lost, a removed key came back, or memory grows.
  */
 import { parseArgs } from 'node:util'
+import { PLACEMENTS } from '../support/mesh-processes.ts'
 import { seedOfRun } from '../support/prng.ts'
 import { ALL_FAULTS } from './faults.ts'
 import { holds, lineOf } from './report.ts'
@@ -14,17 +16,21 @@ const { values: flags } = parseArgs({
     rate: { type: 'string', default: '5000' },
     seed: { type: 'string', default: String(seedOfRun()) },
     faults: { type: 'string', default: ALL_FAULTS.join(',') },
+    placement: { type: 'string', default: 'together' },
     tls: { type: 'boolean', default: false },
     disk: { type: 'boolean', default: false },
   },
 })
 process.env.HYPERCACHE_NODE ??= 'dist'
 
+const placement = PLACEMENTS.find((name) => name === flags.placement)
+if (placement === undefined) throw new Error(`--placement must be together or spread, not ${flags.placement}`)
 const wanted = flags.faults.split(',')
 const report = await soak({
   minutes: Number(flags.minutes),
   ratePerSecond: Number(flags.rate),
   seed: Number(flags.seed),
+  placement,
   kinds: ALL_FAULTS.filter((kind) => wanted.includes(kind)),
   hasTls: flags.tls,
   hasDisks: flags.disk,

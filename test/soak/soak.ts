@@ -10,7 +10,7 @@ import { createSecureContext } from 'node:tls'
 import { MEMORY_ENVIRONMENT } from '../../src/process/memory-environment.ts'
 import { Authority, CertificateFiles } from '../support/certificates.ts'
 import { freePorts } from '../support/child-server.ts'
-import { type MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
+import { type MeshMember, MeshProcesses, PLACEMENT_FLAGS, type Placement } from '../support/mesh-processes.ts'
 import { Prng } from '../support/prng.ts'
 import { ALL_FAULTS, type FaultKind, Faults, type PhaseName } from './faults.ts'
 import { Ledger } from './ledger.ts'
@@ -25,6 +25,7 @@ export interface SoakOptions {
   readonly minutes: number
   readonly ratePerSecond: number
   readonly seed: number
+  readonly placement: Placement
   readonly kinds?: readonly FaultKind[]
   /** The clients and the links use TLS. */
   readonly hasTls?: boolean
@@ -35,7 +36,10 @@ export interface SoakOptions {
 const NODES = 3
 /** More requests than can be in flight at once while a node is gone for some seconds. */
 const KEYS = 40_000
-/** Two of the three nodes run from start to end: a process that was just restarted shows no slope. */
+/**
+ * Two of the three nodes run from start to end: a process that was just restarted shows no slope. In a mesh that is together one
+ * of them is the primary, so that its memory is measured. All other faults hit it too, and the KPI `kills` kills primaries.
+ */
 const FIRST_MORTAL = 2
 const SAMPLE_MS = 2000
 /** How many garbage collections run before a sample: the remaining memory shows any growth. */
@@ -101,7 +105,7 @@ export async function soak(options: SoakOptions): Promise<SoakReport> {
 
 /** Returns the mesh and the endpoints of the workload. The faults and the samples always use the plain ports. */
 async function startMesh(
-  { hasDisks, hasTls }: SoakOptions,
+  { hasDisks, hasTls, placement }: SoakOptions,
   folder: string,
 ): Promise<[MeshProcesses, readonly Endpoint[]]> {
   const authority = new Authority()
@@ -111,7 +115,8 @@ async function startMesh(
     ...(hasTls ? [...tlsFlags, '--tls-port', `${tlsPort + i}`] : []),
     ...(hasDisks ? ['--appendonly', 'yes', '--dir', join(folder, `${i}`)] : []),
   ])
-  const mesh = await MeshProcesses.start(NODES, ['--enable-debug-command', 'local'], ownFlags, SMALL_PAGES)
+  const flags = [...PLACEMENT_FLAGS[placement], '--enable-debug-command', 'local']
+  const mesh = await MeshProcesses.start(NODES, flags, ownFlags, SMALL_PAGES)
   if (!hasTls) return [mesh, mesh.members]
   const secureContext = createSecureContext({ ca: authority.cert, ...authority.issue() })
   return [mesh, mesh.members.map(({ host }, i) => ({ host, port: tlsPort + i, secureContext }))]
@@ -219,7 +224,7 @@ interface Ending
 }
 
 function reportOf(
-  { minutes, seed }: SoakOptions,
+  { minutes, placement, seed }: SoakOptions,
   { ledger, sending }: Workload,
   samples: readonly Sample[],
   { faults, seconds, ...ending }: Ending,
@@ -232,6 +237,7 @@ function reportOf(
   return {
     ...ending,
     minutes,
+    placement,
     seed,
     faults: Object.fromEntries(faults.counts),
     wanted,

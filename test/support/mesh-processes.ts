@@ -19,6 +19,11 @@ const PROBES = 200
 const SHOWN_MAX = 3000
 const LOOK_MS = 20
 export const BROKER_FLAGS: readonly string[] = ['--virtual-nodes', '0']
+export const SPREAD_FLAGS: readonly string[] = ['--placement', 'spread']
+/** A mesh with no more nodes than copies is together by default. */
+export const PLACEMENT_FLAGS = { together: [], spread: SPREAD_FLAGS } as const
+export type Placement = keyof typeof PLACEMENT_FLAGS
+export const PLACEMENTS: readonly Placement[] = ['together', 'spread']
 const SLOT_COUNT = 16384
 
 /** The place of a node: its address, and how a command is run there. */
@@ -121,14 +126,14 @@ export class MeshProcesses {
     environment: NodeJS.ProcessEnv,
     placeOf: (index: number) => Place,
   ) {
-    this.#flags = flags.includes('--placement') ? flags : [...flags, '--placement', 'spread']
+    this.#flags = flags
     this.#environment = environment
     this.#placeOf = placeOf
   }
 
   /**
    * Starts `count` nodes at once and waits until they are one mesh. `firstFlags`: additional flags of the first one.
-   * `environment`: additional variables for all nodes. The placement is `spread`, unless the flags name another one.
+   * `environment`: additional variables for all nodes.
    */
   static async form(
     count: number,
@@ -215,6 +220,12 @@ export class MeshProcesses {
     client.destroy()
     const rankOf = ({ name }: MeshMember): number => shown.indexOf(`"${name}"`) >>> 0
     return this.members.toSorted((a, b) => rankOf(a) - rankOf(b))
+  }
+
+  /** `byRank` for a mesh of three nodes. */
+  async primaryAndReplicas(key?: string): Promise<[MeshMember, MeshMember, MeshMember]> {
+    const [primary, second, third] = await this.byRank(key)
+    return [primary!, second!, third!]
   }
 
   /** Starts another node; the others know it a moment after this returns. */
@@ -304,12 +315,18 @@ export async function until(
   argv: readonly string[],
   isWanted: (reply: Reply) => boolean,
 ): Promise<void> {
-  const client = await member.connect()
+  let client = await member.connect()
   let reply: Reply
   const describe = (): string =>
     `${member.name} still answers ${argv.join(' ')} with ${show(reply, 2000)}\n${('server' in member ? member.server : member).output}`
+  const check = async (): Promise<boolean> => {
+    // A mesh that is together closes the connection of a write whose outcome is unknown.
+    if (client.isClosed) client = await member.connect()
+    reply = await client.call(...argv)
+    return reply.type !== 'closed' && isWanted(reply)
+  }
   try {
-    await eventually(describe, async () => isWanted((reply = await client.call(...argv))), DEADLINE_MS)
+    await eventually(describe, check, DEADLINE_MS)
   } finally {
     client.destroy()
   }

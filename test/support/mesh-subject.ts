@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { primariesOf } from '../process/primaries.ts'
-import { BROKER_FLAGS, MeshProcesses, until } from './mesh-processes.ts'
+import { BROKER_FLAGS, MeshProcesses, SPREAD_FLAGS, until } from './mesh-processes.ts'
 import type { Reply } from './reply.ts'
 import type { RespSocket } from './resp-socket.ts'
 
@@ -30,17 +30,17 @@ const WARM_UP = Array.from({ length: 200 }, (_, i) => `warm:${i}`)
 
 /** Every key is at one other node. */
 export function startBrokeredSubject(flags: readonly string[] = []): Promise<Subject> {
-  return startSubjectWith(['--replication-factor', '1', ...flags], NODES - 1)
+  return startSubjectWith([...SPREAD_FLAGS, '--replication-factor', '1', ...flags], NODES - 1)
 }
 
 /** Every key is at one of two other nodes, and a write needs both. */
 export function startDividedSubject(flags: readonly string[] = []): Promise<Subject> {
-  return startSubjectWith(['--replication-factor', '2', ...flags], 1)
+  return startSubjectWith([...SPREAD_FLAGS, '--replication-factor', '2', ...flags], 1)
 }
 
 /** The default mesh, entered at a replica. */
 export function startDefaultSubject(flags: readonly string[] = []): Promise<Subject> {
-  return startSubjectWith(['--placement', 'auto', ...flags], 0, 1)
+  return startSubjectWith(flags, 0, 1)
 }
 
 async function startSubjectWith(

@@ -18,7 +18,7 @@ import {
   textOf,
 } from './servers.ts'
 
-const mesh = await MeshProcesses.start(3, ['--placement', 'auto'])
+const mesh = await MeshProcesses.start(3)
 const replica = (await mesh.byRank())[1]!
 const ours = await clientOf({ after }, replica)
 const OPTIONS = { skip: !hasServer('redis-7') }

@@ -29,7 +29,7 @@ import {
   untilSaid,
 } from './servers.ts'
 
-const mesh = await MeshProcesses.start(3, ['--placement', 'auto'])
+const mesh = await MeshProcesses.start(3)
 const node = (await mesh.byRank())[2]!
 const ours = await clientOf({ after }, node)
 const OPTIONS = { skip: !hasServer('redis-7') }
