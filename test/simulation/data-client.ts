@@ -147,6 +147,8 @@ export class DataClient {
     for (let reply = this.#nextReply(); reply !== undefined; reply = this.#nextReply()) {
       if (this.#areLast.shift() === false) continue
       if (!this.#isGreeted) {
+        // A node that has restarted from its disk refuses all clients while it waits for the other nodes.
+        if (reply.type === 'error' && String(reply.value).startsWith('LOADING ')) return this.#giveUp()
         this.#isGreeted = true
         if (reply.type === 'error') this.defects.push(new Error(`greeted with ${reply.value as string}`))
         this.#after(this.#thinkMs(), () => this.#request())
