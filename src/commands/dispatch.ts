@@ -42,6 +42,11 @@ const NO_AUTH_ERROR = 'NOAUTH Authentication required.'
 const NOT_FOR_PEERS = 'ERR this command is only for clients of this node, not for other nodes'
 /** Also at a node that is alone: what it stores must reach the peers that it may get. */
 const TOO_LONG = 'ERR the request is too long to be sent to other nodes: nothing was done'
+const ABOVE_QUERY_LIMIT =
+  'ERR the request is longer than client-query-buffer-limit of its primary: nothing was done'
+const ABOVE_BULK_LIMIT = 'ERR an argument is longer than proto-max-bulk-len of its primary: nothing was done'
+/** Neither of these two directives can be lower. */
+const SHORT_REQUEST_BYTES = 2 ** 20
 const ERROR_MARK = 45
 const MONITOR_ERROR = "ERR Replica can't interact with the keyspace"
 /** Commands that run at once inside MULTI instead of being queued. */
@@ -315,6 +320,8 @@ export class Dispatch {
 
   /** Shows a request that another node runs to the monitors: first the queued commands, then the EXEC. */
   #show(session: Session, row: CommandRow, args: Args, transaction: Transaction | null): void {
+    // With an edge key, the node that runs the request shows it.
+    if (this.#node.users.edgeUser !== undefined) return
     if (row.name === 'exec' && transaction !== null) {
       transaction.rewind()
       for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
@@ -340,7 +347,10 @@ export class Dispatch {
     const isChecked = !session.isAuthenticated || !session.user.isUnrestricted || (flags & NO_AUTH) !== 0
     if (isChecked && !this.#admitsUser(session, row, args)) return null
     if (session.isProxied && !row.travels) return this.#reject(session, row, NOT_FOR_PEERS)
-    if (args.requestEnd - args.requestStart > carriedBytesMax) return this.#reject(session, row, TOO_LONG)
+    if (args.requestEnd - args.requestStart > SHORT_REQUEST_BYTES) {
+      const refusal = this.#refusesLength(session, args)
+      if (refusal !== undefined) return this.#reject(session, row, refusal)
+    }
     if ((flags & NO_MULTI) !== 0 && session.transaction !== null) {
       return this.#reject(session, row, 'ERR Command not allowed inside a transaction')
     }
@@ -364,6 +374,19 @@ export class Dispatch {
       return this.#reject(session, row, MONITOR_ERROR)
     }
     return row
+  }
+
+  /** The parser checks the requests of clients. A forwarded request has passed only the limits of its coordinator, if any. */
+  #refusesLength(session: Session, args: Args): string | undefined {
+    const { config } = this.#node
+    const length = args.requestEnd - args.requestStart
+    if (length > carriedBytesMax) return TOO_LONG
+    if (!session.isProxied) return undefined
+    if (length > config.number('client-query-buffer-limit')) return ABOVE_QUERY_LIMIT
+    const bulkBytesMax = config.number('proto-max-bulk-len')
+    for (let i = 0; i < args.count; i++)
+      if (args.ends[i]! - args.starts[i]! > bulkBytesMax) return ABOVE_BULK_LIMIT
+    return undefined
   }
 
   /** Memory has become full since the transaction has queued a command that needs some. */

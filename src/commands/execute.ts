@@ -10,6 +10,7 @@
 
 import type { Args } from '../../resp/index.ts'
 import { NAME_BYTES_MAX, SLOW_US } from '../session/hot-keys.ts'
+import { isShownHere } from '../session/monitors.ts'
 import type { NodeState } from '../session/node-state.ts'
 import type { Session } from '../session/session.ts'
 import { refusalOf } from './acl/permissions.ts'
@@ -93,10 +94,9 @@ export class Executor {
     if (this.#node.monitors.isWatched && row.script === undefined) this.show(session, row, args)
   }
 
-  /** Monitors see the requests of this node's own clients, whichever node runs them. */
   show(session: Session, row: CommandRow, args: Args): void {
     const isSkipped = (row.flags & (SKIP_MONITOR | ADMIN)) !== 0 && row.script === undefined
-    if (session.isProxied || isSkipped || row.name === 'quit') return
+    if (!isShownHere(session) || isSkipped || row.name === 'quit') return
     this.#node.monitors.feed(session, args, this.call.nowMs)
   }
 

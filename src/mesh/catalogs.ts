@@ -28,6 +28,9 @@ type MakeChange = () => { readonly entries: readonly CatalogEntry[]; readonly re
 /** A request waits for a majority as long as one for a key does: the node may have just started. */
 const [WAIT_MS, LOOK_MS] = [3000, 100]
 
+/** All scripts together may be longer than a frame of an edge node may be (edge/edge-policy.ts). */
+const EDGE_FRAME_BYTES = 2 ** 20
+
 export class MeshCatalogs {
   readonly #parts: MeshParts
   readonly #syncs = new Map<Catalog, CatalogSync>()
@@ -50,7 +53,8 @@ export class MeshCatalogs {
     const isTooNew = (version: number): boolean =>
       wallMsOf(version) >
       this.#parts.clock.wallMs() + this.#parts.replication.writes.replica.limits.driftMsMax
-    this.#syncs.set(catalog, new CatalogSync(catalog, { ...ports, peers, handlers, isTooNew }))
+    const frameBytes = this.#parts.settings.isEdge ? EDGE_FRAME_BYTES : Number.POSITIVE_INFINITY
+    this.#syncs.set(catalog, new CatalogSync(catalog, { ...ports, frameBytes, peers, handlers, isTooNew }))
   }
 
   onLinkUp(peerId: string, isEdge: boolean): void {

@@ -80,7 +80,7 @@ export class ChangedKeys implements TrackingPeers {
     for (const [peerId, feed] of this.#feeds) {
       feed.hasGap ||= feed.names.length + end - start > FEED_BYTES_MAX - 8
       if (feed.hasGap) continue
-      const isRestricted = pool.edgeUserOf(peerId) !== undefined
+      const isRestricted = !pool.isTrusted(peerId)
       if (isRestricted && !mayReadKey(routing.requests.userOf(peerId), key.subarray(start, end))) continue
       feed.names.u32(
         writer?.isProxied && writer.connection.remoteAddress === peerId ? writer.clientNumber : 0,

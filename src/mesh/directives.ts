@@ -47,9 +47,7 @@ export class MeshDirectives implements DirectivePeers {
       verb: verbs.directives,
       isValid: (entry) => this.#read(entry) !== undefined,
       shownTo: (peerId, entry) =>
-        parts.pool.edgeUserOf(peerId) !== undefined && meshRowsOf([entry.name])[0]!.isSecret
-          ? undefined
-          : entry,
+        !parts.pool.isTrusted(peerId) && meshRowsOf([entry.name])[0]!.isSecret ? undefined : entry,
       onMerged: () => this.adopt(),
     })
     for (const name of MEMBERSHIP_TIMES)

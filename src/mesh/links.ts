@@ -11,6 +11,7 @@ import type { MeshBusy } from './busy.ts'
 import type { MeshDatagrams } from './datagrams.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
 import type { EdgeNode, EdgeParts } from './edge/edge-node.ts'
+import { edgePolicyOf } from './edge/edge-policy.ts'
 import { linkCompression } from './link-compression.ts'
 import type { MeshPubsub } from './pubsub.ts'
 
@@ -30,6 +31,7 @@ export function makePool(mesh: LinkParts, ports: MeshPorts, wires: Wires, zlib: 
     ports,
     wires,
     meshes: mesh.otherMeshes,
+    edgePolicy: edgePolicyOf(mesh.node.state),
     verbs: mesh.handlers,
     pause: mesh.node.state.pause,
     pausableMs: mesh.clock.pausableMs,

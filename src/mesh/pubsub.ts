@@ -110,14 +110,14 @@ export class MeshPubsub {
     )
   }
 
-  /** The messages that the user of an edge key may publish, or may hear. Only data nodes make keyspace events. */
+  /** The messages that the user of an edge key may publish, or may hear. Only data nodes make keyspace events and MONITOR lines. */
   #allowed(peerId: string, body: Buffer, isFromPeer: boolean): Buffer {
     const { node, pool, routing } = this.#ports
-    if (pool.edgeUserOf(peerId) === undefined) return body
+    if (pool.isTrusted(peerId)) return body
     const user = routing.requests.userOf(peerId)
     const may = (command: string): boolean => node.state.users.may(user, command)
     return filterMessages(body, (kind, channel) => {
-      if (kind === 'line') return isFromPeer || may('monitor')
+      if (kind === 'line') return !isFromPeer && may('monitor')
       if (!mayHear(user, channel, false)) return false
       if (isFromPeer) return kind !== 'event' && may(kind === 'shard' ? 'spublish' : 'publish')
       return kind === 'shard' ? may('ssubscribe') : may('subscribe') || may('psubscribe')

@@ -38,7 +38,7 @@ export class MeshUsers implements UserPeers {
       verb: verbs.users,
       isValid: (entry) => users.isValid(entry),
       shownTo: (peerId, entry) =>
-        pool.edgeUserOf(peerId) === undefined ? entry : users.withoutAdministrators(entry),
+        pool.isTrusted(peerId) ? entry : users.redactedFor(pool.edgeUserOf(peerId), entry),
       onMerged: () => users.refresh(),
       onHeard: (peerId) => {
         if (!users.isKnown) this.#heard.add(peerId)

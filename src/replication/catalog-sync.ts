@@ -9,7 +9,7 @@
  *   contents, if the count of functions is not 0: f64 kept bytes | { u32 length | name | u32 flags | u8 0 = none | u32 length | description }*
  */
 import { isCount } from '../../gossip/index.ts'
-import type { Catalog, CatalogEntry, LibraryContents } from '../scripting/catalog.ts'
+import { bytesOf, type Catalog, type CatalogEntry, type LibraryContents } from '../scripting/catalog.ts'
 import { ByteReader, ByteWriter } from '../store/byte-writer.ts'
 import type { Arrival, Correspondent } from '../transport/link-ports.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
@@ -20,6 +20,8 @@ export interface CatalogSyncPorts {
   readonly peers: PeerPort
   readonly handlers: Verbs
   readonly verb: VerbRow
+  /** Entries beyond this length follow in further frames, one after the other. Default: all leave in one frame. */
+  readonly frameBytes?: number
   /** True if the name belongs to the source. */
   isValid(entry: CatalogEntry): boolean
   /** True if a version lies too far in the future: no later change could replace it. */
@@ -86,11 +88,14 @@ export class CatalogSync {
     entries: readonly CatalogEntry[],
     callback: (digest: number | undefined) => void,
   ): void {
-    const { peers, shownTo, verb } = this.#ports
-    const body = encodeEntries(shownTo ? entries.flatMap((entry) => shownTo(peerId, entry) ?? []) : entries)
-    peers.request(peerId, verb, [this.catalog.flushVersion], body, DEADLINE_MS, (outcome) =>
-      callback(outcome.kind === 'answer' ? (outcome.fields[0] as number) : undefined),
-    )
+    const { frameBytes = Number.POSITIVE_INFINITY, peers, shownTo, verb } = this.#ports
+    const first = entries.slice(0, countWithin(entries, frameBytes))
+    const body = encodeEntries(shownTo ? first.flatMap((entry) => shownTo(peerId, entry) ?? []) : first)
+    peers.request(peerId, verb, [this.catalog.flushVersion], body, DEADLINE_MS, (outcome) => {
+      if (outcome.kind !== 'answer') callback(undefined)
+      else if (first.length < entries.length) this.send(peerId, entries.slice(first.length), callback)
+      else callback(outcome.fields[0] as number)
+    })
   }
 
   #onEntries(from: Correspondent, { body, correlation, fields }: Arrival): void {
@@ -129,6 +134,16 @@ export class CatalogSync {
       else progress.changeCount = changeCount
     })
   }
+}
+
+/** How many of the first entries fit into so many bytes. The first one always does. */
+function countWithin(entries: readonly CatalogEntry[], bytesMax: number): number {
+  let bytes = 0
+  for (const [at, entry] of entries.entries()) {
+    bytes += bytesOf(entry)
+    if (at > 0 && bytes > bytesMax) return at
+  }
+  return entries.length
 }
 
 export function encodeEntries(entries: readonly CatalogEntry[]): Buffer {

@@ -59,6 +59,14 @@ export class Monitors {
   }
 }
 
+/**
+ * A node shows the requests of its own clients, whichever node runs them. But a node with an edge key could make up its lines, so
+ * its requests are shown by the data node that runs them, with the id of the edge node as their address.
+ */
+export function isShownHere({ isFromEdgeKey, isProxied }: Session): boolean {
+  return !isProxied || isFromEdgeKey
+}
+
 /** Example: `1700000000.123000 [0 127.0.0.1:5000] "SET" "k" "\x00"` */
 export function monitorLine(database: number, address: string, args: Args, nowMs: number): string {
   const seconds = Math.floor(nowMs / 1000)

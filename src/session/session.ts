@@ -109,6 +109,8 @@ export class Session {
   isReadonly = false
   /** Requests forwarded by another node for its client: run here or refused, never forwarded again. */
   isProxied = false
+  /** Forwarded by a node that has only an edge key. */
+  isFromEdgeKey = false
   /** For a forwarded request: the number by which its coordinator knows the client; 0: none. */
   clientNumber = 0
   /** The number of the command while the router decides where it runs; else -1. */

@@ -17,6 +17,7 @@ import { createHmac, timingSafeEqual } from 'node:crypto'
 import { areFields } from '../../gossip/index.ts'
 import { isAgreed, offerOf } from './compression.ts'
 import {
+  type EdgePolicy,
   type LinkLimits,
   type MeshCheck,
   type NodeIdentity,
@@ -69,6 +70,7 @@ export interface HandshakePart {
   readonly serial: number
   readonly nonce: Uint8Array
   readonly meshes: MeshCheck
+  readonly edgePolicy?: EdgePolicy
   /** See `Wire.binding`. */
   binding?(): Uint8Array | undefined
 }
@@ -139,6 +141,10 @@ export class Handshake {
     if (!areFields(awaited.fields, fields)) return malformed
     if (!isProof(this.#proof(isAcceptor ? 'dialler' : 'acceptor'), fields[0] as Uint8Array))
       return { refusal: 'secret' }
+    // Only after the proof, so that nobody without the key learns which users exist.
+    const { edgeUser } = this.peer!
+    const refusal = edgeUser === undefined ? undefined : this.#part.edgePolicy?.refusalOf(edgeUser)
+    if (refusal !== undefined) return { refusal, detail: `The user is '${edgeUser}'.` }
     const { layout } = this.#self
     const detail = `That node has ${fields[1]}; this node has ${layout}.`
     let step: HandshakeStep = { isDone: true }

@@ -11,12 +11,13 @@ import { SlabPool } from '../../resp/index.ts'
 import type { Log } from '../log/log.ts'
 import { RepeatLimit } from '../log/repeat-limit.ts'
 import { Pause } from '../scheduling/pause.ts'
-import { HeaderCodec } from './frame.ts'
+import { frameBytesMax, HeaderCodec } from './frame.ts'
 import {
   Answer,
   Arrival,
   type Callback,
   defaultLinkLimits,
+  type EdgePolicy,
   type FailReason,
   type LinkCounters,
   type LinkLimits,
@@ -33,6 +34,8 @@ export interface LinkContextOptions {
   readonly identity: NodeIdentity
   /** Default: this node has no mesh, and admits all. */
   readonly meshes?: MeshCheck
+  /** Default: every valid edge key is accepted, with frames of any legal length. */
+  readonly edgePolicy?: EdgePolicy
   readonly ports: MeshPorts
   readonly verbs: Verbs
   readonly log: Log
@@ -74,9 +77,12 @@ export const ANY_MESH: MeshCheck = {
   admits: () => true,
 }
 
+const ANY_EDGE: EdgePolicy = { refusalOf: () => undefined, frameBytesMax: () => frameBytesMax }
+
 export class LinkContext {
   readonly identity: NodeIdentity
   readonly meshes: MeshCheck
+  readonly edgePolicy: EdgePolicy
   readonly ports: MeshPorts
   readonly limits: LinkLimits
   readonly verbs: Verbs
@@ -117,6 +123,7 @@ export class LinkContext {
   constructor(options: LinkContextOptions) {
     this.identity = options.identity
     this.meshes = options.meshes ?? ANY_MESH
+    this.edgePolicy = options.edgePolicy ?? ANY_EDGE
     this.ports = options.ports
     this.limits = { ...defaultLinkLimits(), ...options.linkLimits }
     this.pause = options.pause ?? new Pause()

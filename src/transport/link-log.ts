@@ -9,6 +9,12 @@ import type { LinkContext } from './link-context.ts'
 import type { CloseReason, Refusal } from './link-ports.ts'
 import { PROTOCOL, verbs } from './verbs.ts'
 
+/**
+ * A node that dials its seeds may dial itself, or after a restart the address of its former process. Another mesh has its own line
+ * in the log. Edge nodes dial a restarted node before it is ready for them.
+ */
+const ROUTINE_REFUSALS = ['identity', 'mesh', 'starting']
+
 export class LinkLog {
   readonly #parts: LinkContext
   readonly #direction: 'to' | 'from'
@@ -30,15 +36,13 @@ export class LinkLog {
       this.#direction === 'from'
         ? turnedAwayText(this.#host, why)
         : `this node refuses ${this.#remote}: ${why}`
-    // A node that dials its seeds may dial itself, or after a restart the address of its former process. Another mesh has its
-    // own line in the log.
-    if (refusal === 'identity' || refusal === 'mesh') return this.#routine(sentence)
+    if (ROUTINE_REFUSALS.includes(refusal)) return this.#routine(sentence)
     this.#seldom('turned-away', refusal, sentence)
   }
 
   turnedAway(reason: string): void {
     const sentence = `${this.#remote} has refused this node: ${refusedHereText(reason)}`
-    if (reason === 'identity' || reason === 'mesh') return this.#routine(sentence)
+    if (ROUTINE_REFUSALS.includes(reason)) return this.#routine(sentence)
     this.#seldom('turned-away-here', reason, sentence)
   }
 
@@ -58,6 +62,11 @@ export class LinkLog {
   keyRemoved(id: string): void {
     const sentence = `the link with ${this.#remote} was closed because its key ${id} was removed: give that node the new one`
     this.#seldom('key-removed', 'secret', sentence)
+  }
+
+  userRevoked(user: string): void {
+    const sentence = `the link with ${this.#remote} was closed because the user of its edge key, '${user}', was deleted or switched off`
+    this.#seldom('key-removed', 'user', sentence)
   }
 
   closed(reason: CloseReason): void {
@@ -107,6 +116,8 @@ const SAME_AUTHORITY =
 
 const OTHER_LAYOUT = 'it puts keys in other places. Give all nodes the same --key-groups.'
 
+const ENABLE_USER = 'is missing or off. Enable it with ACL SETUSER, or use the key of another user.'
+
 const OF_OTHERS: Readonly<Record<Exclude<Refusal, 'version'>, string>> = {
   cluster: 'it belongs to a mesh with another name. Give all nodes the same --mesh-name.',
   identity: 'it has the same name as this node, or is not the expected node. Give each node its own --id.',
@@ -115,6 +126,8 @@ const OF_OTHERS: Readonly<Record<Exclude<Refusal, 'version'>, string>> = {
   layout: OTHER_LAYOUT,
   mesh: 'it belongs to a mesh that was founded separately.',
   capacity: 'this node has no room for more nodes.',
+  user: `the user of its edge key ${ENABLE_USER}`,
+  starting: 'this node has not heard the users of its mesh yet, so it cannot check an edge key.',
   malformed: 'it does not speak the protocol between nodes. Does a client or a port check use the bus port?',
 }
 
@@ -125,6 +138,8 @@ const OF_THIS_NODE: Readonly<Record<string, string>> = {
   certificate: `it does not accept the certificate of this node, ${SAME_AUTHORITY}`,
   layout: OTHER_LAYOUT,
   capacity: 'it has no room for more nodes.',
+  user: `the user of the edge key of this node ${ENABLE_USER}`,
+  starting: 'it has not heard the users of its mesh yet.',
 }
 
 export const NO_SECRET = 'this node has no mesh-secret. Give all nodes the same --mesh-secret.'

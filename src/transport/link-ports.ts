@@ -54,6 +54,14 @@ export interface MeshCheck {
   admits(peer: PeerIdentity, mesh: PeerMesh): boolean
 }
 
+/** What a data node allows its edge nodes. Both answers may change while a link is up. */
+export interface EdgePolicy {
+  /** Why the edge key of this user is not accepted now; undefined: it is. */
+  refusalOf(edgeUser: string): 'user' | 'starting' | undefined
+  /** The longest frame that an edge node may send. */
+  frameBytesMax(): number
+}
+
 export const noPeer: PeerIdentity = {
   id: '',
   birth: 0,
@@ -167,6 +175,10 @@ export type Refusal =
   | 'layout'
   | 'mesh'
   | 'capacity'
+  /** The user of the peer's edge key is missing or off. */
+  | 'user'
+  /** This node has not heard the users of its mesh yet, so it cannot check an edge key. */
+  | 'starting'
   | 'malformed'
 
 export type CloseReason =
@@ -310,6 +322,8 @@ export function newLinkCounters(): LinkCounters {
       layout: 0,
       mesh: 0,
       capacity: 0,
+      user: 0,
+      starting: 0,
       malformed: 0,
     },
     turnedAway: 0,

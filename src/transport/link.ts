@@ -79,7 +79,7 @@ export class Link implements ReceivingLink, WireEvents {
     this.#exchange = new Exchange(context, this)
     this.#reader = new FrameReader(context.limits.greetingFrameBytesMax)
     const side = direction === 'to' ? 'dialler' : 'acceptor'
-    const { meshes } = context
+    const { edgePolicy, meshes } = context
     const binding = () => this.#wire?.binding
     const mine = {
       side,
@@ -87,6 +87,7 @@ export class Link implements ReceivingLink, WireEvents {
       serial: this.serial,
       nonce: context.nonce(nonceBytes),
       meshes,
+      edgePolicy,
       binding,
     } as const
     this.#handshake = new Handshake(context.identity, mine, (peer) => this.owner.refusalOf(this, peer))
@@ -275,6 +276,7 @@ export class Link implements ReceivingLink, WireEvents {
     }
     if (this.farewell.isSaid && this.state === 'up') this.#exchange.announce()
     this.#checkKey(nowMs)
+    if (this.state === 'up' && this.peer.isEdge) this.#applyEdgePolicy()
     if (this.state === 'up') {
       if (!this.#isCorked) this.#listen(nowMs)
     } else if (this.state !== 'closed' && this.deadline.isOver(nowMs)) {
@@ -298,7 +300,7 @@ export class Link implements ReceivingLink, WireEvents {
       return this.#refuse('secret', 'It has begun TLS, and this node does not encrypt its links.')
     if (length > 0) this.#isFirstChunk = false
     try {
-      if (!this.#reader.onBytes(chunk, this, length)) this.refuseBytes('invalid frame length')
+      if (!this.#reader.onBytes(chunk, this, length)) this.#refuseLength()
     } catch (error) {
       // First the owner: if it stops the node, nothing more may leave.
       this.context.onFault(error)
@@ -374,7 +376,8 @@ export class Link implements ReceivingLink, WireEvents {
       this.turnedAway = step.turnedAway
       this.context.counters.turnedAway++
       this.#log.turnedAway(step.turnedAway)
-      this.close('turned-away')
+      // A node that is starting is dialled again as soon as one whose port is still closed.
+      this.close(step.turnedAway === 'starting' ? 'refused' : 'turned-away')
     } else if (step.refusal !== undefined) {
       this.#refuse(step.refusal, step.detail)
     } else if (step.isDone) this.#becomeUp()
@@ -383,7 +386,7 @@ export class Link implements ReceivingLink, WireEvents {
   #becomeUp(): void {
     this.peer = this.#handshake.peer!
     this.state = 'up'
-    this.#reader.bytesMax = frameBytesMax
+    this.#reader.bytesMax = this.peer.isEdge ? this.context.edgePolicy.frameBytesMax() : frameBytesMax
     if (this.#handshake.isCompressed) this.#exchange.compression = this.context.identity.compression
     this.context.counters.linksReady++
     this.#wire!.onNamed?.(this.peer.address)
@@ -426,6 +429,23 @@ export class Link implements ReceivingLink, WireEvents {
     if (!isRemoved || nowMs - this.#keyRemovedMs! < limits.removedKeyMs) return
     this.#log.keyRemoved(key.id)
     this.close('secret')
+  }
+
+  /** Between the change of a user and this tick, the handlers already refuse what the user may no longer do. */
+  #applyEdgePolicy(): void {
+    const { edgePolicy } = this.context
+    const { edgeUser } = this.peer
+    this.#reader.bytesMax = edgePolicy.frameBytesMax()
+    if (edgeUser === undefined || edgePolicy.refusalOf(edgeUser) === undefined) return
+    this.#log.userRevoked(edgeUser)
+    this.close('user')
+  }
+
+  #refuseLength(): void {
+    if (!this.peer.isEdge) return this.refuseBytes('invalid frame length')
+    this.refuseBytes(
+      `invalid frame length: an edge node may send ${this.#reader.bytesMax} bytes. Give it the client-query-buffer-limit of the data nodes`,
+    )
   }
 
   /** Pings a quiet peer, and closes the link if a peer owes a reply and stays silent. */

@@ -125,9 +125,15 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     return this.#peers.get(id)?.isUp ?? false
   }
 
-  /** The ACL user of the peer's edge key. Undefined: the peer is trusted, or it has no link. */
+  /** The ACL user of the peer's edge key. Undefined: it has none, or it is not known. So decide access by `isTrusted`. */
   edgeUserOf(id: string): string | undefined {
     return this.#peers.get(id)?.edgeUser
+  }
+
+  /** True for this node, and for a peer that has proved more than an edge key. A peer that is no longer known is not trusted. */
+  isTrusted(id: string): boolean {
+    const peer = this.#peers.get(id)
+    return peer === undefined ? id === this.selfId : peer.edgeUser === undefined
   }
 
   /** The id of the peer at this address, if its link is up. */

@@ -199,12 +199,16 @@ export class Users {
     return [...lines].every(([one, text]) => this.#parse(one, text, this.#parsed) !== undefined)
   }
 
-  /** The entry as a node with an edge key may see it: administrators have no password there, and so cannot log in. */
-  withoutAdministrators(entry: CatalogEntry): CatalogEntry {
+  /**
+   * The entry as a node with the edge key of `edgeUser` may see it. Only that user keeps its password hashes, so that clients can
+   * log in there, and not even that user if it is an administrator or the default user (see `get`).
+   */
+  redactedFor(edgeUser: string | undefined, entry: CatalogEntry): CatalogEntry {
     if (entry.source === null) return entry
     const users = [...this.#linesOf([entry])].map(([name, text]) => {
       const user = this.#parse(name, text, this.#parsed)!
-      return this.isAdministrator(user) ? { ...user, needsNoPassword: false, passwords: [] } : user
+      const keepsPasswords = name === edgeUser && name !== DEFAULT_USER && !this.isAdministrator(user)
+      return keepsPasswords ? user : { ...user, needsNoPassword: false, passwords: [] }
     })
     return { ...entry, source: entry.name === FILE ? fileTextOf(users) : textOf(users[0]!) }
   }

@@ -1,5 +1,7 @@
 /** Eval [Table]: the commands that run a script or a function: EVAL, EVALSHA, FCALL and their read-only forms. */
+
 import { SHA_LENGTH } from '../../scripting/script-cache.ts'
+import { isShownHere } from '../../session/monitors.ts'
 import { NOT_AN_INTEGER } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import {
@@ -22,7 +24,7 @@ const KEY_COUNT_AT = 2
 function run(call: Call, by: ScriptName): void {
   const { args, node, reply, session } = call
   // Monitors see the script before its commands.
-  if (node.monitors.isWatched && !session.isProxied) node.monitors.feed(session, args, call.nowMs)
+  if (node.monitors.isWatched && isShownHere(session)) node.monitors.feed(session, args, call.nowMs)
   const keyCount = call.integer(KEY_COUNT_AT)
   if (!(keyCount >= 0 && keyCount < args.count - KEY_COUNT_AT)) return reply.error(keyCountError(call, by))
   const script = resolveScript(node.scripting, by, args)

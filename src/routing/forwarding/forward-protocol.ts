@@ -207,9 +207,9 @@ export class ForwardProtocol {
   /** A peer with an edge key may do what the user of that key may. All other peers have checked their clients themselves. */
   userOf(peerId: string): User {
     const { node, pool } = this.#parts
+    if (pool.isTrusted(peerId)) return TRUSTED
     const name = pool.edgeUserOf(peerId)
-    if (name === undefined) return TRUSTED
-    return node.users.isKnown ? node.users.ofEdgeKey(name) : powerlessUser(name)
+    return name !== undefined && node.users.isKnown ? node.users.ofEdgeKey(name) : powerlessUser(name ?? '')
   }
 
   /** Forwarded frames wait for a long script, and get here only once it counts as busy. */

@@ -22,7 +22,7 @@ import { Barrier, type BarrierOwner, isWriteWait } from '../../replication/write
 import { empty } from '../../scheduling/reused-lists.ts'
 import { Session, type SessionConnection } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
-import type { User } from '../../users/user.ts'
+import { TRUSTED, type User } from '../../users/user.ts'
 import type { RefusedClients } from './client-order.ts'
 import {
   clientFlagsAt,
@@ -175,6 +175,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     if (this.#isOver) this.#reset()
     this.remoteAddress = remoteAddress
     this.#user = this.#host.userOf(remoteAddress)
+    this.session.isFromEdgeKey = this.#user !== TRUSTED
     this.#count = countOf(body, start)
     this.#heads = copyHeads(body, start, this.#heads)
     this.#flow = flow

@@ -1,0 +1,25 @@
+/**
+ * Edge policy: what a data node allows its edge nodes. They run next to applications, so they get the limits of clients.
+ */
+import { BROUGHT_BYTES_MAX } from '../../routing/internal-commands/fetch-keys.ts'
+import type { NodeState } from '../../session/node-state.ts'
+import { frameBytesMax } from '../../transport/frame.ts'
+import type { EdgePolicy } from '../../transport/link-ports.ts'
+
+/** For what travels with the requests of a frame: their headers, the rules of their user, and watched keys. */
+const OVERHEAD_BYTES = 4 * 2 ** 20
+
+export function edgePolicyOf({ config, users }: NodeState): EdgePolicy {
+  return {
+    refusalOf(edgeUser) {
+      // The files of a node that starts may name a user that was deleted since.
+      if (!users.isKnown) return 'starting'
+      return users.ofEdgeKey(edgeUser).isOn ? undefined : 'user'
+    },
+    // A frame holds one long request, or a key that moves between two primaries. Batches of requests are shorter than such a key.
+    frameBytesMax() {
+      const requestBytes = Math.max(config.number('client-query-buffer-limit'), BROUGHT_BYTES_MAX)
+      return Math.min(frameBytesMax, requestBytes + OVERHEAD_BYTES)
+    },
+  }
+}
