@@ -227,3 +227,25 @@ tests:
       - expr: count(ALERTS{alertname="HyperCacheDiskSlow", alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheCopiesDiffer
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_scrub_unresolved_keys', values: 0x10 1x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheCopiesDiffer"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheCopiesDiffer", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheCorruptCopyReplaced
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_scrub_mismatches_total{result="replica-replaced"}', values: 0x10 1x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheCorruptCopyReplaced"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheCorruptCopyReplaced", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]

@@ -132,3 +132,15 @@ groups:
         annotations:
           summary: A sync takes more than 100 ms, and so does a write.
           runbook: docs/run/disk.md
+      - alert: HyperCacheCopiesDiffer
+        expr: hypercache_dist_scrub_unresolved_keys > 0
+        labels: { severity: critical }
+        annotations:
+          summary: Copies of a key have different values, and the scrub may not repair them by itself.
+          runbook: docs/run/trouble/corrupt-copy.md
+      - alert: HyperCacheCorruptCopyReplaced
+        expr: increase(hypercache_dist_scrub_mismatches_total{result="replica-replaced"}[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The scrub has replaced a corrupt replica. The log of this node says where it was.
+          runbook: docs/run/trouble/corrupt-copy.md

@@ -290,7 +290,7 @@ export const meshRows = [
     max: 86400,
     unit: 'seconds',
     isMutable: true,
-    doc: 'Time between two comparisons (anti-entropy) of this node with each other owner of its keys. They find and repair differences that neither writes nor hints have covered; without differences a comparison costs one short request. 0: only when MESH REPAIR asks for it.',
+    doc: 'Longest time between two comparisons (anti-entropy) of this node with each other owner of its keys; after a fault or a difference they come sooner. They find and repair differences that neither writes nor hints have covered; without differences a comparison costs one short request. 0: only when MESH REPAIR asks for it.',
   },
   {
     name: 'virtual-nodes',

@@ -70,6 +70,22 @@ export const repairRows = [
     doc: 'Anti-entropy: compare keys with their other owners, every repair-interval and after absences that hints do not cover, and repair differences. no: only when MESH REPAIR asks for it.',
   },
   {
+    name: 'scrub-interval',
+    type: 'int',
+    default: '1800',
+    min: 0,
+    max: 2_592_000,
+    unit: 'seconds',
+    isMutable: true,
+    doc: 'Time between the starts of two passes of the scrub, which compares the values of all copies and replaces corrupt replicas. 0: only hypercache repair --deep compares values.',
+  },
+  {
+    ...bytes,
+    name: 'scrub-rate',
+    default: '1048576',
+    doc: 'Bytes per second that the background scrub of a primary reads. A key counts as at least 1 KiB, so the default covers a million small keys in 17 minutes.',
+  },
+  {
     ...toggle,
     name: 'rebalance',
     isPerNode: true,

@@ -35,6 +35,7 @@ export function figuresOf(mesh: MeshNode, status: MeshInterface): readonly Figur
     ...rebalanceFigures(mesh),
     ...requestFigures(mesh),
     ...repairFigures(mesh),
+    ...scrubFigures(mesh),
     ...status
       .limits()
       .map(
@@ -194,6 +195,25 @@ function repairFigures({ node, replication }: MeshNode): Figure[] {
       'collected',
     ],
     ['mesh_tombstones_dropped', tombstones?.counters.dropped ?? 0, metrics.tombstones_gone_total, 'dropped'],
+  ]
+}
+
+function scrubFigures({ replication: { scrub } }: MeshNode): Figure[] {
+  const { counters, mismatchCounts, unresolvedCount } = scrub
+  return [
+    ['mesh_scrub_passes', counters.passes, metrics.scrub_passes_total],
+    ['mesh_scrub_last_pass_ms', counters.lastPassMs, metrics.scrub_last_pass_seconds],
+    ['mesh_scrub_keys_equal', counters.keysEqual, metrics.scrub_keys_total, 'equal'],
+    ['mesh_scrub_keys_skipped', counters.keysSkipped, metrics.scrub_keys_total, 'skipped'],
+    ...Object.entries(mismatchCounts).map(
+      ([result, count]): Figure => [
+        `mesh_scrub_${result.replace('-', '_')}`,
+        count,
+        metrics.scrub_mismatches_total,
+        result,
+      ],
+    ),
+    ['mesh_scrub_unresolved', unresolvedCount, metrics.scrub_unresolved_keys],
   ]
 }
 

@@ -253,6 +253,15 @@ const ROWS: readonly Row[] = [
     ],
   },
   {
+    name: 'scrub-unresolved',
+    beyond: 'counted, and found again by the next pass',
+    read: ({ replication: { scrub } }) => [
+      scrub.unresolvedCount,
+      scrub.limits.unresolvedMax,
+      scrub.counters.unresolvedDropped,
+    ],
+  },
+  {
     name: 'tombstones',
     beyond: 'the oldest are forgotten, and counted',
     read: ({ tombstones }) => [tombstones.count, tombstones.limits.countMax, tombstones.counters.dropped],

@@ -26,6 +26,7 @@ import { SlotStreamSource } from '../replication/rebalance/slot-stream.ts'
 import { LeadershipTransfer } from '../replication/recovery/leadership-transfer.ts'
 import { type RecoveryParts, SlotRecovery } from '../replication/recovery/slot-recovery.ts'
 import { StalePrimaryNotices } from '../replication/recovery/stale-primary-notice.ts'
+import { Scrubber } from '../replication/scrub/scrubber.ts'
 import { EffectFrames, type EffectFramesParts } from '../replication/writes/effect-frames.ts'
 import { Hints } from '../replication/writes/hinted-handoff.ts'
 import { Transfers } from '../replication/writes/transfers.ts'
@@ -80,6 +81,7 @@ export class MeshReplication {
   readonly unconfirmed: UnconfirmedWrites
   readonly answers: OwnerReplies
   readonly repair: MeshAntiEntropy
+  readonly scrub: Scrubber
   readonly exchange: ExchangeParts
   readonly exchangeCounters = { pages: 0, keysPulled: 0, keysPushed: 0, bytesPulled: 0 }
   readonly #parts: ReplicationParts
@@ -131,6 +133,7 @@ export class MeshReplication {
     this.recovery = this.#makeRecovery(parts)
     this.placementSwitch = new PlacementSwitch({ ...parts, atomic: this.atomic, recovery: this.recovery })
     this.repair = this.#makeRepair(parts)
+    this.scrub = new Scrubber(parts)
     this.readIndex = new ReadIndex({
       ...parts,
       readRepair: this.readRepair,
@@ -281,6 +284,7 @@ export class MeshReplication {
     this.readIndex.onTick(nowMs)
     this.unconfirmed.onTick(this.#parts.clock.pausableMs())
     this.repair.onTick(nowMs)
+    this.scrub.onTick(nowMs, share)
     this.atomic.onTick()
     this.held.onTick()
   }

@@ -109,6 +109,17 @@ export const metrics = {
   repair_keys_total: { label: 'direction', help: 'Keys repaired here, and at other owners.' },
   repair_bytes_total: { help: 'Bytes sent and received for comparisons.' },
   repair_last_seconds: { scale: 0.001, help: 'How long the latest comparison took.' },
+  scrub_passes_total: { help: 'Completed passes of the background scrub over the keys of this primary.' },
+  scrub_last_pass_seconds: { scale: 0.001, help: 'How long the latest pass of the scrub took.' },
+  scrub_keys_total: {
+    label: 'result',
+    help: 'Keys whose values the scrub found equal at all owners, or skipped because an owner was absent or behind.',
+  },
+  scrub_mismatches_total: {
+    label: 'result',
+    help: 'Keys whose copies had different values under one version, by what the scrub did.',
+  },
+  scrub_unresolved_keys: { help: 'Keys whose copies still differ, and need an operator.' },
   tombstones: { help: 'Tombstones: removed keys that are remembered.' },
   tombstones_gone_total: {
     label: 'result',

@@ -29,7 +29,10 @@ const OPERATOR_COMMANDS = {
   },
   repair: {
     summary: 'Compare the copies of all keys now, and repair what differs',
-    flags: { '--slot NUMBER': 'Only the keys of this slot' },
+    flags: {
+      '--slot NUMBER': 'Only the keys of this slot',
+      '--deep': 'Also compare the values, and replace copies that a majority outvotes',
+    },
   },
   drain: {
     operand: 'NODE',

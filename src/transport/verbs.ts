@@ -602,6 +602,24 @@ export const verbs = {
    */
   holdsKeys: { ...notice, number: 74, name: 'holds-keys', fields: [isCount], bodyBytesMax },
   keysHeld: { ...notice, number: 75, name: 'keys-held', fields: [isCount] },
+  /** Digests of chunks of values (scrub-protocol.ts). */
+  scrubDigests: {
+    ...long,
+    number: 76,
+    name: 'scrub-digests',
+    isRoutine: true,
+    fields: [],
+    answer: bytesOnly,
+  },
+  /** The whole value of one key, for an outvoted primary. Reply: its version and term. */
+  scrubValue: {
+    ...long,
+    number: 77,
+    name: 'scrub-value',
+    isPausable: true,
+    fields: [],
+    answer: { fields: [isCount, isU32], bodyBytesMax: longBodyBytesMax },
+  },
   /** To an edge node: replication factor, version and bytes of `order`, epoch, placement mode, ring size. Body: the members. */
   members: {
     number: 90,

@@ -123,6 +123,7 @@ const REACHED: Readonly<Record<string, Reached>> = {
     'replication/unconfirmed-writes',
     'above the limit of keys the outcome is unknown at once',
   ],
+  'scrub-unresolved': ['simulation/scrub', 'the keys that are remembered, listed and saved are limited'],
   'repair-queue': [
     'replication/slot-recovery',
     'the queue of pushes is limited, and a push that does not fit is made when it is offered again',

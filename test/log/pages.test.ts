@@ -15,6 +15,7 @@ import type { MemberView, SeenNode } from '../../src/log/member-sentences.ts'
 import * as sentences from '../../src/log/member-sentences.ts'
 import { MemoryMessages } from '../../src/log/memory-messages.ts'
 import { NO_SEED } from '../../src/mesh/adapters.ts'
+import { type MismatchReport, mismatchText } from '../../src/mesh/management/scrub-reports.ts'
 import { seekingText, twoMeshes, waitingFor } from '../../src/mesh/management/verdict.ts'
 import { NOT_SERVING } from '../../src/mesh/readiness.ts'
 import * as refusals from '../../src/routing/forwarding/refusals.ts'
@@ -55,8 +56,13 @@ const noQuorum = sentences.lostQuorum(lost(3, 2, 1))
 const [memoryNearlyFull, memoryFull, memoryFree] = memoryLines()
 const said = ({ advice, text }: { advice: string; text: string }): string => `${text} ${advice}`.trimEnd()
 const turnedAway = (why: string): string => turnedAwayText(STRANGER, why)
+const mismatch = (result: MismatchReport['result'], ...nodes: string[]): string =>
+  `scrub: ${mismatchText({ key: 'balance', database: 0, result, nodes, savedAs: '', refusal: '' })}`
 
 const SITUATIONS: Readonly<Record<string, string>> = {
+  'replica-replaced': mismatch('replica-replaced', 'node-2'),
+  'primary-outvoted': mismatch('primary-outvoted', 'node-1'),
+  'no-majority': mismatch('no-majority', 'node-1', 'node-2'),
   away: sentences.away(['node-3'], sentences.servedBy(others, 1)),
   'no-quorum': sentences.away(['node-2', 'node-3'], noQuorum),
   'smaller-side': sentences.away(others, noQuorum),

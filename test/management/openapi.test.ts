@@ -86,6 +86,7 @@ test('each operation of the document answers as described', async () => {
     '/cluster/replication-factor': { factor: 3 },
     '/cluster/placement': { mode: 'auto' },
     '/cluster/repair': { slot: 1 },
+    '/cluster/scrub': { slot: 1 },
     '/cluster/rebalance': { bytesPerSecond: 0 },
     '/cluster/leave': { node: 'node-2', force: true },
     '/cluster/drain': { node: 'node-3', force: true },

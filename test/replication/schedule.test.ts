@@ -208,11 +208,36 @@ test('after a change of placement owners compare soon', () => {
   const world = OwnersWorld.noteRecovered(2)
   const [first] = world.nodes as [WorldNode, WorldNode]
   first.repairIntervalMs = 60_000
-  world.run(10_000)
+  world.run(35_000)
   const rowOf = () => first.repair.antiEntropy.rows()[0]!
   assert.ok(rowOf().dueInMs > 20_000)
   world.replace(tableOf(world.nodes, 2))
   assert.ok(rowOf().dueInMs <= 2000)
+})
+
+test('after a difference or a failure owners compare soon, and then back off to the interval', () => {
+  const world = OwnersWorld.noteRecovered(2)
+  const [first, second] = world.nodes as [WorldNode, WorldNode]
+  const { antiEntropy } = first.repair
+  const nextPauses = (count: number): number[] =>
+    Array.from({ length: count }, () => {
+      const { cycles } = antiEntropy.counters
+      while (antiEntropy.counters.cycles === cycles) world.run(50)
+      return Math.round(antiEntropy.rows()[0]!.dueInMs / 1000)
+    })
+  const isLongest = (seconds: number): boolean => seconds >= 60 && seconds <= 80
+  write(world, 'SET k v')
+  first.repairIntervalMs = 100_000
+  world.run(300_000)
+  assert.ok(nextPauses(2).every(isLongest))
+
+  lose(second, 'k')
+  assert.deepEqual(nextPauses(5), [2, 4, 8, 16, 32])
+  assert.ok(second.has('k') && nextPauses(2).every(isLongest))
+
+  world.cut(0, 1)
+  assert.deepEqual(nextPauses(5), [2, 4, 8, 16, 32], 'an owner that stays silent')
+  assert.equal(antiEntropy.counters.failed, 5)
 })
 
 test('a repair of one slot leaves the others alone', () => {

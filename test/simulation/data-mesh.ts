@@ -17,6 +17,7 @@ import { SimulatedWires } from '../support/simulated-wires.ts'
 import { SimulatedWorld } from '../support/simulated-world.ts'
 import { BUS_PORT, DataNode } from './data-node.ts'
 import type { Deployment } from './deployments.ts'
+import { keysWithDifferentValues } from './value-oracle.ts'
 
 /** The interval of the check whether a leaving node is gone. */
 const LOOK_MS = 250
@@ -56,6 +57,8 @@ export class DataMesh {
   readonly addresses: string[]
   /** By number; used with `appendonly yes`. */
   readonly disks: SimulatedDisk[] = []
+  /** The keys that a test has corrupted on purpose, as latin1. Different values of any other key are a fault. */
+  readonly corruptedKeys = new Set<string>()
   readonly powerLossesMs: number[] = []
   /** A node has ended because of its disk. Without this, that is a fault. */
   onDiskFailure: ((number: number, message: string) => void) | undefined
@@ -96,8 +99,28 @@ export class DataMesh {
     return this.nodes.filter((node) => node !== undefined)
   }
 
-  get faults(): unknown[] {
+  /** Errors that nodes have thrown, and alarms of the scrub. */
+  get reportedFaults(): unknown[] {
     return [...this.#faults, ...this.up.flatMap(({ faults }) => faults)]
+  }
+
+  /** The same, and copies whose values differ under one version. This reads all values. */
+  get faults(): unknown[] {
+    const differing = keysWithDifferentValues(this.up).filter((key) => !this.corruptedKeys.has(key))
+    return [
+      ...this.reportedFaults,
+      ...differing.map((key) => `the copies of ${key} have one version, but different values`),
+    ]
+  }
+
+  #watchScrub({ mesh, name }: DataNode): void {
+    const { scrub } = mesh.replication
+    const report = scrub.onMismatch
+    scrub.onMismatch = (mismatch) => {
+      const key = mismatch.name.key.toString('latin1')
+      if (!this.corruptedKeys.has(key)) this.#faults.push(`the scrub at ${name}: ${key}: ${mismatch.result}`)
+      report(mismatch)
+    }
   }
 
   /** The address at which this node would start again. */
@@ -157,6 +180,7 @@ export class DataMesh {
       },
       onLine: onLine && ((line) => onLine(name, line)),
     })
+    this.#watchScrub(this.nodes[number])
     this.onStart?.(this.nodes[number])
   }
 

@@ -9,14 +9,16 @@ import { DataMesh } from './data-mesh.ts'
 import type { Operation } from './history.ts'
 
 const LIMIT_MS = 120_000
+const STEP_MS = 100
 
 /** For tests that need several primaries, or slots that move when a node joins. */
 export const SPREAD = { placement: 'spread' }
 
-export function runUntil(mesh: DataMesh, what: string, isSo: () => boolean, everyMs = 100): void {
+export function runUntil(mesh: DataMesh, what: string, isSo: () => boolean, everyMs = STEP_MS): void {
   if (!mesh.world.runUntil(isSo, LIMIT_MS, everyMs))
     assert.fail(`not within ${LIMIT_MS / 1000} s: ${what}; ${mesh.describe()}`)
-  assert.deepEqual(mesh.faults, [])
+  // Scenes wait for every reply with short steps, which is too often to read all values.
+  assert.deepEqual(everyMs < STEP_MS ? mesh.reportedFaults : mesh.faults, [])
 }
 
 export function runUntilCalm(mesh: DataMesh): void {

@@ -94,6 +94,7 @@ const FORM_MS = 60_000
 const CHAOS_MS = 20_000
 const AFTER_MS = 3000
 const CALM_MS = 120_000
+const SCRUB_MS = 60_000
 const EQUAL_MS = 30_000
 const STEP_MS = 250
 /** The share of runs whose network drops all datagrams. */
@@ -130,6 +131,8 @@ class DataRun {
     const { deployment, onLine, seed, strategy } = options
     const directives = strategy && directivesFor(strategy, size)
     const directivesOf = () => ({
+      // Seeds are short: the scrub must run during their faults, where a false alarm is a violation.
+      'scrub-interval': '1',
       ...directives,
       placement: this.#placement,
       appendonly: this.#isPersistent ? 'yes' : 'no',
@@ -156,7 +159,7 @@ class DataRun {
       this.#addViolation(`the run threw ${describe(error)}`)
     }
     for (const fault of [...this.mesh.faults, ...this.#edges.faults])
-      this.#addViolation(`a node threw ${describe(fault)}`)
+      this.#addViolation(`a fault of a node: ${describe(fault)}`)
     for (const { defects, name } of this.#clients) {
       for (const defect of defects) this.#addViolation(`${name}: ${describe(defect)}`)
     }
@@ -256,6 +259,14 @@ class DataRun {
     // In pieces of 16 bytes, one reply after the other, the audits of seven nodes take longer than a client waits.
     for (const node of nodes) node.widenFlow?.()
     this.#requestAt(nodes, 'reader', this.#workload.lastRequests)
+    this.#awaits('a whole pass of the scrub at each node', SCRUB_MS, this.#scrubPassesFromNow())
+  }
+
+  /** The pass that is running may have begun during the faults, so the one after it must end too. */
+  #scrubPassesFromNow(): () => boolean {
+    const counters = this.mesh.up.map(({ mesh }) => mesh.replication.scrub.counters)
+    const before = counters.map(({ passes }) => passes)
+    return () => counters.every(({ passes }, at) => passes >= before[at]! + 2)
   }
 
   /** Sends the requests through each of the nodes, and waits for the replies. */

@@ -201,7 +201,7 @@ class ProgressRun {
       undecided,
       violations: [
         ...this.#violations,
-        ...this.mesh.faults.map((fault) => `a node threw ${fault}`),
+        ...this.mesh.faults.map((fault) => `a fault of a node: ${fault}`),
         ...this.#clients.flatMap(({ defects, name }) => defects.map((defect) => `${name}: ${defect}`)),
         ...Object.entries(errors).map(([word, count]) => `${count} of ${operations} operations: ${word}`),
         ...failures,

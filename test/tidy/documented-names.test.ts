@@ -34,7 +34,7 @@ const OTHER_FLAGS: Readonly<Record<string, string>> = {
   'hypercache mesh': 'nodes',
   'hypercache check': 'fix',
   'hypercache import and export': 'skip switch valkey',
-  'redis-cli': 'no-auth-warning raw rdb tls cacert cert key',
+  'redis-cli': 'no-auth-warning raw scan pattern rdb tls cacert cert key',
   docker: 'memory name network wait',
   'helm, systemctl and fly': 'set now ha strategy',
   'node and npm': 'import global test',

@@ -206,6 +206,7 @@ export const ROWS: readonly Row[] = [
       'test/simulation/one-redis.test.ts',
       'test/simulation/placement.test.ts',
       'test/simulation/restarts.test.ts',
+      'test/simulation/scrub.test.ts',
       'test/simulation/slow-handovers.test.ts',
       'test/simulation/membership.test.ts',
       'test/simulation/membership-splits.test.ts',

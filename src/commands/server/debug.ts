@@ -15,6 +15,7 @@ import {
   TYPE_SET,
   TYPE_SORTED_SET,
   TYPE_STREAM,
+  TYPE_STRING,
 } from '../../store/entry.ts'
 import { valueTypeOf } from '../../store/entry-codec.ts'
 import { idleSeconds, lruClock } from '../../store/eviction/access.ts'
@@ -43,6 +44,8 @@ const LOSE_HELP: readonly string[] = [
 ]
 
 const HELP: readonly string[] = [
+  'CORRUPT <key>',
+  '    Flip a bit in the copy of a string on this node, without a new version.',
   'DIGEST',
   '    Output a hex signature representing the current DB content.',
   'DIGEST-VALUE <key> [<key> ...]',
@@ -90,6 +93,16 @@ function lose({ args, node, reply, space }: Call): void {
   space.tombstones?.purgeMarks.switchOff()
   for (const ref of doomed) space.forgetEntry(ref)
   reply.integer(doomed.length)
+}
+
+/** For tests of the scrub and of its alerts. */
+function corrupt(call: Call): void {
+  const { entries } = call.space
+  const ref = call.peek(2)
+  if (ref === 0 || entries.typeOf(ref) !== TYPE_STRING || entries.valueLength(ref) === 0)
+    return call.reply.error('ERR this node has no such string, or it is empty')
+  entries.valueBuffer(ref)[entries.valueStart(ref)]! ^= 8
+  call.reply.ok()
 }
 
 const KINDS = 'string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false'
@@ -266,6 +279,7 @@ function bigEndian(number: number): Buffer {
 }
 
 const PARTS: ReadonlyMap<string, Part> = new Map([
+  ['CORRUPT', { arity: 3, serve: corrupt }],
   ['DIGEST', { arity: 2, serve: digest }],
   ['DIGEST-VALUE', { arity: -2, serve: digestValues }],
   ['ERROR', { arity: 3, serve: error }],

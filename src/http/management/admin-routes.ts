@@ -224,7 +224,10 @@ export function unknownNode(word: string): Problem {
   return problem(404, 'UNKNOWN_NODE', `no node has the name or id '${word.slice(0, 128)}'`)
 }
 
-function commandToAll<Name extends 'repair' | 'rebalance'>(verb: Name, summary: string): DescribedRoute {
+function commandToAll<Name extends 'repair' | 'scrub' | 'rebalance'>(
+  verb: Name,
+  summary: string,
+): DescribedRoute {
   const { input, output } = AGENT_REQUESTS[verb]
   return operation('POST', `/cluster/${verb}`, 'admin', {
     summary,
@@ -255,4 +258,8 @@ export const ADMIN_ROUTES: readonly DescribedRoute[] = [
   placement,
   commandToAll('rebalance', 'Resumes, pauses or throttles the moving of slots, on all nodes'),
   commandToAll('repair', 'All nodes compare their keys with the other owners now, and repair what differs'),
+  commandToAll(
+    'scrub',
+    'All primaries compare their values with the replicas now, and replace outvoted copies',
+  ),
 ]

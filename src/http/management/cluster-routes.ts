@@ -6,8 +6,10 @@ import { Buffer } from 'node:buffer'
 import { DATABASE } from '../../mesh/management/agent-requests.ts'
 import { checkUp, diagnose } from '../../mesh/management/diagnosis.ts'
 import { lookUpOwners } from '../../mesh/management/key-owners.ts'
+import { outputOf } from '../../mesh/management/management.ts'
 import { membersOf } from '../../mesh/management/overview.ts'
 import {
+  confirmationsOf,
   DIAGNOSIS,
   HEALTH,
   HISTORY,
@@ -18,6 +20,7 @@ import {
   TOP,
 } from '../../mesh/management/reports.ts'
 import { count, flag, listOf, number, object, orNull, text } from '../../mesh/management/schema.ts'
+import { SCRUB_STATUS } from '../../mesh/management/scrub-reports.ts'
 import { historyOf, topOf } from '../../mesh/management/usage.ts'
 import { encodeBytes } from '../json-bytes.ts'
 import { HAS_LEFT } from './admin-routes.ts'
@@ -153,11 +156,26 @@ const doctor = operation('GET', '/cluster/doctor', 'admin', {
   },
 })
 
+/** It names keys, as `top` does. */
+const scrub = operation('GET', '/cluster/scrub', 'write', {
+  keysCommand: 'scan',
+  summary: 'The progress and the result of the latest deep repair at each node',
+  output: confirmationsOf(SCRUB_STATUS),
+  needsData: true,
+  run: ({ management, node }, _input, done) => {
+    const all = membersOf(node.state.mesh)
+    management.requestAll(all, 'scrubStatus', {}, (replies) =>
+      done({ nodes: all.map(({ id, name }) => ({ id, name, result: outputOf(replies.get(id)) ?? null })) }),
+    )
+  },
+})
+
 export const CLUSTER_ROUTES: readonly DescribedRoute[] = [
   overview,
   events,
   history,
   top,
+  scrub,
   members,
   ring,
   heartbeat,

@@ -6,12 +6,14 @@ import { DATABASE_COUNT } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { HISTORY, HOT_KEYS, KEY_COPY, KEY_SIZES, NODE_CONDITION, NODE_FIGURES } from './reports.ts'
 import { between, count, flag, listOf, number, object, oneOf, orNull, text, type ValueOf } from './schema.ts'
+import { SCRUB_RUN_ID, SCRUB_STATUS } from './scrub-reports.ts'
 
 export const DATABASE = between(0, DATABASE_COUNT - 1, 'As in SELECT. Default: 0.')
 const NOTHING = object({})
 export const HANDOVER_SECONDS = 600
 export const HANDOVER_TIMEOUT = between(1, 86_400, `The time for the handover. Default: ${HANDOVER_SECONDS}.`)
 const DEPARTURE = object({ from: text(), timeoutSeconds: HANDOVER_TIMEOUT })
+const SLOT_SCOPE = object({}, { slot: between(0, SLOT_COUNT - 1, 'Default: all slots.') })
 const HANDOVER = object({ timeoutSeconds: number() })
 
 /** An `admin` request changes something. The other kinds only read, and only `data` reads keys. */
@@ -34,9 +36,15 @@ export const AGENT_REQUESTS = {
   dissolve: { kind: 'admin', input: object({ meshId: text() }), output: object({ isKnown: flag() }) },
   repair: {
     kind: 'admin',
-    input: object({}, { slot: between(0, SLOT_COUNT - 1, 'Default: all slots.') }),
+    input: SLOT_SCOPE,
     output: object({ comparisons: count() }),
   },
+  scrub: {
+    kind: 'admin',
+    input: SLOT_SCOPE,
+    output: object({ id: orNull(SCRUB_RUN_ID, 'null: the node shares no keys with another one.') }),
+  },
+  scrubStatus: { kind: 'data', input: NOTHING, output: SCRUB_STATUS },
   rebalance: {
     kind: 'admin',
     input: object(

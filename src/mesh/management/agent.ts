@@ -22,6 +22,7 @@ import type { MeshReadiness } from '../readiness.ts'
 import type { AgentMethods, InputOf, OutputOf } from './agent-requests.ts'
 import { KeySizeWalk, LISTED_MAX } from './key-sizes.ts'
 import type { KeyCopy, NodeCondition, NodeFigures } from './reports.ts'
+import { logMismatch, runIdOf, runReportOf } from './scrub-reports.ts'
 import type { UdpProbes } from './udp-probes.ts'
 
 export interface ManagedMesh extends MeshParts {
@@ -45,6 +46,7 @@ export class Agent implements AgentMethods {
     this.#node = node
     this.#sizes = new KeySizeWalk(node, clock)
     this.#mesh = mesh
+    if (mesh !== undefined) mesh.replication.scrub.onMismatch = (mismatch) => logMismatch(node, mismatch)
   }
 
   report(): OutputOf<'report'> {
@@ -91,6 +93,7 @@ export class Agent implements AgentMethods {
       isFull: mesh?.eviction.isFull === true,
       isImporting: this.#node.space.isExpirySuspended,
       missingBytes: mesh?.replication.importing.missingBytes ?? 0,
+      differingKeys: mesh?.replication.scrub.unresolvedCount ?? 0,
       hasSeeds: mesh?.membership.hasSeeds !== false,
       marks: meshWideMarks(this.#node.config),
       otherMesh: mesh?.otherMeshes.first ?? null,
@@ -138,6 +141,16 @@ export class Agent implements AgentMethods {
   repair({ slot = -1 }: InputOf<'repair'>): OutputOf<'repair'> {
     const isOwner = slot === -1 || this.#mesh?.roles.owns(slot) === true
     return { comparisons: isOwner ? this.#node.mesh.repair(slot) : 0 }
+  }
+
+  scrub({ slot = -1 }: InputOf<'scrub'>): OutputOf<'scrub'> {
+    if (this.#mesh?.roles.hasPeers !== true) return { id: null }
+    return { id: runIdOf(this.#node, this.#mesh.replication.scrub.startDeep(slot)) }
+  }
+
+  scrubStatus(): OutputOf<'scrubStatus'> {
+    const run = this.#mesh?.replication.scrub.deepRun
+    return { run: run === undefined ? null : runReportOf(this.#node, run) }
   }
 
   rebalance({ bytesPerSecond, paused = false }: InputOf<'rebalance'>): OutputOf<'rebalance'> {

@@ -38,6 +38,7 @@ const RULES: readonly Rule[] = [
   { state: 'down', check: 'keys', level: 'problem', find: unserved },
   { state: 'degraded', check: 'keys', level: 'warning', find: fewCopies },
   { state: 'degraded', check: 'keys', level: 'warning', find: moving },
+  { state: 'degraded', check: 'keys', level: 'problem', find: differingCopies },
   { state: 'degraded', check: 'memory', level: 'problem', find: tooSmall },
   { state: 'degraded', check: 'memory', level: 'problem', find: full },
   { state: 'degraded', check: 'memory', level: 'problem', find: unequalLimits },
@@ -173,6 +174,16 @@ function moving({ nodes }: Mesh): Text | undefined {
   const placements = new Set(nodes.map(({ condition }) => condition?.fingerprint))
   const isMoving = placements.size > 1 || nodes.some(({ condition }) => condition?.isRecovering)
   return isMoving ? { text: MOVING, advice: 'Stop no node until that is done.' } : undefined
+}
+
+function differingCopies({ nodes }: Mesh): Text | undefined {
+  const those = nodes.filter(({ condition }) => condition?.differingKeys)
+  if (those.length === 0) return undefined
+  const keyCount = those.reduce((sum, { condition }) => sum + condition!.differingKeys, 0)
+  return {
+    text: `The copies of ${counted(keyCount, 'key')} have different values, so a failover can change what clients read.`,
+    advice: `Check the keys that the log of ${namesOf(those)} names, then run hypercache repair --deep.`,
+  }
 }
 
 function tooSmall({ nodes }: Mesh): Text | undefined {

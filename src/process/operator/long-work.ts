@@ -25,7 +25,7 @@ const LOG_EVERY_MS = 2000
 const ERASE_LINE = '\r\x1b[K'
 
 /** `look` returns the progress as a sentence, or the result. */
-async function follow(err: Output, look: () => Promise<string | Result>): Promise<Result> {
+export async function follow(err: Output, look: () => Promise<string | Result>): Promise<Result> {
   let [last, changedMs, shownMs] = ['', 0, Number.NEGATIVE_INFINITY]
   try {
     for (; ; await sleep(LOOK_MS)) {
@@ -226,10 +226,10 @@ function isInFlux({ nodes, state }: Overview): boolean {
 }
 
 /** Text that is no number stays text: the node then refuses it, and says why. */
-function fieldOf(text: string | undefined): number | string | undefined {
+export function fieldOf(text: string | undefined): number | string | undefined {
   return /^\d+$/.test(text ?? '') ? Number(text) : text
 }
 
-function sumOf<Item>(items: readonly Item[], numberOf: (item: Item) => number | undefined): number {
+export function sumOf<Item>(items: readonly Item[], numberOf: (item: Item) => number | undefined): number {
   return items.reduce((sum, item) => sum + (numberOf(item) ?? 0), 0)
 }

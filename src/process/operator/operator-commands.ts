@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { KEY_OWNERS, MEMBERS, MESSAGE, TOP } from '../../mesh/management/reports.ts'
 import { type OperatorCommand, operatorHelp } from '../command-table.ts'
+import { deepRepair } from './deep-repair.ts'
 import { doctor } from './doctor.ts'
 import { type Invocation, type Result, readInvocation, type Terminal } from './invocation.ts'
 import { changeFactor, dissolve, drain, placement, repair } from './long-work.ts'
@@ -21,7 +22,7 @@ const RUNNERS: Readonly<Record<OperatorCommand, (invocation: Invocation) => Prom
   members,
   top,
   explain,
-  repair,
+  repair: (invocation) => (invocation.flags.has('deep') ? deepRepair(invocation) : repair(invocation)),
   drain,
   forget,
   dissolve,

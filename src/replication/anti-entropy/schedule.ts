@@ -2,12 +2,13 @@
  * Anti-entropy schedule [Machine]: when this node compares itself with which owner: with one at a time (comparison.ts), and
  * with each of them once per interval. So whatever effects and hints have missed is repaired within that time.
  *
- *   a comparison has ended -> the next in 0.6 to 0.8 intervals     owners have changed -> soon
+ *   owners have changed, or one is back -> soon                   a comparison repaired keys, or is the first to fail -> soon
+ *   any other comparison -> twice the last pause, up to 0.6 to 0.8 intervals
  *   by hand (MESH REPAIR) -> before all that is due               an owner lacks writes whose hints were dropped -> at once
  *
- * The interval does not grow while nothing differs: two equal owners find that out with one request for their roots. So rarer
- * comparisons would save next to nothing, and would let a difference last longer than the directive says. Clients come first:
- * each tick has a byte budget, and while the event loop lags, no comparison begins or goes on.
+ * Differences come in bursts, so the schedule is adaptive. It never backs off beyond the interval: a difference must not last
+ * longer than the directive says. Clients come first: each tick has a byte budget, and while the event loop lags, no comparison
+ * begins or goes on.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -15,10 +16,10 @@ import type { SlotRoles } from '../ownership/slot-roles.ts'
 import { Comparison, type ComparisonParts, type ComparisonResult } from './comparison.ts'
 
 export interface AntiEntropyLimits {
-  /** Pause before the next comparison with the same owner, in intervals. The rest of the interval is for the repairs. */
+  /** Longest pause before the next comparison with the same owner, in intervals. The rest of the interval is for the repairs. */
   restShareMin: number
   restShareMax: number
-  /** Comparisons begin at random within this time after a change of owners, so that they do not all begin at once. */
+  /** Comparisons begin at random within this time after a change of owners, so that they do not all begin at once. It is also the shortest pause. */
   soonMs: number
   /** Bytes sent and received between two ticks. */
   bytesPerTick: number
@@ -52,6 +53,8 @@ export interface ComparisonRow {
 interface Pair {
   readonly peerId: string
   dueMs: number
+  /** The pause after the last comparison; 0 after a change of owners. */
+  pauseMs: number
   endedMs: number
   outcome: ComparisonRow['outcome']
 }
@@ -70,6 +73,8 @@ export interface DurationStep {
 }
 
 const DURATION_STEPS = 24
+/** A shortened pause lasts at least so many times as long as the comparison before it, which may have read all keys. */
+const PAUSE_PER_DURATION_MIN = 4
 
 export class AntiEntropy {
   limits: AntiEntropyLimits = {
@@ -144,6 +149,7 @@ export class AntiEntropy {
     this.#intervalMs = this.#parts.intervalMs()
     for (const pair of this.#pairs.values()) {
       pair.dueMs = this.#parts.clock.monotonicMs() + this.limits.soonMs * this.#random()
+      pair.pauseMs = 0
     }
   }
 
@@ -265,13 +271,19 @@ export class AntiEntropy {
     this.counters[outcome]++
     const pair = this.#pairs.get(peerId)
     if (pair === undefined) return
+    const isFault = outcome === 'dirty' || (outcome === 'failed' && pair.outcome !== 'failed')
     pair.outcome = outcome
     pair.endedMs = nowMs
     // One slot says nothing about the others: the next full comparison stays due.
     if (slot !== -1) return
-    const { restShareMax, restShareMin } = this.limits
+    const { restShareMax, restShareMin, soonMs } = this.limits
     const restShare = restShareMin + (restShareMax - restShareMin) * this.#random()
-    pair.dueMs = nowMs + this.#parts.intervalMs() * restShare
+    // A comparison that failed has waited, not worked.
+    const workedMs = outcome === 'failed' ? 0 : nowMs - this.#startedMs
+    const shortestMs = Math.max(soonMs, PAUSE_PER_DURATION_MIN * workedMs)
+    const backoffMs = Math.max(shortestMs, isFault ? 0 : 2 * pair.pauseMs)
+    pair.pauseMs = Math.min(backoffMs, this.#parts.intervalMs() * restShare)
+    pair.dueMs = nowMs + pair.pauseMs
   }
 
   #note({ result }: Comparison, tookMs: number): void {
@@ -300,7 +312,7 @@ function outcomeOf(result: ComparisonResult): ComparisonRow['outcome'] & keyof A
 }
 
 function freshPair(peerId: string): Pair {
-  return { peerId, dueMs: 0, endedMs: Number.NEGATIVE_INFINITY, outcome: 'none' }
+  return { peerId, dueMs: 0, pauseMs: 0, endedMs: Number.NEGATIVE_INFINITY, outcome: 'none' }
 }
 
 function only(isShared: Uint8Array, slot: number): Uint8Array {

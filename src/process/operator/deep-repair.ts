@@ -1,0 +1,85 @@
+/**
+ * `hypercache repair --deep`: lets every primary compare the values of its keys with the replicas, waits for all of them, and
+ * says what was found and done. It succeeds only if every key was compared at all its owners, and no copies differ any more.
+ */
+import { counted, listed } from '../../log/operator-log.ts'
+import { AGENT_REQUESTS } from '../../mesh/management/agent-requests.ts'
+import { confirmationsOf } from '../../mesh/management/reports.ts'
+import { mismatchText, SCRUB_STATUS, type ScrubRunReport } from '../../mesh/management/scrub-reports.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import type { Invocation, Result } from './invocation.ts'
+import { fieldOf, follow, repair, sumOf } from './long-work.ts'
+
+/** A busy node may miss some status requests. After this time it counts as lost. */
+const SILENT_MS_MAX = 15_000
+
+export async function deepRepair(invocation: Invocation): Promise<Result> {
+  // Values are compared only at equal versions, so the versions are repaired first.
+  const versions = await repair(invocation)
+  const values = await compareValues(invocation)
+  return {
+    json: { ...versions.json, deep: values.json },
+    text: `${versions.text}\n${values.text}`,
+    isOk: versions.isOk && values.isOk,
+  }
+}
+
+async function compareValues({ api, flags, terminal }: Invocation): Promise<Result> {
+  const slot = fieldOf(flags.get('slot'))
+  const { nodes } = await api.request('/cluster/scrub', confirmationsOf(AGENT_REQUESTS.scrub.output), {
+    slot,
+  })
+  const missed = nodes.filter(({ result }) => result === null).map(({ name }) => name)
+  const working = new Map(nodes.filter(({ result }) => result?.id).map((node) => [node, performance.now()]))
+  const runs = new Map<string, ScrubRunReport>()
+  return follow(terminal.err, async () => {
+    const statuses = await api.request('/cluster/scrub', confirmationsOf(SCRUB_STATUS))
+    for (const [node, heardMs] of working) {
+      const status = statuses.nodes.find(({ id }) => id === node.id)?.result
+      if (!status && performance.now() - heardMs < SILENT_MS_MAX) continue
+      // Another run means that the node has restarted, or that another command has replaced this one.
+      const run = status?.run?.id === node.result!.id ? status.run : undefined
+      if (run === undefined) missed.push(node.name)
+      else runs.set(node.id, run)
+      if (run?.isDone === false) working.set(node, performance.now())
+      else working.delete(node)
+    }
+    const reports = [...runs.values()]
+    if (working.size === 0) return resultOf(reports, missed, slot === undefined ? SLOT_COUNT : 1)
+    const keys = sumOf(reports, ({ equal, skipped }) => equal + skipped)
+    const megabytes = Math.floor(sumOf(reports, ({ bytes }) => bytes) / 2 ** 20)
+    return `comparing values: ${counted(keys, 'key')}, ${megabytes} MB`
+  })
+}
+
+function resultOf(runs: readonly ScrubRunReport[], missed: readonly string[], slotCount: number): Result {
+  const json = {
+    equal: sumOf(runs, (run) => run.equal),
+    skipped: sumOf(runs, (run) => run.skipped),
+    replicasReplaced: sumOf(runs, (run) => run.replicasReplaced),
+    primariesReplaced: sumOf(runs, (run) => run.primariesReplaced),
+    unresolved: sumOf(runs, (run) => run.unresolved),
+    mismatches: runs.flatMap((run) => run.mismatches),
+    missed,
+  }
+  const repaired = json.replicasReplaced + json.primariesReplaced
+  const problems: string[] = []
+  if (json.unresolved > 0) problems.push(`The copies of ${counted(json.unresolved, 'key')} still differ.`)
+  if (json.skipped > 0)
+    problems.push(
+      `${counted(json.skipped, 'key')} could not be compared at all owners. Repeat the repair when all nodes are serving.`,
+    )
+  if (missed.length > 0) problems.push(`No result from ${listed(missed)}. Repeat the repair.`)
+  else if (runs.length === 0) problems.push('Each key has only one copy, so there is nothing to compare.')
+  else if (runs.some((run) => run.isDisturbed) || sumOf(runs, (run) => run.slots) !== slotCount)
+    problems.push('Some slots had no primary, or changed it during the repair. Repeat the repair.')
+
+  const isOk = problems.length === 0
+  const lines = json.mismatches.map(mismatchText)
+  const unlisted = repaired + json.unresolved - lines.length
+  if (unlisted > 0) lines.push(`... and ${counted(unlisted, 'more key')}`)
+  lines.push(
+    `Deep repair is ${isOk ? 'complete' : 'incomplete'}: ${counted(json.equal, 'key')} equal at all owners, ${repaired} repaired.`,
+  )
+  return { json, isOk, text: [...lines, ...problems].join('\n') }
+}

@@ -1,0 +1,161 @@
+/**
+ * Replaces the copies that the scrub has outvoted. A repair is an ordinary write of the primary, with a new version. So it is
+ * ordered with the writes of clients, joins an open tail, reaches the log on disk, and is hinted for an absent owner. No copy
+ * ever changes under the version that it has.
+ */
+import { writePayload } from '../../rdb/write-value.ts'
+import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
+import { readEntry } from '../../store/entry-codec.ts'
+import type { Keyspace } from '../../store/keyspace.ts'
+import { carriedBytesMax } from '../../transport/frame.ts'
+import type { Outcome } from '../../transport/link-ports.ts'
+import { verbs } from '../../transport/verbs.ts'
+import type { MeshContext } from '../ownership/context.ts'
+import { SERVING } from '../ownership/slot-roles.ts'
+import { type SlottedKey, writeKeyName } from '../peer-port.ts'
+import type { Batches } from '../writes/batches.ts'
+import { findEntry } from './scrub-protocol.ts'
+
+export interface ScrubContext extends MeshContext {
+  readonly batches: Pick<Batches, 'flush' | 'forgetTouched'>
+}
+
+/** How much one deep repair may still save. */
+export interface SaveAllowance {
+  keys: number
+  bytes: number
+}
+
+/** The key that holds the losing value, or why nothing was replaced. */
+export type Replacement = { readonly savedAs: Buffer } | { readonly refusal: string }
+
+const SAVED_FOR_MS = 7 * 24 * 3600 * 1000
+const FETCH_DEADLINE_MS = 5000
+const FETCH_ATTEMPTS_MAX = 10
+/** Every slot is the slot of a number below this one. */
+const HASH_TAG_MAX = 200_000
+const NOT_WRITABLE = 'the key was removed, or this node no longer serves it'
+
+export class ScrubRepair {
+  readonly #context: ScrubContext
+
+  constructor(context: ScrubContext) {
+    this.#context = context
+  }
+
+  /** Writes the primary's value to all replicas. Returns why that is not possible now, or undefined. */
+  replaceReplicas(name: SlottedKey): string | undefined {
+    const { effects, space } = this.#context
+    const ref = this.#findWritable(name)
+    if (ref === 0) return NOT_WRITABLE
+    this.#write(() => {
+      space.restamp(ref)
+      effects.put(ref)
+    })
+    return undefined
+  }
+
+  /** Replaces the primary's value by that of a replica, and saves the former in the same atomic write. `done` follows later. */
+  replacePrimary(
+    name: SlottedKey,
+    sourceId: string,
+    allowance: SaveAllowance,
+    done: (replacement: Replacement) => void,
+    attempt = 1,
+  ): void {
+    const { batches, peers, space } = this.#context
+    const body = new ByteWriter()
+    writeKeyName(name, body)
+    const onOutcome = (outcome: Outcome): void => {
+      if (outcome.kind === 'failed') return done({ refusal: 'the replica did not send its value' })
+      const ref = this.#findWritable(name)
+      if (ref === 0) return done({ refusal: NOT_WRITABLE })
+      // The value of an older version would undo the writes since then.
+      const [version, term] = outcome.fields
+      if (version === space.entries.versionOf(ref) && term === space.entries.termOf(ref))
+        return done(this.#install(name, ref, outcome.body, allowance))
+      if (attempt < FETCH_ATTEMPTS_MAX)
+        return this.replacePrimary(name, sourceId, allowance, done, attempt + 1)
+      done({ refusal: 'the key is written all the time: repeat the repair during CLIENT PAUSE WRITE' })
+    }
+    batches.flush()
+    peers.request(sourceId, verbs.scrubValue, [], body.bytes, FETCH_DEADLINE_MS, onOutcome, 0, body.length)
+  }
+
+  #install(name: SlottedKey, losingRef: number, entry: Buffer, allowance: SaveAllowance): Replacement {
+    const { effects, node, space } = this.#context
+    const { database, key } = name
+    if (allowance.keys <= 0 || allowance.bytes <= 0)
+      return { refusal: 'this run has saved as many values as it may: repeat the repair' }
+    const losingBytes = space.entries.bytesOf(losingRef)
+    const maxmemory = node.config.number('maxmemory')
+    if (maxmemory !== 0 && space.usedBytes() + losingBytes > maxmemory)
+      return { refusal: 'there is no room to save its value: raise maxmemory' }
+    const savedAs = savedKeyOf(space, name, space.entries.versionOf(losingRef))
+    const payload = dumpOf(space, losingRef)
+    if (savedAs === undefined || payload === undefined || entry.length + payload.length > carriedBytesMax)
+      return { refusal: 'its value cannot be saved: write or delete the key yourself' }
+    // As in RESTORE, the new entry is made beside the old one: only that shows if its bytes are valid.
+    const winningRef = readEntry(space, database, key, 0, key.length, new ByteReader(entry, 0, entry.length))
+    if (winningRef === 0) return { refusal: 'the value of the replicas cannot be read' }
+    this.#write(() => {
+      space.remove(losingRef)
+      space.changed(winningRef)
+      effects.put(winningRef)
+      const savedRef = space.setString(
+        database,
+        savedAs,
+        0,
+        savedAs.length,
+        payload,
+        0,
+        payload.length,
+        false,
+      )
+      space.setExpiry(savedRef, Math.floor(space.nowMs) + SAVED_FOR_MS)
+      effects.put(savedRef)
+    })
+    allowance.keys--
+    allowance.bytes -= payload.length
+    return { savedAs }
+  }
+
+  /** The entry, if this node may write it now; else 0. */
+  #findWritable(name: SlottedKey): number {
+    const { clock, roles, space } = this.#context
+    space.nowMs = clock.wallMs()
+    if (roles.roles[name.slot] !== SERVING || roles.isLapsed(name.slot)) return 0
+    return findEntry(space, name)
+  }
+
+  /** Runs `change` as one command for which no client waits. */
+  #write(change: () => void): void {
+    const { batches, effects, space } = this.#context
+    const [countBefore, versionBefore] = [effects.count, space.hlc.last]
+    change()
+    effects.endCommand(countBefore, versionBefore)
+    batches.forgetTouched()
+  }
+}
+
+/** The hash tag puts it into the slot of the key, so that both are written atomically with any placement. */
+function savedKeyOf(space: Keyspace, { key, slot }: SlottedKey, version: number): Buffer | undefined {
+  const prefix = Buffer.alloc(64)
+  for (let tag = 0; tag < HASH_TAG_MAX; tag++) {
+    if (space.groups.slotOf(prefix, 0, prefix.write(`{${tag}}`, 'latin1')) !== slot) continue
+    const savedAs = Buffer.concat([Buffer.from(`{${tag}}hypercache-scrub:${version}:`), key])
+    return space.groups.slotOf(savedAs, 0, savedAs.length) === slot ? savedAs : undefined
+  }
+  return undefined
+}
+
+/** The reply to DUMP. Undefined: the value is so damaged that it cannot be read. */
+function dumpOf(space: Keyspace, ref: number): Buffer | undefined {
+  const out = new ByteWriter()
+  try {
+    writePayload(space, ref, out)
+  } catch {
+    return undefined
+  }
+  return out.bytes.subarray(0, out.length)
+}
