@@ -63,6 +63,8 @@ export interface MembershipOptions {
   readonly placeOf?: (address: Address) => string
   /** A new mesh is founded only by at least so many nodes. Default: 1. */
   readonly expectedCount?: number
+  /** A new mesh is founded only when every seed is present. Default: a majority of them is enough. */
+  readonly needsAllSeeds?: boolean
   /** The settings of a mesh that this node founds. */
   readonly settings?: Readonly<Record<string, string>>
   /** A mesh in which a member has held data never joins another one (mesh-identity.ts). Default: no data. */
@@ -588,6 +590,7 @@ export class Membership {
       this.timings,
     )
     seeking.expectedCount = expectedCount
+    seeking.needsAllSeeds = this.#options.needsAllSeeds === true
     return seeking
   }
 

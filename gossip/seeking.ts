@@ -29,12 +29,16 @@ export interface Awaited {
   readonly seeds: readonly Address[]
   /** How many more nodes have to start. */
   readonly count: number
+  /** A majority of the seeds is not enough for a new mesh. */
+  readonly needsAllSeeds: boolean
 }
 
 export class Seeking {
   readonly founding: Founding
   /** A new mesh is founded only by at least so many nodes. */
   expectedCount = 1
+  /** A new mesh is founded only when every seed is present. */
+  needsAllSeeds = false
   readonly #ports: SeekingPorts
   readonly #timings: MembershipTimings
   #seeds: readonly Address[] = []
@@ -97,11 +101,12 @@ export class Seeking {
         ? [...members.values()].filter(({ status }) => status === 'up')
         : this.founding.founders
     const isAway = ({ id }: { id: string }): boolean => isGone(swim.get(id)?.liveness ?? 'dead')
-    if (known.length > 0) return { members: known.filter(isAway), seeds: [], count: 0 }
+    if (known.length > 0) return { members: known.filter(isAway), seeds: [], count: 0, needsAllSeeds: false }
     return {
       members: [],
       seeds: this.silentSeeds(life),
       count: Math.max(0, this.expectedCount - swim.aliveCount),
+      needsAllSeeds: this.needsAllSeeds,
     }
   }
 
@@ -130,6 +135,7 @@ export class Seeking {
       seedIds: present.map((record) => record.id),
       seedsCount: places.size,
       expectedCount: this.expectedCount,
+      needsAllSeeds: this.needsAllSeeds,
       memberHeardMs: this.#ports.memberHeardMs(),
     }
   }
@@ -149,6 +155,7 @@ export interface Sight {
   /** The number of all seeds, missing ones included. */
   readonly seedsCount: number
   readonly expectedCount: number
+  readonly needsAllSeeds: boolean
   readonly memberHeardMs: number
 }
 
@@ -168,7 +175,8 @@ type Lived = 'seen' | 'unseen' | 'over'
  *
  * First start. An empty node cannot tell it from a restart, so only a group that no split can produce twice may found:
  * - All seeds are present and idle (in no mesh): the first by address founds the mesh.
- * - Some seeds are missing: wait longer, and a majority of the seeds must be present.
+ * - Some seeds are missing: wait longer, and a majority of the seeds must be present. With persistence (`needsAllSeeds`) that is
+ *   not enough: a missing seed may be the only one whose disk still has the data.
  * - A name in DNS lists only the nodes that run now. So at least `expectedCount` nodes must be present (Consul).
  * - A node without other seeds founds alone, unless a member calls it first (calls.ts).
  * Nobody founds while a member of a mesh is heard, even a removed one: that node has the data.
@@ -303,7 +311,8 @@ export class Founding {
     const { aliveIds, expectedCount, memberHeardMs, seedIds, seedsCount, selfId } = sight
     const { desertedMsMax, loneMs, seedsHeardMs, seedTimeoutMs, seekingMs } = this.#timings
     const place = seedIds.indexOf(selfId)
-    const areEnough = seedIds.length * 2 > seedsCount && aliveIds.length >= expectedCount
+    const seedsNeeded = sight.needsAllSeeds ? seedsCount : (seedsCount >> 1) + 1
+    const areEnough = seedIds.length >= seedsNeeded && aliveIds.length >= expectedCount
     if (place < 0 || !areEnough) this.#tooFewMs = nowMs
     if (place < 0 || !areEnough || nowMs - memberHeardMs < desertedMsMax) return false
     const waitedMs = nowMs - this.#waitingSinceMs

@@ -83,7 +83,7 @@ export const meshRows = [
     pattern: SEED,
     patternText: 'argument must be a list of host:busport or dns://name[:busport] separated by commas',
     isMutable: false,
-    doc: 'Nodes through which this one joins the mesh at start, as host:busport separated by commas, or dns://name[:busport] for all addresses of a name (without a port: the own bus port). Give all nodes the same list. One that answers is enough to join; a new mesh is founded by a majority of them. Names are resolved again regularly, more often while this node has no peers or has lost one. Empty: this node founds a mesh of its own, unless a mesh that misses it calls first.',
+    doc: 'Nodes through which this one joins the mesh at start, as host:busport separated by commas, or dns://name[:busport] for all addresses of a name (without a port: the own bus port). Give all nodes the same list. One that answers is enough to join; a new mesh is founded by a majority of them, or with appendonly yes by all of them (see bootstrap-expect). Names are resolved again regularly, more often while this node has no peers or has lost one. Empty: this node founds a mesh of its own, unless a mesh that misses it calls first.',
   },
   {
     name: 'bootstrap-expect',
@@ -92,7 +92,7 @@ export const meshRows = [
     min: 0,
     max: 64,
     isMutable: false,
-    doc: 'A new mesh is founded only when so many nodes have found each other. Set it to the number of nodes if seeds is a dns:// name. 0: 3 with such a name, else 1.',
+    doc: 'A new mesh is founded only when so many nodes have found each other. Set it to the number of nodes if seeds is a dns:// name. 0: 3 with such a name, else 1. With appendonly yes, a new mesh also needs all seeds; setting this directive lowers that to a majority of them, unless a seed is a dns:// name.',
   },
   {
     name: 'mesh',
@@ -174,7 +174,7 @@ export const meshRows = [
     values: ['auto', 'together', 'spread'],
     default: 'auto',
     isMutable: false,
-    doc: 'together: one node is the primary of all keys and the others hold copies, so transactions and scripts may use any keys. spread: the slots are divided among all nodes, and the keys of a transaction or script must lie in one slot. auto: together, until there are more data nodes than copies and no request has needed one primary. It counts when the mesh is founded; later nodes take the value of the mesh, which hypercache placement changes.',
+    doc: 'together: one node is the primary of all keys and the others hold copies, so transactions and scripts may use any keys. spread: the slots are divided among all nodes, and the keys of a transaction or script must lie in one slot. auto: together, until there are more data nodes than copies and no request has needed one primary; together again when planned departures have left no more data nodes than copies. It counts when the mesh is founded; later nodes take the value of the mesh, which hypercache placement changes.',
   },
   {
     name: 'spread-after',
@@ -183,7 +183,7 @@ export const meshRows = [
     min: 1,
     max: 35 * 86_400,
     isMutable: true,
-    doc: 'With placement auto: for how many seconds a mesh must have had data, and more data nodes than copies, before it spreads.',
+    doc: 'With placement auto: for how many seconds a mesh must have had data, and more data nodes than copies, before it spreads. A mesh that has shrunk by planned departures waits as long before it returns to together.',
   },
   {
     name: 'key-groups',

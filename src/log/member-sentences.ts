@@ -171,3 +171,11 @@ function goOn(count: number): string {
 function subject(names: Names, one: string, many: string): string {
   return `${listed(names)} ${names.length === 1 ? one : many}`
 }
+
+export function returnedAfterForget(name: string): { text: string; advice: string } {
+  return {
+    text: `${name} was still running when it was forgotten, and has returned. If both sides of the split accepted writes to a key, those of one side are lost.`,
+    advice:
+      'Check the data that was written during the split. Run hypercache forget only for a node that is switched off.',
+  }
+}

@@ -86,6 +86,11 @@ export class MeshDisk implements OutputGate {
     return this.disk.manifest.current?.roll ?? null
   }
 
+  /** The nodes that hold data of this node's mesh, according to its disk. */
+  get holders(): readonly Holder[] {
+    return this.#roll?.holders ?? []
+  }
+
   /** Loads the disk. Until `done`, no peer gets a link. */
   load(done: () => void): void {
     const { busAddress: address, node, pool, settings, tombstones } = this.#parts

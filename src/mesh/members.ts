@@ -60,6 +60,7 @@ export interface MembersParts {
     onMode(mode: PlacementMode): void
   }
   readonly placing: { onSettings(): void }
+  readonly forgotten: { onForget(id: string): void }
   wake(): void
   /** `canDialChanged`: the peers or their addresses have changed, not only their statuses. */
   onMembers(canDialChanged: boolean): void
@@ -76,6 +77,8 @@ const [FACTOR, WANTED_FACTOR] = ['replication-factor', 'wanted-replication-facto
 /** The placement that the mesh is to have, and the one with which it was founded. */
 export const [MODE, FOUNDING_MODE] = ['placement', 'founding-placement']
 export const RING_SIZE = 'ring-size'
+/** The placement epoch in which a mesh with `placement auto` returns to `together`. */
+export const GATHERING_EPOCH = 'gathering-epoch'
 
 /** Shared by all nodes of one process. */
 const placements = new KnownPlacements()
@@ -117,6 +120,7 @@ export class MeshMembers {
         keys: parts.datagrams.gossipKeys,
         lease: ports.lease,
         expectedCount: settings.expectedCount,
+        needsAllSeeds: settings.needsAllSeeds,
         settings: foundingSettings(settings),
         holdsData: () =>
           node.space.keyCount.some((count) => count > 0) || node.state.scripting.libraries.count > 0,
@@ -184,10 +188,18 @@ export class MeshMembers {
     return PLACEMENT_MODES.find((mode) => mode === word) ?? this.#settings.placement
   }
 
+  /** The mode, or `together` while a mesh with `auto` is on its way back. */
+  get targetPlacement(): PlacementMode {
+    const mode = this.placementMode
+    const { number } = this.#parts.replication.placementSwitch.epoch
+    return mode === 'auto' && this.setting(GATHERING_EPOCH) === String(number) ? 'together' : mode
+  }
+
   /** Do all slots have the same owners? On the way back to `together` they do before the epoch says so. */
   get #hasOneGroup(): boolean {
     return (
-      phaseOf(this.#parts.replication.placementSwitch.epoch) !== 'spread' || this.placementMode === 'together'
+      phaseOf(this.#parts.replication.placementSwitch.epoch) !== 'spread' ||
+      this.targetPlacement === 'together'
     )
   }
 
@@ -253,6 +265,7 @@ export class MeshMembers {
 
   /** An operator says that the node will not return, and accepts the loss of what only that node had. False: it is unknown. */
   forget(id: string): boolean {
+    this.#parts.forgotten.onForget(id)
     const wasAwaited = this.#parts.replication.markDataLost(id)
     const wasHolder = this.onReleased(id)
     return this.membership.forget(id) || wasAwaited || wasHolder

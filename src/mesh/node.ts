@@ -41,6 +41,7 @@ import { EdgeLinks } from './edge/edge-links.ts'
 import { EdgeNode } from './edge/edge-node.ts'
 import { MeshEventLog } from './event-log.ts'
 import { MeshEviction } from './eviction.ts'
+import { ForgottenNodes } from './forgotten-nodes.ts'
 import { makePool } from './links.ts'
 import { Management } from './management/management.ts'
 import { UdpProbes } from './management/udp-probes.ts'
@@ -86,6 +87,7 @@ export class MeshNode implements MeshParts {
   readonly edge: EdgeNode | undefined
   readonly edgeLinks: EdgeLinks = new EdgeLinks(this)
   readonly otherMeshes: OtherMeshes = new OtherMeshes(this)
+  readonly forgotten: ForgottenNodes = new ForgottenNodes(this)
   readonly busy: MeshBusy
   readonly pool: Pool
   readonly roles: SlotRoles
@@ -324,6 +326,7 @@ export class MeshNode implements MeshParts {
     this.disk?.onTick()
     this.placing.onTick(nowMs)
     this.otherMeshes.onTick(nowMs)
+    this.forgotten.onTick()
     this.pubsub.onTick(nowMs)
     this.changedKeys.onTick(nowMs)
     this.observers.counts.onTick()

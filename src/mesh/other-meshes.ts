@@ -3,9 +3,11 @@
  *
  * No link comes up between two meshes, but each handshake tells both sides of the other. If both have data, they stay apart
  * until an operator dissolves one. Meanwhile clients would get different replies from different nodes. So a node stops serving
- * if the other mesh is older, has a quorum, and counts that node as its own: it has restarted out of reach.
+ * if the other mesh is older and counts that node as its own: it has restarted out of reach. The older mesh needs a quorum for
+ * that, or a disk that names the node: then it has data to return to, even if only one of its nodes is running.
  */
 import { type Address, type MeshIdentity, meshIdText, NO_IDENTITY, NO_MESH_ID } from '../../gossip/index.ts'
+import type { Holder } from '../disk/roll.ts'
 import { OTHER_MESH } from '../routing/forwarding/refusals.ts'
 import type { OtherMesh } from '../session/mesh-interface.ts'
 import type { MeshCheck, PeerIdentity, PeerMesh } from '../transport/link-ports.ts'
@@ -16,6 +18,7 @@ import type { MeshParts } from './parts.ts'
 export interface OtherMeshesParts extends MeshParts {
   readonly eventLog: MeshEventLog
   readonly readiness: { readonly hasQuorum: boolean }
+  readonly disk: { readonly holders: readonly Holder[] } | undefined
   soon(run: () => void): void
   /** Tells the other members to dissolve this mesh too. */
   onDissolving(meshId: string): void
@@ -68,14 +71,16 @@ export class OtherMeshes implements MeshCheck {
   }
 
   describeTo(peer: PeerIdentity): PeerMesh {
-    const { clock, membership, readiness, settings } = this.#parts
+    const { clock, disk, membership, readiness, settings } = this.#parts
     if (settings.isEdge) return { ...NO_IDENTITY, demand: 'none' }
     const { identity, life } = membership
     const isDoomed = this.#strangers.get(peer.id)?.meshId === this.#doomed.meshId
     if (isDoomed && clock.monotonicMs() < this.#doomed.untilMs) return { ...identity, demand: 'dissolve' }
     const nodes = [...life.agreement.state.members.values(), ...life.agreement.formerMembers]
-    const isOurs = nodes.some(({ address, id }) => id === peer.id || address === peer.address)
-    return { ...identity, demand: isOurs && readiness.hasQuorum ? 'stop' : 'none' }
+    const isPeer = ({ address, id }: Pick<Holder, 'address' | 'id'>): boolean =>
+      id === peer.id || address === peer.address
+    const mustStop = (readiness.hasQuorum && nodes.some(isPeer)) || disk?.holders.some(isPeer)
+    return { ...identity, demand: mustStop ? 'stop' : 'none' }
   }
 
   admits(peer: PeerIdentity, mesh: PeerMesh): boolean {

@@ -4,18 +4,21 @@
  * The mode is a setting of the whole mesh: the directive of its founder, or the last order of an operator. With `auto` a mesh
  * begins together, and spreads when it has outgrown its copies, unless the guard has seen a request that needs one primary. Such
  * requests are a setting too, so every later primary knows of them. Only the primary of all slots begins a switch.
+ * The mesh returns to `together` when planned departures have left no more data nodes than copies (expected-nodes.ts).
  *
  * The switch itself moves no key: the ring begins with the former owners. Then the standbys get their share one by one, as nodes
  * that join do. All at once, many slots would have to be copied before they could be served, and requests would wait for seconds.
  */
+import type { MeshState } from '../../gossip/index.ts'
 import { needsOnePrimary, noRoomTogether, placementText } from '../log/placement-sentences.ts'
 import { FIRST_SPREAD_EPOCH, phaseOf } from '../placement/epoch.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import { type Example, PlacementGuard } from '../routing/placement-guard.ts'
 import type { NamedNode, PlacementMode, PlacementStatus } from '../session/mesh-interface.ts'
 import type { MeshEventLog } from './event-log.ts'
+import { type ExpectedNodes, encodeExpectedNodes, updateExpectedNodes } from './expected-nodes.ts'
 import { type Management, outputOf, type Replies } from './management/management.ts'
-import { FOUNDING_MODE, MODE, RING_SIZE } from './members.ts'
+import { FOUNDING_MODE, GATHERING_EPOCH, MODE, RING_SIZE } from './members.ts'
 import type { MeshParts } from './parts.ts'
 import { weightOf } from './settings.ts'
 
@@ -27,6 +30,8 @@ export interface PlacementParts extends MeshParts {
 
 /** A setting of the mesh: the time of the last find, and the examples. */
 const ONE_PRIMARY = 'needs-one-primary'
+/** A setting of the mesh (expected-nodes.ts). */
+const EXPECTED_NODES = 'expected-nodes'
 
 /** Longer than a month, so that monthly jobs count. */
 const REMEMBERED_MS = 35 * 86_400_000
@@ -51,6 +56,9 @@ export class MeshPlacement {
   /** Since when this node has known that the mesh has data, and more data nodes than copies. */
   #writtenMs: number | undefined
   #outgrownMs: number | undefined
+  /** At the leader: the expected nodes with the state that they follow from, and since when the mesh has been scaled down. */
+  #expected: { readonly state: MeshState; readonly nodes: ExpectedNodes } | undefined
+  #scaledDownMs: number | undefined
   #queriedMs = Number.NEGATIVE_INFINITY
   #preparedSize = -1
   #logged = ''
@@ -75,7 +83,7 @@ export class MeshPlacement {
       phase:
         phase !== 'spread'
           ? phase
-          : mode === 'together'
+          : members.targetPlacement === 'together'
             ? 'gathering'
             : members.ringSize > 0
               ? 'spreading'
@@ -126,7 +134,12 @@ export class MeshPlacement {
 
   /** False: this node is no member. */
   order(mode: PlacementMode): boolean {
-    return this.#parts.membership.life.agreement.set(MODE, mode)
+    const { members, membership } = this.#parts
+    const { agreement } = membership.life
+    // The order cancels an automatic return to `together`, which must not resume at a later order `auto`.
+    if (mode === 'spread' && members.setting(GATHERING_EPOCH) !== undefined)
+      agreement.set(GATHERING_EPOCH, 'none')
+    return agreement.set(MODE, mode)
   }
 
   /** The settings of the mesh are known, or have changed. */
@@ -152,15 +165,38 @@ export class MeshPlacement {
     this.#log()
     const { placementSwitch } = replication
     const phase = phaseOf(placementSwitch.epoch)
-    const mode = members.placementMode
+    const mode = members.targetPlacement
     const isLeader = membership.life.agreement.leaderId === settings.id
     if (isLeader && phase === 'together' && isOutgrown) this.#setRingSize(members.wantedFactor)
+    if (isLeader && phase === 'spread' && mode === 'auto') this.#gatherIfScaledDown(nowMs)
+    else this.#scaledDownMs = this.#expected = undefined
     const isGrowing = phase === 'spread' && mode !== 'together' && members.ringSize > 0
     if (isGrowing || this.#spreadDueMs !== undefined) this.#prepareRings(nowMs)
     if (isGrowing && isLeader) this.#growRing(nowMs)
     if (phase === 'spread' && mode === 'together') this.#sealIfGathered(nowMs)
     const isDue = mode === 'spread' || nowMs >= (this.#spreadDueMs ?? Number.POSITIVE_INFINITY)
     if (phase === 'together' && isDue && this.#maySeal) placementSwitch.seal()
+  }
+
+  /** Waits for `spread-after`, because a node without a disk also leaves in good order when it merely restarts. */
+  #gatherIfScaledDown(nowMs: number): void {
+    const { members, membership, node, replication } = this.#parts
+    const { agreement } = membership.life
+    const { state } = agreement
+    const epoch = replication.placementSwitch.epoch.number
+    if (this.#expected?.state !== state) {
+      const stored = members.setting(EXPECTED_NODES)
+      this.#expected = { state, nodes: updateExpectedNodes(stored, epoch, state) }
+      const updated = encodeExpectedNodes(epoch, this.#expected.nodes)
+      if (updated !== stored) return void agreement.set(EXPECTED_NODES, updated)
+    }
+    const { hasShrunk, ids } = this.#expected.nodes
+    // A node that has failed is in the list, and not among the data nodes.
+    const isScaledDown =
+      hasShrunk && ids.length <= members.wantedFactor && ids.length === this.#dataNodeIds.length
+    this.#scaledDownMs = isScaledDown ? (this.#scaledDownMs ?? nowMs) : undefined
+    if (nowMs - (this.#scaledDownMs ?? nowMs) >= 1000 * node.state.config.number('spread-after'))
+      agreement.set(GATHERING_EPOCH, String(epoch))
   }
 
   /** The ring would make an absent member an owner. */
@@ -177,7 +213,7 @@ export class MeshPlacement {
     const { members, replication, roles } = this.#parts
     if (!this.#maySeal) return
     this.#ifOwnersHaveAll(nowMs, () => {
-      const isWanted = members.placementMode === 'together' && !roles.isTogether
+      const isWanted = members.targetPlacement === 'together' && !roles.isTogether
       if (isWanted && this.#maySeal) replication.placementSwitch.seal()
     })
   }

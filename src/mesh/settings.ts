@@ -70,6 +70,8 @@ export interface MeshSettings extends MeshSecret {
   readonly replicationFactor: number
   /** `bootstrap-expect`, or its default. */
   readonly expectedCount: number
+  /** With persistence, unless the operator has set `bootstrap-expect` for a fixed list of seeds. */
+  readonly needsAllSeeds: boolean
   /** For a mesh that this node founds. */
   readonly placement: PlacementMode
   /** The patterns of `key-groups`. */
@@ -129,6 +131,7 @@ export function meshSettings(
     ...secret,
     replicationFactor: config.number('replication-factor'),
     expectedCount: config.number('bootstrap-expect') || (hasDnsSeed ? EXPECTED_WITH_DNS : 1),
+    needsAllSeeds: config.is('appendonly') && (hasDnsSeed || config.number('bootstrap-expect') === 0),
     placement: config.text('placement') as PlacementMode,
     keyGroups,
     layout: `the key groups '${keyGroups.join(' ')}'`,

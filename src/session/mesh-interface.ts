@@ -192,7 +192,9 @@ export interface Situation {
   readonly stalled: readonly string[]
   readonly awaited: readonly (NamedNode & { readonly isEmpty?: boolean })[]
   /** While this node is no member: the seeds that do not answer, and how many more nodes a new mesh needs. */
-  readonly seeking: { readonly seeds: readonly string[]; readonly count: number } | undefined
+  readonly seeking:
+    | { readonly seeds: readonly string[]; readonly count: number; readonly needsAllSeeds?: boolean }
+    | undefined
   /** While this node is no member: the nodes that it can ask all the same. */
   readonly peerIds: readonly string[]
   readonly replicationFactor: number

@@ -44,6 +44,7 @@ const SIGHT: Sight = {
   seedIds: ['a'],
   seedsCount: 3,
   expectedCount: 1,
+  needsAllSeeds: false,
   memberHeardMs: Number.NEGATIVE_INFINITY,
 }
 const SEEDS = ['a', 'b', 'c']

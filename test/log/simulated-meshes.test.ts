@@ -43,7 +43,8 @@ class Night {
 }
 
 function waitingFor(one: string, other: string): string {
-  const advice = 'Start the missing nodes, or mend the network. If a node will not return, run:'
+  const advice =
+    'Start the missing nodes, or mend the network. If a node is switched off and will not return, run:'
   return `this node does not serve: the mesh waits for ${one} and ${other}. ${advice} hypercache forget ${one}; hypercache forget ${other}`
 }
 

@@ -5,7 +5,6 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { checkUp, diagnose } from '../../src/mesh/management/diagnosis.ts'
 import { CatalogSync } from '../../src/replication/catalog-sync.ts'
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { Catalog } from '../../src/scripting/catalog.ts'
@@ -15,20 +14,7 @@ import { connect, type Directives, sceneOf } from './client-scene.ts'
 import { DataMesh } from './data-mesh.ts'
 import { runUntil, runUntilCalm } from './data-scenes.ts'
 import { EdgeNodes } from './edge-nodes.ts'
-import { status } from './operator.ts'
-
-function warningsOf(mesh: DataMesh, number: number, wanted = 'settings'): string[] {
-  const overview = status(mesh, number)
-  let texts: string[] | undefined
-  checkUp(mesh.nodes[number]!.mesh.management, (checkup) => {
-    const findings = diagnose(checkup, overview).filter(
-      ({ check, level }) => check === wanted && level !== 'ok',
-    )
-    texts = findings.map(({ text }) => text)
-  })
-  runUntil(mesh, 'the diagnosis', () => texts !== undefined)
-  return texts!
-}
+import { status, warningsOf } from './operator.ts'
 
 test('when CONFIG SET replies, all nodes have the directives of the mesh, and only one has those of a node', () => {
   const { at, primary, replica, valuesOf } = sceneOf()

@@ -8,6 +8,7 @@
  * mesh must heal all the same. Two meshes must stay apart, and no node may give up its keys until the operator says so.
  */
 import { meshIdText } from '../../gossip/index.ts'
+import { checkUp, diagnose } from '../../src/mesh/management/diagnosis.ts'
 import { OverviewFeed } from '../../src/mesh/management/overview-feed.ts'
 import type { Overview } from '../../src/mesh/management/reports.ts'
 import { NOBODY } from '../../src/replication/ownership/slot-roles.ts'
@@ -36,6 +37,20 @@ export function status(mesh: DataMesh, number: number): Overview {
   overviewAt(mesh.nodes[number]!, (one) => (overview = one))
   runUntil(mesh, 'an overview', () => overview !== undefined, 1)
   return overview!
+}
+
+/** The warnings and problems that `hypercache doctor` finds in one of its checks. */
+export function warningsOf(mesh: DataMesh, number: number, wanted = 'settings'): string[] {
+  const overview = status(mesh, number)
+  let texts: string[] | undefined
+  checkUp(mesh.nodes[number]!.mesh.management, (checkup) => {
+    const findings = diagnose(checkup, overview).filter(
+      ({ check, level }) => check === wanted && level !== 'ok',
+    )
+    texts = findings.map(({ text }) => text)
+  })
+  runUntil(mesh, 'the diagnosis', () => texts !== undefined)
+  return texts!
 }
 
 export class Operator {

@@ -7,10 +7,11 @@ import { phaseOf } from '../../src/placement/epoch.ts'
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { show } from '../support/reply.ts'
+import { connect } from './client-scene.ts'
 import { DataClient, transactionOf } from './data-client.ts'
 import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
 import { ownerCountAt, repeat, runUntil, runUntilCalm, send } from './data-scenes.ts'
-import { status } from './operator.ts'
+import { status, warningsOf } from './operator.ts'
 
 const DAY_MS = 86_400_000
 
@@ -87,7 +88,7 @@ test('a cache grows from three nodes to five and shrinks again without an order,
   const replies = history.filter(({ words }) => words[0] === 'MGET').map(({ reply }) => show(reply))
   assert.deepEqual(new Set(replies), new Set(['["1", "2", "3", "4"]']))
   assert.equal(send(mesh, 4, 'GET n'), String(history.filter(({ words }) => words[0] === 'INCR').length))
-  assert.equal(ownerCountAt(mesh, 0), 5)
+  runUntil(mesh, 'all five are owners', () => ownerCountAt(mesh, 0) === 5 && mesh.isCalm)
   assert.match(lines.join('\n'), /stands? by.*\n(?:.*\n)*.*The keys are spread over all nodes/)
   for (const number of late) {
     mesh.leave(number, 60_000)
@@ -95,6 +96,8 @@ test('a cache grows from three nodes to five and shrinks again without an order,
   }
   runUntilCalm(mesh)
   assert.deepEqual([placementAt(mesh, 0).phase, say(mesh, 1, 'MGET a d')], ['spread', '["1", "4"]'])
+  runUntil(mesh, 'the mesh is together again', () => placementAt(mesh, 1).phase === 'together')
+  assert.equal(say(mesh, 1, 'MSETNX a 5 d 6'), '0')
 })
 
 test('a mesh of five stays together until its first write is old enough, and a replacement is not one node more', () => {
@@ -379,3 +382,64 @@ for (const { from, keys, to } of DIRECTIONS) {
     })
   }
 }
+
+const phasesOf = (mesh: DataMesh): string[] => [
+  ...new Set(mesh.up.map((node) => node.mesh.placing.status.phase)),
+]
+
+/** A mesh that has spread by itself. */
+function outgrownMesh(size: number, directives: Record<string, string> = {}): DataMesh {
+  const mesh = meshOf(size, { 'spread-after': '10', ...directives })
+  begin(mesh, 0, 'SET a 1', 'SET b 2')
+  runUntil(mesh, 'the mesh is spread', () => String(phasesOf(mesh)) === 'spread' && mesh.isCalm)
+  return mesh
+}
+
+function drain(mesh: DataMesh, number: number): void {
+  mesh.leave(number, 60_000)
+  runUntil(mesh, 'the node has left', () => !mesh.isUp(number))
+}
+
+test('planned departures bring an auto mesh together again, also if the leader leaves and all nodes restart', () => {
+  const mesh = outgrownMesh(5, { appendonly: 'yes' })
+  drain(mesh, 4)
+  mesh.world.runFor(20_000)
+  assert.deepEqual(phasesOf(mesh), ['spread'])
+  const { leaderId } = mesh.up[0]!.mesh.membership.life.agreement
+  drain(
+    mesh,
+    mesh.nodes.findIndex((node) => node?.mesh.settings.id === leaderId),
+  )
+  mesh.world.runFor(2000)
+  const rest = [...mesh.nodes.keys()].filter((number) => mesh.isUp(number))
+  for (const number of rest) mesh.crash(number, true)
+  for (const number of rest) mesh.start(number)
+  runUntil(mesh, 'the mesh is spread', () => mesh.isCalm && String(phasesOf(mesh)) === 'spread')
+  runUntil(mesh, 'the mesh is together', () => mesh.isCalm && String(phasesOf(mesh)) === 'together')
+  assert.equal(placementAt(mesh, rest[0]!).mode, 'auto')
+  assert.equal(connect(mesh, mesh.up[1]!).call('MSETNX a 3 b 4'), ':0')
+})
+
+test('a failed or forgotten node keeps an auto mesh spread until it is replaced, and so does a restart', () => {
+  const mesh = outgrownMesh(4)
+  mesh.terminate(0, () => mesh.start(0))
+  mesh.world.runFor(30_000)
+  assert.deepEqual(phasesOf(mesh), ['spread'])
+  assert.equal(mesh.up[0]!.mesh.replication.placementSwitch.epoch.number, 2)
+  const { id } = mesh.nodes[3]!.mesh.settings
+  mesh.crash(3, false)
+  runUntil(mesh, 'the node is removed', () => mesh.up.every((node) => node.mesh.members.agreed.size === 3))
+  mesh.world.runFor(20_000)
+  mesh.up[0]!.mesh.management.forgetEverywhere(id, () => {})
+  // Each node in turn leaves and returns, the leader among them.
+  for (const number of [0, 1, 2]) {
+    mesh.terminate(number, () => mesh.start(number))
+    mesh.world.runFor(15_000)
+  }
+  assert.deepEqual(phasesOf(mesh), ['spread'])
+  assert.match(String(warningsOf(mesh, 0, 'placement')), /no more nodes than copies/)
+  const replacement = mesh.grow()
+  runUntil(mesh, 'the replacement serves', () => mesh.nodes[replacement]!.mesh.isReady)
+  drain(mesh, 0)
+  runUntil(mesh, 'the mesh is together', () => String(phasesOf(mesh)) === 'together')
+})

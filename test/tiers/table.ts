@@ -218,7 +218,11 @@ export const ROWS: readonly Row[] = [
     tier: 'system',
     mode: 'file',
     slotCount: FEWEST_SLOTS,
-    paths: ['test/simulation/disk.test.ts', 'test/simulation/disk-rules.test.ts'],
+    paths: [
+      'test/simulation/bootstrap.test.ts',
+      'test/simulation/disk.test.ts',
+      'test/simulation/disk-rules.test.ts',
+    ],
   },
   // It starts a mesh 1,500 times.
   { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/disk-bytes.test.ts'] },

@@ -95,7 +95,10 @@ const forget = operation('POST', '/cluster/forget', 'admin', {
       const loss = isOnlyHolder
         ? `If all nodes stopped at the same time and their disks are sound, nothing will be lost. If ${name} ran longer than the others, the writes of that time may be.`
         : `Writes that only ${name} and other absent or emptied nodes had confirmed will be lost. Such keys may have an older value, or be back after their removal.`
-      const risk = awaited.some(isNamed) ? loss : `No key waits for ${name}, so nothing will be lost.`
+      const split = isEmpty
+        ? ''
+        : ` Make sure that ${name} is switched off. If it is only cut off, both sides of the split may accept writes, and those of one side are lost when they meet again.`
+      const risk = awaited.some(isNamed) ? loss + split : `No key waits for ${name}, so nothing will be lost.`
       if (dryRun) done({ message: risk })
       else management.forgetEverywhere(id, () => done({ message: `The mesh goes on without ${name}.` }))
     })

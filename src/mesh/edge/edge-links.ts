@@ -70,7 +70,7 @@ export class EdgeLinks {
       order.version,
       order.bytes(),
       epoch,
-      members.placementMode,
+      members.targetPlacement,
       members.ringSize,
     ]
     const list = encodeMembers(members.listed())

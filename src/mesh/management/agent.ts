@@ -30,6 +30,7 @@ export interface ManagedMesh extends MeshParts {
   readonly eventLog: MeshEventLog
   readonly otherMeshes: { readonly first: OtherMesh | null; dissolve(meshId: string): boolean }
   readonly udpProbes: UdpProbes
+  readonly forgotten: { readonly returned: readonly string[] }
 }
 
 const PROBE_MS = 5000
@@ -187,6 +188,7 @@ export class Agent implements AgentMethods {
       replicationFactor: this.#node.config.number('replication-factor'),
       placement: mesh === undefined ? 'together' : this.#node.config.text('placement'),
       unsaved: this.#node.config.unsaved,
+      returnedAfterForget: mesh?.forgotten.returned ?? [],
       weaknesses: weaknessesOf(this.#node.config, this.#node.users.facts),
       certificate: this.#certificate(),
       keyIds: mesh?.pool.context.identity.keys.ids ?? [],

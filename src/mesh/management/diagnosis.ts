@@ -2,7 +2,7 @@
  * Diagnosis [Table]: the checks of `hypercache doctor` that judge a checkup. Each finds problems, with advice, or says what it has
  * found in order. Counters since the start of a node give only warnings, because their cause may be over.
  */
-import { otherFactor } from '../../log/member-sentences.ts'
+import { otherFactor, returnedAfterForget } from '../../log/member-sentences.ts'
 import { counted, lasted, listed } from '../../log/operator-log.ts'
 import { otherPlacement, placementText } from '../../log/placement-sentences.ts'
 import type { OutputOf } from './agent-requests.ts'
@@ -89,7 +89,11 @@ export function diagnose(checkup: Checkup, overview: Overview): Finding[] {
   })
 }
 
-function* absentNodes(_checkup: Checkup, { nodes, state: verdict }: Overview): Iterable<Trouble> {
+function* absentNodes({ examined }: Checkup, { nodes, state: verdict }: Overview): Iterable<Trouble> {
+  for (const name of new Set(examined.flatMap(({ facts }) => facts.returnedAfterForget))) {
+    const { advice, text } = returnedAfterForget(name)
+    yield ['warning', text, advice]
+  }
   for (const { name, state, virtualNodes } of nodes) {
     if (state === 'lost')
       yield [
@@ -121,8 +125,18 @@ function disks(_nodes: readonly Examined[], { nodes }: Overview): string {
   return count === 0 ? '' : `The disks of ${counted(count, 'node')} have room, and no damage was found.`
 }
 
-function* placements({ examined }: Checkup, { placement }: Overview): Iterable<Trouble> {
+function* placements(
+  { examined }: Checkup,
+  { nodes, placement, replicationFactor }: Overview,
+): Iterable<Trouble> {
   const { advice, text } = placementText(placement)
+  const dataNodes = nodes.filter(({ virtualNodes }) => virtualNodes > 0)
+  if (placement.mode === 'auto' && placement.phase === 'spread' && dataNodes.length <= replicationFactor)
+    yield [
+      'warning',
+      `The mesh is spread, although it has no more nodes than copies. ${text}`,
+      'After planned departures it returns to together by itself, in spread-after seconds. After a failure, replace the node, or run hypercache placement together.',
+    ]
   // A restart of all nodes would forget the requests that hold the mesh together.
   if (placement.mode === 'auto' && placement.standbys.length > 0 && placement.requests.length > 0)
     yield ['warning', text, advice]

@@ -135,11 +135,14 @@ export function waitingFor(nodes: Situation['awaited'], opening: string): Text {
     }
   return {
     text: `${opening}: the mesh waits for ${namesOf(awaited)}.`,
-    advice: `Start the missing nodes, or mend the network. If a node will not return, run: ${commands.join('; ')}`,
+    advice: `Start the missing nodes, or mend the network. If a node is switched off and will not return, run: ${commands.join('; ')}`,
   }
 }
 
-export function seekingText({ count, seeds }: NonNullable<Situation['seeking']>, opening: string): Text {
+export function seekingText(
+  { count, needsAllSeeds, seeds }: NonNullable<Situation['seeking']>,
+  opening: string,
+): Text {
   if (count > 0)
     return {
       text: `${opening}: this node has found no mesh, and waits for ${count} more ${count === 1 ? 'node' : 'nodes'} to found one.`,
@@ -151,10 +154,12 @@ export function seekingText({ count, seeds }: NonNullable<Situation['seeking']>,
       advice:
         'Run hypercache status at a seed: the mesh may wait for lost nodes. A new mesh is founded only by nodes that are among their own seeds.',
     }
+  const rule = needsAllSeeds
+    ? 'With appendonly yes, a new mesh needs all seeds, because a missing one may hold the data. To start an empty mesh without them, remove them from seeds, or set bootstrap-expect.'
+    : 'A new mesh needs a majority of the seeds.'
   return {
     text: `${opening}: this node has found no mesh, and waits for the seeds ${listed(seeds)}.`,
-    advice:
-      'Start the nodes at these addresses, or open their bus ports. A new mesh needs a majority of the seeds.',
+    advice: `Start the nodes at these addresses, or open their bus ports. ${rule}`,
   }
 }
 

@@ -124,14 +124,21 @@ export async function drain({ api, flags, operand, terminal }: Invocation): Prom
 export async function dissolve({ api, operand, terminal }: Invocation): Promise<Result> {
   const { message } = await api.request('/cluster/dissolve', MESSAGE, { mesh: operand })
   terminal.err.write(`${printable(message)}\n`)
-  return follow(terminal.err, async () => {
-    const json = await api.overview()
-    const isDone =
-      json.meshId !== operand &&
-      json.state !== 'down' &&
-      json.nodes.every(({ state }) => state !== 'joining' && state !== 'catching up')
-    return isDone ? { json, text: `There is one mesh. ${json.summary}`, isOk: true } : 'the nodes are joining'
-  })
+  return follow(terminal.err, async () => dissolveProgress(await api.overview(), operand))
+}
+
+/** The result of `dissolve`, or what it is waiting for. */
+export function dissolveProgress(json: Overview, dissolvedId: string): string | Result {
+  const { awaited, meshId, nodes, otherMesh, state, summary, troubles } = json
+  if (meshId === dissolvedId || otherMesh !== null)
+    return `the nodes of mesh ${dissolvedId} have yet to leave it`
+  const diagnosis = [summary, ...troubles.map(({ advice }) => advice)].join(' ')
+  // The nodes have come back without data. Only the operator knows whether their former disks still exist.
+  if (awaited.length > 0 && awaited.every(({ isEmpty }) => isEmpty))
+    return { json, text: `There is one mesh, but it needs a decision. ${diagnosis}`, isOk: false }
+  if (state === 'down') return diagnosis
+  if (nodes.some((node) => node.state === 'joining' || node.state === 'catching up')) return summary
+  return { json, text: `There is one mesh. ${summary}`, isOk: true }
 }
 
 export async function changeFactor({ api, operand, terminal }: Invocation): Promise<Result> {

@@ -1,0 +1,65 @@
+/**
+ * Detects a `forget` that was run during a network split.
+ *
+ * `forget` tells a mesh that lacks a quorum that a node is gone. If that node is only cut off, both sides may accept writes to the
+ * same keys, and the conflict rule drops those of one side when the split ends. No protocol can prevent that, so the operator is
+ * told: a forgotten node that returns with an uptime longer than the time since `forget` was running all along.
+ */
+import { returnedAfterForget } from '../log/member-sentences.ts'
+import type { MeshEventLog } from './event-log.ts'
+import { type Management, outputOf } from './management/management.ts'
+import type { MeshParts } from './parts.ts'
+import type { MeshReadiness } from './readiness.ts'
+
+export interface ForgottenNodesParts extends MeshParts {
+  readonly eventLog: MeshEventLog
+  readonly management: Management
+  readonly readiness: Pick<MeshReadiness, 'awaited'>
+}
+
+/** The limit of both lists. The oldest entries are dropped first. */
+export const FORGOTTEN_MAX = 64
+
+export class ForgottenNodes {
+  /** The names of the nodes that were running when they were forgotten, and have returned since. */
+  returned: readonly string[] = []
+  readonly #parts: ForgottenNodesParts
+  /** By node id: the monotonic time of `forget`. */
+  readonly #forgottenMs = new Map<string, number>()
+  readonly #pending = new Set<string>()
+
+  constructor(parts: ForgottenNodesParts) {
+    this.#parts = parts
+  }
+
+  /** Call before the node is forgotten. If no key waits for it, this side has a quorum anyway, and the other side has none. */
+  onForget(id: string): void {
+    const { clock, readiness } = this.#parts
+    if (!readiness.awaited.some((node) => node.id === id && !node.isEmpty)) return
+    this.#forgottenMs.set(id, clock.monotonicMs())
+    if (this.#forgottenMs.size > FORGOTTEN_MAX)
+      this.#forgottenMs.delete(this.#forgottenMs.keys().next().value!)
+  }
+
+  onTick(): void {
+    if (this.#forgottenMs.size === 0) return
+    for (const [id, forgottenMs] of this.#forgottenMs)
+      if (this.#parts.pool.isUp(id) && !this.#pending.has(id)) this.#checkUptime(id, forgottenMs)
+  }
+
+  #checkUptime(id: string, forgottenMs: number): void {
+    const { clock, eventLog, management } = this.#parts
+    const elapsedMs = clock.monotonicMs() - forgottenMs
+    this.#pending.add(id)
+    management.request(id, 'report', {}, (reply) => {
+      this.#pending.delete(id)
+      if (reply === 'silent') return
+      this.#forgottenMs.delete(id)
+      if (1000 * (outputOf(reply)?.figures.uptimeSeconds ?? 0) <= elapsedMs) return
+      const name = eventLog.names.of(id)
+      this.returned = [...this.returned.filter((one) => one !== name), name].slice(-FORGOTTEN_MAX)
+      const { advice, text } = returnedAfterForget(name)
+      eventLog.report('warning', 'forgotten-node-returned', `${text} ${advice}`, { nodes: [name] })
+    })
+  }
+}

@@ -1,0 +1,108 @@
+/*
+ * How operators can end up with two histories, and what prevents or reports it: empty disks, a second mesh, `forget` during a split.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { dissolveProgress } from '../../src/process/operator/long-work.ts'
+import { connect, type Directives } from './client-scene.ts'
+import { DataMesh } from './data-mesh.ts'
+import { runUntil, runUntilCalm } from './data-scenes.ts'
+import { deploymentNamed } from './deployments.ts'
+import { DiskScene } from './disk-scene.ts'
+import { status, warningsOf } from './operator.ts'
+
+const SHAPE = {
+  seed: Number(process.env.SEED ?? 1),
+  size: 3,
+  replicationFactor: 3,
+  areDatagramsBlocked: false,
+}
+
+/** All three nodes lose power, and the first two start with empty disks and these directives. */
+function startTwoEmpty(later: Directives): DiskScene {
+  const directives: Directives = {}
+  const scene = new DiskScene({ directives })
+  scene.call('SET lock A', 'WAIT 2 0')
+  scene.runFor(2000)
+  scene.losePower()
+  for (const number of [0, 1]) scene.mesh.disks[number]!.image = new Map()
+  Object.assign(directives, later)
+  scene.start([0, 1])
+  scene.runFor(30_000)
+  return scene
+}
+
+function forgetAwaited(mesh: DataMesh, number: number): void {
+  for (const { id } of status(mesh, number).awaited)
+    mesh.nodes[number]!.mesh.management.forgetEverywhere(id, () => {})
+}
+
+test('two empty disks of three bootstrap no mesh, and name the missing seed', () => {
+  const scene = startTwoEmpty({})
+  assert.match(scene.at(0).call('SET lock B NX'), /^-/)
+  assert.match(status(scene.mesh, 0).summary, /waits for the seeds 10\.0\.0\.3:16379/)
+  assert.match(scene.lines.join('\n'), /seeds 10\.0\.0\.3:16379\. .*a new mesh needs all seeds/)
+  scene.start([2])
+  scene.runFor(10_000)
+  forgetAwaited(scene.mesh, 2)
+  runUntilCalm(scene.mesh)
+  assert.equal(scene.at(0).call('GET lock'), '"A"')
+})
+
+test('a second mesh stops when a disk names its nodes, and dissolve says which decision is left', () => {
+  const scene = startTwoEmpty({ 'bootstrap-expect': '2' })
+  const { mesh } = scene
+  assert.equal(scene.at(0).call('SET lock B NX'), '+OK')
+  const { meshId } = status(mesh, 0)
+  scene.runFor(2000)
+  scene.start([2])
+  scene.runFor(10_000)
+  for (const number of [0, 1])
+    assert.match(scene.at(number).call('SET lock C'), /^-CLUSTERDOWN .*second mesh/)
+  assert.match(String(dissolveProgress(status(mesh, 2), meshId)), /have yet to leave/)
+  const { management } = mesh.nodes[2]!.mesh
+  management.request(mesh.nodes[2]!.mesh.settings.id, 'dissolve', { meshId }, () => {})
+  scene.runFor(10_000)
+  for (const number of scene.numbers) {
+    const result = dissolveProgress(status(mesh, number), meshId)
+    assert.ok(typeof result !== 'string' && !result.isOk, JSON.stringify(result))
+    assert.match(result.text, /hypercache forget n0; hypercache forget n1/)
+  }
+  forgetAwaited(mesh, 2)
+  runUntilCalm(mesh)
+  assert.equal(scene.at(0).call('GET lock'), '"A"')
+})
+
+for (const name of ['readme', 'systemd', 'compose', 'kubernetes', 'fly', 'render'] as const) {
+  test(`the deployment ${name} bootstraps with disks when its last node has started`, () => {
+    const directivesOf = () => ({ placement: 'auto', appendonly: 'yes' })
+    const mesh = new DataMesh({ ...SHAPE, deployment: deploymentNamed(name), directivesOf })
+    mesh.crash(2, false)
+    mesh.world.runFor(20_000)
+    assert.ok(mesh.up.every((node) => !node.mesh.members.isUp))
+    mesh.start(2)
+    runUntilCalm(mesh)
+  })
+}
+
+test('a forgotten node that was only cut off is reported when it returns, and one that has restarted is not', () => {
+  const lines: string[] = []
+  const onLine = (_name: string, line: string) => void lines.push(line)
+  const mesh = new DataMesh({ ...SHAPE, directivesOf: () => ({ placement: 'auto' }), onLine })
+  runUntilCalm(mesh)
+  const setAt = (number: number): string => connect(mesh, mesh.nodes[number]!).call(`SET key ${number}`)
+  setAt(0)
+  mesh.isolate(mesh.addresses[2]!, true)
+  mesh.world.runFor(10_000)
+  forgetAwaited(mesh, 2)
+  mesh.world.runFor(10_000)
+  assert.deepEqual([setAt(0), setAt(2)], ['+OK', '+OK'])
+  mesh.crash(1, false)
+  mesh.start(1)
+  mesh.isolate(mesh.addresses[2]!, false)
+  runUntil(mesh, 'the sides have merged', () => mesh.isCalm && mesh.areLinked)
+  mesh.world.runFor(1000)
+  const RETURN = /n\d(?= was still running when it was forgotten)/g
+  assert.deepEqual(lines.join().match(RETURN), ['n0'])
+  assert.deepEqual(warningsOf(mesh, 0, 'keys').join().match(RETURN), ['n0'])
+})
