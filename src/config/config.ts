@@ -65,6 +65,8 @@ function validValue(parsed: Parsed): Value {
 }
 
 export class Config {
+  /** The disk has a key with which it can encrypt the secrets of CONFIG SET. */
+  canStoreSecrets = false
   private readonly slots: Map<string, Slot>
   private readonly containerBytes: number | undefined
 
@@ -183,20 +185,47 @@ export class Config {
     return problem
   }
 
+  /** What a restart would give the directive; undefined: the configuration does not set it. */
+  configured(row: Directive): string | undefined {
+    const { source, value } = this.slots.get(row.name)!.started
+    return source === 'default' ? undefined : value.text
+  }
+
+  /** These directives get their configured values again. Returns the relation that this would violate. */
+  revert(rows: readonly Directive[]): string | undefined {
+    const slots = rows.map(({ name }) => this.slots.get(name)!).filter(({ source }) => source === 'runtime')
+    return this.change(new Map(slots.map((slot) => [slot, slot.started.value])), true)
+  }
+
   /** The directives of the mesh get the values of the start again. */
   forgetMesh(): void {
-    const slots = [...this.slots.values()].filter(
-      ({ row, source }) => source === 'runtime' && belongsToMesh(row),
-    )
-    this.change(new Map(slots.map((slot) => [slot, slot.started.value])), true)
+    this.revert(directives.filter(belongsToMesh))
   }
 
   /** The names of the directives that have an effect, and that a restart of this node alone would set back. A disk keeps those of the mesh. */
   get unsaved(): string[] {
+    return this.changedRows.filter((row) => !this.isOnDisk(row)).map(({ name }) => name)
+  }
+
+  /** The names of the directives that the configuration sets, and for which the disk keeps another value of CONFIG SET. */
+  get overridden(): string[] {
+    const rows = this.changedRows.filter((row) => this.isOnDisk(row) && this.configured(row) !== undefined)
+    return rows.map(({ name }) => name)
+  }
+
+  private get changedRows(): Directive[] {
     return [...this.slots.values()]
       .filter(({ row, started, value }) => meaning(row) === 'used' && value.text !== started.value.text)
-      .filter(({ row }) => !(this.is('appendonly') && this.is('mesh') && belongsToMesh(row)))
-      .map(({ row }) => row.name)
+      .map(({ row }) => row)
+  }
+
+  private isOnDisk(row: Directive): boolean {
+    return (
+      this.is('appendonly') &&
+      this.is('mesh') &&
+      belongsToMesh(row) &&
+      (!row.isSecret || this.canStoreSecrets)
+    )
   }
 
   /** The text of `rewrite` is in the file now. Flags and the environment still win over it. */

@@ -29,7 +29,7 @@ import {
 import { applyOperations, type Section } from './operations.ts'
 import { HEADER_BYTES, type RecordReader, RecordWriter } from './records.ts'
 import { cutLog, type Findings, scan } from './scan.ts'
-import { catalogSection, databasesSection } from './sections.ts'
+import { type CatalogCodec, catalogSection, databasesSection } from './sections.ts'
 import { Snapshot } from './snapshot.ts'
 import { WriteAheadLog } from './write-ahead-log.ts'
 
@@ -89,6 +89,8 @@ export class Disk implements NodeDisk {
   /** The bytes of the logs, less those that this process has written. */
   #logBaseBytes = 0
   #hasReserve = false
+  /** The calls of `requestSnapshot`, and how many of them came before the last complete snapshot began. */
+  readonly #snapshotRequests = { made: 0, served: 0 }
   /** The replies that `holdReply` holds, and the ticket of the last ones. */
   readonly #held = { connections: [] as SessionConnection[], places: [] as number[], tickets: [] as number[] }
 
@@ -114,8 +116,13 @@ export class Disk implements NodeDisk {
     node.state.disk = this
   }
 
-  addCatalog(name: Section['name'], catalog: Catalog, onMerged: () => void = () => {}): void {
-    this.sections.push(catalogSection(name, catalog, onMerged))
+  addCatalog(
+    name: Section['name'],
+    catalog: Catalog,
+    onMerged: () => void = () => {},
+    codec?: CatalogCodec,
+  ): void {
+    this.sections.push(catalogSection(name, catalog, onMerged, codec))
     catalog.onChanged = () => this.isLoading || this.log.onChanged()
   }
 
@@ -318,12 +325,18 @@ export class Disk implements NodeDisk {
     this.log.whenSynced(run)
   }
 
+  /** The files hold something that must not stay. A snapshot replaces them as soon as there is room for one. */
+  requestSnapshot(): void {
+    this.#snapshotRequests.made++
+  }
+
   save(done?: (isSaved: boolean) => void): boolean {
     if (this.#snapshot !== undefined) return false
     const { log: lines, pause, space } = this.#node.state
     const { limits, log, manifest } = this
     const saves = this.#saves
     const { changes } = space
+    const { made } = this.#snapshotRequests
     saves.sinceMs = this.#ports.wallMs()
     const parts = { ...this.#ports, space, pause, sections: this.sections, limits, log, manifest }
     const snapshot: Snapshot = new Snapshot(parts, (isSaved) => {
@@ -332,6 +345,7 @@ export class Disk implements NodeDisk {
       saves.failuresInARow = isSaved ? 0 : saves.failuresInARow + 1
       if (isSaved) {
         saves.count++
+        this.#snapshotRequests.served = made
         saves.changes = changes
         this.#logBaseBytes = -snapshot.logBytesBefore
         lines.notice('a snapshot has shortened the log', {
@@ -394,6 +408,7 @@ export class Disk implements NodeDisk {
   }
 
   #isSnapshotDue(nextBytes: number): boolean {
+    if (this.#snapshotRequests.served < this.#snapshotRequests.made) return true
     const { config } = this.#node.state
     const lastBytes = this.manifest.current!.snapshot?.bytes ?? 0
     const gainBytes = lastBytes + this.#logBytes - nextBytes

@@ -2,7 +2,7 @@
  * Sections [Table]: the state beside its keys that every node keeps on its disk. mesh/disk-sections.ts has that of a member.
  */
 import { decodeEntries, encodeEntries } from '../replication/catalog-sync.ts'
-import { Catalog } from '../scripting/catalog.ts'
+import { Catalog, type CatalogEntry } from '../scripting/catalog.ts'
 import { DATABASE_COUNT } from '../store/entry.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Keyspace } from '../store/keyspace.ts'
@@ -74,11 +74,27 @@ export function removalsSection(space: Keyspace, all: NonNullable<Keyspace['tomb
   }
 }
 
+/** For a catalog whose entries have another form on the disk. */
+export interface CatalogCodec {
+  encode(entry: CatalogEntry): CatalogEntry
+  /** Sees every stored entry, also one that a later entry replaces. */
+  onRead(entry: CatalogEntry): void
+  /** Undefined: the entry cannot be restored. */
+  decode(entry: CatalogEntry): CatalogEntry | undefined
+}
+
+const AS_IS: CatalogCodec = { encode: (entry) => entry, onRead() {}, decode: (entry) => entry }
+
 /**
  * A catalog: u8 1 = forget all before | f64 version of its last flush | entries (catalog-sync.ts). What is stored is merged with
  * what the node has read from its configuration, as if a peer had sent it.
  */
-export function catalogSection(name: Section['name'], catalog: Catalog, onMerged: () => void): Section {
+export function catalogSection(
+  name: Section['name'],
+  catalog: Catalog,
+  onMerged: () => void,
+  codec = AS_IS,
+): Section {
   const emptyCatalog = (): Catalog =>
     Object.assign(new Catalog({ onChanged() {} }), { tombstonesMax: catalog.tombstonesMax })
   let stored = emptyCatalog()
@@ -90,7 +106,9 @@ export function catalogSection(name: Section['name'], catalog: Catalog, onMerged
     },
     write(out, isWhole) {
       const isAll = isWhole || clearCount !== catalog.clearCount
-      const entries = encodeEntries(catalog.changedSince(isAll ? 0 : changeCount))
+      const entries = encodeEntries(
+        catalog.changedSince(isAll ? 0 : changeCount).map((entry) => codec.encode(entry)),
+      )
       out.u8(isAll ? 1 : 0)
       out.f64(catalog.flushVersion)
       out.sized(entries, 0, entries.length)
@@ -102,7 +120,10 @@ export function catalogSection(name: Section['name'], catalog: Catalog, onMerged
       input.sized()
       const entries = decodeEntries(input.bytes.subarray(input.start, input.stop))
       input.isBroken ||= entries === undefined
-      for (const entry of entries ?? []) stored.merge(entry)
+      for (const entry of entries ?? []) {
+        codec.onRead(entry)
+        stored.merge(entry)
+      }
     },
     onLoaded() {
       const hasOwn = catalog.changedSince(0).length > 0
@@ -110,7 +131,8 @@ export function catalogSection(name: Section['name'], catalog: Catalog, onMerged
       // A limit that is lower at this start must not lose what was confirmed.
       catalog.bytesMax = Number.POSITIVE_INFINITY
       catalog.mergeFlush(stored.flushVersion)
-      for (const entry of stored.changedSince(0)) catalog.merge(entry)
+      for (const entry of stored.changedSince(0).flatMap((one) => codec.decode(one) ?? []))
+        catalog.merge(entry)
       catalog.bytesMax = bytesMax
       changeCount = hasOwn ? 0 : catalog.changeCount
       clearCount = catalog.clearCount

@@ -1,9 +1,14 @@
 /**
  * Mesh directives [Machine]: makes CONFIG SET change all nodes. The values are a catalog, so each node gets them on every new link
  * before any data, and the last change of a directive wins everywhere. The catalog holds only what CONFIG SET has changed: for
- * the other directives each node follows its own configuration.
+ * the other directives each node follows its own configuration. So does a node whose configuration has changed since
+ * (config-precedence.ts). The catalog has two kinds of entries:
+ *
+ *   DIRECTIVE           the value of CONFIG SET: the override
+ *   DIRECTIVE NODE-ID   the record of what that node has configured
  */
 
+import { createHash, scryptSync } from 'node:crypto'
 import type { Directive } from '../config/directive.ts'
 import { meshRowsOf } from '../config/directives.ts'
 import { parseValue } from '../config/parse-value.ts'
@@ -13,9 +18,11 @@ import { Catalog, type CatalogEntry } from '../scripting/catalog.ts'
 import type { DirectivePeers } from '../session/node-state.ts'
 import type { Session } from '../session/session.ts'
 import { verbs } from '../transport/verbs.ts'
+import { admits } from '../users/user.ts'
 import type { MeshCatalogs } from './catalogs.ts'
+import { type ConfigRecord, decodeRecord, encodeRecord, nextRecord, UNSET } from './config-precedence.ts'
 import type { MeshParts } from './parts.ts'
-import { meshPassword } from './secret.ts'
+import { meshPassword, stretching } from './secret.ts'
 import { membershipSettings } from './settings.ts'
 import type { MeshUsers } from './users.ts'
 
@@ -33,11 +40,16 @@ const MEMBERSHIP_TIMES = [
   'cross-dc-acceptable-pause',
 ] as const
 
+/** For each directive, the records of so many nodes that are no longer members are kept. They may return. */
+export const FORMER_RECORDS_MAX = 64
+
 export class MeshDirectives implements DirectivePeers {
   readonly #parts: DirectivesParts
-  /** It has at most one entry for each directive. */
   readonly catalog = new Catalog({ onChanged() {} })
   readonly #meshPassword: string
+  /** By directive: the last configured value that was hashed. The hash of a secret is slow. */
+  readonly #hashes = new Map<Directive, { readonly text: string; readonly hash: string }>()
+  #hasUnsavedRecords = false
 
   constructor(parts: DirectivesParts) {
     const { config } = parts.node.state
@@ -45,9 +57,9 @@ export class MeshDirectives implements DirectivePeers {
     this.#meshPassword = meshPassword(config)
     parts.catalogs.add(this.catalog, {
       verb: verbs.directives,
-      isValid: (entry) => this.#read(entry) !== undefined,
+      isValid,
       shownTo: (peerId, entry) =>
-        !parts.pool.isTrusted(peerId) && meshRowsOf([entry.name])[0]!.isSecret ? undefined : entry,
+        !parts.pool.isTrusted(peerId) && rowOf(entry)!.isSecret ? undefined : entry,
       onMerged: () => this.adopt(),
     })
     for (const name of MEMBERSHIP_TIMES)
@@ -82,24 +94,115 @@ export class MeshDirectives implements DirectivePeers {
     this.#parts.node.state.config.forgetMesh()
   }
 
+  onTick(): void {
+    if (this.#hasUnsavedRecords && this.#parts.node.state.users.isKnown) this.adopt()
+  }
+
   /** Takes all entries each time, so that a value that had to wait for another one is taken with it. */
   adopt(cause = 'CONFIG SET at another node has changed directives'): void {
     const { config, log } = this.#parts.node.state
-    const entries = this.catalog.changedSince(0)
-    const texts = new Map(entries.map((entry) => this.#read(entry)!))
+    const texts = new Map<Directive, string>()
+    const ignored: Directive[] = []
+    this.#hasUnsavedRecords = false
+    for (const override of this.catalog.changedSince(0).filter((entry) => !isRecord(entry))) {
+      const row = rowOf(override)!
+      // An import renews its directive every few seconds, and no configuration sets it.
+      if (row.name !== 'import-until' && this.#updateRecord(row, override).ignoresOverride) ignored.push(row)
+      else texts.set(row, override.source!)
+    }
     const names = [...texts].filter(([row, text]) => config.requested(row) !== text).map(([{ name }]) => name)
-    const problem = config.adopt(texts)
-    // An import renews its directive every few seconds, and has log lines of its own.
-    if (names.every((name) => name === 'import-until')) return
-    log.notice(cause, { directives: names.join(' ') })
-    if (problem !== undefined)
+    const problem = config.adopt(texts) ?? config.revert(ignored)
+    // An import has log lines of its own.
+    if (names.some((name) => name !== 'import-until')) log.notice(cause, { directives: names.join(' ') })
+    if (problem !== undefined && names.length + ignored.length > 0)
       log.warning('this node cannot follow the mesh: set both directives with one CONFIG SET', { problem })
   }
 
-  /** Undefined: the entry is not a valid value of a directive of the mesh. */
-  #read({ name, source }: CatalogEntry): [Directive, string] | undefined {
-    const [row] = meshRowsOf([name])
-    if (row?.name !== name || source === null) return undefined
-    return 'error' in parseValue(row, source, undefined) ? undefined : [row, source]
+  #updateRecord(row: Directive, override: CatalogEntry): ConfigRecord {
+    const { node, settings } = this.#parts
+    const { config, users } = node.state
+    const entries = this.catalog
+      .changedSince(0)
+      .filter(({ name, source }) => name.startsWith(`${row.name} `) && source !== null)
+    const name = `${row.name} ${settings.id}`
+    const stored = entries.find((entry) => entry.name === name)?.source ?? ''
+    const own = decodeRecord(stored)
+    const configured = { hash: this.#hashOf(row), equalsOverride: config.configured(row) === override.source }
+    const record = nextRecord(
+      override.version,
+      configured,
+      own,
+      entries.map(({ source }) => decodeRecord(source!)!),
+    )
+    if (settings.isEdge || encodeRecord(record) === stored) return record
+    // Until a majority has sent its catalog, the record of this node's last start may still arrive.
+    if (!users.isKnown) this.#hasUnsavedRecords = true
+    else {
+      this.#save(name, record, entries)
+      if (record.ignoresOverride && !(own?.version === record.version && own.ignoresOverride))
+        this.#parts.clock.after(0, () => this.#onSuperseded(row, override))
+    }
+    return record
   }
+
+  /** `others`: the stored records for the same directive. */
+  #save(name: string, record: ConfigRecord, others: readonly CatalogEntry[]): void {
+    const { catalogs, clock, members } = this.#parts
+    const former = others.filter((entry) => !members.isMember(entry.name.split(' ')[1]!))
+    const dropped = former.sort((a, b) => b.version - a.version).slice(FORMER_RECORDS_MAX)
+    const entries = [
+      ...dropped.map((entry) => this.catalog.put(entry.name, null, clock.wallMs())),
+      this.catalog.put(name, encodeRecord(record), clock.wallMs()),
+    ]
+    const { clearCount } = this.catalog
+    clock.after(
+      0,
+      () => clearCount === this.catalog.clearCount && catalogs.share(this.catalog, entries, () => {}),
+    )
+  }
+
+  #onSuperseded(row: Directive, override: CatalogEntry): void {
+    const { clock, node } = this.#parts
+    const { config, log, users } = node.state
+    log.notice('the configuration has changed, and wins over an older CONFIG SET', { directive: row.name })
+    if (row.name !== 'requirepass' || config.text('requirepass') === '') return
+    // If the default user has ACL rules of its own, CONFIG SET has put the old password there too.
+    if (admits(users.default, Buffer.from(override.source!, 'latin1')))
+      this.#parts.users.share(users.followRequirepass(clock.wallMs()))
+  }
+
+  /** Records are stored on disks, so a secret gets a hash that is as slow to guess as the key of the mesh. */
+  #hashOf(row: Directive): string {
+    const { config } = this.#parts.node.state
+    const text = config.configured(row)
+    if (text === undefined) return UNSET
+    const known = this.#hashes.get(row)
+    if (known?.text === text) return known.hash
+    const digest = row.isSecret
+      ? scryptSync(...stretching(`${row.name}\0${text}`, config))
+      : createHash('sha256').update(text).digest()
+    const hash = digest.toString('hex', 0, 8)
+    this.#hashes.set(row, { text, hash })
+    return hash
+  }
+}
+
+function isRecord({ name }: CatalogEntry): boolean {
+  return name.includes(' ')
+}
+
+/** Undefined: the entry is not about a directive of the mesh. */
+function rowOf(entry: CatalogEntry): Directive | undefined {
+  const [name] = entry.name.split(' ')
+  const [row] = meshRowsOf([name!])
+  return row?.name === name ? row : undefined
+}
+
+function isValid(entry: CatalogEntry): boolean {
+  const { name, source } = entry
+  const row = rowOf(entry)
+  if (row === undefined) return false
+  if (isRecord(entry))
+    return /^\S+ \w{1,64}$/.test(name) && (source === null || decodeRecord(source) !== undefined)
+  return source !== null && !('error' in parseValue(row, source, undefined))
 }

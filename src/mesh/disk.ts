@@ -19,6 +19,7 @@ import { tailsSection, termsSection } from './disk-sections.ts'
 import type { MeshEventLog } from './event-log.ts'
 import type { MeshParts } from './parts.ts'
 import { isReleased, type RollCall, rememberedOf } from './roll-call.ts'
+import { StoredSecrets } from './stored-secrets.ts'
 
 export interface MeshDiskParts extends MeshParts {
   readonly tombstones: Tombstones
@@ -49,8 +50,20 @@ export class MeshDisk implements OutputGate {
     disk.sections.push(removalsSection(node.space, tombstones))
     disk.sections.push(termsSection(parts))
     disk.sections.push(tailsSection(replication.atomic, node.space))
-    disk.addCatalog('directives', directives.catalog, () =>
-      directives.adopt('the disk has the values of CONFIG SET'),
+    const { config, log, ports } = node.state
+    const { keys } = parts.settings
+    const secrets = new StoredSecrets({
+      keys,
+      log,
+      secret32: () => ports.secret32(),
+      requestSnapshot: () => disk.requestSnapshot(),
+    })
+    config.canStoreSecrets = keys.first !== undefined
+    disk.addCatalog(
+      'directives',
+      directives.catalog,
+      () => directives.adopt('the disk has the values of CONFIG SET'),
+      secrets,
     )
     disk.hasPeers = () => roles.hasPeers
     disk.onFullChanged = disk.log.onWake = () => parts.wake()

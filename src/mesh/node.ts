@@ -333,6 +333,7 @@ export class MeshNode implements MeshParts {
     this.scripts.onTick(nowMs)
     this.eventLog.onTick(nowMs)
     this.users.look()
+    this.directives.onTick()
     this.readiness.onTick(nowMs)
     this.#announcer.onTick(nowMs)
     this.flush()

@@ -2,7 +2,7 @@
  * Mesh keys [Machine + rule]: the keys with which a node proves itself and encrypts. It uses the first one and accepts all, so
  * they can be rotated while the mesh runs.
  *
- *   secret --scrypt--> root --HKDF--> id | PSK of TLS | proof in the handshake | datagrams | gossip
+ *   secret --scrypt--> root --HKDF--> id | PSK of TLS | proof in the handshake | datagrams | gossip | stored secrets
  *                        `---HKDF(user)--> root of an edge key --HKDF--> PSK of TLS | proof in the handshake
  *
  * No arrow can be followed backwards: an edge key reveals neither the secret, nor the keys of datagrams, nor the key of another
@@ -19,7 +19,7 @@ export interface MeshKey {
   readonly root: Buffer
 }
 
-type Purpose = 'id' | 'tls' | 'proof' | 'datagrams' | 'gossip' | `edge ${string}`
+type Purpose = 'id' | 'tls' | 'proof' | 'datagrams' | 'gossip' | 'stored secrets' | `edge ${string}`
 
 export function derive(root: Buffer, purpose: Purpose): Buffer {
   return Buffer.from(hkdfSync('sha256', root, '', `hypercache-mesh 1 ${purpose}`, 32))

@@ -97,7 +97,7 @@ test('a cache grows from three nodes to five and shrinks again without an order,
   runUntilCalm(mesh)
   assert.deepEqual([placementAt(mesh, 0).phase, say(mesh, 1, 'MGET a d')], ['spread', '["1", "4"]'])
   runUntil(mesh, 'the mesh is together again', () => placementAt(mesh, 1).phase === 'together')
-  assert.equal(say(mesh, 1, 'MSETNX a 5 d 6'), '0')
+  assert.equal(say(mesh, 1, 'MSETNX a 5 d 6'), ':0')
 })
 
 test('a mesh of five stays together until its first write is old enough, and a replacement is not one node more', () => {

@@ -197,6 +197,7 @@ export const ROWS: readonly Row[] = [
     slotCount: FEW_SLOTS,
     paths: [
       'test/simulation/bank.test.ts',
+      'test/simulation/config-precedence.test.ts',
       'test/simulation/directives.test.ts',
       'test/simulation/edge-nodes.test.ts',
       'test/simulation/flushes.test.ts',

@@ -69,6 +69,10 @@ export const AGENT_REQUESTS = {
       replicationFactor: count('The directive.'),
       placement: text('The directive.'),
       unsaved: listOf(text(), 'Directives that CONFIG SET has changed, and that a restart would not give.'),
+      overridden: listOf(
+        text(),
+        'Configured directives for which the disk keeps another value of CONFIG SET.',
+      ),
       returnedAfterForget: listOf(text(), 'Names of nodes that were running when they were forgotten here.'),
       weaknesses: listOf(object({ text: text(), advice: text() })),
       certificate: orNull(

@@ -188,6 +188,7 @@ export class Agent implements AgentMethods {
       replicationFactor: this.#node.config.number('replication-factor'),
       placement: mesh === undefined ? 'together' : this.#node.config.text('placement'),
       unsaved: this.#node.config.unsaved,
+      overridden: this.#node.config.overridden,
       returnedAfterForget: mesh?.forgotten.returned ?? [],
       weaknesses: weaknessesOf(this.#node.config, this.#node.users.facts),
       certificate: this.#certificate(),

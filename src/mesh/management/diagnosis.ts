@@ -235,6 +235,14 @@ function* settings({ examined }: Checkup, { replicationFactor }: Overview): Iter
       directive === 'requirepass' ? `${KEEP_VALUE} ${KEEP_PASSWORD}` : KEEP_VALUE,
     ]
   }
+  for (const directive of new Set(examined.flatMap(({ facts }) => facts.overridden))) {
+    const nodes = examined.filter(({ facts }) => facts.overridden.includes(directive))
+    yield [
+      'warning',
+      `CONFIG SET overrides the ${directive} in the configuration of ${namesOf(nodes)}, also after a restart.`,
+      `${KEEP_VALUE} To return to the configured value, set that with CONFIG SET.`,
+    ]
+  }
   yield* refusals(
     examined,
     'otherMeshes',
