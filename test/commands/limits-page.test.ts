@@ -15,6 +15,8 @@ import { keptBytesMax, keptCountMax } from '../../resp/index.ts'
 import { defaultConnectionLimits } from '../../resp/limits.ts'
 import { PREFIXES_MAX } from '../../src/commands/connection/client-tracking.ts'
 import { BACKLOG_BYTES_MAX } from '../../src/disk/disk.ts'
+import { FORMER_RECORDS_MAX } from '../../src/mesh/directives.ts'
+import { FORGOTTEN_MAX } from '../../src/mesh/forgotten-nodes.ts'
 import { limitsOf } from '../../src/mesh/limits.ts'
 import { PREFIXES_MAX as SIZED_PREFIXES_MAX } from '../../src/mesh/management/key-sizes.ts'
 import { STRANGERS_MAX } from '../../src/mesh/other-meshes.ts'
@@ -350,6 +352,20 @@ const OTHERS: readonly (readonly [name: string, most: number | string, beyond: s
   ['seeds', SEEDS_MAX, 'ignored', 'gossip/swim-limits', 'seeds are limited'],
   ['addresses of missing nodes that are called', CALLED_MAX, 'not called', ...CALLED_AND_REMEMBERED],
   ['nodes of other meshes, remembered', STRANGERS_MAX, 'not listed', ...CALLED_AND_REMEMBERED],
+  [
+    'forgotten nodes whose return is reported',
+    FORGOTTEN_MAX,
+    'the oldest is dropped',
+    'simulation/bootstrap',
+    'only the latest forgotten nodes are watched',
+  ],
+  [
+    'former members whose configuration is remembered, per directive',
+    FORMER_RECORDS_MAX,
+    'the oldest is dropped',
+    'simulation/config-precedence',
+    'the records of nodes that are no longer members are limited',
+  ],
 ]
 
 function figure(most: number | string): string {

@@ -80,6 +80,7 @@ const SITUATIONS: Readonly<Record<string, string>> = {
   'memory-free': memoryFree!,
   split: splitSentence(new Config()),
   'no-mesh': said(seekingText({ count: 0, seeds: ['10.0.0.2:16379', '10.0.0.3:16379'] }, NOT_SERVING)),
+  'all-seeds': said(seekingText({ count: 0, seeds: ['10.0.0.3:16379'], needsAllSeeds: true }, NOT_SERVING)),
   'too-few': said(seekingText({ count: 1, seeds: [] }, NOT_SERVING)),
   'not-let-in': said(seekingText({ count: 0, seeds: [] }, NOT_SERVING)),
   waiting: said(waitingFor([{ id: '', name: 'node-3' }], NOT_SERVING)),

@@ -172,7 +172,7 @@ test('status and doctor name the node for which the mesh waits, and forget goes 
   }
   assert.match((await send(a, ['CLUSTER', 'INFO']))[0], /cluster_state:fail/)
   const { code, err, out } = await hypercache(a, 'forget node-3')
-  assert.match(err, /^Writes that only node-3 .* will be lost/)
+  assert.match(err, /^Writes that only node-3 .* will be lost.*Make sure that node-3 is switched off/)
   assert.deepEqual([code, out], [0, 'The mesh goes on without node-3.\n'])
   assert.deepEqual(await send(await restarting, ['EXISTS', ...keys]), ['100'])
 })

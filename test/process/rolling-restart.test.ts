@@ -3,7 +3,7 @@
  * counts its acknowledged increments, and the counter must match.
  */
 import assert from 'node:assert/strict'
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'node:test'
@@ -69,6 +69,8 @@ test(
   () => withMesh(3, [], (mesh) => underLoad(mesh, () => restartAll(mesh))),
 )
 
+const TOKEN = 'a-token-that-no-file-may-show'
+
 /** Everything that a node keeps: how to write it, and how to read it. */
 const KEPT: readonly (readonly [write: string, read: string])[] = [
   ['SET|string|v|EX|100000', 'PEXPIRETIME|string'],
@@ -81,6 +83,7 @@ const KEPT: readonly (readonly [write: string, read: string])[] = [
   ['JSON.SET|json|$|{"a":[1]}', 'JSON.GET|json'],
   ['ACL|SETUSER|reader|on|>password|~*|+get', 'ACL|LIST'],
   ['CONFIG|SET|slowlog-max-len|77', 'CONFIG|GET|slowlog-max-len'],
+  [`CONFIG|SET|http-read-token|${TOKEN}`, 'CONFIG|GET|http-read-token'],
   ['FUNCTION|LOAD|#!lua name=l\nredis.register_function("f", function() return 7 end)', 'FCALL|f|0'],
 ]
 
@@ -90,6 +93,15 @@ async function sendKept(mesh: MeshProcesses, column: 0 | 1): Promise<unknown[]> 
   return Promise.all(KEPT.map((row) => client.sendCommand(row[column].split('|')))).finally(() =>
     client.destroy(),
   )
+}
+
+function hasPlainToken(folder: string): boolean {
+  try {
+    return readdirSync(folder).some((name) => readFileSync(join(folder, name)).includes(TOKEN))
+  } catch {
+    // A snapshot has just removed one of the files.
+    return true
+  }
 }
 
 async function stopAllAndStart(mesh: MeshProcesses): Promise<void> {
@@ -148,6 +160,10 @@ test('a mesh with disks is upgraded from the last release', { timeout: 400_000 }
   // A node that cannot read its files refills from the others, which would hide a change of the format.
   for (const { server } of mesh.members) assert.match(server.output, /the disk is loaded.*"keys":[1-9]/)
   for (const [, path] of disks) assert.doesNotMatch(readdirSync(path!).join(), /damaged/)
+  await eventually(
+    'no file has the token in plain text',
+    () => !disks.some(([, path]) => hasPlainToken(path!)),
+  )
   if (isRolling) return
 
   await underLoad(mesh, () => restartAll(mesh))

@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { FORGOTTEN_MAX, ForgottenNodes, type ForgottenNodesParts } from '../../src/mesh/forgotten-nodes.ts'
 import { dissolveProgress } from '../../src/process/operator/long-work.ts'
 import { connect, type Directives } from './client-scene.ts'
 import { DataMesh } from './data-mesh.ts'
@@ -105,4 +106,17 @@ test('a forgotten node that was only cut off is reported when it returns, and on
   const RETURN = /n\d(?= was still running when it was forgotten)/g
   assert.deepEqual(lines.join().match(RETURN), ['n0'])
   assert.deepEqual(warningsOf(mesh, 0, 'keys').join().match(RETURN), ['n0'])
+})
+
+test('only the latest forgotten nodes are watched', () => {
+  const ids = Array.from({ length: FORGOTTEN_MAX + 1 }, (_, number) => `id${number}`)
+  const watched: string[] = []
+  const forgotten = new ForgottenNodes({
+    clock: { monotonicMs: () => 0 },
+    readiness: { awaited: ids.map((id) => ({ id, name: id })) },
+    pool: { isUp: (id: string) => void watched.push(id) },
+  } as unknown as ForgottenNodesParts)
+  for (const id of ids) forgotten.onForget(id)
+  forgotten.onTick()
+  assert.deepEqual(watched, ids.slice(1))
 })
