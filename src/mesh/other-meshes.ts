@@ -4,7 +4,8 @@
  * No link comes up between two meshes, but each handshake tells both sides of the other. If both have data, they stay apart
  * until an operator dissolves one. Meanwhile clients would get different replies from different nodes. So a node stops serving
  * if the other mesh is older and counts that node as its own: it has restarted out of reach. The older mesh needs a quorum for
- * that, or a disk that names the node: then it has data to return to, even if only one of its nodes is running.
+ * that, or a disk that names the node: then it has data to return to, even if only one of its nodes is running. But a disk alone
+ * does not stop a mesh of which its node has been a member: that node has merely been started with an old folder.
  */
 import { type Address, type MeshIdentity, meshIdText, NO_IDENTITY, NO_MESH_ID } from '../../gossip/index.ts'
 import type { Holder } from '../disk/roll.ts'
@@ -23,6 +24,8 @@ export interface OtherMeshesParts extends MeshParts {
   /** Tells the other members to dissolve this mesh too. */
   onDissolving(meshId: string): void
 }
+
+type NodeName = Pick<Holder, 'address' | 'id'>
 
 interface Stranger extends PeerMesh {
   readonly address: Address
@@ -73,14 +76,20 @@ export class OtherMeshes implements MeshCheck {
   describeTo(peer: PeerIdentity): PeerMesh {
     const { clock, disk, membership, readiness, settings } = this.#parts
     if (settings.isEdge) return { ...NO_IDENTITY, demand: 'none' }
-    const { identity, life } = membership
+    const { identity } = membership
     const isDoomed = this.#strangers.get(peer.id)?.meshId === this.#doomed.meshId
     if (isDoomed && clock.monotonicMs() < this.#doomed.untilMs) return { ...identity, demand: 'dissolve' }
-    const nodes = [...life.agreement.state.members.values(), ...life.agreement.formerMembers]
-    const isPeer = ({ address, id }: Pick<Holder, 'address' | 'id'>): boolean =>
-      id === peer.id || address === peer.address
-    const mustStop = (readiness.hasQuorum && nodes.some(isPeer)) || disk?.holders.some(isPeer)
-    return { ...identity, demand: mustStop ? 'stop' : 'none' }
+    if (readiness.hasQuorum && this.#knows(peer)) return { ...identity, demand: 'stop' }
+    return {
+      ...identity,
+      demand: disk !== undefined && isAmong(peer, disk.holders) ? 'stop-if-unknown' : 'none',
+    }
+  }
+
+  /** Is the node a member of this mesh, or has it been one lately? */
+  #knows(node: NodeName): boolean {
+    const { formerMembers, state } = this.#parts.membership.life.agreement
+    return isAmong(node, [...state.members.values(), ...formerMembers])
   }
 
   admits(peer: PeerIdentity, mesh: PeerMesh): boolean {
@@ -136,8 +145,9 @@ export class OtherMeshes implements MeshCheck {
     // In all other cases one of the two is about to join the other.
     if (mesh.stage !== 'written' || membership.identity.stage !== 'written') return
     const isNews = this.#strangers.size === 0
+    const demand = mesh.demand === 'stop-if-unknown' && !this.#knows({ address, id }) ? 'stop' : mesh.demand
     if (this.#strangers.size < STRANGERS_MAX || this.#strangers.has(id))
-      this.#strangers.set(id, { ...mesh, address, heardMs: clock.monotonicMs() })
+      this.#strangers.set(id, { ...mesh, demand, address, heardMs: clock.monotonicMs() })
     const own = meshIdText(membership.identity.meshId)
     const isStopped = this.refusal !== undefined
     if (isNews || isStopped !== this.#wasStopped) {
@@ -150,4 +160,8 @@ export class OtherMeshes implements MeshCheck {
     if (mesh.demand !== 'dissolve' || this.#dissolveAtMs !== undefined) return
     this.#parts.onDissolving(own)
   }
+}
+
+function isAmong(node: NodeName, nodes: readonly NodeName[]): boolean {
+  return nodes.some(({ address, id }) => id === node.id || address === node.address)
 }

@@ -98,8 +98,8 @@ const introduction: readonly FieldCheck[] = [
   isText(80), // which links it wants to compress (compression.ts)
   isNonce,
 ]
-/** What a mesh wants of a node of another one: nothing, that it stops serving, or that it drops its keys and joins. */
-export const DEMANDS = ['none', 'stop', 'dissolve'] as const
+/** What a mesh wants of a node of another one: nothing, that it stops serving, or that it drops its keys and joins (other-meshes.ts). */
+export const DEMANDS = ['none', 'stop', 'stop-if-unknown', 'dissolve'] as const
 /** The id of the sender's mesh, its stage there, and what it demands of a receiver in another mesh. */
 const mesh: readonly FieldCheck[] = [isCount, isOneOf(...STAGES), isOneOf(...DEMANDS)]
 /** The proof of the secret, which is empty in a mesh without one, the key layout, and the mesh. */
